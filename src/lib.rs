@@ -31,6 +31,7 @@ pub mod sql;
 mod upgrade;
 pub mod usage;
 pub mod verify;
+mod wanted;
 
 // Edges.
 pub mod balancer;

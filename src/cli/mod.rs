@@ -3,6 +3,7 @@
 mod beside;
 mod child;
 mod commands;
+mod databases;
 #[cfg(test)]
 mod doc_examples_test;
 mod folder;
@@ -14,6 +15,7 @@ mod planning;
 mod run_id;
 mod settings;
 mod terminal;
+mod wanted;
 
 use std::future::Future;
 use std::io::IsTerminal;
@@ -28,8 +30,9 @@ use crate::engine::Recorder;
 use crate::failure::{ExitCode, Failure};
 use crate::report::plan::Detail;
 use commands::{
-    abort, answer, apply, balancer, completions_and_man, demo, history, init, lint, lock, mcp, migrate, pause, plan,
-    purge, report, restore, resume, revert, rules, sandbox, status, throttle, upgrade, uses, verify,
+    abort, answer, apply, balancer, completions_and_man, demo, diff, history, init, lint, lock, mcp, migrate,
+    migrations, pause, plan, pull, purge, report, restore, resume, revert, rules, sandbox, status, throttle, upgrade,
+    uses, verify,
 };
 use terminal::output;
 
@@ -75,6 +78,9 @@ enum Command {
     Lint(lint::Args),
     Plan(plan::Args),
     Apply(apply::Args),
+    Pull(pull::Args),
+    Diff(diff::Args),
+    Migrations(migrations::Args),
     Pause(pause::Args),
     Throttle(throttle::Args),
     Resume(resume::Args),
@@ -144,6 +150,9 @@ fn dispatch(cli: Cli) -> Result<ExitCode, Failure> {
         Command::Lint(args) => lint::run(args, global),
         Command::Plan(args) => plan::run(args, global),
         Command::Apply(args) => apply::run(args, global),
+        Command::Pull(args) => pull::run(args, global),
+        Command::Diff(args) => diff::run(args, global),
+        Command::Migrations(args) => migrations::run(args, global),
         Command::Pause(args) => pause::run(args, global),
         Command::Throttle(args) => throttle::run(args, global),
         Command::Resume(args) => resume::run(args, global),

@@ -1,17 +1,21 @@
 //! What `plan` and `apply` share: which statements, for which database, under which wishes.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::ValueEnum;
-use globset::{Glob, GlobMatcher};
 
+use super::databases::DatabaseArgs;
 use super::input::InputArgs;
 use super::terminal::output;
-use crate::config::{Offline, parse_duration};
-use crate::engine::planner::{Once, Request};
+use super::wanted::{Folder, IgnoreArgs};
+use crate::cluster::Connector;
+use crate::config::{Offline, Settings, parse_duration};
+use crate::engine::migrate::choose_node;
+use crate::engine::planner::{Baseline, Once, Request};
 use crate::failure::Failure;
-use crate::migration::{Direction, Framework, Text};
+use crate::migration::{CHANGESET_MARK, Direction, Framework, Text};
 use crate::plan::{Override, Policy};
 
 /// The statements and what is wished of them.
@@ -19,18 +23,22 @@ use crate::plan::{Override, Policy};
 pub(super) struct RequestArgs {
     #[command(flatten)]
     pub(super) input: InputArgs,
-    /// The default database for unqualified names.
-    #[arg(long, value_name = "DB")]
-    pub(super) database: Option<String>,
-    /// Apply everything to each database that matches, such as 'shop_*'; may be repeated.
-    #[arg(long, value_name = "GLOB", conflicts_with = "database", value_parser = glob)]
-    databases: Vec<GlobMatcher>,
+    /// In the place of files: the migration that gives the database the schema of this folder, as `schema diff` prints it.
+    #[arg(long, value_name = "FOLDER", conflicts_with_all = ["files", "execute", "once", "baseline", "take_over", "down", "framework", "placeholders"])]
+    to: Option<PathBuf>,
+    #[command(flatten)]
+    ignore: IgnoreArgs,
+    #[command(flatten)]
+    pub(super) databases: DatabaseArgs,
     /// Skip a file that has run in the database.
     #[arg(long, conflicts_with_all = ["down", "execute"])]
     once: bool,
     /// Record the files of the folder up to this one as applied, without running them.
     #[arg(long, value_name = "FILE")]
     baseline: Option<PathBuf>,
+    /// Record those files of the folder as applied that the version table of Flyway, Liquibase or another tool lists.
+    #[arg(long, conflicts_with = "baseline")]
+    take_over: bool,
     /// Run the file's down migration instead of its up migration: its down section, or the file beside it that undoes it.
     #[arg(long)]
     down: bool,
@@ -118,15 +126,15 @@ impl RequestArgs {
 
     /// What the engine is to plan, and whether it is about to run.
     pub(super) fn request(&self, to_run: bool) -> Result<Request, Failure> {
-        let texts = self.texts()?;
+        let texts = if self.to.is_some() { Vec::new() } else { self.texts()? };
         Ok(Request {
             carried: None,
             swaps_back: Vec::new(),
             once: self.once(&texts)?,
             texts,
-            tenants: self.databases.clone(),
+            tenants: self.databases.tenants(),
             way: self.way(),
-            database: self.database.clone(),
+            database: self.databases.database.clone(),
             wanted: self.method.into(),
             accepted: self.accept.clone(),
             check_timeout: self.check_timeout,
@@ -134,24 +142,60 @@ impl RequestArgs {
         })
     }
 
+    /// The wanted schema of `--to`.
+    pub(super) fn wanted_schema(&self) -> Result<Option<Folder>, Failure> {
+        self.to
+            .as_ref()
+            .map(|path| self.databases.require().and_then(|()| Folder::read(path, &self.ignore)))
+            .transpose()
+    }
+
+    /// Gives a request the migrations to a wanted schema. Tenants that need the same one take it together.
+    pub(super) async fn lead_to(
+        &self,
+        folder: &Folder,
+        request: &mut Request,
+        connector: &Connector,
+        settings: &Settings,
+    ) -> Result<(), Failure> {
+        let node = choose_node(connector, None).await?;
+        let databases = self.databases.names(connector, &node, settings).await?;
+        for pending in folder.migrations((connector, &node), &databases, &self.accept).await? {
+            let tenant = self.databases.are_tenants().then_some(pending.database);
+            if let Some(alike) = request.texts.iter_mut().find(|text| *text.bytes == pending.script.as_bytes()) {
+                alike.databases.extend(tenant);
+                continue;
+            }
+            pending.migration.maybe_renames.iter().for_each(|note| output::note(&crate::report::printable(note)));
+            let name = tenant.as_ref().map_or_else(|| "diff".to_owned(), |tenant| format!("diff of {tenant}"));
+            let mut text = Text { databases: Vec::from_iter(tenant), ..Text::new(name, pending.script) };
+            text.reading.framework = Some(Framework::Plain);
+            request.texts.push(text);
+        }
+        Ok(())
+    }
+
     fn once(&self, texts: &[Text]) -> Result<Once, Failure> {
         let wrong = |text: &str| Err(Failure::usage(format!("{text} Nothing was changed.")));
         match (self.input.folder(), &self.baseline) {
             (None, Some(_)) => wrong("`--baseline` needs a folder."),
+            (None, None) if self.take_over => wrong("`--take-over` needs a folder."),
             (None, None) if self.once && texts.iter().any(|text| text.id.is_none()) => {
                 wrong("`--once` needs files: standard input has no name to be recorded.")
             }
             (None, None) => Ok(if self.once { Once::Named } else { Once::No }),
-            (Some(_), _) if self.database.is_none() && self.databases.is_empty() => {
+            (Some(_), _) if self.databases.database.is_none() && !self.databases.are_tenants() => {
                 wrong("A folder is recorded for each database. Add `--database NAME` or `--databases GLOB`.")
             }
-            (Some(_), None) => Ok(Once::Folder { baseline: None }),
+            (Some(_), None) if self.take_over => Ok(Once::Folder { baseline: Baseline::VersionTable }),
+            (Some(_), None) => Ok(Once::Folder { baseline: Baseline::None }),
             (Some(folder), Some(file)) => {
                 let real = |path: &Path| path.canonicalize().ok();
                 let wanted = real(&folder.join(file)).or_else(|| real(file));
-                match texts.iter().position(|text| wanted.is_some() && real(Path::new(&text.name)) == wanted) {
+                let path = |text: &Text| real(Path::new(text.name.split(CHANGESET_MARK).next().unwrap_or_default()));
+                match texts.iter().rposition(|text| wanted.is_some() && path(text) == wanted) {
                     None => wrong(&format!("`{}` is no migration of `{}`.", file.display(), folder.display())),
-                    baseline => Ok(Once::Folder { baseline }),
+                    Some(last) => Ok(Once::Folder { baseline: Baseline::UpTo(last) }),
                 }
             }
         }
@@ -169,27 +213,46 @@ impl RequestArgs {
                 "`--down` takes one file. Undo changes one by one, the last one first. Nothing was changed.",
             ));
         }
-        let configured = Offline::load(self.config.as_deref().filter(|path| !path.as_os_str().is_empty()))?.framework;
-        for text in &mut texts {
-            // The configuration speaks of the project's files, not of a statement that is typed or piped.
-            text.reading.framework = self.framework.or(configured.filter(|_| text.id.is_some()));
-            text.reading.values = self.placeholders.iter().cloned().collect();
-        }
+        let placeholders = self.placeholders.iter().cloned().collect();
+        texts = as_their_framework_has_them(
+            texts,
+            self.input.folder().is_some(),
+            self.framework,
+            self.config.as_deref(),
+            &placeholders,
+        )?;
         // Flyway does not record such a script, so that it can run once it is switched on.
         if self.once || self.input.folder().is_some() {
             for text in texts.extract_if(.., |text| text.is_switched_off()) {
                 output::note(&format!("Left out, because its `shouldExecute` is false: {}.", text.name));
             }
         }
-        Ok(texts)
+        Ok(if self.down { texts } else { texts.into_iter().flat_map(Text::into_changesets).collect() })
     }
 }
 
-fn glob(text: &str) -> Result<GlobMatcher, globset::Error> {
-    Ok(Glob::new(text)?.compile_matcher())
+/// Gives the texts their framework and placeholders. Those of a folder get that framework's order and checksums.
+pub(super) fn as_their_framework_has_them(
+    mut texts: Vec<Text>,
+    is_folder: bool,
+    framework: Option<Framework>,
+    config: Option<&Path>,
+    placeholders: &BTreeMap<String, String>,
+) -> Result<Vec<Text>, Failure> {
+    let configured = Offline::load(config.filter(|path| !path.as_os_str().is_empty()))?.framework;
+    for text in &mut texts {
+        // The configuration speaks of the project's files, not of a statement that is typed or piped.
+        text.reading.framework = framework.or(configured.filter(|_| text.id.is_some()));
+        text.reading.values.clone_from(placeholders);
+        text.count_placeholders();
+    }
+    if is_folder && texts.iter().all(Text::is_ordered_by_name) {
+        texts.sort_by(|one, other| one.name.cmp(&other.name));
+    }
+    Ok(texts)
 }
 
-fn pair(text: &str) -> Result<(String, String), String> {
+pub(super) fn pair(text: &str) -> Result<(String, String), String> {
     let (name, value) = text.split_once('=').ok_or("write NAME=VALUE")?;
     Ok((name.to_owned(), value.to_owned()))
 }

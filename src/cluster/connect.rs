@@ -12,6 +12,10 @@ use super::{ClusterError, Session};
 use crate::config::{Node, Settings, Timeouts};
 use crate::server_error;
 
+/// The default database of the sessions that only look or keep the journal. With the account, it tells them from clients in the
+/// process list, also those of another process. A user lock would do too, but Galera cannot abort a session that holds one.
+pub(crate) const OWN_DATABASE: &str = "information_schema";
+
 /// Every session: names and texts are UTF-8, looking at a node never waits for the others, every statement is a transaction
 /// of its own and gives all its rows, and the server ends neither a statement for its length nor a session that waits.
 /// Whatever the server's globals say: the limits that a site sets there are meant for its application.
@@ -127,7 +131,11 @@ impl Connector {
     }
 
     /// As [`Connector::session`], with further statements that set the session up.
-    fn session_with<'a>(&'a self, node: &'a Node, more: &'a str) -> BoxFuture<'a, Result<Session, ClusterError>> {
+    pub(super) fn session_with<'a>(
+        &'a self,
+        node: &'a Node,
+        more: &'a str,
+    ) -> BoxFuture<'a, Result<Session, ClusterError>> {
         Box::pin(async move {
             let login = Login { node: node.clone(), credentials: self.credentials.clone(), timeouts: self.timeouts };
             let mut session = Session::new(login.open().await?, login);
@@ -172,7 +180,7 @@ impl Connector {
         let locks = self.timeouts.query.as_secs().clamp(1, 10);
         let more = format!(
             "; SET SESSION sql_mode = '', sql_quote_show_create = 1, lock_wait_timeout = {locks}, max_statement_time = {seconds}, \
-             wsrep_retry_autocommit = 0"
+             wsrep_retry_autocommit = 0; USE {OWN_DATABASE}"
         );
         let mut session = self.session_with(node, &more).await?;
         (session.retries, session.way_back) = (20, Some(self.pool.way_back(OBSERVER)));

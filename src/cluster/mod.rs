@@ -29,6 +29,7 @@ pub use agreement::{Agreement, catch_up};
 pub(crate) use check_indexes::check_indexes;
 pub(crate) use compare_rows::{Speed, compare_rows};
 pub use connect::Connector;
+pub(crate) use connect::OWN_DATABASE;
 pub(crate) use connect::Progress;
 pub(crate) use discover::with_own_names;
 pub use error::{ClusterError, ConnectReason};

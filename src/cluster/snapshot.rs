@@ -14,9 +14,20 @@ use crate::verify::{Definition, Object, ObjectKind, SchemaSnapshot, Scope, is_se
 /// way, so a second connection to the same node gains nothing on a machine that has other nodes to run.
 const CHUNK: usize = 256;
 
-const LIST: &str = "SELECT schema_name, default_character_set_name, default_collation_name, schema_comment FROM \
-    information_schema.schemata; SELECT table_schema, table_name FROM information_schema.tables; SELECT routine_schema, routine_name, \
-    routine_type FROM information_schema.routines";
+/// The queries that list databases, tables and routines.
+fn list_queries(scope: &Scope) -> String {
+    format!(
+        "SELECT schema_name, default_character_set_name, default_collation_name, schema_comment FROM information_schema.schemata; \
+         SELECT table_schema, table_name FROM information_schema.tables{}; SELECT routine_schema, routine_name, routine_type FROM \
+         information_schema.routines",
+        only_database("table_schema", scope)
+    )
+}
+
+/// The condition that keeps the server from opening other databases. It does so only for an equality.
+fn only_database(column: &str, scope: &Scope) -> String {
+    if let [only] = &scope.databases[..] { format!(" WHERE {column} = {}", quote_text(only)) } else { String::new() }
+}
 
 /// The schema of one node, over one session. The session must be an observer (see [`Connector::observer`]), so that
 /// every node prints alike.
@@ -47,7 +58,7 @@ pub fn snapshot<'a>(
 /// The queries that [`snapshot`] begins with, for a caller that sends them ahead. Those that may fail come last.
 pub(crate) fn snapshot_queries(scope: &Scope) -> Vec<String> {
     if scope.tables.is_empty() {
-        return vec![LIST.to_owned()];
+        return vec![list_queries(scope)];
     }
     let tables =
         scope.tables.iter().take(CHUNK).map(|name| Object::new(ObjectKind::Table, &name.database, &name.table));
@@ -74,7 +85,7 @@ async fn list(
 ) -> Result<Vec<Object>, ClusterError> {
     let mut objects = Vec::new();
     if scope.tables.is_empty() {
-        let sets = session.query_all(LIST).await?;
+        let sets = session.query_all(&list_queries(scope)).await?;
         let [databases, tables, routines] = &sets[..] else { return Err(short(session)) };
         for row in databases.iter() {
             let database: String = row.get(0)?;
@@ -135,7 +146,9 @@ fn triggers_query(scope: &Scope) -> String {
             )
         })
         .collect();
-    if !tables.is_empty() {
+    if tables.is_empty() {
+        sql.push_str(&only_database("event_object_schema", scope));
+    } else {
         sql.push_str(&format!(" WHERE {}", tables.join(" OR ")));
     }
     sql

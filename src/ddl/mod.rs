@@ -15,6 +15,7 @@ mod validate;
 
 pub(crate) use classify::{FORMAT_AS_BEFORE, in_this_way, is_of_an_unknown_table, without_effect};
 pub use classify::{Judgement, Moves, judge};
+pub(crate) use compat::TableDiff;
 pub(crate) use compat::render::{definition as column_definition, key as key_definition};
 pub use compat::{Guard, Preparation, Rejection, Rollback, Rolling, Window, Writes, repair_table, rollback, rolling};
 pub(crate) use compat::{preparation, rejections};

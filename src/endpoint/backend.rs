@@ -44,6 +44,8 @@ pub struct Reply {
     pub(super) status_at: Option<usize>,
     /// The error that the reply ends with.
     pub error: Option<ServerError>,
+    /// The statement was a run of its own, so the endpoint need not record it.
+    pub(super) has_run_record: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -199,6 +201,11 @@ impl Reply {
         Self::of(&[0, 0, 0, 0, 0, 0, 0], Some(3), None)
     }
 
+    /// This reply, to a statement that the journal has as a run.
+    pub(crate) fn recorded(self) -> Self {
+        Self { has_run_record: true, ..self }
+    }
+
     /// An OK with a count of changed rows and an insert id.
     fn changed(rows: u64, id: u64) -> Self {
         let mut payload = vec![0];
@@ -215,7 +222,7 @@ impl Reply {
     pub fn refusal(code: u16, state: &str, message: &str) -> Self {
         let bytes = crate::wire::error(1, code, state, message);
         let error = ServerError { code, state: state.to_owned(), message: message.to_owned() };
-        Self { bytes, status_at: None, error: Some(error) }
+        Self { bytes, error: Some(error), ..Self::default() }
     }
 
     /// Says more of the session, at the reply's end.
@@ -245,14 +252,14 @@ impl Reply {
     }
 
     fn of(payload: &[u8], status_at: Option<usize>, error: Option<ServerError>) -> Self {
-        Self { bytes: packets(1, payload), status_at: status_at.map(|at| HEAD + at), error }
+        Self { bytes: packets(1, payload), status_at: status_at.map(|at| HEAD + at), error, has_run_record: false }
     }
 
-    /// The row count and the insert id of an OK.
-    pub(super) fn counts(&self) -> (u64, u64) {
-        let rest = self.bytes.get(HEAD + 1..).unwrap_or_default();
-        let (rows, length) = number(rest).unwrap_or_default();
-        (rows, rest.get(length..).and_then(number).map_or(0, |(id, _)| id))
+    /// The row count and the insert id of an OK. `None` for a result.
+    pub(super) fn counts(&self) -> Option<(u64, u64)> {
+        let rest = self.bytes.get(HEAD..)?.strip_prefix(&[0])?;
+        let (rows, length) = number(rest)?;
+        Some((rows, number(rest.get(length..)?)?.0))
     }
 
     /// The rows of its first result; none after an error.

@@ -124,6 +124,18 @@ fn prepared(text: &str, dialect: Dialect) -> Intent {
     }
 }
 
+/// For a query of system variables with `@@socket` among them: the same query, with a path that does not exist in its place. Some
+/// drivers ask for it at their login, and move to that socket if they can. Their DDL would then go past the endpoint.
+pub(super) fn without_socket(text: &str, dialect: Dialect) -> Option<String> {
+    let tokens = sql::tokens(text, dialect);
+    let (select, list) = tokens.split_first()?;
+    let is_plain = list.iter().all(|token| token.kind == TokenKind::Variable || token.is_punct(b','));
+    let socket = list.iter().find(|token| token.text(text).eq_ignore_ascii_case("@@socket"))?;
+    let (head, tail) = (text.get(..socket.span.start as usize)?, text.get(socket.span.end as usize..)?);
+    (select.is_word(text, "SELECT") && is_plain)
+        .then(|| format!("{head}'/nonexistent' AS `{}`{tail}", socket.text(text)))
+}
+
 /// A text that was prepared, and the default database then.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct PreparedText {

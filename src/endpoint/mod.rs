@@ -25,23 +25,39 @@ use tokio::time::{Instant, sleep};
 
 pub(crate) use backend::{BackendConnection, Reply, Texts};
 pub(crate) use dry_run::Throwaway;
-use replay::Replay;
 pub(crate) use replay::Write;
+use replay::{Answer, Doubt, Place, Replay};
 
 use crate::config::{Node, Tls};
+use crate::migration::repair_step;
 use crate::sql::{Dialect, TableName, tokens, without_secrets};
-use crate::wire::{Encryption, Wire};
+use crate::wire::{Encryption, PasswordProof, TlsOffer, Wire};
 
 /// What clients ask of whoever runs the endpoint.
 pub enum Request {
     /// A schema change, or a change of many rows.
     Change(Change),
+    /// A client is about to commit these row changes.
+    Commits(Vec<Write>, Waiting),
     /// A client has committed these row changes.
     Wrote(Vec<Write>, Waiting),
+    /// The server has answered this row change with an error.
+    Failed(Write, Waiting),
+    /// A row change that an earlier command has completed has come again, and may be meant as a new one.
+    Repeats(Repetition, oneshot::Sender<Result<Answer, Reply>>),
     /// A client is about to lock tables, or has given its locks back.
     Lock(Lock, Waiting),
     /// In a dry run: a client has logged in whose account sees these databases.
     Copy(Vec<String>, Waiting),
+}
+
+/// A completed statement that has come again, and is in doubt.
+pub struct Repetition {
+    /// The session's default database.
+    pub database: String,
+    pub sql: String,
+    pub place: Place,
+    pub doubt: Doubt,
 }
 
 /// The client goes on when this is dropped.
@@ -68,6 +84,17 @@ pub struct Seen {
     pub databases: BTreeSet<String>,
     /// A client has run a procedure or a block, whose statements are not seen.
     pub any_call: bool,
+    /// What the clients have logged in with. `None` for a login by another plugin than `mysql_native_password`.
+    logins: Vec<Option<PasswordProof>>,
+    /// What the framework needs after a failed migration, if it was recognised.
+    pub repair_step: Option<&'static str>,
+}
+
+impl Seen {
+    /// Whether a word may be a password that a client has logged in with.
+    pub(crate) fn may_be_password(&self, word: &str) -> bool {
+        self.logins.is_empty() || self.logins.iter().any(|login| login.as_ref().is_none_or(|proof| proof.is_of(word)))
+    }
 }
 
 /// What a client's session holds from now on.
@@ -104,6 +131,7 @@ impl Change {
 struct EndpointState {
     node: Node,
     encryption: Encryption,
+    tls_offer: TlsOffer,
     requests: mpsc::UnboundedSender<Request>,
     doors: watch::Receiver<Doors>,
     sessions: Sessions,
@@ -145,6 +173,18 @@ impl EndpointState {
         let mut seen = locked(&self.seen);
         seen.any_client = true;
         seen.databases.extend((!database.is_empty()).then(|| database.to_owned()));
+    }
+
+    fn note_password(&self, proof: Option<PasswordProof>) {
+        /// A service gets logins without end, and prints no command line.
+        const MOST: usize = 100;
+        let logins = &mut locked(&self.seen).logins;
+        logins.extend((logins.len() < MOST).then_some(proof));
+    }
+
+    fn note_query(&self, text: &str) {
+        let mut seen = locked(&self.seen);
+        seen.repair_step = seen.repair_step.or_else(|| repair_step(text));
     }
 
     fn note_call(&self) {
@@ -215,6 +255,7 @@ impl Endpoint {
         let shared = EndpointState {
             node,
             encryption,
+            tls_offer: TlsOffer::self_signed()?,
             requests: sender,
             doors: seen,
             sessions: Arc::default(),

@@ -34,8 +34,8 @@ impl<'a> Folder<'a> {
         let mut up: Vec<&str> =
             sql.into_iter().filter(|name| !Rank::of(unpacked(name)).is_down && !undoes(name)).collect();
         up.sort_unstable();
-        let files = the_history(&up)?;
-        for pair in files.windows(2) {
+        let files = as_flyway_has_them(the_history(&up)?, &up);
+        for pair in files.windows(2).filter(|pair| pair.iter().all(|name| !Rank::of(unpacked(name)).is_baseline)) {
             if Rank::of(unpacked(pair[0])).collides(&Rank::of(unpacked(pair[1]))) {
                 return Err(format!("`{}` and `{}` have the same version. Rename the newer one.", pair[0], pair[1]));
             }
@@ -44,6 +44,33 @@ impl<'a> Folder<'a> {
         up.retain(|name| !ordered.contains(name));
         Ok(Self { files, left_out: up })
     }
+}
+
+/// Applies Flyway's own rules to a history of its files. `all` has the baselines, which the history may lack.
+fn as_flyway_has_them<'a>(mut files: Vec<&'a str>, all: &[&'a str]) -> Vec<&'a str> {
+    let own_name = |name: &'a str| unpacked(name).rsplit('/').next().unwrap_or(name);
+    let is_well_named = |name: &'a str| own_name(name).starts_with(['V', 'B', 'R']) && own_name(name).contains("__");
+    if !files.iter().any(|name| is_well_named(name)) {
+        return files;
+    }
+    // `V3_x.sql` and `v3__x.sql` are no migrations. `V3.sql` is one.
+    let has_only_version = |name: &'a str| {
+        own_name(name)
+            .strip_prefix('V')
+            .is_some_and(|rest| !rest.trim_end_matches(".sql").contains(char::is_alphabetic))
+    };
+    files.retain(|name| is_well_named(name) || has_only_version(name) || !own_name(name).starts_with(['V', 'v']));
+    let rank = |name: &str| Rank::of(unpacked(name));
+    for baseline in Vec::from_iter(all.iter().copied().filter(|name| rank(name).is_baseline && !files.contains(name))) {
+        let is_not_later = |name: &&str| rank(name).compare(&rank(baseline)).is_some_and(|order| order.is_le());
+        if let Some(last) = files.iter().rposition(is_not_later) {
+            files.insert(last + 1, baseline);
+        }
+    }
+    // Repeatable files go by their description, in whichever folder they lie.
+    let first = files.iter().position(|name| rank(name).repeats).unwrap_or(files.len());
+    files[first..].sort_by_key(|name| own_name(name).trim_end_matches(".sql").replace('_', " "));
+    files
 }
 
 /// The files that count versions. Of several such series the one counts whose names begin with the version, in the folder itself.
@@ -110,7 +137,12 @@ mod tests {
         for (names, expected) in [
             ("V10__c.sql R__v.sql V2__b.SQL U2__b.sql README.md", "V2__b.SQL V10__c.sql R__v.sql |"),
             ("b/V1__a.sql a/V2__b.sql.gz afterMigrate.sql", "b/V1__a.sql a/V2__b.sql.gz | afterMigrate.sql"),
-            ("B2__all.sql V1__a.sql V3__b.sql", "V1__a.sql V3__b.sql | B2__all.sql"),
+            ("B2__all.sql V1__a.sql V3__b.sql", "V1__a.sql B2__all.sql V3__b.sql |"),
+            ("V1__a.sql V3_x.sql v4__y.sql V5.sql", "V1__a.sql V5.sql | V3_x.sql v4__y.sql"),
+            (
+                "V1__a.sql procs/R__20_report.sql views/R__10_base.sql",
+                "V1__a.sql views/R__10_base.sql procs/R__20_report.sql |",
+            ),
             ("2_b.up.sql 1_a.down.sql 1_a.up.sql schema-2.sql", "1_a.up.sql 2_b.up.sql | schema-2.sql"),
             ("20_b/up.sql 20_b/down.sql 3_a/up.sql", "3_a/up.sql 20_b/up.sql |"),
             ("1.1/b.sql 1.1/a.sql 1.0/z.sql", "1.0/z.sql 1.1/a.sql 1.1/b.sql |"),

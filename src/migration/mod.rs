@@ -3,6 +3,7 @@
 //!
 //! `docs/migrations.md` lists the frameworks.
 
+mod changesets;
 mod folder;
 mod for_tests;
 mod framework;
@@ -22,10 +23,12 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+pub(crate) use self::changesets::CHANGESET_MARK;
 pub(crate) use self::folder::{Folder, name_of};
 pub(crate) use self::for_tests::for_tests;
 use self::framework::layout::{self, Layout, Section};
 use self::framework::lines::{self, Line};
+pub(crate) use self::framework::own_tables::{VERSION_TABLES, is_framework_table, repair_step};
 use self::framework::placeholder::{Placeholders, Scene};
 pub use self::framework::{Evidence, Framework, Reading};
 use self::framework::{flyway, liquibase, marks};
@@ -36,7 +39,7 @@ pub use self::statements::{Cause, FileSummary, Obstacle};
 pub use self::system::Signs;
 pub(crate) use self::system::named_for;
 use self::template::Template;
-pub use self::text::{FileId, Run, Runs, Text};
+pub use self::text::{Changeset, FileId, Run, Runs, Text};
 pub use self::variants::replaced;
 use crate::sql::{self, Dialect};
 pub use history_system::Shown;

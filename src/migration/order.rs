@@ -164,6 +164,7 @@ pub(crate) struct Rank {
 impl Rank {
     /// `name` is the path within the folder.
     pub(crate) fn of(name: &str) -> Self {
+        let name = name.split_once(super::CHANGESET_MARK).map_or(name, |(file, _)| file);
         let FileOrder { history, versions, again, baseline, back, .. } = FileOrder::of(&in_folder(name));
         Self { history, versions, repeats: again, is_baseline: baseline, is_down: back }
     }
@@ -172,6 +173,11 @@ impl Rank {
     pub(crate) fn compare(&self, other: &Self) -> Option<std::cmp::Ordering> {
         let count_alike = self.history.is_some() && self.history == other.history && !self.repeats && !other.repeats;
         count_alike.then(|| self.versions.cmp(&other.versions))
+    }
+
+    /// The last part of its version, as a framework's version table has it: `7`, or `1.2`.
+    pub(crate) fn version(&self) -> Option<&[u128]> {
+        self.versions.iter().rfind(|part| !part.is_empty()).map(Vec::as_slice)
     }
 
     /// Whether both have one version that only one file may have. A folder that is a version may hold several files.

@@ -1,6 +1,7 @@
 //! A text that is to be planned, and what is known of it beside its bytes.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 
 use sha2::{Digest, Sha256};
@@ -25,6 +26,17 @@ pub struct Text {
     pub runs: BTreeMap<usize, Runs>,
     /// The offsets of the statements that are passed over, because an earlier run has applied them.
     pub passed: BTreeSet<usize>,
+    /// For a Liquibase changelog: the one changeset that this text stands for.
+    pub changeset: Option<Changeset>,
+}
+
+/// A changeset of a Liquibase changelog. It is recorded like a file of its own.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Changeset {
+    /// Where it stands in the changelog's text.
+    pub(super) range: Range<usize>,
+    pub(crate) runs_always: bool,
+    pub(crate) runs_on_change: bool,
 }
 
 impl Text {
@@ -39,6 +51,7 @@ impl Text {
             databases: Vec::new(),
             runs: BTreeMap::new(),
             passed: BTreeSet::new(),
+            changeset: None,
         }
     }
 
@@ -53,11 +66,29 @@ impl Text {
         mut visit: impl FnMut(&Statement<'_>) -> Result<(), Unreadable>,
     ) -> Result<FileSummary, Unreadable> {
         let source = Source::new(&self.bytes);
+        let is_meant =
+            |at: &usize| !self.passed.contains(at) && self.changeset.as_ref().is_none_or(|it| it.range.contains(at));
         MigrationFile { path: &self.name, text: source.text(), invalid: source.invalid(), reading: &self.reading }.each(
             way,
             dialect,
-            |statement| if self.passed.contains(&statement.offset) { Ok(()) } else { visit(statement) },
+            |statement| if is_meant(&statement.offset) { visit(statement) } else { Ok(()) },
         )
+    }
+
+    /// Whether its framework sorts names as text, so that `20240315_a` comes after `20230101120000_b`: Prisma and dbmate do.
+    pub(crate) fn is_ordered_by_name(&self) -> bool {
+        let has_mark = || memchr::memmem::find(&self.bytes, b"-- migrate:up").is_some();
+        self.name.ends_with("/migration.sql")
+            || self.reading.framework.map_or_else(has_mark, |it| it == super::Framework::Dbmate)
+    }
+
+    /// Lets the checksum of a repeatable file depend on the placeholders that it uses, so that it runs again when one changes.
+    pub(crate) fn count_placeholders(&mut self) {
+        let Some(id) = self.id.as_mut().filter(|id| super::Rank::of(&id.name).repeats) else { return };
+        let text = Source::new(&self.bytes).text().to_owned();
+        let filled =
+            self.reading.values.iter().fold(text, |text, (name, value)| text.replace(&format!("${{{name}}}"), value));
+        *id = FileId::new(id.name.clone(), filled.as_bytes());
     }
 
     /// Whether Flyway's settings for it say that it is not to run.

@@ -10,6 +10,7 @@ mod execution;
 pub mod facts;
 pub mod files;
 mod method;
+mod new_tables;
 mod passing;
 mod policy;
 mod privileges;
@@ -73,6 +74,7 @@ pub(crate) use method::swaps::CHANGE_TOGETHER;
 pub(crate) use method::temporary_names::{
     GUARD_PREFIX, KEPT_MIRROR_PREFIX, KEPT_TABLE_PREFIX, OLD_TABLE_PREFIX, OWN_SESSION, SHADOW_TABLE_PREFIX,
 };
+pub(crate) use new_tables::{NewTables, TINY_ROWS};
 pub(crate) use passing::obstacle_to_passing;
 pub(crate) use policy::ONE_TRANSACTION;
 pub use policy::{AfterDrainTimeout, Policy, Strategy, VerifyRows};

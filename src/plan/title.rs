@@ -21,7 +21,8 @@ impl Plan {
                 (verb.unwrap_or("DML").to_uppercase(), statement.effect.tables.first().map(ToString::to_string))
             } else {
                 let object = tree.objects.first().map(|name| name.qualified(statement.source.database.as_deref()));
-                (tree.kind.name().replace('_', " ").to_uppercase(), object)
+                // Under ANSI_QUOTES the name is not found in the plan's dialect.
+                (tree.kind.name().replace('_', " ").to_uppercase(), object.or_else(|| statement.effect.object.clone()))
             };
             let part = [Some(kind), object].into_iter().flatten().collect::<Vec<_>>().join(" ");
             match parts.iter_mut().find(|(known, _)| *known == part) {

@@ -140,6 +140,9 @@ pub struct StatementEffect {
     /// The tables to which the foreign keys of its table refer afterwards.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub parents: Vec<TableName>,
+    /// The columns whose texts it parses into another type. A revert writes them in the server's spelling.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub parses_texts: Vec<String>,
     /// One entry a clause, in order: `{"op": "add_column", "name": "n"}`.
     pub operations: Vec<ClauseSummary>,
     /// The privileges that the statement needs.

@@ -421,7 +421,15 @@ fn revertible(plan: &Plan) -> String {
     if let Some(time) = plan.policy.keep_old.filter(|_| stay.is_empty() && !swapped_back.is_empty()) {
         return format!("`schema revert` can swap the old table back for {}.", seconds(time.as_secs_f64()));
     }
+    let parsed =
+        Vec::from_iter(plan.statements.iter().flat_map(|it| &it.effect.parses_texts).map(|name| printable(name)));
     match (stay.as_slice(), kept) {
+        ([], None) if !parsed.is_empty() => {
+            format!(
+                "`schema revert` can take it back, but writes the texts of `{}` in the server's spelling.",
+                parsed.join("`, `")
+            )
+        }
         ([], None) => "`schema revert` can take it back, until its tables are changed again.".to_owned(),
         ([], Some(until)) => format!("`schema revert` can take it back until {}.", printable(until)),
         ([only], _) => format!("`schema revert` cannot take back statement {only}."),

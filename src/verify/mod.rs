@@ -17,5 +17,5 @@ pub use compare::{Comparison, Difference, Repair, compare};
 pub use definition::{Definition, Object, ObjectKind, SchemaSnapshot};
 pub use leftover::Leftover;
 pub use scope::Scope;
-pub(crate) use scope::{SCRATCH_PREFIX, SYSTEM_DATABASES};
+pub(crate) use scope::{SCRATCH_PREFIX, SYSTEM_DATABASES, matches};
 pub(crate) use table_options::is_sequence;

@@ -59,7 +59,7 @@ impl Scope {
 }
 
 /// Whether a name fits a pattern with `*` (any characters) and `?` (one character).
-fn matches(pattern: &str, name: &str) -> bool {
+pub(crate) fn matches(pattern: &str, name: &str) -> bool {
     let (pattern, name): (Vec<char>, Vec<char>) = (pattern.chars().collect(), name.chars().collect());
     let (mut p, mut n, mut star) = (0, 0, None);
     while n < name.len() {

@@ -3,7 +3,9 @@
 
 use std::io;
 
-use super::tls::Encryption;
+use sha1::{Digest, Sha1};
+
+use super::tls::{Encryption, TlsOffer};
 use super::{Message, Wire, packets};
 use crate::server_error;
 
@@ -30,6 +32,37 @@ pub(crate) struct Greeting {
     pub(crate) version: String,
     /// Its number for this session.
     pub(crate) thread: u32,
+    /// The random bytes with which a client scrambles its password.
+    challenge: Vec<u8>,
+}
+
+/// What a client has sent for its password under `mysql_native_password`. A guess can be checked against it.
+#[derive(Clone)]
+pub(crate) struct PasswordProof {
+    challenge: Vec<u8>,
+    response: Vec<u8>,
+}
+
+impl std::fmt::Debug for PasswordProof {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("PasswordProof")
+    }
+}
+
+impl PasswordProof {
+    /// Reads the response in a client's login. `None` if it is not one of that plugin.
+    fn of(login: &[u8], greeting: &Greeting) -> Option<Self> {
+        let user = login.get(32..)?;
+        let (length, rest) = user[user.iter().position(|byte| *byte == 0)? + 1..].split_first()?;
+        let response = rest.get(..usize::from(*length)).filter(|response| matches!(response.len(), 0 | 20))?;
+        Some(Self { challenge: greeting.challenge.clone(), response: response.to_vec() })
+    }
+
+    pub(crate) fn is_of(&self, password: &str) -> bool {
+        let hash = Sha1::digest(password);
+        let mask = Sha1::new().chain_update(&self.challenge).chain_update(Sha1::digest(hash)).finalize();
+        hash.iter().zip(mask).map(|(byte, mask)| byte ^ mask).eq(self.response.iter().copied())
+    }
 }
 
 /// Why a login was not passed on, although the node has not refused it.
@@ -75,7 +108,7 @@ pub(crate) struct Agreed {
 }
 
 /// Reads a greeting, and takes out of it what cannot be relayed. `None` where it is none, but an error.
-fn narrow(payload: &mut [u8]) -> Option<Greeting> {
+fn narrow(payload: &mut [u8], offers_tls: bool) -> Option<Greeting> {
     if payload.first() != Some(&10) {
         return None;
     }
@@ -88,9 +121,11 @@ fn narrow(payload: &mut [u8]) -> Option<Greeting> {
     let more = high + 2 + 1 + 6;
     let encrypts = u32::from(*payload.get(low + 1)?) << 8 & TLS != 0;
     clear(payload, low, COMPRESS | TLS, 2)?;
+    payload[low + 1] |= u8::from(offers_tls) << 3;
     clear(payload, high, ZSTD >> 16, 2)?;
     clear(payload, more, KEPT_COLUMNS | SEVERAL_COMMANDS, 4)?;
-    Some(Greeting { encrypts, version, thread })
+    let challenge = [payload.get(end + 5..end + 13)?, payload.get(more + 4..more + 16).unwrap_or_default()].concat();
+    Some(Greeting { encrypts, version, thread, challenge })
 }
 
 fn clear(payload: &mut [u8], at: usize, bits: u32, width: usize) -> Option<()> {
@@ -105,10 +140,7 @@ fn agreed(payload: &[u8]) -> Result<Agreed, &'static str> {
         return Err("The login could not be read.");
     };
     if flags & TLS != 0 {
-        return Err(
-            "This endpoint has no TLS, because it listens only on this machine. Connect without it, for example with \
-             `--skip-ssl` or `ssl-mode=DISABLED`.",
-        );
+        return Err("The login asks for TLS, which was not offered.");
     }
     if flags & (COMPRESS | ZSTD) != 0 {
         return Err("This endpoint has no compression, because it listens only on this machine. Connect without it.");
@@ -127,28 +159,42 @@ fn agreed(payload: &[u8]) -> Result<Agreed, &'static str> {
 /// How a login ended.
 pub(crate) enum Login {
     /// The node has accepted the client.
-    Accepted(Greeting, Agreed),
+    Accepted(Greeting, Agreed, Option<PasswordProof>),
     /// It has not; the client knows why.
     Refused,
     /// It was not passed on, and the client knows it.
     Stopped(LoginRefusal),
 }
 
-/// Passes a login through.
-pub(crate) async fn log_in(client: &mut Wire, node: &mut Wire, encryption: &Encryption) -> io::Result<Login> {
+/// Passes a login through. With `offer`, the client may encrypt its own part of the way.
+pub(crate) async fn log_in(
+    client: &mut Wire,
+    node: &mut Wire,
+    encryption: &Encryption,
+    offer: Option<&TlsOffer>,
+) -> io::Result<Login> {
     let mut first = node.message().await?;
-    let Some(greeting) = narrow(&mut first.payload) else {
+    let Some(greeting) = narrow(&mut first.payload, offer.is_some()) else {
         client.send(&first.packets()).await?;
         return Ok(Login::Refused);
     };
     client.send(&first.packets()).await?;
     let mut login = client.message().await?;
+    let wants_tls = login.payload.get(1).is_some_and(|flags| u32::from(*flags) << 8 & TLS != 0);
+    // The client's wish to encrypt is a packet that the node does not hear.
+    let mut unheard = 0;
+    if let Some(offer) = offer.filter(|_| wants_tls) {
+        client.accept_encryption(offer).await?;
+        (login, unheard) = (client.message().await?, 1);
+        clear(&mut login.payload, 0, TLS, 2);
+        login.number = login.number.wrapping_sub(unheard);
+    }
     let (agreed, ahead) = match begin(&mut login, node, encryption, &greeting).await? {
         Ok(begun) => begun,
         Err(refusal) => {
             client
                 .send(&error(
-                    login.number.wrapping_add(1),
+                    login.number.wrapping_add(1 + unheard),
                     server_error::HANDSHAKE_ERROR,
                     "08S01",
                     &refusal.to_string(),
@@ -158,8 +204,10 @@ pub(crate) async fn log_in(client: &mut Wire, node: &mut Wire, encryption: &Encr
         }
     };
     node.send(&packets(login.number.wrapping_add(ahead), &login.payload)).await?;
-    Ok(match converse(client, node, ahead, encryption.proven).await? {
-        Ok(true) => Login::Accepted(greeting, agreed),
+    // After a change of plugin the response in the login is not the one that counts.
+    let proof = if node.peek().await? == Some(0x00) { PasswordProof::of(&login.payload, &greeting) } else { None };
+    Ok(match converse(client, node, ahead.wrapping_sub(unheard), encryption.proven).await? {
+        Ok(true) => Login::Accepted(greeting, agreed, proof),
         Ok(false) => Login::Refused,
         Err(refusal) => Login::Stopped(refusal),
     })
@@ -170,7 +218,7 @@ pub(crate) async fn log_in_like(server: &mut Wire, agreed: &Agreed, user: &str) 
     const WITH_DATABASE: u32 = 0x08;
     const ATTRIBUTES: u32 = 0x10_0000;
     let refused = || io::Error::other("the server has refused the login");
-    let greeting = narrow(&mut server.message().await?.payload).ok_or_else(refused)?;
+    let greeting = narrow(&mut server.message().await?.payload, false).ok_or_else(refused)?;
     let mut head = agreed.head;
     clear(&mut head, 0, WITH_DATABASE | ATTRIBUTES, 4);
     server.send(&packets(1, &[&head, user.as_bytes(), b"\0\0mysql_native_password\0"].concat())).await?;
@@ -271,12 +319,12 @@ mod tests {
     fn the_greeting_offers_what_can_be_relayed() {
         let before = greeting();
         let mut after = before.clone();
-        let greeting = narrow(&mut after).unwrap();
+        let greeting = narrow(&mut after, false).unwrap();
         assert_eq!((greeting.version.as_str(), greeting.thread), ("5.5.5-10.11.19-MariaDB", 42));
         assert!(greeting.encrypts);
         let changed: Vec<(u8, u8)> = before.iter().zip(&after).filter(|(a, b)| a != b).map(|(a, b)| (*a, *b)).collect();
         assert_eq!(changed, [(0xFE, 0xDE), (0xFF, 0xF7), (0x1D, 0x0D)]);
-        assert!(narrow(&mut [0xFF, 0x10, 4, b'T']).is_none(), "too many connections");
+        assert!(narrow(&mut [0xFF, 0x10, 4, b'T'], false).is_none(), "too many connections");
     }
 
     #[tokio::test]
@@ -294,7 +342,7 @@ mod tests {
     #[test]
     fn a_client_that_demands_what_cannot_be_relayed_is_reported() {
         let login = |flags: u32| [&flags.to_le_bytes()[..], &[0; 28]].concat();
-        assert!(agreed(&login(TLS | 1)).unwrap_err().contains("--skip-ssl"));
+        assert!(agreed(&login(TLS | 1)).unwrap_err().contains("TLS"));
         assert!(agreed(&login(COMPRESS)).unwrap_err().contains("compression"));
         let agreed = agreed(&login(MULTI_STATEMENTS | SHORT_ANSWERS)).unwrap();
         assert!(agreed.several && agreed.short);

@@ -7,15 +7,15 @@ mod tls;
 use std::io;
 
 use nix::sys::socket::{setsockopt, sockopt};
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, copy, split};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, copy, join, split};
 use tokio::net::{TcpStream, UnixStream};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::pki_types::ServerName;
 
 use crate::config::Address;
-pub(crate) use login::{Agreed, Greeting, Login, converse, error, log_in, log_in_like};
+pub(crate) use login::{Agreed, Greeting, Login, PasswordProof, converse, error, log_in, log_in_like};
 pub(crate) use password_guard::connect;
-pub(crate) use tls::Encryption;
+pub(crate) use tls::{Encryption, TlsOffer};
 
 /// The longest payload of one packet; what is longer goes on in the next one.
 pub(crate) const LONGEST: usize = 0xFF_FFFF;
@@ -112,6 +112,23 @@ impl Wire {
         let plain = std::mem::replace(&mut self.socket, Box::new(tokio::io::empty()));
         self.socket = Box::new(connector.connect(name, plain).await?);
         Ok(())
+    }
+
+    /// Answers a client's TLS handshake, whose first bytes may have been read already.
+    async fn accept_encryption(&mut self, offer: &TlsOffer) -> io::Result<()> {
+        let early = io::Cursor::new(self.unread().to_vec());
+        self.take(self.unread().len());
+        let (read, write) = split(std::mem::replace(&mut self.socket, Box::new(tokio::io::empty())));
+        self.socket = Box::new(offer.acceptor.accept(join(early.chain(read), write)).await?);
+        Ok(())
+    }
+
+    /// Waits for the next packet, and returns its first byte without taking it.
+    async fn peek(&mut self) -> io::Result<Option<u8>> {
+        while read_head(self.unread()).is_none_or(|(length, _)| length > 0 && self.unread().len() == HEAD) {
+            self.fill().await?;
+        }
+        Ok(self.unread().get(HEAD).copied())
     }
 
     /// What has arrived and was not taken.

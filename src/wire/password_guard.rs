@@ -25,7 +25,7 @@ pub(crate) async fn connect(opts: Opts, address: &Address, encryption: &Encrypti
     let conn = Conn::new(OptsBuilder::from_opts(opts).socket(Some(name)));
     let pass = async {
         let mut client = Wire::new(own(&listener).await?);
-        let login = log_in(&mut client, &mut node, encryption).await?;
+        let login = log_in(&mut client, &mut node, encryption, None).await?;
         if let Login::Accepted(..) = login {
             // Ends with either side.
             tokio::spawn(client.join(node));

@@ -1,17 +1,17 @@
-//! Encryption of the way to a node, as the settings have it.
+//! Encryption of the way to a node, as the settings have it, and of the way from a client to the endpoint.
 
 use std::io;
 use std::sync::Arc;
 
-use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::client::WebPkiServerVerifier;
 use tokio_rustls::rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use tokio_rustls::rustls::crypto::{CryptoProvider, ring, verify_tls12_signature, verify_tls13_signature};
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use tokio_rustls::rustls::{
-    CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme,
+    CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, ServerConfig, SignatureScheme,
 };
+use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use crate::config::{Address, Tls, TlsMode};
 
@@ -77,6 +77,26 @@ impl Encryption {
     /// What encrypts, and the name that the node's certificate is for.
     pub(crate) fn wanted(&self) -> Option<(&TlsConnector, ServerName<'static>)> {
         Some((self.connector.as_ref()?, self.name.clone()))
+    }
+}
+
+/// TLS for clients of the endpoint. Drivers built on Connector/C 3.4 demand it, and take any certificate on loopback.
+#[derive(Clone)]
+pub(crate) struct TlsOffer {
+    pub(super) acceptor: TlsAcceptor,
+}
+
+impl TlsOffer {
+    /// With a new key that stays in this process.
+    pub(crate) fn self_signed() -> io::Result<Self> {
+        let names = ["localhost", "127.0.0.1", "::1"].map(String::from);
+        let made = rcgen::generate_simple_self_signed(names).map_err(io::Error::other)?;
+        let key = PrivateKeyDer::Pkcs8(made.signing_key.serialize_der().into());
+        let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
+            .with_safe_default_protocol_versions()
+            .and_then(|builder| builder.with_no_client_auth().with_single_cert(vec![made.cert.der().clone()], key))
+            .map_err(io::Error::other)?;
+        Ok(Self { acceptor: TlsAcceptor::from(Arc::new(config)) })
     }
 }
 

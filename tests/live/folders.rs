@@ -16,6 +16,9 @@ pub fn tests() -> Vec<Trial> {
     vec![
         trial("folders::each_file_runs_once", each_file_runs_once),
         trial("folders::what_needs_a_word_is_refused", what_needs_a_word_is_refused),
+        trial("folders::the_listing_explains_each_file", the_listing_explains_each_file),
+        trial("folders::a_database_is_taken_over", a_database_is_taken_over),
+        trial("folders::a_changelog_grows", a_changelog_grows),
         trial("folders::a_named_file_that_has_run_is_named", a_named_file_that_has_run_is_named),
         trial("folders::an_aborted_run_records_what_stays", an_aborted_run_records_what_stays),
         trial("folders::killed_at_twenty_moments", killed_at_twenty_moments),
@@ -141,6 +144,70 @@ async fn what_needs_a_word_is_refused() -> Result<(), Error> {
     folder.apply(&sandbox, &["--accept", "start-over"]).expect_code(0);
     assert_eq!(credit(&sandbox).await?, "220");
     assert_says(&schema(&sandbox, &["apply", folder.path()]).expect_code(2), &["--database"]);
+    Ok(())
+}
+
+/// Each file with its state, as `schema migrations` has them.
+fn listing(sandbox: &Sandbox, folder: &Folder) -> String {
+    let ran = in_shop(sandbox, &["migrations", folder.path(), "--format", "json"]).expect_code(0);
+    let listed: Value = serde_json::from_str(&ran.stdout).unwrap();
+    let line = |it: &Value| format!("{} {}", it["file"].as_str().unwrap(), it["state"].as_str().unwrap());
+    Vec::from_iter(listed["files"].as_array().unwrap().iter().map(line)).join(", ")
+}
+
+async fn the_listing_explains_each_file() -> Result<(), Error> {
+    let sandbox = shared().await;
+    database(&sandbox, "shop").await;
+    let folder = Folder::of(&[COUPONS, BONUS]);
+    folder.apply(&sandbox, &[]).expect_code(0);
+    folder.write(DOUBLE);
+    assert_eq!(listing(&sandbox, &folder), "V1__coupons.sql applied, V2__bonus.sql applied, V10__double.sql pending");
+    assert_says(&in_shop(&sandbox, &["migrations", folder.path()]), &["V2__bonus.sql applied 20", "UTC, run"]);
+
+    std::fs::remove_file(folder.write(BONUS)).unwrap();
+    folder.write(("V11__bonus.sql", BONUS.1));
+    let renumbered =
+        "V2__bonus.sql missing, V1__coupons.sql applied, V10__double.sql pending, V11__bonus.sql renumbered";
+    assert_eq!(listing(&sandbox, &folder), renumbered);
+    assert_says(&folder.apply(&sandbox, &[]).expect_code(3), &["V2__bonus.sql", "--accept renumbered-file"]);
+    folder.apply(&sandbox, &["--accept", "renumbered-file"]).expect_code(0);
+    assert_eq!(credit(&sandbox).await?, "220");
+
+    folder.write((DOUBLE.0, "DO 1"));
+    assert_eq!(listing(&sandbox, &folder), "V1__coupons.sql applied, V10__double.sql edited, V11__bonus.sql baseline");
+    Ok(())
+}
+
+async fn a_database_is_taken_over() -> Result<(), Error> {
+    let sandbox = shared().await;
+    database(&sandbox, "shop").await;
+    let (node, folder) = (&sandbox.nodes()[0], Folder::of(&[COUPONS, BONUS, DOUBLE]));
+    node.execute_in("shop", &format!("{}{}", COUPONS.1, BONUS.1)).await?;
+    assert_says(&folder.apply(&sandbox, &[]).expect_code(3), &["no record of any file", "--baseline"]);
+    let history = "CREATE TABLE flyway_schema_history (installed_rank INT PRIMARY KEY, version TEXT, type TEXT, script TEXT, success BOOL);
+        INSERT INTO flyway_schema_history VALUES (1, '1', 'BASELINE', '', 1), (2, '2', 'SQL', 'V2__bonus.sql', 0)";
+    node.execute_in("shop", history).await?;
+    assert_says(&folder.apply(&sandbox, &[]).expect_code(3), &["--take-over"]);
+    assert_says(&folder.apply(&sandbox, &["--take-over"]).expect_code(3), &["`2` as failed"]);
+    node.execute("UPDATE shop.flyway_schema_history SET success = 1").await?;
+    folder.apply(&sandbox, &["--take-over"]).expect_code(0);
+    folder.write(("V11__again.sql", "UPDATE coupon SET credit = credit + 1"));
+    folder.apply(&sandbox, &[]).expect_code(0);
+    assert_eq!(credit(&sandbox).await?, "221");
+    Ok(())
+}
+
+async fn a_changelog_grows() -> Result<(), Error> {
+    let sandbox = shared().await;
+    database(&sandbox, "shop").await;
+    let first = format!("--liquibase formatted sql\n--changeset a:1\n{}--changeset a:2\n{}", COUPONS.1, BONUS.1);
+    let folder = Folder::of(&[]);
+    let file = folder.write(("001_changelog.sql", &first));
+    in_shop(&sandbox, &["apply", &file]).expect_code(0);
+    folder.write(("001_changelog.sql", &format!("{first}--rollback DO 1;\n--changeset b:1\n{}", DOUBLE.1)));
+    in_shop(&sandbox, &["apply", &file]).expect_code(0);
+    assert_says(&folder.apply(&sandbox, &[]).expect_code(0), &["Nothing is pending."]);
+    assert_eq!(credit(&sandbox).await?, "220");
     Ok(())
 }
 

@@ -71,6 +71,7 @@ mod upgrade;
 mod uses;
 mod verify;
 mod verify_rows;
+mod wanted;
 mod ways_back;
 mod workload;
 
@@ -130,6 +131,7 @@ fn areas() -> Vec<Trial> {
         twin::tests(),
         verify::tests(),
         verify_rows::tests(),
+        wanted::tests(),
         ways_back::tests(),
         workload::tests(),
     ];

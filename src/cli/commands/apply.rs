@@ -36,6 +36,7 @@ Examples:
   schema apply --dry-run migration.sql
   schema apply --detach --window 'Mon-Fri 01:00-05:00 Europe/Berlin' migration.sql
   schema apply --databases 'shop_*' db/migrations
+  schema apply --database shop --to schema/
   schema apply --yes -e 'ALTER TABLE app.orders ADD COLUMN shipped DATETIME'
   schema apply --down --database app db/migrations/20260101_orders.sql
   schema apply --format ndjson --accept new-column-unused migration.sql")]
@@ -43,7 +44,7 @@ pub(crate) struct Args {
     #[command(flatten)]
     request: RequestArgs,
     /// Run a plan that `schema plan --out` has saved. It is refused when it has gone stale.
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["files", "execute", "method", "database", "databases", "once", "baseline", "check_timeout", "keep_dropped", "keep_old"])]
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["files", "execute", "to", "method", "database", "databases", "once", "baseline", "take_over", "check_timeout", "keep_dropped", "keep_old"])]
     plan: Option<PathBuf>,
     #[command(flatten)]
     run: RunArgs,
@@ -118,17 +119,26 @@ async fn prepare_and_run(args: &Args, global: &Global, view: &mut RunView) -> Re
     }
     args.request.adjust(&mut settings.policy);
     // A file that cannot be read is reported before anybody is asked for a password.
-    let wanted = match &args.plan {
+    let mut wanted = match &args.plan {
         Some(path) => PlanSource::Saved(Box::new(read_plan(path)?)),
         None => PlanSource::Planned(Box::new(args.request.request(true)?)),
     };
     if let PlanSource::Saved(saved) = &wanted {
         settings.policy.keep_old = saved.plan.policy.keep_old;
     }
-    if matches!(&wanted, PlanSource::Planned(request) if planner::only_comments(request)) {
+    let wanted_schema = args.request.wanted_schema()?;
+    if wanted_schema.is_none() && matches!(&wanted, PlanSource::Planned(request) if planner::only_comments(request)) {
         return Ok(Outcome::Idle("There are only comments: nothing is to be done."));
     }
     let connector = global.connect(&settings).await?;
+    if let (Some(folder), PlanSource::Planned(request)) = (&wanted_schema, &mut wanted) {
+        // In the middle of another run, a node's schema is neither the old nor the new one.
+        engine::may_begin_or_pass(&connector, &mut settings).await?;
+        args.request.lead_to(folder, request, &connector, &settings).await?;
+        if request.texts.is_empty() {
+            return Ok(Outcome::Idle("The schema is as the folder wants it."));
+        }
+    }
     connector.keep_sessions();
     let ended = plan_and_run(wanted, args, &connector, &mut settings, global, view).await;
     connector.close_kept_sessions().await;

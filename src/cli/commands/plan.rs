@@ -37,7 +37,7 @@ pub(crate) struct Args {
     #[command(flatten)]
     request: RequestArgs,
     /// Plan for a server of this version, without any cluster: 11.8, 10.11.19, or what SELECT VERSION() prints.
-    #[arg(long, value_name = "V", conflicts_with_all = ["databases", "once", "baseline"])]
+    #[arg(long, value_name = "V", conflicts_with_all = ["databases", "once", "baseline", "take_over", "to"])]
     server_version: Option<ServerVersion>,
     /// CREATE TABLE statements of the tables concerned, as `mariadb-dump --no-data` prints them.
     #[arg(long, value_name = "DUMP", requires = "server_version")]
@@ -139,8 +139,11 @@ async fn live(args: &Args, global: &Global) -> Result<(Planned, Option<OpenRun>)
         false => global.settings(&args.connection)?,
     };
     args.request.adjust(&mut settings.policy);
-    let request = args.request.request(false)?;
+    let (mut request, wanted_schema) = (args.request.request(false)?, args.request.wanted_schema()?);
     let connector = Connector::open(&settings).await?;
+    if let Some(folder) = &wanted_schema {
+        args.request.lead_to(folder, &mut request, &connector, &settings).await?;
+    }
     if args.calibrate {
         let costs = calibrate(&connector, &settings).await?;
         output::note(&report::plan::calibration(&costs));
@@ -171,7 +174,7 @@ fn offline(args: &Args, version: ServerVersion, global: &Global) -> Result<Plan,
         Some(dump) => read_dump(dump, &profile)?,
         None => Catalog::new(profile.settings.clone()),
     };
-    let database = args.request.database.as_deref();
+    let database = args.request.databases.database.as_deref();
     catalog.default_database = database.map(ToOwned::to_owned);
     let way = args.request.way();
     let before = catalog.clone();

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::unseen;
+use crate::cluster::OWN_DATABASE;
 use crate::cluster::{ClusterError, Rows, Session};
 use crate::plan::facts::{Activity, Blocker, Idle, Replica, Seen, Unseen};
 use crate::server_error;
@@ -150,7 +151,7 @@ pub(super) async fn signs(session: &mut Session) -> Result<Signs, ClusterError> 
 pub(super) const THREADS: &str =
     "SELECT id, user, host, db, command, time, state, LEFT(info, 1000) FROM information_schema.processlist";
 
-/// Reads the rows of [`THREADS`], all but our own. `ages` are those of transactions, by thread.
+/// Reads the rows of [`THREADS`], all but our own and the idle ones of this program. `ages` are those of transactions, by thread.
 fn parse_threads(rows: &Rows, own: u64, ages: &BTreeMap<u64, u64>) -> Result<Vec<Thread>, ClusterError> {
     let mut threads = Vec::new();
     for row in rows.iter() {
@@ -171,6 +172,10 @@ fn parse_threads(rows: &Rows, own: u64, ages: &BTreeMap<u64, u64>) -> Result<Vec
             transaction_seconds: ages.get(&id).copied(),
         });
     }
+    let own_user = rows.iter().find(|row| row.get(0).ok() == Some(own)).map(|row| row.get::<String>(1)).transpose()?;
+    let is_ours =
+        |thread: &Thread| Some(&thread.user) == own_user.as_ref() && thread.database.as_deref() == Some(OWN_DATABASE);
+    threads.retain(|thread| !(is_ours(thread) && thread.command == "Sleep" && thread.transaction_seconds.is_none()));
     Ok(threads)
 }
 

@@ -24,6 +24,7 @@ pub(crate) use nested_runs::WITHIN;
 pub(crate) use passing::Passed;
 pub(crate) use requests::Heard;
 
+use super::connect::OWN_DATABASE;
 use super::lease::{Holder, LeaseRow};
 use super::{ClusterError, Connector, Node, Rows, Session, quote_name, quote_text};
 use crate::run::{RunKind, RunState};
@@ -209,7 +210,7 @@ impl Journal {
 
     /// A session, and whether the node has `read_only`. `None` where the node is not in service.
     async fn connect_to(&self, node: &Node) -> Result<Option<(Session, bool)>, ClusterError> {
-        let mut session = self.connector.session(node).await?;
+        let mut session = self.connector.session_with(node, &format!("; USE {OWN_DATABASE}")).await?;
         let ready = session
             .query(
                 "SELECT COUNT(*) = 2 FROM information_schema.GLOBAL_STATUS WHERE (VARIABLE_NAME = 'WSREP_READY' AND \

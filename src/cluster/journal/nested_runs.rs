@@ -92,12 +92,11 @@ impl Journal {
         self.session().await?.query(&sql).await.map(drop)
     }
 
-    /// The newest runs of a kind with that title, newest first.
-    ///
-    /// # Errors
-    /// When no node can be asked.
-    pub async fn like(&mut self, kind: RunKind, title: &str, limit: u32) -> Result<Vec<RunRow>, ClusterError> {
-        self.runs(limit, &format!("AND title = {}", quote_text(title)), Some(kind)).await
+    /// The last runs of `migrate`, newest first, without those that have ended with no change and no effect on earlier ones.
+    pub(crate) async fn starts_of_migrate(&mut self, limit: u32) -> Result<Vec<RunRow>, ClusterError> {
+        let filter =
+            "AND (IFNULL(JSON_LENGTH(summary, '$.databases'), 1) > 0 OR summary LIKE '%\"changes_memory\":true%')";
+        self.runs(limit, filter, Some(RunKind::Migrate)).await
     }
 }
 

@@ -19,6 +19,7 @@ mod repair;
 mod rollback;
 mod sides;
 mod signal;
+mod table_diff;
 mod tables;
 #[cfg(test)]
 mod tests;
@@ -30,6 +31,7 @@ pub use preparation::Preparation;
 pub use rejected_writes::{Rejection, Writes};
 pub use repair::repair_table;
 pub use rollback::{Rollback, rollback};
+pub(crate) use table_diff::TableDiff;
 
 use super::ast::{Body, CreateSource, Kind, Operation, Statement};
 use super::model::{Applied, Table};

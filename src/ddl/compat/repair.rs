@@ -10,11 +10,7 @@ use crate::sql::{Dialect, ServerVersion, quote_name};
 /// The statements that lead from `have` to `want`, both as SHOW CREATE TABLE prints them. They are played on the model first: `None`
 /// where they would not end in `want`, or where a definition is not understood.
 pub fn repair_table(have: &str, want: &str) -> Option<Vec<String>> {
-    // A server that prints no collation has the defaults of 10.11. The newest grammar reads what all servers print.
-    let settings = Settings {
-        dialect: Dialect::new(ServerVersion::new(11, 8, 99)),
-        ..Settings::of(ServerVersion::new(10, 11, 0))
-    };
+    let settings = printing_settings();
     let ((mut have, had_partitions), (want, partitions)) = (read(have, &settings)?, read(want, &settings)?);
     let want = want.numbered_as(&have);
     let head = format!("ALTER TABLE {}", qualified(have.database.as_deref(), &have.name));
@@ -50,8 +46,14 @@ pub fn repair_table(have: &str, want: &str) -> Option<Vec<String>> {
     (as_shown(&after).same_outline(&want) && !statements.is_empty()).then_some(statements)
 }
 
+/// The settings under which to read what any server prints.
+pub(super) fn printing_settings() -> Settings {
+    // A server that prints no collation has the defaults of 10.11. The newest grammar reads what all servers print.
+    Settings { dialect: Dialect::new(ServerVersion::new(11, 8, 99)), ..Settings::of(ServerVersion::new(10, 11, 0)) }
+}
+
 /// A table, and apart from it the text of its PARTITION BY.
-fn read<'t>(text: &'t str, settings: &Settings) -> Option<(Table, Option<&'t str>)> {
+pub(super) fn read<'t>(text: &'t str, settings: &Settings) -> Option<(Table, Option<&'t str>)> {
     let statement = parse(text, settings.dialect);
     let Body::CreateTable(create) = &statement.body else { return None };
     let table = Catalog::new(settings.clone()).apply(&statement, text, None).after.filter(|table| !table.incomplete)?;

@@ -90,7 +90,7 @@ impl Columns {
         Arc::unwrap_or_clone(self.0.remove(index))
     }
 
-    pub(super) fn retain(&mut self, stays: impl Fn(&Column) -> bool) {
+    pub(crate) fn retain(&mut self, stays: impl Fn(&Column) -> bool) {
         self.0.retain(|column| stays(column));
     }
 }

@@ -14,7 +14,7 @@ use pump::pump;
 use writes::Writes;
 
 use super::backend::{BackendConnection, Reply};
-use super::classify::{Intent, Prepared, PreparedText, classify};
+use super::classify::{Intent, Prepared, PreparedText, classify, without_socket};
 use super::response::{Form, Kind, MORE_RESULTS, Response};
 use super::{Change, EndpointState, Lock, Registration, Request, Waiting, dry_run};
 use crate::ddl::ast::ObjectName;
@@ -52,6 +52,8 @@ mod command {
 
 const FILE_BESIDE: &str = "LOAD DATA LOCAL stands in one command with a schema change or a large change of rows. Nothing was run. Send it alone.";
 const FOR_ONE_NODE: &str = "Only one node would run what stands in a comment /*!99997 .. */. Leave it out.";
+const CLIENT_GONE: &str = "The tool has closed its connection during a change, perhaps at a timeout of its own. The change is \
+    finished all the same, and the tool's next start passes over it.";
 
 /// One client and its session with the node.
 struct Client {
@@ -93,9 +95,9 @@ pub(super) async fn serve(wire: Wire, shared: EndpointState) -> io::Result<()> {
             return wire.send(&error(0, server_error::CONNECTION_FAILED, "HY000", &text)).await;
         }
     };
-    let Login::Accepted(greeting, agreed) = log_in(&mut wire, &mut node, &shared.encryption).await? else {
-        return Ok(());
-    };
+    let login = log_in(&mut wire, &mut node, &shared.encryption, Some(&shared.tls_offer)).await?;
+    let Login::Accepted(greeting, agreed, proof) = login else { return Ok(()) };
+    shared.note_password(proof);
     let Greeting { version, thread, .. } = greeting;
     let mut backend = BackendConnection::new(node, agreed, thread);
     // Nothing that the client cannot have asked itself.
@@ -293,6 +295,15 @@ impl Client {
         };
         let has_file = parts.iter().any(|(part, _)| asks_for_file(part.text));
         let is_recorded = !has_file && parts.iter().any(|(_, asked)| self.is_recorded(asked));
+        if let [(part, asked)] = &parts[..] {
+            if has_file && !suspect {
+                return self.load_file(message, part.text, asked).await;
+            }
+            if let Some(query) = without_socket(part.text, self.dialect) {
+                let message = Message { number: 0, payload: [&[command::QUERY], query.as_bytes()].concat() };
+                return self.pass(&message, Kind::Results).await;
+            }
+        }
         let passes = !looks_back && !suspect && !is_recorded && parts.iter().all(|(_, asked)| plain(asked));
         // If several statements may not be sent at once, the node reports that itself.
         if passes || (parts.len() > 1 && !several) {
@@ -313,6 +324,7 @@ impl Client {
             let mut reply = match self.done_before(expected.as_ref()).await? {
                 Some(reply) => reply,
                 None => {
+                    self.announce(expected.as_ref(), &asked).await;
                     let reply = self.run(&part, asked, &mut number).await?;
                     self.ran(expected, reply).await?
                 }
@@ -328,6 +340,21 @@ impl Client {
             }
         }
         Ok(())
+    }
+
+    /// Passes LOAD DATA LOCAL on, unless an earlier command has completed it.
+    async fn load_file(&mut self, message: &Message, text: &str, asked: &Intent) -> io::Result<()> {
+        let expected = self.expect(text, asked, &[]).await?;
+        if let Some(reply) = self.done_before(expected.as_ref()).await? {
+            return self.wire.send(&reply.counted_from(&mut message.next_number())).await;
+        }
+        self.announce(expected.as_ref(), asked).await;
+        self.follow(text, asked);
+        self.pass(message, Kind::Results).await?;
+        if !self.backend.lock().await.has_failed {
+            self.ran(expected, Reply::done()).await?;
+        }
+        self.after().await
     }
 
     /// Runs one statement whose answer is read here.
@@ -582,9 +609,15 @@ impl Client {
         if self.shared.requests.send(Request::Change(change)).is_err() {
             return Ok(closing());
         }
-        let mut next = Instant::now() + STILL_AT_IT;
+        let (mut next, mut is_there) = (Instant::now() + STILL_AT_IT, true);
         loop {
             tokio::select! {
+                heard = self.wire.fill(), if is_there && self.wire.unread().is_empty() => {
+                    is_there = heard.is_ok();
+                    if !is_there {
+                        tracing::warn!("{CLIENT_GONE}");
+                    }
+                }
                 answer = &mut answer => {
                     let mut backend = self.backend.lock().await;
                     if let Some(locks) = &self.locks {
@@ -598,7 +631,7 @@ impl Client {
                 }
                 () = sleep_until(next) => {
                     next = Instant::now() + STILL_AT_IT;
-                    if self.hears_progress {
+                    if self.hears_progress && is_there {
                         self.wire.send(&progress(*number)).await?;
                         *number = number.wrapping_add(1);
                     }
@@ -667,7 +700,11 @@ impl Client {
             return self.after().await;
         }
         let mut number = message.next_number();
-        let reply = match (self.done_before(expected.as_ref()).await?, &found) {
+        let done = self.done_before(expected.as_ref()).await?;
+        if done.is_none() {
+            self.announce(expected.as_ref(), &found).await;
+        }
+        let reply = match (done, &found) {
             (Some(reply), _) => reply,
             (None, Intent::Bulk(tables)) if is_bulk => {
                 let part = Part { text: &text, bytes: text.as_bytes() };

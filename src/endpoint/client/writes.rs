@@ -7,13 +7,14 @@ use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 use super::Client;
-use crate::dml::{self, SessionUse};
+use crate::ddl::ast::{Class, Kind};
+use crate::dml::{self, Change, Clauses, SessionUse, Verb};
 use crate::endpoint::backend::Reply;
 use crate::endpoint::classify::Intent;
-use crate::endpoint::replay::{Verdict, Write};
-use crate::endpoint::{Request, Waiting, digest};
+use crate::endpoint::replay::{Answer, Doubt, Place, Ran, Verdict, Write};
+use crate::endpoint::{Repetition, Request, Waiting, digest};
 use crate::server_error;
-use crate::sql::{self, Dialect, may_hold_secret};
+use crate::sql::{self, Dialect, TokenKind, may_hold_secret};
 
 /// How many row changes of one session are recorded one by one. Each costs a commit, which would double the time of a restore.
 const MOST: usize = 2_000;
@@ -43,6 +44,7 @@ pub(super) struct Writes {
 /// A row change that is about to run.
 pub(super) struct Expected {
     write: Write,
+    text: String,
     verdict: Verdict,
     /// How many row changes were pending before this one.
     after: usize,
@@ -68,24 +70,26 @@ impl Client {
                 }
             }
             Intent::Rollback => self.writes.pending.clear(),
-            Intent::Other | Intent::Set => self.shared.replay().note_read(tables_read(text, self.dialect)),
+            Intent::Other | Intent::Set => {
+                self.shared.note_query(text);
+                self.shared.replay().note_read(tables_read(text, self.dialect));
+            }
+            // It is unknown what of the transaction stays.
+            Intent::PartialRollback => {
+                self.writes.pending.iter_mut().for_each(|it| it.doubt = Some(Doubt::Unconfirmed))
+            }
             _ => {}
-        }
-        // It is unknown what of the transaction stays, so all of it runs again.
-        if matches!(asked, Intent::Call | Intent::PartialRollback) {
-            self.writes.pending.iter_mut().for_each(|write| write.digest = None);
         }
     }
 
-    /// Describes a row change whose answer can be given again. `values` are those of a prepared statement.
+    /// Describes a statement that may change rows, for its record. `values` are those of a prepared statement.
     pub(super) async fn expect(&mut self, text: &str, asked: &Intent, values: &[u8]) -> io::Result<Option<Expected>> {
-        if !matches!(asked, Intent::Rows | Intent::Bulk(_)) || self.writes.count >= MOST {
-            return Ok(None);
-        }
-        let Some(change) = dml::change(text, self.dialect).filter(|_| leaves_only_rows(text, self.dialect)) else {
+        let Some(inner) = self.row_change_in(text, asked).await?.filter(|_| self.writes.count < MOST) else {
             return Ok(None);
         };
-        for (database, table) in &change.changed {
+        let change = dml::change(&inner, self.dialect);
+        let changed = change.as_ref().map(|change| change.changed.as_slice()).unwrap_or_default();
+        for (database, table) in changed {
             if self.may_have_temporary_tables && self.is_temporary_table(database.as_deref(), table).await? {
                 return Ok(None);
             }
@@ -95,53 +99,107 @@ impl Client {
         self.writes.by_engine = false;
         let database = self.database().await?;
         // A password can be guessed from its digest.
-        let digest = digest(text, self.dialect, if may_hold_secret(text) { &[] } else { values });
+        let digest = digest(&inner, self.dialect, if may_hold_secret(&inner) { &[] } else { values });
         let verdict = self.shared.replay().verdict(&database, &digest);
-        let tables = change.changed.into_iter().map(|(_, table)| table.to_lowercase()).collect();
-        let sql = values.is_empty().then(|| text.to_owned());
-        let write = Write { database, tables, digest: Some(digest), rows: 0, id: 0, sql };
-        Ok(Some(Expected { write, verdict, after: self.writes.pending.len() }))
+        let doubt = match () {
+            () if self.writes.count == MOST => Some(Doubt::LastRecorded),
+            () if sets_variables(&inner, asked, self.dialect) => Some(Doubt::NeedsResult),
+            () => None,
+        };
+        let write = Write {
+            database,
+            tables: changed.iter().map(|(_, table)| table.to_lowercase()).collect(),
+            digest: Some(digest),
+            reads_rows: change.as_ref().is_none_or(|change| reads_rows(&inner, change, self.dialect)),
+            doubt,
+            sql: (values.is_empty() && change.is_some() && inner == text).then(|| text.to_owned()),
+            ..Write::default()
+        };
+        Ok(Some(Expected { write, text: inner, verdict, after: self.writes.pending.len() }))
     }
 
-    /// The answer that an earlier command got, where the row change must not run again.
+    /// The row change or CALL that a statement is, or that it executes.
+    async fn row_change_in(&mut self, text: &str, asked: &Intent) -> io::Result<Option<String>> {
+        let inner = match asked {
+            Intent::Rows | Intent::Bulk(_) | Intent::Call => Some(text.to_owned()),
+            Intent::Execute(name) => self.prepared.named(name).map(|prepared| prepared.text),
+            Intent::ExecuteText(of) => self.value(of).await?,
+            _ => None,
+        };
+        // `DO 0` is what conditional scripts execute in the place of a statement.
+        let changes_rows = |inner: &String| {
+            let kind = crate::ddl::parse(inner, self.dialect).kind;
+            kind == Kind::Call || kind.class() == Class::Dml && kind != Kind::Do
+        };
+        Ok(inner.filter(changes_rows))
+    }
+
+    /// The answer to a row change that must not run: the one that an earlier command got, or a refusal.
     pub(super) async fn done_before(&mut self, expected: Option<&Expected>) -> io::Result<Option<Reply>> {
-        match expected {
-            Some(Expected { write, verdict: Verdict::Done(place), .. }) => {
-                self.answer_again(write, *place).await.map(Some)
+        let Some(Expected { write, text, verdict, .. }) = expected else { return Ok(None) };
+        let place = match *verdict {
+            Verdict::Done(place) => place,
+            Verdict::InDoubt(place, doubt) => {
+                let (answer, answered) = oneshot::channel();
+                let repetition = Repetition { database: write.database.clone(), sql: text.clone(), place, doubt };
+                let _ = self.shared.requests.send(Request::Repeats(repetition, answer));
+                match answered.await.map_err(io::Error::other)? {
+                    Ok(Answer::PassOver) => place,
+                    Ok(Answer::RunAgain) => return Ok(None),
+                    Err(refusal) => return Ok(Some(refusal)),
+                }
             }
-            _ => Ok(None),
+            Verdict::New | Verdict::DoneIfRefused(_) => return Ok(None),
+        };
+        self.answer_again(write, place).await.map(Some)
+    }
+
+    /// Has the journal note what the next statement commits, so that a kill at that moment leaves a doubt and not a gap. Writes of
+    /// constants go without, because loops over rows consist of them.
+    pub(super) async fn announce(&mut self, expected: Option<&Expected>, asked: &Intent) {
+        let commits = match asked {
+            Intent::Commit | Intent::Change(_) => self.writes.pending.clone(),
+            _ if self.backend.lock().await.autocommits() => Vec::from_iter(expected.map(|it| it.write.clone())),
+            _ => return,
+        };
+        if commits.iter().any(|write| write.reads_rows) {
+            self.tell_engine(|waiting| Request::Commits(commits, waiting)).await;
         }
     }
 
     /// Notes how a row change has ended. Returns the answer for the client.
     pub(super) async fn ran(&mut self, expected: Option<Expected>, reply: Reply) -> io::Result<Reply> {
-        let Some(Expected { write, verdict, after }) = expected.filter(|_| !self.writes.by_engine) else {
-            return Ok(reply);
-        };
-        self.writes.pending.truncate(after);
-        let reply = match write.sql.as_ref().filter(|_| self.shared.throwaway.is_some()) {
+        let Some(Expected { write, verdict, after, .. }) = expected else { return Ok(reply) };
+        let reply = match write.sql.as_ref().filter(|_| self.shared.throwaway.is_some() && !self.writes.by_engine) {
             Some(sql) => self.backend.lock().await.without_parents(sql, reply).await?,
             None => reply,
         };
+        self.writes.pending.truncate(after);
         let is_repeating = self.shared.replay().is_repeating(&write.database);
         match (&reply.error, verdict) {
             (Some(error), Verdict::DoneIfRefused(place)) if is_repeating && OUTDATED.contains(&error.code) => {
                 return self.answer_again(&write, place).await;
             }
-            (Some(_), _) => {}
+            (Some(_), _) => self.tell_engine(|waiting| Request::Failed(write, waiting)).await,
             (None, _) => {
-                let (rows, id) = reply.counts();
-                self.writes.pending.push(Write { rows, id, ..write });
+                let digest = write.digest.as_deref().unwrap_or_default();
+                self.shared.replay().ran(&write.database, digest, verdict, Ran::Rows(&write.tables));
+                let ((rows, id), doubt) = match reply.counts() {
+                    Some(counts) => (counts, write.doubt),
+                    None => ((0, 0), Some(Doubt::NeedsResult)),
+                };
+                // A backfill is a run of its own, and so has its record.
+                self.writes.pending.extend((!reply.has_run_record).then_some(Write { rows, id, doubt, ..write }));
             }
         }
         Ok(reply)
     }
 
-    async fn answer_again(&mut self, write: &Write, place: usize) -> io::Result<Reply> {
+    async fn answer_again(&mut self, write: &Write, place: Place) -> io::Result<Reply> {
         let Write { rows, id, .. } = {
             let mut replay = self.shared.replay();
             replay.skipped_writes += 1;
-            replay.pass(&write.database, place).unwrap_or_default()
+            replay.repeated(&write.database, place).unwrap_or_default()
         };
         let mut backend = self.backend.lock().await;
         if id > 0 {
@@ -170,10 +228,15 @@ impl Client {
             writes.iter_mut().for_each(|write| write.digest = None);
         }
         if !writes.is_empty() {
-            let (waiting, recorded) = oneshot::channel();
-            let _ = self.shared.requests.send(Request::Wrote(writes, Waiting { _client: waiting }));
-            let _ = timeout(RECORDED_WITHIN, recorded).await;
+            self.tell_engine(|waiting| Request::Wrote(writes, waiting)).await;
         }
+    }
+
+    /// Sends a request for the journal, and waits a moment for it to be written.
+    async fn tell_engine(&self, request: impl FnOnce(Waiting) -> Request) {
+        let (waiting, recorded) = oneshot::channel();
+        let _ = self.shared.requests.send(request(Waiting { _client: waiting }));
+        let _ = timeout(RECORDED_WITHIN, recorded).await;
     }
 }
 
@@ -182,10 +245,31 @@ fn changed_tables(text: &str, dialect: Dialect) -> Vec<String> {
     changed.into_iter().map(|(_, table)| table.to_lowercase()).collect()
 }
 
-/// Whether the answer to a row change is a count, and the session is the same after it.
-fn leaves_only_rows(text: &str, dialect: Dialect) -> bool {
-    let returns = sql::tokens(text, dialect).iter().any(|token| token.is_word(text, "RETURNING"));
-    !returns && SessionUse::of(text, dialect).sets.is_empty()
+/// Whether a statement leaves values in its session. A procedure does so through the variables among its arguments.
+fn sets_variables(text: &str, asked: &Intent, dialect: Dialect) -> bool {
+    let has_variable = || sql::tokens(text, dialect).iter().any(|token| token.kind == TokenKind::Variable);
+    !SessionUse::of(text, dialect).sets.is_empty() || *asked == Intent::Call && has_variable()
+}
+
+/// Whether what a row change leaves depends on the rows that it finds, beyond which of them its condition takes.
+fn reads_rows(text: &str, change: &Change, dialect: Dialect) -> bool {
+    const VALUES: &[&str] = &["CURRENT_TIMESTAMP", "DEFAULT", "FALSE", "NULL", "TRUE"];
+    let tokens = sql::tokens(text, dialect);
+    if tokens.iter().any(|token| token.is_any(text, &["SELECT", "JOIN", "LIMIT"])) {
+        return true;
+    }
+    let assignments = match change.verb {
+        Verb::Update => Clauses::read(Verb::Update, text, dialect, &tokens).map_or(&tokens[..], |it| it.assignments),
+        _ => tokens.iter().position(|token| token.is_word(text, "UPDATE")).map_or(&[][..], |at| &tokens[at + 1..]),
+    };
+    let is_column = |at: usize| {
+        let is_called = assignments.get(at + 1).is_some_and(|next| next.is_punct(b'('));
+        // `VALUES(n)` is the value that the INSERT lists.
+        let is_listed = at >= 2 && assignments[at - 2].is_any(text, &["VALUE", "VALUES"]);
+        let is_assigned = assignments.get(at + 1).is_some_and(|next| next.is_punct(b'=') || next.is_punct(b'.'));
+        assignments[at].is_name() && !(assignments[at].is_any(text, VALUES) || is_called || is_listed || is_assigned)
+    };
+    (0..assignments.len()).any(is_column) || assignments.iter().any(|token| token.is_any(text, &["CASE", "IF"]))
 }
 
 /// Every name after the first FROM of a query. Some of them are no tables.
@@ -200,6 +284,23 @@ fn tables_read(text: &str, dialect: Dialect) -> Vec<String> {
 mod tests {
     use super::*;
     use crate::sql::ServerVersion;
+
+    #[test]
+    fn a_write_of_constants_reads_no_rows() {
+        let dialect = Dialect::new(ServerVersion::new(10, 11, 19));
+        for (text, reads) in [
+            ("UPDATE t SET t.locked = TRUE, at = NOW(), who = ? WHERE locked = 0", false),
+            ("INSERT INTO t VALUES (1, 'a') ON DUPLICATE KEY UPDATE v = VALUES(v)", false),
+            ("DELETE FROM t WHERE failed", false),
+            ("UPDATE t SET cents = cents * 100", true),
+            ("UPDATE t SET n = IF(n = 1, 2, 1)", true),
+            ("INSERT INTO t VALUES (1, 1) ON DUPLICATE KEY UPDATE n = n + 1", true),
+            ("INSERT INTO t SELECT 1", true),
+            ("DELETE FROM t LIMIT 1", true),
+        ] {
+            assert_eq!(reads_rows(text, &dml::change(text, dialect).unwrap(), dialect), reads, "{text}");
+        }
+    }
 
     #[test]
     fn only_a_query_reads_a_table() {

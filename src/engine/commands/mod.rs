@@ -7,3 +7,4 @@ pub(crate) mod keep_old;
 pub(crate) mod leftovers;
 pub(crate) mod revert;
 pub(crate) mod scarce_ids;
+pub(crate) mod wanted;

@@ -5,12 +5,14 @@ use std::time::Duration;
 use super::Migration;
 use super::question::{Question, statement_id};
 use super::record::Entry;
-use super::refusal::{self, ClientError, ErrorSource};
+use super::refusal::{self, ClientError, ErrorSource, RefusalKind};
+use super::resent::Resent;
+use super::shortcut::Shortcut;
 use super::tool_session::{ClientAccount, ToolSession, gone, triggers_ask_who, values_of};
 use super::unreplicated_names;
 use crate::ddl::ast::Kind;
-use crate::endpoint::replay::Verdict;
-use crate::endpoint::{Change, Endpoint, Reply, digest};
+use crate::endpoint::replay::{Answer, Stop, Verdict};
+use crate::endpoint::{Change, Endpoint, Reply};
 use crate::engine::Signals;
 use crate::engine::apply::apply_for;
 use crate::engine::apply::tool_request::{ClientSession, ToolRequest};
@@ -19,9 +21,11 @@ use crate::engine::runtime::reporter::{Listener, report_without_run};
 use crate::event::Event;
 use crate::failure::Failure;
 use crate::migration::Text;
-use crate::plan::{LOCK_RELEASED, Method, NO_BALANCER, Override, Plan, PlannedStatement, ROWS_UNCHECKED, WRITE_STALL};
+use crate::plan::{
+    LOCK_RELEASED, Method, NO_BALANCER, NewTables, Override, Plan, PlannedStatement, ROWS_UNCHECKED, WRITE_STALL,
+};
 use crate::run::{Ending, Outcome};
-use crate::sql::{Cursor, Dialect, tokens, without_secrets};
+use crate::sql::without_secrets;
 
 /// The timeout for row checks in the first, quick plan of a statement.
 const QUICK_CHECKS: Duration = Duration::from_secs(1);
@@ -36,20 +40,29 @@ impl Migration<'_> {
         signals: &mut Signals,
     ) -> Reply {
         let answer = match &self.halted {
+            _ if self.unverified.is_some() => {
+                Err(Failure::refused("The nodes are not known to agree.").next("schema verify").into())
+            }
             Some(why) => Err(Failure::refused(why.clone()).next("schema resume").into()),
             None if change.of_rows => self.change_rows(change, endpoint, sink, signals).await,
             None => self.change_schema(change, endpoint, sink, signals).await,
         };
         self.refusal = None;
-        let reply = answer.unwrap_or_else(|error| {
-            crate::engine::report_refusal(&error.failure, sink);
-            let reply = error.reply();
-            self.refusal = Some(error.failure);
-            reply
-        });
-        if reply.error.is_some() && !change.of_rows {
-            self.record(Entry { refused: true, ..Entry::default() }).await;
+        let kind = answer.as_ref().err().map_or(RefusalKind::Other, |error| error.kind);
+        let reply = answer.unwrap_or_else(|error| self.refuse(error, sink));
+        if reply.error.is_some() && !change.of_rows && kind != RefusalKind::InDoubt {
+            let digest = crate::endpoint::digest(&change.sql, change.dialect, &[]);
+            let stop = Some(Stop { digest, needs_consent: kind == RefusalKind::NeedsConsent });
+            self.record(Entry { refused: true, stop, ..Entry::default() }).await;
         }
+        reply
+    }
+
+    /// Reports a refusal, keeps it for the end of the command, and returns the client's error.
+    pub(super) fn refuse(&mut self, error: ClientError, sink: &mut dyn Listener) -> Reply {
+        crate::engine::report_refusal(&error.failure, sink);
+        let reply = error.reply();
+        self.refusal = Some(error);
         reply
     }
 
@@ -69,24 +82,26 @@ impl Migration<'_> {
         if let Some(command) = &mut self.command {
             command.databases.insert(session.home().to_owned());
         }
-        let (home, is_harmless) = (session.home(), is_harmless(sql, change.dialect));
-        let verdict = endpoint.replay().verdict(home, &digest(sql, change.dialect, &[]));
-        let repeated = |place: usize, sink: &mut dyn Listener| {
-            match is_harmless {
-                true => drop(endpoint.replay().pass(home, place)),
-                false => endpoint.replay().repeated(home, place),
-            }
-            done_before(sink)
-        };
-        if let Verdict::Done(place) = verdict {
-            return Ok(repeated(place, sink));
+        let home = session.home();
+        let resent = Resent::of(home, sql, change.dialect, endpoint);
+        if let Verdict::Done(_) = resent.verdict {
+            return Ok(done_before(&resent, sink));
         }
-        let id = statement_id(home, sql, change.dialect);
-        let Planned { plan, findings, .. } = loop {
+        // A statement that has come again is planned, because the plan shows whether the server would refuse it.
+        let shortcut = if resent.verdict == Verdict::New {
+            self.take_shortcut(change, &session, endpoint, sink).await?
+        } else {
+            None
+        };
+        if let Some(reply) = shortcut {
+            return Ok(self.has_run(reply, &resent, false, change, &session));
+        }
+        let (id, mut in_doubt) = (statement_id(home, sql, change.dialect), resent.in_doubt());
+        let Planned { plan, findings, profile, .. } = loop {
             let planned = self.plan(&session, sql, &id).await?;
             if let Some(misfit) = refusal::misfit(&planned.plan) {
-                if let Verdict::DoneIfRefused(place) = verdict {
-                    return Ok(repeated(place, sink));
+                if resent.verdict != Verdict::New {
+                    return Ok(done_before(&resent, sink));
                 }
                 match refusal::for_the_server(sql, change.dialect, misfit) {
                     Some(ErrorSource::Server(text)) => {
@@ -94,6 +109,15 @@ impl Migration<'_> {
                     }
                     Some(ErrorSource::Nobody(number)) => return Err(refusal::as_a_server(misfit, number)),
                     None => {}
+                }
+            }
+            if let Some(repetition) =
+                in_doubt.take().filter(|_| !planned.plan.passes.is_empty() || planned.plan.refused().next().is_some())
+            {
+                match self.settle(&repetition, endpoint, sink, signals).await? {
+                    Answer::PassOver => return Ok(done_before(&resent, sink)),
+                    // The cluster may have changed while the person thought.
+                    Answer::RunAgain => continue,
                 }
             }
             let shown = planned.plan.shown();
@@ -108,7 +132,7 @@ impl Migration<'_> {
                 return Err(refusal::of_plan(&shown, sql, session.database.as_deref()));
             }
             if !self.is_accepted(&question, sink, signals).await {
-                return Err(refusal::unanswered(&question, self.terms.next([&question])));
+                return Err(refusal::unanswered(&question, self.terms.next([&question], &endpoint.seen())));
             }
             // The cluster may have changed while the person thought, so the statement is planned anew.
             self.terms.accepted.extend(question.answers());
@@ -116,20 +140,32 @@ impl Migration<'_> {
         if let Some(failure) = planner::failure(&findings) {
             return Err(failure.into());
         }
-        // A no-op or a repeated TRUNCATE says nothing about whether the statements after it have run before.
-        let implies_nothing = is_harmless || plan.passes.is_empty();
-        let reply = match plan.passes.is_empty() {
+        let changes_nothing = plan.passes.is_empty();
+        self.shortcut.get_or_insert_with(|| Shortcut::new(NewTables::new(profile, plan.server_version.clone())));
+        let reply = match changes_nothing {
             // The plan has no pass, so nothing concerns the other nodes: pass the statement through.
             true => change.backend.lock().await.ask(sql).await.map_err(gone)?,
             false => self.run(plan, change, endpoint, ToolRequest::default(), sink, signals).await?,
         };
-        match verdict {
-            _ if reply.error.is_some() => {}
-            Verdict::DoneIfRefused(place) if implies_nothing => drop(endpoint.replay().pass(home, place)),
-            _ if implies_nothing => {}
-            verdict => endpoint.replay().ran(home, verdict),
+        Ok(self.has_run(reply, &resent, changes_nothing, change, &session))
+    }
+
+    /// Notes a schema change that the server has taken.
+    fn has_run(
+        &mut self,
+        reply: Reply,
+        resent: &Resent<'_>,
+        changed_nothing: bool,
+        change: &Change,
+        session: &ToolSession,
+    ) -> Reply {
+        if reply.error.is_none() {
+            resent.has_run(changed_nothing);
+            self.shortcut
+                .iter_mut()
+                .for_each(|it| it.tables.follow(&change.sql, change.dialect, session.database.as_deref()));
         }
-        Ok(reply)
+        reply
     }
 
     /// Adds the conditions that the plan does not know: a table lock that cannot be fenced, and a roll without a balancer.
@@ -191,11 +227,6 @@ impl Migration<'_> {
         if crate::ddl::parse(sql, change.dialect).kind == Kind::Call {
             return self.call(change, &session).await;
         }
-        let verdict = endpoint.replay().verdict(session.home(), &digest(sql, change.dialect, &[]));
-        if let Verdict::Done(place) = verdict {
-            endpoint.replay().pass(session.home(), place);
-            return Ok(done_before(sink));
-        }
         let (account, values) = {
             let mut backend = change.backend.lock().await;
             (ClientAccount::read(&mut backend).await?, values_of(&mut backend).await.map_err(gone)?)
@@ -213,12 +244,12 @@ impl Migration<'_> {
         }
         let request = ToolRequest { values: Some(values.script), ..ToolRequest::default() };
         let left = request.rows_left.clone();
-        let reply = self.run(planned.plan, change, endpoint, request, sink, signals).await?;
+        let reply = self.run(planned.plan, change, endpoint, request, sink, signals).await?.recorded();
         let Some(left) = left.take().filter(|_| reply.error.is_none()) else { return Ok(reply) };
         let mut backend = change.backend.lock().await;
         backend.ask(&left.values.script).await.map_err(gone)?;
         let id = if left.values.last_id == values.last_id { 0 } else { left.values.last_id };
-        Ok(backend.changed(left.changed, left.matched, id))
+        Ok(backend.changed(left.changed, left.matched, id).recorded())
     }
 
     /// Runs a CALL in the client's session. If it only changes rows, and not too many, it is retried on conflicts with clients.
@@ -325,15 +356,9 @@ fn is_brief(plan: &Plan) -> bool {
 }
 
 /// Reports that a statement is skipped, and replies OK. An earlier command completed it, but ended before the tool noted that.
-fn done_before(sink: &mut dyn Listener) -> Reply {
+fn done_before(resent: &Resent<'_>, sink: &mut dyn Listener) -> Reply {
+    resent.is_passed_over();
     let text = "An earlier command has completed this statement, and did not come to its end. It is not run again.";
     report_without_run(Event::Hint { node: None, text: text.to_owned() }, sink);
     Reply::done()
-}
-
-/// Whether running the statement again leaves the schema unchanged, whatever followed it: TRUNCATE, CREATE .. IF NOT EXISTS.
-pub(super) fn is_harmless(sql: &str, dialect: Dialect) -> bool {
-    let kind = crate::ddl::parse(sql, dialect).kind;
-    let only_once = Cursor::new(sql, dialect, &tokens(sql, dialect)).find_phrase(&["IF", "NOT", "EXISTS"]).is_some();
-    kind == Kind::TruncateTable || kind.name().starts_with("create_") && only_once
 }

@@ -2,16 +2,18 @@
 
 use std::collections::BTreeMap;
 
-use super::change::{begin, is_harmless};
+use super::change::begin;
+use super::doubt;
+use super::history::{CommandLine, History};
 use super::question::{Question, Terms, statement_id};
-use super::record::History;
+use super::resent::Resent;
 use super::throwaway::{ROWS, ThrowawayServer};
 use super::tool_session::{ToolSession, gone};
-use crate::cluster::{Connector, quote_name};
+use crate::cluster::{Connector, Session, quote_name};
 use crate::config::{Node, Settings};
 use crate::ddl::{Algorithm, Loss};
-use crate::endpoint::replay::Verdict;
-use crate::endpoint::{Change, Endpoint, Reply, Request, Throwaway, Write, digest};
+use crate::endpoint::replay::{Answer, Verdict};
+use crate::endpoint::{Change, Endpoint, Repetition, Reply, Request, Throwaway, Write};
 use crate::engine::planner;
 use crate::failure::Failure;
 use crate::migration::Text;
@@ -36,7 +38,10 @@ struct Sent {
 pub struct DryRun<'a> {
     connector: &'a Connector,
     settings: &'a Settings,
+    terms: &'a Terms,
     server: ThrowawayServer,
+    /// The completed statements that have come again, and about which the real run would ask.
+    doubts: Vec<Question>,
     sent: Vec<Sent>,
     /// How many rows the tool has written, by table in lower case.
     written: BTreeMap<String, u64>,
@@ -58,6 +63,8 @@ pub struct Forecast {
     pub seconds: f64,
     /// The statements that need consent, with their conditions.
     pub questions: Vec<Question>,
+    /// The completed statements about which the real run would ask. The dry run has passed over them.
+    pub doubts: Vec<Question>,
     /// The statements that are refused whatever is accepted, each with the reason.
     pub refused: Vec<(String, String)>,
     /// Why the cluster is not ready.
@@ -67,13 +74,26 @@ pub struct Forecast {
 }
 
 impl<'a> DryRun<'a> {
-    /// Starts the throwaway server.
-    pub async fn start(connector: &'a Connector, settings: &'a Settings, node: &Node) -> Result<Self, Failure> {
-        let server = ThrowawayServer::start(connector, node).await?;
+    /// Starts the throwaway server, and fills it with `databases`, or else with all. A driver would not wait for that at its login.
+    pub async fn start(
+        connector: &'a Connector,
+        settings: &'a Settings,
+        terms: &'a Terms,
+        node: &Node,
+        databases: &[String],
+    ) -> Result<Self, Failure> {
+        let mut server = ThrowawayServer::start(connector, node).await?;
+        let all =
+            async |session: &mut Session| session.query("SHOW DATABASES").await?.iter().map(|row| row.get(0)).collect();
+        let mut databases = if databases.is_empty() { connector.observe(node, all).await? } else { databases.to_vec() };
+        databases.retain(|name| *name != settings.journal.database);
+        server.copy(connector, node, databases).await?;
         Ok(Self {
             connector,
             settings,
+            terms,
             server,
+            doubts: Vec::new(),
             sent: Vec::new(),
             written: BTreeMap::new(),
             alike: BTreeMap::new(),
@@ -87,10 +107,12 @@ impl<'a> DryRun<'a> {
         self.server.target()
     }
 
-    /// Tells the endpoint which statements earlier commands with this title have completed, so that it can skip them.
-    pub async fn recall(&self, title: &str, endpoint: &Endpoint) -> Result<(), Failure> {
-        let history = History::read(self.connector, self.settings, title, "").await?;
-        endpoint.replay().load(history.completed);
+    /// Tells the endpoint which statements earlier starts have completed, so that it can skip them.
+    pub async fn recall(&self, command_line: &CommandLine, endpoint: &Endpoint) -> Result<(), Failure> {
+        if !self.terms.forgets {
+            let history = History::read(self.connector, self.settings, command_line, "").await?;
+            endpoint.replay().load(history.memories);
+        }
         Ok(())
     }
 
@@ -99,16 +121,30 @@ impl<'a> DryRun<'a> {
         let served = match request {
             Request::Copy(mut databases, _client) => {
                 databases.retain(|name| *name != self.settings.journal.database);
-                self.server.copy(self.connector, endpoint.node(), databases).await
+                self.server.show_only(self.connector, endpoint.node(), databases).await
             }
             Request::Wrote(writes, _client) => {
                 self.wrote(&writes);
                 Ok(())
             }
-            Request::Lock(..) => Ok(()),
+            Request::Repeats(repetition, client) => {
+                let _ = client.send(Ok(self.settle(&repetition, endpoint)));
+                Ok(())
+            }
+            Request::Commits(..) | Request::Failed(..) | Request::Lock(..) => Ok(()),
             Request::Change(change) => self.change(&change, endpoint).await.map(|reply| change.answer(reply)),
         };
         self.failure = self.failure.take().or(served.err());
+    }
+
+    /// The answer that `--accept` gives. Without one the question is noted, and the statement passed over.
+    fn settle(&mut self, repetition: &Repetition, endpoint: &Endpoint) -> Answer {
+        let question = doubt::question(repetition, endpoint);
+        let given = self.terms.answer_to(&question);
+        self.doubts.extend(given.is_none().then_some(question));
+        let answer = given.unwrap_or(Answer::PassOver);
+        endpoint.replay().answered(&repetition.database, repetition.place, repetition.doubt, answer);
+        answer
     }
 
     fn wrote(&mut self, writes: &[Write]) {
@@ -136,41 +172,42 @@ impl<'a> DryRun<'a> {
         };
         self.wrote(&change.writes);
         let (sql, home) = (change.sql.as_str(), session.home());
-        let implies_nothing = change.of_rows || is_harmless(sql, change.dialect);
-        let verdict = endpoint.replay().verdict(home, &digest(sql, change.dialect, &[]));
-        let repeated = |place: usize| {
-            match implies_nothing {
-                true => drop(endpoint.replay().pass(home, place)),
-                false => endpoint.replay().repeated(home, place),
-            }
+        // The endpoint has held a row change against the earlier starts already.
+        let resent = (!change.of_rows).then(|| Resent::of(home, sql, change.dialect, endpoint));
+        let known = resent.as_ref().filter(|resent| resent.verdict != Verdict::New);
+        let pass_over = |resent: &Resent<'_>| {
+            resent.is_passed_over();
             Ok(Reply::done())
         };
-        if let Verdict::Done(place) = verdict {
-            return repeated(place);
+        if let Some(resent) = known.filter(|resent| matches!(resent.verdict, Verdict::Done(_))) {
+            return pass_over(resent);
         }
         let mut backend = change.backend.lock().await;
         let reply = backend.ask(sql).await.map_err(gone)?;
         let reply = backend.without_parents(sql, reply).await.map_err(gone)?;
-        match verdict {
-            Verdict::DoneIfRefused(place) if reply.error.is_some() => return repeated(place),
-            _ if reply.error.is_some() => return Ok(reply),
-            _ if implies_nothing => {}
-            verdict => endpoint.replay().ran(home, verdict),
+        if reply.error.is_some() {
+            return known.map_or(Ok(reply), pass_over);
+        }
+        if let Some(resent) = &resent {
+            if resent.in_doubt().is_some_and(|repetition| self.settle(&repetition, endpoint) == Answer::PassOver) {
+                return pass_over(resent);
+            }
+            resent.has_run(false);
         }
         let id = (!change.of_rows).then(|| statement_id(home, sql, change.dialect));
         self.sent.push(Sent { sql: sql.to_owned(), session, id, written: self.written.clone() });
         self.alike.clear();
-        Ok(reply)
+        Ok(reply.recorded())
     }
 
     /// Takes the throwaway server down, and plans what the tool has sent.
     ///
     /// # Errors
     /// When the copy has failed, or too little of the cluster can be seen.
-    pub async fn end(self, terms: &Terms) -> Result<Forecast, Failure> {
-        let Self { connector, settings, server, sent, unseen, failure, .. } = self;
+    pub async fn end(self) -> Result<Forecast, Failure> {
+        let Self { connector, settings, terms, server, doubts, sent, unseen, failure, .. } = self;
         failure.map_or(Ok(()), Err)?;
-        let mut forecast = Forecast { limits: limits(&server.missing, unseen), ..Forecast::default() };
+        let mut forecast = Forecast { doubts, limits: limits(&server.missing, unseen), ..Forecast::default() };
         drop(server);
         if sent.is_empty() {
             return Ok(forecast);

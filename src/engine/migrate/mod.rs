@@ -4,12 +4,16 @@
 mod answer;
 mod bypass;
 mod change;
+mod doubt;
 mod dry_run;
+mod history;
 mod locks;
 mod primary_key;
 mod question;
 mod record;
 mod refusal;
+mod resent;
+mod shortcut;
 mod still_applied;
 mod throwaway;
 mod tool_session;
@@ -24,10 +28,13 @@ use tokio::time::{Instant, sleep, sleep_until};
 pub use answer::{Asking, OpenQuestion};
 pub use bypass::Baseline;
 pub use dry_run::{DryRun, Forecast};
+pub use history::CommandLine;
+use history::History;
 use locks::TableLocks;
 pub use question::{Question, Terms};
-use record::{Entry, History, Summary, home};
-use refusal::ClientError;
+use record::{Entry, Header, Summary, home};
+use refusal::{ClientError, RefusalKind};
+use shortcut::Shortcut;
 pub(crate) use unreplicated::unreplicated_names;
 
 use super::planner::Carried;
@@ -39,6 +46,7 @@ use super::{Signals, Way};
 use crate::cluster::journal::{NewRun, RunRow, WITHIN};
 use crate::cluster::{ClusterError, Connector};
 use crate::config::{Address, Node, Settings};
+use crate::endpoint::replay::Stop;
 use crate::endpoint::{Endpoint, Request, Write};
 use crate::event::Event;
 use crate::failure::{ExitCode, Failure};
@@ -59,19 +67,23 @@ pub struct Migration<'a> {
     settings: &'a Settings,
     terms: Terms,
     asking: Asking,
-    /// The title by which earlier runs of this command are found. `None` for a service, which holds the lease only during
-    /// changes.
-    title: Option<String>,
+    /// `None` for a service, which holds the lease only during changes.
+    command_line: Option<CommandLine>,
     command: Option<Command>,
     /// The plans of earlier commands whose statements may come again.
     earlier: Vec<Plan>,
-    /// The databases in which earlier commands' changes were undone by hand. Held here until that is journalled.
-    cleaned: Vec<String>,
+    /// The databases whose definitions were changed since the earlier starts. Held here until that is journalled.
+    changed: Vec<String>,
+    /// With `--forget`: the databases for which that is journalled.
+    forgotten: BTreeSet<String>,
     locks: TableLocks,
     /// Facts from planning the last statement that the next plan can reuse.
     carried: Option<Carried>,
+    shortcut: Option<Shortcut>,
+    /// Statements were sent by shortcut, and the nodes are not known to agree on them.
+    unverified: Option<Failure>,
     /// Why the last change was refused.
-    refusal: Option<Failure>,
+    refusal: Option<ClientError>,
     /// Set when a run has stopped half-way: the reason for refusing all further changes.
     halted: Option<String>,
 }
@@ -91,6 +103,8 @@ struct Command {
     databases: BTreeSet<String>,
     /// Writes without a digest that were journalled since the last plan. Repeats of them are not journalled again.
     known_writes: Vec<Write>,
+    /// An entry concerns the memory of other starts.
+    changes_memory: bool,
     questions: usize,
     /// The session that sent the last change, and when it got its answer.
     last_change: (u32, Instant),
@@ -109,6 +123,8 @@ impl Command {
 pub struct Ended {
     /// The refusal that made the command fail.
     pub refusal: Option<Failure>,
+    /// The nodes are not known to agree, whatever the command's exit code.
+    pub unverified: Option<Failure>,
     /// Other notes for the user, one sentence each.
     pub notes: Vec<String>,
 }
@@ -146,16 +162,43 @@ pub(crate) async fn choose_node(connector: &Connector, writer: Option<&str>) -> 
 }
 
 impl<'a> Migration<'a> {
-    /// `title` identifies the tool's command; `None` makes a service.
+    /// Without a `command_line` it is a service.
     pub fn new(
         connector: &'a Connector,
         settings: &'a Settings,
         terms: Terms,
         asking: Asking,
-        title: Option<String>,
+        command_line: Option<CommandLine>,
     ) -> Self {
-        let (command, earlier, cleaned, locks, carried, refusal, halted) = Default::default();
-        Self { connector, settings, terms, asking, title, command, earlier, cleaned, locks, carried, refusal, halted }
+        let (command, earlier, changed, forgotten, locks, carried, shortcut, unverified, refusal, halted) =
+            Default::default();
+        Self {
+            connector,
+            settings,
+            terms,
+            asking,
+            command_line,
+            command,
+            earlier,
+            changed,
+            forgotten,
+            locks,
+            carried,
+            shortcut,
+            unverified,
+            refusal,
+            halted,
+        }
+    }
+
+    fn identity(&self) -> CommandLine {
+        self.command_line
+            .clone()
+            .unwrap_or_else(|| CommandLine { title: SERVICE.to_owned(), digest: SERVICE.to_owned() })
+    }
+
+    fn is_service(&self) -> bool {
+        self.command_line.is_none()
     }
 
     /// Takes the lease, waiting up to `wait` for it. A run that an earlier command left half-way is finished first.
@@ -169,11 +212,12 @@ impl<'a> Migration<'a> {
         signals: &mut Signals,
     ) -> Result<(), Failure> {
         let Self { connector, settings, .. } = *self;
-        let title = self.title.as_deref().unwrap_or(SERVICE);
+        let CommandLine { ref title, digest } = self.identity();
+        let header = json!(Header { command: Some(digest) });
         let deadline = Instant::now() + wait;
         let mut reported = false;
         let writer = loop {
-            let new = NewRun { kind: RunKind::Migrate, title: title.to_owned(), plan: json!({}) };
+            let new = NewRun { kind: RunKind::Migrate, title: title.to_owned(), plan: header.clone() };
             let failure = match JournalWriter::begin(connector, settings, new).await {
                 Ok(writer) => break writer,
                 Err(failure) if failure.code == ExitCode::Refused => failure,
@@ -207,11 +251,21 @@ impl<'a> Migration<'a> {
         };
         sink.recorder().has_begun();
         send(&settings.notify, &message(News::Started, &board, title));
-        let (plans, failed, noted, databases, known_writes, questions) = Default::default();
+        let (plans, failed, noted, databases, known_writes, changes_memory, questions) = Default::default();
         let last_change = (0, Instant::now());
-        self.command =
-            Some(Command { writer, board, plans, failed, noted, databases, known_writes, questions, last_change });
-        self.record_cleaned().await;
+        self.command = Some(Command {
+            writer,
+            board,
+            plans,
+            failed,
+            noted,
+            databases,
+            known_writes,
+            changes_memory,
+            questions,
+            last_change,
+        });
+        self.record_changed().await;
         Ok(())
     }
 
@@ -226,19 +280,34 @@ impl<'a> Migration<'a> {
 
     /// Tells the endpoint which statements earlier commands have completed, so that it can skip them.
     pub async fn recall(&mut self, endpoint: &Endpoint) -> Result<(), Failure> {
-        let own = self.command.as_ref().map_or("", |command| command.writer.run());
-        let history =
-            History::read(self.connector, self.settings, self.title.as_deref().unwrap_or(SERVICE), own).await?;
-        endpoint.replay().load(history.completed);
-        (self.earlier, self.cleaned) = (history.plans, history.cleaned);
-        self.record_cleaned().await;
+        if self.terms.forgets {
+            return Ok(());
+        }
+        let run = self.command.as_ref().map_or("", |command| command.writer.run());
+        let history = History::read(self.connector, self.settings, &self.identity(), run).await?;
+        endpoint.replay().load(history.memories);
+        (self.earlier, self.changed) = (history.plans, history.changed);
+        self.record_changed().await;
         Ok(())
     }
 
-    async fn record_cleaned(&mut self) {
-        if self.command.is_some() && !self.cleaned.is_empty() {
-            let cleaned = std::mem::take(&mut self.cleaned);
-            self.record(Entry { cleaned, ..Entry::default() }).await;
+    async fn record_changed(&mut self) {
+        if self.command.is_some() && !self.changed.is_empty() {
+            let changed = std::mem::take(&mut self.changed);
+            self.record(Entry { changed, ..Entry::default() }).await;
+        }
+    }
+
+    /// Journals which memories of earlier starts this one has taken over, or has ended by `--forget`.
+    async fn record_memories(&mut self, endpoint: &Endpoint) {
+        let Some(command) = &mut self.command else { return };
+        let used = endpoint.seen().databases.into_iter().chain(command.databases.iter().cloned());
+        let cleaned: Vec<String> =
+            used.filter(|name| self.terms.forgets && self.forgotten.insert(name.clone())).collect();
+        let adopted = std::mem::take(&mut endpoint.replay().adopted);
+        if !(cleaned.is_empty() && adopted.is_empty()) {
+            command.changes_memory = true;
+            self.record(Entry { cleaned, adopted, ..Entry::default() }).await;
         }
     }
 
@@ -250,8 +319,24 @@ impl<'a> Migration<'a> {
         sink: &mut dyn Listener,
         signals: &mut Signals,
     ) -> Option<Ended> {
+        self.record_memories(endpoint).await;
         let change = match request {
             Request::Change(change) => change,
+            Request::Commits(commits, _client) => {
+                self.record(Entry { commits, ..Entry::default() }).await;
+                return None;
+            }
+            Request::Failed(write, _client) => {
+                let stop = write.digest.map(|digest| Stop { digest, needs_consent: false });
+                self.record(Entry { refused: true, stop, ..Entry::default() }).await;
+                return None;
+            }
+            Request::Repeats(repetition, client) => {
+                let answer = self.settle(&repetition, endpoint, sink, signals).await;
+                let _ = client.send(answer.map_err(|error| self.refuse(error, sink)));
+                let refusal = if self.is_service() { self.refusal.take() } else { None };
+                return refusal.map(|refusal| Ended { refusal: Some(refusal.failure), ..Ended::default() });
+            }
             Request::Wrote(writes, _client) => {
                 self.record_writes(writes, endpoint).await;
                 return None;
@@ -268,14 +353,14 @@ impl<'a> Migration<'a> {
             && let Err(failure) = self.begin(Duration::ZERO, sink, signals).await
         {
             change.answer(ClientError::from(failure.clone()).reply());
-            return Some(Ended { refusal: Some(failure), notes: Vec::new() });
+            return Some(Ended { refusal: Some(failure), ..Ended::default() });
         }
         let reply = self.change(&change, endpoint, sink, signals).await;
         let thread = change.backend.lock().await.thread();
         self.command.iter_mut().for_each(|command| command.last_change = (thread, Instant::now()));
         // Journal the refusal before replying: a service's client may restart at once, and must find the record.
         let mut ended = None;
-        if self.title.is_none() && self.refusal.is_some() {
+        if self.is_service() && self.refusal.is_some() {
             let mut stretch = self.release(1, endpoint, sink, signals).await;
             stretch.notes.extend(self.recall(endpoint).await.err().map(|failure| failure.message));
             ended = Some(stretch);
@@ -297,7 +382,7 @@ impl<'a> Migration<'a> {
 
     /// Resolves when a service has held the lease for `LINGER` without a change.
     pub fn is_idle(&self) -> impl Future<Output = ()> + use<> {
-        let since = self.command.as_ref().filter(|_| self.title.is_none()).map(|command| command.last_change.1);
+        let since = self.command.as_ref().filter(|_| self.is_service()).map(|command| command.last_change.1);
         async move {
             match since {
                 Some(since) => sleep_until(since + LINGER).await,
@@ -324,22 +409,28 @@ impl<'a> Migration<'a> {
         sink: &mut dyn Listener,
         signals: &mut Signals,
     ) -> Ended {
-        let mut ended = Ended { refusal: self.refusal.take().filter(|_| exit_code != 0), notes: Vec::new() };
+        self.record_memories(endpoint).await;
+        // A failure is kept in `unverified`.
+        let _ = self.verify_shortcuts(sink).await;
+        let refusal = self.refusal.take().filter(|_| exit_code != 0).map(|error| self.with_advice(error, endpoint));
+        let mut ended = Ended { refusal, unverified: self.unverified.take(), notes: Vec::new() };
         if ended.refusal.is_some() {
             ended.notes = self.restore_keys(endpoint, sink, signals).await;
         }
-        let (skipped, repeated) = {
+        let is_service = self.is_service();
+        let (skipped, progressed) = {
             let mut replay = endpoint.replay();
-            (std::mem::take(&mut replay.skipped_writes), replay.databases().cloned().collect::<Vec<_>>())
+            (std::mem::take(&mut replay.skipped_writes), std::mem::take(&mut replay.progressed))
         };
         if skipped > 0 {
             let text = format!("Row changes that an earlier command has completed were not run again: {skipped}.");
             report_without_run(Event::Hint { node: None, text }, sink);
         }
         let Some(command) = &mut self.command else { return ended };
-        command.databases.extend(repeated);
+        command.databases.extend(progressed.iter().cloned());
         let mut summary = Summary {
-            goes_on: self.title.is_none() && endpoint.sessions().contains(&command.last_change.0.into()),
+            progressed: Some(progressed),
+            goes_on: is_service && endpoint.sessions().contains(&command.last_change.0.into()),
             ..Summary::default()
         };
         // After a failure, fingerprint the changed objects. Not if a run stopped half-way, since it will change them further.
@@ -357,6 +448,15 @@ impl<'a> Migration<'a> {
         ended
     }
 
+    /// The refusal that has ended the command, with what the tool needs before its next start, and how to avoid further ones.
+    fn with_advice(&self, error: ClientError, endpoint: &Endpoint) -> Failure {
+        let is_first = error.kind == RefusalKind::NeedsConsent && self.earlier.is_empty() && !self.is_service();
+        let avoid = "A later statement may ask too. `--dry-run` shows all questions at once, and `--wait-for-answer 30m` holds the \
+                     tool until you have answered.";
+        let repair = endpoint.seen().repair_step.map(|step| format!("{step} What has run is passed over afterwards."));
+        repair.into_iter().chain(is_first.then(|| avoid.to_owned())).fold(error.failure, Failure::hint)
+    }
+
     /// Gives the lease back where the command could not be started.
     pub async fn give_up(&mut self, failure: &Failure) {
         self.end(failure.code.number().into(), Summary::default()).await;
@@ -365,8 +465,8 @@ impl<'a> Migration<'a> {
     /// Ends the command's run in the journal. Returns the error if that could not be written.
     async fn end(&mut self, exit_code: i32, summary: Summary) -> Option<String> {
         self.connector.close_kept_sessions().await;
-        self.carried = None;
-        let Command { mut writer, mut board, databases, .. } = self.command.take()?;
+        (self.carried, self.shortcut) = (None, None);
+        let Command { mut writer, mut board, databases, changes_memory, .. } = self.command.take()?;
         let (state, text) = match exit_code {
             0 => (RunState::Done, None),
             code => (RunState::Failed, Some(format!("The command ended with exit code {code}."))),
@@ -377,15 +477,19 @@ impl<'a> Migration<'a> {
         let text = text.into_iter().chain(halted).collect::<Vec<_>>().join(" ");
         board.finish(&outcome, u8::try_from(exit_code).unwrap_or(u8::MAX), &text);
         send(&self.settings.notify, &message(News::Finished, &board, &text));
-        let summary = Summary { exit_code: Some(exit_code), text, databases: Some(databases), ..summary };
+        let summary =
+            Summary { exit_code: Some(exit_code), text, databases: Some(databases), changes_memory, ..summary };
         writer.finish(state, &json!(summary)).await.err().map(|error| error.to_string())
     }
 
     /// Journals the row changes that the tool has committed, so that a restart knows of them.
     async fn record_writes(&mut self, mut writes: Vec<Write>, endpoint: &Endpoint) {
-        let Some(command) = &mut self.command else {
-            return writes.iter().for_each(|write| endpoint.replay().note_unrecorded(write));
-        };
+        for write in &mut writes {
+            let mut replay = endpoint.replay();
+            write.was_queried = !write.tables.is_empty() && replay.is_note(write);
+            replay.note_written(write);
+        }
+        let Some(command) = &mut self.command else { return };
         writes.retain(|write| !command.known_writes.contains(write));
         let Some(first) = writes.first() else { return };
         let is_behind = endpoint.replay().is_behind(&first.database);
@@ -395,19 +499,18 @@ impl<'a> Migration<'a> {
                 Some(_) => command.known_writes.clear(),
                 None => command.known_writes.push(write.clone()),
             }
-            if self.refusal.is_none() && endpoint.replay().is_state(write) {
+            if self.refusal.is_none() && write.was_queried {
                 command.noted.insert(write.database.clone(), command.plans.len());
             }
         }
         self.record(Entry { writes: Some(writes), is_behind, ..Entry::default() }).await;
     }
 
-    async fn record(&mut self, entry: Entry) {
-        let Some(command) = &mut self.command else { return };
+    /// Returns whether the entry was written.
+    async fn record(&mut self, entry: Entry) -> bool {
+        let Some(command) = &mut self.command else { return false };
         let entry = Entry { done: command.plans.len(), ..entry };
-        if let Err(error) = command.writer.write("noted", &json!(entry)).await {
-            tracing::info!("{error}");
-        }
+        command.writer.write("noted", &json!(entry)).await.inspect_err(|error| tracing::info!("{error}")).is_ok()
     }
 }
 

@@ -2,20 +2,22 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::endpoint::digest;
+use crate::endpoint::{Seen, digest};
 use crate::plan::{DATA_LOSS, Override, Plan, PlannedStatement, Strategy, WRITE_STALL};
 use crate::reason_code;
 use crate::report::run::one_line;
 use crate::sql::{Dialect, without_secrets};
 
 /// The consents and the method that the user has given for the tool's statements.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub struct Terms {
     /// `CODE` for every statement, `CODE@ID` for one.
     pub accepted: Vec<String>,
     pub wanted: Override,
-    /// The command line before and from its `--`, without secrets. Used to print the command for a restart.
-    pub command_line: (String, String),
+    /// Earlier starts are forgotten in the databases that the tool uses.
+    pub forgets: bool,
+    /// Gives the command line before and from its `--`, without the passwords that clients may have logged in with.
+    pub command_line: fn(&Seen) -> (String, String),
 }
 
 impl Terms {
@@ -30,14 +32,18 @@ impl Terms {
     }
 
     /// The command that starts the tool again, with these questions answered.
-    pub fn next<'a>(&self, questions: impl IntoIterator<Item = &'a Question>) -> String {
+    pub fn next<'a>(&self, questions: impl IntoIterator<Item = &'a Question>, seen: &Seen) -> String {
         let mut answers: Vec<String> = Vec::new();
         for answer in questions.into_iter().flat_map(Question::answers) {
             if !answers.contains(&answer) {
                 answers.push(answer);
             }
         }
-        let (head, tail) = &self.command_line;
+        self.next_with(&answers, seen)
+    }
+
+    pub(super) fn next_with(&self, answers: &[String], seen: &Seen) -> String {
+        let (head, tail) = (self.command_line)(seen);
         let accept = if answers.is_empty() { String::new() } else { format!(" --accept {}", answers.join(",")) };
         format!("{head}{accept}{tail}")
     }
@@ -123,7 +129,8 @@ mod tests {
 
     #[test]
     fn an_answer_holds_for_its_statement_only() {
-        let terms = Terms { accepted: ["a", "b@1234", "c@91234"].map(String::from).to_vec(), ..Terms::default() };
+        let accepted = ["a", "b@1234", "c@91234"].map(String::from).to_vec();
+        let terms = Terms { accepted, wanted: Override::Auto, forgets: false, command_line: |_| Default::default() };
         assert_eq!(terms.for_all().collect::<Vec<_>>(), ["a"]);
         assert_eq!(terms.for_one("1234").collect::<Vec<_>>(), ["b"]);
     }

@@ -1,43 +1,64 @@
-//! What the journal records of a `migrate` command, so that a restart with the same title can skip completed statements.
+//! What the journal records of one start of `migrate`, and what that adds to the memory of its command.
 //!
-//! Each schema change is a run of its own. Row changes are entries of the command's run. The record counts for each default
-//! database, until a command that has changed something there succeeds.
+//! Each schema change is a run of its own. Row changes and refusals are entries of the start's run.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::still_applied::{Left, made_after, stands};
-use crate::cluster::Connector;
+use super::still_applied::Left;
 use crate::cluster::journal::{Journal, RunRow};
-use crate::config::Settings;
 use crate::ddl::ast::Kind;
-use crate::endpoint::replay::{Completed, run_again};
+use crate::endpoint::replay::{Completed, Doubt, Memory, Stop};
 use crate::endpoint::{Write, digest};
 use crate::failure::Failure;
 use crate::plan::Plan;
-use crate::run::{RunKind, RunState};
+use crate::run::RunState;
 use crate::sql::tokens;
 
-/// The most earlier commands that are read from the journal.
-const EARLIER: u32 = 50;
 /// Exit codes from this value up mean that a signal ended the command.
 const SIGNAL: i32 = 128;
 
-/// A journal entry of a `migrate` command's run: the tool's writes, a refusal, or a cleanup.
+/// What stands in the place of a plan in the run of a start.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Header {
+    /// A digest of the command line. Formats 2 and 3 have none, and knew a command by the name of its program.
+    pub(super) command: Option<String>,
+}
+
+/// A journal entry of a start: the tool's writes, a refusal, or a change to the memory of earlier starts.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Entry {
-    /// How many runs the command had completed by then.
+    /// How many runs the start had completed by then.
     pub(super) done: usize,
     /// The writes that the tool has committed. Format 2 has no list: there, every entry means that the tool wrote something.
     pub(super) writes: Option<Vec<Write>>,
-    /// The tool had not yet resent the last statement of earlier commands, so these writes are only its bookkeeping.
+    /// The writes that the tool is about to commit. They count only if no entry follows.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) commits: Vec<Write>,
+    /// A schema change that is about to be sent without a run of its own. It has run, unless the next entry says otherwise.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) sends: Option<Plan>,
+    /// The schema change of the entry before this one has failed, or was not sent.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(super) not_sent: bool,
+    /// The tool had not yet resent the pending statements of earlier starts, so these writes do not note them as done.
     pub(super) is_behind: bool,
-    /// A change was refused.
+    /// A statement was refused, or has failed.
     pub(super) refused: bool,
-    /// The databases in which earlier commands' changes were undone by hand, so that their record no longer counts.
+    /// That statement, unless it was refused because it is in doubt.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) stop: Option<Stop>,
+    /// The databases in which all earlier starts are forgotten.
     pub(super) cleaned: Vec<String>,
+    /// The databases whose definitions were no longer as the earlier starts had left them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) changed: Vec<String>,
+    /// The database and the command of each memory that this start continues.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) adopted: Vec<(String, String)>,
     /// Format 2 only: the changes were undone in all databases.
     #[serde(skip_serializing)]
     pub(super) anew: bool,
@@ -46,29 +67,36 @@ pub(super) struct Entry {
     pub(super) owed: Option<usize>,
 }
 
-/// How a command has ended.
+/// How a start has ended.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Summary {
     /// `None` if the process was killed.
     pub(super) exit_code: Option<i32>,
     pub(super) text: String,
-    /// The default databases in which the command changed something. Unknown for a killed command, and in format 2.
+    /// The default databases in which the start changed something. Unknown for a killed start, and in format 2.
     pub(super) databases: Option<BTreeSet<String>>,
+    /// Those of them in which it has sent more than bookkeeping. Only there does exit code 0 end the memory of its command.
+    pub(super) progressed: Option<BTreeSet<String>>,
+    /// An entry has `cleaned` or `adopted`, and so concerns the memory of other starts.
+    pub(super) changes_memory: bool,
     /// The run belongs to a service whose client is still connected, and may go on with the same migration.
     pub(super) goes_on: bool,
-    /// By default database: the fingerprints of the changed objects when the command ended.
+    /// By default database: the fingerprints of the changed objects when the start ended.
     pub(super) left_by_database: BTreeMap<String, Left>,
 }
 
-/// What the journal holds of one earlier `migrate` command.
-struct Earlier {
-    summary: Summary,
-    /// The completed runs, and whether `resume` has finished each.
-    runs: Vec<(Plan, bool)>,
-    entries: Vec<Entry>,
-    /// The time of the command's last activity, in UTC.
-    until: String,
+/// What the journal holds of one earlier start.
+pub(super) struct Start {
+    run: String,
+    pub(super) summary: Summary,
+    /// The plans of its completed runs, and of the statements that needed none.
+    plans: Vec<Plan>,
+    /// The start was killed, and its last plan may not have been sent.
+    ends_unconfirmed: bool,
+    pub(super) entries: Vec<Entry>,
+    /// The time of its last activity, in UTC.
+    pub(super) until: String,
 }
 
 /// The default database that a tool sent a plan's statement with.
@@ -76,159 +104,143 @@ pub(super) fn home(plan: &Plan) -> &str {
     plan.statements.last().and_then(|last| last.source.database.as_deref()).unwrap_or_default()
 }
 
-impl Earlier {
-    async fn read(journal: &mut Journal, run: &RunRow, summary: Summary) -> Result<Self, Failure> {
+impl Start {
+    pub(super) async fn read(journal: &mut Journal, run: &RunRow, summary: Summary) -> Result<Self, Failure> {
         let (inner, entries) = (journal.inner_runs(&run.id).await?, journal.entries(&run.id).await?);
         let times = inner.iter().filter_map(|inner| inner.ended.as_ref()).chain(entries.iter().map(|(at, _)| at));
         let until = times.max().unwrap_or(&run.started).clone();
         let done = inner.into_iter().filter(|inner| inner.state == RunState::Done);
-        let runs =
-            done.filter_map(|run| Some((serde_json::from_value(run.plan).ok()?, run.summary["command"] == "resume")));
-        let entries = entries.into_iter().filter_map(|(_, body)| serde_json::from_value(body).ok());
-        Ok(Self { summary, runs: runs.collect(), entries: entries.collect(), until })
+        let mut plans: Vec<Plan> = done.filter_map(|run| serde_json::from_value(run.plan).ok()).collect();
+        let mut entries: Vec<Entry> =
+            entries.into_iter().filter_map(|(_, body)| serde_json::from_value(body).ok()).collect();
+        let mut ends_unconfirmed = false;
+        for at in 0..entries.len() {
+            let (place, is_sent) =
+                (entries[at].done.min(plans.len()), entries.get(at + 1).is_none_or(|next| !next.not_sent));
+            if let Some(plan) = entries[at].sends.take().filter(|_| is_sent) {
+                ends_unconfirmed = at + 1 == entries.len() && place == plans.len() && summary.exit_code.is_none();
+                plans.insert(place, plan);
+            }
+        }
+        Ok(Self { run: run.id.clone(), summary, plans, ends_unconfirmed, entries, until })
     }
 
-    fn databases(&self) -> BTreeSet<String> {
-        let written =
-            self.entries.iter().flat_map(|entry| entry.writes.iter().flatten()).map(|write| write.database.as_str());
-        let known = self.summary.databases.iter().flatten().map(String::as_str);
-        self.runs.iter().map(|(plan, _)| home(plan)).chain(written).chain(known).map(ToOwned::to_owned).collect()
+    /// The plans that are known to have run.
+    pub(super) fn confirmed_plans(&self) -> &[Plan] {
+        &self.plans[..self.plans.len() - usize::from(self.ends_unconfirmed)]
     }
 
-    /// The index of the refusal that ended the command. Later writes are no progress: the tool only releases its lock.
-    fn final_refusal(&self) -> Option<usize> {
-        let of_the_tool = self.runs.iter().filter(|(plan, _)| !plan.rolls_back).count();
-        self.entries.iter().position(|entry| entry.refused && entry.done >= of_the_tool)
+    pub(super) fn writes(&self) -> impl Iterator<Item = &Write> {
+        self.entries.iter().flat_map(|entry| entry.writes.iter().flatten().chain(&entry.commits))
     }
 
-    /// Appends the statements and writes that this command completed in a database, in their order.
-    fn append(&self, database: &str, completed: &mut Vec<Completed>) {
-        let (own_from, refusal) = (completed.len(), self.final_refusal());
-        // If the tool failed by itself, row changes that it sends again are meant to run again.
-        let ended_by_itself =
-            refusal.is_none() && self.summary.exit_code.is_some_and(|code| code != 0 && code < SIGNAL);
-        let mut runs = self.runs.iter();
-        let mut append_runs = |up_to: usize, completed: &mut Vec<Completed>| {
-            let missing = up_to.saturating_sub(self.runs.len() - runs.len());
-            for (plan, resumed) in runs.by_ref().take(missing).filter(|(plan, _)| home(plan) == database) {
-                append_run(plan, ended_by_itself && !resumed, completed);
+    pub(super) fn databases(&self) -> BTreeSet<String> {
+        let written = self.writes().map(|write| &write.database);
+        let changed = self.entries.iter().flat_map(|entry| &entry.changed);
+        let named = written.chain(changed).chain(self.summary.databases.iter().flatten()).map(String::as_str);
+        self.plans.iter().map(home).chain(named).map(ToOwned::to_owned).collect()
+    }
+
+    fn was_killed(&self) -> bool {
+        self.summary.exit_code.is_none_or(|code| (SIGNAL..u8::MAX.into()).contains(&code))
+    }
+
+    /// The place of the entry with the refusal or error that ended the start. Tools ignore some errors, so it is the last one.
+    fn stop(&self) -> Option<usize> {
+        let of_the_tool = self.plans.iter().filter(|plan| !plan.rolls_back).count();
+        let is_final = |entry: &Entry| entry.refused && entry.done >= of_the_tool;
+        let needs_consent = |entry: &Entry| is_final(entry) && entry.stop.as_ref().is_some_and(|it| it.needs_consent);
+        let last = || self.entries.iter().rposition(is_final).filter(|_| !self.was_killed());
+        self.entries.iter().position(needs_consent).or_else(last).filter(|_| self.summary.exit_code != Some(0))
+    }
+
+    /// Appends the statements and writes that this start completed in a database, in their order.
+    pub(super) fn append(&self, database: &str, memory: &mut Memory) {
+        let (own_from, stop) = (memory.completed.len(), self.stop());
+        let mut plans = self.plans.iter();
+        let mut append_runs = |up_to: usize, memory: &mut Memory| {
+            let missing = up_to.saturating_sub(self.plans.len() - plans.len());
+            for plan in plans.by_ref().take(missing).filter(|plan| home(plan) == database) {
+                self.append_run(plan, memory);
             }
         };
-        for entry in &self.entries[..refusal.unwrap_or(self.entries.len())] {
-            append_runs(entry.done, completed);
+        for (at, entry) in self.entries.iter().enumerate() {
+            append_runs(entry.done, memory);
+            if entry.changed.iter().any(|name| name == database) {
+                cast_doubt(&mut memory.completed[..own_from], Doubt::SchemaChanged);
+            }
             let of_format_2 = entry.owed.map(|_| Write { database: database.to_owned(), ..Write::default() });
-            for write in entry.writes.iter().flatten().chain(&of_format_2).filter(|write| write.database == database) {
-                completed.push(Completed {
-                    digest: write.digest.clone().filter(|_| !ended_by_itself),
-                    write: Some(write.clone()),
-                    notes_from: if entry.is_behind { own_from } else { 0 },
-                    undone: false,
-                });
+            let is_unconfirmed = at + 1 == self.entries.len() && entry.done == self.plans.len() && self.was_killed();
+            let unconfirmed = entry.commits.iter().filter(|_| is_unconfirmed);
+            let unconfirmed = unconfirmed.map(|write| Write { doubt: Some(Doubt::Unconfirmed), ..write.clone() });
+            let writes = entry.writes.iter().flatten().cloned().chain(of_format_2).chain(unconfirmed);
+            for write in writes.filter(|write| write.database == database) {
+                let is_after_stop = stop.is_some_and(|stop| at > stop);
+                if is_after_stop {
+                    let was_written = |table: &&String| {
+                        memory.completed.iter().any(|one| !one.is_after_stop && one.tables.contains(table))
+                    };
+                    memory.taken_back.extend(write.tables.iter().filter(was_written).cloned().collect::<Vec<_>>());
+                    memory.written_since.extend(write.tables.iter().cloned());
+                }
+                let notes_from = if entry.is_behind { own_from } else { 0 };
+                self.push(Completed { notes_from, is_after_stop, ..completed_write(write) }, memory);
             }
         }
-        append_runs(usize::MAX, completed);
-        // After the refusal the tool may have undone earlier writes, such as a maintenance flag. Those must run again.
-        let after_refusal =
-            self.entries.iter().skip(refusal.unwrap_or(usize::MAX)).flat_map(|entry| entry.writes.iter().flatten());
-        after_refusal.for_each(|write| run_again(completed, &write.tables));
+        append_runs(usize::MAX, memory);
+        if self.ends_unconfirmed && self.plans.last().is_some_and(|plan| home(plan) == database) {
+            memory.completed.last_mut().into_iter().for_each(|last| last.doubt = Some(Doubt::Unconfirmed));
+        }
+        let has_gone_on =
+            memory.completed[own_from..].iter().any(|one| one.write.as_ref().is_none_or(|it| !it.was_queried));
+        match stop.and_then(|stop| self.entries[stop].stop.clone()) {
+            Some(stop) => (memory.stop, memory.may_end_in_failure_mark) = (Some(stop), false),
+            None if has_gone_on => (memory.stop, memory.may_end_in_failure_mark) = (None, !self.was_killed()),
+            None => {}
+        }
     }
-}
 
-/// Appends the statement of a completed run. With `is_meant_again`, a row change or TRUNCATE is not skipped when resent.
-fn append_run(plan: &Plan, is_meant_again: bool, completed: &mut Vec<Completed>) {
-    let Some(last) = plan.statements.last() else { return };
-    let sql = plan.sent.as_ref().unwrap_or(&last.source.sql);
-    let digest = Some(digest(sql, plan.dialect(), &[]));
-    if let Some(earlier) = completed.iter_mut().rfind(|one| one.digest == digest && one.undone != plan.rolls_back) {
-        earlier.undone = plan.rolls_back;
-        return;
-    }
-    let of_rows = last.rows().is_some();
-    // A statement with LIMIT always runs again: a tool that deletes in batches needs the real row count.
-    let is_batch = of_rows && tokens(sql, plan.dialect()).iter().any(|token| token.is_word(sql, "LIMIT"));
-    let runs_again = is_batch || is_meant_again && (of_rows || last.effect.kind == Kind::TruncateTable);
-    completed.push(Completed { digest: digest.filter(|_| !runs_again), ..Completed::default() });
-}
-
-/// What earlier commands of a title have completed, and a tool may send again.
-#[derive(Default)]
-pub(super) struct History {
-    pub(super) completed: BTreeMap<String, Vec<Completed>>,
-    /// The completed plans of those commands, oldest first.
-    pub(super) plans: Vec<Plan>,
-    /// The databases in which the changes were undone since. There, every statement runs again.
-    pub(super) cleaned: Vec<String>,
-}
-
-impl History {
-    /// Reads the journal, and looks whether the tables are still as the commands left them. `own` is the run of this command.
-    pub(super) async fn read(
-        connector: &Connector,
-        settings: &Settings,
-        title: &str,
-        own: &str,
-    ) -> Result<Self, Failure> {
-        let mut journal = Journal::new(connector.clone(), &settings.journal.database);
-        let (commands, by_database) = match journal.exists().await? {
-            true => unfinished(&mut journal, title, own).await?,
-            false => Default::default(),
+    /// Appends the statement of a completed run.
+    fn append_run(&self, plan: &Plan, memory: &mut Memory) {
+        let Some(last) = plan.statements.last() else { return };
+        let sql = plan.sent.as_ref().unwrap_or(&last.source.sql);
+        let digest = Some(digest(sql, plan.dialect(), &[]));
+        if let Some(earlier) =
+            memory.completed.iter_mut().rfind(|one| one.digest == digest && one.undone != plan.rolls_back)
+        {
+            earlier.undone = plan.rolls_back;
+            return;
+        }
+        let tables: Vec<String> = last.effect.names.iter().map(|name| name.table.to_lowercase()).collect();
+        let reads_rows = last.rows().is_some();
+        // A tool that changes rows in batches needs the real row count, which a run does not record.
+        let is_batch = reads_rows && tokens(sql, plan.dialect()).iter().any(|token| token.is_word(sql, "LIMIT"));
+        let one = match reads_rows || last.effect.kind == Kind::TruncateTable {
+            true => {
+                let doubt = is_batch.then_some(Doubt::NeedsResult);
+                completed_write(Write { tables, digest, reads_rows, doubt, ..Write::default() })
+            }
+            false => Completed { digest, tables, ..Completed::default() },
         };
-        journal.close().await;
-        let mut history = Self::default();
-        for (database, places) in by_database {
-            let commands: Vec<&Earlier> = places.iter().rev().map(|place| &commands[*place]).collect();
-            let Some(last) = commands.last() else { continue };
-            let runs = commands.iter().flat_map(|command| &command.runs);
-            let plans: Vec<Plan> =
-                runs.filter(|(plan, _)| home(plan) == database).map(|(plan, _)| plan.clone()).collect();
-            if !stands(connector, &plans, last.summary.left_by_database.get(&database)).await? {
-                history.cleaned.push(database);
-                continue;
-            }
-            let mut completed = Vec::new();
-            commands.iter().for_each(|command| command.append(&database, &mut completed));
-            let written: BTreeSet<&String> =
-                completed.iter().flat_map(|one| &one.write).flat_map(|write| &write.tables).collect();
-            // Writes to tables created since must run again: a restore leaves the same definitions, without the rows.
-            let restored = made_after(connector, &database, &written, &last.until).await?;
-            run_again(&mut completed, &restored);
-            history.completed.insert(database, completed);
-            history.plans.extend(plans);
+        self.push(one, memory);
+    }
+
+    /// A statement that was in doubt and has run again takes the place of its earlier self.
+    fn push(&self, one: Completed, memory: &mut Memory) {
+        let is_earlier_self =
+            |other: &&mut Completed| other.doubt.is_some() && other.run != self.run && other.digest == one.digest;
+        if let Some(earlier) = memory.completed.iter_mut().find(is_earlier_self) {
+            *earlier = Completed::default();
         }
-        Ok(history)
+        memory.completed.push(Completed { run: self.run.clone(), ..one });
     }
 }
 
-/// The earlier commands whose migration is unfinished, and for each database the indexes of its commands, newest first.
-async fn unfinished(
-    journal: &mut Journal,
-    title: &str,
-    own: &str,
-) -> Result<(Vec<Earlier>, BTreeMap<String, Vec<usize>>), Failure> {
-    let (mut commands, mut open) = (Vec::new(), BTreeMap::<String, Vec<usize>>::new());
-    let mut closed: BTreeSet<String> = BTreeSet::new();
-    for run in journal.like(RunKind::Migrate, title, EARLIER).await?.iter().filter(|run| run.id != own) {
-        let summary: Summary = serde_json::from_value(run.summary.clone()).unwrap_or_default();
-        match (&summary.databases, summary.exit_code) {
-            (None, Some(0)) => break,
-            (Some(databases), Some(0)) => {
-                closed.extend(databases.iter().filter(|name| !(summary.goes_on && open.contains_key(*name))).cloned());
-            }
-            _ => {}
-        }
-        if summary.databases.as_ref().is_some_and(|databases| databases.is_subset(&closed)) {
-            continue;
-        }
-        let command = Earlier::read(journal, run, summary).await?;
-        for database in command.databases().difference(&closed) {
-            open.entry(database.clone()).or_default().push(commands.len());
-        }
-        closed.extend(command.entries.iter().flat_map(|entry| &entry.cleaned).cloned());
-        let is_first = command.entries.iter().any(|entry| entry.anew);
-        commands.push(command);
-        if is_first {
-            break;
-        }
-    }
-    Ok((commands, open))
+fn completed_write(write: Write) -> Completed {
+    let (digest, tables, doubt) = (write.digest.clone(), write.tables.clone(), write.doubt);
+    Completed { digest, tables, doubt, write: Some(write), ..Completed::default() }
+}
+
+pub(super) fn cast_doubt(completed: &mut [Completed], doubt: Doubt) {
+    completed.iter_mut().for_each(|one| one.doubt = Some(doubt));
 }

@@ -33,6 +33,17 @@ pub(super) struct ClientError {
     code: u16,
     state: String,
     pub(super) failure: Failure,
+    /// What the journal notes as the statement at which the tool has stopped.
+    pub(super) kind: RefusalKind,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum RefusalKind {
+    /// The same statement runs once its conditions are accepted.
+    NeedsConsent,
+    /// The statement is a completed one, so the tool has stopped earlier than before.
+    InDoubt,
+    Other,
 }
 
 impl From<Failure> for ClientError {
@@ -44,7 +55,7 @@ impl From<Failure> for ClientError {
 
 impl ClientError {
     pub(super) fn new((code, state): Number, failure: Failure) -> Self {
-        Self { code, state: state.to_owned(), failure }
+        Self { code, state: state.to_owned(), failure, kind: RefusalKind::Other }
     }
 
     /// The error reply for the client. A long text is truncated so that the next command still fits at its end.
@@ -166,7 +177,19 @@ pub(super) fn unanswered(question: &Question, next: String) -> ClientError {
     let failure =
         Failure::refused(format!("This schema change needs your answer, and was not run: `{}`.", question.statement));
     let conditions = question.conditions.iter().map(|(code, text)| format!("{text} [{code}]"));
-    ClientError::new(NOT_SO, conditions.fold(failure, Failure::hint).next(next))
+    let failure = conditions.fold(failure, Failure::hint).next(next);
+    ClientError { kind: RefusalKind::NeedsConsent, ..ClientError::new(NOT_SO, failure) }
+}
+
+/// A completed statement that has come again. `next` starts the tool with the likelier answer, if there is one.
+pub(super) fn in_doubt(question: &Question, [run_again, pass_over]: [String; 2], next: Option<String>) -> ClientError {
+    let failure =
+        Failure::refused(format!("This statement may have run already, and was not run: `{}`.", question.statement));
+    let failure = question.conditions.iter().map(|(_, text)| text.clone()).fold(failure, Failure::hint);
+    let failure =
+        failure.hint(format!("Start the tool again with `--accept {pass_over}`, or with `--accept {run_again}`."));
+    let failure = next.into_iter().fold(failure, Failure::next);
+    ClientError { kind: RefusalKind::InDoubt, ..ClientError::new(NOT_SO, failure) }
 }
 
 /// The error for a run that did not complete. It keeps the server's error number, if there was one.

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::choose_node;
-use crate::cluster::{Connector, quote_text, snapshot};
-use crate::ddl::ast::{Kind, ObjectName, Operation};
+use crate::cluster::{Connector, quote_name, quote_text, snapshot};
+use crate::ddl::ast::{Body, KeyType, Kind, ObjectName, Operation, Statement};
 use crate::engine::runtime::fingerprint::objects;
 use crate::failure::Failure;
 use crate::plan::facts::TableName;
@@ -15,7 +15,8 @@ use crate::verify::{Definition, Object, SchemaSnapshot, Scope};
 /// The expected state of a table, view or routine after a command's statements.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Expected {
-    There,
+    /// The object exists, and has columns or indexes of these names.
+    There(Vec<String>),
     Gone,
     /// The object exists, and its definition has this fingerprint.
     Defined(String),
@@ -95,7 +96,12 @@ fn named<'a>(seen: &'a SchemaSnapshot, name: &'a TableName) -> impl Iterator<Ite
 fn is_so(seen: &SchemaSnapshot, name: &TableName, left: &Expected) -> bool {
     let mut found = named(seen, name);
     match left {
-        Expected::There => found.next().is_some(),
+        Expected::There(parts) => found.any(|now| match now {
+            Definition::Known { sql, .. } => {
+                parts.iter().all(|part| sql.to_lowercase().contains(&quote_name(part).to_lowercase()))
+            }
+            _ => true,
+        }),
         Expected::Gone => found.next().is_none(),
         Expected::Defined(definition) => found.any(|now| Definition::fingerprint(now).as_ref() == Some(definition)),
     }
@@ -120,7 +126,10 @@ fn left_by(statements: &[&PlannedStatement], dialect: Dialect) -> BTreeMap<Table
             | K::CreateProcedure
             | K::CreateEvent
             | K::CreateTrigger => {
-                left.extend(touched.first().map(|name| (name.clone(), Expected::There)));
+                left.extend(touched.first().map(|name| (name.clone(), Expected::There(Vec::new()))));
+            }
+            K::AlterTable | K::CreateIndex if touched.len() == 1 => {
+                left.insert(touched[0].clone(), Expected::There(added_names(&tree)));
             }
             K::DropTrigger
             | K::DropTable
@@ -142,7 +151,7 @@ fn left_by(statements: &[&PlannedStatement], dialect: Dialect) -> BTreeMap<Table
         if statement.effect.kind == K::RenameTable || tree.operations().iter().any(renames) {
             // A rename changes the foreign keys of other tables, so only their existence is still known.
             for (_, other) in left.iter_mut().filter(|(_, left)| matches!(left, Expected::Defined(_))) {
-                *other = Expected::There;
+                *other = Expected::There(Vec::new());
             }
         }
         // pt-osc renames constraints, so the rehearsed definition does not apply.
@@ -156,6 +165,17 @@ fn left_by(statements: &[&PlannedStatement], dialect: Dialect) -> BTreeMap<Table
         }
     }
     left
+}
+
+/// The names of the columns and indexes that a statement adds.
+fn added_names(tree: &Statement) -> Vec<String> {
+    let of_clauses = tree.operations().into_iter().filter_map(|operation| match operation {
+        Operation::AddColumn { column, .. } => Some(&column.name),
+        Operation::AddKey(key) if key.key_type != KeyType::Primary => key.name.as_ref(),
+        _ => None,
+    });
+    let of_index = if let Body::CreateIndex(create) = &tree.body { create.key.name.as_ref() } else { None };
+    of_clauses.chain(of_index).map(|name| name.value.clone()).collect()
 }
 
 #[cfg(test)]
@@ -187,7 +207,7 @@ mod tests {
             statement("rename_table", "RENAME TABLE n TO t", &[]),
             statement("create_view", "CREATE VIEW v AS SELECT 1", &[]),
         ];
-        let view = (TableName::new("a", "v"), Expected::There);
+        let view = (TableName::new("a", "v"), Expected::There(Vec::new()));
         assert_eq!(left_by(&rebuilt.iter().collect::<Vec<_>>(), dialect), BTreeMap::from([view]));
         let renamed = [
             statement("create_table", "CREATE TABLE n (id INT)", &["n"]),

@@ -9,8 +9,9 @@ use crate::cluster::{ClusterError, Connector, Session, quote_name, quote_text, s
 use crate::config::{Address, Node};
 use crate::endpoint::Throwaway;
 use crate::engine::scratch::session::has_safe_engines;
+use crate::engine::scratch::throwaway::throwaway_server;
 use crate::failure::Failure;
-use crate::sandbox::{Options, Scoped, Shape};
+use crate::sandbox::Scoped;
 use crate::sql::Dialect;
 use crate::verify::{Definition, Object, ObjectKind, SYSTEM_DATABASES, Scope};
 
@@ -19,16 +20,13 @@ use crate::verify::{Definition, Object, ObjectKind, SYSTEM_DATABASES, Scope};
 pub(super) const ROWS: u64 = 10_000;
 const BYTES: u64 = 16 << 20;
 
-/// The settings that decide what a statement does, or that tools ask for.
-const GLOBALS: &str = "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('character_set_server', 'collation_server', \
-    'default_storage_engine', 'explicit_defaults_for_timestamp', 'innodb_default_row_format', 'innodb_strict_mode', \
-    'lower_case_table_names', 'max_allowed_packet', 'old_mode', 'sql_mode')";
-
 /// The temporary local server of a dry run. It stops when this value is dropped.
 pub(super) struct ThrowawayServer {
     sandbox: Scoped,
     user: String,
     copied: BTreeSet<String>,
+    /// A client has logged in.
+    is_in_use: bool,
     /// The objects that could not be copied.
     pub(super) missing: Vec<String>,
 }
@@ -40,36 +38,37 @@ fn not_started(error: impl std::fmt::Display) -> Failure {
 impl ThrowawayServer {
     /// Starts the server with the global settings of a cluster node.
     pub(super) async fn start(connector: &Connector, node: &Node) -> Result<Self, Failure> {
-        let globals = connector.observe(node, async |session| session.query(GLOBALS).await).await?;
-        // No plugin can be loaded, so no engine reaches another server.
-        let mut extra_my_cnf = "plugin_dir = /nonexistent\nlog_bin_trust_function_creators = ON\n".to_owned();
-        for row in globals.iter() {
-            let (name, value): (String, String) = (row.get(0)?, row.get(1)?);
-            if value.chars().all(|char| char.is_ascii_alphanumeric() || "_,".contains(char)) {
-                extra_my_cnf.push_str(&format!("{name} = \"{value}\"\n"));
-            }
-        }
-        let options = Options {
-            nodes: 1,
-            haproxies: Vec::new(),
-            shapes: vec![Shape::NoBinlog],
-            extra_my_cnf,
-            ..Options::default()
-        };
         connector.waits_for("starting a throwaway server");
-        let sandbox = Scoped::up("dry-run", &options).await?;
+        let sandbox = throwaway_server("dry-run", Some((connector, node))).await?;
         // The user name is unguessable, which keeps other local users out.
         let user = format!("tool{}", crate::cluster::lease::Holder::this().taking);
         let account = format!(
             "CREATE USER {user}@localhost; GRANT ALL ON *.* TO {user}@localhost WITH GRANT OPTION; REVOKE FILE ON *.* FROM {user}@localhost"
         );
         sandbox.nodes()[0].execute(&account).await?;
-        Ok(Self { sandbox, user, copied: BTreeSet::new(), missing: Vec::new() })
+        Ok(Self { sandbox, user, copied: BTreeSet::new(), is_in_use: false, missing: Vec::new() })
     }
 
     /// The socket and user with which the endpoint connects to the server.
     pub(super) fn target(&self) -> Throwaway {
         Throwaway { address: Address::Unix(self.sandbox.nodes()[0].socket()), user: self.user.clone() }
+    }
+
+    /// Gives the server the databases that a client's account can see. Before the first client it drops all others.
+    pub(super) async fn show_only(
+        &mut self,
+        connector: &Connector,
+        node: &Node,
+        databases: Vec<String>,
+    ) -> Result<(), Failure> {
+        if !std::mem::replace(&mut self.is_in_use, true) {
+            for hidden in Vec::from_iter(self.copied.iter().filter(|name| !databases.contains(name)).cloned()) {
+                self.copied.remove(&hidden);
+                let sql = format!("SET foreign_key_checks = 0; DROP DATABASE IF EXISTS {}", quote_name(&hidden));
+                self.sandbox.nodes()[0].execute(&sql).await?;
+            }
+        }
+        self.copy(connector, node, databases).await
     }
 
     /// Copies the definitions and first rows of those databases that were not copied yet.
@@ -83,6 +82,7 @@ impl ThrowawayServer {
         if databases.is_empty() {
             return Ok(());
         }
+        connector.waits_for("copying definitions and first rows to the throwaway server");
         let mut real = connector.observer(node).await?;
         real.query("SET SESSION wsrep_sync_wait = 1").await?;
         let (dialect, schema) =

@@ -35,14 +35,17 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use files::Selected;
+pub use files::Tenants;
+pub(crate) use files::listing::{Listed, listing};
+pub(crate) use files::tenant_names;
 use futures_util::future::LocalBoxFuture;
-use globset::GlobMatcher;
 use stages::Planning;
 use tables::KnownTables;
 
 use crate::cluster::Connector;
 use crate::config::Settings;
 use crate::ddl::Loss;
+use crate::ddl::ServerProfile;
 use crate::ddl::model::Catalog;
 use crate::failure::Failure;
 use crate::migration::{Direction, FileSummary, Text, Unreadable};
@@ -64,7 +67,7 @@ pub struct Request {
     /// The default database for unqualified names.
     pub database: Option<String>,
     /// `--databases`: everything is applied to each database that matches one of these.
-    pub tenants: Vec<GlobMatcher>,
+    pub tenants: Tenants,
     /// Whether files that have run are left out.
     pub once: Once,
     pub wanted: Override,
@@ -90,7 +93,7 @@ pub enum Once {
     /// The texts are the files of a folder, in their order.
     Folder {
         /// The index of the last file that the databases already have (`--baseline`).
-        baseline: Option<usize>,
+        baseline: Baseline,
     },
 }
 
@@ -101,6 +104,16 @@ pub struct Carried {
     pub rates: Rates,
 }
 
+/// Which files of a folder the database has, although the journal does not record them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Baseline {
+    None,
+    /// Those up to the text at this place.
+    UpTo(usize),
+    /// Those that a framework's version table lists.
+    VersionTable,
+}
+
 impl Request {
     /// A request to run these texts as an up migration, with the defaults of `schema apply`.
     pub(crate) fn new(texts: Vec<Text>, database: Option<String>) -> Self {
@@ -109,7 +122,7 @@ impl Request {
             texts,
             way,
             database,
-            tenants: Vec::new(),
+            tenants: Tenants::default(),
             once: Once::No,
             wanted,
             accepted: Vec::new(),
@@ -122,9 +135,9 @@ impl Request {
 
     /// Whether the request applies to this database. A request that names no database applies to all.
     pub(crate) fn is_for(&self, database: &str) -> bool {
-        match self.tenants.as_slice() {
-            [] => self.database.as_ref().is_none_or(|name| name == database),
-            globs => globs.iter().any(|glob| glob.is_match(database)),
+        match self.tenants.included.is_empty() {
+            true => self.database.as_ref().is_none_or(|name| name == database),
+            false => self.tenants.has(database),
         }
     }
 }
@@ -137,6 +150,8 @@ pub struct Planned {
     pub findings: Vec<Finding>,
     /// By statement number: the data loss if it were planned alone. The plan itself ignores losses in objects that it created.
     pub losses_alone: BTreeMap<usize, Vec<Loss>>,
+    /// The server as the plan has seen it.
+    pub profile: ServerProfile,
 }
 
 /// The user's options that affect planning.
@@ -177,6 +192,7 @@ pub fn plan<'a>(
                 plan: planning.only_records(files, Vec::new()),
                 findings,
                 losses_alone: BTreeMap::new(),
+                profile: planning.profile,
             });
         }
         Analyzer { texts: &texts, way, database, profile: &planning.profile, programs: &[] }
@@ -195,7 +211,7 @@ pub fn plan<'a>(
         if analyses.statements.is_empty() {
             may_be_empty(&texts, way, &analyses.files)?;
             let plan = planning.only_records(PlannedFiles::default(), analyses.files);
-            return Ok(Planned { plan, findings, losses_alone: BTreeMap::new() });
+            return Ok(Planned { plan, findings, losses_alone: BTreeMap::new(), profile: planning.profile });
         }
         let anew = |catalog: &mut Catalog| analyze(catalog).map(|analyses| analyses.statements);
         let (unparsed, rehearsed) = tokio::join!(
@@ -272,7 +288,7 @@ fn decide<'a>(
         tables.findings.extend(tenants::differences(&plan, &tables.definitions));
         planning.order_and_seal(&tables, &mut plan).await;
         let findings = planning.preflight(tables, &plan).await?;
-        Ok(Planned { plan, findings, losses_alone })
+        Ok(Planned { plan, findings, losses_alone, profile: planning.profile.clone() })
     })
 }
 

@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::balancer::{Client, Clients, Error, Pending, Trouble};
-use crate::cluster::{ClusterError, Session, only_reads, quote_text};
+use crate::cluster::{ClusterError, OWN_DATABASE, Session, only_reads, quote_text};
 use crate::server_error;
+use crate::verify::SCRATCH_PREFIX;
 
 /// Lists and kills the clients of one node through its process list.
 pub(crate) struct ProcessList<'a> {
@@ -19,7 +20,7 @@ pub(crate) struct ProcessList<'a> {
 }
 
 impl<'a> ProcessList<'a> {
-    /// Lists all connections except the server's own threads, replication, `session` itself, the thread ids `ours` and the users
+    /// Lists all connections except the server's own threads, replication, this program's sessions, the thread ids `ours` and the users
     /// `monitors`. The account needs the PROCESS privilege to see them.
     pub(crate) fn new(session: &'a mut Session, ours: Vec<u64>, monitors: Vec<String>, ignored: &[String]) -> Self {
         let bystanders = ignored.iter().map(|user| (user.clone(), true)).collect();
@@ -39,7 +40,8 @@ impl<'a> ProcessList<'a> {
         let sql = format!(
             "SELECT ID, USER, HOST, COMMAND, QUERY_ID, TIME_MS FROM information_schema.PROCESSLIST WHERE ID <> CONNECTION_ID() AND \
              USER NOT IN ('system user','event_scheduler','unauthenticated user'{others}) AND COMMAND NOT IN \
-             ('Daemon','Connect') AND COMMAND NOT LIKE 'Binlog Dump%' AND COMMAND NOT LIKE 'Slave%'"
+             ('Daemon','Connect') AND COMMAND NOT LIKE 'Binlog Dump%' AND COMMAND NOT LIKE 'Slave%' AND NOT (USER = \
+             SUBSTRING_INDEX(USER(), '@', 1) AND (DB <=> '{OWN_DATABASE}' OR IFNULL(DB, '') LIKE '{SCRATCH_PREFIX}%'))"
         );
         let mut clients = Vec::new();
         for row in self.session.query(&sql).await?.iter() {

@@ -5,3 +5,4 @@ pub(crate) mod expand_calls;
 pub(crate) mod implicit_keys;
 pub(crate) mod rehearsal;
 pub(crate) mod session;
+pub(crate) mod throwaway;

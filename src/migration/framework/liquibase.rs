@@ -33,6 +33,11 @@ pub(crate) fn is_changeset(line: &Line<'_>) -> bool {
     rest.starts_with(char::is_whitespace) && !rest.contains("::") && words(rest).iter().all(is_pair)
 }
 
+/// The `author:id` of a line that begins a changeset.
+pub(crate) fn author_and_id(line: &Line<'_>) -> String {
+    directive(line).and_then(|(_, rest)| Some(words(rest).first()?.replace('"', ""))).unwrap_or_default()
+}
+
 /// The first word of a comment in lower case, and what follows it.
 fn directive<'a>(line: &Line<'a>) -> Option<(String, &'a str)> {
     let is_blank = |char: char| char.is_whitespace() || crate::sql::is_invisible(char);

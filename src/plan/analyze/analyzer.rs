@@ -14,7 +14,8 @@ use super::temporary_tables::in_one_session;
 use super::time_zone::Subject;
 use super::unreplicated_settings::Local;
 use crate::ddl::ast::{Body, CreateSource, Kind, ObjectName, Operation, Scope, Statement};
-use crate::ddl::model::{Applied, Catalog, Lookup};
+use crate::ddl::model::{Applied, Catalog, Column, Lookup};
+use crate::ddl::rewrite::safe_conversions::{is_bytes, is_text};
 use crate::ddl::{
     Judgement, Moves, OwnValues, Reason, ServerProfile, SplitPart, append_members, judge, own_values, preparation,
     rollback, rolling, split, without_effect,
@@ -27,8 +28,8 @@ use crate::plan::rewrite::create_select::{drops_duplicates, filled_apart};
 use crate::plan::{
     AlterStep, Analysis, DataCheck, DataConcerned, Deletion, Idempotence, Job, Keeps, LateCheck, Link, MethodFacts,
     Parent, PartOf, RowChangeFacts, RowWork, Rows, RowsMet, ScratchResult, SessionStep, ShadowColumn, StatementEffect,
-    StatementRole, StatementSource, TableCopy, WantedWatch, alternatives, beyond_reading, data_checks, lift_at, limits,
-    needs, role, table_copy,
+    StatementRole, StatementSource, TableCopy, Values, WantedWatch, alternatives, beyond_reading, data_checks, lift_at,
+    limits, needs, role, table_copy,
 };
 use crate::sql::{Dialect, Position};
 use crate::usage::Program;
@@ -291,6 +292,7 @@ impl<'c> StatementAnalyzer<'c> {
             names: tree.touched().iter().filter_map(with_database).collect(),
             tables: tables_of(tree, database),
             parents: links.into_iter().map(|link| link.parent).collect(),
+            parses_texts: parsed_texts(&applied),
             operations: tree.clause_summaries(text),
             needs: if is_change { needs(tree, text, dialect, database) } else { Vec::new() },
         };
@@ -501,6 +503,14 @@ impl<'c> StatementAnalyzer<'c> {
         tables.dedup();
         Some(tables)
     }
+}
+
+fn parsed_texts(applied: &Applied) -> Vec<String> {
+    let Some((before, after)) = applied.before.as_deref().zip(applied.after.as_deref()) else { return Vec::new() };
+    let keeps_spelling = |column: &Column| is_text(&column.data_type.base) || is_bytes(&column.data_type.base);
+    let parsed =
+        Values { before, after }.pairs().filter(|(old, new)| is_text(&old.data_type.base) && !keeps_spelling(new));
+    parsed.map(|(old, _)| old.name.clone()).collect()
 }
 
 fn parts(

@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
 use super::planned::FileState;
-use crate::migration::{FileId, Rank};
+use crate::migration::{CHANGESET_MARK, FileId, Rank};
 
 /// What one run has recorded of one file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,7 +29,9 @@ impl Ledger {
             let rank = Rank::of(&record.id.name);
             // Running a separate down-migration file changes the record of the up file with the same version.
             let is_meant = |name: &str| {
+                let changelog = name.split_once(CHANGESET_MARK).map_or(name, |(file, _)| file);
                 same_name(name, &record.id.name)
+                    || record.state == FileState::Undone && same_name(changelog, &record.id.name)
                     || rank.is_down && rank.compare(&Rank::of(name)) == Some(Ordering::Equal)
             };
             if record.state == FileState::Undone {

@@ -9,3 +9,4 @@ pub(crate) mod tenants;
 
 /// The checks on files and tenants. Their findings are printed before a run even when no confirmation is asked for.
 pub(crate) const CHECKS: [&str; 2] = [pending::APPLIED_BEFORE, tenants::TENANTS_DIFFER];
+pub(crate) mod version_table;

@@ -1,16 +1,18 @@
 //! Which files are to run in one database, given what the journal has of it.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 
 use super::ledger::{Ledger, Record, same_name};
 use super::planned::{FileState, PlannedFile};
 use crate::failure::Failure;
-use crate::migration::{FileId, Rank};
+use crate::migration::{CHANGESET_MARK, Changeset, FileId, Rank};
 
 /// Accepting this code records the new text of an applied file. It does not run again.
 pub(crate) const EDITED_FILE: &str = "edited-file";
 /// Accepting this code runs a new file that is not newer than the last applied one.
 pub(crate) const OUT_OF_ORDER: &str = "out-of-order";
+/// Accepting this code records a file under its new version. It does not run again.
+pub(crate) const RENUMBERED_FILE: &str = "renumbered-file";
 /// Accepting this code runs a file from its beginning, of which an earlier run has applied a part.
 pub(crate) const PARTLY_APPLIED: &str = "partly-applied";
 /// Accepting this code runs all files again in a database that was emptied.
@@ -25,6 +27,75 @@ pub(crate) struct Candidate<'a> {
     pub(crate) path: &'a str,
     pub(crate) id: &'a FileId,
     pub(crate) rank: Rank,
+    pub(crate) changeset: Option<&'a Changeset>,
+}
+
+impl Candidate<'_> {
+    /// Whether it runs again after an edit.
+    pub(crate) fn repeats(&self) -> bool {
+        self.rank.repeats || self.changeset.is_some_and(|it| it.runs_on_change || it.runs_always)
+    }
+
+    fn runs_always(&self) -> bool {
+        self.changeset.is_some_and(|it| it.runs_always)
+    }
+}
+
+/// The files that a database has although the journal does not record them, by their places in the folder.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Taken {
+    pub(crate) files: BTreeSet<usize>,
+    /// The file that the user has named. It counts as applied even if it is out of order, or was applied only in part.
+    pub(crate) named: Option<usize>,
+}
+
+impl Taken {
+    pub(crate) fn up_to(last: usize) -> Self {
+        Self { files: (0..=last).collect(), named: Some(last) }
+    }
+}
+
+/// How the files of a folder stand against the record of a database.
+pub(crate) struct Matched<'l> {
+    /// The record of each file, also if the file has another name now.
+    pub(crate) records: Vec<Option<&'l Record>>,
+    /// The records of a folder's files that it no longer has under their names.
+    absent: Vec<(&'l Record, Rank)>,
+    /// The place of the Flyway baseline file that stands, or is to stand, for all files before it.
+    pub(crate) begins_at: Option<usize>,
+}
+
+impl<'l> Matched<'l> {
+    /// `is_new`: the database has none of the files.
+    pub(crate) fn of(files: &[Candidate<'_>], ledger: &'l Ledger, is_new: bool) -> Self {
+        let changelog = |name: &'_ str| name.split_once(CHANGESET_MARK).map(|(file, _)| file.to_owned());
+        let names: HashSet<String> =
+            files.iter().flat_map(|file| [Some(file.id.name.clone()), changelog(&file.id.name)]).flatten().collect();
+        let absent = ledger.newest().filter(|record| !names.contains(&record.id.name));
+        let absent: Vec<(&Record, Rank)> = absent.map(|record| (record, Rank::of(&record.id.name))).collect();
+        let records =
+            Vec::from_iter(files.iter().map(|file| ledger.named(&file.id.name).or_else(|| renamed(file, &absent))));
+        let is_new = is_new && !ledger.newest().any(|record| record.in_folder);
+        let begins_at = (0..files.len()).rfind(|at| files[*at].rank.is_baseline && (is_new || records[*at].is_some()));
+        Self { records, absent, begins_at }
+    }
+
+    /// Whether a file without a record is never to run here. A baseline file is only for a new database.
+    pub(crate) fn passes_over(&self, at: usize, file: &Candidate<'_>) -> bool {
+        self.begins_at != Some(at) && (file.rank.is_baseline || self.begins_at.is_some_and(|first| at < first))
+    }
+
+    /// The records of applied files that the folder lacks.
+    pub(crate) fn missing(&self) -> impl Iterator<Item = &'l Record> {
+        let is_matched =
+            |record: &Record| self.records.iter().flatten().any(|matched| matched.id.name == record.id.name);
+        self.absent.iter().map(|(record, _)| *record).filter(move |record| record.in_folder && !is_matched(record))
+    }
+
+    /// The missing file that has the text of this one.
+    pub(crate) fn renumbered(&self, file: &Candidate<'_>) -> Option<&'l Record> {
+        self.missing().find(|record| record.id.checksum == file.id.checksum && !file.repeats())
+    }
 }
 
 /// A database with its record of applied files, and the codes that the user accepted.
@@ -36,43 +107,49 @@ pub(crate) struct Target<'a> {
 }
 
 impl Target<'_> {
-    /// The files of a folder that are to be run or only recorded, in order. `baseline` is the index of the last file that the
-    /// database already has. `is_emptied`: the journal has records for the database, but its tables are gone.
+    /// The files of a folder that are to be run or only recorded, in order. `is_emptied`: the journal has records for the database,
+    /// but its tables are gone.
     ///
     /// # Errors
     /// The first file that needs an `--accept` (exit 3).
     pub(crate) fn of_folder(
         &self,
         files: &[Candidate<'_>],
-        baseline: Option<usize>,
+        taken: &Taken,
         is_emptied: bool,
     ) -> Result<Vec<PlannedFile>, Failure> {
         if is_emptied {
-            return self.start_over(files, baseline);
+            return self.start_over(files, taken);
         }
-        let names: HashSet<&str> = files.iter().map(|file| file.id.name.as_str()).collect();
-        let absent = self.ledger.newest().filter(|record| !names.contains(record.id.name.as_str()));
-        let absent: Vec<(&Record, Rank)> = absent.map(|record| (record, Rank::of(&record.id.name))).collect();
-        let records: Vec<Option<&Record>> =
-            files.iter().map(|file| self.ledger.named(&file.id.name).or_else(|| renamed(file, &absent))).collect();
-        let last = (0..files.len()).rfind(|at| records[*at].is_some() && !files[*at].rank.repeats);
+        let matched = Matched::of(files, self.ledger, taken.files.is_empty());
+        let last = (0..files.len())
+            .rfind(|at| (matched.records[*at].is_some() || taken.files.contains(at)) && !files[*at].rank.repeats);
         let mut planned = Vec::new();
-        for (at, (file, record)) in files.iter().zip(records).enumerate() {
-            let (is_there, is_baseline) = (baseline.is_some_and(|baseline| at <= baseline), baseline == Some(at));
+        for (at, (file, record)) in files.iter().zip(&matched.records).enumerate() {
+            let (is_there, is_named) = (taken.files.contains(&at), taken.named == Some(at));
             let runs = match record {
                 Some(record) if record.state == FileState::Partial => {
-                    !is_baseline && self.partial(file, record).map(|()| true)?
+                    !is_named && self.partial(file, record).map(|()| true)?
                 }
-                Some(record) if record.id.checksum == file.id.checksum => continue,
-                Some(_) if file.rank.repeats => true,
+                Some(record) if record.id.checksum == file.id.checksum && !file.runs_always() => continue,
+                Some(_) if file.repeats() => true,
                 Some(record) => self.edited(file, record).map(|()| false)?,
+                None if !is_there && matched.passes_over(at, file) => continue,
+                None if is_named || is_there && taken.named.is_none() => false,
+                None if matched.renumbered(file).is_some() => {
+                    planned.extend(matched.renumbered(file).map(|record| self.renumbered(file, record)).transpose()?);
+                    false
+                }
                 None => {
-                    let later = last.filter(|last| *last > at).map(|last| files[last].id.name.as_str());
-                    match later.or_else(|| later_one(file, &absent)).filter(|_| !file.rank.repeats) {
-                        // A Flyway baseline file is only for a new database, so skip it where files have been applied.
-                        _ if file.rank.is_baseline && self.ledger.newest().any(|one| one.in_folder) => continue,
-                        Some(later) if !is_baseline => self.out_of_order(file, later).map(|()| true)?,
-                        _ => !is_there,
+                    let is_later = |last: &usize| *last > at && (matched.records[*last].is_some() || !is_there);
+                    let later = last.filter(is_later).map(|last| files[last].id.name.as_str());
+                    // Liquibase runs a new changeset wherever it stands.
+                    match later
+                        .or_else(|| later_one(file, &matched.absent))
+                        .filter(|_| !file.rank.repeats && file.changeset.is_none())
+                    {
+                        Some(later) => self.out_of_order(file, later).map(|()| true)?,
+                        None => !is_there,
                     }
                 }
             };
@@ -85,20 +162,21 @@ impl Target<'_> {
 
     /// Whether `--once` lets a file run that was named on its own, outside a folder.
     pub(crate) fn runs_once(&self, file: &Candidate<'_>) -> Result<bool, Failure> {
-        let has_version = || file.rank.collides(&file.rank);
+        let has_version = || file.rank.collides(&file.rank) || file.changeset.is_some();
         match self.ledger.of_text(file.id).or_else(|| self.ledger.named(&file.id.name).filter(|_| has_version())) {
             None => Ok(true),
             Some(record) if record.state == FileState::Partial => self.partial(file, record).map(|()| true),
-            Some(record) if record.id.checksum == file.id.checksum => Ok(false),
+            Some(record) if record.id.checksum == file.id.checksum => Ok(file.runs_always()),
+            Some(_) if file.changeset.is_some() && file.repeats() => Ok(true),
             Some(record) => self.edited(file, record).map(|()| false),
         }
     }
 
-    fn start_over(&self, files: &[Candidate<'_>], baseline: Option<usize>) -> Result<Vec<PlannedFile>, Failure> {
+    fn start_over(&self, files: &[Candidate<'_>], taken: &Taken) -> Result<Vec<PlannedFile>, Failure> {
         let text = format!("The journal has files as applied to `{}`, and that has no table.", self.database);
         self.unless_accepted(START_OVER, &text, "runs all files again")?;
         let undo = |record: &Record| PlannedFile::new(self.database, &record.id, record.in_folder, FileState::Undone);
-        let anew = Target { ledger: &Ledger::default(), ..*self }.of_folder(files, baseline, false)?;
+        let anew = Target { ledger: &Ledger::default(), ..*self }.of_folder(files, taken, false)?;
         Ok(self.ledger.newest().map(undo).chain(anew).collect())
     }
 
@@ -123,9 +201,22 @@ impl Target<'_> {
         self.unless_accepted(EDITED_FILE, &text, "takes the new text as applied, without running it")
     }
 
+    /// Returns the record that takes the old name away.
+    fn renumbered(&self, file: &Candidate<'_>, record: &Record) -> Result<PlannedFile, Failure> {
+        let text = format!(
+            "`{}` has the text of `{}`, which was applied to `{}` at {} UTC and is no longer in the folder.",
+            file.path, record.id.name, self.database, record.at
+        );
+        let accepted = self.unless_accepted(RENUMBERED_FILE, &text, "takes it as applied under its new name");
+        accepted.map_err(|failure| {
+            failure.hint("To run these statements a second time, put the old file back beside it.")
+        })?;
+        Ok(PlannedFile::new(self.database, &record.id, true, FileState::Undone))
+    }
+
     fn out_of_order(&self, file: &Candidate<'_>, later: &str) -> Result<(), Failure> {
         let text = format!(
-            "`{}` has not run in `{}`, and is not newer than `{later}`, which has. Give it a newer version.",
+            "`{}` has not run in `{}`, and is not newer than `{later}`, which has. If it has run in no database yet, give it a newer version.",
             file.path, self.database
         );
         self.unless_accepted(OUT_OF_ORDER, &text, "runs it now")
@@ -159,9 +250,9 @@ fn later_one<'a>(file: &Candidate<'_>, absent: &[(&'a Record, Rank)]) -> Option<
 mod tests {
     use super::*;
 
-    /// `name`, or `name=text` where the text is another than the usual one.
+    /// `name=text`, or `name` for a file whose text is its version.
     fn id(word: &str) -> FileId {
-        let (name, text) = word.split_once('=').unwrap_or((word, "DO 1"));
+        let (name, text) = word.split_once('=').unwrap_or((word, word.trim_matches(|it: char| !it.is_ascii_digit())));
         FileId::new(name, text.as_bytes())
     }
 
@@ -181,12 +272,13 @@ mod tests {
         }
         let ids: Vec<FileId> = folder.split_whitespace().map(id).collect();
         let files: Vec<Candidate<'_>> =
-            ids.iter().map(|id| Candidate { path: &id.name, id, rank: Rank::of(&id.name) }).collect();
+            ids.iter().map(|id| Candidate { path: &id.name, id, rank: Rank::of(&id.name), changeset: None }).collect();
         let accepted: Vec<String> = options.split_whitespace().map(ToOwned::to_owned).collect();
         let baseline = ids.iter().position(|id| accepted.contains(&id.name));
         let target = Target { database: "shop", ledger: &ledger, accepted: &accepted };
-        let planned =
-            target.of_folder(&files, baseline, options.contains("emptied")).map_err(|failure| failure.to_string())?;
+        let planned = target
+            .of_folder(&files, &baseline.map(Taken::up_to).unwrap_or_default(), options.contains("emptied"))
+            .map_err(|failure| failure.to_string())?;
         let word = |file: &PlannedFile| match (file.state, &file.file) {
             (FileState::Undone, _) => format!("-{}", file.name),
             (_, Some(_)) => format!("+{}", file.name),
@@ -229,6 +321,7 @@ mod tests {
             ("1_a 3_c", "1_a 2_b 3_c", "3_c", "`2_b`", OUT_OF_ORDER),
             ("1_a 3_c", "1_a 2_b", "", "`3_c`", OUT_OF_ORDER),
             ("1_a", "1_b=other", "", "`1_b`", OUT_OF_ORDER),
+            ("1_a 2_b", "1_a 3_b=2", "", "`3_b`", RENUMBERED_FILE),
             ("1_a:partial", "1_a", "", "`1_a`", PARTLY_APPLIED),
             ("V1__a U1__a=down:partial", "V1__a", "", "`V1__a`", PARTLY_APPLIED),
             ("1_a:of_tomorrow", "1_a", "", "`1_a`", PARTLY_APPLIED),

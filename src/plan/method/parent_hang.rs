@@ -42,10 +42,15 @@ pub(super) fn hang(analysis: &Analysis, situation: &Situation<'_>) -> Option<Str
     };
     let tables = &analysis.effect.tables;
     let child_of = |parent: &TableName| situation.sizes.get(parent)?.referred_by.iter().find(|it| !tables.contains(it));
-    let (parent, child) = tables.iter().find_map(|parent| Some((parent, child_of(parent)?)))?;
-    Some(format!(
-        "By a server bug, {verb} on {parent} can hang the cluster while clients update its child {child}.{servers}"
-    ))
+    let parent_of = |child: &TableName| {
+        let parent = situation.sizes.get(child)?.refers_to.iter().find(|it| !tables.contains(it));
+        parent.filter(|_| analysis.effect.kind == Kind::RenameTable)
+    };
+    let (table, writes) = tables.iter().find_map(|table| {
+        let of_child = child_of(table).map(|child| format!("update its child {child}"));
+        Some((table, of_child.or_else(|| Some(format!("write to its parent {}", parent_of(table)?)))?))
+    })?;
+    Some(format!("By a server bug, {verb} on {table} can hang the cluster while clients {writes}.{servers}"))
 }
 
 fn has_alter_fix(situation: &Situation<'_>) -> bool {

@@ -347,9 +347,6 @@ async fn clients_get_what_a_node_would_give_them() -> Result<(), Error> {
         assert_eq!(ran.stdout.bytes().filter(|byte| *byte == b'x').count(), 20_000_000, "{}", ran.stderr);
     }
     sandbox.nodes()[0].execute("set global max_allowed_packet = default").await?;
-    let mut command = client(&sandbox, "kinds", "select 1");
-    let refused = ran(migrate(&sandbox, &["--quiet"], command.arg("--ssl-verify-server-cert"))).expect_code(1);
-    assert!(refused.stderr.contains("SSL"), "{}", refused.stderr);
     Ok(())
 }
 

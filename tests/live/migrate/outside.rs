@@ -8,7 +8,9 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
 use super::{client, columns, config, line_with, migrate, ran, script, through};
-use crate::support::{database, program, schema, shared, trial};
+use crate::folders::{assert_says, value};
+use crate::running::assert_equal;
+use crate::support::{Ran, database, program, schema, shared, trial};
 
 pub fn tests() -> Vec<Trial> {
     vec![
@@ -16,6 +18,9 @@ pub fn tests() -> Vec<Trial> {
         trial("migrate::outside::a_service_goes_on_after_a_refusal", a_service_goes_on_after_a_refusal),
         trial("migrate::outside::modes_comments_and_large_rows", modes_comments_and_large_rows),
         trial("migrate::outside::files_that_applications_ship", files_that_applications_ship),
+        trial("migrate::outside::eight_instances_start_at_once", eight_instances_start_at_once),
+        trial("migrate::outside::a_fresh_install_needs_no_runs", a_fresh_install_needs_no_runs),
+        trial("migrate::outside::habits_of_drivers", habits_of_drivers),
     ]
 }
 
@@ -109,5 +114,75 @@ async fn files_that_applications_ship() -> Result<(), Error> {
     schema(&sandbox, &["apply", "--execute=-- Nothing to do for this kind of server."]).expect_code(0);
     schema(&sandbox, &["apply", "-e", " "]).expect_code(2);
     schema(&sandbox, &["apply", "--down", "--execute=-- Nothing."]).expect_code(2);
+    Ok(())
+}
+
+/// Those that wait for the lease are connected to the nodes that the first one drains.
+async fn eight_instances_start_at_once() -> Result<(), Error> {
+    const TOOL: &str = r#"
+        db() { mariadb --defaults-file="$0" -h"$MYSQL_HOST" -P"$MYSQL_TCP_PORT" -N eight -e "$1"; }
+        [ "$(db 'select count(*) from version')" = 1 ] ||
+            db 'update t set n = n + 1; alter table t add index (n); insert into version values (1)'
+    "#;
+    let sandbox = shared().await;
+    database(&sandbox, "eight").await;
+    let made = "create table version (v int primary key); create table t (id int primary key, n int); insert into t values (1, 0)";
+    sandbox.nodes()[0].execute_in("eight", made).await?;
+    let (config, mut tool) = (config(&sandbox, "10s"), Command::new("/bin/sh"));
+    tool.args(["-c", TOOL]).arg(sandbox.app_cnf());
+    let start = |_| {
+        through(&config, &["--method", "rsu"], &tool).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap()
+    };
+    for instance in Vec::from_iter((0..8).map(start)) {
+        let said = Ran::from(instance.wait_with_output().unwrap()).expect_code(0).stderr;
+        assert!(!said.contains("schema@"), "{said}");
+    }
+    assert_eq!(value(&sandbox, "select n from eight.t").await?, "1");
+    assert_eq!(assert_equal(&sandbox, "eight.t").await.matches("KEY").count(), 2);
+    Ok(())
+}
+
+async fn a_fresh_install_needs_no_runs() -> Result<(), Error> {
+    let sandbox = shared().await;
+    database(&sandbox, "fresh").await;
+    let sql = "create table first (id int primary key); create table p (id int primary key); \
+        create table c (id int primary key, p int, constraint up foreign key (p) references p (id)); alter table c add n int; \
+        create index by_n on c (n); insert into c (id) select seq from seq_1_to_101; alter table c add late int; alter table p add id int";
+    let ran = ran(through(&config(&sandbox, "10s"), &[], &script(&sandbox, "fresh", sql))).expect_code(1);
+    assert_says(&ran, &["4 statement(s) on new tables were sent in TOI as they are", "ERROR 1060"]);
+    // The first statement brings the preflight, and the table with 101 rows is not tiny.
+    assert_eq!(value(&sandbox, "select count(*) from galera_schema.run where kind = 'apply'").await?, "2");
+    assert_eq!(columns(&sandbox, "fresh", "c").await?, "id*,p,n,late");
+    Ok(())
+}
+
+async fn habits_of_drivers() -> Result<(), Error> {
+    let sandbox = shared().await;
+    database(&sandbox, "habits").await;
+    let made = "create table job (id int primary key, uid int not null default -1, old int); insert into job (id) select seq from seq_1_to_3000";
+    sandbox.nodes()[0].execute_in("habits", made).await?;
+    let through_it = |options: &[&str], command: &Command| ran(through(&config(&sandbox, "10s"), options, command));
+
+    let mut asks = script(&sandbox, "habits", "select @@wait_timeout > 0; select @@version_comment,@@socket; \\s");
+    let said = through_it(&[], asks.arg("--ssl")).expect_code(0).stdout;
+    assert!(said.contains("\t/nonexistent\n") && said.contains("Cipher in use is TLS"), "{said}");
+
+    let quoted = "set sql_mode = 'ANSI_QUOTES,STRICT_ALL_TABLES'; alter table \"job\" modify uid bigint default null";
+    assert_says(
+        &through_it(&["--method", "pt-osc"], &script(&sandbox, "habits", quoted)).expect_code(1),
+        &["ANSI_QUOTES"],
+    );
+    let copied = through_it(&["--method", "shadow-table"], &script(&sandbox, "habits", quoted)).expect_code(0);
+    assert_says(&copied, &["ALTER TABLE habits.job"]);
+
+    // The script's name gives no hint of a client, so only the login shows which argument is the password.
+    let tool = sandbox.dir().join("tool.sh");
+    let drops = "mariadb -u\"$1\" \"$2\" -h\"$MYSQL_HOST\" -P\"$MYSQL_TCP_PORT\" habits -e 'alter table job drop old'";
+    std::fs::write(&tool, drops).unwrap();
+    let login = sandbox.app_opts()?;
+    let (mut command, password) = (Command::new("/bin/sh"), login.pass().unwrap());
+    command.arg(&tool).args([login.user().unwrap(), &format!("-p{password}"), "-path"]);
+    let said = through_it(&[], &command).expect_code(1).stderr;
+    assert!(said.contains(" -p\"${PASSWORD:?}\" -path\n") && !said.contains(password), "{said}");
     Ok(())
 }

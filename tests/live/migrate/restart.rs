@@ -6,6 +6,9 @@ use galera_schema::sandbox::{Error, Sandbox};
 use libtest_mimic::Trial;
 
 use super::{columns, config, follow_next, ran, script, through};
+use crate::folders::{assert_says, value};
+use crate::referee::snapshot::Snapshot;
+use crate::running::assert_equal;
 use crate::support::{Ran, database, shared, trial};
 
 pub fn tests() -> Vec<Trial> {
@@ -15,6 +18,16 @@ pub fn tests() -> Vec<Trial> {
         trial("migrate::restart::after_a_restore_rows_are_written_again", after_a_restore_rows_are_written_again),
         trial("migrate::restart::bound_values_tell_row_changes_apart", bound_values_tell_row_changes_apart),
         trial("migrate::restart::what_the_tool_took_back_runs_again", what_the_tool_took_back_runs_again),
+        trial("migrate::restart::a_repair_neither_uses_nor_ends_the_memory", a_repair_neither_uses_nor_ends_the_memory),
+        trial("migrate::restart::a_statement_of_every_start_undoes_no_later_one", a_statement_of_every_start),
+        trial("migrate::restart::after_an_error_of_the_tool_and_a_cleanup", after_an_error_of_the_tool_and_a_cleanup),
+        trial("migrate::restart::calls_and_files_run_once", calls_and_files_run_once),
+        trial("migrate::restart::with_repairs_refused_at_each_statement", || {
+            with_repairs("ALTER TABLE nosuch ADD a INT;")
+        }),
+        trial("migrate::restart::with_repairs_killed_at_each_statement", || {
+            with_repairs("\\! kill -9 $SCHEMA_PID $PPID")
+        }),
         trial("migrate::restart::refused_at_each_statement", || at_each_statement("ALTER TABLE nosuch ADD a INT;")),
         trial("migrate::restart::killed_at_each_statement", || at_each_statement("\\! kill -9 $SCHEMA_PID $PPID")),
     ]
@@ -73,7 +86,9 @@ async fn after_a_restore_rows_are_written_again() -> Result<(), Error> {
     // A table knows the second in which it was made.
     tokio::time::sleep(std::time::Duration::from_millis(1100)).await;
     restore().await?;
-    follow_next(&refused.stderr).expect_code(0);
+    let asked = follow_next(&refused.stderr).expect_code(1);
+    assert!(asked.stderr.contains("as by a restore"), "{}", asked.stderr);
+    follow_next(&asked.stderr).expect_code(0);
     assert_eq!(sandbox.nodes()[0].value("select count(*) from restored.t").await?.as_deref(), Some("1"));
     Ok(())
 }
@@ -104,7 +119,7 @@ async fn bound_values_tell_row_changes_apart() -> Result<(), Error> {
         $db = new mysqli(getenv('MYSQL_HOST'), $login['user'], $login['password'], 'bound', (int) getenv('MYSQL_TCP_PORT'));
         $insert = $db->prepare('INSERT INTO t (a) VALUES (?)');
         $insert->bind_param('i', $a);
-        foreach (explode(',', $argv[2]) as $value) { $a = (int) $value; $insert->execute(); echo $insert->insert_id > 0 ? '+' : '-'; }
+        foreach (explode(',', getenv('VALUES')) as $value) { $a = (int) $value; $insert->execute(); echo $insert->insert_id > 0 ? '+' : '-'; }
         $db->query('ALTER TABLE t DROP old');
     "#;
     let sandbox = shared().await;
@@ -114,7 +129,7 @@ async fn bound_values_tell_row_changes_apart() -> Result<(), Error> {
         .await?;
     let tool = |values: &str| {
         let mut command = Command::new("/usr/bin/php");
-        command.args(["-r", TOOL]).arg(sandbox.app_cnf()).arg(values);
+        command.args(["-r", TOOL]).arg(sandbox.app_cnf()).env("VALUES", values);
         command
     };
     start(&sandbox, &[], &tool("1,2")).expect_code(255);
@@ -163,7 +178,13 @@ async fn at_each_statement(stop: &'static str) -> Result<(), Error> {
         }
         let mut tool = Command::new("/bin/sh");
         tool.args(["-c", TOOL, "tool"]).arg(sandbox.app_cnf()).arg(name).arg(folder.path());
-        start(&sandbox, &["--yes"], &tool)
+        let ran = start(&sandbox, &["--yes"], &tool);
+        // Each step begins with the same UPDATE, so after a stop between two steps it is asked about.
+        if ran.stderr.contains("may have run already") {
+            assert!(stop_at.is_none_or(|at| at % 10 == 1), "at {stop_at:?}: {}", ran.stderr);
+            return follow_next(&ran.stderr);
+        }
+        ran
     };
     let mut ends = Vec::new();
     for (name, stops) in [("at_once", 0), ("stopped", 50)] {
@@ -186,5 +207,174 @@ async fn at_each_statement(stop: &'static str) -> Result<(), Error> {
     }
     assert_eq!(ends[0], (Some("62 21 21 21 21 21".to_owned()), "id*,new".to_owned()));
     assert_eq!(ends[1], ends[0]);
+    Ok(())
+}
+
+/// Marks each step as dirty before it runs, and refuses to go on until `force` has taken the mark away.
+const MARKING_TOOL: &str = r#"
+    export SCHEMA_PID=$PPID
+    db() { mariadb --defaults-file="$LOGIN" -h"$MYSQL_HOST" -P"$MYSQL_TCP_PORT" -N "$DATABASE"; }
+    mark() { echo "BEGIN; DELETE FROM progress; INSERT INTO progress VALUES ($1, $2); COMMIT" | db; }
+    [ "$1" = up ] || { mark "$2" 0; exit; }
+    set -- $(echo 'SELECT step, dirty FROM progress' | db)
+    [ "$2" = 0 ] || { echo "dirty at $1" >&2; exit 1; }
+    for step in $(seq $(($1 + 1)) "$LAST"); do
+        mark "$step" 1 && db < "$STEPS/$step.sql" && mark "$step" 0 || exit 1
+    done
+"#;
+
+struct MarkingTool<'s> {
+    sandbox: &'s Sandbox,
+    database: &'static str,
+    steps: tempfile::TempDir,
+}
+
+impl<'s> MarkingTool<'s> {
+    async fn on(sandbox: &'s Sandbox, name: &'static str) -> Result<Self, Error> {
+        database(sandbox, name).await;
+        let made = "create table progress (step int primary key, dirty bool); insert into progress values (0, 0); \
+                    create table counter (id int primary key, n int, old int); insert into counter values (1, 5, 0)";
+        sandbox.nodes()[0].execute_in(name, made).await?;
+        Ok(Self { sandbox, database: name, steps: tempfile::tempdir().unwrap() })
+    }
+
+    fn run(&self, options: &[&str], arguments: &[&str], steps: &[String]) -> Ran {
+        for (number, sql) in (1..).zip(steps) {
+            std::fs::write(self.steps.path().join(format!("{number}.sql")), sql).unwrap();
+        }
+        let mut tool = Command::new("/bin/sh");
+        tool.args(["-c", MARKING_TOOL, "tool"]).args(arguments).env("LOGIN", self.sandbox.app_cnf());
+        tool.env("DATABASE", self.database).env("STEPS", self.steps.path()).env("LAST", steps.len().to_string());
+        start(self.sandbox, options, &tool)
+    }
+
+    async fn value(&self, query: &str) -> Result<String, Error> {
+        value(self.sandbox, &query.replace("db.", &format!("{}.", self.database))).await
+    }
+}
+
+async fn a_repair_neither_uses_nor_ends_the_memory() -> Result<(), Error> {
+    let sandbox = shared().await;
+    let tool = MarkingTool::on(&sandbox, "repaired").await?;
+    let steps = ["UPDATE counter SET n = n * 100; ALTER TABLE counter DROP old;".to_owned()];
+    assert_says(&tool.run(&[], &["up"], &steps).expect_code(1), &["needs your answer", "--wait-for-answer"]);
+    assert_says(&tool.run(&["--yes"], &["up"], &steps).expect_code(1), &["dirty at 1"]);
+    tool.run(&[], &["force", "0"], &steps).expect_code(0);
+    assert_eq!(tool.value("select group_concat(step, dirty) from db.progress").await?, "00");
+    tool.run(&["--yes"], &["up"], &steps).expect_code(0);
+    assert_eq!(tool.value("select concat(n, ' ', step, dirty) from db.counter, db.progress").await?, "500 10");
+
+    // The memory has ended with that command, so a later step may have the same text.
+    tool.run(&[], &["up"], &[steps[0].clone(), "UPDATE counter SET n = n * 100;".to_owned()]).expect_code(0);
+    assert_eq!(tool.value("select n from db.counter").await?, "50000");
+    Ok(())
+}
+
+/// Three steps of ten statements. The tool is stopped before each in turn, repaired, and started again.
+async fn with_repairs(stop: &'static str) -> Result<(), Error> {
+    let sandbox = shared().await;
+    let steps = |stop_at: Option<usize>| {
+        Vec::from_iter((0..3).map(|n| {
+            let mut lines = step(n).to_vec();
+            if let Some(at) = stop_at.filter(|at| at / 10 == n) {
+                lines.insert(at % 10, stop.to_owned());
+            }
+            lines.join("\n") + "\n"
+        }))
+    };
+    let mut ends = Vec::new();
+    for (name, stops) in [("at_once", 0), ("stopped", 30)] {
+        let tool = MarkingTool::on(&sandbox, name).await?;
+        let up = |stop_at: Option<usize>| {
+            let ran = tool.run(&["--yes"], &["up"], &steps(stop_at));
+            if let Some(at) = stop_at.filter(|at| at % 10 == 1 && ran.stderr.contains("may have run already")) {
+                tool.run(&[], &["force", &(at / 10).to_string()], &[]).expect_code(0);
+                let answer = ran.stderr.rsplit("--accept ").next().and_then(|rest| rest.split(' ').next()).unwrap();
+                return tool.run(&["--yes", "--accept", answer], &["up"], &steps(stop_at));
+            }
+            ran
+        };
+        for at in 0..stops {
+            let stopped = up(Some(at));
+            let is_expected = |line: &str| !line.starts_with("ERROR") || line.contains("nosuch");
+            assert!(stopped.code != 0 && stopped.stderr.lines().all(is_expected), "at {at}: {}", stopped.stderr);
+            tool.run(&[], &["force", &(at / 10).to_string()], &[]).expect_code(0);
+        }
+        up(None).expect_code(0);
+        ends.push(Snapshot::take(&sandbox.nodes()[0], name, &[]).await.unwrap());
+    }
+    assert_eq!(ends[1].unlike(&ends[0]), [""; 0]);
+    Ok(())
+}
+
+async fn a_statement_of_every_start() -> Result<(), Error> {
+    const TOOL: &str = r#"
+        db() { mariadb --defaults-file="$0" -h"$MYSQL_HOST" -P"$MYSQL_TCP_PORT" -N each_start -e "$1" || exit 1; }
+        noted=$(db 'select count(*) from steps')
+        db 'alter table r modify u int null'
+        [ "$noted" = 1 ] || db 'alter table r modify u int unsigned null; insert into steps values (1)'
+        db 'alter table r drop legacy'
+    "#;
+    let sandbox = shared().await;
+    database(&sandbox, "each_start").await;
+    let made =
+        "create table steps (id int primary key); create table r (id int primary key, u int not null, legacy int)";
+    sandbox.nodes()[0].execute_in("each_start", made).await?;
+    let mut tool = Command::new("/bin/sh");
+    tool.args(["-c", TOOL]).arg(sandbox.app_cnf());
+    follow_next(&start(&sandbox, &[], &tool).expect_code(1).stderr).expect_code(0);
+    assert!(assert_equal(&sandbox, "each_start.r").await.contains("unsigned"));
+    Ok(())
+}
+
+async fn after_an_error_of_the_tool_and_a_cleanup() -> Result<(), Error> {
+    let sandbox = shared().await;
+    let tool = MarkingTool::on(&sandbox, "cleaned_up").await?;
+    let step = |id: u32| {
+        [format!(
+            "UPDATE counter SET n = n * 100; ALTER TABLE counter ADD m INT; INSERT INTO counter (id) VALUES ({id});"
+        )]
+    };
+    let repair = || tool.run(&[], &["force", "0"], &[]).expect_code(0);
+    for _ in 0..2 {
+        assert_says(&tool.run(&[], &["up"], &step(1)).expect_code(1), &["ERROR 1062"]);
+        repair();
+    }
+    sandbox.nodes()[0].execute("ALTER TABLE cleaned_up.counter DROP m").await?;
+    let mut answer = String::new();
+    // The doubt stays until it is answered.
+    for _ in 0..2 {
+        let asked = tool.run(&[], &["up"], &step(2)).expect_code(1).stderr;
+        answer = asked.split('`').rfind(|piece| piece.starts_with("--accept pass-over@")).unwrap().replace(' ', "=");
+        repair();
+    }
+    tool.run(&[&answer], &["up"], &step(2)).expect_code(0);
+    assert_eq!(tool.value("select concat(sum(n), ' ', count(m), count(*)) from db.counter").await?, "500 02");
+
+    let fails = script(&sandbox, "cleaned_up", "update counter set n = n + 1; insert into counter (id) values (1)");
+    for (options, n) in [(&[][..], "501"), (&[], "501"), (&["--forget"], "502"), (&[], "502")] {
+        start(&sandbox, options, &fails).expect_code(1);
+        assert_eq!(tool.value("select sum(n) from db.counter").await?, n);
+    }
+    let other = start(&sandbox, &[], &script(&sandbox, "cleaned_up", "update counter set n = n + 1")).expect_code(1);
+    assert_says(&other, &["A command with other arguments has run this same statement"]);
+    Ok(())
+}
+
+async fn calls_and_files_run_once() -> Result<(), Error> {
+    let sandbox = shared().await;
+    database(&sandbox, "called").await;
+    let made = "create table t (id int auto_increment primary key, n int, old int); insert into t (n) values (1)";
+    sandbox.nodes()[0].execute_in("called", made).await?;
+    let file = sandbox.dir().join("numbers.txt");
+    std::fs::write(&file, "1000\n").unwrap();
+    let sql = format!(
+        "create procedure p() update t set n = n * 2; call p(); drop procedure p; prepare s from 'update t set n = n + 10'; execute s; \
+         load data local infile '{}' into table t (n); alter table t drop old",
+        file.display()
+    );
+    let refused = start(&sandbox, &[], script(&sandbox, "called", &sql).arg("--local-infile")).expect_code(1);
+    follow_next(&refused.stderr).expect_code(0);
+    assert_eq!(value(&sandbox, "select sum(n) from called.t").await?, "1012");
     Ok(())
 }

@@ -99,7 +99,7 @@ async fn resumed_after_a_kill_at_every_step() -> Result<(), Error> {
         assert!(matches!(end, End::Exit(0)) && steps.count() > 30, "{end:?} after {} kills", steps.count());
     };
     kill_at_every_step(&keeping("1h", "st_back", WIDEN)).await;
-    assert!(old_tables(&sandbox)[0]["obstacle"].is_null());
+    assert_eq!(old_tables(&sandbox)[0]["obstacle"], Value::Null);
     kill_at_every_step(&["revert"]).await;
     wire.finish(&apply("st_back", WIDEN)).await;
     kill_at_every_step(&COPY_BACK).await;

@@ -20,7 +20,10 @@ pub fn tests() -> Vec<Trial> {
         trial("shadow_table::a_killed_revert_brings_a_family_back", a_killed_revert_brings_a_family_back),
         trial("shadow_table::resumed_after_a_kill_at_every_step", resumed_after_a_kill_at_every_step),
         trial("shadow_table::aborted_after_a_kill_at_every_step", aborted_after_a_kill_at_every_step),
-        trial("shadow_table::updates_of_a_child_do_not_hang_the_cluster", updates_of_a_child_do_not_hang_the_cluster),
+        trial(
+            "shadow_table::updates_of_connected_tables_do_not_hang_the_cluster",
+            updates_of_connected_tables_do_not_hang_the_cluster,
+        ),
         trial("shadow_table::nothing_is_cut_and_no_id_comes_twice", nothing_is_cut_and_no_id_comes_twice),
         trial("shadow_table::cascades_within_a_table_whose_key_changes", cascades_within_a_table_whose_key_changes),
         trial("shadow_table::the_advised_migration_widens_a_family", the_advised_migration_widens_a_family),
@@ -33,8 +36,9 @@ fn apply<'a>(database: &'a str, sql: &'a str) -> [&'a str; 7] {
     ["apply", "--method", "shadow-table", "--database", database, "-e", sql]
 }
 
+/// Before the backfill the table is renamed to an absent name and back, which is no swap.
 fn is_swap(sql: &str) -> bool {
-    sql.starts_with("RENAME TABLE") && sql.contains(", ")
+    sql.starts_with("RENAME TABLE") && sql.split_once(", ").is_some_and(|(first, _)| !first.ends_with("_absent`"))
 }
 
 /// The run is also killed with everything prepared for the swap and then aborted, and killed at the swap and then resumed.
@@ -105,11 +109,14 @@ async fn aborted_after_a_kill_at_every_step() -> Result<(), String> {
     Ok(())
 }
 
-/// Such an update names no row of the parent, so only the RENAME's own certification keys keep appliers behind it.
-async fn updates_of_a_child_do_not_hang_the_cluster() -> Result<(), String> {
+/// These writes name no row of the table that changes, so only the RENAME's own certification keys keep appliers behind it.
+async fn updates_of_connected_tables_do_not_hang_the_cluster() -> Result<(), String> {
     let sandbox = shared().await;
     database(&sandbox, "st_hang").await;
-    let tables = "CREATE TABLE p (id INT PRIMARY KEY); INSERT INTO p VALUES (1); \
+    let tables = "CREATE TABLE g (id INT PRIMARY KEY, n INT); INSERT INTO g SELECT seq, 0 FROM seq_0_to_2; \
+        CREATE TABLE p (id INT PRIMARY KEY, g INT, FOREIGN KEY (g) REFERENCES g (id)); INSERT INTO p VALUES (1, NULL); \
+        CREATE TABLE s (id INT PRIMARY KEY, g INT, n INT, FOREIGN KEY (g) REFERENCES g (id)); \
+        INSERT INTO s SELECT seq, NULL, 0 FROM seq_0_to_2; \
         CREATE TABLE c (id INT PRIMARY KEY, p INT, n INT, FOREIGN KEY (p) REFERENCES p (id)); \
         INSERT INTO c SELECT seq, 1, 0 FROM seq_0_to_2";
     sandbox.nodes()[0].execute_in("st_hang", tables).await.unwrap();
@@ -118,8 +125,8 @@ async fn updates_of_a_child_do_not_hang_the_cluster() -> Result<(), String> {
         caught_up(node).await;
         let mut conn = node.connect().await.unwrap();
         clients.spawn(async move {
-            loop {
-                let updated = conn.query_drop(format!("UPDATE st_hang.c SET n = n + 1 WHERE id = {id}")).await;
+            for table in ["c", "g", "s"].iter().cycle() {
+                let updated = conn.query_drop(format!("UPDATE st_hang.{table} SET n = n + 1 WHERE id = {id}")).await;
                 assert!(
                     updated.is_ok() || matches!(&updated, Err(Error::Server(it)) if it.code == 1213),
                     "{updated:?}"

@@ -18,7 +18,7 @@ pub struct Copy {
     restored: (String, String),
 }
 
-async fn run(program: &str, node: &Node, arguments: &[&str], input: &[u8]) -> Vec<u8> {
+pub async fn run(program: &str, node: &Node, arguments: &[&str], input: &[u8]) -> Vec<u8> {
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&file, input).unwrap();
     let mut command = Command::new(program);

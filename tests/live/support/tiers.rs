@@ -40,6 +40,8 @@ const QUICK: &[&str] = &[
     "loss::a_delete_is_counted_*",
     "loss::needs_a_word_without_a_terminal",
     "migrate::a_service_takes_several_clients",
+    "migrate::outside::a_fresh_install_*",
+    "migrate::restart::a_repair_*",
     "migrate::restart::after_row_changes_and_an_implicit_index",
     "new_column::no_write_is_lost_*",
     "oracle::recorded::*",
@@ -76,7 +78,7 @@ const QUICK: &[&str] = &[
     "rows::each_row_changes_once_*",
     "shadow_table::a_family_*",
     "shadow_table::keep_old::a_family_*",
-    "shadow_table::updates_of_a_child_*",
+    "shadow_table::updates_of_connected_tables_*",
     "sites::a_pool_that_stays_*",
     "sites::leftovers_are_named_and_purged",
     "verify::every_kind_of_difference_is_found_and_repaired",
@@ -84,6 +86,7 @@ const QUICK: &[&str] = &[
     "verify_rows::an_index_that_lacks_rows_is_found",
     "verify_rows::swapped_unique_values_*",
     "verify_rows::what_was_not_compared_is_not_equal",
+    "wanted::pull_edit_and_apply",
 ];
 
 const SEARCH: &[&str] = &[

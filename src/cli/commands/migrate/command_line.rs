@@ -1,5 +1,10 @@
 //! The command line that was typed, as it may be printed for a second start.
 
+use std::ffi::OsString;
+
+use sha2::{Digest, Sha256};
+
+use crate::endpoint::Seen;
 use crate::plan::shell_word;
 use crate::report::printable;
 use crate::sql::without_secrets;
@@ -7,13 +12,35 @@ use crate::sql::without_secrets;
 /// Stands for a password that no variable of the environment holds. The shell stops where it is not set.
 const UNKNOWN: &str = "\"${PASSWORD:?}\"";
 
-/// Up to `--`, and from there on. `--dry-run` is left out.
-pub(super) fn this() -> (String, String) {
+/// Identifies a command whatever its passwords, which could be guessed from the digest.
+pub(super) fn digest(title: &str, arguments: &[OsString]) -> String {
+    let words =
+        std::iter::once("--".to_owned()).chain(arguments.iter().map(|word| word.to_string_lossy().into_owned()));
+    let (_, tail) = of(&Vec::from_iter(words), &Passwords { variables: &[], may_be: &|_| true });
+    Sha256::digest(format!("{title}{tail}")).iter().take(8).map(|byte| format!("{byte:02x}")).collect()
+}
+
+/// What is known of the passwords in a command line.
+struct Passwords<'a> {
+    /// The names and values of the environment.
+    variables: &'a [(String, String)],
+    /// Whether the rest of an argument that begins with `-p` may be a password. For most programs it is an option, such as `-path`.
+    may_be: &'a dyn Fn(&str) -> bool,
+}
+
+/// Up to `--`, and from there on. What holds only for this start is left out.
+pub(super) fn this(seen: &Seen) -> (String, String) {
     let words: Vec<String> = std::env::args_os().skip(1).map(|word| word.to_string_lossy().into_owned()).collect();
     let variables: Vec<(String, String)> = std::env::vars_os()
         .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
         .collect();
-    let (head, mut tail) = of(&words, &variables);
+    // These clients take `-pWORD` for a password, also one that no login has used.
+    let has_client = words
+        .iter()
+        .flat_map(|word| word.split([' ', '/']))
+        .any(|it| it.starts_with("mysql") && !it.contains(':') || it.starts_with("mariadb"));
+    let may_be = |word: &str| has_client || seen.may_be_password(word);
+    let (head, mut tail) = of(&words, &Passwords { variables: &variables, may_be: &may_be });
     // The shell has taken `< FILE` out of the arguments.
     if let Some(file) = std::fs::read_link("/proc/self/fd/0").ok().filter(|file| file.is_file() && !tail.is_empty()) {
         tail.push_str(&format!(" < {}", printable(&shell_word(&file.to_string_lossy()))));
@@ -21,29 +48,39 @@ pub(super) fn this() -> (String, String) {
     (head, tail)
 }
 
-fn of(words: &[String], variables: &[(String, String)]) -> (String, String) {
+fn of(words: &[String], passwords: &Passwords<'_>) -> (String, String) {
     let (head, tail) = words.split_at(words.iter().position(|word| word == "--").unwrap_or(words.len()));
+    let is_dry_run = head.iter().any(|word| word == "--dry-run");
+    let before = std::iter::once("").chain(head.iter().map(String::as_str));
+    // After a real start, `--forget` would also forget what that start has completed.
+    let stays = |(word, before): &(&String, &str)| {
+        !(*word == "--dry-run"
+            || *word == "--forget" && !is_dry_run
+            || word.starts_with("--databases")
+            || *before == "--databases")
+    };
     let head: String =
-        head.iter().filter(|word| *word != "--dry-run").map(|word| format!(" {}", shell_word(word))).collect();
+        head.iter().zip(before).filter(stays).map(|(word, _)| format!(" {}", shell_word(word))).collect();
     let before = std::iter::once("").chain(tail.iter().map(String::as_str));
     let tail: String =
-        tail.iter().zip(before).map(|(word, before)| format!(" {}", shown(word, before, variables))).collect();
+        tail.iter().zip(before).map(|(word, before)| format!(" {}", shown(word, before, passwords))).collect();
     (printable(&format!("schema{head}")).into_owned(), printable(&tail).into_owned())
 }
 
 /// A word for the shell, with a variable in the place of each password.
-fn shown(word: &str, before: &str, variables: &[(String, String)]) -> String {
-    let Some((start, end)) = password(word, before) else { return shell_word(&without_secrets(word)) };
-    let holder = variables.iter().find(|(name, value)| *value == word[start..end] && shell_word(name) == *name);
+fn shown(word: &str, before: &str, passwords: &Passwords<'_>) -> String {
+    let Some((start, end)) = password(word, before, passwords) else { return shell_word(&without_secrets(word)) };
+    let holder =
+        passwords.variables.iter().find(|(name, value)| *value == word[start..end] && shell_word(name) == *name);
     let hidden = holder.map_or_else(|| UNKNOWN.to_owned(), |(name, _)| format!("\"${name}\""));
     let head = if start == 0 { String::new() } else { shell_word(&word[..start]) };
-    let tail = if end == word.len() { String::new() } else { shown(&word[end..], "", variables) };
+    let tail = if end == word.len() { String::new() } else { shown(&word[end..], "", passwords) };
     format!("{head}{hidden}{tail}")
 }
 
 /// Where the first password stands in an argument: `-pX`, `--password=X`, `--password X`, `DB_PASS=X`, `//user:X@`, `user:X@tcp(`.
 /// The argument may be a whole command for a shell.
-fn password(word: &str, before: &str) -> Option<(usize, usize)> {
+fn password(word: &str, before: &str, passwords: &Passwords<'_>) -> Option<(usize, usize)> {
     let is_secret =
         |name: &str| ["pass", "pwd", "secret", "token"].iter().any(|part| name.to_lowercase().contains(part));
     if before.starts_with('-') && !before.contains('=') && is_secret(before) && !word.starts_with('-') {
@@ -61,7 +98,9 @@ fn password(word: &str, before: &str) -> Option<(usize, usize)> {
             let is_in_list = name_of(at).len() < at;
             (at + 1, piece[at..].find(['&', ';']).filter(|_| is_in_list).map_or(piece.len(), |end| at + end))
         });
-        in_url.or(as_value).or(piece.starts_with("-p").then_some((2, piece.len())))
+        in_url
+            .or(as_value)
+            .or(piece.strip_prefix("-p").filter(|rest| (passwords.may_be)(rest)).map(|_| (2, piece.len())))
     };
     let is_command = word.contains(' ') && !word.starts_with('-');
     let mut offset = 0;
@@ -94,14 +133,21 @@ mod tests {
             ("mariadb -ps3 a", "-c", "'mariadb -p'\"$DB_PASSWORD\"' a'"),
             ("mariadb -p\"$PW\" a", "-c", "'mariadb -p\"$PW\" a'"),
             ("-p", "", "-p"),
+            ("-path", "", "-path"),
         ] {
-            assert_eq!(shown(word, before, &variables), expected);
+            assert_eq!(
+                shown(word, before, &Passwords { variables: &variables, may_be: &|word| word == "s3" }),
+                expected
+            );
         }
     }
 
     #[test]
     fn an_answer_goes_before_the_command_and_the_dry_run_goes() {
         let words = ["migrate", "--dry-run", "--", "tool", "--dry-run"].map(String::from);
-        assert_eq!(of(&words, &[]), ("schema migrate".to_owned(), " -- tool --dry-run".to_owned()));
+        assert_eq!(
+            of(&words, &Passwords { variables: &[], may_be: &|_| true }),
+            ("schema migrate".to_owned(), " -- tool --dry-run".to_owned())
+        );
     }
 }

@@ -5,6 +5,7 @@ use crate::cli::child;
 use crate::cli::terminal::output;
 use crate::cluster::Connector;
 use crate::config::Settings;
+use crate::endpoint::Seen;
 use crate::engine::Signals;
 use crate::engine::migrate::{Baseline, DryRun, Forecast, Terms, choose_node};
 use crate::failure::{ExitCode, Failure};
@@ -21,10 +22,10 @@ pub(super) async fn run(
 ) -> Result<i32, Failure> {
     let stopped = || Failure::refused("Stopped at your request. Nothing was changed.");
     let node = choose_node(connector, None).await?;
-    let mut dry_run = DryRun::start(connector, settings, &node).await?;
+    let mut dry_run = DryRun::start(connector, settings, terms, &node, &args.databases).await?;
     let baseline = Baseline::read(connector, settings, &node).await;
     let mut endpoint = open_endpoint(args, node, settings, Some(dry_run.target())).await?;
-    dry_run.recall(&args.title().unwrap_or_default(), &endpoint).await?;
+    dry_run.recall(&args.command_line().ok_or_else(stopped)?, &endpoint).await?;
     let mut child = start_command(args, &endpoint)?.ok_or_else(stopped)?;
     let code = loop {
         tokio::select! {
@@ -34,7 +35,8 @@ pub(super) async fn run(
         }
     };
     // What a procedure has done, it has done on the throwaway server.
-    let seen = crate::endpoint::Seen { any_call: false, ..endpoint.seen() };
+    let mut seen = endpoint.seen();
+    seen.any_call = false;
     if let Some(baseline) = baseline {
         baseline.check(connector, &seen, &[]).await.map_or(Ok(()), Err)?;
     }
@@ -42,16 +44,16 @@ pub(super) async fn run(
         return Err(Failure::unobservable(format!("{} The dry run has seen nothing.", super::NO_CLIENT)));
     }
     let forecast = tokio::select! {
-        forecast = dry_run.end(terms) => forecast?,
+        forecast = dry_run.end() => forecast?,
         () = signals.next() => return Err(stopped()),
     };
-    output::print(&printable(&page(&forecast, terms, code)))?;
+    output::print(&printable(&page(&forecast, terms, &seen, code)))?;
     forecast.not_ready.map_or(Ok(()), Err)?;
-    let is_refused = !forecast.questions.is_empty() || !forecast.refused.is_empty();
+    let is_refused = !(forecast.questions.is_empty() && forecast.doubts.is_empty() && forecast.refused.is_empty());
     Ok(if code == 0 && is_refused { ExitCode::Refused.number().into() } else { code })
 }
 
-fn page(forecast: &Forecast, terms: &Terms, code: i32) -> String {
+fn page(forecast: &Forecast, terms: &Terms, seen: &Seen, code: i32) -> String {
     let mut page = String::new();
     let mut section = |head: &str, items: Vec<String>| {
         if !items.is_empty() {
@@ -63,6 +65,10 @@ fn page(forecast: &Forecast, terms: &Terms, code: i32) -> String {
         forecast.lines.clone(),
     );
     section("These need your answer:", forecast.questions.iter().map(ToString::to_string).collect());
+    section(
+        "These have run before. Answer each with `--accept run-again@ID` or `--accept pass-over@ID`:",
+        forecast.doubts.iter().map(ToString::to_string).collect(),
+    );
     section(
         "These are refused, whatever you accept:",
         forecast.refused.iter().map(|(sql, why)| format!("{sql}\n  {why}")).collect(),
@@ -79,7 +85,7 @@ fn page(forecast: &Forecast, terms: &Terms, code: i32) -> String {
     }
     page.push_str("This was a dry run: nothing was changed.\n");
     if code == 0 && forecast.refused.is_empty() {
-        page.push_str(&format!("Next: {}\n", terms.next(&forecast.questions)));
+        page.push_str(&format!("Next: {}\n", terms.next(&forecast.questions, seen)));
     }
     page
 }

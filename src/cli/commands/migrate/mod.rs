@@ -23,7 +23,9 @@ use crate::cluster::facts::glance_all;
 use crate::config::{ConnectionArgs, Node, Settings, parse_duration};
 use crate::endpoint::{Endpoint, Throwaway};
 use crate::engine::Signals;
-use crate::engine::migrate::{Asking, Baseline, Ended, Migration, Question, Terms, choose_node, unreplicated_names};
+use crate::engine::migrate::{
+    Asking, Baseline, CommandLine, Ended, Migration, Question, Terms, choose_node, unreplicated_names,
+};
 use crate::engine::planner::find_writer;
 use crate::failure::{ExitCode, Failure};
 use crate::plan::DATA_LOSS;
@@ -56,6 +58,12 @@ pub(crate) struct Args {
     /// Run the command against a throwaway server, and print what the real run would do and ask.
     #[arg(long, requires = "command")]
     dry_run: bool,
+    /// The databases that the dry run copies before the command starts. [default: all]
+    #[arg(long, value_name = "NAME", value_delimiter = ',', requires = "dry_run")]
+    databases: Vec<String>,
+    /// Forget what unfinished commands have completed in the databases that the command uses, as after a restore.
+    #[arg(long, requires = "command")]
+    forget: bool,
     /// Hold a statement that needs an answer for so long, notify, and take the answer from `schema answer`.
     #[arg(long, value_name = "TIME", value_parser = parse_duration, conflicts_with = "dry_run")]
     wait_for_answer: Option<Duration>,
@@ -89,15 +97,16 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
 }
 
 impl Args {
-    /// The name of the command, by which the journal finds its earlier starts. `None` for a service.
-    fn title(&self) -> Option<String> {
+    /// `None` for a service.
+    fn command_line(&self) -> Option<CommandLine> {
         let name = self.command.first()?;
-        Some(Path::new(name).file_name().unwrap_or(name).to_string_lossy().into_owned())
+        let title = Path::new(name).file_name().unwrap_or(name).to_string_lossy().into_owned();
+        Some(CommandLine { digest: command_line::digest(&title, &self.command[1..]), title })
     }
 
     fn terms(&self) -> Terms {
         let accepted = self.accept.iter().cloned().chain(self.consent.yes.then(|| DATA_LOSS.to_owned())).collect();
-        Terms { accepted, wanted: self.method.into(), command_line: command_line::this() }
+        Terms { accepted, wanted: self.method.into(), forgets: self.forget, command_line: command_line::this }
     }
 
     fn asking(&self) -> Asking {
@@ -129,8 +138,8 @@ async fn migrate(args: Args, global: &Global) -> Result<i32, Failure> {
         return dry_run::run(&args, &args.terms(), &connector, &settings, &mut signals).await;
     }
     let mut view = RunView::new(RunFormat::Human, global);
-    let mut migration = Migration::new(&connector, &settings, args.terms(), args.asking(), args.title());
-    match args.title() {
+    let mut migration = Migration::new(&connector, &settings, args.terms(), args.asking(), args.command_line());
+    match args.command_line() {
         Some(_) => migration.begin(args.wait, &mut view, &mut signals).await?,
         None => migration.may_serve(&mut view, &mut signals).await?,
     }
@@ -177,13 +186,14 @@ async fn migrate(args: Args, global: &Global) -> Result<i32, Failure> {
     if child.is_some() && code == 0 && !seen.any_client && bypass.is_none() {
         ended.notes.push(NO_CLIENT.to_owned());
     }
+    let unverified = ended.unverified.take();
     report(ended);
-    bypass.map_or(Ok(code), Err)
+    unverified.or(bypass).map_or(Ok(code), Err)
 }
 
 /// A tool's own error message may have cut the refusal off, or buried it.
 fn report(ended: Ended) {
-    for text in ended.notes.into_iter().chain(ended.refusal.map(|refusal| refusal.to_string())) {
+    for text in ended.notes.into_iter().chain(ended.refusal.iter().chain(&ended.unverified).map(ToString::to_string)) {
         output::note(&format!("schema: {}", printable(&text)));
     }
 }

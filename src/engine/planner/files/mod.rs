@@ -1,32 +1,78 @@
 //! The files and databases of a request: which file is still to run in which database.
 
+mod folder;
+pub(super) mod listing;
 pub(super) mod mended;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use globset::GlobMatcher;
+
 use super::cluster_state::unseen;
 use super::{Once, Request};
 use crate::cluster::journal::{Journal, Ledgers};
-use crate::cluster::{ClusterError, Connector, Node, Session, quote_text};
+use crate::cluster::{ClusterError, Connector, Node, Session};
 use crate::config::Settings;
 use crate::ddl::ast::Kind;
 use crate::failure::Failure;
 use crate::migration::{Direction, Rank, Text};
 use crate::plan::check::{Finding, Verdict};
-use crate::plan::files::ledger::{Ledger, Record};
+use crate::plan::files::ledger::Record;
 use crate::plan::files::pending::{APPLIED_BEFORE, Candidate, Target};
 use crate::plan::files::planned::{FileState, PlannedFile, PlannedFiles};
 use crate::plan::files::tenants::in_turns;
 use crate::sql::Dialect;
 use crate::verify::{SCRATCH_PREFIX, SYSTEM_DATABASES};
 
-/// Tables in which frameworks record what has run, in lower case.
-#[rustfmt::skip]
-const VERSION_TABLES: &[&str] = &[
-    "__diesel_schema_migrations", "__drizzle_migrations", "_prisma_migrations", "_sqlx_migrations", "_yoyo_migration",
-    "alembic_version", "atlas_schema_revisions", "databasechangelog", "django_migrations", "flyway_schema_history",
-    "goose_db_version", "gorp_migrations", "knex_migrations", "play_evolutions", "schema_migrations", "schemaversion",
-];
+/// The patterns of `--databases` and `--exclude`.
+#[derive(Clone, Debug, Default)]
+pub struct Tenants {
+    pub included: Vec<GlobMatcher>,
+    pub excluded: Vec<GlobMatcher>,
+}
+
+impl Tenants {
+    pub(crate) fn has(&self, database: &str) -> bool {
+        let is_among = |globs: &[GlobMatcher]| globs.iter().any(|glob| glob.is_match(database));
+        is_among(&self.included) && !is_among(&self.excluded)
+    }
+}
+
+/// The databases of the cluster that are tenants, sorted.
+pub(crate) async fn tenant_names(
+    connector: &Connector,
+    node: &Node,
+    settings: &Settings,
+    tenants: &Tenants,
+) -> Result<Vec<String>, Failure> {
+    let read = async |session: &mut Session| -> Result<Vec<String>, ClusterError> {
+        session
+            .query("SELECT schema_name FROM information_schema.schemata")
+            .await?
+            .iter()
+            .map(|row| row.get(0))
+            .collect()
+    };
+    let mut names = connector.observe(node, read).await.map_err(unseen)?;
+    names.retain(|name| {
+        *name != settings.journal.database
+            && !name.starts_with(SCRATCH_PREFIX)
+            && !SYSTEM_DATABASES.contains(&name.as_str())
+    });
+    // Every pattern must match: a misspelt one would silently leave tenants out, or change one that was to be left out.
+    if let Some(glob) =
+        tenants.included.iter().chain(&tenants.excluded).find(|glob| !names.iter().any(|name| glob.is_match(name)))
+    {
+        return Err(Failure::usage(format!("No database matches `{}`. Nothing was changed.", glob.glob())));
+    }
+    names.retain(|name| tenants.has(name));
+    names.sort();
+    if names.is_empty() {
+        Err(Failure::usage("`--exclude` leaves no database. Nothing was changed."))
+    } else {
+        Ok(names)
+    }
+}
 
 /// The texts of a request that are still to run, and the file records to write for them.
 pub(super) struct Selected {
@@ -55,9 +101,7 @@ impl Selector<'_> {
         let candidates: Vec<Candidate<'_>> = texts.iter().filter_map(candidate).collect();
         let (ledgers, mends) = self.ledgers(&databases, &candidates).await?;
         let (mut all, mut findings) = match once {
-            Once::Folder { baseline } => {
-                (self.of_folder(&databases, &candidates, *baseline, &ledgers).await?, Vec::new())
-            }
+            Once::Folder { baseline } => self.of_folder(&databases, &candidates, *baseline, &ledgers).await?,
             Once::Named | Once::No => self.of_named(&databases, &candidates, &ledgers, mends.as_deref())?,
         };
         let homes: Vec<String> = all.iter().map(|file| file.database.clone()).collect();
@@ -69,10 +113,11 @@ impl Selector<'_> {
             let passed = passed.get(&(path.to_owned(), home.clone())).cloned().unwrap_or_default();
             runs.entry(path).or_default().entry(passed).or_default().push(home);
         }
-        let has_own_sessions = !tenants.is_empty() || matches!(once, Once::Folder { .. });
+        let has_own_sessions = !tenants.included.is_empty() || matches!(once, Once::Folder { .. });
         let mut to_run: Vec<Text> = Vec::new();
         for text in texts {
-            let everywhere = BTreeMap::from([(BTreeSet::new(), databases.clone())]);
+            let everywhere = if text.databases.is_empty() { &databases } else { &text.databases };
+            let everywhere = BTreeMap::from([(BTreeSet::new(), everywhere.clone())]);
             let groups = if text.id.is_some() { runs.get(text.name.as_str()).cloned() } else { Some(everywhere) };
             for (passed, mut databases) in groups.into_iter().flatten() {
                 // A file that is named twice would list its databases twice.
@@ -81,7 +126,8 @@ impl Selector<'_> {
                 to_run.push(Text { databases, passed, ..text.clone() });
             }
         }
-        let runs_once = *once != Once::No || mends.is_some() || !passed.is_empty();
+        let has_changesets = candidates.iter().any(|file| file.changeset.is_some());
+        let runs_once = *once != Once::No || has_changesets || mends.is_some() || !passed.is_empty();
         if runs_once {
             // A file with only comments is recorded as applied, but not planned.
             to_run.retain(|text| self.has(text, |_| true));
@@ -92,20 +138,10 @@ impl Selector<'_> {
 
     /// The databases that the request names; none where the statements name their own.
     async fn databases(&self) -> Result<Vec<String>, Failure> {
-        if self.request.tenants.is_empty() {
+        if self.request.tenants.included.is_empty() {
             return Ok(self.request.database.iter().map(|name| self.dialect.fold(name).into()).collect());
         }
-        let mut names = self.column("SELECT schema_name FROM information_schema.schemata").await?;
-        names.retain(|name| {
-            let is_ours = *name == self.settings.journal.database || name.starts_with(SCRATCH_PREFIX);
-            self.request.is_for(name) && !is_ours && !SYSTEM_DATABASES.contains(&name.as_str())
-        });
-        names.sort();
-        // Every pattern must match: a misspelt one beside a good one would silently leave tenants out.
-        match self.request.tenants.iter().find(|glob| !names.iter().any(|name| glob.is_match(name))) {
-            Some(glob) => Err(Failure::usage(format!("No database matches `{}`. Nothing was changed.", glob.glob()))),
-            None => Ok(names),
-        }
+        tenant_names(self.connector, self.node, self.settings, &self.request.tenants).await
     }
 
     /// What has run in the databases, and the id of the open run if the request mends its file.
@@ -134,58 +170,6 @@ impl Selector<'_> {
         read
     }
 
-    async fn of_folder(
-        &self,
-        databases: &[String],
-        files: &[Candidate<'_>],
-        baseline: Option<usize>,
-        ledgers: &Ledgers,
-    ) -> Result<Vec<PlannedFile>, Failure> {
-        let with_tables = self.with_tables(databases).await?;
-        let (mut all, none) = (Vec::new(), Ledger::default());
-        for database in databases {
-            let ledger = ledgers.by_database.get(database).unwrap_or(&none);
-            let made_a_table = |text: &Text| {
-                let record = text.id.as_ref().and_then(|id| ledger.named(&id.name));
-                record.is_some_and(|record| record.state == FileState::Applied)
-                    && self.has(text, |kind| kind == Kind::CreateTable)
-            };
-            let is_emptied = !with_tables.contains(database) && self.request.texts.iter().any(made_a_table);
-            all.extend(
-                Target { database, ledger, accepted: &self.request.accepted }.of_folder(files, baseline, is_emptied)?,
-            );
-        }
-        // Tenants that lag must not change the order in which a plan lists the files.
-        let places: BTreeMap<&String, usize> = files.iter().enumerate().map(|(at, file)| (&file.id.name, at)).collect();
-        all.sort_by_key(|file| places.get(&file.name).filter(|_| file.state != FileState::Undone).copied());
-        Ok(all)
-    }
-
-    /// Those of the databases that contain a table. Fails if one has a migration framework's version table, because two records
-    /// of one history would contradict each other.
-    async fn with_tables(&self, databases: &[String]) -> Result<BTreeSet<String>, Failure> {
-        let sql = format!(
-            "SELECT table_schema, MAX(IF(LOWER(table_name) IN ({}), table_name, NULL)) FROM information_schema.tables WHERE table_schema \
-             IN ({}) GROUP BY BINARY table_schema, table_schema",
-            VERSION_TABLES.iter().map(|name| quote_text(name)).collect::<Vec<_>>().join(", "),
-            databases.iter().map(|name| quote_text(name)).collect::<Vec<_>>().join(", "),
-        );
-        let read = async |session: &mut Session| -> Result<Vec<(String, Option<String>)>, ClusterError> {
-            session.query(&sql).await?.iter().map(|row| Ok((row.get(0)?, row.get(1)?))).collect()
-        };
-        let mut found = self.connector.observe(self.node, read).await.map_err(unseen)?;
-        found.retain(|(database, _)| databases.contains(database));
-        if let Some((database, Some(table))) = found.iter().find(|(_, table)| table.is_some()) {
-            let text = format!(
-                "A framework records the migrations of `{database}` in the table `{table}`. Nothing was changed."
-            );
-            return Err(Failure::refused(text)
-                .hint("Let it run them through `schema migrate`. If it is no longer used, rename that table, and use `--baseline`.")
-                .next("schema migrate -- COMMAND"));
-        }
-        Ok(found.into_iter().map(|(database, _)| database).collect())
-    }
-
     fn of_named(
         &self,
         databases: &[String],
@@ -197,16 +181,23 @@ impl Selector<'_> {
         let state = if *way == Direction::Up { FileState::Applied } else { FileState::Undone };
         let unnamed = [String::new()];
         let (mut all, mut findings) = (Vec::new(), Vec::new());
-        for file in files {
+        let of_whole = |(name, ledger)| Ok((name, self.recorded_as_a_whole(files, ledger)?));
+        let taken: BTreeMap<&String, _> = ledgers.by_database.iter().map(of_whole).collect::<Result<_, Failure>>()?;
+        for (at, file) in files.iter().enumerate() {
             let mut before = Vec::new();
             for home in if databases.is_empty() { &unnamed } else { databases } {
+                if taken.get(home).is_some_and(|taken| taken.contains(&at)) {
+                    all.push(PlannedFile::new(home, file.id, false, FileState::Baseline));
+                    continue;
+                }
                 let known = ledgers.by_database.iter().filter(|(name, _)| home.is_empty() || *name == home);
                 let mut runs = true;
                 for (database, ledger) in known.filter(|_| *way == Direction::Up) {
                     // The command that has failed in a later file does not repeat the files before it.
                     let failed = files.iter().filter_map(|file| Some(ledger.goes_on(&file.id.name)?.0)).chain(mends);
                     let is_of_it = |record: &Record| failed.into_iter().any(|run| run == record.run);
-                    match once {
+                    // Liquibase never runs a changeset twice.
+                    match if file.changeset.is_some() { &Once::Named } else { once } {
                         Once::No if ledger.goes_on(&file.id.name).is_some() => {}
                         Once::No if ledger.of_text(file.id).is_some_and(is_of_it) => runs = false,
                         Once::No => before.extend(ledger.of_text(file.id).map(|record| (database, record))),
@@ -245,15 +236,13 @@ impl Selector<'_> {
         });
         found || read.is_err()
     }
-
-    async fn column(&self, sql: &str) -> Result<Vec<String>, Failure> {
-        let read = async |session: &mut Session| -> Result<Vec<String>, ClusterError> {
-            session.query(sql).await?.iter().map(|row| row.get(0)).collect()
-        };
-        self.connector.observe(self.node, read).await.map_err(unseen)
-    }
 }
 
 fn candidate(text: &Text) -> Option<Candidate<'_>> {
-    text.id.as_ref().map(|id| Candidate { path: &text.name, id, rank: Rank::of(&id.name) })
+    text.id.as_ref().map(|id| Candidate {
+        path: &text.name,
+        id,
+        rank: Rank::of(&id.name),
+        changeset: text.changeset.as_ref(),
+    })
 }

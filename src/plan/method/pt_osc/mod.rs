@@ -77,6 +77,9 @@ pub(crate) fn table_copy(
     for why in session::objections(statement, text, session, profile, values.is_none_or(Values::depend_on_zone)) {
         object("copy-clause", &why);
     }
+    if profile.settings.dialect.ansi_quotes {
+        object("copy-clause", "The tool's own queries fail under the sql_mode ANSI_QUOTES.");
+    }
     if alter.ignore {
         object("copy-clause", "IGNORE drops rows that violate a key; no copy is compared with such a table.");
     }

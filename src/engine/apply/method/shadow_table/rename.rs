@@ -1,5 +1,7 @@
 //! Writes a RENAME TABLE that cannot hang the cluster (`plan::method::parent_hang` describes the server's bug).
 
+use std::collections::BTreeSet;
+
 use super::{Halt, ShadowTableDriver};
 use crate::cluster::facts::{Tables, tables};
 use crate::engine::apply::context::Context;
@@ -8,20 +10,25 @@ use crate::plan::facts::TableName;
 impl ShadowTableDriver<'_> {
     /// The statement that renames the first table of each pair to the second.
     pub(super) async fn rename(&self, cx: &mut Context<'_>, pairs: &[(TableName, TableName)]) -> Result<String, Halt> {
-        let sources: Vec<TableName> = pairs.iter().map(|(from, _)| from.clone()).collect();
-        let seen = tables(cx.nodes.writer_observer().await?, Tables::Named(&sources)).await?;
-        let children = seen.tables.values().flat_map(|facts| &facts.referred_by).filter(|it| !sources.contains(it));
-        Ok(with_children(pairs, children.collect(), &self.tables[0].absent()))
+        // An applier locks the parents and the children of a table that it writes to. The statement locks each table that it
+        // names, and so it must name their neighbours too: all that foreign keys connect.
+        let mut found = Vec::from_iter(pairs.iter().map(|(from, _)| from.clone()));
+        let (mut named, mut connected) = (BTreeSet::from_iter(found.clone()), Vec::new());
+        while !found.is_empty() {
+            let seen = tables(cx.nodes.writer_observer().await?, Tables::Named(&found)).await?;
+            let neighbours = seen.tables.into_values().flat_map(|facts| [facts.refers_to, facts.referred_by]).flatten();
+            found = neighbours.filter(|table| named.insert(table.clone())).collect();
+            connected.extend_from_slice(&found);
+        }
+        Ok(statement(pairs, &connected, &self.tables[0].absent()))
     }
 }
 
-/// Each child becomes the target of a table that does not exist. IF EXISTS skips that pair, but its names are certification keys
-/// all the same. So every node applies later write sets on the children after the statement.
-fn with_children(pairs: &[(TableName, TableName)], mut children: Vec<&TableName>, absent: &TableName) -> String {
-    children.sort();
-    children.dedup();
-    let if_exists = if children.is_empty() { "" } else { "IF EXISTS " };
-    let all = pairs.iter().map(|(from, to)| (from, to)).chain(children.into_iter().map(|child| (absent, child)));
+/// Each connected table becomes the target of a table that does not exist. IF EXISTS skips that pair, but its names are
+/// certification keys all the same. So every node applies later write sets on these tables after the statement.
+fn statement(pairs: &[(TableName, TableName)], connected: &[TableName], absent: &TableName) -> String {
+    let if_exists = if connected.is_empty() { "" } else { "IF EXISTS " };
+    let all = pairs.iter().map(|(from, to)| (from, to)).chain(connected.iter().map(|table| (absent, table)));
     let clauses: Vec<String> = all.map(|(from, to)| format!("{} TO {}", from.quoted(), to.quoted())).collect();
     format!("RENAME TABLE {if_exists}{}", clauses.join(", "))
 }

@@ -1,0 +1,75 @@
+//! `schema migrations`.
+
+use std::path::PathBuf;
+
+use serde_json::json;
+
+use crate::cli::Global;
+use crate::cli::databases::DatabaseArgs;
+use crate::cli::input::InputArgs;
+use crate::cli::planning::{as_their_framework_has_them, pair};
+use crate::cli::terminal::output;
+use crate::config::ConnectionArgs;
+use crate::engine::migrate::choose_node;
+use crate::engine::planner::{Listed, listing};
+use crate::failure::{ExitCode, Failure};
+use crate::migration::{Framework, Text};
+use crate::report::printable;
+
+/// Lists each file of a folder of migrations for each database: applied and when, pending, edited or missing.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  schema migrations --database shop db/migrations
+  schema migrations --databases 'shop_*' --format json db/migrations")]
+pub(crate) struct Args {
+    /// The folder.
+    folder: PathBuf,
+    #[command(flatten)]
+    databases: DatabaseArgs,
+    /// Whose migrations these are, as for `schema apply`.
+    #[arg(long, value_name = "NAME")]
+    framework: Option<Framework>,
+    /// The value of a placeholder, as for `schema apply`; may be repeated.
+    #[arg(long = "placeholder", value_name = "NAME=VALUE", value_parser = pair)]
+    placeholders: Vec<(String, String)>,
+    /// How to print it.
+    #[arg(long, value_enum, default_value_t)]
+    format: output::Format,
+    #[command(flatten)]
+    connection: ConnectionArgs,
+}
+
+pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
+    args.databases.require()?;
+    if !args.folder.is_dir() {
+        return Err(Failure::usage(format!("`{}` is no folder.", args.folder.display())));
+    }
+    let texts = InputArgs { files: vec![args.folder.clone()], execute: Vec::new() }.read()?;
+    let placeholders = args.placeholders.iter().cloned().collect();
+    let texts = as_their_framework_has_them(texts, true, args.framework, global.config.as_deref(), &placeholders)?;
+    let texts = Vec::from_iter(texts.into_iter().flat_map(Text::into_changesets));
+    let all = crate::cli::block_on(async {
+        let settings = global.settings(&args.connection)?;
+        let connector = global.connect(&settings).await?;
+        let databases = args.databases.names(&connector, &choose_node(&connector, None).await?, &settings).await?;
+        listing(&connector, &settings, &databases, &texts).await
+    })?;
+    match args.format {
+        output::Format::Json => output::print_json(&json!({ "v": 1, "files": all }))?,
+        output::Format::Human => output::print(&printable(&page(&all)))?,
+    }
+    Ok(ExitCode::Done)
+}
+
+fn page(all: &[Listed]) -> String {
+    let width = all.iter().map(|listed| listed.file.chars().count()).max().unwrap_or(0);
+    let line = |listed: &Listed| {
+        let state = json!(listed.state).as_str().unwrap_or_default().replace('_', " ");
+        let record =
+            listed.at.iter().zip(&listed.run).map(|(at, run)| format!("{at} UTC, run {run}")).collect::<String>();
+        format!("  {:width$}  {state:14}  {record}", listed.file).trim_end().to_owned() + "\n"
+    };
+    let database = |files: &[Listed]| format!("{}\n{}", files[0].database, files.iter().map(line).collect::<String>());
+    Vec::from_iter(all.chunk_by(|one, other| one.database == other.database).map(database)).join("\n")
+}

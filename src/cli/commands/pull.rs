@@ -1,0 +1,126 @@
+//! `schema pull`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+use crate::cli::Global;
+use crate::cli::terminal::output;
+use crate::cli::wanted::{Folder, IgnoreArgs};
+use crate::config::ConnectionArgs;
+use crate::engine::commands::wanted::{Differ, Present};
+use crate::engine::migrate::choose_node;
+use crate::failure::{ExitCode, Failure};
+use crate::report::printable;
+use crate::verify::Object;
+use crate::wanted::{Declared, Schema, differing, drops_everything, file_name, file_text};
+
+/// Writes the schema of a database into a folder, one file for each object.
+///
+/// In a folder that has files already, it changes only those whose objects differ.
+#[derive(Debug, clap::Args)]
+#[command(arg = output::human_only())]
+#[command(after_help = "\
+Examples:
+  schema pull --database shop schema/")]
+pub(crate) struct Args {
+    /// The folder. It is made if it is missing.
+    folder: PathBuf,
+    /// The database.
+    #[arg(long, value_name = "DB")]
+    database: String,
+    #[command(flatten)]
+    ignore: IgnoreArgs,
+    #[command(flatten)]
+    connection: ConnectionArgs,
+}
+
+pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
+    crate::cli::block_on(pull(&args, global)).map(|()| ExitCode::Done)
+}
+
+async fn pull(args: &Args, global: &Global) -> Result<(), Failure> {
+    let not_written =
+        |path: &Path, error| Failure::usage(format!("`{}` could not be written: {error}.", path.display()));
+    let settings = global.settings(&args.connection)?;
+    let connector = global.connect(&settings).await?;
+    let node = choose_node(&connector, None).await?;
+    std::fs::create_dir_all(&args.folder).map_err(|error| not_written(&args.folder, error))?;
+    let (folder, database) = (Folder::read(&args.folder, &args.ignore)?, Some(args.database.as_str()));
+    let (present, wanted) =
+        (Present::read(&connector, &node, &args.database, &folder.ignored).await?, folder.wanted(database)?);
+    if drops_everything(&wanted, &present.schema) {
+        let text = format!(
+            "`{}` has none of the folder's tables, so all their files would go. Nothing was changed.",
+            args.database
+        );
+        return Err(Failure::usage(text).hint("Check both names. If you mean it, delete the files first."));
+    }
+    // Only objects that both sides have can differ in words alone.
+    let mut differ = Differ::new(Some((&connector, &node)), &folder.ignored);
+    let mut changed = differing(&present.schema, &wanted);
+    if changed.iter().any(|object| wanted.contains_key(object) && present.schema.contains_key(object)) {
+        match differ.differences(&present, &wanted).await {
+            Ok(meant) => changed = meant,
+            Err(failure) => output::note(&printable(&format!("Files are compared by their text. {}", failure.message))),
+        }
+    }
+    differ.close().await;
+    let objects = folder.objects(database)?;
+    let files = files_to_write(&folder, &args.folder, &objects, &present.schema, &changed);
+    for (path, objects) in &files {
+        let verb = if objects.is_empty() {
+            "deleted"
+        } else if path.exists() {
+            "changed"
+        } else {
+            "created"
+        };
+        match objects.is_empty() {
+            true => std::fs::remove_file(path).map_err(|error| not_written(path, error))?,
+            false => output::save(path, file_text(objects, &present.usual_mode).as_bytes(), output::Readers::All)?,
+        }
+        output::print(&printable(&format!("{verb} {}\n", path.display())))?;
+    }
+    if files.is_empty() {
+        output::note("The folder is up to date.");
+    }
+    Ok(())
+}
+
+/// The files with a changed object, each with all the objects that it is to hold.
+fn files_to_write<'s>(
+    folder: &Folder,
+    path: &Path,
+    in_files: &'s Schema,
+    present: &'s Schema,
+    changed: &BTreeSet<Object>,
+) -> BTreeMap<PathBuf, Vec<&'s Declared>> {
+    let places = |declared: &'s Declared| declared.place.iter().chain(declared.indexes.iter().map(|(place, _)| place));
+    let touched: BTreeSet<&String> =
+        changed.iter().filter_map(|it| in_files.get(it)).flat_map(places).map(|it| &it.file).collect();
+    let mut files: BTreeMap<PathBuf, Vec<&Declared>> = touched.iter().map(|file| (file.into(), Vec::new())).collect();
+    let mut old = Vec::from_iter(
+        in_files.values().filter_map(|it| Some((it.place.as_ref().filter(|it| touched.contains(&it.file))?, it))),
+    );
+    old.sort_by_key(|(place, _)| place.line);
+    for (place, declared) in old {
+        let new = if changed.contains(&declared.object) { present.get(&declared.object) } else { Some(declared) };
+        files.entry(place.file.as_str().into()).or_default().extend(new);
+    }
+    // Some file systems take names that differ only in case for the same.
+    let mut taken = BTreeSet::from_iter(folder.files.iter().map(|(file, _)| file.to_lowercase()));
+    for declared in changed.iter().filter(|it| !in_files.contains_key(it)).filter_map(|it| present.get(it)) {
+        let numbered = |number: u32| {
+            if number == 1 {
+                file_name(declared)
+            } else {
+                file_name(declared).replace(".sql", &format!(".{number}.sql"))
+            }
+        };
+        let free = (1..)
+            .map(|number| path.join(numbered(number)))
+            .find(|it| taken.insert(it.display().to_string().to_lowercase()));
+        files.extend(free.map(|file| (file, vec![declared])));
+    }
+    files
+}

@@ -1,0 +1,131 @@
+//! What `pull`, `diff` and `--to` share: the folder of a wanted schema, and the migration of each database to it.
+
+use std::path::{Path, PathBuf};
+
+use super::input::read_file;
+use crate::cluster::{Connector, Node};
+use crate::engine::commands::wanted::{Differ, Present};
+use crate::failure::Failure;
+use crate::sql::{Dialect, ServerVersion};
+use crate::wanted::{IGNORE_FILE, Ignored, Migration, Schema, drops_everything, read_files};
+
+/// What a wanted schema says nothing about.
+#[derive(Clone, Debug, Default, clap::Args)]
+pub(super) struct IgnoreArgs {
+    /// Leave objects of such names alone, such as 'tmp_*'; may be repeated. [default: the folder's .schemaignore]
+    #[arg(long, value_name = "PATTERN")]
+    ignore: Vec<String>,
+    /// Leave the lists of partitions of such tables alone; may be repeated.
+    #[arg(long, value_name = "PATTERN")]
+    ignore_partitions: Vec<String>,
+}
+
+/// The files of a wanted schema.
+pub(super) struct Folder {
+    path: PathBuf,
+    pub(super) files: Vec<(String, Vec<u8>)>,
+    pub(super) ignored: Ignored,
+}
+
+impl Folder {
+    /// Reads the `.sql` files of a folder and of those in it, or one file.
+    pub(super) fn read(path: &Path, args: &IgnoreArgs) -> Result<Self, Failure> {
+        let mut ignored = Ignored { objects: args.ignore.clone(), partitions: args.ignore_partitions.clone() };
+        if path.join(IGNORE_FILE).exists() {
+            ignored.read(&String::from_utf8_lossy(&read_file(&path.join(IGNORE_FILE))?).replace('\u{feff}', ""));
+        }
+        let mut paths = Vec::new();
+        for entry in ignore::WalkBuilder::new(path).standard_filters(false).hidden(true).follow_links(true).build() {
+            let unreadable = |error| {
+                Failure::usage(format!("`{}` could not be read: {error}. Nothing was changed.", path.display()))
+            };
+            let entry = entry.map_err(unreadable)?;
+            let (depth, found) = (entry.depth(), entry.into_path());
+            // skeema keeps each database of a host in a folder of its own.
+            let settings = std::fs::read_to_string(found.join(".skeema")).unwrap_or_default();
+            if depth > 0 && settings.lines().any(|line| line.replace(' ', "").starts_with("schema=")) {
+                let text = format!(
+                    "`{}` holds a database of its own. Name that folder. Nothing was changed.",
+                    found.display()
+                );
+                return Err(Failure::usage(text));
+            }
+            let is_sql = found.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("sql"));
+            paths.extend((!found.is_dir() && (is_sql || depth == 0)).then_some(found));
+        }
+        paths.sort();
+        let files = paths.iter().map(|path| Ok((path.display().to_string(), read_file(path)?)));
+        Ok(Self { path: path.to_owned(), files: files.collect::<Result<_, Failure>>()?, ignored })
+    }
+
+    /// All objects of the files, also the ignored ones.
+    pub(super) fn objects(&self, database: Option<&str>) -> Result<Schema, Failure> {
+        // The newest grammar reads the executable comments of any server's dump.
+        read_files(&self.files, database, Dialect::new(ServerVersion::new(11, 8, 99)))
+    }
+
+    pub(super) fn wanted(&self, database: Option<&str>) -> Result<Schema, Failure> {
+        let mut schema = self.objects(database)?;
+        self.ignored.remove_from(&mut schema);
+        Ok(schema)
+    }
+
+    /// The migration from `present` to this folder. With `may_drop_all` it may keep no table.
+    pub(super) async fn migration(
+        &self,
+        differ: &mut Differ<'_>,
+        present: &Present,
+        database: Option<&str>,
+        may_drop_all: bool,
+    ) -> Result<Migration, Failure> {
+        let wanted = self.wanted(database)?;
+        if !may_drop_all && drops_everything(&present.schema, &wanted) {
+            let has = if wanted.is_empty() { "no CREATE statement" } else { "none of the present tables" };
+            let text =
+                format!("`{}` has {has}, so everything would be dropped. Nothing was changed.", self.path.display());
+            return Err(Failure::usage(text)
+                .hint(format!("Check the folder's name. If you mean it, add `--accept {DROP_ALL}`.")));
+        }
+        differ.migration(present, &wanted).await
+    }
+
+    /// The migration of each of these databases, with its text. Those that need none are left out.
+    pub(super) async fn migrations(
+        &self,
+        (connector, node): (&Connector, &Node),
+        databases: &[String],
+        accepted: &[String],
+    ) -> Result<Vec<Pending>, Failure> {
+        let mut differ = Differ::new(Some((connector, node)), &self.ignored);
+        let all = async {
+            let mut all = Vec::new();
+            for database in databases {
+                connector.waits_for(format!("comparing {database} with {}", self.path.display()));
+                let present = Present::read(connector, node, database, &self.ignored).await?;
+                let migration = self
+                    .migration(&mut differ, &present, Some(database), accepted.iter().any(|it| it == DROP_ALL))
+                    .await?;
+                let script = migration.script(&present.usual_mode);
+                all.extend((!migration.steps.is_empty()).then(|| Pending {
+                    database: database.clone(),
+                    script,
+                    migration,
+                }));
+            }
+            Ok(all)
+        };
+        let all = all.await;
+        differ.close().await;
+        all
+    }
+}
+
+/// Accepting this code lets a wanted schema drop every table.
+pub(super) const DROP_ALL: &str = "drop-all";
+
+/// The migration of one database.
+pub(super) struct Pending {
+    pub(super) database: String,
+    pub(super) script: String,
+    pub(super) migration: Migration,
+}

@@ -1,0 +1,176 @@
+//! The ALTER TABLE that gives a table a wanted definition. Unlike a repair, it leaves the order of indexes alone, because changing
+//! that would build them again.
+
+use super::inverse::Inverse;
+use super::render;
+use super::repair::{printing_settings, read};
+use crate::ddl::ast::KeyType;
+use crate::ddl::model::{Catalog, Column, ForeignKey, Key, Table, Visibility};
+use crate::ddl::parse;
+use crate::sql::quote_name;
+
+/// A table as it is and as it is wanted. The caller takes the foreign keys out that it drops or adds by other statements.
+pub(crate) struct TableDiff {
+    /// Both without foreign keys. A column is the same one in both where it has the same id.
+    present: Table,
+    wanted: Table,
+    pub(crate) present_keys: Vec<ForeignKey>,
+    pub(crate) wanted_keys: Vec<ForeignKey>,
+    /// The texts of PARTITION BY.
+    partitions: [Option<String>; 2],
+}
+
+impl TableDiff {
+    /// Reads two texts of SHOW CREATE TABLE. `renamed` has old and new names of columns. The table has its wanted name already.
+    pub(crate) fn read(present: &str, wanted: &str, renamed: &[(String, String)]) -> Option<Self> {
+        let settings = printing_settings();
+        let ((mut present, had_partitions), (wanted, partitions)) =
+            (read(present, &settings)?, read(wanted, &settings)?);
+        let is_due = |(old, new): &&(String, String)| {
+            present.column(old).is_some()
+                && wanted.column(new).is_some()
+                && present.column(new).is_none()
+                && wanted.column(old).is_none()
+        };
+        let clause =
+            |(old, new): &(String, String)| format!("RENAME COLUMN {} TO {}", quote_name(old), quote_name(new));
+        let clauses = Vec::from_iter(renamed.iter().filter(is_due).map(clause));
+        let mut under_new_names = if clauses.is_empty() {
+            present.clone()
+        } else {
+            let sql = format!("ALTER TABLE {} {}", quote_name(&present.name), clauses.join(", "));
+            let mut catalog = Catalog::of(present.clone(), settings.clone());
+            Table::clone(&*catalog.apply(&parse(&sql, settings.dialect), &sql, None).after?)
+        };
+        // The server cannot make a column virtual or stored. So such a column is another one, which is added as the old one is dropped.
+        under_new_names
+            .columns
+            .retain(|old| wanted.column(&old.name).is_none_or(|new| new.is_virtual() == old.is_virtual()));
+        let mut wanted = wanted.numbered_as(&under_new_names);
+        let (mut present_keys, wanted_keys) =
+            (std::mem::take(&mut present.foreign_keys), std::mem::take(&mut wanted.foreign_keys));
+        // RENAME TABLE renames the foreign keys whose names the server has chosen.
+        for key in &mut present_keys {
+            if let Some(number) = key.name.strip_prefix(&format!("{}_ibfk_", present.name)) {
+                key.name = format!("{}_ibfk_{number}", wanted.name);
+            }
+        }
+        present.name.clone_from(&wanted.name);
+        let partitions = [had_partitions, partitions].map(|text| text.map(ToOwned::to_owned));
+        Some(Self { present, wanted, present_keys, wanted_keys, partitions })
+    }
+
+    /// Whether anything but its foreign keys changes.
+    pub(crate) fn differs(&self) -> bool {
+        self.partitions[0] != self.partitions[1] || !clauses(&self.present, &self.wanted).is_empty()
+    }
+
+    /// The old and the new name of each column that is renamed.
+    pub(crate) fn renamed_columns(&self) -> Vec<(String, String)> {
+        let pairs = self.present.columns.iter().filter_map(|old| Some((old, self.wanted.column_by_id(old.id)?)));
+        pairs.filter(|(old, new)| old.name != new.name).map(|(old, new)| (old.name.clone(), new.name.clone())).collect()
+    }
+
+    /// The columns that are dropped, if others are added.
+    pub(crate) fn dropped_beside_an_add(&self) -> Vec<String> {
+        let only_in = |one: &Table, other: &Table| {
+            let holds_data = |column: &&Column| column.generated.is_none() && column.visibility != Visibility::System;
+            Vec::from_iter(
+                one.columns
+                    .iter()
+                    .filter(holds_data)
+                    .filter(|it| other.column_by_id(it.id).is_none())
+                    .map(|it| it.name.clone()),
+            )
+        };
+        let mut dropped = only_in(&self.present, &self.wanted);
+        dropped.retain(|name| self.wanted.column(name).is_none());
+        if only_in(&self.wanted, &self.present).is_empty() { Vec::new() } else { dropped }
+    }
+
+    pub(crate) fn columns_of(&self, key: &ForeignKey) -> Vec<String> {
+        key.columns.iter().filter_map(|id| Some(self.wanted.column_by_id(*id)?.name.clone())).collect()
+    }
+
+    /// Whether one of these wanted columns gets another type. With `in_any_way`: whether it, or an index on it, changes at all.
+    pub(crate) fn changes(&self, columns: &[String], in_any_way: bool) -> bool {
+        columns.iter().filter_map(|name| self.wanted.column(name)).any(|new| {
+            let keys = |table: &Table| {
+                Vec::from_iter(
+                    table.keys.iter().filter(|key| key.has_column(new.id)).map(|key| (key.kind, key.parts.clone())),
+                )
+            };
+            self.present.column_by_id(new.id).is_none_or(|old| {
+                old.data_type != new.data_type
+                    || in_any_way && (old != new || keys(&self.present) != keys(&self.wanted))
+            })
+        })
+    }
+
+    /// The ALTER TABLE, and before it those that cannot be part of it. None if nothing changes.
+    pub(crate) fn statements(&self) -> Vec<String> {
+        let with_keys = |table: &Table, keys: &[ForeignKey]| {
+            let mut table = table.clone();
+            table.foreign_keys = keys.to_vec();
+            table
+        };
+        let (present, wanted) =
+            (with_keys(&self.present, &self.present_keys), with_keys(&self.wanted, &self.wanted_keys));
+        let mut clauses = clauses(&present, &wanted);
+        let added = self.wanted_keys.iter().filter(|key| !self.present_keys.contains(key));
+        clauses.extend(self.keeping_indexes(&Vec::from_iter(added.cloned())));
+        let mut clauses = clauses.join(",\n  ");
+        let mut appended = None;
+        match &self.partitions {
+            [had, wanted] if had == wanted => {}
+            [Some(had), Some(wanted)] if appended_partitions(had, wanted).is_some() => {
+                appended = appended_partitions(had, wanted)
+            }
+            // Never DROP PARTITION: this moves the rows, and loses none.
+            [_, wanted] => {
+                clauses =
+                    format!("{clauses}\n  {}", wanted.as_deref().unwrap_or("REMOVE PARTITIONING")).trim().to_owned()
+            }
+        }
+        let changes = Some(clauses).filter(|it| !it.is_empty()).into_iter().chain(appended);
+        changes.map(|clauses| self.alter(&clauses)).collect()
+    }
+
+    /// The ALTER TABLE that adds these foreign keys.
+    pub(crate) fn adding(&self, keys: &[ForeignKey]) -> String {
+        let added = keys.iter().map(|key| format!("ADD {}", render::foreign_key(&self.wanted, key)));
+        self.alter(&Vec::from_iter(added.chain(self.keeping_indexes(keys))).join(",\n  "))
+    }
+
+    /// The server may once have made an index for a foreign key. It would replace that by one with the name of a new key on the same
+    /// columns, unless the index is renamed to its own name.
+    fn keeping_indexes(&self, added: &[ForeignKey]) -> impl Iterator<Item = String> {
+        let is_at_stake = |index: &&Key| {
+            let is_for = |key: &ForeignKey| index.parts.iter().map(|part| &part.column).eq(&key.columns);
+            index.kind == KeyType::Index
+                && self.present.key(&index.name).is_some_and(|old| old.parts == index.parts)
+                && added.iter().any(|key| is_for(key) && key.name != index.name)
+        };
+        self.wanted.keys.iter().filter(is_at_stake).map(|it| format!("RENAME INDEX {0} TO {0}", quote_name(&it.name)))
+    }
+
+    fn alter(&self, clauses: &str) -> String {
+        // The server alters a table with history only if it is told to keep that as it is.
+        let is_versioned = self.present.versioning.is_some() && clauses != "DROP SYSTEM VERSIONING";
+        let keeps = if is_versioned { "SET STATEMENT system_versioning_alter_history = KEEP FOR " } else { "" };
+        let gap = if clauses.contains('\n') { "\n  " } else { " " };
+        format!("{keeps}ALTER TABLE {}{gap}{clauses}", quote_name(&self.wanted.name))
+    }
+}
+
+/// The clauses of the ALTER TABLE. An index whose name changes only in case is dropped and added.
+fn clauses(present: &Table, wanted: &Table) -> Vec<String> {
+    let is_respelt = |key: &&Key| present.key(&key.name).is_some_and(|old| old.name != key.name);
+    Inverse::of(wanted, present, &Vec::from_iter(wanted.keys.iter().filter(is_respelt).cloned())).clauses
+}
+
+/// The ADD PARTITION, if the wanted list only goes on after the present one.
+fn appended_partitions(had: &str, wanted: &str) -> Option<String> {
+    let rest = wanted.strip_prefix(had.strip_suffix(')')?)?.strip_prefix(',')?;
+    (had.contains(" VALUES ") && !had.contains("SUBPARTITION")).then(|| format!("ADD PARTITION ({}", rest.trim_start()))
+}

@@ -1,0 +1,336 @@
+//! What a tool sends again after a refusal or a kill, and what of it must not run twice (docs/migrate-refusals.md).
+//!
+//! A tool begins again after the last step that it has noted in its version table. So the statements that it has completed since
+//! that note are *pending*: they are expected again, and are passed over. Its writes to its own tables are *bookkeeping*, and
+//! always run. Any other completed statement that comes again is in doubt, and a person is asked.
+
+mod memory;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+pub(crate) use memory::{Completed, Memory};
+pub(crate) use memory::{Doubt, Stop, Write};
+use sha2::{Digest, Sha256};
+
+use crate::migration::is_framework_table;
+
+/// What to do with a statement.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Verdict {
+    New,
+    /// The statement has run, and gets its answer without running again.
+    Done(Place),
+    /// The statement has run, and may run again. It counts as done if the server refuses it.
+    DoneIfRefused(Place),
+    /// The statement has run, and a person must say whether it runs again.
+    InDoubt(Place, Doubt),
+}
+
+/// Where a completed statement stands among the memories of its database.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Place {
+    memory: usize,
+    at: usize,
+}
+
+/// The two answers to a [`Doubt`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Answer {
+    PassOver,
+    RunAgain,
+}
+
+/// What a statement that has run shows about how far the tool has come.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Ran<'a> {
+    /// A schema change, and the table that it has created, if any.
+    Schema { created: Option<&'a str> },
+    /// Like [`Self::Schema`], for one that tools send at every start, or that has changed nothing.
+    Preparation { created: Option<&'a str> },
+    /// A row change of these tables.
+    Rows(&'a [String]),
+}
+
+/// The tables that the tool has queried before its first schema change. Its version table is among them.
+#[derive(Debug, Default)]
+struct Queried {
+    tables: BTreeSet<String>,
+    is_complete: bool,
+}
+
+impl Queried {
+    fn has(&self, write: &Write, table: &str) -> bool {
+        write.was_queried || self.tables.contains(table) || is_framework_table(table)
+    }
+
+    /// Whether the tool may learn from this write, at its next start, how far it has come.
+    fn is_note(&self, write: &Write) -> bool {
+        // Format 2 recorded neither tables nor a digest.
+        let is_unknown = write.tables.is_empty() && write.digest.is_none() && !self.tables.is_empty();
+        is_unknown || write.tables.iter().any(|table| self.has(write, table))
+    }
+}
+
+/// A memory, and how far the tool has come in it.
+#[derive(Debug)]
+struct Sequence {
+    memory: Memory,
+    /// The places of the completed statements that were sent again.
+    passed: BTreeSet<usize>,
+    /// The tool has sent a new statement where a completed one, or the one that it stopped at, was expected.
+    has_diverged: bool,
+}
+
+impl Sequence {
+    fn is_note(one: &Completed, queried: &Queried) -> bool {
+        !one.is_after_stop && one.write.as_ref().is_some_and(|write| queried.is_note(write))
+    }
+
+    /// For each completed statement, whether a write to a version table has followed it.
+    fn noted(&self, queried: &Queried) -> Vec<bool> {
+        let (mut noted, mut from) = (vec![false; self.memory.completed.len()], usize::MAX);
+        for (at, one) in self.memory.completed.iter().enumerate().rev() {
+            noted[at] = from <= at;
+            if Self::is_note(one, queried) {
+                from = from.min(one.notes_from);
+            }
+        }
+        noted
+    }
+
+    /// Whether the tool has yet to send a pending statement again.
+    fn is_behind(&self, queried: &Queried) -> bool {
+        let noted = self.noted(queried);
+        let is_pending = |(at, one): (usize, &Completed)| {
+            one.digest.is_some() && !one.is_after_stop && !noted[at] && !Self::is_note(one, queried)
+        };
+        let mut left = self.memory.completed.iter().enumerate().filter(|(at, _)| !self.passed.contains(at));
+        !self.has_diverged && left.any(is_pending)
+    }
+
+    /// Whether a write goes to a version table, a lock or a flag. A table whose name is not known as such must get only constants.
+    fn is_bookkeeping(&self, write: &Write, queried: &Queried) -> bool {
+        let Memory { completed, taken_back, written_since, .. } = &self.memory;
+        let gets_constants = |table: &String| {
+            completed.iter().flat_map(|one| &one.write).all(|it| !it.reads_rows || !it.tables.contains(table))
+        };
+        // A second INSERT with a generated id would not meet the first one's row, so that row must be gone.
+        let adds_no_row = |table: &String| write.id == 0 || written_since.contains(table);
+        let is_own = |table: &String| {
+            is_framework_table(table)
+                || (queried.has(write, table) || taken_back.contains(table))
+                    && gets_constants(table)
+                    && adds_no_row(table)
+        };
+        !write.tables.is_empty() && write.tables.iter().all(is_own)
+    }
+
+    fn verdict(&self, memory: usize, digest: &str, queried: &Queried) -> Option<Verdict> {
+        let Memory { completed, stop, is_own, .. } = &self.memory;
+        let is_same = |at: &usize| completed[*at].digest.as_deref() == Some(digest) && !self.passed.contains(at);
+        let same: Vec<usize> = (0..completed.len()).filter(is_same).collect();
+        let first = *same.first()?;
+        let (noted, is_behind) = (self.noted(queried), self.is_behind(queried));
+        let at = same.into_iter().find(|at| !noted[*at]).unwrap_or(first);
+        let (one, place) = (&completed[at], Place { memory, at });
+        if one.undone || one.write.as_ref().is_some_and(|write| self.is_bookkeeping(write, queried)) {
+            return Some(Verdict::DoneIfRefused(place));
+        }
+        let may_be_new = (noted[at] || Self::is_note(one, queried)) && !is_behind;
+        let doubt = match one.doubt {
+            _ if !is_own => Doubt::OtherCommand,
+            // Somebody has cleaned up after the failed step, so the server decides what is left to do.
+            Some(Doubt::SchemaChanged) if one.write.is_none() && !noted[at] => {
+                return Some(Verdict::DoneIfRefused(place));
+            }
+            Some(Doubt::Unconfirmed) if one.write.is_none() => return Some(Verdict::DoneIfRefused(place)),
+            _ if may_be_new && stop.as_ref().is_some_and(|stop| stop.digest == digest) => return None,
+            Some(doubt) => doubt,
+            None if self.has_diverged => Doubt::Diverged,
+            // Before a statement that only lacked consent, nothing new can come: the tool sends this one at every start.
+            None if may_be_new && !stop.as_ref().is_some_and(|stop| stop.needs_consent) => Doubt::Noted,
+            None => return Some(Verdict::Done(place)),
+        };
+        Some(Verdict::InDoubt(place, doubt))
+    }
+
+    /// A new statement has run. Once the tool is beyond the place where it stopped, nothing is a repetition.
+    fn moves_on(&mut self, digest: &str, is_schema: bool, queried: &Queried) {
+        let is_behind = self.is_behind(queried);
+        match &self.memory.stop {
+            Some(stop) if stop.digest == digest => self.forget(|_| true),
+            stop if is_behind || self.has_diverged || stop.as_ref().is_some_and(|stop| stop.needs_consent) => {
+                // A row change with the time in its text is new at every start.
+                self.has_diverged |= is_schema || !is_behind;
+            }
+            _ => self.forget(|one| is_schema || one.write.is_some()),
+        }
+    }
+
+    /// The statements run again whenever they are sent. They still count as notes.
+    fn forget(&mut self, is_meant: impl Fn(&Completed) -> bool) {
+        self.memory.completed.iter_mut().filter(|one| is_meant(one)).for_each(|one| one.digest = None);
+    }
+}
+
+/// What earlier commands have completed, by default database.
+#[derive(Debug, Default)]
+pub(crate) struct Replay {
+    sequences: BTreeMap<String, Vec<Sequence>>,
+    queried: Queried,
+    /// The databases in which the command has sent a statement of a migration, and not only bookkeeping.
+    pub(crate) progressed: BTreeSet<String>,
+    /// The database and the command of each memory that this command has taken over. The engine takes them out to journal them.
+    pub(crate) adopted: Vec<(String, String)>,
+    /// How many row changes were not run again.
+    pub(crate) skipped_writes: usize,
+}
+
+impl Replay {
+    pub(crate) fn load(&mut self, memories: BTreeMap<String, Vec<Memory>>) {
+        let sequence = |memory| Sequence { memory, passed: BTreeSet::new(), has_diverged: false };
+        self.sequences =
+            memories.into_iter().map(|(name, all)| (name, all.into_iter().map(sequence).collect())).collect();
+        self.queried.is_complete = false;
+    }
+
+    fn own(&self, database: &str) -> impl Iterator<Item = &Sequence> {
+        self.sequences.get(database).into_iter().flatten().filter(|sequence| sequence.memory.is_own)
+    }
+
+    /// A client has committed a row change.
+    pub(crate) fn note_written(&mut self, write: &Write) {
+        for sequence in self.sequences.get_mut(&write.database).into_iter().flatten() {
+            sequence.memory.written_since.extend(write.tables.iter().cloned());
+        }
+    }
+
+    /// The tool has queried tables of these names.
+    pub(crate) fn note_read(&mut self, names: impl IntoIterator<Item = String>) {
+        if !self.queried.is_complete {
+            self.queried.tables.extend(names);
+        }
+    }
+
+    /// Whether the tool may learn from this write, at its next start, how far it has come.
+    pub(crate) fn is_note(&self, write: &Write) -> bool {
+        self.queried.is_note(write)
+    }
+
+    /// Whether the tool has yet to send a pending statement again.
+    pub(crate) fn is_behind(&self, database: &str) -> bool {
+        self.own(database).any(|sequence| sequence.is_behind(&self.queried))
+    }
+
+    /// Whether the tool has sent a completed schema change again.
+    pub(crate) fn is_repeating(&self, database: &str) -> bool {
+        self.own(database).any(|it| it.passed.iter().any(|at| it.memory.completed[*at].write.is_none()))
+    }
+
+    /// What to do with a statement of this digest. The command's own memory is asked first.
+    pub(crate) fn verdict(&self, database: &str, digest: &str) -> Verdict {
+        let mut sequences = Vec::from_iter(self.sequences.get(database).into_iter().flatten().enumerate());
+        sequences.sort_by_key(|(_, sequence)| !sequence.memory.is_own);
+        let found = sequences.into_iter().find_map(|(at, sequence)| sequence.verdict(at, digest, &self.queried));
+        found.unwrap_or(Verdict::New)
+    }
+
+    fn sequence(&mut self, database: &str, place: Place) -> Option<&mut Sequence> {
+        self.sequences.get_mut(database)?.get_mut(place.memory)
+    }
+
+    /// The completed statement has come again, and that shows nothing about the others. Returns its row change, if it is one.
+    pub(crate) fn pass(&mut self, database: &str, place: Place) -> Option<Write> {
+        let sequence = self.sequence(database, place)?;
+        sequence.passed.insert(place.at);
+        sequence.memory.completed.get(place.at)?.write.clone()
+    }
+
+    /// Like [`Self::pass`], for a statement which shows that this command continues the one that completed it.
+    pub(crate) fn repeated(&mut self, database: &str, place: Place) -> Option<Write> {
+        let write = self.pass(database, place);
+        let memory = &mut self.sequence(database, place)?.memory;
+        if !std::mem::replace(&mut memory.is_own, true) {
+            let command = memory.command.clone();
+            self.adopted.push((database.to_owned(), command));
+        }
+        self.queried.is_complete |= write.is_none();
+        self.progressed.insert(database.to_owned());
+        write
+    }
+
+    /// A statement with this verdict has run.
+    pub(crate) fn ran(&mut self, database: &str, digest: &str, verdict: Verdict, ran: Ran<'_>) {
+        if let Verdict::Done(place) | Verdict::DoneIfRefused(place) | Verdict::InDoubt(place, _) = verdict {
+            self.pass(database, place);
+        }
+        let is_bookkeeping = match ran {
+            Ran::Rows(tables) => tables.iter().any(|table| self.is_of_the_tool(database, table)),
+            Ran::Preparation { .. } => true,
+            Ran::Schema { .. } => false,
+        };
+        let is_new = matches!(verdict, Verdict::New | Verdict::InDoubt(_, Doubt::Noted | Doubt::Diverged));
+        let is_schema = matches!(ran, Ran::Schema { .. });
+        for sequence in self.sequences.get_mut(database).into_iter().flatten() {
+            if let Ran::Schema { created: Some(table) } | Ran::Preparation { created: Some(table) } = ran {
+                // The rows that were written to an earlier table of that name are gone.
+                let was_written = |one: &&mut Completed| one.write.is_some() && one.tables.iter().any(|it| it == table);
+                sequence.memory.completed.iter_mut().filter(was_written).for_each(|one| *one = Completed::default());
+            }
+            let is_stop = sequence.memory.stop.as_ref().is_some_and(|stop| stop.digest == digest);
+            if sequence.memory.is_own && is_new && (is_stop || !is_bookkeeping) {
+                sequence.moves_on(digest, is_schema, &self.queried);
+                self.progressed.insert(database.to_owned());
+            }
+        }
+        self.queried.is_complete |= is_schema;
+        self.progressed.extend((!is_bookkeeping).then(|| database.to_owned()));
+    }
+
+    /// Whether the tool has queried the table before its first change, in this start or an earlier one. A repair may not query it.
+    fn is_of_the_tool(&self, database: &str, table: &String) -> bool {
+        let mut earlier = self.own(database).flat_map(|it| &it.memory.completed).flat_map(|one| &one.write);
+        self.queried.has(&Write::default(), table)
+            || earlier.any(|write| write.was_queried && write.tables.contains(table))
+    }
+
+    /// The id by which `--accept` answers a doubt. It names the start that completed the statement, so it holds for no later doubt.
+    pub(crate) fn doubt_id(&self, database: &str, place: Place) -> String {
+        let one = self.sequences.get(database).map(|all| &all[place.memory].memory.completed[place.at]);
+        let hash = Sha256::digest(format!("{:?}", one.map(|one| (&one.run, &one.digest))));
+        hash.iter().take(4).map(|byte| format!("{byte:02x}")).collect()
+    }
+
+    /// The answer that is right in most cases; `None` where nothing speaks for either.
+    pub(crate) fn likely_answer(&self, database: &str, place: Place, doubt: Doubt) -> Option<Answer> {
+        let sequence = &self.sequences.get(database)?[place.memory];
+        let (one, later) = sequence.memory.completed[place.at..].split_first()?;
+        let replaces_it =
+            |other: &Completed| other.write.is_none() && other.tables.iter().any(|it| one.tables.contains(it));
+        match doubt {
+            Doubt::Noted if !sequence.noted(&self.queried)[place.at] => Some(Answer::PassOver),
+            Doubt::Noted if one.write.is_none() && later.iter().any(replaces_it) => Some(Answer::PassOver),
+            Doubt::Noted => Some(Answer::RunAgain).filter(|_| !sequence.memory.may_end_in_failure_mark),
+            Doubt::TableRecreated => Some(Answer::RunAgain),
+            Doubt::OtherCommand | Doubt::Diverged => Some(Answer::PassOver),
+            Doubt::SchemaChanged | Doubt::NeedsResult | Doubt::Unconfirmed | Doubt::LastRecorded => None,
+        }
+    }
+
+    /// Applies a person's answer to the other statements that have the same doubt, where it holds for them too.
+    pub(crate) fn answered(&mut self, database: &str, place: Place, doubt: Doubt, answer: Answer) {
+        let Some(sequence) = self.sequence(database, place).filter(|_| doubt.is_of_all()) else { return };
+        let shares_it = |one: &Completed| doubt == Doubt::OtherCommand || one.doubt == Some(doubt);
+        match answer {
+            Answer::RunAgain => sequence.forget(shares_it),
+            Answer::PassOver => {
+                let completed = sequence.memory.completed.iter_mut();
+                completed
+                    .filter(|one| one.write.is_some() && one.doubt == Some(doubt))
+                    .for_each(|one| one.doubt = None);
+            }
+        }
+    }
+}

@@ -1,0 +1,113 @@
+use super::*;
+
+/// In a history, capitals are schema changes, `table:x` writes constants, and `table+x` computes from rows. `!S` is the statement
+/// at which it stopped, and `?S` one that lacked consent.
+fn memory(history: &str) -> Memory {
+    let mut memory = Memory { is_own: true, ..Memory::default() };
+    for text in history.split(' ') {
+        if let Some(digest) = text.strip_prefix(['!', '?']) {
+            memory.stop = Some(Stop { digest: digest.to_owned(), needs_consent: text.starts_with('?') });
+            continue;
+        }
+        let (tables, digest) = (tables(text), Some(text.to_owned()));
+        let write = Write {
+            tables: tables.clone(),
+            digest: digest.clone(),
+            reads_rows: text.contains('+'),
+            ..Write::default()
+        };
+        memory.completed.push(Completed {
+            digest,
+            write: Some(write).filter(|_| !tables.is_empty()),
+            tables,
+            is_after_stop: memory.stop.is_some(),
+            undone: text == "UNDONE",
+            ..Completed::default()
+        });
+    }
+    memory
+}
+
+fn tables(text: &str) -> Vec<String> {
+    text.split_once([':', '+']).map(|(table, _)| table.to_owned()).into_iter().collect()
+}
+
+/// What becomes of each statement that is sent, where the server takes every one: `run`, `pass`, or the doubt, which is then passed
+/// over. The tool has queried the table `version`.
+fn outcomes(memory: Memory, sent: &str) -> String {
+    let mut replay = Replay::default();
+    replay.load(BTreeMap::from([(String::new(), vec![memory])]));
+    replay.note_read(["version".to_owned()]);
+    let mut outcome = |text: &str| match replay.verdict("", text) {
+        Verdict::Done(place) => {
+            replay.repeated("", place);
+            "pass".to_owned()
+        }
+        Verdict::InDoubt(place, doubt) => {
+            replay.answered("", place, doubt, Answer::PassOver);
+            replay.repeated("", place);
+            format!("{doubt:?}")
+        }
+        verdict => {
+            let tables = tables(text);
+            replay.ran(
+                "",
+                text,
+                verdict,
+                if tables.is_empty() { Ran::Schema { created: None } } else { Ran::Rows(&tables) },
+            );
+            "run".to_owned()
+        }
+    };
+    sent.split(' ').map(&mut outcome).collect::<Vec<_>>().join(" ")
+}
+
+#[test]
+fn a_second_start_runs_nothing_twice() {
+    for (history, sent, expected) in [
+        // A script without a version table is followed to where it stopped. Each statement is passed over once.
+        ("A t+1 B", "A t+1 B C A", "pass pass pass run run"),
+        ("A A", "A A A", "pass pass run"),
+        ("A UNDONE B", "A UNDONE B", "pass run pass"),
+        // The step after the last note is passed over, and a later step may have the same text.
+        ("t+1 A version:1 t+1 B", "t+1 B version:2 C t+1", "pass pass run run run"),
+        // A mark before the step, and the mark of its failure, note nothing.
+        ("version:dirty t+1 ?DROP version:failed", "version:dirty t+1 DROP", "run pass run"),
+        // The tool sends its first statement at every start.
+        ("A B version:1 ?DROP", "A DROP A", "pass run run"),
+        ("A B version:1 C", "A C", "pass pass"),
+        // The statement at which it stopped has the text of an earlier one.
+        ("A version:1 ?A", "A", "run"),
+        // A queried table that is computed from its own rows is no version table.
+        ("version:1 version+1 ?DROP", "version:1 version+1", "pass pass"),
+    ] {
+        assert_eq!(outcomes(memory(history), sent), expected, "{history}");
+    }
+}
+
+#[test]
+fn what_may_be_meant_as_a_new_statement_is_asked_about() {
+    for (history, sent, expected) in [
+        ("t+1 A version:1", "t+1", "Noted"),
+        ("t+1 A version:1 !TYPO", "t+1", "Noted"),
+        ("A version:1", "log:now A", "run Noted"),
+        ("t+1 ?DROP", "NEW t+1", "run Diverged"),
+        ("t+1 version:1 ?DROP", "u:1 t+1", "run Diverged"),
+    ] {
+        assert_eq!(outcomes(memory(history), sent), expected, "{history}");
+    }
+}
+
+#[test]
+fn another_command_runs_its_bookkeeping_and_is_asked_about_the_rest() {
+    let other = || Memory { is_own: false, ..memory("version:clear t+1 u+1 ?DROP") };
+    assert_eq!(outcomes(other(), "version:clear version:1"), "run run");
+    assert_eq!(outcomes(other(), "NEW t+1 u+1"), "run OtherCommand pass");
+}
+
+#[test]
+fn after_a_cleanup_by_hand_definitions_run_again_and_row_changes_are_asked_about() {
+    let mut cleaned = memory("A t+1 t+2");
+    cleaned.completed.iter_mut().for_each(|one| one.doubt = Some(Doubt::SchemaChanged));
+    assert_eq!(outcomes(cleaned, "A t+1 t+2"), "run SchemaChanged pass");
+}

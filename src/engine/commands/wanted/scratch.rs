@@ -1,0 +1,189 @@
+//! The scratch database in which the server says what a file means, and in which a migration is proven.
+
+use std::time::Duration;
+
+use crate::cluster::{ClusterError, Connector, Node, Session, quote_name, quote_text, snapshot};
+use crate::config::{ConnectionArgs, Settings};
+use crate::engine::scratch::database::clean;
+use crate::engine::scratch::session::{has_safe_engines, unreplicated};
+use crate::engine::scratch::throwaway::throwaway_server;
+use crate::failure::Failure;
+use crate::sandbox::Scoped;
+use crate::sql::{Dialect, replaced, tokens};
+use crate::verify::{ObjectKind, SCRATCH_PREFIX, Scope};
+use crate::wanted::{Declared, Ignored, OTHER_DATABASE, Schema, printed};
+
+/// How long a statement may take. A table with a thousand partitions has as many files.
+const LIMIT: Duration = Duration::from_secs(120);
+
+pub(super) struct Scratch {
+    session: Session,
+    name: String,
+    dialect: Dialect,
+    /// The session's `sql_mode`; `None` is the server's.
+    sql_mode: Option<String>,
+    /// Stops the server when it is dropped.
+    _throwaway: Option<Scoped>,
+}
+
+impl Scratch {
+    /// On the node, outside replication. On a throwaway server where there is no node, or the account may not write there.
+    pub(super) async fn open(cluster: Option<(&Connector, &Node)>) -> Result<Self, Failure> {
+        if let Some((connector, node)) = cluster.filter(|(connector, _)| !connector.is_read_only()) {
+            clean(connector).await;
+            match Self::on(connector, node, None).await {
+                Err(ClusterError::Server { .. }) => {
+                    tracing::info!("The account may not make a scratch database on {}.", node.name)
+                }
+                opened => return Ok(opened?),
+            }
+        }
+        let server = throwaway_server("diff", cluster).await?;
+        let connector =
+            Connector::open(&Settings::load(Some(&server.schema_toml()), &ConnectionArgs::default())?).await?;
+        Ok(Self::on(&connector, &connector.nodes()[0], Some(server)).await?)
+    }
+
+    async fn on(connector: &Connector, node: &Node, throwaway: Option<Scoped>) -> Result<Self, ClusterError> {
+        let session = unreplicated(connector, node).await?;
+        // By the thread in its name, a later command knows whether it was left behind.
+        let (name, dialect) = (format!("{SCRATCH_PREFIX}{}_0", session.thread_id()), Dialect::new(session.version()?));
+        let mut scratch = Self { session, name, dialect, sql_mode: None, _throwaway: throwaway };
+        scratch.empty("").await?;
+        Ok(scratch)
+    }
+
+    /// `defaults` are the options of CREATE DATABASE.
+    async fn empty(&mut self, defaults: &str) -> Result<(), ClusterError> {
+        let name = quote_name(&self.name);
+        let sql =
+            format!("SET SESSION foreign_key_checks = 0; CREATE OR REPLACE DATABASE {name} {defaults}; USE {name}");
+        self.session.query_all_within(&sql, LIMIT).await.map(drop)
+    }
+
+    /// Drops the scratch database. If that fails, the next plan does it.
+    pub(super) async fn close(mut self) {
+        if self.session.is_usable() {
+            let _ = self.session.query_all_within(&format!("DROP DATABASE {}", quote_name(&self.name)), LIMIT).await;
+        }
+        self.session.close().await;
+    }
+
+    /// Runs one statement. The inner error is the server's refusal.
+    pub(super) async fn run(
+        &mut self,
+        sql: &str,
+        sql_mode: Option<&String>,
+    ) -> Result<Result<(), String>, ClusterError> {
+        let dialect = sql_mode.map_or(self.dialect, |mode| self.dialect.with_sql_mode(mode));
+        let is_of_table = crate::ddl::parse(sql, dialect).kind.name().ends_with("_table");
+        let all = tokens(sql, dialect);
+        let has_path =
+            all.windows(2).any(|two| two[0].is_any(sql, &["DATA", "INDEX"]) && two[1].is_word(sql, "DIRECTORY"));
+        if is_of_table && (has_path || !has_safe_engines(sql, dialect)) {
+            return Ok(Err("it has files or servers of its own, and so is not tried. Ignore the table".to_owned()));
+        }
+        let refers_elsewhere = |at: usize| {
+            is_of_table
+                && at > 0
+                && all[at - 1].is_word(sql, "REFERENCES")
+                && all.get(at + 1).is_some_and(|it| it.is_punct(b'.'))
+        };
+        let absent =
+            |token: &crate::sql::Token| quote_name(&format!("{OTHER_DATABASE}{}", token.unquoted(sql, dialect)));
+        let mut text = replaced(sql, &all, |at, token| refers_elsewhere(at).then(|| (1, absent(token))));
+        if text != sql {
+            text.insert_str(0, "SET STATEMENT foreign_key_checks = 0 FOR ");
+        }
+        let ran = async {
+            self.set_mode(sql_mode).await?;
+            self.session.one(&text, LIMIT).await
+        };
+        match ran.await {
+            Err(ClusterError::Server { code, message, .. }) => Ok(Err(format!(
+                "{} (error {code})",
+                message.replace(&format!("{}.", self.name), "").replace(&format!("`{}`.", self.name), "")
+            ))),
+            ran => ran.map(|_| Ok(())),
+        }
+    }
+
+    async fn set_mode(&mut self, sql_mode: Option<&String>) -> Result<(), ClusterError> {
+        if self.sql_mode.as_ref() != sql_mode {
+            self.session
+                .query(&format!(
+                    "SET SESSION sql_mode = {}",
+                    sql_mode.map_or("DEFAULT".to_owned(), |it| quote_text(it))
+                ))
+                .await?;
+            self.sql_mode = sql_mode.cloned();
+        }
+        Ok(())
+    }
+
+    /// Makes the objects in an empty database, and returns them as the server prints them.
+    ///
+    /// # Errors
+    /// The first object that the server refuses, with its file and line (exit 2).
+    pub(super) async fn load(&mut self, sources: &Schema, defaults: &str) -> Result<Schema, Failure> {
+        self.empty(defaults).await?;
+        let mut left = Vec::from_iter(sources.values());
+        // Without FOLLOWS, triggers fire in the order in which the files have them.
+        left.sort_by_key(|it| (it.object.kind, it.place.as_ref().map(|place| (place.file.clone(), place.line))));
+        // What needs another object succeeds in a later round.
+        while !left.is_empty() {
+            let mut refused = Vec::new();
+            for declared in &left {
+                refused.extend(self.create(declared).await?.err().map(|why| (*declared, why)));
+            }
+            if refused.len() == left.len() {
+                let (declared, why) = refused.remove(0);
+                self.stand_in_for(declared, &why).await?;
+            }
+            left = refused.into_iter().map(|(declared, _)| declared).collect();
+        }
+        self.session.query("SET SESSION foreign_key_checks = 1").await?;
+        let mut loaded = self.printed().await?;
+        loaded
+            .iter_mut()
+            .filter_map(|(object, it)| Some((it, sources.get(object)?)))
+            .for_each(|(it, source)| it.complete_from(source));
+        Ok(loaded)
+    }
+
+    async fn create(&mut self, declared: &Declared) -> Result<Result<(), String>, Failure> {
+        let created = self.run(&declared.on_trial(), declared.sql_mode.as_ref()).await?;
+        for (place, sql) in declared.indexes.iter().filter(|_| created.is_ok()) {
+            let refused =
+                |why| Failure::usage(format!("{place}: the server refuses this key: {why}. Nothing was changed."));
+            self.run(sql, declared.sql_mode.as_ref()).await?.map_err(refused)?;
+        }
+        Ok(created)
+    }
+
+    /// A database may hold a view whose table is gone. For any other object that cannot be created, this fails.
+    async fn stand_in_for(&mut self, declared: &Declared, why: &str) -> Result<(), Failure> {
+        let (kind, name) = (declared.object.kind, &declared.object.name);
+        match &declared.place {
+            Some(place) => {
+                Err(Failure::usage(format!("{place}: the server refuses `{name}`: {why}. Nothing was changed.")))
+            }
+            None if kind == ObjectKind::View => Ok(self
+                .session
+                .query(&format!("CREATE VIEW {} AS SELECT 'broken'", quote_name(name)))
+                .await
+                .map(drop)?),
+            None => Err(Failure::refused(format!(
+                "The {} `{name}` cannot be copied to a scratch database: {why}. Nothing was changed.",
+                kind.word()
+            ))),
+        }
+    }
+
+    pub(super) async fn printed(&mut self) -> Result<Schema, Failure> {
+        self.set_mode(Some(&String::new())).await?;
+        self.session.query("SET SESSION sql_quote_show_create = 1").await?;
+        let seen = snapshot(&mut self.session, &Scope::of_databases(vec![self.name.clone()])).await?;
+        printed(seen, &self.name, self.dialect, &Ignored::default())
+    }
+}

@@ -1,0 +1,95 @@
+//! Asks a person about a completed statement that has come again, and may be meant as a new one.
+
+use super::Migration;
+use super::question::{Question, Terms};
+use super::record::Entry;
+use super::refusal::{self, ClientError};
+use crate::endpoint::replay::{Answer, Doubt};
+use crate::endpoint::{Endpoint, Repetition};
+use crate::engine::Signals;
+use crate::engine::runtime::reporter::Listener;
+use crate::report::run::one_line;
+use crate::sql::without_secrets;
+
+/// The codes of `--accept` for the two answers.
+const RUN_AGAIN: &str = "run-again";
+const PASS_OVER: &str = "pass-over";
+
+fn explained(doubt: Doubt) -> &'static str {
+    match doubt {
+        Doubt::Noted => {
+            "An earlier start has run this same statement. The tool may have noted that step as done, and mean a new one."
+        }
+        Doubt::Diverged => {
+            "An earlier start has run this same statement, but the tool now sends other statements before it."
+        }
+        Doubt::OtherCommand => {
+            "A command with other arguments has run this same statement, and did not finish. The answer holds for all that it has run."
+        }
+        Doubt::SchemaChanged => {
+            "An earlier start has run this same statement, and somebody has changed the definitions since. After a restore it must run \
+             again; after a cleanup by hand it must not. The answer holds for all row changes of that start."
+        }
+        Doubt::TableRecreated => {
+            "An earlier start has run this same statement, and its table was made anew since, as by a restore. The answer holds for all \
+             such row changes."
+        }
+        Doubt::NeedsResult => {
+            "An earlier start has run this same statement. If it is passed over, the tool gets neither its rows nor its variables."
+        }
+        Doubt::Unconfirmed => {
+            "An earlier start has sent this same statement, and it is unknown whether it was committed. Look at the rows."
+        }
+        Doubt::LastRecorded => {
+            "An earlier start has run this same statement, and its later row changes were too many to record. They run again, whichever \
+             answer you give."
+        }
+    }
+}
+
+/// The question about a repetition, to which yes means that it runs again.
+pub(super) fn question(repetition: &Repetition, endpoint: &Endpoint) -> Question {
+    Question {
+        id: endpoint.replay().doubt_id(&repetition.database, repetition.place),
+        statement: one_line(&without_secrets(&repetition.sql)),
+        conditions: vec![(RUN_AGAIN.to_owned(), explained(repetition.doubt).to_owned())],
+    }
+}
+
+impl Terms {
+    /// The answer that `--accept` gives to the question about a repetition.
+    pub(super) fn answer_to(&self, question: &Question) -> Option<Answer> {
+        self.for_one(&question.id).chain(self.for_all()).find_map(|code| match code {
+            RUN_AGAIN => Some(Answer::RunAgain),
+            PASS_OVER => Some(Answer::PassOver),
+            _ => None,
+        })
+    }
+}
+
+impl Migration<'_> {
+    /// Gets the answer from `--accept` or from a person, and else refuses the statement.
+    pub(super) async fn settle(
+        &mut self,
+        repetition: &Repetition,
+        endpoint: &Endpoint,
+        sink: &mut dyn Listener,
+        signals: &mut Signals,
+    ) -> Result<Answer, ClientError> {
+        let (Repetition { database, place, doubt, .. }, question) = (repetition, question(repetition, endpoint));
+        let answer = match self.terms.answer_to(&question) {
+            None => self.is_accepted(&question, sink, signals).await.then_some(Answer::RunAgain),
+            given => given,
+        };
+        if let Some(answer) = answer {
+            endpoint.replay().answered(database, *place, *doubt, answer);
+            return Ok(answer);
+        }
+        self.record(Entry { refused: true, ..Entry::default() }).await;
+        let likely = endpoint.replay().likely_answer(database, *place, *doubt);
+        let accept = |code: &str| format!("{code}@{}", question.id);
+        let next = likely.map(|answer| accept(if answer == Answer::RunAgain { RUN_AGAIN } else { PASS_OVER }));
+        let next = next.map(|answer| self.terms.next_with(&[answer], &endpoint.seen()));
+        Err(refusal::in_doubt(&question, [accept(RUN_AGAIN), accept(PASS_OVER)], next))
+    }
+}

@@ -1,0 +1,171 @@
+//! Reads what unfinished commands have completed, and looks whether the tables are still as they left them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::record::{Header, Start, Summary, cast_doubt, home};
+use super::still_applied::{made_after, stands};
+use crate::cluster::Connector;
+use crate::cluster::journal::Journal;
+use crate::config::Settings;
+use crate::endpoint::replay::{Doubt, Memory};
+use crate::failure::Failure;
+use crate::plan::Plan;
+
+/// The most starts that are read from the journal. Those that have changed nothing do not count.
+const EARLIER: u32 = 1_000;
+
+/// The command line of `schema migrate`, by which its earlier starts are found.
+#[derive(Clone, Debug)]
+pub struct CommandLine {
+    /// The name of the program, which is the title of its runs.
+    pub title: String,
+    /// A digest of the program and its arguments, without passwords.
+    pub digest: String,
+}
+
+/// A default database, and the digest of a command line.
+type Key = (String, String);
+
+/// What earlier starts have completed, and a tool may send again.
+#[derive(Default)]
+pub(super) struct History {
+    pub(super) memories: BTreeMap<String, Vec<Memory>>,
+    /// The completed plans of those starts, oldest first.
+    pub(super) plans: Vec<Plan>,
+    /// The databases whose definitions are no longer as the present command has left them.
+    pub(super) changed: Vec<String>,
+}
+
+impl History {
+    /// `run` is the run of the present start.
+    pub(super) async fn read(
+        connector: &Connector,
+        settings: &Settings,
+        own: &CommandLine,
+        run: &str,
+    ) -> Result<Self, Failure> {
+        let mut journal = Journal::new(connector.clone(), &settings.journal.database);
+        let found = if journal.exists().await? {
+            Unfinished::read(&mut journal, own, run).await?
+        } else {
+            Unfinished::default()
+        };
+        journal.close().await;
+        let mut history = Self::default();
+        for ((database, command), places) in found.open {
+            let starts: Vec<&Start> = places.iter().rev().map(|place| &found.starts[*place]).collect();
+            let Some(last) = starts.last() else { continue };
+            let plans: Vec<Plan> = starts
+                .iter()
+                .flat_map(|start| start.confirmed_plans())
+                .filter(|plan| home(plan) == database)
+                .cloned()
+                .collect();
+            let mut memory = Memory { is_own: command == own.digest, command, ..Memory::default() };
+            starts.iter().for_each(|start| start.append(&database, &mut memory));
+            let later = found.starts[..places[places.len() - 1]].iter().flat_map(Start::writes);
+            memory.written_since.extend(later.filter(|it| it.database == database).flat_map(|it| it.tables.clone()));
+            if stands(connector, &plans, last.summary.left_by_database.get(&database)).await? {
+                doubt_recreated(connector, &database, &mut memory, &last.until).await?;
+            } else if memory.is_own {
+                cast_doubt(&mut memory.completed, Doubt::SchemaChanged);
+                history.changed.push(database.clone());
+            } else {
+                memory.completed.iter_mut().filter(|one| one.write.is_none()).for_each(|one| one.digest = None);
+            }
+            history.plans.extend(plans.into_iter().filter(|_| memory.is_own));
+            history.memories.entry(database).or_default().push(memory);
+        }
+        Ok(history)
+    }
+}
+
+/// Casts doubt on the writes to tables that were made after `since`: a restore leaves the same definitions, without the rows.
+async fn doubt_recreated(
+    connector: &Connector,
+    database: &str,
+    memory: &mut Memory,
+    since: &str,
+) -> Result<(), Failure> {
+    let written: BTreeSet<&String> =
+        memory.completed.iter().flat_map(|one| &one.write).flat_map(|it| &it.tables).collect();
+    let recreated = made_after(connector, database, &written, since).await?;
+    for one in memory.completed.iter_mut().filter(|one| one.write.is_some()) {
+        if one.tables.iter().any(|table| recreated.contains(table)) {
+            one.doubt = Some(Doubt::TableRecreated);
+        }
+    }
+    Ok(())
+}
+
+/// The starts of commands that have not come to their end.
+#[derive(Default)]
+struct Unfinished {
+    /// Newest first. Some belong to no unfinished command, and only show what was written since.
+    starts: Vec<Start>,
+    /// For each memory, the places of its starts, newest first.
+    open: BTreeMap<Key, Vec<usize>>,
+}
+
+impl Unfinished {
+    /// Goes back through the journal, so the end of a memory is seen before its starts.
+    async fn read(journal: &mut Journal, own: &CommandLine, own_run: &str) -> Result<Self, Failure> {
+        let mut found = Self::default();
+        let (mut closed, mut forgotten) = (BTreeSet::<Key>::new(), BTreeSet::<String>::new());
+        // For the starts of earlier releases, which knew a command only by its title.
+        let mut closed_titles = BTreeSet::<Key>::new();
+        // The commands whose memory a later one has taken over, and those of format 2 that have ended in all databases.
+        let (mut heirs, mut ended) = (BTreeMap::<Key, String>::new(), BTreeSet::<String>::new());
+        for run in journal.starts_of_migrate(EARLIER).await?.iter().filter(|run| run.id != own_run) {
+            let summary: Summary = serde_json::from_value(run.summary.clone()).unwrap_or_default();
+            let header: Header = serde_json::from_value(run.plan.clone()).unwrap_or_default();
+            let by_title = || if run.title == own.title { own.digest.clone() } else { run.title.clone() };
+            let command = header.command.clone().unwrap_or_else(by_title);
+            let key = |heirs: &BTreeMap<Key, String>, database: &String| {
+                let key = (database.clone(), command.clone());
+                heirs.get(&key).map_or(key, |heir| (database.clone(), heir.clone()))
+            };
+            let has_succeeded = summary.exit_code == Some(0);
+            if has_succeeded && summary.databases.is_none() {
+                ended.insert(command.clone());
+            }
+            if ended.contains(&command) {
+                continue;
+            }
+            let progressed = summary.progressed.as_ref().or(summary.databases.as_ref()).into_iter().flatten();
+            for database in progressed.filter(|_| has_succeeded) {
+                let key = key(&heirs, database);
+                if !(summary.goes_on && found.open.contains_key(&key)) {
+                    closed.insert(key);
+                    closed_titles.insert((database.clone(), run.title.clone()));
+                }
+            }
+            let is_over = |database: &String| {
+                let by_title =
+                    header.command.is_none() && closed_titles.contains(&(database.clone(), run.title.clone()));
+                by_title || forgotten.contains(database) || closed.contains(&key(&heirs, database))
+            };
+            let shows_nothing = summary.databases.as_ref().is_some_and(|databases| databases.iter().all(is_over));
+            if shows_nothing && !summary.changes_memory {
+                continue;
+            }
+            let start = Start::read(journal, run, summary).await?;
+            // A repair that has ended with 0 leaves no memory of its own.
+            for database in start.databases().iter().filter(|database| !is_over(database)) {
+                if !has_succeeded || start.summary.goes_on && found.open.contains_key(&key(&heirs, database)) {
+                    found.open.entry(key(&heirs, database)).or_default().push(found.starts.len());
+                }
+            }
+            for entry in &start.entries {
+                forgotten.extend(entry.cleaned.iter().cloned());
+                for (database, earlier) in &entry.adopted {
+                    let (_, heir) = key(&heirs, database);
+                    heirs.insert((database.clone(), earlier.clone()), heir);
+                }
+                ended.extend(entry.anew.then(|| command.clone()));
+            }
+            found.starts.push(start);
+        }
+        Ok(found)
+    }
+}

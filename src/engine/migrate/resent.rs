@@ -1,0 +1,62 @@
+//! A tool's schema change, held against what earlier starts have completed.
+
+use crate::ddl::ast::Kind;
+use crate::endpoint::replay::{Ran, Verdict};
+use crate::endpoint::{Endpoint, Repetition, digest};
+use crate::sql::{Cursor, Dialect, tokens};
+
+pub(super) struct Resent<'a> {
+    endpoint: &'a Endpoint,
+    database: &'a str,
+    sql: &'a str,
+    digest: String,
+    kind: Kind,
+    /// The objects that it names, in lower case.
+    names: Vec<String>,
+    /// It is a CREATE .. IF NOT EXISTS, which tools send for their own tables at every start, whatever the command.
+    is_conditional: bool,
+    pub(super) verdict: Verdict,
+}
+
+impl<'a> Resent<'a> {
+    pub(super) fn of(database: &'a str, sql: &'a str, dialect: Dialect, endpoint: &'a Endpoint) -> Self {
+        let (tree, digest) = (crate::ddl::parse(sql, dialect), digest(sql, dialect, &[]));
+        let if_not_exists =
+            Cursor::new(sql, dialect, &tokens(sql, dialect)).find_phrase(&["IF", "NOT", "EXISTS"]).is_some();
+        let is_conditional = tree.kind.name().starts_with("create_") && if_not_exists;
+        let verdict = match endpoint.replay().verdict(database, &digest) {
+            Verdict::InDoubt(place, _) if is_conditional => Verdict::DoneIfRefused(place),
+            verdict => verdict,
+        };
+        let names = tree.objects.iter().map(|name| name.name.value.to_lowercase()).collect();
+        Self { endpoint, database, sql, digest, kind: tree.kind, names, is_conditional, verdict }
+    }
+
+    pub(super) fn in_doubt(&self) -> Option<Repetition> {
+        let Verdict::InDoubt(place, doubt) = self.verdict else { return None };
+        Some(Repetition { database: self.database.to_owned(), sql: self.sql.to_owned(), place, doubt })
+    }
+
+    pub(super) fn is_passed_over(&self) {
+        if let Verdict::Done(place) | Verdict::DoneIfRefused(place) | Verdict::InDoubt(place, _) = self.verdict {
+            let mut replay = self.endpoint.replay();
+            if self.is_conditional {
+                replay.pass(self.database, place)
+            } else {
+                replay.repeated(self.database, place)
+            };
+        }
+    }
+
+    /// With `changed_nothing`, it shows nothing about how far the tool has come.
+    pub(super) fn has_run(&self, changed_nothing: bool) {
+        let created =
+            self.names.first().filter(|_| self.kind == Kind::CreateTable && !changed_nothing).map(String::as_str);
+        let ran = match self.kind {
+            _ if changed_nothing || self.is_conditional => Ran::Preparation { created },
+            Kind::TruncateTable => Ran::Rows(&self.names),
+            _ => Ran::Schema { created },
+        };
+        self.endpoint.replay().ran(self.database, &self.digest, self.verdict, ran);
+    }
+}

@@ -1,0 +1,131 @@
+//! Sends what cannot stall and cannot lose anything without a run of its own. A fresh install consists of hundreds of such statements.
+//!
+//! Each takes three round trips: the session's settings; the journal entry, beside a look at the table's size and at locks; the
+//! statement. The nodes are compared once for a row of them.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::Migration;
+use super::record::Entry;
+use super::tool_session::{ToolSession, gone};
+use crate::cluster::{Connector, Node, Session, snapshot};
+use crate::ddl::ast::Kind;
+use crate::endpoint::{Change, Endpoint, Reply};
+use crate::engine::apply::step::blockers::is_clear_for_new;
+use crate::engine::runtime::fingerprint::objects;
+use crate::engine::runtime::reporter::{Listener, report_without_run};
+use crate::event::Event;
+use crate::failure::{ExitCode, Failure};
+use crate::plan::facts::TableName;
+use crate::plan::{NewTables, Override, Plan, TINY_ROWS};
+use crate::run::pacing::Pacing;
+use crate::sql::without_secrets;
+use crate::verify::{Scope, compare};
+
+/// How long a row of statements may go on before the nodes are compared.
+const LONGEST_ROW: Duration = Duration::from_secs(10);
+
+/// The session would send DDL to all nodes, and let it run to its end.
+const REPLICATES: &str =
+    "SELECT @@SESSION.wsrep_on AND @@SESSION.wsrep_OSU_method = 'TOI' AND @@SESSION.max_statement_time = 0";
+
+/// It exists once a statement of the command has passed the preflight.
+pub(super) struct Shortcut {
+    pub(super) tables: NewTables,
+    /// The tables that were changed since the nodes were last compared, and by how many statements.
+    unverified: (BTreeSet<TableName>, usize),
+    verified_at: Instant,
+}
+
+impl Shortcut {
+    pub(super) fn new(tables: NewTables) -> Self {
+        Self { tables, unverified: Default::default(), verified_at: Instant::now() }
+    }
+}
+
+impl Migration<'_> {
+    /// Sends a statement in the client's session, if it needs no run. `None` if it does.
+    pub(super) async fn take_shortcut(
+        &mut self,
+        change: &Change,
+        session: &ToolSession,
+        endpoint: &Endpoint,
+        sink: &mut dyn Listener,
+    ) -> Result<Option<Reply>, Failure> {
+        let plan = self.plan_of_shortcut(change, session);
+        if plan.is_none() || self.shortcut.as_ref().is_some_and(|it| it.verified_at.elapsed() > LONGEST_ROW) {
+            self.verify_shortcuts(sink).await?;
+        }
+        let Some((plan, statement)) = plan.as_ref().and_then(|plan| Some((plan, plan.statements.last()?))) else {
+            return Ok(None);
+        };
+        let (connector, table, objects) = (self.connector, statement.table(), objects(&[statement]));
+        let counted = table.as_ref().filter(|_| statement.effect.kind != Kind::CreateTable);
+        let (is_recorded, is_tiny, are_clear, replicates) = tokio::join!(
+            self.record(Entry { sends: Some(plan.kept()), ..Entry::default() }),
+            is_tiny(connector, endpoint.node(), counted),
+            connector.observe_all(async |session| is_clear_for_new(session, &objects).await),
+            async { change.backend.lock().await.values(REPLICATES).await },
+        );
+        let is_clear = are_clear.into_iter().all(|is_clear| is_clear.unwrap_or(false));
+        let reply = match is_recorded && is_tiny && is_clear && replicates.map_err(gone)? == [[Some("1".to_owned())]] {
+            true => Some(change.backend.lock().await.ask(&change.sql).await.map_err(gone)?),
+            false => None,
+        };
+        if reply.as_ref().is_none_or(|reply| reply.error.is_some()) {
+            self.record(Entry { not_sent: true, ..Entry::default() }).await;
+        } else if let Some((command, shortcut)) = self.command.as_mut().zip(self.shortcut.as_mut()) {
+            command.has_run(plan.clone(), true);
+            shortcut.unverified.0.extend(table);
+            shortcut.unverified.1 += 1;
+        }
+        Ok(reply)
+    }
+
+    fn plan_of_shortcut(&self, change: &Change, session: &ToolSession) -> Option<Plan> {
+        let is_free = self.terms.wanted == Override::Auto && self.settings.pacing == Pacing::default();
+        let (tables, database) = (&self.shortcut.as_ref().filter(|_| is_free)?.tables, session.database.as_deref());
+        let plan =
+            tables.plan(&change.sql, session.script(&change.sql), change.dialect, database, &self.settings.policy)?;
+        Some(Plan { sent: Some(without_secrets(&change.sql).into_owned()), ..plan })
+    }
+
+    /// Compares the tables that were changed by shortcut on all nodes. If that fails, the command may change nothing more.
+    pub(super) async fn verify_shortcuts(&mut self, sink: &mut dyn Listener) -> Result<(), Failure> {
+        let Some(shortcut) = &mut self.shortcut else { return Ok(()) };
+        let (tables, count) = std::mem::take(&mut shortcut.unverified);
+        shortcut.verified_at = Instant::now();
+        if count == 0 {
+            return Ok(());
+        }
+        let scope = Scope::of_tables(tables.into_iter().collect());
+        let look = async |session: &mut Session| {
+            session.query("SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1").await?;
+            Ok((session.node().to_owned(), snapshot(session, &scope).await?))
+        };
+        let why = match self.connector.observe_all(look).await.into_iter().collect::<Result<Vec<_>, _>>() {
+            Ok(seen) if compare(&seen).is_converged() => {
+                let text = format!(
+                    "{count} statement(s) on new tables were sent in TOI as they are. All nodes agree on them."
+                );
+                report_without_run(Event::Hint { node: None, text }, sink);
+                return Ok(());
+            }
+            Ok(_) => "The nodes have different definitions of them.".to_owned(),
+            Err(error) => format!("The nodes could not be compared: {error}"),
+        };
+        self.shortcut = None;
+        let failure =
+            Failure::new(ExitCode::Unknown, format!("{count} statement(s) on new tables were sent in TOI. {why}"));
+        Err(self.unverified.insert(failure.next("schema verify")).clone())
+    }
+}
+
+async fn is_tiny(connector: &Connector, node: &Node, table: Option<&TableName>) -> bool {
+    let Some(table) = table else { return true };
+    let sql = format!("SELECT 1 FROM {} LIMIT {TINY_ROWS}, 1", table.quoted());
+    connector.observe(node, async |session| session.query(&sql).await).await.is_ok_and(|beyond| beyond.is_empty())
+}

@@ -1,0 +1,189 @@
+//! Holds a folder of migrations against each database: its record in the journal, its tables, and a framework's version table.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::Selector;
+use crate::cluster::journal::Ledgers;
+use crate::cluster::{ClusterError, Session, quote_text};
+use crate::ddl::ast::{Body, Kind};
+use crate::engine::planner::Baseline;
+use crate::engine::planner::cluster_state::unseen;
+use crate::failure::Failure;
+use crate::migration::{CHANGESET_MARK, Direction, Text, VERSION_TABLES};
+use crate::plan::check::{Finding, Verdict};
+use crate::plan::facts::TableName;
+use crate::plan::files::ledger::Ledger;
+use crate::plan::files::pending::{Candidate, Matched, Taken, Target};
+use crate::plan::files::planned::{FileState, PlannedFile};
+use crate::plan::files::version_table::{listed_files, version_query};
+
+/// The check that names applied files which the folder lacks.
+const MISSING_FILES: &str = "missing-files";
+
+impl Selector<'_> {
+    pub(super) async fn of_folder(
+        &self,
+        databases: &[String],
+        files: &[Candidate<'_>],
+        baseline: Baseline,
+        ledgers: &Ledgers,
+    ) -> Result<(Vec<PlannedFile>, Vec<Finding>), Failure> {
+        let tables = self.tables_of(databases).await?;
+        let (mut all, mut missing, none) = (Vec::new(), BTreeSet::new(), Ledger::default());
+        for database in databases {
+            let ledger = ledgers.by_database.get(database).unwrap_or(&none);
+            let made_a_table = |text: &Text| {
+                let record = text.id.as_ref().and_then(|id| ledger.named(&id.name));
+                record.is_some_and(|record| record.state == FileState::Applied)
+                    && self.has(text, |kind| kind == Kind::CreateTable)
+            };
+            let tables = tables.get(database).map(Vec::as_slice).unwrap_or_default();
+            let is_emptied = tables.is_empty() && self.request.texts.iter().any(made_a_table);
+            let mut taken = self.taken(database, tables, files, baseline, ledger).await?;
+            taken.files.extend(self.recorded_as_a_whole(files, ledger)?);
+            all.extend(
+                Target { database, ledger, accepted: &self.request.accepted }.of_folder(files, &taken, is_emptied)?,
+            );
+            missing.extend(Matched::of(files, ledger, false).missing().map(|record| &record.id.name));
+        }
+        missing.retain(|name| !all.iter().any(|file| file.state == FileState::Undone && file.name == **name));
+        // Tenants that lag must not change the order in which a plan lists the files.
+        let places: BTreeMap<&String, usize> = files.iter().enumerate().map(|(at, file)| (&file.id.name, at)).collect();
+        all.sort_by_key(|file| places.get(&file.name).filter(|_| file.state != FileState::Undone).copied());
+        let named = Vec::from_iter(missing.iter().take(3).map(|name| name.as_str())).join(", ");
+        let saw = format!("{} applied file(s) are no longer in the folder, such as {named}.", missing.len());
+        let finding = Finding::new(MISSING_FILES, Verdict::Warned, saw, "`schema migrations` lists them.");
+        Ok((all, Vec::from_iter((!missing.is_empty()).then_some(finding))))
+    }
+
+    /// The files that the database has without a record. A database that was never recorded is refused if it is not new.
+    async fn taken(
+        &self,
+        database: &str,
+        tables: &[String],
+        files: &[Candidate<'_>],
+        baseline: Baseline,
+        ledger: &Ledger,
+    ) -> Result<Taken, Failure> {
+        let version_table = tables.iter().find(|table| VERSION_TABLES.contains(&table.to_lowercase().as_str()));
+        let refused = |text: String| Failure::refused(format!("{text} Nothing was changed."));
+        match (baseline, version_table) {
+            (Baseline::UpTo(last), _) => Ok(Taken::up_to(last)),
+            // Since the database was taken over, the framework's table is out of date.
+            _ if ledger.newest().any(|record| record.in_folder) => Ok(Taken::default()),
+            (Baseline::VersionTable, Some(table)) => {
+                let table = TableName::new(database, table);
+                let listed = self.version_rows(&table).await?.ok_or_else(|| "Its form is not known.".to_owned());
+                let not_read =
+                    |why| refused(format!("The version table {table} cannot be taken over. {why}")).hint(BY_BASELINE);
+                Ok(Taken { files: listed.and_then(|rows| listed_files(&rows, files)).map_err(not_read)?, named: None })
+            }
+            // Two records of one history would contradict each other.
+            (Baseline::None, Some(table)) => {
+                Err(refused(format!("A framework records the migrations of `{database}` in the table `{table}`."))
+                    .hint("To go on with it, run it through `schema migrate`. To go on without it, add `--take-over`."))
+            }
+            (_, None) => match self.first_table().filter(|(_, table)| tables.contains(table)) {
+                Some((file, table)) if ledger.newest().next().is_none() => {
+                    let text = format!(
+                        "`{database}` has the table `{table}` that `{file}` creates, but no record of any file."
+                    );
+                    Err(refused(text).hint(BY_BASELINE))
+                }
+                _ => Ok(Taken::default()),
+            },
+        }
+    }
+
+    /// The first table that the folder creates, and its file, unless the statement allows for one that is there.
+    fn first_table(&self) -> Option<(&str, String)> {
+        let mut found = None;
+        for text in &self.request.texts {
+            // What cannot be read is reported when the statements are analyzed.
+            let _ = text.each(Direction::Up, self.dialect, |statement| {
+                match crate::ddl::parse(statement.text, statement.dialect).body {
+                    _ if found.is_some() => {}
+                    Body::CreateTable(it) if !(it.if_not_exists || it.or_replace) => {
+                        found = Some(Some(it.table.name.value));
+                    }
+                    Body::Drop(_) | Body::RenameTable { .. } => found = Some(None),
+                    _ => {}
+                }
+                Ok(())
+            });
+            if let Some(found) = found {
+                return Some((&text.name, found?));
+            }
+        }
+        None
+    }
+
+    /// The changesets of changelogs that an earlier release has recorded as whole files.
+    pub(super) fn recorded_as_a_whole(
+        &self,
+        files: &[Candidate<'_>],
+        ledger: &Ledger,
+    ) -> Result<BTreeSet<usize>, Failure> {
+        let mut changelogs: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
+        for (at, file) in files.iter().enumerate() {
+            file.id
+                .name
+                .split_once(CHANGESET_MARK)
+                .into_iter()
+                .for_each(|(name, _)| changelogs.entry(name).or_default().push(at));
+        }
+        changelogs.retain(|_, changesets| changesets.iter().all(|at| ledger.named(&files[*at].id.name).is_none()));
+        let mut taken = BTreeSet::new();
+        for (record, changesets) in
+            changelogs.iter().filter_map(|(name, changesets)| Some((ledger.named(name)?, changesets)))
+        {
+            let text = |at: &usize| self.request.texts.iter().find(|text| text.name == files[*at].path);
+            let last =
+                changesets.iter().rposition(|at| text(at).is_some_and(|it| it.ended_changelog(&record.id.checksum)));
+            let Some(last) = last.filter(|_| record.state != FileState::Partial) else {
+                let text = format!(
+                    "Run {} has applied `{}` as a whole, and it is unknown which changesets it had then.",
+                    record.run, record.id.name
+                );
+                return Err(Failure::refused(format!("{text} Nothing was changed."))
+                    .hint("Apply the changelog once as it was then. That runs nothing, and records its changesets."));
+            };
+            taken.extend(&changesets[..=last]);
+        }
+        Ok(taken)
+    }
+
+    /// The tables of each of the databases that has any.
+    async fn tables_of(&self, databases: &[String]) -> Result<BTreeMap<String, Vec<String>>, Failure> {
+        let names = Vec::from_iter(databases.iter().map(|name| quote_text(name))).join(", ");
+        let sql =
+            format!("SELECT table_schema, table_name FROM information_schema.tables WHERE table_schema IN ({names})");
+        let mut tables: BTreeMap<String, Vec<String>> = BTreeMap::new();
+        for (database, table) in
+            self.connector.observe(self.node, async |session| pairs(session, &sql).await).await.map_err(unseen)?
+        {
+            tables.entry(database).or_default().push(table);
+        }
+        Ok(tables)
+    }
+
+    /// `None` for a table of a framework that is not known.
+    async fn version_rows(&self, table: &TableName) -> Result<Option<Vec<(String, String)>>, Failure> {
+        let read = async |session: &mut Session| {
+            let columns = pairs(session, &format!("SHOW COLUMNS FROM {}", table.quoted())).await?;
+            let columns = Vec::from_iter(columns.into_iter().map(|(name, _)| name.to_lowercase()));
+            let Some(query) = version_query(&table.table, &columns) else { return Ok(None) };
+            pairs(session, &format!("SET STATEMENT wsrep_sync_wait = 1 FOR {}", query.replace("{}", &table.quoted())))
+                .await
+                .map(Some)
+        };
+        self.connector.observe(self.node, read).await.map_err(unseen)
+    }
+}
+
+const BY_BASELINE: &str =
+    "`--baseline FILE` records the files up to the last one that the database has, without running them.";
+
+async fn pairs(session: &mut Session, sql: &str) -> Result<Vec<(String, String)>, ClusterError> {
+    session.query(sql).await?.iter().map(|row| Ok((row.get(0)?, row.get(1)?))).collect()
+}

@@ -1,0 +1,38 @@
+//! Wanted schemas: a folder of CREATE statements, and the migration that leads to it (docs/wanted-schemas.md).
+//!
+//! A file means what the server makes of it. So only definitions that one server has printed are compared here;
+//! `engine/commands/wanted` loads the files into a scratch database to get them.
+
+mod declared;
+mod files;
+mod ignored;
+mod migration;
+mod printed;
+mod related;
+mod step;
+mod tables;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+pub(crate) use declared::{Declared, Place};
+pub(crate) use files::{file_name, file_text, read_files};
+pub(crate) use ignored::{IGNORE_FILE, Ignored};
+pub(crate) use migration::{Migration, drops_everything};
+pub(crate) use printed::{OTHER_DATABASE, printed};
+pub(crate) use related::with_related;
+pub(crate) use tables::ForeignKeys;
+
+use crate::verify::Object;
+
+/// The objects of one database. Their keys have no database.
+pub(crate) type Schema = BTreeMap<Object, Declared>;
+
+/// The objects that only one of the schemas has, or that `wanted` defines in other words.
+pub(crate) fn differing(present: &Schema, wanted: &Schema) -> BTreeSet<Object> {
+    let differs = |object: &&Object| {
+        present.get(*object).zip(wanted.get(*object)).is_none_or(|(present, wanted)| !wanted.is_met_by(present))
+    };
+    present.keys().chain(wanted.keys()).filter(differs).cloned().collect()
+}
