@@ -36,9 +36,8 @@ fn apply<'a>(database: &'a str, sql: &'a str) -> [&'a str; 7] {
     ["apply", "--method", "shadow-table", "--database", database, "-e", sql]
 }
 
-/// Before the backfill the table is renamed to an absent name and back, which is no swap.
 fn is_swap(sql: &str) -> bool {
-    sql.starts_with("RENAME TABLE") && sql.split_once(", ").is_some_and(|(first, _)| !first.ends_with("_absent`"))
+    sql.starts_with("RENAME TABLE") && sql.contains("galera_schema_old_")
 }
 
 /// The run is also killed with everything prepared for the swap and then aborted, and killed at the swap and then resumed.
@@ -109,23 +108,27 @@ async fn aborted_after_a_kill_at_every_step() -> Result<(), String> {
     Ok(())
 }
 
-/// These writes name no row of the table that changes, so only the RENAME's own certification keys keep appliers behind it.
+/// These write sets have no key for a table that is renamed, and yet need it. Only the RENAME's own keys keep them apart.
 async fn updates_of_connected_tables_do_not_hang_the_cluster() -> Result<(), String> {
     let sandbox = shared().await;
     database(&sandbox, "st_hang").await;
-    let tables = "CREATE TABLE g (id INT PRIMARY KEY, n INT); INSERT INTO g SELECT seq, 0 FROM seq_0_to_2; \
-        CREATE TABLE p (id INT PRIMARY KEY, g INT, FOREIGN KEY (g) REFERENCES g (id)); INSERT INTO p VALUES (1, NULL); \
-        CREATE TABLE s (id INT PRIMARY KEY, g INT, n INT, FOREIGN KEY (g) REFERENCES g (id)); \
-        INSERT INTO s SELECT seq, NULL, 0 FROM seq_0_to_2; \
-        CREATE TABLE c (id INT PRIMARY KEY, p INT, n INT, FOREIGN KEY (p) REFERENCES p (id)); \
-        INSERT INTO c SELECT seq, 1, 0 FROM seq_0_to_2";
-    sandbox.nodes()[0].execute_in("st_hang", tables).await.unwrap();
+    let mut tables = String::new();
+    for (name, parent) in
+        [("parent", None), ("t", Some("parent")), ("child", Some("t")), ("sibling", Some("parent")), ("other", None)]
+    {
+        let key = parent.map(|parent| format!(", FOREIGN KEY (p) REFERENCES {parent} (id)")).unwrap_or_default();
+        tables += &format!(
+            "CREATE TABLE {name} (id INT PRIMARY KEY, p INT, n INT{key}); INSERT INTO {name} SELECT seq, NULL, 0 FROM seq_0_to_2;"
+        );
+    }
+    tables += "CREATE TRIGGER never AFTER UPDATE ON other FOR EACH ROW DELETE FROM t WHERE NEW.n < 0";
+    sandbox.nodes()[0].execute_in("st_hang", &tables).await.unwrap();
     let mut clients = JoinSet::new();
     for (id, node) in sandbox.nodes().iter().enumerate() {
         caught_up(node).await;
         let mut conn = node.connect().await.unwrap();
         clients.spawn(async move {
-            for table in ["c", "g", "s"].iter().cycle() {
+            for table in ["parent", "t", "child", "sibling", "other"].iter().cycle() {
                 let updated = conn.query_drop(format!("UPDATE st_hang.{table} SET n = n + 1 WHERE id = {id}")).await;
                 assert!(
                     updated.is_ok() || matches!(&updated, Err(Error::Server(it)) if it.code == 1213),
@@ -135,12 +138,17 @@ async fn updates_of_connected_tables_do_not_hang_the_cluster() -> Result<(), Str
         });
     }
     let wire = Tripwire::before(&sandbox).await;
-    for column in ["a", "b", "c"] {
-        wire.finish(&apply("st_hang", &format!("ALTER TABLE p ADD {column} INT"))).await;
+    let add = apply("st_hang", "ALTER TABLE t ADD a INT");
+    for _ in 0..2 {
+        wire.finish(&[&apply("st_hang", "ALTER TABLE t MODIFY n BIGINT")[..], &["--keep-old", "1h"]].concat()).await;
+        wire.finish(&["revert"]).await;
+        assert!(matches!(wire.hold_back(&add, |step| is_swap(&step.sql)).await, End::Killed(_)));
+        wire.finish(&["abort"]).await;
     }
+    wire.finish(&add).await;
     assert!(clients.try_join_next().is_none(), "a client has got an error");
     clients.shutdown().await;
-    assert!(assert_equal(&sandbox, "st_hang.p").await.contains("c int"));
+    assert!(assert_equal(&sandbox, "st_hang.t").await.contains("a int"));
     Ok(())
 }
 

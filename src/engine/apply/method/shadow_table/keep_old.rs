@@ -106,10 +106,10 @@ impl ShadowTableDriver<'_> {
     /// Makes writes fail that the kept tables cannot hold, and then checks that there has been none.
     pub(super) async fn prove_kept_tables(&self, cx: &mut Context<'_>) -> Result<(), Halt> {
         for table in self.tables {
-            // Certification refuses every open transaction that has counted a write there.
+            // Certification refuses every open transaction that may have counted a write there.
             if on_nodes(&mut cx.nodes, &table.unfit()).await? > 0 {
-                self.send(cx, format!("RENAME TABLE {} TO {}", table.unfit().quoted(), table.draft().quoted()), "")
-                    .await?;
+                let sql = self.rename(cx, &[(table.unfit(), table.draft())]).await?;
+                self.send(cx, sql, "").await?;
             }
         }
         let obstacle = match self.kept_swap(cx).await? {

@@ -1,34 +1,87 @@
-//! Writes a RENAME TABLE that cannot hang the cluster (`plan::method::parent_hang` describes the server's bug).
+//! Writes a RENAME TABLE that can neither hang the cluster nor fail a client's write set.
+//!
+//! An applier opens and locks more tables than a write set has keys for: the parents and children of its tables, and every table
+//! that a trigger of its statement could have written to. Galera orders a write set against DDL only by keys. So the RENAME gets a
+//! key for each table whose write sets may need one of the tables that it locks.
 
 use std::collections::BTreeSet;
 
 use super::{Halt, ShadowTableDriver};
 use crate::cluster::facts::{Tables, tables};
+use crate::cluster::{ClusterError, Session};
 use crate::engine::apply::context::Context;
 use crate::plan::facts::TableName;
 
 impl ShadowTableDriver<'_> {
     /// The statement that renames the first table of each pair to the second.
     pub(super) async fn rename(&self, cx: &mut Context<'_>, pairs: &[(TableName, TableName)]) -> Result<String, Halt> {
-        // An applier locks the parents and the children of a table that it writes to. The statement locks each table that it
-        // names, and so it must name their neighbours too: all that foreign keys connect.
-        let mut found = Vec::from_iter(pairs.iter().map(|(from, _)| from.clone()));
-        let (mut named, mut connected) = (BTreeSet::from_iter(found.clone()), Vec::new());
-        while !found.is_empty() {
-            let seen = tables(cx.nodes.writer_observer().await?, Tables::Named(&found)).await?;
-            let neighbours = seen.tables.into_values().flat_map(|facts| [facts.refers_to, facts.referred_by]).flatten();
-            found = neighbours.filter(|table| named.insert(table.clone())).collect();
-            connected.extend_from_slice(&found);
-        }
-        Ok(statement(pairs, &connected, &self.tables[0].absent()))
+        let sources = BTreeSet::from_iter(pairs.iter().map(|(from, _)| from.clone()));
+        let in_use = self.tables.iter().map(|table| table.table.clone());
+        let all = connected(cx.nodes.writer_observer().await?, sources.iter().cloned().chain(in_use).collect()).await?;
+        Ok(statement(pairs, &(&all - &sources), &self.tables[0].absent()))
     }
 }
 
-/// Each connected table becomes the target of a table that does not exist. IF EXISTS skips that pair, but its names are
-/// certification keys all the same. So every node applies later write sets on these tables after the statement.
-fn statement(pairs: &[(TableName, TableName)], connected: &[TableName], absent: &TableName) -> String {
-    let if_exists = if connected.is_empty() { "" } else { "IF EXISTS " };
-    let all = pairs.iter().map(|(from, to)| (from, to)).chain(connected.iter().map(|table| (absent, table)));
+/// These tables, and all that foreign keys or triggers connect with them.
+async fn connected(session: &mut Session, mut all: BTreeSet<TableName>) -> Result<BTreeSet<TableName>, ClusterError> {
+    let mut triggers = Vec::new();
+    for database in BTreeSet::from_iter(all.iter().map(|table| &table.database)) {
+        triggers.extend(triggers_of(session, database).await?);
+    }
+    let mut found = Vec::from_iter(all.iter().cloned());
+    while !found.is_empty() {
+        let seen = tables(session, Tables::Named(&found)).await?;
+        let by_key = seen.tables.into_values().flat_map(|facts| [facts.refers_to, facts.referred_by]).flatten();
+        let by_trigger = triggers.iter().filter(|it| found.iter().any(|table| it.may_use(table)));
+        found = by_key.chain(by_trigger.map(|it| it.table.clone())).filter(|table| all.insert(table.clone())).collect();
+    }
+    Ok(all)
+}
+
+struct Trigger {
+    table: TableName,
+    /// In lower case.
+    body: String,
+    /// Its body has the name of a routine or a view, behind which any table may stand.
+    is_indirect: bool,
+}
+
+impl Trigger {
+    fn may_use(&self, table: &TableName) -> bool {
+        let name = table.table.to_lowercase();
+        let is_in_word = |next: Option<char>| next.is_some_and(|it| it.is_alphanumeric() || it == '_');
+        let is_whole = |(at, _)| {
+            !is_in_word(self.body[..at].chars().next_back()) && !is_in_word(self.body[at + name.len()..].chars().next())
+        };
+        self.is_indirect || self.body.match_indices(&name).any(is_whole)
+    }
+}
+
+async fn triggers_of(session: &mut Session, database: &str) -> Result<Vec<Trigger>, ClusterError> {
+    const NAMES: &str = "SELECT LOWER(routine_name) FROM information_schema.routines WHERE routine_schema = ? UNION ALL \
+        SELECT LOWER(table_name) FROM information_schema.tables WHERE table_schema = ? AND table_type = 'VIEW'";
+    const TRIGGERS: &str = "SELECT event_object_table, LOWER(action_statement) FROM information_schema.triggers WHERE event_object_schema = ?";
+    let rows = session.query_with(TRIGGERS, (database,)).await?;
+    if rows.is_empty() {
+        return Ok(Vec::new());
+    }
+    let names = session.query_with(NAMES, (database, database)).await?;
+    let names = names.iter().map(|row| Ok(TableName::new(database, &row.get::<String>(0)?)));
+    let names = names.collect::<Result<Vec<_>, ClusterError>>()?;
+    let mut triggers = Vec::new();
+    for row in rows.iter() {
+        let table = TableName::new(database, &row.get::<String>(0)?);
+        let direct = Trigger { table, body: row.get(1)?, is_indirect: false };
+        triggers.push(Trigger { is_indirect: names.iter().any(|name| direct.may_use(name)), ..direct });
+    }
+    Ok(triggers)
+}
+
+/// Each of the `others` becomes the target of a table that does not exist. IF EXISTS skips that pair, but its names are
+/// certification keys all the same.
+fn statement(pairs: &[(TableName, TableName)], others: &BTreeSet<TableName>, absent: &TableName) -> String {
+    let if_exists = if others.is_empty() { "" } else { "IF EXISTS " };
+    let all = pairs.iter().map(|(from, to)| (from, to)).chain(others.iter().map(|table| (absent, table)));
     let clauses: Vec<String> = all.map(|(from, to)| format!("{} TO {}", from.quoted(), to.quoted())).collect();
     format!("RENAME TABLE {if_exists}{}", clauses.join(", "))
 }

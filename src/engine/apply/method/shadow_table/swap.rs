@@ -135,13 +135,19 @@ impl ShadowTableDriver<'_> {
     /// Leaves the tables as they were before the change.
     pub(super) async fn undo(&self, cx: &mut Context<'_>) -> Result<(), Halt> {
         self.take_back(cx).await?;
-        // Dropping a shadow table ends its mirror on all nodes at once.
         for table in self.tables.iter().rev() {
-            let unfit = table.back.as_deref().unwrap_or(table).unfit();
-            self.drop_tables(cx, [table.shadow(), table.draft(), unfit].into_iter()).await?;
+            // Without its name the shadow table has no mirror, on all nodes at once. A DROP would not be ordered against the write
+            // sets that still need it.
+            self.drop_tables(cx, [table.draft()].into_iter()).await?;
+            if on_nodes(&mut cx.nodes, &table.shadow()).await? > 0 {
+                let sql = self.rename(cx, &[(table.shadow(), table.draft())]).await?;
+                self.send(cx, sql, "").await?;
+                self.drop_tables(cx, [table.draft()].into_iter()).await?;
+            }
         }
         for table in self.tables {
             triggers::drop_temporary(&mut cx.nodes, table, &table.table).await?;
+            self.drop_tables(cx, [table.back.as_deref().unwrap_or(table).unfit()].into_iter()).await?;
             self.relink(cx, &table.table, &table.early, &[]).await?;
         }
         self.record_kept_tables(cx, Vec::new()).await?;
