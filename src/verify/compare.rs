@@ -73,7 +73,11 @@ pub fn compare(snapshots: &[(String, SchemaSnapshot)]) -> Comparison {
                 comparison.unreadable.push((node.clone(), object.clone(), why.clone()));
                 continue;
             }
-            match forms.iter_mut().find(|form| form.definition == definition) {
+            let is_alike = |other: Option<&Definition>| match other.zip(definition) {
+                Some((other, own)) => own.is_like(other),
+                None => other.is_none() && definition.is_none(),
+            };
+            match forms.iter_mut().find(|form| is_alike(form.definition)) {
                 Some(form) => form.nodes.push(node.clone()),
                 None => forms.push(Variant { definition, nodes: vec![node.clone()] }),
             }

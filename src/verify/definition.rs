@@ -140,18 +140,15 @@ impl Definition {
 
     /// Everything that must be equal on all nodes, to show and to compare.
     pub fn text(&self) -> Option<String> {
-        match self {
-            Self::Unreadable(_) => None,
-            Self::Known { context, sql } if context.is_empty() => Some(sql.clone()),
-            Self::Known { context, sql } => {
-                let mut text = String::new();
-                for (name, value) in context {
-                    text.push_str(&format!("-- {name}: {value}\n"));
-                }
-                text.push_str(sql);
-                Some(text)
-            }
-        }
+        let Self::Known { context, sql } = self else { return None };
+        let context: String = context.iter().map(|(name, value)| format!("-- {name}: {value}\n")).collect();
+        // Only the node that would run an event knows that it is disabled.
+        Some(context + &sql.replacen(" PRESERVE DISABLE ", " PRESERVE ENABLE ", 1))
+    }
+
+    /// Whether another node's definition is no difference.
+    pub(super) fn is_like(&self, other: &Self) -> bool {
+        self == other || self.text().is_some_and(|text| Some(text) == other.text())
     }
 
     /// The SHA-256 of [`Definition::text`] in hexadecimal digits.

@@ -189,7 +189,7 @@ async fn bad_input_changes_nothing() -> Result<(), Error> {
 async fn a_dump_is_read_as_it_is() -> Result<(), Error> {
     let sandbox = shared().await;
     shop(&sandbox, SHOP).await?;
-    let arguments = ["--no-data", "--routines", "--events", "--databases", "shop"];
+    let arguments = ["--no-data", "--skip-lock-tables", "--routines", "--events", "--databases", "shop"];
     let dump = run("mariadb-dump", &sandbox.nodes()[0], &arguments, b"").await;
     let folder = Folder::of(&[("dump.sql", std::str::from_utf8(&dump).unwrap())]);
     assert_eq!(diff(&sandbox, &folder).expect_code(0).stdout, "");

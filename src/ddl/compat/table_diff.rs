@@ -166,7 +166,19 @@ impl TableDiff {
 /// The clauses of the ALTER TABLE. An index whose name changes only in case is dropped and added.
 fn clauses(present: &Table, wanted: &Table) -> Vec<String> {
     let is_respelt = |key: &&Key| present.key(&key.name).is_some_and(|old| old.name != key.name);
-    Inverse::of(wanted, present, &Vec::from_iter(wanted.keys.iter().filter(is_respelt).cloned())).clauses
+    let clauses = Inverse::of(wanted, present, &Vec::from_iter(wanted.keys.iter().filter(is_respelt).cloned())).clauses;
+    // A column need not say the character set that the table has before and afterwards.
+    let own = |table: &Table| {
+        Some(format!(
+            " CHARACTER SET {} COLLATE {} ",
+            table.options.charset.as_ref()?,
+            table.options.collation.as_ref()?
+        ))
+    };
+    match own(wanted).filter(|_| own(wanted) == own(present)) {
+        Some(own) => clauses.iter().map(|clause| clause.replacen(&own, " ", 1)).collect(),
+        None => clauses,
+    }
 }
 
 /// The ADD PARTITION, if the wanted list only goes on after the present one.
