@@ -54,7 +54,7 @@ pub async fn find(nodes: &[Node], places: &[Address]) -> (Vec<Recognised>, Vec<S
             .any(|one: &Recognised| one.kind == kind && is_local(host) && one.address.contains("127.0.0.1:"))
         {
             let (backends, servers, strangers) = Default::default();
-            found.push(Recognised { kind, address, backends, servers, needs_login: true, strangers });
+            found.push(Recognised { context: None, kind, address, backends, servers, needs_login: true, strangers });
         }
     }
     for place in places {

@@ -259,7 +259,9 @@ impl Fleet {
     pub(crate) async fn hazards(&self) -> Result<Hazards, Error> {
         let mut all = Hazards::default();
         for balancer in &self.balancers {
-            let Hazards { found, sync_wait } = patiently(|| balancer.hazards()).await?;
+            let Hazards { found, sync_wait, pod_addresses, needs_maxscale } = patiently(|| balancer.hazards()).await?;
+            all.pod_addresses.extend(pod_addresses);
+            all.needs_maxscale |= needs_maxscale;
             all.found.extend(found);
             all.sync_wait |= sync_wait;
         }

@@ -22,6 +22,7 @@ mod view;
 
 use std::collections::BTreeMap;
 use std::future::Future;
+use std::net::IpAddr;
 use std::pin::Pin;
 
 use serde::{Deserialize, Serialize};
@@ -34,7 +35,7 @@ pub use error::{Error, Trouble};
 pub use fleet::{Fleet, FleetSaved, Permit};
 pub(crate) use idle::by_user_and_host;
 pub use idle::{Client, Next, Proof, Rules};
-pub use kubernetes::nodes_of;
+pub use kubernetes::{context_of, nodes_of};
 pub use view::{NodeView, Place, Standing, Traffic, View};
 
 /// Every address of every node, `IP:PORT`.
@@ -55,6 +56,8 @@ pub struct Recognised {
     pub needs_login: bool,
     /// Servers listed beside the nodes that are not nodes: `backend/server (address)`.
     pub strangers: Vec<String>,
+    /// The context of the kubeconfig.
+    pub context: Option<String>,
 }
 
 /// What a balancer's method returns: work that ends with `T` or with an [`Error`].
@@ -160,6 +163,10 @@ pub struct Hazards {
     pub found: Vec<Hazard>,
     /// The bits of `wsrep_sync_wait` with which its liveness probe hangs on a node in RSU.
     pub sync_wait: u64,
+    /// The addresses of the pod that the platform takes for each node.
+    pub pod_addresses: BTreeMap<String, Vec<IpAddr>>,
+    /// Only a balancer of kind `maxscale` can move the primary.
+    pub needs_maxscale: bool,
 }
 
 /// Something that would end a node in mid-DDL, or fight its drain.

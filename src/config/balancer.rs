@@ -90,6 +90,8 @@ pub struct Kubernetes {
     pub name: String,
     /// The kubeconfig, where it is not the one that kubectl would use.
     pub kubeconfig: Option<PathBuf>,
+    /// The context of the kubeconfig. Without it, the one that is current when the command begins.
+    pub context: Option<String>,
 }
 
 impl FromStr for Kubernetes {
@@ -103,7 +105,7 @@ impl FromStr for Kubernetes {
         };
         match text.split_once('/') {
             Some((namespace, name)) if is_name(namespace) && is_name(name) => {
-                Ok(Self { namespace: namespace.to_owned(), name: name.to_owned(), kubeconfig: None })
+                Ok(Self { namespace: namespace.to_owned(), name: name.to_owned(), kubeconfig: None, context: None })
             }
             _ => Err(format!("`{text}` is not NAMESPACE/NAME of a StatefulSet")),
         }

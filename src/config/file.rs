@@ -115,6 +115,7 @@ pub(super) struct Balancer {
     pub(super) hostgroups: Option<Vec<u32>>,
     pub(super) ca: Option<Text>,
     pub(super) kubeconfig: Option<Text>,
+    pub(super) context: Option<String>,
     pub(super) command: Option<OneOrMany>,
     pub(super) timeout: Option<Text>,
 }

@@ -41,6 +41,8 @@ pub struct DraftBalancer {
     pub servers: BTreeMap<String, String>,
     /// It cannot be used before a person writes down who logs in, so it stands as a comment.
     pub needs_login: bool,
+    /// The context of the kubeconfig.
+    pub context: Option<String>,
 }
 
 impl Draft {
@@ -78,6 +80,7 @@ impl Draft {
                 backends,
                 servers: servers.filter_map(|(node, name)| Some((node.clone(), word(name)?))).collect(),
                 needs_login: one.get("password_file").is_some(),
+                context: one.get("context").and_then(word),
             })
         };
         Some(Self {
@@ -166,6 +169,7 @@ impl Draft {
 impl DraftBalancer {
     fn text(&self) -> String {
         let mut text = format!("[[balancer]]\nkind = {}\naddress = {}\n", quoted(&self.kind), quoted(&self.address));
+        text.extend(self.context.iter().map(|context| format!("context = {}\n", quoted(context))));
         let backends: Vec<String> = self.backends.iter().map(|name| quoted(name)).collect();
         match &backends[..] {
             [] => {}
@@ -213,7 +217,7 @@ mod tests {
                     address: "unix:/run/haproxy/admin.sock".into(),
                     backends: vec!["rw".into(), "ro".into()],
                     servers: [("n\"1".into(), "db1".into()), ("n2".into(), "n2".into())].into(),
-                    needs_login: false,
+                    ..DraftBalancer::default()
                 },
                 DraftBalancer {
                     kind: "proxysql".into(),

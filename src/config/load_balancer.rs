@@ -67,6 +67,7 @@ impl Source<'_> {
                     address.get_ref().parse().map_err(|why| self.error(address.span(), format!("`address`: {why}")))?;
                 BalancerKind::Kubernetes(Kubernetes {
                     kubeconfig: raw.kubeconfig.take().map(|path| self.resolve(&path)),
+                    context: raw.context.take(),
                     ..at
                 })
             }
@@ -100,6 +101,7 @@ impl Source<'_> {
             ("hostgroups", raw.hostgroups.is_some()),
             ("ca", raw.ca.is_some()),
             ("kubeconfig", raw.kubeconfig.is_some()),
+            ("context", raw.context.is_some()),
             ("command", raw.command.is_some()),
         ];
         if let Some((key, _)) = left.iter().find(|(_, there)| *there) {

@@ -154,6 +154,13 @@ def refusals(platform):
     sql("db-1", "SET GLOBAL wsrep_sync_wait = 1")
     schema(*roll(), code=3, says="liveness probe")
     sql("db-1", "SET GLOBAL wsrep_sync_wait = 0")
+    api("PATCH", platform.resource, {"spec": {"maxScaleRef": {"name": "m"}}})
+    schema(*roll(), code=3, says="to its MaxScale")
+    api("PATCH", platform.resource, {"spec": {"maxScaleRef": None}})
+    # As in another cluster with the same names, each pod has another address than the node that it is taken for.
+    with (HOME / "schema.toml").open("a") as configuration:
+        configuration.write('servers = { db-0 = "db-1", db-1 = "db-2", db-2 = "db-0" }\n')
+    schema(*roll(), code=3, says="another Kubernetes cluster")
     schema("upgrade", "plan", "--to", "11.8", code=3, says="owns the version")
 
 
@@ -168,7 +175,8 @@ def init_from_outside(platform):
         outside["cwd"].mkdir()
         schema("init", "--kubernetes", f"{platform.name}/db", "--user", "dba", "--password-file", f"{HOME}/password", **outside)
         written = (outside["cwd"] / "schema.toml").read_text()
-        assert f"db-2.db-internal.{platform.name}.svc" in written and 'kind = "kubernetes"' in written, written
+        assert f"db-2.db-internal.{platform.name}.svc" in written and 'context = "rig"' in written, written
+    rig.sh("kubectl --kubeconfig user.json config unset current-context")
     schema("balancer", "check", **outside)
 
 

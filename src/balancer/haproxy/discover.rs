@@ -121,7 +121,15 @@ pub(crate) async fn recognise(
     }
     seen.insert(process.to_owned());
     let address = address.to_string();
-    Some(Recognised { kind: "haproxy", address, backends, servers: names, needs_login: false, strangers })
+    Some(Recognised {
+        context: None,
+        kind: "haproxy",
+        address,
+        backends,
+        servers: names,
+        needs_login: false,
+        strangers,
+    })
 }
 
 #[cfg(test)]

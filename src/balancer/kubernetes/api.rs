@@ -1,7 +1,6 @@
 //! Requests to the API server, within one namespace.
 
-use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use secrecy::ExposeSecret;
@@ -13,6 +12,7 @@ use tokio::task::spawn_blocking;
 use super::login::Login;
 use super::objects::{List, Metadata};
 use crate::balancer::{Error, Trouble};
+use crate::config;
 
 /// The longest answer, in bytes. A list of a whole namespace may pass the client's own limit.
 const LONGEST: u64 = 256 << 20;
@@ -44,15 +44,25 @@ impl Patch {
 
 pub(super) struct Api {
     pub(super) label: String,
-    pub(super) namespace: String,
-    kubeconfig: Option<PathBuf>,
+    /// Where the MariaDB resource is. The community's operator and the enterprise one have different API groups.
+    pub(super) operator_api: OnceLock<String>,
+    target: config::Kubernetes,
     timeout: Duration,
     login: Mutex<Option<Arc<Login>>>,
+    /// The first login. A later one takes its context, whichever is current by then.
+    first_login: OnceLock<Arc<Login>>,
 }
 
 impl Api {
-    pub(super) fn new(label: String, namespace: String, kubeconfig: Option<PathBuf>, timeout: Duration) -> Self {
-        Self { label, namespace, kubeconfig, timeout, login: Mutex::default() }
+    pub(super) fn new(label: String, target: &config::Kubernetes, timeout: Duration) -> Self {
+        let (operator_api, login, first_login) = Default::default();
+        Self { label, operator_api, target: target.clone(), timeout, login, first_login }
+    }
+
+    /// A sentence on the fields of the kubeconfig that are not honoured.
+    pub(super) fn note(&self) -> Option<String> {
+        let unused = self.first_login.get().map(|login| &login.unused).filter(|it| !it.is_empty())?;
+        Some(format!("Unlike kubectl, this program does not use {}.", unused.join(", ")))
     }
 
     pub(super) fn error(&self, trouble: Trouble, message: impl Into<String>) -> Error {
@@ -96,7 +106,8 @@ impl Api {
         };
         let answer: Value = serde_json::from_str(text).unwrap_or_default();
         let said = answer["message"].as_str().unwrap_or("no reason");
-        self.error(trouble, format!("The API server answers {status}: {said}.")).hint(hint)
+        let note = self.note().map(|note| format!(" {note}")).unwrap_or_default();
+        self.error(trouble, format!("The API server answers {status}: {said}.{note}")).hint(hint)
     }
 
     async fn request(&self, kind: Kind, rest: &str, patch: Option<&Value>) -> Result<(u16, String), Error> {
@@ -105,9 +116,11 @@ impl Api {
             Kind::Pod => ("api/v1", "pods"),
             Kind::Service => ("api/v1", "services"),
             Kind::EndpointSlice => ("apis/discovery.k8s.io/v1", "endpointslices"),
-            Kind::MariaDb => ("apis/k8s.mariadb.com/v1alpha1", "mariadbs"),
+            Kind::MariaDb => {
+                (self.operator_api.get().map_or("apis/k8s.mariadb.com/v1alpha1", String::as_str), "mariadbs")
+            }
         };
-        let path = format!("/{group}/namespaces/{}/{plural}{rest}", self.namespace);
+        let path = format!("/{group}/namespaces/{}/{plural}{rest}", self.target.namespace);
         let answer = self.send(&path, patch).await?;
         if answer.0 != 401 {
             return Ok(answer);
@@ -126,6 +139,9 @@ impl Api {
             if let Some(token) = &login.token {
                 request = request.header("Authorization", format!("Bearer {}", token.expose_secret()));
             }
+            for (name, value) in &login.impersonation {
+                request = request.header(*name, value);
+            }
             let mut response = match patch {
                 None => login.agent.run(request.body(())?)?,
                 Some(body) => {
@@ -138,22 +154,25 @@ impl Api {
         });
         flat(answer.await).map_err(|why| {
             self.error(Trouble::Unreachable, format!("The API server {server} does not answer: {why}."))
-                .hint("Try again when `kubectl get pods` works.")
+                .hint(self.note().unwrap_or_else(|| "Try again when `kubectl get pods` works.".to_owned()))
         })
     }
 
-    async fn login(&self) -> Result<Arc<Login>, Error> {
+    pub(super) async fn login(&self) -> Result<Arc<Login>, Error> {
         let mut kept = self.login.lock().await;
         if let Some(login) = &*kept {
             return Ok(Arc::clone(login));
         }
-        let (kubeconfig, timeout) = (self.kubeconfig.clone(), self.timeout);
-        let read = tokio::time::timeout(timeout, spawn_blocking(move || Login::read(kubeconfig.as_deref(), timeout)));
+        let (mut target, timeout) = (self.target.clone(), self.timeout);
+        target.context = target.context.or_else(|| self.first_login.get()?.context.clone());
+        let read = tokio::time::timeout(timeout, spawn_blocking(move || Login::read(&target, timeout)));
         let login = read.await.map_or_else(|_| Err("it takes too long".to_owned()), flat).map_err(|why| {
             self.error(Trouble::Forbidden, format!("The login to Kubernetes cannot be read: {why}."))
                 .hint("Outside the cluster it takes kubectl and a kubeconfig with a current context.")
         })?;
-        Ok(Arc::clone(kept.insert(Arc::new(login))))
+        let login = kept.insert(Arc::new(login));
+        self.first_login.get_or_init(|| Arc::clone(login));
+        Ok(Arc::clone(login))
     }
 }
 

@@ -1,5 +1,7 @@
 //! What would kill a pod in mid-DDL, or fight a drain.
 
+use serde_json::Value;
+
 use super::objects::{Object, Service};
 use super::site::{POD_NAME, Platform, SERVING, Site, pinned_to};
 use crate::balancer::{Hazard, Hazards};
@@ -17,7 +19,9 @@ pub(super) fn of(site: &Site) -> Hazards {
     };
     found.extend(update(site));
     found.extend(site.services.iter().filter_map(|service| of_service(site, service)));
-    Hazards { found, sync_wait }
+    let has_maxscale = |spec: &Value| spec["maxScaleRef"].is_object() || spec["maxScale"]["enabled"] == true;
+    let needs_maxscale = matches!(&site.platform, Platform::MariaDb(resource) if has_maxscale(&resource.spec));
+    Hazards { found, sync_wait, needs_maxscale, ..Hazards::default() }
 }
 
 fn of_operator(Object { metadata, spec, .. }: &Object) -> Vec<Hazard> {

@@ -67,6 +67,11 @@ pub async fn nodes_of(target: &config::Kubernetes) -> Result<Vec<Node>, Error> {
     Ok(nodes)
 }
 
+/// The context of the kubeconfig that reaches a StatefulSet now; `None` for a pod's own service account.
+pub async fn context_of(target: &config::Kubernetes) -> Option<String> {
+    Api::new(String::new(), target, Duration::from_secs(10)).login().await.ok()?.context.clone()
+}
+
 impl Kubernetes {
     pub(super) fn new(
         label: String,
@@ -74,7 +79,7 @@ impl Kubernetes {
         pods: BTreeMap<String, String>,
         timeout: Duration,
     ) -> Self {
-        Self { api: Api::new(label, at.namespace.clone(), at.kubeconfig.clone(), timeout), name: at.name.clone(), pods }
+        Self { api: Api::new(label, at, timeout), name: at.name.clone(), pods }
     }
 
     async fn look(&self) -> Result<Site, Error> {
@@ -100,7 +105,7 @@ impl Kubernetes {
             nodes: self.pods.iter().map(|(node, pod)| NodeView::of(node, places(pod))).collect(),
             monitors: Vec::new(),
             last: self.primary(site).into_iter().collect(),
-            notes: Vec::new(),
+            notes: self.api.note().into_iter().collect(),
         }
     }
 
@@ -188,7 +193,11 @@ impl Balancer for Kubernetes {
     }
 
     fn hazards(&self) -> Pending<'_, Hazards> {
-        Box::pin(async { Ok(hazards::of(&self.look().await?)) })
+        Box::pin(async {
+            let site = self.look().await?;
+            let of_node = |(node, pod): (&String, &String)| Some((node.clone(), site.pod(pod)?.addresses()));
+            Ok(Hazards { pod_addresses: self.pods.iter().filter_map(of_node).collect(), ..hazards::of(&site) })
+        })
     }
 
     fn remember<'a>(&'a self, node: &'a str) -> Pending<'a, SavedState> {

@@ -1,6 +1,7 @@
 //! The fields of Kubernetes objects that a drain reads.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 
 use serde::Deserialize;
 use serde_json::Value;
@@ -28,6 +29,11 @@ impl Metadata {
         self.owner_references.iter().find(|owner| owner.kind == kind).map(|owner| &*owner.name)
     }
 
+    /// The API group and version of the owner of this kind, such as `k8s.mariadb.com/v1alpha1`.
+    pub(super) fn owner_api(&self, kind: &str) -> Option<&str> {
+        self.owner_references.iter().find(|owner| owner.kind == kind).map(|owner| &*owner.api_version)
+    }
+
     /// The GitOps controller whose manifest names this field.
     pub(super) fn manager_of(&self, field: &str) -> Option<&str> {
         let naming = self.managed_fields.iter().filter(|one| one["fieldsV1"].pointer(field).is_some());
@@ -37,8 +43,9 @@ impl Metadata {
 }
 
 #[derive(Debug, Default, Deserialize)]
-#[serde(default)]
+#[serde(default, rename_all = "camelCase")]
 struct Reference {
+    api_version: String,
     kind: String,
     name: String,
 }
@@ -62,6 +69,12 @@ pub(super) struct Pod {
 impl Pod {
     pub(super) fn ip(&self) -> Option<&str> {
         self.status["podIP"].as_str()
+    }
+
+    /// Its addresses, of IPv4 and IPv6.
+    pub(super) fn addresses(&self) -> Vec<IpAddr> {
+        let listed = self.status["podIPs"].as_array().into_iter().flatten().filter_map(|it| it["ip"].as_str());
+        listed.chain(self.ip()).filter_map(|it| it.parse().ok()).collect()
     }
 
     pub(super) fn is_ready(&self) -> bool {

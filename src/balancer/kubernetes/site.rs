@@ -38,6 +38,9 @@ pub(super) fn pinned_to(service: &Service) -> Option<&str> {
 impl Site {
     pub(super) async fn look(api: &Api, name: &str) -> Result<Self, Error> {
         let set: Object = api.get(Kind::StatefulSet, name).await?;
+        if let Some(group) = set.metadata.owner_api("MariaDB") {
+            api.operator_api.get_or_init(|| format!("apis/{group}"));
+        }
         let platform = match set.metadata.owner("MariaDB") {
             Some(owner) => Platform::MariaDb(api.get(Kind::MariaDb, owner).await?),
             None if set.metadata.owner("Galera").is_some() => Platform::OpenStack,

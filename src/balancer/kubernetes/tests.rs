@@ -1,6 +1,10 @@
+use std::time::Duration;
+
+use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::{Value, from_value, json};
 
 use super::api::Patch;
+use super::login::Login;
 use super::site::{POD_NAME, Platform, SERVING, Site};
 use super::{BeforeDrain, hazards};
 use crate::balancer::Standing;
@@ -107,4 +111,33 @@ fn what_would_fight_a_drain_is_named() {
     all["set"]["spec"] = json!({"updateStrategy": {"type": "OnDelete"}});
     assert_eq!(said(Platform::Plain, &all), "");
     assert!(said(Platform::Plain, &objects(&[("db", json!({POD_NAME: "db-0"}))])).contains("may undo a drain"));
+}
+
+#[test]
+fn the_operators_maxscale_holds_the_primary() {
+    let needs = |spec: Value| hazards::of(&site(operator(json!({"spec": spec})), &objects(&[]))).needs_maxscale;
+    assert_eq!([json!({}), json!({"maxScaleRef": {"name": "m"}})].map(needs), [false, true]);
+}
+
+#[test]
+fn a_field_of_a_kubeconfig_is_honoured_or_named() {
+    let login = |user: Value| {
+        let cluster = json!({"server": "https://k", "insecure-skip-tls-verify": true, "tls-server-name": "api"});
+        let config = json!({"current-context": "live", "clusters": [{"cluster": cluster}], "users": [{"user": user}]});
+        Login::of_kubeconfig(&config, Duration::from_secs(1))
+    };
+    let read = login(json!({"as": "dba", "auth-provider": {}})).unwrap();
+    assert_eq!(
+        (read.context.as_deref(), &read.impersonation[..]),
+        (Some("live"), &[("Impersonate-User", "dba".into())][..])
+    );
+    assert_eq!(read.unused[..2], ["`tls-server-name`", "`auth-provider`"]);
+
+    let pem = |kind: &str| BASE64_STANDARD.encode(format!("-----BEGIN {kind}-----\nAAAA\n-----END {kind}-----\n"));
+    for (user, words) in [
+        (json!({"exec": {"command": "true", "interactiveMode": "Always"}}), "interactiveMode"),
+        (json!({"client-certificate-data": pem("CERTIFICATE"), "client-key-data": pem("PRIVATE KEY")}), "version 3"),
+    ] {
+        assert!(login(user).is_err_and(|why| why.contains(words)), "{words}");
+    }
 }

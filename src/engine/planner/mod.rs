@@ -9,7 +9,7 @@ mod dependents;
 mod files;
 mod guards;
 mod keep_dropped;
-mod platform;
+pub(crate) mod platform;
 mod preflight;
 mod programs;
 mod rates;

@@ -1,16 +1,24 @@
-//! Checks whether the platform that runs the nodes, such as Kubernetes, would disrupt a roll.
+//! Checks whether the platform that runs the nodes, such as Kubernetes, would disrupt a roll, and whether it runs these nodes at all.
+
+use std::net::{IpAddr, SocketAddr};
 
 use crate::balancer::{Fleet, Hazard};
-use crate::cluster::{Connector, Session};
+use crate::cluster::{ClusterError, Connector, Node, Session};
+use crate::config::{Address, BalancerKind, Settings};
 use crate::plan::check::{Finding, Verdict};
 
 const CHECK: &str = "platform";
 
 /// The platform's hazards for a roll. Unreachable balancers and nodes are skipped, because other checks report them.
-pub(super) async fn findings(connector: &Connector, fleet: &Fleet) -> Vec<Finding> {
+pub(super) async fn findings(connector: &Connector, settings: &Settings, fleet: &Fleet) -> Vec<Finding> {
     let hazards = fleet.hazards().await.unwrap_or_default();
     let refusal = |Hazard { saw, advice }| Finding::new(CHECK, Verdict::Failed, saw, advice);
     let mut found: Vec<Finding> = hazards.found.into_iter().map(refusal).collect();
+    if hazards.needs_maxscale && !settings.balancers.iter().any(|it| matches!(it.kind, BalancerKind::MaxScale(_))) {
+        let saw =
+            "The operator leaves the choice of the primary to its MaxScale, so `podIndex` cannot move it.".to_owned();
+        found.push(refusal(Hazard { saw, advice: "Add that MaxScale as a balancer of kind maxscale." }));
+    }
     for node in connector.nodes().iter().filter(|_| hazards.sync_wait != 0) {
         let ask = async |session: &mut Session| session.query("SELECT @@GLOBAL.wsrep_sync_wait").await?.scalar::<u64>();
         if let Ok(Some(bits)) = connector.observe(node, ask).await
@@ -24,5 +32,37 @@ pub(super) async fn findings(connector: &Connector, fleet: &Fleet) -> Vec<Findin
             found.push(Finding { node: Some(name.clone()), ..refusal(Hazard { saw, advice }) });
         }
     }
+    found.extend(other_pods(connector, fleet).await);
     found
+}
+
+/// A refusal for each node that is not the pod of its name. Staging often has the same names as production.
+pub(crate) async fn other_pods(connector: &Connector, fleet: &Fleet) -> Vec<Finding> {
+    let mut found = Vec::new();
+    for (name, of_pod) in fleet.hazards().await.unwrap_or_default().pod_addresses {
+        let Ok(node) = connector.node(&name) else { continue };
+        let Ok(of_node) = addresses(connector, node).await else { continue };
+        if let Some(address) = of_pod.first().filter(|_| !of_pod.iter().any(|it| of_node.contains(it))) {
+            let saw =
+                format!("The pod that is taken for node {name} has the address {address}, and that node has not.");
+            let advice =
+                "This is another Kubernetes cluster. Set `context` in the [[balancer]] to the one that runs the nodes.";
+            found.push(Finding { node: Some(name), ..Finding::new(CHECK, Verdict::Failed, saw, advice) });
+        }
+    }
+    found
+}
+
+/// The addresses at which a node is reached, and those that it says it has. A name that it says could resolve to another pod here.
+async fn addresses(connector: &Connector, node: &Node) -> Result<Vec<IpAddr>, ClusterError> {
+    const OWN: &str = "SELECT CONCAT_WS(';', @@wsrep_node_address, @@wsrep_node_incoming_address, \
+        SUBSTRING_INDEX(SUBSTRING_INDEX(@@wsrep_provider_options, 'base_host = ', -1), ';', 1))";
+    let own: Option<String> = connector.observe(node, async |session| session.query(OWN).await?.scalar()).await?;
+    let literal =
+        |text: &str| text.parse::<SocketAddr>().map(|it| it.ip()).or(text.trim_matches(['[', ']']).parse()).ok();
+    let mut all = Vec::from_iter(own.unwrap_or_default().split(';').filter_map(literal));
+    if let Address::Tcp { host, port } = &node.address {
+        all.extend(tokio::net::lookup_host((host.as_str(), *port)).await.into_iter().flatten().map(|it| it.ip()));
+    }
+    Ok(all)
 }

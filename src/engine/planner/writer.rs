@@ -52,7 +52,7 @@ pub(super) async fn place(connector: &Connector, settings: &Settings, nodes: &[N
 /// Findings about the platform and the clients before a roll. Unreachable nodes are left to another check.
 pub(super) async fn findings(connector: &Connector, settings: &Settings, plan: &Plan) -> Vec<Finding> {
     let Some(fleet) = fleet(connector, settings).filter(|_| plan.rolls()) else { return Vec::new() };
-    let mut found = platform::findings(connector, &fleet).await;
+    let mut found = platform::findings(connector, settings, &fleet).await;
     found.extend(of_clients(connector, &fleet, plan).await);
     found
 }

@@ -120,7 +120,11 @@ async fn balancers(args: &Args, connector: &Connector) -> (Vec<Recognised>, Vec<
     let note =
         "The pods' names do not resolve here, so the file has their addresses. A pod that restarts gets another one.";
     let notes = connector.nodes().iter().any(|node| by_ip(&node.address)).then(|| note.to_owned());
-    (vec![Recognised { kind: "kubernetes", address: at.to_string(), ..Recognised::default() }], Vec::from_iter(notes))
+    let context = balancer::context_of(at).await;
+    (
+        vec![Recognised { kind: "kubernetes", address: at.to_string(), context, ..Recognised::default() }],
+        Vec::from_iter(notes),
+    )
 }
 
 /// Where the configuration is to stand, and what is there.
@@ -401,8 +405,8 @@ fn names(one: &Recognised) -> String {
 }
 
 fn drafted(one: Recognised) -> DraftBalancer {
-    let Recognised { kind, address, backends, servers, needs_login, strangers: _ } = one;
-    DraftBalancer { kind: kind.to_owned(), address, backends, servers, needs_login }
+    let Recognised { kind, address, backends, servers, needs_login, context, strangers: _ } = one;
+    DraftBalancer { kind: kind.to_owned(), address, backends, servers, needs_login, context }
 }
 
 /// The login, as the keys of `[cluster]`. A password that was typed goes into an option file of its own.

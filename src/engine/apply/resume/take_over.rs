@@ -17,6 +17,7 @@ use crate::engine::apply::step::survey::Surveyor;
 use crate::engine::apply::step::turn::Turns;
 use crate::engine::apply::step::{guards, write_watch};
 use crate::engine::apply::{drive, go, session, usable};
+use crate::engine::planner::platform::other_pods;
 use crate::engine::runtime::active_run::ActiveRun;
 use crate::engine::runtime::journal_writer::{FoundRun, JournalWriter};
 use crate::engine::runtime::open_run::refuse_open;
@@ -24,6 +25,7 @@ use crate::engine::runtime::pacer::Pacer;
 use crate::engine::runtime::reporter::NoSink;
 use crate::engine::{Listener, Signals, Way};
 use crate::failure::{ExitCode, Failure, sentence};
+use crate::plan::check::Finding;
 use crate::plan::files::planned::PlannedFiles;
 use crate::plan::files::progress::{Reached, records};
 use crate::report::track::{Board, Leg, legs};
@@ -78,6 +80,10 @@ pub async fn take_over_as(
         Ok(picked_up) => picked_up,
         Err(failure) => return Err(writer.leave_open(&found.run, failure).await),
     };
+    if let Some(Finding { saw, advice, .. }) = other_pods(connector, &fleet).await.into_iter().next() {
+        let failure = Failure::refused(format!("{saw} Nothing was changed.")).hint(advice);
+        return Err(writer.leave_open(&found.run, failure).await);
+    }
     let pacer = match Pacer::stored(&found.run.plan, ignore_window || way == Way::Back) {
         Ok(pacer) => pacer,
         Err(failure) => return Err(writer.leave_open(&found.run, failure).await),
@@ -117,7 +123,7 @@ pub async fn take_over_as(
     for name in &gone.nodes {
         executor.cx.hint(format!(
             "{name} has no part in this run any more. Start it only after the run has ended. First delete grastate.dat \
-             in its data folder: it then gets all data from another node. `schema verify` compares it afterwards."
+             and ddl_recovery.log in its data folder: it then gets all data from another node. `schema verify` compares it afterwards."
         ));
     }
     let goal = match way {
