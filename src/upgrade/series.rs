@@ -17,7 +17,7 @@ const SERIES: &[Series] = &[
 
 /// Jumps over short-lived series that the vendor documents as rolling upgrades: between long-term releases.
 const DOCUMENTED: &[(Series, Series)] =
-    &[((10, 6), (10, 11)), ((10, 6), (11, 4)), ((10, 11), (11, 4)), ((11, 4), (11, 8)), ((11, 8), (12, 3))];
+    &[((10, 6), (10, 11)), ((10, 11), (11, 4)), ((11, 4), (11, 8)), ((11, 8), (12, 3))];
 
 /// How far an upgrade goes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -105,7 +105,7 @@ mod tests {
             ("10.11.19", "10.11.19", Jump::None),
             ("10.6.20", "10.11.19", Jump::Series),
             ("10.11.19", "11.4.9", Jump::Series),
-            ("10.6.20", "11.8.6", Jump::TooFar),
+            ("10.6.20", "11.4.9", Jump::TooFar),
             ("10.5.29", "10.11.19", Jump::TooFar),
             ("11.4.2", "10.11.19", Jump::BackOverSeries),
             ("12.3.1", "13.0.1", Jump::TooFar),

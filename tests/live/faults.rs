@@ -236,7 +236,7 @@ async fn a_node_that_was_left_out_is_back_too_early() -> Result<(), Error> {
     without.signal(Signal::SIGKILL);
     without.end();
     start_again(other).await?;
-    let said = schema_with(scene.config.path(), &["resume", "--yes"]).expect_code(0).stdout;
+    let said = schema_with(scene.config.path(), &["resume", "--yes"]).expect_code(7).stdout;
     assert!(said.contains(&format!("Left: Node {} has joined again", other.name())), "{said}");
     scene.workload.stop();
     sandbox.discard();

@@ -17,9 +17,13 @@ pub fn tests() -> Vec<Trial> {
     let tests = [
         trial("hosts::up_and_back", up_and_back),
         trial("hosts::faults_stop_it_while_all_serve", faults_stop_it_while_all_serve),
+        trial("hosts::from_numbered_packages", from_numbered_packages),
         trial("hosts::the_next_series_killed_at_each_step", the_next_series_killed_at_each_step),
     ];
-    tests.map(|test| test.with_ignored_flag(std::env::var_os("SCHEMA_TEST_HOSTS").is_none())).into()
+    let has_its_hosts = |test: &Trial| {
+        std::env::var("SCHEMA_TEST_HOSTS").is_ok_and(|series| (series == "10.5") == test.name().contains("numbered"))
+    };
+    tests.map(|test| (!has_its_hosts(&test), test)).map(|(is_ignored, test)| test.with_ignored_flag(is_ignored)).into()
 }
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/hosts");
@@ -130,6 +134,25 @@ async fn up_and_back() -> Result<(), Error> {
         assert_eq!(ALL.map(|host| hosts.on(host, PACKAGES)), packages);
     }
     hosts.assert_unnoticed(&format!("{old} to {new} and back"), clients).await
+}
+
+/// Debian 11's 10.5 has `mariadb-server-10.5`, and its compression libraries built in.
+async fn from_numbered_packages() -> Result<(), Error> {
+    let (hosts, clients) = Hosts::up().await?;
+    hosts.assert_version("10.5.");
+    let [_, new] = hosts.releases();
+    let run = ["--to", &new, "--accept", "unsupported-step"];
+    hosts.value(3, "set global innodb_compression_algorithm = lz4");
+    assert!(hosts.upgrade(&run).expect_code(3).stderr.contains("provider_lz4.so"));
+    hosts.value(3, "set global innodb_compression_algorithm = zlib");
+    let refused = hosts.upgrade(&run).expect_code(3).stderr;
+    assert!(refused.contains("--accept lost-commands"), "{refused}");
+    eprintln!("{refused}");
+    hosts.assert_version("10.5.");
+    let events = hosts.upgrade(&[&run[..], &["--accept", "lost-commands"]].concat()).expect_code(0).stdout;
+    assert_eq!(transfers(&events), ["incremental"; 3]);
+    hosts.assert_version(&new);
+    hosts.assert_unnoticed(&format!("10.5 to {new}"), clients).await
 }
 
 async fn faults_stop_it_while_all_serve() -> Result<(), Error> {

@@ -186,9 +186,9 @@ pub(super) fn go<'a>(
         {
             ending.left.push(format!("The GTID positions of the nodes may differ until the next roll: {error}"));
         }
-        if ending.outcome.is_final() {
-            ending.left.extend(resume::lost_members::back_too_early(&plan.without, &cx.nodes.connector).await);
-        }
+        let left_out = if ending.outcome.is_final() { &plan.without[..] } else { &[] };
+        let back_too_early = resume::lost_members::back_too_early(left_out, &cx.nodes.connector).await;
+        ending.left.extend_from_slice(&back_too_early);
         let rows_compared = verify_rows::at_the_end(&mut cx, machine.state(), &mut ending, signals).await;
         cx.seconds.total += cx.seconds.verify_rows;
         let standing = (!ending.outcome.is_final()).then(|| Standing::of(machine.plan(), machine.state()));
@@ -208,6 +208,11 @@ pub(super) fn go<'a>(
         if let Err(error) = cx.run.writer.finish_with(Some(body), ending.outcome.into(), &summary).await {
             // The lease times out by itself; the run stays open, and `resume` finds that nothing is left to do.
             ending.left.push(format!("The end of the run is not in the journal. {error}"));
+        }
+        if !back_too_early.is_empty() {
+            // The run is closed all the same, because nothing that it could still do would mend that node.
+            ending.outcome = Outcome::Unknown;
+            ending.text = format!("The run has ended on the other nodes. {}", ending.text).trim_end().to_owned();
         }
         if let Some(standing) = standing {
             cx.report(Event::Standing(standing));

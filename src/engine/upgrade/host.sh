@@ -1,6 +1,6 @@
 #!/bin/sh
 # What an upgrade does on a host where [upgrade] has no command for it. Runs as root: host.sh ACTION [ARGUMENT...]
-# Every action may run twice. Nothing is ever removed. Status 3 means "not checked".
+# Every action may run twice. Only a package whose successor has another name is ever removed. Status 3 means "not checked".
 set -eu
 export LC_ALL=C DEBIAN_FRONTEND=noninteractive NEEDRESTART_MODE=l PATH="$PATH:/usr/sbin:/sbin"
 
@@ -12,6 +12,8 @@ elif has dnf; then manager=dnf
 elif has zypper; then manager=zypper
 else manager=none
 fi
+# What stands between the name of a package and its version.
+if [ $manager = dnf ]; then joiner=-; else joiner='='; fi
 
 # An installation goes on when its connection is lost, so whoever resumes the run waits for it.
 one_at_a_time() { exec 9> /run/galera-schema.lock; flock 9; }
@@ -38,20 +40,43 @@ full_version() {
     END { exit !found }' || fail "The packages do not offer $1"
 }
 
+# The packages that `prove` has chosen besides those that are installed. An interrupted installation finds them here again.
+notes=/var/lib/galera-schema
+noted() { cat "$notes/packages-$full" 2> /dev/null || true; }
+note() { mkdir -p $notes && echo "$1" >> "$notes/packages-$full"; }
+
+apt_offers() { apt_versions "$1" 2> /dev/null | grep -qxF "$full"; }
+apt_offered() { apt-cache pkgnames mariadb- | while read -r name; do if apt_offers "$name"; then echo "$name"; fi; done; }
+
 # NAME=VERSION of all that is built from the server's source and has not that version yet. One left behind would be removed,
 # and without mariadb-backup a node cannot rejoin. The provider has a source of its own, and stays.
 apt_wanted() {
-  dpkg-query -Wf '${source:Package} ${binary:Package} ${Version} ${db:Status-Status}\n' |
-    awk -v full="$1" '$1 ~ /^mariadb(-[0-9.]+|-enterprise)?$/ && $4 != "config-files" && $4 != "not-installed" &&
-      ($3 != full || $4 != "installed") { print $2 }' |
-    while read -r name; do if apt_versions "$name" | grep -qxF "$1"; then echo "$name=$1"; fi; done
+  series=$(echo "${full#*:}" | cut -d. -f1,2)
+  {
+    dpkg-query -Wf '${source:Package} ${binary:Package} ${Version} ${db:Status-Status}\n' |
+      awk -v full="$full" '$1 ~ /^mariadb(-[0-9.]+|-enterprise)?$/ && $4 != "config-files" && $4 != "not-installed" &&
+        ($3 != full || $4 != "installed") { print $2 }'
+    noted
+  } | while read -r name; do
+    # Up to 10.6 the series is a part of some names, as in mariadb-server-10.6.
+    plain=${name%-[0-9]*.[0-9]*}
+    for successor in "$name" "$plain-$series" "$plain"; do
+      if apt_offers "$successor"; then echo "$successor=$full" && break; fi
+    done
+  done | sort -u
 }
 
 # Configuration files that the site has edited stay as they are.
 apt_get() {
   # shellcheck disable=SC2086
-  apt-get -q -y --no-remove --no-install-recommends --allow-downgrades --allow-change-held-packages \
+  apt-get -q -y --no-install-recommends --allow-downgrades --allow-change-held-packages \
     -o Dpkg::Options::=--force-confdef -o Dpkg::Options::=--force-confold "$@" install $wanted
+}
+
+apt_simulate() {
+  to_its_end apt_get -s || fail "apt cannot install $full"
+  removed=$(apt_get -s | awk '$1 == "Remv" && $2 !~ /^mariadb-.*-[0-9]+\.[0-9]+$/ { printf " %s", $2 }')
+  [ -z "$removed" ] || fail "apt cannot install $full without removing$removed"
 }
 
 # NAME=VERSION of what an installation would unpack.
@@ -61,8 +86,8 @@ apt_prepare() {
   apt-get -qq update || echo 'Not all package lists could be fetched.' >&2
   to_its_end apt-get -qq check || fail 'The package manager is locked, or has broken packages'
   full=$(full_version "$1")
-  wanted=$(apt_wanted "$full")
-  to_its_end apt_get -s || fail "apt cannot install $1 without removing a package"
+  wanted=$(apt_wanted)
+  apt_simulate
   needed=$(apt_unpacks | xargs -r apt-cache show | awk '/^Installed-Size:/ { sum += $2 } END { print sum + 0 }')
   for place in /usr /var/cache/apt/archives /var/tmp; do
     free=$(df -Pk "$place" | awk 'END { print $4 }')
@@ -87,26 +112,55 @@ apt_install() {
   chmod 755 $policy
   # A power cut may have ended an earlier attempt.
   to_its_end dpkg --force-confdef --force-confold --configure -a || true
-  wanted=$(apt_wanted "$full")
+  wanted=$(apt_wanted)
+  apt_simulate
   to_its_end apt_get -o DPkg::Lock::Timeout=600
+}
+
+# The files of the packages that an installation would replace or remove.
+apt_outgoing() {
+  apt_get -s | awk '$1 == "Remv" || $1 == "Inst" && $3 ~ /^\[/ { print $2 }' | xargs -r dpkg -L
+}
+
+apt_files() {
+  rm -f ./*.deb
+  apt-get -qq -o APT::Sandbox::User=root download "$1" && dpkg-deb --fsys-tarfile ./*.deb | tar t
 }
 
 rpm_server() { rpm -qf --qf '%{NAME}\n' "$(command -v mariadbd)"; }
 
-rpm_wanted() {
-  full=$(full_version "$1")
+rpm_installed() {
   source=$(rpm -q --qf '%{VERSION}' "$(rpm_server)")
-  rpm -qa --qf '%{NAME} %{VERSION}\n' | awk -v now="$source" -v to="$2$full" 'tolower($1) ~ /^mariadb/ && $2 == now { print $1 to }'
+  rpm -qa --qf '%{NAME} %{VERSION}\n' | awk -v now="$source" 'tolower($1) ~ /^mariadb/ && $2 == now { print $1 }'
+}
+
+dnf_offered() { dnf -q repoquery --qf '%{name} %{version}-%{release}\n' '[Mm]aria[Dd][Bb]*' | awk -v full="$full" '$2 == full { print $1 }'; }
+zypper_offered() { zypper -n -q search -s mariadb | tr -d ' ' | awk -F'|' -v full="$full" '$3 == "package" && $4 == full { print $2 }'; }
+
+# A package that is no longer built, such as MariaDB-compat, stays.
+rpm_wanted() { { rpm_installed; noted; } | sort -u | grep -xF "$("${manager}_offered")" | sed "s/\$/$joiner$full/"; }
+
+dnf_files() { dnf -q repoquery --list "$1"; }
+zypper_files() {
+  rm -rf download
+  zypper -n -q --pkg-cache-dir "$PWD/download" download "$1" > /dev/null && find download -name '*.rpm' -exec rpm -qlp --nosignature {} +
+}
+
+dnf_do() {
+  # shellcheck disable=SC2046
+  to_its_end dnf -y "$@" install $(rpm_wanted)
+}
+
+zypper_do() {
+  # shellcheck disable=SC2046
+  to_its_end zypper -n install --oldpackage --no-force-resolution -l "$@" $(rpm_wanted)
 }
 
 # Neither removes a package without being told to. The test transaction of rpm also checks the room on the disk.
-# shellcheck disable=SC2086
-dnf_prepare() { wanted=$(rpm_wanted "$1" -) && to_its_end dnf -y --setopt=tsflags=test --setopt=keepcache=1 --setopt=exit_on_lock=1 install $wanted; }
-# shellcheck disable=SC2086
-dnf_install() { wanted=$(rpm_wanted "$1" -) && to_its_end dnf -y install $wanted; }
-# shellcheck disable=SC2086
-zypper_install() { wanted=$(rpm_wanted "$1" =) && shift && to_its_end zypper -n install --oldpackage --no-force-resolution -l "$@" $wanted; }
-zypper_prepare() { zypper_install "$1" --dry-run && zypper_install "$1" --download-only; }
+dnf_prepare() { full=$(full_version "$1") && dnf_do --setopt=tsflags=test --setopt=keepcache=1 --setopt=exit_on_lock=1; }
+dnf_install() { full=$(full_version "$1") && dnf_do; }
+zypper_prepare() { full=$(full_version "$1") && zypper_do --dry-run && zypper_do --download-only; }
+zypper_install() { full=$(full_version "$1") && zypper_do; }
 none_prepare() { none_versions; }
 
 # A bad value is logged, and the status is 0 all the same.
@@ -122,17 +176,76 @@ read_options_beside() {
   echo "provider-options=$(provider_options)"
 }
 
+# Programs are run from it, which hardened hosts forbid in /var/tmp.
 make_scratch() {
-  scratch=$(mktemp -d -p /var/tmp)
+  if findmnt -no OPTIONS -T /var/tmp | grep -qw noexec; then place=/var/lib; else place=/var/tmp; fi
+  scratch=$(mktemp -d -p $place)
   trap 'rm -rf "$scratch"' EXIT
   chmod 755 "$scratch"
+}
+
+# Of a list of files, the names of the commands and the libraries.
+names() { sed -n 's|.*/s\{0,1\}bin/\([^/ ][^/ ]*\)$|\1|p; s|.*/\([^/ ]*\.so\)$|\1|p' | sort -u; }
+
+# The commands, and the needed libraries, that no chosen package would bring back.
+missing() { sort -u outgoing | grep -vxFf incoming | awk 'NR == FNR { needed[$1]; next } !/\.so$/ || $1 in needed' needed -; }
+
+# Chooses the other packages of this version that hold something missing, as mariadb-client-compat holds `mysqldump`.
+choose_missing() {
+  for name in $("${manager}_offered" | sort -u | grep -viE -- '-(test|dbg|debug|dev)'); do
+    case $name in *-plugin-* | *-engine | *-provider-*) wants='\.so$' ;; *) wants=. ;; esac
+    if ! missing | grep -q "$wants" || echo "$wanted" | grep -qxF "$name$joiner$full"; then continue; fi
+    "${manager}_files" "$name$joiner$full" | names > files
+    if missing | grep -qxFf files; then note "$name" && echo "added=$name" && cat files >> incoming; fi
+  done
+}
+
+# Proves what the host will hold after the installation: the server, each file that is named after the version, and today's commands.
+# Status 4 means that only commands would be lost.
+prove() {
+  version=$1 full=$(full_version "$1")
+  shift
+  make_scratch
+  cd "$scratch"
+  printf '%s\n' mariadbd "$@" > needed
+  if [ $manager = apt ]; then
+    wanted=$(apt_wanted)
+    apt_simulate > /dev/null
+    packages=$(apt_unpacks)
+    apt_outgoing > files
+    apt_get -s | awk '$1 == "Inst" && $2 ~ /^mariadb-/ && $3 !~ /^\[/ { print $2 }' | while read -r name; do
+      if echo "$wanted" | grep -qxF "$name=$full"; then note "$name"; fi
+    done
+  else
+    # A test transaction runs no script, so it does not meet the one by which MariaDB's package refuses this.
+    if [ "$(rpm_server)" = MariaDB-server ] && [ "$(rpm -q --qf '%{VERSION}' MariaDB-server | cut -d. -f1)" != "${full%%.*}" ]; then
+      fail "MariaDB-server $full refuses to replace a package whose version begins with another number"
+    fi
+    wanted=$(rpm_wanted) packages=$wanted
+    rpm_installed | xargs rpm -ql > files
+  fi
+  names < files > outgoing
+  # Up to 10.6 the compression libraries are a part of the server.
+  grep '^provider_' needed | while read -r name; do
+    find /usr/lib*/mysql/plugin /usr/lib*/mariadb/plugin -name "$name" 2> /dev/null | grep -q . || echo "$name"
+  done >> outgoing
+  : > files
+  for package in $packages; do "${manager}_files" "$package" >> files || fail "The files of $package cannot be listed"; done
+  names < files > incoming
+  numbers=$(echo "${full#*:}" | sed 's/[-+].*//')
+  grep -qx mariadbd incoming || mariadbd --no-defaults --version | grep -qF " $numbers-" || fail "No package that would be installed holds a server $numbers"
+  choose_missing > chosen
+  if [ -s chosen ]; then "${manager}_prepare" "$version" > /dev/null; fi
+  cat chosen
+  if lacks=$(missing | grep -xFf needed); then fail "No package of $numbers holds $(echo "$lacks" | xargs), which the node needs"; fi
+  [ -z "$(missing)" ] || { echo "No package of $numbers holds these commands: $(missing | xargs)" >&2; exit 4; }
 }
 
 # Has the new server read the configuration, from packages that are only unpacked.
 try_new() {
   [ $manager = apt ] || exit 3
   full=$(full_version "$1")
-  wanted=$(apt_wanted "$full") plugins=$2
+  wanted=$(apt_wanted) plugins=$2
   make_scratch
   cd "$scratch"
   apt_unpacks | xargs -r apt-get -qq -o APT::Sandbox::User=root download
@@ -153,7 +266,7 @@ try_installed() {
   read_options_beside mariadbd
 }
 
-provider_options() { my_print_defaults --mysqld | sed -n 's/^--wsrep[-_]provider[-_]options=//p' | tail -n 1 | tr -d ' "'; }
+provider_options() { my_print_defaults --mysqld | sed -nE 's/^--(loose[-_])?wsrep[-_]provider[-_]options=//p' | tail -n 1 | tr -d ' "'; }
 
 service_do() { if [ -d /run/systemd/system ]; then systemctl "$1" mariadb; else service mariadb "$1"; fi; }
 
@@ -177,11 +290,12 @@ shift
 case $action in
   versions) "${manager}_versions" ;;
   prepare) "${manager}_prepare" "$@" ;;
+  prove) prove "$@" ;;
   try_login) mariadb -e 'DO 0' ;;
   try_new) try_new "$@" ;;
   try_installed) try_installed "$@" ;;
   stop) one_at_a_time; service_do stop 9>&- ;;
-  install) one_at_a_time; "${manager}_install" "$@" ;;
+  install) one_at_a_time; "${manager}_install" "$@"; rm -f $notes/packages-* ;;
   check_config) read_options mariadbd ;;
   start) start "$@" ;;
   upgrade_tables) upgrade_tables ;;

@@ -6,8 +6,12 @@ use std::time::Duration;
 use crate::cluster::{ClusterError, Connector, Node, Rows, Session, quote_text};
 use crate::ddl::knowledge::newly_reserved;
 use crate::plan::facts::{NodeObservation, seen_node};
+use crate::sql::ServerVersion;
 use crate::upgrade::Inventory;
 use crate::verify::SYSTEM_DATABASES;
+
+/// From here on each compression algorithm but zlib is a plugin, in a package of its own.
+const COMPRESSION_IS_PLUGGED_IN: ServerVersion = ServerVersion::new(10, 7, 0);
 
 /// Computes each node's rates from its counters and those of an `earlier` observation, taken `apart` ago.
 pub(super) fn rate(nodes: &mut [NodeObservation], earlier: &[NodeObservation], apart: Duration) {
@@ -39,6 +43,27 @@ pub(super) async fn plugins(connector: &Connector, node: &Node) -> Result<Vec<St
     connector
         .observe(node, async |session| session.query(LIBRARIES).await?.iter().map(|row| row.get(0)).collect())
         .await
+}
+
+/// The files without which a node cannot start, join, or open its tables, by their names.
+pub(super) async fn needed_files(
+    connector: &Connector,
+    node: &Node,
+    to: ServerVersion,
+) -> Result<Vec<String>, ClusterError> {
+    const OF_GALERA: &str = "SELECT SUBSTRING_INDEX(@@wsrep_provider, '/', -1) UNION SELECT CONCAT('wsrep_sst_', @@wsrep_sst_method) \
+        UNION SELECT 'wsrep_sst_common' UNION SELECT 'mariadb-backup' FROM DUAL WHERE @@wsrep_sst_method = 'mariabackup'";
+    // Bit 4 marks the format that has the algorithm in bits 5 to 7. In the older one, bit 16 says only that pages are compressed.
+    const OF_COMPRESSION: &str = "WITH known (number, name) AS (VALUES (2, 'lz4'), (3, 'lzo'), (4, 'lzma'), (5, 'bzip2'), (6, 'snappy')) \
+        SELECT CONCAT('provider_', known.name, '.so') FROM known WHERE known.name = @@innodb_compression_algorithm OR EXISTS (SELECT 1 FROM \
+        information_schema.innodb_sys_tablespaces WHERE IF(flag & 16, flag >> 5 & 7 = number, flag & 65536 AND EXISTS (SELECT 1 FROM \
+        information_schema.global_status WHERE variable_name = UPPER(CONCAT('innodb_have_', known.name)) AND variable_value = 'ON')))";
+    let mut files = plugins(connector, node).await?;
+    for sql in [OF_GALERA].into_iter().chain((to >= COMPRESSION_IS_PLUGGED_IN).then_some(OF_COMPRESSION)) {
+        let rows = connector.observe(node, async |session| session.query(sql).await).await?;
+        files.extend(rows.iter().map(|row| row.get(0)).collect::<Result<Vec<String>, _>>()?);
+    }
+    Ok(files)
 }
 
 /// Reads what matters for a change of series: versioned tables, newly reserved names, plugins and variables.

@@ -9,6 +9,10 @@ use crate::host::Outcome;
 
 /// The exit status with which `host.sh` says that a check is not possible on this host.
 const NOT_CHECKED: Outcome = Outcome::Failed(3);
+/// The exit status with which `host.sh` says that the node would work, but the host would lose commands.
+const LOSES_COMMANDS: Outcome = Outcome::Failed(4);
+/// Accepting this code upgrades such a host.
+const LOST_COMMANDS: &str = "lost-commands";
 
 impl Runner<'_> {
     /// Prepares the node's host. Before the first node stops, prepares all hosts: a failure on the last one would leave mixed
@@ -41,6 +45,9 @@ impl Runner<'_> {
         if !self.hosts.uses_packages() {
             return Ok(String::new());
         }
+        if !target.restart {
+            self.prove_packages(name).await.map_err(|why| refused("The packages are not accepted", why))?;
+        }
         if !target.restart && !self.hosts.is_given(Command::UpgradeTables) {
             let login = self.hosts.try_out(name, &["try_login"]).await;
             if !login.succeeded() {
@@ -49,6 +56,26 @@ impl Runner<'_> {
         }
         self.try_configuration(name).await.map_err(|why| refused("The configuration is not accepted", why))?;
         Ok(String::new())
+    }
+
+    /// Proves from the packages' lists of files that the host will still have what the node needs, and today's commands.
+    async fn prove_packages(&self, name: &str) -> Result<(), String> {
+        let target = &self.plan.target;
+        let needed = observe::needed_files(self.connector, self.node(name)?, target.version).await;
+        let needed = needed.map_err(|error| error.to_string())?;
+        let arguments = Vec::from_iter(["prove", &target.text].into_iter().chain(needed.iter().map(String::as_str)));
+        let proof = self.hosts.try_out(name, &arguments).await;
+        for package in proof.stdout().lines().filter_map(|line| line.strip_prefix("added=")) {
+            self.hint(name, format!("It also gets the package {package}, for files that it has or needs today."));
+        }
+        match proof.outcome {
+            _ if proof.succeeded() => Ok(()),
+            LOSES_COMMANDS if self.plan.accepted.iter().any(|code| code == LOST_COMMANDS) => Ok(()),
+            LOSES_COMMANDS => Err(format!("{}. If nothing calls them, add `--accept {LOST_COMMANDS}`", proof.why())),
+            _ => {
+                Err(format!("{}. With an `install` command of your own in [upgrade], this is not checked", proof.why()))
+            }
+        }
     }
 
     /// Has the target server version parse the node's configuration, while the old server still runs.

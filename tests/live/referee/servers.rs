@@ -91,6 +91,11 @@ pub async fn without_galera() -> Scoped {
     let text = std::fs::read_to_string(node.my_cnf()).unwrap();
     let lines: Vec<&str> = text.lines().filter(|line| !line.starts_with("wsrep_")).collect();
     std::fs::write(node.my_cnf(), lines.join("\n") + "\n").unwrap();
+    start_without_galera(node).await;
+    sandbox
+}
+
+pub async fn start_without_galera(node: &Node) {
     let answers = until("the plain server answers", || async {
         node.value("SELECT @@wsrep_provider").await.is_ok_and(|provider| provider.as_deref() == Some("none"))
     });
@@ -100,7 +105,6 @@ pub async fn without_galera() -> Scoped {
         ended = node.start() => panic!("the plain server did not start: {ended:?}"),
         () = answers => {}
     }
-    sandbox
 }
 
 /// Sends a text with the plain `mariadb` client.

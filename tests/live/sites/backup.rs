@@ -7,7 +7,7 @@ use mysql_async::Row;
 use mysql_async::prelude::Queryable;
 use tokio::process::Command;
 
-use crate::referee::servers::without_galera;
+use crate::referee::servers::{start_without_galera, without_galera};
 use crate::referee::snapshot::Snapshot;
 use crate::support::until;
 
@@ -56,6 +56,27 @@ impl Copy {
         let restored =
             (between(dump, "MASTER_LOG_FILE='", '\'').to_owned(), between(dump, "MASTER_LOG_POS=", ';').to_owned());
         Self { server, restored }
+    }
+
+    /// Restores a `mariadb-backup` of the node. The server keeps its own accounts.
+    pub async fn of_files(source: &Node) -> Self {
+        let server = without_galera().await;
+        let (node, folder) = (&server.nodes()[0], server.dir().join("backup"));
+        let (target, data) = (format!("--target-dir={}", folder.display()), node.data_dir());
+        let defaults = format!("--defaults-file={}", source.client_home().join("my.cnf").display());
+        let of_server = format!("--datadir={}", source.data_dir().display());
+        run("mariadb-backup", source, &[&defaults, "--backup", &of_server, &target], b"").await;
+        run("mariadb-backup", source, &["--no-defaults", "--prepare", &target], b"").await;
+        let position = ["xtrabackup_binlog_info", "mariadb_backup_binlog_info"]
+            .map(|name| std::fs::read_to_string(folder.join(name)));
+        let position = position.into_iter().flatten().next().unwrap();
+        let mut words = position.split_whitespace().map(ToOwned::to_owned);
+        node.stop().await.unwrap();
+        let swap =
+            r#"cp -a "$1"/mysql/global_priv.* "$0"/mysql; chown -R --reference="$1" "$0"; rm -r "$1"; mv "$0" "$1""#;
+        run("sh", source, &["-ec", swap, folder.to_str().unwrap(), data.to_str().unwrap()], b"").await;
+        start_without_galera(node).await;
+        Self { restored: (words.next().unwrap(), words.next().unwrap()), server }
     }
 
     pub fn node(&self) -> &Node {

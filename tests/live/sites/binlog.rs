@@ -16,6 +16,7 @@ pub fn tests() -> Vec<Trial> {
     vec![
         trial("sites::restores_and_replicas_with_wsrep_gtid_mode", || restores_and_replicas(Shape::OneGtidDomain)),
         trial("sites::restores_and_replicas_without_wsrep_gtid_mode", || restores_and_replicas(Shape::NoGtidMode)),
+        trial("sites::a_physical_backup_from_the_middle_of_a_roll", a_physical_backup_from_the_middle_of_a_roll),
         trial("sites::gtids_survive_a_kill_the_way_back_and_a_state_transfer", stopped_rolls),
     ]
 }
@@ -75,6 +76,26 @@ async fn logged(sandbox: &Sandbox, text: &str) -> Vec<usize> {
         counts.push(count);
     }
     counts
+}
+
+/// One backup is of a node that has changed, and one of a node that has not. That one holds the guards until the log is replayed.
+async fn a_physical_backup_from_the_middle_of_a_roll() -> Outcome {
+    let sandbox = site(&[Shape::OneGtidDomain]).await;
+    tables(&sandbox).await?;
+    let workload = load(&sandbox).await;
+    killed_after_the_first_node(&sandbox, WIDER).await;
+    let mut restores = Vec::new();
+    for node in &sandbox.nodes()[..2] {
+        restores.push((Copy::of_files(node).await, node));
+    }
+    schema(&config(&sandbox, ""), &["resume", "--yes"]).await.expect_code(0);
+    workload.stop();
+    for (mut restore, node) in restores {
+        restore.roll_forward(node).await;
+        restore.assert_equal(node, "a restore from the middle of a roll").await;
+        restore.node().execute("UPDATE app.orders SET customer = 5000000000 WHERE id = 1").await?;
+    }
+    ends_well(&sandbox).await
 }
 
 async fn stopped_rolls() -> Outcome {

@@ -102,6 +102,7 @@ const SEARCH: &[&str] = &[
     "shadow_table::keep_old::aborted_*",
     "shadow_table::keep_old::resumed_*",
     "shadow_table::resumed_*",
+    "sites::a_physical_backup_*",
 ];
 
 const SCRIPT: &[&str] = &[

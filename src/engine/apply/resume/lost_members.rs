@@ -32,7 +32,7 @@ pub(crate) async fn back_too_early(nodes: &[String], connector: &Connector) -> V
         if is_member(name, connector).await {
             warnings.push(format!(
                 "Node {name} has joined again before the end of the run. It may hold the old schema, or triggers of the run. \
-                 Stop it, delete grastate.dat in its data folder, and start it again."
+                 Stop it, delete grastate.dat and ddl_recovery.log in its data folder, and start it again."
             ));
         }
     }

@@ -55,7 +55,7 @@ pub(crate) fn setting(cx: &Context<'_>) -> Option<String> {
 pub(crate) fn way_back_in(node: &str, setting: &str) -> String {
     format!(
         " Start {node} with slave_type_conversions={setting} in its option file. Without it, it fails on rows of the other \
-         schema (error 1677) and is voted out. If that has happened, stop it and delete its grastate.dat first."
+         schema (error 1677) and is voted out. If that has happened, stop it and delete its grastate.dat and ddl_recovery.log first."
     )
 }
 
