@@ -14,7 +14,7 @@ pub(super) struct InputArgs {
     /// Files with SQL statements; `-` reads standard input. Of a folder, the files that have not run in the database.
     #[arg(value_name = "FILE")]
     pub(super) files: Vec<PathBuf>,
-    /// A statement given on the command line; may be repeated. They come after the files.
+    /// A statement, to run after the files; may be repeated.
     #[arg(short = 'e', long = "execute", value_name = "SQL", allow_hyphen_values = true)]
     pub(super) execute: Vec<String>,
 }

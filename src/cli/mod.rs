@@ -55,7 +55,7 @@ pub struct Global {
     /// Write nothing anywhere: neither scratch databases nor journal nor lease. The servers refuse this program every write.
     #[arg(long, global = true)]
     pub read_only: bool,
-    /// Say more: the whole plan, and what is done on stderr; repeat it to say even more.
+    /// Show the whole plan, and each step on stderr; repeat it for more.
     #[arg(short, long, global = true, action = clap::ArgAction::Count)]
     pub verbose: u8,
     /// Say nothing on stderr but errors.
@@ -114,7 +114,9 @@ pub fn main() -> std::process::ExitCode {
     if std::env::var_os("TERM").is_some_and(|term| term == "dumb") {
         anstream::ColorChoice::Never.write_global();
     }
-    let parsed = help::command().try_get_matches().and_then(|matches| Cli::from_arg_matches(&matches));
+    let asks_for_help = std::env::args_os().nth(1).is_some_and(|word| word == "--help" || word == "help");
+    let command = if asks_for_help { help::with_groups(help::command()) } else { help::command() };
+    let parsed = command.try_get_matches().and_then(|matches| Cli::from_arg_matches(&matches));
     let mut cli = match parsed {
         Ok(cli) => cli,
         Err(error) => {

@@ -23,7 +23,7 @@ use crate::plan::{Override, Policy};
 pub(super) struct RequestArgs {
     #[command(flatten)]
     pub(super) input: InputArgs,
-    /// In the place of files: the migration that gives the database the schema of this folder, as `schema diff` prints it.
+    /// Migrate to the schema of this folder, as `schema diff` prints it.
     #[arg(long, value_name = "FOLDER", conflicts_with_all = ["files", "execute", "once", "baseline", "take_over", "down", "framework", "placeholders"])]
     to: Option<PathBuf>,
     #[command(flatten)]

@@ -22,15 +22,12 @@ pub struct Settings {
     pub changed_by_another: bool,
     pub tls: Tls,
     pub timeouts: Timeouts,
-    /// `[policy]`.
     pub policy: Policy,
     /// `window` and `max_replica_lag` of `[policy]`. A plan does not rest on them.
     pub pacing: Pacing,
     /// Every `[[balancer]]`, in order.
     pub balancers: Vec<BalancerSettings>,
-    /// `[upgrade]`.
     pub upgrade: Upgrade,
-    /// `[journal]`.
     pub journal: Journal,
     /// `--read-only`: nothing is written anywhere, and the servers see to it.
     pub read_only: bool,
@@ -58,7 +55,6 @@ pub struct Tls {
 /// How strict to be about encryption, in the words of MariaDB's and MySQL's clients.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum TlsMode {
-    /// Never.
     Disabled,
     /// Where the server offers it. Nothing is verified.
     #[default]

@@ -89,7 +89,6 @@ pub enum Event {
         node: String,
         /// The statement's index in the plan.
         statement: usize,
-        /// Why.
         text: String,
     },
     /// The statement works.
@@ -134,11 +133,7 @@ pub enum Event {
         copy: bool,
     },
     /// Write sets wait to be applied.
-    CatchUpProgress {
-        node: String,
-        /// How many.
-        queue: u64,
-    },
+    CatchUpProgress { node: String, queue: u64 },
     /// The node is Synced again.
     CaughtUp {
         node: String,

@@ -18,6 +18,7 @@ mod quorum;
 mod redact;
 mod revert;
 mod rewrite;
+pub(crate) mod roll_order;
 mod row_checks;
 mod saved;
 mod seal;
@@ -25,7 +26,6 @@ mod situation;
 mod title;
 mod types;
 mod verify_rows;
-pub(crate) mod writer;
 
 pub use analyze::analysis::{Analyses, Analysis, DataConcerned, MethodFacts, PartOf, Replacements, RowChangeFacts};
 pub(crate) use analyze::data_loss::{DATA_LOSS, thousands};
@@ -84,6 +84,7 @@ pub(crate) use quorum::stays_primary;
 pub(crate) use revert::{PARTIAL_REVERT, REVERT_TEXT, Revert};
 pub(crate) use rewrite::create_select::filled_with_rows;
 pub use rewrite::keep_dropped::{Keeping, keep};
+pub use roll_order::Failover;
 pub(crate) use row_checks::deferred::defer_row_checks;
 pub(crate) use row_checks::forbids_duplicates;
 pub use row_checks::{DataCheck, LateCheck, Parent, RowsMet, data_checks};
@@ -95,4 +96,3 @@ pub use types::{
     PlannedStatement, Replay, ReplayedUpdate, ScratchResult, ServerChoice, SessionStep, Split, SplitStatement,
     StatementEffect, StatementSource, Sweep, Watch, Writer,
 };
-pub use writer::Failover;

@@ -32,9 +32,7 @@ pub fn human(plan: &Plan, findings: &[Finding], detail: Detail, style: Style) ->
     }
     let folded = files::fold_tenants(plan);
     let mut overview = table(style, HEADINGS);
-    for statement in &folded.statements {
-        overview.add_row(row(statement, detail));
-    }
+    overview.add_rows(rows(&folded, detail));
     let _ = writeln!(page, "\n{overview}\n");
     page += &details(plan, &folded, findings, detail, style);
     if detail == Detail::Brief {
@@ -56,8 +54,36 @@ pub(super) fn heading(plan: &Plan, findings: &[Finding], detail: Detail, style: 
 /// The columns of the table.
 pub(super) const HEADINGS: [&str; 7] = ["#", "what", "object", "the server does", "method", "stall", "total"];
 
-/// A statement in the table.
-pub(super) fn row(statement: &PlannedStatement, detail: Detail) -> [String; 7] {
+/// The statements as the user wrote them, each with the steps that run in its place.
+fn as_written(plan: &Plan) -> impl Iterator<Item = &[PlannedStatement]> {
+    plan.statements.chunk_by(|one, next| {
+        let [one, next] = [&one.source, &next.source].map(|it| (&it.written, &it.file, it.line, &it.tenant));
+        one.0.is_some() && one == next
+    })
+}
+
+/// The rows of the table. The steps that serve one statement stand under it.
+pub(super) fn rows(plan: &Plan, detail: Detail) -> Vec<[String; 7]> {
+    let mut rows = Vec::new();
+    for steps in as_written(plan) {
+        let written = steps[0].source.written.as_ref().filter(|_| steps.len() > 1);
+        if let Some(sql) = written {
+            let tree = ddl::parse(sql, plan.dialect());
+            let clauses = tree.clause_summaries(sql);
+            let mut head = <[String; 7]>::default();
+            head[1] = summary(tree.kind, &Vec::from_iter(clauses.iter().map(|clause| clause.op.as_str())));
+            head[2] = one_line(steps[0].effect.object.as_deref().unwrap_or_default()).into_owned();
+            rows.push(head);
+        }
+        for mut row in steps.iter().map(|step| row(step, detail)) {
+            row[1].insert_str(0, if written.is_some() { "- " } else { "" });
+            rows.push(row);
+        }
+    }
+    rows
+}
+
+fn row(statement: &PlannedStatement, detail: Detail) -> [String; 7] {
     [
         statement.index.to_string(),
         what(statement),
@@ -144,15 +170,19 @@ fn verdict(plan: &Plan, findings: &[Finding], style: Style) -> String {
     for destroyed in plan.destroys().cloned().chain(plan.emptied()) {
         let _ = writeln!(page, "{}", style.bad(&printable(&format!("Destroys data: {destroyed}"))));
     }
-    let all = plan.statements.len();
-    let refused: Vec<usize> = plan.refused().map(|statement| statement.index).collect();
+    let all = as_written(plan).count();
+    let is_refused = |steps: &&[PlannedStatement]| steps.iter().any(|step| step.method() == Method::Refuse);
+    let refused = Vec::from_iter(as_written(plan).filter(is_refused).map(|steps| &steps[0].source));
     let line = match refused.as_slice() {
         [] if findings.iter().any(|finding| finding.verdict >= Verdict::Failed) => {
             style.bad("The cluster is not ready. Nothing can run now.")
         }
         [] => format!("{} {}", style.good(&format!("Can run: {}.", count(all, "statement"))), totals(plan)),
         [_] if all == 1 => style.bad("Refused: nothing will run."),
-        [one] => style.bad(&format!("Refused: nothing will run, because of statement {one} of {all}.")),
+        [one] => style.bad(&one_line(&format!(
+            "Refused: nothing will run, because of the statement at {}:{}.",
+            one.file, one.line
+        ))),
         many => style.bad(&format!("Refused: nothing will run, because of {} of {all} statements.", many.len())),
     };
     format!("{page}{line}\n")
@@ -193,13 +223,20 @@ pub fn calibration(costs: &Costs) -> String {
     )
 }
 
-fn what(statement: &PlannedStatement) -> String {
-    let ops: Vec<&str> = statement.clauses().collect();
-    let what = match ops.as_slice() {
-        [] => statement.effect.kind.to_string(),
+/// A statement by its first clause, such as `add_column +2`, or else by its kind.
+fn summary(kind: ddl::ast::Kind, clauses: &[&str]) -> String {
+    match clauses {
+        [] => kind.to_string(),
         [one] => (*one).to_owned(),
         [first, rest @ ..] => format!("{first} +{}", rest.len()),
-    };
+    }
+}
+
+fn what(statement: &PlannedStatement) -> String {
+    let mut clauses = Vec::from_iter(statement.clauses());
+    // A step may begin by dropping an index that only the run needed.
+    clauses.sort_by_key(|clause| statement.source.written.is_some() && *clause == "drop_index");
+    let what = summary(statement.effect.kind, &clauses);
     if statement.destroys.is_empty() { what } else { format!("destroys data: {what}") }
 }
 
@@ -213,8 +250,11 @@ fn server_does(statement: &PlannedStatement, detail: Detail) -> String {
 
 /// The method, or that there is nothing to send.
 fn how(statement: &PlannedStatement) -> &'static str {
-    let sent = statement.touches_cluster() || statement.method() == Method::Refuse;
-    if sent { statement.method().name() } else { "-" }
+    match statement.method() {
+        method if method != Method::Refuse && !statement.touches_cluster() => "-",
+        Method::ShadowColumn => "SHADOW-COLUMN",
+        method => method.name(),
+    }
 }
 
 fn time(value: Option<f64>) -> String {

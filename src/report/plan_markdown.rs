@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use super::lint::{cell, fenced};
-use super::plan::{Detail, HEADINGS, details, heading, row};
+use super::plan::{Detail, HEADINGS, details, heading, rows};
 use super::{Style, files};
 use crate::plan::Plan;
 use crate::plan::check::Finding;
@@ -23,7 +23,7 @@ pub(crate) fn markdown(plan: &Plan, findings: &[Finding], detail: Detail) -> Str
     }
     let folded = files::fold_tenants(plan);
     let _ = writeln!(page, "| {} |\n|{}", HEADINGS.join(" | "), "---|".repeat(HEADINGS.len()));
-    let rows = folded.statements.iter().map(|statement| row(statement, detail).map(|text| cell(&text)));
+    let rows = rows(&folded, detail).into_iter().map(|row| row.map(|text| cell(&text)));
     page += &fitted(rows.map(|cells| format!("| {} |\n", cells.join(" | "))));
     let details = details(plan, &folded, findings, detail, STYLE);
     if !details.trim().is_empty() {

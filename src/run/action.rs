@@ -24,7 +24,7 @@ pub enum Action {
     /// Drops the guard triggers from every node.
     Unguard,
     /// Creates a node's local guard triggers: those that name new columns, and so can exist only on a node that has changed.
-    Shield { node: usize },
+    GuardLocally { node: usize },
     /// Runs the preflight checks for taking this node out of service now. Changes nothing.
     Preflight { node: usize },
     /// Takes the node out of every balancer and proves that no session of a client is left on it.
@@ -110,7 +110,7 @@ impl Action {
     /// The single node that the action concerns, if there is one.
     pub fn node(&self) -> Option<usize> {
         match self {
-            Self::Shield { node }
+            Self::GuardLocally { node }
             | Self::Preflight { node }
             | Self::Drain { node }
             | Self::Desync { node }
@@ -136,7 +136,7 @@ impl Action {
             Self::CloseWindow => "close_window",
             Self::Guard => "guard",
             Self::Unguard => "unguard",
-            Self::Shield { .. } => "shield",
+            Self::GuardLocally { .. } => "shield",
             Self::Preflight { .. } => "vet",
             Self::Drain { .. } => "drain",
             Self::Desync { .. } => "desync",
@@ -188,7 +188,7 @@ pub struct Seen {
     /// The guard triggers that every node needs exist on this node.
     pub guarded: bool,
     /// The local guard triggers, which only a changed node can have, exist on this node.
-    pub shielded: bool,
+    pub has_local_guards: bool,
     /// Describes a stored value that would not survive the conversion window.
     pub misfit: Option<String>,
     /// The copy of this pass has been swapped in, and the old table is still there.

@@ -1,6 +1,6 @@
 //! From the state to the one next action: the order that all methods share. Their own steps are in `method`.
 
-use super::method::lacks_shield;
+use super::method::lacks_local_guards;
 use super::method_state::MethodState;
 use super::plan::RunPass;
 use super::{Action, Before, Direction, Extent, Goal, Place, RunPlan, State};
@@ -107,7 +107,7 @@ fn with_node_away(state: &State, pass: &RunPass, node: usize) -> Action {
                 Action::Begin { node, statement: it.done - 1, direction: Direction::Back }
             }
         }
-        _ if lacks_shield(state, pass, node) => Action::Shield { node },
+        _ if lacks_local_guards(state, pass, node) => Action::GuardLocally { node },
         _ if it.desynced => Action::CatchUp { node },
         _ => Action::Admit { node },
     }

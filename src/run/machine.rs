@@ -157,7 +157,7 @@ impl Machine {
             Action::Begin { node, statement, direction } => {
                 // An inverse first drops the node's local guards, which name the new column. They are gone even if the inverse
                 // fails.
-                state.nodes[*node].shielded &= *direction == Direction::Forward;
+                state.nodes[*node].has_local_guards &= *direction == Direction::Forward;
                 state.flight = Some(Flight { node: *node, statement: *statement, direction: *direction });
             }
             Action::Toi { .. } => state.now.cleared = false,
@@ -398,8 +398,8 @@ fn done(state: &mut State, action: &Action) {
         }
         Action::CloseWindow => state.nodes.iter_mut().for_each(|node| node.conversions = None),
         Action::Guard => state.now.cleared = false,
-        Action::Unguard => state.nodes.iter_mut().for_each(|node| node.shielded = false),
-        Action::Shield { node } => state.nodes[*node].shielded = true,
+        Action::Unguard => state.nodes.iter_mut().for_each(|node| node.has_local_guards = false),
+        Action::GuardLocally { node } => state.nodes[*node].has_local_guards = true,
         Action::Clear => state.now.cleared = true,
         Action::Toi { .. } | Action::Swap | Action::Tidy => state.now.surveyed = false,
         // A copy takes long, so the survey and the wait for blockers are repeated before the swap.

@@ -36,7 +36,7 @@ pub struct RunPass {
     /// Triggers must refuse, while the nodes differ, what only one of the schemas can hold.
     pub guards: bool,
     /// Some guard triggers are local: they can be created only on a node that has already changed.
-    pub shields: bool,
+    pub needs_local_guards: bool,
 }
 
 /// The machine's view of a plan: no text of statements, no names.
@@ -75,7 +75,10 @@ impl RunPlan {
                     window: pass.method == Method::Rsu
                         && statements.iter().any(|statement| statement.conversion_window().is_some()),
                     guards: statements.iter().any(|statement| statement.guards().is_some()),
-                    shields: statements.iter().filter_map(|one| one.guards()).any(|guards| !guards.local.is_empty()),
+                    needs_local_guards: statements
+                        .iter()
+                        .filter_map(|one| one.guards())
+                        .any(|guards| !guards.local.is_empty()),
                 }
             })
             .collect();

@@ -111,7 +111,8 @@ mod tests {
             (Method::PtOsc, "copy sent toi_unsure", MethodState::Copy(Copying { copy: Extent::Part, swap: unheard })),
             (Method::Rows, "sent", MethodState::Rows(Rows { begun: true, next: None })),
         ] {
-            let pass = RunPass { method, statements: Vec::new(), window: false, guards: false, shields: false };
+            let pass =
+                RunPass { method, statements: Vec::new(), window: false, guards: false, needs_local_guards: false };
             let plan = RunPlan {
                 passes: vec![pass; 2],
                 nodes: Vec::new(),

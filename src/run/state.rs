@@ -29,7 +29,7 @@ pub struct Node {
     pub compared: bool,
     /// The node has the local guard triggers that only a changed node can have, as far as was seen.
     #[serde(skip)]
-    pub shielded: bool,
+    pub has_local_guards: bool,
     /// The node may be standing in for the writer: it may hold the writer's clients, or have `read_only` switched off for them.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub stands_in: bool,
@@ -201,7 +201,7 @@ impl State {
             desynced: false,
             done: 0,
             compared: true,
-            shielded: false,
+            has_local_guards: false,
             stands_in: false,
             conversions: None,
         };

@@ -261,8 +261,13 @@ mod tests {
             divided: false,
             name: String::new(),
         };
-        let pass =
-            RunPass { method: Method::Toi, statements: vec![statement], window: false, guards: false, shields: false };
+        let pass = RunPass {
+            method: Method::Toi,
+            statements: vec![statement],
+            window: false,
+            guards: false,
+            needs_local_guards: false,
+        };
         RunPlan { passes: vec![pass], nodes: vec!["n1".to_owned()], writer: None, min_serving: 0, patience }
     }
 

@@ -118,6 +118,6 @@ fn will_drain(plan: &RunPlan, state: &State) -> bool {
     let mut method = state.method;
     matches!(
         method.steps().next(state, pass),
-        Some(Action::Shield { .. } | Action::Preflight { .. } | Action::Drain { .. })
+        Some(Action::GuardLocally { .. } | Action::Preflight { .. } | Action::Drain { .. })
     )
 }

@@ -195,7 +195,6 @@ impl Sandbox {
         remove(dir, &id, record.is_none_or(|record| record.made_dir), &processes)
     }
 
-    /// Its name.
     pub fn name(&self) -> &str {
         &self.record.name
     }

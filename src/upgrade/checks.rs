@@ -7,7 +7,7 @@ use super::gcache::{TransferForecast, Window};
 use super::provider::{WayBack, way_back};
 use super::series::{Jump, jump};
 use super::timers::{JOIN_OPTIONS, LEAST_STALL, evicts, is_off, stall};
-use super::{ProviderVersion, known_bugs, next_series, packages, quorum as votes};
+use super::{ProviderVersion, known_bugs, next_series, packages, quorum as votes, removed_options};
 use crate::plan::check::{Verdict, faults, lost_ddl, sentences};
 use crate::plan::facts::{NodeFacts, NodeObservation, nodes_by, on_nodes, seen_node, seen_nodes};
 use crate::run::Direction;
@@ -210,7 +210,7 @@ fn removed_options(subject: &Subject) -> Check {
             continue;
         };
         let configured = configured.iter().map(String::as_str);
-        for option in known_bugs::removed_options(node.version, subject.target.version, configured) {
+        for option in removed_options::removed_options(node.version, subject.target.version, configured) {
             gone.push(format!(
                 "{name}: {} (gone from {} on, as far as is known; {})",
                 option.name, option.removed_in, option.advice

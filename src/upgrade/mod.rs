@@ -14,6 +14,7 @@ mod packages;
 mod plan;
 mod provider;
 mod quorum;
+mod removed_options;
 mod render;
 mod series;
 mod settings;

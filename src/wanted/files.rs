@@ -60,7 +60,6 @@ impl Reader {
     fn statement(&mut self, text: &str, dialect: Dialect, place: Place) -> Result<(), Failure> {
         let (tree, all) = (parse(text, dialect), tokens(text, dialect));
         let has = |word: &str| all.iter().any(|token| token.is_word(text, word));
-        let name = tree.objects.first().map(|name| name.name.value.clone());
         match (&tree.body, tree.kind) {
             _ if all.is_empty() => {}
             (_, Kind::Set) => self.set(text, dialect),
@@ -75,9 +74,9 @@ impl Reader {
                 if has("EXISTS") || has("CHARACTER") => {}
             (_, Kind::CreateDatabase) => {}
             (_, Kind::Do | Kind::Query) if has("SETVAL") => {}
-            (Body::Drop(_), _) if has("EXISTS") => {
+            _ if all[0].is_word(text, "DROP") && has("EXISTS") => {
                 // A dump first creates a stand-in for each view.
-                let name = name.unwrap_or_default();
+                let name = all[all.len() - 1].unquoted(text, dialect).into_owned();
                 let is_of_file = |it: &Declared| it.place.as_ref().is_some_and(|own| own.file == place.file);
                 self.schema
                     .retain(|object, it| !(object.kind == ObjectKind::View && object.name == name && is_of_file(it)));

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::files::script;
 use super::related::in_order;
 use super::step::Step;
-use super::tables::{ForeignKeys, renamed_tables, table_steps};
+use super::tables::{ForeignKeys, TableSteps, renamed_tables, table_steps};
 use super::{Declared, Schema, differing};
 use crate::failure::Failure;
 use crate::sql::{quote_name, tokens};
@@ -36,7 +36,7 @@ impl Migration {
             |object: &&Object| present.contains_key(object) && wanted.get(object).and_then(replaced).is_none();
         let gone = Vec::from_iter(changed.iter().rev().filter(is_gone));
 
-        let Self { steps: of_tables, maybe_renames } = table_steps(present, wanted, foreign_keys)?;
+        let TableSteps { steps: of_tables, maybe_renames } = table_steps(present, wanted, foreign_keys)?;
         let (early, late) = triggers(&changed, present, wanted);
         let mut steps = Vec::from_iter(gone.iter().filter(|it| it.kind > K::Table).map(|it| Step::drop(it)));
         steps.extend(of_kind(K::Sequence).into_iter().chain(early).map(create));

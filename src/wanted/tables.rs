@@ -9,7 +9,7 @@ use super::declared::without_lines;
 use super::files::RENAMED;
 use super::related::in_order;
 use super::step::Step;
-use super::{Declared, Migration, Schema};
+use super::{Declared, Schema};
 use crate::ddl::TableDiff;
 use crate::ddl::model::ForeignKey;
 use crate::failure::Failure;
@@ -46,15 +46,21 @@ struct Entry<'s> {
     diff: TableDiff,
 }
 
-pub(super) fn table_steps(present: &Schema, wanted: &Schema, foreign_keys: ForeignKeys) -> Result<Migration, Failure> {
+#[derive(Default)]
+pub(super) struct TableSteps {
+    pub(super) steps: Vec<Step>,
+    pub(super) maybe_renames: Vec<String>,
+}
+
+pub(super) fn table_steps(present: &Schema, wanted: &Schema, foreign_keys: ForeignKeys) -> Result<TableSteps, Failure> {
     let renamed = renamed_tables(present, wanted);
-    let mut tables = Tables { entries: entries(present, wanted, &renamed)?, migration: Migration::default() };
+    let mut tables = Tables { entries: entries(present, wanted, &renamed)?, found: TableSteps::default() };
     for (old, new) in &renamed {
         tables.push(new, format!("RENAME TABLE {} TO {}", quote_name(old), quote_name(new)));
     }
     tables.note_maybe_renames();
     tables.arrange(foreign_keys);
-    Ok(tables.migration)
+    Ok(tables.found)
 }
 
 fn entries<'s>(
@@ -94,12 +100,12 @@ fn entries<'s>(
 
 struct Tables<'s> {
     entries: BTreeMap<String, Entry<'s>>,
-    migration: Migration,
+    found: TableSteps,
 }
 
 impl<'s> Tables<'s> {
     fn push(&mut self, name: &str, sql: String) {
-        self.migration.steps.push(Step::of(&table(name), sql));
+        self.found.steps.push(Step::of(&table(name), sql));
     }
 
     fn parent(&self, key: &ForeignKey) -> Option<&Entry<'s>> {
@@ -158,7 +164,7 @@ impl<'s> Tables<'s> {
         self.add_keys(&mut later, &unready);
         new.iter().for_each(|name| self.create(name, &mut unready, &mut later));
         self.add_keys(&mut later, &unready);
-        self.migration.steps.extend(gone.iter().rev().map(|name| Step::drop(&table(name))));
+        self.found.steps.extend(gone.iter().rev().map(|name| Step::drop(&table(name))));
     }
 
     /// The table and the name of each foreign key that must go before any table is altered. `gone` are dropped, the last one first.
@@ -218,7 +224,7 @@ impl<'s> Tables<'s> {
     }
 
     fn note_maybe_renames(&mut self) {
-        let notes = &mut self.migration.maybe_renames;
+        let notes = &mut self.found.maybe_renames;
         let mut note = |what: String, old: &String, line: &str| {
             let comment = format!(
                 "-- {RENAMED}{}",

@@ -6,7 +6,7 @@ use crate::cli::terminal::run_view::RunView;
 use crate::engine::{self, Way};
 use crate::failure::{ExitCode, Failure};
 
-/// Ends a run that waits, or stopped half-way: undoes what can be undone, and puts every node back in rotation.
+/// Ends a run that waits or has stopped: undoes what it can, and returns every node.
 ///
 /// Where a statement has no inverse, nothing is undone and the message says what a person has to decide.
 #[derive(Debug, clap::Args)]

@@ -25,7 +25,7 @@ use crate::report;
 use crate::run::Ending;
 use crate::run::pacing::Pacing;
 
-/// Plans, checks, runs and verifies.
+/// Plans a migration, runs it, and verifies that the nodes agree.
 ///
 /// Asks before it begins. Without a terminal to ask on, it does what destroys no data, and refuses the rest unless
 /// --yes or --accept data-loss is given.
@@ -388,7 +388,7 @@ fn refuse_another_plan(saved: &SavedPlan, today: &Plan) -> Result<(), Failure> {
 /// The next command after a refusal: the same with the codes that are open, where these are all that it takes.
 fn after_refusal(plan: &Plan) -> String {
     if plan.refused().any(|statement| statement.open.is_empty()) {
-        return "schema plan FILE".to_owned();
+        return this_command_with("--dry-run -v");
     }
     let open: BTreeSet<&str> = plan.refused().flat_map(|statement| &statement.open).map(String::as_str).collect();
     this_command_with(&format!("--accept {}", open.into_iter().collect::<Vec<_>>().join(",")))

@@ -14,7 +14,7 @@ use crate::engine::migrate::choose_node;
 use crate::failure::{ExitCode, Failure};
 use crate::sql::quote_name;
 
-/// Prints the migration that gives a database the schema of a folder. Exit 1 if there is one.
+/// Prints the migration that gives a database the schema of a folder; exit 1 if any.
 ///
 /// The server says what each file means, and the migration is proven in a scratch database before it is printed.
 #[derive(Debug, clap::Args)]

@@ -17,7 +17,7 @@ use crate::engine::runtime::journal_writer::JournalWriter;
 use crate::failure::{ExitCode, Failure};
 use crate::run::{Life, RunKind, RunState};
 
-/// Holds the cluster-wide lease while a command runs, for Flyway, Alembic, Rails and others.
+/// Holds the cluster-wide lease while a command runs, such as Flyway or Alembic.
 ///
 /// No `schema apply` and no other `schema lock` runs meanwhile. The command's exit code becomes this command's; when
 /// a signal ended it, 128 and the signal's number. Signals are passed on. When the lease is lost, the command is ended

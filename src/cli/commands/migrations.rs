@@ -16,7 +16,7 @@ use crate::failure::{ExitCode, Failure};
 use crate::migration::{Framework, Text};
 use crate::report::printable;
 
-/// Lists each file of a folder of migrations for each database: applied and when, pending, edited or missing.
+/// Lists the files of a folder for each database: applied, pending, edited or missing.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:

@@ -23,7 +23,7 @@ use crate::run::OpenRun;
 use crate::sql::ServerVersion;
 use crate::{engine, report};
 
-/// Says, statement by statement, what the server will do, which method, what it will cost and why.
+/// Says what the server will do, by which method, what it will cost and why.
 ///
 /// Reads from the cluster and changes nothing. With --server-version it needs no cluster.
 #[derive(Debug, clap::Args)]

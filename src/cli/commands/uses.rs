@@ -12,7 +12,7 @@ use crate::failure::{ExitCode, Failure};
 use crate::report;
 use crate::sql::{Dialect, ServerVersion};
 
-/// Show what uses a table, a column or an index: objects in the server, and queries seen lately.
+/// Shows which objects and recent queries use a table, a column or an index.
 ///
 /// Reads only. If no use is found, the answer says what was not checked: a use may still exist.
 #[derive(Debug, clap::Args)]

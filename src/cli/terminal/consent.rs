@@ -12,7 +12,7 @@ use crate::sql::without_secrets;
 /// `--yes`.
 #[derive(Clone, Copy, Debug, Default, clap::Args)]
 pub(crate) struct Consent {
-    /// Answer yes to the question that the command asks, also where it destroys data.
+    /// Answer yes to the command's question, also where it destroys data.
     #[arg(long)]
     pub(crate) yes: bool,
 }

@@ -49,9 +49,7 @@ impl Settings {
 /// the other commands could use it is not looked at.
 #[derive(Debug)]
 pub struct Offline {
-    /// `[policy]`.
     pub policy: Policy,
-    /// `[lint]`.
     pub lint: LintConfig,
     /// `[migrations] framework`.
     pub framework: Option<Framework>,

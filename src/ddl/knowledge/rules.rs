@@ -55,7 +55,6 @@ pub struct Rule<T: 'static> {
     pub none: FactSet,
     /// Where the rule holds.
     pub versions: Versions,
-    /// What follows.
     pub then: T,
     /// Why, as a full sentence.
     pub text: &'static str,

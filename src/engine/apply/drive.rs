@@ -191,7 +191,7 @@ async fn journal(executor: &mut Executor<'_>, state: &State, action: &Action) ->
         Err(error @ JournalError::Unwritable(_)) => match action {
             Action::Release { .. }
             | Action::Kill { .. }
-            | Action::Shield { .. }
+            | Action::GuardLocally { .. }
             | Action::CatchUp { .. }
             | Action::Admit { .. }
             | Action::HandBack { .. }

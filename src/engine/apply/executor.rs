@@ -47,7 +47,7 @@ impl<'a> Executor<'a> {
                 return answer(error);
             }
             if matches!(action, Action::Preflight { .. } | Action::Clear)
-                && let Some(failure) = before_first_node(cx, state).await
+                && let Err(failure) = before_first_node(cx, state).await
             {
                 return failure;
             }
@@ -74,7 +74,7 @@ impl<'a> Executor<'a> {
                 Action::CloseWindow => conversion_window::close(cx, state).await,
                 Action::Guard => guards::guard(cx).await,
                 Action::Unguard => guards::unguard(cx).await,
-                Action::Shield { node } => guards::shield(cx, node, state).await,
+                Action::GuardLocally { node } => guards::add_local_guards(cx, node, state).await,
                 Action::Begin { node, statement, direction } => {
                     rsu.begin(cx, turns, node, statement, direction, stop).await
                 }
@@ -107,24 +107,21 @@ fn begins(state: &State) -> bool {
 }
 
 /// Prepares a pass before its first node: runs the session steps, replays backfills on client writes, and runs deferred row
-/// checks. A guarded roll does the last two only once its guards exist. Returns `Some` on failure.
-async fn before_first_node(cx: &mut Context<'_>, state: &State) -> Option<Answer> {
+/// checks. A guarded roll does the last two only once its guards exist.
+async fn before_first_node(cx: &mut Context<'_>, state: &State) -> Result<(), Answer> {
     if !begins(state) {
-        return None;
+        return Ok(());
     }
-    if let Some(failure) = write_watch::begin(cx).await {
-        return Some(failure);
-    }
-    if let Some(failure) = session::before_change(cx).await {
-        return Some(failure);
-    }
+    write_watch::begin(cx).await?;
+    session::before_change(cx).await?;
     if state.method.guards() != Extent::Whole && cx.statements().iter().any(|one| one.guards().is_some()) {
-        return None;
+        return Ok(());
     }
-    match write_watch::catch_up(cx, false).await {
-        None if write_watch::has_last_moment(cx) || write_watch::ends_in_swap(cx) => None,
-        None => preflight::late_checks(cx).await,
-        failed => failed,
+    write_watch::catch_up(cx, false).await?;
+    if write_watch::has_last_moment(cx) || write_watch::ends_in_swap(cx) {
+        Ok(())
+    } else {
+        preflight::late_checks(cx).await
     }
 }
 
@@ -134,18 +131,17 @@ async fn clear(cx: &mut Context<'_>, state: &State) -> Answer {
     if cleared != Answer::Done || !begins(state) {
         return cleared;
     }
-    if let Some(refusal) = stall_limit::check(cx).await {
+    if let Err(refusal) = stall_limit::check(cx).await {
         return refusal;
     }
     if !write_watch::has_last_moment(cx) {
         return cleared;
     }
-    let failure = match write_watch::catch_up(cx, true).await {
-        None => preflight::late_checks(cx).await,
-        failed => failed,
+    let fenced = async {
+        write_watch::catch_up(cx, true).await?;
+        preflight::late_checks(cx).await
     };
-    if failure.is_some() {
-        write_watch::lower(cx).await;
-    }
-    failure.unwrap_or(cleared)
+    let Err(failure) = fenced.await else { return cleared };
+    write_watch::lower(cx).await;
+    failure
 }

@@ -48,7 +48,7 @@ pub(super) struct Entry {
     pub(super) is_behind: bool,
     /// A statement was refused, or has failed.
     pub(super) refused: bool,
-    /// That statement, unless it was refused because it is in doubt.
+    /// The statement at which the start has stopped, unless it was refused because it is in doubt.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) stop: Option<Stop>,
     /// The databases in which all earlier starts are forgotten.
@@ -76,7 +76,7 @@ pub(super) struct Summary {
     pub(super) text: String,
     /// The default databases in which the start changed something. Unknown for a killed start, and in format 2.
     pub(super) databases: Option<BTreeSet<String>>,
-    /// Those of them in which it has sent more than bookkeeping. Only there does exit code 0 end the memory of its command.
+    /// The databases in which the tool has sent more than bookkeeping. Only there does exit code 0 end the memory of its command.
     pub(super) progressed: Option<BTreeSet<String>>,
     /// An entry has `cleaned` or `adopted`, and so concerns the memory of other starts.
     pub(super) changes_memory: bool,

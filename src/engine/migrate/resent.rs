@@ -13,7 +13,7 @@ pub(super) struct Resent<'a> {
     kind: Kind,
     /// The objects that it names, in lower case.
     names: Vec<String>,
-    /// It is a CREATE .. IF NOT EXISTS, which tools send for their own tables at every start, whatever the command.
+    /// The statement is a CREATE .. IF NOT EXISTS, which tools send for their own tables at every start, whatever the command.
     is_conditional: bool,
     pub(super) verdict: Verdict,
 }

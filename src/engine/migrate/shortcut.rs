@@ -32,7 +32,7 @@ const LONGEST_ROW: Duration = Duration::from_secs(10);
 const REPLICATES: &str =
     "SELECT @@SESSION.wsrep_on AND @@SESSION.wsrep_OSU_method = 'TOI' AND @@SESSION.max_statement_time = 0";
 
-/// It exists once a statement of the command has passed the preflight.
+/// The shortcut exists once a statement of the command has passed the preflight.
 pub(super) struct Shortcut {
     pub(super) tables: NewTables,
     /// The tables that were changed since the nodes were last compared, and by how many statements.

@@ -61,7 +61,7 @@ pub(super) async fn stands(connector: &Connector, plans: &[Plan], left: Option<&
     Ok(left_by(&statements, dialect).iter().all(|(name, left)| is_so(&seen, name, left)))
 }
 
-/// Those of these tables, in lower case, that were created or rebuilt after a time in UTC. Without a database they are looked for
+/// The tables among these, in lower case, that were created or rebuilt after a time in UTC. Without a database they are looked for
 /// in all.
 pub(super) async fn made_after(
     connector: &Connector,

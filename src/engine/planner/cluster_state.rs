@@ -9,7 +9,7 @@ use crate::ddl::ServerProfile;
 use crate::engine::scratch::database;
 use crate::failure::Failure;
 use crate::plan::facts::{NodeFacts, NodeObservation, seen_nodes, unseen_nodes};
-use crate::plan::writer::roll_order;
+use crate::plan::roll_order::roll_order;
 use crate::plan::{Rates, Rolling, WriteLoad, check};
 
 /// How long write and flow control rates are sampled: short because every plan waits for it, but enough to see a stall.

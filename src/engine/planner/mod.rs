@@ -35,9 +35,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use files::Selected;
-pub use files::Tenants;
 pub(crate) use files::listing::{Listed, listing};
-pub(crate) use files::tenant_names;
+pub use files::tenant_patterns::Tenants;
+pub(crate) use files::tenant_patterns::tenant_names;
 use futures_util::future::LocalBoxFuture;
 use stages::Planning;
 use tables::KnownTables;
@@ -108,9 +108,9 @@ pub struct Carried {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Baseline {
     None,
-    /// Those up to the text at this place.
+    /// The files up to this place in the folder.
     UpTo(usize),
-    /// Those that a framework's version table lists.
+    /// The files that a framework's version table lists.
     VersionTable,
 }
 

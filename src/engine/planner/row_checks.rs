@@ -174,7 +174,10 @@ pub(crate) fn samples(rows: &Rows) -> String {
             Ok(None) => "NULL".to_owned(),
             Err(_) => "(not text)".to_owned(),
         });
-        format!("({})", values.collect::<Vec<String>>().join(", "))
+        let mut values = Vec::from_iter(values);
+        // A query for duplicates ends with how many there are.
+        let count = rows.has_column("rows").then(|| values.pop()).flatten().map(|count| format!(" in {count} rows"));
+        format!("({}){}", values.join(", "), count.unwrap_or_default())
     });
     each.collect::<Vec<_>>().join(", ")
 }

@@ -13,7 +13,7 @@ use crate::engine::runtime::pools::{staying, writing};
 use crate::engine::runtime::process_list::ProcessList;
 use crate::plan::check::Finding;
 use crate::plan::facts::NodeObservation;
-use crate::plan::{Method, Plan, Writer, writer};
+use crate::plan::{Method, Plan, Writer, roll_order};
 
 /// The timeout for the balancers. It can be short: only a roll needs them, and it asks again.
 const PATIENCE: Duration = Duration::from_secs(2);
@@ -36,17 +36,17 @@ pub(crate) async fn find_writer(
     nodes: &[NodeObservation],
 ) -> Option<Writer> {
     let traffic = traffic(fleet(connector, settings).as_ref()).await;
-    writer::writer(nodes, traffic.failover.as_ref(), !traffic.moves_sessions)
+    roll_order::writer(nodes, traffic.failover.as_ref(), !traffic.moves_sessions)
 }
 
 /// Gives a plan its writer, and the order of its nodes.
 pub(super) async fn place(connector: &Connector, settings: &Settings, nodes: &[NodeObservation], plan: &mut Plan) {
     // TOI cannot conflict with clients' row writes, so the balancers need not be asked for the writer.
     plan.writer = match plan.passes.iter().all(|pass| pass.method == Method::Toi) {
-        true => writer::writer(nodes, None, false),
+        true => roll_order::writer(nodes, None, false),
         false => find_writer(connector, settings, nodes).await,
     };
-    plan.nodes = writer::roll_order(nodes, plan.writer.as_ref());
+    plan.nodes = roll_order::roll_order(nodes, plan.writer.as_ref());
 }
 
 /// Findings about the platform and the clients before a roll. Unreachable nodes are left to another check.
@@ -71,7 +71,7 @@ async fn of_clients(connector: &Connector, fleet: &Fleet, plan: &Plan) -> Vec<Fi
                 let mut list = ProcessList::new(session, Vec::new(), monitors.clone(), &plan.policy.ignore_users);
                 let time = if plan.policy.move_pools { Duration::ZERO } else { SAMPLE };
                 let busy = staying(&mut list, &plan.policy, time).await?;
-                found.extend(writer::moves(plan, (!busy.is_empty()).then(|| by_user_and_host(&busy)).as_deref()));
+                found.extend(roll_order::moves(plan, (!busy.is_empty()).then(|| by_user_and_host(&busy)).as_deref()));
             }
             Ok(found)
         };
@@ -103,7 +103,7 @@ async fn bypass(
     let has_worked =
         |client: &Client| before.iter().any(|then| then.id == client.id && then.query_id != client.query_id);
     let write = counted == 0 && after.iter().any(has_worked) && is_written(session).await?;
-    Ok(Some(writer::bypass(plan, &node, (more, &by_user_and_host(&after)), write)))
+    Ok(Some(roll_order::bypass(plan, &node, (more, &by_user_and_host(&after)), write)))
 }
 
 /// Whether clients of a node commit writes.

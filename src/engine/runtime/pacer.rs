@@ -33,7 +33,7 @@ const REPLICA_LAG: &str = "replica-lag";
 
 /// Which reasons to wait or stop apply at a checkpoint. `schema pause` and `schema abort` always do.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Heeds {
+pub(crate) struct WaitReasons {
     /// Wait for the maintenance window and for holds.
     pub(crate) schedule: bool,
     /// Wait for lagging replicas.
@@ -108,19 +108,19 @@ impl Pacer {
         &mut self,
         run: &mut ActiveRun<'_>,
         step: &Step,
-        heeds: Heeds,
+        wait_reasons: WaitReasons,
         mut keep_alive: impl AsyncFnMut(),
     ) -> Passage {
-        let step = &Step { holds: if heeds.schedule { step.holds.clone() } else { Vec::new() }, ..step.clone() };
+        let step = &Step { holds: if wait_reasons.schedule { step.holds.clone() } else { Vec::new() }, ..step.clone() };
         let mut said: Option<(Wait, Instant)> = None;
         // The lease may say that the run waits, also where that write has failed.
         let mut may_be_passed = false;
         let (mut passage, mut kept_alive) = (Passage::AtOnce, Instant::now());
         loop {
             let requests = run.writer.requests();
-            let requests = Requests { ignore_window: requests.ignore_window || !heeds.schedule, ..requests };
+            let requests = Requests { ignore_window: requests.ignore_window || !wait_reasons.schedule, ..requests };
             let closed = || run.reporter.is_unheard().then(|| "Stopped because its output was closed.".to_owned());
-            let hangup = self.hangup.cause().or_else(closed).filter(|_| heeds.hangup);
+            let hangup = self.hangup.cause().or_else(closed).filter(|_| wait_reasons.hangup);
             match hangup.map(Reason::Stop).or_else(|| self.gate.look(step, &requests, Timestamp::now())) {
                 Some(Reason::Stop(cause)) => return Passage::Stop(cause),
                 Some(reason) => {
@@ -145,7 +145,7 @@ impl Pacer {
                         sleep(LOOK).await;
                     }
                 },
-                None => match self.lagging(&run.connector, &requests, heeds).await {
+                None => match self.lagging(&run.connector, &requests, wait_reasons).await {
                     Some(why) => {
                         run.reporter.waiting(&format!("{why} `schema throttle --max-replica-lag 0` stops waiting."))
                     }
@@ -206,8 +206,13 @@ impl Pacer {
     }
 
     /// Why the run must wait for a replica, if it must. A replica that cannot be asked counts as lagging.
-    async fn lagging(&mut self, connector: &Connector, requests: &Requests, heeds: Heeds) -> Option<String> {
-        let limit = self.pacing.lag_limit(requests).filter(|_| heeds.lag)?;
+    async fn lagging(
+        &mut self,
+        connector: &Connector,
+        requests: &Requests,
+        wait_reasons: WaitReasons,
+    ) -> Option<String> {
+        let limit = self.pacing.lag_limit(requests).filter(|_| wait_reasons.lag)?;
         if self.in_time.is_some_and(|seen| seen.elapsed() < LAG) {
             return None;
         }

@@ -8,7 +8,7 @@ use super::process_list::ProcessList;
 use crate::balancer::{Client, Fleet, by_user_and_host};
 use crate::cluster::{ClusterError, Connector, Session};
 use crate::failure::Failure;
-use crate::plan::writer::MOVE_POOLS;
+use crate::plan::roll_order::MOVE_POOLS;
 use crate::plan::{AfterDrainTimeout, Plan, Policy};
 
 const LOOK: Duration = Duration::from_millis(100);

@@ -58,7 +58,7 @@ fn may_be_implicit(table: &Table, key: &Key, columns: &BTreeSet<String>) -> bool
         && first.is_some_and(|column| columns.contains(&column.name.to_lowercase()))
 }
 
-/// Those of `keys` that are implicit: they vanish from an empty copy of the table when an equal index is added.
+/// The indexes among `keys` that are implicit: they vanish from an empty copy of the table when an equal index is added.
 async fn replaced(
     session: &mut Session,
     copy: &TableName,

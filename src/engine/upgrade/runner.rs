@@ -18,7 +18,7 @@ use crate::config::Settings;
 use crate::engine::Signals;
 use crate::engine::runtime::active_run::ActiveRun;
 use crate::engine::runtime::journal_writer::JournalError;
-use crate::engine::runtime::pacer::{Heeds, Pacer, Passage};
+use crate::engine::runtime::pacer::{Pacer, Passage, WaitReasons};
 use crate::event::{self, UpgradeEvent};
 use crate::failure::{ExitCode, Failure};
 use crate::plan::check::faults_of;
@@ -182,12 +182,12 @@ impl<'a> Runner<'a> {
         let is_first = self.plan.turns().first().is_none_or(|turn| turn.node == node);
         self.pacer.meanwhile = if is_first { Vec::new() } else { vec!["Nodes run different versions."] };
         let (mut signals, cause, lost) = (self.signals.clone(), self.cause.clone(), self.run.writer.lost());
-        let heeds = Heeds { schedule: true, lag: true, hangup: true };
+        let wait_reasons = WaitReasons { schedule: true, lag: true, hangup: true };
         tokio::select! {
             biased;
             Ok(_) = signals.wait_for(|heard| *heard > 0) => Ok(Passage::Stop(cause.borrow().clone())),
             text = lost => Err(Broken::Journal(JournalError::Lost(text))),
-            passage = self.pacer.pass(&mut self.run, &step, heeds, async || ()) => Ok(passage),
+            passage = self.pacer.pass(&mut self.run, &step, wait_reasons, async || ()) => Ok(passage),
         }
     }
 

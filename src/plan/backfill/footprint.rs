@@ -51,7 +51,7 @@ fn name_of(program: &Program) -> TableName {
 /// What a row change can reach. All names are in lower case.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Footprint {
-    /// What it reads, and the tables that it writes.
+    /// What the statement reads, and the tables that it writes.
     pub(crate) uses: Uses,
     /// The writes that the statement does not name itself: those of views, triggers, routines and cascades.
     pub(crate) side_effects: BTreeSet<(TableName, Verb)>,

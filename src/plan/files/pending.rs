@@ -31,7 +31,7 @@ pub(crate) struct Candidate<'a> {
 }
 
 impl Candidate<'_> {
-    /// Whether it runs again after an edit.
+    /// Whether the file runs again after an edit.
     pub(crate) fn repeats(&self) -> bool {
         self.rank.repeats || self.changeset.is_some_and(|it| it.runs_on_change || it.runs_always)
     }

@@ -20,7 +20,7 @@ pub(crate) const CHANGED_TOGETHER: &str = "changed-together";
 pub(crate) const CHANGE_TOGETHER: &str = "change-together";
 /// Accepting this code lets a dropped foreign key stay off while a table is rolled or copied.
 const FOREIGN_KEY_GAP: &str = "foreign-key-gap";
-/// The same for a unique index.
+/// Accepting this code lets a unique index be off between its drop and its add.
 const UNIQUE_KEY_GAP: &str = "unique-key-gap";
 
 impl Analysis {

@@ -5,7 +5,7 @@ mod copy;
 mod rsu;
 mod toi;
 
-pub(super) use rsu::lacks_shield;
+pub(super) use rsu::lacks_local_guards;
 
 use super::method_state::MethodState;
 use super::plan::RunPass;

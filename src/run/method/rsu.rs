@@ -29,8 +29,8 @@ impl Steps for Rsu {
             let understood = state.fault.as_ref().is_none_or(|fault| fault.kind != FaultKind::Unknown);
             return clean_up.filter(|_| understood && (state.all_hold(0) || state.all_hold(pass.statements.len())));
         }
-        let bare = (0..state.nodes.len()).find(|node| lacks_shield(state, pass, *node));
-        bare.map(|node| Action::Shield { node }).or_else(|| take_next_node(state, pass)).or(clean_up)
+        let bare = (0..state.nodes.len()).find(|node| lacks_local_guards(state, pass, *node));
+        bare.map(|node| Action::GuardLocally { node }).or_else(|| take_next_node(state, pass)).or(clean_up)
     }
 
     fn intend(&mut self, action: &Action) {
@@ -66,7 +66,7 @@ impl Steps for Rsu {
             self.guards = if all { Extent::Whole } else { Extent::Part };
         }
         for (node, it) in state.nodes.iter_mut().zip(seen).filter(|(_, it)| it.unreachable.is_none()) {
-            node.shielded = it.shielded;
+            node.has_local_guards = it.has_local_guards;
         }
     }
 
@@ -82,7 +82,7 @@ impl Steps for Rsu {
 
 /// Whether a node that is ahead of others lacks its local guard triggers. Without them, its clients could write values that the
 /// other nodes have no column for.
-pub(crate) fn lacks_shield(state: &State, pass: &RunPass, node: usize) -> bool {
+pub(crate) fn lacks_local_guards(state: &State, pass: &RunPass, node: usize) -> bool {
     let it = &state.nodes[node];
-    pass.shields && !it.shielded && state.nodes.iter().any(|other| other.done < it.done)
+    pass.needs_local_guards && !it.has_local_guards && state.nodes.iter().any(|other| other.done < it.done)
 }

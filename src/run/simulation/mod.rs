@@ -31,7 +31,7 @@ struct SimNode {
     /// The triggers of the pass are there.
     guarded: bool,
     /// The local guard triggers, which only a changed node can have, are there.
-    shielded: bool,
+    has_local_guards: bool,
     /// The number of surveys for which the node stays unreachable.
     away: usize,
     /// The node is unreachable because its server is down.
@@ -162,7 +162,7 @@ impl Cluster {
             running: None,
             conversions: "",
             guarded: false,
-            shielded: false,
+            has_local_guards: false,
             away: 0,
             down: false,
             joining: 0,
@@ -229,7 +229,9 @@ impl Cluster {
         }
         let most = self.nodes.iter().map(|node| node.schema).max().unwrap_or(0);
         let least = self.nodes.iter().map(|node| node.schema).min().unwrap_or(0);
-        if self.guards_needed && self.nodes.iter().any(|node| node.serving && node.schema > least && !node.shielded) {
+        if self.guards_needed
+            && self.nodes.iter().any(|node| node.serving && node.schema > least && !node.has_local_guards)
+        {
             self.lost_rows = true;
         }
         if self.deaf.is_none() && self.incompatible.iter().any(|statement| (least..most).contains(statement)) {
@@ -263,7 +265,7 @@ impl Cluster {
             conversions: Some(node.conversions.to_owned()),
             windowed: !node.conversions.is_empty(),
             guarded: node.guarded,
-            shielded: node.shielded,
+            has_local_guards: node.has_local_guards,
             misfit: None,
             swapped: self.old,
         };
@@ -336,7 +338,7 @@ impl Cluster {
         }
         match action {
             Action::Desync { node }
-            | Action::Shield { node }
+            | Action::GuardLocally { node }
             | Action::Begin { node, .. }
             | Action::Release { node, .. }
             | Action::Kill { node }
@@ -383,11 +385,11 @@ impl Cluster {
             }
             Action::Unguard => {
                 assert!(!self.guards_needed || !self.mixed(), "clients write what only some nodes hold");
-                self.nodes.iter_mut().for_each(|node| (node.guarded, node.shielded) = (false, false));
+                self.nodes.iter_mut().for_each(|node| (node.guarded, node.has_local_guards) = (false, false));
                 Answer::Done
             }
-            Action::Shield { node } => {
-                self.nodes[*node].shielded = true;
+            Action::GuardLocally { node } => {
+                self.nodes[*node].has_local_guards = true;
                 Answer::Done
             }
             Action::CloseWindow => {
@@ -437,7 +439,7 @@ impl Cluster {
                     "RSU only on a node that is out and desynced"
                 );
                 // An inverse first drops the local guards, which name the new column.
-                it.shielded &= *direction == Direction::Forward;
+                it.has_local_guards &= *direction == Direction::Forward;
                 if refuses {
                     return Answer::Begun(Begun::Stopped(Fault::new(FaultKind::Failed, "pending transactions")));
                 }
@@ -639,7 +641,7 @@ fn plan(shape: &[(Method, usize, bool)], invertible: bool) -> RunPlan {
             window: *window,
             // In this simulation, a pass with a conversion window also has guards.
             guards: *window,
-            shields: *window,
+            needs_local_guards: *window,
         })
         .collect();
     RunPlan {

@@ -39,7 +39,7 @@ proptest! {
         prop_assert!(cluster.home(), "{:?} {:?}", ending, cluster);
         prop_assert!(ending.left.is_empty());
         prop_assert!(!cluster.lost_rows && !cluster.overdrained);
-        prop_assert!(cluster.nodes.iter().all(|node| node.conversions.is_empty() && !node.guarded && !node.shielded));
+        prop_assert!(cluster.nodes.iter().all(|node| node.conversions.is_empty() && !node.guarded && !node.has_local_guards));
     }
 
     /// Somebody else changes the table on all nodes in the middle of a roll: it goes on, or is resumed.

@@ -31,7 +31,7 @@ use crate::report::{self, Style, printable};
 use crate::sql::ServerVersion;
 use accounts::Logins;
 
-/// Finds the cluster and its load balancers, writes `schema.toml`, and says what would hold up a schema change today.
+/// Finds the cluster and its balancers, writes `schema.toml`, and checks readiness.
 ///
 /// Asks for one node and an account, or takes them as options. Prints the statements that make two accounts: one that only
 /// looks, and one that changes. A file that somebody has edited stays as it is. Reads only, unless --create-accounts.

@@ -16,7 +16,7 @@ use crate::cli::{Global, child};
 use crate::failure::{ExitCode, Failure};
 use tools::{Call, TOOLS};
 
-/// Serves lint, plan, status, verify and uses to assistants, read-only, on standard input and output.
+/// Serves lint, plan, status, verify and uses to assistants, read-only.
 ///
 /// Speaks the Model Context Protocol. Nothing is written anywhere: every command runs with --read-only.
 #[derive(Debug, clap::Args)]

@@ -24,7 +24,7 @@ use crate::verify::rows::{RowComparison, RowVerdict};
 use crate::verify::{Comparison, ObjectKind, SchemaSnapshot, Scope, compare};
 use rows::RowArgs;
 
-/// Do all nodes hold the same schema? Shows each difference and the DDL that repairs it.
+/// Compares the nodes, and shows each difference with the SQL that repairs it.
 ///
 /// With --rows it compares the rows as well.
 ///

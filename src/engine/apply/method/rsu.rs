@@ -120,7 +120,7 @@ impl Rsu {
             return Err(ClusterError::Unsupported(NOT_KEPT.to_owned()));
         };
         if direction == Direction::Back {
-            guards::unshield(cx, node).await?;
+            guards::drop_local_guards(cx, node).await?;
         }
         let table = cx.statement(place).and_then(PlannedStatement::table);
         let before = cx.nodes.provider(node).await?;

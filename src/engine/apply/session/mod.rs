@@ -146,13 +146,13 @@ impl MigrationSession {
     }
 }
 
-/// Runs the session steps that precede a schema change, while the old schema is still there. Returns `Some` on failure.
-pub(crate) async fn before_change(cx: &mut Context<'_>) -> Option<Answer> {
-    let last = *cx.statements().last()?;
+/// Runs the session steps that precede a schema change, while the old schema is still there.
+pub(crate) async fn before_change(cx: &mut Context<'_>) -> Result<(), Answer> {
+    let Some(&last) = cx.statements().last() else { return Ok(()) };
     let is_pending = |one: &PlannedStatement| one.source.steps.iter().any(|step| !step.constant);
     let done = cx.session.open.as_ref().map_or(0, |open| open.done);
     if !cx.plan.statements.iter().any(|one| one.index > done && one.index <= last.index && is_pending(one)) {
-        return None;
+        return Ok(());
     }
     let reached = async {
         let mut open = MigrationSession::take(cx).await?;
@@ -161,8 +161,9 @@ pub(crate) async fn before_change(cx: &mut Context<'_>) -> Option<Answer> {
         open.put_back(cx);
         Ok::<_, ClusterError>(())
     };
-    let error = reached.await.err()?;
-    Some(Answer::Failed(Fault { kind: FaultKind::Refused, ..failed_by(&error, error.to_string()) }))
+    reached
+        .await
+        .map_err(|error| Answer::Failed(Fault { kind: FaultKind::Refused, ..failed_by(&error, error.to_string()) }))
 }
 
 /// Runs the session steps after the last statement. One of them may check a condition that calls for more statements.

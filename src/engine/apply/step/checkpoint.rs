@@ -2,7 +2,7 @@
 
 use crate::cluster::Session;
 use crate::engine::apply::context::Context;
-use crate::engine::runtime::pacer::{Heeds, Passage};
+use crate::engine::runtime::pacer::{Passage, WaitReasons};
 use crate::run::pacing::Step;
 use crate::run::{Answer, Before, Goal, State};
 
@@ -13,13 +13,13 @@ pub(crate) async fn before_step(cx: &mut Context<'_>, state: &State, before: Bef
         cx.run.writer.look().await;
     }
     let step = Step::of(cx.plan, cx.pass, before, state.all_hold(0));
-    let heeds = Heeds {
+    let wait_reasons = WaitReasons {
         // A rollback ignores the window and holds, because it ends an unwanted state.
         schedule: state.goal == Goal::Forward,
         lag: matches!(before, Before::Node(_)),
         hangup: !state.method.copy().is_there(),
     };
-    if pass(cx, &step, heeds, None).await { Answer::Waited } else { Answer::Done }
+    if pass(cx, &step, wait_reasons, None).await { Answer::Waited } else { Answer::Done }
 }
 
 /// The checkpoint between two chunks: throttles and pauses. `session` runs the chunks, and must be outside a transaction.
@@ -29,11 +29,12 @@ pub(crate) async fn between_chunks(cx: &mut Context<'_>, session: Option<&mut Se
     }
     // Stopping would discard a copy, so a hangup takes effect only after the swap.
     let is_copy = cx.plan.passes.get(cx.pass).is_some_and(|pass| pass.method.swaps());
-    pass(cx, &Step::next_chunk(cx.plan, cx.pass), Heeds { schedule: true, lag: true, hangup: !is_copy }, session).await;
+    pass(cx, &Step::next_chunk(cx.plan, cx.pass), WaitReasons { schedule: true, lag: true, hangup: !is_copy }, session)
+        .await;
 }
 
 /// Waits at a checkpoint, and returns whether it had to wait. Never returns if the run must stop: the main loop drops the action.
-async fn pass(cx: &mut Context<'_>, step: &Step, heeds: Heeds, mut session: Option<&mut Session>) -> bool {
+async fn pass(cx: &mut Context<'_>, step: &Step, wait_reasons: WaitReasons, mut session: Option<&mut Session>) -> bool {
     // Never pause while a fence is up, because clients cannot write meanwhile.
     if cx.watcher.fence.is_up() {
         return false;
@@ -46,7 +47,7 @@ async fn pass(cx: &mut Context<'_>, step: &Step, heeds: Heeds, mut session: Opti
             let _ = session.query("DO 0").await;
         }
     };
-    let passage = pacer.pass(run, step, heeds, keep_alive).await;
+    let passage = pacer.pass(run, step, wait_reasons, keep_alive).await;
     cx.seconds.paused = cx.pacer.paused;
     if let Passage::Stop(cause) = passage {
         cx.halt.ask(cause);

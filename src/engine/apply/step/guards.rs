@@ -48,8 +48,8 @@ pub(crate) async fn guarded(cx: &mut Context<'_>, node: usize) -> Result<(bool, 
     Ok((guards.iter().all(|(_, one)| has(&one.triggers)), guards.iter().all(|(_, one)| has(&one.local))))
 }
 
-/// Shields a changed node: creates, on it alone, the guard triggers that refer to its new columns.
-pub(crate) async fn shield(cx: &mut Context<'_>, node: usize, state: &State) -> Answer {
+/// Creates, on a changed node alone, the guard triggers that refer to its new columns.
+pub(crate) async fn add_local_guards(cx: &mut Context<'_>, node: usize, state: &State) -> Answer {
     let done = state.nodes[node].done;
     for (place, guards) in guards_of(cx).into_iter().filter(|(place, _)| *place < done) {
         let before = cx.text(place, Direction::Forward).map_or(String::new(), |(_, _, before)| before);
@@ -64,7 +64,7 @@ pub(crate) async fn shield(cx: &mut Context<'_>, node: usize, state: &State) -> 
 }
 
 /// Drops a node's guard triggers that refer to new columns, before a rollback removes these columns.
-pub(crate) async fn unshield(cx: &mut Context<'_>, node: usize) -> Result<(), ClusterError> {
+pub(crate) async fn drop_local_guards(cx: &mut Context<'_>, node: usize) -> Result<(), ClusterError> {
     let guards = guards_of(cx);
     if guards.iter().all(|(_, guards)| guards.local.is_empty()) {
         return Ok(());

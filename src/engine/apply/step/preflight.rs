@@ -17,11 +17,11 @@ use crate::run::{Answer, Direction, Fault, FaultKind};
 /// The pause before a failed preflight is repeated.
 const AGAIN: Duration = Duration::from_millis(500);
 
-/// Runs the row checks that planning deferred because earlier statements change the rows. Returns `Some` on failure.
-pub(crate) async fn late_checks(cx: &Context<'_>) -> Option<Answer> {
+/// Runs the row checks that planning deferred because earlier statements change the rows.
+pub(crate) async fn late_checks(cx: &Context<'_>) -> Result<(), Answer> {
     let limit = cx.plan.check_timeout.unwrap_or(CHECK_TIMEOUT);
     for statement in cx.statements().into_iter().filter(|statement| !statement.late_checks.is_empty()) {
-        let (_, _, before) = cx.text(0, Direction::Forward)?;
+        let Some((_, _, before)) = cx.text(0, Direction::Forward) else { break };
         let found = async {
             let mut session = cx.nodes.on_writer().await?;
             session.query_all(&format!("SET SESSION wsrep_sync_wait = 1{before}")).await?;
@@ -52,9 +52,9 @@ pub(crate) async fn late_checks(cx: &Context<'_>) -> Option<Answer> {
                 failed_by(&error, text)
             }
         };
-        return Some(Answer::Failed(Fault { kind: FaultKind::Refused, ..fault }));
+        return Err(Answer::Failed(Fault { kind: FaultKind::Refused, ..fault }));
     }
-    None
+    Ok(())
 }
 
 /// Checks that the node can leave the rotation. Transient obstacles are waited out for up to `drain_timeout`.

@@ -5,14 +5,18 @@ use crate::engine::apply::context::{Context, answer};
 use crate::plan::{Method, seconds};
 use crate::run::{Answer, Fault, FaultKind};
 
-/// Looks at the tables of the present pass again. Returns `Some` if its statement must not be sent.
-pub(crate) async fn check(cx: &mut Context<'_>) -> Option<Answer> {
-    let statement = cx.statement(0).filter(|one| one.method() == Method::Toi)?;
-    let (model, planned, rates) = (statement.stall_model()?, statement.estimate.stall_seconds?, cx.plan.rates?);
+/// Looks at the tables of the present pass again, and fails if its statement must not be sent.
+pub(crate) async fn check(cx: &mut Context<'_>) -> Result<(), Answer> {
+    let Some(statement) = cx.statement(0).filter(|one| one.method() == Method::Toi) else { return Ok(()) };
+    let (Some(model), Some(planned), Some(rates)) =
+        (statement.stall_model(), statement.estimate.stall_seconds, cx.plan.rates)
+    else {
+        return Ok(());
+    };
     let seen = async { tables(cx.nodes.writer_observer().await?, Tables::Named(&statement.effect.names)).await };
-    let stall = match seen.await {
-        Ok(seen) => model.outgrown(seen.tables.values(), planned, &rates, cx.plan.policy.max_stall)?,
-        Err(error) => return Some(answer(error)),
+    let seen = seen.await.map_err(answer)?;
+    let Some(stall) = model.outgrown(seen.tables.values(), planned, &rates, cx.plan.policy.max_stall) else {
+        return Ok(());
     };
     cx.outgrown = true;
     let text = format!(
@@ -23,5 +27,5 @@ pub(crate) async fn check(cx: &mut Context<'_>) -> Option<Answer> {
         seconds(stall),
         seconds(cx.plan.policy.max_stall.as_secs_f64())
     );
-    Some(Answer::Failed(Fault::new(FaultKind::Refused, text)))
+    Err(Answer::Failed(Fault::new(FaultKind::Refused, text)))
 }

@@ -111,7 +111,7 @@ impl Surveyor {
         if state.method.guards().is_there() {
             for (node, it) in seen.iter_mut().enumerate().filter(|(_, it)| it.unreachable.is_none()) {
                 match guards::guarded(cx, node).await {
-                    Ok((guarded, shielded)) => (it.guarded, it.shielded) = (guarded, shielded),
+                    Ok((guarded, has_local_guards)) => (it.guarded, it.has_local_guards) = (guarded, has_local_guards),
                     Err(error) => it.unreachable = Some(error.to_string()),
                 }
             }
@@ -188,7 +188,7 @@ fn seen_of(
         conversions: Some(it.conversions.clone()),
         windowed: setting.is_some_and(|setting| same_conversions(setting, &it.conversions)),
         guarded: false,
-        shielded: false,
+        has_local_guards: false,
         misfit: look.misfit.clone(),
         swapped: false,
     }

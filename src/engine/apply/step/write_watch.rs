@@ -25,9 +25,9 @@ fn bounds(cx: &Context<'_>) -> (usize, usize) {
     (last(cx.pass.checked_sub(1)).unwrap_or(0), last(Some(cx.pass)).unwrap_or(usize::MAX))
 }
 
-/// Before a pass: drops the triggers of watches that have ended, and creates those that begin. Returns `Some` on failure.
-pub(crate) async fn begin(cx: &mut Context<'_>) -> Option<Answer> {
-    try_begin(cx).await.err().map(answer)
+/// Before a pass: drops the triggers of watches that have ended, and creates those that begin.
+pub(crate) async fn begin(cx: &mut Context<'_>) -> Result<(), Answer> {
+    try_begin(cx).await.map_err(answer)
 }
 
 async fn try_begin(cx: &mut Context<'_>) -> Result<(), ClusterError> {
@@ -88,9 +88,9 @@ pub(crate) fn ends_here(cx: &Context<'_>) -> bool {
     !ending(cx).is_empty()
 }
 
-/// Replays backfills on the rows that clients have written since. With `last`, fences writes first. Returns `Some` on failure.
-pub(crate) async fn catch_up(cx: &mut Context<'_>, last: bool) -> Option<Answer> {
-    let refused = |fault: Fault| Some(Answer::Failed(Fault { kind: FaultKind::Refused, ..fault }));
+/// Replays backfills on the rows that clients have written since. With `last`, fences writes first.
+pub(crate) async fn catch_up(cx: &mut Context<'_>, last: bool) -> Result<(), Answer> {
+    let refused = |fault: Fault| Err(Answer::Failed(Fault { kind: FaultKind::Refused, ..fault }));
     if let Some(again) = cx.statements().into_iter().flat_map(|statement| &statement.sweeps).next().filter(|_| !last) {
         cx.hint(format!(
             "An earlier version planned to run statement {} once more on the whole table. That can damage rows, and is left out.",
@@ -98,8 +98,8 @@ pub(crate) async fn catch_up(cx: &mut Context<'_>, last: bool) -> Option<Answer>
         ));
     }
     let watches = ending(cx);
-    if last && let Err(error) = close(cx, &watches).await {
-        return Some(answer(error));
+    if last {
+        close(cx, &watches).await.map_err(answer)?;
     }
     for watch in watches {
         let from = watch.from;
@@ -116,7 +116,7 @@ pub(crate) async fn catch_up(cx: &mut Context<'_>, last: bool) -> Option<Answer>
                     watch.table
                 )));
             }
-            Err(error) if error.code().is_none() => return Some(answer(error)),
+            Err(error) if error.code().is_none() => return Err(answer(error)),
             Err(error) => {
                 let text = format!(
                     "Statement {from} failed on a row that a client has written since: {error} Correct the row, then run \
@@ -126,7 +126,7 @@ pub(crate) async fn catch_up(cx: &mut Context<'_>, last: bool) -> Option<Answer>
             }
         }
     }
-    None
+    Ok(())
 }
 
 /// Raises the fences, and waits for the writes that have passed them to commit.

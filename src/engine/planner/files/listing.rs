@@ -28,12 +28,12 @@ pub(crate) struct Listed {
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Standing {
     Applied,
-    /// It was recorded without running.
+    /// The file was recorded without running.
     Baseline,
     PartlyApplied,
     Pending,
     Edited,
-    /// It has the text of an applied file that is missing.
+    /// The file has the text of an applied file that is missing.
     Renumbered,
     Missing,
     /// A Flyway baseline file stands for it, or it is one that this database does not need.

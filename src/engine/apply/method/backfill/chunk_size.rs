@@ -126,7 +126,7 @@ impl ChunkSize {
     }
 
     /// Halves the size after a lock conflict with clients: fewer rows conflict less. For a while a chunk may be a single row.
-    pub(crate) fn lost(&mut self) {
+    pub(crate) fn shrink_after_conflict(&mut self) {
         *self = Self {
             size: (self.size / 2).max(1),
             part: self.part,
@@ -202,14 +202,14 @@ mod tests {
             pace.took(Duration::from_millis(time));
         }
         assert!(pace.size() > FIRST);
-        pace.lost();
+        pace.shrink_after_conflict();
         assert!(pace.size() < FIRST);
     }
 
     #[test]
     fn a_part_that_keeps_losing_shrinks_to_one_row_and_grows_again() {
         let mut pace = ChunkSize::new();
-        (0..10).for_each(|_| pace.lost());
+        (0..10).for_each(|_| pace.shrink_after_conflict());
         assert_eq!(pace.size(), 1);
         for _ in 0..SAMPLE {
             pace.took(Duration::ZERO);

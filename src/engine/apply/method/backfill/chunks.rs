@@ -76,7 +76,7 @@ pub(super) async fn run(
             }
             Err(error) if retries.allow(&error) => {
                 open.session.query("ROLLBACK").await?;
-                pace.lost();
+                pace.shrink_after_conflict();
                 retries.back_off().await;
                 continue;
             }

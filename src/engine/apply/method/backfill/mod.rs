@@ -19,7 +19,7 @@ use tokio::time::Instant;
 pub(crate) use marks::forget_mark;
 use marks::{Mark, Marks};
 use retries::Retries;
-pub(super) use retries::lost;
+pub(super) use retries::is_lock_conflict;
 pub(crate) use sweep::{tried, until_few};
 
 use crate::cluster::{ClusterError, Outcome, Session};
@@ -62,12 +62,12 @@ impl Count {
 
 /// Runs the row changes of the pass, or finds that they have run.
 pub(crate) async fn run(cx: &mut Context<'_>) -> Answer {
-    if let Some(failure) = write_watch::begin(cx).await {
+    if let Err(failure) = write_watch::begin(cx).await {
         return failure;
     }
     // The statement may destroy what clients have written while the run stood still.
     if write_watch::ends_here(cx)
-        && let Some(failure) = write_watch::catch_up(cx, true).await
+        && let Err(failure) = write_watch::catch_up(cx, true).await
     {
         return failure;
     }
@@ -233,7 +233,7 @@ async fn transaction(
             // nothing.
             Err(error)
                 if error.code().is_some()
-                    && !lost(&error)
+                    && !is_lock_conflict(&error)
                     && !is_explicit
                     && cx.pass > 0
                     && statement.index > first.index =>
@@ -330,7 +330,7 @@ fn locking(cx: &Context<'_>, statement: &PlannedStatement) -> Option<String> {
 async fn lock(session: &mut Session, sql: &str) -> Result<(), ClusterError> {
     match session.execute(sql, None).await {
         // Ignore an error in the WHERE condition here: the statement itself will report it.
-        Err(error) if error.code().is_some() && !lost(&error) => Ok(()),
+        Err(error) if error.code().is_some() && !is_lock_conflict(&error) => Ok(()),
         locked => locked.map(drop),
     }
 }

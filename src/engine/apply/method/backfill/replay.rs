@@ -5,7 +5,7 @@ use tokio::time::Instant;
 
 use super::chunks::keys;
 use super::throttle::wait_for_room;
-use super::{Retries, begin, commit, is_too_large, lost};
+use super::{Retries, begin, commit, is_lock_conflict, is_too_large};
 use crate::cluster::ClusterError;
 use crate::engine::apply::context::Context;
 use crate::engine::apply::session::connection::{MigrationSession, NOT_KEPT};
@@ -36,7 +36,7 @@ pub(crate) async fn written(cx: &mut Context<'_>, watch: &Watch) -> Result<u64, 
         match batch(&mut open, (replay, statement), &records, size).await {
             Ok(taken) if taken == 0 || done + taken >= count => break Ok(done + taken),
             Ok(taken) => (done, retries) = (done + taken, Retries::default()),
-            Err(error) if (lost(&error) || is_too_large(&error)) && retries.are_left() => {
+            Err(error) if (is_lock_conflict(&error) || is_too_large(&error)) && retries.are_left() => {
                 open.session.query("ROLLBACK").await?;
                 retries.back_off().await;
             }

@@ -14,7 +14,7 @@ const MOST: u32 = 20;
 const STEP: Duration = Duration::from_millis(10);
 
 /// Whether the error is a conflict with a client: failed certification, `innodb_snapshot_isolation`, or a lock wait timeout.
-pub(in crate::engine) fn lost(error: &ClusterError) -> bool {
+pub(in crate::engine) fn is_lock_conflict(error: &ClusterError) -> bool {
     matches!(
         error.code(),
         Some(server_error::CHECKREAD | server_error::LOCK_WAIT_TIMEOUT | server_error::LOCK_DEADLOCK)
@@ -32,7 +32,7 @@ impl Retries {
 
     /// Whether the transaction that got this error is to be repeated.
     pub(super) fn allow(&self, error: &ClusterError) -> bool {
-        lost(error) && self.are_left()
+        is_lock_conflict(error) && self.are_left()
     }
 
     pub(super) fn are_left(&self) -> bool {

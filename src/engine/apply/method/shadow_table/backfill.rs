@@ -2,9 +2,9 @@
 
 use std::time::{Duration, Instant};
 
-use super::{Halt, ShadowTableDriver, done, on_nodes, passed, triggers};
+use super::{Halt, ShadowTableDriver, done, on_nodes, triggers};
 use crate::engine::apply::context::{Context, failed, failed_by};
-use crate::engine::apply::method::backfill::{self, lost};
+use crate::engine::apply::method::backfill::{self, is_lock_conflict};
 use crate::engine::apply::method::value_proof::{Mismatch, compare_copy, not_begun, rows_in_the_way};
 use crate::engine::apply::session::connection::NOT_KEPT;
 use crate::engine::apply::step::blockers::wait_until_clear;
@@ -44,8 +44,8 @@ impl ShadowTableDriver<'_> {
             }
             if write_watch::ends_here(cx) {
                 // The mirror lets no more rows in that do not fit, so the replay can mend those that clients wrote before it.
-                passed(write_watch::catch_up(cx, false).await)?;
-                passed(preflight::late_checks(cx).await)?;
+                write_watch::catch_up(cx, false).await.map_err(Halt)?;
+                preflight::late_checks(cx).await.map_err(Halt)?;
             }
             self.backfill_and_compare(cx, table).await?;
         }
@@ -186,7 +186,7 @@ impl ShadowTableDriver<'_> {
             match copied {
                 Ok(_) => return Ok(()),
                 // A long transaction of a client is no reason to throw hours of copying away.
-                Err(error) if lost(&error) => {
+                Err(error) if is_lock_conflict(&error) => {
                     cx.run.reporter.waiting(&format!("Clients hold rows of {}.", table.table))
                 }
                 Err(error) if error.code().is_some() && !error.is_not_ready() => {

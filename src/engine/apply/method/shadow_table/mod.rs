@@ -40,11 +40,6 @@ fn done(answer: Answer) -> Result<(), Halt> {
     if answer == Answer::Done { Ok(()) } else { Err(Halt(answer)) }
 }
 
-/// Lets `?` pass on the failure of a step.
-fn passed(failure: Option<Answer>) -> Result<(), Halt> {
-    failure.map_or(Ok(()), |answer| Err(Halt(answer)))
-}
-
 fn answered(outcome: Result<(), Halt>) -> Answer {
     outcome.map_or_else(|halt| halt.0, |()| Answer::Done)
 }

@@ -42,7 +42,7 @@ struct Trigger {
     table: TableName,
     /// In lower case.
     body: String,
-    /// Its body has the name of a routine or a view, behind which any table may stand.
+    /// The body has the name of a routine or a view, behind which any table may stand.
     is_indirect: bool,
 }
 

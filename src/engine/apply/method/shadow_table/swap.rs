@@ -64,8 +64,8 @@ impl ShadowTableDriver<'_> {
         };
         let swap = self.rename(cx, &self.tables.iter().flat_map(pairs).collect::<Vec<_>>()).await?;
         let swapped = match self.replay_for_swap(cx).await {
-            Some(failure) => failure,
-            None => toi::send(cx, self.statement.index, swap, "").await,
+            Err(failure) => failure,
+            Ok(()) => toi::send(cx, self.statement.index, swap, "").await,
         };
         write_watch::lower(cx).await;
         done(swapped)?;
@@ -73,15 +73,13 @@ impl ShadowTableDriver<'_> {
         Ok(())
     }
 
-    /// Replays an earlier backfill on what clients have written since, and then once more behind a fence. Returns `Some` on failure.
-    async fn replay_for_swap(&self, cx: &mut Context<'_>) -> Option<Answer> {
-        if !write_watch::ends_here(cx) {
-            return None;
+    /// Replays an earlier backfill on what clients have written since, and then once more behind a fence.
+    async fn replay_for_swap(&self, cx: &mut Context<'_>) -> Result<(), Answer> {
+        if write_watch::ends_here(cx) {
+            write_watch::catch_up(cx, false).await?;
+            write_watch::catch_up(cx, true).await?;
         }
-        match write_watch::catch_up(cx, false).await {
-            None => write_watch::catch_up(cx, true).await,
-            failure => failure,
-        }
+        Ok(())
     }
 
     pub(super) async fn finish_or_undo(&self, cx: &mut Context<'_>) -> Result<(), Halt> {
