@@ -145,11 +145,8 @@ async fn from_numbered_packages() -> Result<(), Error> {
     hosts.value(3, "set global innodb_compression_algorithm = lz4");
     assert!(hosts.upgrade(&run).expect_code(3).stderr.contains("provider_lz4.so"));
     hosts.value(3, "set global innodb_compression_algorithm = zlib");
-    let refused = hosts.upgrade(&run).expect_code(3).stderr;
-    assert!(refused.contains("--accept lost-commands"), "{refused}");
-    eprintln!("{refused}");
     hosts.assert_version("10.5.");
-    let events = hosts.upgrade(&[&run[..], &["--accept", "lost-commands"]].concat()).expect_code(0).stdout;
+    let events = hosts.upgrade(&run).expect_code(0).stdout;
     assert_eq!(transfers(&events), ["incremental"; 3]);
     hosts.assert_version(&new);
     hosts.assert_unnoticed(&format!("10.5 to {new}"), clients).await
