@@ -31,8 +31,8 @@ class Platform:
         self.slices = f"/apis/discovery.k8s.io/v1/namespaces/{name}/endpointslices"
         self.resource = f"/apis/k8s.mariadb.com/v1alpha1/namespaces/{name}/mariadbs/db"
         api("POST", "/api/v1/namespaces", {"metadata": {"name": name}})
-        owner = {"operator": "MariaDB", "openstack": "Galera"}.get(name)
-        owned = {"ownerReferences": [{"apiVersion": "v1", "kind": owner, "name": "db", "uid": "1"}] if owner else []}
+        owner = {"operator": ("k8s.mariadb.com/v1alpha1", "MariaDB"), "openstack": ("mariadb.openstack.org/v1beta1", "Galera")}.get(name)
+        owned = {"ownerReferences": [{"apiVersion": owner[0], "kind": owner[1], "name": "db", "uid": "1"}] if owner else []}
         primary = {**APP, POD_NAME: "db-0"}
         selectors = {"plain": {"db": SERVING}, "openstack": {"db": primary}, "operator": {"db": APP, "db-primary": primary, "db-secondary": None}}
         self.cluster_ips = {}

@@ -38,7 +38,7 @@ pub(super) fn pinned_to(service: &Service) -> Option<&str> {
 impl Site {
     pub(super) async fn look(api: &Api, name: &str) -> Result<Self, Error> {
         let set: Object = api.get(Kind::StatefulSet, name).await?;
-        if let Some(group) = set.metadata.owner_api("MariaDB") {
+        if let Some(group) = set.metadata.owner_api("MariaDB").filter(|api| api.contains('/')) {
             api.operator_api.get_or_init(|| format!("apis/{group}"));
         }
         let platform = match set.metadata.owner("MariaDB") {

@@ -138,14 +138,19 @@ impl ShadowTableDriver<'_> {
             // sets that still need it.
             self.drop_tables(cx, [table.draft()].into_iter()).await?;
             if on_nodes(&mut cx.nodes, &table.shadow()).await? > 0 {
-                let sql = self.rename(cx, &[(table.shadow(), table.draft())]).await?;
-                self.send(cx, sql, "").await?;
-                self.drop_tables(cx, [table.draft()].into_iter()).await?;
+                // Its rows go stale at once and would hold on to their parents, so the DROP follows even after a kill.
+                let (rename, draft) =
+                    (self.rename(cx, &[(table.shadow(), table.draft())]).await?, table.draft().quoted());
+                self.send(cx, format!("BEGIN NOT ATOMIC {rename}; DROP TABLE IF EXISTS {draft}; END"), "").await?;
             }
         }
         for table in self.tables {
             triggers::drop_temporary(&mut cx.nodes, table, &table.table).await?;
-            self.drop_tables(cx, [table.back.as_deref().unwrap_or(table).unfit()].into_iter()).await?;
+            // A run that was killed after its clean-up also comes here, and its kept table still needs this one.
+            let kept = table.back.as_deref().unwrap_or(table);
+            if on_nodes(&mut cx.nodes, &kept.shadow()).await? == 0 {
+                self.drop_tables(cx, [kept.unfit()].into_iter()).await?;
+            }
             self.relink(cx, &table.table, &table.early, &[]).await?;
         }
         self.record_kept_tables(cx, Vec::new()).await?;
