@@ -45,6 +45,6 @@ impl Text {
         let source = Source::new(&self.bytes);
         self.changeset
             .as_ref()
-            .is_some_and(|it| FileId::new("", source.text()[..it.range.end].as_bytes()).checksum == checksum)
+            .is_some_and(|it| FileId::new("", &source.text().as_bytes()[..it.range.end]).checksum == checksum)
     }
 }

@@ -29,7 +29,7 @@ pub(crate) fn read_files(
         let source = Source::new(bytes);
         reader.sql_mode = None;
         for statement in sql::split(source.text(), &dialect).statements() {
-            let place = Place { file: file.clone(), line: statement.position.line as usize };
+            let place = Place { file: file.clone(), line: statement.position.line };
             if !source.invalid().is_empty() && statement.text.contains(char::REPLACEMENT_CHARACTER) {
                 return Err(bad(&place, "The statement has bytes that are not UTF-8."));
             }
