@@ -54,7 +54,7 @@ fn masked(line: &str) -> String {
     {
         let Some(length) = rest[at..].find('\'') else { break };
         let digest = Sha256::digest(&rest.as_bytes()[at..at + length]);
-        let short: String = digest.iter().take(4).map(|byte| format!("{byte:02x}")).collect();
+        let short = hex::encode(&digest[..4]);
         out.push_str(&rest[..at]);
         out.push_str(&format!("<hidden {short}>'"));
         rest = &rest[at + length + 1..];

@@ -193,7 +193,7 @@ pub(crate) fn is_untouched(text: &str) -> bool {
 }
 
 fn checksum(body: &str) -> String {
-    Sha256::digest(body.as_bytes()).iter().take(8).map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(&Sha256::digest(body.as_bytes())[..8])
 }
 
 fn quoted(text: &str) -> String {

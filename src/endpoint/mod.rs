@@ -72,7 +72,7 @@ pub(crate) fn digest(sql: &str, dialect: Dialect, values: &[u8]) -> String {
         hash.update(token.text(&sql));
         hash.update([0]);
     }
-    hash.chain_update(values).finalize().iter().take(12).map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(&hash.chain_update(values).finalize()[..12])
 }
 
 /// What the clients have done, as far as the endpoint sees it.

@@ -25,7 +25,7 @@ pub struct Servers {
 }
 
 /// The privileges of the read-only account. EVENT is left out because it allows dropping events; `mysql.event` shows them.
-const LOOK: &[&str] = &["PROCESS", "SELECT", "SHOW VIEW"];
+const READ_ONLY_PRIVILEGES: &[&str] = &["PROCESS", "SELECT", "SHOW VIEW"];
 
 const CHANGE: &[&str] = &[
     "ALTER",
@@ -68,8 +68,8 @@ impl AccountKind {
     pub fn privileges(self, servers: Servers) -> Vec<&'static str> {
         match self {
             // Seeing triggers needs TRIGGER. That is harmless without SUPER, unless `log_bin_trust_function_creators` is ON.
-            Self::Look if servers.trusts_creators => LOOK.to_vec(),
-            Self::Look => [LOOK, &["TRIGGER"]].concat(),
+            Self::Look if servers.trusts_creators => READ_ONLY_PRIVILEGES.to_vec(),
+            Self::Look => [READ_ONLY_PRIVILEGES, &["TRIGGER"]].concat(),
             Self::Change if servers.oldest < ServerVersion::new(10, 5, 2) => CHANGE.to_vec(),
             Self::Change => [CHANGE, ONCE_SUPER].concat(),
         }
@@ -83,8 +83,9 @@ impl AccountKind {
 
 /// Whether an account is read-only, like the one of [`AccountKind::Look`].
 pub(crate) fn is_read_only(facts: &NodeFacts) -> bool {
-    let looks =
-        |privilege: &String| [LOOK, &["TRIGGER", "USAGE", "SHOW DATABASES"]].concat().contains(&privilege.as_str());
+    let looks = |privilege: &String| {
+        [READ_ONLY_PRIVILEGES, &["TRIGGER", "USAGE", "SHOW DATABASES"]].concat().contains(&privilege.as_str())
+    };
     facts.privileges.as_ref().is_ok_and(|all| all.iter().all(looks))
         && facts.grants.iter().all(|grant| grant.privileges.iter().all(looks))
 }

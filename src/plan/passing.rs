@@ -6,7 +6,8 @@ use super::facts::TableName;
 use super::{Method, Plan, PlannedStatement};
 use crate::ddl::ast::Kind;
 
-/// Why `plan` cannot pass the run of `waiting`, as the end of a sentence. With `is_mid_roll`, only some nodes have its statement.
+/// Why `plan` may not run while an earlier run, with the plan `waiting`, is paused or waits for its window. The text ends a sentence.
+/// With `is_mid_roll`, only some nodes have the waiting run's statement.
 pub(crate) fn obstacle_to_passing(plan: &Plan, waiting: &Plan, is_mid_roll: bool) -> Option<String> {
     let (own, other) = (Claims::of(plan), Claims::of(waiting));
     if let Some(table) = own.objects.intersection(&other.objects).next() {

@@ -77,7 +77,7 @@ impl Strategy {
     }
 }
 
-/// The limits that a plan keeps to.
+/// The site's `[policy]`: limits such as the longest write stall, which decide the method of each statement.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Policy {
     /// The longest cluster-wide write stall that TOI may cost.

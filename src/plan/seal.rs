@@ -79,7 +79,7 @@ pub(super) fn seal_of(mut plan: Value) -> String {
     if let Some(hash) = plan.pointer_mut("/basis/hash") {
         *hash = Value::from("");
     }
-    Sha256::digest(plan.to_string()).iter().map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(Sha256::digest(plan.to_string()))
 }
 
 #[cfg(test)]

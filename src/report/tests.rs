@@ -158,15 +158,30 @@ fn the_status_at_80_columns() {
 
 #[test]
 fn the_history_and_a_stop_at_80_columns() {
-    let run = serde_json::json!({
-        "run": "20261226-020425-2c6a48", "started": "2026-12-26 02:04:25.182077", "kind": "apply", "state": "done",
-        "title": "ALTER TABLE shop.orders (2 statements), CREATE INDEX shop.orders, ALTER TABLE shop.customers",
-        "predicted_seconds": 38.51, "outcome": { "seconds": { "total": 80.87 } },
-        "statements": [{
-            "index": 1, "sql": "ALTER TABLE shop.orders ADD COLUMN shipped DATETIME NULL", "method": "TOI",
-            "estimate": { "total_seconds": 0.02 }, "measured": [{ "seconds": 0.01 }],
-        }],
-    });
+    let statement = super::run::PastStatement {
+        index: 1,
+        state: None,
+        sql: "ALTER TABLE shop.orders ADD COLUMN shipped DATETIME NULL".into(),
+        method: crate::plan::Method::Toi,
+        algorithm: None,
+        estimate: crate::plan::Estimate { total_seconds: Some(0.02), ..Default::default() },
+        measured: vec![super::run::NodeSeconds { node: None, seconds: 0.01 }],
+    };
+    let run = super::run::PastRun {
+        run: "20261226-020425-2c6a48".into(),
+        kind: crate::run::RunKind::Apply,
+        state: crate::run::RunState::Done,
+        open: false,
+        partly_applied: false,
+        reverts: None,
+        title: "ALTER TABLE shop.orders (2 statements), CREATE INDEX shop.orders, ALTER TABLE shop.customers".into(),
+        holder: String::new(),
+        started: "2026-12-26 02:04:25.182077".into(),
+        ended: None,
+        statements: vec![statement],
+        predicted_seconds: Some(38.51),
+        outcome: serde_json::json!({ "seconds": { "total": 80.87 } }),
+    };
     let history = at_80_columns(|style| super::run::history(std::slice::from_ref(&run), style));
     let (text, left) = ("Stopped by SIGTERM.".to_owned(), vec![half_way().words()]);
     let ending =

@@ -1,7 +1,7 @@
 //! The files that a sandbox writes for its servers, its clients and the other commands.
 
 use std::fs::{DirBuilder, OpenOptions, Permissions};
-use std::io::{Read, Write};
+use std::io::Write;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 
@@ -73,11 +73,8 @@ pub(super) fn must_be_ours(path: &Path) -> Result<()> {
 /// `bytes` random bytes from the kernel in hexadecimal digits.
 pub(super) fn random_hex(bytes: usize) -> Result<String> {
     let mut buffer = vec![0; bytes];
-    let source = "/dev/urandom";
-    std::fs::File::open(source)
-        .and_then(|mut file| file.read_exact(&mut buffer))
-        .doing(|| format!("Cannot read {source}"))?;
-    Ok(buffer.iter().map(|byte| format!("{byte:02x}")).collect())
+    getrandom::getrandom(&mut buffer).map_err(std::io::Error::from).doing(|| "Cannot draw a password".into())?;
+    Ok(hex::encode(buffer))
 }
 
 /// The statements that make the accounts, one a line. They run in the first data folder, before there is a cluster.

@@ -32,6 +32,5 @@ pub fn quote_text(text: &str) -> String {
 
 /// A text that the server reads in the same way under every `sql_mode`, and that is not human-readable.
 pub(crate) fn hex_text(text: &str) -> String {
-    let digits: String = text.bytes().map(|byte| format!("{byte:02x}")).collect();
-    format!("_utf8mb4 x'{digits}'")
+    format!("_utf8mb4 x'{}'", hex::encode(text))
 }

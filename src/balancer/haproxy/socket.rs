@@ -11,7 +11,7 @@ use crate::config::Address;
 /// How long a socket may be away while HAProxy reloads.
 const RELOAD: Duration = Duration::from_millis(800);
 /// The pause before a command is sent again.
-const AGAIN: Duration = Duration::from_millis(100);
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// Longest answer that is taken. `show stat` of a thousand servers is well below 1 MB.
 const MAX_ANSWER: u64 = 64 << 20;
 
@@ -46,7 +46,7 @@ impl Socket {
             if started.elapsed() >= patience {
                 return Err(error);
             }
-            tokio::time::sleep(AGAIN).await;
+            tokio::time::sleep(RETRY_PAUSE).await;
         }
     }
 

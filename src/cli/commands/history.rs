@@ -2,7 +2,8 @@
 
 use std::collections::HashMap;
 
-use serde_json::{Value, json};
+use serde::Deserialize;
+use serde_json::json;
 
 use crate::cli::Global;
 use crate::cli::terminal::output::Format;
@@ -15,7 +16,8 @@ use crate::engine::open_run;
 use crate::engine::runtime::past_runs::results;
 use crate::failure::{ExitCode, Failure};
 use crate::report;
-use crate::run::{RunState, StatementResult, StatementState};
+use crate::report::run::{NodeSeconds, PastRun, PastStatement};
+use crate::run::{Measured, RunState, StatementResult, StatementState};
 
 /// Past runs, from the cluster's own journal, newest first.
 #[derive(Debug, clap::Args)]
@@ -58,7 +60,7 @@ async fn history(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     }
     let mut shown = Vec::new();
     for run in &runs {
-        shown.push(as_json(run, &results(&mut journal, run).await?));
+        shown.push(past_run(run, &results(&mut journal, run).await?));
     }
     journal.close().await;
     match args.format {
@@ -69,54 +71,30 @@ async fn history(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     Ok(ExitCode::Done)
 }
 
-/// A run with what was predicted beside what came of it.
-fn as_json(run: &RunRow, results: &[StatementResult]) -> Value {
+/// Joins a run's plan with what has become of each statement.
+fn past_run(run: &RunRow, results: &[StatementResult]) -> PastRun {
     let states: HashMap<usize, StatementState> = results.iter().map(|it| (it.index, it.state)).collect();
-    let statements: Vec<Value> = run
-        .plan
-        .get("statements")
-        .and_then(Value::as_array)
-        .into_iter()
-        .flatten()
-        .zip(1..)
-        .map(|(statement, index)| {
-            json!({
-                "index": statement["index"],
-                "state": states.get(&index),
-                "sql": statement["sql"],
-                "method": statement["method"],
-                "algorithm": statement["algorithm"],
-                "estimate": statement["estimate"],
-                "measured": measured(run, &statement["index"]),
-            })
-        })
-        .collect();
-    json!({
-        "run": run.id,
-        "kind": run.kind,
-        "state": run.state,
-        "open": run.is_open(),
-        "partly_applied": run.state != RunState::Done && results.iter().any(|result| result.state.stays()),
-        "reverts": run.plan["reverts"],
-        "title": crate::engine::title_of(run),
-        "holder": run.holder,
-        "started": run.started,
-        "ended": run.ended,
-        "statements": statements,
-        "predicted_seconds": predicted(run),
-        "outcome": run.summary,
-    })
-}
-
-/// What the statement took, on each node by itself or on all at once, as the run noted it.
-fn measured(run: &RunRow, statement: &Value) -> Vec<Value> {
-    let all = run.summary.get("measured").and_then(Value::as_array).into_iter().flatten();
-    let of_it = all.filter(|one| one["statement"] == *statement);
-    of_it.map(|one| json!({ "node": one["node"], "seconds": one["seconds"] })).collect()
-}
-
-/// The sum of what the plan expected; `None` when it expected nothing of some statement.
-fn predicted(run: &RunRow) -> Option<f64> {
-    let statements = run.plan.get("statements")?.as_array()?;
-    statements.iter().map(|statement| statement["estimate"]["total_seconds"].as_f64()).sum()
+    let planned = Vec::<PastStatement>::deserialize(&run.plan["statements"]).ok();
+    let predicted_seconds = planned.as_ref().and_then(|all| all.iter().map(|it| it.estimate.total_seconds).sum());
+    let (mut statements, measured) = (planned.unwrap_or_default(), Measured::all_in(&run.summary));
+    for statement in &mut statements {
+        statement.state = states.get(&statement.index).copied();
+        let of_it = measured.iter().filter(|one| one.statement == statement.index);
+        statement.measured = of_it.map(|one| NodeSeconds { node: one.node.clone(), seconds: one.seconds }).collect();
+    }
+    PastRun {
+        run: run.id.clone(),
+        kind: run.kind,
+        state: run.state,
+        open: run.is_open(),
+        partly_applied: run.state != RunState::Done && results.iter().any(|result| result.state.stays()),
+        reverts: run.plan["reverts"].as_str().map(str::to_owned),
+        title: crate::engine::title_of(run),
+        holder: run.holder.clone(),
+        started: run.started.clone(),
+        ended: run.ended.clone(),
+        statements,
+        predicted_seconds,
+        outcome: run.summary.clone(),
+    }
 }

@@ -20,7 +20,7 @@ use crate::report::track::{Board, Chunk};
 use crate::run::{Life, RunKind, RunState, Standing};
 
 /// How often the journal is read.
-const EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a node that holds the journal may be out of reach.
 const PATIENCE: u32 = 60;
 /// How many readings may be the same before it is asked whether the run's process lives. A run says how it stands every ten seconds
@@ -80,7 +80,7 @@ pub(crate) async fn follow(connector: &Connector, settings: &Settings, quiet: bo
             Err(error) if missed >= PATIENCE => return Err(error.into()),
             Err(_) => missed += 1,
         }
-        sleep(EVERY).await;
+        sleep(POLL_INTERVAL).await;
     }
     let row = journal.run(&open.run).await?;
     journal.close().await;

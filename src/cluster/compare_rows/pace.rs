@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep};
 use crate::cluster::{ClusterError, Rows, Session};
 
 /// How often the nodes are looked at.
-const LOOK: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// With more statements a second of other sessions the cluster is busy. Health checks and monitoring stay below.
 const BUSY: f64 = 100.0;
 /// With more write sets in a node's apply queue the comparison waits, for [`LONGEST_REST`] at a time.
@@ -58,11 +58,11 @@ impl Pace {
         if self.busy {
             sleep((worked * REST).min(LONGEST_REST)).await;
         }
-        if self.looked.is_none_or(|(at, _)| at.elapsed() >= LOOK) {
+        if self.looked.is_none_or(|(at, _)| at.elapsed() >= POLL_INTERVAL) {
             let began = Instant::now();
             while self.look(sessions).await > QUEUE && began.elapsed() < LONGEST_REST {
                 self.busy = true;
-                sleep(LOOK).await;
+                sleep(POLL_INTERVAL).await;
             }
         }
     }

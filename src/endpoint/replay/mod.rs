@@ -300,7 +300,7 @@ impl Replay {
     pub(crate) fn doubt_id(&self, database: &str, place: Place) -> String {
         let one = self.sequences.get(database).map(|all| &all[place.memory].memory.completed[place.at]);
         let hash = Sha256::digest(format!("{:?}", one.map(|one| (&one.run, &one.digest))));
-        hash.iter().take(4).map(|byte| format!("{byte:02x}")).collect()
+        hex::encode(&hash[..4])
     }
 
     /// The answer that is right in most cases; `None` where nothing speaks for either.

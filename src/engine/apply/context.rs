@@ -2,8 +2,6 @@
 
 use std::time::{Duration, Instant};
 
-use serde_json::{Value, json};
-
 use super::nodes::Nodes;
 use super::session::connection::SessionKeeper;
 use super::step::fence::Watcher;
@@ -16,7 +14,7 @@ use crate::engine::runtime::signals::Halt;
 use crate::engine::scratch::session::AS_SENT;
 use crate::event::{Event, Seconds};
 use crate::plan::{Plan, PlannedStatement};
-use crate::run::{Answer, Direction, Fault, FaultKind};
+use crate::run::{Answer, Direction, Fault, FaultKind, Measured};
 use crate::server_error;
 
 /// The interval for polling a node while the run waits for it.
@@ -40,7 +38,7 @@ pub(crate) struct Context<'a> {
     /// The duration of the last DDL statement that ran on a single node.
     pub(crate) last_ddl: Duration,
     /// The duration of each statement on each node, for the estimates of later plans.
-    pub(crate) measured: Vec<Value>,
+    pub(crate) measured: Vec<Measured>,
     /// A statement was held back because its table has grown too large for TOI.
     pub(crate) outgrown: bool,
     /// When the shadow tables of the pass were last found equal to their tables.
@@ -74,10 +72,10 @@ impl<'a> Context<'a> {
         match &event {
             Event::DdlFinished { node, statement, seconds, error: None, .. } => {
                 self.last_ddl = Duration::from_secs_f64(*seconds);
-                self.measured.push(json!({ "statement": statement, "node": node, "seconds": seconds }));
+                self.measured.push(Measured { statement: *statement, node: Some(node.clone()), seconds: *seconds });
             }
             Event::ToiFinished { statement, seconds, error: None } => {
-                self.measured.push(json!({ "statement": statement, "seconds": seconds }));
+                self.measured.push(Measured { statement: *statement, node: None, seconds: *seconds });
             }
             _ => {}
         }

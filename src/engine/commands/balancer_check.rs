@@ -25,7 +25,7 @@ use crate::run::{Outcome, RunKind, RunState};
 /// How long the empty node stays drained: long enough for a health check or a monitor to undo the drain.
 const HOLD: Duration = Duration::from_secs(6);
 /// How often the drain is checked during the hold.
-const LOOK: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The result of `schema balancer check`: how long each phase of the drain took, and what clients noticed.
 #[derive(Clone, Debug, Default, Serialize)]
@@ -198,7 +198,7 @@ async fn hold_empty(
     ));
     let held = Instant::now();
     while held.elapsed() < HOLD {
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
         let repaired = run.fleet.still_empty(saved).await?.repaired;
         if !repaired.is_empty() {
             write_down(run, saved).await?;

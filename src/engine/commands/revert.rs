@@ -11,7 +11,7 @@ use crate::plan::files::planned::PlannedFile;
 use crate::plan::{KeptSwap, Plan, PlannedStatement, Revert, SwapBack};
 use crate::run::{RunState, StatementState};
 
-/// The way back of a run.
+/// The statements and file records that revert a run.
 pub(crate) struct Reverting {
     pub(crate) revert: Revert,
     /// The file records that the revert writes.

@@ -21,7 +21,7 @@ use crate::failure::Failure;
 use crate::run::RunKind;
 
 /// How often the journal is asked for an answer.
-const LOOK: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The keys of a journal entry that hold a question, and the name under which its answer is stored.
 const QUESTION: &str = "question";
 const ANSWER_AT: &str = "answer_at";
@@ -90,7 +90,7 @@ impl Migration<'_> {
             match journal.last_entry(&name).await {
                 Ok(Some((_, _, answer))) => break answer,
                 _ if is_late => break Value::Null,
-                _ => sleep(LOOK).await,
+                _ => sleep(POLL_INTERVAL).await,
             }
         };
         journal.close().await;

@@ -55,7 +55,7 @@ use crate::report::track::Board;
 use crate::run::{Outcome, RunKind, RunState};
 
 /// The interval for polling whether the lease is free.
-const LOOK: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a service keeps the lease after a change, so that the migration's next change need not take it again.
 const LINGER: Duration = Duration::from_secs(1);
 /// The title of a service's runs.
@@ -239,7 +239,7 @@ impl<'a> Migration<'a> {
                 report_without_run(Event::Waiting { text }, sink);
             }
             tokio::select! {
-                () = sleep(LOOK) => {}
+                () = sleep(POLL_INTERVAL) => {}
                 () = signals.next() => return Err(Failure::refused("Stopped while waiting. Nothing was changed.")),
             }
         };

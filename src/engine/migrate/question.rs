@@ -11,7 +11,7 @@ use crate::sql::{Dialect, without_secrets};
 /// The consents and the method that the user has given for the tool's statements.
 #[derive(Clone, Debug)]
 pub struct Terms {
-    /// `CODE` for every statement, `CODE@ID` for one.
+    /// The conditions that the user has accepted with `--accept`: `CODE` holds for every statement, `CODE@ID` for one.
     pub accepted: Vec<String>,
     pub wanted: Override,
     /// Earlier starts are forgotten in the databases that the tool uses.

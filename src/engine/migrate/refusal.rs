@@ -11,7 +11,7 @@ use crate::sql::{Dialect, without_comments, without_secrets};
 use crate::{reason_code, server_error};
 
 /// The longest error text that is sent, safely below the length at which clients truncate it.
-const LONGEST: usize = 500;
+const MAX_ERROR_LENGTH: usize = 500;
 
 /// A MySQL error number and its SQLSTATE.
 type Number = (u16, &'static str);
@@ -62,7 +62,7 @@ impl ClientError {
     pub(super) fn reply(&self) -> Reply {
         let next = match &self.failure.next {
             // A truncated command is worse than none.
-            Some(next) if next.len() > LONGEST * 3 / 4 => {
+            Some(next) if next.len() > MAX_ERROR_LENGTH * 3 / 4 => {
                 " The last line of `schema migrate` has the next command.".to_owned()
             }
             Some(next) => format!(" Next: {next}"),
@@ -70,7 +70,7 @@ impl ClientError {
         };
         let hints = self.failure.hints.iter().map(|hint| format!(" {hint}"));
         let text: String = std::iter::once(self.failure.message.clone()).chain(hints).collect();
-        let room = LONGEST.saturating_sub(next.len());
+        let room = MAX_ERROR_LENGTH.saturating_sub(next.len());
         let text = if text.len() > room {
             let end = (0..=room).rev().find(|at| text.is_char_boundary(*at)).unwrap_or(0);
             format!("{}...", text[..end].trim_end())
@@ -235,7 +235,7 @@ mod tests {
             let failure = Failure::refused("ä".repeat(length)).next("schema resume");
             let error = ClientError::from(failure).reply().error.unwrap();
             assert!(error.message.ends_with(" Next: schema resume"), "{}", error.message);
-            assert!(error.message.len() <= LONGEST + 3, "{}", error.message.len());
+            assert!(error.message.len() <= MAX_ERROR_LENGTH + 3, "{}", error.message.len());
             assert_eq!((error.code, error.state.as_str()), (1205, "HY000"));
         }
     }

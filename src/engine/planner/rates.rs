@@ -1,14 +1,13 @@
 //! How fast this cluster's servers are, from its own journal.
 
 use serde::Deserialize;
-use serde_json::Value;
 
 use crate::cluster::Connector;
 use crate::cluster::journal::{Journal, RunRow};
 use crate::config::Settings;
 use crate::ddl::Algorithm;
-use crate::plan::{Costs, Method, Rates, Sample};
-use crate::run::{RunKind, RunState};
+use crate::plan::{Costs, Estimate, Method, Rates, Sample};
+use crate::run::{Measured, RunKind, RunState};
 
 /// How many recent runs the speeds are learned from. Hardware and data change, so old runs say little.
 const RUNS: u32 = 40;
@@ -33,27 +32,38 @@ pub(super) async fn learn(connector: &Connector, settings: &Settings) -> Rates {
 
 /// Pairs a run's measured statement times with its predictions. Empty if it was planned with other costs than today's.
 fn of_apply(run: &RunRow, now: &Rates) -> Vec<Sample> {
-    let then = serde_json::from_value::<Rates>(run.plan["rates"].clone());
-    let Some(then) = then.ok().filter(|then| alike(&then.costs, &now.costs)) else { return Vec::new() };
-    let measured = run.summary["measured"].as_array().map_or(&[][..], Vec::as_slice);
-    let sample = |one: &Value| {
-        let index = one["statement"].as_u64()?;
-        let statements = run.plan["statements"].as_array()?;
-        let statement = statements.iter().find(|statement| statement["index"].as_u64() == Some(index))?;
+    let Ok(Predictions { rates, statements }) = Predictions::deserialize(&run.plan) else { return Vec::new() };
+    let sample = |measured: Measured| {
+        let Prediction { method, algorithm, estimate, .. } =
+            statements.iter().find(|it| it.index == measured.statement)?;
         // A copy is paced to spare the clients, so its time says nothing about the server's speed.
-        if serde_json::from_value::<Method>(statement["method"].clone()).is_ok_and(Method::swaps) {
+        if method.swaps() || !alike(&rates.costs, &now.costs) {
             return None;
         }
-        let algorithm = Algorithm::deserialize(&statement["algorithm"]).ok().filter(|it| *it != Algorithm::Instant)?;
-        let factor = then.factor(algorithm.into());
+        let algorithm = algorithm.filter(|it| *it != Algorithm::Instant)?;
         // Subtract the fixed cost, which says nothing about the speed per row.
-        let fixed = statement["estimate"]["fixed_seconds"].as_f64()?;
-        let predicted = (statement["estimate"]["node_seconds"].as_f64()? - fixed) / factor;
+        let fixed = estimate.fixed_seconds?;
+        let predicted = (estimate.node_seconds? - fixed) / rates.factor(algorithm.into());
         // Only completed runs are typical: one that rolled back has timed the inverse statements too.
-        let typical = statement["estimate"]["typical"] == true && run.state == RunState::Done;
-        Some(Sample { algorithm, predicted, seconds: one["seconds"].as_f64()? - fixed, typical })
+        let typical = estimate.typical && run.state == RunState::Done;
+        Some(Sample { algorithm, predicted, seconds: measured.seconds - fixed, typical })
     };
-    measured.iter().filter_map(sample).collect()
+    Measured::all_in(&run.summary).into_iter().filter_map(sample).collect()
+}
+
+/// The part of a stored plan that measured times are compared with.
+#[derive(Deserialize)]
+struct Predictions {
+    rates: Rates,
+    statements: Vec<Prediction>,
+}
+
+#[derive(Deserialize)]
+struct Prediction {
+    index: usize,
+    method: Method,
+    algorithm: Option<Algorithm>,
+    estimate: Estimate,
 }
 
 /// Whether two plans reckoned with the same costs; a figure that went through the journal may differ in its last digit.

@@ -16,7 +16,7 @@ use crate::run::RunKind;
 use crate::run::pacing::Wait;
 
 /// How often the lease is read while an answer is awaited.
-const LOOK: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The state of a run whose process has received a request.
 #[derive(Clone, Debug)]
@@ -116,7 +116,7 @@ impl Control {
             if now.token != self.lease.token || now.run.is_none() || now.is_gone() {
                 break;
             }
-            sleep(LOOK).await;
+            sleep(POLL_INTERVAL).await;
         }
         Ok(None)
     }

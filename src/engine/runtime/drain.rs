@@ -16,7 +16,7 @@ use crate::failure::sentence;
 use crate::plan::Policy;
 
 /// The interval for polling whether a node is ready.
-const LOOK: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// How long a returning node may take to become ready, if the policy sets no limit.
 const READY_WITHIN: Duration = Duration::from_secs(15);
 
@@ -131,7 +131,7 @@ pub(crate) async fn wait_until_ready(
             return Err(sentence(format!("Node {name} is kept from clients: {why}")));
         }
         meanwhile().await;
-        sleep(LOOK).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 

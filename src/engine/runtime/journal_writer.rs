@@ -31,7 +31,7 @@ const KEEP: Duration = Duration::from_secs(1);
 /// How long the end of a run waits for its last progress record to be written.
 const LAST_PART: Duration = Duration::from_secs(2);
 /// The interval for polling the heartbeat of another lease holder.
-const LOOK: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Writes the journal of a run that holds the lease.
 #[derive(Debug)]
@@ -179,7 +179,7 @@ impl JournalWriter {
             {
                 // A run that was passed is about to take the lease back.
                 if since.elapsed() < DEAD_AFTER && journal.lease_of(&open.id).await?.may_be_passed() {
-                    tokio::time::sleep(LOOK).await;
+                    tokio::time::sleep(POLL_INTERVAL).await;
                     continue;
                 }
                 return Err(left(&mut journal, open).await?);
@@ -588,7 +588,7 @@ async fn free_lease(journal: &mut Journal, first: LeaseRow) -> Result<LeaseRow, 
     journal.connector().waits_for(format!("checking whether {}, which holds the lease, is still running", first.who()));
     tracing::info!("The lease is held by {}; checking whether it is still running.", first.who());
     while since.elapsed() < DEAD_AFTER {
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
         let now = journal.lease().await?;
         if now.run.is_none() {
             return Ok(now);
@@ -618,6 +618,6 @@ fn unusable(error: &ClusterError, settings: &Settings) -> Failure {
 fn new_id() -> String {
     let now = jiff::Timestamp::now();
     let drawn = format!("{:?} {}", Holder::this(), now.as_nanosecond());
-    let digits: String = Sha256::digest(drawn).iter().take(3).map(|byte| format!("{byte:02x}")).collect();
+    let digits = hex::encode(&Sha256::digest(drawn)[..3]);
     format!("{}-{digits}", now.strftime("%Y%m%d-%H%M%S"))
 }

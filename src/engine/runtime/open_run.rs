@@ -14,11 +14,10 @@ use crate::cluster::{ClusterError, Connector};
 use crate::config::Settings;
 use crate::failure::Failure;
 use crate::plan::Plan;
-use crate::plan::facts::TableName;
 use crate::run::{Life, OpenRun, Record, RunKind, RunPlan, RunState, Standing, State};
 
 /// The interval for polling the lease's heartbeat.
-const LOOK: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The timeout for reading the journal with `wsrep_sync_wait`. A TOI statement blocks such reads, and heartbeats too.
 const PATIENCE: Duration = Duration::from_secs(3);
 
@@ -155,7 +154,7 @@ async fn life(journal: &mut Journal, run: &RunRow, first: LeaseRow) -> Life {
     }
     let since = Instant::now();
     while since.elapsed() < DEAD_AFTER {
-        sleep(LOOK).await;
+        sleep(POLL_INTERVAL).await;
         match timeout(PATIENCE, journal.lease_of(&run.id)).await {
             Ok(Ok(now)) if now == first => {}
             // The heartbeat has moved, or a TOI statement blocks both it and this read.
@@ -198,16 +197,12 @@ pub(super) fn recorded(run: &RunRow, body: &Value) -> Option<(RunPlan, State)> {
 
 /// The tables that have guard triggers of the run, according to its last journal entry.
 fn guarded(run: &RunRow, body: &Value) -> Vec<String> {
-    if body["state"]["guards"] != Value::Bool(true) {
+    let (Some(plan), Some((_, state))) = (plan_of(run), recorded(run, body)) else { return Vec::new() };
+    let Some(pass) = plan.passes.get(state.pass).filter(|_| state.method.guards().is_there()) else {
         return Vec::new();
-    }
-    let pass = body["state"]["pass"].as_u64().and_then(|pass| usize::try_from(pass).ok()).unwrap_or_default();
-    let indexes = run.plan["passes"][pass]["statements"].as_array().cloned().unwrap_or_default();
-    let statements = run.plan["statements"].as_array().into_iter().flatten();
-    let of_pass = statements.filter(|statement| indexes.contains(&statement["index"]));
-    let tables =
-        of_pass.filter_map(|statement| serde_json::from_value::<TableName>(statement["guards"]["table"].clone()).ok());
-    tables.map(|table| table.to_string()).collect()
+    };
+    let of_pass = plan.statements.iter().filter(|statement| pass.statements.contains(&statement.index));
+    of_pass.filter_map(|statement| Some(statement.guards()?.table.to_string())).collect()
 }
 
 /// The nodes that the run has taken out of service or was about to, by its last entry in the journal.

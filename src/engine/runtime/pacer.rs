@@ -20,7 +20,7 @@ use crate::plan::check::{Finding, Verdict};
 use crate::run::pacing::{Calendar, Gate, Pacing, Reason, Requests, Step, Wait, nights};
 
 /// How often pause and throttle requests are read while chunks run or the run waits.
-const LOOK: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// How often replicas are asked. They count their lag in seconds.
 const LAG: Duration = Duration::from_millis(500);
 /// How often idle sessions are used, so that neither a server nor a firewall ends them.
@@ -99,7 +99,7 @@ impl Pacer {
             if left.is_zero() || requests.pause {
                 return;
             }
-            sleep(left.min(LOOK)).await;
+            sleep(left.min(POLL_INTERVAL)).await;
         }
     }
 
@@ -142,7 +142,7 @@ impl Pacer {
                             JournalError::Lost(_) => "Another run has passed this one, and has not ended.".to_owned(),
                             JournalError::Unwritable(_) => error.to_string(),
                         });
-                        sleep(LOOK).await;
+                        sleep(POLL_INTERVAL).await;
                     }
                 },
                 None => match self.lagging(&run.connector, &requests, wait_reasons).await {
@@ -158,7 +158,7 @@ impl Pacer {
                 kept_alive = Instant::now();
             }
             self.refresh(run);
-            sleep(LOOK / 4).await;
+            sleep(POLL_INTERVAL / 4).await;
         }
         self.passed = Some(Instant::now());
         passage
@@ -197,9 +197,9 @@ impl Pacer {
         *said = Some((wait, said.take().map_or_else(Instant::now, |(_, since)| since)));
     }
 
-    /// Triggers a background read of the requests, at most once in [`LOOK`]. Shorter work causes no read.
+    /// Triggers a background read of the requests, at most once in [`POLL_INTERVAL`]. Shorter work causes no read.
     fn refresh(&mut self, run: &ActiveRun<'_>) {
-        if self.looked.get_or_insert_with(Instant::now).elapsed() >= LOOK {
+        if self.looked.get_or_insert_with(Instant::now).elapsed() >= POLL_INTERVAL {
             self.looked = Some(Instant::now());
             run.writer.look_soon();
         }
@@ -226,7 +226,7 @@ impl Pacer {
         let why = asked.await.unwrap_or_else(|error| Some(format!("The lag of a replica is unknown: {error}")));
         match why {
             None => self.in_time = Some(Instant::now()),
-            Some(_) => sleep(LOOK).await,
+            Some(_) => sleep(POLL_INTERVAL).await,
         }
         why
     }

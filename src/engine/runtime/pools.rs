@@ -11,7 +11,7 @@ use crate::failure::Failure;
 use crate::plan::roll_order::MOVE_POOLS;
 use crate::plan::{AfterDrainTimeout, Plan, Policy};
 
-const LOOK: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How long `schema init` samples connections to find pools.
 const SAMPLE: Duration = Duration::from_millis(1500);
 
@@ -32,7 +32,7 @@ pub(crate) async fn staying(
     let is_unused = |one: &Client| one.command == "Sleep" && policy.close_unused.is_some_and(|idle| one.since >= idle);
     let mut staying = writing(list).await?;
     while !staying.is_empty() && Instant::now() < end {
-        sleep(LOOK).await;
+        sleep(POLL_INTERVAL).await;
         let now = list.read().await?;
         staying.retain(|one| now.iter().any(|now| now.id == one.id && !is_unused(now)));
     }

@@ -12,9 +12,9 @@ use super::recorder::Recorder;
 use crate::cluster::{ClusterError, Connector, Node, Session};
 use crate::report::track::Reading;
 
-const EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The pause before reconnecting to a node that did not answer.
-const LATER: Duration = Duration::from_secs(5);
+const RECONNECT_PAUSE: Duration = Duration::from_secs(5);
 /// How long the end of a run waits for the sessions to be closed politely.
 const FAREWELL: Duration = Duration::from_millis(500);
 
@@ -87,7 +87,7 @@ fn lock(sessions: &Mutex<Sessions>) -> MutexGuard<'_, Sessions> {
 
 /// Ticks the recorder once a second until stopped.
 async fn count(recorder: Recorder, mut stopped: watch::Receiver<bool>) {
-    let mut seconds = interval(EVERY);
+    let mut seconds = interval(POLL_INTERVAL);
     seconds.set_missed_tick_behavior(MissedTickBehavior::Skip);
     loop {
         tokio::select! {
@@ -126,7 +126,7 @@ async fn ask(
             }
             lock(&sessions).threads.remove(&node.name);
         }
-        if *stopped.borrow() || timeout(LATER, stopped.wait_for(|stop| *stop)).await.is_ok() {
+        if *stopped.borrow() || timeout(RECONNECT_PAUSE, stopped.wait_for(|stop| *stop)).await.is_ok() {
             return;
         }
     }
@@ -149,7 +149,7 @@ async fn watch_node(
     while !*stopped.borrow() {
         tokio::select! {
             _ = stopped.changed() => return Ok(()),
-            () = sleep(EVERY.saturating_sub(last.at.elapsed())) => {}
+            () = sleep(POLL_INTERVAL.saturating_sub(last.at.elapsed())) => {}
         }
         let next = counters(session).await?;
         let seconds = (next.at - last.at).as_secs_f64().max(0.001);

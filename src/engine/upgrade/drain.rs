@@ -17,7 +17,7 @@ use crate::upgrade::StepResult;
 /// How long a balancer may be unreachable, as during a reload or restart.
 const UNSEEN: Duration = Duration::from_secs(10);
 /// The retry interval for an unreachable balancer.
-const EVERY: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 impl Runner<'_> {
     /// Drains the node in all balancers, and waits for its sessions to end.
@@ -93,7 +93,9 @@ impl Runner<'_> {
                     }
                     break;
                 }
-                Err(error) if error.trouble == Trouble::Unreachable && begun.elapsed() < UNSEEN => sleep(EVERY).await,
+                Err(error) if error.trouble == Trouble::Unreachable && begun.elapsed() < UNSEEN => {
+                    sleep(POLL_INTERVAL).await
+                }
                 // Some balancers report a stopped server only as down, not as drained. Check again once it is back.
                 Err(error) if error.trouble == Trouble::NotObeyed && !answers => {
                     self.hint(name, format!("It is unknown whether it is still drained while it is down: {error}"));

@@ -12,7 +12,7 @@ use crate::plan::facts::{NodeObservation, seen_node, seen_nodes};
 use crate::upgrade::{Severity, StepResult, read_log};
 
 /// The interval for sampling the cluster during the final watch.
-const EVERY: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// The fraction of time paused by flow control above which the report mentions it.
 const MUCH_FLOW_CONTROL: f64 = 0.02;
 
@@ -34,7 +34,7 @@ impl Runner<'_> {
         let mut last = first.clone();
         let mut longest_queue = 0;
         while begun.elapsed() < time && !self.is_stopping() {
-            sleep(EVERY.min(time.saturating_sub(begun.elapsed()))).await;
+            sleep(POLL_INTERVAL.min(time.saturating_sub(begun.elapsed()))).await;
             last = glance_all(self.connector).await;
             if !faults(&last, None).is_empty() {
                 match self.wait_healthy().await {

@@ -9,7 +9,7 @@ use crate::host::{Finished, Output, Shell, Template, Values, quote};
 use crate::upgrade::JOIN_OPTIONS;
 
 /// The timeout for a host command that only reads.
-const LOOK: Duration = Duration::from_secs(30);
+const READ_TIMEOUT: Duration = Duration::from_secs(30);
 /// The script with the default for each command that is not configured.
 const SCRIPT: &str = include_str!("host.sh");
 /// How much of an error log is read, in bytes.
@@ -137,7 +137,7 @@ impl Hosts {
     pub(super) async fn run(&self, node: &str, command: Command, see: impl FnMut(&Output)) -> Finished {
         let template = self.template(command).unwrap_or_else(|| Template::literal(""));
         let limit = match command {
-            Command::Offered | Command::Log => LOOK,
+            Command::Offered | Command::Log => READ_TIMEOUT,
             // A service manager returns only after the node's state transfer.
             Command::Start => self.join_limit,
             _ => self.limit,
@@ -155,7 +155,7 @@ impl Hosts {
         let finished = if self.has(Command::Log) {
             self.run(node, Command::Log, |_| {}).await
         } else if let Some(path) = log_error.filter(|_| self.uses_packages()) {
-            self.shell.run(&script(&["log", path]), self.values(node), LOOK, |_| {}).await
+            self.shell.run(&script(&["log", path]), self.values(node), READ_TIMEOUT, |_| {}).await
         } else {
             let command = match log_error {
                 Some("") => "journalctl -u mariadb --no-pager -o cat -n 5000".to_owned(),
@@ -169,7 +169,7 @@ impl Hosts {
 
     /// Runs a read-only shell command on a node's host.
     pub(super) async fn query_host(&self, node: &str, command: String) -> Finished {
-        self.shell.run(&Template::literal(command), self.values(node), LOOK, |_| {}).await
+        self.shell.run(&Template::literal(command), self.values(node), READ_TIMEOUT, |_| {}).await
     }
 
     fn values<'a>(&'a self, node: &'a str) -> Values<'a> {

@@ -15,7 +15,7 @@ use crate::plan::facts::{NodeFacts, NodeState, seen_nodes};
 use crate::upgrade::{End, Join, LogReading, Severity, read_log, was_shut_down};
 
 /// The interval for polling a server that starts or stops.
-const EVERY: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The interval for reading the error log. It is longer, because each read runs a command on the host.
 const LOG_EVERY: Duration = Duration::from_secs(2);
 /// How long the error log of an ended server must stay unchanged before its start counts as failed.
@@ -57,7 +57,7 @@ impl Runner<'_> {
             if begun.elapsed() > limit {
                 return Err(format!("{name} still answers after its stop command."));
             }
-            sleep(EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
         self.wait_ended(name, process, begun + limit).await?;
         self.wait_left(name).await?;
@@ -85,7 +85,7 @@ impl Runner<'_> {
                     sentences(&faults)
                 ));
             }
-            sleep(EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -184,7 +184,7 @@ impl Runner<'_> {
                     self.report_reading(name, &reading, begun);
                 }
             }
-            sleep(EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
         let reading = self.log(name).await.map(|log| read_log(&log));
         let (how, write_sets) = match reading.as_ref().ok().and_then(|reading| reading.join) {

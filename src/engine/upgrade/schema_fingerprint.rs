@@ -101,7 +101,7 @@ async fn read_session(session: &mut Session, across_series: bool) -> Result<Fing
             Err(error) => return Err(error),
         }
     }
-    let hex = |hash: Sha256| hash.finalize().iter().take(8).map(|byte| format!("{byte:02x}")).collect();
+    let hex = |hash: Sha256| hex::encode(&hash.finalize()[..8]);
     Ok(hashes.into_iter().map(|(name, hash)| (name, hex(hash))).collect())
 }
 

@@ -10,7 +10,7 @@ use crate::plan::facts::NodeObservation;
 use crate::upgrade::{End, OwnSettings, Process, end, read_log};
 
 /// The interval for polling the error log and the process.
-const EVERY: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How long an observation must stay the same before it is trusted, because the log lags behind events.
 const CERTAIN: Duration = Duration::from_secs(4);
 /// How long to wait for the log's clean shutdown line, if the process is invisible and the log does not reach back to the last
@@ -84,7 +84,7 @@ impl Runner<'_> {
                          that prints the log back to the last start, then resume."
                     ));
                 }
-                _ => sleep(EVERY).await,
+                _ => sleep(POLL_INTERVAL).await,
             }
         }
     }

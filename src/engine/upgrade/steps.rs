@@ -23,7 +23,7 @@ const PASSING: Duration = Duration::from_secs(30);
 /// How long to wait for an unreachable node. It is short: a network hiccup passes quickly, and a dead server not at all.
 const SILENT: Duration = Duration::from_secs(10);
 /// The interval for polling a node's state.
-const EVERY: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// A node's downtime is estimated as the previous node's times this factor.
 const AWAY_MARGIN: f64 = 1.5;
 
@@ -244,7 +244,7 @@ impl Runner<'_> {
             if last.is_empty() {
                 return Ok(schema_fingerprint::of(all, name));
             }
-            sleep(3 * EVERY).await;
+            sleep(3 * POLL_INTERVAL).await;
         }
         Err(format!(
             "The nodes no longer have the same schema since the upgrade of {name}: {}. `schema verify --users` shows how.",
@@ -273,7 +273,7 @@ impl Runner<'_> {
                 self.run.reporter.report(Event::CatchUpProgress { node: name.to_owned(), queue });
             }
             if good < 3 {
-                sleep(EVERY / 2).await;
+                sleep(POLL_INTERVAL / 2).await;
             }
         }
         let seconds = begun.elapsed().as_secs_f64();
@@ -293,7 +293,7 @@ impl Runner<'_> {
         let until = Instant::now() + self.settings.upgrade.settle;
         let mut looked = Instant::now();
         while Instant::now() < until && !self.is_stopping() {
-            sleep((until - Instant::now()).min(EVERY)).await;
+            sleep((until - Instant::now()).min(POLL_INTERVAL)).await;
             if looked.elapsed() > Duration::from_secs(2) {
                 looked = Instant::now();
                 let faults = faults_of(&self.look_at(name).await);
@@ -331,7 +331,7 @@ impl Runner<'_> {
             if begun.elapsed() > limit || self.is_stopping() {
                 return Err(format!("The cluster is not healthy. {}", sentences(&faults)));
             }
-            sleep(EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 }

@@ -19,7 +19,7 @@ use crate::run::RunKind;
 use crate::upgrade::{Entry, ProviderVersion, Surroundings, Target, UpgradePlan};
 
 /// The time between the two observations from which rates are computed.
-const APART: Duration = Duration::from_secs(2);
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Marks the host name in a command's output, to which a login shell may add text of its own.
 const HOST: &str = "schema-host=";
@@ -87,7 +87,7 @@ pub(super) async fn gather(settings: &Settings, connector: &Connector, fleet: &F
 async fn rated(connector: &Connector) -> Vec<NodeObservation> {
     let earlier = glance_all(connector).await;
     let begun = tokio::time::Instant::now();
-    tokio::time::sleep(APART).await;
+    tokio::time::sleep(SAMPLE_INTERVAL).await;
     let mut now = glance_all(connector).await;
     observe::rate(&mut now, &earlier, begun.elapsed());
     now
@@ -224,12 +224,12 @@ async fn backup_age(settings: &Settings) -> Option<Result<u64, String>> {
     Some(made.and_then(|made| age(jiff::Timestamp::now().as_second() - made)))
 }
 
-/// How much two clocks may differ, in seconds.
-const SKEW: i64 = 300;
+/// How many seconds a backup's time may lie in the future, because the backup host's clock may differ from ours.
+const MAX_CLOCK_SKEW: i64 = 300;
 
 /// An age in seconds. A moment that lies in the future is no proof of a backup.
 fn age(seconds: i64) -> Result<u64, String> {
-    if seconds < -SKEW {
+    if seconds < -MAX_CLOCK_SKEW {
         return Err(format!("its time is {} s in the future. Is a clock or a time zone wrong?", -seconds));
     }
     Ok(u64::try_from(seconds).unwrap_or(0))
@@ -269,8 +269,8 @@ mod tests {
 
     #[test]
     fn a_backup_from_the_future_is_none() {
-        assert_eq!((age(3600), age(0), age(-SKEW)), (Ok(3600), Ok(0), Ok(0)));
-        assert!(age(-SKEW - 1).unwrap_err().contains("clock"));
+        assert_eq!((age(3600), age(0), age(-MAX_CLOCK_SKEW)), (Ok(3600), Ok(0), Ok(0)));
+        assert!(age(-MAX_CLOCK_SKEW - 1).unwrap_err().contains("clock"));
         let file = tempfile::NamedTempFile::new().unwrap();
         assert!(file_age(file.path()).is_ok());
         file.as_file().set_modified(SystemTime::now() + Duration::from_secs(7200)).unwrap();

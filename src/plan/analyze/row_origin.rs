@@ -8,7 +8,7 @@ use crate::ddl::ast::{Body, CreateSource, Kind, ObjectName, Operation, Partition
 use crate::ddl::model::{Catalog, Lookup, Table};
 use crate::plan::facts::TableName;
 
-/// Where the rows of a table are today.
+/// Which table holds, before the migration, the rows that a later statement will meet. Earlier statements may rename or exchange tables.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Rows {
     /// In this existing table, with its present definition if known.

@@ -16,7 +16,7 @@ use crate::sql::{Dialect, Lexer, TokenKind};
 pub(crate) struct SessionState {
     /// The statements so far that can be replayed in another session, and whether each sets only user variables.
     constant: Vec<(String, bool)>,
-    /// For each entry of `constant`, its target and source if it is a single plain assignment.
+    /// For each SET in `constant` that only gives one variable a literal or another variable, as dumps do, that pair.
     copies: Vec<Option<Copied>>,
     /// A statement in `constant` sets a system variable and reads a user variable.
     settings_read_variables: bool,

@@ -241,8 +241,9 @@ impl WantedWatch {
         let records = replay.is_some() || matches!(purpose, Purpose::Source { .. });
         let narrow = replay.is_none() && matches!(purpose, Purpose::Key | Purpose::NotNull { .. });
         // Every LOCK TABLES on one table gets the same name, so that they share the triggers.
-        let digest = Sha256::digest(format!("{table} {}", if *purpose == Purpose::Lock { 0 } else { number + 1 }));
-        let digest: String = digest.iter().take(4).map(|byte| format!("{byte:02x}")).collect();
+        let digest = hex::encode(
+            &Sha256::digest(format!("{table} {}", if *purpose == Purpose::Lock { 0 } else { number + 1 }))[..4],
+        );
         let name = format!("{GUARD_PREFIX}w{digest}");
         let key = replay.and_then(|(_, replay)| replay.updates.first());
         let key = key.map_or_else(String::new, |update| update.parts.literals_of_new());

@@ -137,7 +137,7 @@ pub struct Timings {
 }
 
 impl Timings {
-    /// Bytes of the text in the keyed columns.
+    /// The length in bytes of the texts that a calibration writes into the indexed columns of its scratch tables.
     pub const TEXT: u32 = 40;
 
     /// The median of each timing over the rounds.

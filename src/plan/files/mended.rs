@@ -52,7 +52,7 @@ fn digest(sql: &str) -> String {
         return SECRET.to_owned();
     }
     let lines: Vec<&str> = sql.lines().map(str::trim).collect();
-    Sha256::digest(lines.join("\n")).iter().take(8).map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(&Sha256::digest(lines.join("\n"))[..8])
 }
 
 /// Whether statements of this kind run again before the file goes on, because later ones need their effect on the session.

@@ -21,8 +21,7 @@ impl TableGuards {
         if guards.is_empty() {
             return None;
         }
-        let digest = Sha256::digest(table.to_string());
-        let digest: String = digest.iter().take(4).map(|byte| format!("{byte:02x}")).collect();
+        let digest = hex::encode(&Sha256::digest(table.to_string())[..4]);
         let mut tables = Vec::new();
         // Sorted in order of creation: a trigger that lets a valid row pass must exist before one that would reject it.
         let mut bodies: BTreeMap<(bool, bool, bool, TableName, &'static str), String> = BTreeMap::new();

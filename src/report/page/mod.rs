@@ -14,7 +14,7 @@ use super::style::count;
 use super::track::{Activity, Chunk, Note, Point, Stage, Tone};
 use crate::plan::check::Verdict;
 use crate::plan::{Method, Plan, PlannedStatement, seconds};
-use crate::run::{RunKind, RunState, StatementResult};
+use crate::run::{Measured, RunKind, RunState, StatementResult};
 use crate::sql::without_secrets;
 use crate::upgrade::{Step, UpgradePlan};
 
@@ -323,14 +323,8 @@ impl<'a> Facts<'a> {
 
     /// What was predicted beside what was measured.
     fn measured(&self, statement: &PlannedStatement, html: &mut String) {
-        let all = self.story.summary["measured"].as_array().into_iter().flatten();
-        let of_it = all.filter(|one| one["statement"].as_u64() == Some(statement.index as u64));
-        let took: Vec<(String, f64)> = of_it
-            .filter_map(|one| {
-                let node = one["node"].as_str().unwrap_or("all nodes").to_owned();
-                Some((node, one["seconds"].as_f64()?))
-            })
-            .collect();
+        let of_it = Measured::all_in(&self.story.summary).into_iter().filter(|one| one.statement == statement.index);
+        let took: Vec<(String, f64)> = of_it.map(|one| (one.node.unwrap_or("all nodes".into()), one.seconds)).collect();
         let estimate = &statement.estimate;
         let planned = if statement.method() == Method::Rsu {
             estimate.node_seconds

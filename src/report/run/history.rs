@@ -1,93 +1,119 @@
-//! Past runs on a page.
+//! Past runs, as `history` prints them.
 
 use std::fmt::Write;
 
 use jiff::civil::DateTime;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::ddl::Algorithm;
+use crate::plan::{Estimate, Method};
 use crate::report::Style;
 use crate::report::grid::Grid;
+use crate::run::{RunKind, RunState, StatementState};
 
-/// Runs as `history --format json` has them, newest first.
-pub fn history(runs: &[Value], style: Style) -> String {
-    let mut page = String::new();
+/// A run in `history --format json`.
+#[derive(Debug, Serialize)]
+pub struct PastRun {
+    pub run: String,
+    pub kind: RunKind,
+    pub state: RunState,
+    pub open: bool,
+    pub partly_applied: bool,
+    /// The id of the run that this one takes back.
+    pub reverts: Option<String>,
+    pub title: String,
+    pub holder: String,
+    pub started: String,
+    pub ended: Option<String>,
+    pub statements: Vec<PastStatement>,
+    pub predicted_seconds: Option<f64>,
+    /// The journal's summary, whose fields depend on `kind`.
+    pub outcome: Value,
+}
+
+/// A statement of the stored plan, with what has become of it.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct PastStatement {
+    pub index: usize,
+    #[serde(skip_deserializing)]
+    pub state: Option<StatementState>,
+    pub sql: String,
+    pub method: Method,
+    pub algorithm: Option<Algorithm>,
+    pub estimate: Estimate,
+    #[serde(skip_deserializing)]
+    pub measured: Vec<NodeSeconds>,
+}
+
+#[derive(Debug, Serialize)]
+pub struct NodeSeconds {
+    /// `None` for TOI.
+    pub node: Option<String>,
+    pub seconds: f64,
+}
+
+/// Renders a table of `runs`. A single run is followed by its statements.
+pub fn history(runs: &[PastRun], style: Style) -> String {
     let mut overview = Grid::new(["run", "began (UTC)", "what", "outcome", "predicted", "took"]).with_prose(2);
     for run in runs {
+        let kind = if run.reverts.is_some() { "revert".to_owned() } else { run.kind.to_string() };
+        // `rolled_back` would hide that earlier statements stay.
+        let outcome = if run.partly_applied && !run.open { "partly applied".to_owned() } else { run.state.to_string() };
         overview.add_row([
-            word(&run["run"]),
-            word(&run["started"]).chars().take(19).collect(),
-            format!(
-                "{}: {}",
-                if run["reverts"].is_string() { "revert".to_owned() } else { word(&run["kind"]) },
-                word(&run["title"])
-            ),
-            outcome(run),
-            seconds(&run["predicted_seconds"]),
-            seconds(&took(run)),
+            run.run.clone(),
+            run.started.chars().take(19).collect(),
+            format!("{kind}: {}", run.title),
+            outcome,
+            seconds(run.predicted_seconds),
+            seconds(run.took()),
         ]);
     }
-    page.push_str(&overview.render(style));
+    let mut page = overview.render(style);
     if let [run] = runs {
-        for statement in run["statements"].as_array().into_iter().flatten() {
-            let took: Vec<String> = statement["measured"].as_array().into_iter().flatten().map(on_node).collect();
-            let each = if word(&statement["method"]) == "RSU" { " on a node" } else { "" };
-            let took = if took.is_empty() { String::new() } else { format!(", took {}", took.join(", ")) };
-            let state = statement["state"].as_str().map(|state| format!("{}: ", state.replace('_', " ")));
-            let _ = writeln!(
-                page,
-                "  {}. {}{} ({}, predicted {}{each}{took})",
-                statement["index"],
-                state.unwrap_or_default(),
-                word(&statement["sql"]),
-                word(&statement["method"]),
-                seconds(predicted(&statement["estimate"])),
-            );
+        for statement in &run.statements {
+            let _ = writeln!(page, "  {}", statement.line());
         }
-        for (node, time) in run["outcome"]["seconds"]["ddl_by_node"].as_object().into_iter().flatten() {
-            let _ = writeln!(page, "  DDL on {node}: {}", seconds(time));
+        for (node, time) in run.outcome["seconds"]["ddl_by_node"].as_object().into_iter().flatten() {
+            let _ = writeln!(page, "  DDL on {node}: {}", seconds(time.as_f64()));
         }
-        let text = word(&run["outcome"]["text"]);
-        if !text.is_empty() {
+        if let Some(text) = run.outcome["text"].as_str().filter(|text| !text.is_empty()) {
             let _ = writeln!(page, "  {text}");
         }
     }
     page
 }
 
-/// The run's state. `rolled_back` would hide that earlier statements stay.
-fn outcome(run: &Value) -> String {
-    if run["partly_applied"] == true && run["open"] != true { "partly applied".to_owned() } else { word(&run["state"]) }
-}
-
-/// From the beginning to the end: a run that was resumed has only its last part in the outcome.
-fn took(run: &Value) -> Value {
-    let time = |key: &str| run[key].as_str()?.parse::<DateTime>().ok();
-    match (time("started"), time("ended"), run["outcome"]["seconds"]["total"].as_f64()) {
-        (Some(started), Some(ended), Some(last)) => {
-            let whole = (ended - started).total(jiff::Unit::Second).unwrap_or(last);
-            // The journal's times are whole seconds in places.
-            if whole > last + 2.0 { whole.into() } else { last.into() }
-        }
-        _ => run["outcome"]["seconds"]["total"].clone(),
+impl PastRun {
+    /// The seconds from the run's beginning to its end. The outcome of a resumed run counts only its last part.
+    fn took(&self) -> Option<f64> {
+        let last_part = self.outcome["seconds"]["total"].as_f64()?;
+        let whole = || {
+            let (started, ended): (DateTime, DateTime) =
+                (self.started.parse().ok()?, self.ended.as_ref()?.parse().ok()?);
+            (ended - started).total(jiff::Unit::Second).ok()
+        };
+        // Some of the journal's times are whole seconds, so a small difference means nothing.
+        Some(whole().filter(|whole| *whole > last_part + 2.0).unwrap_or(last_part))
     }
 }
 
-/// What the figures of the run are to be held against: the time of a node, where the plan knew it.
-fn predicted(estimate: &Value) -> &Value {
-    if estimate["node_seconds"].is_null() { &estimate["total_seconds"] } else { &estimate["node_seconds"] }
-}
-
-fn on_node(measured: &Value) -> String {
-    match measured["node"].as_str() {
-        Some(node) => format!("{} on {node}", seconds(&measured["seconds"])),
-        None => seconds(&measured["seconds"]),
+impl PastStatement {
+    fn line(&self) -> String {
+        let Self { index, sql, method, estimate, .. } = self;
+        let state = self.state.map(|state| format!("{}: ", state.words())).unwrap_or_default();
+        let predicted = seconds(estimate.node_seconds.or(estimate.total_seconds));
+        let each = if *method == Method::Rsu { " on a node" } else { "" };
+        let on_node = |measured: &NodeSeconds| match &measured.node {
+            Some(node) => format!("{:.2} s on {node}", measured.seconds),
+            None => format!("{:.2} s", measured.seconds),
+        };
+        let took: Vec<String> = self.measured.iter().map(on_node).collect();
+        let took = if took.is_empty() { String::new() } else { format!(", took {}", took.join(", ")) };
+        format!("{index}. {state}{sql} ({}, predicted {predicted}{each}{took})", method.name())
     }
 }
 
-fn word(value: &Value) -> String {
-    value.as_str().unwrap_or_default().to_owned()
-}
-
-fn seconds(value: &Value) -> String {
-    value.as_f64().map_or_else(|| "?".to_owned(), |seconds| format!("{seconds:.2} s"))
+fn seconds(seconds: Option<f64>) -> String {
+    seconds.map_or_else(|| "?".to_owned(), |seconds| format!("{seconds:.2} s"))
 }

@@ -7,7 +7,7 @@ mod open;
 mod remaining;
 mod standing;
 
-pub use history::history;
+pub use history::{NodeSeconds, PastRun, PastStatement, history};
 pub use human::{Line, answer, show, words};
 pub(crate) use human::{compared, copied, headline, matters, next_step, one_line};
 pub use ndjson::ndjson;

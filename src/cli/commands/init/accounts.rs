@@ -1,6 +1,5 @@
 //! `--create-accounts`: the two accounts, and the option files with which they log in.
 
-use std::io::Read;
 use std::path::Path;
 
 use secrecy::{ExposeSecret, SecretString};
@@ -133,10 +132,9 @@ fn kept_password(path: &Path) -> Result<SecretString, Failure> {
 /// A password that the plugins for simple and for cracked passwords take.
 fn password() -> Result<SecretString, Failure> {
     let mut bytes = [0; 16];
-    std::fs::File::open("/dev/urandom").and_then(|mut source| source.read_exact(&mut bytes)).map_err(|error| {
-        Failure::unobservable(format!("/dev/urandom cannot be read: {error}. Nothing was changed."))
-    })?;
-    Ok(format!("Sc-{}", bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>()).into())
+    getrandom::getrandom(&mut bytes)
+        .map_err(|error| Failure::unobservable(format!("No password can be drawn: {error}. Nothing was changed.")))?;
+    Ok(format!("Sc-{}", hex::encode(bytes)).into())
 }
 
 /// Writes an option file that only its owner may read, and gives its name. One of the same user gets the new password.

@@ -17,7 +17,7 @@ pub(super) fn digest(title: &str, arguments: &[OsString]) -> String {
     let words =
         std::iter::once("--".to_owned()).chain(arguments.iter().map(|word| word.to_string_lossy().into_owned()));
     let (_, tail) = of(&Vec::from_iter(words), &Passwords { variables: &[], may_be: &|_| true });
-    Sha256::digest(format!("{title}{tail}")).iter().take(8).map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(&Sha256::digest(format!("{title}{tail}"))[..8])
 }
 
 /// What is known of the passwords in a command line.

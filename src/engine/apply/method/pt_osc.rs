@@ -27,7 +27,7 @@ use crate::server_error;
 use crate::sql::without_secrets;
 
 /// The interval for polling the sessions and leftovers of pt-osc.
-const LOOK: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// pt-osc pauses when `Threads_running` exceeds this, or twice its value at the start if that is more.
 const BUSY_THREADS: u64 = 25;
 /// The most rows of a chunk where the server limits write sets: the default of the tool.
@@ -229,7 +229,7 @@ async fn run_tool(
     cx.report(Event::DdlStarted { node: name.clone(), statement, direction: Direction::Forward, sql, copy: true });
     let started = Instant::now();
     let mut registered = false;
-    let mut look = Instant::now() + LOOK;
+    let mut look = Instant::now() + POLL_INTERVAL;
     loop {
         tokio::select! {
             biased;
@@ -251,7 +251,7 @@ async fn run_tool(
                 Some(Output::Line(_)) => {}
             },
             () = sleep_until(look), if !registered => {
-                look = Instant::now() + LOOK;
+                look = Instant::now() + POLL_INTERVAL;
                 let observer = cx.observer(node).await?;
                 // Both sessions of the tool are open, so its credentials can be erased.
                 if traces(observer, names).await?.sessions.len() >= 2 {
@@ -367,7 +367,7 @@ async fn try_tidy(cx: &mut Context<'_>, names: &Names) -> Result<Result<(), Faul
         if Instant::now() > deadline {
             return Err(ClusterError::Unsupported("it is still there on some node.".to_owned()));
         }
-        sleep(LOOK).await;
+        sleep(POLL_INTERVAL).await;
     }
     Ok(Ok(()))
 }
@@ -424,7 +424,7 @@ async fn end_sessions(cx: &mut Context<'_>, names: &Names) -> Result<Vec<Traces>
                 }
             }
         }
-        sleep(LOOK).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 

@@ -17,7 +17,7 @@ use crate::plan::{Execution, GUARD_PREFIX, PlannedStatement, RowWork, ShadowColu
 use crate::run::{Answer, Direction, Fault, FaultKind};
 
 /// The interval for polling the process list for statements on the hidden column.
-const LOOK: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How often the backfill or the cleanup is repeated while it still finds work, before the run fails.
 const ROUNDS: usize = 5;
 
@@ -226,7 +226,7 @@ pub(super) async fn outlive_statements(nodes: &mut Nodes, name: &str) -> Result<
         "SELECT 1 FROM information_schema.processlist WHERE LOCATE(?, info) > 0 AND id <> CONNECTION_ID() LIMIT 1";
     for node in 0..nodes.len() {
         while !nodes.observer(node).await?.query_with(RUNNING, (name,)).await?.is_empty() {
-            sleep(LOOK).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
     Ok(())

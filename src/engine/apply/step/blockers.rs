@@ -19,7 +19,7 @@ use crate::run::{Answer, Fault, FaultKind};
 use crate::server_error;
 
 /// The interval for polling for blockers.
-const LOOK: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 const LOCKS: &str = "SELECT l.THREAD_ID, l.LOCK_MODE, l.LOCK_TYPE, l.TABLE_SCHEMA, l.TABLE_NAME, p.USER, p.COMMAND FROM \
     information_schema.METADATA_LOCK_INFO l LEFT JOIN information_schema.PROCESSLIST p ON p.ID = l.THREAD_ID WHERE l.THREAD_ID <> \
@@ -80,7 +80,7 @@ async fn find_blockers(session: &mut Session, objects: &Objects) -> Result<Block
         let (mode, kind): (String, String) = (row.get("LOCK_MODE")?, row.get("LOCK_TYPE")?);
         let schema = row.get::<Option<String>>("TABLE_SCHEMA")?.unwrap_or_default();
         let table = row.get::<Option<String>>("TABLE_NAME")?.unwrap_or_default();
-        let global = kind.contains("lobal") || kind.contains("ackup") || kind.contains("BACKUP");
+        let global = ["global", "backup"].iter().any(|word| kind.to_lowercase().contains(word));
         let backup =
             mode.contains("BACKUP") && !mode.contains("DML") && !mode.contains("DDL") || mode.contains("FTWRL");
         let ours = objects.tables.iter().any(|one| one.database == schema && one.table == table);
@@ -214,6 +214,6 @@ pub(crate) async fn wait_until_clear(cx: &mut Context<'_>) -> Answer {
             reported = true;
             cx.report(Event::Waiting { text: format!("Before the statement is sent: {who}.") });
         }
-        sleep(LOOK).await;
+        sleep(POLL_INTERVAL).await;
     }
 }

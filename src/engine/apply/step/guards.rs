@@ -14,7 +14,7 @@ use crate::plan::{GUARD_PREFIX, GuardObject, TableGuards};
 use crate::run::{Answer, Direction, Fault, FaultKind, State};
 
 /// The interval for polling transactions that began before the guards existed.
-const LOOK: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Triggers keep the `sql_mode` of their creation. With the modes removed here, DATE() and CAST() return NULL for a date without
 /// a day, which the column may hold (seen on 10.11.19).
@@ -189,7 +189,7 @@ async fn outlive_transactions(cx: &mut Context<'_>) -> Result<(), Answer> {
                 return Err(Answer::Failed(Fault::new(FaultKind::Refused, text)));
             }
             cx.run.reporter.waiting("Transactions that began before the triggers were there may end first.");
-            sleep(LOOK).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
     Ok(())

@@ -15,7 +15,7 @@ use crate::plan::facts::{TableName, seen_nodes};
 use crate::run::{Answer, Direction, Fault, FaultKind};
 
 /// The pause before a failed preflight is repeated.
-const AGAIN: Duration = Duration::from_millis(500);
+const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 /// Runs the row checks that planning deferred because earlier statements change the rows.
 pub(crate) async fn late_checks(cx: &Context<'_>) -> Result<(), Answer> {
@@ -104,7 +104,7 @@ async fn spared(cx: &mut Context<'_>, node: usize, started: Instant) -> Answer {
             cx.report(Event::Waiting { text: format!("Before node {name} is taken out of service: {text}") });
             reported = text;
         }
-        sleep(AGAIN).await;
+        sleep(RETRY_PAUSE).await;
     }
 }
 

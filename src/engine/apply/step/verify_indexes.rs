@@ -28,7 +28,7 @@ fn rolled_indexes(plan: &Plan) -> BTreeMap<&TableName, Vec<Vec<String>>> {
     tables
 }
 
-/// Updates `ending` if an index is corrupt, or could not be read.
+/// Reads each index that has rolled against its table. The run does not end as plainly done if one is corrupt or unreadable.
 pub(crate) async fn before_done(cx: &mut Context<'_>, ending: &mut Ending, signals: &mut Signals) {
     let tables = rolled_indexes(cx.plan);
     if ending.outcome != Outcome::Done || tables.is_empty() {

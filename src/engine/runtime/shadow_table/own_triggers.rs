@@ -12,7 +12,7 @@ use crate::sql::{Dialect, Token, tokens};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct OwnTrigger {
     pub(crate) name: String,
-    /// Such as `AFTER UPDATE`.
+    /// When the trigger fires, such as `AFTER UPDATE`.
     pub(crate) moment: String,
 }
 

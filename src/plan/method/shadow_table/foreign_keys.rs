@@ -26,7 +26,7 @@ pub struct Link {
 /// add it again under the same name, so each stage has a name of its own.
 #[derive(Clone, Copy, Debug)]
 pub enum KeyStage {
-    /// On the shadow table, from its creation.
+    /// The shadow table's own key, while its rows are copied.
     Backfill = 1,
     /// Pointing at a shadow table, from just before the swap.
     Swap = 2,

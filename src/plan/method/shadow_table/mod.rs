@@ -138,7 +138,7 @@ fn shadow_name(table: &TableName, tag: &str, ending: &str) -> TableName {
 
 /// Eight hexadecimal digits that stand for a text in the name of a temporary object.
 fn short_digest(text: &str) -> String {
-    Sha256::digest(text).iter().take(4).map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(&Sha256::digest(text)[..4])
 }
 
 /// All that neighbouring statements do to one table.

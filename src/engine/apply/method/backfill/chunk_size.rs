@@ -27,7 +27,7 @@ const LEAST: u64 = 50;
 const LEAST_OF_SLOW: u64 = 1_000;
 /// After this many size adjustments, small chunks are tried again: the disk may have been slow only for a moment.
 const TRY_AGAIN: u32 = 50;
-const MOST: u64 = 20_000;
+const MAX_ROWS: u64 = 20_000;
 
 /// The pause after a chunk that took `time`, in which clients have the cluster to themselves.
 pub(crate) fn rest(time: Duration) -> Duration {
@@ -58,7 +58,7 @@ impl ChunkSize {
             part: PART,
             longest_rest: REST,
             least: LEAST,
-            most: MOST,
+            most: MAX_ROWS,
             since: 0,
             times: Vec::new(),
             larger: None,
@@ -87,7 +87,7 @@ impl ChunkSize {
     pub(crate) fn took(&mut self, time: Duration) -> Duration {
         // Five long chunks take their time, so one very fast chunk is enough to double the size.
         if self.part > PART && time * 2 < self.part {
-            self.size = (self.size * 2).min(MOST);
+            self.size = (self.size * 2).min(MAX_ROWS);
             self.times.clear();
             return rest(time).min(self.longest_rest);
         }
@@ -121,7 +121,7 @@ impl ChunkSize {
         } else {
             self.size += self.size / 4;
         }
-        self.size = self.size.clamp(self.least, MOST);
+        self.size = self.size.clamp(self.least, MAX_ROWS);
         self.larger = self.larger.filter(|(size, _)| self.size * 2 <= *size);
     }
 
@@ -159,7 +159,7 @@ mod tests {
     fn parts_take_as_long_as_they_may() {
         let size = settles(|rows| 1_000 + rows * 10);
         assert!((200..=500).contains(&size), "{size}");
-        assert_eq!(settles(|_| 1_000), MOST);
+        assert_eq!(settles(|_| 1_000), MAX_ROWS);
         assert_eq!(settles(|rows| 1_000 + rows * 1_000), LEAST);
     }
 

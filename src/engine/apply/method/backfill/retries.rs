@@ -9,7 +9,7 @@ use crate::cluster::ClusterError;
 use crate::server_error;
 
 /// How often a transaction is repeated.
-const MOST: u32 = 20;
+const MAX_RETRIES: u32 = 20;
 /// The mean wait grows by this with each repetition.
 const STEP: Duration = Duration::from_millis(10);
 
@@ -36,7 +36,7 @@ impl Retries {
     }
 
     pub(super) fn are_left(&self) -> bool {
-        self.0 < MOST
+        self.0 < MAX_RETRIES
     }
 
     /// Counts a repetition and waits before it. The wait has jitter: a client with a fixed rhythm would win each time.

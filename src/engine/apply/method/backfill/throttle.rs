@@ -13,7 +13,7 @@ const QUEUE: u64 = 20;
 /// pages: for 60 to 230 ms, seen on 10.11.19 with 128 MB and an UPDATE of a million rows.
 const FULL: u64 = 97;
 /// How often the fill level of the redo log is checked.
-const LOOK: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// The longest wait for one node's apply queue.
 const LONGEST_WAIT: Duration = Duration::from_secs(5);
 
@@ -30,21 +30,21 @@ pub(super) async fn thread_limit(nodes: &mut Nodes) -> Result<u64, ClusterError>
     Ok(limit)
 }
 
-/// Waits, every [`LOOK`], for nodes that have more running threads than `limit`.
+/// Waits, every [`POLL_INTERVAL`], for nodes that have more running threads than `limit`.
 pub(super) async fn wait_for_threads(nodes: &mut Nodes, looked: Instant, limit: u64) {
     let is_busy = |running: &[u64]| running.first().is_some_and(|running| *running > limit);
     let wait = async |_: usize, observer: &mut Session| {
         wait_while(observer, "Threads_running", is_busy, LONGEST_WAIT).await;
         Ok(())
     };
-    if looked.elapsed() > LOOK {
+    if looked.elapsed() > POLL_INTERVAL {
         nodes.on_all(wait).await;
     }
 }
 
-/// Throttles between chunks: waits for long apply queues on other nodes and, every [`LOOK`], for nearly full redo logs.
+/// Throttles between chunks: waits for long apply queues on other nodes and, every [`POLL_INTERVAL`], for nearly full redo logs.
 pub(super) async fn wait_for_room(nodes: &mut Nodes, looked: &mut Instant) {
-    let (writer, looks_at_log) = (nodes.writer, looked.elapsed() > LOOK);
+    let (writer, looks_at_log) = (nodes.writer, looked.elapsed() > POLL_INTERVAL);
     let waits = |queue: &[u64]| queue.first().is_some_and(|queue| *queue > QUEUE);
     // The counters are the checkpoint age and its maximum.
     let is_full = |log: &[u64]| matches!(log, [age, most, ..] if age * 100 > most * FULL);
@@ -54,7 +54,7 @@ pub(super) async fn wait_for_room(nodes: &mut Nodes, looked: &mut Instant) {
         }
         if looks_at_log {
             // Under load the redo log stays nearly full, so wait only briefly.
-            wait_while(observer, "Innodb_checkpoint%", is_full, LOOK / 2).await;
+            wait_while(observer, "Innodb_checkpoint%", is_full, POLL_INTERVAL / 2).await;
         }
         Ok(())
     };

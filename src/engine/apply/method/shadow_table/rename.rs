@@ -40,7 +40,7 @@ async fn connected(session: &mut Session, mut all: BTreeSet<TableName>) -> Resul
 
 struct Trigger {
     table: TableName,
-    /// In lower case.
+    /// The trigger's body, in lower case.
     body: String,
     /// The body has the name of a routine or a view, behind which any table may stand.
     is_indirect: bool,
