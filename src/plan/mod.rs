@@ -3,6 +3,7 @@
 pub mod accounts;
 mod analyze;
 mod backfill;
+mod batches;
 mod build;
 pub mod check;
 mod estimate;
@@ -45,6 +46,7 @@ pub(crate) use analyze::wsrep_mode::against_wsrep_mode;
 pub(crate) use backfill::DELETES_ROWS;
 pub use backfill::WantedWatch;
 pub(crate) use backfill::{COPIED_MEANWHILE, LOCK_RELEASED, WRITES_FENCED, WRITTEN_KEYS, locked_tables};
+pub(crate) use batches::{Batch, batch_lengths};
 pub use build::build;
 pub(crate) use build::{ID_STEPS, LARGE_WRITE_SET, ROWS_UNCHECKED, whole_up_to};
 pub(crate) use check::{NO_BALANCER, NOT_IN_BINLOG};

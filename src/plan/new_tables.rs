@@ -72,11 +72,7 @@ impl NewTables {
 
     /// Whether a statement touches only new InnoDB tables, and could not be applied twice.
     fn is_harmless(&self, tree: &Statement, sql: &str, database: Option<&str>) -> bool {
-        let is_listed = match &tree.body {
-            Body::CreateTable(create) => !(create.or_replace || create.if_not_exists) && create.source.is_none(),
-            Body::AlterTable(alter) => !alter.ignore && alter.operations().all(only_adds_or_redefines),
-            _ => tree.kind == Kind::CreateIndex,
-        };
+        let is_listed = only_creates_or_adds(tree);
         let mut catalog = self.catalog.clone();
         let once = catalog.apply(tree, sql, database);
         let Some(table) = once.after.filter(|table| is_listed && once.problems.is_empty() && table.is_sure()) else {
@@ -94,6 +90,15 @@ impl NewTables {
         let is_repeatable =
             !twice.problems.is_empty() || twice.after.is_some_and(|again| again.same_definition(&table));
         table.is_innodb() && has_new_parents && is_repeatable
+    }
+}
+
+/// Whether a statement creates an empty table, or removes nothing from its table.
+pub(super) fn only_creates_or_adds(tree: &Statement) -> bool {
+    match &tree.body {
+        Body::CreateTable(create) => !(create.or_replace || create.if_not_exists) && create.source.is_none(),
+        Body::AlterTable(alter) => !alter.ignore && alter.operations().all(only_adds_or_redefines),
+        _ => tree.kind == Kind::CreateIndex,
     }
 }
 

@@ -52,6 +52,10 @@ pub enum Action {
     /// Sends the statement or its inverse in TOI. An inverse that needs more than index work is refused
     /// ([`FaultKind::Refused`](super::FaultKind::Refused)) and changes nothing.
     Toi { direction: Direction },
+    /// Sends the TOI statements of this pass and the next ones as a batch. It may end early.
+    SendBatch { passes: usize },
+    /// Finds out how many passes of a batch have run. Changes nothing.
+    CountBatch { passes: usize },
     /// Fills the copy (a pt-osc table or shadow columns), and checks that it is complete and in sync.
     Copy,
     /// Swaps the table and its copy on the whole cluster, in one statement.
@@ -87,6 +91,7 @@ impl Action {
                 | Self::Compare { .. }
                 | Self::Settle { .. }
                 | Self::Clear
+                | Self::CountBatch { .. }
         )
     }
 
@@ -150,6 +155,8 @@ impl Action {
             Self::Settle { .. } => "settle",
             Self::Clear => "clear",
             Self::Toi { .. } => "toi",
+            Self::SendBatch { .. } => "batch",
+            Self::CountBatch { .. } => "count_batch",
             Self::Copy => "copy",
             Self::Swap => "swap",
             Self::ChangeRows => "change_rows",
@@ -222,6 +229,8 @@ pub enum Answer {
     /// The fingerprint that [`Action::Compare`] read.
     Fingerprint(String),
     Begun(Begun),
+    /// Every node holds so many passes of the batch, and none of the others has run.
+    PassesDone(usize),
     /// The action failed, and did not take effect.
     Failed(super::Fault),
     /// It is unknown whether the action took effect.

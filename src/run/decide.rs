@@ -23,6 +23,9 @@ pub(super) fn next(plan: &RunPlan, state: &State) -> Next {
     if state.now.stuck || (state.goal == Goal::Stop && !state.touched) {
         return Next::End;
     }
+    if let Some(passes) = state.batch {
+        return Next::Do(paused(state).unwrap_or(Action::CountBatch { passes }));
+    }
     let away = state.away();
     // Hand clients back to the writer without a survey first: until that is done, two nodes take writes.
     let writer_is_back = state.now.surveyed || plan.writer.is_some() && state.now.settling == plan.writer;
@@ -36,10 +39,7 @@ pub(super) fn next(plan: &RunPlan, state: &State) -> Next {
         return Next::Do(Action::Settle { node });
     }
     if !state.now.surveyed {
-        return Next::Do(match &state.now.pause {
-            Some(why) => Action::Pause { millis: PAUSE_MILLIS, why: why.clone() },
-            None => Action::Survey,
-        });
+        return Next::Do(paused(state).unwrap_or(Action::Survey));
     }
     let mut method = state.method;
     let steps = method.steps();
@@ -52,6 +52,11 @@ pub(super) fn next(plan: &RunPlan, state: &State) -> Next {
         None if state.goal == Goal::Forward && wanting.is_none() => Next::Turn,
         None => Next::End,
     }
+}
+
+/// The pause that is due before the nodes are read again.
+fn paused(state: &State) -> Option<Action> {
+    state.now.pause.clone().map(|why| Action::Pause { millis: PAUSE_MILLIS, why })
 }
 
 /// The checkpoint, if any, at which the run may wait indefinitely before `action`. Repairs have none: returning a node to
@@ -72,7 +77,9 @@ fn checkpoint(state: &State, pass: &RunPass, action: &Action) -> Option<Before> 
         (MethodState::Copy(_), Action::Clear | Action::Swap) if state.method.copy() == Extent::Whole => {
             Some(Before::Swap)
         }
-        (_, Action::Clear | Action::Toi { .. } | Action::Copy | Action::ChangeRows) if begins => {
+        (_, Action::Clear | Action::Toi { .. } | Action::SendBatch { .. } | Action::Copy | Action::ChangeRows)
+            if begins =>
+        {
             Some(Before::Statement)
         }
         _ => None,

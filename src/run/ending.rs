@@ -99,7 +99,8 @@ fn outcome(plan: &RunPlan, state: &State) -> Outcome {
         && !state.method.window().is_there()
         && !state.method.guards().is_there()
         && !state.method.copy().is_there()
-        && state.flight.is_none();
+        && state.flight.is_none()
+        && state.batch.is_none();
     let complete = match plan.passes.get(state.pass) {
         None => true,
         // The last survey must have covered every node, and found no reason to stop.

@@ -1,5 +1,7 @@
 //! The state machine of a run: from a state and an input to a new state and effects.
 
+use std::time::Duration;
+
 use super::decide::{Next, next};
 use super::ending::ending;
 use super::method_state::MethodState;
@@ -123,8 +125,14 @@ impl Machine {
     /// Whether `action` has repeated too often without progress; if so, stops the run. Waits are limited by `patience` instead.
     fn goes_round(&mut self, action: &Action) -> bool {
         let state = &mut self.state;
-        let waits =
-            matches!(action, Action::Survey | Action::Pause { .. } | Action::Checkpoint(_) | Action::Kill { .. });
+        let waits = matches!(
+            action,
+            Action::Survey
+                | Action::Pause { .. }
+                | Action::Checkpoint(_)
+                | Action::Kill { .. }
+                | Action::CountBatch { .. }
+        );
         if waits || state.repeats((action.name(), action.node())) <= REPEATS {
             return false;
         }
@@ -161,6 +169,7 @@ impl Machine {
                 state.flight = Some(Flight { node: *node, statement: *statement, direction: *direction });
             }
             Action::Toi { .. } => state.now.cleared = false,
+            Action::SendBatch { passes } => state.batch = Some(*passes),
             _ => {}
         }
     }
@@ -170,6 +179,18 @@ impl Machine {
         match (action, answer) {
             (_, Answer::Unsure(_)) if matches!(action, Action::Admit { .. } | Action::CloseWindow) => {
                 self.stick(format!("It is unknown whether the step `{}` took effect.", action.name()));
+            }
+            (Action::SendBatch { .. } | Action::CountBatch { .. }, Answer::PassesDone(passes)) => {
+                (state.pass, state.batch, state.now.waited) = (state.pass + passes, None, 0);
+                state.now.unbatched = Some(state.pass).filter(|_| passes == 0);
+                state.enter(&self.plan);
+            }
+            (Action::SendBatch { .. } | Action::CountBatch { .. }, Answer::Unsure(why)) => {
+                if Duration::from_millis(state.now.waited) <= self.plan.patience {
+                    state.now.pause = Some(why);
+                } else {
+                    self.stick(why);
+                }
             }
             // Any other action with an unknown outcome is settled by a survey.
             (_, Answer::Unsure(_)) => {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::ddl::Verdict;
-use crate::plan::{Method, Plan, PlannedStatement};
+use crate::plan::{Method, Plan, PlannedStatement, batch_lengths};
 
 /// A statement as the machine sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,6 +37,8 @@ pub struct RunPass {
     pub guards: bool,
     /// Some guard triggers are local: they can be created only on a node that has already changed.
     pub needs_local_guards: bool,
+    /// The number of passes in the batch that begins with this one, or 0.
+    pub batch: usize,
 }
 
 /// The machine's view of a plan: no text of statements, no names.
@@ -63,11 +65,13 @@ impl RunPlan {
         let passes = plan
             .passes
             .iter()
+            .zip(batch_lengths(plan))
             .enumerate()
-            .map(|(number, pass)| {
+            .map(|(number, (pass, batch))| {
                 let statements = plan.statements_of(number);
                 RunPass {
                     method: pass.method,
+                    batch,
                     statements: statements
                         .iter()
                         .map(|statement| RunStatement::of(statement, &plan.accepted))

@@ -30,8 +30,8 @@ pub struct Fields {
 
 impl<M> State<M> {
     fn with<N>(self, method: N) -> State<N> {
-        let Self { pass, goal, nodes, chain, flight, touched, fault, now, .. } = self;
-        State { pass, goal, nodes, chain, flight, method, touched, fault, now }
+        let Self { pass, goal, nodes, chain, flight, batch, touched, fault, now, .. } = self;
+        State { pass, goal, nodes, chain, flight, batch, method, touched, fault, now }
     }
 }
 
@@ -111,8 +111,14 @@ mod tests {
             (Method::PtOsc, "copy sent toi_unsure", MethodState::Copy(Copying { copy: Extent::Part, swap: unheard })),
             (Method::Rows, "sent", MethodState::Rows(Rows { begun: true, next: None })),
         ] {
-            let pass =
-                RunPass { method, statements: Vec::new(), window: false, guards: false, needs_local_guards: false };
+            let pass = RunPass {
+                method,
+                statements: Vec::new(),
+                window: false,
+                guards: false,
+                needs_local_guards: false,
+                batch: 0,
+            };
             let plan = RunPlan {
                 passes: vec![pass; 2],
                 nodes: Vec::new(),

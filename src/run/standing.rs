@@ -46,6 +46,7 @@ impl Standing {
             let is_committed = matches!(state.method, MethodState::Rows(rows) if Some(index) < rows.next);
             match pass.cmp(&state.pass) {
                 std::cmp::Ordering::Less => Holds::Yes,
+                _ if pass < state.pass + state.batch.unwrap_or(0) => Holds::Begun,
                 std::cmp::Ordering::Equal if is_committed => Holds::Yes,
                 std::cmp::Ordering::Equal if flies || is_on_its_way => Holds::Begun,
                 std::cmp::Ordering::Equal if state.nodes.get(node).is_some_and(|it| it.done > place) => Holds::Yes,

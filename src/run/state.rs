@@ -149,6 +149,9 @@ pub struct State<M = MethodState> {
     pub chain: Vec<Option<String>>,
     /// The RSU statement that was sent and is not yet known to have finished.
     pub flight: Option<Flight>,
+    /// So many passes, from this one on, were handed over as a batch, and it is not yet known how many have run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub batch: Option<usize>,
     /// What only the method of the pass needs.
     #[serde(flatten)]
     pub method: M,
@@ -178,6 +181,8 @@ pub struct Now {
     pub unsure: u32,
     /// No session holds the objects of the pass: a statement for all nodes would not wait.
     pub cleared: bool,
+    /// A batch has stopped before this pass, so its statement is sent by itself.
+    pub unbatched: Option<usize>,
     /// The node whose preflight has passed since the last drain.
     pub passed_preflight: Option<usize>,
     /// The node that has come back and has not settled.
@@ -211,6 +216,7 @@ impl State {
             nodes: vec![node; plan.nodes.len()],
             chain: Vec::new(),
             flight: None,
+            batch: None,
             method: MethodState::Toi(Toi::default()),
             touched: false,
             fault: None,
@@ -327,6 +333,6 @@ impl State {
     pub fn progress(&self) -> bool {
         // A statement that was sent to all nodes counts until a survey has shown its effect.
         let unseen = self.method.sent() && self.chain.get(1).is_some_and(Option::is_none);
-        self.pass > 0 || unseen || self.nodes.iter().any(|node| node.done > 0)
+        self.pass > 0 || unseen || self.batch.is_some() || self.nodes.iter().any(|node| node.done > 0)
     }
 }

@@ -69,6 +69,9 @@ impl State {
 
     /// How far the run has come, once its unfinished pass is rolled back. Committed rows are never rolled back.
     pub(crate) fn reached(&self) -> Reached {
+        if let Some(passes) = self.batch {
+            return Reached::WithinBatch { first: self.pass, passes };
+        }
         match self.method {
             MethodState::Rows(Rows { begun: true, .. }) => Reached::Within(self.pass),
             MethodState::Rows(Rows { next: Some(next), .. }) => Reached::Statement(next),

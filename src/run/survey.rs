@@ -262,6 +262,7 @@ mod tests {
             name: String::new(),
         };
         let pass = RunPass {
+            batch: 0,
             method: Method::Toi,
             statements: vec![statement],
             window: false,

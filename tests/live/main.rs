@@ -14,6 +14,7 @@ mod apply;
 mod arbitrator;
 mod as_written;
 mod balancer;
+mod batches;
 mod calibrate;
 mod chaos;
 mod checks;
@@ -133,6 +134,7 @@ fn areas() -> Vec<Trial> {
         verify_rows::tests(),
         wanted::tests(),
         ways_back::tests(),
+        batches::tests(),
         workload::tests(),
     ];
     areas.into_iter().flatten().collect()

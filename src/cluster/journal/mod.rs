@@ -43,6 +43,9 @@ const LAGGING: Duration = Duration::from_millis(50);
 const SETTINGS: &str = "SET SESSION sql_mode = 'STRICT_ALL_TABLES', wsrep_OSU_method = 'TOI', innodb_lock_wait_timeout = 5, \
     lock_wait_timeout = 5";
 
+/// The key under which the journal's sessions are pooled.
+const PURPOSE: &str = "journal";
+
 /// What is known of a run.
 #[derive(Clone, Debug, PartialEq)]
 pub struct RunRow {
@@ -210,20 +213,19 @@ impl Journal {
 
     /// A session, and whether the node has `read_only`. `None` where the node is not in service.
     async fn connect_to(&self, node: &Node) -> Result<Option<(Session, bool)>, ClusterError> {
-        let mut session = self.connector.session_with(node, &format!("; USE {OWN_DATABASE}")).await?;
-        let ready = session
-            .query(
-                "SELECT COUNT(*) = 2 FROM information_schema.GLOBAL_STATUS WHERE (VARIABLE_NAME = 'WSREP_READY' AND \
-                 VARIABLE_VALUE = 'ON') OR (VARIABLE_NAME = 'WSREP_LOCAL_STATE' AND VARIABLE_VALUE = '4')",
-            )
-            .await?
-            .scalar::<bool>()?;
-        if ready != Some(true) {
+        const STATE: &str = "SELECT COUNT(*) = 2, CONCAT(@@GLOBAL.read_only) NOT IN ('0', 'OFF') FROM information_schema.GLOBAL_STATUS \
+            WHERE (VARIABLE_NAME = 'WSREP_READY' AND VARIABLE_VALUE = 'ON') OR (VARIABLE_NAME = 'WSREP_LOCAL_STATE' AND VARIABLE_VALUE = '4')";
+        let mut session = match self.connector.kept_for(node, PURPOSE).await {
+            Some(session) => session,
+            None => self.connector.session_with(node, &format!("; USE {OWN_DATABASE}; {SETTINGS}")).await?,
+        };
+        let state = session.query(STATE).await?;
+        let state =
+            state.first().map(|row| Ok::<_, ClusterError>((row.get::<bool>(0)?, row.get::<bool>(1)?))).transpose()?;
+        let Some((true, read_only)) = state else {
             session.close().await;
             return Ok(None);
-        }
-        let sets = session.query_all(&format!("{SETTINGS}; SELECT CONCAT(@@GLOBAL.read_only) IN ('0', 'OFF')")).await?;
-        let read_only = sets.last().map(Rows::scalar::<bool>).transpose()?.flatten() == Some(false);
+        };
         if self.causal {
             // What was written through another node, the tables themselves included, may not be here yet.
             session.query_all("SET SESSION wsrep_sync_wait = 1; SELECT 1; SET SESSION wsrep_sync_wait = 0").await?;
@@ -598,7 +600,7 @@ impl Journal {
 
     pub async fn close(mut self) {
         if let Some(session) = self.session.take() {
-            session.close().await;
+            self.connector.keep_for(PURPOSE, session).await;
         }
     }
 }

@@ -105,8 +105,8 @@ async fn carry_out(
                         return asked;
                     }
                     if asked.is_empty() {
-                        if let Action::Begin { .. } = action {
-                            // `Begin` may be waiting for clients that connected while a balancer had lost the drain.
+                        if let Action::Begin { .. } | Action::SendBatch { .. } = action {
+                            // `Begin` may be waiting for clients that connected while a balancer had lost the drain. A batch ends early.
                             stop.ask();
                         }
                         continue;
@@ -150,9 +150,11 @@ fn verified(cx: &mut Context<'_>, state: &State, action: &Action, before: usize)
     if state.pass > before {
         // The pass has advanced, so the survey found all its statements applied on every node.
         let nodes = cx.plan.nodes.clone();
-        let Some(pass) = cx.plan.passes.get(before).filter(|pass| pass.method != Method::Rows) else { return };
-        let statements = pass.statements.len();
-        cx.report(Event::Verified { nodes, statements });
+        let passes = cx.plan.passes[before..state.pass].iter().filter(|pass| pass.method != Method::Rows);
+        let statements = passes.map(|pass| pass.statements.len()).sum();
+        if statements > 0 {
+            cx.report(Event::Verified { nodes, statements });
+        }
     } else if let Action::Compare { node } = action
         && state.nodes[*node].compared
     {

@@ -8,7 +8,7 @@ use tokio::time::sleep;
 use super::context::{Context, answer};
 use super::method::rsu::Rsu;
 use super::method::shadow_table::keep_old::end_kept_swaps;
-use super::method::{backfill, copy, toi, without_default};
+use super::method::{backfill, batch, copy, toi, without_default};
 use super::session;
 use super::step::survey::{self, Surveyor};
 use super::step::turn::{self, Turns};
@@ -92,6 +92,8 @@ impl<'a> Executor<'a> {
                     write_watch::lower(cx).await;
                     answer
                 }
+                Action::SendBatch { passes } => batch::send(cx, passes, stop).await,
+                Action::CountBatch { passes } => batch::count(cx, passes).await,
                 Action::Copy => copy::fill(cx).await,
                 Action::Swap => copy::swap(cx).await,
                 Action::Tidy => copy::tidy(cx).await,

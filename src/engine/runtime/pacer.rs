@@ -84,6 +84,11 @@ impl Pacer {
         Self::new(Pacing { window: pacing.window.filter(|_| !ignore_window), ..pacing })
     }
 
+    /// Whether a window or a hold may keep any single statement waiting.
+    pub(crate) fn has_schedule(&self) -> bool {
+        self.pacing.window.is_some() || !self.pacing.hold_before.is_empty()
+    }
+
     /// Whether the run would have to wait or stop before this step, according to the requests read last.
     pub(crate) fn is_shut(&mut self, run: &ActiveRun<'_>, step: &Step) -> bool {
         self.gate.look(step, &run.writer.requests(), Timestamp::now()).is_some()

@@ -15,6 +15,8 @@ pub(crate) enum Reached {
     Before(usize),
     /// The passes before this one are complete, and this one may be partly applied.
     Within(usize),
+    /// The passes before `first` are complete, and any of the `passes` of its batch may have run.
+    WithinBatch { first: usize, passes: usize },
     /// The statements before the one with this number are complete, and no other has left a change.
     Statement(usize),
 }
@@ -28,6 +30,7 @@ pub(crate) fn records(plan: &Plan, reached: Reached) -> Vec<PlannedFile> {
         Reached::End => return plan.files.all.clone(),
         Reached::Before(pass) => (last_before(pass), last_before(pass)),
         Reached::Within(pass) => (last_before(pass), last_before(pass + 1)),
+        Reached::WithinBatch { first, passes } => (last_before(first), last_before(first + passes)),
         Reached::Statement(next) => (next - 1, next - 1),
     };
     let mut statements: HashMap<(&str, Option<&str>), Vec<&PlannedStatement>> = HashMap::new();

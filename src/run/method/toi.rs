@@ -14,7 +14,12 @@ impl Steps for Toi {
             Goal::Back if state.all_hold(1) && !self.expensive => Direction::Back,
             _ => return take_next_node(state, pass),
         };
-        Some(once_cleared(state, Action::Toi { direction }))
+        let is_batch = pass.batch > 0 && direction == Direction::Forward && self.sent.is_none();
+        let action = match is_batch && state.now.unbatched != Some(state.pass) {
+            true => Action::SendBatch { passes: pass.batch },
+            false => Action::Toi { direction },
+        };
+        Some(once_cleared(state, action))
     }
 
     fn intend(&mut self, action: &Action) {

@@ -503,6 +503,18 @@ impl Cluster {
                 (self.copying, self.old) = (false, false);
                 Answer::Done
             }
+            Action::SendBatch { .. } | Action::CountBatch { .. } if self.nodes.iter().any(|node| node.away > 0) => {
+                self.later();
+                Answer::Unsure("a node does not answer".into())
+            }
+            Action::SendBatch { passes } => {
+                assert_eq!(self.equal(), Some(base), "no statement is sent twice");
+                let fits = (base..base + passes).take_while(|number| self.bad.is_none_or(|(_, bad)| bad != *number));
+                let sent = fits.count() / if refuses || cancelled { 2 } else { 1 };
+                self.nodes.iter_mut().for_each(|node| node.schema += sent);
+                Answer::PassesDone(sent)
+            }
+            Action::CountBatch { .. } => Answer::PassesDone(self.nodes[0].schema - base),
             Action::Toi { direction: Direction::Back } if self.expensive => {
                 Answer::Failed(Fault::new(FaultKind::Refused, "it would copy the table"))
             }
@@ -627,6 +639,7 @@ fn plan(shape: &[(Method, usize, bool)], invertible: bool) -> RunPlan {
     let passes = shape
         .iter()
         .map(|(method, statements, window)| RunPass {
+            batch: 0,
             method: *method,
             statements: (0..*statements)
                 .map(|_| {

@@ -42,6 +42,27 @@ proptest! {
         prop_assert!(cluster.nodes.iter().all(|node| node.conversions.is_empty() && !node.guarded && !node.has_local_guards));
     }
 
+    /// A batch that is killed, stopped or cut short anywhere: the journal never claims more or less than has run, and `resume` ends it.
+    #[test]
+    fn a_batch_is_counted_and_completed(length in 2usize..6, mishaps in proptest::collection::vec(luck(), 0..12)) {
+        let shape = vec![(Method::Toi, 1, false); length + 1];
+        let (mut plan, mut cluster) = (plan(&shape, true), cluster_of(&shape));
+        plan.passes[0].batch = length;
+        let mut journal = State::fresh(&plan);
+        let mut machine = Machine::new(plan.clone(), journal.clone());
+        let exit = process(&mut machine, &mut cluster, &mut mishaps.into_iter(), &mut journal);
+        for result in journal.results(&plan) {
+            let has_run = result.index <= cluster.nodes[0].schema;
+            prop_assert_ne!(result.state, if has_run { StatementState::NotRun } else { StatementState::Applied });
+        }
+        if !matches!(exit, Exit::Ended(end) if end.outcome == Outcome::Done) {
+            let mut machine = Machine::new(plan.clone(), journal.clone().taken_over(Goal::Forward));
+            let ending = end_of(process(&mut machine, &mut cluster, &mut std::iter::empty(), &mut journal));
+            prop_assert_eq!(ending.outcome, Outcome::Done, "{:?}", ending);
+        }
+        prop_assert_eq!(cluster.equal(), Some(length + 1));
+    }
+
     /// Somebody else changes the table on all nodes in the middle of a roll: it goes on, or is resumed.
     #[test]
     fn strangers_are_survived(statements in 1usize..4, mishaps in proptest::collection::vec(luck_with_strangers(), 0..60)) {

@@ -26,6 +26,7 @@ const QUICK: &[&str] = &[
     "apply::several_statements_in_one_roll",
     "apply::toi_*",
     "balancer::who_comes_to_an_empty_node_is_seen",
+    "batches::a_f*",
     "checks::of_what_a_saved_plan_rests_on",
     "checks::of_what_the_account_may_do",
     "compat::verdicts_fit_the_recorded_outcomes",

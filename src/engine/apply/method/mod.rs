@@ -1,6 +1,7 @@
 //! One driver for each method: the work that it does on the nodes. The order of the steps is decided in `run/method`.
 
 pub(super) mod backfill;
+pub(super) mod batch;
 pub(super) mod copy;
 pub(super) mod pt_osc;
 pub(super) mod rsu;

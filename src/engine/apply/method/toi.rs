@@ -11,6 +11,7 @@ use crate::engine::apply::step::triggers;
 use crate::engine::apply::tool_request::ClientSession;
 use crate::engine::runtime::node_state::{changes_or, provider};
 use crate::event::Event;
+use crate::plan::PlannedStatement;
 use crate::run::{Answer, Direction, Fault, FaultKind};
 use crate::server_error;
 use crate::sql::without_secrets;
@@ -76,6 +77,28 @@ pub(crate) async fn run(cx: &mut Context<'_>, direction: Direction) -> Answer {
         }
         answer => answer,
     }
+}
+
+/// Sends a statement of a batch, and does not wait for the other nodes. The session stays set up from one statement to the next,
+/// unless the migration has a SET or a USE between them.
+pub(super) async fn send_in_batch(cx: &mut Context<'_>, statement: &PlannedStatement, is_first: bool) -> Answer {
+    let is_set_up = |open: &mut MigrationSession| {
+        let follows = open.done + 1 == statement.index && statement.source.steps.is_empty();
+        !is_first && follows && open.database == statement.source.database
+    };
+    let sender = match cx.session.open.take_if(is_set_up) {
+        Some(open) => Ok(Sender::Migration(MigrationSession { done: statement.index, ..open })),
+        None => of_migration(cx).await,
+    };
+    let (started, outcome) = match execute(cx, statement.index, statement.execute.clone(), sender, true).await {
+        Ok(executed) => executed,
+        Err(answer) => return answer,
+    };
+    if let Some(open) = &mut cx.session.open {
+        // No statement of a batch drops the default database.
+        open.database.clone_from(&statement.source.database);
+    }
+    triggers::ended_everywhere(cx, statement.index, started, outcome, true)
 }
 
 /// Sends SQL in TOI, and waits until every node has finished it. `before` is run first in the same session.
@@ -151,10 +174,27 @@ async fn deliver(
     sender: Result<Sender, ClusterError>,
     reported: bool,
 ) -> Answer {
-    let sender = match sender {
-        Ok(sender) => sender,
-        Err(error) => return Answer::Failed(error.into()),
+    let (started, outcome) = match execute(cx, statement, sql, sender, reported).await {
+        Ok(executed) => executed,
+        Err(answer) => return answer,
     };
+    // Other nodes may still be applying it, and cannot be compared before. The server's answer stands even if they are
+    // unreachable.
+    if let Err(why) = wait_for_all_nodes(cx, statement, started.elapsed()).await {
+        cx.hint(format!("It is unknown whether every node has finished statement {statement}: {why}"));
+    }
+    triggers::ended_everywhere(cx, statement, started, outcome, reported)
+}
+
+/// Executes a TOI statement, and returns when it was sent and what its node has answered. `Err` means that there is no such answer.
+async fn execute(
+    cx: &mut Context<'_>,
+    statement: usize,
+    sql: String,
+    sender: Result<Sender, ClusterError>,
+    reported: bool,
+) -> Result<(Instant, Result<(), ClusterError>), Answer> {
+    let sender = sender.map_err(|error| Answer::Failed(error.into()))?;
     let node = sender.node().to_owned();
     if reported {
         cx.report(Event::ToiSent { node, statement, sql: without_secrets(&sql).into_owned() });
@@ -181,20 +221,14 @@ async fn deliver(
                         cx.name(cx.nodes.writer),
                         OUT_OF_SERVICE.as_secs(),
                     );
-                    return Answer::Unsure(text);
+                    return Err(Answer::Unsure(text));
                 }
             }
         }
     };
-    // Other nodes may still be applying it, and cannot be compared before. The server's answer stands even if they are
-    // unreachable.
-    if let Err(why) = wait_for_all_nodes(cx, statement, started.elapsed()).await {
-        cx.hint(format!("It is unknown whether every node has finished statement {statement}: {why}"));
-    }
     let outcome =
         outcome.unwrap_or_else(|error| Err(ClusterError::Interrupted { node: String::new(), why: error.to_string() }));
-    let outcome = outcome.map(|open| open.into_iter().for_each(|open| open.put_back(cx)));
-    triggers::ended_everywhere(cx, statement, started, outcome, reported)
+    Ok((started, outcome.map(|open| open.into_iter().for_each(|open| open.put_back(cx)))))
 }
 
 /// Waits until every node has committed all that the writer has. The limit is ten times the writer's time plus a minute, because

@@ -286,7 +286,8 @@ pub async fn forget(gone: &LostMembers, connector: &Connector, settings: &Settin
         return Err(writer.leave_open(&found.run, wrong.next("schema resume")).await);
     }
     // It is unknown what was done by hand in the last pass, so it counts as partly applied.
-    writer.record_at_the_end(records(&plan, Reached::Within(state.pass)));
+    let reached = if state.batch.is_some() { state.reached() } else { Reached::Within(state.pass) };
+    writer.record_at_the_end(records(&plan, reached));
     writer.forget().await?;
     Ok(Some(found.run.id))
 }

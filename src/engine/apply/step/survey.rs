@@ -127,7 +127,7 @@ impl Surveyor {
     }
 }
 
-async fn look_at_nodes(cx: &mut Context<'_>, objects: &Objects) -> Vec<Result<Look, ClusterError>> {
+pub(crate) async fn look_at_nodes(cx: &mut Context<'_>, objects: &Objects) -> Vec<Result<Look, ClusterError>> {
     let connector = &cx.nodes.connector;
     let nodes = cx.nodes.observers.iter_mut().zip(&cx.nodes.all);
     join_all(nodes.map(|(observer, node)| read_node(observer, connector, node, objects))).await
@@ -135,11 +135,8 @@ async fn look_at_nodes(cx: &mut Context<'_>, objects: &Objects) -> Vec<Result<Lo
 
 /// Waits briefly for nodes that lag behind the most advanced one, and describes those that still do. Call it after reading the
 /// schemas: a definition changes a little before `wsrep_last_committed` does.
-async fn wait_for_appliers(cx: &mut Context<'_>) -> Vec<Option<String>> {
-    let mut reached = Vec::new();
-    for node in 0..cx.nodes.len() {
-        reached.push(cx.nodes.last_committed(node).await.ok());
-    }
+pub(crate) async fn wait_for_appliers(cx: &mut Context<'_>) -> Vec<Option<String>> {
+    let reached: Vec<Option<u64>> = cx.nodes.all_last_committed().await.into_iter().map(Result::ok).collect();
     let target = reached.iter().flatten().max().copied().unwrap_or_default();
     let deadline = Instant::now() + LEVEL_WITHIN;
     let mut lagging = vec![None; reached.len()];

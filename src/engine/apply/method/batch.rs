@@ -1,0 +1,120 @@
+//! Sends a batch of TOI statements on new tables ([`Batch`]), at one round trip each.
+//!
+//! A batch ends at the first thing that is out of the ordinary. The rest of its statements then go one by one, with every check and
+//! their own journal entries, so that waiting, failing and rolling back need no rules of their own here.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::toi;
+use crate::cluster::{ClusterError, Session, snapshot};
+use crate::engine::apply::context::Context;
+use crate::engine::apply::step::blockers::is_clear_for_new;
+use crate::engine::apply::step::survey::{look_at_nodes, wait_for_appliers};
+use crate::engine::runtime::fingerprint::objects;
+use crate::engine::runtime::signals::Stop;
+use crate::plan::facts::TableName;
+use crate::plan::{Batch, TINY_ROWS};
+use crate::run::{Answer, Fault, FaultKind};
+use crate::verify::{Definition, SchemaSnapshot, Scope};
+
+/// How often sizes and locks are checked while a batch is sent.
+const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Sends the statements of `length` passes, and answers how many of them every node holds.
+pub(crate) async fn send(cx: &mut Context<'_>, length: usize, stop: &Stop) -> Answer {
+    let (first_pass, batch) = (cx.pass, Batch::of(cx.plan, cx.pass, length));
+    if cx.pacer.has_schedule() || cx.request.client.is_some() || !is_as_planned(cx, &batch).await.unwrap_or(false) {
+        return Answer::PassesDone(0);
+    }
+    let (mut sent, mut checked) = (0, None::<Instant>);
+    while sent < length && !stop.is_asked.get() {
+        if checked.is_none_or(|at| at.elapsed() > CHECK_INTERVAL) {
+            if !is_harmless_now(cx, &batch, sent).await {
+                break;
+            }
+            checked = Some(Instant::now());
+        }
+        cx.pass = first_pass + sent;
+        match toi::send_in_batch(cx, batch.statements[sent], sent == 0).await {
+            Answer::Done => sent += 1,
+            Answer::Failed(_) => break,
+            unsure => return unsure,
+        }
+    }
+    // The statement that has failed is compared by its own pass.
+    let batch = Batch::of(cx.plan, first_pass, sent);
+    if sent == 0 {
+        return Answer::PassesDone(0);
+    }
+    common_definitions(cx, &batch).await.err().unwrap_or(Answer::PassesDone(sent))
+}
+
+/// Reads from the definitions how many statements of a batch have run, after a kill or a lost answer.
+pub(crate) async fn count(cx: &mut Context<'_>, length: usize) -> Answer {
+    let batch = Batch::of(cx.plan, cx.pass, length);
+    let definitions = match common_definitions(cx, &batch).await {
+        Ok(definitions) => definitions,
+        Err(answer) => return answer,
+    };
+    batch.statements_run(|table| fingerprint(&definitions, table)).map(Answer::PassesDone).unwrap_or_else(|| {
+        let [first, last] = [batch.statements.first(), batch.statements.last()].map(|it| it.map_or(0, |it| it.index));
+        let text = format!(
+            "It is unknown which of statements {first} to {last} have run: their tables are not defined as any of them leaves \
+             them. Somebody else may have changed one. Close this run with `schema abort --forget`, and apply what is missing."
+        );
+        Answer::Failed(Fault::new(FaultKind::Unknown, text))
+    })
+}
+
+/// Whether nobody else has changed the tables that earlier statements have created.
+async fn is_as_planned(cx: &mut Context<'_>, batch: &Batch<'_>) -> Result<bool, ClusterError> {
+    if batch.before.is_empty() {
+        return Ok(true);
+    }
+    let scope = Scope::of_tables(batch.before.keys().map(|table| (*table).clone()).collect());
+    let definitions = snapshot(cx.nodes.writer_observer().await?, &scope).await?;
+    Ok(batch.before.iter().all(|(table, planned)| fingerprint(&definitions, table).as_deref() == Some(planned)))
+}
+
+/// Whether the tables that are still to be changed are tiny, and no lock on any node would hold a statement up.
+async fn is_harmless_now(cx: &mut Context<'_>, batch: &Batch<'_>, sent: usize) -> bool {
+    let (done, rest) = batch.statements.split_at(sent);
+    let exists =
+        |table: &&TableName| batch.before.contains_key(table) || done.iter().any(|it| it.effect.tables.contains(table));
+    let objects = objects(rest);
+    let beyond_tiny = |table: &TableName| format!("(SELECT 1 FROM {} LIMIT {TINY_ROWS}, 1)", table.quoted());
+    let sizes = objects.tables.iter().filter(exists).map(beyond_tiny).collect::<Vec<_>>().join(" UNION ALL ");
+    let check = async |_, observer: &mut Session| {
+        Ok(is_clear_for_new(observer, &objects).await?
+            && (sizes.is_empty() || observer.query(&sizes).await?.is_empty()))
+    };
+    cx.nodes.on_all(check).await.into_iter().all(|is_harmless| is_harmless.unwrap_or(false))
+}
+
+/// The definitions of the batch's tables, once every node has applied all of it. `Unsure` says what to wait for.
+async fn common_definitions(cx: &mut Context<'_>, batch: &Batch<'_>) -> Result<SchemaSnapshot, Answer> {
+    let objects = objects(&batch.statements);
+    // A statement whose answer was lost may arrive while the nodes are read, so a difference counts only if it is seen twice.
+    for _ in 0..2 {
+        let lagging = wait_for_appliers(cx).await;
+        let mut looks = Vec::new();
+        for (node, (look, lagging)) in look_at_nodes(cx, &objects).await.into_iter().zip(lagging).enumerate() {
+            let mut look = look.map_err(|error| Answer::Unsure(error.to_string()))?;
+            if let Some(why) = lagging.or(look.busy.take().map(|busy| busy.text)) {
+                return Err(Answer::Unsure(format!("On node {}, {why}", cx.name(node))));
+            }
+            looks.push(look);
+        }
+        if looks.iter().all(|look| look.schema == looks[0].schema) {
+            return Ok(looks.swap_remove(0).definitions);
+        }
+    }
+    let text = "The nodes define the new tables differently. `schema verify` shows how.";
+    Err(Answer::Failed(Fault::new(FaultKind::Unknown, text)))
+}
+
+fn fingerprint(definitions: &SchemaSnapshot, table: &TableName) -> Option<String> {
+    definitions.table(&table.database, &table.table).and_then(Definition::fingerprint)
+}

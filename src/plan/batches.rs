@@ -1,0 +1,161 @@
+//! Which TOI statements are sent as a batch: one after the other, with one journal entry and one comparison of the nodes for all.
+//!
+//! They create tables, or add to tables that the same plan has created. Each leaves a definition that its table has not had before, so
+//! after a kill the definitions show how many have run.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::facts::TableName;
+use super::new_tables::only_creates_or_adds;
+use super::{Method, Plan, PlannedStatement};
+use crate::ddl::ast::Kind;
+use crate::ddl::parse;
+
+/// The most statements in a batch. A pause takes effect only between batches.
+const MAX_STATEMENTS: usize = 100;
+
+/// For each pass, the number of passes in the batch that begins there, or 0.
+pub(crate) fn batch_lengths(plan: &Plan) -> Vec<usize> {
+    let mut lengths = vec![0; plan.passes.len()];
+    // Watches and sweeps have work to do between statements.
+    if plan.statements.iter().any(|statement| !statement.watches.is_empty() || !statement.sweeps.is_empty()) {
+        return lengths;
+    }
+    let toi_passes = plan.passes.iter().enumerate().filter(|(_, pass)| pass.method == Method::Toi);
+    let pass_of: BTreeMap<usize, usize> =
+        toi_passes.filter_map(|(number, pass)| Some((*pass.statements.first()?, number))).collect();
+    let (mut new_tables, mut definitions, mut first) = (BTreeSet::new(), BTreeSet::new(), None);
+    for statement in &plan.statements {
+        if statement.source.steps.iter().any(|step| !step.constant) {
+            first = None;
+        }
+        match (pass_of.get(&statement.index), harmless_change(statement, plan, &new_tables)) {
+            (Some(&pass), Some((table, definition))) => {
+                new_tables.insert(table);
+                if definitions.insert((table, definition)) {
+                    let begun = first.filter(|first| lengths[*first] < MAX_STATEMENTS).unwrap_or(pass);
+                    (lengths[begun], first) = (lengths[begun] + 1, Some(begun));
+                } else {
+                    first = None;
+                }
+            }
+            _ if statement.method() == Method::Rows => first = None,
+            _ if statement.touches_cluster() => {
+                first = None;
+                new_tables.retain(|table| !statement.effect.tables.contains(table));
+            }
+            _ => {}
+        }
+    }
+    lengths.into_iter().map(|length| if length > 1 { length } else { 0 }).collect()
+}
+
+/// The table and the rehearsed definition of a statement that touches only `new_tables`, or creates one, and needs no other step.
+fn harmless_change<'p>(
+    statement: &'p PlannedStatement,
+    plan: &Plan,
+    new_tables: &BTreeSet<&TableName>,
+) -> Option<(&'p TableName, &'p str)> {
+    let ([left], [table]) = (&statement.rehearsal.leaves[..], &statement.effect.tables[..]) else { return None };
+    let is_new = statement.effect.kind == Kind::CreateTable || new_tables.contains(table);
+    let has_new_parents = statement.effect.parents.iter().all(|parent| parent == table || new_tables.contains(parent));
+    let is_one_step = statement.late_checks.is_empty() && statement.ends_kept.is_empty();
+    (is_new && has_new_parents && is_one_step && only_creates_or_adds(&parse(&statement.execute, plan.dialect())))
+        .then_some((table, &left.definition))
+}
+
+/// The statements of one batch.
+pub(crate) struct Batch<'p> {
+    pub(crate) statements: Vec<&'p PlannedStatement>,
+    /// The fingerprints of those of its tables that earlier statements have created.
+    pub(crate) before: BTreeMap<&'p TableName, &'p str>,
+}
+
+impl<'p> Batch<'p> {
+    pub(crate) fn of(plan: &'p Plan, first_pass: usize, length: usize) -> Self {
+        let statements: Vec<_> = (first_pass..first_pass + length).flat_map(|pass| plan.statements_of(pass)).collect();
+        let first = statements.first().map_or(0, |statement| statement.index);
+        let mut before: BTreeMap<_, _> =
+            plan.statements.iter().take_while(|it| it.index < first).flat_map(left).collect();
+        before.retain(|table, _| {
+            let first_use = statements.iter().find(|statement| statement.effect.tables.contains(table));
+            first_use.is_some_and(|statement| statement.effect.kind != Kind::CreateTable)
+        });
+        Self { statements, before }
+    }
+
+    /// How many statements have run, if the tables have these fingerprints. `None` if no number explains them.
+    pub(crate) fn statements_run(&self, fingerprint: impl Fn(&TableName) -> Option<String>) -> Option<usize> {
+        let tables = self.statements.iter().flat_map(|statement| &statement.effect.tables);
+        let present: BTreeMap<_, _> = tables.filter_map(|table| Some((table, fingerprint(table)?))).collect();
+        (0..=self.statements.len()).find(|count| {
+            let mut expected = self.before.clone();
+            expected.extend(self.statements[..*count].iter().flat_map(|statement| left(statement)));
+            expected.into_iter().eq(present.iter().map(|(table, fingerprint)| (*table, fingerprint.as_str())))
+        })
+    }
+}
+
+fn left(statement: &PlannedStatement) -> impl Iterator<Item = (&TableName, &str)> {
+    statement.rehearsal.leaves.iter().map(|left| (&left.table, left.definition.as_str()))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::plan::Policy;
+
+    /// Each statement is its SQL, its table, and the fingerprint that it leaves.
+    fn plan(statements: &[(&str, &str, &str)]) -> Plan {
+        let statement = |(index, (sql, table, definition)): (usize, &(&str, &str, &str))| {
+            let (tree, table) =
+                (parse(sql, crate::sql::Dialect::new("10.11.19".parse().unwrap())), TableName::new("d", *table));
+            let parents = sql.split_once("REFERENCES ").map(|(_, parent)| TableName::new("d", &parent[..1]));
+            json!({
+                "index": index, "file": "-e", "line": 1, "sql": sql, "kind": tree.kind, "object": null, "tables": [table],
+                "parents": Vec::from_iter(parents), "operations": [], "algorithm": null, "lock": null, "method": "TOI",
+                "rsu": { "verdict": "safe", "old_to_new": "ok", "new_to_old": "ok", "conditions": [] }, "reasons": [],
+                "execute": sql, "estimate": {}, "leaves": [{ "table": table, "definition": definition }],
+            })
+        };
+        let passes = (1..=statements.len()).map(|index| json!({ "method": "TOI", "statements": [index] }));
+        serde_json::from_value(json!({
+            "v": 1, "server_version": "10.11.19", "policy": Policy::default(), "passes": Vec::from_iter(passes),
+            "statements": Vec::from_iter((1..).zip(statements).map(statement)),
+        }))
+        .unwrap()
+    }
+
+    const CREATE: (&str, &str, &str) = ("CREATE TABLE n (id INT PRIMARY KEY, a INT)", "n", "n1");
+    const ADD: (&str, &str, &str) = ("ALTER TABLE n ADD b INT", "n", "n2");
+    const OTHER: (&str, &str, &str) = ("CREATE TABLE m (id INT PRIMARY KEY)", "m", "m1");
+
+    #[test]
+    fn only_harmless_changes_of_new_tables_share_a_batch() {
+        for (third, lengths) in [
+            (("CREATE INDEX i ON n (a)", "n", "n3"), [4, 0, 0, 0]),
+            (("CREATE TABLE c (id INT PRIMARY KEY REFERENCES n (id))", "c", "c1"), [4, 0, 0, 0]),
+            (("CREATE TABLE c (id INT PRIMARY KEY REFERENCES o (id))", "c", "c1"), [2, 0, 0, 0]),
+            (("CREATE TABLE c AS SELECT * FROM o", "c", "c1"), [2, 0, 0, 0]),
+            (("CREATE TABLE IF NOT EXISTS o (id INT)", "o", "o1"), [2, 0, 0, 0]),
+            (("ALTER TABLE o ADD b INT", "o", "o2"), [2, 0, 0, 0]),
+            (("ALTER TABLE n DROP a", "n", "n3"), [2, 0, 0, 0]),
+            // The definition would not show whether this has run.
+            (("ALTER TABLE n MODIFY a INT", "n", "n2"), [2, 0, 0, 0]),
+        ] {
+            assert_eq!(batch_lengths(&plan(&[CREATE, ADD, third, OTHER])), lengths, "{}", third.0);
+        }
+    }
+
+    #[test]
+    fn the_definitions_show_how_many_statements_have_run() {
+        let plan = plan(&[CREATE, ADD, OTHER]);
+        let run = |n: Option<&str>, m: Option<&str>| {
+            Batch::of(&plan, 1, 2).statements_run(|table| if table.table == "n" { n } else { m }.map(str::to_owned))
+        };
+        assert_eq!([run(Some("n1"), None), run(Some("n2"), None), run(Some("n2"), Some("m1"))], [0, 1, 2].map(Some));
+        assert_eq!([run(None, None), run(Some("n1"), Some("m1")), run(Some("other"), None)], [None; 3]);
+    }
+}

@@ -1,0 +1,102 @@
+//! Statements on new tables, which `apply` sends in batches.
+
+use galera_schema::sandbox::{Error, Sandbox};
+use libtest_mimic::Trial;
+use nix::sys::signal::Signal;
+use serde_json::Value;
+
+use crate::resume::{Running, quick_config};
+use crate::running::assert_equal;
+use crate::support::{database, schema, shared, trial};
+
+pub fn tests() -> Vec<Trial> {
+    vec![
+        trial("batches::killed_and_resumed", killed_and_resumed),
+        trial("batches::killed_and_aborted", killed_and_aborted),
+        trial("batches::a_failure_ends_one", a_failure_ends_one),
+        trial("batches::a_filled_table_is_left_out", a_filled_table_is_left_out),
+    ]
+}
+
+/// The index without a name would be added again by a statement that is sent twice. The SET changes what the last ALTER means.
+const INSTALL: &str = "CREATE TABLE a (id INT PRIMARY KEY, n INT); ALTER TABLE a ADD KEY (n); CREATE TABLE b (id INT PRIMARY KEY, a INT); \
+    ALTER TABLE b ADD FOREIGN KEY (a) REFERENCES a (id); ALTER TABLE a ADD KEY (n); SET sql_mode = 'REAL_AS_FLOAT'; ALTER TABLE b ADD r REAL";
+const APPLY: [&str; 6] = ["apply", "--yes", "--database", "batch", "-e", INSTALL];
+
+async fn definitions(sandbox: &Sandbox) -> [String; 2] {
+    [assert_equal(sandbox, "batch.a").await, assert_equal(sandbox, "batch.b").await]
+}
+
+/// The `state` of each statement that the last run sends.
+fn states(sandbox: &Sandbox) -> Vec<String> {
+    let history = schema(sandbox, &["history", "--format", "json"]).expect_code(0).stdout;
+    let history: Value = serde_json::from_str(&history).unwrap();
+    let statements = history["runs"][0]["statements"].as_array().unwrap().iter();
+    statements.filter_map(|statement| statement["state"].as_str().map(str::to_owned)).collect()
+}
+
+async fn kill_after(sandbox: &Sandbox, statements: usize) {
+    database(sandbox, "batch").await;
+    let config = quick_config(sandbox);
+    let mut run = Running::in_step(config.path(), &APPLY);
+    assert!(run.until("toi_sent", statements));
+    assert_eq!(run.times_seen("verified"), 0, "the statements are no batch");
+    run.signal(Signal::SIGKILL);
+    run.end();
+}
+
+async fn killed_and_resumed() -> Result<(), Error> {
+    let sandbox = shared().await;
+    database(&sandbox, "batch").await;
+    sandbox.nodes()[0].execute(&format!("USE batch; {INSTALL}")).await?;
+    let expected = definitions(&sandbox).await;
+    for statements in [1, 2, 5] {
+        kill_after(&sandbox, statements).await;
+        assert_eq!(states(&sandbox), ["partly_applied"; 6]);
+        schema(&sandbox, &["resume", "--yes"]).expect_code(0);
+        assert_eq!(definitions(&sandbox).await, expected, "killed at statement {statements}");
+    }
+    Ok(())
+}
+
+async fn killed_and_aborted() -> Result<(), Error> {
+    let sandbox = shared().await;
+    kill_after(&sandbox, 3).await;
+    schema(&sandbox, &["abort", "--yes"]).expect_code(0);
+    let count =
+        "SELECT COUNT(DISTINCT table_name, index_name) FROM information_schema.statistics WHERE table_schema = 'batch'";
+    // Each of the first statements adds one index.
+    let have_run: usize = sandbox.nodes()[0].value(count).await?.unwrap().parse().unwrap();
+    assert_eq!(states(&sandbox), [vec!["applied"; have_run], vec!["not_run"; 6 - have_run]].concat());
+    Ok(())
+}
+
+async fn a_failure_ends_one() -> Result<(), Error> {
+    let sandbox = shared().await;
+    database(&sandbox, "batch").await;
+    let config = quick_config(&sandbox);
+    let mut run = Running::in_step(config.path(), &APPLY);
+    assert!(run.until("run_started", 1));
+    sandbox.nodes()[0].execute("CREATE TABLE batch.b (other INT PRIMARY KEY)").await?;
+    run.let_go();
+    let (code, reason) = run.end_with_reason();
+    assert!(code == 6 && reason.contains("already exists"), "{reason}");
+    assert_eq!(states(&sandbox), [&["applied"; 2][..], &["not_run"; 4]].concat());
+    schema(&sandbox, &["abort", "--yes"]).expect_code(0);
+    Ok(())
+}
+
+async fn a_filled_table_is_left_out() -> Result<(), Error> {
+    let sandbox = shared().await;
+    let config = quick_config(&sandbox);
+    for (rows, comparisons) in [(100, 2), (101, 3)] {
+        database(&sandbox, "batch").await;
+        let sql = format!(
+            "CREATE TABLE a (id INT PRIMARY KEY); INSERT INTO a SELECT seq FROM seq_1_to_{rows}; ALTER TABLE a ADD b INT; ALTER TABLE a ADD c INT"
+        );
+        let mut run = Running::start(config.path(), &["apply", "--yes", "--database", "batch", "-e", &sql]);
+        assert!(run.until("run_finished", 1));
+        assert_eq!((run.times_seen("verified"), run.end()), (comparisons, 0), "{rows} rows");
+    }
+    Ok(())
+}
