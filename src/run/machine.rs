@@ -308,6 +308,11 @@ impl Machine {
         let done = state.nodes[node].done;
         let name = &self.plan.nodes[node];
         let expected = &state.chain[done];
+        if expected.is_some() && state.goal != Goal::Stop && !state.chain.contains(&Some(schema.clone())) {
+            // Somebody else's DDL waits on a node in RSU, and is applied right after it. A survey shows whether all nodes have it.
+            state.now.surveyed = false;
+            return;
+        }
         let wrong = match expected {
             Some(expected) if *expected != schema => {
                 Some(format!("The schema on node {name} is not the one that the statements so far produce."))

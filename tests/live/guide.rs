@@ -107,8 +107,10 @@ fn run(mut command: Command, line: &str) -> Ran {
 
 /// What the guides speak of: migrations, and a repository that has them.
 fn write_files(reader: &Reader) {
-    let change = std::fs::read_to_string(project("docs/guide/change.md")).unwrap();
-    reader.write("migration.sql", change.split("```sql\n").nth(1).unwrap().split("```").next().unwrap());
+    for (file, page) in [("migration.sql", "docs/guide/change.md"), ("widen.sql", README)] {
+        let page = std::fs::read_to_string(project(page)).unwrap();
+        reader.write(file, page.split("```sql\n").nth(1).unwrap().split("```").next().unwrap());
+    }
     reader.write("bad.sql", "CREATE TABLE app.log (at DATETIME, text VARCHAR(200));\n");
     reader.write("dump.sql", &format!("CREATE TABLE orders {COLUMNS};\n"));
     reader.write("db/migrations/V42__orders.sql", "ALTER TABLE orders ADD COLUMN note TEXT;\n");
@@ -155,6 +157,11 @@ async fn every_command_runs() -> Result<(), Error> {
         // A detached run still works on its tables while the next command follows it. A revert needs them as they were left.
         if !std::mem::replace(&mut detached, line.contains("--detach")) && !line.starts_with("schema revert") {
             make_tables(&sandbox).await?;
+        }
+        if line.contains("widen.sql") {
+            let item = "create table item (id int primary key, order_id int not null, constraint item_order foreign key (order_id) \
+                references orders (id))";
+            sandbox.nodes()[0].execute_in("shop", item).await?;
         }
         let mut command = reader.on(&sandbox, line);
         if line.contains("alembic") {

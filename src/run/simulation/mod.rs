@@ -611,7 +611,8 @@ fn process(
         cluster.strike(luck);
         cluster.tick();
         // TOI does not run on a node whose provider is paused: the stranger's statement comes between two steps.
-        if luck == Luck::Stranger && matches!(command.action, Action::Admit { .. }) {
+        if luck == Luck::Stranger && matches!(command.action, Action::Admit { .. } | Action::Release { node: 1.., .. })
+        {
             cluster.strange += 1;
         }
         if luck == Luck::DeadAfter {
