@@ -37,6 +37,7 @@ pub use programs::{Programs, programs};
 pub use rows::{Column, FromValue, Row, Rows};
 pub use session::{Outcome, Session};
 pub(crate) use snapshot::snapshot_queries;
+pub(crate) use snapshot::without_missing_tables;
 pub use snapshot::{snapshot, snapshot_all};
 pub(crate) use writers::only_reads;
 

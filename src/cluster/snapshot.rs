@@ -8,6 +8,7 @@ use futures_util::future::LocalBoxFuture;
 use super::{ClusterError, Connector, Rows, Session, accounts, events, quote_name, quote_text};
 use crate::plan::GUARD_PREFIX;
 use crate::plan::facts::Unseen;
+use crate::server_error;
 use crate::verify::{Definition, Object, ObjectKind, SchemaSnapshot, Scope, is_sequence};
 
 /// Objects asked for in one round trip. The server goes on with the next one while the answer to the last one is on its
@@ -187,8 +188,12 @@ async fn read(session: &mut Session, chunk: &[Object], snapshot: &mut SchemaSnap
         }
         Ok(_) => return Err(short(session)),
         Err(error) if chunk.len() == 1 && is_gone(&error) => {}
-        // One of them cannot be shown. Which one, and why, is seen by asking one by one.
-        Err(ClusterError::Server { .. }) => {
+        Err(error @ ClusterError::Server { .. }) => {
+            let rest = if is_gone(&error) { without_missing_tables(session, chunk).await? } else { chunk.to_vec() };
+            if rest.len() < chunk.len() {
+                return if rest.is_empty() { Ok(()) } else { Box::pin(read(session, &rest, snapshot)).await };
+            }
+            // One of them cannot be shown. Which one, and why, is seen by asking one by one.
             for object in chunk {
                 if let Some(sequence) = read_one(session, object, snapshot).await? {
                     sequences.push(sequence);
@@ -201,6 +206,29 @@ async fn read(session: &mut Session, chunk: &[Object], snapshot: &mut SchemaSnap
         read_one(session, &sequence, snapshot).await?;
     }
     Ok(())
+}
+
+/// Leaves out the tables that do not exist, in one round trip, because a fresh install names hundreds. In doubt it leaves out none.
+pub(crate) async fn without_missing_tables(
+    session: &mut Session,
+    objects: &[Object],
+) -> Result<Vec<Object>, ClusterError> {
+    const MISSING: &str = "galera_schema_missing";
+    let shows: String = objects.iter().map(|object| show_create(object) + ";").collect();
+    let handler = format!("{}, {} SELECT 1 AS {MISSING}", server_error::NO_SUCH_TABLE, server_error::BAD_DB_ERROR);
+    let sets =
+        match session.query_all(&format!("BEGIN NOT ATOMIC DECLARE CONTINUE HANDLER FOR {handler}; {shows} END")).await
+        {
+            Ok(sets) if sets.len() == objects.len() => sets,
+            Ok(_) | Err(ClusterError::Server { .. }) => return Ok(objects.to_vec()),
+            Err(error) => return Err(error),
+        };
+    Ok(objects
+        .iter()
+        .zip(sets)
+        .filter(|(_, rows)| !rows.has_column(MISSING))
+        .map(|(object, _)| object.clone())
+        .collect())
 }
 
 /// There is no such table, database, routine, trigger, event, sequence: it went away since it was listed, or is yet to be made.

@@ -59,8 +59,9 @@ fn harmless_change<'p>(
     let ([left], [table]) = (&statement.rehearsal.leaves[..], &statement.effect.tables[..]) else { return None };
     let is_new = statement.effect.kind == Kind::CreateTable || new_tables.contains(table);
     let has_new_parents = statement.effect.parents.iter().all(|parent| parent == table || new_tables.contains(parent));
-    let is_one_step = statement.late_checks.is_empty() && statement.ends_kept.is_empty();
-    (is_new && has_new_parents && is_one_step && only_creates_or_adds(&parse(&statement.execute, plan.dialect())))
+    let is_one_step =
+        statement.late_checks.is_empty() && statement.ends_kept.is_empty() && !statement.execute.is_empty();
+    (is_new && has_new_parents && is_one_step && only_creates_or_adds(&parse(&statement.source.sql, plan.dialect())))
         .then_some((table, &left.definition))
 }
 

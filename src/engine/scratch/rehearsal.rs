@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::database::{Likeness, ScratchDatabase, server_only};
 use super::session::{SQL_MODE, evaluate, has_safe_engines, on_trial, reads_alike, still_on_trial};
-use crate::cluster::{ClusterError, Connector, Node, Session, quote_name};
+use crate::cluster::{ClusterError, Connector, Node, Session, quote_name, without_missing_tables};
 use crate::ddl::ast::Kind;
 use crate::ddl::model::Settings;
 use crate::ddl::{Algorithm, Lock, Moves, Reason, in_this_way, parse};
@@ -16,6 +16,7 @@ use crate::failure::sentence;
 use crate::plan::facts::{TableFacts, TableName};
 use crate::plan::{Analysis, Level, ServerChoice, StatementRole};
 use crate::sql::{Dialect, hex_text};
+use crate::verify::{Object, ObjectKind};
 use crate::{reason_code, server_error};
 
 /// ER_ALTER_OPERATION_NOT_SUPPORTED and the same with a reason: more is needed than was asked for.
@@ -190,8 +191,13 @@ impl Rehearsal {
         for database in &databases {
             self.scratch.add(session, database, makes).await?;
         }
-        for name in wanted {
-            let name = self.fold(&name);
+        let wanted = wanted.iter().map(|name| Object::new(ObjectKind::Table, &name.database, &name.table));
+        let mut wanted: Vec<Object> = wanted.collect();
+        if analyses.iter().filter(|analysis| analysis.effect.kind == Kind::CreateTable).count() > 1 {
+            wanted = without_missing_tables(session, &wanted).await?;
+        }
+        for object in wanted {
+            let name = self.fold(&TableName::new(object.database, object.name));
             let known = facts.get(&name);
             match self.scratch.copy_one(session, &name).await? {
                 Likeness::Same => {}
