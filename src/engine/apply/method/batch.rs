@@ -5,11 +5,11 @@
 
 use std::time::Duration;
 
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 use super::toi;
 use crate::cluster::{ClusterError, Session, snapshot};
-use crate::engine::apply::context::Context;
+use crate::engine::apply::context::{Context, POLL};
 use crate::engine::apply::step::blockers::is_clear_for_new;
 use crate::engine::apply::step::survey::{look_at_nodes, wait_for_appliers};
 use crate::engine::runtime::fingerprint::objects;
@@ -20,7 +20,7 @@ use crate::run::{Answer, Fault, FaultKind};
 use crate::verify::{Definition, SchemaSnapshot, Scope};
 
 /// How often sizes and locks are checked while a batch is sent.
-const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Sends the statements of `length` passes, and answers how many of them every node holds.
 pub(crate) async fn send(cx: &mut Context<'_>, length: usize, stop: &Stop) -> Answer {
@@ -90,7 +90,17 @@ async fn is_harmless_now(cx: &mut Context<'_>, batch: &Batch<'_>, sent: usize) -
         Ok(is_clear_for_new(observer, &objects).await?
             && (sizes.is_empty() || observer.query(&sizes).await?.is_empty()))
     };
-    cx.nodes.on_all(check).await.into_iter().all(|is_harmless| is_harmless.unwrap_or(false))
+    // The batch's own last statement counts as a lock while a node applies it, and for a moment after that.
+    for _ in 0..3 {
+        if sent > 0 {
+            wait_for_appliers(cx).await;
+        }
+        if cx.nodes.on_all(&check).await.into_iter().all(|is_harmless| is_harmless.unwrap_or(false)) {
+            return true;
+        }
+        sleep(POLL).await;
+    }
+    false
 }
 
 /// The definitions of the batch's tables, once every node has applied all of it. `Unsure` says what to wait for.
