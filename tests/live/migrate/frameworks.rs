@@ -95,6 +95,12 @@ const FRAMEWORKS: &[Framework] = &[
     ),
     framework("activerecord", "mysql2", "/usr/bin/ruby migrate.rb first", "/usr/bin/ruby migrate.rb"),
     framework("laravel", "mysql", "/usr/bin/php migrate.php first", "/usr/bin/php migrate.php"),
+    framework(
+        "liquibase",
+        "mysql",
+        "/bin/sh migrate.sh JS/liquibase/dist/liquibase update-count --count=1",
+        "/bin/sh migrate.sh JS/liquibase/dist/liquibase update",
+    ),
 ];
 
 fn histories() -> PathBuf {
@@ -180,7 +186,7 @@ async fn left(sandbox: &Sandbox, node: usize, database: &str) -> Result<Vec<Stri
         let columns = format!(
             "SELECT GROUP_CONCAT(CONCAT('`', column_name, '`') ORDER BY column_name) FROM information_schema.columns WHERE table_schema \
              = '{database}' AND table_name = '{table}' AND data_type NOT IN ('datetime', 'timestamp') AND extra = '' AND \
-             column_name <> 'hits'"
+             column_name NOT IN ('hits', 'DEPLOYMENT_ID')"
         );
         let columns: Option<Option<String>> = conn.query_first(columns).await.unwrap();
         let Some(columns) = columns.flatten() else { continue };

@@ -1,6 +1,6 @@
 //! Real applications upgrade from an old release: Keystone and Placement through `schema migrate`, Icinga DB and Roundcube
-//! through `schema apply`. Statements roll, and every node ends with the definitions and rows that the same upgrade leaves on a
-//! server without Galera.
+//! through `schema apply`; Redmine is installed through `migrate`. Every node ends with the definitions and rows that the same upgrade
+//! leaves on a server without Galera, and `diff` finds nothing after `pull`.
 //!
 //! The tests install the applications; nothing of theirs is kept here.
 
@@ -18,7 +18,7 @@ use crate::pinned::OPENSTACK;
 use crate::referee::servers::{DATABASE, Servers, Trouble, load, mariadb};
 use crate::referee::snapshot::Snapshot;
 use crate::running::assert_all_home;
-use crate::support::{program, trial};
+use crate::support::{program, schema, trial};
 
 /// What rebuilds or indexes a main table exceeds it. What does so with a small table fits.
 const MAX_STALL: &str = "250ms";
@@ -32,6 +32,7 @@ pub fn tests() -> Vec<Trial> {
         test("icinga_db", icinga_db),
         test("keystone", keystone),
         test("placement", placement),
+        test("redmine", redmine),
     ];
     tests.extend(large::tests());
     tests
@@ -58,6 +59,32 @@ enum Migration {
         arguments: &'static str,
         url: &'static str,
     },
+    /// A shell script that takes its database from `DATABASE_URL`.
+    Script(&'static str),
+}
+
+/// A fresh install: 300 migrations of Rails.
+fn redmine() -> Application {
+    Application {
+        old: Migration::Files(Vec::new()),
+        main: &[],
+        adjust: "",
+        upgrade: Migration::Script(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/live/migrate/applications/redmine.sh")),
+        accept: &[],
+        exempt: &[
+            "ar_internal_metadata.created_at",
+            "ar_internal_metadata.updated_at",
+            "email_addresses.created_on",
+            "email_addresses.updated_on",
+            "roles.id",
+            "settings.updated_on",
+            "users.created_on",
+            "users.hashed_password",
+            "users.id",
+            "users.salt",
+            "users.updated_on",
+        ],
+    }
 }
 
 /// From Yoga, where its history begins.
@@ -157,6 +184,11 @@ impl Migration {
                 python.env(variable, url(&node.opts()?));
                 ran(python).expect_code(0);
             }
+            Self::Script(script) => {
+                let mut shell = Command::new("/bin/sh");
+                shell.arg(script).env("DATABASE_URL", url(&node.opts()?));
+                ran(shell).expect_code(0);
+            }
         }
         Ok(())
     }
@@ -189,6 +221,11 @@ impl Migration {
                 command.args(["--", "env", &format!("{variable}={{url}}"), "/usr/bin/python3"]);
                 python(command, arguments)
             }
+            Self::Script(script) => {
+                command.env("DATABASE_URL", url(&cluster.app_opts()?)).arg("migrate").args(options);
+                command.args(["--", "/bin/sh", script]);
+                command
+            }
         })
     }
 }
@@ -212,7 +249,7 @@ async fn ends_as_on_a_plain_server(application: Application) -> Result<(), Troub
 
     let said = ran(upgrade.command(cluster, accept)?).expect_code(0).stderr;
     let rolled = said.matches("RSU proven").count() / cluster.nodes().len();
-    assert!(rolled > 0, "no statement rolled:\n{said}");
+    assert!(rolled > 0 || main.is_empty(), "no statement rolled:\n{said}");
     assert_all_home(cluster).await;
     let first = Snapshot::take(&cluster.nodes()[0], DATABASE, exempt).await?;
     let differences = first.unexplained(&[&expected]);
@@ -220,6 +257,10 @@ async fn ends_as_on_a_plain_server(application: Application) -> Result<(), Troub
     for node in &cluster.nodes()[1..] {
         let differences = Snapshot::take(node, DATABASE, exempt).await?.unlike(&first);
         assert!(differences.is_empty(), "{} differs from the first node: {differences:#?}\n{said}", node.name());
+    }
+    let folder = tempfile::tempdir()?;
+    for command in ["pull", "diff"] {
+        schema(cluster, &[command, "--database", DATABASE, folder.path().to_str().unwrap()]).expect_code(0);
     }
     eprintln!("    {rolled} statements rolled");
     Ok(())
