@@ -355,7 +355,8 @@ async fn alone(sandbox: &Sandbox, framework: &Framework) -> Result<Recorded, Err
     // The log has failed statements too: yoyo creates its lock table at each start, and ignores the error.
     let later = later.iter().filter(|sql| !(sql.contains("CREATE TABLE `yoyo_lock`") && first.contains(sql)));
     let texts: [String; 2] = [first.concat(), later.cloned().collect()];
-    if writes_golden_files() {
+    // Liquibase writes the name of the host into its lock table.
+    if writes_golden_files() && framework.name != "liquibase" {
         let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("fixtures/frameworks/{}.sql", framework.name));
         std::fs::write(file, texts.concat()).unwrap();
     }
@@ -381,7 +382,8 @@ async fn changes(node: &Node, database: &str, since: &str) -> Result<Vec<String>
                 for statement in split(&text, &dialect).statements() {
                     if matches!(parse(statement.text, dialect).kind.class(), Class::Ddl | Class::Dml) {
                         // The history runs again in a database of another name.
-                        changes.push(statement.text.replace(&format!("`{database}`."), "") + ";\n");
+                        let text = statement.text.replace(&format!("`{database}`."), "");
+                        changes.push(text.replace(&format!("{database}."), "") + ";\n");
                     }
                 }
             }

@@ -144,8 +144,8 @@ fn roundcube() -> Application {
         main: &["cache_messages", "contacts", "identities", "session", "users"],
         adjust: "",
         upgrade: Migration::Files(files),
-        // Text in unique keys gets another collation.
-        accept: &["no-duplicates"],
+        // Text in unique keys gets another collation. Some columns are converted twice, which one shadow table cannot do.
+        accept: &["no-duplicates", "foreign-key-gap"],
         exempt: &[],
     }
 }
