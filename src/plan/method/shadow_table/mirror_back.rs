@@ -10,6 +10,7 @@ use crate::server_error;
 use crate::sql::quote_name;
 
 const FITS: &str = "galera_schema_fits";
+const KEY_ERROR: &str = "galera_schema_key_error";
 
 impl RowSql<'_> {
     /// The statements of the triggers after INSERT, UPDATE and DELETE. `values` lead from the table in use to the kept one.
@@ -20,18 +21,27 @@ impl RowSql<'_> {
         in_zone: &str,
         unfit: &TableName,
     ) -> [String; 3] {
-        let quietly = |sql: &str| format!("BEGIN DECLARE EXIT HANDLER FOR SQLEXCEPTION BEGIN END; {sql} END;");
-        // The swap back takes the table `unfit` away first. From then on such a write must fail, or it would be lost.
-        let count = format!(
-            "BEGIN DECLARE EXIT HANDLER FOR 1146 SIGNAL SQLSTATE 'HY000' SET MYSQL_ERRNO = {}, MESSAGE_TEXT = 'The table is being \
-             reverted, and its old definition cannot hold this row; try again'; INSERT INTO {} VALUES (); END;",
+        let quietly = |handlers: &str, sql: &str| {
+            format!("BEGIN {handlers}DECLARE EXIT HANDLER FOR SQLEXCEPTION BEGIN END; {sql} END;")
+        };
+        // Just before the swap back, the kept table enforces the foreign keys of both. Trying again would not help such a write.
+        let note_key_errors = [server_error::ROW_IS_REFERENCED_2, server_error::NO_REFERENCED_ROW_2]
+            .map(|code| format!("DECLARE EXIT HANDLER FOR {code} SET {KEY_ERROR} = {code}; "))
+            .concat();
+        let fail = format!(
+            "IF {KEY_ERROR} IS NULL THEN SIGNAL SQLSTATE 'HY000' SET MYSQL_ERRNO = {}, MESSAGE_TEXT = 'The table is being reverted, \
+             and its old definition cannot hold this row; try again'; ELSE SIGNAL SQLSTATE '23000' SET MYSQL_ERRNO = {KEY_ERROR}, \
+             MESSAGE_TEXT = 'A foreign key constraint fails'; END IF",
             server_error::LOCK_WAIT_TIMEOUT,
-            unfit.quoted()
         );
+        // The swap back takes the table `unfit` away first. From then on such a write must fail, or it would be lost.
+        let count =
+            format!("BEGIN DECLARE EXIT HANDLER FOR 1146 {fail}; INSERT INTO {} VALUES (); END;", unfit.quoted());
         let body = |write: String, after_failure: &str| {
-            let (probe, write) = (self.probe(), quietly(&write));
+            let (probe, write) = (self.probe(), quietly(&note_key_errors, &write));
             format!(
-                "BEGIN DECLARE {FITS} BOOL DEFAULT FALSE; {probe}; {write} IF NOT {FITS} THEN {count}{after_failure} END IF; END;"
+                "BEGIN DECLARE {FITS} BOOL DEFAULT FALSE; DECLARE {KEY_ERROR} INT; {probe}; {write} IF NOT {FITS} THEN \
+                 {count}{after_failure} END IF; END;"
             )
         };
         let (check, delete) = (self.round_trip(values, in_zone), format!("{in_zone}{};", self.delete_row()));
@@ -39,7 +49,7 @@ impl RowSql<'_> {
         [
             body(format!("{in_zone}{}; {check}", self.insert_row("INSERT", "NEW")), ""),
             // A stale row would still follow its old parent's cascades, so it is removed.
-            body(format!("IF {is_untouched} THEN SET {FITS} = TRUE; ELSE {update} END IF;"), &quietly(&delete)),
+            body(format!("IF {is_untouched} THEN SET {FITS} = TRUE; ELSE {update} END IF;"), &quietly("", &delete)),
             body(format!("{delete} SET {FITS} = TRUE;"), ""),
         ]
     }
