@@ -45,8 +45,10 @@ pub(super) fn sizes(table: &Table, profile: &ServerProfile, flaws: &mut Vec<Stri
 
 /// Bytes of a character, as few as they can be and as many.
 fn width(table: &Table, data_type: &ColumnType) -> (u64, u64) {
+    if !data_type.base.has_charset() {
+        return (1, 1);
+    }
     match sure_charset(table, data_type) {
-        _ if !data_type.base.has_charset() => (1, 1),
         Some(charset) => (bytes_per_character(Some(charset)), bytes_per_character(Some(charset))),
         None => (1, 4),
     }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::plan::{Method, Plan, RowWork};
+use crate::plan::{Method, Plan, RowWork, batch_lengths};
 
 /// Round trips of a run, counted on 10.11.19 with 60 ms to each node (`tests/bench/overhead`): to begin and end it, for a
 /// statement in TOI, for a node's turn in a roll, for a transaction of row changes, and for a chunk.
@@ -20,12 +20,16 @@ const LEAST: Duration = Duration::from_millis(2);
 pub(crate) fn add_round_trips(plan: &mut Plan, round_trip: Duration) {
     let turns = TURN * plan.nodes.len() as f64;
     let mut once = RUN;
-    for pass in &plan.passes {
+    let mut batch_end = 0;
+    for (number, (pass, batch)) in plan.passes.iter().zip(batch_lengths(plan)).enumerate() {
+        let follows_in_batch = number < batch_end;
+        batch_end = batch_end.max(number + batch);
         let first = plan.statements.iter_mut().find(|statement| pass.statements.first() == Some(&statement.index));
         let Some(statement) = first else { continue };
         let chunks = CHUNK * statement.estimate.rows.unwrap_or(0) as f64 / CHUNK_ROWS;
         let is_whole = |rows: &RowWork| rows.parts.is_none() || statement.estimate.rows <= rows.whole_up_to;
         let (fixed, chunks) = match pass.method {
+            Method::Toi if follows_in_batch => (1.0, 0.0),
             Method::Toi => (TOI, 0.0),
             Method::Rsu => (turns, 0.0),
             Method::Rows if statement.rows().is_none_or(is_whole) => (TRANSACTION, 0.0),
