@@ -258,7 +258,8 @@ async fn benchmark() -> Result<(), Error> {
         let started = Instant::now();
         let ran = schema(&sandbox, &["revert", "--yes"]).expect_code(0);
         times.push(started.elapsed());
-        assert_says(&ran, &["swaps it back"]);
+        // Only a swap back gives the table in use such a name.
+        assert_says(&ran, &["galera_schema_old_k"]);
         eprintln!("{megabytes} MB: `schema revert` took {:.2} s", started.elapsed().as_secs_f64());
     }
     eprintln!("1 GB took {:.2} times as long as 10 MB", times[1].div_duration_f64(times[0]));
