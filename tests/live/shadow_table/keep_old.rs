@@ -260,7 +260,7 @@ async fn benchmark() -> Result<(), Error> {
         times.push(started.elapsed());
         // Only a swap back gives the table in use such a name.
         assert_says(&ran, &["galera_schema_old_k"]);
-        eprintln!("{megabytes} MB: `schema revert` took {:.2} s", started.elapsed().as_secs_f64());
+        eprintln!("{}{megabytes} MB: `schema revert` took {:.2} s", ran.stderr, started.elapsed().as_secs_f64());
     }
     eprintln!("1 GB took {:.2} times as long as 10 MB", times[1].div_duration_f64(times[0]));
     assert!(times[1] <= 2 * times[0]);
