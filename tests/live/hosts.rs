@@ -243,9 +243,13 @@ async fn the_next_series_killed_at_each_step() -> Result<(), Error> {
     ALL.iter().for_each(|host| {
         drop(hosts.on(*host, "cd /etc/apt/sources.list.d; mv next.list.off next.list; apt-get -qq update"))
     });
-    let run = ["run", "--to", "11.8", "--accept", "unsupported-step"];
+    let run = ["run", "--to", "11.8", "--accept", "unsupported-step", "--accept", "lost-commands"];
+    let refusal = hosts.upgrade(&run[1..5]).expect_code(3).stderr;
+    eprintln!("{refusal}");
+    assert!(refusal.contains("--accept lost-commands"));
     hosts.on(3, &format!("echo 'max_tmp_tables = 1' >> {SITE}"));
-    assert!(hosts.upgrade(&run[1..]).expect_code(3).stderr.contains("max_tmp_tables"));
+    let refusal = hosts.upgrade(&run[1..]).expect_code(3).stderr;
+    assert!(refusal.contains("max_tmp_tables"), "{refusal}");
     hosts.on(3, &format!("sed -i '$d' {SITE}"));
 
     let mut killed = Vec::new();
