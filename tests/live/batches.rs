@@ -7,12 +7,13 @@ use serde_json::Value;
 
 use crate::resume::{Running, quick_config};
 use crate::running::assert_equal;
-use crate::support::{database, schema, shared, trial};
+use crate::support::{database, schema, shared, trial, until};
 
 pub fn tests() -> Vec<Trial> {
     vec![
         trial("batches::killed_and_resumed", killed_and_resumed),
         trial("batches::killed_and_aborted", killed_and_aborted),
+        trial("batches::frozen_and_taken_over", frozen_and_taken_over),
         trial("batches::a_failure_ends_one", a_failure_ends_one),
         trial("batches::a_filled_table_is_left_out", a_filled_table_is_left_out),
     ]
@@ -68,6 +69,24 @@ async fn killed_and_aborted() -> Result<(), Error> {
     // Each of the first statements adds one index.
     let have_run: usize = sandbox.nodes()[0].value(count).await?.unwrap().parse().unwrap();
     assert_eq!(states(&sandbox), [vec!["applied"; have_run], vec!["not_run"; 6 - have_run]].concat());
+    Ok(())
+}
+
+async fn frozen_and_taken_over() -> Result<(), Error> {
+    let sandbox = shared().await;
+    database(&sandbox, "batch").await;
+    let config = quick_config(&sandbox);
+    let mut run = Running::in_step(config.path(), &APPLY);
+    assert!(run.until("toi_finished", 3));
+    let keys = "SELECT COUNT(*) FROM information_schema.referential_constraints WHERE constraint_schema = 'batch'";
+    until("statement 4 has run", async || sandbox.nodes()[0].value(keys).await.ok().flatten().as_deref() == Some("1"))
+        .await;
+    run.signal(Signal::SIGSTOP);
+    schema(&sandbox, &["resume", "--yes"]).expect_code(0);
+    let expected = definitions(&sandbox).await;
+    run.signal(Signal::SIGCONT);
+    run.let_go();
+    assert_eq!((run.end(), definitions(&sandbox).await), (6, expected));
     Ok(())
 }
 

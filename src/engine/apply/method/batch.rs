@@ -31,7 +31,9 @@ pub(crate) async fn send(cx: &mut Context<'_>, length: usize, stop: &Stop) -> An
     let (mut sent, mut checked) = (0, None::<Instant>);
     while sent < length && !stop.is_asked.get() {
         if checked.is_none_or(|at| at.elapsed() > CHECK_INTERVAL) {
-            if !is_harmless_now(cx, &batch, sent).await {
+            // No journal entry stands between two statements, so a process that was frozen must ask whether the run is still its own.
+            let holds_lease = sent == 0 || cx.run.writer.permit()().await;
+            if !holds_lease || !is_harmless_now(cx, &batch, sent).await {
                 break;
             }
             checked = Some(Instant::now());
