@@ -1,4 +1,4 @@
-//! Writes a RENAME TABLE that can neither hang the cluster nor fail a client's write set.
+//! Writes a RENAME TABLE, and clauses for ALTER TABLE, so that they can neither hang the cluster nor fail a client's write set.
 //!
 //! An applier opens and locks more tables than a write set has keys for: the parents and children of its tables, and every table
 //! that a trigger of its statement could have written to. Galera orders a write set against DDL only by keys. So the RENAME gets a
@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use super::{Halt, ShadowTableDriver};
 use crate::cluster::facts::{Tables, tables};
-use crate::cluster::{ClusterError, Session};
+use crate::cluster::{ClusterError, Session, quote_name};
 use crate::engine::apply::context::Context;
 use crate::plan::facts::TableName;
 
@@ -17,13 +17,38 @@ impl ShadowTableDriver<'_> {
     pub(super) async fn rename(&self, cx: &mut Context<'_>, pairs: &[(TableName, TableName)]) -> Result<String, Halt> {
         let sources = BTreeSet::from_iter(pairs.iter().map(|(from, _)| from.clone()));
         let in_use = self.tables.iter().map(|table| table.table.clone());
-        let all = connected(cx.nodes.writer_observer().await?, sources.iter().cloned().chain(in_use).collect()).await?;
+        let (all, _) =
+            connected(cx.nodes.writer_observer().await?, sources.iter().cloned().chain(in_use).collect()).await?;
         Ok(statement(pairs, &(&all - &sources), &self.tables[0].absent()))
+    }
+
+    /// Clauses that give an ALTER TABLE a certification key for each other table whose triggers may lock `table`. The server adds
+    /// those of parents and children itself.
+    ///
+    /// The statement must add or drop the foreign key `key_name`, so that IF NOT EXISTS skips each clause. A server that did not skip
+    /// one would refuse it, because the column does not exist.
+    pub(super) async fn ordering_clauses(
+        &self,
+        cx: &mut Context<'_>,
+        table: &TableName,
+        key_name: &str,
+    ) -> Result<Vec<String>, Halt> {
+        let known = BTreeSet::from_iter(self.tables.iter().map(|it| it.table.clone()).chain([table.clone()]));
+        let (_, with_triggers) = connected(cx.nodes.writer_observer().await?, known.clone()).await?;
+        let is_own = |other: &&TableName| self.tables.iter().any(|it| other.table.contains(&it.tag));
+        let (name, column) = (quote_name(key_name), "(galera_schema_absent)");
+        let clause = |other: &TableName| {
+            format!("ADD FOREIGN KEY IF NOT EXISTS {name} {column} REFERENCES {} {column}", other.quoted())
+        };
+        Ok(with_triggers.difference(&known).filter(|other| !is_own(other)).map(clause).collect())
     }
 }
 
-/// These tables, and all that foreign keys or triggers connect with them.
-async fn connected(session: &mut Session, mut all: BTreeSet<TableName>) -> Result<BTreeSet<TableName>, ClusterError> {
+/// These tables and all that foreign keys or triggers connect with them; and those among them whose triggers make a connection.
+async fn connected(
+    session: &mut Session,
+    mut all: BTreeSet<TableName>,
+) -> Result<(BTreeSet<TableName>, BTreeSet<TableName>), ClusterError> {
     let mut triggers = Vec::new();
     for database in BTreeSet::from_iter(all.iter().map(|table| &table.database)) {
         triggers.extend(triggers_of(session, database).await?);
@@ -35,7 +60,8 @@ async fn connected(session: &mut Session, mut all: BTreeSet<TableName>) -> Resul
         let by_trigger = triggers.iter().filter(|it| found.iter().any(|table| it.may_use(table)));
         found = by_key.chain(by_trigger.map(|it| it.table.clone())).filter(|table| all.insert(table.clone())).collect();
     }
-    Ok(all)
+    triggers.retain(|trigger| all.iter().any(|table| trigger.may_use(table)));
+    Ok((all, triggers.into_iter().map(|trigger| trigger.table).collect()))
 }
 
 struct Trigger {
