@@ -158,6 +158,10 @@ async fn every_command_runs() -> Result<(), Error> {
         if !std::mem::replace(&mut detached, line.contains("--detach")) && !line.starts_with("schema revert") {
             make_tables(&sandbox).await?;
         }
+        if line.starts_with("schema diff") {
+            let pull = line.replacen("diff", "pull", 1);
+            run(reader.on(&sandbox, &pull), &pull);
+        }
         if line.contains("widen.sql") {
             let item = "create table item (id int primary key, order_id int not null, constraint item_order foreign key (order_id) \
                 references orders (id))";
