@@ -39,6 +39,8 @@ pub(super) const PAST_THE_DRAIN: &str = "Something in a balancer's configuration
 pub type Permit = Arc<dyn Fn() -> Pin<Box<dyn Future<Output = bool> + Send>> + Send + Sync>;
 
 /// Every balancer in front of the cluster. A drain is a drain in all of them.
+///
+/// A method that asks the balancers fails if one of them cannot be seen, unless it returns a result for each.
 pub struct Fleet {
     balancers: Vec<Box<dyn Balancer>>,
     /// Some clients bypass every balancer that this tool can control.
@@ -180,9 +182,6 @@ impl Fleet {
     }
 
     /// The nodes in the order in which they are best drained: those that a balancer cannot let go of now come last.
-    ///
-    /// # Errors
-    /// When a balancer cannot be seen.
     pub async fn order(&self, nodes: &[String]) -> Result<Vec<String>, Error> {
         let mut last = Vec::new();
         for balancer in &self.balancers {
@@ -194,9 +193,6 @@ impl Fleet {
     }
 
     /// Users of the balancers' own health checks: their connections to a node are not clients.
-    ///
-    /// # Errors
-    /// When a balancer cannot be seen.
     pub async fn monitors(&self) -> Result<Vec<String>, Error> {
         let mut users = Vec::new();
         for balancer in &self.balancers {
@@ -236,9 +232,6 @@ impl Fleet {
     }
 
     /// Where the clients of all balancers are. Nothing is known where there is no balancer.
-    ///
-    /// # Errors
-    /// When a balancer cannot be seen.
     pub async fn traffic(&self) -> Result<Traffic, Error> {
         let mut each = Vec::new();
         for balancer in &self.balancers {
@@ -253,9 +246,6 @@ impl Fleet {
     }
 
     /// What the balancers' platforms would do to a roll.
-    ///
-    /// # Errors
-    /// When a balancer cannot be seen.
     pub(crate) async fn hazards(&self) -> Result<Hazards, Error> {
         let mut all = Hazards::default();
         for balancer in &self.balancers {
@@ -279,17 +269,11 @@ impl Fleet {
 
     /// Whether every balancer sends new sessions to `node`, or would as soon as its better places are gone. True where
     /// there is no balancer.
-    ///
-    /// # Errors
-    /// When a balancer cannot be seen.
     pub async fn serves(&self, node: &str) -> Result<bool, Error> {
         Ok(self.out_of(node).await?.is_empty())
     }
 
     /// The labels of the balancers that send no sessions to `node`, not even when its better places are gone.
-    ///
-    /// # Errors
-    /// When a balancer cannot be seen.
     pub(crate) async fn out_of(&self, node: &str) -> Result<Vec<String>, Error> {
         let mut out = Vec::new();
         for balancer in &self.balancers {
@@ -497,9 +481,6 @@ impl Fleet {
 
     /// Whether a node that was given back is closed again by what [`Fleet::shut`] had set: a balancer that is reloaded may take
     /// the state of its servers from a file that was written meanwhile.
-    ///
-    /// # Errors
-    /// When a balancer cannot be seen.
     pub(crate) async fn is_shut_again(&self, saved: &FleetSaved) -> Result<bool, Error> {
         for balancer in &self.balancers {
             if balancer.is_shut(&saved.node, self.state(balancer.as_ref(), saved)?).await? {

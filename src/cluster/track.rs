@@ -26,9 +26,6 @@ impl Journal {
     }
 
     /// Says how a run stands, and adds a part to its record.
-    ///
-    /// # Errors
-    /// When no node takes the write.
     pub(crate) async fn write_track(
         &mut self,
         run: &str,
@@ -49,9 +46,6 @@ impl Journal {
     }
 
     /// The state of a run, and how it stands by its own last word; `None` when it has said nothing.
-    ///
-    /// # Errors
-    /// When no node can be asked.
     pub async fn standing(&mut self, run: &str) -> Result<(RunState, Option<Value>), ClusterError> {
         let (database, run) = (self.database().to_owned(), quote_text(run));
         let state = format!("SELECT state, NULL AS body FROM {database}.run WHERE id = {run}");
@@ -69,9 +63,6 @@ impl Journal {
 
     /// The parts of a run's record after the one of that number, in order and with their numbers, which begin at 1. Empty for a run of
     /// before there were any.
-    ///
-    /// # Errors
-    /// When no node can be asked.
     pub async fn track(&mut self, run: &str, after: u64) -> Result<Vec<(u64, Value)>, ClusterError> {
         let sql = format!(
             "SELECT seq, body FROM {}.track WHERE run = {} AND seq > {after} ORDER BY seq",
@@ -88,9 +79,6 @@ impl Journal {
     }
 
     /// The steps of a run in order, each with the seconds since 1970 at which it was written down and its body.
-    ///
-    /// # Errors
-    /// When no node can be asked.
     pub async fn steps(&mut self, run: &str) -> Result<Vec<(f64, String, Value)>, ClusterError> {
         let sql = format!(
             "SELECT TIMESTAMPDIFF(MICROSECOND, '1970-01-01', at) / 1e6 AS at, step, body FROM {}.journal WHERE run = {} ORDER BY seq",

@@ -9,7 +9,6 @@ use secrecy::SecretString;
 pub struct Environment {
     /// `HOME`, for `~`.
     pub home: Option<PathBuf>,
-    /// `MYSQL_PWD`.
     pub mysql_pwd: Option<SecretString>,
     /// The user that runs the program, who is the database user unless something says otherwise.
     pub user: Option<String>,

@@ -52,7 +52,6 @@ impl PasswordSource {
 
 #[derive(Clone, Default)]
 pub struct Login {
-    /// The database user.
     pub user: String,
     pub password: PasswordSource,
     /// Where both were found, for who is refused: `the user from --user, the password from ~/.my.cnf`.

@@ -123,7 +123,6 @@ pub enum Event {
         /// The statement's index in the plan.
         statement: usize,
         seconds: f64,
-        /// The server's error.
         #[serde(skip_serializing_if = "Option::is_none")]
         error: Option<String>,
         /// Rows that were copied; above 0 it was a copy.
@@ -169,7 +168,6 @@ pub enum Event {
         /// The statement's index in the plan.
         statement: usize,
         seconds: f64,
-        /// The server's error.
         #[serde(skip_serializing_if = "Option::is_none")]
         error: Option<String>,
     },

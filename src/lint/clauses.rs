@@ -4,7 +4,6 @@ use crate::ddl::ast::{ColumnDef, Ident, KeyType, Operation, TableOption};
 use crate::ddl::model::same_name;
 use crate::sql::Span;
 
-/// Whether it adds the column of that name.
 pub(super) fn adds_column(operation: &Operation, name: &Ident) -> bool {
     matches!(operation, Operation::AddColumn { column, .. } if same_name(&column.name.value, &name.value))
 }

@@ -38,11 +38,9 @@ impl Obstacle {
 /// What a file was taken for, and what of it does not run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FileSummary {
-    /// Its name.
     pub file: String,
     /// Whose file it is.
     pub framework: Framework,
-    /// What shows that.
     pub evidence: Evidence,
     /// How many statements belong to the other way.
     pub other_way: usize,

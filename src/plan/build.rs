@@ -327,7 +327,6 @@ struct Size {
     rows: Option<u64>,
     bytes: Option<u64>,
     amount: Option<Amount>,
-    /// The number of tables.
     tables: usize,
     /// A table's statistics are stale, so its size is derived from its file.
     guessed: bool,

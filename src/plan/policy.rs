@@ -44,7 +44,7 @@ impl VerifyRows {
 pub enum Strategy {
     /// TOI: on all nodes at once.
     Toi,
-    /// As several statements that are cheaper.
+    /// Split the ALTER into several cheaper statements.
     Split,
     /// RSU: node by node.
     Rsu,

@@ -14,7 +14,7 @@ pub(crate) struct SavedPlan {
     basis: Basis,
 }
 
-/// What is different today, one sentence each.
+/// How today's plan differs from the saved one, in one sentence for each difference.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Difference {
     /// The cluster, the tables or the policy have changed.

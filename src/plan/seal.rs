@@ -16,7 +16,7 @@ impl Basis {
         Self { format: FORMAT, hash: String::new(), parts: parts.into_iter().collect() }
     }
 
-    /// What is different now, one sentence each; empty when the plan is not stale.
+    /// One sentence for each fact that has changed since the plan was saved; empty when the plan is not stale.
     pub fn changes(&self, now: &Self) -> Vec<String> {
         let mut changes = Vec::new();
         for (name, then) in &self.parts {

@@ -43,7 +43,6 @@ pub struct Estimate {
     pub verify_seconds: Option<f64>,
 }
 
-/// One statement of a [`Split`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct SplitStatement {
     pub sql: String,

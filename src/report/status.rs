@@ -40,7 +40,6 @@ pub struct Status {
     pub at: Timestamp,
 }
 
-/// What one balancer says.
 #[derive(Clone, Debug, Serialize)]
 pub struct BalancerStatus {
     pub name: String,

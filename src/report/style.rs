@@ -28,7 +28,6 @@ impl Style {
         self.paint(Ansi::new().dimmed(), text)
     }
 
-    /// Good news.
     pub fn good(self, text: &str) -> String {
         self.paint(AnsiColor::Green.on_default(), text)
     }
@@ -38,7 +37,6 @@ impl Style {
         self.paint(AnsiColor::Yellow.on_default(), text)
     }
 
-    /// Bad news.
     pub fn bad(self, text: &str) -> String {
         self.paint(AnsiColor::Red.on_default().bold(), text)
     }

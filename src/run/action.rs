@@ -242,7 +242,6 @@ pub enum Answer {
 /// An event that drives the state machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Input {
-    /// Starts the run.
     Start,
     /// The answer to the command of that number. Late and repeated ones are ignored.
     Answer(u64, Answer),

@@ -15,11 +15,8 @@ pub enum RunKind {
     Apply,
     /// `schema upgrade run`.
     Upgrade,
-    /// `schema balancer check`.
     BalancerCheck,
-    /// `schema lock`.
     Lock,
-    /// `schema migrate`.
     Migrate,
     /// `schema plan --calibrate`.
     Calibrate,

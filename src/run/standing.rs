@@ -16,7 +16,7 @@ pub enum Holds {
     Begun,
 }
 
-/// One statement, node by node.
+/// Which nodes hold one statement of the run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StatementStanding {
     pub index: usize,

@@ -149,7 +149,7 @@ pub struct State<M = MethodState> {
     pub chain: Vec<Option<String>>,
     /// The RSU statement that was sent and is not yet known to have finished.
     pub flight: Option<Flight>,
-    /// So many passes, from this one on, were handed over as a batch, and it is not yet known how many have run.
+    /// The number of passes, from this one on, that were sent as a batch. It is not yet known how many have run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub batch: Option<usize>,
     /// What only the method of the pass needs.

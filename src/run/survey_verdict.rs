@@ -55,7 +55,7 @@ pub(super) fn judge(plan: &RunPlan, state: &State, goal: Goal, seen: &[Seen]) ->
     Ok(())
 }
 
-/// Whether one node less leaves enough in service, where the next step takes one out.
+/// Fails if the next step drains a node, and too few nodes would stay in service.
 pub(super) fn room(plan: &RunPlan, state: &State, seen: &[Seen]) -> Result<(), Problem> {
     if state.goal == Goal::Stop || state.away().is_some() || !will_drain(plan, state) {
         return Ok(());

@@ -38,7 +38,6 @@ pub enum Error {
     /// A node's SQL port gave an error.
     #[error("{node}: {source}")]
     Sql {
-        /// The node's name.
         node: String,
         /// What the server or the connection said.
         source: mysql_async::Error,

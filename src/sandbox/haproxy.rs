@@ -125,7 +125,6 @@ impl Haproxy {
         self.process().map(Process::pid)
     }
 
-    /// Whether it runs.
     pub fn is_running(&self) -> bool {
         self.process().is_some()
     }

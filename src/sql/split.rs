@@ -30,7 +30,6 @@ impl<'a> Script<'a> {
         Pieces::new(self.text, self.dialect)
     }
 
-    /// The statements in order.
     pub fn statements(&self) -> impl Iterator<Item = Statement<'a>> + use<'a> {
         self.pieces().filter_map(|piece| match piece.content {
             Content::Statement(statement) => Some(statement),

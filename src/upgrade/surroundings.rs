@@ -53,7 +53,6 @@ pub(crate) struct Surroundings {
 /// What the cluster holds that another series treats in another way.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Inventory {
-    /// Tables WITH SYSTEM VERSIONING.
     pub versioned_tables: Vec<String>,
     /// Tables and columns whose names some version reserves: the whole name, and the word.
     pub names: Vec<(String, String)>,

@@ -14,7 +14,6 @@ pub struct Comparison {
     pub nodes: Vec<String>,
     /// How many objects were compared.
     pub objects: usize,
-    /// Objects that differ.
     pub differences: Vec<Difference>,
     /// Objects that a node has and does not show: node, object, why.
     pub unreadable: Vec<(String, Object, Unseen)>,

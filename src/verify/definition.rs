@@ -20,13 +20,10 @@ pub enum ObjectKind {
     /// A table, with columns, indexes, constraints, partitions and options.
     Table,
     View,
-    /// A stored function.
     Function,
-    /// A stored procedure.
     Procedure,
     /// A package's specification.
     Package,
-    /// A package's body.
     PackageBody,
     Trigger,
     Event,

@@ -92,7 +92,6 @@ impl std::fmt::Display for LoginRefusal {
     }
 }
 
-/// What was agreed on.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Agreed {
     /// Answers end with a short OK.

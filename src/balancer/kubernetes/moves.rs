@@ -16,7 +16,6 @@ pub struct BeforeDrain {
     pub(super) usable: bool,
     /// The Services that pointed at this pod.
     pub(super) pinned: Vec<String>,
-    /// The pod's label.
     label: Option<String>,
 }
 

@@ -27,9 +27,6 @@ pub(crate) struct Ledgers {
 
 impl Journal {
     /// The records of these databases. Without any, those that bear on files with these checksums, in all databases.
-    ///
-    /// # Errors
-    /// When no node can be asked.
     pub(crate) async fn ledgers(&mut self, databases: &[String], checksums: &[&str]) -> Result<Ledgers, ClusterError> {
         let filter = match databases {
             [] => format!(
@@ -82,9 +79,6 @@ impl Journal {
     }
 
     /// A file among `files` that was recorded after `token`, and the run that recorded it.
-    ///
-    /// # Errors
-    /// When no node can be asked.
     pub(crate) async fn recorded_since(
         &mut self,
         files: &[PlannedFile],

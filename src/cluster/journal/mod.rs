@@ -56,7 +56,6 @@ pub struct RunRow {
     pub state: RunState,
     /// One line for people.
     pub title: String,
-    /// The plan, as JSON.
     pub plan: Value,
     /// How the run ended, as JSON; null while it runs.
     pub summary: Value,
@@ -75,7 +74,6 @@ impl RunRow {
     }
 }
 
-/// A run that begins.
 #[derive(Clone, Debug)]
 pub struct NewRun {
     pub kind: RunKind,
@@ -120,6 +118,8 @@ fn words(values: &[impl Display]) -> String {
 }
 
 /// The journal in the cluster, through one node at a time.
+///
+/// A read fails if no node can be asked, and a write if no node takes it.
 #[derive(Debug)]
 pub struct Journal {
     connector: Connector,
@@ -276,9 +276,6 @@ impl Journal {
     }
 
     /// Whether the tables are there.
-    ///
-    /// # Errors
-    /// When no node can be asked.
     pub async fn exists(&mut self) -> Result<bool, ClusterError> {
         let sql = format!("SELECT COUNT(*) FROM {}.lease", self.database);
         Ok(self.count(&sql).await?.is_some())
@@ -294,9 +291,6 @@ impl Journal {
     }
 
     /// The lease as it stands, as of the last write in the cluster.
-    ///
-    /// # Errors
-    /// When no node can be asked.
     pub async fn lease(&mut self) -> Result<LeaseRow, ClusterError> {
         let database = self.database.clone();
         LeaseRow::of(&self.read(&LeaseRow::query(&database)).await?, &database)
@@ -304,9 +298,6 @@ impl Journal {
 
     /// Takes the lease for a run that begins, or for one that is open. `seen` is the lease as it was found, free, held by
     /// somebody dead, or by a run that is being passed, before the runs were looked at; nobody may have held it since.
-    ///
-    /// # Errors
-    /// When no node can be asked.
     pub async fn take(&mut self, run: &str, new: Option<&NewRun>, seen: &LeaseRow) -> Result<Taken, ClusterError> {
         let holder = Holder::this();
         let sql = self.taking(run, new, seen, &holder);
@@ -524,9 +515,6 @@ impl Journal {
 
     /// The newest run that is not over, of that kind or of any that somebody has to finish: a calibration that was
     /// killed has changed nothing.
-    ///
-    /// # Errors
-    /// When no node can be asked.
     pub(crate) async fn open_run(&mut self, kind: Option<RunKind>) -> Result<Option<RunRow>, ClusterError> {
         let any =
             if kind.is_none() { format!("AND kind NOT IN ({})", words(&RunKind::HARMLESS)) } else { String::new() };
@@ -535,18 +523,12 @@ impl Journal {
     }
 
     /// The run of that id.
-    ///
-    /// # Errors
-    /// When no node can be asked.
     pub async fn run(&mut self, id: &str) -> Result<Option<RunRow>, ClusterError> {
         let runs = self.runs(1, &format!("AND id = {}", quote_text(id)), None).await?;
         Ok(runs.into_iter().next())
     }
 
     /// The newest runs, newest first.
-    ///
-    /// # Errors
-    /// When no node can be asked.
     pub async fn history(&mut self, limit: u32) -> Result<Vec<RunRow>, ClusterError> {
         self.runs(limit, "", None).await
     }
@@ -578,9 +560,6 @@ impl Journal {
     }
 
     /// The last row of a run: its number, its step and its body.
-    ///
-    /// # Errors
-    /// When no node can be asked.
     pub(crate) async fn last_entry(&mut self, run: &str) -> Result<Option<(u64, String, Value)>, ClusterError> {
         let sql = format!(
             "SELECT seq, step, body FROM {}.journal WHERE run = {} ORDER BY seq DESC LIMIT 1",

@@ -52,9 +52,6 @@ impl Journal {
     }
 
     /// The runs nested in the run `around`, in order.
-    ///
-    /// # Errors
-    /// When no node can be asked.
     pub(crate) async fn inner_runs(&mut self, around: &str) -> Result<Vec<RunRow>, ClusterError> {
         let filter = format!("AND JSON_VALUE(plan, '$.{WITHIN}') = {}", quote_text(around));
         let mut runs = self.runs(u32::MAX, &filter, None).await?;
@@ -63,9 +60,6 @@ impl Journal {
     }
 
     /// The entries of a run in their order: when each was written, in UTC, and its body.
-    ///
-    /// # Errors
-    /// When no node can be asked.
     pub(crate) async fn entries(&mut self, run: &str) -> Result<Vec<(String, Value)>, ClusterError> {
         let sql =
             format!("SELECT at, body FROM {}.journal WHERE run = {} ORDER BY seq", self.database, quote_text(run));
@@ -79,9 +73,6 @@ impl Journal {
     }
 
     /// Leaves an entry for the holder of the lease, under a name that it waits for. The first entry of a name stays.
-    ///
-    /// # Errors
-    /// When no node takes the write.
     pub(crate) async fn leave_message(&mut self, name: &str, body: &Value) -> Result<(), ClusterError> {
         let sql = format!(
             "INSERT IGNORE INTO {}.journal (run, seq, token, at, step, body) VALUES ({}, 0, 0, UTC_TIMESTAMP(6), 'message', {})",

@@ -49,9 +49,6 @@ impl Journal {
     }
 
     /// Sets some fields of the [`Requests`] to the holder of this token. Gives the lease as it is afterwards.
-    ///
-    /// # Errors
-    /// When no node takes the write.
     pub(crate) async fn request(&mut self, token: u64, fields: &Value) -> Result<LeaseRow, ClusterError> {
         let sql = format!("{}; {}", self.patch(token, &json!({ "requests": fields })), LeaseRow::query(&self.database));
         for _ in 1..RETRIES {

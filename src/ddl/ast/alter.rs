@@ -83,7 +83,6 @@ pub enum PartitionNames {
 /// Partition maintenance.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PartitionOp {
-    /// ADD PARTITION (..)
     Add {
         if_not_exists: bool,
         /// The new partitions, where they are named.
@@ -229,13 +228,11 @@ pub enum Operation {
         name: Ident,
         ignored: bool,
     },
-    /// ADD [CONSTRAINT] FOREIGN KEY
     AddForeignKey(Box<ForeignKeyDef>),
     DropForeignKey {
         if_exists: bool,
         name: Ident,
     },
-    /// ADD [CONSTRAINT] CHECK
     AddCheck(Box<CheckDef>),
     /// DROP CONSTRAINT: a check, a foreign key or a unique key.
     DropConstraint {
@@ -252,7 +249,6 @@ pub enum Operation {
         start: Ident,
         end: Ident,
     },
-    /// DROP PERIOD FOR p
     DropPeriod {
         if_exists: bool,
         name: Ident,

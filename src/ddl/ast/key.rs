@@ -46,7 +46,6 @@ pub struct KeyPart {
     pub descending: bool,
 }
 
-/// An option of a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum KeyOption {
     /// USING or TYPE.
@@ -58,7 +57,6 @@ pub enum KeyOption {
     Parser(String),
     /// IGNORED (true) or NOT IGNORED.
     Ignored(bool),
-    /// CLUSTERING=YES.
     Clustering(bool),
     /// `M=`, `DISTANCE=` of a vector key, and what other engines define.
     Other(TableOption),

@@ -20,13 +20,9 @@ pub enum PartitionMethod {
         /// Empty stands for the primary key.
         columns: Vec<Ident>,
     },
-    /// RANGE (expression)
     Range(Expr),
-    /// RANGE COLUMNS (columns)
     RangeColumns(Vec<Ident>),
-    /// LIST (expression)
     List(Expr),
-    /// LIST COLUMNS (columns)
     ListColumns(Vec<Ident>),
     /// SYSTEM_TIME, with INTERVAL, LIMIT, STARTS and AUTO as text.
     SystemTime(Span),
@@ -55,7 +51,6 @@ pub struct SubpartitionBy {
     pub count: Option<u32>,
 }
 
-/// VALUES of a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PartitionValues {
     /// VALUES LESS THAN (..), the text in parentheses.

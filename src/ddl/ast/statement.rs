@@ -89,9 +89,7 @@ pub enum Body {
     Sequence(Box<SequenceDef>),
     /// CREATE DATABASE, ALTER DATABASE
     Database(DatabaseDef),
-    /// USE db
     Use(Ident),
-    /// SET
     Set(Vec<Assignment>),
     /// SET PASSWORD, SET DEFAULT ROLE of the account that is logged in.
     OwnAccount,

@@ -88,7 +88,7 @@ pub(super) fn misfit(plan: &Plan) -> Option<&PlannedStatement> {
         .find(|statement| statement.reasons.iter().any(|reason| BY_THE_SERVER.contains(&reason.code.as_str())))
 }
 
-/// Where the error for a statement that is sure to fail comes from.
+/// Who produces the client's error for a statement that is sure to fail.
 pub(super) enum ErrorSource {
     /// This SQL is sent to the server, and the client gets the server's own error.
     Server(String),

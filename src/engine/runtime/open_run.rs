@@ -94,7 +94,7 @@ pub(crate) async fn refuse_open(
     }
 }
 
-/// The refusal because somebody alive holds the lease.
+/// The refusal (exit 3) for a command that finds the lease held by a live process.
 pub(crate) async fn held(journal: &mut Journal, lease: &LeaseRow) -> Failure {
     let id = lease.run.as_deref().unwrap_or_default();
     let described = match journal.run(id).await {
@@ -111,7 +111,7 @@ pub(crate) async fn held(journal: &mut Journal, lease: &LeaseRow) -> Failure {
     })
 }
 
-/// The refusal because a run is open that no process is working on.
+/// The refusal (exit 3) for a command that finds an open run on which no process is working.
 pub(crate) async fn left(journal: &mut Journal, run: RunRow) -> Result<Failure, ClusterError> {
     let life = at_rest(&run);
     Ok(described(journal, run, life).await?.refusal())

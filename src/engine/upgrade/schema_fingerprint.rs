@@ -137,7 +137,6 @@ pub(super) fn differing(all: &[(String, Fingerprints)]) -> Vec<String> {
     names.into_iter().filter(differs).cloned().collect()
 }
 
-/// One node's fingerprints.
 pub(super) fn of(all: Vec<(String, Fingerprints)>, node: &str) -> Fingerprints {
     all.into_iter().find(|(name, _)| name == node).map(|(_, objects)| objects).unwrap_or_default()
 }

@@ -55,7 +55,6 @@ impl Unit<'_> {
         self.reach(dml, &|_, _, _| false)
     }
 
-    /// The clauses of an UPDATE.
     fn update(&self) -> Option<Clauses<'_>> {
         self.dml().filter(|head| head.verb == Verb::Update)?;
         Clauses::read(Verb::Update, self.sql, self.dialect, self.tokens())

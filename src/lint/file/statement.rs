@@ -35,7 +35,6 @@ pub struct Unit<'a> {
     pub offset: usize,
     /// Its text, from the first to the last byte that means something to the server.
     pub sql: &'a str,
-    /// What it says.
     pub ast: Statement,
     pub dialect: Dialect,
     pub database: Option<Arc<str>>,
@@ -133,7 +132,6 @@ impl Unit<'_> {
         self.place.is_none()
     }
 
-    /// The whole statement.
     pub fn whole(&self) -> Range<usize> {
         self.place.clone().unwrap_or(self.offset..self.offset + self.sql.len())
     }

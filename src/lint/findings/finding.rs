@@ -80,7 +80,6 @@ pub enum Problem {
 /// Another place of a file of which the same is to be said.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Occurrence {
-    /// Its bytes.
     pub span: Range<usize>,
     /// As [`Finding::subject`].
     pub subject: Range<usize>,

@@ -31,7 +31,6 @@ impl Destroyed {
         self.loss.keep.as_ref().map(|keep| format!("MODIFY keeps the values: {keep}"))
     }
 
-    /// The loss as a reason in the plan.
     pub(crate) fn reason(&self) -> Reason {
         Reason::new(DATA_LOSS, self.to_string())
     }

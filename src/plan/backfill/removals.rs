@@ -162,7 +162,7 @@ impl Renames {
         self.0.extend(tables.map(|(from, to)| (index, Rename::Table { from, to })));
     }
 
-    /// What is removed now, by the names that it had when statement `index` ran.
+    /// The removed tables and columns, under the names that they had when statement `index` ran.
     pub(super) fn as_named_at(&self, index: usize, removed: &Removed) -> Removed {
         let mut then = removed.clone();
         for (_, rename) in self.0.iter().rev().take_while(|(at, _)| *at > index) {

@@ -126,7 +126,7 @@ pub fn decide(question: &Question) -> Decision {
     }
 }
 
-/// Whether one method is acceptable, and what is to be said about it either way.
+/// Whether a method is acceptable for a statement, with the reason for or against it.
 struct Suitability {
     acceptable: bool,
     reason: Reason,
@@ -576,7 +576,7 @@ mod tests {
         let both: &[&str] = &["no-nulls", "single-writer"];
         check(Case { rsu: rsu(), kept: both, ..Case::default() }, Method::Rsu, "roll-guarded");
         check(Case { rsu: rsu(), kept: both, wanted: Override::Rsu, ..Case::default() }, Method::Rsu, "roll-guarded");
-        // One is left, and can be promised.
+        // The guards leave one condition open, which the user can accept.
         check(Case { rsu: rsu(), kept, ..Case::default() }, Method::Refuse, "roll-conditions-open");
         let accepted: &[&str] = &["single-writer"];
         check(Case { rsu: rsu(), kept, accepted, ..Case::default() }, Method::Rsu, "roll-guarded");

@@ -24,7 +24,6 @@ pub fn show(event: &Stamped, style: Style) -> Option<Line> {
     }
 }
 
-/// An event in words.
 pub fn words(event: &Stamped, style: Style) -> Option<Line> {
     // A line each: what a server or a file says cannot begin one of its own.
     let flat = |text: String| page(&text.replace('\n', " "));

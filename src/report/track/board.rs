@@ -16,7 +16,6 @@ const NOTES: usize = 8;
 /// How many warnings are kept.
 const WARNINGS: usize = 20;
 
-/// One node.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Row {
     pub node: String,

@@ -18,10 +18,8 @@ pub struct Leg {
     /// Seconds for which the node settles afterwards.
     #[serde(default)]
     pub settle: f64,
-    /// When the leg began.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub began: Option<f64>,
-    /// When the leg ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ended: Option<f64>,
 }

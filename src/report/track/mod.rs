@@ -111,7 +111,6 @@ fn waits_in(step: Step, node: &str) -> String {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Activity {
-    /// The run is working.
     Working,
     /// The run waits for `schema resume`.
     Paused,
@@ -167,7 +166,6 @@ pub struct Chunk {
     /// The user who ran it, and from where. Only the first part of each process says so.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub by: String,
-    /// What happened.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub notes: Vec<Note>,
     /// What the checks before the run have found.

@@ -48,7 +48,7 @@ impl Steps for Copying {
 
     /// Finds out whether the swap has happened. The old table or column shows that on every node, whatever the server replied.
     fn read(&mut self, state: &mut State, pass: &RunPass, seen: &[Seen], schemas: &[String]) -> Result<(), Problem> {
-        // One swap brings all statements of the pass.
+        // The copy has all statements of the pass applied, so one swap completes them all.
         let all = pass.statements.len();
         if seen.iter().all(|it| it.swapped) {
             if schemas.iter().any(|schema| *schema != schemas[0]) {

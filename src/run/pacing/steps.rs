@@ -23,7 +23,6 @@ impl Step {
         if self.in_chunks { 0.0 } else { self.seconds }
     }
 
-    /// The step that upgrades one node.
     pub(crate) fn upgrade_of(node: &str, seconds: f64) -> Self {
         Self { name: format!("the upgrade of {node}"), holds: vec![Hold::Node], seconds, in_chunks: false }
     }

@@ -18,7 +18,6 @@ pub enum Kind {
 /// One statement of one client. Times count from the workload's start.
 #[derive(Clone, Debug)]
 pub struct Sample {
-    /// Which client.
     pub client: u32,
     /// What was sent.
     pub kind: Kind,

@@ -24,7 +24,6 @@ pub(crate) const CHARACTERISTICS: &[&str] = &[
     "SQL",
 ];
 
-/// What is open.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum BlockKind {
     Begin,

@@ -25,7 +25,6 @@ pub struct Block {
     pub label: String,
     /// A handler passes over errors: `DECLARE CONTINUE HANDLER FOR SQLEXCEPTION BEGIN END`.
     pub passes_errors: bool,
-    /// What it does.
     pub steps: Vec<Step>,
 }
 
@@ -34,7 +33,6 @@ pub struct Block {
 pub struct Program {
     /// The names of its parameters, in lower case, and their types.
     pub parameters: Vec<(String, Span)>,
-    /// What it does.
     pub body: Block,
 }
 

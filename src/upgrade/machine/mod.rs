@@ -491,7 +491,6 @@ enum Last {
     Nothing,
     /// The step was begun; nothing says that it ended well.
     Begun(Step),
-    /// The step is done.
     Done(Step),
     /// The node was to be put back into service as it was.
     PuttingBack,

@@ -126,7 +126,6 @@ pub struct TableRows {
     pub rows: u64,
     /// The table's row count according to the statistics.
     pub expected: u64,
-    /// The rows that differ.
     pub differences: Vec<RowDifference>,
     /// So many rows differ that the rest was not read.
     pub more: bool,

@@ -512,7 +512,7 @@ async fn kill_orphan(cx: &mut Context<'_>, node: usize) -> Result<(), ClusterErr
     Ok(())
 }
 
-/// Whether what PROCESSLIST shows is this statement. It shows the first 65,535 bytes (PROCESS_LIST_INFO_WIDTH in the server's
+/// Whether `info` from the process list is the statement `text`. The list shows the first 65,535 bytes (PROCESS_LIST_INFO_WIDTH in the server's
 /// source), which may cut a character in two.
 fn shows(info: &str, text: &str) -> bool {
     const SURELY_SHOWN: usize = 65_000;

@@ -1,4 +1,4 @@
-//! Sessions that would block a statement in TOI. It cannot be stopped once it is sent, so they are waited for first.
+//! Waits for sessions that would block a statement in TOI, because the statement cannot be stopped once it is sent.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
