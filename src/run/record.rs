@@ -57,6 +57,11 @@ impl State {
 }
 
 impl Record {
+    /// Reads the record from the body of a schema change's journal entry.
+    pub(crate) fn in_entry(body: &serde_json::Value) -> serde_json::Result<Self> {
+        Self::deserialize(&body["state"])
+    }
+
     /// Restores the state from this record. `plan` says which method the pass has.
     pub fn state(self, plan: &RunPlan) -> State {
         let Fields { sent, undoing, expensive, ref toi_error, toi_unsure, window, guards, copy, next_statement } =

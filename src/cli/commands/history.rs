@@ -17,7 +17,7 @@ use crate::engine::runtime::past_runs::results;
 use crate::failure::{ExitCode, Failure};
 use crate::report;
 use crate::report::run::{NodeSeconds, PastRun, PastStatement};
-use crate::run::{Measured, RunState, StatementResult, StatementState};
+use crate::run::{RunState, RunSummary, StatementResult, StatementState};
 
 /// Past runs, from the cluster's own journal, newest first.
 #[derive(Debug, clap::Args)]
@@ -49,7 +49,7 @@ async fn history(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     let connector = Connector::open(&settings).await?;
     let mut journal = Journal::new(connector.clone(), &settings.journal.database);
     let limit = if args.run.is_some() { u32::MAX } else { args.limit };
-    let mut runs = if journal.exists().await? { journal.history(limit).await? } else { Vec::new() };
+    let mut runs = journal.history(limit).await?;
     if args.format == Format::Human && runs.iter().any(RunRow::is_open) {
         output::note_open(&open_run(&connector, &settings).await);
     }
@@ -76,7 +76,7 @@ fn past_run(run: &RunRow, results: &[StatementResult]) -> PastRun {
     let states: HashMap<usize, StatementState> = results.iter().map(|it| (it.index, it.state)).collect();
     let planned = Vec::<PastStatement>::deserialize(&run.plan["statements"]).ok();
     let predicted_seconds = planned.as_ref().and_then(|all| all.iter().map(|it| it.estimate.total_seconds).sum());
-    let (mut statements, measured) = (planned.unwrap_or_default(), Measured::all_in(&run.summary));
+    let (mut statements, measured) = (planned.unwrap_or_default(), RunSummary::read(&run.summary).measured);
     for statement in &mut statements {
         statement.state = states.get(&statement.index).copied();
         let of_it = measured.iter().filter(|one| one.statement == statement.index);

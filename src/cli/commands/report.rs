@@ -76,10 +76,7 @@ pub(crate) async fn story(connector: &Connector, settings: &Settings, run: Optio
     let parts = journal.track(&row.id, 0).await?;
     let chunks: Vec<Chunk> = parts.into_iter().filter_map(|(_, part)| serde_json::from_value(part).ok()).collect();
     let notes = if chunks.iter().all(|chunk| chunk.notes.is_empty()) {
-        let named = row.plan["nodes"].as_array().into_iter().flatten();
-        let name = |node: &serde_json::Value| node.as_str().or(node["name"].as_str()).map(str::to_owned);
-        let nodes: Vec<String> = named.filter_map(name).collect();
-        notes_of_steps(&journal.steps(&row.id).await?, &nodes)
+        notes_of_steps(&journal.steps(&row.id).await?, &row.node_names())
     } else {
         Vec::new()
     };

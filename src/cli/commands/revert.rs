@@ -71,7 +71,7 @@ async fn revert(args: &Args, global: &Global, view: &mut RunView) -> Result<Opti
     let connector = global.connect(&settings).await?;
     let passes = engine::may_begin_or_pass(&connector, &mut settings).await?;
     let mut journal = Journal::new(connector.clone(), &settings.journal.database);
-    let mut runs = if journal.exists().await? { journal.history(u32::MAX).await? } else { Vec::new() };
+    let mut runs = journal.history(u32::MAX).await?;
     // A run that has waited ends after those that have passed it.
     runs.retain(|run| !run.is_open());
     runs.sort_by_key(|run| Reverse(run.ended.clone()));

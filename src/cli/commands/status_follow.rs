@@ -17,7 +17,7 @@ use crate::engine::{now, open_run};
 use crate::failure::{ExitCode, Failure};
 use crate::report;
 use crate::report::track::{Board, Chunk};
-use crate::run::{Life, RunKind, RunState, Standing};
+use crate::run::{Life, RunKind, RunState, RunSummary};
 
 /// How often the journal is read.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -86,10 +86,10 @@ pub(crate) async fn follow(connector: &Connector, settings: &Settings, quiet: bo
     journal.close().await;
     drop(live);
     let Some(row) = row else { return Ok(Some(open.run)) };
-    let text = row.summary["text"].as_str().or(row.summary["reason"].as_str()).unwrap_or_default();
+    let summary = RunSummary::read(&row.summary);
+    let text = summary.why();
     let text = if text.is_empty() { String::new() } else { format!("\n  {text}") };
-    let standing = Standing::deserialize(&row.summary["standing"]).ok();
-    let table = standing.map_or_else(String::new, |standing| report::run::standing(&standing, screen::of_stdout()));
+    let table = summary.standing.map(|it| report::run::standing(&it, screen::of_stdout())).unwrap_or_default();
     print_folded(&format!(
         "Run {} ended: {}.{text}\n{table}  Full report: schema report {0}\n",
         row.id,
@@ -109,14 +109,13 @@ pub(crate) async fn exit_code(
     let mut journal = Journal::new(connector.clone(), &settings.journal.database);
     let row = match &run {
         Some(run) => journal.run(run).await?,
-        None if journal.exists().await? => {
+        None => {
             let recent = journal.history(RECENT).await?.into_iter();
             // A run that has waited ends after those that have passed it.
             recent
                 .filter(|row| matches!(row.kind, RunKind::Apply | RunKind::Upgrade))
                 .max_by_key(|row| row.ended.clone())
         }
-        None => None,
     };
     journal.close().await;
     let row = row.ok_or_else(|| Failure::usage("There is no run in the journal yet."))?;

@@ -15,7 +15,7 @@ use crate::cli::terminal::run_view::{RunFormat, RunView};
 use crate::cli::terminal::screen;
 use crate::config::ConnectionArgs;
 use crate::engine::open_run;
-use crate::engine::upgrade::{Options, Upgrader, status};
+use crate::engine::upgrade::{Options, UpgradeStatus, Upgrader, status};
 use crate::failure::{ExitCode, Failure};
 use crate::plan::check::{Finding, Verdict, worst};
 use crate::upgrade::{UpgradePlan, VerdictWord, human};
@@ -227,24 +227,18 @@ async fn show_status(args: Status, global: &Global) -> Result<ExitCode, Failure>
     }
     let status = status(&connector, &settings).await?;
     match (args.format, status) {
-        (Format::Json, status) => print_json(&status.unwrap_or_default())?,
+        (Format::Json, status) => print_json(&status)?,
         (Format::Human, None) => print("The journal knows of no upgrade.\n")?,
         (Format::Human, Some(status)) => print(&status_text(&status))?,
     }
     Ok(ExitCode::Done)
 }
 
-fn status_text(status: &serde_json::Value) -> String {
-    let text = |value: &serde_json::Value| value.as_str().unwrap_or("-").to_owned();
-    let mut out = format!("Run {} ({}): {}\n", text(&status["run"]), text(&status["state"]), text(&status["title"]));
-    for node in status["nodes"].as_array().into_iter().flatten() {
-        out += &format!(
-            "  {}  {}  {}  last step: {}\n",
-            text(&node["node"]),
-            text(&node["version"]),
-            text(&node["state"]),
-            text(&node["step"])
-        );
+fn status_text(status: &UpgradeStatus) -> String {
+    let mut out = format!("Run {} ({}): {}\n", status.run, status.state, status.title);
+    for node in &status.nodes {
+        let (version, state) = (node.version.as_deref().unwrap_or("-"), node.state.as_deref().unwrap_or("-"));
+        out += &format!("  {}  {version}  {state}  last step: {}\n", node.node, node.step.unwrap_or("-"));
     }
     out
 }

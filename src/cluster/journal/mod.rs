@@ -72,6 +72,21 @@ impl RunRow {
     pub(crate) fn is_open(&self) -> bool {
         RunState::OPEN.contains(&self.state)
     }
+
+    /// The nodes of a schema change or an upgrade, in its order, even if the rest of its plan cannot be read.
+    pub(crate) fn node_names(&self) -> Vec<String> {
+        let name = |node: &Value| node.as_str().or(node["name"].as_str()).map(str::to_owned);
+        self.plan["nodes"].as_array().into_iter().flatten().filter_map(name).collect()
+    }
+}
+
+/// One step of a run, as the journal holds it.
+#[derive(Debug)]
+pub struct JournalEntry {
+    pub seq: u64,
+    pub step: String,
+    /// What another process needs to go on from here. Its fields depend on the run's kind.
+    pub body: Value,
 }
 
 #[derive(Clone, Debug)]
@@ -528,9 +543,9 @@ impl Journal {
         Ok(runs.into_iter().next())
     }
 
-    /// The newest runs, newest first.
+    /// The newest runs, newest first. Empty if the journal does not exist yet.
     pub async fn history(&mut self, limit: u32) -> Result<Vec<RunRow>, ClusterError> {
-        self.runs(limit, "", None).await
+        if self.exists().await? { self.runs(limit, "", None).await } else { Ok(Vec::new()) }
     }
 
     async fn runs(&mut self, limit: u32, filter: &str, kind: Option<RunKind>) -> Result<Vec<RunRow>, ClusterError> {
@@ -559,8 +574,7 @@ impl Journal {
             .collect()
     }
 
-    /// The last row of a run: its number, its step and its body.
-    pub(crate) async fn last_entry(&mut self, run: &str) -> Result<Option<(u64, String, Value)>, ClusterError> {
+    pub(crate) async fn last_entry(&mut self, run: &str) -> Result<Option<JournalEntry>, ClusterError> {
         let sql = format!(
             "SELECT seq, step, body FROM {}.journal WHERE run = {} ORDER BY seq DESC LIMIT 1",
             self.database,
@@ -574,7 +588,7 @@ impl Journal {
         let Some(row) = rows.first() else { return Ok(None) };
         let body: String = row.get("body")?;
         let body = serde_json::from_str(&body).unwrap_or(Value::Null);
-        Ok(Some((row.get("seq")?, row.get("step")?, body)))
+        Ok(Some(JournalEntry { seq: row.get("seq")?, step: row.get("step")?, body }))
     }
 
     pub async fn close(mut self) {

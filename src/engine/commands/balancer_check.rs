@@ -226,11 +226,10 @@ async fn put_back_what_another_left(
     let Some((mut writer, found)) = JournalWriter::take_over(connector, settings, RunKind::BalancerCheck).await? else {
         return Ok(());
     };
-    if let Some((_, _, body)) = found.last {
-        let saved: FleetSaved =
-            serde_json::from_value(body.get("saved").cloned().unwrap_or_default()).map_err(|error| {
-                Failure::new(ExitCode::Unknown, format!("The journal of {} cannot be read: {error}.", found.run.title))
-            })?;
+    if let Some(entry) = found.last {
+        let saved: FleetSaved = serde_json::from_value(entry.body["saved"].clone()).map_err(|error| {
+            Failure::new(ExitCode::Unknown, format!("The journal of {} cannot be read: {error}.", found.run.title))
+        })?;
         fleet.give_up(gone, &[&saved])?;
         fleet.is_that_of(&saved)?;
         drain::ready(connector, &saved).await?;

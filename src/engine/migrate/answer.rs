@@ -3,7 +3,8 @@
 
 use std::time::Duration;
 
-use serde_json::{Value, json};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 
@@ -22,9 +23,23 @@ use crate::run::RunKind;
 
 /// How often the journal is asked for an answer.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// The keys of a journal entry that hold a question, and the name under which its answer is stored.
-const QUESTION: &str = "question";
-const ANSWER_AT: &str = "answer_at";
+
+/// The body of the journal entry that asks a question.
+#[derive(Serialize, Deserialize)]
+struct StoredQuestion {
+    question: Question,
+    /// The name under which the answer is stored.
+    answer_at: String,
+}
+
+/// The default is the "no" that is stored when nobody has answered in time.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+struct StoredAnswer {
+    accepted: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    by: Option<String>,
+}
 
 /// Who is asked when a statement needs consent.
 #[derive(Clone, Copy, Debug, Default)]
@@ -68,7 +83,8 @@ impl Migration<'_> {
         let Some(command) = &mut self.command else { return false };
         command.questions += 1;
         let name = format!("{}?{}", command.writer.run(), command.questions);
-        if let Err(error) = command.writer.write(QUESTION, &json!({ QUESTION: question, ANSWER_AT: name })).await {
+        let stored = StoredQuestion { question: question.clone(), answer_at: name.clone() };
+        if let Err(error) = command.writer.write("question", &json!(stored)).await {
             tracing::warn!("The question could not be asked. {error}");
             return false;
         }
@@ -82,20 +98,19 @@ impl Migration<'_> {
         let mut journal = Journal::new(self.connector.clone(), &self.settings.journal.database);
         let deadline = Instant::now() + limit;
         // At the deadline, write a "no". The first answer stored wins, so a late `schema answer` learns that it was late.
-        let answer = loop {
+        let StoredAnswer { accepted, by } = loop {
             let is_late = Instant::now() >= deadline;
-            if is_late && let Err(error) = journal.leave_message(&name, &json!({ "accepted": false })).await {
+            if is_late && let Err(error) = journal.leave_message(&name, &json!(StoredAnswer::default())).await {
                 tracing::info!("{error}");
             }
             match journal.last_entry(&name).await {
-                Ok(Some((_, _, answer))) => break answer,
-                _ if is_late => break Value::Null,
+                Ok(Some(entry)) => break StoredAnswer::deserialize(entry.body).unwrap_or_default(),
+                _ if is_late => break StoredAnswer::default(),
                 _ => sleep(POLL_INTERVAL).await,
             }
         };
         journal.close().await;
-        let accepted = answer["accepted"] == true;
-        let text = match answer["by"].as_str() {
+        let text = match by {
             Some(by) => format!("{by} has answered {}.", if accepted { "yes" } else { "no" }),
             None => "Nobody has answered in time.".to_owned(),
         };
@@ -123,13 +138,10 @@ impl OpenQuestion {
         if journal.run(id).await?.is_none_or(|run| run.kind != RunKind::Migrate) {
             return Ok(None);
         }
-        let entry = journal.last_entry(id).await?.map(|(_, _, body)| body).unwrap_or_default();
-        let (Ok(question), Some(name)) = (serde_json::from_value(entry[QUESTION].clone()), entry[ANSWER_AT].as_str())
-        else {
-            return Ok(None);
-        };
-        let is_open = journal.last_entry(name).await?.is_none();
-        Ok(is_open.then(|| Self { question, name: name.to_owned(), journal }))
+        let stored = journal.last_entry(id).await?.and_then(|entry| StoredQuestion::deserialize(entry.body).ok());
+        let Some(StoredQuestion { question, answer_at: name }) = stored else { return Ok(None) };
+        let is_open = journal.last_entry(&name).await?.is_none();
+        Ok(is_open.then_some(Self { question, name, journal }))
     }
 
     /// Stores the answer in the journal.
@@ -137,9 +149,9 @@ impl OpenQuestion {
     /// # Errors
     /// When its time was over, or somebody else was faster (exit 3).
     pub async fn answer(mut self, accepted: bool) -> Result<(), Failure> {
-        let answer = json!({ "accepted": accepted, "by": Holder::this().to_string() });
+        let answer = json!(StoredAnswer { accepted, by: Some(Holder::this().to_string()) });
         self.journal.leave_message(&self.name, &answer).await?;
-        let stands = self.journal.last_entry(&self.name).await?.is_some_and(|(_, _, first)| first == answer);
+        let stands = self.journal.last_entry(&self.name).await?.is_some_and(|first| first.body == answer);
         self.journal.close().await;
         match stands {
             true => Ok(()),

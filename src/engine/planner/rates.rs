@@ -7,7 +7,7 @@ use crate::cluster::journal::{Journal, RunRow};
 use crate::config::Settings;
 use crate::ddl::Algorithm;
 use crate::plan::{Costs, Estimate, Method, Rates, Sample};
-use crate::run::{Measured, RunKind, RunState};
+use crate::run::{Measured, RunKind, RunState, RunSummary};
 
 /// How many recent runs the speeds are learned from. Hardware and data change, so old runs say little.
 const RUNS: u32 = 40;
@@ -17,10 +17,7 @@ const RUNS: u32 = 40;
 pub(super) async fn learn(connector: &Connector, settings: &Settings) -> Rates {
     // Read without `wsrep_sync_wait`: a running TOI statement would block that, and past runs do not change.
     let mut journal = Journal::as_known(connector.clone(), &settings.journal.database);
-    let runs = match journal.exists().await {
-        Ok(true) => journal.history(RUNS).await.unwrap_or_default(),
-        _ => Vec::new(),
-    };
+    let runs = journal.history(RUNS).await.unwrap_or_default();
     journal.close().await;
     let calibrated = runs.iter().filter(|run| run.kind == RunKind::Calibrate).find_map(of_calibration);
     let rates = calibrated.map_or_else(Rates::default, Rates::calibrated);
@@ -33,11 +30,14 @@ pub(super) async fn learn(connector: &Connector, settings: &Settings) -> Rates {
 /// Pairs a run's measured statement times with its predictions. Empty if it was planned with other costs than today's.
 fn of_apply(run: &RunRow, now: &Rates) -> Vec<Sample> {
     let Ok(Predictions { rates, statements }) = Predictions::deserialize(&run.plan) else { return Vec::new() };
+    if !alike(&rates.costs, &now.costs) {
+        return Vec::new();
+    }
     let sample = |measured: Measured| {
         let Prediction { method, algorithm, estimate, .. } =
             statements.iter().find(|it| it.index == measured.statement)?;
         // A copy is paced to spare the clients, so its time says nothing about the server's speed.
-        if method.swaps() || !alike(&rates.costs, &now.costs) {
+        if method.swaps() {
             return None;
         }
         let algorithm = algorithm.filter(|it| *it != Algorithm::Instant)?;
@@ -48,7 +48,7 @@ fn of_apply(run: &RunRow, now: &Rates) -> Vec<Sample> {
         let typical = estimate.typical && run.state == RunState::Done;
         Some(Sample { algorithm, predicted, seconds: measured.seconds - fixed, typical })
     };
-    Measured::all_in(&run.summary).into_iter().filter_map(sample).collect()
+    RunSummary::read(&run.summary).measured.into_iter().filter_map(sample).collect()
 }
 
 /// The part of a stored plan that measured times are compared with.

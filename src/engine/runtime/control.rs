@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use super::journal_writer::FoundRun;
-use super::open_run::{held, recorded};
+use super::open_run::{held, plan_of, recorded};
 use crate::cluster::journal::Journal;
 use crate::cluster::lease::{DEAD_AFTER, Holder, LeaseRow};
 use crate::cluster::{ClusterError, Connector};
@@ -83,7 +83,7 @@ impl Control {
         // The holder reads the requests with every heartbeat, so the next beat confirms this one.
         let Some(lease) = self.next_beat(asked.beat).await? else { return Ok(None) };
         let found = self.found().await?;
-        let state = found.and_then(|FoundRun { run, last }| recorded(&run, &last?.2));
+        let state = found.and_then(|FoundRun { run, last }| recorded(&plan_of(&run)?, last.as_ref()));
         let meanwhile = state.map(|(_, state)| state.meanwhile()).unwrap_or_default();
         self.journal.close().await;
         Ok(Some(Reached { run: self.run, has_ended: lease.run.is_none(), waits: lease.waits, meanwhile }))

@@ -17,7 +17,7 @@ use super::open_run::{held, left};
 use super::passing;
 use super::recorder::Recorder;
 use crate::balancer::Permit;
-use crate::cluster::journal::{Heard, Journal, NewRun, Passed, RunRow, Taken, WriteError};
+use crate::cluster::journal::{Heard, Journal, JournalEntry, NewRun, Passed, RunRow, Taken, WriteError};
 use crate::cluster::lease::{BEAT, DEAD_AFTER, Holder, LeaseRow};
 use crate::cluster::{ClusterError, Connector};
 use crate::config::Settings;
@@ -127,8 +127,7 @@ impl std::fmt::Display for JournalError {
 #[derive(Debug)]
 pub struct FoundRun {
     pub run: RunRow,
-    /// The number, the step and the body of its last entry.
-    pub last: Option<(u64, String, Value)>,
+    pub last: Option<JournalEntry>,
 }
 
 impl FoundRun {
@@ -217,7 +216,7 @@ impl JournalWriter {
                 Taken::Ours(token) => {
                     // Read the last entry only now: until we held the lease, somebody else could write.
                     let last = journal.last_entry(&run.id).await?;
-                    let seq = last.as_ref().map_or(0, |(seq, ..)| *seq);
+                    let seq = last.as_ref().map_or(0, |entry| entry.seq);
                     return Ok(Some((Self::start(journal, run.id.clone(), token, seq), FoundRun { run, last })));
                 }
                 Taken::Held(lease) => return Err(held(&mut journal, &lease).await),

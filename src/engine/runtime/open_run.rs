@@ -7,14 +7,15 @@ use serde::Deserialize;
 use serde_json::Value;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::upgrade_record::left_out;
-use crate::cluster::journal::{Journal, RunRow, WITHIN};
+use super::upgrade_record::UpgradeRecord;
+use crate::cluster::journal::{Journal, JournalEntry, RunRow, WITHIN};
 use crate::cluster::lease::{DEAD_AFTER, LeaseRow};
 use crate::cluster::{ClusterError, Connector};
 use crate::config::Settings;
 use crate::failure::Failure;
 use crate::plan::Plan;
 use crate::run::{Life, OpenRun, Record, RunKind, RunPlan, RunState, Standing, State};
+use crate::upgrade::left_open;
 
 /// The interval for polling the lease's heartbeat.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -165,39 +166,36 @@ async fn life(journal: &mut Journal, run: &RunRow, first: LeaseRow) -> Life {
 }
 
 async fn described(journal: &mut Journal, run: RunRow, life: Life) -> Result<OpenRun, ClusterError> {
-    let (last_step, body) = match journal.last_entry(&run.id).await? {
-        Some((_, step, body)) => (Some(step), body),
-        None => (None, Value::Null),
-    };
-    let title = title_of(&run);
+    let last = journal.last_entry(&run.id).await?;
+    let plan = plan_of(&run);
+    let recorded = plan.as_ref().and_then(|plan| recorded(plan, last.as_ref()));
     let waits = if life == Life::Alive { journal.lease_of(&run.id).await.ok().and_then(|it| it.waits) } else { None };
     Ok(OpenRun {
         waits,
-        standing: recorded(&run, &body).map(|(plan, state)| Standing::of(&plan, &state)),
-        guarded: guarded(&run, &body),
-        out_of_service: out_of_service(&run, body),
+        standing: recorded.as_ref().map(|(plan, state)| Standing::of(plan, state)),
+        guarded: plan.as_ref().zip(recorded).map(|(plan, (_, state))| guarded(plan, &state)).unwrap_or_default(),
+        out_of_service: last.as_ref().map(|last| out_of_service(&run, last)).unwrap_or_default(),
         lease_held: life == Life::Alive,
         life,
         run: run.id,
         kind: run.kind,
         state: run.state,
-        title,
+        title: plan.map_or(run.title, |plan| plan.title()),
         holder: run.holder,
         started: run.started,
-        last_step,
+        last_step: last.map(|entry| entry.step),
     })
 }
 
-/// The plan of an `apply` run, and its state as recorded in the journal entry `body`.
-pub(super) fn recorded(run: &RunRow, body: &Value) -> Option<(RunPlan, State)> {
-    let plan = RunPlan::of(&plan_of(run)?);
-    let state = Record::deserialize(&body["state"]).ok()?.state(&plan);
+/// The state of an `apply` run as its `last` journal entry records it, with the state machine's view of `plan`.
+pub(super) fn recorded(plan: &Plan, last: Option<&JournalEntry>) -> Option<(RunPlan, State)> {
+    let plan = RunPlan::of(plan);
+    let state = Record::in_entry(&last?.body).ok()?.state(&plan);
     Some((plan, state))
 }
 
 /// The tables that have guard triggers of the run, according to its last journal entry.
-fn guarded(run: &RunRow, body: &Value) -> Vec<String> {
-    let (Some(plan), Some((_, state))) = (plan_of(run), recorded(run, body)) else { return Vec::new() };
+fn guarded(plan: &Plan, state: &State) -> Vec<String> {
     let Some(pass) = plan.passes.get(state.pass).filter(|_| state.method.guards().is_there()) else {
         return Vec::new();
     };
@@ -206,16 +204,15 @@ fn guarded(run: &RunRow, body: &Value) -> Vec<String> {
 }
 
 /// The nodes that the run has taken out of service or was about to, by its last entry in the journal.
-fn out_of_service(run: &RunRow, mut body: Value) -> Vec<String> {
+fn out_of_service(run: &RunRow, last: &JournalEntry) -> Vec<String> {
     match run.kind {
         RunKind::Apply => {
-            let state: Option<Record> = serde_json::from_value(body["state"].take()).ok();
-            let names = run.plan["nodes"].as_array().into_iter().flatten().filter_map(Value::as_str);
-            let nodes = names.zip(state.into_iter().flat_map(|state| state.nodes));
-            nodes.filter(|(_, node)| !node.in_service()).map(|(name, _)| name.to_owned()).collect()
+            let states = Record::in_entry(&last.body).into_iter().flat_map(|state| state.nodes);
+            let nodes = run.node_names().into_iter().zip(states);
+            nodes.filter(|(_, node)| !node.in_service()).map(|(name, _)| name).collect()
         }
-        RunKind::Upgrade => left_out(run, body),
-        RunKind::BalancerCheck => body["saved"]["node"].as_str().into_iter().map(ToOwned::to_owned).collect(),
+        RunKind::Upgrade => left_open(&UpgradeRecord::read(run, Some(last)).entries, &run.node_names()),
+        RunKind::BalancerCheck => last.body["saved"]["node"].as_str().into_iter().map(ToOwned::to_owned).collect(),
         _ => Vec::new(),
     }
 }

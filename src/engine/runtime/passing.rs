@@ -46,8 +46,8 @@ async fn check(journal: &mut Journal, lease: &LeaseRow, plan: Option<&Plan>) -> 
     let Some((plan, (waiting, run))) = plan.zip(run.and_then(|run| Some((plan_of(&run)?, run)))) else {
         return Err(held(journal, lease).await);
     };
-    let body = journal.last_entry(&run.id).await?.map(|(.., body)| body).unwrap_or_default();
-    let is_mid_roll = recorded(&run, &body).is_some_and(|(_, state)| state.mixed());
+    let last = journal.last_entry(&run.id).await?;
+    let is_mid_roll = recorded(&waiting, last.as_ref()).is_some_and(|(_, state)| state.mixed());
     match obstacle_to_passing(plan, &waiting, is_mid_roll) {
         Some(why) => Err(held(journal, lease).await.hint(format!("This migration cannot pass it: {why}"))),
         None => Ok(()),

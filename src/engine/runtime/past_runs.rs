@@ -15,8 +15,8 @@ pub(crate) async fn results(journal: &mut Journal, run: &RunRow) -> Result<Vec<S
         let sent = plan.passes.iter().flat_map(|pass| &pass.statements);
         return Ok(sent.map(|index| StatementResult { index: *index, state: StatementState::Applied }).collect());
     }
-    let body = journal.last_entry(&run.id).await?.map(|(.., body)| body).unwrap_or_default();
-    let Some((run_plan, state)) = recorded(run, &body) else { return Ok(Vec::new()) };
+    let last = journal.last_entry(&run.id).await?;
+    let Some((run_plan, state)) = recorded(&plan, last.as_ref()) else { return Ok(Vec::new()) };
     let mut results = state.results(&run_plan);
     // What a person has done by hand about the last pass is unknown.
     let by_hand = plan.passes.get(state.pass).filter(|_| run.state == RunState::Forgotten);
@@ -40,11 +40,10 @@ pub(crate) async fn unfinished(journal: &mut Journal, run: &RunRow) -> Result<Op
     if !matches!(run.state, RunState::Stopped | RunState::RolledBack) {
         return Ok(None);
     }
-    let Some((.., body)) = journal.last_entry(&run.id).await?.filter(|(_, step, _)| step == "end") else {
-        return Ok(None);
-    };
-    let state = recorded(run, &body).filter(|(plan, state)| state.is_between_statements(plan));
-    Ok(state.zip(plan_of(run)).and_then(|((run_plan, state), plan)| {
+    let end = journal.last_entry(&run.id).await?.filter(|entry| entry.step == "end");
+    let Some(plan) = plan_of(run) else { return Ok(None) };
+    let state = recorded(&plan, end.as_ref()).filter(|(plan, state)| state.is_between_statements(plan));
+    Ok(state.and_then(|(run_plan, state)| {
         let next = state.results(&run_plan).into_iter().find(|result| !result.state.stays())?.index;
         Some(Unfinished { records: records(&plan, state.reached()), plan, next })
     }))

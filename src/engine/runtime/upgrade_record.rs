@@ -1,25 +1,20 @@
 //! What the journal of an upgrade says.
 
-use serde_json::Value;
+use serde::Deserialize;
 
-use crate::cluster::journal::RunRow;
-use crate::upgrade::{Entry, UpgradePlan, left_open};
+use crate::cluster::journal::{JournalEntry, RunRow};
+use crate::upgrade::{Entry, UpgradePlan};
 
-/// The plan and the record in a journal entry's body.
-pub(crate) fn read_body(body: Option<Value>) -> (Option<UpgradePlan>, Vec<Entry>) {
-    let body = body.unwrap_or_default();
-    let plan = body.get("plan").and_then(|plan| serde_json::from_value(plan.clone()).ok());
-    let record = body.get("record").and_then(|record| serde_json::from_value(record.clone()).ok());
-    (plan, record.unwrap_or_default())
+pub(crate) struct UpgradeRecord {
+    /// The plan in force, which after `--rollback` is not the one that the run began with. `None` if neither can be read.
+    pub(crate) plan: Option<UpgradePlan>,
+    pub(crate) entries: Vec<Entry>,
 }
 
-/// The nodes that a run has taken out of service or was about to, by the body of its last entry in the journal.
-pub(crate) fn left_out(run: &RunRow, body: Value) -> Vec<String> {
-    left_open(&read_body(Some(body)).1, &run_nodes(run))
-}
-
-/// The nodes of a run, in its order.
-pub(crate) fn run_nodes(run: &RunRow) -> Vec<String> {
-    let plan: Option<UpgradePlan> = serde_json::from_value(run.plan.clone()).ok();
-    plan.into_iter().flat_map(|plan| plan.nodes).map(|node| node.name).collect()
+impl UpgradeRecord {
+    pub(crate) fn read(run: &RunRow, last: Option<&JournalEntry>) -> Self {
+        let plan = last.and_then(|last| UpgradePlan::deserialize(&last.body["plan"]).ok());
+        let entries = last.and_then(|last| Vec::deserialize(&last.body["record"]).ok());
+        Self { plan: plan.or_else(|| UpgradePlan::deserialize(&run.plan).ok()), entries: entries.unwrap_or_default() }
+    }
 }

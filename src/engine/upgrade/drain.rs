@@ -171,6 +171,6 @@ impl Runner<'_> {
     }
 
     fn saved(&self, node: &str) -> Option<FleetSaved> {
-        serde_json::from_value(self.noted(node, BALANCERS)?.clone()).ok()
+        self.noted(node, BALANCERS)
     }
 }

@@ -1,12 +1,12 @@
 //! The way out of an upgrade that cannot go on: a person has brought the nodes back by hand, and the run is closed.
 
-use super::timers::{TIMERS, own_timers};
+use super::timers::TIMERS;
 use crate::balancer::Fleet;
 use crate::cluster::Connector;
 use crate::cluster::facts::glance_all;
 use crate::config::Settings;
 use crate::engine::runtime::journal_writer::JournalWriter;
-use crate::engine::runtime::upgrade_record::read_body;
+use crate::engine::runtime::upgrade_record::UpgradeRecord;
 use crate::failure::Failure;
 use crate::plan::check::faults;
 use crate::plan::facts::NodeObservation;
@@ -23,8 +23,7 @@ pub async fn forget(connector: &Connector, settings: &Settings) -> Result<Option
     let Some((writer, found)) = JournalWriter::take_over(connector, settings, RunKind::Upgrade).await? else {
         return Ok(None);
     };
-    let (plan, record) = read_body(found.last.map(|(.., body)| body));
-    let plan = plan.or_else(|| serde_json::from_value(found.run.plan.clone()).ok());
+    let UpgradeRecord { plan, entries: record } = UpgradeRecord::read(&found.run, found.last.as_ref());
     let nodes = glance_all(connector).await;
     if let Some(wrong) = wrong(&nodes, &fleet, plan.as_ref(), &record).await {
         let wrong = Failure::refused(format!("The run cannot be closed. {wrong}")).next("schema upgrade resume");
@@ -51,7 +50,7 @@ async fn wrong(
             Ok(_) => return Some(format!("Node {} is out of rotation.", node.node)),
             Err(error) => return Some(error.to_string()),
         }
-        let own = note(record, &node.node, TIMERS).and_then(own_timers);
+        let own = note(record, &node.node, TIMERS);
         let now = node.facts.as_ref().ok().map(|facts| slow_timers(&facts.provider_options));
         if let Some(own) = own.filter(|own| now.as_ref() != Some(own)) {
             return Some(format!(

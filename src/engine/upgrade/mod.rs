@@ -11,6 +11,7 @@ mod restart;
 mod runner;
 mod schema_fingerprint;
 mod shutdown;
+mod status;
 mod steps;
 mod survey;
 mod timers;
@@ -21,13 +22,14 @@ use std::time::Duration;
 use serde_json::{Map, Value, json};
 
 pub use forget::forget;
+pub(crate) use status::{UpgradeStatus, status};
 
 use super::runtime::active_run::ActiveRun;
 use super::runtime::journal_writer::JournalWriter;
 use super::runtime::open_run::{open_run, refuse_open};
 use super::runtime::pacer::{self, Pacer};
 use super::runtime::reporter::{Listener, report_without_run};
-use super::runtime::upgrade_record::{read_body, run_nodes};
+use super::runtime::upgrade_record::UpgradeRecord;
 use crate::balancer::{Error, Fleet, FleetSaved};
 use crate::cluster::facts::glance_all;
 use crate::cluster::journal::{NewRun, RunRow};
@@ -134,7 +136,7 @@ impl<'a> Upgrader<'a> {
             around.inventory = read.map_err(|error| error.to_string());
         }
         if let Some(run) = survey.last_upgrade.as_ref().filter(|run| run.is_open()) {
-            around.half_done = left_open(&survey.record, &run_nodes(run));
+            around.half_done = left_open(&survey.record, &run.node_names());
             // A rollback takes over the open run, so that run is no obstacle.
             if options.rollback {
                 around.open_run = Ok(None);
@@ -177,7 +179,7 @@ impl<'a> Upgrader<'a> {
                     .next("schema upgrade status")
             })?;
             // Keep only the notes, such as the saved balancer state. The new plan already says where each node stands.
-            let (_, record) = read_body(found.last.map(|(.., body)| body));
+            let record = UpgradeRecord::read(&found.run, found.last.as_ref()).entries;
             if let Err(error) = self.balancers_of(&record, &options.gone) {
                 return Err(writer.leave_open(&found.run, error).await);
             }
@@ -212,7 +214,7 @@ impl<'a> Upgrader<'a> {
                 Failure::refused("There is no upgrade to go on with. Nothing was changed.").next("schema upgrade plan")
             );
         };
-        let (recorded, record) = read_body(found.last.map(|(.., body)| body));
+        let UpgradeRecord { plan, entries: record } = UpgradeRecord::read(&found.run, found.last.as_ref());
         if let Err(error) = self.balancers_of(&record, &options.gone) {
             return Err(writer.leave_open(&found.run, error).await);
         }
@@ -220,7 +222,6 @@ impl<'a> Upgrader<'a> {
             Ok(pacer) => pacer,
             Err(failure) => return Err(writer.leave_open(&found.run, failure).await),
         };
-        let plan = recorded.or_else(|| serde_json::from_value(found.run.plan).ok());
         let Some(plan) = plan else {
             return Err(Failure::new(
                 ExitCode::Unknown,
@@ -240,8 +241,7 @@ impl<'a> Upgrader<'a> {
     /// since need no check: they are drained too.
     fn balancers_of(&mut self, record: &[Entry], gone: &[String]) -> Result<(), Error> {
         let nodes = self.connector.nodes().iter();
-        let saved = nodes.filter_map(|node| serde_json::from_value(note(record, &node.name, BALANCERS)?.clone()).ok());
-        let saved: Vec<FleetSaved> = saved.collect();
+        let saved: Vec<FleetSaved> = nodes.filter_map(|node| note(record, &node.name, BALANCERS)).collect();
         self.fleet.give_up(gone, &saved.iter().collect::<Vec<_>>())?;
         saved.iter().try_for_each(|saved| self.fleet.has_all_of(saved))
     }
@@ -265,52 +265,6 @@ impl<'a> Upgrader<'a> {
         let watch = options.watch.unwrap_or(Duration::from_secs(runner.plan.watch_seconds));
         runner.drive(machine, watch, options.confirm).await
     }
-}
-
-/// What the journal says of the newest upgrade, for `schema upgrade status`.
-pub async fn status(connector: &Connector, settings: &Settings) -> Result<Option<Value>, Failure> {
-    let mut journal = crate::cluster::journal::Journal::new(connector.clone(), &settings.journal.database);
-    if !journal.exists().await? {
-        return Ok(None);
-    }
-    let Some(run) = journal.history(50).await?.into_iter().find(|run| run.kind == RunKind::Upgrade) else {
-        return Ok(None);
-    };
-    let last = journal.last_entry(&run.id).await?;
-    journal.close().await;
-    let step = last.as_ref().map(|(_, step, _)| step.clone());
-    let (plan, record) = read_body(last.map(|(.., body)| body));
-    let plan = plan.or_else(|| serde_json::from_value(run.plan.clone()).ok());
-    let nodes: Vec<Value> = glance_all(connector)
-        .await
-        .iter()
-        .map(|node| {
-            let at = record.iter().rev().find_map(|entry| match entry {
-                Entry::Intent { node: name, step } | Entry::Outcome { node: name, step, .. } if *name == node.node => {
-                    Some(step.name())
-                }
-                _ => None,
-            });
-            json!({
-                "node": node.node,
-                "version": node.facts.as_ref().ok().map(|facts| &facts.version_text),
-                "state": node.facts.as_ref().ok().map(|facts| &facts.state_comment),
-                "step": at,
-            })
-        })
-        .collect();
-    Ok(Some(json!({
-        "v": 1,
-        "run": run.id,
-        "state": run.state,
-        "title": run.title,
-        "target": plan.map(|plan| plan.target.text),
-        "last": step,
-        "started": run.started,
-        "ended": run.ended,
-        "open": run.is_open(),
-        "nodes": nodes,
-    })))
 }
 
 fn target(survey: &Survey, options: &Options) -> Result<Target, Failure> {

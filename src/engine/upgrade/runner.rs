@@ -296,7 +296,7 @@ impl<'a> Runner<'a> {
     }
 
     /// The value that `remember` has stored in the journal for this node and key.
-    pub(super) fn noted(&self, node: &str, key: &str) -> Option<&Value> {
+    pub(super) fn noted<T: serde::de::DeserializeOwned>(&self, node: &str, key: &str) -> Option<T> {
         note(&self.record, node, key)
     }
 
@@ -336,7 +336,7 @@ impl<'a> Runner<'a> {
 
     /// The node's own settings, as they were before it was stopped.
     pub(super) fn before(&self, node: &str) -> Option<OwnSettings> {
-        serde_json::from_value(self.noted(node, BEFORE)?.clone()).ok()
+        self.noted(node, BEFORE)
     }
 
     /// Writes a node's variables, status, schema fingerprints and log into the support bundle.

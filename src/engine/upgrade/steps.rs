@@ -234,8 +234,7 @@ impl Runner<'_> {
 
     /// Checks that the schemas of all nodes differ no more than before. Retries briefly, in case DDL is still replicating.
     async fn verify_schema(&self, name: &str) -> Result<schema_fingerprint::Fingerprints, String> {
-        let differed: Vec<String> =
-            self.noted(name, DIFFERED).and_then(|value| serde_json::from_value(value.clone()).ok()).unwrap_or_default();
+        let differed: Vec<String> = self.noted(name, DIFFERED).unwrap_or_default();
         let mut last = Vec::new();
         for _ in 0..10 {
             let all = schema_fingerprint::read(self.connector, self.plan.changes_series()).await?;

@@ -12,7 +12,7 @@ use crate::cluster::journal::{Journal, RunRow};
 use crate::cluster::{ClusterError, Connector};
 use crate::config::Settings;
 use crate::engine::open_run;
-use crate::engine::runtime::upgrade_record::read_body;
+use crate::engine::runtime::upgrade_record::UpgradeRecord;
 use crate::host::{Finished, Outcome, Shell, Template, Values, quote};
 use crate::plan::facts::NodeObservation;
 use crate::run::RunKind;
@@ -110,12 +110,9 @@ async fn runs(settings: &Settings, connector: &Connector) -> Runs {
 }
 
 async fn read_runs(journal: &mut Journal) -> Result<Runs, ClusterError> {
-    if !journal.exists().await? {
-        return Ok(Runs::default());
-    }
     let runs = journal.history(50).await?;
     let record = match runs.iter().find(|run| run.kind == RunKind::Upgrade) {
-        Some(run) => read_body(journal.last_entry(&run.id).await?.map(|(.., body)| body)).1,
+        Some(run) => UpgradeRecord::read(run, journal.last_entry(&run.id).await?.as_ref()).entries,
         None => Vec::new(),
     };
     Ok(Runs { runs, record })

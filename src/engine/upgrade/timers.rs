@@ -30,7 +30,7 @@ impl Runner<'_> {
             if evicts(&own) {
                 return Ok(());
             }
-            if self.noted(name, TIMERS).is_none() {
+            if self.noted::<Value>(name, TIMERS).is_none() {
                 let slow = slow_timers(&own);
                 if slow.is_empty() {
                     continue;
@@ -58,7 +58,7 @@ impl Runner<'_> {
         let mut changed = Vec::new();
         for node in self.connector.nodes() {
             let name = node.name.as_str();
-            let Some(own) = self.noted(name, TIMERS).and_then(own_timers) else { continue };
+            let Some(own) = self.noted(name, TIMERS) else { continue };
             let option = timers_as_option(&own);
             if self.look_at(name).await.facts.is_err() {
                 continue;
@@ -104,9 +104,4 @@ impl Runner<'_> {
         };
         set.await.map_err(|error: ClusterError| error.to_string())
     }
-}
-
-/// Parses a node's original timers from their journal note.
-pub(super) fn own_timers(note: &Value) -> Option<BTreeMap<String, String>> {
-    serde_json::from_value(note.clone()).ok()
 }

@@ -2,8 +2,6 @@
 
 use std::fmt::Write;
 
-use serde_json::Value;
-
 use super::lanes::Lane;
 use super::words::{self, Headline};
 use super::{Facts, escaped, prose, rests, total};
@@ -15,8 +13,7 @@ impl Facts<'_> {
     fn took(&self) -> Option<f64> {
         // Where it was resumed, the summary speaks of the last part only.
         let seen = (self.to > self.from).then_some(self.to - self.from);
-        seen.or_else(|| self.story.summary["seconds"]["total"].as_f64())
-            .or_else(|| self.story.summary["wall_seconds"].as_f64())
+        seen.or(self.summary.apply_seconds).or(self.summary.upgrade_seconds)
     }
 
     fn predicted(&self) -> Option<f64> {
@@ -62,8 +59,7 @@ impl Facts<'_> {
 
     /// What went wrong, where, and what to do: the first thing to read.
     pub(super) fn trouble(&self, word: &Headline, html: &mut String) {
-        let left: Vec<&str> =
-            self.story.summary["left"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
+        let left = &self.summary.left;
         if word.why.is_empty() && word.next.is_none() && left.is_empty() {
             return;
         }
@@ -112,8 +108,8 @@ impl Facts<'_> {
 
     /// The node at which the run stopped.
     fn culprit(&self) -> Option<&str> {
-        if let Some(node) = self.story.summary.get("node") {
-            return node.as_str();
+        if let Some(node) = &self.summary.node {
+            return node.as_deref();
         }
         // No process survived to record it: it is the node that something happened to last.
         let active = |note: &&&Note| {

@@ -14,7 +14,7 @@ use super::style::count;
 use super::track::{Activity, Chunk, Note, Point, Stage, Tone};
 use crate::plan::check::Verdict;
 use crate::plan::{Method, Plan, PlannedStatement, seconds};
-use crate::run::{Measured, RunKind, RunState, StatementResult};
+use crate::run::{RunKind, RunState, RunSummary, StatementResult};
 use crate::sql::without_secrets;
 use crate::upgrade::{Step, UpgradePlan};
 
@@ -66,6 +66,7 @@ struct Sampled<'a> {
 /// What the page is made from.
 struct Facts<'a> {
     story: &'a Story,
+    summary: RunSummary,
     plan: Option<Plan>,
     upgrade: Option<UpgradePlan>,
     notes: Vec<&'a Note>,
@@ -79,7 +80,7 @@ struct Facts<'a> {
 
 pub fn page(story: &Story) -> String {
     let facts = Facts::of(story);
-    let word = verdict(story);
+    let word = verdict(story, &facts.summary);
     let mut html = format!(
         "<!doctype html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n<meta name=\"viewport\" \
          content=\"width=device-width, initial-scale=1\">\n<meta http-equiv=\"Content-Security-Policy\" content=\"default-src 'none'; \
@@ -173,7 +174,19 @@ impl<'a> Facts<'a> {
         for rest in &rests {
             lanes.iter_mut().for_each(|lane| rests::cut_out(rest, lane));
         }
-        Self { story, plan, upgrade, notes, samples, nodes, lanes, rests, from, to }
+        Self {
+            story,
+            summary: RunSummary::read(&story.summary),
+            plan,
+            upgrade,
+            notes,
+            samples,
+            nodes,
+            lanes,
+            rests,
+            from,
+            to,
+        }
     }
 
     /// Where something is on the axis of time, in per cent.
@@ -323,8 +336,8 @@ impl<'a> Facts<'a> {
 
     /// What was predicted beside what was measured.
     fn measured(&self, statement: &PlannedStatement, html: &mut String) {
-        let of_it = Measured::all_in(&self.story.summary).into_iter().filter(|one| one.statement == statement.index);
-        let took: Vec<(String, f64)> = of_it.map(|one| (one.node.unwrap_or("all nodes".into()), one.seconds)).collect();
+        let of_it = self.summary.measured.iter().filter(|one| one.statement == statement.index);
+        let took = of_it.map(|one| (one.node.clone().unwrap_or("all nodes".into()), one.seconds)).collect();
         let estimate = &statement.estimate;
         let planned = if statement.method() == Method::Rsu {
             estimate.node_seconds
@@ -343,15 +356,14 @@ impl<'a> Facts<'a> {
             escaped(&plan.target.text)
         );
         for node in &plan.nodes {
-            let took = &self.story.summary["seconds"][&node.name];
-            let long = |step: Step| took[step.name()].as_f64().filter(|time| *time >= 0.5).map(|time| (step, time));
+            let took = self.summary.upgrade_step_seconds.get(&node.name);
+            let long = |step: Step| took?.get(step.name()).filter(|time| **time >= 0.5).map(|time| (step, *time));
             let steps: Vec<String> = Step::ALL
                 .into_iter()
                 .filter_map(long)
                 .map(|(step, time)| format!("{} {}", step.name().replace('_', " "), seconds(time)))
                 .collect();
-            let joined = self.story.summary["joins"][&node.name].as_str();
-            let joined = joined.map_or(String::new(), |how| format!("; transfer: {how}"));
+            let joined = self.summary.joins.get(&node.name).map_or(String::new(), |how| format!("; transfer: {how}"));
             let _ = writeln!(
                 html,
                 "<li><span>{}</span><span>from {}{}{}</span></li>",

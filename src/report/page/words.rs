@@ -7,7 +7,7 @@ use crate::plan::{Method, Plan, seconds};
 use crate::report::run::{compared, headline, next_step};
 use crate::report::style::count;
 use crate::report::track::{Note, Stage, stage_of};
-use crate::run::{Outcome, Place, Record, RunKind, RunState};
+use crate::run::{Outcome, Place, Record, RunKind, RunState, RunSummary};
 use crate::upgrade::Entry;
 
 /// How the run ended, for a person.
@@ -24,8 +24,8 @@ pub(super) struct Headline {
 }
 
 /// Reads the ending off the story.
-pub(super) fn verdict(story: &Story) -> Headline {
-    let outcome: Option<Outcome> = serde_json::from_value(story.summary["outcome"].clone()).ok();
+pub(super) fn verdict(story: &Story, summary: &RunSummary) -> Headline {
+    let outcome = summary.outcome;
     let going_on =
         if story.kind == RunKind::BalancerCheck { "put the node back into service" } else { "go on where it stopped" };
     let again = (story.kind == RunKind::Migrate).then_some(("schema migrate -- COMMAND", "go on where it was cut off"));
@@ -53,14 +53,13 @@ pub(super) fn verdict(story: &Story) -> Headline {
         (RunKind::Apply, _, Some(outcome)) => headline(outcome, stays),
         _ => "",
     };
-    // Earlier versions did not record it.
-    let rows: Option<Vec<String>> = serde_json::from_value(story.summary["rows_compared"].clone()).ok();
+    // Earlier versions did not record which rows were compared.
+    let rows = summary.rows_compared.as_ref();
     let sentence = match rows.filter(|_| outcome == Some(Outcome::Done) && !sentence.is_empty()) {
-        Some(rows) => format!("{sentence} {}", compared(&rows)),
+        Some(rows) => format!("{sentence} {}", compared(rows)),
         None => sentence.to_owned(),
     };
-    let text = |key: &str| story.summary[key].as_str().unwrap_or_default();
-    let why = if text("text").is_empty() { text("reason") } else { text("text") };
+    let why = summary.why();
     let why = if class.is_empty() && why.is_empty() && story.state == RunState::Running {
         "It has not ended yet. This page shows what was recorded so far.".to_owned()
     } else {
@@ -135,7 +134,7 @@ pub(crate) fn notes_of_steps(steps: &[(f64, String, serde_json::Value)], nodes: 
     let mut notes: Vec<Note> = Vec::new();
     let mut at_last = vec![Stage::Serving; nodes.len()];
     for (at, step, body) in steps {
-        let now: Vec<Stage> = if let Ok(state) = serde_json::from_value::<Record>(body["state"].clone()) {
+        let now: Vec<Stage> = if let Ok(state) = Record::in_entry(body) {
             (0..nodes.len()).map(|node| stage_in(&state, node, step)).collect()
         } else if let Some(Entry::Intent { node, step }) =
             body["record"].as_array().and_then(|record| serde_json::from_value(record.last()?.clone()).ok())

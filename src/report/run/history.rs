@@ -10,7 +10,7 @@ use crate::ddl::Algorithm;
 use crate::plan::{Estimate, Method};
 use crate::report::Style;
 use crate::report::grid::Grid;
-use crate::run::{RunKind, RunState, StatementState};
+use crate::run::{RunKind, RunState, RunSummary, StatementState};
 
 /// A run in `history --format json`.
 #[derive(Debug, Serialize)]
@@ -77,7 +77,8 @@ pub fn history(runs: &[PastRun], style: Style) -> String {
         for (node, time) in run.outcome["seconds"]["ddl_by_node"].as_object().into_iter().flatten() {
             let _ = writeln!(page, "  DDL on {node}: {}", seconds(time.as_f64()));
         }
-        if let Some(text) = run.outcome["text"].as_str().filter(|text| !text.is_empty()) {
+        let text = RunSummary::read(&run.outcome).text;
+        if !text.is_empty() {
             let _ = writeln!(page, "  {text}");
         }
     }
@@ -87,7 +88,7 @@ pub fn history(runs: &[PastRun], style: Style) -> String {
 impl PastRun {
     /// The seconds from the run's beginning to its end. The outcome of a resumed run counts only its last part.
     fn took(&self) -> Option<f64> {
-        let last_part = self.outcome["seconds"]["total"].as_f64()?;
+        let last_part = RunSummary::read(&self.outcome).apply_seconds?;
         let whole = || {
             let (started, ended): (DateTime, DateTime) =
                 (self.started.parse().ok()?, self.ended.as_ref()?.parse().ok()?);

@@ -452,13 +452,13 @@ impl Machine {
     }
 }
 
-/// The last note of this kind about a node.
-pub(crate) fn note<'a>(record: &'a [Entry], name: &str, wanted: &str) -> Option<&'a serde_json::Value> {
+/// The last note of this kind about a node. `None` if it was cleared, or is no `T`.
+pub(crate) fn note<T: serde::de::DeserializeOwned>(record: &[Entry], name: &str, wanted: &str) -> Option<T> {
     let found = record.iter().rev().find_map(|entry| match entry {
         Entry::Note { node, key, value } if node == name && key == wanted => Some(value),
         _ => None,
     });
-    found.filter(|value| !value.is_null())
+    T::deserialize(found.filter(|value| !value.is_null())?).ok()
 }
 
 /// `record`, reduced to what a resume needs: what was last begun and last done on each node, and the last note of each kind.

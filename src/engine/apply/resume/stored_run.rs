@@ -32,11 +32,10 @@ impl StoredRun {
             Failure::new(ExitCode::Unknown, text).hint(OTHER_VERSION)
         };
         let plan: Plan = stored_plan(&found.run.plan).map_err(|error| broken("plan", error))?;
-        let Some((_, _, body)) = &found.last else {
+        let Some(body) = found.last.as_ref().map(|entry| &entry.body) else {
             return Ok(Self { plan, state: None, rotation: BTreeMap::new(), gtids: None });
         };
-        let state = body.get("state").cloned().unwrap_or(Value::Null);
-        let record: Record = serde_json::from_value(state).map_err(|error| broken("state", error))?;
+        let record = Record::in_entry(body).map_err(|error| broken("state", error))?;
         let state = record.state(&RunPlan::of(&plan));
         let mut rotation = BTreeMap::new();
         for (node, saved) in body.get("rotation").and_then(Value::as_object).into_iter().flatten() {

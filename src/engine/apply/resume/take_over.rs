@@ -29,7 +29,7 @@ use crate::plan::check::Finding;
 use crate::plan::files::planned::PlannedFiles;
 use crate::plan::files::progress::{Reached, records};
 use crate::report::track::{Board, Leg, legs};
-use crate::run::{Answer, Ending, Goal, Machine, Measured, Outcome, RunKind, RunPlan, Seen, State};
+use crate::run::{Answer, Ending, Goal, Machine, Outcome, RunKind, RunPlan, RunSummary, Seen, State};
 
 /// Resumes or aborts the run that stopped half-way; `None` if there is none. `agreed` is the id of the run that the user
 /// confirmed, if asked. `Err` means that nothing was changed.
@@ -111,10 +111,10 @@ pub async fn take_over_as(
     let mut run = ActiveRun::new(connector, fleet, writer, sink);
     run.record(plan.nodes.clone(), parts, &settings.notify).await;
     run.reporter.recorder.took(before.map(|before| before.took).unwrap_or_default());
-    let measured = Measured::all_in(&found.run.summary);
+    let measured = RunSummary::read(&found.run.summary).measured;
     let mut executor = Executor::new(Context { measured, gtids, pacer, ..Context::new(run, &plan, nodes) });
     executor.turns.out = rotation;
-    if plan.rolls() && found.last.as_ref().is_some_and(|(_, _, body)| body.get("gtids").is_none()) {
+    if plan.rolls() && found.last.as_ref().is_some_and(|entry| entry.body.get("gtids").is_none()) {
         executor.cx.hint(
             "An earlier version began this run, and may have kept rolled statements out of binary logs. Where nodes have one, \
              take a new backup afterwards, and check the replicas.",
