@@ -28,6 +28,7 @@ pub mod report;
 pub mod run;
 mod server_error;
 pub mod sql;
+mod text;
 mod upgrade;
 pub mod usage;
 pub mod verify;

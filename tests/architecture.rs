@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 #[rustfmt::skip]
 const CORE: &[&str] = &[
     "ddl", "dml", "event", "failure", "lint", "migration", "plan", "reason_code", "report", "run", "server_error", "sql",
-    "upgrade", "usage", "verify", "wanted",
+    "text", "upgrade", "usage", "verify", "wanted",
 ];
 
 /// Each ignorant of the others. All of them may read `config`'s types, and speak through `wire`.

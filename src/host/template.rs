@@ -121,11 +121,7 @@ impl Template {
 
 /// One word for a POSIX shell.
 pub(crate) fn quote(value: &str) -> String {
-    let plain = |c: char| c.is_ascii_alphanumeric() || "_-.:/+@%,=".contains(c);
-    if !value.is_empty() && value.chars().all(plain) {
-        return value.to_owned();
-    }
-    format!("'{}'", value.replace('\'', r"'\''"))
+    crate::text::shell_word_allowing(value, "+@%")
 }
 
 #[cfg(test)]

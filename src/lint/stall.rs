@@ -4,7 +4,8 @@ use std::fmt;
 
 use super::findings::finding::Severity;
 use super::stats::TableSize;
-use crate::plan::{Amount, Job, Policy, Rates, thousands};
+use crate::plan::{Amount, Job, Policy, Rates};
+use crate::text::thousands;
 
 /// Bytes of a row with its part of the indexes, where nothing is known of a table.
 const USUAL_ROW: f64 = 180.0;

@@ -16,11 +16,12 @@ use super::{
     Estimate, Execution, Job, Keeps, LateCheck, Method, ONE_TRANSACTION, OWN_SESSION, PartOf, Plan, PlannedStatement,
     Policy, Question, ROLL_UNSAFE, Rolling, RowWork, ShadowTable, Situation, Split, SplitStatement, StallModel,
     StatementRole, TRIGGER_FAILS, TableGuards, WRITE_STALL, backfill, copy_seconds, decide, passes, roll_seconds,
-    seconds, verify_rows,
+    verify_rows,
 };
 use crate::ddl::ast::Kind;
 use crate::ddl::{Lost, Moves, Reason};
 use crate::reason_code::IN_CHUNKS;
+use crate::text::seconds;
 
 /// Chooses a method for every statement, and groups the statements into passes.
 pub fn build(mut analyses: Vec<Analysis>, situation: &Situation<'_>) -> Plan {

@@ -25,6 +25,19 @@ pub fn fold(text: &str, width: u16, hang: usize) -> String {
     folded
 }
 
+/// Joins `words` with spaces into lines of at most `width` columns. There is always a first line, and no word is cut.
+pub(super) fn wrap<'a>(words: impl IntoIterator<Item = &'a str>, width: usize) -> Vec<String> {
+    let mut words = words.into_iter();
+    let mut lines = vec![words.next().unwrap_or_default().to_owned()];
+    for word in words {
+        match lines.last_mut() {
+            Some(line) if columns(line) + 1 + columns(word) <= width => line.extend([" ", word]),
+            _ => lines.push(word.to_owned()),
+        }
+    }
+    lines
+}
+
 /// How many columns a text takes, colours aside.
 pub(super) fn columns(text: &str) -> usize {
     let (mut all, mut rest) = (0, text);

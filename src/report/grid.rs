@@ -1,6 +1,6 @@
 //! Tables that fit the terminal. A cell breaks between words only, so names and dates stay whole.
 
-use super::fold::{columns, fold};
+use super::fold::{columns, fold, wrap};
 use super::style::Style;
 
 /// The indent of a column that has moved below its row.
@@ -50,7 +50,7 @@ impl Grid {
         }
         let mut text = String::new();
         for (number, row) in self.rows.iter().enumerate() {
-            let cells: Vec<Vec<String>> = row.iter().zip(&widths).map(|(cell, width)| wrap(cell, *width)).collect();
+            let cells: Vec<_> = row.iter().zip(&widths).map(|(cell, width)| wrap(parts(cell), *width)).collect();
             for line in 0..cells.iter().map(Vec::len).max().unwrap_or(0) {
                 let padded = cells.iter().zip(&widths).map(|(cell, width)| {
                     let part = cell.get(line).map_or("", String::as_str);
@@ -85,15 +85,4 @@ fn parts(cell: &str) -> Vec<&str> {
     }
     parts.push(&cell[from..]);
     parts
-}
-
-fn wrap(cell: &str, width: usize) -> Vec<String> {
-    let mut lines: Vec<String> = Vec::new();
-    for part in parts(cell) {
-        match lines.last_mut() {
-            Some(line) if columns(line) + 1 + columns(part) <= width => *line += &format!(" {part}"),
-            _ => lines.push(part.to_owned()),
-        }
-    }
-    lines
 }

@@ -5,7 +5,7 @@ use unicode_width::UnicodeWidthChar;
 
 use super::Style;
 use super::track::{Board, Pulse, Row, Stage, Tone};
-use crate::plan::seconds;
+use crate::text::seconds;
 
 /// What the terminal is like.
 #[derive(Clone, Copy, Debug)]

@@ -4,6 +4,7 @@ use std::collections::hash_map::Entry;
 use std::collections::{BTreeSet, HashMap};
 use std::fmt::Write;
 
+use super::fold::wrap;
 use super::style::count;
 use super::{Style, files, one_line, printable, table};
 use crate::ddl;
@@ -11,9 +12,10 @@ use crate::migration::{Evidence, FileSummary, Framework};
 use crate::plan::check::{Finding, Verdict};
 use crate::plan::{
     Costs, DATA_LOSS, DELETES_ROWS, Destroyed, ID_STEPS, Method, NAME_MISSING, PARENT_HANG, Pass, Plan,
-    PlannedStatement, ROLL_GUARDED, Revert, WRITES_FENCED, seconds,
+    PlannedStatement, ROLL_GUARDED, Revert, WRITES_FENCED,
 };
 use crate::reason_code::STALL_UNKNOWN;
+use crate::text::seconds;
 
 /// How much a page says.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -391,7 +393,7 @@ fn item(page: &mut String, style: Style, label: &str, code: &str, text: &str) {
     let code = if code.is_empty() { String::new() } else { format!(" [{code}]") };
     let width = usize::from(style.width).saturating_sub(INDENT).max(30);
     let mut label = format!("   {label:<12}");
-    for line in wrap(&printable(&format!("{text}{code}")), width) {
+    for line in wrap(printable(&format!("{text}{code}")).split_whitespace(), width) {
         let _ = if loss {
             writeln!(page, "{}{}", style.bad(&label), style.bad(&line))
         } else {
@@ -399,23 +401,6 @@ fn item(page: &mut String, style: Style, label: &str, code: &str, text: &str) {
         };
         label = " ".repeat(INDENT);
     }
-}
-
-fn wrap(text: &str, width: usize) -> Vec<String> {
-    let mut lines = vec![String::new()];
-    for word in text.split_whitespace() {
-        let last = lines.len() - 1;
-        let used = lines[last].chars().count();
-        if used > 0 && used + 1 + word.chars().count() > width {
-            lines.push(word.to_owned());
-        } else {
-            if used > 0 {
-                lines[last].push(' ');
-            }
-            lines[last].push_str(word);
-        }
-    }
-    lines
 }
 
 /// Only what is not as it should be; what could not be seen in part is said on request.
@@ -439,7 +424,7 @@ pub fn findings<'a>(findings: impl IntoIterator<Item = &'a Finding>, style: Styl
         };
         let text = printable(&format!("{} {} [{}]", finding.saw, finding.advice, finding.check)).into_owned();
         let width = usize::from(style.width).saturating_sub(8).max(30);
-        for (at, line) in wrap(&text, width).into_iter().enumerate() {
+        for (at, line) in wrap(text.split_whitespace(), width).into_iter().enumerate() {
             let _ = if at == 0 { writeln!(page, "{label}  {line}") } else { writeln!(page, "        {line}") };
         }
     }

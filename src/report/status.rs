@@ -11,13 +11,14 @@ use super::Style;
 use super::grid::Grid;
 use super::printable;
 use crate::ddl::Kept;
+use crate::plan::KeptSwap;
 use crate::plan::check::{Finding, Verdict};
 use crate::plan::facts::ScarceIds;
 use crate::plan::facts::{
     Blocker, NodeFacts, NodeObservation, NodeState, Seen, nodes_by, on_nodes, seen_nodes, unseen_nodes,
 };
-use crate::plan::{KeptSwap, shell_word, thousands};
 use crate::run::OpenRun;
+use crate::text::{shell_word, thousands};
 use crate::verify::Leftover;
 
 /// Everything that was seen at one moment.

@@ -7,7 +7,7 @@ use serde_json::{Map, Value, json};
 
 use super::style::count;
 use super::{Style, one_line};
-use crate::plan::thousands;
+use crate::text::thousands;
 use crate::verify::Repair;
 use crate::verify::rows::{Position, RowComparison, RowDifference, RowVerdict, SESSION, TableRows};
 

@@ -7,7 +7,6 @@ use serde_json::json;
 
 use crate::cli::Global;
 use crate::cli::terminal::output::Format;
-use crate::cli::terminal::prose::print_folded;
 use crate::cli::terminal::{output, screen};
 use crate::cluster::Connector;
 use crate::cluster::journal::{Journal, RunRow};
@@ -66,7 +65,7 @@ async fn history(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     match args.format {
         Format::Json => output::print_json(&json!({ "v": 1, "runs": shown }))?,
         Format::Human if runs.is_empty() => output::print("No run yet.")?,
-        Format::Human => print_folded(&report::run::history(&shown, screen::of_stdout()))?,
+        Format::Human => output::print_folded(&report::run::history(&shown, screen::of_stdout()))?,
     }
     Ok(ExitCode::Done)
 }

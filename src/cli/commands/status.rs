@@ -7,7 +7,6 @@ use std::time::Duration;
 use super::status_follow::{exit_code, follow};
 use crate::balancer::Fleet;
 use crate::cli::terminal::output::Format;
-use crate::cli::terminal::prose::print_folded;
 use crate::cli::terminal::{output, screen};
 use crate::cli::{Global, block_on};
 use crate::cluster::facts::{Tables, observe_all, tables};
@@ -64,7 +63,7 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
         let status = observed(&connector, &settings).await?;
         match args.format {
             Format::Json => output::print_json(&report::status::json(&status))?,
-            Format::Human => print_folded(&report::status::human(&status, screen::of_stdout()))?,
+            Format::Human => output::print_folded(&report::status::human(&status, screen::of_stdout()))?,
         }
         if let Some(file) = &args.export_stats {
             let stats = stats(&connector).await?;

@@ -8,7 +8,6 @@ use serde::Deserialize;
 use tokio::time::sleep;
 
 use crate::cli::terminal::live_view::Live;
-use crate::cli::terminal::prose::print_folded;
 use crate::cli::terminal::{output, screen};
 use crate::cluster::Connector;
 use crate::cluster::journal::Journal;
@@ -90,7 +89,7 @@ pub(crate) async fn follow(connector: &Connector, settings: &Settings, quiet: bo
     let text = summary.why();
     let text = if text.is_empty() { String::new() } else { format!("\n  {text}") };
     let table = summary.standing.map(|it| report::run::standing(&it, screen::of_stdout())).unwrap_or_default();
-    print_folded(&format!(
+    output::print_folded(&format!(
         "Run {} ended: {}.{text}\n{table}  Full report: schema report {0}\n",
         row.id,
         row.state.to_string().replace('_', " ")

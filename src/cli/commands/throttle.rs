@@ -11,7 +11,7 @@ use crate::cli::terminal::consent::Consent;
 use crate::cli::terminal::output;
 use crate::config::{ConnectionArgs, parse_duration};
 use crate::failure::{ExitCode, Failure};
-use crate::plan::seconds;
+use crate::text::seconds;
 
 /// Changes how fast the run in progress changes and copies rows.
 ///

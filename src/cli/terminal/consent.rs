@@ -5,9 +5,9 @@ use std::io::{BufRead, BufReader, Write};
 
 use super::screen;
 use crate::failure::Failure;
-use crate::plan::shell_word;
 use crate::report::{Style, one_line, page, printable};
 use crate::sql::without_secrets;
+use crate::text::shell_word;
 
 /// `--yes`.
 #[derive(Clone, Copy, Debug, Default, clap::Args)]
@@ -82,7 +82,8 @@ impl Terminal {
     /// `None` when there is none, or when somebody else is using it: a process in the background would be stopped.
     pub(crate) fn open() -> Option<Self> {
         let terminal = File::options().read(true).write(true).open("/dev/tty").ok()?;
-        in_foreground().then_some(Self(terminal))
+        let in_background = nix::unistd::tcgetpgrp(&terminal).is_ok_and(|group| group != nix::unistd::getpgrp());
+        (!in_background).then_some(Self(terminal))
     }
 
     fn asks(&mut self, question: &Question<'_>) -> bool {
@@ -111,16 +112,5 @@ impl Terminal {
         let put = write!(self.0, "{} [y/N] ", page(question)).and_then(|()| self.0.flush());
         let read = put.and_then(|()| BufReader::new(&self.0).read_line(&mut answer));
         read.is_ok() && matches!(answer.trim().to_lowercase().as_str(), "y" | "yes")
-    }
-}
-
-/// Whether the terminal listens to this process. `/proc/self/stat` has the process group and that of the terminal after the
-/// name of the program, as the third and the sixth field.
-fn in_foreground() -> bool {
-    let Ok(stat) = std::fs::read_to_string("/proc/self/stat") else { return true };
-    let fields: Vec<&str> = stat.rsplit(')').next().unwrap_or_default().split_whitespace().collect();
-    match (fields.get(2), fields.get(5)) {
-        (Some(own), Some(terminal)) => own == terminal,
-        _ => true,
     }
 }

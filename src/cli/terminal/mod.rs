@@ -4,6 +4,5 @@ pub(crate) mod consent;
 pub(crate) mod detach;
 pub(crate) mod live_view;
 pub(crate) mod output;
-pub(crate) mod prose;
 pub(crate) mod run_view;
 pub(crate) mod screen;

@@ -25,6 +25,11 @@ pub(crate) fn print(text: &str) -> Result<(), Failure> {
     printed(write!(stdout, "{}{end}", report::page(text)).and_then(|()| stdout.flush()))
 }
 
+/// Prints a page. On a terminal its long lines break between words.
+pub(crate) fn print_folded(page: &str) -> Result<(), Failure> {
+    print(&for_terminal(&std::io::stdout(), page, 4))
+}
+
 /// Prints text for a program, byte for byte.
 pub(crate) fn print_exactly(text: &str) -> Result<(), Failure> {
     let mut stdout = std::io::stdout().lock();

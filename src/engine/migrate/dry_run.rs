@@ -17,9 +17,10 @@ use crate::endpoint::{Change, Endpoint, Repetition, Reply, Request, Throwaway, W
 use crate::engine::planner;
 use crate::failure::Failure;
 use crate::migration::Text;
-use crate::plan::{DATA_LOSS, Method, Plan, PlannedStatement, WRITE_STALL, seconds};
+use crate::plan::{DATA_LOSS, Method, Plan, PlannedStatement, WRITE_STALL};
 use crate::report::run::one_line;
 use crate::sql::without_secrets;
+use crate::text::seconds;
 
 /// The most consecutive row changes of the same tables that are planned. More are a loop over rows, and add nothing.
 const ALIKE: usize = 20;

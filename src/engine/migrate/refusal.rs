@@ -5,9 +5,10 @@ use super::question::Question;
 use crate::ddl::ast::{Body, Kind, Operation};
 use crate::endpoint::Reply;
 use crate::failure::{ExitCode, Failure};
-use crate::plan::{Plan, PlannedStatement, shell_word};
+use crate::plan::{Plan, PlannedStatement};
 use crate::run::Ending;
 use crate::sql::{Dialect, without_comments, without_secrets};
+use crate::text::shell_word;
 use crate::{reason_code, server_error};
 
 /// The longest error text that is sent, safely below the length at which clients truncate it.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::cluster::{ClusterError, Connector, Node, Session};
-use crate::plan::seconds;
+use crate::text::seconds;
 
 /// The replicas, each with a session once it has answered. One that goes away stays on the list.
 pub(super) struct Replicas(Vec<(Node, Option<Session>)>);

@@ -5,7 +5,7 @@ use crate::ddl::ast::Ident;
 use crate::ddl::knowledge::features;
 use crate::dml::{Reach, Verb};
 use crate::lint::{Group, ParsedFile, Problem, Rule, Severity, Sink};
-use crate::plan::thousands;
+use crate::text::thousands;
 
 pub(super) const RULE: Rule = Rule::new("unbatched-dml", Group::Data, Severity::Warning)
     .needs_context()

@@ -5,7 +5,8 @@ use std::fmt;
 use super::row_origin::Origins;
 use crate::ddl::model::{Applied, Catalog, Table};
 use crate::ddl::{Loss, Lost, Reason};
-use crate::plan::{Destroyed, Rolling, Rows, Situation, size};
+use crate::plan::{Destroyed, Rolling, Rows, Situation};
+use crate::text::{size, thousands};
 
 /// The reason code for data loss, which is also the word for `--accept`.
 pub(crate) const DATA_LOSS: &str = "data-loss";
@@ -34,19 +35,6 @@ impl Destroyed {
     pub(crate) fn reason(&self) -> Reason {
         Reason::new(DATA_LOSS, self.to_string())
     }
-}
-
-/// A number with commas between its thousands.
-pub(crate) fn thousands(number: impl ToString) -> String {
-    let digits = number.to_string();
-    let mut text = String::new();
-    for (at, digit) in digits.chars().enumerate() {
-        if at > 0 && (digits.len() - at).is_multiple_of(3) {
-            text.push(',');
-        }
-        text.push(digit);
-    }
-    text
 }
 
 /// Keeps the losses that concern existing data, each with the location of its rows: tables and columns that the plan itself

@@ -4,7 +4,8 @@ use std::fmt;
 
 use crate::ddl::{Loss, Lost, Reason};
 use crate::dml::{Change, Verb, condition_place, without_limit};
-use crate::plan::{Analysis, Deletion, Destroyed, thousands};
+use crate::plan::{Analysis, Deletion, Destroyed};
+use crate::text::thousands;
 
 /// The reason code that says how many rows a DELETE removes.
 pub(crate) const DELETES_ROWS: &str = "deletes-rows";

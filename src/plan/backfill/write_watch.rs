@@ -11,10 +11,11 @@ use crate::ddl::Reason;
 use crate::plan::facts::TableName;
 use crate::plan::{
     Analysis, Execution, GUARD_PREFIX, GuardObject, Method, OWN_SESSION, PlannedStatement, Replay, Situation, Strategy,
-    Watch, seconds,
+    Watch,
 };
 use crate::reason_code::IN_CHUNKS;
 use crate::sql::quote_name;
+use crate::text::seconds;
 
 /// The `--accept` code for losing what clients write to the source of a long backfill, when that source is removed.
 pub(crate) const COPIED_MEANWHILE: &str = "copied-meanwhile";

@@ -3,7 +3,8 @@
 use super::{AHEAD, Check, CheckInput, Inspect, Notes, Verdict};
 use crate::plan::estimate::catch_up::WriteLoad;
 use crate::plan::estimate::rates::as_f64;
-use crate::plan::{Method, Plan, seconds, size};
+use crate::plan::{Method, Plan};
+use crate::text::{seconds, size};
 
 pub(super) const CHECK: Check = Check {
     name: "catch-up",

@@ -2,7 +2,8 @@
 
 use super::{AHEAD, Check, CheckInput, Inspect, Notes, Verdict};
 use crate::ddl::Algorithm;
-use crate::plan::{Plan, size};
+use crate::plan::Plan;
+use crate::text::size;
 
 pub(super) const CHECK: Check = Check {
     name: "disk",

@@ -5,6 +5,7 @@ use crate::ddl::{Compatibility, Condition, ROWS_DIFFER, ROWS_DIFFER_IN_ROLL, Rea
 use crate::plan::analyze::time_zone::OWN_TIME_ZONE;
 use crate::plan::{Estimate, Method, Override, Policy, Strategy, TableCopy};
 use crate::reason_code;
+use crate::text::{seconds, size};
 
 /// The reason code of a roll that triggers keep safe.
 pub(crate) const ROLL_GUARDED: &str = "roll-guarded";
@@ -407,34 +408,6 @@ fn overridden(question: &Question, method: Method, answer: Suitability) -> Decis
     }
     let Suitability { conditions, guarded, .. } = answer;
     Decision { conditions, guarded, ..Decision::new(method, vec![asked, answer.reason]) }
-}
-
-/// Formats seconds for people, from milliseconds to hours.
-pub fn seconds(value: f64) -> String {
-    if value < 0.0995 {
-        format!("{:.0} ms", (value * 1000.0).max(1.0))
-    } else if value < 9.95 {
-        format!("{value:.1} s")
-    } else if value < 119.5 {
-        format!("{value:.0} s")
-    } else if value < 7170.0 {
-        format!("{:.0} min", value / 60.0)
-    } else {
-        format!("{:.1} h", value / 3600.0)
-    }
-}
-
-/// Formats bytes for people, in kB, MB or GB.
-#[allow(clippy::cast_precision_loss, reason = "for reading only")]
-pub fn size(bytes: u64) -> String {
-    let bytes = bytes as f64;
-    if bytes < 1e6 {
-        format!("{:.0} kB", bytes / 1e3)
-    } else if bytes < 1e9 {
-        format!("{:.0} MB", bytes / 1e6)
-    } else {
-        format!("{:.1} GB", bytes / 1e9)
-    }
 }
 
 #[cfg(test)]

@@ -24,7 +24,7 @@ pub(super) fn charts(facts: &Facts<'_>, html: &mut String) {
 
     let slowest = facts.samples.iter().map(|sample| sample.point.2).max().unwrap_or(0);
     let commits = line(facts, slowest, "--commit", |sample| Some(sample.point.2));
-    let text = crate::plan::seconds(slowest.max(1) as f64 / 1e3);
+    let text = crate::text::seconds(slowest.max(1) as f64 / 1e3);
     chart(facts, html, "commit low", ("Commit", "slowest of each moment"), &text, &commits);
 
     // What waits on a node that is out is expected; what waits on the others is not.

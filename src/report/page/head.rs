@@ -5,8 +5,8 @@ use std::fmt::Write;
 use super::lanes::Lane;
 use super::words::{self, Headline};
 use super::{Facts, escaped, prose, rests, total};
-use crate::plan::seconds;
 use crate::report::track::{Activity, Note, Stage, Tone};
+use crate::text::seconds;
 
 impl Facts<'_> {
     /// From the beginning to the end, resting times of a run that was resumed included.

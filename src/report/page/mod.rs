@@ -13,9 +13,10 @@ use serde_json::Value;
 use super::style::count;
 use super::track::{Activity, Chunk, Note, Point, Stage, Tone};
 use crate::plan::check::Verdict;
-use crate::plan::{Method, Plan, PlannedStatement, seconds};
+use crate::plan::{Method, Plan, PlannedStatement};
 use crate::run::{RunKind, RunState, RunSummary, StatementResult};
 use crate::sql::without_secrets;
+use crate::text::seconds;
 use crate::upgrade::{Step, UpgradePlan};
 
 use lanes::{Lane, Span, lanes};

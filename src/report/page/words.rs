@@ -3,11 +3,12 @@
 use jiff::civil::DateTime;
 
 use super::Story;
-use crate::plan::{Method, Plan, seconds};
+use crate::plan::{Method, Plan};
 use crate::report::run::{compared, headline, next_step};
 use crate::report::style::count;
 use crate::report::track::{Note, Stage, stage_of};
 use crate::run::{Outcome, Place, Record, RunKind, RunState, RunSummary};
+use crate::text::seconds;
 use crate::upgrade::Entry;
 
 /// How the run ended, for a person.

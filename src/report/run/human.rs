@@ -3,9 +3,9 @@
 use std::fmt::Write;
 
 use crate::event::{CopyPace, Event, Seconds, Stamped, UpgradeEvent};
-use crate::plan::thousands;
 use crate::report::{Style, page};
 use crate::run::{Direction, Ending, Outcome, Standing};
+use crate::text::thousands;
 
 /// A line for the log, or one that is replaced by the next.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -100,7 +100,7 @@ pub fn words(event: &Stamped, style: Style) -> Option<Line> {
         Event::RowsCompared { text, .. } | Event::IndexesChecked { text, .. } => log(text.clone()),
         Event::Waiting { text } => log(style.warn(&format!("Waiting. {text}"))),
         Event::Paused { text, .. } => log(style.warn(text)),
-        Event::Resumed { seconds } => log(format!("going on after {}", crate::plan::seconds(*seconds))),
+        Event::Resumed { seconds } => log(format!("going on after {}", crate::text::seconds(*seconds))),
         Event::Standing(standing) => progress(standing.words()),
         // The end has a page of its own, and the plan has shown the checks.
         Event::RunFinished { .. }
@@ -237,6 +237,6 @@ pub(crate) fn copied(rows: u64, pace: &CopyPace) -> String {
     let (rows, all, rate) = (thousands(rows), thousands(pace.rows_expected), thousands(pace.rows_per_second));
     format!(
         "{rows} of about {all} rows copied, {rate} a second, about {} left",
-        crate::plan::seconds(pace.seconds_left.max(1) as f64)
+        crate::text::seconds(pace.seconds_left.max(1) as f64)
     )
 }

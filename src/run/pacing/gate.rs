@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::Hold;
 use super::steps::Step;
 use super::window::Calendar;
-use crate::plan::seconds;
+use crate::text::seconds;
 
 /// What other commands have asked of the process that holds the lease. It ends with that process.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -5,7 +5,7 @@ use jiff::{SignedDuration, Timestamp};
 use super::steps::Step;
 use super::window::Calendar;
 use crate::plan::check::{Finding, Verdict};
-use crate::plan::seconds;
+use crate::text::seconds;
 
 const WINDOW: &str = "window";
 

@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use comfy_table::{CellAlignment, ColumnConstraint};
 
-use crate::plan::{Method, thousands};
+use crate::plan::Method;
 use crate::report::{Style, table};
 use crate::sandbox::workload::Figures;
+use crate::text::thousands;
 
 /// How a line's work was done.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

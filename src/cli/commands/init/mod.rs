@@ -14,7 +14,6 @@ use super::status;
 use crate::balancer::{self, Recognised};
 use crate::cli::settings::look_only;
 use crate::cli::terminal::consent::{Consent, Terminal};
-use crate::cli::terminal::prose::print_folded;
 use crate::cli::terminal::{output, screen};
 use crate::cli::{Global, block_on};
 use crate::cluster::{ClusterError, Connector, Session, catch_up, with_own_names};
@@ -225,7 +224,7 @@ async fn found(
     );
     whole(args, &seen, at)?;
     let servers = servers(&seen);
-    print_folded(&overview(connector, &seen, &balancers, &notes))?;
+    output::print_folded(&overview(connector, &seen, &balancers, &notes))?;
     let folder = output::folder_of(&at.file);
     let logins = Logins { folder, host: &args.account_host };
     let created =
@@ -239,7 +238,7 @@ async fn found(
     draft.min_serving = (draft.nodes.len() < 3).then_some(1);
     // ProxySQL and MaxScale move their connections themselves.
     if let Some(pooled) = pooled.filter(|_| balancers.iter().all(|one| matches!(one.kind, "haproxy" | "kubernetes"))) {
-        print_folded(&format!(
+        output::print_folded(&format!(
             "Found connections that are in use and stay: {}. They would not leave a node that is drained, so \
              move_pools = true is proposed.",
             printable(&pooled)
@@ -288,7 +287,7 @@ async fn found(
     obstacles.extend(status.obstacles());
     let page = report::status::human(&status, style);
     let table = largest(&connector).await.unwrap_or_else(|| "db.table".to_owned());
-    print_folded(&format!("\n{page}\n{}", answer(&obstacles, &table, &at.file, style)))?;
+    output::print_folded(&format!("\n{page}\n{}", answer(&obstacles, &table, &at.file, style)))?;
     Ok(if status.is_complete() { ExitCode::Done } else { ExitCode::Unobservable })
 }
 

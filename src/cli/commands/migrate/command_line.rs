@@ -5,9 +5,9 @@ use std::ffi::OsString;
 use sha2::{Digest, Sha256};
 
 use crate::endpoint::Seen;
-use crate::plan::shell_word;
 use crate::report::printable;
 use crate::sql::without_secrets;
+use crate::text::shell_word;
 
 /// Stands for a password that no variable of the environment holds. The shell stops where it is not set.
 const UNKNOWN: &str = "\"${PASSWORD:?}\"";

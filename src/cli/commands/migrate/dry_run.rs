@@ -9,8 +9,8 @@ use crate::endpoint::Seen;
 use crate::engine::Signals;
 use crate::engine::migrate::{Baseline, DryRun, Forecast, Terms, choose_node};
 use crate::failure::{ExitCode, Failure};
-use crate::plan::seconds;
 use crate::report::printable;
+use crate::text::seconds;
 
 /// Runs the command against a throwaway server, and prints what the real run would do. Exit 3 where it would be refused.
 pub(super) async fn run(

@@ -21,10 +21,11 @@ use crate::engine::runtime::pt_osc::leftovers::{Names, Traces, traces};
 use crate::engine::runtime::pt_osc::process::{Output, Tool};
 use crate::engine::runtime::pt_osc::tool_version;
 use crate::event::Event;
-use crate::plan::{COPY_TOOL, TableCopy, Values, against_mode, shell_word};
+use crate::plan::{COPY_TOOL, TableCopy, Values, against_mode};
 use crate::run::{Answer, Direction, Fault, FaultKind};
 use crate::server_error;
 use crate::sql::without_secrets;
+use crate::text::shell_word;
 
 /// The interval for polling the sessions and leftovers of pt-osc.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);

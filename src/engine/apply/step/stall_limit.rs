@@ -2,8 +2,9 @@
 
 use crate::cluster::facts::{Tables, tables};
 use crate::engine::apply::context::{Context, answer};
-use crate::plan::{Method, seconds};
+use crate::plan::Method;
 use crate::run::{Answer, Fault, FaultKind};
+use crate::text::seconds;
 
 /// Looks at the tables of the present pass again, and fails if its statement must not be sent.
 pub(crate) async fn check(cx: &mut Context<'_>) -> Result<(), Answer> {

@@ -22,6 +22,7 @@ use crate::ddl::model::{Applied, Catalog, Key, Settings, Table};
 use crate::ddl::{Condition, Reason, ServerProfile};
 use crate::reason_code;
 use crate::sql::quote_name as quote;
+use crate::text::shell_word;
 
 /// The tool's name, as it is looked for in PATH.
 pub(crate) const COPY_TOOL: &str = "pt-online-schema-change";
@@ -243,16 +244,6 @@ impl TableCopy {
             (Some(missing), None) => Some(format!("it has no {missing}")),
             (None, Some(extra)) => Some(format!("it has {extra}, which the plan has not")),
         }
-    }
-}
-
-/// Quotes a word for the shell where needed.
-pub(crate) fn shell_word(word: &str) -> String {
-    let plain = |char: char| char.is_ascii_alphanumeric() || "-_=:.,/".contains(char);
-    if !word.is_empty() && word.chars().all(plain) {
-        word.to_owned()
-    } else {
-        format!("'{}'", word.replace('\'', r"'\''"))
     }
 }
 
