@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::fingerprint::{Objects, fingerprint_of};
+use super::process_list::{EXECUTING, RunningStatement};
 use crate::cluster::{ClusterError, Connector, Node, Session, snapshot, snapshot_queries};
 use crate::plan::check::names;
 use crate::verify::SchemaSnapshot;
@@ -95,25 +96,13 @@ pub(crate) fn changes_or(words: &[&str]) -> String {
 /// The query for DDL that other sessions are running. An applier that works on a TOI statement shows its text and the command
 /// `Sleep` (seen on 10.11.19). One that has not reached it shows nothing.
 fn busy_query() -> String {
-    format!(
-        "SELECT ID, USER, INFO FROM information_schema.PROCESSLIST WHERE (COMMAND IN ('Query', 'Execute') OR USER = '{APPLIER}') AND \
-         {} AND ID <> CONNECTION_ID()",
-        changes_or(&[])
-    )
+    RunningStatement::query(&format!("({EXECUTING} OR USER = '{APPLIER}') AND {}", changes_or(&[])))
 }
 
 async fn busy(session: &mut Session, objects: &Objects) -> Result<Option<Busy>, ClusterError> {
-    let rows = session.query(&busy_query()).await?;
-    for row in rows.iter() {
-        let info: String = row.get("INFO")?;
-        if objects.tables.iter().any(|table| names(&info, &table.table)) {
-            let (id, user): (u64, String) = (row.get("ID")?, row.get("USER")?);
-            let start: String = info.chars().take(80).collect();
-            let text = format!("`{start}` of {user} (thread {id}) is running.");
-            return Ok(Some(Busy { text, applied: user == APPLIER }));
-        }
-    }
-    Ok(None)
+    let running = RunningStatement::read(session, &busy_query()).await?;
+    let on_objects = running.iter().find(|it| objects.tables.iter().any(|table| names(&it.sql, &table.table)));
+    Ok(on_objects.map(|it| Busy { text: format!("{} is running.", it.describe()), applied: it.user == APPLIER }))
 }
 
 /// One node's part of a survey: its Galera status, schema fingerprint and running DDL.

@@ -1,4 +1,4 @@
-//! The clients of a node, by its process list: who is there, and how their connections are closed.
+//! The clients of a node, by its process list: who is there, what they run, and how their connections are closed.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -7,6 +7,32 @@ use crate::balancer::{Client, Clients, Error, Pending, Trouble};
 use crate::cluster::{ClusterError, OWN_DATABASE, Session, only_reads, quote_text};
 use crate::server_error;
 use crate::verify::SCRATCH_PREFIX;
+
+/// A SQL condition on the process list: the session is executing a client's statement.
+pub(crate) const EXECUTING: &str = "COMMAND IN ('Query', 'Execute')";
+
+/// A statement that another session is running.
+pub(crate) struct RunningStatement {
+    pub(crate) thread: u64,
+    pub(crate) user: String,
+    pub(crate) sql: String,
+}
+
+impl RunningStatement {
+    /// The query for the statements that meet `condition`. It is apart from [`Self::read`], so that it can be sent ahead.
+    pub(crate) fn query(condition: &str) -> String {
+        format!("SELECT ID, USER, INFO FROM information_schema.PROCESSLIST WHERE {condition} AND ID <> CONNECTION_ID()")
+    }
+
+    pub(crate) async fn read(session: &mut Session, query: &str) -> Result<Vec<Self>, ClusterError> {
+        let rows = session.query(query).await?;
+        rows.iter().map(|row| Ok(Self { thread: row.get(0)?, user: row.get(1)?, sql: row.get(2)? })).collect()
+    }
+
+    pub(crate) fn describe(&self) -> String {
+        format!("`{:.80}` of {} (thread {})", self.sql, self.user, self.thread)
+    }
+}
 
 /// Lists and kills the clients of one node through its process list.
 pub(crate) struct ProcessList<'a> {

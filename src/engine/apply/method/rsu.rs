@@ -15,6 +15,7 @@ use crate::engine::apply::session::connection::NOT_KEPT;
 use crate::engine::apply::step::turn::Turns;
 use crate::engine::apply::step::{binlog, guards};
 use crate::engine::runtime::node_state::{Provider, provider};
+use crate::engine::runtime::process_list::{EXECUTING, RunningStatement};
 use crate::engine::runtime::signals::Stop;
 use crate::event::Event;
 use crate::plan::facts::TableName;
@@ -338,7 +339,7 @@ impl Rsu {
             return;
         }
         let sql = format!(
-            "SELECT COUNT(*), MIN(USER), MIN(HOST) FROM information_schema.PROCESSLIST WHERE COMMAND IN ('Query', 'Execute') AND \
+            "SELECT COUNT(*), MIN(USER), MIN(HOST) FROM information_schema.PROCESSLIST WHERE {EXECUTING} AND \
              TIME_MS > 1000 AND ID NOT IN ({thread}, CONNECTION_ID()) AND USER NOT IN ('system user', 'event_scheduler')"
         );
         let Ok(observer) = cx.observer(node).await else { return };
@@ -434,9 +435,7 @@ async fn gate(cx: &Context<'_>, node: usize, table: Option<&TableName>) -> Resul
 async fn proof_look(cx: &mut Context<'_>, node: usize, thread: u32) -> Result<(Held, Provider), ClusterError> {
     let observer = cx.observer(node).await?;
     let state: Option<Option<String>> = observer
-        .query(&format!(
-            "SELECT STATE FROM information_schema.PROCESSLIST WHERE ID = {thread} AND COMMAND IN ('Query', 'Execute')"
-        ))
+        .query(&format!("SELECT STATE FROM information_schema.PROCESSLIST WHERE ID = {thread} AND {EXECUTING}"))
         .await?
         .scalar()?;
     // Read the provider second: once the statement is seen at the gate, any rise of the desync count has happened.
@@ -496,13 +495,10 @@ async fn kill_orphan(cx: &mut Context<'_>, node: usize) -> Result<(), ClusterErr
         .flatten()
         .collect();
     let observer = cx.observer(node).await?;
-    let rows = observer
-        .query("SELECT ID, INFO FROM information_schema.PROCESSLIST WHERE COMMAND IN ('Query', 'Execute')")
-        .await?;
-    for row in rows.iter() {
-        let (id, info): (u64, Option<String>) = (row.get(0)?, row.get(1)?);
-        if info.is_some_and(|info| texts.iter().any(|text| shows(&info, text))) {
-            match observer.query_all(&format!("KILL QUERY {id}")).await {
+    let query = RunningStatement::query(&format!("{EXECUTING} AND INFO IS NOT NULL"));
+    for RunningStatement { thread, sql, .. } in RunningStatement::read(observer, &query).await? {
+        if texts.iter().any(|text| shows(&sql, text)) {
+            match observer.query_all(&format!("KILL QUERY {thread}")).await {
                 Ok(_) => {}
                 Err(error) if error.code() == Some(server_error::NO_SUCH_THREAD) => {}
                 Err(error) => return Err(error),

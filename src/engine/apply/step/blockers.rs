@@ -12,6 +12,7 @@ use crate::engine::apply::context::Context;
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::runtime::fingerprint::{Objects, objects};
 use crate::engine::runtime::node_state::changes_or;
+use crate::engine::runtime::process_list::{EXECUTING, RunningStatement};
 use crate::event::Event;
 use crate::plan::AfterDrainTimeout;
 use crate::plan::check::names;
@@ -55,18 +56,11 @@ struct Blocking {
 async fn find_blockers(session: &mut Session, objects: &Objects) -> Result<Blocking, ClusterError> {
     let node = session.node().to_owned();
     let mut found = Vec::new();
-    let running = format!(
-        "SELECT ID, USER, INFO, STATE FROM information_schema.PROCESSLIST WHERE ID <> CONNECTION_ID() AND COMMAND IN ('Query', \
-         'Execute') AND {}",
-        changes_or(&["lock", "flush", "backup"])
-    );
+    let running = RunningStatement::query(&format!("{EXECUTING} AND {}", changes_or(&["lock", "flush", "backup"])));
     session.send_ahead(&[&running, LOCKS, LONG_TRANSACTIONS, &signs_query()]).await?;
-    let rows = session.query(&running).await?;
-    for row in rows.iter() {
-        let info: String = row.get::<String>("INFO")?.chars().take(80).collect();
-        let thread = row.get("ID")?;
-        let text = format!("{node}: `{info}` of {} (thread {thread})", row.get::<String>("USER")?);
-        found.push(Blocker { text, thread: Some(thread), suspected: false });
+    for statement in RunningStatement::read(session, &running).await? {
+        let text = format!("{node}: {}", statement.describe());
+        found.push(Blocker { text, thread: Some(statement.thread), suspected: false });
     }
     let rows = match session.query(LOCKS).await {
         Ok(rows) => rows,

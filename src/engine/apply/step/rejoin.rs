@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use crate::cluster::{ClusterError, quote_text};
 use crate::engine::apply::context::Context;
 use crate::engine::runtime::node_state::changes_or;
+use crate::engine::runtime::process_list::{EXECUTING, RunningStatement};
 
 /// How long a partitioned node gets to rejoin by itself, before it is made to.
 pub(crate) const BY_ITSELF: Duration = Duration::from_secs(5);
@@ -50,12 +51,8 @@ impl Rejoin {
         // Reported once; monitoring then starts over.
         self.lost = None;
         let observer = cx.observer(node).await?;
-        let running = format!(
-            "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE COMMAND IN ('Query', 'Execute') AND {} AND ID <> \
-             CONNECTION_ID()",
-            changes_or(&[])
-        );
-        if observer.query(&running).await?.scalar::<u64>()? != Some(0) {
+        let running = RunningStatement::query(&format!("{EXECUTING} AND {}", changes_or(&[])));
+        if !observer.query(&running).await?.is_empty() {
             return Ok(None);
         }
         let address: String =
