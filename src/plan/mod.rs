@@ -23,6 +23,7 @@ pub(crate) mod roll_order;
 mod row_checks;
 mod saved;
 mod seal;
+pub(crate) mod setup_notes;
 mod situation;
 mod title;
 mod types;

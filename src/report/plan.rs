@@ -22,7 +22,7 @@ use crate::text::seconds;
 pub enum Detail {
     /// What has to be decided.
     Brief,
-    /// Also why each statement runs as it does, its way back, what is sent, and what could not be checked.
+    /// Also why each statement runs as it does, its rollback, what is sent, and what could not be checked.
     Full,
 }
 
@@ -254,8 +254,7 @@ fn server_does(statement: &PlannedStatement, detail: Detail) -> String {
 fn how(statement: &PlannedStatement) -> &'static str {
     match statement.method() {
         method if method != Method::Refuse && !statement.touches_cluster() => "-",
-        Method::ShadowColumn => "SHADOW-COLUMN",
-        method => method.name(),
+        method => method.label(),
     }
 }
 
@@ -407,7 +406,12 @@ fn item(page: &mut String, style: Style, label: &str, code: &str, text: &str) {
 fn checks(page: &mut String, findings: &[Finding], detail: Detail, style: Style) {
     let least = if detail == Detail::Full { Verdict::Limited } else { Verdict::Warned };
     let shown: Vec<&Finding> = findings.iter().filter(|finding| finding.verdict >= least).collect();
-    page.push_str(&self::findings(shown.iter().copied(), style));
+    for finding in &shown {
+        *page += &match &finding.brief {
+            Some(brief) if detail == Detail::Brief => format!("{}  {brief}\n", style.warn("note")),
+            _ => self::findings([*finding], style),
+        };
+    }
     if !shown.is_empty() {
         page.push('\n');
     }

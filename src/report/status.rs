@@ -37,6 +37,8 @@ pub struct Status {
     /// What runs have left, and no open run needs.
     pub leftovers: Vec<Leftover>,
     pub scarce_ids: Vec<ScarceIds>,
+    /// What every plan on this cluster would warn of.
+    pub setup_notes: Vec<String>,
     /// When all that was seen.
     pub at: Timestamp,
 }
@@ -266,6 +268,9 @@ pub fn human(status: &Status, style: Style) -> String {
         for note in &balancer.notes {
             let _ = writeln!(out, "{} {note}", style.dim("note:"));
         }
+    }
+    for note in &status.setup_notes {
+        let _ = writeln!(out, "{} {note}", style.dim("note:"));
     }
     match &status.run {
         Ok(None) => {

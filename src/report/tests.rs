@@ -46,13 +46,11 @@ fn planned(sql: &str) -> String {
         Analyzer { texts: &texts, way: Direction::Up, database: Some("app"), profile: &profile, programs: &[] };
     let analyses = analyzer.rewritten(&mut catalog, &situation, &Keeping::default()).unwrap();
     let plan = build(analyses.statements, &situation);
-    let findings = [Finding {
-        check: "disk-space".to_owned(),
-        verdict: Verdict::Warned,
-        node: Some("n2".to_owned()),
-        saw: "12 GB are free on n2.".to_owned(),
-        advice: "Make room.".to_owned(),
-    }];
+    let finding = Finding::new("disk-space", Verdict::Warned, "12 GB are free on n2.", "Make room.");
+    let repeated = Finding { brief: Some("Little room.".into()), ..finding.clone() };
+    let page = |detail| human(&plan.shown(), std::slice::from_ref(&repeated), detail, PAGE);
+    assert!(page(Detail::Brief).contains("note  Little room.\n") && page(Detail::Full).contains("Make room."));
+    let findings = [Finding { node: Some("n2".to_owned()), ..finding }];
     [Detail::Brief, Detail::Full].map(|detail| human(&plan.shown(), &findings, detail, PAGE)).join("\n====\n\n")
 }
 
@@ -94,6 +92,7 @@ fn the_status_of_a_cluster() {
         kept: Ok(Vec::new()),
         kept_swaps: Vec::new(),
         leftovers: Vec::new(),
+        setup_notes: Vec::new(),
         scarce_ids: Vec::new(),
         at: "2026-11-30T09:00:00Z".parse().unwrap(),
     };
@@ -150,6 +149,7 @@ fn the_status_at_80_columns() {
         kept: Ok(Vec::new()),
         kept_swaps: Vec::new(),
         leftovers: Vec::new(),
+        setup_notes: Vec::new(),
         scarce_ids: Vec::new(),
         at: "2026-12-26T09:00:00Z".parse().unwrap(),
     };

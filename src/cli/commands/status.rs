@@ -19,8 +19,10 @@ use crate::engine::{leftovers, open_run, scarce_ids};
 use crate::failure::{ExitCode, Failure};
 use crate::lint::{TableSize, TableStats};
 use crate::plan::facts::Unseen;
+use crate::plan::setup_notes::setup_notes;
 use crate::report;
 use crate::report::status::{BalancerStatus, NodeInBalancer, Status};
+use crate::verify::SCRATCH_PREFIX;
 
 /// Over which time rates are taken.
 const SAMPLE: Duration = Duration::from_millis(500);
@@ -100,7 +102,9 @@ pub(crate) async fn observed(connector: &Connector, settings: &Settings) -> Resu
         grant: error.grant().map(ToOwned::to_owned),
     };
     let (run, kept) = (run.map_err(unseen), kept.map_err(unseen));
-    Ok(Status { nodes, balancers, run, kept, kept_swaps, leftovers, scarce_ids, at: jiff::Timestamp::now() })
+    let setup_notes = setup_notes(&nodes, settings.changed_by_another, format!("{SCRATCH_PREFIX}0_0"));
+    let at = jiff::Timestamp::now();
+    Ok(Status { nodes, balancers, run, kept, kept_swaps, leftovers, scarce_ids, setup_notes, at })
 }
 
 async fn balancers(fleet: &Fleet) -> Vec<BalancerStatus> {

@@ -9,6 +9,7 @@ use crate::engine::scratch::rehearsal::{RehearsalResults, run_on_copies};
 use crate::failure::Failure;
 use crate::plan::check::{Finding, Verdict};
 use crate::plan::facts::{TableFacts, TableName};
+use crate::plan::setup_notes::REHEARSE_BY_DRY_RUN;
 use crate::plan::{Analysis, LeftTable};
 use crate::verify::{Definition, Object, ObjectKind};
 
@@ -39,7 +40,8 @@ pub async fn rehearse(
     if read_only {
         let saw = "--read-only: the statements were not played on empty copies of their tables, which would write on one node.";
         let advice = "The rules alone say what the server will do; without --read-only it is asked.";
-        return Ok(Rehearsed { analyses, refused: BTreeMap::new(), finding: Some(finding(saw, advice)) });
+        let finding = Finding { brief: Some("No rehearsal, because of --read-only.".into()), ..finding(saw, advice) };
+        return Ok(Rehearsed { analyses, refused: BTreeMap::new(), finding: Some(finding) });
     }
     connector.waits_for("trying the statements on empty copies of their tables");
     let mut corrected = before.clone();
@@ -104,10 +106,9 @@ fn other(analysis: &Analysis, shown: &RehearsalResults, catalog: &Catalog) -> Op
 /// The warning that the rehearsal failed, so that only the offline rules predict what the server will do.
 fn not_rehearsed(error: &ClusterError) -> Finding {
     if error.is_denied() {
-        return finding(
-            "This account may not play the statements on empty copies of their tables first.",
-            "The rules alone say what the server will do. `schema apply --dry-run` asks it, with the account that changes.",
-        );
+        let saw = "This account may not play the statements on empty copies of their tables first.";
+        let brief = "No rehearsal: this account may not play the statements on empty copies.";
+        return Finding { brief: Some(brief.into()), ..finding(saw, REHEARSE_BY_DRY_RUN) };
     }
     finding(&format!("The statements could not be played on empty copies of their tables first: {error}"), "")
 }

@@ -23,6 +23,7 @@ use crate::migration::{Direction, FileSummary, Text};
 use crate::plan::check::{Finding, Stage, Verdict};
 use crate::plan::facts::{NodeFacts, TableFacts, TableName, seen_nodes};
 use crate::plan::files::planned::PlannedFiles;
+use crate::plan::setup_notes::NAME_ACCOUNT;
 use crate::plan::{
     Analysis, Analyzer, INSTALL_COPY_TOOL, Keeping, KeptSwap, Named, Plan, PlannedStatement, Situation, TableGuards,
     UnqualifiedName, WantedWatch, accounts, add_round_trips, build, defer_row_checks, keep_what_runs, whole_up_to,
@@ -270,8 +271,8 @@ impl<'a> Planning<'a> {
         findings.extend(writer::findings(connector, settings, plan).await);
         if let Some(account) = &self.read_only_account {
             let saw = format!("{account} is read-only. Running this plan needs an account that may change the schema.");
-            let advice = "Name it in schema.toml (change_defaults_file). `schema init --create-accounts` makes it.";
-            findings.push(Finding::new("privileges", Verdict::Warned, saw, advice));
+            let brief = Some("This account is read-only, and cannot run the plan. See `schema status`.".into());
+            findings.push(Finding { brief, ..Finding::new("privileges", Verdict::Warned, saw, NAME_ACCOUNT) });
         }
         Ok(findings)
     }

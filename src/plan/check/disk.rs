@@ -1,8 +1,9 @@
 //! Checks free disk space: a rebuild or copy writes the table once more, and the receive queue of a node in RSU spills to disk.
 
-use super::{AHEAD, Check, CheckInput, Inspect, Notes, Verdict};
+use super::{AHEAD, Check, CheckInput, Finding, Inspect, Notes, Verdict};
 use crate::ddl::Algorithm;
 use crate::plan::Plan;
+use crate::plan::setup_notes::CHECK_DISK;
 use crate::text::size;
 
 pub(super) const CHECK: Check = Check {
@@ -54,15 +55,10 @@ fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
         }
     }
     if !hidden.is_empty() {
-        notes.add(
-            if needed < LITTLE { Verdict::Limited } else { Verdict::Warned },
-            None,
-            format!(
-                "How much disk is free on {} could not be seen. The plan may need {}.",
-                hidden.join(", "),
-                size(needed)
-            ),
-            "Check it yourself, or let the servers report it: INSTALL SONAME 'disks'.",
-        );
+        let verdict = if needed < LITTLE { Verdict::Limited } else { Verdict::Warned };
+        let need = format!("The plan may need {}.", size(needed));
+        let saw = format!("How much disk is free on {} could not be seen. {need}", hidden.join(", "));
+        let brief = Some(format!("Free disk space is unknown. {need}"));
+        notes.findings.push(Finding { brief, ..Finding::new(CHECK.name, verdict, saw, CHECK_DISK) });
     }
 }

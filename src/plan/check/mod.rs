@@ -82,12 +82,15 @@ pub struct Finding {
     /// What to do about it; empty when nothing is to be done.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub advice: String,
+    /// The one line that a plan prints without `-v`, for a warning that every plan on the cluster repeats.
+    #[serde(skip)]
+    pub brief: Option<String>,
 }
 
 impl Finding {
     /// A finding that concerns no particular node.
     pub(crate) fn new(check: &str, verdict: Verdict, saw: impl Into<String>, advice: impl Into<String>) -> Self {
-        Self { check: check.to_owned(), verdict, node: None, saw: saw.into(), advice: advice.into() }
+        Self { check: check.to_owned(), verdict, node: None, saw: saw.into(), advice: advice.into(), brief: None }
     }
 }
 
@@ -166,12 +169,10 @@ struct Notes<'a> {
     check: &'static str,
     stage: Stage,
     findings: &'a mut Vec<Finding>,
-    quiet: bool,
 }
 
 impl Notes<'_> {
     fn add(&mut self, verdict: Verdict, node: Option<&str>, saw: impl Into<String>, advice: impl Into<String>) {
-        self.quiet = false;
         let node = node.map(ToOwned::to_owned);
         self.findings.push(Finding { node, ..Finding::new(self.check, verdict, saw, advice) });
     }
@@ -257,14 +258,15 @@ const CHECKS: &[Check] = &[
 pub fn run(stage: Stage, input: &CheckInput<'_>) -> Vec<Finding> {
     let mut findings = Vec::new();
     for check in CHECKS.iter().filter(|check| check.stages.contains(&stage)) {
-        let mut notes = Notes { check: check.name, stage, findings: &mut findings, quiet: true };
+        let mut notes = Notes { check: check.name, stage, findings: &mut Vec::new() };
         match check.inspect {
             Inspect::Nodes(inspect) => inspect(&Nodes { all: input.nodes, apart: None }, &mut notes),
             Inspect::Plan(inspect) => inspect(input, &mut notes),
         }
-        if notes.quiet {
+        if notes.findings.is_empty() {
             notes.add(Verdict::Passed, None, check.holds, "");
         }
+        findings.append(notes.findings);
     }
     findings
 }
@@ -291,7 +293,7 @@ pub(crate) fn lost_ddl(nodes: &[NodeObservation]) -> Vec<Finding> {
 fn look_at(checks: &[Check], nodes: Nodes<'_>) -> Vec<Finding> {
     let mut findings = Vec::new();
     for check in checks {
-        let mut notes = Notes { check: check.name, stage: Stage::BeforeRun, findings: &mut findings, quiet: true };
+        let mut notes = Notes { check: check.name, stage: Stage::BeforeRun, findings: &mut findings };
         if let Inspect::Nodes(inspect) = check.inspect {
             inspect(&nodes, &mut notes);
         }

@@ -319,13 +319,7 @@ fn a_node_does_not_leave_while_the_cluster_cannot_spare_it() {
 
 #[test]
 fn only_what_may_pass_by_itself_is_waited_for() {
-    let finding = |check: &str| Finding {
-        check: check.to_owned(),
-        verdict: Verdict::Failed,
-        node: None,
-        saw: String::new(),
-        advice: String::new(),
-    };
+    let finding = |check: &str| Finding::new(check, Verdict::Failed, "", "");
     for (check, passing) in
         [("flow-control", true), ("synced", true), ("quorum", false), ("settings", false), ("row-image", false)]
     {

@@ -125,16 +125,12 @@ async fn locked(cx: &mut Context<'_>, node: usize, tables: &[TableName]) -> Resu
             continue;
         }
         let name = cx.name(node);
-        return Ok((!named).then(|| Finding {
-            check: "blockers".to_owned(),
-            verdict: Verdict::Failed,
-            saw: format!(
-                "{database}.{table} is in use all the time on node {name}, and no running statement names it. The \
+        let saw = format!(
+            "{database}.{table} is in use all the time on node {name}, and no running statement names it. The \
                  likely cause is LOCK TABLES."
-            ),
-            node: Some(name),
-            advice: "Wait until it is over, or find the session: INSTALL SONAME 'metadata_lock_info' shows it."
-                .to_owned(),
-        }));
+        );
+        let advice = "Wait until it is over, or find the session: INSTALL SONAME 'metadata_lock_info' shows it.";
+        let finding = Finding { node: Some(name), ..Finding::new("blockers", Verdict::Failed, saw, advice) };
+        return Ok((!named).then_some(finding));
     }
 }

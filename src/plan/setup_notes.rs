@@ -1,0 +1,48 @@
+//! Warnings about the account and the servers, which every plan on a cluster repeats.
+//!
+//! A plan gives each one line. `plan -v` and `status` print the whole text.
+
+use super::Level;
+use super::accounts::is_read_only;
+use super::facts::{NodeObservation, seen_nodes};
+
+pub(crate) const CHECK_DISK: &str = "Check it yourself, or let the servers report it: INSTALL SONAME 'disks'.";
+pub(crate) const NAME_ACCOUNT: &str =
+    "Name it in schema.toml (change_defaults_file). `schema init --create-accounts` makes it.";
+pub(crate) const REHEARSE_BY_DRY_RUN: &str =
+    "The rules alone say what the server will do. `schema apply --dry-run` asks it, with the account that changes.";
+
+/// The notes for `status`. `scratch` is a name that a scratch database could have.
+pub(crate) fn setup_notes(nodes: &[NodeObservation], has_change_account: bool, scratch: String) -> Vec<String> {
+    let Some((_, facts)) = seen_nodes(nodes).next() else { return Vec::new() };
+    let account = &facts.account;
+    let mut notes = Vec::new();
+    if is_read_only(facts) && !has_change_account {
+        notes.push(format!("{account} is read-only. A change needs another account. {NAME_ACCOUNT}"));
+    }
+    if facts.privileges.is_ok() && !facts.may_on("CREATE", &Level::Database(scratch)) {
+        notes.push(format!("{account} may not rehearse plans in a scratch database. {REHEARSE_BY_DRY_RUN}"));
+    }
+    if seen_nodes(nodes).any(|(_, facts)| facts.disk_free.is_err()) {
+        notes.push(format!("Plans cannot see how much disk is free. {CHECK_DISK}"));
+    }
+    notes
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::plan::facts::{Unseen, healthy};
+
+    #[test]
+    fn only_what_is_missing_is_noted() {
+        let mut nodes = [healthy("n1")];
+        assert!(setup_notes(&nodes, false, "scratch".into()).is_empty());
+        let facts = nodes[0].facts.as_mut().unwrap();
+        facts.privileges = Ok(["SELECT".to_owned()].into());
+        facts.disk_free = Err(Unseen { why: "no plugin".into(), grant: None });
+        let notes = setup_notes(&nodes, false, "scratch".into());
+        assert!(notes[0].contains("read-only") && notes[1].contains("rehearse") && notes[2].contains("disk"));
+        assert_eq!(setup_notes(&nodes, true, "scratch".into()), notes[1..]);
+    }
+}
