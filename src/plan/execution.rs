@@ -31,7 +31,12 @@ pub enum Method {
 }
 
 impl Method {
-    /// The method's name as plans print it.
+    /// The method's name in text for people.
+    pub(crate) fn label(self) -> &'static str {
+        if self == Self::ShadowColumn { "SHADOW-COLUMN" } else { self.name() }
+    }
+
+    /// The method's name in JSON and in the basis of a saved plan.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Toi => "TOI",

@@ -86,7 +86,7 @@ fn steps(statement: &PlannedStatement) -> [(&'static str, String); 7] {
     let triggers: Vec<&str> = guards.chain(watches).map(|trigger| trigger.create.as_str()).collect();
     let sweeps: Vec<&str> = statement.sweeps.iter().map(|sweep| sweep.sql.as_str()).collect();
     [
-        ("method", statement.method().name().to_owned()),
+        ("method", statement.method().label().to_owned()),
         ("text", statement.execute.clone()),
         ("database", or_none(statement.source.database.clone())),
         ("triggers", or_none(Some(triggers.join("; ")))),

@@ -28,7 +28,7 @@ use crate::run::pacing::Pacing;
 /// Plans a migration, runs it, and verifies that the nodes agree.
 ///
 /// Asks before it begins. Without a terminal to ask on, it does what destroys no data, and refuses the rest unless
-/// --yes or --accept data-loss is given.
+/// --yes or --accept data-loss is given. A DELETE is not refused; see `confirm_delete_all`.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -354,35 +354,35 @@ enum PlanSource {
 
 fn read_plan(path: &std::path::Path) -> Result<SavedPlan, Failure> {
     let saved = SavedPlan::read(&read_file(path)?).map_err(|error| {
-        Failure::usage(format!("`{}` is no plan that this version can run: {error}.", path.display())).next(SAVE_ANEW)
+        save_anew(Failure::usage(format!("`{}` is no plan that this version can run: {error}.", path.display())))
     })?;
-    let edited =
-        || Failure::refused("The saved plan is incomplete or was edited. Nothing was changed.").next(SAVE_ANEW);
+    let edited = || save_anew(Failure::refused("The saved plan is incomplete or was edited. Nothing was changed."));
     let saved = saved.ok_or_else(edited)?;
     refuse_what_is_refused(&saved.plan).map_err(|failure| failure.next(after_refusal(&saved.plan)))?;
     Ok(saved)
 }
 
-const SAVE_ANEW: &str = "schema plan --out FILE";
+/// A saved plan does not hold the command line that made it, so that command cannot be printed.
+fn save_anew(failure: Failure) -> Failure {
+    failure.hint("Repeat the `schema plan --out` command that saved it.").next("schema plan --help")
+}
 
 /// A saved plan was reviewed. Today's plan runs in its place only where it does the same, or a person has seen the difference.
 fn refuse_another_plan(saved: &SavedPlan, today: &Plan) -> Result<(), Failure> {
-    let (text, differences, next) = match saved.difference(today) {
-        None => return Ok(()),
-        Some(Difference::Replanned(_)) if today.accepts(REPLANNED) => return Ok(()),
-        Some(Difference::Replanned(differences)) => (
-            "An earlier version made this plan. Its statements were planned anew, and would run in another way. Nothing was \
-             changed.",
-            differences,
-            this_command_with(&format!("--accept {REPLANNED}")),
-        ),
-        Some(Difference::Stale(changes)) => (
-            "The saved plan is stale: the cluster or the tables have changed since. Nothing was changed by this run.",
-            changes,
-            SAVE_ANEW.to_owned(),
-        ),
-    };
-    Err(differences.into_iter().fold(Failure::refused(text), Failure::hint).next(next))
+    let refused = |text, differences: Vec<String>| differences.into_iter().fold(Failure::refused(text), Failure::hint);
+    match saved.difference(today) {
+        None => Ok(()),
+        Some(Difference::Replanned(_)) if today.accepts(REPLANNED) => Ok(()),
+        Some(Difference::Replanned(differences)) => {
+            let text = "An earlier version made this plan. Its statements were planned anew, and would run in another way. \
+                        Nothing was changed.";
+            Err(refused(text, differences).next(this_command_with(&format!("--accept {REPLANNED}"))))
+        }
+        Some(Difference::Stale(changes)) => {
+            let text = "The saved plan is stale: the cluster or the tables have changed since. Nothing was changed by this run.";
+            Err(save_anew(refused(text, changes)))
+        }
+    }
 }
 
 /// The next command after a refusal: the same with the codes that are open, where these are all that it takes.

@@ -257,7 +257,7 @@ impl Forecast {
         let time: f64 = statements.iter().filter_map(|one| one.estimate.total_seconds).sum();
         self.seconds += time;
         let shown = one_line(&without_secrets(&sent.sql));
-        let mut methods: Vec<&str> = statements.iter().map(|one| one.method().name()).collect();
+        let mut methods: Vec<&str> = statements.iter().map(|one| one.method().label()).collect();
         methods.dedup();
         let Some(id) = &sent.id else {
             // A row change is never refused or asked about: the endpoint lets it pass. Small ones that delete nothing are counted.

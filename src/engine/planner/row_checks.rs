@@ -55,7 +55,7 @@ pub(super) async fn ask(
                 Some(why) if accepted => tracing::warn!("{}: {why}", check.code),
                 Some(why) => found.push(unasked(check, why)),
             },
-            (_, Err(error)) if accepted => tracing::warn!("{}: {error}", check.map_or("misfit", |check| check.code)),
+            (_, Err(error)) if accepted => tracing::warn!("{}: {error}", check.map_or(MISFIT, |check| check.code)),
             (None, Err(error)) => {
                 misfit = Some(unchecked("values that only one of the two schemas can hold", &sql, &error, wish))
             }

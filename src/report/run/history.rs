@@ -111,7 +111,7 @@ impl PastStatement {
         };
         let took: Vec<String> = self.measured.iter().map(on_node).collect();
         let took = if took.is_empty() { String::new() } else { format!(", took {}", took.join(", ")) };
-        format!("{index}. {state}{sql} ({}, predicted {predicted}{each}{took})", method.name())
+        format!("{index}. {state}{sql} ({}, predicted {predicted}{each}{took})", method.label())
     }
 }
 

@@ -25,7 +25,7 @@ impl How {
         match self {
             Self::Idle => "-",
             Self::Applied(Method::Refuse) => "refused",
-            Self::Applied(method) => method.name(),
+            Self::Applied(method) => method.label(),
             Self::Plain => "plain TOI",
         }
     }

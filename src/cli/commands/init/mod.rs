@@ -143,7 +143,8 @@ fn ask(settings: &mut Settings, args: &ConnectionArgs) -> Result<bool, Failure> 
     let Some(mut terminal) = Terminal::open() else {
         let Some(here) = here else {
             return Err(Failure::usage("No node is named, and there is no terminal to ask on.")
-                .next("schema init --node HOST --user NAME --password-file FILE"));
+                .hint("Name a node and a login with --node, --user and --password-file.")
+                .next("schema init --help"));
         };
         settings.discover_from = here.parse().ok();
         return Ok(false);

@@ -124,7 +124,7 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
         let places = if places.is_empty() { "this folder".to_owned() } else { places.join(", ") };
         return Err(Failure::usage(format!("There is no SQL file in {places}, so nothing was checked."))
             .hint("`include` and `exclude` below [lint] in schema.toml decide which files count.")
-            .next("schema lint FILE"));
+            .next("schema lint --help"));
     }
     if !fixed.is_empty() {
         output::note(&format!("Rewritten: {}.", fixed.join(", ")));

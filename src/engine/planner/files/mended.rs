@@ -107,7 +107,7 @@ pub(super) fn go_on(
     dialect: Dialect,
 ) -> Result<(Passed, Vec<Finding>), Failure> {
     let (mut passed, mut findings) = (Passed::new(), Vec::new());
-    let from_beginning = format!("`--accept {PARTLY_APPLIED}` runs the file from its beginning.");
+    let from_beginning = format!("`--accept {PARTLY_APPLIED}` runs the whole file: undo the applied part first.");
     for file in files.iter_mut().filter(|file| file.state == FileState::Applied) {
         let Some(path) = file.file.clone() else { continue };
         file.applied = Some(Vec::new());
