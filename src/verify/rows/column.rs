@@ -172,6 +172,16 @@ impl Column {
         }
     }
 
+    /// As [`Column::literal`], but plain ASCII stays readable. Other text keeps its hex, which no client's character set alters.
+    pub(super) fn repair_literal(&self, value: &str) -> String {
+        let Kind::String { charset: Some(charset), .. } = &self.kind else { return self.literal(value) };
+        match readable(value, charset) {
+            // A printed page escapes `#` where a CI system would read a command, which would change the value.
+            Some(text) if text.is_ascii() && !text.contains(['\\', '\'', '#']) => format!("_{charset} '{text}'"),
+            _ => self.literal(value),
+        }
+    }
+
     /// The condition that it has a value. A collation may let other values pass as well.
     pub(super) fn equals(&self, value: &str) -> String {
         // A SET is compared as a DOUBLE, and an index finds no invalid ENUM.
@@ -205,8 +215,7 @@ impl Column {
 }
 
 fn readable(hex: &str, charset: &str) -> Option<String> {
-    let byte = |at: usize| u8::from_str_radix(hex.get(at..at + 2)?, 16).ok();
-    let text = String::from_utf8((0..hex.len()).step_by(2).map(byte).collect::<Option<_>>()?).ok()?;
+    let text = String::from_utf8(hex::decode(hex).ok()?).ok()?;
     let is_ascii = text.is_ascii() && !["ucs2", "utf16", "utf32"].iter().any(|wide| charset.starts_with(wide));
     ((charset.starts_with("utf8") || is_ascii) && !text.contains(char::is_control)).then_some(text)
 }
@@ -242,5 +251,8 @@ mod tests {
         assert_eq!(column.shown("C3A92720"), "'é'' '");
         assert_eq!(column.shown("1B5B"), "_utf8mb4 x'1B5B'");
         assert_eq!(column.shown("#70000"), "(70000 bytes)");
+        for needs_hex in ["C3A9", "5C", "27", "23", "0A"] {
+            assert_eq!(column.repair_literal(needs_hex), column.literal(needs_hex));
+        }
     }
 }

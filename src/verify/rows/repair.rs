@@ -72,7 +72,7 @@ pub(crate) fn replacement(
 fn literal(column: &Column, value: Option<&String>) -> Result<String, &'static str> {
     match value {
         None => Ok("NULL".to_owned()),
-        Some(value) if Column::is_whole(value) => Ok(column.literal(value)),
+        Some(value) if Column::is_whole(value) => Ok(column.repair_literal(value)),
         Some(_) => Err("a value is too long for a statement"),
     }
 }
@@ -140,7 +140,7 @@ mod tests {
 
     #[test]
     fn a_table_without_a_key_gets_the_copies_that_it_lacks() {
-        let insert = "INSERT INTO `d`.`t` (`id`, `name`) VALUES (7, _utf8mb4 x'61'), (7, _utf8mb4 x'61')".to_owned();
+        let insert = "INSERT INTO `d`.`t` (`id`, `name`) VALUES (7, _utf8mb4 'a'), (7, _utf8mb4 'a')".to_owned();
         assert_eq!(repaired(false, [Some("3"), Some("3"), Some("1")], true), Ok(vec![(2, insert)]));
     }
 
