@@ -289,7 +289,7 @@ impl Fleet {
     /// # Errors
     /// When a balancer cannot be read, when too few nodes would go on serving, or when it must not be drained now.
     pub async fn remember(&self, node: &str) -> Result<FleetSaved, Error> {
-        self.spare(node).await?;
+        self.check_enough_serve_without(node).await?;
         let mut balancers = BTreeMap::new();
         for balancer in &self.balancers {
             balancers.insert(balancer.label().to_owned(), patiently(|| balancer.remember(node)).await?);
@@ -318,7 +318,7 @@ impl Fleet {
     ///
     /// # Errors
     /// When too few would, or when a balancer cannot be seen.
-    pub(crate) async fn spare(&self, node: &str) -> Result<(), Error> {
+    pub(crate) async fn check_enough_serve_without(&self, node: &str) -> Result<(), Error> {
         for balancer in &self.balancers {
             let view = patiently(|| balancer.check()).await?;
             let others: Vec<&str> = view.others_usable(node).collect();

@@ -46,7 +46,7 @@ impl MetricsArg {
         let Some(file) = self.metrics.clone() else { return Ok(Metrics(None)) };
         check_name(&file)?;
         let recorder = global.recorder.clone();
-        output::save(&file, text(&recorder.board(), now(), None).as_bytes(), output::Readers::All)?;
+        output::save(&file, text(&recorder.progress(), now(), None).as_bytes(), output::Readers::All)?;
         let (end, ended) = channel();
         let writer = thread::spawn(move || {
             let mut code = None;
@@ -57,7 +57,7 @@ impl MetricsArg {
                     Err(RecvTimeoutError::Disconnected) => return,
                 };
                 if let Err(failure) =
-                    output::save(&file, text(&recorder.board(), now(), code).as_bytes(), output::Readers::All)
+                    output::save(&file, text(&recorder.progress(), now(), code).as_bytes(), output::Readers::All)
                 {
                     tracing::warn!("{}", failure.message);
                 }

@@ -23,7 +23,7 @@ pub(crate) fn systems(files: &[Shown<'_>], histories: &[Vec<Step>]) -> Vec<Optio
         namesakes.entry(name(file.path)).or_default().push(number);
     }
     // The same step stands elsewhere as MariaDB runs it.
-    let has_twin = |file: &Shown<'_>| {
+    let has_counterpart = |file: &Shown<'_>| {
         let mut others = namesakes[name(file.path)].iter().map(|other| files[*other].signs);
         others.any(|signs| signs.ours && signs.refused.is_none())
     };
@@ -31,7 +31,7 @@ pub(crate) fn systems(files: &[Shown<'_>], histories: &[Vec<Step>]) -> Vec<Optio
         let have_run = || steps.iter().filter(|step| !step.newest).map(|step| &files[step.file]);
         let ours = steps.iter().any(|step| files[step.file].signs.ours);
         let shown = have_run().filter(|_| !ours).find_map(|file| file.signs.system());
-        let refused = || have_run().filter(|file| has_twin(file)).find_map(|file| file.signs.refused);
+        let refused = || have_run().filter(|file| has_counterpart(file)).find_map(|file| file.signs.refused);
         if let Some(system) = shown.or_else(refused) {
             steps.iter().for_each(|step| systems[step.file] = Some(system));
         }
@@ -68,10 +68,10 @@ mod tests {
     #[test]
     fn h2_reads_most_of_what_mariadb_reads() {
         let (ours, comment) = ("ALTER TABLE `t` COMMENT 'a'", "COMMENT ON TABLE `t` IS 'a'");
-        let twins = [("a/1_a.sql", comment), ("a/2_b.sql", ours), ("b/1_a.sql", ours), ("b/2_b.sql", ours)];
-        assert_eq!(detected(&twins), [Some("H2"), Some("H2"), None, None]);
-        // Without a twin, or in the newest file, it is a mistake that must be reported.
-        assert_eq!(detected(&twins[..2]), [None, None]);
+        let files = [("a/1_a.sql", comment), ("a/2_b.sql", ours), ("b/1_a.sql", ours), ("b/2_b.sql", ours)];
+        assert_eq!(detected(&files), [Some("H2"), Some("H2"), None, None]);
+        // Without a counterpart, or in the newest file, it is a mistake that must be reported.
+        assert_eq!(detected(&files[..2]), [None, None]);
         assert_eq!(detected(&[("a/1_a.sql", comment), ("b/1_a.sql", ours)]), [None, None]);
     }
 }

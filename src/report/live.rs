@@ -4,7 +4,7 @@ use anstyle::{AnsiColor, Style as Ansi};
 use unicode_width::UnicodeWidthChar;
 
 use super::Style;
-use super::track::{Board, Pulse, Row, Stage, Tone};
+use super::track::{Pulse, Row, RunProgress, Stage, Tone};
 use crate::text::seconds;
 
 /// What the terminal is like.
@@ -82,43 +82,43 @@ impl ScreenLine {
 
 /// The lines of the picture, each no wider than the terminal and no more than fit. `turn` moves with time, to show that
 /// something goes on.
-pub(crate) fn draw(board: &Board, now: f64, turn: usize, screen: Screen) -> Vec<String> {
+pub(crate) fn draw(progress: &RunProgress, now: f64, turn: usize, screen: Screen) -> Vec<String> {
     let width = usize::from(screen.style.width);
     let line = || ScreenLine::new(screen);
     let doing = line().add(CYAN, &spinner(turn, screen.unicode).to_string());
-    let doing = doing.add(PLAIN, " ").add(PLAIN, if board.doing.is_empty() { "beginning" } else { &board.doing });
-    if board.began == 0.0 || board.nodes.is_empty() {
+    let doing = doing.add(PLAIN, " ").add(PLAIN, if progress.doing.is_empty() { "beginning" } else { &progress.doing });
+    if progress.began == 0.0 || progress.nodes.is_empty() {
         return vec![doing.text];
     }
     let room = usize::from(screen.height).saturating_sub(1);
-    let mut lines = vec![line().add(BOLD, &board.command).add(PLAIN, "  ").add(PLAIN, &board.title).text];
-    lines.push(whole(board, now, screen));
-    if room >= board.nodes.len() + 8 {
+    let mut lines = vec![line().add(BOLD, &progress.command).add(PLAIN, "  ").add(PLAIN, &progress.title).text];
+    lines.push(whole(progress, now, screen));
+    if room >= progress.nodes.len() + 8 {
         lines.push(String::new());
     }
-    let names = board.nodes.iter().map(|row| row.node.chars().count()).max().unwrap_or(0).min(width / 4).max(2);
-    lines.extend(board.nodes.iter().map(|row| node(row, names, now, screen)));
+    let names = progress.nodes.iter().map(|row| row.node.chars().count()).max().unwrap_or(0).min(width / 4).max(2);
+    lines.extend(progress.nodes.iter().map(|row| node(row, names, now, screen)));
     if room >= lines.len() + 3 {
         if room >= lines.len() + 7 {
             lines.push(String::new());
         }
-        lines.extend(pulse(board, names, screen));
+        lines.extend(pulse(progress, names, screen));
     }
     let last = room.saturating_sub(lines.len() + 2).min(5);
-    if last > 0 && !board.notes.is_empty() {
+    if last > 0 && !progress.notes.is_empty() {
         lines.push(String::new());
-        let skip = board.notes.len().saturating_sub(last);
-        for note in board.notes.iter().skip(skip) {
+        let skip = progress.notes.len().saturating_sub(last);
+        for note in progress.notes.iter().skip(skip) {
             let style = match note.tone {
                 Tone::Plain => PLAIN,
                 Tone::Warn => YELLOW,
                 Tone::Bad => RED.bold(),
             };
-            let since = format!("{:>8}  ", since(note.at - board.began));
+            let since = format!("{:>8}  ", since(note.at - progress.began));
             lines.push(line().add(DIM, &since).add(style, &note.text).text);
         }
     }
-    if board.end.is_none() {
+    if progress.end.is_none() {
         lines.push(doing.text);
     }
     lines.truncate(room.max(1));
@@ -126,10 +126,10 @@ pub(crate) fn draw(board: &Board, now: f64, turn: usize, screen: Screen) -> Vec<
 }
 
 /// How much of the run is done, and when it is expected to end.
-fn whole(board: &Board, now: f64, screen: Screen) -> String {
-    let gone = (now - board.began).max(0.0);
+fn whole(progress: &RunProgress, now: f64, screen: Screen) -> String {
+    let gone = (now - progress.began).max(0.0);
     let line = ScreenLine::new(screen);
-    let Some((part, left)) = board.part(now).zip(board.left(now)) else {
+    let Some((part, left)) = progress.part(now).zip(progress.left(now)) else {
         return line.add(DIM, &format!("{} so far", since(gone))).text;
     };
     let width = usize::from(screen.style.width).saturating_sub(34).clamp(6, 40);
@@ -178,11 +178,11 @@ fn node(row: &Row, names: usize, now: f64, screen: Screen) -> String {
 }
 
 /// The cluster's last seconds as small bars, and its figures of now.
-fn pulse(board: &Board, names: usize, screen: Screen) -> [String; 3] {
+fn pulse(progress: &RunProgress, names: usize, screen: Screen) -> [String; 3] {
     // The lines are there from the beginning, so that nothing jumps.
-    let Pulse(writes, commit, queue, paused) = board.pulse.back().copied().unwrap_or_default();
+    let Pulse(writes, commit, queue, paused) = progress.pulse.back().copied().unwrap_or_default();
     let width = usize::from(screen.style.width).saturating_sub(names + 20).clamp(5, 60);
-    let shown = || board.pulse.iter().skip(board.pulse.len().saturating_sub(width));
+    let shown = || progress.pulse.iter().skip(progress.pulse.len().saturating_sub(width));
     let label = |text: &str| ScreenLine::new(screen).cell(DIM, text, names.max(6) + 1);
     // The newest one stands beside its figure, from the beginning.
     let chart = |text: &str| label(text).add(PLAIN, &" ".repeat(width - shown().count()));
@@ -195,7 +195,7 @@ fn pulse(board: &Board, names: usize, screen: Screen) -> [String; 3] {
         _ => RED,
     };
 
-    let most = board.pulse.iter().map(|pulse| pulse.0).max().unwrap_or(0).max(1);
+    let most = progress.pulse.iter().map(|pulse| pulse.0).max().unwrap_or(0).max(1);
     let mut rate = chart("writes");
     for Pulse(writes, commit, ..) in shown() {
         let (sign, style) = match *writes {
@@ -207,7 +207,7 @@ fn pulse(board: &Board, names: usize, screen: Screen) -> [String; 3] {
         rate = rate.add(style, &sign.to_string());
     }
     // Delays too short to notice are drawn low.
-    let longest = board.pulse.iter().map(|pulse| pulse.1).max().unwrap_or(0).max(STALL / 2);
+    let longest = progress.pulse.iter().map(|pulse| pulse.1).max().unwrap_or(0).max(STALL / 2);
     let mut time = chart("commit");
     for Pulse(_, commit, ..) in shown() {
         time = time.add(slow(*commit), &sign(*commit, longest).to_string());
@@ -216,7 +216,7 @@ fn pulse(board: &Board, names: usize, screen: Screen) -> [String; 3] {
     let held = figure(label("queue"), queue.to_string(), queue > 100).add(DIM, "  flow control ");
     let held = figure(held, format!("{} %", paused / 10), paused > 20);
     // Nothing has been measured yet.
-    let writes = if board.pulse.is_empty() { "-".to_owned() } else { format!("{writes}/s") };
+    let writes = if progress.pulse.is_empty() { "-".to_owned() } else { format!("{writes}/s") };
     let rate = rate.add(PLAIN, &format!(" {writes}")).text;
     [rate, time.add(PLAIN, &format!(" {}", seconds(commit as f64 / 1e3))).text, held.text]
 }
@@ -261,13 +261,14 @@ fn clock(at: f64, offset: i32) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::report::track::{Leg, Note};
+    use crate::report::track::{Note, Segment};
 
-    fn board() -> Board {
-        let leg = |node: &str| Leg { node: Some(node.into()), planned: 100.0, ..Leg::default() };
-        let mut board = Board { command: "apply".into(), title: "alter_table app.orders".into(), ..Board::default() };
-        board.begin(["n1", "n2", "n3"].map(str::to_owned), vec![leg("n1"), leg("n2"), leg("n3")]);
-        board.began = 1000.0;
+    fn progress() -> RunProgress {
+        let segment = |node: &str| Segment { node: Some(node.into()), planned: 100.0, ..Segment::default() };
+        let mut progress =
+            RunProgress { command: "apply".into(), title: "alter_table app.orders".into(), ..RunProgress::default() };
+        progress.begin(["n1", "n2", "n3"].map(str::to_owned), vec![segment("n1"), segment("n2"), segment("n3")]);
+        progress.began = 1000.0;
         let note = |at, node: &str, stage, text: &str| Note {
             at,
             node: Some(node.into()),
@@ -275,25 +276,30 @@ mod tests {
             text: text.into(),
             ..Note::default()
         };
-        board.note(&note(1000.0, "n1", Stage::Draining, "n1  out of rotation"));
-        board.note(&note(1100.0, "n1", Stage::Serving, "n1  back in rotation"));
-        board.note(&note(1100.0, "n2", Stage::Changing, "n2  statement 1: ALTER TABLE app.orders\n FORCE \u{1b}[31m"));
-        board.doing = "statement 1 works on n2".into();
-        board.say("n2", "altering table".into(), Some(0.5));
+        progress.note(&note(1000.0, "n1", Stage::Draining, "n1  out of rotation"));
+        progress.note(&note(1100.0, "n1", Stage::Serving, "n1  back in rotation"));
+        progress.note(&note(
+            1100.0,
+            "n2",
+            Stage::Changing,
+            "n2  statement 1: ALTER TABLE app.orders\n FORCE \u{1b}[31m",
+        ));
+        progress.doing = "statement 1 works on n2".into();
+        progress.say("n2", "altering table".into(), Some(0.5));
         for (writes, commit) in [(10, 2), (20, 2), (0, 2), (0, 900), (40, 2)] {
-            board.beat(Pulse(writes, commit, 0, 0));
+            progress.beat(Pulse(writes, commit, 0, 0));
         }
-        board
+        progress
     }
 
     #[test]
     fn nothing_is_wider_or_higher_than_the_terminal() {
-        let board = board();
+        let progress = progress();
         for width in [1, 5, 12, 20, 39, 60, 80, 200] {
             for height in [1, 3, 8, 24] {
                 for unicode in [true, false] {
                     let screen = Screen { style: Style::plain(width), height, unicode, offset: 0 };
-                    let lines = draw(&board, 1150.0, 3, screen);
+                    let lines = draw(&progress, 1150.0, 3, screen);
                     assert!(lines.len() < usize::from(height).max(2), "{width}x{height}: {lines:#?}");
                     for line in &lines {
                         assert!(line.chars().count() < usize::from(width).max(2), "{width}x{height}: {line}");
@@ -308,7 +314,7 @@ mod tests {
     #[test]
     fn a_run_at_a_glance() {
         let screen = Screen { style: Style::plain(80), height: 24, unicode: true, offset: 7_200 };
-        let lines = draw(&board(), 1150.0, 0, screen);
+        let lines = draw(&progress(), 1150.0, 0, screen);
         for (at, text) in [
             (0, "apply  alter_table app.orders"),
             (1, " 50 %  "),

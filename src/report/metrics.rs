@@ -2,23 +2,23 @@
 
 use std::fmt::Write;
 
-use super::track::{Board, Stage};
+use super::track::{RunProgress, Stage};
 use crate::verify::rows::{RowComparison, RowVerdict};
 
 /// The file's whole text. `exit_code` is there when the command has ended; `needs_person` when somebody has to do something.
-pub fn text(board: &Board, now: f64, exit_code: Option<u8>) -> String {
+pub fn text(progress: &RunProgress, now: f64, exit_code: Option<u8>) -> String {
     let mut page = Page(String::new());
-    let running = u8::from(board.began > 0.0 && exit_code.is_none());
+    let running = u8::from(progress.began > 0.0 && exit_code.is_none());
     page.gauge("run_active", "Whether a run is in progress.", running);
-    let info = format!("{{run=\"{}\",command=\"{}\"}}", label(&board.run), label(&board.command));
+    let info = format!("{{run=\"{}\",command=\"{}\"}}", label(&progress.run), label(&progress.command));
     page.family("run_info", "gauge", "The run that this file is about.", &[(info, 1.0)]);
-    if board.began > 0.0 {
-        page.gauge("run_start_time_seconds", "When the run began, in seconds since 1970.", board.began);
+    if progress.began > 0.0 {
+        page.gauge("run_start_time_seconds", "When the run began, in seconds since 1970.", progress.began);
     }
-    if let Some(part) = board.part(now) {
+    if let Some(part) = progress.part(now) {
         page.gauge("run_progress_ratio", "How much of the run is done, by time, from 0 to 1.", three(part));
     }
-    if let Some(left) = board.left(now) {
+    if let Some(left) = progress.left(now) {
         let text = "When the run is expected to end, in seconds since 1970.";
         page.gauge("run_expected_end_time_seconds", text, (now + left).round());
     }
@@ -26,9 +26,9 @@ pub fn text(board: &Board, now: f64, exit_code: Option<u8>) -> String {
         page.gauge("run_exit_code", "The exit code of the command, see docs/exit-codes.md.", code);
         page.gauge("run_end_time_seconds", "When the command ended, in seconds since 1970.", now.round());
     }
-    let needed = u8::from(exit_code.map_or(board.needs_person, needs_person));
+    let needed = u8::from(exit_code.map_or(progress.needs_person, needs_person));
     page.gauge("run_needs_person", "Whether the run waits for a person, or did not do its work.", needed);
-    let stages: Vec<(String, f64)> = board
+    let stages: Vec<(String, f64)> = progress
         .nodes
         .iter()
         .flat_map(|row| {
@@ -41,10 +41,10 @@ pub fn text(board: &Board, now: f64, exit_code: Option<u8>) -> String {
         .collect();
     page.family("node_stage", "gauge", "The stage of each node: 1 for its stage, 0 for the others.", &stages);
     let text = "Write sets that the cluster replicated since the run began.";
-    page.family("writes_total", "counter", text, &[(String::new(), board.writes as f64)]);
+    page.family("writes_total", "counter", text, &[(String::new(), progress.writes as f64)]);
     let text = "The longest commit of a small write that the run makes.";
-    page.gauge("longest_commit_seconds", text, board.longest as f64 / 1e3);
-    if let Some(pulse) = board.pulse.back().filter(|_| exit_code.is_none()) {
+    page.gauge("longest_commit_seconds", text, progress.longest as f64 / 1e3);
+    if let Some(pulse) = progress.pulse.back().filter(|_| exit_code.is_none()) {
         page.gauge("commit_seconds", "How long a small write of the run takes to commit now.", pulse.1 as f64 / 1e3);
         page.gauge("receive_queue_length", "Write sets that wait on the node where most do.", pulse.2 as f64);
         let text = "The part of the last second in which flow control paused writes.";
@@ -108,18 +108,19 @@ impl Page {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::report::track::{Leg, Pulse};
+    use crate::report::track::{Pulse, Segment};
 
     #[test]
     fn every_family_is_reported_once_and_ends_its_line() {
-        let mut board = Board { run: "r\"1".into(), command: "apply".into(), began: 100.0, ..Board::default() };
-        let leg = Leg { node: Some("n1".into()), planned: 40.0, began: Some(100.0), ..Leg::default() };
-        let began = board.began;
-        board.begin(["n1".to_owned()], vec![leg]);
-        board.began = began;
-        board.beat(Pulse(120, 40, 3, 10));
-        board.beat(Pulse(100, 20, 3, 10));
-        let text = text(&board, 110.0, None);
+        let mut progress =
+            RunProgress { run: "r\"1".into(), command: "apply".into(), began: 100.0, ..RunProgress::default() };
+        let segment = Segment { node: Some("n1".into()), planned: 40.0, began: Some(100.0), ..Segment::default() };
+        let began = progress.began;
+        progress.begin(["n1".to_owned()], vec![segment]);
+        progress.began = began;
+        progress.beat(Pulse(120, 40, 3, 10));
+        progress.beat(Pulse(100, 20, 3, 10));
+        let text = text(&progress, 110.0, None);
         for line in [
             "galera_schema_run_active 1",
             "galera_schema_run_info{run=\"r\\\"1\",command=\"apply\"} 1",
@@ -140,9 +141,9 @@ mod tests {
         types.dedup();
         assert_eq!(types.len(), all);
         assert!(text.ends_with('\n'));
-        board.needs_person = true;
-        assert!(super::text(&board, 110.0, None).contains("\ngalera_schema_run_needs_person 1\n"));
-        let ended = super::text(&board, 150.0, Some(6));
+        progress.needs_person = true;
+        assert!(super::text(&progress, 110.0, None).contains("\ngalera_schema_run_needs_person 1\n"));
+        let ended = super::text(&progress, 150.0, Some(6));
         for line in ["galera_schema_run_active 0", "galera_schema_run_exit_code 6", "galera_schema_run_needs_person 1"]
         {
             assert!(ended.lines().any(|one| one == line), "{line}\n{ended}");

@@ -196,8 +196,8 @@ pub struct Seen {
     pub guarded: bool,
     /// The local guard triggers, which only a changed node can have, exist on this node.
     pub has_local_guards: bool,
-    /// Describes a stored value that would not survive the conversion window.
-    pub misfit: Option<String>,
+    /// Why the pass must not go on: a stored value that would not survive the conversion window, or schema drift.
+    pub obstacle: Option<String>,
     /// The copy of this pass has been swapped in, and the old table is still there.
     pub swapped: bool,
 }

@@ -89,11 +89,11 @@ fn checkpoint(state: &State, pass: &RunPass, action: &Action) -> Option<Before> 
 /// The next action for a node that is out of rotation or desynced. Finishing it comes before everything else.
 fn with_node_away(state: &State, pass: &RunPass, node: usize) -> Action {
     let it = &state.nodes[node];
-    if let Some(flight) = &state.flight {
+    if let Some(sent) = &state.in_flight {
         return if state.goal == Goal::Stop {
-            Action::Kill { node: flight.node }
+            Action::Kill { node: sent.node }
         } else {
-            Action::Release { node: flight.node, statement: flight.statement, direction: flight.direction }
+            Action::Release { node: sent.node, statement: sent.statement, direction: sent.direction }
         };
     }
     // Verify the schema after the last statement before doing anything else to the node.

@@ -99,7 +99,7 @@ fn outcome(plan: &RunPlan, state: &State) -> Outcome {
         && !state.method.window().is_there()
         && !state.method.guards().is_there()
         && !state.method.copy().is_there()
-        && state.flight.is_none()
+        && state.in_flight.is_none()
         && state.batch.is_none();
     let complete = match plan.passes.get(state.pass) {
         None => true,
@@ -163,8 +163,8 @@ fn left_behind(plan: &RunPlan, state: &State) -> Vec<String> {
         };
         left.push(format!("Statement {} may have changed a part of its rows{rest}", statement.index));
     }
-    if let Some(flight) = &state.flight {
-        left.push(format!("A statement may still be running on node {}.", plan.nodes[flight.node]));
+    if let Some(sent) = &state.in_flight {
+        left.push(format!("A statement may still be running on node {}.", plan.nodes[sent.node]));
     }
     if state.method.window().is_there() {
         left.push(

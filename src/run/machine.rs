@@ -6,7 +6,7 @@ use super::decide::{Next, next};
 use super::ending::ending;
 use super::method_state::MethodState;
 use super::rollback::{back_over_what_left_no_trace, roll_back_or_stop};
-use super::state::Flight;
+use super::state::SentStatement;
 use super::survey::absorb;
 use super::{Action, Answer, Begun, Command, Direction, Effect, Fault, FaultKind, Goal, Input, Place, RunPlan, State};
 
@@ -166,7 +166,7 @@ impl Machine {
                 // An inverse first drops the node's local guards, which name the new column. They are gone even if the inverse
                 // fails.
                 state.nodes[*node].has_local_guards &= *direction == Direction::Forward;
-                state.flight = Some(Flight { node: *node, statement: *statement, direction: *direction });
+                state.in_flight = Some(SentStatement { node: *node, statement: *statement, direction: *direction });
             }
             Action::Toi { .. } => state.now.cleared = false,
             Action::SendBatch { passes } => state.batch = Some(*passes),
@@ -227,7 +227,7 @@ impl Machine {
             }
             (Action::Release { node, statement, direction }, Answer::Done) => self.ran(*node, *statement, *direction),
             (Action::Begin { node, .. } | Action::Release { node, .. }, Answer::Failed(fault)) => {
-                state.flight = None;
+                state.in_flight = None;
                 state.nodes[*node].compared = false;
                 let already_back = state.goal == Goal::Back;
                 // A refusal means that clients did not leave the node. The schema change is sound, so stop instead of rolling
@@ -238,7 +238,7 @@ impl Machine {
                     state.goal = if already_back || waits { Goal::Stop } else { roll_back_or_stop(&self.plan, state) };
                 }
             }
-            // The statement may have finished before the kill. The next survey finds out, and clears `flight`.
+            // The statement may have finished before the kill. The next survey finds out, and clears `in_flight`.
             (Action::Release { .. }, Answer::Cancelled) => state.now.surveyed = false,
             (Action::Kill { .. }, Answer::Done | Answer::Cancelled) => {
                 state.now.surveyed = false;
@@ -279,7 +279,7 @@ impl Machine {
             Begun::Proven => {}
             Begun::Ended => self.ran(node, statement, direction),
             Begun::Stopped(fault) => {
-                state.flight = None;
+                state.in_flight = None;
                 state.now.attempts += 1;
                 if state.now.attempts >= ATTEMPTS && state.goal != Goal::Stop {
                     state.blame(fault);
@@ -293,7 +293,7 @@ impl Machine {
     /// Records that a statement or its inverse succeeded on a node.
     fn ran(&mut self, node: usize, statement: usize, direction: Direction) {
         let state = &mut self.state;
-        state.flight = None;
+        state.in_flight = None;
         state.now.attempts = 0;
         state.nodes[node].compared = false;
         state.nodes[node].done = match direction {

@@ -30,8 +30,8 @@ pub struct Fields {
 
 impl<M> State<M> {
     fn with<N>(self, method: N) -> State<N> {
-        let Self { pass, goal, nodes, chain, flight, batch, touched, fault, now, .. } = self;
-        State { pass, goal, nodes, chain, flight, batch, method, touched, fault, now }
+        let Self { pass, goal, nodes, chain, in_flight, batch, touched, fault, now, .. } = self;
+        State { pass, goal, nodes, chain, in_flight, batch, method, touched, fault, now }
     }
 }
 

@@ -41,14 +41,14 @@ impl Standing {
             method => method.sent() && state.all_hold(0),
         };
         let holds = |pass: usize, place: usize, node: usize| {
-            let flies = state.flight.as_ref().is_some_and(|flight| (flight.node, flight.statement) == (node, place));
+            let is_running = state.in_flight.as_ref().is_some_and(|sent| (sent.node, sent.statement) == (node, place));
             let index = plan.passes[pass].statements[place].index;
             let is_committed = matches!(state.method, MethodState::Rows(rows) if Some(index) < rows.next);
             match pass.cmp(&state.pass) {
                 std::cmp::Ordering::Less => Holds::Yes,
                 _ if pass < state.pass + state.batch.unwrap_or(0) => Holds::Begun,
                 std::cmp::Ordering::Equal if is_committed => Holds::Yes,
-                std::cmp::Ordering::Equal if flies || is_on_its_way => Holds::Begun,
+                std::cmp::Ordering::Equal if is_running || is_on_its_way => Holds::Begun,
                 std::cmp::Ordering::Equal if state.nodes.get(node).is_some_and(|it| it.done > place) => Holds::Yes,
                 _ => Holds::No,
             }

@@ -127,7 +127,7 @@ impl Problem {
 
 /// A statement in flight: sent to a node in RSU, and not yet known to have finished.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Flight {
+pub struct SentStatement {
     pub node: usize,
     /// The statement's index in the pass, from 0.
     pub statement: usize,
@@ -148,7 +148,8 @@ pub struct State<M = MethodState> {
     /// The fingerprint of the pass's objects after 0, 1, 2... statements, as far as known.
     pub chain: Vec<Option<String>>,
     /// The RSU statement that was sent and is not yet known to have finished.
-    pub flight: Option<Flight>,
+    #[serde(rename = "flight")]
+    pub in_flight: Option<SentStatement>,
     /// The number of passes, from this one on, that were sent as a batch. It is not yet known how many have run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub batch: Option<usize>,
@@ -215,7 +216,7 @@ impl State {
             goal: Goal::Forward,
             nodes: vec![node; plan.nodes.len()],
             chain: Vec::new(),
-            flight: None,
+            in_flight: None,
             batch: None,
             method: MethodState::Toi(Toi::default()),
             touched: false,
@@ -250,9 +251,9 @@ impl State {
     /// Removes a node that is gone for good, so that the run finishes without it.
     pub fn lose(&mut self, node: usize) {
         self.nodes.remove(node);
-        self.flight = self.flight.take().filter(|flight| flight.node != node);
-        if let Some(flight) = self.flight.as_mut().filter(|flight| flight.node > node) {
-            flight.node -= 1;
+        self.in_flight = self.in_flight.take().filter(|sent| sent.node != node);
+        if let Some(sent) = self.in_flight.as_mut().filter(|sent| sent.node > node) {
+            sent.node -= 1;
         }
     }
 

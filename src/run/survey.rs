@@ -1,7 +1,7 @@
 //! Updates the state from a survey. What is observed overrides what the journal remembers.
 
 use super::rollback::check_rollback;
-use super::state::{Flight, Problem};
+use super::state::{Problem, SentStatement};
 use super::survey_verdict::{can_return, judge, room};
 use super::{Direction, Fault, FaultKind, Goal, Place, RunPlan, Seen, State};
 
@@ -16,10 +16,10 @@ pub(super) fn absorb(plan: &RunPlan, state: &mut State, seen: &[Seen]) {
     places(state, seen);
     state.update(|method, state| method.observe(state, seen));
     let patience = u64::try_from(plan.patience.as_millis()).unwrap_or(u64::MAX);
-    if let Some(flight) = &state.flight
-        && let Some(what) = &seen[flight.node].busy
+    if let Some(sent) = &state.in_flight
+        && let Some(what) = &seen[sent.node].busy
     {
-        let text = format!("On node {}, {what}", plan.nodes[flight.node]);
+        let text = format!("On node {}, {what}", plan.nodes[sent.node]);
         orphan(state, text, patience);
         return;
     }
@@ -52,7 +52,7 @@ pub(super) fn absorb(plan: &RunPlan, state: &mut State, seen: &[Seen]) {
 fn returns_first(plan: &RunPlan, state: &mut State, seen: &[Seen]) -> bool {
     let (Some(node), Some(pass)) = (state.away(), plan.passes.get(state.pass)) else { return false };
     let Some(target) = state.target(pass) else { return false };
-    state.flight.is_none()
+    state.in_flight.is_none()
         && judge(plan, state, Goal::Stop, seen).is_ok()
         && own_schema(plan, state, seen, None).is_ok()
         && state.nodes[node].done == target
@@ -113,16 +113,16 @@ fn places(state: &mut State, seen: &[Seen]) {
 fn schemas(plan: &RunPlan, state: &mut State, seen: &[Seen]) -> Result<(), Problem> {
     let Some(pass) = plan.passes.get(state.pass) else { return Ok(()) };
     // No statement runs any more (a node that is busy does not get here), and the schemas tell the rest.
-    let flown = state.flight.take_if(|flight| seen[flight.node].unreachable.is_none());
-    if let Some(flight) = &flown {
-        state.nodes[flight.node].compared = false;
+    let was_in_flight = state.in_flight.take_if(|sent| seen[sent.node].unreachable.is_none());
+    if let Some(sent) = &was_in_flight {
+        state.nodes[sent.node].compared = false;
     }
     let mut read = Vec::new();
     for (number, it) in seen.iter().enumerate() {
         match &it.schema {
             Some(schema) => read.push(schema.clone()),
             None if state.goal == Goal::Stop && it.unreachable.is_some() => {
-                return own_schema(plan, state, seen, flown.as_ref());
+                return own_schema(plan, state, seen, was_in_flight.as_ref());
             }
             None => {
                 return Err(Problem {
@@ -152,33 +152,40 @@ fn schemas(plan: &RunPlan, state: &mut State, seen: &[Seen]) -> Result<(), Probl
         state.chain[0] = Some(read[0].clone());
     }
     state.update(|method, state| method.read(state, pass, seen, &read))?;
-    someone_else_changed(state, &read, flown.as_ref().map(|flight| flight.node));
+    someone_else_changed(state, &read, was_in_flight.as_ref().map(|sent| sent.node));
     // Take first the node whose statement has just ended: its fingerprint may add a new entry to the chain.
-    let first = flown.as_ref().map(|flight| flight.node);
+    let first = was_in_flight.as_ref().map(|sent| sent.node);
     for number in first.into_iter().chain((0..read.len()).filter(|number| Some(*number) != first)) {
-        place_in_chain(plan, state, number, &read[number], flown.as_ref())?;
+        place_in_chain(plan, state, number, &read[number], was_in_flight.as_ref())?;
     }
     state.update(|method, state| method.counted(state, pass))?;
     check_rollback(plan, state)
 }
 
 /// Works out the statements of the drained node alone, for when it must return although not every node can be checked.
-fn own_schema(plan: &RunPlan, state: &mut State, seen: &[Seen], flown: Option<&Flight>) -> Result<(), Problem> {
+fn own_schema(
+    plan: &RunPlan,
+    state: &mut State,
+    seen: &[Seen],
+    was_in_flight: Option<&SentStatement>,
+) -> Result<(), Problem> {
     let Some(node) = state.away() else { return Ok(()) };
     match &seen[node].schema {
-        Some(schema) => place_in_chain(plan, state, node, schema, flown),
+        Some(schema) => place_in_chain(plan, state, node, schema, was_in_flight),
         None => Ok(()),
     }
 }
 
 /// Updates the chain of fingerprints after somebody else's DDL has reached every node in the middle of this pass. The sign is
 /// that nodes with equally many statements still agree, and that several of them, or all, have an unknown fingerprint. One
-/// changed node is not enough. `flown`, the node whose statement has just ended, is ignored: what it holds is not known yet.
-fn someone_else_changed(state: &mut State, read: &[String], flown: Option<usize>) {
+/// changed node is not enough. `was_in_flight`, the node whose statement has just ended, is ignored: what it holds is not known yet.
+fn someone_else_changed(state: &mut State, read: &[String], was_in_flight: Option<usize>) {
     let mut chain = state.chain.clone();
     let mut changed = vec![0; chain.len()];
     let mut seen: Vec<Option<&String>> = vec![None; chain.len()];
-    for (_, (node, schema)) in state.nodes.iter().zip(read).enumerate().filter(|(number, _)| Some(*number) != flown) {
+    for (_, (node, schema)) in
+        state.nodes.iter().zip(read).enumerate().filter(|(number, _)| Some(*number) != was_in_flight)
+    {
         if seen[node.done].is_some_and(|other| other != schema) {
             return;
         }
@@ -193,7 +200,7 @@ fn someone_else_changed(state: &mut State, read: &[String], flown: Option<usize>
             chain[node.done] = Some(schema.clone());
         }
     }
-    let others = state.nodes.len() - usize::from(flown.is_some());
+    let others = state.nodes.len() - usize::from(was_in_flight.is_some());
     let all = changed.iter().sum::<usize>() == others && others > 1;
     if all || changed.iter().any(|count| *count > 1) {
         // Forget the fingerprints that no node has now, because they predate the outside change.
@@ -206,13 +213,13 @@ fn someone_else_changed(state: &mut State, read: &[String], flown: Option<usize>
     }
 }
 
-/// Finds the number of statements that a node's schema holds. `flown` is the statement that has just come to its end.
+/// Finds the number of statements that a node's schema holds. `was_in_flight` is the statement that has just come to its end.
 fn place_in_chain(
     plan: &RunPlan,
     state: &mut State,
     number: usize,
     schema: &str,
-    flown: Option<&Flight>,
+    was_in_flight: Option<&SentStatement>,
 ) -> Result<(), Problem> {
     let done = state.nodes[number].done;
     let fits = |count: &usize| state.chain[*count].as_deref() == Some(schema);
@@ -224,10 +231,9 @@ fn place_in_chain(
         state.nodes[number].done = found;
         return Ok(());
     }
-    let flew = flown.is_some_and(|flight| {
-        flight.node == number && flight.direction == Direction::Forward && flight.statement == done
-    });
-    if flew && state.chain.get(done + 1).is_some_and(Option::is_none) {
+    let was_sent = was_in_flight
+        .is_some_and(|sent| sent.node == number && sent.direction == Direction::Forward && sent.statement == done);
+    if was_sent && state.chain.get(done + 1).is_some_and(Option::is_none) {
         // The first node's statement finished unobserved, so its fingerprint becomes the expected one.
         state.chain[done + 1] = Some(schema.to_owned());
         state.nodes[number].done = done + 1;
@@ -296,7 +302,7 @@ mod tests {
             let mut state = State::fresh(&plan);
             state.chain = vec![Some("old".to_owned()), (first == 1).then(|| "new".to_owned())];
             state.nodes[0].done = first;
-            state.flight = Some(Flight { node: 1, statement: 0, direction: Direction::Forward });
+            state.in_flight = Some(SentStatement { node: 1, statement: 0, direction: Direction::Forward });
             let seen = [of(if first == 1 { "new+x" } else { "old+x" }), of(second), of("old+x")];
             schemas(&plan, &mut state, &seen).unwrap();
             assert_eq!(state.nodes[1].done, usize::from(second == "new+x"), "{first} {second}");

@@ -48,7 +48,7 @@ pub(super) fn judge(plan: &RunPlan, state: &State, goal: Goal, seen: &[Seen]) ->
                 format!("Node {name} is not in the primary component with all the others."),
             ));
         }
-        if let Some(what) = &it.misfit {
+        if let Some(what) = &it.obstacle {
             return Err(problem(FaultKind::Failed, false, what.clone()));
         }
     }

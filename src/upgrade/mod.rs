@@ -32,7 +32,7 @@ pub(crate) use machine::{
 };
 pub(crate) use plan::{UpgradePlan, make};
 pub(crate) use provider::ProviderVersion;
-pub(crate) use quorum::spares;
+pub(crate) use quorum::quorum_without;
 pub(crate) use render::human;
 pub(crate) use series::needs_what_fails;
 pub(crate) use settings::{OwnSettings, changed_variables};

@@ -31,7 +31,7 @@ impl Votes {
     }
 
     /// Whether the rest is primary once this node was stopped.
-    fn spares(&self, name: &str) -> bool {
+    fn quorum_without(&self, name: &str) -> bool {
         self.of(name).is_none_or(|own| stays_primary(self.all, own, 0))
     }
 
@@ -52,9 +52,9 @@ impl Votes {
 ///
 /// # Errors
 /// Says why not, or which weight could not be read.
-pub(crate) fn spares(nodes: &[NodeObservation], name: &str) -> Result<(), String> {
+pub(crate) fn quorum_without(nodes: &[NodeObservation], name: &str) -> Result<(), String> {
     let votes = Votes::read(nodes)?;
-    if votes.spares(name) { Ok(()) } else { Err(carries_all(name)) }
+    if votes.quorum_without(name) { Ok(()) } else { Err(carries_all(name)) }
 }
 
 fn carries_all(name: &str) -> String {
@@ -74,7 +74,7 @@ pub(super) fn check(nodes: &[NodeObservation], pending: &[String], away: &[Strin
         Ok(votes) => votes,
         Err(why) => return Check::unseen(code, why),
     };
-    if let Some(name) = pending.iter().find(|name| !votes.spares(name)) {
+    if let Some(name) = pending.iter().find(|name| !votes.quorum_without(name)) {
         if away.is_empty() {
             return Check::fail(code, carries_all(name));
         }
@@ -170,14 +170,14 @@ mod tests {
     #[test]
     fn a_node_that_carries_all_weight_is_not_spared() {
         let lopsided = cluster(&[1, 0, 0], &[]);
-        assert!(spares(&lopsided, "n1").unwrap_err().contains("no longer primary"));
-        assert_eq!(spares(&lopsided, "n2"), Ok(()));
+        assert!(quorum_without(&lopsided, "n1").unwrap_err().contains("no longer primary"));
+        assert_eq!(quorum_without(&lopsided, "n2"), Ok(()));
         let mut unread = cluster(&[1, 1, 1], &[]);
         unread[1].facts.as_mut().unwrap().weight = None;
-        assert!(spares(&unread, "n1").unwrap_err().contains("n2"));
+        assert!(quorum_without(&unread, "n1").unwrap_err().contains("n2"));
         // Without the sum an arbitrator counts for nothing.
         let mut untold = cluster(&[1, 0], &[1]);
         untold.iter_mut().for_each(|node| node.facts.as_mut().unwrap().cluster_weight = None);
-        assert!(spares(&untold, "n1").is_err());
+        assert!(quorum_without(&untold, "n1").is_err());
     }
 }

@@ -33,8 +33,8 @@ enum Direction {
     Return,
 }
 
-/// Tables besides `mysql_servers` that a LOAD publishes, each with a twin `runtime_...`; versions have more or fewer.
-const TWINS: [&str; 6] = [
+/// Tables besides `mysql_servers` that a LOAD publishes, each with a counterpart `runtime_...`; versions have more or fewer.
+const PUBLISHED_TABLES: [&str; 6] = [
     "mysql_replication_hostgroups",
     "mysql_group_replication_hostgroups",
     "mysql_galera_hostgroups",
@@ -143,13 +143,13 @@ impl ProxySql {
     async fn refuse_pending(&self, admin: &mut Admin) -> Result<(), Error> {
         let known: BTreeSet<String> =
             admin.rows("SHOW TABLES").await?.into_iter().flat_map(Record::into_values).flatten().collect();
-        for table in TWINS {
-            let twin = format!("runtime_{table}");
-            if !known.contains(table) || !known.contains(&twin) {
+        for table in PUBLISHED_TABLES {
+            let runtime_table = format!("runtime_{table}");
+            if !known.contains(table) || !known.contains(&runtime_table) {
                 continue;
             }
             let mut sets = Vec::new();
-            for name in [table, &twin] {
+            for name in [table, &runtime_table] {
                 let rows = admin.rows(&format!("SELECT * FROM {name}")).await?;
                 sets.push(rows.into_iter().collect::<BTreeSet<Record>>());
             }

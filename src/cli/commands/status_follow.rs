@@ -15,7 +15,7 @@ use crate::config::Settings;
 use crate::engine::{now, open_run};
 use crate::failure::{ExitCode, Failure};
 use crate::report;
-use crate::report::track::{Board, Chunk};
+use crate::report::track::{Chunk, RunProgress};
 use crate::run::{Life, RunKind, RunState, RunSummary};
 
 /// How often the journal is read.
@@ -32,13 +32,14 @@ pub(crate) async fn follow(connector: &Connector, settings: &Settings, quiet: bo
         output::print("No run is open. There is nothing to follow.")?;
         return Ok(None);
     };
-    let board = Board { doing: format!("waiting for the first event of run {}", open.run), ..Board::default() };
+    let progress =
+        RunProgress { doing: format!("waiting for the first event of run {}", open.run), ..RunProgress::default() };
     // How far the clock here is ahead of the one there. The fastest update gives the best estimate.
-    let followed = Arc::new(Mutex::new((board, f64::INFINITY)));
+    let followed = Arc::new(Mutex::new((progress, f64::INFINITY)));
     let shown = Arc::clone(&followed);
     let stands = move || {
-        let (board, ahead) = &*shown.lock().unwrap_or_else(PoisonError::into_inner);
-        (board.clone(), now() - ahead)
+        let (progress, ahead) = &*shown.lock().unwrap_or_else(PoisonError::into_inner);
+        (progress.clone(), now() - ahead)
     };
     let live = if quiet { None } else { Live::start(stands) };
     // A statement on all nodes holds up who waits for the last write; what is known already will do.
@@ -50,7 +51,9 @@ pub(crate) async fn follow(connector: &Connector, settings: &Settings, quiet: bo
             Ok((state, standing)) => {
                 missed = 0;
                 same += 1;
-                if let Some(standing) = standing.and_then(|standing| serde_json::from_value::<Board>(standing).ok()) {
+                if let Some(standing) =
+                    standing.and_then(|standing| serde_json::from_value::<RunProgress>(standing).ok())
+                {
                     // On a node that is drained this session would be a client that never leaves.
                     let away = standing.nodes.iter().find(|row| !standing.serves(&row.node));
                     journal.avoid(away.map(|row| row.node.clone())).await;
@@ -133,12 +136,12 @@ pub(crate) async fn exit_code(
 }
 
 /// Reports what is new in the record, line by line, where there is no terminal. Returns the position reached.
-async fn print_notes(journal: &mut Journal, board: &Board, printed: u64) -> u64 {
+async fn print_notes(journal: &mut Journal, progress: &RunProgress, printed: u64) -> u64 {
     // What cannot be read now is read the next time.
-    let Ok(parts) = journal.track(&board.run, printed).await else { return printed };
+    let Ok(parts) = journal.track(&progress.run, printed).await else { return printed };
     let chunks = parts.iter().filter_map(|(_, part)| Chunk::deserialize(part).ok());
     for note in chunks.flat_map(|chunk| chunk.notes).filter(|note| !note.text.is_empty()) {
-        let _ = writeln!(anstream::stderr(), "{:7.2} s  {}", note.at - board.began, note.text);
+        let _ = writeln!(anstream::stderr(), "{:7.2} s  {}", note.at - progress.began, note.text);
     }
     parts.last().map_or(printed, |(number, _)| *number)
 }

@@ -11,13 +11,13 @@ use std::time::Duration;
 use super::screen;
 use crate::report::Style;
 use crate::report::live::{Screen, draw};
-use crate::report::track::Board;
+use crate::report::track::RunProgress;
 
 /// How often it is drawn.
 const EVERY: Duration = Duration::from_millis(200);
 
 /// Where the picture comes from: how the run stands, and what time it is by the clock of its host.
-type Source = Arc<dyn Fn() -> (Board, f64) + Send + Sync>;
+type Source = Arc<dyn Fn() -> (RunProgress, f64) + Send + Sync>;
 
 /// What stands on the terminal.
 struct Painter {
@@ -48,14 +48,14 @@ impl Painter {
         }
     }
 
-    fn draw(&mut self, board: &Board, now: f64) {
+    fn draw(&mut self, progress: &RunProgress, now: f64) {
         if self.source.is_none() {
             return;
         }
         let (width, height) = size();
         let style = Style { width, ..screen::of_stderr() };
         let screen = Screen { style, height, unicode: screen::shows_unicode(), offset: offset() };
-        let lines = draw(board, now, self.turn, screen);
+        let lines = draw(progress, now, self.turn, screen);
         self.turn = self.turn.wrapping_add(1);
         // The new lines are written over the old ones.
         let mut text = match self.drawn {
@@ -72,11 +72,11 @@ impl Painter {
     }
 }
 
-/// Draws what there is now. Whoever holds the board may be writing to the terminal, so the two are never held together.
+/// Draws what there is now. Whoever holds the progress may be writing to the terminal, so the two are never held together.
 fn paint() {
     let Some(source) = painter().source.clone() else { return };
-    let (board, now) = source();
-    painter().draw(&board, now);
+    let (progress, now) = source();
+    painter().draw(&progress, now);
 }
 
 /// Writes at once, so that a partial picture is never visible.
@@ -102,7 +102,7 @@ pub(crate) struct Live(());
 
 impl Live {
     /// Begins to draw what `source` gives. `None` where stderr is no terminal that can take a line back.
-    pub(crate) fn start(source: impl Fn() -> (Board, f64) + Send + Sync + 'static) -> Option<Self> {
+    pub(crate) fn start(source: impl Fn() -> (RunProgress, f64) + Send + Sync + 'static) -> Option<Self> {
         let able = std::io::stderr().is_terminal() && std::env::var_os("TERM").is_none_or(|term| term != "dumb");
         if !able {
             return None;

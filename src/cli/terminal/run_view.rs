@@ -56,7 +56,7 @@ impl RunView {
     pub(crate) fn new(format: RunFormat, global: &Global) -> Self {
         let (recorder, quiet) = (global.recorder.clone(), global.quiet);
         let draws = format == RunFormat::Human && !quiet;
-        let live = if draws { Live::start(move || (recorder.board(), now())) } else { None };
+        let live = if draws { Live::start(move || (recorder.progress(), now())) } else { None };
         let style = super::screen::of_stderr();
         let (kept, waited, printed, seconds, rows_compared) = Default::default();
         Self {

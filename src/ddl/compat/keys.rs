@@ -68,7 +68,7 @@ fn same_letters(key: &Key, before: &Table, after: &Table) -> bool {
     })
 }
 
-/// Whether two columns compare letters alike; utf8mb3's collations have twins in utf8mb4.
+/// Whether two columns compare letters alike; utf8mb3's collations have counterparts in utf8mb4.
 pub(super) fn same_collation(old: &Column, new: &Column) -> bool {
     let extended = |from: Option<&str>, to: Option<&str>| match (from, to) {
         (Some(from), Some(to)) => {

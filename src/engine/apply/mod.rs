@@ -27,7 +27,7 @@ use crate::config::Settings;
 use crate::event::Event;
 use crate::failure::{ExitCode, Failure};
 use crate::plan::{Method, NO_BALANCER, Plan};
-use crate::report::track::legs;
+use crate::report::track::segments;
 use crate::run::pacing::Pacing;
 use crate::run::{Ending, FaultKind, Goal, Machine, Outcome, RunKind, RunPlan, Standing, State};
 use context::Context;
@@ -144,7 +144,7 @@ async fn begin(
         }
     };
     let mut run = ActiveRun::new(connector, fleet, writer, sink);
-    run.record(plan.nodes.clone(), legs(&plan), &settings.notify).await;
+    run.record(plan.nodes.clone(), segments(&plan), &settings.notify).await;
     if is_part {
         run.reporter.recorder.is_part();
     }

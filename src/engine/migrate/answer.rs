@@ -90,7 +90,7 @@ impl Migration<'_> {
         }
         let next = format!("schema answer {} --yes", question.id);
         let text = format!("A statement waits for an answer: {question}\nNext: {next}");
-        let mut notice = message(News::Waiting, &command.board, &text);
+        let mut notice = message(News::Waiting, &command.progress, &text);
         notice["next"] = next.into();
         send(&self.settings.notify, &notice);
         report_without_run(Event::Waiting { text }, sink);

@@ -99,15 +99,15 @@ impl Migration<'_> {
         let (id, mut in_doubt) = (statement_id(home, sql, change.dialect), resent.in_doubt());
         let Planned { plan, findings, profile, .. } = loop {
             let planned = self.plan(&session, sql, &id).await?;
-            if let Some(misfit) = refusal::misfit(&planned.plan) {
+            if let Some(rejected) = refusal::rejected_by_server(&planned.plan) {
                 if resent.verdict != Verdict::New {
                     return Ok(done_before(&resent, sink));
                 }
-                match refusal::for_the_server(sql, change.dialect, misfit) {
+                match refusal::for_the_server(sql, change.dialect, rejected) {
                     Some(ErrorSource::Server(text)) => {
                         return Ok(change.backend.lock().await.ask(&text).await.map_err(gone)?);
                     }
-                    Some(ErrorSource::Nobody(number)) => return Err(refusal::as_a_server(misfit, number)),
+                    Some(ErrorSource::Nobody(number)) => return Err(refusal::as_a_server(rejected, number)),
                     None => {}
                 }
             }

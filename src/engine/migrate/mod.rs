@@ -51,7 +51,7 @@ use crate::endpoint::{Endpoint, Request, Write};
 use crate::event::Event;
 use crate::failure::{ExitCode, Failure};
 use crate::plan::{Plan, Strategy};
-use crate::report::track::Board;
+use crate::report::track::RunProgress;
 use crate::run::{Outcome, RunKind, RunState};
 
 /// The interval for polling whether the lease is free.
@@ -92,7 +92,7 @@ pub struct Migration<'a> {
 struct Command {
     writer: JournalWriter,
     /// The run's status, for the notifications of its start and end.
-    board: Board,
+    progress: RunProgress,
     /// The plans that this command has completed.
     plans: Vec<Plan>,
     /// The plans that this command has begun but not completed.
@@ -243,19 +243,19 @@ impl<'a> Migration<'a> {
                 () = signals.next() => return Err(Failure::refused("Stopped while waiting. Nothing was changed.")),
             }
         };
-        let board = Board {
+        let progress = RunProgress {
             run: writer.run().to_owned(),
             command: RunKind::Migrate.to_string(),
             title: title.to_owned(),
-            ..Board::default()
+            ..RunProgress::default()
         };
         sink.recorder().has_begun();
-        send(&settings.notify, &message(News::Started, &board, title));
+        send(&settings.notify, &message(News::Started, &progress, title));
         let (plans, failed, noted, databases, known_writes, changes_memory, questions) = Default::default();
         let last_change = (0, Instant::now());
         self.command = Some(Command {
             writer,
-            board,
+            progress,
             plans,
             failed,
             noted,
@@ -466,7 +466,7 @@ impl<'a> Migration<'a> {
     async fn end(&mut self, exit_code: i32, summary: Summary) -> Option<String> {
         self.connector.close_kept_sessions().await;
         (self.carried, self.shortcut) = (None, None);
-        let Command { mut writer, mut board, databases, changes_memory, .. } = self.command.take()?;
+        let Command { mut writer, mut progress, databases, changes_memory, .. } = self.command.take()?;
         let (state, text) = match exit_code {
             0 => (RunState::Done, None),
             code => (RunState::Failed, Some(format!("The command ended with exit code {code}."))),
@@ -475,8 +475,8 @@ impl<'a> Migration<'a> {
         let halted = self.halted.take();
         let outcome = if halted.is_some() { "resumable".to_owned() } else { state.to_string() };
         let text = text.into_iter().chain(halted).collect::<Vec<_>>().join(" ");
-        board.finish(&outcome, u8::try_from(exit_code).unwrap_or(u8::MAX), &text);
-        send(&self.settings.notify, &message(News::Finished, &board, &text));
+        progress.finish(&outcome, u8::try_from(exit_code).unwrap_or(u8::MAX), &text);
+        send(&self.settings.notify, &message(News::Finished, &progress, &text));
         let summary =
             Summary { exit_code: Some(exit_code), text, databases: Some(databases), changes_memory, ..summary };
         writer.finish(state, &json!(summary)).await.err().map(|error| error.to_string())

@@ -83,7 +83,7 @@ impl ClientError {
 }
 
 /// The first statement that the plan predicts the server itself would reject, if any.
-pub(super) fn misfit(plan: &Plan) -> Option<&PlannedStatement> {
+pub(super) fn rejected_by_server(plan: &Plan) -> Option<&PlannedStatement> {
     const BY_THE_SERVER: &[&str] = &[reason_code::DOES_NOT_FIT, reason_code::SYNTAX, reason_code::REFUSED_BY_SERVER];
     plan.refused()
         .find(|statement| statement.reasons.iter().any(|reason| BY_THE_SERVER.contains(&reason.code.as_str())))

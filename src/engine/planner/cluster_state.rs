@@ -22,7 +22,7 @@ pub(super) struct ClusterState {
     pub(super) nodes: Vec<NodeObservation>,
     pub(super) order: Vec<String>,
     /// The node with the fewest writes. It gets the planning queries that any node could answer.
-    pub(super) spare: String,
+    pub(super) quietest: String,
     pub(super) rates: Rates,
 }
 
@@ -47,7 +47,7 @@ impl ClusterState {
         reference(&nodes)?;
         // Heavy writes lengthen a node's catch-up. A quiet sample promises nothing, so it never shortens the estimate.
         let rates = Rates { catch_up: rates.catch_up.min(1.0 / WriteLoad::of(&nodes).share()), ..rates };
-        Ok(Self { order: roll_order(&nodes, None), spare: spare(&nodes), nodes, rates })
+        Ok(Self { order: roll_order(&nodes, None), quietest: quietest(&nodes), nodes, rates })
     }
 }
 
@@ -107,7 +107,7 @@ pub(super) fn profile(server: &NodeFacts) -> ServerProfile {
 }
 
 /// The node that writes least, of those on which the account can make scratch databases.
-fn spare(nodes: &[NodeObservation]) -> String {
+fn quietest(nodes: &[NodeObservation]) -> String {
     let load = |facts: &NodeFacts| if check::may_write(facts) { facts.rates.replicated } else { f64::INFINITY };
     let least = seen_nodes(nodes).min_by(|(_, one), (_, other)| load(one).total_cmp(&load(other)));
     least.map(|(name, _)| name.to_owned()).unwrap_or_default()
@@ -124,7 +124,7 @@ mod tests {
         nodes[0].facts = Err(Unseen { why: "down".to_owned(), grant: None });
         nodes[1].facts.as_mut().unwrap().rates.replicated = 9.0;
         nodes[2].facts.as_mut().unwrap().globals.insert("read_only".to_owned(), "ON".to_owned());
-        assert_eq!(spare(&nodes), "n4");
-        assert_eq!(spare(&nodes[..3]), "n2");
+        assert_eq!(quietest(&nodes), "n4");
+        assert_eq!(quietest(&nodes[..3]), "n2");
     }
 }

@@ -41,7 +41,7 @@ pub(super) struct Planning<'a> {
     server: NodeFacts,
     pub(super) profile: ServerProfile,
     /// The node with the fewest writes. It gets the planning queries that any node could answer.
-    spare: &'a Node,
+    quietest: &'a Node,
     /// The planning account, if it is read-only and no account for changes is configured.
     read_only_account: Option<String>,
     kept_swaps: Vec<KeptSwap>,
@@ -73,19 +73,19 @@ impl<'a> Planning<'a> {
             accounts::as_changer(&mut cluster.nodes);
         }
         let server = reference(&cluster.nodes)?.clone();
-        let (profile, spare) = (profile(&server), connector.node(&cluster.spare).map_err(unseen)?);
+        let (profile, quietest) = (profile(&server), connector.node(&cluster.quietest).map_err(unseen)?);
         let read_only_account = read_only.filter(|_| !settings.changed_by_another);
         let journal = quote_name(&settings.journal.database);
-        let kept_swaps = connector.observe(spare, async |session| shadow_table::kept::read(session, &journal).await);
+        let kept_swaps = connector.observe(quietest, async |session| shadow_table::kept::read(session, &journal).await);
         // The preflight names a node that does not answer.
         let kept_swaps = kept_swaps.await.unwrap_or_default();
-        Ok(Self { connector, settings, choices, cluster, server, profile, spare, read_only_account, kept_swaps })
+        Ok(Self { connector, settings, choices, cluster, server, profile, quietest, read_only_account, kept_swaps })
     }
 
     /// Finds out which files are to run, and in which databases.
     pub(super) async fn select(&self, request: &Request) -> Result<Selected, Failure> {
         let Self { connector, settings, .. } = *self;
-        Selector { connector, settings, node: self.spare, request, dialect: self.profile.settings.dialect }
+        Selector { connector, settings, node: self.quietest, request, dialect: self.profile.settings.dialect }
             .select()
             .await
     }
@@ -102,7 +102,7 @@ impl<'a> Planning<'a> {
     pub(super) async fn expand_calls(&self, mut texts: Vec<Text>, way: Direction, database: Option<&str>) -> Vec<Text> {
         if !self.settings.read_only
             && let Err(error) =
-                expand_calls(self.connector, self.spare, &mut texts, way, database, &self.profile.settings).await
+                expand_calls(self.connector, self.quietest, &mut texts, way, database, &self.profile.settings).await
         {
             tracing::warn!("The statements that the migration calls or prepares could not be read. {error}");
         }
@@ -120,7 +120,7 @@ impl<'a> Planning<'a> {
 
     /// Finds the statements that keep what the migration drops.
     pub(super) async fn keep_dropped(&self, analyzer: &Analyzer<'_>, tables: &KnownTables) -> Result<Keeping, Failure> {
-        keep_dropped::kept(self.connector, self.spare, self.settings, analyzer, tables).await.map_err(unreadable)
+        keep_dropped::kept(self.connector, self.quietest, self.settings, analyzer, tables).await.map_err(unreadable)
     }
 
     /// The planning inputs without obstacles. They suffice for rewrites: rows and privileges block a split statement as they do
@@ -145,7 +145,7 @@ impl<'a> Planning<'a> {
         if self.choices.carried.is_some() {
             return Ok(BTreeMap::new());
         }
-        syntax::check(self.connector, self.spare, analyses).await.map_err(unseen)
+        syntax::check(self.connector, self.quietest, analyses).await.map_err(unseen)
     }
 
     /// Runs the statements on empty copies of their tables. They are analyzed `anew` where that corrects a definition.
@@ -155,8 +155,15 @@ impl<'a> Planning<'a> {
         analyses: Vec<Analysis>,
         anew: impl Fn(&mut Catalog) -> Result<Vec<Analysis>, Failure>,
     ) -> Result<Rehearsed, Failure> {
-        rehearse(self.connector, self.spare, self.settings.read_only, (&tables.before, &tables.sizes), analyses, anew)
-            .await
+        rehearse(
+            self.connector,
+            self.quietest,
+            self.settings.read_only,
+            (&tables.before, &tables.sizes),
+            analyses,
+            anew,
+        )
+        .await
     }
 
     /// Counts the rows of row changes, and looks for rows on which a schema change would fail. `refused` is what the server
@@ -168,14 +175,14 @@ impl<'a> Planning<'a> {
         refused: BTreeMap<usize, Reason>,
     ) -> Obstacles {
         let (most, limit) = (whole_up_to(&self.settings.policy), self.choices.check_timeout);
-        row_count::count_rows(self.connector, self.spare, analyses, most, limit).await;
+        row_count::count_rows(self.connector, self.quietest, analyses, most, limit).await;
         defer_row_checks(analyses, &tables.sizes);
         let mut obstacles = Obstacles::default();
         // A swap back reads no row, so it takes as long on any table.
         let situation = self.situation(&tables.sizes);
         for analysis in analyses.iter().filter(|it| it.is_valid_change() && situation.swap_back_of(it).is_none()) {
             self.connector.waits_for(format!("checking whether statement {} can run on the rows", analysis.index));
-            let (found, misfit) = row_checks::ask(self.connector, self.spare, analysis, &self.choices).await;
+            let (found, misfit) = row_checks::ask(self.connector, self.quietest, analysis, &self.choices).await;
             obstacles.of_statements.extend((!found.is_empty()).then_some((analysis.index, found)));
             obstacles.misfits.extend(misfit.map(|misfit| (analysis.index, misfit)));
         }
@@ -206,12 +213,12 @@ impl<'a> Planning<'a> {
         obstacles: &mut Obstacles,
     ) -> Result<(), Failure> {
         let (connector, all) = (self.connector, &self.cluster.nodes);
-        let found = unreplicated::obstacles(connector, self.spare, all, tables, analyses, &self.choices).await;
+        let found = unreplicated::obstacles(connector, self.quietest, all, tables, analyses, &self.choices).await;
         for (index, reason) in found.map_err(unseen)? {
             obstacles.of_statements.entry(index).or_default().push(reason);
         }
         guards::annotate(connector, self.settings, all, tables, analyses).await;
-        obstacles.unguardable = guards::unguardable(connector, self.spare, all, tables, analyses).await;
+        obstacles.unguardable = guards::unguardable(connector, self.quietest, all, tables, analyses).await;
         let watched = analyses.iter().flat_map(|analysis| &analysis.backfill.watches).map(WantedWatch::table);
         let objection = |table: &TableName| seen_nodes(all).find_map(|(_, facts)| TableGuards::objection(table, facts));
         obstacles.no_triggers = watched.filter_map(|table| Some((table.clone(), objection(table)?))).collect();
@@ -231,9 +238,9 @@ impl<'a> Planning<'a> {
         let (connector, nodes) = (self.connector, &self.cluster.nodes);
         // Each round rules out a method for some statements, and they fall to the next one.
         loop {
-            let mut changed = shadow_table::preflight::rule_out(connector, self.spare, nodes, &plan, &mut analyses)
+            let mut changed = shadow_table::preflight::rule_out(connector, self.quietest, nodes, &plan, &mut analyses)
                 .await
-                || row_checks::rule_out_copies(connector, self.spare, &plan, &mut analyses, &self.choices).await;
+                || row_checks::rule_out_copies(connector, self.quietest, &plan, &mut analyses, &self.choices).await;
             // pt-osc is slow to start, so look for it only if a statement could use it.
             let copies = |one: &PlannedStatement| one.alternatives.iter().any(|other| other.code == INSTALL_COPY_TOOL);
             if !changed && plan.statements.iter().any(copies) && pt_osc::tool_version().await.is_ok() {
@@ -244,7 +251,7 @@ impl<'a> Planning<'a> {
             }
             plan = build(analyses.clone(), &situation);
         }
-        shadow_table::family::advise(connector, self.spare, &mut plan).await;
+        shadow_table::family::advise(connector, self.quietest, &mut plan).await;
         keep_what_runs(&mut plan, |wanted, accepted| {
             build(analyses.clone(), &Situation { wanted, accepted, ..situation })
         });
@@ -286,7 +293,7 @@ impl<'a> Planning<'a> {
                 "SELECT table_schema FROM information_schema.tables WHERE table_name = ? ORDER BY table_schema LIMIT 5";
             session.query_with(sql, (name,)).await?.iter().map(|row| row.get(0)).collect()
         };
-        let found = self.connector.observe(self.spare, find).await.unwrap_or_default();
+        let found = self.connector.observe(self.quietest, find).await.unwrap_or_default();
         match found.as_slice() {
             [only] => failure.hint(format!("The database `{only}` has one of that name: add `--database {only}`.")),
             [] => failure.hint("Add `--database NAME`."),

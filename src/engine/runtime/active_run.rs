@@ -5,7 +5,7 @@ use super::reporter::{Listener, Reporter};
 use super::sampler::Sampler;
 use crate::balancer::Fleet;
 use crate::cluster::Connector;
-use crate::report::track::Leg;
+use crate::report::track::Segment;
 
 /// A run that holds the lease.
 pub(crate) struct ActiveRun<'a> {
@@ -36,9 +36,9 @@ impl<'a> ActiveRun<'a> {
     }
 
     /// Starts recording the run's events and the cluster's health in the journal. `notify` is the `[notify]` command, or empty.
-    pub(crate) async fn record(&mut self, nodes: Vec<String>, legs: Vec<Leg>, notify: &str) {
+    pub(crate) async fn record(&mut self, nodes: Vec<String>, segments: Vec<Segment>, notify: &str) {
         let recorder = &self.reporter.recorder;
-        recorder.begin(nodes, legs, notify);
+        recorder.begin(nodes, segments, notify);
         self.sampler = Some(Sampler::start(&self.connector, recorder));
         self.writer.record(recorder.clone()).await;
     }

@@ -113,7 +113,7 @@ pub(crate) struct Look {
     pub(crate) definitions: SchemaSnapshot,
     pub(crate) busy: Option<Busy>,
     /// Why the node blocks the pass: a value that may not fit both schemas, or a table that differs from the plan.
-    pub(crate) misfit: Option<String>,
+    pub(crate) obstacle: Option<String>,
 }
 
 impl Look {
@@ -145,7 +145,7 @@ pub(crate) async fn read_node(
     // Read the process list first: a statement that ends in between then shows either as running or in the definitions.
     let (busy, definitions) = (busy(session, objects).await?, snapshot(session, &objects.scope).await?);
     let schema = fingerprint_of(definitions.clone(), objects, session.node())?;
-    Ok(Look { provider, schema, definitions, busy, misfit: None })
+    Ok(Look { provider, schema, definitions, busy, obstacle: None })
 }
 
 /// Picks one node for each distinct schema, preferring nodes that are Synced.
@@ -175,7 +175,7 @@ mod tests {
                 schema: schema.into(),
                 definitions: SchemaSnapshot::default(),
                 busy: None,
-                misfit: None,
+                obstacle: None,
             })
         };
         let away = || Err(ClusterError::Unusable { node: "n2".into() });

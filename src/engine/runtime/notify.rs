@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use crate::cluster::lease::Holder;
 use crate::report::metrics::needs_person;
-use crate::report::track::Board;
+use crate::report::track::RunProgress;
 use crate::run::RunKind;
 
 /// The longest notification text. The whole message must fit into the pipe's buffer.
@@ -26,16 +26,16 @@ pub(crate) enum News {
 }
 
 /// The JSON that the `[notify]` command gets on its standard input.
-pub(crate) fn message(news: News, board: &Board, text: &str) -> Value {
+pub(crate) fn message(news: News, progress: &RunProgress, text: &str) -> Value {
     let holder = Holder::this();
     let word = match news {
         News::Started => "started",
         News::Waiting => "waiting",
         News::Finished => "finished",
     };
-    let end = board.end.as_ref().filter(|_| news == News::Finished);
+    let end = progress.end.as_ref().filter(|_| news == News::Finished);
     let next = match end.map(|end| end.outcome.as_str()) {
-        Some("resumable" | "stopped") => Some(RunKind::from(board.command.as_str()).resume_command()),
+        Some("resumable" | "stopped") => Some(RunKind::from(progress.command.as_str()).resume_command()),
         Some("unknown") => Some("schema verify"),
         _ => None,
     };
@@ -44,9 +44,9 @@ pub(crate) fn message(news: News, board: &Board, text: &str) -> Value {
         "v": 1,
         "event": word,
         "needs_person": needed,
-        "run": board.run,
-        "command": board.command,
-        "title": board.title,
+        "run": progress.run,
+        "command": progress.command,
+        "title": progress.title,
         "text": text.chars().take(TEXT).collect::<String>(),
         "outcome": end.map(|end| &end.outcome),
         "exit_code": end.map(|end| end.exit_code),
@@ -95,9 +95,9 @@ mod tests {
     fn the_command_gets_the_message_and_holds_nobody_up() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("sent");
-        let mut board = Board { run: "r1".into(), command: "apply".into(), ..Board::default() };
-        board.finish("resumable", 6, "n2 is gone");
-        let message = message(News::Finished, &board, "n2 is gone");
+        let mut progress = RunProgress { run: "r1".into(), command: "apply".into(), ..RunProgress::default() };
+        progress.finish("resumable", 6, "n2 is gone");
+        let message = message(News::Finished, &progress, "n2 is gone");
         // The command cannot end before `send` has returned.
         let wait = format!("until [ -e {0}.go ]; do sleep 0.02; done", file.display());
         send(&format!("{wait}; cat > {0}.part; mv {0}.part {0}", file.display()), &message);

@@ -17,7 +17,7 @@ use crate::event::Event;
 use crate::failure::Failure;
 use crate::plan::Plan;
 use crate::plan::check::{Finding, Verdict};
-use crate::run::pacing::{Calendar, Gate, Pacing, Reason, Requests, Step, Wait, nights};
+use crate::run::pacing::{Calendar, Gate, Pacing, Reason, Requests, Step, Wait, forecast};
 
 /// How often pause and throttle requests are read while chunks run or the run waits.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -265,7 +265,7 @@ pub(crate) async fn findings_of(plan: &Plan, pacing: &Pacing, connector: &Connec
 
 /// Findings on a plan's pacing: which step falls into which maintenance window, and whether the replicas can be asked.
 pub(crate) async fn findings(pacing: &Pacing, steps: &[Step], connector: &Connector) -> Result<Vec<Finding>, Failure> {
-    let mut found = calendar(pacing)?.map_or_else(Vec::new, |calendar| nights(&calendar, steps, Timestamp::now()));
+    let mut found = calendar(pacing)?.map_or_else(Vec::new, |calendar| forecast(&calendar, steps, Timestamp::now()));
     for hold in pacing.hold_before.iter().filter(|hold| !steps.iter().any(|step| step.holds.contains(hold))) {
         let saw = format!("`--hold-before {}` has no effect: the plan has no such step.", hold.name());
         found.push(Finding::new("hold", Verdict::Warned, saw, ""));

@@ -13,7 +13,7 @@ use crate::config::Settings;
 use crate::event::{Event, Stamped, UpgradeEvent};
 use crate::failure::Failure;
 use crate::plan::check::Finding;
-use crate::report::track::{Board, Chunk, Leg, Meter, Note, Reading, note};
+use crate::report::track::{Chunk, Meter, Note, Reading, RunProgress, Segment, note};
 use crate::run::Outcome;
 
 /// How often a run writes its status to the journal. The interval grows to `SAY_SELDOM` as the run gets longer.
@@ -32,7 +32,7 @@ pub struct Recorder(Arc<Mutex<Inner>>);
 
 #[derive(Debug, Default)]
 struct Inner {
-    board: Board,
+    progress: RunProgress,
     meter: Meter,
     /// The user who started the run; empty once that is in the journal.
     by: String,
@@ -64,7 +64,7 @@ fn stamp() -> f64 {
 
 impl Progress for Recorder {
     fn waits_for(&self, text: String) {
-        self.inner().board.doing = text;
+        self.inner().progress.doing = text;
     }
 }
 
@@ -72,7 +72,7 @@ impl Inner {
     fn notify(&mut self, news: News, text: &str) {
         if !self.part || news == News::Waiting {
             self.announced = None;
-            send(&self.notify, &message(news, &self.board, text));
+            send(&self.notify, &message(news, &self.progress, text));
         }
     }
 
@@ -84,7 +84,7 @@ impl Inner {
 
     fn goes_on(&mut self) {
         self.waits = None;
-        self.board.needs_person = false;
+        self.progress.needs_person = false;
     }
 }
 
@@ -102,11 +102,12 @@ impl Recorder {
     /// Sends the notification for a command that failed before its run began. Does nothing otherwise.
     pub(crate) fn not_begun(&self, failure: &Failure) {
         let Some((command, notify)) = self.inner().announced.take() else { return };
-        let mut board = Board { command: command.to_owned(), title: "not begun".to_owned(), ..Board::default() };
+        let mut progress =
+            RunProgress { command: command.to_owned(), title: "not begun".to_owned(), ..RunProgress::default() };
         // Include the hints, because the recipient has not seen the terminal.
         let text = failure.to_string();
-        board.finish(Outcome::without_run(failure.code).word(), failure.code.number(), &text);
-        send(&notify, &message(News::Finished, &board, &text));
+        progress.finish(Outcome::without_run(failure.code).word(), failure.code.number(), &text);
+        send(&notify, &message(News::Finished, &progress, &text));
     }
 
     fn inner(&self) -> MutexGuard<'_, Inner> {
@@ -114,8 +115,8 @@ impl Recorder {
     }
 
     /// A snapshot of the run's current status.
-    pub(crate) fn board(&self) -> Board {
-        self.inner().board.clone()
+    pub(crate) fn progress(&self) -> RunProgress {
+        self.inner().progress.clone()
     }
 
     /// Stores the preflight findings for the run's record.
@@ -123,13 +124,13 @@ impl Recorder {
         self.inner().checks = findings.to_vec();
     }
 
-    /// Resets the record for a new run. `legs` are its planned segments: a node's turn, or a step on all nodes.
-    pub(crate) fn begin(&self, nodes: Vec<String>, legs: Vec<Leg>, notify: &str) {
+    /// Resets the record for a new run. `segments` are its planned parts: a node's turn, or a step on all nodes.
+    pub(crate) fn begin(&self, nodes: Vec<String>, segments: Vec<Segment>, notify: &str) {
         let mut inner = self.inner();
         let (checks, announced) = (std::mem::take(&mut inner.checks), inner.announced.take());
         *inner =
             Inner { checks, announced, notify: notify.to_owned(), by: Holder::this().to_string(), ..Inner::default() };
-        inner.board.begin(nodes, legs);
+        inner.progress.begin(nodes, segments);
     }
 
     /// Marks the run as nested in another one, which sends the start and end notifications.
@@ -139,7 +140,7 @@ impl Recorder {
 
     /// Restores the statement durations measured before the run was resumed.
     pub(crate) fn took(&self, took: Vec<(usize, f64)>) {
-        self.inner().board.took = took;
+        self.inner().progress.took = took;
     }
 
     /// Updates the status and the record with an event, and sends notifications.
@@ -147,14 +148,14 @@ impl Recorder {
         let at = stamp();
         let mut inner = self.inner();
         if let Some(note) = note(event, at) {
-            let last = inner.board.notes.back().is_some_and(|last| last.text == note.text);
+            let last = inner.progress.notes.back().is_some_and(|last| last.text == note.text);
             // A waiting message is repeated periodically, but recorded only once.
             if !(last && matches!(event.event, Event::Waiting { .. })) {
-                inner.board.note(&note);
+                inner.progress.note(&note);
                 inner.notes.push(note);
             }
         }
-        inner.board.event(event, at);
+        inner.progress.event(event, at);
         match &event.event {
             Event::RunStarted { title, .. } => inner.notify(News::Started, title),
             Event::RunFinished { text, .. } | Event::Upgrade { event: UpgradeEvent::RunFinished { .. }, text, .. } => {
@@ -164,11 +165,11 @@ impl Recorder {
             Event::Waiting { text } => inner.waits(text.clone()),
             Event::Paused { reason, text, .. } if reason == "hold" => {
                 inner.goes_on();
-                inner.board.needs_person = true;
+                inner.progress.needs_person = true;
                 inner.notify(News::Waiting, text);
             }
             Event::DrainStarted { .. } => {
-                let text = inner.board.doing.clone();
+                let text = inner.progress.doing.clone();
                 inner.goes_on();
                 inner.waits(text);
             }
@@ -182,7 +183,7 @@ impl Recorder {
         let mut inner = self.inner();
         inner.goes_on();
         if let Some(question) = question {
-            question.clone_into(&mut inner.board.doing);
+            question.clone_into(&mut inner.progress.doing);
             inner.waits(question.to_owned());
         }
     }
@@ -197,14 +198,14 @@ impl Recorder {
         let mut inner = self.inner();
         let millis = inner.committing.map_or(0, |since| millis(since.elapsed()));
         inner.meter.committed(millis);
-        let Inner { meter, board, .. } = &mut *inner;
-        if let Some(pulse) = meter.second(stamp(), |node| board.serves(node)) {
-            board.beat(pulse);
+        let Inner { meter, progress, .. } = &mut *inner;
+        if let Some(pulse) = meter.second(stamp(), |node| progress.serves(node)) {
+            progress.beat(pulse);
         }
-        if !inner.board.needs_person
+        if !inner.progress.needs_person
             && let Some((text, _)) = inner.waits.clone().filter(|(_, since)| since.elapsed() > PATIENCE)
         {
-            inner.board.needs_person = true;
+            inner.progress.needs_person = true;
             inner.notify(News::Waiting, &text);
         }
     }
@@ -221,10 +222,10 @@ impl Recorder {
     }
 
     /// The status and the next batch of the record, if it is time to write them. `last` forces both.
-    fn due(&self, last: bool) -> Option<(Board, Option<Chunk>)> {
+    fn due(&self, last: bool) -> Option<(RunProgress, Option<Chunk>)> {
         let mut inner = self.inner();
         let since = |at: Option<Instant>| at.map_or(Duration::MAX, |at| at.elapsed());
-        let length = Duration::try_from_secs_f64(now() - inner.board.began).unwrap_or_default();
+        let length = Duration::try_from_secs_f64(now() - inner.progress.began).unwrap_or_default();
         let pause = (length / 600).clamp(SAY, SAY_SELDOM);
         let news = !inner.notes.is_empty() || !inner.checks.is_empty();
         let points = inner.meter.waiting();
@@ -233,20 +234,20 @@ impl Recorder {
             return None;
         }
         inner.written = Some(Instant::now());
-        inner.board.heard = stamp();
+        inner.progress.heard = stamp();
         let chunk = (last || news || full).then(|| {
             inner.kept = Some(Instant::now());
             let (from, nodes, points) = inner.meter.take(last);
             let (notes, checks) = (std::mem::take(&mut inner.notes), std::mem::take(&mut inner.checks));
             Chunk { by: std::mem::take(&mut inner.by), notes, checks, from, nodes, points }
         });
-        Some((inner.board.clone(), chunk))
+        Some((inner.progress.clone(), chunk))
     }
 
     /// Writes the status and the record to the journal if they are due. `number` is the sequence number of the next batch.
     pub(crate) async fn write(&self, journal: &mut Journal, run: &str, number: &mut u64, last: bool) {
-        let Some((board, chunk)) = self.due(last) else { return };
-        let now = serde_json::to_string(&board).unwrap_or_default();
+        let Some((progress, chunk)) = self.due(last) else { return };
+        let now = serde_json::to_string(&progress).unwrap_or_default();
         let body = chunk.and_then(|chunk| serde_json::to_string(&chunk).ok());
         let part = body.as_deref().map(|body| (*number, body));
         match self.timed(journal.write_track(run, &now, part)).await {
@@ -271,7 +272,7 @@ mod tests {
         let report = |event| recorder.event(&Stamped { v: 1, ts: String::new(), run: "r".into(), at: 0.0, event });
         let needed = || {
             recorder.second();
-            recorder.board().needs_person
+            recorder.progress().needs_person
         };
         report(Event::DrainStarted { node: "n1".into() });
         assert!(!needed());
@@ -290,6 +291,6 @@ mod tests {
         for event in [event(), event()] {
             recorder.event(&Stamped { v: 1, ts: String::new(), run: "r".into(), at: 0.0, event });
         }
-        assert_eq!(recorder.board().notes.len(), 1);
+        assert_eq!(recorder.progress().notes.len(), 1);
     }
 }

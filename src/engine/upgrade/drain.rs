@@ -30,7 +30,7 @@ impl Runner<'_> {
         let mut saved = match self.snapshot(name).await? {
             Some(saved) => {
                 // An earlier attempt has drained the node. Check again that the other nodes can do without it.
-                self.run.fleet.spare(name).await.map_err(|error| error.to_string())?;
+                self.run.fleet.check_enough_serve_without(name).await.map_err(|error| error.to_string())?;
                 saved
             }
             None => {

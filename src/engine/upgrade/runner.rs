@@ -23,7 +23,7 @@ use crate::event::{self, UpgradeEvent};
 use crate::failure::{ExitCode, Failure};
 use crate::plan::check::faults_of;
 use crate::plan::facts::{NodeObservation, Unseen};
-use crate::report::track::upgrade_legs;
+use crate::report::track::upgrade_segments;
 use crate::run::{RunState, pacing};
 use crate::upgrade::{
     Effect, Ending, Entry, Event, Machine, Observed, OwnSettings, Runs, Step, StepResult, Target, UpgradePlan, compact,
@@ -121,9 +121,9 @@ impl<'a> Runner<'a> {
     ) -> Result<String, Failure> {
         let upgrade = &self.settings.upgrade;
         let (away, settle) = (upgrade.expected_away.as_secs_f64(), upgrade.settle.as_secs_f64());
-        let legs = upgrade_legs(&self.plan, away, settle, watch.as_secs_f64());
+        let segments = upgrade_segments(&self.plan, away, settle, watch.as_secs_f64());
         let nodes: Vec<String> = self.plan.nodes.iter().map(|node| node.name.clone()).collect();
-        self.run.record(nodes.clone(), legs, &self.settings.notify).await;
+        self.run.record(nodes.clone(), segments, &self.settings.notify).await;
         let (title, target) =
             (format!("{} nodes to {}", nodes.len(), self.plan.target.text), Some(self.plan.target.text.clone()));
         let started = event::Event::RunStarted { command: "upgrade", title, statements: 0, passes: 0, nodes, target };

@@ -15,7 +15,7 @@ use crate::plan::facts::{NodeFacts, NodeObservation, seen_node, seen_nodes};
 use crate::run::Direction;
 use crate::upgrade::{
     OwnSettings, Process, ProviderVersion, Runs, Severity, TransferForecast, changed_variables, forecast,
-    needs_what_fails, read_log, spares,
+    needs_what_fails, quorum_without, read_log,
 };
 
 /// How long to wait for a transient state to end, such as a donor or a node that catches up.
@@ -61,7 +61,7 @@ impl Runner<'_> {
         let kind = UpgradeEvent::TransferForecast { forecast: expected, window_seconds: window, away_seconds: away };
         self.report(kind, node, text);
         let from = seen_node(&nodes, node).map(|facts| facts.version);
-        let refused = spares(&nodes, node);
+        let refused = quorum_without(&nodes, node);
         self.last_look = Some((Instant::now(), nodes));
         refused?;
         let target = self.plan.target.version;

@@ -41,13 +41,13 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
                 .iter()
                 .any(|column| file.column_before(unit, NameChange::MakesNulls, &alter.table, &column.value))
                 || alter.operations().any(|operation| matches!(operation, Operation::AddColumn { .. }));
-            let twin = twin(unit, &columns).map_or(String::new(), |name| {
+            let duplicate = duplicate(unit, &columns).map_or(String::new(), |name| {
                 format!(" The foreign key `{name}` on the same columns stays in force beside it.")
             });
             let why = if is_new { "is new and NULL in every row" } else { "had such a key before" };
             let message = format!(
                 "To check a foreign key on {name}, which {why}, {child} is copied row by row while \
-                 every write of the cluster waits. {wait}{twin}"
+                 every write of the cluster waits. {wait}{duplicate}"
             );
             sink.report(unit.range(clause.span), message)
                 .stalls(wait)
@@ -70,7 +70,7 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
 }
 
 /// The foreign key that the columns have already, and keep.
-fn twin<'u>(unit: &'u Unit<'_>, columns: &[&Ident]) -> Option<&'u str> {
+fn duplicate<'u>(unit: &'u Unit<'_>, columns: &[&Ident]) -> Option<&'u str> {
     let (before, after) = (unit.before.as_deref()?, unit.after.as_deref()?);
     let columns: Vec<_> = columns.iter().map(|name| Some(after.column(&name.value)?.id)).collect::<Option<_>>()?;
     let stays = |old: &&ForeignKey| after.foreign_keys.iter().any(|key| key.name == old.name);

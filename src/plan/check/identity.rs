@@ -31,12 +31,12 @@ fn inspect(nodes: &Nodes<'_>, notes: &mut Notes<'_>) {
                 "Wait until its state transfer is over.",
             );
         }
-        let twin =
+        let same_node =
             nodes.seen().find(|(other, other_facts)| *other < name && other_facts.member_uuid == facts.member_uuid);
-        if let Some((twin, _)) = twin {
+        if let Some((same_node, _)) = same_node {
             notes.fail(
                 name,
-                format!("The addresses of {twin} and {name} lead to the same node."),
+                format!("The addresses of {same_node} and {name} lead to the same node."),
                 "Name each node once, by the address that leads to it.",
             );
         }

@@ -160,11 +160,11 @@ pub(crate) fn notes_of_steps(steps: &[(f64, String, serde_json::Value)], nodes: 
 /// What a node is at when a step is about to be done.
 fn stage_in(state: &Record, node: usize, step: &str) -> Stage {
     let Some(seen) = state.nodes.get(node) else { return Stage::Serving };
-    let flies = state.flight.as_ref().is_some_and(|flight| flight.node == node);
+    let is_running = state.in_flight.as_ref().is_some_and(|sent| sent.node == node);
     match seen.place {
         _ if step == "end" && seen.in_service() => Stage::Serving,
         Place::Serving => Stage::Serving,
-        _ if flies => Stage::Changing,
+        _ if is_running => Stage::Changing,
         Place::Leaving if step == "drain" => Stage::Draining,
         _ if seen.done > 0 => Stage::CatchingUp,
         _ => Stage::Draining,

@@ -3,9 +3,9 @@
 //!
 //! Times are seconds since 1970 in UTC, by the clock of the host that the run was started on.
 
-mod board;
-mod legs;
 mod meter;
+mod progress;
+mod segments;
 
 use serde::{Deserialize, Serialize};
 
@@ -15,10 +15,10 @@ use crate::event::{Event, Stamped, UpgradeEvent};
 use crate::plan::check::Finding;
 use crate::upgrade::Step;
 
-pub use board::{Board, End, Row};
-pub use legs::Leg;
-pub(crate) use legs::{legs, upgrade_legs};
 pub use meter::{Meter, Point, Pulse, Reading};
+pub use progress::{End, Row, RunProgress};
+pub use segments::Segment;
+pub(crate) use segments::{segments, upgrade_segments};
 
 /// What a node does.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]

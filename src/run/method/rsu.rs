@@ -9,15 +9,15 @@ use crate::run::{Action, Extent, Fault, FaultKind, Goal, Seen, State};
 
 impl Steps for Rsu {
     fn urgent(&self, state: &State, pass: &RunPass) -> Option<Action> {
-        let (stops, flying) = (state.goal == Goal::Stop, state.flight.is_some());
+        let (stops, is_running) = (state.goal == Goal::Stop, state.in_flight.is_some());
         let differ = state.mixed() || state.next_node(pass).is_some();
         // A node that lost the conversion window in a restart gets it back before anything else happens.
         let given_up = stops && (self.window_failed || !self.window.is_there());
-        if pass.window && self.window != Extent::Whole && !given_up && (differ || flying) {
+        if pass.window && self.window != Extent::Whole && !given_up && (differ || is_running) {
             return Some(Action::OpenWindow);
         }
         // Not while a statement is in flight: a node in RSU applies nothing, not even CREATE TRIGGER.
-        let due = pass.guards && self.guards != Extent::Whole && !stops && !flying && differ;
+        let due = pass.guards && self.guards != Extent::Whole && !stops && !is_running && differ;
         due.then(|| once_cleared(state, Action::Guard))
     }
 

@@ -2,8 +2,8 @@
 //!
 //! A node in RSU cannot wait, because its apply queue grows. So a run waits only at checkpoints, where all nodes serve.
 
+mod forecast;
 mod gate;
-mod nights;
 mod steps;
 mod window;
 
@@ -11,9 +11,9 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+pub(crate) use forecast::forecast;
 pub(crate) use gate::{Gate, Reason};
 pub use gate::{Requests, Wait};
-pub(crate) use nights::nights;
 pub(crate) use steps::Step;
 pub(crate) use window::Calendar;
 pub use window::Window;

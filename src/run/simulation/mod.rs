@@ -266,7 +266,7 @@ impl Cluster {
             windowed: !node.conversions.is_empty(),
             guarded: node.guarded,
             has_local_guards: node.has_local_guards,
-            misfit: None,
+            obstacle: None,
             swapped: self.old,
         };
         let look = |node: &SimNode| match node.away {

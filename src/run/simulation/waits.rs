@@ -97,7 +97,7 @@ pub(super) fn checkpoint(
     journal: &mut State,
 ) -> Option<Answer> {
     let state = machine.state().clone();
-    assert!(state.away().is_none() && state.flight.is_none(), "a checkpoint while a node is away");
+    assert!(state.away().is_none() && state.in_flight.is_none(), "a checkpoint while a node is away");
     let all_serve =
         cluster.pool == WRITER && cluster.nodes.iter().all(|it| it.serving && !it.desync && it.running.is_none());
     let Some(desk) = &mut cluster.desk else { return Some(Answer::Done) };

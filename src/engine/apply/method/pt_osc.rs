@@ -312,7 +312,7 @@ async fn whole(
     }
     let table = definition(cx.observer(node).await?, &names.full(&names.table)).await?;
     let made = definition(cx.observer(node).await?, &names.full(&names.new)).await?;
-    if let Some(why) = copy.misfit(&table, &made, &source.settings) {
+    if let Some(why) = copy.mismatch(&table, &made, &source.settings) {
         return Err(failed(format!("The copy differs from the plan: {why}.")));
     }
     let session = source.session();

@@ -44,7 +44,7 @@ enum Held {
 
 #[derive(Default)]
 pub(crate) struct Rsu {
-    flight: Option<Flight>,
+    ddl: Option<RunningDdl>,
     /// The number of failed attempts to begin the current statement in RSU.
     attempts: u32,
     /// The thread of the statement for which waiting clients were reported.
@@ -52,7 +52,7 @@ pub(crate) struct Rsu {
 }
 
 /// A DDL statement in flight: sent to a node in RSU and not yet finished, with the session that holds its gate.
-struct Flight {
+struct RunningDdl {
     node: Node,
     thread: u32,
     statement: usize,
@@ -65,7 +65,7 @@ struct Flight {
 impl Rsu {
     /// The node and the thread of the statement that is held or runs.
     pub(crate) fn running(&self) -> Option<(Node, u32)> {
-        self.flight.as_ref().map(|flight| (flight.node.clone(), flight.thread))
+        self.ddl.as_ref().map(|ddl| (ddl.node.clone(), ddl.thread))
     }
 
     /// Sends the statement, and proves that RSU began while the gate holds it.
@@ -80,7 +80,7 @@ impl Rsu {
     ) -> Answer {
         let started = Instant::now();
         // Forget an earlier statement whose KILL got no answer: the survey has since seen that it no longer runs.
-        self.flight = None;
+        self.ddl = None;
         let begun = match turns.came_back(cx, node, direction, stop).await {
             Err(fault) => return Answer::Failed(fault),
             Ok(Some(text)) => Ok(Begun::Stopped(failed(text))),
@@ -103,7 +103,7 @@ impl Rsu {
                 Answer::Begun(begun)
             }
             // The statement's state is unknown, so a survey must decide. A node that was briefly partitioned gets it again.
-            Err(error) if error.outcome_unknown() || error.is_not_ready() || self.flight.is_some() => {
+            Err(error) if error.outcome_unknown() || error.is_not_ready() || self.ddl.is_some() => {
                 Answer::Unsure(error.to_string())
             }
             Err(error) => Answer::Failed(error.into()),
@@ -135,11 +135,11 @@ impl Rsu {
             let outcome = session.execute(&text, None).await;
             (session, outcome)
         });
-        self.flight = Some(Flight { node: at, thread, statement: index, direction, sql, work, gate });
+        self.ddl = Some(RunningDdl { node: at, thread, statement: index, direction, sql, work, gate });
         let started = Instant::now();
         let mut absent = 0;
         loop {
-            if self.flight.as_ref().is_some_and(|flight| flight.work.is_finished()) {
+            if self.ddl.as_ref().is_some_and(|ddl| ddl.work.is_finished()) {
                 return self.ended_early(cx, node, index, gated).await;
             }
             let (held, now) = proof_look(cx, node, thread).await?;
@@ -169,7 +169,7 @@ impl Rsu {
                         cx.name(node),
                         now.desync_count
                     );
-                    return self.end_flight(cx, why).await;
+                    return self.kill_before_release(cx, why).await;
                 }
                 Held::Absent => absent += 1,
                 Held::Working => {}
@@ -180,7 +180,7 @@ impl Rsu {
                     cx.name(node),
                     BEGIN_WITHIN.as_secs()
                 );
-                return self.end_flight(cx, why).await;
+                return self.kill_before_release(cx, why).await;
             }
             sleep(PROOF_POLL).await;
         }
@@ -194,8 +194,8 @@ impl Rsu {
         index: usize,
         gated: bool,
     ) -> Result<Begun, ClusterError> {
-        let Some(flight) = self.flight.take() else { return Ok(Begun::Stopped(failed("It is gone."))) };
-        let outcome = finish(flight).await;
+        let Some(ddl) = self.ddl.take() else { return Ok(Begun::Stopped(failed("It is gone."))) };
+        let outcome = finish(ddl).await;
         match outcome {
             Ok(done) => {
                 let why = if gated {
@@ -225,12 +225,12 @@ impl Rsu {
     }
 
     /// Kills the statement that waits at the gate. The gate opens only after the statement has ended.
-    async fn end_flight(&mut self, cx: &Context<'_>, why: String) -> Result<Begun, ClusterError> {
-        let Some(flight) = self.flight.take() else { return Ok(Begun::Stopped(failed(why))) };
-        if let Err(error) = cx.nodes.connector.kill_query(&flight.node, flight.thread).await {
-            return Err(self.still_held(flight, &error));
+    async fn kill_before_release(&mut self, cx: &Context<'_>, why: String) -> Result<Begun, ClusterError> {
+        let Some(ddl) = self.ddl.take() else { return Ok(Begun::Stopped(failed(why))) };
+        if let Err(error) = cx.nodes.connector.kill_query(&ddl.node, ddl.thread).await {
+            return Err(self.still_held(ddl, &error));
         }
-        match finish(flight).await {
+        match finish(ddl).await {
             Err(ClusterError::Interrupted { node, why }) => Err(ClusterError::Interrupted { node, why }),
             Err(_) => Ok(Begun::Stopped(failed(why))),
             // The statement finished before the KILL arrived.
@@ -239,9 +239,9 @@ impl Rsu {
     }
 
     /// Handles a failed KILL by keeping the gate shut: the statement then ends with a lock wait timeout, which a survey sees.
-    fn still_held(&mut self, flight: Flight, error: &ClusterError) -> ClusterError {
-        let node = flight.node.name.clone();
-        self.flight = Some(flight);
+    fn still_held(&mut self, ddl: RunningDdl, error: &ClusterError) -> ClusterError {
+        let node = ddl.node.name.clone();
+        self.ddl = Some(ddl);
         ClusterError::Interrupted { node, why: format!("the statement that is held there could not be ended: {error}") }
     }
 
@@ -254,24 +254,24 @@ impl Rsu {
         stop: &Stop,
     ) -> Answer {
         let name = cx.name(node);
-        let Some(mut flight) = self.flight.take() else {
+        let Some(mut ddl) = self.ddl.take() else {
             return Answer::Unsure("No statement of this process runs there.".to_owned());
         };
         let started = Instant::now();
-        let statement = flight.statement;
-        let sql = without_secrets(&flight.sql).into_owned();
-        cx.report(Event::DdlStarted { node: name.clone(), statement, direction: flight.direction, sql, copy: false });
-        if let Some(mut gate) = flight.gate.take() {
+        let statement = ddl.statement;
+        let sql = without_secrets(&ddl.sql).into_owned();
+        cx.report(Event::DdlStarted { node: name.clone(), statement, direction: ddl.direction, sql, copy: false });
+        if let Some(mut gate) = ddl.gate.take() {
             // If ROLLBACK fails, closing the connection releases the metadata lock as well.
             let _ = gate.query_all("ROLLBACK").await;
             gate.close().await;
         }
-        let thread = flight.thread;
+        let thread = ddl.thread;
         let mut next = Instant::now() + PROGRESS;
         let outcome = loop {
             tokio::select! {
                 biased;
-                ended = &mut flight.work => break joined(ended).await,
+                ended = &mut ddl.work => break joined(ended).await,
                 () = tokio::time::sleep_until(next) => {
                     next = Instant::now() + PROGRESS;
                     turns.keep_drained(cx, node).await;
@@ -363,13 +363,13 @@ impl Rsu {
 
     /// Kills this run's DDL on a node: the statement in flight, or one that a dead process left running.
     pub(crate) async fn kill(&mut self, cx: &mut Context<'_>, node: usize) -> Answer {
-        let killed = match self.flight.take() {
-            Some(flight) => match cx.nodes.connector.kill_query(&flight.node, flight.thread).await {
-                Ok(()) => finish(flight).await.map(drop).or_else(|error| match error {
+        let killed = match self.ddl.take() {
+            Some(ddl) => match cx.nodes.connector.kill_query(&ddl.node, ddl.thread).await {
+                Ok(()) => finish(ddl).await.map(drop).or_else(|error| match error {
                     ClusterError::Server { .. } => Ok(()),
                     other => Err(other),
                 }),
-                Err(error) => Err(self.still_held(flight, &error)),
+                Err(error) => Err(self.still_held(ddl, &error)),
             },
             None => kill_orphan(cx, node).await,
         };
@@ -521,9 +521,9 @@ fn shows(info: &str, text: &str) -> bool {
 }
 
 /// Waits for a statement that was asked to end, then opens its gate.
-async fn finish(flight: Flight) -> Result<Outcome, ClusterError> {
-    let outcome = joined(flight.work.await).await;
-    if let Some(mut gate) = flight.gate {
+async fn finish(ddl: RunningDdl) -> Result<Outcome, ClusterError> {
+    let outcome = joined(ddl.work.await).await;
+    if let Some(mut gate) = ddl.gate {
         let _ = gate.query_all("ROLLBACK").await;
         gate.close().await;
     }

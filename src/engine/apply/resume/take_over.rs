@@ -28,7 +28,7 @@ use crate::failure::{ExitCode, Failure, sentence};
 use crate::plan::check::Finding;
 use crate::plan::files::planned::PlannedFiles;
 use crate::plan::files::progress::{Reached, records};
-use crate::report::track::{Board, Leg, legs};
+use crate::report::track::{RunProgress, Segment, segments};
 use crate::run::{Answer, Ending, Goal, Machine, Outcome, RunKind, RunPlan, RunSummary, Seen, State};
 
 /// Resumes or aborts the run that stopped half-way; `None` if there is none. `agreed` is the id of the run that the user
@@ -95,7 +95,7 @@ pub async fn take_over_as(
     }
     let StoredRun { plan, state, rotation, gtids } = left;
     let run_plan = RunPlan::of(&plan);
-    let mut parts = legs(&plan);
+    let mut parts = segments(&plan);
     let before = stood(connector, settings, &found.run.id).await;
     if let Some(state) = &state {
         let whole = plan.passes.get(state.pass).map_or(0, |pass| pass.statements.len());
@@ -103,9 +103,11 @@ pub async fn take_over_as(
             let node = plan.nodes.iter().position(|known| known == node).and_then(|place| state.nodes.get(place));
             node.is_some_and(|node| node.done >= whole && node.in_service())
         };
-        let open = |leg: &Leg| leg.pass > state.pass || leg.pass == state.pass && !leg.node.as_ref().is_some_and(done);
+        let open = |segment: &Segment| {
+            segment.pass > state.pass || segment.pass == state.pass && !segment.node.as_ref().is_some_and(done)
+        };
         // The time that earlier nodes took predicts the time for the others.
-        parts.retain_mut(|leg| open(leg) || before.as_ref().is_some_and(|before| before.has_ended(leg)));
+        parts.retain_mut(|segment| open(segment) || before.as_ref().is_some_and(|before| before.has_ended(segment)));
     }
     let nodes = Nodes::new(connector.clone(), &plan.nodes, plan.first_to_get_it())?;
     let mut run = ActiveRun::new(connector, fleet, writer, sink);
@@ -157,7 +159,7 @@ pub(crate) async fn close_mended(
 }
 
 /// The progress that the run last saved in the journal.
-async fn stood(connector: &Connector, settings: &Settings, run: &str) -> Option<Board> {
+async fn stood(connector: &Connector, settings: &Settings, run: &str) -> Option<RunProgress> {
     let mut journal = Journal::new(connector.clone(), &settings.journal.database);
     let standing = journal.standing(run).await;
     journal.close().await;

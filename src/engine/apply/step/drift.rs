@@ -79,7 +79,7 @@ pub(crate) async fn check_definitions(
             continue;
         }
         if let Ok(look) = &mut looks[node] {
-            look.misfit = Some(format!(
+            look.obstacle = Some(format!(
                 "{table} is not defined as statement {statement} leaves it, and the next statement was planned on that. \
                  Somebody else may have changed it. End this run with `schema abort --forget`, and plan the rest again."
             ));

@@ -20,7 +20,7 @@ const MORE_TIME: u32 = 10;
 /// A row check that takes longer than this is reported as a wait.
 const NOTICEABLE: Duration = Duration::from_secs(1);
 
-async fn misfit(
+async fn find_incompatible(
     connector: &Connector,
     node: &Node,
     guards: &[String],
@@ -86,7 +86,7 @@ impl RowChecks {
         self.0 = JoinSet::new();
         for node in nodes.into_iter().filter(|_| !guards.is_empty()) {
             let (connector, at, guards) = (cx.nodes.connector.clone(), cx.nodes.all[node].clone(), guards.clone());
-            self.0.spawn(async move { (node, misfit(&connector, &at, &guards, limit).await) });
+            self.0.spawn(async move { (node, find_incompatible(&connector, &at, &guards, limit).await) });
         }
     }
 
@@ -103,7 +103,7 @@ impl RowChecks {
         }
         if state.goal == Goal::Stop {
             for look in looks.iter_mut().flatten() {
-                look.misfit = Some("The rows were not checked, because the run was stopping.".to_owned());
+                look.obstacle = Some("The rows were not checked, because the run was stopping.".to_owned());
             }
             return;
         }
@@ -124,7 +124,7 @@ impl RowChecks {
         };
         for (node, found) in answers {
             match (found, &mut looks[node]) {
-                (Ok(found), Ok(look)) => look.misfit = found,
+                (Ok(found), Ok(look)) => look.obstacle = found,
                 (Err(error), look) => *look = Err(error),
                 (Ok(_), Err(_)) => {}
             }

@@ -60,12 +60,12 @@ pub(crate) async fn late_checks(cx: &Context<'_>) -> Result<(), Answer> {
 /// Checks that the node can leave the rotation. Transient obstacles are waited out for up to `drain_timeout`.
 pub(crate) async fn preflight(cx: &mut Context<'_>, node: usize) -> Answer {
     let started = Instant::now();
-    let answer = spared(cx, node, started).await;
+    let answer = wait_until_node_may_leave(cx, node, started).await;
     cx.seconds.survey += started.elapsed().as_secs_f64();
     answer
 }
 
-async fn spared(cx: &mut Context<'_>, node: usize, started: Instant) -> Answer {
+async fn wait_until_node_may_leave(cx: &mut Context<'_>, node: usize, started: Instant) -> Answer {
     let name = cx.name(node);
     let tables: Vec<TableName> =
         cx.plan.statements.iter().flat_map(|statement| statement.effect.tables.iter().cloned()).collect();

@@ -35,8 +35,8 @@ impl Surveyor {
     pub(crate) async fn survey(&mut self, cx: &mut Context<'_>, turns: &mut Turns, state: &State) -> Answer {
         let started = Instant::now();
         // A run that was resumed may find its statement still running.
-        if let Some(flight) = &state.flight {
-            turns.keep_drained(cx, flight.node).await;
+        if let Some(sent) = &state.in_flight {
+            turns.keep_drained(cx, sent.node).await;
         }
         let statements = cx.statements();
         let objects = objects(&statements);
@@ -74,7 +74,7 @@ impl Surveyor {
             looks = look_at_nodes(cx, &objects).await;
         }
         // The plan checked the rows for the first pass; later passes meet rows that were not checked.
-        let under_way = state.method.sent() || state.flight.is_some();
+        let under_way = state.method.sent() || state.in_flight.is_some();
         let begins = state.pass > 0 && state.goal == Goal::Forward && untouched && !under_way;
         // Skip the slow row checks while a drained node waits: they ran before its drain.
         let emptied = state.nodes.iter().any(|node| node.place == Place::Out && !node.desynced);
@@ -186,7 +186,7 @@ fn seen_of(
         windowed: setting.is_some_and(|setting| same_conversions(setting, &it.conversions)),
         guarded: false,
         has_local_guards: false,
-        misfit: look.misfit.clone(),
+        obstacle: look.obstacle.clone(),
         swapped: false,
     }
 }

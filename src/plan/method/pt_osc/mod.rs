@@ -229,7 +229,7 @@ impl TableCopy {
     }
 
     /// How the copy's definition differs from the planned one; `None` if it matches. Both texts come from SHOW CREATE TABLE.
-    pub fn misfit(&self, table: &str, copy: &str, settings: &Settings) -> Option<String> {
+    pub fn mismatch(&self, table: &str, copy: &str, settings: &Settings) -> Option<String> {
         let tree = crate::ddl::parse(copy, settings.dialect);
         let made = Catalog::new(settings.clone()).apply(&tree, copy, Some(&self.database)).after;
         let (Some((_, planned)), Some(copy)) = (self.tables(table, settings), made) else {
@@ -505,11 +505,11 @@ mod tests {
         let copy = copy("ALTER TABLE t ADD COLUMN c INT, DROP KEY ub").unwrap();
         let made = "CREATE TABLE `_t_1_new` (`id` int(11) NOT NULL, `a` varchar(10) DEFAULT NULL, `b` int(11) DEFAULT NULL, \
                     `c` int(11) DEFAULT NULL, PRIMARY KEY (`id`), CONSTRAINT `_positive` CHECK (`b` > 0)) ENGINE=InnoDB";
-        assert_eq!(copy.misfit(TABLE, made, &settings()), None);
+        assert_eq!(copy.mismatch(TABLE, made, &settings()), None);
         for (from, to) in [("`c` int(11)", "`c` bigint(20)"), ("`c`", "`d`"), ("PRIMARY KEY (`id`)", "KEY (`id`)")] {
-            assert!(copy.misfit(TABLE, &made.replace(from, to), &settings()).is_some(), "{from}");
+            assert!(copy.mismatch(TABLE, &made.replace(from, to), &settings()).is_some(), "{from}");
         }
-        assert!(copy.misfit("nonsense", made, &settings()).is_some());
+        assert!(copy.mismatch("nonsense", made, &settings()).is_some());
     }
 
     #[test]

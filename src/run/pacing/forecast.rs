@@ -15,17 +15,17 @@ const SHOWN: usize = 10;
 const NAMED: usize = 4;
 
 /// One finding for each window that the run uses, or one that refuses it.
-pub(crate) fn nights(calendar: &Calendar, steps: &[Step], now: Timestamp) -> Vec<Finding> {
-    let mut nights: Vec<(Timestamp, Vec<&str>)> = Vec::new();
+pub(crate) fn forecast(calendar: &Calendar, steps: &[Step], now: Timestamp) -> Vec<Finding> {
+    let mut forecast: Vec<(Timestamp, Vec<&str>)> = Vec::new();
     let (mut at, mut closes) = (now, None);
     for step in steps {
         let mut left = step.seconds;
         loop {
             let Some(opening) = calendar.room_for(at, step.needs()) else { return vec![too_long(calendar, step, at)] };
             at = at.max(opening.from);
-            match nights.last_mut() {
+            match forecast.last_mut() {
                 Some((_, names)) if closes >= Some(opening.from) => names.push(&step.name),
-                _ => nights.push((at, vec![&step.name])),
+                _ => forecast.push((at, vec![&step.name])),
             }
             closes = Some(opening.to);
             let end = SignedDuration::try_from_secs_f64(left).ok().and_then(|time| at.checked_add(time).ok());
@@ -35,12 +35,12 @@ pub(crate) fn nights(calendar: &Calendar, steps: &[Step], now: Timestamp) -> Vec
             }
             left -= opening.to.duration_since(at).as_secs_f64();
             at = opening.to;
-            if nights.len() > SHOWN {
+            if forecast.len() > SHOWN {
                 break;
             }
         }
     }
-    let more = (nights.len() > SHOWN).then(|| "The run may need more windows than these.".to_owned());
+    let more = (forecast.len() > SHOWN).then(|| "The run may need more windows than these.".to_owned());
     let night = |(from, names): &(Timestamp, Vec<&str>)| {
         let names = match &names[..] {
             [first, .., last] if names.len() > NAMED => format!("{first}, ..., {last}"),
@@ -48,7 +48,7 @@ pub(crate) fn nights(calendar: &Calendar, steps: &[Step], now: Timestamp) -> Vec
         };
         format!("From {}, at worst: {names}.", calendar.show(*from))
     };
-    let lines = nights.iter().take(SHOWN).map(night).chain(more);
+    let lines = forecast.iter().take(SHOWN).map(night).chain(more);
     lines.map(|line| Finding::new(WINDOW, Verdict::Warned, line, "")).collect()
 }
 
@@ -77,7 +77,7 @@ mod tests {
             in_chunks: *in_chunks,
         };
         let steps: Vec<Step> = steps.iter().map(step).collect();
-        let found = nights(&Calendar::in_berlin("Mon-Fri 01:00-05:00"), &steps, "2026-12-24T12:00Z".parse().unwrap());
+        let found = forecast(&Calendar::in_berlin("Mon-Fri 01:00-05:00"), &steps, "2026-12-24T12:00Z".parse().unwrap());
         found.into_iter().map(|finding| (finding.verdict, finding.saw)).collect()
     }
 

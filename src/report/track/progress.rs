@@ -4,8 +4,8 @@ use std::collections::VecDeque;
 
 use serde::{Deserialize, Serialize};
 
-use super::legs::{Leg, expected, left};
 use super::meter::Pulse;
+use super::segments::{Segment, expected, left};
 use super::{Note, Stage, Tone, waits_in};
 use crate::event::{Event, Stamped, UpgradeEvent};
 
@@ -51,7 +51,7 @@ pub struct End {
 
 /// How a run stands.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct Board {
+pub struct RunProgress {
     /// The run's id; empty before it has one.
     pub run: String,
     /// `apply`, `resume`, `abort`, `upgrade`.
@@ -73,7 +73,8 @@ pub struct Board {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub paused: Option<f64>,
     /// The run's parts in time.
-    pub legs: Vec<Leg>,
+    #[serde(rename = "legs")]
+    pub segments: Vec<Segment>,
     /// The cluster's last seconds, newest last.
     pub pulse: VecDeque<Pulse>,
     /// Write sets since the run began.
@@ -94,23 +95,26 @@ pub struct Board {
     pub took: Vec<(usize, f64)>,
 }
 
-impl Board {
-    /// Gives a leg of today the times that it had here, if it is over.
-    pub(crate) fn has_ended(&self, leg: &mut Leg) -> bool {
-        let same = self.legs.iter().find(|old| old.pass == leg.pass && old.node == leg.node && old.ended.is_some());
-        same.inspect(|old| (leg.began, leg.ended) = (old.began, old.ended)).is_some()
+impl RunProgress {
+    /// Gives a segment of today the times that it had here, if it is over.
+    pub(crate) fn has_ended(&self, segment: &mut Segment) -> bool {
+        let same = self
+            .segments
+            .iter()
+            .find(|old| old.pass == segment.pass && old.node == segment.node && old.ended.is_some());
+        same.inspect(|old| (segment.began, segment.ended) = (old.began, old.ended)).is_some()
     }
 
     /// The nodes, before anything happens to them.
-    pub fn begin(&mut self, nodes: impl IntoIterator<Item = String>, legs: Vec<Leg>) {
+    pub fn begin(&mut self, nodes: impl IntoIterator<Item = String>, segments: Vec<Segment>) {
         // Where only some nodes have a turn, the others had theirs before.
-        let mut open = legs.iter().filter(|leg| leg.ended.is_none());
-        let first = open.next().filter(|leg| leg.node.is_some()).map(|leg| leg.pass);
-        let is_next = |leg: &&Leg| leg.ended.is_none() && Some(leg.pass) == first;
-        let waits = |node: &String| legs.iter().filter(is_next).any(|leg| leg.node.as_ref() == Some(node));
+        let mut open = segments.iter().filter(|segment| segment.ended.is_none());
+        let first = open.next().filter(|segment| segment.node.is_some()).map(|segment| segment.pass);
+        let is_next = |segment: &&Segment| segment.ended.is_none() && Some(segment.pass) == first;
+        let waits = |node: &String| segments.iter().filter(is_next).any(|segment| segment.node.as_ref() == Some(node));
         let row = |node: String| Row { done: first.is_some() && !waits(&node), node, ..Row::default() };
         self.nodes = nodes.into_iter().map(row).collect();
-        self.legs = legs;
+        self.segments = segments;
     }
 
     /// How many seconds are left, as far as is known: not while a node has failed, or the run is paused.
@@ -132,15 +136,15 @@ impl Board {
 
     /// The seconds that are left, and those of the whole run.
     fn times(&self, now: f64) -> Option<(f64, f64)> {
-        let leg = self.legs.iter().find(|leg| leg.began.is_some() && leg.ended.is_none());
-        let row = leg.and_then(|leg| self.nodes.iter().find(|row| Some(&row.node) == leg.node.as_ref()));
-        let at_work = leg.zip(row).and_then(|(leg, row)| match row.stage {
+        let segment = self.segments.iter().find(|segment| segment.began.is_some() && segment.ended.is_none());
+        let row = segment.and_then(|segment| self.nodes.iter().find(|row| Some(&row.node) == segment.node.as_ref()));
+        let at_work = segment.zip(row).and_then(|(segment, row)| match row.stage {
             // It is unknown when the last client leaves; until then nothing is done.
-            Stage::Draining => Some(expected(&self.legs, leg)),
+            Stage::Draining => Some(expected(&self.segments, segment)),
             Stage::Changing if !row.measured => row.by_word(now).map(|(_, left)| left),
             _ => None,
         });
-        left(&self.legs, now, at_work)
+        left(&self.segments, now, at_work)
     }
 
     /// Whether the application works with this node. A statement that runs everywhere at once takes none away.
@@ -188,25 +192,27 @@ impl Board {
                 }
             }
         }
-        let pass = self.legs.iter().find(|leg| leg.ended.is_none()).map(|leg| leg.pass);
-        // A copy works through one node, and is a leg of all.
-        let concerned = |leg: &&mut Leg| {
-            Some(leg.pass) == pass && leg.ended.is_none() && (leg.node.is_none() || leg.node.as_deref() == node)
+        let pass = self.segments.iter().find(|segment| segment.ended.is_none()).map(|segment| segment.pass);
+        // A copy works through one node, and is a segment of all.
+        let concerned = |segment: &&mut Segment| {
+            Some(segment.pass) == pass
+                && segment.ended.is_none()
+                && (segment.node.is_none() || segment.node.as_deref() == node)
         };
-        let next = self.legs.iter_mut().find(concerned);
+        let next = self.segments.iter_mut().find(concerned);
         let row = node.and_then(|node| self.nodes.iter_mut().find(|row| row.node == node));
         match stage {
             Stage::Serving | Stage::Settling => {
-                if let Some(leg) = next.filter(|leg| leg.began.is_some()) {
-                    leg.ended = Some(at);
+                if let Some(segment) = next.filter(|segment| segment.began.is_some()) {
+                    segment.ended = Some(at);
                     if let Some(row) = row {
                         row.done = true;
                     }
                 }
             }
             _ => {
-                if let Some(leg) = next {
-                    leg.began.get_or_insert(at);
+                if let Some(segment) = next {
+                    segment.began.get_or_insert(at);
                 }
                 if let Some(row) = row {
                     row.done = false;
@@ -290,18 +296,20 @@ impl Board {
             }
             Event::ToiFinished { .. } => self.doing = "looking at the nodes".to_owned(),
             Event::RowsStarted { node, statement, .. } => {
-                self.leg_begins(at);
+                self.segment_begins(at);
                 self.doing = format!("statement {statement} changes rows through {node}");
             }
             Event::RowsProgress { rows, pace: Some(pace), .. } => self.doing = crate::report::run::copied(*rows, pace),
             Event::RowsProgress { rows, .. } => self.doing = format!("{rows} rows changed so far"),
             Event::ComparingRows { text, .. } | Event::CheckingIndexes { text } => {
-                self.leg_begins(at);
+                self.segment_begins(at);
                 self.doing.clone_from(text);
             }
             Event::RowsFinished { .. } => {
-                if let Some(leg) = self.legs.iter_mut().find(|leg| leg.ended.is_none() && leg.node.is_none()) {
-                    leg.ended = Some(at);
+                if let Some(segment) =
+                    self.segments.iter_mut().find(|segment| segment.ended.is_none() && segment.node.is_none())
+                {
+                    segment.ended = Some(at);
                 }
             }
             Event::Waiting { text } => self.doing.clone_from(text),
@@ -313,8 +321,8 @@ impl Board {
             Event::Resumed { .. } => {
                 // The time of a pause says nothing about how long the work takes.
                 let paused = at - self.paused.take().unwrap_or(at);
-                let open = self.legs.iter_mut().filter(|leg| leg.ended.is_none());
-                open.filter_map(|leg| leg.began.as_mut()).for_each(|began| *began += paused);
+                let open = self.segments.iter_mut().filter(|segment| segment.ended.is_none());
+                open.filter_map(|segment| segment.began.as_mut()).for_each(|began| *began += paused);
                 self.nodes.iter_mut().for_each(|row| row.since += paused);
                 self.doing = "going on".to_owned();
             }
@@ -330,7 +338,7 @@ impl Board {
                     }
                     UpgradeEvent::WatchStarted => {
                         self.doing = "watching the whole cluster".to_owned();
-                        self.leg_begins(at);
+                        self.segment_begins(at);
                     }
                     UpgradeEvent::RunFinished { outcome, exit_code, .. } => {
                         self.finish(&outcome.to_string(), *exit_code, text);
@@ -365,17 +373,19 @@ impl Board {
     }
 
     /// The next part that concerns all nodes begins.
-    fn leg_begins(&mut self, at: f64) {
-        if let Some(leg) = self.legs.iter_mut().find(|leg| leg.ended.is_none() && leg.node.is_none()) {
-            leg.began.get_or_insert(at);
+    fn segment_begins(&mut self, at: f64) {
+        if let Some(segment) =
+            self.segments.iter_mut().find(|segment| segment.ended.is_none() && segment.node.is_none())
+        {
+            segment.began.get_or_insert(at);
         }
     }
 
-    /// What a statement took on the node before, or what the leg is expected to take.
+    /// What a statement took on the node before, or what the segment is expected to take.
     fn planned(&self, statement: usize) -> Option<f64> {
         let known = self.took.iter().find(|(known, _)| *known == statement).map(|(_, took)| *took);
-        let leg = self.legs.iter().find(|leg| leg.began.is_some() && leg.ended.is_none());
-        known.or_else(|| Some(expected(&self.legs, leg?)).filter(|seconds| *seconds > 0.0))
+        let segment = self.segments.iter().find(|segment| segment.began.is_some() && segment.ended.is_none());
+        known.or_else(|| Some(expected(&self.segments, segment?)).filter(|seconds| *seconds > 0.0))
     }
 }
 
@@ -410,10 +420,10 @@ mod tests {
 
     #[test]
     fn a_pause_of_a_copy_is_over_when_it_goes_on() {
-        let mut board = Board::default();
+        let mut progress = RunProgress::default();
         let mut tell = |event| {
-            board.event(&Stamped { v: 1, ts: String::new(), run: "r".into(), at: 0.0, event }, 0.0);
-            board.doing.clone()
+            progress.event(&Stamped { v: 1, ts: String::new(), run: "r".into(), at: 0.0, event }, 0.0);
+            progress.doing.clone()
         };
         assert_eq!(tell(Event::Waiting { text: "It pauses.".into() }), "It pauses.");
         let (node, state) = ("n3".into(), "copying rows".into());
@@ -422,17 +432,17 @@ mod tests {
     }
 
     #[test]
-    fn a_node_goes_through_its_stages_and_the_board_survives_the_journal() {
-        let mut board = Board::default();
-        let leg = |node: &str| Leg { node: Some(node.into()), planned: 60.0, ..Leg::default() };
-        board.begin(["n1".to_owned(), "n2".to_owned()], vec![leg("n1"), leg("n2")]);
+    fn a_node_goes_through_its_stages_and_the_progress_survives_the_journal() {
+        let mut progress = RunProgress::default();
+        let segment = |node: &str| Segment { node: Some(node.into()), planned: 60.0, ..Segment::default() };
+        progress.begin(["n1".to_owned(), "n2".to_owned()], vec![segment("n1"), segment("n2")]);
         let mut tell = |at: f64, event: Event| {
             let event = Stamped { v: 1, ts: String::new(), run: "r".into(), at, event };
             if let Some(note) = note(&event, at) {
-                board.note(&note);
+                progress.note(&note);
             }
-            board.event(&event, at);
-            board.clone()
+            progress.event(&event, at);
+            progress.clone()
         };
         let node = || "n1".to_owned();
         tell(
@@ -458,7 +468,7 @@ mod tests {
                 copy: false,
             },
         );
-        let progress = Event::DdlProgress {
+        let reported = Event::DdlProgress {
             node: node(),
             statement: 1,
             state: "altering table".into(),
@@ -466,7 +476,7 @@ mod tests {
             percent: 50.0,
             seconds: 3.0,
         };
-        let at_work = tell(5.0, progress);
+        let at_work = tell(5.0, reported);
         assert_eq!((at_work.nodes[0].stage, at_work.nodes[0].part), (Stage::Changing, Some(0.25)));
         tell(
             12.0,
@@ -492,6 +502,6 @@ mod tests {
         // It takes as long as on the first node.
         assert_eq!(second.nodes[1].progress(24.0), (Some(0.5), Some(5.0)));
         let text = serde_json::to_string(&second).unwrap();
-        assert_eq!(serde_json::from_str::<Board>(&text).unwrap(), second);
+        assert_eq!(serde_json::from_str::<RunProgress>(&text).unwrap(), second);
     }
 }
