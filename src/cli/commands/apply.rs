@@ -10,7 +10,7 @@ use crate::cli::pacing::{self, PacingArgs};
 use crate::cli::planning::RequestArgs;
 use crate::cli::terminal::consent::{Consent, Question, Terminal, this_command_with};
 use crate::cli::terminal::detach::{self, Detach};
-use crate::cli::terminal::run_view::{RunFormat, RunView};
+use crate::cli::terminal::run_view::{Ended, RunFormat, RunView};
 use crate::cli::terminal::{output, screen};
 use crate::cluster::Connector;
 use crate::config::{ConnectionArgs, Settings};
@@ -95,20 +95,10 @@ async fn apply(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     let metrics = args.run.metrics.start(global)?;
     let mut view = RunView::new(args.run.format, global);
     let ended = prepare_and_run(&args, global, &mut view).await;
-    let ended = view.pass_on(ended).and_then(|outcome| match outcome {
-        Outcome::Ran(ending) => Ok(view.finish(&ending)),
-        Outcome::Idle(why) => view.finish_idle(why),
-    });
-    metrics.finish(ended)
+    metrics.finish(view.end(ended))
 }
 
-enum Outcome {
-    Ran(Ending),
-    /// Nothing was to be run, for this reason.
-    Idle(&'static str),
-}
-
-async fn prepare_and_run(args: &Args, global: &Global, view: &mut RunView) -> Result<Outcome, Failure> {
+async fn prepare_and_run(args: &Args, global: &Global, view: &mut RunView) -> Result<Ended, Failure> {
     // A dry run writes only the scratch databases of its plan, and none with --read-only.
     let mut settings = match args.run.dry_run && global.read_only {
         true => global.settings(&args.run.connection)?,
@@ -128,7 +118,7 @@ async fn prepare_and_run(args: &Args, global: &Global, view: &mut RunView) -> Re
     }
     let wanted_schema = args.request.wanted_schema()?;
     if wanted_schema.is_none() && matches!(&wanted, PlanSource::Planned(request) if planner::only_comments(request)) {
-        return Ok(Outcome::Idle("There are only comments: nothing is to be done."));
+        return Ok(Ended::Idle("There are only comments: nothing is to be done.".into()));
     }
     let connector = global.connect(&settings).await?;
     if let (Some(folder), PlanSource::Planned(request)) = (&wanted_schema, &mut wanted) {
@@ -136,7 +126,7 @@ async fn prepare_and_run(args: &Args, global: &Global, view: &mut RunView) -> Re
         engine::may_begin_or_pass(&connector, &mut settings).await?;
         args.request.lead_to(folder, request, &connector, &settings).await?;
         if request.texts.is_empty() {
-            return Ok(Outcome::Idle("The schema is as the folder wants it."));
+            return Ok(Ended::Idle("The schema is as the folder wants it.".into()));
         }
     }
     connector.keep_sessions();
@@ -152,7 +142,7 @@ async fn plan_and_run(
     settings: &mut Settings,
     global: &Global,
     view: &mut RunView,
-) -> Result<Outcome, Failure> {
+) -> Result<Ended, Failure> {
     let way_is_free = engine::may_begin_or_pass(connector, settings).await;
     let (passes, settings) = (matches!(way_is_free, Ok(true)), &*settings);
     let resumed = match way_is_free {
@@ -161,7 +151,7 @@ async fn plan_and_run(
         Err(open) => resume_earlier_attempt(&wanted, args, connector, settings, view).await?.ok_or(open).map(Some)?,
     };
     if let Some(ending) = resumed.as_ref().filter(|ending| ending.outcome.code() != ExitCode::Done) {
-        return Ok(Outcome::Ran(ending.clone()));
+        return Ok(Ended::Ran(ending.clone()));
     }
     let planned = match &wanted {
         PlanSource::Saved(saved) if saved.plan.statements.is_empty() => {
@@ -176,7 +166,7 @@ async fn plan_and_run(
     };
     if planned.plan.statements.is_empty() {
         let idle = only_record(&planned.plan, args, connector, settings, global).await?;
-        return Ok(resumed.map_or(idle, Outcome::Ran));
+        return Ok(resumed.map_or(idle, Ended::Ran));
     }
     if passes {
         engine::refuse_early(&planned.plan, connector, settings).await?;
@@ -192,7 +182,7 @@ async fn plan_and_run(
         let planned = planner::plan(connector, settings, request).await?;
         ending = run_paced((planned, Pacing { window, ..pacing }), &options, connector, settings, global, view).await?;
     }
-    Ok(ending.map_or(Outcome::Idle(DRY_RUN), Outcome::Ran))
+    Ok(ending.map_or(Ended::Idle(DRY_RUN.into()), Ended::Ran))
 }
 
 pub(super) const DRY_RUN: &str = "This was a dry run: nothing was changed.";
@@ -226,19 +216,19 @@ async fn only_record(
     connector: &Connector,
     settings: &Settings,
     global: &Global,
-) -> Result<Outcome, Failure> {
+) -> Result<Ended, Failure> {
     if plan.files.all.is_empty() {
-        return Ok(Outcome::Idle(report::files::NOTHING_PENDING));
+        return Ok(Ended::Idle(report::files::NOTHING_PENDING.into()));
     }
     let page = report::plan::human(plan, &[], global.detail(), screen::of_stdout());
     if args.run.dry_run {
         return if args.run.format == RunFormat::Human { output::print(&page) } else { Ok(()) }
-            .map(|()| Outcome::Idle(DRY_RUN));
+            .map(|()| Ended::Idle(DRY_RUN.into()));
     }
     args.run.consent.get_for(&page, &connector.cluster_name().await, "Record this")?;
     engine::close_mended(&plan.files, connector, settings).await?;
     engine::record_files(&plan.files, connector, settings).await?;
-    Ok(Outcome::Idle("The files are recorded as applied. No statement was to be run."))
+    Ok(Ended::Idle("The files are recorded as applied. No statement was to be run.".into()))
 }
 
 /// How a plan is shown, agreed to and run.

@@ -6,7 +6,7 @@ use crate::cli::Global;
 use crate::cli::planning::MethodArg;
 use crate::cli::terminal::consent::Consent;
 use crate::cli::terminal::output;
-use crate::cli::terminal::run_view::{RunFormat, RunView};
+use crate::cli::terminal::run_view::{Ended, RunFormat, RunView};
 use crate::cluster::Connector;
 use crate::config::{ConnectionArgs, Settings};
 use crate::ddl::{Kept, moment, purged};
@@ -17,7 +17,6 @@ use crate::engine::{self, planner};
 use crate::failure::{ExitCode, Failure};
 use crate::migration::Text;
 use crate::plan::KeptSwap;
-use crate::run::Ending;
 
 /// Removes for good what `keep_dropped` and `keep_old` have kept, once its time is over.
 ///
@@ -59,20 +58,11 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     crate::cli::block_on(async {
         let mut view = RunView::new(args.format, global);
         let ended = purge(&args, global, &mut view).await;
-        match view.pass_on(ended)? {
-            Purged::Ran(ending) => Ok(view.finish(&ending)),
-            Purged::Idle(text) => view.finish_idle(&text),
-        }
+        view.end(ended)
     })
 }
 
-enum Purged {
-    Ran(Ending),
-    /// Nothing was changed, and why.
-    Idle(String),
-}
-
-async fn purge(args: &Args, global: &Global, view: &mut RunView) -> Result<Purged, Failure> {
+async fn purge(args: &Args, global: &Global, view: &mut RunView) -> Result<Ended, Failure> {
     let mut settings = match args.dry_run && global.read_only {
         true => global.settings(&args.connection)?,
         false => global.settings_to_change("schema purge", "schema restore", &args.connection)?,
@@ -100,14 +90,14 @@ async fn purge(args: &Args, global: &Global, view: &mut RunView) -> Result<Purge
     if !old_tables.is_empty() {
         let done = purge_old_tables(&old_tables, args, &connector, &settings).await?;
         if wanted.is_empty() {
-            return Ok(Purged::Idle(done));
+            return Ok(Ended::Idle(done));
         }
         output::note(&done);
     }
     if wanted.is_empty() {
         let next = all.iter().min_by_key(|one| one.label.term.until);
         let next = next.map(|one| format!(" The next is `{}`, on {}.", one.was(), moment(one.label.term.until)));
-        return Ok(Purged::Idle(format!("Nothing is to be removed yet.{}", next.unwrap_or_default())));
+        return Ok(Ended::Idle(format!("Nothing is to be removed yet.{}", next.unwrap_or_default())));
     }
     let statements = purged(&wanted);
     let text =
@@ -155,10 +145,10 @@ async fn purge_leftovers(
     settings: &mut Settings,
     global: &Global,
     view: &mut RunView,
-) -> Result<Purged, Failure> {
+) -> Result<Ended, Failure> {
     let leftovers = engine::leftovers(connector, settings).await;
     if leftovers.is_empty() {
-        return Ok(Purged::Idle("Nothing is left over.".to_owned()));
+        return Ok(Ended::Idle("Nothing is left over.".to_owned()));
     }
     let texts = leftovers.iter().map(|one| Text::new("leftovers", one.drop_statement())).collect();
     let mut request = own_request(settings, texts);
@@ -174,8 +164,8 @@ async fn carry_out(
     settings: &Settings,
     global: &Global,
     view: &mut RunView,
-) -> Result<Purged, Failure> {
+) -> Result<Ended, Failure> {
     let options = RunOptions { format: args.format, dry_run: args.dry_run, consent: args.consent, accepts: false };
     let ending = run_planned(planned, &options, connector, settings, global, view).await?;
-    Ok(ending.map_or_else(|| Purged::Idle("This was a dry run: nothing was changed.".to_owned()), Purged::Ran))
+    Ok(ending.map_or_else(|| Ended::Idle("This was a dry run: nothing was changed.".to_owned()), Ended::Ran))
 }

@@ -6,14 +6,14 @@ use crate::cli::Global;
 use crate::cli::metrics::MetricsArg;
 use crate::cli::terminal::consent::{Consent, Question};
 use crate::cli::terminal::detach::{self, Detach};
-use crate::cli::terminal::run_view::{RunFormat, RunView};
+use crate::cli::terminal::run_view::{Ended, RunFormat, RunView};
 use crate::cluster::Connector;
 use crate::config::{ConnectionArgs, Settings};
 use crate::engine::runtime::control::Control;
 use crate::engine::{self, Signals, Way};
 use crate::failure::{ExitCode, Failure};
 use crate::report;
-use crate::run::{Ending, RunKind};
+use crate::run::RunKind;
 
 /// The answer where there is nothing to end.
 pub(crate) const NOTHING_OPEN: &str = "No run is open: there is nothing to do.";
@@ -92,16 +92,7 @@ pub(crate) fn end(way: Way, args: &EndArgs, window: IgnoreWindow, global: &Globa
     let metrics = args.metrics.start(global)?;
     let mut view = RunView::new(args.format, global);
     let ended = crate::cli::block_on(take_over(way, args, window, global, &mut view));
-    metrics.finish(view.pass_on(ended).and_then(|ended| match ended {
-        Ended::Ran(ending) => Ok(view.finish(&ending)),
-        Ended::Idle(text) => view.finish_idle(&text),
-    }))
-}
-
-enum Ended {
-    Ran(Ending),
-    /// This process has run nothing, for this reason.
-    Idle(String),
+    metrics.finish(view.end(ended))
 }
 
 /// Lets a run go on whose process waits. What to say of it; `None` where there is no such process.

@@ -8,7 +8,7 @@ use super::restore::own_request;
 use crate::cli::Global;
 use crate::cli::planning::MethodArg;
 use crate::cli::terminal::consent::this_command_with;
-use crate::cli::terminal::run_view::RunView;
+use crate::cli::terminal::run_view::{Ended, RunView};
 use crate::cli::terminal::{detach, output};
 use crate::cluster::Connector;
 use crate::cluster::journal::Journal;
@@ -55,11 +55,8 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
         let metrics = args.run.metrics.start(global)?;
         let mut view = RunView::new(args.run.format, global);
         let ended = revert(&args, global, &mut view).await;
-        let ended = view.pass_on(ended).and_then(|ending| match ending {
-            Some(ending) => Ok(view.finish(&ending)),
-            None => view.finish_idle(if args.run.dry_run { DRY_RUN } else { "The run has left nothing to undo." }),
-        });
-        metrics.finish(ended)
+        let idle = if args.run.dry_run { DRY_RUN } else { "The run has left nothing to undo." };
+        metrics.finish(view.end(ended.map(|ending| ending.map_or(Ended::Idle(idle.into()), Ended::Ran))))
     })
 }
 

@@ -51,6 +51,13 @@ pub(crate) struct RunView {
     is_closed: bool,
 }
 
+/// How a command that may run a schema change has ended, short of a failure.
+pub(crate) enum Ended {
+    Ran(Ending),
+    /// This process has run nothing, for this reason.
+    Idle(String),
+}
+
 impl RunView {
     /// Begins to draw the run, where stderr is a terminal.
     pub(crate) fn new(format: RunFormat, global: &Global) -> Self {
@@ -131,6 +138,14 @@ impl RunView {
             return std::mem::replace(&mut self.waited, text.clone()) != *text;
         }
         matters(event)
+    }
+
+    /// Prints how the command ended, and returns its exit code.
+    pub(crate) fn end(mut self, ended: Result<Ended, Failure>) -> Result<ExitCode, Failure> {
+        match self.pass_on(ended)? {
+            Ended::Ran(ending) => Ok(self.finish(&ending)),
+            Ended::Idle(text) => self.finish_idle(&text),
+        }
     }
 
     /// Ends without a run: nothing was to be done.
