@@ -4,6 +4,7 @@ use std::fmt;
 
 use super::missing_grant::missing_grant;
 use crate::failure::{ExitCode, Failure, sentence};
+use crate::plan::facts::Unseen;
 use crate::server_error;
 
 /// Why there is no session with a node.
@@ -76,6 +77,12 @@ pub enum ClusterError {
     /// The configuration does not say enough, or a password cannot be had.
     #[error("{0}")]
     Usage(String),
+}
+
+impl From<ClusterError> for Unseen {
+    fn from(error: ClusterError) -> Self {
+        Self { why: error.to_string().trim_end_matches('.').to_owned(), grant: error.grant().map(ToOwned::to_owned) }
+    }
 }
 
 impl ClusterError {

@@ -39,6 +39,11 @@ impl Rows {
         self.columns.iter().any(|column| column.eq_ignore_ascii_case(name))
     }
 
+    /// The first column of every row.
+    pub(crate) fn column<T: FromValue, C: FromIterator<T>>(&self) -> Result<C, ClusterError> {
+        self.iter().map(|row| row.get(0)).collect()
+    }
+
     /// The first column of the first row, when there is a row.
     ///
     /// # Errors

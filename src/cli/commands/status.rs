@@ -9,8 +9,8 @@ use crate::balancer::Fleet;
 use crate::cli::terminal::output::Format;
 use crate::cli::terminal::{output, screen};
 use crate::cli::{Global, block_on};
+use crate::cluster::Connector;
 use crate::cluster::facts::{Tables, observe_all, tables};
-use crate::cluster::{ClusterError, Connector};
 use crate::config::{ConnectionArgs, Settings};
 use crate::engine::commands::keep_dropped::kept;
 use crate::engine::commands::keep_old;
@@ -97,11 +97,7 @@ pub(crate) async fn observed(connector: &Connector, settings: &Settings) -> Resu
         scarce_ids(connector),
         clean(connector)
     );
-    let unseen = |error: ClusterError| Unseen {
-        why: error.to_string().trim_end_matches('.').to_owned(),
-        grant: error.grant().map(ToOwned::to_owned),
-    };
-    let (run, kept) = (run.map_err(unseen), kept.map_err(unseen));
+    let (run, kept) = (run.map_err(Unseen::from), kept.map_err(Unseen::from));
     let setup_notes = setup_notes(&nodes, settings.changed_by_another, format!("{SCRATCH_PREFIX}0_0"));
     let at = jiff::Timestamp::now();
     Ok(Status { nodes, balancers, run, kept, kept_swaps, leftovers, scarce_ids, setup_notes, at })

@@ -172,8 +172,8 @@ fn add_dictionary(
         add_key(found, child, parent);
     }
     // Joined here: these tables have no index in the server, and its join of 5,000 tables took 2.7 s.
-    let primary: HashSet<u64> = primary.iter().map(|row| row.get(0)).collect::<Result<_, _>>()?;
-    let doc_ids: HashSet<u64> = doc_ids.iter().map(|row| row.get(0)).collect::<Result<_, _>>()?;
+    let primary: HashSet<u64> = primary.column()?;
+    let doc_ids: HashSet<u64> = doc_ids.column()?;
     for row in tables.iter() {
         let (id, name): (u64, String) = (row.get(0)?, row.get(1)?);
         if let Some(facts) = filename::table(&name).and_then(|table| found.get_mut(&table)) {

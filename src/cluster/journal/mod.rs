@@ -512,14 +512,22 @@ impl Journal {
         )
     }
 
-    /// Ends a run and gives the lease back.
+    /// Ends a run and gives the lease back: to the run `around` it if it is nested, and else to nobody.
     ///
     /// # Errors
     /// As [`Journal::beat`].
-    pub async fn finish(&mut self, token: u64, run: &str, state: RunState, summary: &Value) -> Result<(), WriteError> {
+    pub async fn finish(
+        &mut self,
+        token: u64,
+        run: &str,
+        around: Option<&str>,
+        state: RunState,
+        summary: &Value,
+    ) -> Result<(), WriteError> {
+        let lease = around.map_or("run = NULL, holder = NULL".into(), |around| format!("run = {}", quote_text(around)));
         let sql = format!(
             "UPDATE {db}.run SET state = {state}, summary = {summary}, ended = UTC_TIMESTAMP(6) WHERE id = {run} AND token = {token}; \
-             UPDATE {db}.lease SET run = NULL, holder = NULL WHERE name = 'cluster' AND token = {token}",
+             UPDATE {db}.lease SET {lease} WHERE name = 'cluster' AND token = {token}",
             db = self.database,
             state = word(state),
             summary = quote_text(&summary.to_string()),

@@ -6,7 +6,7 @@ use serde_json::Value;
 use super::{Journal, NewRun, RunRow, WriteError, word};
 use crate::cluster::lease::Holder;
 use crate::cluster::{ClusterError, quote_text};
-use crate::run::{RunKind, RunState};
+use crate::run::RunKind;
 
 impl Journal {
     /// Begins a run in the name of whoever holds the lease with this token. From then on the lease names that run.
@@ -24,29 +24,6 @@ impl Journal {
             quote_text(&Holder::this().to_string()),
             db = self.database,
             run = quote_text(run),
-        );
-        self.fenced(token, &sql).await
-    }
-
-    /// Ends a nested run. The lease names the enclosing run again.
-    ///
-    /// # Errors
-    /// As [`Journal::beat`].
-    pub(crate) async fn finish_inner(
-        &mut self,
-        token: u64,
-        (run, around): (&str, &str),
-        state: RunState,
-        summary: &Value,
-    ) -> Result<(), WriteError> {
-        let sql = format!(
-            "UPDATE {db}.run SET state = {}, summary = {}, ended = UTC_TIMESTAMP(6) WHERE id = {} AND token = {token}; UPDATE \
-             {db}.lease SET run = {} WHERE name = 'cluster' AND token = {token}",
-            word(state),
-            quote_text(&summary.to_string()),
-            quote_text(run),
-            quote_text(around),
-            db = self.database,
         );
         self.fenced(token, &sql).await
     }

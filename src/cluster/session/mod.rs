@@ -132,7 +132,7 @@ impl Session {
     }
 
     /// Statements that give `N` results. Any other number of them is an error.
-    pub(super) async fn query_sets<const N: usize>(&mut self, sql: &str) -> Result<[Rows; N], ClusterError> {
+    pub(crate) async fn query_sets<const N: usize>(&mut self, sql: &str) -> Result<[Rows; N], ClusterError> {
         let sets = self.query_all(sql).await?;
         sets.try_into().map_err(|_| ClusterError::Shape {
             node: self.node.to_string(),

@@ -84,8 +84,7 @@ impl<'a> DryRun<'a> {
         databases: &[String],
     ) -> Result<Self, Failure> {
         let mut server = ThrowawayServer::start(connector, node).await?;
-        let all =
-            async |session: &mut Session| session.query("SHOW DATABASES").await?.iter().map(|row| row.get(0)).collect();
+        let all = async |session: &mut Session| session.query("SHOW DATABASES").await?.column();
         let mut databases = if databases.is_empty() { connector.observe(node, all).await? } else { databases.to_vec() };
         databases.retain(|name| *name != settings.journal.database);
         server.copy(connector, node, databases).await?;

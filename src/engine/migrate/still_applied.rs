@@ -81,9 +81,7 @@ pub(super) async fn made_after(
         quote_text(time)
     );
     let node = choose_node(connector, None).await?;
-    Ok(connector
-        .observe(&node, async |session| session.query(&sql).await?.iter().map(|row| row.get(0)).collect())
-        .await?)
+    Ok(connector.observe(&node, async |session| session.query(&sql).await?.column()).await?)
 }
 
 fn named<'a>(seen: &'a SchemaSnapshot, name: &'a TableName) -> impl Iterator<Item = &'a Definition> {

@@ -166,7 +166,7 @@ async fn copy_rows(real: &mut Session, copy: &mut Conn, table: &Object) -> Resul
         Err(ClusterError::Server { .. }) => return Ok(()),
         rows => rows?,
     };
-    let rows: Vec<String> = rows.iter().map(|row| row.get(0)).collect::<Result<_, _>>()?;
+    let rows: Vec<String> = rows.column()?;
     copy.query_drop("SET sql_mode = 'NO_AUTO_VALUE_ON_ZERO'").await.map_err(not_started)?;
     for some in rows.chunks((most / 20).max(1) as usize) {
         let insert = format!("INSERT IGNORE INTO {name} ({}) VALUES ({})", columns.join(", "), some.join("), ("));

@@ -1,6 +1,6 @@
 //! Stored programs that may name what a migration changes.
 
-use crate::cluster::{ClusterError, Connector, Programs, programs};
+use crate::cluster::{Connector, Programs, programs};
 use crate::ddl::ServerProfile;
 use crate::plan::facts::Unseen;
 use crate::plan::{GUARD_PREFIX, Named};
@@ -22,9 +22,5 @@ pub(super) async fn read(connector: &Connector, named: &Named, profile: &ServerP
             Err(error) => why = why.or(Some(error)),
         }
     }
-    let unseen = |error: ClusterError| Unseen {
-        why: error.to_string().trim_end_matches('.').to_owned(),
-        grant: error.grant().map(ToOwned::to_owned),
-    };
-    Some(Programs { all: Vec::new(), hidden: why.map(unseen).into_iter().collect() })
+    Some(Programs { all: Vec::new(), hidden: why.map(Unseen::from).into_iter().collect() })
 }

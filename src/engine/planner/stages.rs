@@ -291,7 +291,7 @@ impl<'a> Planning<'a> {
         let find = async |session: &mut Session| -> Result<Vec<String>, ClusterError> {
             let sql =
                 "SELECT table_schema FROM information_schema.tables WHERE table_name = ? ORDER BY table_schema LIMIT 5";
-            session.query_with(sql, (name,)).await?.iter().map(|row| row.get(0)).collect()
+            session.query_with(sql, (name,)).await?.column()
         };
         let found = self.connector.observe(self.quietest, find).await.unwrap_or_default();
         match found.as_slice() {

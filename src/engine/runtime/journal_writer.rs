@@ -505,7 +505,7 @@ async fn keep(
                 Some(Order::Finish { run, around: Some(around), state, summary, last, done, .. }) => {
                     beats.reset();
                     last.iter().for_each(|(seq, body)| journal.write_with_next(token, &run, *seq, "end", body));
-                    let outcome = journal.finish_inner(token, (&run, &around), state, &summary).await;
+                    let outcome = journal.finish(token, &run, Some(&around), state, &summary).await;
                     // Reply first, so that the tool can go on. The last progress record is still written before its next run
                     // begins.
                     let (outcome, done) = match outcome {
@@ -520,7 +520,7 @@ async fn keep(
                 Some(Order::Finish { run, around: None, state, summary, last, files, done }) => {
                     last.iter().for_each(|(seq, body)| journal.write_with_next(token, &run, *seq, "end", body));
                     journal.record_with_next(token, &run, &files);
-                    let outcome = journal.finish(token, &run, state, &summary).await;
+                    let outcome = journal.finish(token, &run, None, state, &summary).await;
                     if let Some((of, recorder)) = &recorder {
                         let _ = timeout(LAST_PART, recorder.write(&mut journal, of, &mut part, true)).await;
                     }

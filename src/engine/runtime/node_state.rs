@@ -30,10 +30,7 @@ const PROVIDER: &str = "SELECT @@GLOBAL.wsrep_desync, @@GLOBAL.slave_type_conver
     'WSREP_CLUSTER_SIZE', 'WSREP_CLUSTER_STATE_UUID')";
 
 pub(crate) async fn provider(session: &mut Session) -> Result<Provider, ClusterError> {
-    let sets = session.query_all(PROVIDER).await?;
-    let [variables, status] = &sets[..] else {
-        return Err(ClusterError::Shape { node: session.node().to_owned(), what: "a result is missing".to_owned() });
-    };
+    let [variables, status] = &session.query_sets(PROVIDER).await?;
     let mut values = BTreeMap::new();
     for row in status.iter() {
         values.insert(row.get::<String>(0)?.to_ascii_uppercase(), row.get::<String>(1)?);

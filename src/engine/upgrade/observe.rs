@@ -40,9 +40,7 @@ pub(super) async fn configured(connector: &Connector) -> BTreeMap<String, BTreeS
 pub(super) async fn plugins(connector: &Connector, node: &Node) -> Result<Vec<String>, ClusterError> {
     const LIBRARIES: &str =
         "SELECT DISTINCT plugin_library FROM information_schema.plugins WHERE plugin_library IS NOT NULL";
-    connector
-        .observe(node, async |session| session.query(LIBRARIES).await?.iter().map(|row| row.get(0)).collect())
-        .await
+    connector.observe(node, async |session| session.query(LIBRARIES).await?.column()).await
 }
 
 /// The files without which a node cannot start, join, or open its tables, by their names.
@@ -82,7 +80,7 @@ pub(super) async fn inventory(connector: &Connector, node: &Node) -> Result<Inve
     let read = async |session: &mut Session| Ok((session.query(&versioned).await?, session.query(&names).await?));
     let (versioned, names) = connector.observe(node, read).await?;
     Ok(Inventory {
-        versioned_tables: versioned.iter().map(|row| row.get(0)).collect::<Result<_, _>>()?,
+        versioned_tables: versioned.column()?,
         names: names.iter().map(|row| Ok((row.get(0)?, row.get(1)?))).collect::<Result<_, ClusterError>>()?,
         plugins: plugins(connector, node).await?,
         variables: everything(connector, node).await?.variables,

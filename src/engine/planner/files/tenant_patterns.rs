@@ -30,12 +30,7 @@ pub(crate) async fn tenant_names(
     tenants: &Tenants,
 ) -> Result<Vec<String>, Failure> {
     let read = async |session: &mut Session| -> Result<Vec<String>, ClusterError> {
-        session
-            .query("SELECT schema_name FROM information_schema.schemata")
-            .await?
-            .iter()
-            .map(|row| row.get(0))
-            .collect()
+        session.query("SELECT schema_name FROM information_schema.schemata").await?.column()
     };
     let mut names = connector.observe(node, read).await.map_err(unseen)?;
     names.retain(|name| {

@@ -96,10 +96,7 @@ pub(crate) async fn traces(session: &mut Session, names: &Names) -> Result<Trace
         quote_text(&quote_name(&names.new)),
         database = quote_text(&names.database),
     );
-    let sets = session.query_all(&sql).await?;
-    let [locks, tables, triggers] = &sets[..] else {
-        return Err(ClusterError::Shape { node: session.node().to_owned(), what: "a result is missing".to_owned() });
-    };
+    let [locks, tables, triggers] = &session.query_sets(&sql).await?;
     let mut found = Traces::default();
     for row in locks.iter() {
         found.sessions.extend(row.get::<Option<u32>>(0)?);
@@ -125,7 +122,7 @@ pub(crate) async fn leftovers(session: &mut Session, copy: &TableCopy) -> Result
         quote_text(&copy.database),
         quote_text(&pattern)
     );
-    session.query(&sql).await?.iter().map(|row| row.get(0)).collect()
+    session.query(&sql).await?.column()
 }
 
 #[cfg(test)]

@@ -136,7 +136,7 @@ impl Scratch {
         let sql = "SELECT column_name FROM information_schema.columns WHERE table_schema = 'information_schema' AND \
                    table_name = ? ORDER BY ordinal_position";
         let rows = self.session.query_with(sql, (name,)).await?;
-        let columns: Vec<String> = rows.iter().map(|row| row.get(0)).collect::<Result<_, _>>()?;
+        let columns: Vec<String> = rows.column()?;
         let has = |wanted: &&&str| columns.iter().any(|column| column == **wanted);
         let Some(home) = ["TABLE_SCHEMA", "CONSTRAINT_SCHEMA"].iter().find(has) else { return Ok(false) };
         if !has(&&"TABLE_NAME") {
