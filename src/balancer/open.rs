@@ -91,22 +91,12 @@ fn open(one: &BalancerSettings, nodes: &[Node]) -> Result<Vec<Box<dyn Balancer>>
         }
         BalancerKind::MaxScale(maxscale) => {
             let password = Arc::new(Password::new(maxscale.token.clone().unwrap_or_else(|| maxscale.password.clone())));
-            let user = maxscale.token.is_none().then(|| maxscale.user.clone());
             maxscale
                 .urls
                 .iter()
                 .map(|url| {
                     let label = label(url, &maxscale.urls[0], maxscale.urls.len() > 1);
-                    let ca = maxscale.ca.clone();
-                    boxed(MaxScale::new(
-                        label,
-                        url.clone(),
-                        user.clone(),
-                        Arc::clone(&password),
-                        ca,
-                        names.clone(),
-                        timeout,
-                    ))
+                    boxed(MaxScale::new(label, url, maxscale, Arc::clone(&password), names.clone(), timeout))
                 })
                 .collect()
         }

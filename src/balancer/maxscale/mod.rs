@@ -118,14 +118,14 @@ impl MaxScale {
     /// A MaxScale whose REST API is at `url`, without a slash at the end.
     pub(super) fn new(
         label: String,
-        url: String,
-        user: Option<String>,
+        url: &str,
+        settings: &crate::config::MaxScale,
         password: Arc<Password>,
-        ca: Option<PathBuf>,
         servers: BTreeMap<String, String>,
         timeout: Duration,
     ) -> Self {
-        Self { label, url, user, password, ca, servers, timeout }
+        let user = settings.token.is_none().then(|| settings.user.clone());
+        Self { label, url: url.to_owned(), user, password, ca: settings.ca.clone(), servers, timeout }
     }
 
     fn error(&self, trouble: Trouble, message: impl Into<String>) -> Error {
