@@ -20,6 +20,7 @@ pub mod ddl;
 pub mod dml;
 pub mod event;
 pub mod failure;
+mod groups;
 pub mod lint;
 pub mod migration;
 pub mod plan;

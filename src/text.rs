@@ -54,3 +54,8 @@ pub(crate) fn shell_word_allowing(word: &str, also_plain: &str) -> String {
     }
     format!("'{}'", word.replace('\'', r"'\''"))
 }
+
+/// The nearest character boundary at or before the byte offset `at`, which may lie past the end.
+pub(crate) fn char_boundary(text: &str, at: usize) -> usize {
+    (0..=at.min(text.len())).rfind(|at| text.is_char_boundary(*at)).unwrap_or(0)
+}

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::privileges::grants;
 use super::{Grant, Level};
 pub use crate::failure::Unseen;
+use crate::groups::grouped;
 use crate::sql::ServerVersion;
 pub use crate::sql::TableName;
 
@@ -55,16 +56,9 @@ pub(crate) fn on_nodes<'a>(groups: impl IntoIterator<Item = (impl Display, &'a V
 
 /// The nodes that did not answer, grouped by the error.
 pub(crate) fn unseen_nodes(nodes: &[NodeObservation]) -> Vec<(String, &Unseen)> {
-    let mut groups: Vec<(String, &Unseen)> = Vec::new();
-    for node in nodes {
-        let Err(why) = &node.facts else { continue };
-        let name = format!("{} ({})", node.node, node.address);
-        match groups.iter_mut().find(|(_, reason)| *reason == why) {
-            Some((names, _)) => *names = format!("{names}, {name}"),
-            None => groups.push((name, why)),
-        }
-    }
-    groups
+    let name = |node: &NodeObservation| format!("{} ({})", node.node, node.address);
+    let unseen = nodes.iter().filter_map(|node| Some((node.facts.as_ref().err()?, name(node))));
+    grouped(unseen).into_iter().map(|(why, names)| (names.join(", "), why)).collect()
 }
 
 /// The state of a node in its cluster: `wsrep_local_state`.

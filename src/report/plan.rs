@@ -8,7 +8,8 @@ use super::fold::wrap;
 use super::style::count;
 use super::{Style, files, one_line, printable, table};
 use crate::ddl;
-use crate::migration::{Evidence, FileSummary, Framework};
+use crate::groups::grouped;
+use crate::migration::{Evidence, Framework};
 use crate::plan::check::{Finding, Verdict};
 use crate::plan::{
     Costs, DATA_LOSS, DELETES_ROWS, Destroyed, ID_STEPS, Method, NAME_MISSING, PARENT_HANG, Pass, Plan,
@@ -135,16 +136,10 @@ fn unknown_tables(plan: &Plan, style: Style) -> String {
 
 /// What the files were taken for. That one is plain SQL is said on request.
 fn read_as(plan: &Plan, detail: Detail) -> String {
-    let mut groups: Vec<(&FileSummary, usize)> = Vec::new();
-    for file in plan.read_as.iter().filter(|file| file.evidence != Evidence::None || detail == Detail::Full) {
-        match groups.iter_mut().find(|(first, _)| (first.framework, first.evidence) == (file.framework, file.evidence))
-        {
-            Some((_, others)) => *others += 1,
-            None => groups.push((file, 0)),
-        }
-    }
+    let shown = plan.read_as.iter().filter(|file| file.evidence != Evidence::None || detail == Detail::Full);
     let mut page = String::new();
-    for (first, others) in groups {
+    for (_, files) in grouped(shown.map(|file| ((file.framework, file.evidence), file))) {
+        let (first, others) = (files[0], files.len() - 1);
         let by = match first.evidence {
             Evidence::Setting => ", by the setting",
             Evidence::Header => ", by the first line",

@@ -38,10 +38,7 @@ impl LineIndex {
     pub fn position(&self, text: &str, offset: usize) -> Position {
         let line = self.line(offset);
         let start = self.starts[line - 1];
-        let mut end = offset.min(text.len());
-        while !text.is_char_boundary(end) {
-            end -= 1;
-        }
+        let end = crate::text::char_boundary(text, offset);
         let before = text.get(start..end).unwrap_or_default();
         Position { line, column: before.chars().count() + 1 }
     }

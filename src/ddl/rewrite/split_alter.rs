@@ -163,14 +163,9 @@ fn groups<'a>(alter: &'a AlterTable, text: &str, profile: &ServerProfile) -> Opt
         let members = (0..clauses.len()).filter(|&member| group[member] == group[at]);
         (members.map(|member| stage(&clauses[member].operation)).max(), group[at], at)
     });
-    let mut groups: Vec<(usize, Vec<&Clause>)> = Vec::new();
-    for at in order {
-        match groups.last_mut().filter(|(number, _)| *number == group[at]) {
-            Some((_, members)) => members.push(clauses[at]),
-            None => groups.push((group[at], vec![clauses[at]])),
-        }
-    }
-    (groups.len() > 1).then(|| groups.into_iter().map(|(_, members)| members).collect())
+    let parts = order.chunk_by(|one, next| group[*one] == group[*next]);
+    let groups: Vec<Vec<&Clause>> = parts.map(|part| part.iter().map(|at| clauses[*at]).collect()).collect();
+    (groups.len() > 1).then_some(groups)
 }
 
 const fn stage(operation: &Operation) -> u8 {

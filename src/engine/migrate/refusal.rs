@@ -73,7 +73,7 @@ impl ClientError {
         let text: String = std::iter::once(self.failure.message.clone()).chain(hints).collect();
         let room = MAX_ERROR_LENGTH.saturating_sub(next.len());
         let text = if text.len() > room {
-            let end = (0..=room).rev().find(|at| text.is_char_boundary(*at)).unwrap_or(0);
+            let end = crate::text::char_boundary(&text, room);
             format!("{}...", text[..end].trim_end())
         } else {
             text

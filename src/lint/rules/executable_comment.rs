@@ -69,13 +69,9 @@ fn contains_any(text: &str) -> bool {
     text.contains("/*!") || text.contains("/*M!")
 }
 
-/// What is pointed at.
-fn beginning(text: &str, mut span: Range<usize>) -> Range<usize> {
-    span.end = span.end.min(span.start + LONGEST);
-    while !text.is_char_boundary(span.end) {
-        span.end -= 1;
-    }
-    span
+/// The start of a long comment, which is all that a finding underlines.
+fn beginning(text: &str, span: Range<usize>) -> Range<usize> {
+    span.start..crate::text::char_boundary(text, span.end.min(span.start + LONGEST))
 }
 
 /// The executable comments of a statement, also those that its version skips.

@@ -42,6 +42,7 @@ use serde::{Deserialize, Serialize};
 
 use super::facts::{CopyFacts, NodeFacts, NodeObservation, TableName, Unseen, seen_nodes};
 use super::{Method, Plan, TableCopy};
+use crate::groups::grouped;
 
 /// When a check runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -187,14 +188,7 @@ impl Notes<'_> {
 
     /// Reports that `what` could not be read, with one finding for all nodes that share a cause.
     fn hidden<'a>(&mut self, what: &str, nodes: impl Iterator<Item = (&'a str, &'a Unseen)>) {
-        let mut reasons: Vec<(&Unseen, Vec<&str>)> = Vec::new();
-        for (node, why) in nodes {
-            match reasons.iter_mut().find(|(reason, _)| *reason == why) {
-                Some((_, nodes)) => nodes.push(node),
-                None => reasons.push((why, vec![node])),
-            }
-        }
-        for (unseen, nodes) in reasons {
+        for (unseen, nodes) in grouped(nodes.map(|(node, why)| (why, node))) {
             let only = if let [node] = nodes[..] { Some(node) } else { None };
             let saw = format!("{what} on {} could not be seen: {}.", nodes.join(", "), unseen.why);
             self.add(Verdict::Unseen, only, saw, unseen.grant.clone().unwrap_or_default());

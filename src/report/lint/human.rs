@@ -106,9 +106,5 @@ impl View {
 
 /// The nearest character boundary at or before `at`, and not before `least`.
 fn boundary(text: &str, at: usize, least: usize) -> usize {
-    let mut at = at.min(text.len());
-    while !text.is_char_boundary(at) {
-        at -= 1;
-    }
-    at.max(least)
+    crate::text::char_boundary(text, at).max(least)
 }

@@ -4,6 +4,8 @@
 //! both. A column differs when it stands still on every node and the values are not the same. Each round must wait for what
 //! the round before it saw (`wsrep_sync_wait`), so that no node is merely behind.
 
+use crate::groups::grouped;
+
 use std::collections::HashMap;
 
 /// For so many rounds a column must stand still. Three would do, but for a value that is changed and changed back between two
@@ -55,13 +57,8 @@ pub(crate) struct Mismatch {
 impl Mismatch {
     /// The nodes that agree, by number; the largest group first, and among equals that of the first node.
     pub(super) fn groups(&self) -> Vec<Vec<usize>> {
-        let mut groups: Vec<Vec<usize>> = Vec::new();
-        for (node, state) in self.states.iter().enumerate() {
-            match groups.iter_mut().find(|group| self.states[group[0]] == *state) {
-                Some(group) => group.push(node),
-                None => groups.push(vec![node]),
-            }
-        }
+        let by_state = grouped(self.states.iter().zip(0..));
+        let mut groups: Vec<Vec<usize>> = by_state.into_iter().map(|(_, nodes)| nodes).collect();
         groups.sort_by_key(|group| std::cmp::Reverse(group.len()));
         groups
     }

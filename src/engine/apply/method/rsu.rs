@@ -513,10 +513,7 @@ async fn kill_orphan(cx: &mut Context<'_>, node: usize) -> Result<(), ClusterErr
 fn shows(info: &str, text: &str) -> bool {
     const SURELY_SHOWN: usize = 65_000;
     let (info, text) = (info.trim(), text.trim());
-    let mut cut = text.len().min(SURELY_SHOWN);
-    while !text.is_char_boundary(cut) {
-        cut -= 1;
-    }
+    let cut = crate::text::char_boundary(text, SURELY_SHOWN);
     if cut < text.len() { info.starts_with(&text[..cut]) } else { info == text }
 }
 
