@@ -1,7 +1,5 @@
 //! Shortens Galera's group communication timers during an upgrade, so that writes stall less when a node rejoins.
 
-use std::collections::BTreeMap;
-
 use serde_json::{Value, json};
 
 use super::runner::Runner;

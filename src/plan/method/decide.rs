@@ -5,7 +5,7 @@ use crate::ddl::{Compatibility, Condition, ROWS_DIFFER, ROWS_DIFFER_IN_ROLL, Rea
 use crate::plan::analyze::time_zone::OWN_TIME_ZONE;
 use crate::plan::{Estimate, Method, Override, Policy, Strategy, TableCopy};
 use crate::reason_code;
-use crate::text::{seconds, size};
+use crate::text::seconds;
 
 /// The reason code of a roll that triggers keep safe.
 pub(crate) const ROLL_GUARDED: &str = "roll-guarded";
