@@ -142,6 +142,7 @@ impl<'c> StatementAnalyzer<'c> {
         }
         backfill::units(&mut self.analyses);
         backfill::locked(&mut self.analyses, self.history.today());
+        backfill::key_gaps::fence_key_gaps(&mut self.analyses);
         self.analyses
     }
 

@@ -4,6 +4,7 @@ mod catch_up;
 mod deletion;
 pub(super) mod footprint;
 mod history;
+pub(super) mod key_gaps;
 mod locks;
 mod removals;
 mod safe_pairs;

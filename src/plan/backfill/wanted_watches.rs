@@ -47,6 +47,8 @@ pub(super) enum Purpose {
     NotNull { column: String },
     /// Chunks follow a primary key that clients may change.
     Key,
+    /// A foreign key or unique index is off until a later statement adds it again.
+    KeyGap { key: String },
 }
 
 /// The kind of statement that takes a source away.

@@ -26,6 +26,8 @@ pub(crate) const WRITES_FENCED: &str = "writes-fenced";
 /// The table in the journal's database into which the triggers write.
 pub(crate) const WRITTEN_KEYS: &str = "written_key";
 
+const TOO_LONG: &str = "A fence would stop all writes to the table for too long.";
+
 impl Watch {
     /// The fence that replaces LOCK TABLES on a table.
     pub(crate) fn of_lock(table: TableName) -> Self {
@@ -54,7 +56,7 @@ pub(crate) fn watches(analyses: &[Analysis], planned: &mut [PlannedStatement], s
                 statement.watches.push(watch);
                 statement.reasons.extend(Some(reason).filter(|reason| !statement.reasons.contains(reason)));
             }
-            Outcome::Unwatched(reason) => statement.reasons.extend(reason),
+            Outcome::Unwatched(reason) => statement.reasons.extend(reason.filter(|it| !statement.reasons.contains(it))),
             Outcome::Refused(reason) => {
                 statement.execution = Execution::Refuse;
                 (statement.open, statement.decided_by) = (vec![reason.code.clone()], vec![reason.code.clone()]);
@@ -62,6 +64,10 @@ pub(crate) fn watches(analyses: &[Analysis], planned: &mut [PlannedStatement], s
             }
         }
     }
+}
+
+fn total_seconds(statements: &[PlannedStatement]) -> Option<f64> {
+    statements.iter().map(|one| one.estimate.total_seconds).sum()
 }
 
 impl WantedWatch {
@@ -95,12 +101,11 @@ impl WantedWatch {
             (Purpose::Source { in_use: true, .. }, None) if long => {
                 return self.without_triggers(long, "The backfill cannot be replayed on single rows.", situation);
             }
-            (Purpose::Target { .. }, None) if long => {
-                return self.without_triggers(
-                    long,
-                    "A fence would stop all writes to the table for too long.",
-                    situation,
-                );
+            (Purpose::Target { .. }, None) if long => return self.without_triggers(long, TOO_LONG, situation),
+            (Purpose::KeyGap { .. }, None)
+                if total_seconds(within) > Some(situation.policy.max_stall.as_secs_f64()) =>
+            {
+                return self.without_triggers(long, TOO_LONG, situation);
             }
             (_, None) => self.fenced_for(within),
         };
@@ -115,6 +120,10 @@ impl WantedWatch {
         match self.purpose {
             Purpose::Source { by: Remover::RowChange, .. } => is_one_transaction,
             Purpose::Key => !within.iter().any(is_chunked),
+            // Over a roll, a copy or chunks, the tables are swapped with the key in force, or the user has accepted the gap.
+            Purpose::KeyGap { .. } => {
+                within.iter().any(|one| is_chunked(one) || !matches!(one.method(), Method::Toi | Method::Rows))
+            }
             _ => false,
         }
     }
@@ -177,6 +186,13 @@ impl WantedWatch {
                 );
                 Outcome::Unwatched(Some(Reason::new(WRITES_FENCED, text)))
             }
+            Purpose::KeyGap { key } => Outcome::Unwatched(Some(Reason::new(
+                WRITES_FENCED,
+                format!(
+                    "The key `{key}` is off from statement {from} on. If a client's write breaks it meanwhile, this statement \
+                     fails, as on a single server. {why}"
+                ),
+            ))),
             Purpose::Key => Outcome::Unwatched(Some(Reason::new(
                 WRITES_FENCED,
                 format!(
@@ -212,8 +228,7 @@ impl WantedWatch {
     }
 
     fn fenced_for(&self, within: &[PlannedStatement]) -> Reason {
-        let total = within.iter().map(|one| one.estimate.total_seconds).sum::<Option<f64>>();
-        let time = total.map_or_else(String::new, |total| format!(", for about {}", seconds(total)));
+        let time = total_seconds(within).map_or_else(String::new, |total| format!(", for about {}", seconds(total)));
         let Self { table, from, until, .. } = self;
         let (writes, why) = match &self.purpose {
             Purpose::Source { what, .. } => (format!("writes to {what}"), "They would be lost with it.".to_owned()),
@@ -224,6 +239,9 @@ impl WantedWatch {
             ),
             Purpose::Key => {
                 (format!("changes of the primary key of {table}"), "The chunks would miss these rows.".to_owned())
+            }
+            Purpose::KeyGap { key } => {
+                (format!("writes to {table} that could break `{key}`"), "That key is off meanwhile.".to_owned())
             }
             Purpose::Lock => (format!("writes to {table}"), "The migration has locked the table.".to_owned()),
         };

@@ -5,10 +5,10 @@ use std::ops::RangeInclusive;
 
 use super::parent_hang;
 use super::shadow_table::kept_swap::KeptTable;
-use super::shadow_table::{AlterStep, ShadowTable, joins_alike, keep_old};
-use crate::ddl::model::{ColumnId, Table};
+use super::shadow_table::{AlterStep, ShadowTable, keep_old};
 use crate::ddl::{ROWS_DIFFER, ROWS_DIFFER_IN_ROLL, Reason};
 use crate::plan::analyze::time_zone::OWN_TIME_ZONE;
+use crate::plan::backfill::key_gaps::{KeyGap, key_gaps};
 use crate::plan::facts::TableName;
 use crate::plan::method::decide::copied_beside;
 use crate::plan::{Analysis, Decision, Estimate, Execution, Method, Override, PlannedStatement, Situation, Strategy};
@@ -183,36 +183,13 @@ fn last_of_group(analyses: &[Analysis], decisions: &[Decision], first: usize, si
     last
 }
 
-/// A foreign key or unique index that one statement drops and a later one adds again.
-struct Gap<'a> {
-    name: &'a str,
-    is_foreign_key: bool,
-    /// The place of the statement that adds it again.
-    again: usize,
-}
-
 /// Of the keys that the statement at `at` drops, the one that is added again last.
-fn added_again(analyses: &[Analysis], at: usize) -> Option<Gap<'_>> {
-    let Analysis { before: Some(before), after: Some(after), effect, .. } = &analyses[at] else { return None };
-    let table = effect.tables.first()?;
-    let gap = |name, is_foreign_key, has_it: &dyn Fn(&Table) -> bool| {
-        let adds_it =
-            |later: &Analysis| later.effect.tables.first() == Some(table) && later.after.as_deref().is_some_and(has_it);
-        let later = (!has_it(after)).then(|| analyses[at + 1..].iter().position(adds_it))??;
-        Some(Gap { name, is_foreign_key, again: at + 1 + later })
-    };
-    let foreign = before.foreign_keys.iter().filter_map(|key| {
-        gap(&key.name, true, &|later| later.foreign_keys.iter().any(|other| joins_alike(table, key, other)))
-    });
-    let unique = before.keys.iter().filter(|key| key.kind.is_unique()).filter_map(|key| {
-        let columns: Vec<ColumnId> = key.parts.iter().map(|part| part.column).collect();
-        gap(&key.name, false, &|later| later.unique_keys_within(&columns).next().is_some())
-    });
-    foreign.chain(unique).max_by_key(|gap| gap.again)
+fn added_again(analyses: &[Analysis], at: usize) -> Option<KeyGap<'_>> {
+    key_gaps(analyses, at).into_iter().max_by_key(|gap| gap.again)
 }
 
 /// Like [`added_again`], but only if a statement in between takes longer than it would in the plain client.
-fn gap<'a>(analyses: &'a [Analysis], decisions: &[Decision], at: usize) -> Option<Gap<'a>> {
+fn gap<'a>(analyses: &'a [Analysis], decisions: &[Decision], at: usize) -> Option<KeyGap<'a>> {
     let is_stretched = |decision: &Decision| match decision.method {
         Method::Toi => false,
         Method::Rows => decision.reasons.iter().any(|reason| reason.code == reason_code::IN_CHUNKS),
@@ -229,8 +206,8 @@ fn ask_about_gap(
     why: Option<String>,
     situation: &Situation<'_>,
 ) {
-    let Some(Gap { name, is_foreign_key, again }) = gap(analyses, decisions, at) else { return };
-    let (code, what, harm) = match is_foreign_key {
+    let Some(KeyGap { name, foreign_key, again, .. }) = gap(analyses, decisions, at) else { return };
+    let (code, what, harm) = match foreign_key.is_some() {
         true => (FOREIGN_KEY_GAP, "foreign key", "orphans meanwhile, and deletes would not cascade"),
         false => (UNIQUE_KEY_GAP, "unique index", "duplicates meanwhile"),
     };
@@ -338,6 +315,21 @@ mod tests {
         let interrupted =
             sql.replace("ALTER TABLE u MODIFY", "CREATE TABLE x (id INT PRIMARY KEY); ALTER TABLE u MODIFY");
         assert_eq!(planned(&interrupted, &[]).statements[0].open, ["unique-key-gap"]);
+    }
+
+    #[test]
+    fn a_key_that_is_off_between_toi_statements_is_fenced() {
+        let patient = Policy { max_stall: std::time::Duration::from_secs(1_000_000), ..Policy::default() };
+        let fenced = |sql: &str, policy: &Policy| -> Vec<String> {
+            let watches = planned_under("10.11.19", sql, policy).statements.into_iter().flat_map(|it| it.watches);
+            watches.map(|watch| format!("{} from {}", watch.table.table, watch.from)).collect()
+        };
+        assert_eq!(fenced(WIDEN, &patient), ["c from 1", "p from 1"]);
+        assert_eq!(fenced("ALTER TABLE u DROP KEY code; ALTER TABLE u ADD UNIQUE (code)", &patient), ["u from 1"]);
+        assert!(fenced("ALTER TABLE u DROP KEY code; ALTER TABLE u ADD KEY (code)", &patient).is_empty());
+        assert!(fenced(WIDEN, &Policy::default()).is_empty(), "one swap keeps the key in force");
+        let unfenced = planned_under("10.11.19", WIDEN, &Policy { forbid: vec![Strategy::Guards], ..patient });
+        assert!(unfenced.statements[3].reasons.iter().any(|it| it.text.starts_with("The key `c_p` is off")));
     }
 
     #[test]

@@ -14,7 +14,7 @@ mod step;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-pub(super) use foreign_keys::joins_alike;
+pub(in crate::plan) use foreign_keys::joins_alike;
 pub use foreign_keys::{KeyStage, Link, ShadowLink};
 pub use rows::{Mirror, RowCopy};
 pub use step::AlterStep;

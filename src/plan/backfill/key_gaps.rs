@@ -1,0 +1,77 @@
+//! Foreign keys and unique indexes that one statement drops and a later one adds again.
+//!
+//! An orphan or a duplicate that a client writes in between makes the later statement fail, and the key stays off. A brief gap gets a
+//! fence. For a long one, `plan/method/swaps.rs` swaps the tables together, or asks.
+
+use super::wanted_watches::{Purpose, WantedWatch, Writes};
+use crate::ddl::model::{ColumnId, ForeignKey, Table};
+use crate::plan::Analysis;
+use crate::plan::facts::TableName;
+use crate::plan::method::shadow_table::joins_alike;
+use crate::sql::quote_name;
+
+pub(in crate::plan) struct KeyGap<'a> {
+    pub(in crate::plan) name: &'a str,
+    /// `None` for a unique index.
+    pub(in crate::plan) foreign_key: Option<&'a ForeignKey>,
+    /// The place of the statement that adds the key again.
+    pub(in crate::plan) again: usize,
+    table: &'a TableName,
+    columns: Vec<String>,
+}
+
+/// The keys that the statement at `at` drops and a later one adds again.
+pub(in crate::plan) fn key_gaps(analyses: &[Analysis], at: usize) -> Vec<KeyGap<'_>> {
+    let Analysis { before: Some(before), after: Some(after), effect, .. } = &analyses[at] else { return Vec::new() };
+    let Some(table) = effect.tables.first() else { return Vec::new() };
+    let gap = |name, foreign_key, columns: &[ColumnId], has_key: &dyn Fn(&Table) -> bool| {
+        let adds_key = |later: &Analysis| {
+            later.effect.tables.first() == Some(table) && later.after.as_deref().is_some_and(has_key)
+        };
+        let later = (!has_key(after)).then(|| analyses[at + 1..].iter().position(adds_key))??;
+        let columns = columns.iter().filter_map(|id| Some(before.column_by_id(*id)?.name.clone())).collect();
+        Some(KeyGap { name, foreign_key, again: at + 1 + later, table, columns })
+    };
+    let foreign = before.foreign_keys.iter().filter_map(|key| {
+        let has_key = |later: &Table| later.foreign_keys.iter().any(|other| joins_alike(table, key, other));
+        gap(&key.name, Some(key), &key.columns, &has_key)
+    });
+    let unique = before.keys.iter().filter(|key| key.kind.is_unique()).filter_map(|key| {
+        let columns: Vec<ColumnId> = key.parts.iter().map(|part| part.column).collect();
+        gap(&key.name, None, &columns, &|later| later.unique_keys_within(&columns).next().is_some())
+    });
+    foreign.chain(unique).collect()
+}
+
+/// Asks for fences over each gap in a table that clients may already use.
+pub(in crate::plan) fn fence_key_gaps(analyses: &mut [Analysis]) {
+    let in_use = (0..analyses.len()).filter(|at| !analyses[*at].data.fresh);
+    let gaps = in_use.flat_map(|at| key_gaps(analyses, at).into_iter().map(move |gap| (at, gap)));
+    let fences: Vec<_> = gaps.flat_map(|(at, gap)| gap.fences(analyses[at].index, analyses[gap.again].index)).collect();
+    for fence in fences {
+        analyses[fence.until - 1].backfill.watches.push(fence);
+    }
+}
+
+impl KeyGap<'_> {
+    /// Fences against the writes that the key would have checked or cascaded: on its table, and on a foreign key's parent.
+    fn fences(&self, from: usize, until: usize) -> Vec<WantedWatch> {
+        let fence = |table, fenced| {
+            let purpose = Purpose::KeyGap { key: self.name.to_owned() };
+            WantedWatch { table, from, until, purpose, fenced, replay: None }
+        };
+        let own = fence(self.table.clone(), Writes { update: changes(&self.columns), delete: None, ..Writes::all() });
+        let of_parent = self.foreign_key.map(|key| {
+            let parent =
+                TableName::new(key.parent_database.as_ref().unwrap_or(&self.table.database), &key.parent_table);
+            fence(parent, Writes { insert: None, update: changes(&key.parent_columns), ..Writes::all() })
+        });
+        [own].into_iter().chain(of_parent).collect()
+    }
+}
+
+/// The trigger condition for an UPDATE of any of these columns. It compares bytes, because the migration may change a collation.
+fn changes(columns: &[String]) -> Option<String> {
+    let differs = |name: &String| format!("NOT (BINARY NEW.{0} <=> BINARY OLD.{0})", quote_name(name));
+    columns.iter().map(differs).reduce(|any, next| format!("{any} OR {next}"))
+}
