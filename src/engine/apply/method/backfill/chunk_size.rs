@@ -71,6 +71,11 @@ impl ChunkSize {
         Self { size: (FIRST as f64 * part.div_duration_f64(PART)) as u64, part, ..Self::new() }
     }
 
+    /// The chunks of a trial run reach no other node, and hold up only writes to their own rows. So they can be longer.
+    pub(crate) fn for_trial(round_trip: Duration) -> Self {
+        Self { part: FAR_PART, ..Self::at_distance(round_trip) }
+    }
+
     pub(crate) fn for_copy(round_trip: Duration, max_stall: Duration) -> Self {
         Self {
             part: (max_stall / 10).clamp(COPY_PART.0, COPY_PART.1),

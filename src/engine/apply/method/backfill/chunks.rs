@@ -7,7 +7,7 @@ use tokio::time::{Instant, sleep};
 use super::chunk_size::ChunkSize;
 use super::marks::{Mark, Marks};
 use super::objections::triggers;
-use super::throttle::{thread_limit, wait_for_room, wait_for_threads};
+use super::throttle::{OtherWriters, thread_limit, wait_for_room, wait_for_threads};
 use super::{Count, Retries, begin, commit, is_too_large, lock, locking, looks_back, report_started};
 use crate::cluster::{ClusterError, Session};
 use crate::dml::{Chunks, change};
@@ -65,7 +65,7 @@ pub(super) async fn run(
     let (mut upto, mut done, mut count) =
         (mark.upto, mark.done, Count { changed: mark.changed, matched: mark.changed });
     let (started, mut reported, mut looked) = (Instant::now(), Instant::now(), Instant::now());
-    let mut retries = Retries::default();
+    let (mut retries, mut others) = (Retries::default(), OtherWriters::default());
     while !done {
         let end = part_end(&mut open.session, parts, upto.as_deref(), &mark.last, pace.size()).await?;
         let work = match divided.part(cx, open, (upto.as_deref(), &end), end == mark.last, count).await {
@@ -99,7 +99,10 @@ pub(super) async fn run(
             cx.report(Event::RowsProgress { statement: statement.index, rows: count.changed, seconds, pace });
         }
         // Two round trips pass before the next chunk starts its work, and they count towards the pause.
-        sleep(rest.saturating_sub(open.session.round_trip() * 2)).await;
+        let rest = rest.saturating_sub(open.session.round_trip() * 2);
+        if !rest.is_zero() && others.are_active(cx.nodes.last_committed(cx.nodes.writer).await.ok(), Instant::now()) {
+            sleep(rest).await;
+        }
         if let Some(limit) = most_threads {
             wait_for_threads(&mut cx.nodes, looked, limit).await;
         }

@@ -20,6 +20,28 @@ const LONGEST_WAIT: Duration = Duration::from_secs(5);
 /// A table copy waits while a node has more running threads than this, and than twice the number at the start.
 const THREADS: u64 = 25;
 
+/// How long a backfill goes on pausing after somebody else's write. The run's own lease and track write about once a second.
+const PAUSES_FOR: Duration = Duration::from_millis(100);
+
+/// Finds out whether anybody but the backfill writes to the cluster. The pause after a chunk is only for those others.
+#[derive(Default)]
+pub(super) struct OtherWriters {
+    /// `wsrep_last_committed` after the previous chunk.
+    committed: Option<u64>,
+    last_seen: Option<Instant>,
+}
+
+impl OtherWriters {
+    /// Whether others have written lately. `committed` is `wsrep_last_committed` after a chunk, which is one write set.
+    pub(super) fn are_active(&mut self, committed: Option<u64>, now: Instant) -> bool {
+        if self.committed.zip(committed).is_none_or(|(before, after)| after != before + 1) {
+            self.last_seen = Some(now);
+        }
+        self.committed = committed;
+        self.last_seen.is_some_and(|seen| now - seen < PAUSES_FOR)
+    }
+}
+
 /// The number of running threads above which a table copy waits, from the load that the nodes have now.
 pub(super) async fn thread_limit(nodes: &mut Nodes) -> Result<u64, ClusterError> {
     let mut limit = THREADS;
@@ -75,5 +97,18 @@ async fn wait_while(observer: &mut Session, counters: &str, is_so: impl Fn(&[u64
             return;
         }
         sleep(Duration::from_millis(10)).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_backfill_pauses_unless_it_is_known_to_be_the_only_writer() {
+        let (mut others, start) = (OtherWriters::default(), Instant::now());
+        let chunks = [(0, Some(7)), (50, Some(8)), (150, Some(9)), (160, Some(11)), (300, Some(12)), (310, None)];
+        let pauses = chunks.map(|(at, committed)| others.are_active(committed, start + Duration::from_millis(at)));
+        assert_eq!(pauses, [true, true, false, true, false, true]);
     }
 }

@@ -31,7 +31,7 @@ pub(super) async fn run(
     }
     let Some(last) = last_key(&mut open.session, parts).await? else { return Ok(()) };
     let (mut upto, mut pace, row_count) =
-        (None::<Vec<String>>, ChunkSize::at_distance(open.session.round_trip()), open.row_count);
+        (None::<Vec<String>>, ChunkSize::for_trial(open.session.round_trip()), open.row_count);
     while upto.as_ref() != Some(&last) {
         cx.run
             .reporter
