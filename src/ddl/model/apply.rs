@@ -273,7 +273,7 @@ impl Catalog {
             altered.problems.clear();
         }
         // CONVERT TO gives each text column a definition of its own, in a few bytes.
-        self.copied += altered.table.columns.own();
+        self.copied += altered.table.columns.made_since(&before.columns);
         let mut applied = Applied { before: Some(before), after: None, problems: altered.problems };
         if self.copied > MOST_COPIED {
             self.forget(name, database);

@@ -75,10 +75,11 @@ impl Table {
     pub(super) fn settle_keys(&mut self) {
         let primary: Vec<ColumnId> =
             self.primary_key().map(|key| key.parts.iter().map(|part| part.column).collect()).unwrap_or_default();
-        // A column that stays as it is stays shared with the table before.
-        let changes =
-            |column: &super::Column| primary.contains(&column.id) && (column.nullable || column.maybe_nullable);
-        for column in self.columns.all_mut(changes) {
+        for id in primary {
+            // A column that stays as it is stays shared with the table before.
+            let changes = |place: &usize| self.columns[*place].nullable || self.columns[*place].maybe_nullable;
+            let Some(place) = self.columns.place_of(id).filter(changes) else { continue };
+            let column = &mut self.columns[place];
             column.maybe_nullable = false;
             if column.nullable {
                 column.nullable = false;

@@ -202,7 +202,7 @@ pub struct Table {
 impl Table {
     /// A column by name; names of columns are compared without case.
     pub fn column(&self, name: &str) -> Option<&Column> {
-        self.columns.iter().find(|column| same_name(&column.name, name))
+        self.columns.named(name).next()
     }
 
     pub fn column_by_id(&self, id: ColumnId) -> Option<&Column> {
@@ -331,13 +331,5 @@ impl Table {
 /// Whether two names of columns, keys or constraints are the same to the server: it compares them without case.
 #[inline]
 pub(crate) fn same_name(a: &str, b: &str) -> bool {
-    // Tables may have thousands of columns, and most of their names differ at the end.
-    if let (Some(a), Some(b)) = (a.as_bytes().last(), b.as_bytes().last())
-        && a.is_ascii()
-        && b.is_ascii()
-        && !a.eq_ignore_ascii_case(b)
-    {
-        return false;
-    }
     a.eq_ignore_ascii_case(b) || (!a.is_ascii() && a.to_lowercase() == b.to_lowercase())
 }

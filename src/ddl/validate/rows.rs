@@ -18,9 +18,18 @@ pub(super) fn sizes(table: &Table, profile: &ServerProfile, flaws: &mut Vec<Stri
         // They become TEXT.
         return;
     }
-    let kept = || table.columns.iter().filter(|column| !column.is_virtual());
-    let nulls = kept().filter(|column| column.nullable).count().div_ceil(8) as u64;
-    let row: u64 = nulls + kept().map(|column| in_row(table, column)).sum::<u64>();
+    // A table in an old format takes more columns than its own format allows: they are added instantly, or with a rebuild (measured).
+    let format = table.options.row_format.as_deref().unwrap_or(&profile.settings.row_format);
+    // A long value is stored as a pointer; the old formats keep a prefix before it.
+    let pointer = if matches!(format, "REDUNDANT" | "COMPACT") { 788 } else { 20 };
+    let (mut nullable, mut row_bytes, mut page_bytes) = (0_u64, 0, 0);
+    for column in table.columns.iter().filter(|column| !column.is_virtual()) {
+        nullable += u64::from(column.nullable);
+        row_bytes += in_row(table, column);
+        page_bytes += in_page(table, column, pointer);
+    }
+    let nulls = nullable.div_ceil(8);
+    let row = nulls + row_bytes;
     if row > ROW {
         flaws.push(format!(
             "The longest row would have {row} bytes; {ROW} are allowed. Make long columns TEXT or BLOB."
@@ -30,12 +39,8 @@ pub(super) fn sizes(table: &Table, profile: &ServerProfile, flaws: &mut Vec<Stri
     if !table.is_innodb() || !profile.innodb_strict_mode || profile.page_size != 16_384 {
         return;
     }
-    // A table in an old format takes more columns than its own format allows: they are added instantly, or with a rebuild (measured).
-    let format = table.options.row_format.as_deref().unwrap_or(&profile.settings.row_format);
-    // A long value is stored as a pointer; the old formats keep a prefix before it.
-    let pointer = if matches!(format, "REDUNDANT" | "COMPACT") { 788 } else { 20 };
     let header = 5 + 13 + if table.primary_key().is_some() { 0 } else { 6 };
-    let row: u64 = header + nulls + kept().map(|column| in_page(table, column, pointer)).sum::<u64>();
+    let row = header + nulls + page_bytes;
     if row > PAGE_ROW {
         flaws.push(format!(
             "InnoDB would keep {row} bytes of a row in its page; {PAGE_ROW} fit. Make columns of up to 255 bytes fewer, or TEXT."

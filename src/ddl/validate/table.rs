@@ -34,7 +34,7 @@ fn of(scene: &Scene<'_>, before: Option<&Table>, table: &Table) -> Vec<String> {
 
 fn columns(before: Option<&Table>, table: &Table, flaws: &mut Vec<String>) {
     // As a rule one column is new, and it is quicker to look for its name than to collect all.
-    let is_alone = |new: &Column| table.columns.iter().filter(|column| same_name(&column.name, &new.name)).count() == 1;
+    let is_alone = |new: &Column| table.columns.named(&new.name).count() == 1;
     let changed = before.map(|before| table.columns.apart_from(&before.columns));
     let are_distinct = changed.is_some_and(|mut changed| changed.len() <= 4 && changed.all(is_alone));
     let mut names = HashSet::new();

@@ -468,6 +468,7 @@ impl<'a> ParsedFile<'a> {
     /// are the bytes that a character may take.
     pub(crate) fn column_by_charset<'u>(&self, unit: &'u Unit<'_>, widths: &[u64]) -> Option<&'u Column> {
         let (before, after) = (unit.before.as_ref()?, unit.after.as_ref()?);
+        unit.operations().find_map(Operation::redefined)?;
         let gets_another = |old: &Column| {
             let mut redefined = unit.operations().filter_map(Operation::redefined);
             redefined.any(|(name, column)| same_name(&name.value, &old.name) && names_charset(column))
