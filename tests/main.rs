@@ -19,6 +19,7 @@ mod deadline;
 mod files;
 mod frameworks;
 mod grammar;
+mod host_script;
 mod hostile;
 mod lint;
 mod messages;

@@ -141,6 +141,11 @@ pub(super) fn hazards(
             }
         }));
     }
+    // The manual's page on this step points to the report without saying more, so no release is known to be free of it.
+    if (v(10, 6, 0)..v(10, 7, 0)).contains(&from) && to >= v(10, 11, 0) {
+        let text = "MariaDB's manual warns of it for a rolling upgrade from 10.6; read jira.mariadb.org/browse/MDEV-33263 first";
+        found.push(Hazard { id: "MDEV-33263".to_owned(), refuse: false, text: text.to_owned() });
+    }
     found
 }
 
@@ -171,6 +176,8 @@ mod tests {
         assert!(!ids("10.11.9", "10.11.10", "rsync").contains(&"MDEV-35526".to_owned()));
         assert!(!ids("10.11.9", "10.11.11", "mariabackup").contains(&"MDEV-35526".to_owned()));
         assert!(ids("10.5.8", "10.5.9", "rsync").contains(&"MDEV-24956".to_owned()));
+        assert!(ids("10.6.20", "10.11.19", "rsync").contains(&"MDEV-33263".to_owned()));
+        assert!(!ids("10.6.20", "10.6.21", "rsync").contains(&"MDEV-33263".to_owned()));
         assert_eq!(ids("10.11.18", "10.11.19", "rsync"), ["MDEV-38843"]);
         assert_eq!(ids("10.11.19", "10.11.20", "rsync"), [""; 0]);
     }
