@@ -6,7 +6,7 @@ use libtest_mimic::Trial;
 use crate::folders::{Folder, assert_says, in_shop, value};
 use crate::referee::snapshot::Snapshot;
 use crate::sites::backup::run;
-use crate::support::{Ran, database, program, schema, shared, trial};
+use crate::support::{BINARY, Ran, database, program, schema, shared, trial};
 
 pub fn tests() -> Vec<Trial> {
     vec![
@@ -18,6 +18,7 @@ pub fn tests() -> Vec<Trial> {
         trial("wanted::what_is_ignored_stays", what_is_ignored_stays),
         trial("wanted::each_tenant_gets_its_own_migration", each_tenant_gets_its_own_migration),
         trial("wanted::without_a_cluster_or_the_right_to_write", without_a_cluster_or_the_right_to_write),
+        trial("wanted::the_recipe_for_pull_requests_runs", the_recipe_for_pull_requests_runs),
     ]
 }
 
@@ -239,5 +240,28 @@ async fn without_a_cluster_or_the_right_to_write() -> Result<(), Error> {
         (expected, expected),
         "{offline:?}"
     );
+    Ok(())
+}
+
+/// Runs the steps of docs/ci.md between the checkout and the comment.
+async fn the_recipe_for_pull_requests_runs() -> Result<(), Error> {
+    let sandbox = shared().await;
+    shop(&sandbox, SHOP).await?;
+    let work = tempfile::tempdir().unwrap();
+    for checkout in ["base/schema", "head/schema"] {
+        in_shop(&sandbox, &["pull", work.path().join(checkout).to_str().unwrap()]).expect_code(0);
+    }
+    let recipe = include_str!("../../docs/ci.md").lines().skip_while(|line| !line.contains("git worktree add")).skip(1);
+    let steps = Vec::from_iter(recipe.map_while(|line| line.trim().strip_prefix("- run: "))).join("\n");
+    let review = || {
+        let script = format!("schema() {{ '{BINARY}' \"$@\"; }}\n{steps}\ncat review.md");
+        let ran = crate::deadline::command("sh").args(["-ec", &script]).current_dir(work.path().join("head")).output();
+        Ran::from(ran.unwrap()).expect_code(0)
+    };
+    assert!(!review().stdout.contains("TOI"));
+    let table = work.path().join("head/schema/customer.sql");
+    let without_seen = "CREATE TABLE customer (id INT AUTO_INCREMENT PRIMARY KEY, prefs JSON, vip BOOL DEFAULT FALSE);";
+    std::fs::write(table, without_seen).unwrap();
+    assert_says(&review(), &["drop-column", "TOI"]);
     Ok(())
 }

@@ -130,5 +130,6 @@ async fn upgrades(application: Application) -> Result<(), Trouble> {
         let differences = Snapshot::take(node, DATABASE, application.exempt).await?.unlike(&ended);
         assert!(differences.is_empty(), "{} differs from the first node: {differences:#?}", node.name());
     }
+    super::assert_pull_has_no_diff(cluster);
     Ok(())
 }

@@ -258,10 +258,14 @@ async fn ends_as_on_a_plain_server(application: Application) -> Result<(), Troub
         let differences = Snapshot::take(node, DATABASE, exempt).await?.unlike(&first);
         assert!(differences.is_empty(), "{} differs from the first node: {differences:#?}\n{said}", node.name());
     }
-    let folder = tempfile::tempdir()?;
+    assert_pull_has_no_diff(cluster);
+    eprintln!("    {rolled} statements rolled");
+    Ok(())
+}
+
+fn assert_pull_has_no_diff(cluster: &Sandbox) {
+    let folder = tempfile::tempdir().unwrap();
     for command in ["pull", "diff"] {
         schema(cluster, &[command, "--database", DATABASE, folder.path().to_str().unwrap()]).expect_code(0);
     }
-    eprintln!("    {rolled} statements rolled");
-    Ok(())
 }
