@@ -320,7 +320,7 @@ fn kept_swap(swap: &KeptSwap, obstacle: Option<&str>, style: Style) -> String {
     let purge = swap.tables.first().map(|kept| shell_word(&kept.back.table.to_string())).unwrap_or_default();
     let text = match obstacle {
         _ if swap.has_expired => format!(
-            "The old table of {names} has expired, and is still kept current. `schema purge` or the next run drops it."
+            "The old table of {names} has expired, and is still there. `schema purge` or the next run drops it."
         ),
         Some(why) => {
             format!("The old table of {names} can no longer be swapped back. {why} `schema purge {purge}` drops it.")

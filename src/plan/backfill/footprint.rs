@@ -26,10 +26,8 @@ impl StoredPrograms {
         };
         let names: Vec<TableName> = tree.touched().iter().filter_map(qualified).collect();
         match tree.kind {
-            Kind::DropTrigger => self.0.retain(|one| one.on.is_none() || !names.contains(&name_of(one))),
-            Kind::DropView => {
-                self.0.retain(|one| one.object.kind != ObjectKind::View || !names.contains(&name_of(one)))
-            }
+            Kind::DropTrigger => self.0.retain(|one| one.on.is_none() || !names.contains(&one.name())),
+            Kind::DropView => self.0.retain(|one| one.object.kind != ObjectKind::View || !names.contains(&one.name())),
             Kind::DropTable => self.0.retain(|one| one.on.as_ref().is_none_or(|(on, _)| !names.contains(&lower(on)))),
             _ => {}
         }
@@ -42,10 +40,6 @@ impl StoredPrograms {
             self.0.push(made);
         }
     }
-}
-
-fn name_of(program: &Program) -> TableName {
-    lower(&TableName::new(&program.object.database, &program.object.name))
 }
 
 /// What a row change can reach. All names are in lower case.
@@ -70,7 +64,7 @@ impl Footprint {
             if let Some(at) = waiting.iter().position(|program| footprint.runs(program)) {
                 let program = waiting.swap_remove(at);
                 footprint.add_program(program, known);
-                followed.insert(name_of(program));
+                followed.insert(program.name());
             } else if !footprint.add_cascades(catalog) {
                 break;
             }
@@ -102,18 +96,18 @@ impl Footprint {
         match (&program.on, program.object.kind) {
             (Some((table, verb)), _) => self.uses.written.contains(&(lower(table), *verb)),
             (None, ObjectKind::View) => {
-                let view = name_of(program);
+                let view = program.name();
                 self.written_tables().contains(&view) || self.uses.of(&Thing::Table(view)).is_some()
             }
             (None, ObjectKind::Event) => false,
-            (None, _) => self.uses.of(&Thing::Routine(name_of(program))).is_some(),
+            (None, _) => self.uses.of(&Thing::Routine(program.name())).is_some(),
         }
     }
 
     fn add_program(&mut self, program: &Program, known: &Known) {
         let mut more = program.uses(known);
         if program.object.kind == ObjectKind::View {
-            let verbs = self.uses.written.iter().filter(|(table, _)| *table == name_of(program));
+            let verbs = self.uses.written.iter().filter(|(table, _)| *table == program.name());
             more.written.extend(verbs.flat_map(|(_, verb)| more.tables.iter().map(|table| (table.clone(), *verb))));
         }
         self.runs_trigger |= program.on.is_some();

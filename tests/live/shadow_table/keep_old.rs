@@ -26,6 +26,7 @@ pub fn tests() -> Vec<Trial> {
         trial(&named("what_has_expired_is_dropped"), what_has_expired_is_dropped),
         trial(&named("a_later_change_asks_first"), a_later_change_asks_first),
         trial(&named("a_replica_follows"), a_replica_follows),
+        trial(&named("a_large_replaced_table_is_left_to_purge"), a_large_replaced_table_is_left_to_purge),
         trial(&named("benchmark"), benchmark),
     ]
 }
@@ -237,6 +238,32 @@ async fn a_replica_follows() -> Result<(), Error> {
             replica.assert_equal(source, command[0]).await;
         }
     }
+    Ok(())
+}
+
+/// The table that waits for its drop must not hold on to parents, nor to the names of triggers.
+async fn a_large_replaced_table_is_left_to_purge() -> Result<(), Error> {
+    let sandbox = shared().await;
+    database(&sandbox, "st_purge").await;
+    let (wire, node) = (Tripwire::before(&sandbox).await, &sandbox.nodes()[0]);
+    let tables = "CREATE TABLE p (id INT PRIMARY KEY); INSERT INTO p VALUES (1), (2);
+        CREATE TABLE t (id INT PRIMARY KEY, p INT, n INT, pad BLOB, FOREIGN KEY (p) REFERENCES p (id));
+        INSERT INTO t VALUES (0, 2, 0, ''); CREATE TRIGGER counts BEFORE UPDATE ON t FOR EACH ROW SET NEW.n = NEW.n + 1";
+    node.execute_in("st_purge", tables).await?;
+    let before = assert_equal(&sandbox, "st_purge.t").await;
+    wire.finish(&keeping("1h", "st_purge", "ALTER TABLE t MODIFY n BIGINT")).await;
+    // Each of these values takes a page of 16 KB.
+    node.execute_in("st_purge", "INSERT INTO t SELECT seq, 1, 0, REPEAT('x', 8200) FROM seq_1_to_2200").await?;
+    let sets_aside = |step: &Step| step.sql.starts_with("RENAME TABLE IF EXISTS `st_purge`.`galera_schema_old_");
+    let end = wire.run(&["revert"], sets_aside).await;
+    assert!(matches!(end, End::Killed(_)), "{end:?}");
+    wire.finish(&["resume"]).await;
+    assert_eq!(assert_equal(&sandbox, "st_purge.t").await, before);
+    node.execute_in("st_purge", "UPDATE t SET p = 1 WHERE id = 0; DELETE FROM p WHERE id = 2").await?;
+    assert_eq!(old_tables(&sandbox)[0]["expired"], true);
+    schema(&sandbox, &["purge", "--yes"]).expect_code(0);
+    assert_eq!((old_tables(&sandbox).len(), own_objects(&sandbox, "st_purge").await?.as_str()), (0, "0"));
+    assert_eq!(value(&sandbox, "SELECT CONCAT(COUNT(*), ' ', SUM(n)) FROM st_purge.t").await?, "2201 1");
     Ok(())
 }
 

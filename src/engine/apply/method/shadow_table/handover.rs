@@ -23,6 +23,9 @@ pub(super) struct Handover {
     /// The old tables that are kept after the swap.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) kept: Vec<KeptTable>,
+    /// A swap back leaves the tables that it replaces to `schema purge`.
+    #[serde(default)]
+    pub(super) postpones_drop: bool,
 }
 
 impl ShadowTableDriver<'_> {

@@ -7,15 +7,18 @@ use std::collections::BTreeMap;
 
 use super::{Halt, ShadowTableDriver, on_nodes, triggers};
 use crate::cluster::ClusterError;
-use crate::cluster::facts::table_ids;
+use crate::cluster::facts::{Tables, table_ids, tables};
 use crate::engine::apply::context::{Context, failed};
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::runtime::shadow_table::kept;
 use crate::engine::runtime::shadow_table::surroundings::definition;
+use crate::plan::facts::TableFacts;
 use crate::plan::{KeptSwap, KeptTable, KeyStage, Link, ShadowTable, SwapId};
 use crate::sql::hex_text;
 
 const COUNTED_ROWS: &str = "(id BIGINT UNSIGNED NOT NULL AUTO_INCREMENT PRIMARY KEY) ENGINE=InnoDB";
+/// The most bytes that a swap back drops itself. All writes wait while the nodes delete a table's file, on some disks for 3 s a GB.
+const QUICK_TO_DROP: u64 = 32 << 20;
 
 impl ShadowTableDriver<'_> {
     pub(super) fn is_swap_back(&self) -> bool {
@@ -76,8 +79,30 @@ impl ShadowTableDriver<'_> {
         Ok(execute(&cx.nodes, &sql).await?)
     }
 
+    /// Whether this is a swap back that replaces large tables. It is often an emergency, and must not wait for their drop.
+    pub(super) async fn should_postpone_drop(&self, cx: &mut Context<'_>) -> Result<bool, ClusterError> {
+        if !self.is_swap_back() {
+            return Ok(false);
+        }
+        let in_use = Vec::from_iter(self.tables.iter().map(|table| table.table.clone()));
+        let seen = tables(cx.nodes.writer_observer().await?, Tables::Named(&in_use)).await?;
+        Ok(seen.tables.values().filter_map(TableFacts::bytes).sum::<u64>() > QUICK_TO_DROP)
+    }
+
+    /// Gives a replaced table the draft's name. The swap's record has expired with its kept table, so [`drop_kept`] drops that draft.
+    pub(super) async fn leave_for_purge(&self, cx: &mut Context<'_>, table: &ShadowTable) -> Result<(), Halt> {
+        if on_nodes(&mut cx.nodes, &table.old()).await? > 0 {
+            self.unlink(cx, &table.old()).await?;
+            self.drop_tables(cx, [table.draft()].into_iter()).await?;
+            let rename = self.rename(cx, &[(table.old(), table.draft())]).await?;
+            self.send(cx, rename, "").await?;
+        }
+        cx.hint(format!("The replaced table of {} is large. `schema purge` or the next run drops it.", table.table));
+        Ok(())
+    }
+
     /// The record of the tables that this pass swaps back.
-    async fn kept_swap(&self, cx: &mut Context<'_>) -> Result<Option<KeptSwap>, ClusterError> {
+    pub(super) async fn kept_swap(&self, cx: &mut Context<'_>) -> Result<Option<KeptSwap>, ClusterError> {
         if !self.is_swap_back() {
             return Ok(None);
         }

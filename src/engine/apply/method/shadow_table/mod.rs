@@ -11,8 +11,10 @@ mod rename;
 mod swap;
 mod triggers;
 
+use tokio::sync::OnceCell;
+
 use super::toi;
-use crate::cluster::ClusterError;
+use crate::cluster::{ClusterError, Programs};
 use crate::engine::apply::context::{Context, answer};
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::runtime::shadow_table::kept::exists;
@@ -52,6 +54,8 @@ pub(crate) struct ShadowTableDriver<'a> {
     tables: &'a [ShadowTable],
     /// The session setup (`USE`, `SET`) of the migration.
     before: String,
+    /// The triggers, routines and views of the server, read once for each step.
+    programs: OnceCell<Programs>,
 }
 
 impl<'a> ShadowTableDriver<'a> {
@@ -59,7 +63,7 @@ impl<'a> ShadowTableDriver<'a> {
     pub(super) fn of(cx: &Context<'a>) -> Option<Self> {
         let statement = cx.statement(0).filter(|statement| !statement.shadow_tables().is_empty())?;
         let before = cx.text(0, Direction::Forward).map(|(_, _, before)| before).unwrap_or_default();
-        Some(Self { statement, tables: statement.shadow_tables(), before })
+        Some(Self { statement, tables: statement.shadow_tables(), before, programs: OnceCell::new() })
     }
 
     /// Makes the shadow tables, starts their mirrors, backfills them, and proves that they hold the rows of their tables.
@@ -90,11 +94,13 @@ impl<'a> ShadowTableDriver<'a> {
 
     /// Names something of the change that is still there; `None` if nothing is.
     pub(super) async fn left(&self, cx: &mut Context<'_>) -> Result<Option<String>, ClusterError> {
+        // A draft that a kept swap's record covers is dropped with that record.
+        let is_recorded = self.kept_swap(cx).await?.is_some();
         for table in self.tables {
             for node in 0..cx.nodes.len() {
                 let observer = cx.observer(node).await?;
                 let mut is_left = triggers::temporary(observer, table).await? > 0;
-                for name in [table.draft(), table.shadow(), table.old()] {
+                for name in [table.shadow(), table.old()].into_iter().chain((!is_recorded).then(|| table.draft())) {
                     is_left |= exists(observer, &name).await?;
                 }
                 if is_left {

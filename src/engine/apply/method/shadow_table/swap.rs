@@ -42,7 +42,8 @@ impl ShadowTableDriver<'_> {
             self.send(cx, format!("ANALYZE TABLE {}", table.shadow().quoted()), "").await?;
         }
         let surroundings = Surroundings::read(cx.nodes.writer_observer().await?, self.tables).await?.map_err(failed)?;
-        let handover = Handover { surroundings, swapped: false, kept: self.prepare_to_keep(cx).await? };
+        let (kept, postpones_drop) = (self.prepare_to_keep(cx).await?, self.should_postpone_drop(cx).await?);
+        let handover = Handover { surroundings, swapped: false, kept, postpones_drop };
         self.save_handover(cx, Some(&handover)).await?;
         for (table, own) in self.tables.iter().zip(&handover.surroundings.triggers) {
             triggers::make_stand_ins(&mut cx.nodes, table, own).await?;
@@ -114,7 +115,11 @@ impl ShadowTableDriver<'_> {
                 triggers::move_names(cx, table, own).await?;
             }
             self.set_kept_table_aside(cx, table).await?;
-            self.drop_tables(cx, [table.old(), table.draft()].into_iter()).await?;
+            if handover.postpones_drop {
+                self.leave_for_purge(cx, table).await?;
+            } else {
+                self.drop_tables(cx, [table.old(), table.draft()].into_iter()).await?;
+            }
             triggers::rewrite(cx, table, own, Text::Final).await?;
             triggers::drop_temporary(&mut cx.nodes, table, &table.table).await?;
         }
@@ -126,7 +131,9 @@ impl ShadowTableDriver<'_> {
         });
         self.relink_all(cx, of_children.chain(own).collect()).await?;
         self.forget_marks(cx).await?;
-        self.record_kept_tables(cx, handover.kept).await?;
+        if !handover.postpones_drop {
+            self.record_kept_tables(cx, handover.kept).await?;
+        }
         Ok(self.save_handover(cx, None).await?)
     }
 

@@ -97,8 +97,8 @@ pub(super) async fn move_names(
 ) -> Result<(), ClusterError> {
     let database = &table.table.database;
     for (at, trigger) in own.iter().enumerate() {
-        // Replicas lose the trigger with the old table, unless that is kept.
-        let gtid = if table.back.is_some() { binlog::next_free(cx).await? } else { None };
+        // Replicas lose the trigger with the old table, unless that outlives the run.
+        let gtid = if table.back.is_some() || table.is_kept() { binlog::next_free(cx).await? } else { None };
         let nodes = &mut cx.nodes;
         for node in 0..nodes.len() {
             let source = of_stand_in(nodes, node, table, at).await?;
