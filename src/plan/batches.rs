@@ -1,18 +1,48 @@
 //! Which TOI statements are sent as a batch: one after the other, with one journal entry and one comparison of the nodes for all.
 //!
-//! They create tables, or add to tables that the same plan has created. Each leaves a definition that its table has not had before, so
+//! They create tables, or add to tables that are new or tiny. Each leaves a definition that its table has not had before, so
 //! after a kill the definitions show how many have run.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::facts::TableName;
-use super::new_tables::only_creates_or_adds;
+use super::facts::{TableFacts, TableName};
+use super::new_tables::{TINY_ROWS, only_creates_or_adds};
 use super::{Method, Plan, PlannedStatement};
 use crate::ddl::ast::Kind;
 use crate::ddl::parse;
+use crate::verify::Definition;
 
 /// The most statements in a batch. A pause takes effect only between batches.
 const MAX_STATEMENTS: usize = 100;
+/// The fewest passes of a plan whose batches take in tables that exist already. A shorter plan would save little. It keeps a journal
+/// entry for each statement, with which a killed run can resume even after somebody else has changed such a table.
+const LONG_PLAN: usize = 25;
+
+/// Notes the definition of each tiny table at the first schema change that names it, so that a batch can begin there.
+pub(crate) fn note_tiny_tables(
+    plan: &mut Plan,
+    sizes: &BTreeMap<TableName, TableFacts>,
+    definitions: &BTreeMap<TableName, String>,
+) {
+    if plan.passes.len() < LONG_PLAN {
+        return;
+    }
+    // DDL on a parent also locks its children, which may be large and busy.
+    let is_tiny = |facts: &TableFacts| facts.rows.is_some_and(|rows| rows <= TINY_ROWS) && facts.referred_by.is_empty();
+    let mut unchanged =
+        BTreeMap::from_iter(definitions.iter().filter(|(table, _)| sizes.get(table).is_some_and(is_tiny)));
+    for statement in plan.statements.iter_mut().filter(|statement| statement.rows().is_none()) {
+        let effect = &statement.effect;
+        if let ([table], Kind::AlterTable | Kind::CreateIndex) = (&effect.tables[..], effect.kind)
+            && let Some(&sql) = unchanged.get(table)
+        {
+            statement.rehearsal.finds_tiny = Definition::Known { context: Vec::new(), sql: sql.clone() }.fingerprint();
+        }
+        for table in effect.tables.iter().chain(&effect.names) {
+            unchanged.remove(table);
+        }
+    }
+}
 
 /// For each pass, the number of passes in the batch that begins there, or 0.
 pub(crate) fn batch_lengths(plan: &Plan) -> Vec<usize> {
@@ -24,14 +54,16 @@ pub(crate) fn batch_lengths(plan: &Plan) -> Vec<usize> {
     let toi_passes = plan.passes.iter().enumerate().filter(|(_, pass)| pass.method == Method::Toi);
     let pass_of: BTreeMap<usize, usize> =
         toi_passes.filter_map(|(number, pass)| Some((*pass.statements.first()?, number))).collect();
-    let (mut new_tables, mut definitions, mut first) = (BTreeSet::new(), BTreeSet::new(), None);
+    let (mut tiny_tables, mut definitions, mut first) = (BTreeSet::new(), BTreeSet::new(), None);
     for statement in &plan.statements {
         if statement.source.steps.iter().any(|step| !step.constant) {
             first = None;
         }
-        match (pass_of.get(&statement.index), harmless_change(statement, plan, &new_tables)) {
+        tiny_tables.extend(found(statement).map(|(table, _)| table));
+        definitions.extend(found(statement));
+        match (pass_of.get(&statement.index), harmless_change(statement, plan, &tiny_tables)) {
             (Some(&pass), Some((table, definition))) => {
-                new_tables.insert(table);
+                tiny_tables.insert(table);
                 if definitions.insert((table, definition)) {
                     let begun = first.filter(|first| lengths[*first] < MAX_STATEMENTS).unwrap_or(pass);
                     (lengths[begun], first) = (lengths[begun] + 1, Some(begun));
@@ -42,7 +74,7 @@ pub(crate) fn batch_lengths(plan: &Plan) -> Vec<usize> {
             _ if statement.method() == Method::Rows => first = None,
             _ if statement.touches_cluster() => {
                 first = None;
-                new_tables.retain(|table| !statement.effect.tables.contains(table));
+                tiny_tables.retain(|table| !statement.effect.tables.contains(table));
             }
             _ => {}
         }
@@ -50,25 +82,26 @@ pub(crate) fn batch_lengths(plan: &Plan) -> Vec<usize> {
     lengths.into_iter().map(|length| if length > 1 { length } else { 0 }).collect()
 }
 
-/// The table and the rehearsed definition of a statement that touches only `new_tables`, or creates one, and needs no other step.
+/// The table and the rehearsed definition of a statement that touches only `tiny_tables`, or creates one, and needs no other step.
 fn harmless_change<'p>(
     statement: &'p PlannedStatement,
     plan: &Plan,
-    new_tables: &BTreeSet<&TableName>,
+    tiny_tables: &BTreeSet<&TableName>,
 ) -> Option<(&'p TableName, &'p str)> {
     let ([left], [table]) = (&statement.rehearsal.leaves[..], &statement.effect.tables[..]) else { return None };
-    let is_new = statement.effect.kind == Kind::CreateTable || new_tables.contains(table);
-    let has_new_parents = statement.effect.parents.iter().all(|parent| parent == table || new_tables.contains(parent));
+    let is_tiny = statement.effect.kind == Kind::CreateTable || tiny_tables.contains(table);
+    let has_tiny_parents =
+        statement.effect.parents.iter().all(|parent| parent == table || tiny_tables.contains(parent));
     let is_one_step =
         statement.late_checks.is_empty() && statement.ends_kept.is_empty() && !statement.execute.is_empty();
-    (is_new && has_new_parents && is_one_step && only_creates_or_adds(&parse(&statement.source.sql, plan.dialect())))
+    (is_tiny && has_tiny_parents && is_one_step && only_creates_or_adds(&parse(&statement.source.sql, plan.dialect())))
         .then_some((table, &left.definition))
 }
 
 /// The statements of one batch.
 pub(crate) struct Batch<'p> {
     pub(crate) statements: Vec<&'p PlannedStatement>,
-    /// The fingerprints of those of its tables that earlier statements have created.
+    /// The fingerprints of those of its tables that exist before its first statement.
     pub(crate) before: BTreeMap<&'p TableName, &'p str>,
 }
 
@@ -82,6 +115,7 @@ impl<'p> Batch<'p> {
             let first_use = statements.iter().find(|statement| statement.effect.tables.contains(table));
             first_use.is_some_and(|statement| statement.effect.kind != Kind::CreateTable)
         });
+        before.extend(statements.iter().filter_map(|statement| found(statement)));
         Self { statements, before }
     }
 
@@ -95,6 +129,11 @@ impl<'p> Batch<'p> {
             expected.into_iter().eq(present.iter().map(|(table, fingerprint)| (*table, fingerprint.as_str())))
         })
     }
+}
+
+/// The tiny table that a statement is the first to change, with its fingerprint before the run.
+fn found(statement: &PlannedStatement) -> Option<(&TableName, &str)> {
+    statement.effect.tables.first().zip(statement.rehearsal.finds_tiny.as_deref())
 }
 
 fn left(statement: &PlannedStatement) -> impl Iterator<Item = (&TableName, &str)> {
@@ -148,6 +187,16 @@ mod tests {
         ] {
             assert_eq!(batch_lengths(&plan(&[CREATE, ADD, third, OTHER])), lengths, "{}", third.0);
         }
+    }
+
+    #[test]
+    fn a_tiny_table_joins_a_batch_unless_its_definition_stays() {
+        let mut plan = plan(&[OTHER, ADD]);
+        plan.statements[1].rehearsal.finds_tiny = Some("n1".to_owned());
+        assert_eq!(batch_lengths(&plan), [2, 0]);
+        assert_eq!(Batch::of(&plan, 0, 2).statements_run(|table| Some(format!("{}1", table.table))), Some(1));
+        plan.statements[1].rehearsal.finds_tiny = Some("n2".to_owned());
+        assert_eq!(batch_lengths(&plan), [0, 0]);
     }
 
     #[test]

@@ -159,6 +159,9 @@ pub struct ScratchResult {
     /// The definitions that the statement left in the rehearsal.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub leaves: Vec<LeftTable>,
+    /// The fingerprint of the table before the run, if the table is tiny and the statement may be sent in a batch.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub finds_tiny: Option<String>,
 }
 
 /// How a run finds out whether a statement took effect, and whether it may be sent again.

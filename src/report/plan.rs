@@ -13,7 +13,7 @@ use crate::migration::{Evidence, Framework};
 use crate::plan::check::{Finding, Verdict};
 use crate::plan::{
     Costs, DATA_LOSS, DELETES_ROWS, Destroyed, ID_STEPS, Method, NAME_MISSING, PARENT_HANG, Pass, Plan,
-    PlannedStatement, ROLL_GUARDED, Revert, WRITES_FENCED,
+    PlannedStatement, ROLL_GUARDED, Revert, TRIGGER_HANG, WRITES_FENCED,
 };
 use crate::reason_code::STALL_UNKNOWN;
 use crate::text::seconds;
@@ -286,7 +286,8 @@ fn to_decide<'p>(page: &mut String, statement: &'p PlannedStatement, said: &mut 
     let needless = statement.reasons.iter().find(|reason| reason.code == ddl::FORMAT_AS_BEFORE);
     // What clients can notice is shown without -v.
     let is_noticed = |reason: &&ddl::Reason| {
-        [WRITES_FENCED, ID_STEPS, NAME_MISSING, ROLL_GUARDED, DELETES_ROWS, PARENT_HANG].contains(&&*reason.code)
+        [WRITES_FENCED, ID_STEPS, NAME_MISSING, ROLL_GUARDED, DELETES_ROWS, PARENT_HANG, TRIGGER_HANG]
+            .contains(&&*reason.code)
     };
     let notes: Vec<&ddl::Reason> = statement.reasons.iter().filter(is_noticed).collect();
     let is_plain = statement.conditions.is_empty() && needless.is_none() && notes.is_empty();

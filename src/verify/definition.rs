@@ -8,7 +8,7 @@ use sha2::{Digest, Sha256};
 
 use super::table_options;
 use crate::failure::Unseen;
-use crate::sql::quote_name;
+use crate::sql::{TableName, quote_name};
 
 /// What an object is. The order is the one in which objects can be created.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -164,6 +164,10 @@ impl SchemaSnapshot {
     /// How the node defines a table; `None` when it has none of that name.
     pub fn table(&self, database: &str, name: &str) -> Option<&Definition> {
         self.objects.get(&Object::new(ObjectKind::Table, database, name))
+    }
+
+    pub(crate) fn fingerprint_of(&self, table: &TableName) -> Option<String> {
+        self.table(&table.database, &table.table)?.fingerprint()
     }
 
     /// One fingerprint over all objects: equal on two nodes exactly when each object is. `None` when any is unreadable.

@@ -1,4 +1,4 @@
-//! Statements on new tables, which `apply` sends in batches.
+//! Statements on new and tiny tables, which `apply` sends in batches.
 
 use galera_schema::sandbox::{Error, Sandbox};
 use libtest_mimic::Trial;
@@ -14,6 +14,7 @@ pub fn tests() -> Vec<Trial> {
         trial("batches::killed_and_resumed", killed_and_resumed),
         trial("batches::killed_and_aborted", killed_and_aborted),
         trial("batches::frozen_and_taken_over", frozen_and_taken_over),
+        trial("batches::tiny_tables_of_a_long_plan", tiny_tables_of_a_long_plan),
         trial("batches::a_failure_ends_one", a_failure_ends_one),
         trial("batches::a_filled_table_is_left_out", a_filled_table_is_left_out),
     ]
@@ -116,6 +117,27 @@ async fn a_filled_table_is_left_out() -> Result<(), Error> {
         let mut run = Running::start(config.path(), &["apply", "--yes", "--database", "batch", "-e", &sql]);
         assert!(run.until("run_finished", 1));
         assert_eq!((run.times_seen("verified"), run.end()), (comparisons, 0), "{rows} rows");
+    }
+    Ok(())
+}
+
+async fn tiny_tables_of_a_long_plan() -> Result<(), Error> {
+    let sandbox = shared().await;
+    let tables = "CREATE OR REPLACE TABLE a (id INT AUTO_INCREMENT PRIMARY KEY, n INT); CREATE OR REPLACE TABLE b LIKE a; \
+        INSERT INTO a (n) VALUES (1), (2)";
+    let changes = "ALTER TABLE a ADD KEY (n); ALTER TABLE b ADD KEY (n);".repeat(13);
+    database(&sandbox, "batch").await;
+    sandbox.nodes()[0].execute_in("batch", &format!("{tables}; {changes}")).await?;
+    let (expected, config) = (definitions(&sandbox).await, quick_config(&sandbox));
+    for statements in [1, 4] {
+        sandbox.nodes()[0].execute_in("batch", tables).await?;
+        let mut run = Running::in_step(config.path(), &["apply", "--yes", "--database", "batch", "-e", &changes]);
+        assert!(run.until("toi_sent", statements));
+        run.signal(Signal::SIGKILL);
+        run.end();
+        assert_eq!(states(&sandbox), ["partly_applied"; 26], "the statements are no batch");
+        schema(&sandbox, &["resume", "--yes"]).expect_code(0);
+        assert_eq!(definitions(&sandbox).await, expected, "killed at statement {statements}");
     }
     Ok(())
 }

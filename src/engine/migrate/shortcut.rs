@@ -14,7 +14,7 @@ use super::tool_session::{ToolSession, gone};
 use crate::cluster::{Connector, Node, Session, snapshot};
 use crate::ddl::ast::Kind;
 use crate::endpoint::{Change, Endpoint, Reply};
-use crate::engine::apply::step::blockers::is_clear_for_new;
+use crate::engine::apply::step::blockers::is_clear;
 use crate::engine::runtime::fingerprint::objects;
 use crate::engine::runtime::reporter::{Listener, report_without_run};
 use crate::event::Event;
@@ -67,7 +67,7 @@ impl Migration<'_> {
         let (is_recorded, is_tiny, are_clear, replicates) = tokio::join!(
             self.record(Entry { sends: Some(plan.kept()), ..Entry::default() }),
             is_tiny(connector, endpoint.node(), counted),
-            connector.observe_all(async |session| is_clear_for_new(session, &objects).await),
+            connector.observe_all(async |session| is_clear(session, &objects, true).await),
             async { change.backend.lock().await.values(REPLICATES).await },
         );
         let is_clear = are_clear.into_iter().all(|is_clear| is_clear.unwrap_or(false));

@@ -26,7 +26,8 @@ use crate::plan::files::planned::PlannedFiles;
 use crate::plan::setup_notes::NAME_ACCOUNT;
 use crate::plan::{
     Analysis, Analyzer, INSTALL_COPY_TOOL, Keeping, KeptSwap, Named, Plan, PlannedStatement, Situation, TableGuards,
-    UnqualifiedName, WantedWatch, accounts, add_round_trips, build, defer_row_checks, keep_what_runs, whole_up_to,
+    UnqualifiedName, WantedWatch, accounts, add_round_trips, build, defer_row_checks, keep_what_runs, note_tiny_tables,
+    whole_up_to,
 };
 
 /// How long planning for an immediate run waits for strained nodes to catch up.
@@ -233,7 +234,9 @@ impl<'a> Planning<'a> {
         obstacles: &Obstacles,
     ) -> Plan {
         let Obstacles { of_statements: obstacles, misfits, unguardable, no_triggers } = obstacles;
-        let mut situation = Situation { obstacles, misfits, unguardable, no_triggers, ..self.situation(&tables.sizes) };
+        let programs = tables.programs.as_ref().map_or(&[][..], |programs| &programs.all);
+        let mut situation =
+            Situation { obstacles, misfits, unguardable, no_triggers, programs, ..self.situation(&tables.sizes) };
         let mut plan = build(analyses.clone(), &situation);
         let (connector, nodes) = (self.connector, &self.cluster.nodes);
         // Each round rules out a method for some statements, and they fall to the next one.
@@ -255,6 +258,7 @@ impl<'a> Planning<'a> {
         keep_what_runs(&mut plan, |wanted, accepted| {
             build(analyses.clone(), &Situation { wanted, accepted, ..situation })
         });
+        note_tiny_tables(&mut plan, &tables.sizes, &tables.definitions);
         let farthest = seen_nodes(&self.cluster.nodes).map(|(_, facts)| facts.round_trip).max();
         add_round_trips(&mut plan, farthest.unwrap_or_default());
         Plan { check_timeout: Some(self.choices.check_timeout), ..plan }

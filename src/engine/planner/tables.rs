@@ -28,7 +28,7 @@ pub(super) struct KnownTables {
     pub(super) findings: Vec<Finding>,
     /// The schema model before the first statement.
     pub(super) before: Catalog,
-    /// The views, triggers, routines and events, where a statement changes rows, or takes something away that they may name.
+    /// The views, triggers, routines and events, unless the migration concerns none of them.
     pub(super) programs: Option<Programs>,
 }
 

@@ -8,6 +8,7 @@ use crate::ddl::ast::{Body, CreateSource, Ident, Kind, ObjectName, Operation, Pa
 use crate::dml::{Name, Routine, change};
 use crate::plan::backfill::tables;
 use crate::plan::facts::TableName;
+use crate::plan::method::parent_hang::locks_table;
 use crate::plan::{StatementRole, role};
 use crate::sql::Dialect;
 
@@ -23,6 +24,8 @@ pub struct Named {
     pub takes: bool,
     /// A statement changes rows, so it may run triggers, routines and views.
     pub changes_rows: bool,
+    /// A statement locks a table, to which the triggers of other tables may write.
+    pub locks_table: bool,
     /// The first columns of new keys, and renamed columns, in lower case. They may affect the implicit key of a foreign key.
     pub key_columns: BTreeSet<String>,
 }
@@ -56,6 +59,7 @@ impl Named {
         self.tables.extend(tables.into_iter().chain(mentions(&tree, text, database, dialect)));
         self.dropped.extend(databases_dropped(&tree));
         self.takes |= takes(&tree, text);
+        self.locks_table |= locks_table(tree.kind);
         self.changes_rows |= is_of_rows;
         self.key_columns.extend(key_columns(&tree));
     }

@@ -1,16 +1,19 @@
 //! A server bug by which DDL on the parent of a foreign key hangs the cluster (docs/reliability.md).
 //!
 //! InnoDB locks the children of a table that it alters or renames. Unless the statement's certification keys name them too, an
-//! applier thread may begin a later write set on a child meanwhile. Each then waits for the other, for ever.
+//! applier thread may begin a later write set on a child meanwhile. Each then waits for the other, for ever. The same happens
+//! with a write set whose trigger has locked the altered table, and has written no row there.
 
 use crate::ddl::Reason;
 use crate::ddl::ast::Kind;
 use crate::plan::facts::TableName;
 use crate::plan::{Analysis, Method, Situation};
 use crate::sql::ServerVersion;
+use crate::usage::{Program, triggers_reaching};
 
 /// The reason code of the warning.
 pub(crate) const PARENT_HANG: &str = "parent-hang";
+pub(crate) const TRIGGER_HANG: &str = "trigger-hang";
 
 /// The first releases in which ALTER TABLE is safe. RENAME TABLE is not safe in any.
 const ALTER_IS_FIXED: [ServerVersion; 4] = [
@@ -22,12 +25,35 @@ const ALTER_IS_FIXED: [ServerVersion; 4] = [
 
 /// Warns of a statement that meets the bug when it runs by `method`.
 pub(crate) fn warning(analysis: &Analysis, method: Method, situation: &Situation<'_>) -> Option<Reason> {
-    let hang = hang(analysis, situation).filter(|_| matches!(method, Method::Toi | Method::ShadowColumn))?;
+    if !matches!(method, Method::Toi | Method::ShadowColumn) {
+        return None;
+    }
+    let Some(hang) = hang(analysis, situation) else { return by_trigger(analysis, situation.programs) };
     let instead = match has_alter_fix(situation) {
         true => "write ALTER TABLE .. RENAME TO",
         false => "upgrade the servers first",
     };
     Some(Reason::new(PARENT_HANG, format!("{hang} Pause these writes, or {instead}.")))
+}
+
+/// Whether a statement of this kind takes an exclusive lock on a table that exists.
+pub(crate) fn locks_table(kind: Kind) -> bool {
+    matches!(kind, Kind::AlterTable | Kind::CreateIndex | Kind::DropIndex | Kind::RenameTable | Kind::TruncateTable)
+}
+
+/// Warns of another table's trigger that can hang the cluster during the statement.
+fn by_trigger(analysis: &Analysis, programs: &[Program]) -> Option<Reason> {
+    let tables = &analysis.effect.tables;
+    let table = tables.first().filter(|_| locks_table(analysis.effect.kind))?;
+    triggers_reaching(programs, std::slice::from_ref(table)).into_iter().find_map(|trigger| {
+        let (other, _) = trigger.on.as_ref().filter(|(on, _)| !tables.contains(on) && trigger.may_skip_write_to(table))?;
+        let text = format!(
+            "By a server bug, DDL on {table} can hang the cluster while clients write to {other}, whose trigger `{}` may write \
+             to {table}. Pause these writes.",
+            trigger.object.name
+        );
+        Some(Reason::new(TRIGGER_HANG, text))
+    })
 }
 
 /// A sentence on how the statement can hang the cluster in TOI; `None` if it cannot.

@@ -123,9 +123,16 @@ async fn updates_of_connected_tables_do_not_hang_the_cluster() -> Result<(), Str
     }
     tables += "CREATE TRIGGER never AFTER UPDATE ON other FOR EACH ROW DELETE FROM t WHERE NEW.n < 0";
     sandbox.nodes()[0].execute_in("st_hang", &tables).await.unwrap();
+    for node in sandbox.nodes() {
+        caught_up(node).await;
+    }
+    for (table, warns) in [("t", true), ("sibling", false)] {
+        let plan =
+            schema(&sandbox, &["plan", "--database", "st_hang", "-e", &format!("ALTER TABLE {table} ADD a INT")]);
+        assert_eq!(plan.stdout.contains("`never`"), warns, "{}{}", plan.stdout, plan.stderr);
+    }
     let mut clients = JoinSet::new();
     for (id, node) in sandbox.nodes().iter().enumerate() {
-        caught_up(node).await;
         let mut conn = node.connect().await.unwrap();
         clients.spawn(async move {
             for table in ["parent", "t", "child", "sibling", "other"].iter().cycle() {

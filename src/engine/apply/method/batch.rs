@@ -1,4 +1,4 @@
-//! Sends a batch of TOI statements on new tables ([`Batch`]), at one round trip each.
+//! Sends a batch of TOI statements on new and tiny tables ([`Batch`]), at one round trip each.
 //!
 //! A batch ends at the first thing that is out of the ordinary. The rest of its statements then go one by one, with every check and
 //! their own journal entries, so that waiting, failing and rolling back need no rules of their own here.
@@ -10,14 +10,14 @@ use tokio::time::{Instant, sleep};
 use super::toi;
 use crate::cluster::{ClusterError, Session, snapshot};
 use crate::engine::apply::context::{Context, POLL};
-use crate::engine::apply::step::blockers::is_clear_for_new;
+use crate::engine::apply::step::blockers::is_clear;
 use crate::engine::apply::step::survey::{look_at_nodes, wait_for_appliers};
 use crate::engine::runtime::fingerprint::objects;
 use crate::engine::runtime::signals::Stop;
 use crate::plan::facts::TableName;
 use crate::plan::{Batch, TINY_ROWS};
 use crate::run::{Answer, Fault, FaultKind};
-use crate::verify::{Definition, SchemaSnapshot, Scope};
+use crate::verify::{SchemaSnapshot, Scope};
 
 /// How often sizes and locks are checked while a batch is sent.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -60,7 +60,7 @@ pub(crate) async fn count(cx: &mut Context<'_>, length: usize) -> Answer {
         Ok(definitions) => definitions,
         Err(answer) => return answer,
     };
-    batch.statements_run(|table| fingerprint(&definitions, table)).map(Answer::PassesDone).unwrap_or_else(|| {
+    batch.statements_run(|table| definitions.fingerprint_of(table)).map(Answer::PassesDone).unwrap_or_else(|| {
         let [first, last] = [batch.statements.first(), batch.statements.last()].map(|it| it.map_or(0, |it| it.index));
         let text = format!(
             "It is unknown which of statements {first} to {last} have run: their tables are not defined as any of them leaves \
@@ -70,14 +70,14 @@ pub(crate) async fn count(cx: &mut Context<'_>, length: usize) -> Answer {
     })
 }
 
-/// Whether nobody else has changed the tables that earlier statements have created.
+/// Whether nobody else has changed the tables that exist already.
 async fn is_as_planned(cx: &mut Context<'_>, batch: &Batch<'_>) -> Result<bool, ClusterError> {
     if batch.before.is_empty() {
         return Ok(true);
     }
     let scope = Scope::of_tables(batch.before.keys().map(|table| (*table).clone()).collect());
     let definitions = snapshot(cx.nodes.writer_observer().await?, &scope).await?;
-    Ok(batch.before.iter().all(|(table, planned)| fingerprint(&definitions, table).as_deref() == Some(planned)))
+    Ok(batch.before.iter().all(|(table, planned)| definitions.fingerprint_of(table).as_deref() == Some(planned)))
 }
 
 /// Whether the tables that are still to be changed are tiny, and no lock on any node would hold a statement up.
@@ -88,8 +88,9 @@ async fn is_harmless_now(cx: &mut Context<'_>, batch: &Batch<'_>, sent: usize) -
     let objects = objects(rest);
     let beyond_tiny = |table: &TableName| format!("(SELECT 1 FROM {} LIMIT {TINY_ROWS}, 1)", table.quoted());
     let sizes = objects.tables.iter().filter(exists).map(beyond_tiny).collect::<Vec<_>>().join(" UNION ALL ");
+    let are_new = cx.plan.statements.iter().all(|statement| statement.rehearsal.finds_tiny.is_none());
     let check = async |_, observer: &mut Session| {
-        Ok(is_clear_for_new(observer, &objects).await?
+        Ok(is_clear(observer, &objects, are_new).await?
             && (sizes.is_empty() || observer.query(&sizes).await?.is_empty()))
     };
     // The batch's own last statement counts as a lock while a node applies it, and for a moment after that.
@@ -123,10 +124,6 @@ async fn common_definitions(cx: &mut Context<'_>, batch: &Batch<'_>) -> Result<S
             return Ok(looks.swap_remove(0).definitions);
         }
     }
-    let text = "The nodes define the new tables differently. `schema verify` shows how.";
+    let text = "The nodes define the tables of the batch differently. `schema verify` shows how.";
     Err(Answer::Failed(Fault::new(FaultKind::Unknown, text)))
-}
-
-fn fingerprint(definitions: &SchemaSnapshot, table: &TableName) -> Option<String> {
-    definitions.table(&table.database, &table.table).and_then(Definition::fingerprint)
 }

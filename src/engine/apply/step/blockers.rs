@@ -109,10 +109,10 @@ async fn by_signs(session: &mut Session, objects: &Objects, mut found: Vec<Block
     Ok(Blocking { blockers: found, in_use: signs.in_use, at_work: signs.at_work })
 }
 
-/// Whether nothing would hold up a statement on tables that are new. No long transaction can have used those.
-pub(crate) async fn is_clear_for_new(session: &mut Session, objects: &Objects) -> Result<bool, ClusterError> {
+/// Whether nothing would hold up a statement now. If its tables `are_new`, no long transaction can have used them.
+pub(crate) async fn is_clear(session: &mut Session, objects: &Objects, are_new: bool) -> Result<bool, ClusterError> {
     let found = find_blockers(session, objects).await?;
-    Ok(found.in_use.is_empty() && found.blockers.iter().all(|blocker| blocker.suspected))
+    Ok(found.in_use.is_empty() && found.blockers.iter().all(|blocker| are_new && blocker.suspected))
 }
 
 /// Samples the blockers of all nodes concurrently.

@@ -13,7 +13,7 @@ use crate::engine::scratch::session::on_trial;
 use crate::plan::facts::TableName;
 use crate::plan::{Method, Pass, Plan, PlannedStatement, SWAP_BACK};
 use crate::sql::Dialect;
-use crate::verify::{Definition, SchemaSnapshot, Scope};
+use crate::verify::{SchemaSnapshot, Scope};
 
 /// For each table of a pass that earlier statements changed: the last such statement, and the predicted fingerprint.
 fn foreseen(plan: &Plan, pass: usize) -> BTreeMap<TableName, (usize, String)> {
@@ -64,10 +64,7 @@ pub(crate) async fn check_definitions(
                 continue;
             }
         };
-        let other = foreseen.iter().find(|(table, (_, definition))| {
-            let now = seen.table(&table.database, &table.table).and_then(Definition::fingerprint);
-            now.as_ref() != Some(definition)
-        });
+        let other = foreseen.iter().find(|(table, (_, planned))| seen.fingerprint_of(table).as_ref() != Some(planned));
         let Some((table, (statement, _))) = other else { continue };
         if still_fits(cx, node).await.unwrap_or(false) {
             if reported.insert(table.clone()) {

@@ -6,7 +6,7 @@ use crate::cluster::{ClusterError, Connector, Session, quote_name, snapshot};
 use crate::config::Settings;
 use crate::plan::facts::TableName;
 use crate::plan::{KeptSwap, KeptTable, thousands};
-use crate::verify::{Definition, Scope};
+use crate::verify::Scope;
 
 /// The swaps that keep their old tables, oldest first. `journal` is the quoted name of the journal's database.
 pub(crate) async fn read(session: &mut Session, journal: &str) -> Result<Vec<KeptSwap>, ClusterError> {
@@ -84,7 +84,7 @@ async fn obstacle_on(session: &mut Session, swap: &KeptSwap) -> Result<Option<St
 /// The fingerprint of a table's definition, as `verify` compares it.
 pub(crate) async fn fingerprint(session: &mut Session, table: &TableName) -> Result<Option<String>, ClusterError> {
     let seen = snapshot(session, &Scope::of_tables(vec![table.clone()])).await?;
-    Ok(seen.table(&table.database, &table.table).and_then(Definition::fingerprint))
+    Ok(seen.fingerprint_of(table))
 }
 
 pub(crate) async fn exists(session: &mut Session, table: &TableName) -> Result<bool, ClusterError> {
