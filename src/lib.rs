@@ -24,7 +24,7 @@ mod groups;
 pub mod lint;
 pub mod migration;
 pub mod plan;
-mod reason_code;
+pub mod reason_code;
 pub mod report;
 pub mod run;
 mod server_error;

@@ -1,41 +1,125 @@
-//! The codes of reasons that one part of the program gives and another one looks for. Users see them too, so they stay.
+//! The codes that one part of the program gives and another one decides by. Users and stored plans have their spellings, so those stay.
 
-// Why a statement costs what it does, or is refused.
-pub(crate) const DEMANDS_COPY: &str = "demands-copy";
-pub(crate) const DOES_NOT_FIT: &str = "does-not-fit";
-pub(crate) const INSTANT_BLOCKED: &str = "instant-blocked";
-pub(crate) const INSTANT_COMPRESSED: &str = "instant-compressed";
-pub(crate) const INSTANT_FULLTEXT: &str = "instant-fulltext";
-pub(crate) const INSTANT_INDEXED_VIRTUAL: &str = "instant-indexed-virtual";
-pub(crate) const MISSING_FACT: &str = "missing-fact";
-pub(crate) const NOT_IN_VERSION: &str = "not-in-version";
-pub(crate) const NOT_NULL: &str = "not-null";
-pub(crate) const REFUSED_BY_SERVER: &str = "refused-by-server";
-pub(crate) const RESERVED_WORD: &str = "reserved-word";
-pub(crate) const SEQUENCE_CACHE: &str = "sequence-cache";
-pub(crate) const SYNTAX: &str = "syntax";
+macro_rules! reason_codes {
+    ($($(#[$doc:meta])* $name:ident $spelling:literal,)*) => {
+        /// A reason that a decision rests on. A plan holds its codes as texts, because most only explain, and each release has its own.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub enum ReasonCode {
+            $($(#[$doc])* $name,)*
+        }
 
-// Conditions of a roll.
+        impl ReasonCode {
+            pub const fn as_str(self) -> &'static str {
+                match self {
+                    $(Self::$name => $spelling,)*
+                }
+            }
+
+            pub(crate) fn parse(spelling: &str) -> Option<Self> {
+                [$(Self::$name,)*].into_iter().find(|code| code.as_str() == spelling)
+            }
+        }
+    };
+}
+
+reason_codes! {
+    // Why the server would refuse a statement.
+    DoesNotFit "does-not-fit",
+    NotInVersion "not-in-version",
+    RefusedByServer "refused-by-server",
+    ReservedWord "reserved-word",
+    SequenceCache "sequence-cache",
+    Syntax "syntax",
+
+    // Why a statement costs what it does.
+    DemandsCopy "demands-copy",
+    /// The table is rebuilt only because the statement names the format that it has already.
+    FormatAsBefore "format-as-before",
+    InstantBlocked "instant-blocked",
+    InstantCompressed "instant-compressed",
+    InstantFulltext "instant-fulltext",
+    InstantIndexedVirtual "instant-indexed-virtual",
+    MissingFact "missing-fact",
+    NotNull "not-null",
+
+    // Why a method is chosen or ruled out.
+    /// The statements share one swap, so that a key stays in force.
+    ChangedTogether "changed-together",
+    InChunks "rows-in-parts",
+    /// The result depends on a time zone that the other nodes would not get.
+    OwnTimeZone "own-time-zone",
+    RollConditionsOpen "roll-conditions-open",
+    RollGuarded "roll-guarded",
+    /// Each node would compute values of its own, by any method that runs the statement on all of them.
+    RowsDiffer "rows-differ",
+    /// The nodes would compute the same values in TOI, but not one after the other.
+    RowsDifferInRoll "rows-differ-in-roll",
+    StallUnknown "stall-unknown",
+    SwapBack "swap-back",
+
+    // What clients will notice.
+    DeletesRows "deletes-rows",
+    IdSteps "auto-increment-steps",
+    NameMissing "name-missing",
+    ParentHang "parent-hang",
+    TriggerHang "trigger-hang",
+    WritesFenced "writes-fenced",
+
+    // Advice for a refused statement.
+    AppendMembers "append-members",
+    /// The advice holds the whole migration for a column of a foreign key.
+    ChangeTogether "change-together",
+    InstallCopyTool "install-copy-tool",
+    MethodAuto "method-auto",
+    Split "split",
+    ToiInAWindow "toi-in-a-window",
+    UseCopyTool "pt-online-schema-change",
+}
+
+impl From<ReasonCode> for String {
+    fn from(code: ReasonCode) -> Self {
+        code.as_str().to_owned()
+    }
+}
+
+/// What a row check looks for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RowDefect {
+    Duplicates,
+    InvalidCharacters,
+    InvalidValues,
+    /// Values that only ALTER TABLE itself converts rightly.
+    Irregular,
+    MembersInUse,
+    Nulls,
+    Orphans,
+    OutOfRange,
+    TooLong,
+    /// Rows that a new AUTO_INCREMENT would number in another order on each node.
+    Unnumbered,
+    Violations,
+}
+
+impl RowDefect {
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Duplicates => "duplicates",
+            Self::InvalidCharacters => "invalid-characters",
+            Self::InvalidValues => "invalid-values",
+            Self::Irregular => "irregular",
+            Self::MembersInUse => "members-in-use",
+            Self::Nulls => "nulls",
+            Self::Orphans => "orphans",
+            Self::OutOfRange => "out-of-range",
+            Self::TooLong => "too-long",
+            Self::Unnumbered => "unnumbered",
+            Self::Violations => "violations",
+        }
+    }
+}
+
+// Conditions of a roll. Users type them after `--accept`, so they are compared as texts.
 pub(crate) const DROPPED_COLUMN_UNUSED: &str = "dropped-column-unused";
 pub(crate) const NEW_COLUMN_UNUSED: &str = "new-column-unused";
 pub(crate) const RENAMED_COLUMN_UNUSED: &str = "renamed-column-unused";
-pub(crate) const ROLL_CONDITIONS_OPEN: &str = "roll-conditions-open";
-
-// What a row check looks for.
-pub(crate) const DUPLICATES: &str = "duplicates";
-pub(crate) const INVALID_CHARACTERS: &str = "invalid-characters";
-pub(crate) const INVALID_VALUES: &str = "invalid-values";
-pub(crate) const MEMBERS_IN_USE: &str = "members-in-use";
-pub(crate) const NULLS: &str = "nulls";
-pub(crate) const ORPHANS: &str = "orphans";
-pub(crate) const OUT_OF_RANGE: &str = "out-of-range";
-pub(crate) const TOO_LONG: &str = "too-long";
-pub(crate) const VIOLATIONS: &str = "violations";
-/// The alternative of a refused statement that TOI can run, with a longer stall than the policy allows.
-pub(crate) const TOI_IN_A_WINDOW: &str = "toi-in-a-window";
-/// How long TOI would stop the writes is not known.
-pub(crate) const STALL_UNKNOWN: &str = "stall-unknown";
-/// The server is newer than any that the tests have met.
 pub(crate) const UNTESTED_VERSION: &str = "untested-version";
-/// A row change runs in chunks.
-pub(crate) const IN_CHUNKS: &str = "rows-in-parts";

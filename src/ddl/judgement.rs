@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::reason_code;
+use crate::reason_code::ReasonCode;
 use crate::sql::Span;
 
 /// What the server does when it is left to itself, cheapest first.
@@ -101,6 +101,14 @@ impl Reason {
     pub(crate) fn new(code: impl Into<String>, text: impl Into<String>) -> Self {
         Self { code: code.into(), text: text.into() }
     }
+
+    pub(crate) fn is(&self, code: ReasonCode) -> bool {
+        self.code == code.as_str()
+    }
+
+    pub(crate) fn is_any(&self, codes: &[ReasonCode]) -> bool {
+        codes.iter().any(|code| self.is(*code))
+    }
 }
 
 /// Whether old and new schema can live side by side while a change rolls.
@@ -118,8 +126,7 @@ pub struct Compatibility {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refusal {
-    /// Kebab case, stable: `does-not-fit`.
-    pub code: &'static str,
+    pub code: ReasonCode,
     /// What does not go, why, and what does, in full sentences.
     pub text: String,
     /// The part of the statement that is to blame; `None` for all of it.
@@ -132,11 +139,11 @@ pub struct Refusal {
 impl Refusal {
     /// It does not fit the tables as they are.
     pub fn fit(span: impl Into<Option<Span>>, text: impl Into<String>) -> Self {
-        Self { code: reason_code::DOES_NOT_FIT, text: text.into(), span: span.into(), foreign: None }
+        Self { code: ReasonCode::DoesNotFit, text: text.into(), span: span.into(), foreign: None }
     }
 
     /// The server cannot read it.
     pub fn syntax(span: impl Into<Option<Span>>, text: impl Into<String>) -> Self {
-        Self { code: reason_code::SYNTAX, ..Self::fit(span, text) }
+        Self { code: ReasonCode::Syntax, ..Self::fit(span, text) }
     }
 }

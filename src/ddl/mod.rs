@@ -13,8 +13,8 @@ pub mod rewrite;
 mod time_zone;
 mod validate;
 
-pub(crate) use classify::{FORMAT_AS_BEFORE, in_this_way, is_of_an_unknown_table, without_effect};
 pub use classify::{Judgement, Moves, judge};
+pub(crate) use classify::{in_this_way, is_of_an_unknown_table, without_effect};
 pub(crate) use compat::TableDiff;
 pub(crate) use compat::render::{definition as column_definition, key as key_definition};
 pub use compat::{Guard, Preparation, Rejection, Rollback, Rolling, Window, Writes, repair_table, rollback, rolling};
@@ -24,7 +24,7 @@ pub use loss::{Fit, Instead, Loss, Lost, fit, losses};
 pub use parse::parse;
 pub use profile::{InstantColumns, ServerProfile};
 pub use rewrite::deterministic::{DeterministicRewrite, OwnValues};
-pub(crate) use rewrite::deterministic::{ROWS_DIFFER, ROWS_DIFFER_IN_ROLL, own_values, reads_fraction};
+pub(crate) use rewrite::deterministic::{own_values, reads_fraction};
 pub(crate) use rewrite::enum_append::append_members;
 pub use rewrite::keep_dropped::{Kept, Label, Term, moment, purged, restored};
 pub(crate) use rewrite::keep_dropped::{foreign_keys_again, indexes_again, keep_column, keep_table, release};

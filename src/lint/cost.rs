@@ -18,7 +18,7 @@ use crate::ddl::ast::{
 use crate::ddl::model::{Applied, Catalog, Settings, Table};
 use crate::ddl::{self, Algorithm, Judgement, Moves, Reason, ServerProfile};
 use crate::plan::Job;
-use crate::reason_code;
+use crate::reason_code::ReasonCode;
 use crate::sql::quote_name;
 
 /// What the server does when it is left to itself.
@@ -46,9 +46,9 @@ impl StatementCost {
 
     /// Why it is as expensive as it is, as sentences; empty where no more is known than that it is.
     pub fn why(&self) -> String {
-        let mut causes = self.reasons.iter().skip(1).filter(|reason| reason.code != reason_code::MISSING_FACT);
+        let mut causes = self.reasons.iter().skip(1).filter(|reason| !reason.is(ReasonCode::MissingFact));
         // What keeps a column from being added instantly says more than that.
-        let cause = causes.clone().find(|reason| reason.code != reason_code::INSTANT_BLOCKED).or_else(|| causes.next());
+        let cause = causes.clone().find(|reason| !reason.is(ReasonCode::InstantBlocked)).or_else(|| causes.next());
         cause.map_or(String::new(), |reason| format!(" {}", reason.text))
     }
 }

@@ -8,6 +8,7 @@ use crate::ddl::ast::{Clause, ObjectName, Operation, Statement};
 use crate::ddl::model::{Applied, Table};
 use crate::plan::facts::TableName;
 use crate::plan::{DataCheck, Parent, Rows, data_checks};
+use crate::reason_code::RowDefect;
 
 /// More clauses than this are not asked about one by one, because each question looks at the whole table's definition.
 const MOST: usize = 32;
@@ -47,7 +48,7 @@ pub(super) fn advice(questions: &[DataQuery]) -> String {
 /// Which rows of before make a clause fail, or the whole statement where no clause is named: `code` says for which reason,
 /// as [`data_checks`] has it. `None` where no row can.
 pub(super) fn ask(
-    code: &str,
+    code: RowDefect,
     statement: &Statement,
     clause: Option<&Clause>,
     sql: &str,

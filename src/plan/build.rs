@@ -7,20 +7,19 @@ use super::analyze::data_loss;
 use super::estimate::work::WorkKind;
 use super::facts::{TableFacts, TableName};
 use super::files::planned::PlannedFiles;
-use super::method::alternatives::{APPEND_MEMBERS, why_not_online};
+use super::method::alternatives::why_not_online;
 use super::method::shadow_table::keep_old;
 use super::method::{parent_hang, swaps};
 use super::rewrite::deterministic::runs_triggers;
 use super::{
-    Amount, Analysis, COPY_STALL_SECONDS, COPY_TOOL, ConversionWindow, DataConcerned, Decision, Deletion, Destroyed,
-    Estimate, Execution, Job, Keeps, LateCheck, Method, ONE_TRANSACTION, OWN_SESSION, PartOf, Plan, PlannedStatement,
-    Policy, Question, ROLL_UNSAFE, Rolling, RowWork, ShadowTable, Situation, Split, SplitStatement, StallModel,
-    StatementRole, TRIGGER_FAILS, TableGuards, WRITE_STALL, backfill, copy_seconds, decide, passes, roll_seconds,
-    verify_rows,
+    Amount, Analysis, COPY_STALL_SECONDS, ConversionWindow, DataConcerned, Decision, Deletion, Destroyed, Estimate,
+    Execution, Job, Keeps, LateCheck, Method, ONE_TRANSACTION, OWN_SESSION, PartOf, Plan, PlannedStatement, Policy,
+    Question, ROLL_UNSAFE, Rolling, RowWork, ShadowTable, Situation, Split, SplitStatement, StallModel, StatementRole,
+    TRIGGER_FAILS, TableGuards, WRITE_STALL, backfill, copy_seconds, decide, passes, roll_seconds, verify_rows,
 };
 use crate::ddl::ast::Kind;
 use crate::ddl::{Lost, Moves, Reason};
-use crate::reason_code::IN_CHUNKS;
+use crate::reason_code::ReasonCode;
 use crate::text::seconds;
 
 /// Chooses a method for every statement, and groups the statements into passes.
@@ -113,7 +112,7 @@ fn planned(analysis: Analysis, mut decision: Decision, situation: &Situation<'_>
     let is_limited = grows && !situation.accepts(WRITE_STALL);
     let stall_model = is_limited.then(|| StallModel { job: job_on(&analysis.job, size), memory: situation.memory });
     let mut destroys = data_loss::measured(analysis.data.destroys, situation);
-    if decision.reasons.iter().any(|reason| reason.code == keep_old::SWAP_BACK) {
+    if decision.reasons.iter().any(|reason| reason.is(ReasonCode::SwapBack)) {
         // An old table is only swapped back if it holds every value exactly.
         destroys.retain(|destroyed| !matches!(destroyed.loss.lost, Lost::Values { .. }));
     }
@@ -162,11 +161,14 @@ fn planned(analysis: Analysis, mut decision: Decision, situation: &Situation<'_>
     }
     let mut alternatives = decision.alternatives;
     if decision.method == Method::Refuse && analysis.role == StatementRole::Change && fits {
-        alternatives
-            .splice(0..0, analysis.methods.alternatives.into_iter().filter(|it| suits_pt_osc || it.code != COPY_TOOL));
+        alternatives.splice(
+            0..0,
+            analysis.methods.alternatives.into_iter().filter(|it| suits_pt_osc || !it.is(ReasonCode::UseCopyTool)),
+        );
     } else if matches!(decision.method, Method::ShadowColumn | Method::ShadowTable) {
         // Still suggest appending the ENUM or SET members instead: that is much faster than a backfill.
-        alternatives.extend(analysis.methods.alternatives.into_iter().filter(|other| other.code == APPEND_MEMBERS));
+        alternatives
+            .extend(analysis.methods.alternatives.into_iter().filter(|other| other.is(ReasonCode::AppendMembers)));
     }
     alternatives.extend(split.as_ref().filter(|_| fits).map(proposal));
     let conversion_window = analysis.methods.rolling.window.map(ConversionWindow::from);
@@ -250,13 +252,10 @@ fn in_the_way(obstacles: &[Reason]) -> Decision {
     Decision { open, ..Decision::new(Method::Refuse, obstacles.to_vec()) }
 }
 
-/// The reason code of the warning that AUTO_INCREMENT does not step by one on Galera.
-pub(crate) const ID_STEPS: &str = "auto-increment-steps";
-
 fn id_steps() -> Reason {
     let text = "On Galera AUTO_INCREMENT does not go up by one: three nodes give 1, 4, 7. Name the ids in the INSERT where later \
                 statements or the application rely on them.";
-    Reason::new(ID_STEPS, text)
+    Reason::new(ReasonCode::IdSteps, text)
 }
 
 /// The most rows that one write set may change under `max_stall`. [`ONE_TRANSACTION`] rows stall other nodes for under a second.
@@ -305,7 +304,7 @@ fn of_rows(analysis: &Analysis, size: Size, situation: &Situation<'_>) -> Decisi
         }
         Some(_) if divided && !analysis.backfill.few => decision(
             Method::Rows,
-            IN_CHUNKS,
+            ReasonCode::InChunks.as_str(),
             "It changes rows on one node in service, in chunks along the primary key, each exactly once.",
         ),
         _ => decision(
@@ -416,7 +415,7 @@ fn proposal(split: &Split) -> Reason {
         split.statements.len(),
         each.join(" ")
     );
-    Reason::new("split", text)
+    Reason::new(ReasonCode::Split, text)
 }
 
 fn verdict(analysis: &Analysis, size: Size, situation: &Situation<'_>) -> Decision {

@@ -15,6 +15,7 @@ use crate::ddl::ast::{ClauseSummary, Kind};
 use crate::ddl::{self, Algorithm, Compatibility, Condition, Lock, Loss, Reason};
 use crate::dml::Chunks;
 use crate::migration::FileSummary;
+use crate::reason_code::ReasonCode;
 use crate::sql::{Dialect, ServerVersion};
 use crate::verify::Object;
 
@@ -258,6 +259,11 @@ pub struct PlannedStatement {
 }
 
 impl PlannedStatement {
+    /// Whether this is among the reasons that chose the statement's method.
+    pub(crate) fn is_decided_by(&self, code: ReasonCode) -> bool {
+        self.decided_by.iter().any(|own| own == code.as_str())
+    }
+
     pub const fn method(&self) -> Method {
         match self.execution {
             Execution::Toi { .. } => Method::Toi,

@@ -11,11 +11,8 @@ use crate::ddl;
 use crate::groups::grouped;
 use crate::migration::{Evidence, Framework};
 use crate::plan::check::{Finding, Verdict};
-use crate::plan::{
-    Costs, DATA_LOSS, DELETES_ROWS, Destroyed, ID_STEPS, Method, NAME_MISSING, PARENT_HANG, Pass, Plan,
-    PlannedStatement, ROLL_GUARDED, Revert, TRIGGER_HANG, WRITES_FENCED,
-};
-use crate::reason_code::STALL_UNKNOWN;
+use crate::plan::{Costs, DATA_LOSS, Destroyed, Method, Pass, Plan, PlannedStatement, Revert};
+use crate::reason_code::ReasonCode;
 use crate::text::seconds;
 
 /// How much a page says.
@@ -114,8 +111,7 @@ pub(super) fn details(plan: &Plan, folded: &Plan, findings: &[Finding], detail: 
 
 /// The reason that a statement was judged by the worst case, where it is refused for want of its table.
 fn lacks_table(statement: &PlannedStatement) -> Option<&ddl::Reason> {
-    let is_for_its_cost =
-        statement.method() == Method::Refuse && statement.decided_by.iter().any(|code| code == STALL_UNKNOWN);
+    let is_for_its_cost = statement.method() == Method::Refuse && statement.is_decided_by(ReasonCode::StallUnknown);
     statement.reasons.iter().find(|reason| is_for_its_cost && ddl::is_of_an_unknown_table(reason))
 }
 
@@ -283,11 +279,18 @@ fn head(page: &mut String, statement: &PlannedStatement, style: Style) {
 /// are the reasons above, by their text: each is explained once.
 fn to_decide<'p>(page: &mut String, statement: &'p PlannedStatement, said: &mut HashMap<&'p str, usize>, style: Style) {
     let refused = statement.method() == Method::Refuse;
-    let needless = statement.reasons.iter().find(|reason| reason.code == ddl::FORMAT_AS_BEFORE);
+    let needless = statement.reasons.iter().find(|reason| reason.is(ReasonCode::FormatAsBefore));
     // What clients can notice is shown without -v.
     let is_noticed = |reason: &&ddl::Reason| {
-        [WRITES_FENCED, ID_STEPS, NAME_MISSING, ROLL_GUARDED, DELETES_ROWS, PARENT_HANG, TRIGGER_HANG]
-            .contains(&&*reason.code)
+        reason.is_any(&[
+            ReasonCode::WritesFenced,
+            ReasonCode::IdSteps,
+            ReasonCode::NameMissing,
+            ReasonCode::RollGuarded,
+            ReasonCode::DeletesRows,
+            ReasonCode::ParentHang,
+            ReasonCode::TriggerHang,
+        ])
     };
     let notes: Vec<&ddl::Reason> = statement.reasons.iter().filter(is_noticed).collect();
     let is_plain = statement.conditions.is_empty() && needless.is_none() && notes.is_empty();

@@ -19,8 +19,8 @@ use crate::engine::runtime::pacer;
 use crate::engine::{self, Signals};
 use crate::failure::{ExitCode, Failure};
 use crate::plan::check::{Finding, Verdict};
-use crate::plan::{DATA_LOSS, DELETES_ROWS, Difference, Plan, REPLANNED, SavedPlan, files};
-use crate::reason_code::UNTESTED_VERSION;
+use crate::plan::{DATA_LOSS, Difference, Plan, REPLANNED, SavedPlan, files};
+use crate::reason_code::{ReasonCode, UNTESTED_VERSION};
 use crate::report;
 use crate::run::Ending;
 use crate::run::pacing::Pacing;
@@ -291,8 +291,10 @@ pub(super) async fn run_paced(
         destroys.extend(emptied);
     } else if !options.consent.yes && !plan.accepts(DATA_LOSS) {
         let advice = "With `confirm_delete_all = true` under [policy], such a DELETE needs --accept data-loss.";
-        let found: Vec<Finding> =
-            emptied.into_iter().map(|loss| Finding::new(DELETES_ROWS, Verdict::Warned, loss, advice)).collect();
+        let found: Vec<Finding> = emptied
+            .into_iter()
+            .map(|loss| Finding::new(ReasonCode::DeletesRows.as_str(), Verdict::Warned, loss, advice))
+            .collect();
         if options.format == RunFormat::Ndjson {
             engine::report_checks(&found, view);
         }

@@ -10,7 +10,7 @@ use crate::ddl::knowledge::{Fact, Known};
 use crate::ddl::model::{Applied, Key, Table};
 use crate::ddl::profile::ServerProfile;
 use crate::ddl::{Algorithm, Lock, Loss, Reason, losses};
-use crate::reason_code;
+use crate::reason_code::ReasonCode;
 use crate::sql::ServerVersion;
 
 /// What the server will do with a statement.
@@ -32,13 +32,10 @@ pub struct Judgement {
     pub destroys: Vec<Loss>,
 }
 
-/// The reason that the server refuses what is written about the way.
-const REFUSED: &str = reason_code::REFUSED_BY_SERVER;
-
 impl Judgement {
     /// Why the server is sure to refuse the ALGORITHM or the LOCK that is written.
     pub fn refused(&self) -> Option<&Reason> {
-        self.reasons.iter().find(|reason| reason.code == REFUSED)
+        self.reasons.iter().find(|reason| reason.is(ReasonCode::RefusedByServer))
     }
 }
 
@@ -97,7 +94,7 @@ fn work(statement: &Statement, text: &str, applied: &Applied, profile: &ServerPr
             if history == Some(Cut::Unknown) {
                 judgement.certain = false;
                 text.clone_into(&mut judgement.execute);
-                judgement.reasons.push(Reason::new(reason_code::MISSING_FACT, system_time::UNKNOWN));
+                judgement.reasons.push(Reason::new(ReasonCode::MissingFact, system_time::UNKNOWN));
             }
             judgement
         }
@@ -197,7 +194,7 @@ fn altered(
     if let Some(why) = (applied.before.as_deref().zip(applied.after.as_deref()))
         .and_then(|(before, after)| too_long(before, after, decision.algorithm))
     {
-        reasons.push(Reason::new(REFUSED, why));
+        reasons.push(Reason::new(ReasonCode::RefusedByServer, why));
     }
     if !decision.certain {
         reasons.push(missing(statement, applied, decision.algorithm));
@@ -221,7 +218,7 @@ fn altered(
                 },
             );
             Reason::new(
-                REFUSED,
+                ReasonCode::RefusedByServer,
                 format!("The server refuses ALGORITHM={written} here, {why}. Write ALGORITHM={needed}, or leave it out."),
             )
         });
@@ -232,7 +229,7 @@ fn altered(
             if decision.certain {
                 let (written, needed) = (written.keyword(), decision.lock.keyword());
                 reasons.push(Reason::new(
-                    REFUSED,
+                    ReasonCode::RefusedByServer,
                     format!("The server refuses LOCK={written} here, because it needs {needed}. Write LOCK={needed}, or leave it out."),
                 ));
             }
@@ -241,7 +238,7 @@ fn altered(
         None => decision.lock,
     };
     // A text that the server refuses is sent as it is, if at all: adding to it would only change the message.
-    let refused = reasons.iter().any(|reason| reason.code == REFUSED);
+    let refused = reasons.iter().any(|reason| reason.is(ReasonCode::RefusedByServer));
     let understood = !known.holds(Fact::Opaque);
     let execute = match requested.place.filter(|_| decision.certain && understood && !refused) {
         Some(place) => {
@@ -327,7 +324,7 @@ const NOT_KNOWN: &str = " is not known";
 
 /// Whether a reason says that the worst case was assumed because nothing is known of the table.
 pub(crate) fn is_of_an_unknown_table(reason: &Reason) -> bool {
-    reason.code == reason_code::MISSING_FACT && reason.text.contains(NOT_KNOWN) && reason.text.ends_with(GIVE_A_DUMP)
+    reason.is(ReasonCode::MissingFact) && reason.text.contains(NOT_KNOWN) && reason.text.ends_with(GIVE_A_DUMP)
 }
 
 const GIVE_A_DUMP: &str = "Give a dump with --schema, or a cluster.";
@@ -345,7 +342,7 @@ fn missing(statement: &Statement, applied: &Applied, algorithm: Algorithm) -> Re
         // What no definition shows: a hidden FTS_DOC_ID, NULL beside AUTO_INCREMENT, or what a default comes to.
         Some(_) => {
             return Reason::new(
-                reason_code::MISSING_FACT,
+                ReasonCode::MissingFact,
                 format!(
                     "The definition of {table} does not show all that this depends on (a FULLTEXT key that it once \
                      had, NULL beside AUTO_INCREMENT, or whether a default fits), so the worst case is assumed: {}.",
@@ -355,7 +352,7 @@ fn missing(statement: &Statement, applied: &Applied, algorithm: Algorithm) -> Re
         }
     };
     Reason::new(
-        reason_code::MISSING_FACT,
+        ReasonCode::MissingFact,
         format!("{what}, so the worst case is assumed: {}. {GIVE_A_DUMP}", algorithm.keyword()),
     )
 }

@@ -17,5 +17,5 @@ pub use data_movement::Moves;
 pub(crate) use gather::plain_text;
 pub(crate) use judge::is_of_an_unknown_table;
 pub use judge::{Judgement, judge};
-pub(crate) use no_effect::{FORMAT_AS_BEFORE, without_effect};
+pub(crate) use no_effect::without_effect;
 pub(crate) use type_change::{TypeChange, compare};

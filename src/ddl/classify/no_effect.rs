@@ -4,6 +4,7 @@ use crate::ddl::Reason;
 use crate::ddl::ast::{Body, KeyDef, Operation, Statement};
 use crate::ddl::model::Table;
 use crate::ddl::profile::ServerProfile;
+use crate::reason_code::ReasonCode;
 use crate::sql::ServerVersion;
 
 /// Says so of WAIT, ONLINE and DESC where they do nothing, and of a format that the table has. `before` is the table, where it
@@ -16,7 +17,7 @@ pub(crate) fn without_effect(statement: &Statement, before: Option<&Table>, prof
         )
     {
         reasons.push(Reason::new(
-            FORMAT_AS_BEFORE,
+            ReasonCode::FormatAsBefore,
             "The table has this ROW_FORMAT or KEY_BLOCK_SIZE already, and the server rebuilds it anyway. Leave the option out.",
         ));
     }
@@ -53,9 +54,6 @@ pub(crate) fn without_effect(statement: &Statement, before: Option<&Table>, prof
     }
     reasons
 }
-
-/// The code of the reason that a table has the format that a statement names.
-pub(crate) const FORMAT_AS_BEFORE: &str = "format-as-before";
 
 /// Since then keys descend (MDEV-13756).
 const DESCENDING: ServerVersion = ServerVersion::new(10, 8, 1);
@@ -100,7 +98,7 @@ mod tests {
         ] {
             let statement = crate::ddl::parse(&format!("ALTER TABLE {table} {option}"), profile.settings.dialect);
             let found = without_effect(&statement, catalog.table(None, table).table().map(|table| &**table), &profile);
-            assert_eq!(found.iter().any(|reason| reason.code == FORMAT_AS_BEFORE), needless, "{table} {option}");
+            assert_eq!(found.iter().any(|reason| reason.is(ReasonCode::FormatAsBefore)), needless, "{table} {option}");
         }
     }
 }

@@ -4,7 +4,7 @@ use super::sides::{Sides, UNTIL};
 use crate::ddl::Flow::{Conditional, Differs, Lost, Ok};
 use crate::ddl::ast::{Operation, PartitionMethod, PartitionOp, PartitionValues};
 use crate::ddl::model::Table;
-use crate::reason_code;
+use crate::reason_code::{self, ReasonCode};
 use crate::sql::{Dialect, ServerVersion, TokenKind, tokens};
 
 /// Clauses whose effect on rows is not seen by holding two tables against each other.
@@ -176,7 +176,7 @@ pub(super) fn alone(sides: &mut Sides, operations: &[&Operation], text: &str) {
             _ => sides.never(
                 Lost,
                 Lost,
-                reason_code::MISSING_FACT,
+                ReasonCode::MissingFact.as_str(),
                 "The table's definition is not known, and without it this clause cannot be judged.",
             ),
         }
@@ -233,7 +233,7 @@ fn alone_added(sides: &mut Sides, column: &crate::ddl::ast::ColumnDef) {
         sides.never(
             Differs,
             Differs,
-            reason_code::MISSING_FACT,
+            ReasonCode::MissingFact.as_str(),
             "The table's definition is not known, and without it the foreign key cannot be judged.",
         );
     }

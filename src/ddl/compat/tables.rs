@@ -11,7 +11,7 @@ use crate::ddl::ast::GeneratedKind;
 use crate::ddl::model::{Column, ColumnDefault, Table, Visibility};
 use crate::ddl::profile::ServerProfile;
 use crate::ddl::time_zone::is_computed_in_zone;
-use crate::reason_code;
+use crate::reason_code::{self, ReasonCode};
 use crate::sql::{Function, ServerVersion};
 
 /// From this version on appliers fill in the default of a long column: seen on 11.8.6, and not on 10.11.19.
@@ -23,7 +23,7 @@ pub(super) fn compare(sides: &mut Sides, before: &Table, after: &Table, profile:
         sides.never(
             Lost,
             Lost,
-            reason_code::MISSING_FACT,
+            ReasonCode::MissingFact.as_str(),
             format!("A part of the definition of {} was not understood.", before.name),
         );
     }

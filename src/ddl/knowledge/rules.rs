@@ -9,7 +9,7 @@
 use super::Fact::{self, *};
 use super::facts::{FactSet, Known};
 use crate::ddl::{Algorithm, Lock};
-use crate::reason_code;
+use crate::reason_code::ReasonCode;
 use crate::sql::ServerVersion;
 
 /// The versions that a rule holds for: from the first, up to and without the second.
@@ -124,7 +124,7 @@ pub const RULES: &[Rule<Algorithm>] = &[
         "a safety rule of this program",
     ),
     rule(
-        reason_code::DEMANDS_COPY,
+        ReasonCode::DemandsCopy.as_str(),
         &[DemandsCopy, DoesSomething],
         Rows,
         "ALGORITHM=COPY is demanded, by the statement or by alter_algorithm.",
@@ -631,21 +631,21 @@ pub const RULES: &[Rule<Algorithm>] = &[
     .unless(&[RebuildsInstantly]),
     // --- InnoDB: what is rebuilt inside the engine ---
     rule(
-        reason_code::INSTANT_BLOCKED,
+        ReasonCode::InstantBlocked.as_str(),
         &[InnoDb, AddsStoredColumn, InstantBlocked],
         Inplace,
         "The column cannot be added instantly, so the table is rebuilt.",
         "M; S: handler0alter.cc instant_alter_column_possible",
     ),
     rule(
-        reason_code::INSTANT_BLOCKED,
+        ReasonCode::InstantBlocked.as_str(),
         &[InnoDb, DropsStoredColumn, InstantBlocked],
         Inplace,
         "The column cannot be dropped instantly, so the table is rebuilt.",
         "M; S: handler0alter.cc instant_alter_column_possible",
     ),
     rule(
-        reason_code::INSTANT_BLOCKED,
+        ReasonCode::InstantBlocked.as_str(),
         &[InnoDb, MovesStoredColumn, InstantBlocked],
         Inplace,
         "The column cannot be moved instantly, so the table is rebuilt.",
@@ -683,7 +683,7 @@ pub const RULES: &[Rule<Algorithm>] = &[
         "M; S: handler0alter.cc, MDEV-15563",
     ),
     rule(
-        reason_code::NOT_NULL,
+        ReasonCode::NotNull.as_str(),
         &[InnoDb, AddsNotNull],
         Inplace,
         "Adding NOT NULL rebuilds the table and fails on the first NULL.",
@@ -770,21 +770,21 @@ pub const RULES: &[Rule<Algorithm>] = &[
 /// Why columns of an InnoDB table cannot be added, dropped or moved, or NOT NULL dropped, as metadata.
 pub(crate) const INSTANT_BLOCKERS: &[Rule<()>] = &[
     rule(
-        reason_code::INSTANT_FULLTEXT,
+        ReasonCode::InstantFulltext.as_str(),
         &[Fulltext, ChangesStoredColumns],
         (),
         "The table has a FULLTEXT key, so its columns are not added, dropped or moved instantly.",
         "M; S: handler0alter.cc, MDEV-17459",
     ),
     rule(
-        reason_code::INSTANT_INDEXED_VIRTUAL,
+        ReasonCode::InstantIndexedVirtual.as_str(),
         &[IndexedVirtual, ChangesStoredColumns],
         (),
         "The table has a key on a virtual column, so its columns are not added, dropped or moved instantly.",
         "M; S: handler0alter.cc, MDEV-17468",
     ),
     rule(
-        reason_code::INSTANT_COMPRESSED,
+        ReasonCode::InstantCompressed.as_str(),
         &[Compressed],
         (),
         "The table is ROW_FORMAT=COMPRESSED, so no column changes instantly.",

@@ -10,6 +10,7 @@ use crate::ddl::Reason;
 use crate::ddl::ast::{AlterTable, BaseType, Body, ColumnDef, ColumnKey, DefaultValue, Expr, Operation, Statement};
 use crate::ddl::compat::render::{definition, qualified};
 use crate::ddl::model::{Column, ColumnDefault, Key, Table};
+use crate::reason_code::ReasonCode;
 use crate::sql::{Dialect, Function, Span, TokenKind, quote_name, tokens};
 
 /// A statement that makes the nodes' rows differ.
@@ -29,12 +30,6 @@ pub struct DeterministicRewrite {
     /// One of them is an UPDATE, which runs triggers.
     pub updates: bool,
 }
-
-/// The code of the reason why a statement may not run on all nodes at once.
-pub(crate) const ROWS_DIFFER: &str = "rows-differ";
-
-/// The same for a statement that all nodes run alike at once, and not one after the other.
-pub(crate) const ROWS_DIFFER_IN_ROLL: &str = "rows-differ-in-roll";
 
 /// What `statement` lets each node compute for itself in rows that are there. `text` is what it was parsed from; `before` and
 /// `after` are its table. `zone` is the time zone of the session, as it was written, where the servers have another one.
@@ -109,7 +104,7 @@ impl Maker<'_> {
         let why = "The table has no primary key, so each node would keep another one of the duplicates. Add ORDER BY with \
                    all of its columns, or delete the duplicates first and leave out IGNORE.";
         (chooses && self.before.clustered_key().is_none() && !self.sorted())
-            .then(|| OwnValues { why: Reason::new(ROWS_DIFFER, why), instead: None })
+            .then(|| OwnValues { why: Reason::new(ReasonCode::RowsDiffer, why), instead: None })
     }
 
     /// A new column that numbers the rows of a table which has no order of its own.
@@ -123,7 +118,7 @@ impl Maker<'_> {
             "The table has no primary key, so each node would number its rows in `{name}` in an order of its own, and \
              the same number would mean different rows."
         );
-        Some(OwnValues { why: Reason::new(ROWS_DIFFER, why), instead: self.numbered_alike(clause, column) })
+        Some(OwnValues { why: Reason::new(ReasonCode::RowsDiffer, why), instead: self.numbered_alike(clause, column) })
     }
 
     fn sorted(&self) -> bool {
@@ -184,7 +179,7 @@ impl Maker<'_> {
             "Each node would compute `{}` for the rows that are there by itself, and the nodes' rows would differ.",
             first.name.value
         );
-        Some(OwnValues { why: Reason::new(ROWS_DIFFER, why), instead: self.filled_alike(&fills) })
+        Some(OwnValues { why: Reason::new(ReasonCode::RowsDiffer, why), instead: self.filled_alike(&fills) })
     }
 
     /// A TIMESTAMP that loses NULL: the server puts the time of the change in its place, whatever the default is.
@@ -207,7 +202,7 @@ impl Maker<'_> {
         let is_equal = self.before.versioning.is_none() && columns.iter().all(holds_time);
         let has_fraction =
             |old: &&Column| self.after.column_by_id(old.id).is_some_and(|new| new.data_type.decimals.unwrap_or(0) > 0);
-        let code = if columns.iter().any(has_fraction) { ROWS_DIFFER } else { ROWS_DIFFER_IN_ROLL };
+        let code = if columns.iter().any(has_fraction) { ReasonCode::RowsDiffer } else { ReasonCode::RowsDifferInRoll };
         Some(OwnValues {
             why: Reason::new(code, why),
             instead: is_equal.then_some(DeterministicRewrite { statements, updates: true }),

@@ -3,7 +3,7 @@
 use super::Scene;
 use crate::ddl::Refusal;
 use crate::ddl::ast::{Kind, SequenceDef};
-use crate::reason_code;
+use crate::reason_code::ReasonCode;
 use crate::sql::{ServerVersion, Span};
 
 /// Since then Galera refuses sequences that cache values and count by themselves (MDEV-30388).
@@ -36,7 +36,7 @@ pub(super) fn refusals(scene: &Scene<'_>, sequence: &SequenceDef, found: &mut Ve
             "Galera refuses {what} without INCREMENT BY 0 or NOCACHE in the statement: each node caches values for itself, \
              and would give them out twice. Write INCREMENT BY 0, which keeps the nodes apart."
         );
-        found.push(Refusal { code: reason_code::SEQUENCE_CACHE, ..Refusal::fit(span, text) });
+        found.push(Refusal { code: ReasonCode::SequenceCache, ..Refusal::fit(span, text) });
     }
     let number =
         |name: &str| sequence.options.iter().rev().find(|option| option.name == name)?.value.parse::<i128>().ok();

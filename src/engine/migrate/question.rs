@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::endpoint::{Seen, digest};
 use crate::plan::{DATA_LOSS, Override, Plan, PlannedStatement, Strategy, WRITE_STALL};
-use crate::reason_code;
+use crate::reason_code::ReasonCode;
 use crate::report::run::one_line;
 use crate::sql::{Dialect, without_secrets};
 
@@ -88,7 +88,7 @@ impl Question {
                 question.add(code, condition.map_or_else(|| statement.why(), |condition| condition.text.clone()));
             }
             if statement.open.is_empty() {
-                let stalls = statement.alternatives.iter().any(|other| other.code == reason_code::TOI_IN_A_WINDOW);
+                let stalls = statement.alternatives.iter().any(|other| other.is(ReasonCode::ToiInAWindow));
                 if !stalls || !plan.policy.allows(Strategy::Toi) {
                     return None;
                 }

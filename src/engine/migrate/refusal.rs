@@ -6,10 +6,11 @@ use crate::ddl::ast::{Body, Kind, Operation};
 use crate::endpoint::Reply;
 use crate::failure::{ExitCode, Failure};
 use crate::plan::{Plan, PlannedStatement};
+use crate::reason_code::ReasonCode;
 use crate::run::Ending;
+use crate::server_error;
 use crate::sql::{Dialect, without_comments, without_secrets};
 use crate::text::shell_word;
-use crate::{reason_code, server_error};
 
 /// The longest error text that is sent, safely below the length at which clients truncate it.
 const MAX_ERROR_LENGTH: usize = 500;
@@ -84,9 +85,8 @@ impl ClientError {
 
 /// The first statement that the plan predicts the server itself would reject, if any.
 pub(super) fn rejected_by_server(plan: &Plan) -> Option<&PlannedStatement> {
-    const BY_THE_SERVER: &[&str] = &[reason_code::DOES_NOT_FIT, reason_code::SYNTAX, reason_code::REFUSED_BY_SERVER];
-    plan.refused()
-        .find(|statement| statement.reasons.iter().any(|reason| BY_THE_SERVER.contains(&reason.code.as_str())))
+    const BY_THE_SERVER: &[ReasonCode] = &[ReasonCode::DoesNotFit, ReasonCode::Syntax, ReasonCode::RefusedByServer];
+    plan.refused().find(|statement| statement.reasons.iter().any(|reason| reason.is_any(BY_THE_SERVER)))
 }
 
 /// Who produces the client's error for a statement that is sure to fail.

@@ -9,7 +9,8 @@ use crate::cluster::{ClusterError, Connector, Rows, Session};
 use crate::config::Node;
 use crate::ddl::Reason;
 use crate::engine::scratch::session;
-use crate::plan::{Analysis, COPY_TOOL, DataCheck, Plan, ROWS_UNCHECKED, SWAP_BACK, Values, beyond_reading};
+use crate::plan::{Analysis, DataCheck, Plan, ROWS_UNCHECKED, Values, beyond_reading};
+use crate::reason_code::ReasonCode;
 
 /// The reason code for values that fit only one of the two schemas. It rules out a roll, but no other method.
 const MISFIT: &str = "rows-misfit";
@@ -52,10 +53,12 @@ pub(super) async fn ask(
             (None, Ok(_)) => misfit = Some(cannot_cross(&sql)),
             (Some(check), Ok(rows)) => match &check.blind {
                 None => found.push(in_the_way(check, &rows)),
-                Some(why) if accepted => tracing::warn!("{}: {why}", check.code),
+                Some(why) if accepted => tracing::warn!("{}: {why}", check.code.as_str()),
                 Some(why) => found.push(unasked(check, why)),
             },
-            (_, Err(error)) if accepted => tracing::warn!("{}: {error}", check.map_or(MISFIT, |check| check.code)),
+            (_, Err(error)) if accepted => {
+                tracing::warn!("{}: {error}", check.map_or(MISFIT, |check| check.code.as_str()))
+            }
             (None, Err(error)) => {
                 misfit = Some(unchecked("values that only one of the two schemas can hold", &sql, &error, wish))
             }
@@ -80,7 +83,7 @@ pub(super) async fn rule_out_copies(
     for (planned, analysis) in plan.statements.iter().zip(analyses) {
         let checks =
             match (planned.shadow_column(), analysis.data.rows_met.today.as_deref().zip(analysis.after.as_deref())) {
-                _ if planned.decided_by.iter().any(|code| code == SWAP_BACK) => continue,
+                _ if planned.is_decided_by(ReasonCode::SwapBack) => continue,
                 (_, None) => continue,
                 (Some(shadow), _) => shadow.irregular.clone(),
                 (_, Some((before, after))) if planned.method().swaps() => Values { before, after }.irregular(),
@@ -94,7 +97,7 @@ pub(super) async fn rule_out_copies(
             let text = format!("There are {found}. Fix them first. Some of them: {}", check.sql);
             analysis.methods.alter_step = analysis.methods.alter_step.take().map(|_| Err(text.clone()));
             analysis.methods.copy = Some(Err(vec![Reason::new("copy-values", text)]));
-            analysis.methods.alternatives.retain(|other| other.code != COPY_TOOL);
+            analysis.methods.alternatives.retain(|other| !other.is(ReasonCode::UseCopyTool));
             if analysis.methods.shadow_column.take().is_some() {
                 analysis.methods.no_shadow = Some(format!("there are {found}"));
             }
@@ -140,7 +143,7 @@ fn cannot_cross(guard: &str) -> Reason {
 fn in_the_way(check: &DataCheck, rows: &Rows) -> Reason {
     let text =
         format!("There are {}, such as {}. Fix them first. All of them: {}", check.what, samples(rows), check.all);
-    Reason::new(format!("rows-{}", check.code), text)
+    Reason::new(format!("rows-{}", check.code.as_str()), text)
 }
 
 /// The reason for a row check that today's rows cannot answer.

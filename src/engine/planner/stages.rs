@@ -25,10 +25,10 @@ use crate::plan::facts::{NodeFacts, TableFacts, TableName, seen_nodes};
 use crate::plan::files::planned::PlannedFiles;
 use crate::plan::setup_notes::NAME_ACCOUNT;
 use crate::plan::{
-    Analysis, Analyzer, INSTALL_COPY_TOOL, Keeping, KeptSwap, Named, Plan, PlannedStatement, Situation, TableGuards,
-    UnqualifiedName, WantedWatch, accounts, add_round_trips, build, defer_row_checks, keep_what_runs, note_tiny_tables,
-    whole_up_to,
+    Analysis, Analyzer, Keeping, KeptSwap, Named, Plan, PlannedStatement, Situation, TableGuards, UnqualifiedName,
+    WantedWatch, accounts, add_round_trips, build, defer_row_checks, keep_what_runs, note_tiny_tables, whole_up_to,
 };
+use crate::reason_code::ReasonCode;
 
 /// How long planning for an immediate run waits for strained nodes to catch up.
 const CATCH_UP: Duration = Duration::from_secs(20);
@@ -245,7 +245,8 @@ impl<'a> Planning<'a> {
                 .await
                 || row_checks::rule_out_copies(connector, self.quietest, &plan, &mut analyses, &self.choices).await;
             // pt-osc is slow to start, so look for it only if a statement could use it.
-            let copies = |one: &PlannedStatement| one.alternatives.iter().any(|other| other.code == INSTALL_COPY_TOOL);
+            let copies =
+                |one: &PlannedStatement| one.alternatives.iter().any(|other| other.is(ReasonCode::InstallCopyTool));
             if !changed && plan.statements.iter().any(copies) && pt_osc::tool_version().await.is_ok() {
                 (situation.copies, changed) = (true, true);
             }

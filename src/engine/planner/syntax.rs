@@ -9,7 +9,7 @@ use crate::ddl::ast::Kind;
 use crate::engine::scratch::database::server_only;
 use crate::engine::scratch::session::{reads_alike, set};
 use crate::plan::{Analysis, StatementRole};
-use crate::reason_code;
+use crate::reason_code::ReasonCode;
 use crate::sql::hex_text;
 
 /// Errors that depend on the SQL text alone: a syntax error, an unknown data type, character set or collation, or a collation of
@@ -111,7 +111,7 @@ fn syntax_error(analysis: &Analysis, message: &str) -> Reason {
     // The first sentence says what is wrong; what follows it repeats the text.
     let says = message.split("; check the manual").next().unwrap_or(message).trim_end_matches('.');
     let text = format!("The server cannot parse it{near} ({}:{line}:{column}). It says: {says}.", analysis.source.file);
-    Reason::new(reason_code::REFUSED_BY_SERVER, text)
+    Reason::new(ReasonCode::RefusedByServer, text)
 }
 
 /// The 1-based line and column in the file for the server's `.. near 'TEXT' at line N`. N counts from the statement's first line;

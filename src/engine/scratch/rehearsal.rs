@@ -15,9 +15,10 @@ use crate::ddl::{Algorithm, Lock, Moves, Reason, in_this_way, parse};
 use crate::failure::sentence;
 use crate::plan::facts::{TableFacts, TableName};
 use crate::plan::{Analysis, Level, ServerChoice, StatementRole};
+use crate::reason_code::ReasonCode;
+use crate::server_error;
 use crate::sql::{Dialect, hex_text};
 use crate::verify::{Object, ObjectKind};
-use crate::{reason_code, server_error};
 
 /// ER_ALTER_OPERATION_NOT_SUPPORTED and the same with a reason: more is needed than was asked for.
 const NEEDS_MORE: [u16; 2] =
@@ -398,7 +399,7 @@ impl Rehearsal {
         if !of_the_copies && !OF_THE_NODE.contains(&code) {
             let message = self.scratch.real(&message);
             let text = sentence(format!("The server refuses this statement with error {code}: {message}"));
-            let reason = Reason::new(reason_code::REFUSED_BY_SERVER, text);
+            let reason = Reason::new(ReasonCode::RefusedByServer, text);
             self.shown.insert(analysis.index, RehearsalResult { refused: Some(reason), ..RehearsalResult::default() });
         }
         // The failed statement leaves its tables' copies unreliable for later statements.

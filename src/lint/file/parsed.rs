@@ -28,7 +28,8 @@ use crate::lint::stall::Wait;
 use crate::lint::stats::TableSize;
 use crate::migration::{Direction, Migration};
 use crate::plan::{Job, forbids_duplicates};
-use crate::{reason_code, sql};
+use crate::reason_code::RowDefect;
+use crate::sql;
 
 /// Waits until the files before have been followed, and gives the tables that they leave to what it is given. Called once.
 pub type HistoryAccess<'t> = &'t mut dyn FnMut(&mut dyn FnMut(&mut History));
@@ -338,7 +339,7 @@ impl<'a> ParsedFile<'a> {
     }
 
     /// Which rows make the statement, or one clause of it, fail for that reason; `None` where none can.
-    pub fn ask(&self, unit: &Unit<'_>, clause: Option<&Clause>, code: &str) -> Option<DataQuery> {
+    pub fn ask(&self, unit: &Unit<'_>, clause: Option<&Clause>, code: RowDefect) -> Option<DataQuery> {
         // NULLs are no duplicates, need no parent, and satisfy a condition on them alone.
         let table = unit.ast.objects.first()?;
         let null = |name: &Ident| self.holds_nulls(unit, table, name);
@@ -366,9 +367,7 @@ impl<'a> ParsedFile<'a> {
         // Rows that lose their parent are no longer what the key of before allowed.
         let parents = parent.and_then(|parent| self.row_changes(unit, parent).next_back());
         let since = since.max(parents.map_or(0, |change| change.moment.statement + 1));
-        if matches!(code, reason_code::DUPLICATES | reason_code::ORPHANS)
-            && self.was_in_force(unit, table, clause, since)
-        {
+        if matches!(code, RowDefect::Duplicates | RowDefect::Orphans) && self.was_in_force(unit, table, clause, since) {
             return None;
         }
         // The file makes what the question is about, or changes it.
@@ -378,7 +377,7 @@ impl<'a> ParsedFile<'a> {
             || parent.is_some_and(|parent| self.changed(unit, parent, &[]).is_some() || self.is_new(unit, parent));
         let grows = !old.is_empty() && old.len() < columns.len();
         let unchanged = since == 0 && grows && unit.before.is_none();
-        question.widens = code == reason_code::DUPLICATES && unchanged && replaces_primary_key(unit, clause, &old);
+        question.widens = code == RowDefect::Duplicates && unchanged && replaces_primary_key(unit, clause, &old);
         Some(question)
     }
 

@@ -2,7 +2,7 @@
 
 use crate::ddl::ast::Operation;
 use crate::lint::{Group, ParsedFile, Problem, Rule, Severity, Sink};
-use crate::reason_code;
+use crate::reason_code::RowDefect;
 
 pub(super) const RULE: Rule = Rule::new("check-on-existing-data", Group::Data, Severity::Warning)
     .page(include_str!("../../../docs/rules/check-on-existing-data.md"))
@@ -15,7 +15,7 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
             operation => operation.redefined().and_then(|(_, column)| column.check.as_ref()),
         };
         let Some(check) = check else { continue };
-        let Some(question) = file.ask(unit, Some(clause), reason_code::VIOLATIONS) else { continue };
+        let Some(question) = file.ask(unit, Some(clause), RowDefect::Violations) else { continue };
         let wait =
             file.wait_text(unit, "To find out, the server copies the table while every write of the cluster waits.");
         let message =

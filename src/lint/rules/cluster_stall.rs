@@ -12,7 +12,7 @@ use crate::lint::clauses::names_charset;
 use crate::lint::file::statement::{Unit, quoted};
 use crate::lint::{Group, ParsedFile, Problem, Rule, Severity, Sink, Wait};
 use crate::plan::Job;
-use crate::reason_code;
+use crate::reason_code::ReasonCode;
 
 pub(crate) const RULE: Rule = Rule::new("cluster-stall", Group::Stall, Severity::Error)
     .on_the_way_down()
@@ -55,7 +55,7 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
             None => String::new(),
         };
         // That has to be said of each statement, and so has a better way to write it.
-        let may_fail = cost.reasons.iter().any(|reason| reason.code == reason_code::NOT_NULL);
+        let may_fail = cost.reasons.iter().any(|reason| reason.is(ReasonCode::NotNull));
         let or_copies = or_copies(file, unit);
         let appended = appended(unit);
         let (why, help) = match appended {

@@ -5,7 +5,7 @@ use crate::ddl::model::ForeignKey;
 use crate::lint::clauses::is_plain;
 use crate::lint::file::statement::{Unit, quoted};
 use crate::lint::{Group, NameChange, ParsedFile, Problem, Rule, Severity, Sink};
-use crate::reason_code;
+use crate::reason_code::RowDefect;
 
 pub(super) const RULE: Rule = Rule::new("foreign-key-on-existing-data", Group::Data, Severity::Warning)
     .page(include_str!("../../../docs/rules/foreign-key-on-existing-data.md"))
@@ -24,7 +24,7 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
         let child = unit.quoted(&alter.table);
         let parent = unit.quoted(&references.table);
         let wait = file.wait(unit);
-        let question = file.ask(unit, Some(clause), reason_code::ORPHANS);
+        let question = file.ask(unit, Some(clause), RowDefect::Orphans);
         if !unit.profile.foreign_key_checks {
             if question.is_some() {
                 let message = format!(

@@ -3,7 +3,7 @@
 use crate::ddl::Moves;
 use crate::ddl::ast::Operation;
 use crate::lint::{Group, ParsedFile, Rule, Severity, Sink};
-use crate::reason_code;
+use crate::reason_code::ReasonCode;
 
 pub(super) const RULE: Rule = Rule::new("instant-blocked", Group::Stall, Severity::Error)
     .needs_context()
@@ -11,15 +11,15 @@ pub(super) const RULE: Rule = Rule::new("instant-blocked", Group::Stall, Severit
     .check(check);
 
 /// The reasons of the classification that lie in the table and not in the statement.
-const IN_THE_TABLE: &[&str] =
-    &[reason_code::INSTANT_FULLTEXT, reason_code::INSTANT_INDEXED_VIRTUAL, reason_code::INSTANT_COMPRESSED];
+const IN_THE_TABLE: &[ReasonCode] =
+    &[ReasonCode::InstantFulltext, ReasonCode::InstantIndexedVirtual, ReasonCode::InstantCompressed];
 
 fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
     for (unit, alter) in file.alters() {
         let Some(clause) = alter.clauses.iter().find(|clause| changes_columns(&clause.operation)) else { continue };
         // Only a known table shows that.
         let Some(cost) = file.cost(unit).filter(|cost| cost.known && cost.moves == Moves::Rows) else { continue };
-        let Some(reason) = cost.reasons.iter().find(|reason| IN_THE_TABLE.contains(&reason.code.as_str())) else {
+        let Some(reason) = cost.reasons.iter().find(|reason| reason.is_any(IN_THE_TABLE)) else {
             continue;
         };
         let Some(wait) = file.wait(unit) else { continue };

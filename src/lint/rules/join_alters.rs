@@ -7,7 +7,7 @@ use crate::ddl::ast::{AlterTable, Body, Ident, Operation};
 use crate::lint::clauses::adds_primary_key;
 use crate::lint::{By, Group, Occurrence, ParsedFile, Rule, Severity, Sink, StatementCost, Unit};
 use crate::migration::Direction;
-use crate::reason_code;
+use crate::reason_code::RowDefect;
 
 pub(super) const RULE: Rule = Rule::new("join-alters", Group::Stall, Severity::Warning)
     .needs_context()
@@ -100,7 +100,7 @@ pub(super) fn with_key_dropped(file: &ParsedFile<'_>, unit: &Unit<'_>) -> Option
 fn makes_key(file: &ParsedFile<'_>, unit: &Unit<'_>) -> bool {
     let Body::AlterTable(alter) = &unit.ast.body else { return false };
     let mut keys = alter.clauses.iter().filter(|clause| adds_primary_key(&clause.operation));
-    keys.any(|clause| file.ask(unit, Some(clause), reason_code::DUPLICATES).is_some())
+    keys.any(|clause| file.ask(unit, Some(clause), RowDefect::Duplicates).is_some())
 }
 
 fn is_free(alter: &AlterTable) -> bool {

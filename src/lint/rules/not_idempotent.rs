@@ -3,7 +3,7 @@
 use crate::ddl::ast::{Body, Class, Kind, Operation};
 use crate::lint::{By, Edit, Group, NameChange, ParsedFile, Rule, Severity, Sink, Unit};
 use crate::migration::Direction;
-use crate::reason_code;
+use crate::reason_code::RowDefect;
 use crate::sql::LineIndex;
 
 pub(super) const RULE: Rule = Rule::new("not-idempotent", Group::Migration, Severity::Info)
@@ -67,14 +67,14 @@ fn retried(file: &ParsedFile<'_>, sink: &mut Sink) {
 fn asks_rows(file: &ParsedFile<'_>, unit: &Unit<'_>) -> Option<bool> {
     let asked = |clause, code| file.ask(unit, clause, code).filter(|question| !question.widens);
     let Body::AlterTable(alter) = &unit.ast.body else {
-        return asked(None, reason_code::DUPLICATES).map(|question| question.late);
+        return asked(None, RowDefect::Duplicates).map(|question| question.late);
     };
     let late = alter.clauses.iter().filter_map(|clause| {
         let code = match &clause.operation {
-            Operation::AddKey(_) => reason_code::DUPLICATES,
-            Operation::AddForeignKey(_) if unit.profile.foreign_key_checks => reason_code::ORPHANS,
-            Operation::AddCheck(_) => reason_code::VIOLATIONS,
-            Operation::ModifyColumn { .. } | Operation::ChangeColumn { .. } => reason_code::NULLS,
+            Operation::AddKey(_) => RowDefect::Duplicates,
+            Operation::AddForeignKey(_) if unit.profile.foreign_key_checks => RowDefect::Orphans,
+            Operation::AddCheck(_) => RowDefect::Violations,
+            Operation::ModifyColumn { .. } | Operation::ChangeColumn { .. } => RowDefect::Nulls,
             _ => return None,
         };
         asked(Some(clause), code).map(|question| question.late)

@@ -3,7 +3,7 @@
 use crate::ddl::ast::{AlterTable, BaseType, Clause, ColumnDef, Operation};
 use crate::lint::file::statement::quoted;
 use crate::lint::{Group, NameChange, ParsedFile, Problem, Rule, Severity, Sink, Unit};
-use crate::reason_code;
+use crate::reason_code::{ReasonCode, RowDefect};
 
 pub(super) const RULE: Rule = Rule::new("not-null-without-default", Group::Compatibility, Severity::Warning)
     .page(include_str!("../../../docs/rules/not-null-without-default.md"))
@@ -13,7 +13,7 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
     for (unit, alter, clause) in file.clauses() {
         let Some(column) = unknown_to_application(file, unit, alter, clause) else { continue };
         let fails = fails_on_null(file, unit, alter, clause);
-        let question = fails.as_ref().and_then(|_| file.ask(unit, Some(clause), reason_code::NULLS));
+        let question = fails.as_ref().and_then(|_| file.ask(unit, Some(clause), RowDefect::Nulls));
         let fails = fails.or_else(|| rebuilds(file, unit, clause)).map(|fails| format!(" {fails}"));
         let message = format!(
             "The running application does not know {} of {}, and its INSERTs fail without a value for it.{}",
@@ -34,7 +34,7 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
 /// What NOT NULL costs where the file has filled the column, or the table is not known.
 fn rebuilds(file: &ParsedFile<'_>, unit: &Unit<'_>, clause: &Clause) -> Option<String> {
     clause.operation.redefined()?;
-    file.cost(unit)?.reasons.iter().find(|reason| reason.code == reason_code::NOT_NULL)?;
+    file.cost(unit)?.reasons.iter().find(|reason| reason.is(ReasonCode::NotNull))?;
     let wait = file.wait(unit)?;
     Some(format!(
         "NOT NULL rebuilds the table while every write of the cluster waits, and fails on the first NULL. {wait}"

@@ -2,7 +2,7 @@
 
 use super::not_null_without_default::{fails_on_null, unknown_to_application};
 use crate::lint::{Group, ParsedFile, Problem, Rule, Severity, Sink};
-use crate::reason_code;
+use crate::reason_code::RowDefect;
 
 pub(super) const RULE: Rule = Rule::new("null-to-not-null", Group::Compatibility, Severity::Warning)
     .needs_context()
@@ -21,7 +21,7 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
             .mentions(Problem::Stall)
             .column(&old.value)
             .help("Let every application write a value, fill the rows that have none in batches, and change the column last.")
-            .asks(file.ask(unit, Some(clause), reason_code::NULLS));
+            .asks(file.ask(unit, Some(clause), RowDefect::Nulls));
     }
 }
 

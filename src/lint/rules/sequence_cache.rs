@@ -3,7 +3,7 @@
 use crate::ddl::ast::{Body, Kind};
 use crate::ddl::shared_cache;
 use crate::lint::{Group, ParsedFile, Rule, Severity, Sink};
-use crate::reason_code;
+use crate::reason_code::ReasonCode;
 use crate::sql::Span;
 
 pub(super) const RULE: Rule = Rule::new("sequence-cache", Group::Galera, Severity::Warning)
@@ -14,7 +14,7 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
     for unit in &file.units {
         let Body::Sequence(sequence) = &unit.ast.body else { continue };
         let span = |span: Option<Span>| span.map_or_else(|| unit.head(), |span| unit.range(span));
-        if let Some(refusal) = unit.refusals.iter().find(|refusal| refusal.code == reason_code::SEQUENCE_CACHE) {
+        if let Some(refusal) = unit.refusals.iter().find(|refusal| refusal.code == ReasonCode::SequenceCache) {
             // Other versions do not look at it.
             let severity = if file.context.version.is_some() { Severity::Error } else { Severity::Warning };
             sink.report(span(refusal.span), refusal.text.clone()).severity(severity);

@@ -6,7 +6,7 @@ use crate::ddl::ast::Kind;
 use crate::lint::file::statement::Trust;
 use crate::lint::{Group, ParsedFile, Rule, Severity, Sink, StatementCost, Unit, Wait};
 use crate::plan::Job;
-use crate::reason_code;
+use crate::reason_code::ReasonCode;
 
 pub(crate) const RULE: Rule = Rule::new("server-refuses", Group::Migration, Severity::Error)
     .needs_context()
@@ -14,7 +14,7 @@ pub(crate) const RULE: Rule = Rule::new("server-refuses", Group::Migration, Seve
     .check(check);
 
 /// Kinds of refusals that have rules of their own.
-const ELSEWHERE: &[&str] = &[reason_code::NOT_IN_VERSION, reason_code::RESERVED_WORD, reason_code::SEQUENCE_CACHE];
+const ELSEWHERE: &[ReasonCode] = &[ReasonCode::NotInVersion, ReasonCode::ReservedWord, ReasonCode::SequenceCache];
 
 fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
     for unit in &file.units {
@@ -46,7 +46,7 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
 
 /// An ALGORITHM or a LOCK that the table does not allow.
 fn way(file: &ParsedFile<'_>, unit: &Unit<'_>, cost: &StatementCost, sink: &mut Sink) {
-    let Some(reason) = cost.reasons.iter().find(|reason| reason.code == reason_code::REFUSED_BY_SERVER) else { return };
+    let Some(reason) = cost.reasons.iter().find(|reason| reason.is(ReasonCode::RefusedByServer)) else { return };
     let severity = if cost.known { Severity::Error } else { Severity::Warning };
     let report = sink.report(unit.head(), reason.text.clone()).severity(severity);
     if let Some(cheaper) = unit.cheaper() {

@@ -3,7 +3,7 @@
 use crate::ddl::model::{ColumnType, bytes_per_character};
 use crate::ddl::{Fit, fit};
 use crate::lint::{Group, NameChange, ParsedFile, Problem, Rule, Severity, Sink};
-use crate::reason_code;
+use crate::reason_code::RowDefect;
 
 pub(super) const RULE: Rule = Rule::new("type-narrowing", Group::Data, Severity::Warning)
     .needs_context()
@@ -27,8 +27,8 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
         let members = !before.data_type.members.is_empty() && !after.data_type.members.is_empty();
         let fit = fit(&before.data_type, &after.data_type);
         if !members && fit != Fit::Whole {
-            let codes = [reason_code::TOO_LONG, reason_code::OUT_OF_RANGE];
-            let question = codes.iter().find_map(|code| file.ask(unit, Some(clause), code));
+            let codes = [RowDefect::TooLong, RowDefect::OutOfRange];
+            let question = codes.into_iter().find_map(|code| file.ask(unit, Some(clause), code));
             if let Some((from, to)) = only_longer(&before.data_type, &after.data_type) {
                 let message = format!(
                     "Letters of `{}` of {} may take more bytes in {to} than in {from}: the statement fails if a value no longer \

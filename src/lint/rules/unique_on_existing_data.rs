@@ -8,7 +8,7 @@ use crate::ddl::model::same_name;
 use crate::lint::clauses::adds_primary_key;
 use crate::lint::file::statement::{Unit, quoted};
 use crate::lint::{DataQuery, Group, NameChange, ParsedFile, Problem, Rule, Severity, Sink};
-use crate::reason_code;
+use crate::reason_code::RowDefect;
 use crate::sql::{Span, quote_name};
 
 pub(super) const RULE: Rule = Rule::new("unique-on-existing-data", Group::Data, Severity::Warning)
@@ -60,13 +60,13 @@ fn added<'u>(unit: &'u Unit<'_>) -> Vec<AddedKey<'u>> {
 }
 
 fn report(file: &ParsedFile<'_>, unit: &Unit<'_>, key: &AddedKey<'_>, sink: &mut Sink) {
-    let Some(question) = file.ask(unit, key.clause, reason_code::DUPLICATES) else { return };
+    let Some(question) = file.ask(unit, key.clause, RowDefect::Duplicates) else { return };
     let table = unit.quoted(key.table);
     let columns: Vec<&str> = key.columns.iter().map(|column| column.value.as_str()).collect();
     let columns = columns.join(", ");
     // A primary key makes its columns NOT NULL.
     let is_primary = key.clause.is_some_and(|clause| adds_primary_key(&clause.operation));
-    let mut nulls = is_primary.then(|| file.ask(unit, key.clause, reason_code::NULLS)).flatten();
+    let mut nulls = is_primary.then(|| file.ask(unit, key.clause, RowDefect::Nulls)).flatten();
     if let Some(DataQuery { sql: sql @ None, .. }) = &mut nulls {
         let empty: Vec<String> =
             key.columns.iter().map(|column| format!("{} IS NULL", quote_name(&column.value))).collect();

@@ -189,6 +189,6 @@ impl Analysis {
     /// The reason codes for which the server would reject the statement.
     pub(crate) fn refusing(&self) -> Vec<String> {
         let written = self.judgement.refused().map(|reason| reason.code.as_str());
-        self.problems.iter().map(|refusal| refusal.code).chain(written).map(ToOwned::to_owned).collect()
+        self.problems.iter().map(|refusal| refusal.code.as_str()).chain(written).map(ToOwned::to_owned).collect()
     }
 }

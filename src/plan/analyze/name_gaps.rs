@@ -5,9 +5,7 @@ use std::collections::BTreeMap;
 use crate::ddl::Reason;
 use crate::ddl::model::{Catalog, Lookup};
 use crate::plan::facts::TableName;
-
-/// The reason code of a statement that gives such a name back.
-pub(crate) const NAME_MISSING: &str = "name-missing";
+use crate::reason_code::ReasonCode;
 
 /// The tables and columns that clients know and that are gone now, each with the statement that took it away.
 #[derive(Clone, Debug, Default)]
@@ -48,6 +46,6 @@ impl NameGaps {
         let (what, error) = column.map_or((table.to_string(), 1146), |column| (format!("`{column}` of {table}"), 1054));
         let text =
             format!("From statement {since} until this one there is no {what}. Clients that use it get error {error}.");
-        Some(Reason::new(NAME_MISSING, text))
+        Some(Reason::new(ReasonCode::NameMissing, text))
     }
 }

@@ -3,7 +3,7 @@
 
 use crate::ddl::{Algorithm, Moves, Reason};
 use crate::plan::{Analysis, ServerChoice};
-use crate::reason_code;
+use crate::reason_code::ReasonCode;
 
 impl ServerChoice {
     fn words(self) -> String {
@@ -24,7 +24,7 @@ impl Analysis {
         let rules = ServerChoice { algorithm, lock };
         // A cheaper result is no contradiction where a variable demands a copy, or where the rules lacked a fact and assumed the
         // worst.
-        let demanded = self.judgement.reasons.iter().any(|reason| reason.code == reason_code::DEMANDS_COPY);
+        let demanded = self.judgement.reasons.iter().any(|reason| reason.is(ReasonCode::DemandsCopy));
         let cheaper = played.algorithm <= algorithm && played.lock <= lock;
         if played == rules || cheaper && (demanded || !self.judgement.certain) {
             return;

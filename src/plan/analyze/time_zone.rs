@@ -9,10 +9,8 @@ use crate::ddl::ast::{Body, CreateSource, DefaultValue, Statement};
 use crate::ddl::model::{Applied, Catalog};
 use crate::ddl::{DeterministicRewrite, Moves, Reason, ServerProfile, ZoneUse, has_fixed_moment, zone_use};
 use crate::plan::facts::{NodeObservation, nodes_by, on_nodes};
+use crate::reason_code::ReasonCode;
 use crate::sql::{Dialect, quote_name, spliced, tokens};
-
-/// The code of the reason why a statement that depends on a zone of its own does not run in TOI.
-pub(crate) const OWN_TIME_ZONE: &str = "own-time-zone";
 
 /// A pseudo-variable among a node's globals, with the UTC offsets of its time zone. It is used to compare the nodes' zones.
 pub(crate) const UTC_OFFSETS: &str = "utc_offsets";
@@ -126,7 +124,7 @@ fn depends(uses: &ZoneUse, zone: &str) -> Reason {
          those of rows.",
         uses.what
     );
-    Reason::new(OWN_TIME_ZONE, text)
+    Reason::new(ReasonCode::OwnTimeZone, text)
 }
 
 fn stays_in_applier(zone: &str) -> Reason {

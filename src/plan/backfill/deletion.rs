@@ -5,10 +5,8 @@ use std::fmt;
 use crate::ddl::{Loss, Lost, Reason};
 use crate::dml::{Change, Verb, condition_place, without_limit};
 use crate::plan::{Analysis, Deletion, Destroyed};
+use crate::reason_code::ReasonCode;
 use crate::text::thousands;
-
-/// The reason code that says how many rows a DELETE removes.
-pub(crate) const DELETES_ROWS: &str = "deletes-rows";
 
 impl Deletion {
     pub(crate) fn of(change: &Change, analysis: &Analysis) -> Option<Self> {
@@ -27,7 +25,7 @@ impl Deletion {
     }
 
     pub(crate) fn reason(&self) -> Reason {
-        Reason::new(DELETES_ROWS, self.to_string())
+        Reason::new(ReasonCode::DeletesRows, self.to_string())
     }
 }
 

@@ -13,11 +13,10 @@ mod transactions;
 mod wanted_watches;
 mod write_watch;
 
-pub(crate) use deletion::DELETES_ROWS;
 pub(super) use history::{Protection, RowHistory};
 pub(super) use locks::locked;
 pub(crate) use locks::locked_tables;
 pub(super) use transactions::{READS_ITSELF, Transactions, divided, needs, tables, units};
 pub use wanted_watches::WantedWatch;
 pub(super) use write_watch::watches;
-pub(crate) use write_watch::{COPIED_MEANWHILE, LOCK_RELEASED, WRITES_FENCED, WRITTEN_KEYS};
+pub(crate) use write_watch::{COPIED_MEANWHILE, LOCK_RELEASED, WRITTEN_KEYS};

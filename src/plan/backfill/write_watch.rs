@@ -13,7 +13,7 @@ use crate::plan::{
     Analysis, Execution, GUARD_PREFIX, GuardObject, Method, OWN_SESSION, PlannedStatement, Replay, Situation, Strategy,
     Watch,
 };
-use crate::reason_code::IN_CHUNKS;
+use crate::reason_code::ReasonCode;
 use crate::sql::quote_name;
 use crate::text::seconds;
 
@@ -21,8 +21,6 @@ use crate::text::seconds;
 pub(crate) const COPIED_MEANWHILE: &str = "copied-meanwhile";
 /// Accepting this code lets clients write between LOCK TABLES and UNLOCK TABLES.
 pub(crate) const LOCK_RELEASED: &str = "lock-released";
-/// The code of the reason that says which client writes fail, and for how long.
-pub(crate) const WRITES_FENCED: &str = "writes-fenced";
 /// The table in the journal's database into which the triggers write.
 pub(crate) const WRITTEN_KEYS: &str = "written_key";
 
@@ -114,7 +112,7 @@ impl WantedWatch {
 
     /// Whether no write of a client can come between what the watch would protect.
     fn is_needless(&self, within: &[PlannedStatement]) -> bool {
-        let is_chunked = |one: &PlannedStatement| one.decided_by.iter().any(|code| code == IN_CHUNKS);
+        let is_chunked = |one: &PlannedStatement| one.is_decided_by(ReasonCode::InChunks);
         let mut units = within.iter().filter(|one| one.touches_cluster()).map(|one| Some(one.rows()?.unit));
         let is_one_transaction = units.next().flatten().is_some_and(|first| units.all(|unit| unit == Some(first)));
         match self.purpose {
@@ -184,17 +182,17 @@ impl WantedWatch {
                     "Clients see {what} before this statement has filled it.{kept} What they compute from it until then is \
                      wrong, as on a single server. {why}"
                 );
-                Outcome::Unwatched(Some(Reason::new(WRITES_FENCED, text)))
+                Outcome::Unwatched(Some(Reason::new(ReasonCode::WritesFenced, text)))
             }
             Purpose::KeyGap { key } => Outcome::Unwatched(Some(Reason::new(
-                WRITES_FENCED,
+                ReasonCode::WritesFenced,
                 format!(
                     "The key `{key}` is off from statement {from} on. If a client's write breaks it meanwhile, this statement \
                      fails, as on a single server. {why}"
                 ),
             ))),
             Purpose::Key => Outcome::Unwatched(Some(Reason::new(
-                WRITES_FENCED,
+                ReasonCode::WritesFenced,
                 format!(
                     "A row of {table} whose primary key a client changes meanwhile may be passed over, or changed twice. {why}"
                 ),
@@ -208,7 +206,7 @@ impl WantedWatch {
                 ),
             )),
             Purpose::Source { for_good: true, what, .. } => Outcome::Unwatched(Some(Reason::new(
-                WRITES_FENCED,
+                ReasonCode::WritesFenced,
                 format!(
                     "What clients write to {what} from statement {from} on is lost with it, as on a single server. {why}"
                 ),
@@ -251,7 +249,7 @@ impl WantedWatch {
             format!("From statement {from} to statement {until}")
         };
         let text = format!("{span}{time}, {writes} fail with error 1205 on every node. {why}");
-        Reason::new(WRITES_FENCED, text)
+        Reason::new(ReasonCode::WritesFenced, text)
     }
 
     fn watch(&self, number: usize, replay: Option<&(Writes, Replay)>, home: &str) -> Watch {

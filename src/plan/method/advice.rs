@@ -2,12 +2,9 @@
 
 use std::collections::HashMap;
 
-use super::alternatives::APPEND_MEMBERS;
-use super::decide::{INSTALL_COPY_TOOL, METHOD_AUTO};
-use super::swaps::CHANGE_TOGETHER;
 use crate::ddl::Reason;
-use crate::plan::{COPY_TOOL, Method, Override, Plan};
-use crate::reason_code::TOI_IN_A_WINDOW;
+use crate::plan::{Method, Override, Plan};
+use crate::reason_code::ReasonCode;
 
 /// The `--method` and the `--accept` codes of a command.
 type Options = (Override, Vec<String>);
@@ -27,7 +24,7 @@ pub(crate) fn keep_what_runs(plan: &mut Plan, replan: impl Fn(Override, &[String
                 let mut refusals = then.statements.iter().enumerate().filter(|(_, it)| it.method() == Method::Refuse);
                 let Some((_, refusal)) = refusals.find(|(other, _)| is_in_the_way(*other)) else { return true };
                 // Without `--method` the statement may be split, and then need less consent than it does here.
-                let mut open = refusal.open.iter().filter(|_| advice.code != METHOD_AUTO);
+                let mut open = refusal.open.iter().filter(|_| !advice.is(ReasonCode::MethodAuto));
                 let Some(code) = open.find(|code| !options.1.contains(code)) else { return false };
                 advice.text = format!("{} It also needs --accept {code}.", advice.text);
                 options.1.push(code.clone());
@@ -39,11 +36,11 @@ pub(crate) fn keep_what_runs(plan: &mut Plan, replan: impl Fn(Override, &[String
 
 /// The options of the command that follows an advice; `None` if the advice names none.
 fn advised(advice: &Reason, given: &Options) -> Option<Options> {
-    if advice.code == METHOD_AUTO {
+    if advice.is(ReasonCode::MethodAuto) {
         return Some((Override::Auto, given.1.clone()));
     }
     // This advice quotes the user's SQL, in which anything may stand.
-    if [CHANGE_TOGETHER, APPEND_MEMBERS, "split"].contains(&advice.code.as_str()) {
+    if advice.is_any(&[ReasonCode::ChangeTogether, ReasonCode::AppendMembers, ReasonCode::Split]) {
         return None;
     }
     let words: Vec<&str> = advice.text.split_whitespace().map(|word| word.trim_end_matches('.')).collect();
@@ -60,10 +57,10 @@ fn advised(advice: &Reason, given: &Options) -> Option<Options> {
 
 /// Advice that costs the application nothing comes first, and a stall of the cluster last.
 fn rank(advice: &Reason) -> u8 {
-    match advice.code.as_str() {
-        CHANGE_TOGETHER | APPEND_MEMBERS | METHOD_AUTO => 0,
-        INSTALL_COPY_TOOL | COPY_TOOL => 1,
-        TOI_IN_A_WINDOW => 3,
+    match ReasonCode::parse(&advice.code) {
+        Some(ReasonCode::ChangeTogether | ReasonCode::AppendMembers | ReasonCode::MethodAuto) => 0,
+        Some(ReasonCode::InstallCopyTool | ReasonCode::UseCopyTool) => 1,
+        Some(ReasonCode::ToiInAWindow) => 3,
         _ => 2,
     }
 }

@@ -2,10 +2,8 @@
 
 use crate::ddl::ast::{Body, Kind, Operation, Statement};
 use crate::ddl::{Judgement, Moves, Reason};
-use crate::plan::{Analysis, COPY_TOOL, Override, Situation, Strategy, TableCopy};
-
-/// The reason code of the advice to append new ENUM or SET members at the end.
-pub(crate) const APPEND_MEMBERS: &str = "append-members";
+use crate::plan::{Analysis, Override, Situation, Strategy, TableCopy};
+use crate::reason_code::ReasonCode;
 
 /// The alternatives for a statement that is refused. `appended` is the statement with its new members of an ENUM or SET at
 /// the end, `copy` what a copying tool would be asked for.
@@ -28,7 +26,7 @@ pub fn alternatives(
         let accepts: Vec<String> =
             copy.conditions().into_iter().map(|condition| format!(" --accept {}", condition.code)).collect();
         found.push(Reason::new(
-            COPY_TOOL,
+            ReasonCode::UseCopyTool,
             format!(
                 "Copy the table in chunks with triggers. That takes long and slows writes to the table, but causes no \
                  long stall: --method pt-osc{}",
@@ -88,7 +86,7 @@ fn at_the_end((sql, judgement): (String, Judgement)) -> Reason {
         "Append the new members at the end instead, {what}: {sql} (Members sort by their place; ORDER BY FIELD(..) or a CASE \
          gives another order.)"
     );
-    Reason::new(APPEND_MEMBERS, text)
+    Reason::new(ReasonCode::AppendMembers, text)
 }
 
 /// Expand-and-contract advice: how to reach an operation's goal in steps that can each run in RSU or TOI.

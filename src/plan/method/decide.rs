@@ -1,14 +1,10 @@
 //! Chooses a schema change's method (TOI, RSU, shadow column, shadow table or pt-osc) or refuses it, and keeps every reason.
 
 use super::rejected_writes::{self, WRITES_REJECTED};
-use crate::ddl::{Compatibility, Condition, ROWS_DIFFER, ROWS_DIFFER_IN_ROLL, Reason, Rejection, Verdict, ZoneUse};
-use crate::plan::analyze::time_zone::OWN_TIME_ZONE;
+use crate::ddl::{Compatibility, Condition, Reason, Rejection, Verdict, ZoneUse};
 use crate::plan::{Estimate, Method, Override, Policy, Strategy, TableCopy};
-use crate::reason_code;
+use crate::reason_code::ReasonCode;
 use crate::text::seconds;
-
-/// The reason code of a roll that triggers keep safe.
-pub(crate) const ROLL_GUARDED: &str = "roll-guarded";
 
 /// How many nodes are available for RSU.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -87,12 +83,6 @@ pub(crate) const WRITE_STALL: &str = "write-stall";
 /// Accepting this code allows a roll of a statement whose old and new schema cannot live side by side.
 pub(crate) const ROLL_UNSAFE: &str = "roll-unsafe";
 
-/// The reason code of the advice to install pt-online-schema-change, where nothing else prevents a copy.
-pub(crate) const INSTALL_COPY_TOOL: &str = "install-copy-tool";
-
-/// The code of the advice to leave out `--method`.
-pub(crate) const METHOD_AUTO: &str = "method-auto";
-
 /// A statement up to this many times as long as the shortest possible one still counts as brief: timings vary by more than that.
 const SHORT: f64 = 1.5;
 
@@ -100,7 +90,7 @@ const SHORT: f64 = 1.5;
 pub fn decide(question: &Question) -> Decision {
     // Shadow column and pt-osc both create their column or table in TOI, so a definition in the session's own zone rules them
     // out.
-    let own_zone = question.stays_here.filter(|reason| reason.code == OWN_TIME_ZONE);
+    let own_zone = question.stays_here.filter(|reason| reason.is(ReasonCode::OwnTimeZone));
     let no_copy_of = own_zone.filter(|_| question.zone_use.is_some_and(|uses| uses.in_definition));
     let declined = no_copy_of.map(|reason| Err(vec![reason.clone()]));
     let question = &Question {
@@ -151,7 +141,7 @@ impl Suitability {
 }
 
 fn toi_verdict(question: &Question) -> Suitability {
-    if let Some(reason) = question.stays_here.filter(|reason| reason.code != ROWS_DIFFER_IN_ROLL) {
+    if let Some(reason) = question.stays_here.filter(|reason| !reason.is(ReasonCode::RowsDifferInRoll)) {
         // No `--accept` overrides this: nodes that diverge are what the tool exists to prevent.
         return Suitability::no(reason.clone());
     }
@@ -159,7 +149,7 @@ fn toi_verdict(question: &Question) -> Suitability {
     let Some(stall) = question.toi.stall_seconds else {
         let text = "The size of the table is not known, so in TOI all writes of the cluster could wait for any length of \
                     time.";
-        return Suitability::no(Reason::new(crate::reason_code::STALL_UNKNOWN, text))
+        return Suitability::no(Reason::new(ReasonCode::StallUnknown, text))
             .under(vec![write_stall("an unknown time")]);
     };
     let worst = stall * question.uncertainty;
@@ -213,7 +203,7 @@ fn rsu_verdict(question: &Question) -> Suitability {
         // No `--accept` overrides incompatible rows: RSU would stop after its first node.
         return Suitability::no(misfits.clone());
     }
-    let differs = |reason: &&Reason| [ROWS_DIFFER, ROWS_DIFFER_IN_ROLL].contains(&reason.code.as_str());
+    let differs = |reason: &&Reason| reason.is_any(&[ReasonCode::RowsDiffer, ReasonCode::RowsDifferInRoll]);
     if let Some(reason) = question.stays_here.filter(differs).filter(|_| question.rsu.verdict != Verdict::Unsafe) {
         return Suitability::no(reason.clone());
     }
@@ -248,7 +238,7 @@ fn conditional(question: &Question) -> Suitability {
     if !open.is_empty() {
         let why = question.unguardable.map_or(String::new(), |reason| format!(" {}", reason.text));
         let text = format!("RSU is safe only under conditions that are not accepted yet: {}.{why}", open.join(", "));
-        return Suitability::no(Reason::new(reason_code::ROLL_CONDITIONS_OPEN, text)).under(conditions);
+        return Suitability::no(Reason::new(ReasonCode::RollConditionsOpen, text)).under(conditions);
     }
     if open_codes(&question.rsu.conditions, question.accepted).next().is_none() {
         let text = "RSU is safe under the conditions that you accepted with --accept.";
@@ -274,7 +264,7 @@ fn conditional(question: &Question) -> Suitability {
             rejected_writes::in_words(question.rejections.iter(), question.roll_seconds.map(seconds))
         );
     }
-    Suitability { guarded: true, ..Suitability::yes(Reason::new(ROLL_GUARDED, text)).under(conditions) }
+    Suitability { guarded: true, ..Suitability::yes(Reason::new(ReasonCode::RollGuarded, text)).under(conditions) }
 }
 
 fn copy_verdict(copy: &TableCopy) -> Suitability {
@@ -308,7 +298,7 @@ fn no_copy(method: &str, objections: &[Reason]) -> Decision {
 
 fn leave_out_method() -> Reason {
     let text = "Leave out --method. Then the plan chooses a method that the policy allows, if there is one.";
-    Reason::new(METHOD_AUTO, text)
+    Reason::new(ReasonCode::MethodAuto, text)
 }
 
 fn open_codes<'a>(conditions: &'a [Condition], accepted: &'a [String]) -> impl Iterator<Item = &'a str> {
@@ -356,9 +346,9 @@ fn automatic(question: &Question, toi: Suitability, rsu: Suitability) -> Decisio
         }
         let text = "Install Percona Toolkit on this machine (apt-get install percona-toolkit) and run the same command \
                     again: its pt-online-schema-change copies the table in chunks without a long stall.";
-        alternatives.push(Reason::new(INSTALL_COPY_TOOL, text));
+        alternatives.push(Reason::new(ReasonCode::InstallCopyTool, text));
     }
-    if [WRITES_REJECTED, reason_code::ROLL_CONDITIONS_OPEN].contains(&rsu.reason.code.as_str()) {
+    if rsu.reason.code == WRITES_REJECTED || rsu.reason.is(ReasonCode::RollConditionsOpen) {
         let codes: Vec<String> = open_codes(&rsu.conditions, question.accepted).map(ToOwned::to_owned).collect();
         alternatives.push(Reason::new(
             "accept-conditions",
@@ -374,7 +364,7 @@ fn automatic(question: &Question, toi: Suitability, rsu: Suitability) -> Decisio
             |stall| format!("a cluster-wide write stall of about {}", seconds(stall)),
         );
         alternatives.push(Reason::new(
-            reason_code::TOI_IN_A_WINDOW,
+            ReasonCode::ToiInAWindow,
             format!("Run it in TOI in a maintenance window, with {price}: --method toi --accept {WRITE_STALL}."),
         ));
     }

@@ -8,12 +8,9 @@ use crate::ddl::Reason;
 use crate::ddl::ast::Kind;
 use crate::plan::facts::TableName;
 use crate::plan::{Analysis, Method, Situation};
+use crate::reason_code::ReasonCode;
 use crate::sql::ServerVersion;
 use crate::usage::{Program, triggers_reaching};
-
-/// The reason code of the warning.
-pub(crate) const PARENT_HANG: &str = "parent-hang";
-pub(crate) const TRIGGER_HANG: &str = "trigger-hang";
 
 /// The first releases in which ALTER TABLE is safe. RENAME TABLE is not safe in any.
 const ALTER_IS_FIXED: [ServerVersion; 4] = [
@@ -33,7 +30,7 @@ pub(crate) fn warning(analysis: &Analysis, method: Method, situation: &Situation
         true => "write ALTER TABLE .. RENAME TO",
         false => "upgrade the servers first",
     };
-    Some(Reason::new(PARENT_HANG, format!("{hang} Pause these writes, or {instead}.")))
+    Some(Reason::new(ReasonCode::ParentHang, format!("{hang} Pause these writes, or {instead}.")))
 }
 
 /// Whether a statement of this kind takes an exclusive lock on a table that exists.
@@ -52,7 +49,7 @@ fn by_trigger(analysis: &Analysis, programs: &[Program]) -> Option<Reason> {
              to {table}. Pause these writes.",
             trigger.object.name
         );
-        Some(Reason::new(TRIGGER_HANG, text))
+        Some(Reason::new(ReasonCode::TriggerHang, text))
     })
 }
 

@@ -6,18 +6,13 @@ use std::ops::RangeInclusive;
 use super::parent_hang;
 use super::shadow_table::kept_swap::KeptTable;
 use super::shadow_table::{AlterStep, ShadowTable, keep_old};
-use crate::ddl::{ROWS_DIFFER, ROWS_DIFFER_IN_ROLL, Reason};
-use crate::plan::analyze::time_zone::OWN_TIME_ZONE;
+use crate::ddl::Reason;
 use crate::plan::backfill::key_gaps::{KeyGap, key_gaps};
 use crate::plan::facts::TableName;
 use crate::plan::method::decide::copied_beside;
 use crate::plan::{Analysis, Decision, Estimate, Execution, Method, Override, PlannedStatement, Situation, Strategy};
-use crate::reason_code;
+use crate::reason_code::ReasonCode;
 
-/// The reason code of statements that are swapped together so that a foreign key stays in force.
-pub(crate) const CHANGED_TOGETHER: &str = "changed-together";
-/// The code of the advice that holds the whole migration for a column of a foreign key.
-pub(crate) const CHANGE_TOGETHER: &str = "change-together";
 /// Accepting this code lets a dropped foreign key stay off while a table is rolled or copied.
 const FOREIGN_KEY_GAP: &str = "foreign-key-gap";
 /// Accepting this code lets a unique index be off between its drop and its add.
@@ -33,9 +28,9 @@ impl Analysis {
             return None;
         }
         // One node computes each row, so values that would differ between nodes are no obstacle. A definition that would differ is.
-        let is_about_rows = |reason: &&Reason| match reason.code.as_str() {
-            ROWS_DIFFER | ROWS_DIFFER_IN_ROLL => true,
-            OWN_TIME_ZONE => self.methods.zone_use.as_ref().is_some_and(|uses| !uses.in_definition),
+        let is_about_rows = |reason: &&Reason| match ReasonCode::parse(&reason.code) {
+            Some(ReasonCode::RowsDiffer | ReasonCode::RowsDifferInRoll) => true,
+            Some(ReasonCode::OwnTimeZone) => self.methods.zone_use.as_ref().is_some_and(|uses| !uses.in_definition),
             _ => false,
         };
         let is_allowed = situation.wanted == Override::ShadowTable || situation.policy.allows(Strategy::ShadowTable);
@@ -192,7 +187,7 @@ fn added_again(analyses: &[Analysis], at: usize) -> Option<KeyGap<'_>> {
 fn gap<'a>(analyses: &'a [Analysis], decisions: &[Decision], at: usize) -> Option<KeyGap<'a>> {
     let is_stretched = |decision: &Decision| match decision.method {
         Method::Toi => false,
-        Method::Rows => decision.reasons.iter().any(|reason| reason.code == reason_code::IN_CHUNKS),
+        Method::Rows => decision.reasons.iter().any(|reason| reason.is(ReasonCode::InChunks)),
         _ => true,
     };
     added_again(analyses, at).filter(|gap| decisions[at + 1..gap.again].iter().any(is_stretched))
@@ -231,7 +226,10 @@ fn ask_about_gap(
 fn shared(analyses: &[Analysis], members: &RangeInclusive<usize>, has_gap: bool) -> Decision {
     let span = format!("Statements {} to {}", analyses[*members.start()].index, analyses[*members.end()].index);
     let reason = match has_gap {
-        true => Reason::new(CHANGED_TOGETHER, format!("{span} take effect in one swap, so the key is never off.")),
+        true => Reason::new(
+            ReasonCode::ChangedTogether,
+            format!("{span} take effect in one swap, so the key is never off."),
+        ),
         false => Reason::new("one-copy", format!("{span} change the same table, and share one copy.")),
     };
     Decision::new(Method::ShadowTable, vec![reason, copied_beside()])

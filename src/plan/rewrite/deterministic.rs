@@ -7,9 +7,9 @@ use crate::ddl::{Reason, Verdict};
 use crate::migration::Unreadable;
 use crate::plan::analyze::analysis::Replacements;
 use crate::plan::analyze::temporary_tables;
-use crate::plan::analyze::time_zone::OWN_TIME_ZONE;
 use crate::plan::facts::{TableFacts, TableName};
 use crate::plan::{Analyses, Analysis, Analyzer};
+use crate::reason_code::ReasonCode;
 
 impl Analyzer<'_> {
     /// Analyzes the texts with the replacements in `instead`, and rewrites the statements that would give the nodes different
@@ -44,7 +44,7 @@ impl Analyzer<'_> {
             let ours = found.contains_key(&analysis.part_of.written);
             // A part that needs the session's own time zone is no failure if it can run in RSU.
             let stays = |why: &Reason| {
-                why.code != OWN_TIME_ZONE || analysis.methods.rolling.compatibility.verdict == Verdict::Unsafe
+                !why.is(ReasonCode::OwnTimeZone) || analysis.methods.rolling.compatibility.verdict == Verdict::Unsafe
             };
             ours && (!analysis.fits()
                 || analysis.methods.stays_here.as_ref().is_some_and(stays)

@@ -9,10 +9,10 @@ use crate::ddl::model::Catalog;
 use crate::migration::Unreadable;
 use crate::plan::analyze::analysis::Replacements;
 use crate::plan::method::rejected_writes::WRITES_REJECTED;
-use crate::plan::method::swaps::CHANGED_TOGETHER;
 use crate::plan::{
     Analyses, Analysis, Analyzer, Method, Override, PartOf, PlannedStatement, Situation, StatementRole, Strategy, build,
 };
+use crate::reason_code::ReasonCode;
 
 impl Analyzer<'_> {
     /// Splits the statements of `whole` that exceed `max_stall`, where each part then has a method. Returns the new analyses and
@@ -91,7 +91,7 @@ impl Analyzer<'_> {
 }
 
 fn is_changed_together(statement: &PlannedStatement) -> bool {
-    statement.decided_by.iter().any(|code| code == CHANGED_TOGETHER)
+    statement.is_decided_by(ReasonCode::ChangedTogether)
 }
 
 /// The most rounds of analysis. Splitting, preparing the parts and giving up each take their own.

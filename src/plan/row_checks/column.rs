@@ -6,7 +6,7 @@ use crate::ddl::model::{BaseType, Column, ColumnType};
 use crate::ddl::rewrite::safe_conversions::{
     is_bytes, is_name, is_text, is_wide, literal, member_places, no_timestamp,
 };
-use crate::reason_code;
+use crate::reason_code::RowDefect;
 use crate::sql::quote_name;
 
 /// Adds the row checks for a column that is redefined from `old` to `new`. `source` is its table before the change.
@@ -23,7 +23,7 @@ pub(super) fn checks(old: &Column, new: &Column, source: Source<'_>, checks: &mu
     {
         let text = counted(&old.data_type, &new.data_type, &quoted);
         ask(
-            reason_code::TOO_LONG,
+            RowDefect::TooLong,
             format!("values of `{name}` over {characters} characters"),
             format!("CHAR_LENGTH({text}) > {characters}"),
         );
@@ -38,7 +38,7 @@ pub(super) fn checks(old: &Column, new: &Column, source: Source<'_>, checks: &mu
             _ => quoted.clone(),
         };
         ask(
-            reason_code::TOO_LONG,
+            RowDefect::TooLong,
             format!("values of `{name}` over {bytes} bytes"),
             format!("LENGTH({stored}) > {bytes}"),
         );
@@ -46,12 +46,12 @@ pub(super) fn checks(old: &Column, new: &Column, source: Source<'_>, checks: &mu
     if let Some((what, condition)) = out_of_range(&old.data_type, &new.data_type, &quoted).filter(|_| !is_packed) {
         let junk = no_number(&old.data_type, &new.data_type, &quoted);
         let condition = junk.map_or(condition.clone(), |junk| format!("{condition} OR {junk}"));
-        ask(reason_code::OUT_OF_RANGE, format!("values of `{name}` {what}"), condition);
+        ask(RowDefect::OutOfRange, format!("values of `{name}` {what}"), condition);
     }
     if let Some(charset) = narrower_charset(&old.data_type, &new.data_type) {
         // A character that the new character set lacks becomes `?`, so it does not survive a round trip.
         ask(
-            reason_code::INVALID_CHARACTERS,
+            RowDefect::InvalidCharacters,
             format!("values of `{name}` that {charset} cannot hold"),
             format!(
                 "BINARY CONVERT(CONVERT({quoted} USING {charset}) USING utf8mb4) <> BINARY CONVERT({quoted} USING utf8mb4)"
@@ -81,12 +81,12 @@ pub(super) fn checks(old: &Column, new: &Column, source: Source<'_>, checks: &mu
             true => format!("values of `{name}`, which the server cannot convert to this character set"),
             false => format!("values of `{name}` that are no longer members"),
         };
-        ask(reason_code::MEMBERS_IN_USE, what, condition);
+        ask(RowDefect::MembersInUse, what, condition);
     }
     if let Some((what, condition)) = invalid(&old.data_type, &new.data_type, &quoted) {
         let found = rows_where(
             &source,
-            reason_code::INVALID_VALUES,
+            RowDefect::InvalidValues,
             format!("values of `{name}` {what}"),
             &[name],
             true,
@@ -99,7 +99,14 @@ pub(super) fn checks(old: &Column, new: &Column, source: Source<'_>, checks: &mu
     let keyless = source.table.is_some_and(|table| table.clustered_key().is_none());
     if keyless && new.auto_increment && !old.auto_increment {
         let what = format!("rows without a number in `{name}`, which each node would number for itself,");
-        checks.push(rows_where(&source, "unnumbered", what, &[name], true, &format!("IFNULL({quoted}, 0) = 0")));
+        checks.push(rows_where(
+            &source,
+            RowDefect::Unnumbered,
+            what,
+            &[name],
+            true,
+            &format!("IFNULL({quoted}, 0) = 0"),
+        ));
     // A TIMESTAMP needs no check for NULLs: they become the time of the statement.
     } else if old.nullable && !new.nullable && new.data_type.base != BaseType::Timestamp {
         checks.push(nulls(name, &source));
@@ -159,17 +166,13 @@ fn invalid(old: &ColumnType, new: &ColumnType, quoted: &str) -> Option<(String, 
 }
 
 /// The values of the expression `value` that are too long or out of range for a type: reason code, description and condition.
-pub(super) fn misfits(data_type: &ColumnType, value: &str) -> Option<(&'static str, String, String)> {
+pub(super) fn misfits(data_type: &ColumnType, value: &str) -> Option<(RowDefect, String, String)> {
     if let Some(characters) = longest_text(data_type) {
         let condition = format!("CHAR_LENGTH({value}) > {characters}");
-        return Some((reason_code::TOO_LONG, format!("over {characters} characters"), condition));
+        return Some((RowDefect::TooLong, format!("over {characters} characters"), condition));
     }
     let (low, high) = integers(data_type)?;
-    Some((
-        reason_code::OUT_OF_RANGE,
-        format!("outside {low} to {high}"),
-        format!("{value} < {low} OR {value} > {high}"),
-    ))
+    Some((RowDefect::OutOfRange, format!("outside {low} to {high}"), format!("{value} < {low} OR {value} > {high}")))
 }
 
 /// The most characters that a text type takes whose limit is in characters.

@@ -23,7 +23,7 @@ use crate::ddl::ast::{
     Statement,
 };
 use crate::ddl::model::{Applied, ColumnId, KeyPart, Table};
-use crate::reason_code;
+use crate::reason_code::RowDefect;
 use crate::sql::{Dialect, ServerVersion, quote_name as quote};
 
 /// How many offending rows are shown.
@@ -50,8 +50,7 @@ impl From<DataCheck> for LateCheck {
 /// A row check: a query for the rows of a table that a statement would fail on or damage.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DataCheck {
-    /// The reason code for what the query finds, such as `duplicates`.
-    pub code: &'static str,
+    pub code: RowDefect,
     /// What the query looks for, as the beginning of a message: "rows with the same (a, b)".
     pub what: String,
     /// The query for all offending rows.
@@ -72,14 +71,14 @@ impl DataCheck {
         // ALTER IGNORE keeps the first of two duplicates. Without a clustered key, each node has its own row order.
         let ordered = before.is_some_and(|table| table.clustered_key().is_some());
         match self.code {
-            reason_code::TOO_LONG
-            | reason_code::OUT_OF_RANGE
-            | reason_code::INVALID_CHARACTERS
-            | reason_code::INVALID_VALUES
-            | reason_code::MEMBERS_IN_USE => ignore || !strict,
-            reason_code::DUPLICATES => ignore && ordered,
-            reason_code::VIOLATIONS => ignore,
-            _ => false,
+            RowDefect::TooLong
+            | RowDefect::OutOfRange
+            | RowDefect::InvalidCharacters
+            | RowDefect::InvalidValues
+            | RowDefect::MembersInUse => ignore || !strict,
+            RowDefect::Duplicates => ignore && ordered,
+            RowDefect::Violations => ignore,
+            RowDefect::Irregular | RowDefect::Nulls | RowDefect::Orphans | RowDefect::Unnumbered => false,
         }
     }
 
@@ -121,14 +120,7 @@ pub fn data_checks(
                 if is_json(after, new.id) && !is_json(before, new.id) {
                     let (name, what) = (old.name.as_str(), format!("values of `{}` that are no JSON", old.name));
                     let condition = format!("NOT JSON_VALID({})", quote(name));
-                    checks.push(rows_where(
-                        &at(Some(before)),
-                        reason_code::VIOLATIONS,
-                        what,
-                        &[name],
-                        false,
-                        &condition,
-                    ));
+                    checks.push(rows_where(&at(Some(before)), RowDefect::Violations, what, &[name], false, &condition));
                 }
             }
         }
@@ -151,7 +143,7 @@ pub fn data_checks(
 pub(super) fn rows_with(table: &Table, column: &str, what: String, condition: &str) -> LateCheck {
     let name = super::facts::TableName::new(table.database.as_deref().unwrap_or_default(), &table.name);
     let source = Source { rows: &Rows::In(name, None), name: &table.name, table: Some(table), distinct: false };
-    rows_where(&source, "irregular", what, &[column], true, condition).into()
+    rows_where(&source, RowDefect::Irregular, what, &[column], true, condition).into()
 }
 
 /// Whether a column has the JSON_VALID check that the type JSON implies.
@@ -162,7 +154,7 @@ fn is_json(table: &Table, column: ColumnId) -> bool {
 /// A row check for rows that satisfy `condition` on `columns`. It selects their key and, if `shown`, those columns.
 fn rows_where(
     source: &Source<'_>,
-    code: &'static str,
+    code: RowDefect,
     what: String,
     columns: &[&str],
     shown: bool,
@@ -184,7 +176,7 @@ fn rows_where(
 
 fn nulls(column: &str, source: &Source<'_>) -> DataCheck {
     let what = format!("rows in which `{column}` is NULL");
-    rows_where(source, reason_code::NULLS, what, &[column], false, &format!("{} IS NULL", quote(column)))
+    rows_where(source, RowDefect::Nulls, what, &[column], false, &format!("{} IS NULL", quote(column)))
 }
 
 /// Builds the row checks for the clauses of one statement. Columns have the names that the statement leaves.
@@ -228,7 +220,7 @@ impl Questions<'_> {
         let source =
             Source { rows: &other.rows, name: &table.name.value, table: other.table.as_deref(), distinct: false };
         let what = format!("rows of `{}` that do not belong into partition `{}`", table.name.value, partition.value);
-        Some(rows_where(&source, reason_code::VIOLATIONS, what, &columns, false, &condition))
+        Some(rows_where(&source, RowDefect::Violations, what, &columns, false, &condition))
     }
 
     /// Adds the row checks for a key or CHECK inside a column's definition.
@@ -348,14 +340,14 @@ impl Questions<'_> {
         let what = format!("rows that agree in {columns}");
         let relation = match after.relation(names) {
             Ok(relation) => relation,
-            Err(why) => return Some(after.blind(reason_code::DUPLICATES, what, why)),
+            Err(why) => return Some(after.blind(RowDefect::Duplicates, what, why)),
         };
         let no_nulls: Vec<String> = names.iter().map(|name| format!("{} IS NOT NULL", quote(name))).collect();
         let all = format!(
             "SELECT {columns}, COUNT(*) AS `rows` FROM {relation} WHERE {} GROUP BY {columns} HAVING COUNT(*) > 1",
             no_nulls.join(" AND ")
         );
-        Some(DataCheck { code: reason_code::DUPLICATES, what, all, blind: None, as_written: false, shows_keys: true })
+        Some(DataCheck { code: RowDefect::Duplicates, what, all, blind: None, as_written: false, shows_keys: true })
     }
 
     /// The check for rows without a parent under a new foreign key. If the key lists no parent columns, the server takes those of
@@ -403,12 +395,12 @@ impl Questions<'_> {
         };
         let (child, has_parent) = match child.and_then(|child| Ok((child, has_parent?))) {
             Ok(found) => found,
-            Err(why) => return Some(self.after.blind(reason_code::ORPHANS, what, why)),
+            Err(why) => return Some(self.after.blind(RowDefect::Orphans, what, why)),
         };
         let shown: Vec<String> = names.iter().map(|column| format!("c.{}", quote(column))).collect();
         let set: Vec<String> = own.iter().map(|column| format!("c.{} IS NOT NULL", quote(column))).collect();
         let all = format!("SELECT {} FROM {child} WHERE {}{has_parent}", shown.join(", "), set.join(" AND "));
-        Some(DataCheck { code: reason_code::ORPHANS, what, all, blind: None, as_written: false, shows_keys: true })
+        Some(DataCheck { code: RowDefect::Orphans, what, all, blind: None, as_written: false, shows_keys: true })
     }
 
     fn violators(&self, check: &CheckDef) -> DataCheck {
@@ -416,8 +408,7 @@ impl Questions<'_> {
         let names = self.read_by(&check.expr);
         let what = format!("rows that violate CHECK ({expression})");
         // A check is satisfied by TRUE and by NULL.
-        let found =
-            rows_where(&self.after, reason_code::VIOLATIONS, what, &names, false, &format!("NOT ({expression})"));
+        let found = rows_where(&self.after, RowDefect::Violations, what, &names, false, &format!("NOT ({expression})"));
         DataCheck { as_written: found.blind.is_none(), ..found }
     }
 }

@@ -5,6 +5,7 @@ use super::DataCheck;
 use crate::ddl::model::{BaseType, Column, ColumnDefault, ColumnId, ColumnType, Table, same_name};
 use crate::ddl::rewrite::safe_conversions::{conversion, depends_on_zone, is_name, is_text};
 use crate::plan::Rows;
+use crate::reason_code::RowDefect;
 use crate::sql::quote_name as quote;
 
 /// How to get, from today's table, the values that a column will have at some point of the plan.
@@ -99,7 +100,7 @@ impl Source<'_> {
     }
 
     /// The fallback for a row check that cannot be built: it only asks whether the table has any row.
-    pub(super) fn blind(&self, code: &'static str, what: String, why: String) -> DataCheck {
+    pub(super) fn blind(&self, code: RowDefect, what: String, why: String) -> DataCheck {
         let all = match self.rows {
             Rows::In(table, _) => format!("SELECT 1 FROM {}", table.quoted()),
             _ => "SELECT 1".to_owned(),

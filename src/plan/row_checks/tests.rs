@@ -16,7 +16,7 @@ fn questions(statements: &str) -> Vec<DataCheck> {
 
 /// The codes of the last statement's row checks, with `?` where a check cannot be built.
 fn asks(statements: &str) -> Vec<String> {
-    let marked = |check: DataCheck| format!("{}{}", check.code, if check.blind.is_some() { "?" } else { "" });
+    let marked = |check: DataCheck| format!("{}{}", check.code.as_str(), if check.blind.is_some() { "?" } else { "" });
     questions(statements).into_iter().map(marked).collect()
 }
 
@@ -180,7 +180,7 @@ fn values_that_differ_today_may_agree_once_they_are_converted() {
         (binary, None),
     ] {
         let found: Vec<DataCheck> =
-            questions(statements).into_iter().filter(|check| check.code == "duplicates").collect();
+            questions(statements).into_iter().filter(|check| check.code.as_str() == "duplicates").collect();
         match expected {
             Some(expression) => {
                 assert!(found.len() == 1 && found[0].all.contains(expression), "{statements}: {found:?}")
@@ -241,7 +241,7 @@ fn wide_characters_make_members_unreadable() {
         let profile = ServerProfile::of("10.11.19".parse().unwrap());
         let mut catalog = Catalog::from_dump(table, profile.settings.clone());
         let analyses = analyzed(format!("ALTER TABLE e {clause}"), "app", &mut catalog, &profile);
-        let codes: Vec<&str> = analyses[0].data.data_checks.iter().map(|check| check.code).collect();
+        let codes: Vec<&str> = analyses[0].data.data_checks.iter().map(|check| check.code.as_str()).collect();
         assert_eq!(codes, expected, "{clause}");
     }
 }

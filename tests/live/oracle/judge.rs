@@ -23,7 +23,8 @@ pub(crate) fn predict(observation: &Observation) -> (Judgement, Vec<Refusal>) {
     let statement = parse(&observation.statement, profile.settings.dialect);
     let applied = catalog.run(&statement, &observation.statement, Some(&observation.database), &profile);
     // Sequences are Galera's matter, and these servers are alone.
-    let refusals = applied.problems.iter().filter(|refusal| refusal.code != "sequence-cache").cloned().collect();
+    let refusals =
+        applied.problems.iter().filter(|refusal| refusal.code.as_str() != "sequence-cache").cloned().collect();
     (judge(&statement, &observation.statement, &applied, &profile), refusals)
 }
 

@@ -120,7 +120,7 @@ async fn is_strict(conn: &mut Conn) -> mysql_async::Result<bool> {
 }
 
 fn asks_for_nulls(analysis: &Analysis) -> bool {
-    analysis.data.data_checks.iter().any(|check| check.code == "nulls")
+    analysis.data.data_checks.iter().any(|check| check.code.as_str() == "nulls")
 }
 
 /// Tables from a time when `innodb_default_row_format` was another one: no definition shows it.

@@ -9,7 +9,7 @@ use super::Scene;
 use crate::ddl::Refusal;
 use crate::ddl::ast::{Body, Class, Ident, Kind, Operation};
 use crate::ddl::knowledge::{Feature, features, reserved_since};
-use crate::reason_code;
+use crate::reason_code::ReasonCode;
 use crate::sql::{Cursor, Span, TokenKind, tokens};
 
 /// The refusal of a word before which a comma is missing.
@@ -95,7 +95,7 @@ fn missing(scene: &Scene<'_>, feature: Feature) -> Option<Refusal> {
         Some(_) => return None,
     };
     let text = feature.instead.iter().fold(text, |text, instead| format!("{text} Write {instead}"));
-    Some(Refusal { code: reason_code::NOT_IN_VERSION, ..Refusal::fit(feature.span, text) })
+    Some(Refusal { code: ReasonCode::NotInVersion, ..Refusal::fit(feature.span, text) })
 }
 
 fn statement_names<'a>(operations: impl Iterator<Item = &'a Operation>) -> impl Iterator<Item = &'a Ident> {
@@ -118,7 +118,7 @@ fn new_names<'a>(names: impl Iterator<Item = &'a Ident>, scene: &Scene<'_>, foun
         {
             let text =
                 format!("{} is a reserved word. In backquotes it is a name: `{written}`", written.to_uppercase());
-            found.push(Refusal { code: reason_code::RESERVED_WORD, ..Refusal::fit(name.span, text) });
+            found.push(Refusal { code: ReasonCode::ReservedWord, ..Refusal::fit(name.span, text) });
         }
     }
 }

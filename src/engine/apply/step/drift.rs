@@ -11,7 +11,8 @@ use crate::engine::scratch::database::{Likeness, ScratchDatabase};
 use crate::engine::scratch::rehearsal::is_rehearsed;
 use crate::engine::scratch::session::on_trial;
 use crate::plan::facts::TableName;
-use crate::plan::{Method, Pass, Plan, PlannedStatement, SWAP_BACK};
+use crate::plan::{Method, Pass, Plan, PlannedStatement};
+use crate::reason_code::ReasonCode;
 use crate::sql::Dialect;
 use crate::verify::{SchemaSnapshot, Scope};
 
@@ -25,7 +26,7 @@ fn foreseen(plan: &Plan, pass: usize) -> BTreeMap<TableName, (usize, String)> {
             known.remove(table);
         }
         // pt-osc renames constraints, and a kept table is as it was once, so the rehearsed definition does not apply.
-        if statement.method() == Method::PtOsc || statement.decided_by.iter().any(|code| code == SWAP_BACK) {
+        if statement.method() == Method::PtOsc || statement.is_decided_by(ReasonCode::SwapBack) {
             copied.extend(&statement.effect.tables);
         }
         for left in statement.rehearsal.leaves.iter().filter(|left| !copied.contains(&left.table)) {

@@ -8,7 +8,8 @@ use crate::cluster::{ClusterError, Connector, Node, Session, quote_name};
 use crate::ddl::model::{Column, ColumnType, same_name};
 use crate::ddl::{Reason, column_definition, parse};
 use crate::plan::facts::TableName;
-use crate::plan::{CHANGE_TOGETHER, Link, Method, Plan};
+use crate::plan::{Link, Method, Plan};
+use crate::reason_code::ReasonCode;
 
 /// Gives each statement that the server refuses because of a foreign key the whole migration as its advice.
 pub(crate) async fn advise(connector: &Connector, node: &Node, plan: &mut Plan) {
@@ -25,7 +26,7 @@ pub(crate) async fn advise(connector: &Connector, node: &Node, plan: &mut Plan) 
         if let Ok(Some(sql)) = connector.observe(node, whole).await {
             let text =
                 format!("Change both sides in one migration. The foreign keys stay in force while it runs: {sql}");
-            planned.alternatives.insert(0, Reason::new(CHANGE_TOGETHER, text));
+            planned.alternatives.insert(0, Reason::new(ReasonCode::ChangeTogether, text));
         }
     }
 }

@@ -20,7 +20,7 @@ pub(crate) use values::irregular_values;
 use crate::ddl::ast::{AlterTable, Body, KeyType, Operation, Statement};
 use crate::ddl::model::{Applied, Catalog, Key, Settings, Table};
 use crate::ddl::{Condition, Reason, ServerProfile};
-use crate::reason_code;
+use crate::reason_code::ReasonCode;
 use crate::sql::quote_name as quote;
 use crate::text::shell_word;
 
@@ -109,7 +109,7 @@ pub(crate) fn table_copy(
             }
         }
         _ => object(
-            reason_code::MISSING_FACT,
+            ReasonCode::MissingFact.as_str(),
             "The table's definition is not known, so at worst it has no key to copy it by.",
         ),
     }

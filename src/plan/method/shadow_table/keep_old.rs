@@ -6,13 +6,12 @@ use crate::ddl::ast::Kind;
 use crate::ddl::{Loss, Lost, Reason};
 use crate::plan::facts::TableName;
 use crate::plan::{Destroyed, Execution, Method, PlannedStatement, Situation};
-
-pub(crate) const SWAP_BACK: &str = "swap-back";
+use crate::reason_code::ReasonCode;
 
 pub(in crate::plan) fn swapped_back(swap: &KeptSwap) -> Reason {
     let text =
         format!("Run {} has kept the old table current. One RENAME swaps it back, and no row is copied.", swap.id.run);
-    Reason::new(SWAP_BACK, text)
+    Reason::new(ReasonCode::SwapBack, text)
 }
 
 pub(in crate::plan) fn not_kept(why: &str) -> Reason {
