@@ -4,6 +4,9 @@ mod keep_old;
 mod shop;
 mod tripwire;
 
+use std::time::{Duration, Instant};
+
+use galera_schema::sandbox::Node;
 use libtest_mimic::Trial;
 use mysql_async::Error;
 use mysql_async::prelude::Queryable;
@@ -108,6 +111,17 @@ async fn aborted_after_a_kill_at_every_step() -> Result<(), String> {
     Ok(())
 }
 
+/// Prints a node's threads and lock waits every 20 s. Once a wait has timed out, nothing shows who held the lock.
+async fn show_long_waits(node: &Node) -> ! {
+    let waits = "SELECT GROUP_CONCAT(CONCAT_WS(' ', id, user, time, state, LEFT(info, 200), lock_mode, lock_type, lock_table) \
+        SEPARATOR '\n') FROM information_schema.processlist LEFT JOIN information_schema.innodb_trx ON trx_mysql_thread_id = id \
+        LEFT JOIN information_schema.innodb_locks ON lock_trx_id = trx_id";
+    loop {
+        tokio::time::sleep(Duration::from_secs(20)).await;
+        eprintln!("a write waits on {}: {:?}", node.name(), node.value(waits).await);
+    }
+}
+
 /// These write sets have no key for a table that is renamed, and yet need it. Only the RENAME's own keys keep them apart.
 async fn updates_of_connected_tables_do_not_hang_the_cluster() -> Result<(), String> {
     let sandbox = shared().await;
@@ -133,13 +147,18 @@ async fn updates_of_connected_tables_do_not_hang_the_cluster() -> Result<(), Str
     }
     let mut clients = JoinSet::new();
     for (id, node) in sandbox.nodes().iter().enumerate() {
-        let mut conn = node.connect().await.unwrap();
+        let (mut conn, node) = (node.connect().await.unwrap(), node.clone());
         clients.spawn(async move {
             for table in ["parent", "t", "child", "sibling", "other"].iter().cycle() {
-                let updated = conn.query_drop(format!("UPDATE st_hang.{table} SET n = n + 1 WHERE id = {id}")).await;
+                let (sql, began) = (format!("UPDATE st_hang.{table} SET n = n + 1 WHERE id = {id}"), Instant::now());
+                let updated = tokio::select! {
+                    updated = conn.query_drop(&sql) => updated,
+                    never = show_long_waits(&node) => never,
+                };
                 assert!(
                     updated.is_ok() || matches!(&updated, Err(Error::Server(it)) if it.code == 1213),
-                    "{updated:?}"
+                    "{sql}, after {:?}: {updated:?}",
+                    began.elapsed()
                 );
             }
         });
