@@ -1,4 +1,4 @@
-//! Brings the edges together: carries out what the run machine asks for, and owns time-outs and signals.
+//! Does the I/O for the state machines: carries out their effects on nodes, balancers and the journal, and owns timeouts and signals.
 //!
 //! Its folders are layers, and each uses only those before it: `runtime`, `scratch`, `usage`, `planner`, `apply`, then
 //! `migrate`, `upgrade` and `commands`. [`apply`] runs a plan, [`take_over`] one that stopped half-way. Both interpret the

@@ -233,7 +233,7 @@ pub(super) fn needles(wanted: &[Wanted]) -> Vec<String> {
     names
 }
 
-/// The digests that hold one of these names, from every node and every balancer that keeps some.
+/// The query digests that contain one of `names`, from each node's performance_schema and from balancers that collect digests.
 pub(super) async fn digests(connector: &Connector, settings: &Settings, names: &[String]) -> Digests {
     let mut all = Digests::default();
     let nodes = connector.observe_all(async |session| of_node(session, names).await).await;

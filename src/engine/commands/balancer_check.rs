@@ -53,7 +53,6 @@ pub(crate) struct DrainTest {
 }
 
 impl DrainTest {
-    /// The result as sentences for the user.
     pub(crate) fn sentences(&self) -> Vec<String> {
         let out = self.drain_seconds + self.empty_seconds + self.held_seconds + self.admit_seconds;
         let mut sentences = vec![format!(
@@ -84,8 +83,8 @@ impl DrainTest {
     }
 }
 
-/// Drains a node, keeps it empty for a moment, and puts it back. `agree` gets the node's and the cluster's name before anything
-/// changes. The node is put back after any failure too, or the error says what is left.
+/// Drains a node, keeps it empty for a moment, and puts it back, also after a failure; otherwise the error says what is left.
+/// `agree` confirms the node and the cluster by name before any change. `gone` names balancers that no longer exist.
 pub(crate) async fn test_drain(
     node: Option<&str>,
     gone: &[String],

@@ -109,7 +109,7 @@ async fn open_sessions(connector: &Connector) -> Result<Vec<Session>, ClusterErr
     made.into_iter().collect()
 }
 
-/// Runs a statement on all nodes at once. The seconds that the slowest one took.
+/// Runs a statement on all nodes at once, and returns the seconds that the slowest one took.
 async fn on_all(sessions: &mut [Session], sql: &str) -> Result<f64, ClusterError> {
     let each = sessions.iter_mut().map(async |session| {
         let began = Instant::now();

@@ -1,4 +1,4 @@
-//! Old tables that are kept after their swap, as `status`, `revert` and `purge` deal with them.
+//! The original tables that are kept after a shadow table has replaced them: listed for `status` and `revert`, dropped by `purge`.
 
 use serde_json::{Value, json};
 
@@ -14,7 +14,7 @@ use crate::failure::{ExitCode, Failure};
 use crate::plan::KeptSwap;
 use crate::run::{Outcome, RunKind, RunState};
 
-/// The kept swaps that `is_wanted` takes, each with a sentence on why it cannot be swapped back, if so.
+/// The table swaps whose originals are kept, filtered by `is_wanted`. Each comes with the reason if it cannot be swapped back.
 pub(crate) async fn judged(
     connector: &Connector,
     settings: &Settings,

@@ -14,16 +14,16 @@ use crate::run::{RunState, StatementState};
 /// The statements and file records that revert a run.
 pub(crate) struct Reverting {
     pub(crate) revert: Revert,
-    /// The file records that the revert writes.
+    /// The journal records that mark the run's migration files as pending again, or as partly applied.
     pub(crate) records: Vec<PlannedFile>,
     pub(crate) swaps_back: Vec<SwapBack>,
 }
 
-/// A schema change that has left something applied.
+/// An ended run of which at least one statement is still applied, so that there is something to revert.
 pub(crate) struct Past<'r> {
     pub(crate) row: &'r RunRow,
     plan: Plan,
-    /// The numbers of its statements that stay, each with whether it is complete.
+    /// The numbers of the statements that are still applied, each with whether it is applied in full.
     stays: Vec<(usize, bool)>,
 }
 
@@ -68,7 +68,7 @@ pub(crate) async fn revertible<'r>(
 }
 
 impl Past<'_> {
-    /// `kept` are those of the run's swaps whose old tables can be swapped back.
+    /// Builds the revert of this run. For the swaps in `kept`, the original table is swapped back instead of running an inverse.
     pub(crate) fn reverting(&self, kept: &[KeptSwap]) -> Reverting {
         let swapped_back: Vec<usize> = kept.iter().flat_map(|swap| swap.statements.clone()).collect();
         let revert = Revert::of(&self.plan, &self.statements(), &swapped_back);
@@ -76,7 +76,7 @@ impl Past<'_> {
         Reverting { records: self.records(&revert), swaps_back: kept.iter().filter_map(back).collect(), revert }
     }
 
-    /// The records for the files of which a statement stays. Files that the run has not reached are pending already.
+    /// The revert's journal records for the migration files that the run has begun. Files that it never reached are still pending.
     fn records(&self, revert: &Revert) -> Vec<PlannedFile> {
         let begun: BTreeSet<&String> = self.statements().into_iter().map(|statement| &statement.source.file).collect();
         let has_run = |path: &String| self.row.state == RunState::Done || begun.contains(path);
@@ -84,7 +84,7 @@ impl Past<'_> {
     }
 }
 
-/// Refuses a run whose inverses would not lead back. `later` are the runs since, newest first.
+/// Refuses a run that cannot be reverted safely. `later` are the runs since, newest first; `is_named`, that the user gave its id.
 fn refuse(past: &Past<'_>, later: &[Past<'_>], is_named: bool) -> Result<(), Failure> {
     let id = &past.row.id;
     let refused = |text: String| Failure::refused(format!("{text} Nothing was changed."));

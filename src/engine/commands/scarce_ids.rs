@@ -32,7 +32,7 @@ pub(crate) async fn scarce_ids(connector: &Connector) -> Vec<ScarceIds> {
     Vec::new()
 }
 
-/// A counter that has run out stands up to one step beyond the largest value.
+/// Whether the counter `next` has used three quarters of a type's range. An exhausted one is up to one increment above `largest`.
 fn is_scarce(next: u64, largest: u64) -> bool {
     (largest / 4 * 3..=largest + 16).contains(&next)
 }

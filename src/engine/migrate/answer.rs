@@ -32,7 +32,7 @@ struct StoredQuestion {
     answer_at: String,
 }
 
-/// The default is the "no" that is stored when nobody has answered in time.
+/// The journal's answer to a question. The default is the "no" that is stored when nobody has answered in time.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 struct StoredAnswer {

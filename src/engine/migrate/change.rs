@@ -87,7 +87,7 @@ impl Migration<'_> {
         if let Verdict::Done(_) = resent.verdict {
             return Ok(done_before(&resent, sink));
         }
-        // A statement that has come again is planned, because the plan shows whether the server would refuse it.
+        // A statement that an earlier attempt has run needs a full plan: if the server would now refuse it, it is skipped.
         let shortcut = if resent.verdict == Verdict::New {
             self.take_shortcut(change, &session, endpoint, sink).await?
         } else {
@@ -150,7 +150,7 @@ impl Migration<'_> {
         Ok(self.has_run(reply, &resent, changes_nothing, change, &session))
     }
 
-    /// Notes a schema change that the server has taken.
+    /// Tracks a successful schema change, for skipping repeats and for knowing which tables are new. Passes `reply` through.
     fn has_run(
         &mut self,
         reply: Reply,
@@ -301,7 +301,7 @@ impl Migration<'_> {
         }
     }
 
-    /// Runs a plan within the command's run.
+    /// Runs a plan as a nested run, under the lease that `migrate` holds. If it stops half-way, all further changes are refused.
     pub(super) async fn apply(
         &mut self,
         plan: Plan,

@@ -1,4 +1,4 @@
-//! Asks a person about a completed statement that has come again, and may be meant as a new one.
+//! Asks the user whether to skip or rerun a statement that an earlier attempt has sent, when the journal cannot decide that.
 
 use super::Migration;
 use super::question::{Question, Terms};
@@ -47,7 +47,7 @@ fn explained(doubt: Doubt) -> &'static str {
     }
 }
 
-/// The question about a repetition, to which yes means that it runs again.
+/// The question whether to rerun a statement that an earlier attempt has sent. Yes runs it again.
 pub(super) fn question(repetition: &Repetition, endpoint: &Endpoint) -> Question {
     Question {
         id: endpoint.replay().doubt_id(&repetition.database, repetition.place),
@@ -68,7 +68,7 @@ impl Terms {
 }
 
 impl Migration<'_> {
-    /// Gets the answer from `--accept` or from a person, and else refuses the statement.
+    /// Decides whether a repeated statement is skipped or rerun, by `--accept` or by asking. Without an answer it is refused.
     pub(super) async fn settle(
         &mut self,
         repetition: &Repetition,

@@ -41,7 +41,7 @@ pub struct DryRun<'a> {
     settings: &'a Settings,
     terms: &'a Terms,
     server: ThrowawayServer,
-    /// The completed statements that have come again, and about which the real run would ask.
+    /// The skip-or-rerun questions that the real run would ask about statements of earlier attempts.
     doubts: Vec<Question>,
     sent: Vec<Sent>,
     /// How many rows the tool has written, by table in lower case.
@@ -64,7 +64,7 @@ pub struct Forecast {
     pub seconds: f64,
     /// The statements that need consent, with their conditions.
     pub questions: Vec<Question>,
-    /// The completed statements about which the real run would ask. The dry run has passed over them.
+    /// The skip-or-rerun questions that the real run would ask about statements of earlier attempts. The dry run has skipped these.
     pub doubts: Vec<Question>,
     /// The statements that are refused whatever is accepted, each with the reason.
     pub refused: Vec<(String, String)>,
@@ -75,7 +75,7 @@ pub struct Forecast {
 }
 
 impl<'a> DryRun<'a> {
-    /// Starts the throwaway server, and fills it with `databases`, or else with all. A driver would not wait for that at its login.
+    /// Starts the throwaway server and copies `databases` (all, if empty) now: during the tool's login, its driver would time out.
     pub async fn start(
         connector: &'a Connector,
         settings: &'a Settings,
@@ -107,7 +107,7 @@ impl<'a> DryRun<'a> {
         self.server.target()
     }
 
-    /// Tells the endpoint which statements earlier starts have completed, so that it can skip them.
+    /// Tells the endpoint which statements earlier attempts at the migration have completed, so that it can skip them.
     pub async fn recall(&self, command_line: &CommandLine, endpoint: &Endpoint) -> Result<(), Failure> {
         if !self.terms.forgets {
             let history = History::read(self.connector, self.settings, command_line, "").await?;
@@ -137,7 +137,7 @@ impl<'a> DryRun<'a> {
         self.failure = self.failure.take().or(served.err());
     }
 
-    /// The answer that `--accept` gives. Without one the question is noted, and the statement passed over.
+    /// Decides by `--accept` whether a repeated statement is rerun. Without an answer it is skipped, and the question is reported.
     fn settle(&mut self, repetition: &Repetition, endpoint: &Endpoint) -> Answer {
         let question = doubt::question(repetition, endpoint);
         let given = self.terms.answer_to(&question);
@@ -172,7 +172,7 @@ impl<'a> DryRun<'a> {
         };
         self.wrote(&change.writes);
         let (sql, home) = (change.sql.as_str(), session.home());
-        // The endpoint has held a row change against the earlier starts already.
+        // Look up only DDL among the statements of earlier attempts: the endpoint has already done so for row changes.
         let resent = (!change.of_rows).then(|| Resent::of(home, sql, change.dialect, endpoint));
         let known = resent.as_ref().filter(|resent| resent.verdict != Verdict::New);
         let pass_over = |resent: &Resent<'_>| {

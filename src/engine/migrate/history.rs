@@ -1,4 +1,4 @@
-//! Reads what unfinished commands have completed, and looks whether the tables are still as they left them.
+//! Reads from the journal what earlier attempts at an unfinished migration have completed, and checks that it is still applied.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,10 +11,10 @@ use crate::endpoint::replay::{Doubt, Memory};
 use crate::failure::Failure;
 use crate::plan::Plan;
 
-/// The most starts that are read from the journal. Those that have changed nothing do not count.
+/// The most earlier runs of `migrate` that are read from the journal. Those that have changed nothing do not count.
 const EARLIER: u32 = 1_000;
 
-/// The command line of `schema migrate`, by which its earlier starts are found.
+/// Identifies the migration tool's command line, so that earlier attempts with the same one are found in the journal.
 #[derive(Clone, Debug)]
 pub struct CommandLine {
     /// The name of the program, which is the title of its runs.
@@ -23,21 +23,21 @@ pub struct CommandLine {
     pub digest: String,
 }
 
-/// A default database, and the digest of a command line.
+/// Progress is tracked separately for each of these pairs: a default database, and the digest of a tool's command line.
 type Key = (String, String);
 
-/// What earlier starts have completed, and a tool may send again.
+/// The statements that earlier attempts have completed, and that the restarted migration tool may send again.
 #[derive(Default)]
 pub(super) struct History {
     pub(super) memories: BTreeMap<String, Vec<Memory>>,
-    /// The completed plans of those starts, oldest first.
+    /// The plans that earlier attempts with the same command line have completed, oldest first.
     pub(super) plans: Vec<Plan>,
-    /// The databases whose definitions are no longer as the present command has left them.
+    /// The databases whose definitions somebody has changed since the last attempt with the same command line.
     pub(super) changed: Vec<String>,
 }
 
 impl History {
-    /// `run` is the run of the present start.
+    /// Reads the history for the command line `own`. `run` is the id of the current run, which is left out.
     pub(super) async fn read(
         connector: &Connector,
         settings: &Settings,
@@ -80,7 +80,7 @@ impl History {
     }
 }
 
-/// Casts doubt on the writes to tables that were made after `since`: a restore leaves the same definitions, without the rows.
+/// Marks writes as in doubt if their table was created after `since` (UTC): a restore keeps the definition but may lose the rows.
 async fn doubt_recreated(
     connector: &Connector,
     database: &str,
@@ -98,23 +98,23 @@ async fn doubt_recreated(
     Ok(())
 }
 
-/// The starts of commands that have not come to their end.
+/// The earlier attempts of tool commands that have not succeeded yet.
 #[derive(Default)]
 struct Unfinished {
-    /// Newest first. Some belong to no unfinished command, and only show what was written since.
+    /// The attempts, newest first. Some belong to no unfinished command, and only show which tables were written since.
     starts: Vec<Start>,
-    /// For each memory, the places of its starts, newest first.
+    /// For each database and unfinished command: the indexes of its attempts in `starts`, newest first.
     open: BTreeMap<Key, Vec<usize>>,
 }
 
 impl Unfinished {
-    /// Goes back through the journal, so the end of a memory is seen before its starts.
+    /// Reads the journal newest first, so that a success or `--forget` is seen before the attempts that it makes obsolete.
     async fn read(journal: &mut Journal, own: &CommandLine, own_run: &str) -> Result<Self, Failure> {
         let mut found = Self::default();
         let (mut closed, mut forgotten) = (BTreeSet::<Key>::new(), BTreeSet::<String>::new());
-        // For the starts of earlier releases, which knew a command only by its title.
+        // Like `closed`, for runs in journal formats 2 and 3, which identify a command only by its program name.
         let mut closed_titles = BTreeSet::<Key>::new();
-        // The commands whose memory a later one has taken over, and those of format 2 that have ended in all databases.
+        // `heirs`: the later command that took over a command's progress. `ended`: commands closed everywhere (journal format 2).
         let (mut heirs, mut ended) = (BTreeMap::<Key, String>::new(), BTreeSet::<String>::new());
         for run in journal.starts_of_migrate(EARLIER).await?.iter().filter(|run| run.id != own_run) {
             let summary: Summary = serde_json::from_value(run.summary.clone()).unwrap_or_default();
@@ -150,7 +150,7 @@ impl Unfinished {
                 continue;
             }
             let start = Start::read(journal, run, summary).await?;
-            // A repair that has ended with 0 leaves no memory of its own.
+            // A successful command, such as a tool's `repair`, leaves nothing to skip, unless its client went on with the migration.
             for database in start.databases().iter().filter(|database| !is_over(database)) {
                 if !has_succeeded || start.summary.goes_on && found.open.contains_key(&key(&heirs, database)) {
                     found.open.entry(key(&heirs, database)).or_default().push(found.starts.len());

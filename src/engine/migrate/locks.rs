@@ -27,7 +27,7 @@ fn all_nodes(connector: &Connector) -> Result<Nodes, ClusterError> {
 }
 
 impl TableLocks {
-    /// Keeps writers out of these tables for a session, or notes why that cannot be done.
+    /// Fences `tables` for the connection `thread`, or records why that failed. `may_fence` is false if the policy forbids triggers.
     pub(super) async fn lock(&mut self, connector: &Connector, thread: u32, tables: Vec<TableName>, may_fence: bool) {
         let fenced = async {
             let mut nodes = all_nodes(connector)?;

@@ -56,12 +56,12 @@ use crate::run::{Outcome, RunKind, RunState};
 
 /// The interval for polling whether the lease is free.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// How long a service keeps the lease after a change, so that the migration's next change need not take it again.
+/// How long service mode keeps the lease after a change, so that the migration's next change need not take it again.
 const LINGER: Duration = Duration::from_secs(1);
-/// The title of a service's runs.
+/// The title of runs in service mode, which has no tool command to name them after.
 const SERVICE: &str = "service";
 
-/// The state of `schema migrate`, for one tool command or for a long-running service.
+/// The state of `schema migrate`. It either runs one tool command, or keeps listening for applications that migrate (service mode).
 pub struct Migration<'a> {
     connector: &'a Connector,
     settings: &'a Settings,
@@ -70,17 +70,17 @@ pub struct Migration<'a> {
     /// `None` for a service, which holds the lease only during changes.
     command_line: Option<CommandLine>,
     command: Option<Command>,
-    /// The plans of earlier commands whose statements may come again.
+    /// The plans that earlier attempts have completed, and whose statements the tool may send again.
     earlier: Vec<Plan>,
-    /// The databases whose definitions were changed since the earlier starts. Held here until that is journalled.
+    /// The databases whose definitions somebody has changed since the last attempt. Held here until that is journalled.
     changed: Vec<String>,
-    /// With `--forget`: the databases for which that is journalled.
+    /// The databases for which `--forget` is already journalled, so that it is written once for each.
     forgotten: BTreeSet<String>,
     locks: TableLocks,
     /// Facts from planning the last statement that the next plan can reuse.
     carried: Option<Carried>,
     shortcut: Option<Shortcut>,
-    /// Statements were sent by shortcut, and the nodes are not known to agree on them.
+    /// Set if the nodes differ, or could not be compared, after DDL on the fast path ([`Shortcut`]). Blocks further changes.
     unverified: Option<Failure>,
     /// Why the last change was refused.
     refusal: Option<ClientError>,
@@ -103,7 +103,7 @@ struct Command {
     databases: BTreeSet<String>,
     /// Writes without a digest that were journalled since the last plan. Repeats of them are not journalled again.
     known_writes: Vec<Write>,
-    /// An entry concerns the memory of other starts.
+    /// This run has discarded (`--forget`) or taken over the recorded progress of earlier attempts.
     changes_memory: bool,
     questions: usize,
     /// The session that sent the last change, and when it got its answer.
@@ -162,7 +162,7 @@ pub(crate) async fn choose_node(connector: &Connector, writer: Option<&str>) -> 
 }
 
 impl<'a> Migration<'a> {
-    /// Without a `command_line` it is a service.
+    /// `command_line` is that of the migration tool; `None` selects service mode.
     pub fn new(
         connector: &'a Connector,
         settings: &'a Settings,
@@ -269,7 +269,7 @@ impl<'a> Migration<'a> {
         Ok(())
     }
 
-    /// Checks that no open run prevents a service from starting. A run that an earlier `migrate` left half-way is finished first.
+    /// Fails if another run is open, before service mode begins to listen. A run that an earlier `migrate` left half-way is finished.
     pub async fn may_serve(&self, sink: &mut dyn Listener, signals: &mut Signals) -> Result<(), Failure> {
         let found = JournalWriter::find_run(self.connector, self.settings, RunKind::Apply).await?;
         if let Some(found) = found.filter(|found| found.run.plan.get(WITHIN).is_some()) {
@@ -298,7 +298,7 @@ impl<'a> Migration<'a> {
         }
     }
 
-    /// Journals which memories of earlier starts this one has taken over, or has ended by `--forget`.
+    /// Journals whose recorded progress this run has taken over, and in which databases `--forget` has discarded it.
     async fn record_memories(&mut self, endpoint: &Endpoint) {
         let Some(command) = &mut self.command else { return };
         let used = endpoint.seen().databases.into_iter().chain(command.databases.iter().cloned());
@@ -448,7 +448,7 @@ impl<'a> Migration<'a> {
         ended
     }
 
-    /// The refusal that has ended the command, with what the tool needs before its next start, and how to avoid further ones.
+    /// Adds hints to the refusal that ended the tool: the repair it needs before a retry, and how to see all questions in advance.
     fn with_advice(&self, error: ClientError, endpoint: &Endpoint) -> Failure {
         let is_first = error.kind == RefusalKind::NeedsConsent && self.earlier.is_empty() && !self.is_service();
         let avoid = "A later statement may ask too. `--dry-run` shows all questions at once, and `--wait-for-answer 30m` holds the \
@@ -457,7 +457,7 @@ impl<'a> Migration<'a> {
         repair.into_iter().chain(is_first.then(|| avoid.to_owned())).fold(error.failure, Failure::hint)
     }
 
-    /// Gives the lease back where the command could not be started.
+    /// Releases the lease when the migration tool could not be started.
     pub async fn give_up(&mut self, failure: &Failure) {
         self.end(failure.code.number().into(), Summary::default()).await;
     }
@@ -506,7 +506,7 @@ impl<'a> Migration<'a> {
         self.record(Entry { writes: Some(writes), is_behind, ..Entry::default() }).await;
     }
 
-    /// Returns whether the entry was written.
+    /// Appends an entry to this run's journal. Returns false if no lease is held or the write fails.
     async fn record(&mut self, entry: Entry) -> bool {
         let Some(command) = &mut self.command else { return false };
         let entry = Entry { done: command.plans.len(), ..entry };

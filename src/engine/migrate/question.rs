@@ -14,9 +14,9 @@ pub struct Terms {
     /// The conditions that the user has accepted with `--accept`: `CODE` holds for every statement, `CODE@ID` for one.
     pub accepted: Vec<String>,
     pub wanted: Override,
-    /// Earlier starts are forgotten in the databases that the tool uses.
+    /// `--forget`: nothing that earlier attempts have completed is skipped, in the databases that the tool uses.
     pub forgets: bool,
-    /// Gives the command line before and from its `--`, without the passwords that clients may have logged in with.
+    /// Returns our command line without passwords, split before `--`, so that a suggested retry can insert `--accept` there.
     pub command_line: fn(&Seen) -> (String, String),
 }
 

@@ -1,6 +1,6 @@
-//! What the journal records of one start of `migrate`, and what that adds to the memory of its command.
+//! What the journal records of one attempt (a [`Start`]) at running a migration tool, so that a retry can skip completed statements.
 //!
-//! Each schema change is a run of its own. Row changes and refusals are entries of the start's run.
+//! An attempt is a run of `migrate`. Its schema changes are nested runs; its row changes and refusals are journal entries.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,23 +19,23 @@ use crate::sql::tokens;
 /// Exit codes from this value up mean that a signal ended the command.
 const SIGNAL: i32 = 128;
 
-/// What stands in the place of a plan in the run of a start.
+/// What a run of `migrate` stores in the journal's `plan` field, since it has no plan of its own.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Header {
-    /// A digest of the command line. Formats 2 and 3 have none, and knew a command by the name of its program.
+    /// A digest of the tool's command line. Journal formats 2 and 3 lack it, and identify a command by its program name.
     pub(super) command: Option<String>,
 }
 
-/// A journal entry of a start: the tool's writes, a refusal, or a change to the memory of earlier starts.
+/// A journal entry of a `migrate` run: what the tool has sent, a refusal, or a correction to the progress of earlier attempts.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Entry {
-    /// How many runs the start had completed by then.
+    /// How many plans this attempt had completed by then. It orders the entry among the schema changes.
     pub(super) done: usize,
-    /// The writes that the tool has committed. Format 2 has no list: there, every entry means that the tool wrote something.
+    /// The writes that the tool has committed. Journal format 2 has no list: there, every entry means that the tool wrote something.
     pub(super) writes: Option<Vec<Write>>,
-    /// The writes that the tool is about to commit. They count only if no entry follows.
+    /// The writes that the tool is about to commit. If the process is killed before the next entry, their outcome is in doubt.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) commits: Vec<Write>,
     /// A schema change that is about to be sent without a run of its own. It has run, unless the next entry says otherwise.
@@ -44,55 +44,55 @@ pub(super) struct Entry {
     /// The schema change of the entry before this one has failed, or was not sent.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(super) not_sent: bool,
-    /// The tool had not yet resent the pending statements of earlier starts, so these writes do not note them as done.
+    /// The tool had yet to resend statements of earlier attempts, so these writes cannot be its version table's record of them.
     pub(super) is_behind: bool,
     /// A statement was refused, or has failed.
     pub(super) refused: bool,
-    /// The statement at which the start has stopped, unless it was refused because it is in doubt.
+    /// The statement that failed or was refused. `None` if the refusal was an unanswered skip-or-rerun question.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) stop: Option<Stop>,
-    /// The databases in which all earlier starts are forgotten.
+    /// The databases in which `--forget` has discarded the progress of all earlier attempts.
     pub(super) cleaned: Vec<String>,
-    /// The databases whose definitions were no longer as the earlier starts had left them.
+    /// The databases whose definitions somebody had changed since the last attempt, which puts its statements in doubt.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) changed: Vec<String>,
-    /// The database and the command of each memory that this start continues.
+    /// The other command lines whose progress this attempt has taken over, as (database, digest of the command line).
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) adopted: Vec<(String, String)>,
-    /// Format 2 only: the changes were undone in all databases.
+    /// Only in journal format 2: the schema changes of earlier attempts were found undone, so none is skipped, in any database.
     #[serde(skip_serializing)]
     pub(super) anew: bool,
-    /// Format 2 only. It is in every entry there, and so identifies the format.
+    /// Only its presence matters: every entry in journal format 2 has this field, and no later one has.
     #[serde(skip_serializing)]
     pub(super) owed: Option<usize>,
 }
 
-/// How a start has ended.
+/// How a run of `migrate` has ended, as stored in the journal.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Summary {
     /// `None` if the process was killed.
     pub(super) exit_code: Option<i32>,
     pub(super) text: String,
-    /// The default databases in which the start changed something. Unknown for a killed start, and in format 2.
+    /// The default databases in which this attempt changed something. `None` if it was killed, and in journal format 2.
     pub(super) databases: Option<BTreeSet<String>>,
-    /// The databases in which the tool has sent more than bookkeeping. Only there does exit code 0 end the memory of its command.
+    /// The databases in which the tool has sent more than its bookkeeping. Only there does exit code 0 mean a finished migration.
     pub(super) progressed: Option<BTreeSet<String>>,
-    /// An entry has `cleaned` or `adopted`, and so concerns the memory of other starts.
+    /// An entry has `cleaned` or `adopted`. That affects earlier attempts, so the entries must be read even if this run succeeded.
     pub(super) changes_memory: bool,
-    /// The run belongs to a service whose client is still connected, and may go on with the same migration.
+    /// Service mode has released the lease while the client was still connected, so the migration may continue in the next run.
     pub(super) goes_on: bool,
-    /// By default database: the fingerprints of the changed objects when the start ended.
+    /// By default database: the fingerprints of the changed objects after a failure. A retry detects outside changes by them.
     pub(super) left_by_database: BTreeMap<String, Left>,
 }
 
-/// What the journal holds of one earlier start.
+/// One earlier attempt at a migration: a run of `schema migrate`, as read from the journal.
 pub(super) struct Start {
     run: String,
     pub(super) summary: Summary,
     /// The plans of its completed runs, and of the statements that needed none.
     plans: Vec<Plan>,
-    /// The start was killed, and its last plan may not have been sent.
+    /// The process was killed after journalling its last plan, so it is unknown whether that statement was sent.
     ends_unconfirmed: bool,
     pub(super) entries: Vec<Entry>,
     /// The time of its last activity, in UTC.
@@ -145,7 +145,7 @@ impl Start {
         self.summary.exit_code.is_none_or(|code| (SIGNAL..u8::MAX.into()).contains(&code))
     }
 
-    /// The place of the entry with the refusal or error that ended the start. Tools ignore some errors, so it is the last one.
+    /// The index of the entry that ended the attempt: a refusal for lack of consent, or else the last error, as tools ignore some.
     fn stop(&self) -> Option<usize> {
         let of_the_tool = self.plans.iter().filter(|plan| !plan.rolls_back).count();
         let is_final = |entry: &Entry| entry.refused && entry.done >= of_the_tool;
@@ -154,7 +154,7 @@ impl Start {
         self.entries.iter().position(needs_consent).or_else(last).filter(|_| self.summary.exit_code != Some(0))
     }
 
-    /// Appends the statements and writes that this start completed in a database, in their order.
+    /// Adds to `memory` the statements and writes that this attempt completed in a database, in their order, and where it stopped.
     pub(super) fn append(&self, database: &str, memory: &mut Memory) {
         let (own_from, stop) = (memory.completed.len(), self.stop());
         let mut plans = self.plans.iter();
@@ -225,7 +225,7 @@ impl Start {
         self.push(one, memory);
     }
 
-    /// A statement that was in doubt and has run again takes the place of its earlier self.
+    /// Appends a completed statement. If an earlier attempt left the same one in doubt, that record is blanked: the rerun settles it.
     fn push(&self, one: Completed, memory: &mut Memory) {
         let is_earlier_self =
             |other: &&mut Completed| other.doubt.is_some() && other.run != self.run && other.digest == one.digest;

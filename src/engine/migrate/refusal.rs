@@ -35,7 +35,7 @@ pub(super) struct ClientError {
     code: u16,
     state: String,
     pub(super) failure: Failure,
-    /// What the journal notes as the statement at which the tool has stopped.
+    /// Decides how the refusal is journalled for the tool's next attempt.
     pub(super) kind: RefusalKind,
 }
 
@@ -43,7 +43,7 @@ pub(super) struct ClientError {
 pub(super) enum RefusalKind {
     /// The same statement runs once its conditions are accepted.
     NeedsConsent,
-    /// The statement is a completed one, so the tool has stopped earlier than before.
+    /// An earlier attempt may have run the statement, and nobody has said whether to skip or rerun it.
     InDoubt,
     Other,
 }
@@ -109,7 +109,7 @@ pub(super) fn for_the_server(sql: &str, dialect: Dialect, statement: &PlannedSta
     let refers = tree.operations().iter().any(|operation| matches!(operation, Operation::AddForeignKey(_)));
     let as_it_is = || Some(ErrorSource::Server(sql.to_owned()));
     match &tree.body {
-        // Child tables refer to its rows.
+        // The table exists, so the DROP fails because foreign keys refer to it.
         Body::Drop(_) if tree.kind == K::DropTable && !statement.destroys.is_empty() => {
             Some(ErrorSource::Nobody((server_error::ROW_IS_REFERENCED_2, "23000")))
         }
@@ -173,7 +173,7 @@ pub(super) fn of_plan(shown: &Plan, sql: &str, database: Option<&str>) -> Client
     ClientError::new(number, failure.next(format!("schema plan{database} -e {}", shell_word(&sql))))
 }
 
-/// A statement whose conditions nobody has accepted. `next` starts the tool again with the answer.
+/// The error for a statement whose conditions nobody has accepted. `next` is the command line that retries with `--accept`.
 pub(super) fn unanswered(question: &Question, next: String) -> ClientError {
     let failure =
         Failure::refused(format!("This schema change needs your answer, and was not run: `{}`.", question.statement));
@@ -182,7 +182,7 @@ pub(super) fn unanswered(question: &Question, next: String) -> ClientError {
     ClientError { kind: RefusalKind::NeedsConsent, ..ClientError::new(NOT_SO, failure) }
 }
 
-/// A completed statement that has come again. `next` starts the tool with the likelier answer, if there is one.
+/// The error for a statement that may have run already. It offers both `--accept` values; `next` retries with the likelier one.
 pub(super) fn in_doubt(question: &Question, [run_again, pass_over]: [String; 2], next: Option<String>) -> ClientError {
     let failure =
         Failure::refused(format!("This statement may have run already, and was not run: `{}`.", question.statement));

@@ -1,4 +1,4 @@
-//! A tool's schema change, held against what earlier starts have completed.
+//! Looks up a tool's schema change among those that earlier attempts have completed, to decide whether it is skipped.
 
 use crate::ddl::ast::Kind;
 use crate::endpoint::replay::{Ran, Verdict};
@@ -48,7 +48,7 @@ impl<'a> Resent<'a> {
         }
     }
 
-    /// With `changed_nothing`, it shows nothing about how far the tool has come.
+    /// Tells the endpoint that the statement has run. A no-op (`changed_nothing`) does not count as progress of the migration.
     pub(super) fn has_run(&self, changed_nothing: bool) {
         let created =
             self.names.first().filter(|_| self.kind == Kind::CreateTable && !changed_nothing).map(String::as_str);

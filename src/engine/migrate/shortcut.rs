@@ -1,7 +1,7 @@
-//! Sends what cannot stall and cannot lose anything without a run of its own. A fresh install consists of hundreds of such statements.
+//! The fast path for DDL on new, tiny tables, which can neither stall nor lose data and gets no run. A fresh install has hundreds.
 //!
-//! Each takes three round trips: the session's settings; the journal entry, beside a look at the table's size and at locks; the
-//! statement. The nodes are compared once for a row of them.
+//! Each statement takes three round trips: the session's settings; the journal entry, in parallel with checks of table size and
+//! locks; the statement itself. The nodes are compared once per batch.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -25,14 +25,14 @@ use crate::run::pacing::Pacing;
 use crate::sql::without_secrets;
 use crate::verify::{Scope, compare};
 
-/// How long a row of statements may go on before the nodes are compared.
+/// How long a batch of statements may go on before the nodes' definitions are compared.
 const LONGEST_ROW: Duration = Duration::from_secs(10);
 
-/// The session would send DDL to all nodes, and let it run to its end.
+/// Asks whether the client's session replicates DDL in TOI, with no statement timeout that could interrupt it.
 const REPLICATES: &str =
     "SELECT @@SESSION.wsrep_on AND @@SESSION.wsrep_OSU_method = 'TOI' AND @@SESSION.max_statement_time = 0";
 
-/// The shortcut exists once a statement of the command has passed the preflight.
+/// The state of the fast path. It runs no preflight, so it is available only after another statement has passed one.
 pub(super) struct Shortcut {
     pub(super) tables: NewTables,
     /// The tables that were changed since the nodes were last compared, and by how many statements.

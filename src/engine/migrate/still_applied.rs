@@ -61,8 +61,7 @@ pub(super) async fn stands(connector: &Connector, plans: &[Plan], left: Option<&
     Ok(left_by(&statements, dialect).iter().all(|(name, left)| is_so(&seen, name, left)))
 }
 
-/// The tables among these, in lower case, that were created or rebuilt after a time in UTC. Without a database they are looked for
-/// in all.
+/// Those of `tables` (in lower case) that were created or rebuilt after `time` (UTC). An empty `database` searches all.
 pub(super) async fn made_after(
     connector: &Connector,
     database: &str,

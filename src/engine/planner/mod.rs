@@ -79,7 +79,7 @@ pub struct Request {
     pub to_run: bool,
     /// Facts reused from the previous statement, when `schema migrate` plans statements one by one.
     pub carried: Option<Carried>,
-    /// For a revert: the kept swaps that stand in for some of its statements.
+    /// For a revert: the kept original tables that are swapped back instead of running the inverse statements.
     pub swaps_back: Vec<SwapBack>,
 }
 
@@ -92,7 +92,7 @@ pub enum Once {
     Named,
     /// The texts are the files of a folder, in their order.
     Folder {
-        /// The index of the last file that the databases already have (`--baseline`).
+        /// Which files count as applied without running (`--baseline`, `--take-over`).
         baseline: Baseline,
     },
 }
@@ -150,7 +150,7 @@ pub struct Planned {
     pub findings: Vec<Finding>,
     /// By statement number: the data loss if it were planned alone. The plan itself ignores losses in objects that it created.
     pub losses_alone: BTreeMap<usize, Vec<Loss>>,
-    /// The server as the plan has seen it.
+    /// The server version and settings that the plan assumes.
     pub profile: ServerProfile,
 }
 
@@ -226,7 +226,7 @@ pub fn plan<'a>(
     })
 }
 
-/// Makes a saved plan once more, on everything that it rests on as it is today. Reads only.
+/// Plans a saved plan's statements again on the cluster as it is now, to find out whether it is stale. Reads only.
 ///
 /// `accepted` are the codes that were accepted since, besides those in the plan.
 ///
@@ -296,7 +296,7 @@ fn decide<'a>(
 pub(crate) fn only_comments(Request { texts, way, once, .. }: &Request) -> bool {
     let is_comment = |text: &Text| {
         let mut statements = 0;
-        // With every executable comment visible, whichever version it is for.
+        // The highest version number makes every versioned executable comment count as a statement.
         let read = text.each(*way, Dialect::new(ServerVersion::new(99, 99, 99)), |_| {
             statements += 1;
             Ok(())

@@ -36,7 +36,7 @@ pub(super) async fn findings(connector: &Connector, settings: &Settings, fleet: 
     found
 }
 
-/// A refusal for each node that is not the pod of its name. Staging often has the same names as production.
+/// Refuses each node whose pod has another IP address: the Kubernetes context may be wrong, as staging often has the same pod names.
 pub(crate) async fn other_pods(connector: &Connector, fleet: &Fleet) -> Vec<Finding> {
     let mut found = Vec::new();
     for (name, of_pod) in fleet.hazards().await.unwrap_or_default().pod_addresses {
@@ -53,7 +53,7 @@ pub(crate) async fn other_pods(connector: &Connector, fleet: &Fleet) -> Vec<Find
     found
 }
 
-/// The addresses at which a node is reached, and those that it says it has. A name that it says could resolve to another pod here.
+/// A node's IP addresses, as configured and as in its wsrep settings. Host names in the latter could resolve to another pod here.
 async fn addresses(connector: &Connector, node: &Node) -> Result<Vec<IpAddr>, ClusterError> {
     const OWN: &str = "SELECT CONCAT_WS(';', @@wsrep_node_address, @@wsrep_node_incoming_address, \
         SUBSTRING_INDEX(SUBSTRING_INDEX(@@wsrep_provider_options, 'base_host = ', -1), ';', 1))";

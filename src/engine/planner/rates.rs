@@ -12,8 +12,7 @@ use crate::run::{Measured, RunKind, RunState, RunSummary};
 /// How many recent runs the speeds are learned from. Hardware and data change, so old runs say little.
 const RUNS: u32 = 40;
 
-/// The rates of the last calibration, else the defaults, corrected by the runs since. A journal that is not there, or
-/// cannot be read, holds no run.
+/// The DDL speeds of the last calibration, or else the defaults, corrected by recent runs. An unreadable journal counts as empty.
 pub(super) async fn learn(connector: &Connector, settings: &Settings) -> Rates {
     // Read without `wsrep_sync_wait`: a running TOI statement would block that, and past runs do not change.
     let mut journal = Journal::as_known(connector.clone(), &settings.journal.database);

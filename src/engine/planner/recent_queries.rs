@@ -10,14 +10,14 @@ use crate::reason_code;
 use crate::usage::known_columns;
 use crate::usage::{Finder, MatchingQuery, Thing, Use, Wanted};
 
-/// Conditions of a roll that say what no query may use meanwhile.
+/// The codes of the conditions under which a roll is safe only if no query uses a certain column meanwhile.
 const UNUSED: &[&str] =
     &[reason_code::DROPPED_COLUMN_UNUSED, reason_code::NEW_COLUMN_UNUSED, reason_code::RENAMED_COLUMN_UNUSED];
 
 /// The most queries that are listed for one statement.
 const MOST: usize = 3;
 
-/// Adds to the statements, and to the conditions of their rolls, the queries that were seen.
+/// Warns of recent queries that use what a statement drops or renames, and lists them in a roll's "column is unused" conditions.
 pub(super) async fn annotate(
     connector: &Connector,
     settings: &Settings,

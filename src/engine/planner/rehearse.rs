@@ -94,7 +94,7 @@ pub async fn rehearse(
     Ok(Rehearsed { analyses, refused, finding: None })
 }
 
-/// The table that the server leaves, where the rules foresee another one.
+/// The statement's SQL and the table definition that its rehearsal produced, if the offline rules predicted another one.
 fn other(analysis: &Analysis, shown: &RehearsalResults, catalog: &Catalog) -> Option<(String, Table)> {
     let foreseen = analysis.after.as_deref().filter(|table| table.is_sure() && analysis.fits())?;
     let seen = shown.get(&analysis.index)?;

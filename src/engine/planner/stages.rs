@@ -58,7 +58,6 @@ pub(super) struct Obstacles {
 }
 
 impl<'a> Planning<'a> {
-    /// Reads the state of every node.
     pub(super) async fn observe(
         connector: &'a Connector,
         settings: &'a Settings,
@@ -119,7 +118,7 @@ impl<'a> Planning<'a> {
         Ok(tables::read_tables(self.connector, &named, &self.profile, database).await)
     }
 
-    /// Finds the statements that keep what the migration drops.
+    /// Finds replacements for the migration's drops that keep the column or table under a hidden name, for `restore`.
     pub(super) async fn keep_dropped(&self, analyzer: &Analyzer<'_>, tables: &KnownTables) -> Result<Keeping, Failure> {
         keep_dropped::kept(self.connector, self.quietest, self.settings, analyzer, tables).await.map_err(unreadable)
     }
@@ -179,7 +178,7 @@ impl<'a> Planning<'a> {
         row_count::count_rows(self.connector, self.quietest, analyses, most, limit).await;
         defer_row_checks(analyses, &tables.sizes);
         let mut obstacles = Obstacles::default();
-        // A swap back reads no row, so it takes as long on any table.
+        // Swapping a kept original table back converts no rows, so it needs no row check.
         let situation = self.situation(&tables.sizes);
         for analysis in analyses.iter().filter(|it| it.is_valid_change() && situation.swap_back_of(it).is_none()) {
             self.connector.waits_for(format!("checking whether statement {} can run on the rows", analysis.index));
@@ -265,7 +264,7 @@ impl<'a> Planning<'a> {
         Plan { check_timeout: Some(self.choices.check_timeout), ..plan }
     }
 
-    /// Puts the writer last, and seals the plan.
+    /// Orders the nodes so that the one taking the clients' writes comes last, then hashes the plan and the facts it depends on.
     pub(super) async fn order_and_seal(&self, tables: &KnownTables, plan: &mut Plan) {
         let parts = basis::rests_on(plan, &self.server, &tables.definitions);
         writer::place(self.connector, self.settings, &self.cluster.nodes, plan).await;

@@ -100,7 +100,7 @@ fn read_otherwise() -> Reason {
 }
 
 fn reads(analysis: &Analysis) -> String {
-    // In the server's own sql_mode, which decides how the statement is read.
+    // A hex literal needs no escaping, so the statement arrives unchanged in any `sql_mode`.
     format!("PREPARE galera_schema_reads FROM {}", hex_text(&analysis.source.sql))
 }
 

@@ -39,7 +39,7 @@ pub(crate) async fn find_writer(
     roll_order::writer(nodes, traffic.failover.as_ref(), !traffic.moves_sessions)
 }
 
-/// Gives a plan its writer, and the order of its nodes.
+/// Sets the plan's writer (the node that takes the clients' writes), and the order in which a roll changes the nodes.
 pub(super) async fn place(connector: &Connector, settings: &Settings, nodes: &[NodeObservation], plan: &mut Plan) {
     // TOI cannot conflict with clients' row writes, so the balancers need not be asked for the writer.
     plan.writer = match plan.passes.iter().all(|pass| pass.method == Method::Toi) {

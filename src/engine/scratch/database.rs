@@ -164,7 +164,7 @@ impl ScratchDatabase {
         self.copied(session, name, false).await
     }
 
-    /// Copies one definition. `is_plain` means that an enclosing copy has already set the session up for that.
+    /// Copies one definition. `is_plain` means that an enclosing copy has already cleared `sql_mode` and `foreign_key_checks`.
     async fn copied(&self, session: &mut Session, name: &TableName, is_plain: bool) -> Result<Likeness, ClusterError> {
         /// The errors for a missing table or database.
         const ABSENT: [u16; 2] = [server_error::NO_SUCH_TABLE, server_error::BAD_DB_ERROR];

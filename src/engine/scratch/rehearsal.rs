@@ -20,7 +20,7 @@ use crate::server_error;
 use crate::sql::{Dialect, hex_text};
 use crate::verify::{Object, ObjectKind};
 
-/// ER_ALTER_OPERATION_NOT_SUPPORTED and the same with a reason: more is needed than was asked for.
+/// The errors with which the server rejects the requested ALGORITHM or LOCK, because the statement needs a more expensive one.
 const NEEDS_MORE: [u16; 2] =
     [server_error::ALTER_OPERATION_NOT_SUPPORTED, server_error::ALTER_OPERATION_NOT_SUPPORTED_REASON];
 
@@ -384,7 +384,7 @@ impl Rehearsal {
             1021, 1030, 1041, 1044, 1114, 1142, 1143, 1168, 1205, 1213, 1227, 1290, 1295, 1317, 1370, 1410, 1419, 1666,
             1836, 1969,
         ];
-        /// Databases, tables, columns, keys, parents of foreign keys, triggers that are not there, or are there already.
+        /// Errors for a missing or duplicate database, table, column, key, parent table or trigger. An inexact copy may cause them.
         const NAMES: [u16; 19] = [
             1005, 1049, 1050, 1051, 1054, 1060, 1061, 1072, 1091, 1146, 1176, 1215, 1347, 1356, 1359, 1360, 1822, 1824,
             4092,
@@ -392,7 +392,7 @@ impl Rehearsal {
         let ClusterError::Server { code, message, .. } = error else { return Err(error) };
         let of_the_copies = match code {
             server_error::SP_DOES_NOT_EXIST => self.has_routine(session, &message).await?,
-            // `name.` may have been a table or an alias, and now it is a scratch database.
+            // A table or alias has the name of a database, so the rewrite to scratch names may have caused the error.
             _ if !self.scratch.named(&analysis.source.sql, self.dialect).1.is_empty() => true,
             code => NAMES.contains(&code) && self.is_unsure(analysis),
         };
@@ -427,7 +427,7 @@ impl Rehearsal {
     }
 }
 
-/// The cheapest way that the server's refusal names: `.. Try ALGORITHM=COPY`, `.. Try LOCK=SHARED`.
+/// The ALGORITHM and LOCK to try after `way`, from the server's error: `.. Try ALGORITHM=COPY`, `.. Try LOCK=SHARED`.
 fn next(way: ServerChoice, message: &str) -> Option<ServerChoice> {
     let (_, tried) = message.rsplit_once("Try ")?;
     let algorithms = [Algorithm::Nocopy, Algorithm::Inplace, Algorithm::Copy];

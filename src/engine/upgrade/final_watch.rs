@@ -17,8 +17,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(2);
 const MUCH_FLOW_CONTROL: f64 = 0.02;
 
 impl Runner<'_> {
-    /// Watches flow control, queues and logs, and says at the end what was seen. With no time to watch this is one
-    /// last look.
+    /// Monitors flow control, apply queues and error logs for `time`, and reports them. If `time` is zero, only checks health once.
     pub(super) async fn watch(&mut self, time: Duration) -> StepResult {
         // Restore the timers first, so that the cluster is watched in its final configuration.
         self.restore_timers().await;

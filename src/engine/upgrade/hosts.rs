@@ -88,7 +88,6 @@ impl Hosts {
         })
     }
 
-    /// Sets the value of the `{version}` placeholder.
     pub(super) fn set_version(&mut self, version: &str) {
         version.clone_into(&mut self.version);
     }

@@ -1,4 +1,4 @@
-//! A rolling upgrade, carried out: what `crate::upgrade`'s machine asks for, done on real nodes and hosts.
+//! Runs a rolling upgrade: carries out the steps of the state machine in `crate::upgrade` on the nodes and their hosts.
 
 mod bundle;
 mod drain;
@@ -102,7 +102,7 @@ impl<'a> Upgrader<'a> {
         self.plan_from(&survey, options).await
     }
 
-    /// Which node falls into which window, and whether the replicas can be asked.
+    /// Findings on `--window` and `--max-replica-lag`: which maintenance window each node gets, and whether the replicas answer.
     ///
     /// # Errors
     /// When the window's time zone is unknown (exit 2).
@@ -337,7 +337,7 @@ fn finished(outcome: RunState, code: ExitCode, text: &str, times: Map<String, Va
     Event::Upgrade { event, node: None, text: text.to_owned() }
 }
 
-/// Reports the end of a command without a run, for those who read events only.
+/// Emits the final event for a command that ended before a run began, so that consumers of the event stream see its outcome.
 pub(crate) fn report_end(code: ExitCode, text: &str, sink: &mut dyn EventSink) {
     report_without_run(finished(Outcome::without_run(code).into(), code, text, Map::new()), sink);
 }

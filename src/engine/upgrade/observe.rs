@@ -10,7 +10,7 @@ use crate::sql::ServerVersion;
 use crate::upgrade::Inventory;
 use crate::verify::SYSTEM_DATABASES;
 
-/// From here on each compression algorithm but zlib is a plugin, in a package of its own.
+/// From this version on, each compression algorithm except zlib is a plugin, in a package of its own.
 const COMPRESSION_IS_PLUGGED_IN: ServerVersion = ServerVersion::new(10, 7, 0);
 
 /// Computes each node's rates from its counters and those of an `earlier` observation, taken `apart` ago.
@@ -51,7 +51,7 @@ pub(super) async fn needed_files(
 ) -> Result<Vec<String>, ClusterError> {
     const OF_GALERA: &str = "SELECT SUBSTRING_INDEX(@@wsrep_provider, '/', -1) UNION SELECT CONCAT('wsrep_sst_', @@wsrep_sst_method) \
         UNION SELECT 'wsrep_sst_common' UNION SELECT 'mariadb-backup' FROM DUAL WHERE @@wsrep_sst_method = 'mariabackup'";
-    // Bit 4 marks the format that has the algorithm in bits 5 to 7. In the older one, bit 16 says only that pages are compressed.
+    // In a tablespace's `flag`, bit 4 marks full_crc32, with the algorithm in bits 5 to 7. Otherwise bit 16 says only "compressed".
     const OF_COMPRESSION: &str = "WITH known (number, name) AS (VALUES (2, 'lz4'), (3, 'lzo'), (4, 'lzma'), (5, 'bzip2'), (6, 'snappy')) \
         SELECT CONCAT('provider_', known.name, '.so') FROM known WHERE known.name = @@innodb_compression_algorithm OR EXISTS (SELECT 1 FROM \
         information_schema.innodb_sys_tablespaces WHERE IF(flag & 16, flag >> 5 & 7 = number, flag & 65536 AND EXISTS (SELECT 1 FROM \

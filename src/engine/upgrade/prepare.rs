@@ -11,7 +11,7 @@ use crate::host::Outcome;
 const NOT_CHECKED: Outcome = Outcome::Failed(3);
 /// The exit status with which `host.sh` says that the node would work, but the host would lose commands.
 const LOSES_COMMANDS: Outcome = Outcome::Failed(4);
-/// Accepting this code upgrades such a host.
+/// The `--accept` code that upgrades a host although the new packages lack programs that it has today.
 const LOST_COMMANDS: &str = "lost-commands";
 
 impl Runner<'_> {
@@ -58,7 +58,7 @@ impl Runner<'_> {
         Ok(String::new())
     }
 
-    /// Proves from the packages' lists of files that the host will still have what the node needs, and today's commands.
+    /// Checks in the new packages' file lists that the host keeps the node's plugins, provider and SST scripts, and today's programs.
     async fn prove_packages(&self, name: &str) -> Result<(), String> {
         let target = &self.plan.target;
         let needed = observe::needed_files(self.connector, self.node(name)?, target.version).await;

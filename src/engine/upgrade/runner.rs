@@ -1,4 +1,4 @@
-//! Carries out the machine's effects, one after the other, and writes each into the journal.
+//! Carries out the effects of the upgrade's state machine in order, and journals each so that the upgrade can be resumed.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -30,11 +30,11 @@ use crate::upgrade::{
     note,
 };
 
-/// The note that holds what the balancers said of a node before its drain.
+/// The key of the journal note with a node's balancer state before its drain, which is restored afterwards.
 pub(super) const BALANCERS: &str = "balancers";
-/// The note that holds a node's settings before it was stopped.
+/// The key of the journal note with a node's settings before it was stopped.
 pub(super) const BEFORE: &str = "before";
-/// The note that holds the objects in which a node differed from the others already before.
+/// The key of the journal note with the objects that differed between nodes before a node's turn. Verification ignores them.
 pub(super) const DIFFERED: &str = "differed";
 
 pub(super) struct Runner<'a> {
@@ -49,7 +49,7 @@ pub(super) struct Runner<'a> {
     /// How long the previously upgraded node was out of the cluster.
     pub(super) away: Option<Duration>,
     pub(super) stopped_at: Option<Instant>,
-    /// The node whose drain this process has set, or seen to hold.
+    /// The node whose drain this process has set or confirmed, so that not every step must check it again.
     pub(super) held: Option<String>,
     /// All variables of the node whose turn it is, before its stop.
     pub(super) variables: Option<BTreeMap<String, String>>,
@@ -59,7 +59,7 @@ pub(super) struct Runner<'a> {
     failed_at: Option<String>,
     /// The number of stop signals received. The first stops at a safe point, the second at once.
     pub(super) signals: watch::Receiver<u8>,
-    /// The last signal as the cause of a stop.
+    /// Describes the last stop signal, for the message that says why the run stopped.
     cause: watch::Receiver<String>,
     pacer: Pacer,
     record: Vec<Entry>,
@@ -361,7 +361,6 @@ impl<'a> Runner<'a> {
         self.run.reporter.report(event::Event::Upgrade { event, node: Some(node.to_owned()), text: text.into() });
     }
 
-    /// Reports what concerns all nodes.
     pub(super) fn report_all(&self, event: UpgradeEvent, text: String) {
         self.run.reporter.report(event::Event::Upgrade { event, node: None, text });
     }

@@ -64,7 +64,7 @@ const SYSTEM_OF_ANY_SERIES: &[(&str, &str)] = &[
 /// The fingerprint of each object, by its kind and name.
 pub(super) type Fingerprints = BTreeMap<String, String>;
 
-/// Every node's schema.
+/// Fingerprints every node's schema. With `across_series` (as from 10.11 to 11.4), only the stable account columns count.
 ///
 /// # Errors
 /// Names the node that could not be read. A table of `mysql` that this user may not read is left out.

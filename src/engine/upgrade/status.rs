@@ -34,7 +34,7 @@ pub(crate) struct NodeStatus {
     pub(crate) step: Option<&'static str>,
 }
 
-/// `None` if the journal knows of no upgrade.
+/// The progress of the newest upgrade. `None` if there is none among the journal's last 50 runs.
 pub(crate) async fn status(connector: &Connector, settings: &Settings) -> Result<Option<UpgradeStatus>, Failure> {
     let mut journal = Journal::new(connector.clone(), &settings.journal.database);
     let Some(run) = journal.history(50).await?.into_iter().find(|run| run.kind == RunKind::Upgrade) else {

@@ -33,7 +33,7 @@ pub(super) struct Survey {
     pub(super) record: Vec<Entry>,
 }
 
-/// Looks at everything at once. Nothing is changed.
+/// Gathers the facts for an upgrade plan from nodes, hosts, balancers and the journal. Reads only.
 pub(super) async fn gather(settings: &Settings, connector: &Connector, fleet: &Fleet, hosts: &Hosts) -> Survey {
     connector.waits_for("looking at the nodes, their hosts and the load balancers");
     let (nodes, configured, runs, open_run) = tokio::join!(

@@ -91,7 +91,7 @@ impl Runner<'_> {
             let mut session = self.connector.observer(node).await?;
             let sql = format!("SET GLOBAL wsrep_provider_options = {}", quote_text(value));
             let done = match session.query_all(&sql).await {
-                // The plugin `wsrep_provider` is loaded, as in Debian's 11.8.
+                // With the `wsrep_provider` plugin (as in Debian's 11.8), each option must be set as a variable of its own.
                 Err(error) if error.code() == Some(server_error::WRONG_ARGUMENTS) => {
                     session.query_all(&timers_as_variables(value)).await
                 }

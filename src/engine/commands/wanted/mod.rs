@@ -1,4 +1,4 @@
-//! `pull`, `diff` and `--to`: reads a database, finds what a folder wants otherwise, and proves the migration.
+//! `pull`, `diff` and `--to`: compares a database with a folder of CREATE statements, and tests the migration between the two.
 
 mod scratch;
 
@@ -59,14 +59,14 @@ impl Present {
     }
 }
 
-/// Compares schemas by what a server makes of them. It opens a scratch database only when texts differ.
+/// Compares schemas by their SHOW CREATE output, so that spelling does not count. Opens a scratch database only if the texts differ.
 pub(crate) struct Differ<'a> {
     cluster: Option<(&'a Connector, &'a Node)>,
     ignored: &'a Ignored,
     scratch: Option<Scratch>,
 }
 
-/// The objects that differ and those around them, as the scratch database has printed them. It then holds `present`.
+/// Both versions of the differing objects and of related ones, as SHOW CREATE prints them. The scratch database is left at `present`.
 struct Loaded {
     present: Schema,
     wanted: Schema,
@@ -91,7 +91,7 @@ impl<'a> Differ<'a> {
         Ok(self.scratch.insert(scratch))
     }
 
-    /// `None` if nothing differs.
+    /// Normalizes the objects that differ between `present` and the files (`sources`) on a server. `None` if they mean the same.
     async fn load(&mut self, present: &Present, sources: &Schema) -> Result<Option<Loaded>, Failure> {
         let in_other_words = differing(&present.schema, sources);
         if in_other_words.is_empty() {
@@ -108,7 +108,7 @@ impl<'a> Differ<'a> {
             return Ok(None);
         }
         let related = &with_related(&changed, [&present.schema, sources]) & &related;
-        // A server prints an old definition in the words of its own version only once it has read it again.
+        // Recreate the present objects too: a definition stored by an older server version may print differently from a new one.
         let present = self.scratch().await?.load(&only(&present.schema, &related), &present.defaults).await?;
         wanted.retain(|object, _| related.contains(object));
         for (object, declared) in &mut wanted {
@@ -129,7 +129,7 @@ impl<'a> Differ<'a> {
         Ok(self.load(present, sources).await?.map(|it| differing(&it.present, &it.wanted)).unwrap_or_default())
     }
 
-    /// The migration, which has given the wanted definitions in the scratch database.
+    /// The migration from `present` to the files' schema (`sources`), verified by running it in the scratch database.
     ///
     /// # Errors
     /// The server refuses a file (exit 2), or no migration is found that it takes (exit 3).

@@ -1,4 +1,4 @@
-//! The scratch database in which the server says what a file means, and in which a migration is proven.
+//! The scratch database in which the server normalizes the CREATE statements of files, and in which a generated migration is tested.
 
 use std::time::Duration;
 
@@ -27,7 +27,7 @@ pub(super) struct Scratch {
 }
 
 impl Scratch {
-    /// On the node, outside replication. On a throwaway server where there is no node, or the account may not write there.
+    /// Creates the scratch database on the node, unreplicated. Without a node or the right to write, uses a temporary local server.
     pub(super) async fn open(cluster: Option<(&Connector, &Node)>) -> Result<Self, Failure> {
         if let Some((connector, node)) = cluster.filter(|(connector, _)| !connector.is_read_only()) {
             clean(connector).await;
@@ -46,14 +46,14 @@ impl Scratch {
 
     async fn on(connector: &Connector, node: &Node, throwaway: Option<Scoped>) -> Result<Self, ClusterError> {
         let session = unreplicated(connector, node).await?;
-        // By the thread in its name, a later command knows whether it was left behind.
+        // The name holds the connection id, so that a later command can drop the database once that connection is gone.
         let (name, dialect) = (format!("{SCRATCH_PREFIX}{}_0", session.thread_id()), Dialect::new(session.version()?));
         let mut scratch = Self { session, name, dialect, sql_mode: None, _throwaway: throwaway };
         scratch.empty("").await?;
         Ok(scratch)
     }
 
-    /// `defaults` are the options of CREATE DATABASE.
+    /// Recreates the scratch database empty, and selects it. `defaults` are its CHARACTER SET and COLLATE options.
     async fn empty(&mut self, defaults: &str) -> Result<(), ClusterError> {
         let name = quote_name(&self.name);
         let sql =
@@ -130,7 +130,7 @@ impl Scratch {
         let mut left = Vec::from_iter(sources.values());
         // Without FOLLOWS, triggers fire in the order in which the files have them.
         left.sort_by_key(|it| (it.object.kind, it.place.as_ref().map(|place| (place.file.clone(), place.line))));
-        // What needs another object succeeds in a later round.
+        // Retry in rounds: an object may depend on one that is created after it.
         while !left.is_empty() {
             let mut refused = Vec::new();
             for declared in &left {
@@ -161,7 +161,7 @@ impl Scratch {
         Ok(created)
     }
 
-    /// A database may hold a view whose table is gone. For any other object that cannot be created, this fails.
+    /// Creates a placeholder for a broken view of the live database. For any other object, fails with the server's error `why`.
     async fn stand_in_for(&mut self, declared: &Declared, why: &str) -> Result<(), Failure> {
         let (kind, name) = (declared.object.kind, &declared.object.name);
         match &declared.place {

@@ -1,4 +1,4 @@
-//! Holds a folder of migrations against each database: its record in the journal, its tables, and a framework's version table.
+//! Finds a folder's pending migrations for each database, from the journal, the existing tables, and a framework's version table.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -56,7 +56,7 @@ impl Selector<'_> {
         Ok((all, Vec::from_iter((!missing.is_empty()).then_some(finding))))
     }
 
-    /// The files that the database has without a record. A database that was never recorded is refused if it is not new.
+    /// The files to record as applied without running them (`--baseline`, `--take-over`). Refuses a database migrated by other means.
     async fn taken(
         &self,
         database: &str,
@@ -69,7 +69,7 @@ impl Selector<'_> {
         let refused = |text: String| Failure::refused(format!("{text} Nothing was changed."));
         match (baseline, version_table) {
             (Baseline::UpTo(last), _) => Ok(Taken::up_to(last)),
-            // Since the database was taken over, the framework's table is out of date.
+            // Once the journal tracks this folder, the framework's version table is out of date.
             _ if ledger.newest().any(|record| record.in_folder) => Ok(Taken::default()),
             (Baseline::VersionTable, Some(table)) => {
                 let table = TableName::new(database, table);
@@ -95,7 +95,7 @@ impl Selector<'_> {
         }
     }
 
-    /// The first table that the folder creates, and its file, unless the statement allows for one that is there.
+    /// The file and name of the folder's first table created without IF NOT EXISTS or OR REPLACE. `None` after a DROP or RENAME.
     fn first_table(&self) -> Option<(&str, String)> {
         let mut found = None;
         for text in &self.request.texts {
@@ -118,7 +118,7 @@ impl Selector<'_> {
         None
     }
 
-    /// The changesets of changelogs that an earlier release has recorded as whole files.
+    /// The indexes in `files` of applied Liquibase changesets without a record, because an older release recorded whole changelogs.
     pub(super) fn recorded_as_a_whole(
         &self,
         files: &[Candidate<'_>],
@@ -167,7 +167,7 @@ impl Selector<'_> {
         Ok(tables)
     }
 
-    /// `None` for a table of a framework that is not known.
+    /// Reads the migrations that a framework's version table lists. `None` if the table's layout is not recognised.
     async fn version_rows(&self, table: &TableName) -> Result<Option<Vec<(String, String)>>, Failure> {
         let read = async |session: &mut Session| {
             let columns = pairs(session, &format!("SHOW COLUMNS FROM {}", table.quoted())).await?;

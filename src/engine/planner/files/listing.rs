@@ -1,4 +1,4 @@
-//! How each file of a folder stands in each database, for `schema migrations`.
+//! The state (applied, pending, edited and so on) of each migration file in each database, for `schema migrations`.
 
 use serde::Serialize;
 
@@ -36,7 +36,7 @@ pub(crate) enum Standing {
     /// The file has the text of an applied file that is missing.
     Renumbered,
     Missing,
-    /// A Flyway baseline file stands for it, or it is one that this database does not need.
+    /// The file will not run: a Flyway baseline file covers it, or it is a baseline file that this database does not need.
     Skipped,
 }
 

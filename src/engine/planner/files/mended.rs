@@ -1,4 +1,4 @@
-//! Finds the files of a request that an earlier run has applied in part, and where they go on.
+//! Finds the migration files that an earlier run has applied in part, and the statement at which each resumes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,7 +19,7 @@ use crate::plan::{COPIED_MEANWHILE, WRITTEN_KEYS};
 use crate::run::RunKind;
 use crate::sql::Dialect;
 
-/// Whether the open run has failed in a file that the request has in a mended form.
+/// Whether the request has an edited version of the file in which the open run has failed.
 pub(crate) async fn mends_open_run(request: &Request, connector: &Connector, settings: &Settings) -> bool {
     let mut journal = Journal::new(connector.clone(), &settings.journal.database);
     let mended = mended_run(&mut journal, request).await;
@@ -27,7 +27,7 @@ pub(crate) async fn mends_open_run(request: &Request, connector: &Connector, set
     matches!(mended, Ok(Some(_)))
 }
 
-/// The open run and its id, if the request has the file at which it stopped with another text.
+/// The id and progress of the open run, if the request has the file at which it stopped, with another checksum.
 async fn mended_run(journal: &mut Journal, request: &Request) -> Result<Option<(String, Unfinished)>, ClusterError> {
     let run = match journal.open_run(Some(RunKind::Apply)).await {
         Err(error) if error.is_missing_table() => None,
@@ -44,8 +44,8 @@ async fn mended_run(journal: &mut Journal, request: &Request) -> Result<Option<(
     Ok(unfinished(journal, &run).await?.filter(is_mended).map(|stopped| (run.id, stopped)))
 }
 
-/// Adds to `ledgers` which statements of partly applied files have run, and what the open run has applied if the request mends
-/// it. Returns that run's id.
+/// Adds to `ledgers` which statements of partly applied files have run. If the request fixes the file in which the open run failed,
+/// also adds what that run has applied, and returns its id.
 pub(super) async fn add_progress(
     journal: &mut Journal,
     request: &Request,
@@ -68,7 +68,7 @@ pub(super) async fn add_progress(
     Ok(Some(run))
 }
 
-/// Refuses where clients have written to the source of an applied backfill since. Only the stopped run could replay it.
+/// Refuses if clients have written to a backfill's source since it ran: only the stopped run could have copied those writes over.
 async fn refuse_lost_writes(journal: &mut Journal, request: &Request, stopped: &Unfinished) -> Result<(), Failure> {
     let later = stopped.plan.statements.iter().filter(|statement| statement.index >= stopped.next);
     // Rows that are left NULL are no loss: the row check before NOT NULL shows them.
@@ -96,7 +96,7 @@ async fn refuse_lost_writes(journal: &mut Journal, request: &Request, stopped: &
 /// The statements that do not run again, by the path and the database of their file.
 pub(super) type Passed = BTreeMap<(String, String), BTreeSet<usize>>;
 
-/// Lets the partly applied ones among `files` go on where they failed. Returns what they pass over, and a finding for each.
+/// Makes partly applied `files` resume where they failed. Returns the statements to skip, and a warning for each such file.
 ///
 /// # Errors
 /// An applied statement was edited, or the rest needs a value from the earlier session (exit 3).
@@ -135,7 +135,7 @@ pub(super) fn go_on(
                 passed.insert((path, file.database.clone()), rest.passed);
                 (file.database, file.applied) = (database.clone(), Some(applied.to_vec()));
             }
-            // A name such as `fix.sql` is used for many files.
+            // An unrelated file has reused a name such as `fix.sql`, so nothing in it is skipped.
             Err(Mismatch { why, is_unrelated: true }) if request.once == Once::No => {
                 let saw = format!("{earlier} {why} The file runs from its beginning.");
                 findings.push(Finding::new(APPLIED_BEFORE, Verdict::Warned, saw, ""));

@@ -94,7 +94,7 @@ impl Selector<'_> {
         tenant_names(self.connector, self.node, self.settings, &self.request.tenants).await
     }
 
-    /// What has run in the databases, and the id of the open run if the request mends its file.
+    /// The journal's records of applied files, and the id of the open run if the request fixes the file in which it failed.
     async fn ledgers(
         &self,
         databases: &[String],
@@ -143,7 +143,7 @@ impl Selector<'_> {
                 let known = ledgers.by_database.iter().filter(|(name, _)| home.is_empty() || *name == home);
                 let mut runs = true;
                 for (database, ledger) in known.filter(|_| *way == Direction::Up) {
-                    // The command that has failed in a later file does not repeat the files before it.
+                    // On a retry, skip the files that the failed run has completed, even without `--once`.
                     let failed = files.iter().filter_map(|file| Some(ledger.goes_on(&file.id.name)?.0)).chain(mends);
                     let is_of_it = |record: &Record| failed.into_iter().any(|run| run == record.run);
                     // Liquibase never runs a changeset twice.

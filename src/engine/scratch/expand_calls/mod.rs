@@ -38,11 +38,10 @@ const DEEPEST: usize = 16;
 /// The most steps that are interpreted for one migration.
 const MOST_STEPS: usize = 10_000;
 
-/// Finds out what the calls, blocks and prepared texts of a migration run, and notes it in the texts. A migration without
-/// any costs nothing.
+/// Stores in `texts` the statements that their CALLs, compound blocks and prepared statements would run. Without any, sends no query.
 ///
 /// # Errors
-/// When the node does not answer, or the account may not make scratch databases. Only these were touched.
+/// When the node does not answer, or the account may not create scratch databases. Real databases are never changed.
 pub(crate) async fn expand_calls(
     connector: &Connector,
     node: &Node,
@@ -471,7 +470,7 @@ impl CallExpander {
         self.uncertain.extend(names.into_iter().map(|name| (name, Certainty::Unknown)));
     }
 
-    /// Evaluates an expression that decides which statements run. Adds a step that stops the run if `proof` of it differs there.
+    /// Evaluates `value`, which decides what runs, and makes the run stop if it differs then. `proof` builds the SQL to compare.
     async fn decide(
         &mut self,
         value: &str,
@@ -592,7 +591,7 @@ impl CallExpander {
         Ok(routine(sql, frame.dialect, frame.database.as_deref(), &self.procedures))
     }
 
-    /// The CREATE statement of a procedure, how it is read, and its `sql_mode`.
+    /// A procedure's CREATE statement, the dialect to parse it in, and its `sql_mode`. Cached after the first call.
     async fn procedure(
         &mut self,
         (database, name): &Name,
