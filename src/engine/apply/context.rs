@@ -41,7 +41,7 @@ pub(crate) struct Context<'a> {
     pub(crate) measured: Vec<Measured>,
     /// A statement was held back because its table has grown too large for TOI.
     pub(crate) outgrown: bool,
-    /// When the shadow tables of the pass were last found equal to their tables.
+    /// When the checksums of the pass's shadow tables last matched their originals. A late swap compares them again.
     pub(crate) proven: Option<Instant>,
 }
 

@@ -106,7 +106,7 @@ async fn carry_out(
                     }
                     if asked.is_empty() {
                         if let Action::Begin { .. } | Action::SendBatch { .. } = action {
-                            // `Begin` may be waiting for clients that connected while a balancer had lost the drain. A batch ends early.
+                            // Ends the wait of `Begin` for clients to leave, or a TOI batch after its current statement.
                             stop.ask();
                         }
                         continue;
@@ -145,7 +145,7 @@ async fn carry_out(
     effects
 }
 
-/// Reports a `Verified` event if the last action confirmed the planned schema. `before` is the pass before that action.
+/// Reports a `Verified` event if `action` confirmed the planned schema. `before` is the value of `state.pass` before it ran.
 fn verified(cx: &mut Context<'_>, state: &State, action: &Action, before: usize) {
     if state.pass > before {
         // The pass has advanced, so the survey found all its statements applied on every node.

@@ -1,4 +1,4 @@
-//! Hands each action of the machine to its driver.
+//! Dispatches each action of the state machine to the code that runs it on the nodes.
 
 use std::time::Duration;
 
@@ -108,8 +108,8 @@ fn begins(state: &State) -> bool {
     state.goal == Goal::Forward && state.all_hold(0)
 }
 
-/// Prepares a pass before its first node: runs the session steps, replays backfills on client writes, and runs deferred row
-/// checks. A guarded roll does the last two only once its guards exist.
+/// Prepares a pass before any node changes: runs the migration's SETs and queries, replays backfills on rows that clients wrote
+/// since, and runs deferred row checks. A roll with guard triggers does the last two only once these exist.
 async fn before_first_node(cx: &mut Context<'_>, state: &State) -> Result<(), Answer> {
     if !begins(state) {
         return Ok(());
@@ -127,7 +127,8 @@ async fn before_first_node(cx: &mut Context<'_>, state: &State) -> Result<(), An
     }
 }
 
-/// Waits for sessions that would block a TOI statement, then fences writes for the last replay. This order keeps the fence short.
+/// Readies a TOI statement: waits for lock holders, checks `max_stall`, and fences writes if a backfill needs a final replay. The
+/// fence comes last, because client writes fail while it is up.
 async fn clear(cx: &mut Context<'_>, state: &State) -> Answer {
     let cleared = blockers::wait_until_clear(cx).await;
     if cleared != Answer::Done || !begins(state) {

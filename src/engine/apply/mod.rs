@@ -76,7 +76,7 @@ pub async fn apply(
     apply_for(plan, connector, settings, ToolRequest::default(), None, sink, signals).await
 }
 
-/// Like [`apply`], with a maintenance window, holds or a throttle.
+/// Like [`apply`], with a maintenance window, `--hold-before` stops or a throttle.
 pub async fn apply_paced(
     plan: Plan,
     pacing: Pacing,
@@ -232,7 +232,7 @@ pub(super) fn go<'a>(
     })
 }
 
-/// Runs the session steps after the last statement, and removes watches and saved session state. On failure the run stays open.
+/// Runs the migration's trailing SETs and queries, then cleans up watch triggers and its session. On failure the run stays open.
 async fn wind_up(cx: &mut Context<'_>, ending: &mut Ending, goal: Goal) {
     if ending.outcome == Outcome::Done
         && goal != Goal::Back

@@ -9,14 +9,14 @@ use crate::server_error;
 pub(crate) struct Nodes {
     pub(crate) connector: Connector,
     pub(crate) all: Vec<Node>,
-    /// The node that gets row changes, and statements for all nodes.
+    /// The index of the node to which DML and TOI statements are sent.
     pub(crate) writer: usize,
     /// One monitoring session for each node, opened on demand.
     pub(crate) observers: Vec<Option<Session>>,
 }
 
 impl Nodes {
-    /// Without a `writer` the first node is taken.
+    /// Looks up `names` in the configuration, without connecting. `writer` defaults to the first of them.
     pub(crate) fn new(connector: Connector, names: &[String], writer: Option<&str>) -> Result<Self, ClusterError> {
         let all = names.iter().map(|name| connector.node(name).cloned()).collect::<Result<Vec<_>, _>>()?;
         let observers = all.iter().map(|_| None).collect();

@@ -26,7 +26,7 @@ impl ClientSession {
         &self.node
     }
 
-    /// The server's answer to the statement, where it was sent.
+    /// Takes the server's reply to the last TOI statement, to forward it to the client. `None` if there is none.
     pub(crate) fn answer(&self) -> Option<Reply> {
         self.answer.take()
     }
@@ -97,7 +97,7 @@ pub(crate) struct ToolRequest {
     pub(crate) takes_errors: bool,
     /// A failed statement has committed chunks that a restart would change twice. This overrides `takes_errors`.
     pub(crate) is_half_way: bool,
-    /// The SET that gives the run's session the variables of the client's, for a change of rows.
+    /// The SET that copies the client's user variables into the run's session, which executes the client's DML.
     pub(crate) values: Option<String>,
     /// Receives the result of the row change, to be passed on to the client's session.
     pub(crate) rows_left: Slot<RowsLeft>,

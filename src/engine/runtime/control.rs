@@ -26,7 +26,7 @@ pub(crate) struct Reached {
     pub(crate) has_ended: bool,
     /// Why the run is waiting, if it is.
     pub(crate) waits: Option<Wait>,
-    /// Sentences on what stays in force while the run waits.
+    /// Sentences for the user on which temporary changes stay in the cluster while the run waits.
     pub(crate) meanwhile: Vec<&'static str>,
 }
 
@@ -38,7 +38,7 @@ pub(crate) struct Control {
 }
 
 impl Control {
-    /// `None` when the lease is free, or its process is known to be gone.
+    /// Finds the run that holds the lease. `None` if the lease is free, or its process is known to be dead.
     pub(crate) async fn open(connector: &Connector, settings: &Settings) -> Result<Option<Self>, ClusterError> {
         let mut journal = Journal::new(connector.clone(), &settings.journal.database);
         let lease = if journal.exists().await? { Some(journal.lease().await?) } else { None };

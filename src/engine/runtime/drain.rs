@@ -90,7 +90,7 @@ pub(crate) async fn keep_drained(run: &mut ActiveRun<'_>, saved: &mut FleetSaved
     if !watch.repaired.is_empty() {
         run.drain_was_lost = true;
         watch.repaired.iter().for_each(|text| run.reporter.hint(Some(&saved.node), text));
-        // A drain lets persistent sessions through. An empty node is closed to them as well.
+        // A draining balancer still admits sticky sessions. Once the node is empty, block those too.
         if watch.sessions == Some(0) {
             run.fleet.shut(saved).await?;
         }

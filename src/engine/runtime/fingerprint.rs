@@ -22,7 +22,6 @@ pub(crate) struct Objects {
     has_shadow_tables: bool,
 }
 
-/// Whether a statement is about accounts.
 fn is_on_users(kind: Kind) -> bool {
     use Kind as K;
     matches!(
@@ -112,7 +111,7 @@ pub(super) fn fingerprint_of(
     })
 }
 
-/// Leaves out shadow tables, old tables, triggers and foreign keys.
+/// Removes from a snapshot what a shadow table swap changes temporarily: helper tables, triggers and foreign keys.
 fn without_handover(snapshot: &mut SchemaSnapshot) {
     let is_temporary = |name: &str| name.starts_with(SHADOW_TABLE_PREFIX) || name.starts_with(OLD_TABLE_PREFIX);
     snapshot.objects.retain(|object, _| object.kind != ObjectKind::Trigger && !is_temporary(&object.name));

@@ -176,7 +176,7 @@ impl JournalWriter {
             } else if new.kind != RunKind::Lock
                 && let Some(open) = journal.open_run(None).await?
             {
-                // A run that was passed is about to take the lease back.
+                // The open run is paused and had lent its lease to another. Wait until it has taken the lease back.
                 if since.elapsed() < DEAD_AFTER && journal.lease_of(&open.id).await?.may_be_passed() {
                     tokio::time::sleep(POLL_INTERVAL).await;
                     continue;
@@ -186,7 +186,7 @@ impl JournalWriter {
             may_begin(&mut journal).await?;
             match journal.take(&run, Some(&new), &seen).await? {
                 Taken::Ours(token) => return Ok(Self::start(journal, run, token, 0)),
-                // The heartbeat of the waiting run came in between.
+                // The paused run's heartbeat changed the lease row since it was read. Try again.
                 Taken::Held(lease) if passes && lease.may_be_passed() => {}
                 Taken::Held(lease) => return Err(held(&mut journal, &lease).await),
                 // Another run came and went, and may have left something open.
@@ -324,7 +324,7 @@ impl JournalWriter {
         self.order(|done| Order::Look { done }).await;
     }
 
-    /// Has the requests read in the background.
+    /// Makes the journal task read pause, stop and throttle requests, without waiting for it.
     pub(crate) fn look_soon(&self) {
         self.look.notify_one();
     }
@@ -344,7 +344,7 @@ impl JournalWriter {
         self.order(|done| Order::Thread { done }).await?
     }
 
-    /// These files are recorded in the transaction that ends the run.
+    /// Sets the migration files to record as applied, in the transaction that ends the run.
     pub(crate) fn record_at_the_end(&mut self, files: Vec<PlannedFile>) {
         self.files = files;
     }
@@ -395,8 +395,7 @@ impl JournalWriter {
         }
     }
 
-    /// A callback with which balancers confirm, by a heartbeat, that the lease is still ours. If no node answers, it counts as
-    /// held.
+    /// A callback that confirms by a heartbeat that the lease is still ours. If no node answers, it counts as held.
     pub(crate) fn permit(&self) -> Permit {
         // Hold only a weak sender, so that the journal task ends when the writer is dropped.
         let (orders, lost) = (self.orders.downgrade(), self.lost.clone());
@@ -450,7 +449,7 @@ async fn keep(
     let mut has_track = false;
     // Progress records are numbered from the lease token, so a process that takes over uses higher numbers.
     let mut part = token << 24;
-    // The lease may say that this run waits, so another run may pass it.
+    // Whether the lease row may show this run as paused. Another run may then borrow the lease, which is no loss of it.
     let mut waits = false;
     loop {
         let outcome = tokio::select! {
@@ -491,7 +490,7 @@ async fn keep(
                 }
                 Some(Order::Write { run, seq, step, body, done }) => {
                     beats.reset();
-                    // A run that is interrupted at a checkpoint cleans up next, and must not be passed in the middle of that.
+                    // Clear the paused state first: an interrupted run cleans up next, and must not lend its lease meanwhile.
                     let mut written = if waits { journal.say_wait(token, None, false).await } else { Ok(()) };
                     if written.is_ok() {
                         waits = false;
@@ -506,8 +505,7 @@ async fn keep(
                     beats.reset();
                     last.iter().for_each(|(seq, body)| journal.write_with_next(token, &run, *seq, "end", body));
                     let outcome = journal.finish(token, &run, Some(&around), state, &summary).await;
-                    // Reply first, so that the tool can go on. The last progress record is still written before its next run
-                    // begins.
+                    // Reply first, so that the migration tool can go on while the last progress record is written.
                     let (outcome, done) = match outcome {
                         Ok(()) => (done.send(Ok(())).or(Ok(())), None),
                         failed => (failed, Some(done)),

@@ -30,7 +30,7 @@ pub(crate) fn open_run<'a>(
     Box::pin(async move { find_open_run(connector, settings, false).await })
 }
 
-/// The run of that id, if the journal says that it is running, and its process has ended.
+/// The run with this id if its process has died: the journal shows it as running, but its heartbeat has stopped.
 pub async fn cut_off(connector: &Connector, settings: &Settings, run: &str) -> Result<Option<OpenRun>, ClusterError> {
     let mut journal = Journal::new(connector.clone(), &settings.journal.database);
     let mut left = None;
@@ -134,8 +134,7 @@ async fn found(journal: &mut Journal, rivals: bool) -> Result<Option<(RunRow, Le
     Ok(run.map(|run| (run, lease)))
 }
 
-/// Whether the lease row shows the run's process as holder, without waiting for a heartbeat. A nested run uses its parent's
-/// lease.
+/// Whether the lease row names this run, or its enclosing run, as holder. Does not wait for a heartbeat to prove it alive.
 fn holds(lease: &LeaseRow, run: &RunRow) -> bool {
     let around = run.plan.get(WITHIN).and_then(Value::as_str).filter(|_| run.state == RunState::Running);
     let ids = [Some(run.id.as_str()), around];

@@ -1,5 +1,4 @@
-//! Keeps a run at a checkpoint for as long as it must wait. `run::pacing` decides; this has the clock, the journal and the
-//! replicas.
+//! Makes a run wait at checkpoints. `run::pacing` has the rules; this module supplies the time, user requests and replica lag.
 
 use std::time::Duration;
 
@@ -21,20 +20,19 @@ use crate::run::pacing::{Calendar, Gate, Pacing, Reason, Requests, Step, Wait, f
 
 /// How often pause and throttle requests are read while chunks run or the run waits.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// How often replicas are asked. They count their lag in seconds.
+/// How long a passed replica lag check stays valid. `Seconds_Behind_Master` has whole seconds, so more polling gains little.
 const LAG: Duration = Duration::from_millis(500);
 /// How often idle sessions are used, so that neither a server nor a firewall ends them.
 const KEEP_ALIVE: Duration = Duration::from_secs(30);
 /// Caps the work time from which a throttle's rest is computed. Anything longer was not a single chunk.
 const LONGEST_CHUNK: Duration = Duration::from_secs(2);
 
-/// The name of the check of `max_replica_lag`.
 const REPLICA_LAG: &str = "replica-lag";
 
 /// Which reasons to wait or stop apply at a checkpoint. `schema pause` and `schema abort` always do.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct WaitReasons {
-    /// Wait for the maintenance window and for holds.
+    /// Wait for the maintenance window and at `--hold-before` stops.
     pub(crate) schedule: bool,
     /// Wait for lagging replicas.
     pub(crate) lag: bool,
@@ -84,7 +82,7 @@ impl Pacer {
         Self::new(Pacing { window: pacing.window.filter(|_| !ignore_window), ..pacing })
     }
 
-    /// Whether a window or a hold may keep any single statement waiting.
+    /// Whether a maintenance window or `--hold-before` is set. Each statement then needs its own checkpoint, so none are batched.
     pub(crate) fn has_schedule(&self) -> bool {
         self.pacing.window.is_some() || !self.pacing.hold_before.is_empty()
     }
@@ -94,7 +92,7 @@ impl Pacer {
         self.gate.look(step, &run.writer.requests(), Timestamp::now()).is_some()
     }
 
-    /// Rests after a chunk, as the throttle says. A pause ends the rest.
+    /// Sleeps after a backfill chunk for as long as the throttle demands. `schema pause` cuts the sleep short.
     pub(crate) async fn rest(&mut self, run: &ActiveRun<'_>) {
         let (began, work) = (Instant::now(), self.passed.map_or(Duration::ZERO, |passed| passed.elapsed()));
         loop {
@@ -118,7 +116,7 @@ impl Pacer {
     ) -> Passage {
         let step = &Step { holds: if wait_reasons.schedule { step.holds.clone() } else { Vec::new() }, ..step.clone() };
         let mut said: Option<(Wait, Instant)> = None;
-        // The lease may say that the run waits, also where that write has failed.
+        // Whether another run may borrow the lease. Set even if announcing the wait fails, as that write may have committed.
         let mut may_be_passed = false;
         let (mut passage, mut kept_alive) = (Passage::AtOnce, Instant::now());
         loop {
@@ -132,7 +130,7 @@ impl Pacer {
                     may_be_passed = true;
                     self.announce(run, step, &reason, &mut said).await;
                 }
-                // Only this write ends the wait. It fails while another run, which has passed this one, is open.
+                // Clear the paused state in the lease before going on. That fails while another run has borrowed the lease.
                 None if may_be_passed => match run.writer.say_wait(None, false).await {
                     Ok(()) => {
                         may_be_passed = false;
@@ -202,7 +200,7 @@ impl Pacer {
         *said = Some((wait, said.take().map_or_else(Instant::now, |(_, since)| since)));
     }
 
-    /// Triggers a background read of the requests, at most once in [`POLL_INTERVAL`]. Shorter work causes no read.
+    /// Reads pause, stop and throttle requests in the background, at most once in [`POLL_INTERVAL`], and not on the first call.
     fn refresh(&mut self, run: &ActiveRun<'_>) {
         if self.looked.get_or_insert_with(Instant::now).elapsed() >= POLL_INTERVAL {
             self.looked = Some(Instant::now());
@@ -248,7 +246,7 @@ fn calendar(pacing: &Pacing) -> Result<Option<Calendar>, Failure> {
     }
 }
 
-/// Whether the window is open at this moment, or there is none.
+/// Whether the maintenance window is open now. True if there is none.
 pub(crate) fn is_open(pacing: &Pacing) -> bool {
     let now = Timestamp::now();
     let is_open = |calendar: Calendar| calendar.room_for(now, 0.0).is_some_and(|opening| opening.from <= now);

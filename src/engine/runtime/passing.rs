@@ -1,4 +1,4 @@
-//! Decides whether a schema change may pass a run that waits. `cluster/journal/passing.rs` hands the lease over and back.
+//! Decides whether a schema change may overtake ("pass") a paused run. `cluster/journal/passing.rs` lends it the lease.
 
 use serde::Deserialize;
 use serde_json::Value;
@@ -26,7 +26,7 @@ pub(crate) async fn may_begin_or_pass(connector: &Connector, settings: &mut Sett
     }
 }
 
-/// Refuses a plan that cannot pass the run that waits now, before anybody is asked for consent. Taking the lease checks again.
+/// Refuses a plan that conflicts with the paused run, before the user is asked to confirm. Taking the lease checks again.
 pub(crate) async fn refuse_early(plan: &Plan, connector: &Connector, settings: &Settings) -> Result<(), Failure> {
     let mut journal = Journal::new(connector.clone(), &settings.journal.database);
     let lease = journal.lease().await?;
@@ -35,13 +35,13 @@ pub(crate) async fn refuse_early(plan: &Plan, connector: &Connector, settings: &
     checked
 }
 
-/// Refuses (exit 3) unless `plan`, as the journal stores it, may pass the waiting holder of `lease`.
+/// Refuses (exit 3) unless `plan`, in the journal's JSON form, may run while the holder of `lease` is paused.
 pub(super) async fn refuse_conflict(journal: &mut Journal, lease: &LeaseRow, plan: &Value) -> Result<(), Failure> {
     check(journal, lease, Plan::deserialize(plan).ok().as_ref()).await
 }
 
 async fn check(journal: &mut Journal, lease: &LeaseRow, plan: Option<&Plan>) -> Result<(), Failure> {
-    // A migration tool expects the schema to stay as it has read it.
+    // Never overtake a run under `schema migrate`: its migration tool expects the schema to stay as it has read it.
     let run = journal.run(lease.run.as_deref().unwrap_or_default()).await?.filter(|run| run.plan.get(WITHIN).is_none());
     let Some((plan, (waiting, run))) = plan.zip(run.and_then(|run| Some((plan_of(&run)?, run)))) else {
         return Err(held(journal, lease).await);

@@ -35,7 +35,7 @@ pub(crate) struct Unfinished {
     pub(crate) next: usize,
 }
 
-/// `None` for a run that has ended in any other way, or whose process was killed.
+/// How far a run got that stopped or was aborted between two statements. `None` for any other end, including a killed process.
 pub(crate) async fn unfinished(journal: &mut Journal, run: &RunRow) -> Result<Option<Unfinished>, ClusterError> {
     if !matches!(run.state, RunState::Stopped | RunState::RolledBack) {
         return Ok(None);

@@ -19,7 +19,7 @@ pub(crate) struct RunningStatement {
 }
 
 impl RunningStatement {
-    /// The query for the statements that meet `condition`. It is apart from [`Self::read`], so that it can be sent ahead.
+    /// The process list query for statements that meet `condition`. Separate from [`Self::read`], so that it can be pipelined.
     pub(crate) fn query(condition: &str) -> String {
         format!("SELECT ID, USER, INFO FROM information_schema.PROCESSLIST WHERE {condition} AND ID <> CONNECTION_ID()")
     }
@@ -46,8 +46,8 @@ pub(crate) struct ProcessList<'a> {
 }
 
 impl<'a> ProcessList<'a> {
-    /// Lists all connections except the server's own threads, replication, this program's sessions, the thread ids `ours` and the users
-    /// `monitors`. The account needs the PROCESS privilege to see them.
+    /// Lists all connections except the server's own threads, replication, this program's sessions, the thread ids `ours` and the
+    /// users `monitors`. Users in `ignored` are listed, but hold up no drain. Needs the PROCESS privilege.
     pub(crate) fn new(session: &'a mut Session, ours: Vec<u64>, monitors: Vec<String>, ignored: &[String]) -> Self {
         let bystanders = ignored.iter().map(|user| (user.clone(), true)).collect();
         Self { session, ours, monitors, bystanders, asked: 0 }

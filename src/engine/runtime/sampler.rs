@@ -153,7 +153,7 @@ async fn watch_node(
         }
         let next = counters(session).await?;
         let seconds = (next.at - last.at).as_secs_f64().max(0.001);
-        // A counter that was reset has counted nothing.
+        // The subtraction saturates, because the server's counters may have been reset between two samples.
         let paused = next.paused.saturating_sub(last.paused) as f64 / 1e9;
         recorder.reading(
             node,
@@ -189,7 +189,7 @@ mod tests {
 
     use super::*;
 
-    /// Otherwise each run would take up to a second longer.
+    /// Stopping the sampler must not wait for its next tick, or each run would take up to a second longer.
     #[tokio::test]
     async fn the_end_waits_for_no_full_second() {
         let (stop, stopped) = watch::channel(false);

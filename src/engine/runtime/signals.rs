@@ -26,7 +26,6 @@ impl Signals {
         Ok(Self { streams, last: None })
     }
 
-    /// Waits for the next signal.
     pub async fn next(&mut self) {
         let next = self.streams.iter_mut().map(|(_, stream)| Box::pin(stream.recv()));
         let (_, which, _) = futures_util::future::select_all(next).await;

@@ -1,4 +1,4 @@
-//! What the journal of an upgrade says.
+//! Reads the plan and the recorded steps of a `schema upgrade` run from its journal rows.
 
 use serde::Deserialize;
 

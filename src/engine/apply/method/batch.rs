@@ -19,10 +19,10 @@ use crate::plan::{Batch, TINY_ROWS};
 use crate::run::{Answer, Fault, FaultKind};
 use crate::verify::{SchemaSnapshot, Scope};
 
-/// How often sizes and locks are checked while a batch is sent.
+/// The interval for checking, between TOI statements, that their tables are still tiny and unlocked, and the lease still ours.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Sends the statements of `length` passes, and answers how many of them every node holds.
+/// Sends the next `length` passes, one TOI statement each. Answers how many all nodes have applied; the rest then run singly.
 pub(crate) async fn send(cx: &mut Context<'_>, length: usize, stop: &Stop) -> Answer {
     let (first_pass, batch) = (cx.pass, Batch::of(cx.plan, cx.pass, length));
     if cx.pacer.has_schedule() || cx.request.client.is_some() || !is_as_planned(cx, &batch).await.unwrap_or(false) {
@@ -45,7 +45,7 @@ pub(crate) async fn send(cx: &mut Context<'_>, length: usize, stop: &Stop) -> An
             unsure => return unsure,
         }
     }
-    // The statement that has failed is compared by its own pass.
+    // Compare the nodes only on the statements that succeeded. A failed one is tried again as an ordinary pass.
     let batch = Batch::of(cx.plan, first_pass, sent);
     if sent == 0 {
         return Answer::PassesDone(0);
@@ -70,7 +70,7 @@ pub(crate) async fn count(cx: &mut Context<'_>, length: usize) -> Answer {
     })
 }
 
-/// Whether nobody else has changed the tables that exist already.
+/// Whether the tables that predate the batch still have the definitions on which it was planned.
 async fn is_as_planned(cx: &mut Context<'_>, batch: &Batch<'_>) -> Result<bool, ClusterError> {
     if batch.before.is_empty() {
         return Ok(true);
@@ -80,7 +80,7 @@ async fn is_as_planned(cx: &mut Context<'_>, batch: &Batch<'_>) -> Result<bool, 
     Ok(batch.before.iter().all(|(table, planned)| definitions.fingerprint_of(table).as_deref() == Some(planned)))
 }
 
-/// Whether the tables that are still to be changed are tiny, and no lock on any node would hold a statement up.
+/// Whether the statements after the first `sent` cannot stall writes: their tables are tiny, and no node has a blocking lock.
 async fn is_harmless_now(cx: &mut Context<'_>, batch: &Batch<'_>, sent: usize) -> bool {
     let (done, rest) = batch.statements.split_at(sent);
     let exists =
@@ -106,7 +106,7 @@ async fn is_harmless_now(cx: &mut Context<'_>, batch: &Batch<'_>, sent: usize) -
     false
 }
 
-/// The definitions of the batch's tables, once every node has applied all of it. `Unsure` says what to wait for.
+/// The definitions of the batch's tables, if all nodes agree on them. `Unsure` while a node lags, runs DDL or is unreachable.
 async fn common_definitions(cx: &mut Context<'_>, batch: &Batch<'_>) -> Result<SchemaSnapshot, Answer> {
     let objects = objects(&batch.statements);
     // A statement whose answer was lost may arrive while the nodes are read, so a difference counts only if it is seen twice.

@@ -1,5 +1,5 @@
-//! The methods that fill a copy while clients work, and swap it in: shadow column, shadow table and pt-osc. `run/method/copy.rs` orders the
-//! steps.
+//! Dispatches to the methods that fill a copy online and swap it in: shadow column, shadow table and pt-osc. `run/method/copy.rs`
+//! orders the steps.
 
 use super::pt_osc::PtOsc;
 use super::shadow_column::ShadowColumnDriver;

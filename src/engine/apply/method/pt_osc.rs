@@ -31,17 +31,16 @@ use crate::text::shell_word;
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// pt-osc pauses when `Threads_running` exceeds this, or twice its value at the start if that is more.
 const BUSY_THREADS: u64 = 25;
-/// The most rows of a chunk where the server limits write sets: the default of the tool.
+/// The cap on `--chunk-size` when `wsrep_max_ws_rows` is set. It equals pt-osc's default.
 const LIMITED_CHUNK: u64 = 1_000;
-/// Under load, CREATE TRIGGER can fail with a syntax error in the sound trigger that was made just before (seen on 10.11.19).
+/// Under load, CREATE TRIGGER can falsely report this syntax error for the trigger created just before (seen on 10.11.19).
 const TRIGGER_MISREAD: &str = "has an error in its body";
 const TRIGGER_MISSING: &str = "has not made all triggers";
-/// How often pt-osc is started if its triggers fail. It has copied no row by then.
+/// The most times pt-osc is launched when creating its triggers fails. A retry is cheap: no row is copied by then.
 const STARTS: usize = 5;
 /// How long killed pt-osc sessions may take to end. A running chunk is rolled back first.
 const SESSIONS_END_WITHIN: Duration = Duration::from_secs(60);
 
-/// The driver of PT-OSC, for one statement.
 pub(crate) struct PtOsc<'a> {
     /// The statement's index in the plan.
     statement: usize,
@@ -190,7 +189,7 @@ impl Source {
         format!("; SET SESSION sql_mode = '{}'", self.sql_mode)
     }
 
-    /// The variables of the tool's session.
+    /// The session variables under which pt-osc copies rows, so that it stores what the migration's ALTER TABLE would.
     fn variables(&self) -> Vec<String> {
         // A 0 in a column with AUTO_INCREMENT stays 0.
         let mode = format!("NO_AUTO_VALUE_ON_ZERO,{}", self.sql_mode);

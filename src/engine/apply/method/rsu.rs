@@ -47,7 +47,7 @@ pub(crate) struct Rsu {
     ddl: Option<RunningDdl>,
     /// The number of failed attempts to begin the current statement in RSU.
     attempts: u32,
-    /// The thread of the statement for which waiting clients were reported.
+    /// The thread id of the DDL whose blocked clients were already reported, so that the warning appears once.
     waiters_reported: Option<u32>,
 }
 
@@ -63,12 +63,12 @@ struct RunningDdl {
 }
 
 impl Rsu {
-    /// The node and the thread of the statement that is held or runs.
+    /// The node and thread id of the DDL in flight, for KILL QUERY when the run is interrupted.
     pub(crate) fn running(&self) -> Option<(Node, u32)> {
         self.ddl.as_ref().map(|ddl| (ddl.node.clone(), ddl.thread))
     }
 
-    /// Sends the statement, and proves that RSU began while the gate holds it.
+    /// Sends the pass's statement at position `place`, and verifies that the node is in RSU while the gate blocks the DDL.
     pub(crate) async fn begin(
         &mut self,
         cx: &mut Context<'_>,
@@ -384,7 +384,7 @@ fn is_guarded(cx: &Context<'_>) -> bool {
     cx.statements().iter().any(|statement| statement.guards().is_some())
 }
 
-/// Opens the RSU session for one DDL statement, with short lock timeouts and the statement's GTID.
+/// Opens the RSU session for the statement at `place`, with short lock timeouts and its GTID. `before` is its `; USE ..; SET ..`.
 async fn dedicated(cx: &Context<'_>, node: usize, place: usize, before: &str) -> Result<Session, ClusterError> {
     let mut session = cx.nodes.session(node).await?;
     session
@@ -413,7 +413,7 @@ async fn dedicated(cx: &Context<'_>, node: usize, place: usize, before: &str) ->
     Ok(session)
 }
 
-/// Opens the gate: a read-only transaction whose metadata lock holds the DDL. `None` if there is no table to lock.
+/// Shuts the gate: starts a read-only transaction whose metadata lock blocks the DDL. `None` if there is no table to lock.
 async fn gate(cx: &Context<'_>, node: usize, table: Option<&TableName>) -> Result<Option<Session>, ClusterError> {
     let Some(TableName { database, table }) = table else { return Ok(None) };
     let mut session = cx.nodes.session(node).await?;
@@ -508,8 +508,8 @@ async fn kill_orphan(cx: &mut Context<'_>, node: usize) -> Result<(), ClusterErr
     Ok(())
 }
 
-/// Whether `info` from the process list is the statement `text`. The list shows the first 65,535 bytes (PROCESS_LIST_INFO_WIDTH in the server's
-/// source), which may cut a character in two.
+/// Whether `info` from the process list is the statement `text`. The list shows the first 65,535 bytes (PROCESS_LIST_INFO_WIDTH in
+/// the server's source), which may cut a character in two.
 fn shows(info: &str, text: &str) -> bool {
     const SURELY_SHOWN: usize = 65_000;
     let (info, text) = (info.trim(), text.trim());

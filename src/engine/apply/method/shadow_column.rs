@@ -32,7 +32,6 @@ enum Stage {
     Swapped,
 }
 
-/// The driver of the shadow column method, for one statement.
 pub(crate) struct ShadowColumnDriver<'a> {
     statement: &'a PlannedStatement,
     change: &'a ShadowColumn,
@@ -144,7 +143,7 @@ impl<'a> ShadowColumnDriver<'a> {
         }))
     }
 
-    /// Removes the triggers, and the column that is no longer needed.
+    /// Drops the triggers and the hidden column, which is the old column after the swap and the unused new one before it.
     pub(super) async fn tidy(&self, cx: &mut Context<'_>) -> Answer {
         self.try_tidy(cx).await.unwrap_or_else(answer)
     }
@@ -220,7 +219,7 @@ async fn triggers_on(nodes: &mut Nodes, change: &ShadowColumn) -> Result<Vec<usi
     Ok(counts)
 }
 
-/// Waits until no statement with this name of a temporary object runs on any node.
+/// Waits until no node runs a statement whose text contains `name`, such as DDL that a killed run left running.
 pub(super) async fn outlive_statements(nodes: &mut Nodes, name: &str) -> Result<(), ClusterError> {
     const RUNNING: &str =
         "SELECT 1 FROM information_schema.processlist WHERE LOCATE(?, info) > 0 AND id <> CONNECTION_ID() LIMIT 1";

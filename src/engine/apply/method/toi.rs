@@ -101,7 +101,7 @@ pub(super) async fn send_in_batch(cx: &mut Context<'_>, statement: &PlannedState
     triggers::ended_everywhere(cx, statement.index, started, outcome, true)
 }
 
-/// Sends SQL in TOI, and waits until every node has finished it. `before` is run first in the same session.
+/// Sends SQL in TOI, and waits until every node has finished it. `before` is session setup (`; USE ..; SET ..`), or empty.
 pub(crate) async fn send(cx: &mut Context<'_>, statement: usize, sql: String, before: &str) -> Answer {
     let sender = session(cx, before).await.map(Sender::Run);
     deliver(cx, statement, sql, sender, true).await
@@ -117,14 +117,13 @@ pub(crate) async fn send_quietly(cx: &mut Context<'_>, statement: usize, sql: St
 enum Sender {
     /// A session for this statement alone.
     Run(Session),
-    /// The session of the migration.
+    /// The connection that holds the migration's settings and user variables from one statement to the next.
     Migration(MigrationSession),
     /// The session of the migration tool that sent the statement to `schema migrate`.
     Client(ClientSession),
 }
 
 impl Sender {
-    /// The node that the session is connected to.
     fn node(&self) -> &str {
         match self {
             Self::Run(session) | Self::Migration(MigrationSession { session, .. }) => session.node(),
@@ -178,8 +177,7 @@ async fn deliver(
         Ok(executed) => executed,
         Err(answer) => return answer,
     };
-    // Other nodes may still be applying it, and cannot be compared before. The server's answer stands even if they are
-    // unreachable.
+    // Nodes can be compared only once all have applied the statement. If that wait fails, the statement's result still counts.
     if let Err(why) = wait_for_all_nodes(cx, statement, started.elapsed()).await {
         cx.hint(format!("It is unknown whether every node has finished statement {statement}: {why}"));
     }
@@ -272,7 +270,7 @@ fn reaches_all_query(before: &str) -> String {
     )
 }
 
-/// Sets a session to TOI, runs `before` in it, and fails if its statements would then not replicate.
+/// Sets a session to TOI and runs the setup `before` (`; USE ..; SET ..`). Fails if its DDL would then not replicate.
 async fn reaches_all(session: &mut Session, before: &str) -> Result<(), ClusterError> {
     let sets = session.query_all(&reaches_all_query(before)).await?;
     let reaches_all: Option<bool> = sets.last().map(crate::cluster::Rows::scalar).transpose()?.flatten();

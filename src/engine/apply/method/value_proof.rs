@@ -65,7 +65,8 @@ impl Mismatch {
     }
 }
 
-/// Compares a table with its copy by the query of `Values::checksums`, whose columns are `columns`.
+/// Compares row counts and the checksums of `columns` between a table and its copy; `None` if equal. `checksums` is the query from
+/// `Values::checksums`, and `before` its session setup.
 pub(super) async fn compare_copy(
     cx: &Context<'_>,
     before: &str,
@@ -88,7 +89,7 @@ pub(super) async fn compare_copy(
     Ok((!differing.is_empty()).then_some(Mismatch::Values(differing)))
 }
 
-/// Runs a query on the writer, in one snapshot that includes all that the cluster has committed.
+/// Runs a full-table query on the writer, in a snapshot with all of the cluster's commits. `before` is the session setup.
 pub(super) async fn ask_all_rows(cx: &Context<'_>, before: &str, sql: &str) -> Result<Rows, ClusterError> {
     /// The query is retried, because any TOI DDL on one of its tables aborts it.
     const TRIES: u32 = 3;

@@ -93,8 +93,8 @@ impl StoredRun {
     }
 }
 
-/// Parses the plan of a stored run. The journal's fingerprints must be compared over the same objects as before. Format 1 does
-/// not list them: it covered the whole database, except for statements on one table.
+/// Parses the plan of a stored run. Old plans (format 1) lack `reaches_others`, which sets the scope of schema fingerprints. It is
+/// derived as that version did, so that the stored fingerprints still match.
 fn stored_plan(stored: &Value) -> Result<Plan, serde_json::Error> {
     let mut plan = Plan::deserialize(stored)?;
     for (at, statement) in plan.statements.iter_mut().enumerate() {

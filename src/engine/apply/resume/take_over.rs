@@ -51,7 +51,7 @@ pub struct Takeover<'a> {
     pub gone: &'a LostMembers,
     /// The id of the run that the user confirmed, if they were asked.
     pub agreed: Option<&'a str>,
-    /// Ignore the run's maintenance window. Its holds still apply.
+    /// Ignore the run's maintenance window. Its `--hold-before` stops still apply.
     pub ignore_window: bool,
 }
 
@@ -106,7 +106,7 @@ pub async fn take_over_as(
         let open = |segment: &Segment| {
             segment.pass > state.pass || segment.pass == state.pass && !segment.node.as_ref().is_some_and(done)
         };
-        // The time that earlier nodes took predicts the time for the others.
+        // Keep the finished segments too: their measured times improve the estimate for the remaining nodes.
         parts.retain_mut(|segment| open(segment) || before.as_ref().is_some_and(|before| before.has_ended(segment)));
     }
     let nodes = Nodes::new(connector.clone(), &plan.nodes, plan.first_to_get_it())?;
@@ -139,7 +139,7 @@ pub async fn take_over_as(
     Ok(Some(go(executor, Machine::new(run_plan, state), command, left, signals).await))
 }
 
-/// Closes the open run whose mended file a plan goes on with, if there is one. That run has nothing left to undo.
+/// Closes the open run that failed in a migration file, if any, so that the corrected file can run. Nothing needs undoing.
 pub(crate) async fn close_mended(
     files: &PlannedFiles,
     connector: &Connector,

@@ -18,7 +18,7 @@ pub(crate) const NOT_KEPT: &str = "The text of this statement is not in the jour
 #[derive(Default)]
 pub(crate) struct SessionKeeper {
     pub(crate) open: Option<MigrationSession>,
-    /// Saved user variables that may hold a secret, by the preceding statement. They stay in memory, out of the journal.
+    /// SET statements that restore user variables with possible secrets, by statement index. They never go to the journal.
     pub(crate) secret: BTreeMap<usize, String>,
 }
 
@@ -33,7 +33,7 @@ pub(crate) struct MigrationSession {
     pub(crate) row_count: i64,
     /// The `character_set_client` that the migration has set, unless it is utf8mb4.
     pub(crate) charset: Option<String>,
-    /// A SET that has to run before the session is used again.
+    /// A deferred SET that restores the migration's timeouts after TOI. It is sent on the next use, to save a round trip.
     pub(crate) owes: Option<&'static str>,
 }
 
@@ -45,8 +45,8 @@ impl MigrationSession {
         Ok(SavedValues::of(&names, &values))
     }
 
-    /// Runs the session steps up to statement `to`. An earlier session has run those up to `passed`, so only their constant steps
-    /// repeat.
+    /// Runs the migration's SETs and queries up to statement index `to`. Those up to `passed` have run in an earlier session, so of
+    /// these only SETs that always give the same result are repeated.
     pub(crate) async fn advance(&mut self, plan: &Plan, to: usize, passed: usize) -> Result<(), ClusterError> {
         let from = self.done;
         for statement in plan.statements.iter().filter(|one| one.index > from && one.index <= to) {
@@ -73,7 +73,7 @@ impl MigrationSession {
         self.execute(&step.sql, true).await.map(drop)
     }
 
-    /// Runs a SET, and notes the character set that it leaves. Our own texts stay in utf8mb4.
+    /// Runs a migration's SET and remembers the resulting `character_set_client`, then returns to utf8mb4 for our own queries.
     pub(crate) async fn set(&mut self, sql: &str) -> Result<(), ClusterError> {
         self.read_as_written().await?;
         self.session.execute(sql, None).await?;
@@ -98,7 +98,7 @@ impl MigrationSession {
         Ok(())
     }
 
-    /// Executes migration SQL in the migration's character set. With `looks_back`, `ROW_COUNT()` in it gets the tracked value.
+    /// Executes migration SQL in the migration's character set. With `looks_back`, `self.row_count` replaces `ROW_COUNT()` in it.
     pub(crate) async fn execute(&mut self, sql: &str, looks_back: bool) -> Result<Outcome, ClusterError> {
         let replaced = looks_back.then(|| with_row_count(sql, self.dialect, self.row_count));
         self.read_as_written().await?;

@@ -53,7 +53,7 @@ impl MigrationSession {
         Self::take_for(cx, None, &[]).await
     }
 
-    /// Like [`Self::take`], but pipelines the USE for `statement` and the queries `then`, unless session steps must run first.
+    /// Like [`Self::take`], but pipelines the USE for `statement` and the queries `then`, unless migration SETs or queries precede.
     pub(crate) async fn take_for(
         cx: &mut Context<'_>,
         statement: Option<&PlannedStatement>,
@@ -146,7 +146,7 @@ impl MigrationSession {
     }
 }
 
-/// Runs the session steps that precede a schema change, while the old schema is still there.
+/// Runs the migration's SETs and queries that precede a DDL statement now, because they may read the old schema.
 pub(crate) async fn before_change(cx: &mut Context<'_>) -> Result<(), Answer> {
     let Some(&last) = cx.statements().last() else { return Ok(()) };
     let is_pending = |one: &PlannedStatement| one.source.steps.iter().any(|step| !step.constant);
@@ -166,7 +166,7 @@ pub(crate) async fn before_change(cx: &mut Context<'_>) -> Result<(), Answer> {
         .map_err(|error| Answer::Failed(Fault { kind: FaultKind::Refused, ..failed_by(&error, error.to_string()) }))
 }
 
-/// Runs the session steps after the last statement. One of them may check a condition that calls for more statements.
+/// Runs the migration's SETs and queries after its last statement. One may check a condition that calls for more statements.
 pub(crate) async fn finish(cx: &mut Context<'_>) -> Result<(), ClusterError> {
     let plan = cx.plan;
     let passed = plan.passes.last().and_then(|pass| pass.statements.last()).copied().unwrap_or(0);
@@ -203,7 +203,7 @@ pub(crate) fn is_saved(cx: &Context<'_>) -> bool {
     cx.request.values.is_some() || cx.plan.statements.iter().any(carries)
 }
 
-/// Stored plans of format 2 have no steps: each statement lists all that its session needs.
+/// Whether an older version stored the plan (format 2). There each statement lists all its SETs, so no session needs restoring.
 fn is_of_format_2(plan: &Plan) -> bool {
     plan.statements.iter().all(|one| one.source.steps.is_empty())
         && plan.statements.iter().any(|one| !one.source.session.is_empty())

@@ -27,7 +27,7 @@ impl SavedValues {
         format!("SELECT LAST_INSERT_ID(){}", variables(names).map(one).collect::<String>())
     }
 
-    /// Reads the answer to [`Self::query`].
+    /// Builds the restoring SET from the result rows of [`NAMES`] and [`Self::query`].
     pub(crate) fn of(names: &Texts, values: &Texts) -> Self {
         let row = values.first().map(Vec::as_slice).unwrap_or_default();
         let last_id = row.first().and_then(|id| id.as_deref()?.parse().ok()).unwrap_or(0);

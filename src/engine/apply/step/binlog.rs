@@ -110,7 +110,7 @@ pub(crate) async fn may_run_locally(nodes: &Nodes) -> Result<bool, ClusterError>
     Ok(true)
 }
 
-/// A statement that is logged and changes nothing, on any server.
+/// A no-op that still reaches the binary log. It brings the nodes' GTID positions level, and tests privileges.
 const NOTHING: &str = "DROP TRIGGER IF EXISTS galera_schema.no_change";
 
 /// Writes DROP TRIGGER for these triggers into every binary log. The real drops ran on each node, unlogged.

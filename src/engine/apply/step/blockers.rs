@@ -19,7 +19,6 @@ use crate::plan::check::names;
 use crate::run::{Answer, Fault, FaultKind};
 use crate::server_error;
 
-/// The interval for polling for blockers.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 const LOCKS: &str = "SELECT l.THREAD_ID, l.LOCK_MODE, l.LOCK_TYPE, l.TABLE_SCHEMA, l.TABLE_NAME, p.USER, p.COMMAND FROM \

@@ -6,7 +6,7 @@ use crate::engine::runtime::pacer::{Passage, WaitReasons};
 use crate::run::pacing::Step;
 use crate::run::{Answer, Before, Goal, State};
 
-/// The checkpoint before a step: waits while a pause, a hold, the window or replica lag demands it.
+/// The checkpoint before the step that `before` names: waits for a pause, `--hold-before`, the maintenance window or replica lag.
 pub(crate) async fn before_step(cx: &mut Context<'_>, state: &State, before: Before) -> Answer {
     if before != Before::Statement {
         // Read pause and stop requests now: the last heartbeat may be two seconds old, and this step may be long or final.

@@ -25,7 +25,7 @@ fn foreseen(plan: &Plan, pass: usize) -> BTreeMap<TableName, (usize, String)> {
         for table in &statement.effect.tables {
             known.remove(table);
         }
-        // pt-osc renames constraints, and a kept table is as it was once, so the rehearsed definition does not apply.
+        // pt-osc renames constraints, and a revert swaps an old table back in. The rehearsal predicts neither definition.
         if statement.method() == Method::PtOsc || statement.is_decided_by(ReasonCode::SwapBack) {
             copied.extend(&statement.effect.tables);
         }

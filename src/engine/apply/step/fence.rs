@@ -30,7 +30,7 @@ struct Holder {
 }
 
 impl Fence {
-    /// Takes the lock of a watch on every node, also on one that has restarted since.
+    /// Makes the watch's triggers reject writes, by GET_LOCK on every node. Also retakes the locks of a lost connection.
     pub(crate) async fn raise(&mut self, nodes: &Nodes, watch: &Watch) -> Result<(), ClusterError> {
         let name = watch.name.as_str();
         self.narrow.extend(watch.narrow.then(|| name.to_owned()));

@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::run::Direction;
 
-/// A GTID of this program's domain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Gtid {
     pub(crate) domain: u32,
@@ -21,8 +20,7 @@ impl Gtid {
     }
 }
 
-/// The GTIDs that are reserved for the statements of one pass, in one direction. They go into the journal before the first is
-/// used.
+/// The GTIDs reserved for one pass or its rollback. They are journalled before use, so that a resumed run logs the same ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Reserved {
     pub(crate) pass: usize,
@@ -33,8 +31,7 @@ pub(crate) struct Reserved {
 }
 
 impl Reserved {
-    /// The GTID of the statement at this place of the pass, or of its inverse. Numbers rise in the order in which a node gets
-    /// them.
+    /// The GTID for the pass's statement at position `place`. A rollback runs in reverse order, so it is numbered in reverse.
     pub(crate) fn of(&self, place: usize) -> Gtid {
         self.after.plus(match self.direction {
             Direction::Forward => place + 1,
@@ -55,7 +52,7 @@ pub(crate) fn domain(cluster_uuid: &str) -> u32 {
     FIRST + digits.unwrap_or(0) % FIRST
 }
 
-/// The number that a position such as `0-1-57,7-1-2` has in a domain.
+/// The sequence number of `domain` in a GTID position such as `0-1-57,7-1-2`; 0 if the domain is absent.
 pub(crate) fn number_in(position: &str, domain: u32) -> u64 {
     let of_domain = position.split(',').find_map(|gtid| gtid.trim().strip_prefix(&format!("{domain}-")));
     of_domain.and_then(|rest| rest.split_once('-')?.1.parse().ok()).unwrap_or(0)

@@ -139,7 +139,7 @@ pub(crate) async fn guard(cx: &mut Context<'_>) -> Answer {
     Answer::Done
 }
 
-/// Makes those of these triggers that a node does not have.
+/// Creates the `wanted` triggers that a node lacks, in TOI if it cannot be done locally. `before` is their session setup.
 pub(crate) async fn add_missing(
     cx: &mut Context<'_>,
     node: usize,
@@ -226,7 +226,7 @@ async fn remove_guards(cx: &mut Context<'_>, guards: &[(usize, &TableGuards)]) -
     Ok(())
 }
 
-/// Sends a statement to all nodes; an error where it is unknown whether it arrived.
+/// Runs helper DDL in TOI after the session setup `before`. An unknown outcome becomes `ClusterError::Interrupted`.
 async fn everywhere_or(cx: &mut Context<'_>, sql: String, before: &str) -> Result<(), ClusterError> {
     match toi::send_quietly(cx, 0, sql, before).await {
         Answer::Unsure(why) => Err(ClusterError::Interrupted { node: cx.name(cx.nodes.writer), why }),

@@ -13,8 +13,7 @@ use crate::engine::runtime::node_state::{Look, one_of_each};
 use crate::event::Event;
 use crate::run::{Goal, State};
 
-/// During a run, a row check gets this multiple of its planning timeout: the nodes serve clients, and stopping half-way costs
-/// more.
+/// The factor on a row check's timeout during a run, compared with planning: giving up half-way costs more.
 const MORE_TIME: u32 = 10;
 
 /// A row check that takes longer than this is reported as a wait.
@@ -44,8 +43,7 @@ async fn find_incompatible(
                         limit.as_secs_f64()
                     )));
                 }
-                // An earlier statement of the pass adds the column and has not run on this node yet, so there is no value to
-                // check.
+                // The column is not on this node yet: an earlier statement of the pass adds it.
                 Err(error) if error.names_nothing() => {}
                 Err(error) => return Err(error),
             }
@@ -90,8 +88,7 @@ impl RowChecks {
         }
     }
 
-    /// Adds the results of the row checks to a survey, starting them if necessary. A stopping run marks the rows as unchecked
-    /// instead.
+    /// Adds the row checks' findings to a survey, starting them if needed. A stopping run marks the rows as unchecked.
     pub(crate) async fn collect(
         &mut self,
         cx: &mut Context<'_>,

@@ -48,7 +48,7 @@ impl Rejoin {
             return Ok(None);
         }
         let name = cx.name(node);
-        // Reported once; monitoring then starts over.
+        // Reset the timer, so that the next attempt to rejoin waits `BY_ITSELF` again.
         self.lost = None;
         let observer = cx.observer(node).await?;
         let running = RunningStatement::query(&format!("{EXECUTING} AND {}", changes_or(&[])));

@@ -6,7 +6,7 @@ use crate::plan::Method;
 use crate::run::{Answer, Fault, FaultKind};
 use crate::text::seconds;
 
-/// Looks at the tables of the present pass again, and fails if its statement must not be sent.
+/// Estimates the TOI stall again from the current table sizes, and refuses the statement if growth has put it over `max_stall`.
 pub(crate) async fn check(cx: &mut Context<'_>) -> Result<(), Answer> {
     let Some(statement) = cx.statement(0).filter(|one| one.method() == Method::Toi) else { return Ok(()) };
     let (Some(model), Some(planned), Some(rates)) =

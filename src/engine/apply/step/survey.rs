@@ -56,8 +56,7 @@ impl Surveyor {
             let mut schemas = looks.iter().flatten().map(|look| &look.schema);
             schemas.next().is_some_and(|first| schemas.any(|other| other != first))
         };
-        // Wait briefly for replicated DDL, such as that of the journal's tables: what was quick on one node is quick on the
-        // others.
+        // Wait briefly for replicated DDL, such as on the journal's tables: it was quick on one node, so it is on the others.
         let soon = Instant::now() + LEVEL_WITHIN;
         let is_toi = cx.plan.passes.get(state.pass).is_some_and(|pass| pass.method == Method::Toi);
         // Also, a statement stays in the process list for a moment after it was answered.

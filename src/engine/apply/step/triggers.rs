@@ -178,7 +178,7 @@ pub(crate) async fn table_of(
     nodes.observer(node).await?.query_with(TABLE, (database, trigger)).await?.scalar()
 }
 
-/// A query that opens the table of a statement about a trigger.
+/// A SELECT that loads the table of a CREATE or DROP TRIGGER into the table cache; [`on_node`] says why. `None` for other SQL.
 async fn opening(nodes: &mut Nodes, node: usize, sql: &str) -> Result<Option<String>, ClusterError> {
     let tree = parse(sql, Dialect::new(nodes.observer(node).await?.version()?));
     let table = match (tree.kind, &tree.objects[..]) {
@@ -197,8 +197,8 @@ async fn opening(nodes: &mut Nodes, node: usize, sql: &str) -> Result<Option<Str
     }))
 }
 
-/// Runs a statement on one node, outside of replication. An applier that wants the table ends it, and it is tried again. Without
-/// a `gtid` it stays out of the binary log.
+/// Runs `sql` on one node, unreplicated, after the session setup `before` (`; USE ..; SET ..`). Retries if an applier aborts it or
+/// the table is locked. Without a `gtid` it stays out of the binary log.
 pub(crate) async fn on_node(
     nodes: &mut Nodes,
     node: usize,
@@ -206,7 +206,7 @@ pub(crate) async fn on_node(
     sql: &str,
     gtid: Option<Gtid>,
 ) -> Result<(), ClusterError> {
-    /// Lock wait timeout, deadlock, interrupted, `max_statement_time`.
+    /// The errors of an attempt that could not lock the table in time, or was aborted by an applier.
     const TRY_AGAIN: [u16; 4] = [
         server_error::LOCK_WAIT_TIMEOUT,
         server_error::LOCK_DEADLOCK,

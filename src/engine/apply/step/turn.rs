@@ -247,7 +247,7 @@ impl Turns {
         cx.run.fleet.wait_until_served(&saved).await.is_ok()
     }
 
-    /// Waits until the node may have clients again, as long as the policy lets a drain take.
+    /// Waits until the node is Synced and can serve clients, making it rejoin if needed. The limit is `drain_timeout`, 10 s or more.
     async fn wait_until_ready(&mut self, cx: &mut Context<'_>, node: usize) -> Result<Ready, String> {
         let (connector, within) = (cx.run.connector.clone(), cx.plan.policy.drain_timeout.max(BY_ITSELF * 2));
         drain::wait_until_ready(&connector, &cx.name(node), within, async || self.rejoin.watch_node(cx, node).await)

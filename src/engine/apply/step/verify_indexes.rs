@@ -1,5 +1,5 @@
-//! Reads each index that a run has rolled against its table, before the run says "Done". While an index rolls, changed nodes
-//! fill it from rows that unchanged nodes wrote, and a comparison of rows cannot see an entry that is missing.
+//! Checks each index added in RSU against its table's rows, before the run says "Done". During the roll, changed nodes fill the index
+//! from rows that unchanged nodes wrote, and a comparison of rows would not reveal a missing entry.
 
 use std::collections::BTreeMap;
 
@@ -28,7 +28,7 @@ fn rolled_indexes(plan: &Plan) -> BTreeMap<&TableName, Vec<Vec<String>>> {
     tables
 }
 
-/// Reads each index that has rolled against its table. The run does not end as plainly done if one is corrupt or unreadable.
+/// Checks the indexes added in RSU. A corrupt one makes the outcome `Unknown`; an unchecked one is noted in `ending.text`.
 pub(crate) async fn before_done(cx: &mut Context<'_>, ending: &mut Ending, signals: &mut Signals) {
     let tables = rolled_indexes(cx.plan);
     if ending.outcome != Outcome::Done || tables.is_empty() {

@@ -22,7 +22,7 @@ const VERSION_WITHIN: Duration = Duration::from_secs(20);
 /// How many of the tool's last output lines are kept for the error message.
 const KEPT: usize = 6;
 
-/// Tells the tool which columns to copy.
+/// The Perl plugin that makes pt-osc copy the planned columns, and stop between chunks so that the run can pause it.
 const PLUGIN: &str = include_str!("columns.pm");
 
 /// The version of the tool on this machine, or why there is none.
@@ -69,8 +69,7 @@ pub(crate) struct Tool {
 }
 
 impl Tool {
-    /// Starts pt-osc. `login` is the text of an option file, which the tool reads from its standard input: an unnamed temporary
-    /// file.
+    /// Starts pt-osc. `login` is the text of an option file. It goes through standard input, to keep the password private.
     pub(crate) fn start(
         arguments: &[String],
         dsn: &str,

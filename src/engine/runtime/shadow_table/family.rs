@@ -11,7 +11,7 @@ use crate::plan::facts::TableName;
 use crate::plan::{Link, Method, Plan};
 use crate::reason_code::ReasonCode;
 
-/// Gives each statement that the server refuses because of a foreign key the whole migration as its advice.
+/// For each type change that a foreign key forbids, suggests a migration that changes the parent and child columns together.
 pub(crate) async fn advise(connector: &Connector, node: &Node, plan: &mut Plan) {
     for planned in plan.statements.iter_mut().filter(|planned| planned.method() == Method::Refuse) {
         // Errors 1832 and 1833, as the server or the rules word them.
@@ -49,7 +49,8 @@ async fn new_types(
     Ok(changed.map(|(old, new)| (old.name == new.name).then(|| (new.name.clone(), new.data_type.clone()))).collect())
 }
 
-/// The statements that give the columns `changes` of `table` their new types. `written` is the user's own statement for that.
+/// SQL that drops the foreign keys on the columns in `changes`, changes the types on both sides, and adds the keys again. `written`,
+/// the user's own ALTER TABLE, replaces the generated one for these columns.
 pub(crate) async fn migration(
     session: &mut Session,
     table: &TableName,

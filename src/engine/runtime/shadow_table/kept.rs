@@ -57,7 +57,7 @@ async fn obstacle_on(session: &mut Session, swap: &KeptSwap) -> Result<Option<St
         let triggers = listed(session, table).await?;
         let is_mirrored =
             back.rows.mirrors.iter().all(|mirror| triggers.iter().any(|(it, _)| it.name == mirror.trigger));
-        // The swap back gives the table of unfit writes the draft's name, so that no more come.
+        // `unfit()` logs the writes that the kept table could not hold. A revert in progress has renamed it to `draft()`.
         let unfit = if exists(session, &back.unfit()).await? { back.unfit() } else { back.draft() };
         if !(is_mirrored && exists(session, &back.shadow()).await? && exists(session, &unfit).await?) {
             return Ok(Some(format!("Node {node} lacks the old table of {table}, or its triggers.")));

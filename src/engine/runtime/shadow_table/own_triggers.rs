@@ -35,7 +35,7 @@ pub(super) async fn own(
     let (mut found, database) = (Vec::new(), &table.table.database);
     for (trigger, definer) in listed(session, &table.table).await? {
         let name = &trigger.name;
-        // The triggers of a watch end with the swap.
+        // Skip this program's temporary triggers: they are not needed after the swap.
         if name.contains(&table.tag) || name.starts_with(GUARD_PREFIX) {
             continue;
         }
@@ -65,7 +65,7 @@ async fn may_use_database(session: &mut Session, definer: &str, database: &str) 
     Ok(held == Some(2))
 }
 
-/// What it takes to make a trigger again.
+/// A trigger's definition and creation settings from SHOW CREATE TRIGGER, enough to recreate it on another table.
 pub(crate) struct Source {
     /// The session setup with the trigger's database, `sql_mode` and character set.
     pub(crate) setup: String,
@@ -75,7 +75,7 @@ pub(crate) struct Source {
 }
 
 impl Source {
-    /// `None` for a trigger whose text would not mean the same inside an IF, or cannot be sent in its character set.
+    /// Reads a trigger's definition. `None` if it cannot be recreated safely: Oracle mode, or non-ASCII text that is not UTF-8.
     pub(crate) async fn read(session: &mut Session, database: &str, name: &str) -> Result<Option<Self>, ClusterError> {
         let rows = session.query(&format!("SHOW CREATE TRIGGER {}.{}", quote_name(database), quote_name(name))).await?;
         let Some(row) = rows.first() else { return Ok(None) };

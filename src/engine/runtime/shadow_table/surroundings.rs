@@ -22,7 +22,7 @@ pub(crate) struct Surroundings {
 }
 
 impl Surroundings {
-    /// Reads them on one node. The inner error is a sentence on why they cannot be handed over.
+    /// Reads the tables' triggers and incoming foreign keys on one node. The inner error says why they cannot be moved.
     pub(crate) async fn read(
         session: &mut Session,
         shadows: &[ShadowTable],
@@ -54,7 +54,7 @@ impl Surroundings {
     }
 }
 
-/// A table as the node has it now.
+/// A table's current definition, parsed from SHOW CREATE TABLE.
 pub(crate) async fn definition(session: &mut Session, table: &TableName) -> Result<Arc<Table>, ClusterError> {
     Ok(modelled(session, table).await?.1)
 }

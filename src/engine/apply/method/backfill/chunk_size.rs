@@ -42,7 +42,7 @@ pub(crate) struct ChunkSize {
     part: Duration,
     longest_rest: Duration,
     least: u64,
-    /// The most rows that the server takes in one write set, as far as that is known.
+    /// The cap on a chunk's rows. It is lowered when a chunk exceeds `wsrep_max_ws_rows`.
     most: u64,
     /// The number of size adjustments since `least` was last set.
     since: u32,
@@ -90,7 +90,7 @@ impl ChunkSize {
 
     /// Records the duration of a chunk and adapts the size. Returns how long to pause before the next chunk.
     pub(crate) fn took(&mut self, time: Duration) -> Duration {
-        // Five long chunks take their time, so one very fast chunk is enough to double the size.
+        // With a longer target time, sampling five chunks would adapt too slowly. So one very fast chunk doubles the size.
         if self.part > PART && time * 2 < self.part {
             self.size = (self.size * 2).min(MAX_ROWS);
             self.times.clear();

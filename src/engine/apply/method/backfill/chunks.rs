@@ -140,14 +140,15 @@ struct Divided<'a> {
     statement: &'a PlannedStatement,
     parts: &'a Chunks,
     marks: &'a Marks,
-    /// The query that locks a chunk's rows first, in two halves around the chunk's range.
+    /// The locking read that precedes each chunk: the SQL before the key range condition, and the lock clause after it.
     locking: Option<(String, String)>,
     /// `ROW_COUNT()` before the statement.
     row_count: i64,
 }
 
 impl Divided<'_> {
-    /// Runs one chunk and advances its progress mark in one transaction. Returns the new total, and the time of the row work.
+    /// Commits the chunk with keys after `from` up to `end`, together with its progress mark. `before` counts the rows of earlier
+    /// chunks. Returns the new total, and the execution time without network and commit.
     async fn part(
         &self,
         cx: &mut Context<'_>,
@@ -191,7 +192,6 @@ pub(super) async fn keys(session: &mut Session, parts: &Chunks, rest: &str) -> R
     rows.iter().map(|row| (0..parts.key.len()).map(|column| row.get(column)).collect()).collect()
 }
 
-/// The highest key of the table.
 pub(super) async fn last_key(session: &mut Session, parts: &Chunks) -> Result<Option<Vec<String>>, ClusterError> {
     Ok(keys(session, parts, &format!("ORDER BY {} LIMIT 1", parts.order("DESC"))).await?.pop())
 }

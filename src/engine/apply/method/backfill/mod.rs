@@ -34,7 +34,7 @@ use crate::plan::{ONE_TRANSACTION, PlannedStatement, RowWork};
 use crate::run::{Answer, Fault};
 use crate::sql::without_secrets;
 
-/// How often a statement is tried as one transaction before it falls back to chunks.
+/// How many attempts a statement gets as one transaction, before lock conflicts make it run in chunks.
 const TRIES_WHOLE: u32 = 2;
 /// The most rows that run as one transaction if the plan sets no limit.
 const FEW: u64 = ONE_TRANSACTION / 10;
@@ -44,7 +44,7 @@ fn is_too_large(error: &ClusterError) -> bool {
     error.server_message().is_some_and(|message| message.contains("wsrep_max_ws_rows"))
 }
 
-/// How many rows were changed, and how many were found.
+/// The `Changed` and `Rows matched` figures of the server, summed over statements or chunks.
 #[derive(Clone, Copy, Debug, Default)]
 struct Count {
     changed: u64,
@@ -60,12 +60,12 @@ impl Count {
     }
 }
 
-/// Runs the row changes of the pass, or finds that they have run.
+/// Runs the DML of the current pass, skipping what its progress mark shows as committed.
 pub(crate) async fn run(cx: &mut Context<'_>) -> Answer {
     if let Err(failure) = write_watch::begin(cx).await {
         return failure;
     }
-    // The statement may destroy what clients have written while the run stood still.
+    // Handle the recorded client writes first: this statement may destroy rows that an earlier one has not seen.
     if write_watch::ends_here(cx)
         && let Err(failure) = write_watch::catch_up(cx, true).await
     {
@@ -96,7 +96,7 @@ async fn with_progress(cx: &mut Context<'_>, statements: &[&PlannedStatement], f
     let Ok(observer) = cx.nodes.writer_observer().await else { return fault };
     match marks.read(observer).await {
         Ok(None) => Fault { left_nothing: true, ..fault },
-        // The mark of a chunked statement has its last key.
+        // Only a chunked statement sets `last`. It has committed nothing until `upto` is set.
         Ok(Some(mark)) if !mark.last.is_empty() => Fault { left_nothing: mark.upto.is_none(), ..fault },
         Ok(Some(mark)) => Fault { next_statement: mark.next_statement(), ..fault },
         Err(_) => fault,
@@ -229,8 +229,7 @@ async fn transaction(
         let is_explicit = statement.rows().is_some_and(|rows| rows.transaction.is_some());
         match done.await {
             Ok(outcome) => count.add(&outcome),
-            // Commit the earlier statements, as autocommit would have. Not in the first pass, where the run can still leave
-            // nothing.
+            // Commit the earlier statements, as autocommit would. Not in the first pass: there the run can still fail cleanly.
             Err(error)
                 if error.code().is_some()
                     && !is_lock_conflict(&error)

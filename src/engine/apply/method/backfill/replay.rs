@@ -1,5 +1,4 @@
-//! Replays a backfill on the rows that clients wrote meanwhile, whose keys the triggers of a watch recorded. No other row
-//! changes.
+//! Repeats a backfill on just the rows that clients wrote since it ran. Triggers (`write_watch`) have recorded their keys.
 
 use tokio::time::Instant;
 

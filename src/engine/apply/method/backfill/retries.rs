@@ -1,4 +1,4 @@
-//! When and how often a backfill repeats a transaction that has lost against a client.
+//! Retries for a backfill transaction that fails on a lock or certification conflict with a client.
 
 use std::hash::{BuildHasher, RandomState};
 use std::time::Duration;
@@ -8,9 +8,8 @@ use tokio::time::sleep;
 use crate::cluster::ClusterError;
 use crate::server_error;
 
-/// How often a transaction is repeated.
 const MAX_RETRIES: u32 = 20;
-/// The mean wait grows by this with each repetition.
+/// The mean backoff grows by this with each retry.
 const STEP: Duration = Duration::from_millis(10);
 
 /// Whether the error is a conflict with a client: failed certification, `innodb_snapshot_isolation`, or a lock wait timeout.

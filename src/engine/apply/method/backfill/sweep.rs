@@ -30,7 +30,7 @@ pub(crate) async fn until_few(
     again: &Sweep,
     statement: &PlannedStatement,
 ) -> Result<u64, ClusterError> {
-    /// A round that changes at most this many rows is the last: so few are written in a moment.
+    /// A round that changes at most this many rows is the last: the sweep has caught up with the clients.
     const FEW: u64 = 20;
     const ROUNDS: usize = 10;
     let mut session = MigrationSession::beside(cx, statement).await?.session;
@@ -125,7 +125,7 @@ pub(crate) async fn tried(session: &mut Session, sql: &str) -> Result<u64, Clust
     }
 }
 
-/// Runs one chunk of `size` rows and returns how many changed. Rolls back and returns `None` if the write set is too large.
+/// Runs a chunk over `size` rows and returns how many changed. Rolls back and returns `None` if that exceeds [`CHANGED`].
 async fn few(session: &mut Session, sql: &str, size: u64) -> Result<Option<u64>, ClusterError> {
     session.query("START TRANSACTION").await?;
     let rows = session.execute(sql, None).await?.affected_rows;

@@ -12,7 +12,7 @@ const QUEUE: u64 = 20;
 /// How full the redo log may be, in percent. When it is full, InnoDB stops all writes of the node until it has written enough
 /// pages: for 60 to 230 ms, seen on 10.11.19 with 128 MB and an UPDATE of a million rows.
 const FULL: u64 = 97;
-/// How often the fill level of the redo log is checked.
+/// The interval for checking redo log usage and `Threads_running` between chunks.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// The longest wait for one node's apply queue.
 const LONGEST_WAIT: Duration = Duration::from_secs(5);
@@ -20,7 +20,7 @@ const LONGEST_WAIT: Duration = Duration::from_secs(5);
 /// A table copy waits while a node has more running threads than this, and than twice the number at the start.
 const THREADS: u64 = 25;
 
-/// How long a backfill goes on pausing after somebody else's write. The run's own lease and track write about once a second.
+/// How long after a foreign write a backfill still pauses between chunks. Short, as the run's journal writes count as foreign.
 const PAUSES_FOR: Duration = Duration::from_millis(100);
 
 /// Finds out whether anybody but the backfill writes to the cluster. The pause after a chunk is only for those others.
@@ -52,7 +52,7 @@ pub(super) async fn thread_limit(nodes: &mut Nodes) -> Result<u64, ClusterError>
     Ok(limit)
 }
 
-/// Waits, every [`POLL_INTERVAL`], for nodes that have more running threads than `limit`.
+/// Waits for nodes with `Threads_running` above `limit`, unless the last check (`looked`) was within [`POLL_INTERVAL`].
 pub(super) async fn wait_for_threads(nodes: &mut Nodes, looked: Instant, limit: u64) {
     let is_busy = |running: &[u64]| running.first().is_some_and(|running| *running > limit);
     let wait = async |_: usize, observer: &mut Session| {

@@ -13,9 +13,9 @@ use crate::engine::runtime::shadow_table::surroundings::{Surroundings, definitio
 use crate::plan::{Execution, KeyStage, Link, PlannedStatement, RowWork, ShadowTable, StatementSource, shape};
 use crate::run::{Fault, FaultKind};
 
-/// How often a table is backfilled if rows are missing afterwards. A cascade can move a row behind the chunks, and fires no trigger.
+/// The most backfills of a table whose copy lacks rows. A cascade fires no trigger, and can move a row into a range already copied.
 const ROUNDS: usize = 3;
-/// How long after the proof the swap may begin without another one.
+/// How long a checksum comparison of table and shadow table stays valid. A later swap compares them again.
 const PROOF_HOLDS: Duration = Duration::from_secs(2);
 
 impl ShadowTableDriver<'_> {
@@ -43,7 +43,7 @@ impl ShadowTableDriver<'_> {
                 self.start_mirror(cx, table).await?;
             }
             if write_watch::ends_here(cx) {
-                // The mirror lets no more rows in that do not fit, so the replay can mend those that clients wrote before it.
+                // The mirror now rejects rows that violate the new definition. Replay the earlier backfill to fix those before it.
                 write_watch::catch_up(cx, false).await.map_err(Halt)?;
                 preflight::late_checks(cx).await.map_err(Halt)?;
             }
@@ -53,7 +53,7 @@ impl ShadowTableDriver<'_> {
         Ok(())
     }
 
-    /// Compares the tables again if the run has waited or was stopped since its proof. No trigger sees a TRUNCATE meanwhile.
+    /// Repeats the checksum comparison unless it is fresh: a TRUNCATE since then would have bypassed the mirror triggers.
     pub(super) async fn renew_proof(&self, cx: &mut Context<'_>) -> Result<(), Halt> {
         if cx.proven.take().is_some_and(|proven| proven.elapsed() < PROOF_HOLDS) {
             return Ok(());
@@ -74,7 +74,7 @@ impl ShadowTableDriver<'_> {
         Ok(everywhere && triggers::has_mirrors(&mut cx.nodes, table).await?)
     }
 
-    /// Looks for what would stop the change only after hours of copying.
+    /// Checks for triggers, foreign keys and rows that would otherwise fail the change only after hours of copying.
     async fn preflight(&self, cx: &mut Context<'_>) -> Result<(), Halt> {
         if self.tables.iter().flat_map(|table| &table.alters).any(String::is_empty) {
             return Err(failed(NOT_KEPT).into());
@@ -82,7 +82,7 @@ impl ShadowTableDriver<'_> {
         if let Err(why) = Surroundings::read(cx.nodes.writer_observer().await?, self.tables).await? {
             return Err(Fault::new(FaultKind::Refused, format!("The statement was not begun. {why}")).into());
         }
-        // Rows that clients write until the mirror starts may not fit yet: the replay of an earlier backfill will mend them.
+        // Skip the row checks if an earlier backfill is still to be replayed: it may fix the rows that they would find.
         for table in if write_watch::ends_here(cx) { &[] } else { self.tables } {
             if let Some(found) = rows_in_the_way(cx, &self.setup(table), &table.rows.irregular).await? {
                 return Err(not_begun(&found).into());
@@ -91,7 +91,7 @@ impl ShadowTableDriver<'_> {
         Ok(())
     }
 
-    /// Makes the empty table with the new definition.
+    /// Creates the draft: the empty shadow table, under a name that no trigger writes to. Checks its definition against the plan.
     async fn make_draft(&self, cx: &mut Context<'_>, table: &ShadowTable) -> Result<(), Halt> {
         let draft = table.draft();
         self.drop_tables(cx, [draft.clone()].into_iter()).await?;
@@ -152,7 +152,7 @@ impl ShadowTableDriver<'_> {
         }
     }
 
-    /// Adds the foreign keys that had to wait for the backfill, and makes up for their cascades until then.
+    /// Adds the self-referencing foreign keys that need a full shadow table, and applies the cascades that it missed without them.
     async fn link_to_itself(&self, cx: &mut Context<'_>, table: &ShadowTable) -> Result<(), Halt> {
         let shadow = table.shadow();
         for link in table.foreign_keys.iter().filter(|key| key.after_backfill).map(|key| &key.link) {

@@ -9,7 +9,7 @@ use crate::engine::runtime::shadow_table::surroundings::definition;
 use crate::plan::facts::TableName;
 use crate::plan::{KeyStage, Link, ShadowTable};
 
-/// The rows need no check: the old and the new parent hold the same keys.
+/// Session setup for moving a foreign key without validating rows: the old and the new parent hold the same keys.
 const UNCHECKED: &str = "; SET SESSION foreign_key_checks = 0";
 
 impl ShadowTableDriver<'_> {
@@ -55,7 +55,7 @@ impl ShadowTableDriver<'_> {
         Ok(())
     }
 
-    /// Gives the empty draft the foreign keys that it has during the backfill.
+    /// Adds the foreign keys that apply during the backfill to the shadow table, while it is still empty.
     pub(super) async fn link_draft(&self, cx: &mut Context<'_>, table: &ShadowTable) -> Result<(), Halt> {
         let links = table.foreign_keys.iter().filter(|key| !key.after_backfill).map(|key| &key.link);
         let (named, renamed): (Vec<&Link>, Vec<&Link>) =

@@ -14,16 +14,16 @@ const HANDOVERS: &str = "handover";
 const COLUMNS: &str =
     "run varchar(40) NOT NULL, unit int unsigned NOT NULL, body mediumblob NOT NULL, PRIMARY KEY (run, unit)";
 
-/// The names that temporary ones replace around the swap. They are saved first, so that a resumed run can restore them.
+/// What a resumed run needs to finish or undo a swap, above all the original names of triggers and foreign keys.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Handover {
     pub(super) surroundings: Surroundings,
-    /// The swap has happened. This is saved before the old tables are dropped, which show it until then.
+    /// Whether the RENAME has happened. Saved before the old tables are dropped, because they are the only other evidence of it.
     pub(super) swapped: bool,
     /// The old tables that are kept after the swap.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) kept: Vec<KeptTable>,
-    /// A swap back leaves the tables that it replaces to `schema purge`.
+    /// Whether a revert leaves the replaced tables to `schema purge`, because dropping them now would stall writes.
     #[serde(default)]
     pub(super) postpones_drop: bool,
 }
@@ -45,7 +45,7 @@ impl ShadowTableDriver<'_> {
         body.map(|body| serde_json::from_str(&body).map_err(unreadable)).transpose()
     }
 
-    /// Saves the handover, or deletes it.
+    /// Writes this swap's row in the journal's `handover` table. `None` deletes the row.
     pub(super) async fn save_handover(
         &self,
         cx: &mut Context<'_>,

@@ -17,7 +17,7 @@ use crate::plan::{KeptSwap, KeptTable, KeyStage, Link, ShadowTable, SwapId};
 use crate::sql::hex_text;
 
 const COUNTED_ROWS: &str = "(id BIGINT UNSIGNED NOT NULL AUTO_INCREMENT PRIMARY KEY) ENGINE=InnoDB";
-/// The most bytes that a swap back drops itself. All writes wait while the nodes delete a table's file, on some disks for 3 s a GB.
+/// The most bytes of replaced tables that a revert drops at once. DROP TABLE stalls all writes, on some disks for 3 s a GB.
 const QUICK_TO_DROP: u64 = 32 << 20;
 
 impl ShadowTableDriver<'_> {
@@ -25,11 +25,11 @@ impl ShadowTableDriver<'_> {
         self.tables.iter().all(ShadowTable::is_kept)
     }
 
-    /// Before the swap: gives each shadow table the triggers that write to the original table once that has its new name.
+    /// For `keep_old`: gives each shadow table reverse mirror triggers, which keep the original table current after the swap.
     pub(super) async fn prepare_to_keep(&self, cx: &mut Context<'_>) -> Result<Vec<KeptTable>, Halt> {
         let mut kept = Vec::new();
         for (table, back) in self.tables.iter().filter_map(|table| Some((table, table.back.as_deref()?))) {
-            // The swap renames the draft to the old table's name, by which triggers and a resumed run see that it has happened.
+            // Two helper tables: a marker that the swap renames to `old()` to show that it ran, and a log of unmirrorable writes.
             for helper in [table.draft(), back.unfit()] {
                 self.send(cx, format!("CREATE TABLE IF NOT EXISTS {} {COUNTED_ROWS}", helper.quoted()), "").await?;
             }
@@ -89,7 +89,7 @@ impl ShadowTableDriver<'_> {
         Ok(seen.tables.values().filter_map(TableFacts::bytes).sum::<u64>() > QUICK_TO_DROP)
     }
 
-    /// Gives a replaced table the draft's name. The swap's record has expired with its kept table, so [`drop_kept`] drops that draft.
+    /// Defers the DROP of a table that a revert replaced: renames it to `draft()`, which [`drop_kept`] drops later.
     pub(super) async fn leave_for_purge(&self, cx: &mut Context<'_>, table: &ShadowTable) -> Result<(), Halt> {
         if on_nodes(&mut cx.nodes, &table.old()).await? > 0 {
             self.unlink(cx, &table.old()).await?;
@@ -110,7 +110,7 @@ impl ShadowTableDriver<'_> {
         Ok(swaps.into_iter().find(|swap| swap.tables.iter().any(|kept| kept.back.tag == self.tables[0].tag)))
     }
 
-    /// In the place of the backfill: gives the kept tables the foreign keys that a full shadow table has.
+    /// Readies the kept old tables for a revert. They have all rows already, so they need only a shadow table's foreign keys.
     pub(super) async fn link_kept_tables(&self, cx: &mut Context<'_>) -> Result<(), Halt> {
         self.outlive_statements(cx).await?;
         for table in self.tables {
@@ -128,10 +128,10 @@ impl ShadowTableDriver<'_> {
         Ok(())
     }
 
-    /// Makes writes fail that the kept tables cannot hold, and then checks that there has been none.
+    /// Verifies before a revert that the kept tables have missed no write. From here on, a write that they cannot hold fails.
     pub(super) async fn prove_kept_tables(&self, cx: &mut Context<'_>) -> Result<(), Halt> {
         for table in self.tables {
-            // Certification refuses every open transaction that may have counted a write there.
+            // Rename the log of unmirrorable writes. Open transactions that have inserted into it then fail certification.
             if on_nodes(&mut cx.nodes, &table.unfit()).await? > 0 {
                 let sql = self.rename(cx, &[(table.unfit(), table.draft())]).await?;
                 self.send(cx, sql, "").await?;

@@ -22,7 +22,7 @@ use crate::plan::facts::TableName;
 use crate::plan::{PlannedStatement, ShadowTable};
 use crate::run::{Answer, Direction, Fault};
 
-/// Why a step has not ended well, as the state machine hears it.
+/// The error of a shadow table step: the answer, other than `Done`, to return to the state machine.
 struct Halt(Answer);
 
 impl From<ClusterError> for Halt {
@@ -37,7 +37,7 @@ impl From<Fault> for Halt {
     }
 }
 
-/// Lets `?` pass on the answer of another driver.
+/// Turns any answer but `Done` into an error, for use with `?`.
 fn done(answer: Answer) -> Result<(), Halt> {
     if answer == Answer::Done { Ok(()) } else { Err(Halt(answer)) }
 }
@@ -50,7 +50,7 @@ fn answered(outcome: Result<(), Halt>) -> Answer {
 pub(crate) struct ShadowTableDriver<'a> {
     /// The first statement of the swap.
     statement: &'a PlannedStatement,
-    /// Parents stand before their children.
+    /// The tables that one RENAME swaps, with foreign key parents before their children.
     tables: &'a [ShadowTable],
     /// The session setup (`USE`, `SET`) of the migration.
     before: String,
@@ -74,7 +74,7 @@ impl<'a> ShadowTableDriver<'a> {
         }
     }
 
-    /// Gives the shadow tables the triggers and the children of their tables, and swaps them in on all nodes.
+    /// Moves triggers and incoming foreign keys to the shadow tables, then swaps these in with one RENAME TABLE.
     pub(super) async fn swap(&self, cx: &mut Context<'_>) -> Answer {
         answered(Box::pin(self.hand_over(cx)).await)
     }
@@ -92,9 +92,9 @@ impl<'a> ShadowTableDriver<'a> {
         Ok(self.read_handover(cx).await?.is_some_and(|handover| handover.swapped))
     }
 
-    /// Names something of the change that is still there; `None` if nothing is.
+    /// Names a node that still has temporary tables or triggers of this change; `None` if no node has.
     pub(super) async fn left(&self, cx: &mut Context<'_>) -> Result<Option<String>, ClusterError> {
-        // A draft that a kept swap's record covers is dropped with that record.
+        // After a revert, `draft()` may be the replaced table that waits for `schema purge`. That is no leftover.
         let is_recorded = self.kept_swap(cx).await?.is_some();
         for table in self.tables {
             for node in 0..cx.nodes.len() {
@@ -112,7 +112,7 @@ impl<'a> ShadowTableDriver<'a> {
         Ok(None)
     }
 
-    /// Sends a statement that only prepares or cleans up to all nodes.
+    /// Runs helper DDL in TOI without start and finish events. `before` is session setup (`; USE ..; SET ..`), or empty.
     async fn send(&self, cx: &mut Context<'_>, sql: String, before: &str) -> Result<(), Halt> {
         done(toi::send_quietly(cx, self.statement.index, sql, before).await)
     }

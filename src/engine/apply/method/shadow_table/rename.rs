@@ -43,7 +43,7 @@ impl ShadowTableDriver<'_> {
         Ok(with_triggers.difference(&known).filter(|other| !is_own(other)).map(clause).collect())
     }
 
-    /// These tables and all that foreign keys or triggers connect with them; and those among them whose triggers make a connection.
+    /// Returns `all` plus every table tied to it by foreign keys or triggers, and the subset whose triggers form such a tie.
     async fn connected(
         &self,
         cx: &mut Context<'_>,
@@ -63,8 +63,8 @@ impl ShadowTableDriver<'_> {
     }
 }
 
-/// Each of the `others` becomes the target of a table that does not exist. IF EXISTS skips that pair, but its names are
-/// certification keys all the same.
+/// Builds the RENAME TABLE for `pairs`, plus `absent TO other` for each of `others`. IF EXISTS skips those clauses, as no table
+/// `absent` exists, but their names still become certification keys.
 fn statement(pairs: &[(TableName, TableName)], others: &BTreeSet<TableName>, absent: &TableName) -> String {
     let if_exists = if others.is_empty() { "" } else { "IF EXISTS " };
     let all = pairs.iter().map(|(from, to)| (from, to)).chain(others.iter().map(|table| (absent, table)));

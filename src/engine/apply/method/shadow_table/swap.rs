@@ -15,7 +15,7 @@ use crate::plan::facts::TableName;
 use crate::plan::{KeyStage, Link, ShadowTable};
 use crate::run::{Answer, Fault, FaultKind};
 
-/// How often the AUTO_INCREMENT counter is set, while clients move that of the original table on.
+/// The most attempts to raise the shadow table's AUTO_INCREMENT to the original's, which client inserts keep advancing.
 const COUNTER_ROUNDS: usize = 3;
 
 impl ShadowTableDriver<'_> {
@@ -141,11 +141,11 @@ impl ShadowTableDriver<'_> {
     pub(super) async fn undo(&self, cx: &mut Context<'_>) -> Result<(), Halt> {
         self.take_back(cx).await?;
         for table in self.tables.iter().rev() {
-            // Without its name the shadow table has no mirror, on all nodes at once. A DROP would not be ordered against the write
-            // sets that still need it.
+            // Renaming the shadow table stops the mirror on all nodes at once. A plain DROP would not be ordered against the write
+            // sets that still need the table.
             self.drop_tables(cx, [table.draft()].into_iter()).await?;
             if on_nodes(&mut cx.nodes, &table.shadow()).await? > 0 {
-                // Its rows go stale at once and would hold on to their parents, so the DROP follows even after a kill.
+                // Stale rows would block deletes of their parents. One compound statement runs the DROP even if this process dies.
                 let (rename, draft) =
                     (self.rename(cx, &[(table.shadow(), table.draft())]).await?, table.draft().quoted());
                 self.send(cx, format!("BEGIN NOT ATOMIC {rename}; DROP TABLE IF EXISTS {draft}; END"), "").await?;
@@ -153,7 +153,7 @@ impl ShadowTableDriver<'_> {
         }
         for table in self.tables {
             triggers::drop_temporary(&mut cx.nodes, table, &table.table).await?;
-            // A run that was killed after its clean-up also comes here, and its kept table still needs this one.
+            // Drop the log of unmirrorable writes only if no kept table uses it. A run killed after its clean-up also gets here.
             let kept = table.back.as_deref().unwrap_or(table);
             if on_nodes(&mut cx.nodes, &kept.shadow()).await? == 0 {
                 self.drop_tables(cx, [kept.unfit()].into_iter()).await?;
@@ -164,7 +164,7 @@ impl ShadowTableDriver<'_> {
         Ok(self.forget_marks(cx).await?)
     }
 
-    /// Undoes what prepared a swap that has not happened.
+    /// Returns foreign keys and triggers to the original tables, if a swap was prepared but its RENAME has not run.
     async fn take_back(&self, cx: &mut Context<'_>) -> Result<(), Halt> {
         let Some(handover) = self.read_handover(cx).await? else { return Ok(()) };
         for table in self.tables {
@@ -220,7 +220,7 @@ impl ShadowTableDriver<'_> {
     }
 }
 
-/// What takes the place of a table's restricting foreign keys just before the swap.
+/// The replacements for the original table's RESTRICT foreign keys, so that after the swap its stale rows block no parent's delete.
 fn retired(table: &ShadowTable) -> Vec<Link> {
     table.restricting.iter().filter_map(Link::retired).collect()
 }

@@ -97,7 +97,7 @@ pub(super) async fn move_names(
 ) -> Result<(), ClusterError> {
     let database = &table.table.database;
     for (at, trigger) in own.iter().enumerate() {
-        // Replicas lose the trigger with the old table, unless that outlives the run.
+        // Log the DROP TRIGGER only if the old table may outlive the run. Otherwise DROP TABLE removes it on replicas.
         let gtid = if table.back.is_some() || table.is_kept() { binlog::next_free(cx).await? } else { None };
         let nodes = &mut cx.nodes;
         for node in 0..nodes.len() {
@@ -113,18 +113,18 @@ pub(super) async fn move_names(
     Ok(())
 }
 
-/// The text that [`rewrite`] gives to a table's own triggers.
+/// Which body [`rewrite`] gives to the application's triggers.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Text {
-    /// Before the swap of a table that is kept: they stop firing at the swap.
+    /// Wrapped in a condition that ends at the swap, so that writes mirrored to a kept old table do not fire them again.
     UntilSwap,
-    /// Their own text, after a swap that has not happened.
+    /// The original body, restored when a prepared swap is undone.
     AsBefore,
-    /// Their own text, on the new table. Replicas get the triggers from these statements alone.
+    /// The original body, on the new table. Only this form goes to the binary log, and so to replicas.
     Final,
 }
 
-/// Makes each trigger that has a stand-in again under its own name, in its place.
+/// Recreates the application's triggers (`own`) from their temporary copies, with their original names and firing order.
 pub(super) async fn rewrite(
     cx: &mut Context<'_>,
     table: &ShadowTable,
@@ -150,7 +150,7 @@ fn stand_in(table: &ShadowTable, number: usize) -> String {
     format!("galera_schema_trigger_{}_{number}", table.tag)
 }
 
-/// A trigger as it was, read from its stand-in.
+/// Recovers the original definition of the table's trigger `number` from its temporary copy. `None` if the node has no copy.
 async fn of_stand_in(
     nodes: &mut Nodes,
     node: usize,
@@ -174,7 +174,7 @@ fn precedes(next: Option<&OwnTrigger>) -> String {
     next.map_or_else(String::new, |next| format!("PRECEDES {} ", quote_name(&next.name)))
 }
 
-/// When a trigger's body runs: while the old table's name exists, or while it is free.
+/// A condition around a trigger's body: it runs only `While` the table `old()` exists (swap to clean-up), or `Unless` it does.
 #[derive(Clone, Copy)]
 enum Switch {
     While,
@@ -182,7 +182,7 @@ enum Switch {
 }
 
 impl Switch {
-    /// The body may end in a line comment.
+    /// Closes the IF around the body. It starts on a new line, because the body may end in a line comment.
     const TAIL: &str = "\n; END IF; END";
 
     fn head(self, table: &ShadowTable) -> String {
