@@ -47,7 +47,7 @@ pub(crate) fn note_tiny_tables(
 /// For each pass, the number of passes in the batch that begins there, or 0.
 pub(crate) fn batch_lengths(plan: &Plan) -> Vec<usize> {
     let mut lengths = vec![0; plan.passes.len()];
-    // Watches and sweeps have work to do between statements.
+    // A batch has no step between its statements in which to create triggers or repeat a backfill.
     if plan.statements.iter().any(|statement| !statement.watches.is_empty() || !statement.sweeps.is_empty()) {
         return lengths;
     }

@@ -71,7 +71,7 @@ fn count_added_rows(analyses: &mut [Analysis], situation: &Situation<'_>) {
     let selects_few: BTreeSet<usize> = analyses.iter().filter(|one| one.backfill.few).map(|one| one.index).collect();
     let is_large = |table: &TableName| facts_of(table, situation).and_then(|it| it.rows) > Some(ONE_TRANSACTION);
     for DataConcerned { weighs, filled_from, .. } in analyses.iter_mut().map(|analysis| &mut analysis.data) {
-        // A large source says nothing about the few rows that are selected from it. The run looks at the table itself.
+        // A large source says nothing about the few rows selected from it. The run checks the target's real size before TOI.
         let counts = |(insert, source): &&(usize, TableName)| {
             facts_of(source, situation).is_some() && !(selects_few.contains(insert) && is_large(source))
         };
@@ -334,7 +334,7 @@ struct Size {
 
 fn size(analysis: &Analysis, situation: &Situation<'_>) -> Size {
     let facts: Option<Vec<Cow<'_, TableFacts>>> = if analysis.data.drops.is_empty() {
-        // A row change that reads a sequence is sent whole or in chunks as the run finds it.
+        // For a row change, the size of a `seq_1_to_N` table stays unknown: the run decides whether it needs chunks.
         let is_counted =
             |table: &TableName| analysis.role != StatementRole::Rows || situation.sizes.contains_key(table);
         let facts = |table| facts_of(table, situation).filter(|_| is_counted(table));
@@ -540,7 +540,7 @@ fn price(analysis: &Analysis, size: Size, method: Method, situation: &Situation<
     }
 }
 
-/// Whether the statement is sure to do all the work that its estimate counts. Work on partitions counts the whole table.
+/// Whether the estimate is realistic, not an upper bound, so that the measured time may correct later estimates.
 fn is_typical(analysis: &Analysis, size: Size, situation: &Situation<'_>) -> bool {
     let whole = analysis.judgement.certain && matches!(analysis.judgement.moves, Moves::Keys | Moves::Rows);
     let plain = |amount| analysis.job.is_typical(amount, situation.memory, &situation.rates);

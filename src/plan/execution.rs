@@ -78,7 +78,7 @@ pub enum Execution {
     },
     #[serde(rename = "SHADOW-TABLE")]
     ShadowTable {
-        /// The tables of a swap stand on its first statement. Its other statements have none.
+        /// All tables that one RENAME swaps in. Of the statements that share that swap, only the first lists them.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         shadow_tables: Vec<ShadowTable>,
     },
@@ -136,7 +136,7 @@ pub struct GuardObject {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ShadowColumn {
     pub table: TableName,
-    /// The first of the columns that change.
+    /// The first changed column. All are added and swapped together, so its position relative to `hidden` shows a node's progress.
     pub column: String,
     /// The hidden column beside `column`. It is the new column until the names are swapped, and the old one afterwards.
     pub hidden: String,
@@ -180,13 +180,13 @@ pub struct RowWork {
     /// The statement may change more rows than one write set should ever hold.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub large: bool,
-    /// The migration has chosen its isolation level.
+    /// The migration has set an isolation level, so the run must not switch to READ COMMITTED.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub own_isolation: bool,
     /// The effects of the statement, where it is a CALL or a block.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub routine: Option<Routine>,
-    /// For the backfill of a shadow table: the query that locks a chunk's rows first, in two halves around the chunk's range.
+    /// For a shadow table's backfill: the SELECT that locks a chunk's source rows, as the SQL before and after the key range.
     #[serde(skip)]
     pub lock: Option<(String, String)>,
 }

@@ -412,7 +412,6 @@ pub struct CopyFacts {
     pub leftovers: BTreeMap<TableName, Vec<String>>,
 }
 
-/// A node of a healthy cluster of three, with nothing to be said against it.
 /// An AUTO_INCREMENT column that has used three quarters of its values.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct ScarceIds {

@@ -12,7 +12,7 @@ use crate::ddl::{ServerProfile, parse};
 use crate::migration::{Direction, Text};
 use crate::sql::Dialect;
 
-/// A table with at most so many rows is tiny.
+/// The most rows of a "tiny" table, on which DDL is brief enough for TOI without a check of the cluster before each statement.
 pub(crate) const TINY_ROWS: u64 = 100;
 
 /// The tables that a migration has created, as its statements have left them.
@@ -36,7 +36,7 @@ impl NewTables {
         }
     }
 
-    /// The plan of `sql` if it can be sent in TOI as it is, provided that its table is tiny. `script` is `sql` after the session's SETs.
+    /// The plan of `sql` if it can be sent unchanged in TOI, assuming a tiny table. `script` is the session's SETs and then `sql`.
     pub(crate) fn plan(
         &self,
         sql: &str,

@@ -31,7 +31,7 @@ pub(crate) fn obstacle_to_passing(plan: &Plan, waiting: &Plan, is_mid_roll: bool
     Some(format!("that run has rolled only some nodes, and statement {} also goes node by node.", statement.index))
 }
 
-/// What a plan must have to itself.
+/// The objects that a plan uses, to find conflicts with a paused run.
 #[derive(Default)]
 struct Claims<'p> {
     objects: BTreeSet<&'p TableName>,

@@ -71,7 +71,6 @@ impl Strategy {
         ("pt-osc", Self::PtOsc),
     ];
 
-    /// The strategy's name in the configuration.
     pub fn name(self) -> &'static str {
         Self::NAMES.iter().find(|(_, way)| *way == self).map_or("", |(name, _)| name)
     }
@@ -102,8 +101,8 @@ pub struct Policy {
     /// The strategies that the plan may not choose automatically.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub forbid: Vec<Strategy>,
-    /// How long dropped columns and tables are kept, so that the drop can be taken back; `None` where they are not. A plan
-    /// holds the statements that keep them, and so does not rest on it.
+    /// How long dropped columns and tables are kept for `restore`; `None` drops them at once. Changing it does not make a saved plan
+    /// stale, because the plan already holds the rewritten statements.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keep_dropped: Option<Duration>,
     /// How long the old table of a shadow table stays mirrored, so that `revert` can swap it back; `None` where it is dropped.

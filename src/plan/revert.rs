@@ -16,16 +16,16 @@ pub(crate) const PARTIAL_REVERT: &str = "partial-revert";
 /// The name of a revert's SQL in its plan. A text named `revert` would be read as a down migration.
 pub(crate) const REVERT_TEXT: &str = "inverses";
 
-/// The way back of a run's applied statements.
+/// The SQL that undoes a run's applied statements, and what it cannot undo.
 #[derive(Debug, Default)]
 pub(crate) struct Revert {
     /// The inverses, the last statement's first.
     pub(crate) sql: Vec<String>,
-    /// The number of each statement that has an inverse, and the place of that in `sql`.
+    /// For each statement with an inverse: its number, and the position of the inverse in `sql`.
     places: Vec<(usize, usize)>,
     /// What does not come back: the statement's number, and a sentence.
     pub(crate) stays: Vec<(usize, String)>,
-    /// A statement stays applied. Without that, only data that the run has destroyed is missing afterwards.
+    /// Some statement cannot be undone, so the run's files count as partly applied. Lost data alone does not set this.
     is_incomplete: bool,
 }
 

@@ -14,7 +14,7 @@ pub struct Failover {
     pub ranking: Vec<(String, u64)>,
 }
 
-/// The writer by what a balancer says, or else by `read_only`. `pinned`: no balancer moves sessions by itself.
+/// The single writer node, according to the load balancer or else to `read_only`. `pinned`: no balancer moves sessions by itself.
 pub(crate) fn writer(nodes: &[NodeObservation], failover: Option<&Failover>, pinned: bool) -> Option<Writer> {
     let is_read_only = |name: &str| seen_node(nodes, name).is_some_and(|facts| facts.is_on("read_only"));
     let names = || seen_nodes(nodes).map(|(name, _)| name);

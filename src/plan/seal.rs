@@ -7,11 +7,10 @@ use sha2::{Digest, Sha256};
 use super::{Basis, Plan};
 use crate::sql::without_secrets;
 
-/// The format of what this version stores. `fixtures/releases` has a recording of each earlier one.
+/// The version of the storage format of plans and the journal. `fixtures/releases` has a recording of each earlier one.
 pub const FORMAT: u32 = 4;
 
 impl Basis {
-    /// A basis with these facts and no hash yet.
     fn of(parts: impl IntoIterator<Item = (String, String)>) -> Self {
         Self { format: FORMAT, hash: String::new(), parts: parts.into_iter().collect() }
     }

@@ -44,14 +44,14 @@ pub struct Situation<'a> {
     pub no_triggers: &'a BTreeMap<TableName, Reason>,
     /// The swaps of earlier runs whose old tables are kept.
     pub kept_swaps: &'a [KeptSwap],
-    /// For a revert: those of them that it swaps back.
+    /// For a revert: the `kept_swaps` whose old tables it swaps back in.
     pub swaps_back: &'a [SwapBack],
     /// The triggers, routines and views of the server.
     pub programs: &'a [Program],
 }
 
 impl<'a> Situation<'a> {
-    /// What is known without a cluster: the version that the plan is for, the policy, and the database for tables of the run's own.
+    /// The situation of an offline plan, in which no node or table size is known. `home` is the journal's database.
     pub fn new(server_version: &'a str, policy: &'a Policy, home: &'a str) -> Self {
         Self {
             server_version,
@@ -75,7 +75,7 @@ impl<'a> Situation<'a> {
         }
     }
 
-    /// The kept swap that stands in for this statement of a revert.
+    /// The kept old tables that a revert swaps back in instead of running this statement.
     pub(crate) fn swap_back_of(&self, analysis: &Analysis) -> Option<&'a SwapBack> {
         self.swaps_back.iter().find(|back| back.lines.contains(&analysis.source.line))
     }

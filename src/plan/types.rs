@@ -36,7 +36,7 @@ pub struct Estimate {
     /// The part of `node_seconds` that does not depend on the number of rows.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fixed_seconds: Option<f64>,
-    /// `node_seconds` rests on no guess, so the real time shows how fast the servers are.
+    /// `node_seconds` is realistic, not an upper bound, so the measured time may correct later estimates.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub typical: bool,
     /// The part of `total_seconds` in which rows are compared, at the end of the run.
@@ -65,8 +65,8 @@ pub struct Split {
     pub whole_stall_seconds: Option<f64>,
 }
 
-/// An UPDATE that repeats a backfill over the whole table, changing only the rows that are out of date. Found only in stored
-/// plans of format 2.
+/// An UPDATE with which an earlier release repeated a backfill on all outdated rows. It exists only so that the plans which that
+/// release stored (version 2 of [`super::FORMAT`]) can still be read.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Sweep {
     /// The number of the statement that the UPDATE repeats; the last one if there are several.
@@ -85,7 +85,8 @@ pub struct SessionStep {
     pub sql: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub database: Option<String>,
-    /// The step has the same effect whenever it runs, so a new session replays it. The results of other steps are saved instead.
+    /// The step sets variables without reading tables, the clock or earlier results, so a new session can run it again. The results
+    /// of other steps are saved instead.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub constant: bool,
 }
@@ -110,7 +111,7 @@ pub struct StatementSource {
     /// The user's original statement, where `sql` replaces it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub written: Option<String>,
-    /// The constant `SET` statements that are in force here. A session other than the migration's own runs them first.
+    /// The earlier SETs that read no table, clock or earlier result. Another session, as for RSU, runs them to get the same settings.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub session: Vec<String>,
     /// What the migration's session runs at this place, before the statement. For a SET or a query that is the statement itself.
@@ -140,7 +141,7 @@ pub struct StatementEffect {
     /// The tables to which the foreign keys of its table refer afterwards.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub parents: Vec<TableName>,
-    /// The columns whose texts it parses into another type. A revert writes them in the server's spelling.
+    /// The string columns that become numbers, dates or the like. A revert cannot restore their spelling: `'007'` returns as `'7'`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub parses_texts: Vec<String>,
     /// One entry a clause, in order: `{"op": "add_column", "name": "n"}`.
@@ -160,7 +161,7 @@ pub struct ScratchResult {
     /// The definitions that the statement left in the rehearsal.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub leaves: Vec<LeftTable>,
-    /// The fingerprint of the table before the run, if the table is tiny and the statement may be sent in a batch.
+    /// A tiny table's definition hash before the run. A resumed run needs it to find how many statements of a batch have run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub finds_tiny: Option<String>,
 }
@@ -240,8 +241,8 @@ pub struct PlannedStatement {
     /// The row checks that run just before the statement, because its rows can change after planning.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub late_checks: Vec<LateCheck>,
-    /// Only in stored plans of format 2: UPDATEs that were to repeat a backfill before this statement. They can damage rows, and
-    /// are never run.
+    /// The UPDATEs with which a plan of an earlier release was to repeat a backfill before this statement. They can damage rows, and
+    /// are never run. Empty in new plans.
     #[serde(rename = "again", default, skip_serializing_if = "Vec::is_empty")]
     pub sweeps: Vec<Sweep>,
     /// The triggers that record or fence client writes until this statement has run.
@@ -341,7 +342,7 @@ pub struct Pass {
 /// What will be done to the cluster, statement by statement.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Plan {
-    /// The version of this format.
+    /// The version of the plan's JSON output. The storage format has its own, in [`Basis::format`].
     pub v: u32,
     /// The server version that the plan was made for.
     pub server_version: String,
@@ -456,7 +457,6 @@ impl Plan {
         at_its_place.or_else(|| self.statements.iter().find(|statement| statement.index == index))
     }
 
-    /// The statements of the pass of that number, in order.
     pub(crate) fn statements_of(&self, pass: usize) -> Vec<&PlannedStatement> {
         let pass = self.passes.get(pass).into_iter();
         pass.flat_map(|pass| &pass.statements).filter_map(|index| self.statement(*index)).collect()
@@ -470,7 +470,7 @@ impl Plan {
         self.accepted.iter().any(|accepted| accepted == code)
     }
 
-    /// The tables that a DELETE empties although nobody has to consent.
+    /// The data loss of DELETEs without WHERE that need no consent, because `confirm_delete_all` is off.
     pub(crate) fn emptied(&self) -> impl Iterator<Item = Destroyed> {
         self.statements.iter().filter(|one| one.destroys.is_empty()).filter_map(|one| one.deletes.as_ref()?.loss())
     }
@@ -496,10 +496,10 @@ impl Plan {
     }
 }
 
-/// What a plan rests on, and the plan's seal.
+/// The facts from which a plan was made, and its hash. With them `apply --plan` detects a stale or edited plan.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Basis {
-    /// The storage format of the release that made the plan; 0 for formats 1 and 2, which do not record it.
+    /// The [`super::FORMAT`] of the release that made the plan; 0 for versions 1 and 2, which did not record it.
     #[serde(default)]
     pub format: u32,
     /// SHA-256 over the whole plan as JSON in which this field is empty, in hexadecimal. It shows an edited file, not
@@ -609,7 +609,7 @@ pub struct Watch {
     pub triggers: Vec<GuardObject>,
     /// The triggers record the writes that they let pass.
     pub records: bool,
-    /// The fence rejects only a few kinds of writes, so the run may be throttled and paused behind it.
+    /// The triggers reject only key changes or NULLs, not ordinary writes, so the run may throttle or pause meanwhile.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub narrow: bool,
     /// The backfill to replay on the recorded rows. With one, writes are fenced only for the last moment; without, the whole

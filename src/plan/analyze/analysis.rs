@@ -32,7 +32,7 @@ pub struct Analysis {
     pub columns: Vec<String>,
     pub role: StatementRole,
     pub backfill: RowChangeFacts,
-    /// Notes for the plan: how the timeouts that the statement sets are treated, and which errors clients get until it has run.
+    /// Notes for the user: how the statement's timeouts are treated, and which errors clients get until it has run.
     pub notes: Vec<Reason>,
     pub methods: MethodFacts,
     /// The algorithm and lock that the server will use, according to the rules.
@@ -47,7 +47,7 @@ pub struct Analysis {
     pub job: Job,
     /// The statement's inverse, if it has one.
     pub rollback: Option<Rollback>,
-    /// The statement is only DISABLE KEYS or ENABLE KEYS.
+    /// The statement is only DISABLE KEYS or ENABLE KEYS, as in a dump. It does not rely on a LOCK TABLES around it.
     pub switches_keys: bool,
     /// Why the server would refuse the statement.
     pub problems: Vec<Refusal>,
@@ -82,7 +82,7 @@ pub struct DataConcerned {
     pub data_checks: Vec<DataCheck>,
     /// Row checks that must wait until just before the statement runs, because earlier statements change the rows.
     pub late_checks: Vec<LateCheck>,
-    /// What is needed to build the row checks again, in case the present rows turn out not to be those that the statement meets.
+    /// The row checks in their run-time form. They replace `data_checks` where the present rows cannot answer those.
     pub rows_met: RowsMet,
     /// The existing data that the statement destroys, each loss with the present location of its rows.
     pub destroys: Vec<(Loss, Rows)>,
@@ -100,9 +100,9 @@ pub struct RowChangeFacts {
     pub whole: Option<String>,
     /// The statement changes few rows, judging by its text or by the server's estimate.
     pub few: bool,
-    /// The statement is an INSERT that lists its rows.
+    /// The statement inserts literal rows (VALUES), not the result of a query.
     pub lists: bool,
-    /// The statement inserts into a table that the migration has created, and leaves the ids to AUTO_INCREMENT.
+    /// The statement leaves the ids of a new table to AUTO_INCREMENT. The plan warns that on Galera they do not go up by one.
     pub seeds_ids: bool,
     /// The statement is CREATE TABLE .. SELECT, which fills the table in one transaction.
     pub filled: bool,
@@ -111,7 +111,7 @@ pub struct RowChangeFacts {
     pub watches: Vec<WantedWatch>,
 }
 
-/// What speaks for and against each method.
+/// What the choice between TOI, RSU, shadow column, shadow table and pt-osc needs to know of a statement.
 #[derive(Clone, Debug)]
 pub struct MethodFacts {
     /// A `SET STATEMENT .. FOR ` prefix, or nothing, so that all nodes run the statement with the migration's settings.
@@ -128,7 +128,7 @@ pub struct MethodFacts {
     pub split: Vec<(SplitPart, Job)>,
     /// The conditions under which the statement can run in RSU, node by node.
     pub rolling: Rolling,
-    /// A preparation that would let guard triggers enforce more of the conditions in `rolling`.
+    /// Statements to run instead of a refused one, so that guard triggers can enforce more of the conditions in `rolling`.
     pub preparation: Option<Preparation>,
     /// How to make the change with shadow columns, where that is possible.
     pub shadow_column: Option<ShadowColumn>,

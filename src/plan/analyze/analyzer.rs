@@ -62,7 +62,7 @@ impl Analysis {
     }
 }
 
-/// A statement as it was written.
+/// A statement's text, syntax tree and position in its file.
 #[derive(Clone, Copy)]
 struct Written<'s> {
     file: &'s str,
@@ -175,7 +175,7 @@ impl<'c> StatementAnalyzer<'c> {
                 analysis.notes.extend(self.name_gaps.follow(index, tables, self.history.today(), self.catalog));
                 if let Body::CreateTable(create) = &tree.body
                     && let Some(CreateSource::Query(query)) = &create.source
-                    // With this ending the statement only makes the table, for an INSERT that follows.
+                    // With LIMIT 0 the statement only creates the table, and a separate INSERT fills it.
                     && !text.ends_with(" LIMIT 0")
                 {
                     self.history.filled(&analysis, query.of(text), self.catalog);
@@ -214,7 +214,7 @@ impl<'c> StatementAnalyzer<'c> {
         let rows = name.map_or(Rows::Unknown, |name| self.origins.of(name, database, self.catalog));
         let read = read_by(tree, text, database, dialect);
         let weighs = self.weighs(tree, database, read.as_deref());
-        // Removing the rows costs so little that only the run's own look at the table counts them.
+        // DROP, TRUNCATE and CREATE cost so little per row that the estimate ignores rows which the migration has inserted.
         let works_on_rows =
             |_: &&ObjectName| !matches!(tree.kind, Kind::DropTable | Kind::TruncateTable | Kind::CreateTable);
         let filled_from =

@@ -76,8 +76,8 @@ fn clause_takes(operation: &Operation) -> bool {
     }
 }
 
-/// The objects that fail after the statements, in their order. `before` is what is known of the tables before the first one,
-/// `programs` what the server holds.
+/// The views, triggers, routines and events that the migration breaks, by statement. `before` and `programs` are the tables and
+/// stored programs before the migration.
 pub fn dependents(analyses: &[Analysis], before: &Catalog, programs: &[Program]) -> Vec<Dependent> {
     Dependencies::after(analyses, before, programs).end()
 }

@@ -7,7 +7,7 @@ use crate::ddl::model::{Catalog, Lookup};
 use crate::plan::facts::TableName;
 use crate::reason_code::ReasonCode;
 
-/// The tables and columns that clients know and that are gone now, each with the statement that took it away.
+/// The tables and columns that the migration has dropped or renamed so far, each with the number of that statement.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct NameGaps(BTreeMap<(TableName, Option<String>), usize>);
 

@@ -12,7 +12,7 @@ use crate::plan::method::parent_hang::locks_table;
 use crate::plan::{StatementRole, role};
 use crate::sql::Dialect;
 
-/// What statements name: what a planner has to look up.
+/// The objects that a migration names, and which further facts the planner must read from the server for it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Named {
     /// The first name without a database, where there is no default one: no server could find it.

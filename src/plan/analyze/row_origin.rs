@@ -8,7 +8,7 @@ use crate::ddl::ast::{Body, CreateSource, Kind, ObjectName, Operation, Partition
 use crate::ddl::model::{Catalog, Lookup, Table};
 use crate::plan::facts::TableName;
 
-/// Which table holds, before the migration, the rows that a later statement will meet. Earlier statements may rename or exchange tables.
+/// Which table holds, before the migration, the rows that a statement will meet after earlier renames and exchanges.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Rows {
     /// In this existing table, with its present definition if known.
@@ -34,7 +34,7 @@ impl Rows {
         }
     }
 
-    /// A subset of these rows that no query can single out.
+    /// The origin of one partition's rows: somewhere among these, so a row check cannot select them.
     fn part(&self) -> Self {
         match self {
             Self::In(name, _) => Self::Among(vec![name.clone()]),
@@ -62,7 +62,7 @@ impl Rows {
 pub(crate) struct Origins {
     /// By qualified name in lower case. A table that is not here was not touched yet.
     moved: BTreeMap<String, Rows>,
-    /// By the same names: each INSERT .. SELECT into the table by its number, with a present table that it reads.
+    /// By target table, keyed like `moved`: the statement number and a source table of each INSERT .. SELECT, for size estimates.
     inserted: BTreeMap<String, Vec<(usize, TableName)>>,
 }
 
@@ -107,7 +107,7 @@ impl Origins {
         self.inserted.get(&key(name, database)).cloned().unwrap_or_default()
     }
 
-    /// Remembers where the rows of the tables are that a statement is about to touch.
+    /// Records the origins of these tables before a statement changes `catalog`, which then loses their original definitions.
     pub(crate) fn touch(&mut self, names: &[ObjectName], database: Option<&str>, catalog: &Catalog) {
         for name in names {
             let rows = self.of(name, database, catalog);

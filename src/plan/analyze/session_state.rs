@@ -1,7 +1,7 @@
 //! The settings and variables that the statements so far leave in a migration's session.
 //!
 //! One session lives from the first statement to the last, and runs every SET and query in order. Other sessions, such as those
-//! of RSU, replay the constant ones: those that depend on no table, clock or earlier result.
+//! of RSU, repeat only the SETs that depend on no table, clock or earlier result. The code calls these `constant`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,9 +16,9 @@ use crate::sql::{Dialect, Lexer, TokenKind};
 pub(crate) struct SessionState {
     /// The statements so far that can be replayed in another session, and whether each sets only user variables.
     constant: Vec<(String, bool)>,
-    /// For each SET in `constant` that only gives one variable a literal or another variable, as dumps do, that pair.
+    /// For each SET in `constant`: its target and value, if it is one plain assignment. Used to drop the SETs that a dump repeats.
     copies: Vec<Option<Copied>>,
-    /// A statement in `constant` sets a system variable and reads a user variable.
+    /// A SET such as `sql_mode = @old_mode` has run, so another session needs the user variables too.
     settings_read_variables: bool,
     /// Variables whose values depend on rows, on the clock or on earlier statements.
     computed: BTreeSet<String>,
@@ -47,7 +47,7 @@ fn copied(tree: &Statement, text: &str) -> Option<Copied> {
     (is_plain && is_alone).then(|| (format!("{sign}{}", one.name), value))
 }
 
-/// Whether these statements leave the same when they run twice as when they run once.
+/// Whether running these SETs twice leaves the same values as running them once.
 fn is_idempotent(statements: &[Option<Copied>]) -> bool {
     let mut values: BTreeMap<&str, &str> = BTreeMap::new();
     let mut run = || {

@@ -1,4 +1,4 @@
-//! Statements that a node refuses because of `wsrep_mode`. Scratch databases do not show that: it holds for replicated statements only.
+//! Statements that a node refuses because of `wsrep_mode`. A rehearsal misses them: the mode affects only replicated statements.
 
 use crate::ddl::ast::{Body, ColumnKey, CreateSource, CreateTable, KeyType, Kind};
 use crate::ddl::{Reason, parse};

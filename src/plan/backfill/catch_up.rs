@@ -1,9 +1,9 @@
 //! The list of backfills that may be replayed on a row that a client has written. What is not on it is never run twice.
 //!
-//! A replay sends the user's own UPDATEs, in their order, with the keys of these rows added. It gives a row what it would have got had the
+//! A replay sends the user's UPDATEs in order, restricted to the keys of these rows. It gives a row what it would have got had the
 //! client come first, and overwrites nothing of the client's, where
 //! - each UPDATE may run in chunks, and needs nothing of its session but the same settings as the others;
-//! - they set only columns that the migration has added, and these begin as they did the first time ([`replayed`]); or one column, in rows
+//! - they set only columns that the migration has added, starting from their initial values ([`replayed`]); or one column, in rows
 //!   where it is NULL ([`filled`]);
 //! - no other statement has changed what they read, or has read what they set.
 
@@ -20,7 +20,7 @@ use crate::sql::quote_name;
 /// The columns that the migration has added.
 type Added = BTreeMap<ColumnName, Column>;
 
-/// A column, in lower case.
+/// A table and the name of one of its columns, both in lower case.
 pub(super) type ColumnName = (TableName, String);
 
 /// A row change of the migration, with the columns that it sets and reads.
@@ -38,7 +38,7 @@ pub(super) struct RowChange {
     /// An INSERT or REPLACE of the rows of a query.
     pub(super) copies_rows: bool,
     pub(super) footprint: Footprint,
-    /// Set for an UPDATE that can run on single rows.
+    /// How to run this UPDATE again on just the rows that clients write after it. `None` if it cannot be restricted to those.
     pub(super) backfill: Option<Backfill>,
     /// The number of the schema change after which this statement cannot be replayed, and how to replay it until then.
     pub(super) ended: Option<(usize, Option<CatchUp>)>,
@@ -64,7 +64,7 @@ impl RowChange {
     }
 }
 
-/// An UPDATE that can run on single rows.
+/// An UPDATE that can be restricted by primary key, and so replayed on the rows that clients write after it.
 #[derive(Clone, Debug)]
 pub(super) struct Backfill {
     update: ReplayedUpdate,
@@ -156,7 +156,8 @@ fn chain(changes: &[RowChange], added: &Added, at: usize) -> (BTreeSet<usize>, B
     }
 }
 
-/// The changes of a chain, where each is a backfill of one table that sets nothing but `places`, and no other statement is in the way.
+/// The UPDATEs at the positions `chain`, if they can be replayed together: they share a table and session settings, set only the
+/// columns `places`, and no later statement uses their results or changes their inputs.
 fn backfills<'a>(
     changes: &'a [RowChange],
     chain: &BTreeSet<usize>,

@@ -31,7 +31,7 @@ pub(crate) struct RowHistory {
     programs: StoredPrograms,
     renames: Renames,
     changes: Vec<RowChange>,
-    /// Columns that no client knows, as they were when they were added.
+    /// The added columns, with their first definitions. A replay may reset them, because the application does not know them yet.
     added: BTreeMap<ColumnName, Column>,
     unfilled: Unfilled,
 }
@@ -40,7 +40,7 @@ pub(crate) struct RowHistory {
 #[derive(Default)]
 pub(crate) struct Protection {
     pub(crate) watches: Vec<WantedWatch>,
-    /// A condition that leaves out the rows in which a client has written the statement's target.
+    /// An extra WHERE condition, so that the UPDATE skips rows in which a client has already written the new column.
     pub(crate) only_where: Option<String>,
     /// A table that the statement reads, and that its own triggers or cascades change. Later chunks would see other rows there.
     pub(crate) undermined: Option<TableName>,
@@ -194,7 +194,7 @@ impl RowHistory {
         change.places().map(column).chain(rows).collect()
     }
 
-    /// The watch for a target that has taken over a name which clients know. They write there before the backfill has.
+    /// Blocks client writes until the backfill has filled a new table or column that reuses a name which the application writes to.
     fn of_target(&self, change: &RowChange, skips_written_rows: bool) -> Option<WantedWatch> {
         let table = change.tables.first().filter(|table| self.is_theirs(table, None))?;
         let new_table = self.unfilled.created(table).filter(|_| change.copies_rows);
@@ -207,7 +207,7 @@ impl RowHistory {
             (_, Some(((_, column), added))) => (added, format!("`{column}` of {table}")),
             _ => return None,
         };
-        // Every write is fenced: one that computes from the empty target, or stores its first value, changes no column.
+        // All writes are blocked: a trigger cannot detect one that reads the unfilled column, or stores its initial value.
         let (purpose, fenced) = (Purpose::Target { what, skips_written_rows }, Writes::all());
         Some(WantedWatch { table, from, until: change.statement, purpose, fenced, replay: None })
     }

@@ -14,7 +14,7 @@ pub(in crate::plan) struct KeyGap<'a> {
     pub(in crate::plan) name: &'a str,
     /// `None` for a unique index.
     pub(in crate::plan) foreign_key: Option<&'a ForeignKey>,
-    /// The place of the statement that adds the key again.
+    /// The position in `analyses` of the statement that adds the key again.
     pub(in crate::plan) again: usize,
     table: &'a TableName,
     columns: Vec<String>,
@@ -43,7 +43,7 @@ pub(in crate::plan) fn key_gaps(analyses: &[Analysis], at: usize) -> Vec<KeyGap<
     foreign.chain(unique).collect()
 }
 
-/// Asks for fences over each gap in a table that clients may already use.
+/// Requests triggers that block conflicting writes while a key is dropped. Tables that the migration creates need none.
 pub(in crate::plan) fn fence_key_gaps(analyses: &mut [Analysis]) {
     let in_use = (0..analyses.len()).filter(|at| !analyses[*at].data.fresh);
     let gaps = in_use.flat_map(|at| key_gaps(analyses, at).into_iter().map(move |gap| (at, gap)));

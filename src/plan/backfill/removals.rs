@@ -28,7 +28,7 @@ impl Removed {
     }
 }
 
-/// What a schema change removes. `after` is the catalog that it leaves, and `tables` are those of dropped databases.
+/// The tables and columns that DDL destroys or renames. `after` is the resulting catalog; DROP DATABASE picks from `tables`.
 pub(super) fn removed_by<'t>(
     tree: &Statement,
     applied: &Applied,

@@ -21,7 +21,7 @@ pub(super) fn is_safe(earlier: &RowChange, removed: &Removed, later: Option<&Row
         (None, Some(later)) => stays_in_its_row && !earlier.places().any(|place| later.reads(&place)),
         // Both set the same columns, as when old values are mapped to new ones. So no value is kept anywhere else.
         (Some(_), Some(later)) => stays_in_its_row && !earlier.sets.is_empty() && earlier.sets.is_subset(&later.sets),
-        // The table goes with all that was derived in it.
+        // The table is dropped, and with it everything that `earlier` has written.
         (None, None) if removed.for_good && !removed.is_replaced => stays_in_its_table,
         (None, None) if removed.for_good => stays_in_its_row,
         // A renamed table keeps its rows, and a statement that reads no column of them has missed nothing.

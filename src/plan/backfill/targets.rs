@@ -26,7 +26,7 @@ impl Unfilled {
         self.tables.insert(table, index);
     }
 
-    /// Forgets a table's columns, or one of them, because their values are no longer the first ones.
+    /// Stops tracking a table, or one of its columns, because it may no longer hold only its initial values.
     pub(super) fn forget(&mut self, table: &TableName, column: Option<&str>) {
         let is_it = |name: &str| column.is_none_or(|column| column.eq_ignore_ascii_case(name));
         self.columns.retain(|(of, name), _| of != table || !is_it(name));
@@ -57,8 +57,8 @@ impl Unfilled {
         self.tables.get(table).copied()
     }
 
-    /// The condition under which no client has written the columns that an UPDATE sets. It holds for every row where no client
-    /// writes, so the UPDATE stays the same. `shown` qualifies the columns.
+    /// A WHERE condition that the UPDATE's target columns still hold their initial values, so that it overwrites no client's write.
+    /// Without concurrent writes it matches every row. `shown` is the table's name or alias in the UPDATE.
     pub(super) fn still_unwritten(&self, change: &RowChange, shown: Option<&str>) -> Option<String> {
         let shown = shown.map_or_else(String::new, |shown| quote_name(shown) + ".");
         let has_first_value = |place: ColumnName| {

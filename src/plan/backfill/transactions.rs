@@ -140,7 +140,7 @@ pub(crate) fn needs(change: &Change, database: Option<&str>) -> Vec<Need> {
 /// The most statements, and the most bytes of SQL, that are batched into one transaction of small row changes.
 const TOGETHER: (usize, usize) = (200, 1 << 20);
 
-/// Groups row changes into transactions. Adjacent small changes share one, because each transaction costs a look at all nodes.
+/// Groups row changes into transactions. Adjacent small ones share one, because each transaction costs a check of all nodes.
 pub(crate) fn units(analyses: &mut [Analysis]) {
     let ends = |analysis: &Analysis| matches!(analysis.role, StatementRole::Change | StatementRole::Unsupported(_));
     for session in analyses.split_mut(ends) {

@@ -27,7 +27,7 @@ impl Writes {
 pub(super) enum Purpose {
     /// The migration has locked the table.
     Lock,
-    /// A later statement takes away what a backfill has read.
+    /// A later statement drops, renames or overwrites a backfill's source, so client writes to it in between could be lost.
     Source {
         /// The removed column or table, as it is named in messages.
         what: String,
@@ -51,7 +51,6 @@ pub(super) enum Purpose {
     KeyGap { key: String },
 }
 
-/// The kind of statement that takes a source away.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Remover {
     SchemaChange,

@@ -1,7 +1,7 @@
 //! Triggers that watch what clients write between two statements of a migration.
 //!
-//! They do two things. They record the key of each row that a client writes, so that a backfill can be replayed on these rows and on no
-//! other. And they are a fence: while the run holds a named lock on the node, they refuse such a write with error 1205. A run that stops
+//! They record the key of each row that a client writes, so that a backfill can be replayed on just these rows. They also block
+//! writes (a fence): while the run holds a named lock on the node, they refuse such a write with error 1205. A run that stops
 //! or dies lets go of the lock, so a fence never outlives it; the record goes on.
 
 use sha2::{Digest, Sha256};
@@ -110,7 +110,7 @@ impl WantedWatch {
         Outcome::Watched(self.watch(number, replay, situation.home), reason)
     }
 
-    /// Whether no write of a client can come between what the watch would protect.
+    /// Whether the triggers can be left out, given how the statements `within` their span will run.
     fn is_needless(&self, within: &[PlannedStatement]) -> bool {
         let is_chunked = |one: &PlannedStatement| one.is_decided_by(ReasonCode::InChunks);
         let mut units = within.iter().filter(|one| one.touches_cluster()).map(|one| Some(one.rows()?.unit));
@@ -134,8 +134,8 @@ impl WantedWatch {
         if let Some(reason) = situation.no_triggers.get(&self.table) {
             return Some(reason.text.clone());
         }
-        // A replay can end with the swap of a shadow table, which mirrors it. A fence would last as long as the copy, which
-        // does no harm only against NULL: the mirror rejects that anyway.
+        // Triggers for a replay may stay until a shadow table's swap, because the replayed rows are mirrored. Blocking triggers would
+        // reject writes for the whole copy. That is harmless only for NULLs, which the shadow table rejects anyway.
         let may_end_in_swap = self.replay.is_some() || matches!(self.purpose, Purpose::NotNull { .. });
         let last_swap = within.iter().rposition(|one| !one.shadow_tables().is_empty());
         let ends_in_it =
@@ -254,7 +254,7 @@ impl WantedWatch {
 
     fn watch(&self, number: usize, replay: Option<&(Writes, Replay)>, home: &str) -> Watch {
         let Self { table, from, purpose, fenced, .. } = self;
-        // Writes that pass while the run stands still are recorded where they are replayed, or would be destroyed.
+        // A stopped run blocks no writes, so the triggers record those that need a replay or that a later statement would destroy.
         let records = replay.is_some() || matches!(purpose, Purpose::Source { .. });
         let narrow = replay.is_none() && matches!(purpose, Purpose::Key | Purpose::NotNull { .. });
         // Every LOCK TABLES on one table gets the same name, so that they share the triggers.

@@ -98,7 +98,7 @@ impl Finding {
 /// The input of the checks that concern the cluster alone and need no plan.
 #[derive(Clone, Copy, Debug)]
 struct Nodes<'a> {
-    /// What every configured node said.
+    /// The facts of every configured node, or why they could not be read.
     all: &'a [NodeObservation],
     /// A node that the checks skip: it may be in any state, or down.
     apart: Option<&'a str>,
@@ -118,7 +118,7 @@ impl<'a> Nodes<'a> {
 /// What the checks of a plan look at.
 #[derive(Clone, Copy, Debug)]
 pub struct CheckInput<'a> {
-    /// What every configured node said.
+    /// The facts of every configured node, or why they could not be read.
     pub nodes: &'a [NodeObservation],
     pub plan: &'a Plan,
     /// How many load balancers are configured.
@@ -127,7 +127,7 @@ pub struct CheckInput<'a> {
     pub tables: &'a [TableName],
     /// The node that is about to be taken out of service, at [`Stage::BeforeNode`].
     pub leaving: Option<&'a str>,
-    /// What is known for a plan that copies tables; `None` if not checked.
+    /// The facts for the checks of pt-online-schema-change; `None` if they were not collected.
     pub copying: Option<&'a CopyFacts>,
 }
 

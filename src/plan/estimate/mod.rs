@@ -26,7 +26,7 @@ const EVERYWHERE: f64 = 0.006;
 /// ms for its definition and 7 ms for its work.
 const ONE_MORE_FILE: [f64; 4] = [0.1, 0.12, 0.4, 0.45];
 
-/// What one more table costs that is removed, as a part of the fixed cost. DROP DATABASE with 300 small tables took 2.4 s,
+/// The cost of dropping one more table, as a fraction of the fixed cost. DROP DATABASE with 300 small tables took 2.4 s,
 /// three servers on one busy machine.
 const ONE_MORE_TABLE: f64 = 0.6;
 
@@ -35,8 +35,8 @@ const ONE_MORE_TABLE: f64 = 0.6;
 /// in files.
 const OUT_OF_MEMORY: [f64; 3] = [2.4, 1.8, 1.8];
 
-/// Seconds for an entry that a copy puts into a page of a key that is not in memory: it is read, and written back soon. On a
-/// table of 2 GB with one key of 250 MB and 256 MB of buffer pool that was nearly all of the time (docs/dev/planner.md).
+/// Seconds for a copy's insert into an index page outside the buffer pool, which is read and soon written back. On a table of
+/// 2 GB with one key of 250 MB and 256 MB of buffer pool that was nearly all of the time (docs/dev/planner.md).
 const MISSED_PAGE: f64 = 25e-6;
 
 /// The fraction of the buffer pool that holds index pages while a copy streams rows through it.
@@ -104,7 +104,6 @@ impl Amount {
         Self { rows: as_f64(rows), data: as_f64(bytes), bytes: as_f64(bytes) }
     }
 
-    /// The sum of two sizes.
     #[must_use]
     pub fn and(self, other: Self) -> Self {
         Self { rows: self.rows + other.rows, data: self.data + other.data, bytes: self.bytes + other.bytes }

@@ -217,7 +217,7 @@ pub struct Sample {
     pub predicted: f64,
     /// The seconds that the work on rows took.
     pub seconds: f64,
-    /// The prediction rested on no guess. Other samples count only where they show slower servers.
+    /// The prediction was realistic, not an upper bound. Other samples count only if they were slower than expected.
     pub typical: bool,
 }
 
@@ -234,7 +234,6 @@ const FASTEST: f64 = 0.1;
 const REAL_TABLES: [f64; 3] = [1.2, 1.2, 1.35];
 
 impl Rates {
-    /// The rates that a calibration showed.
     pub fn calibrated(costs: Costs) -> Self {
         Self { costs, factors: REAL_TABLES, source: RateSource::Calibrated, ..Self::default() }
     }

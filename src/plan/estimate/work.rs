@@ -61,7 +61,7 @@ const FULLTEXT_FILES: usize = 6;
 const ROW_HEAD: u64 = 25;
 
 impl Job {
-    /// The job of a statement of which nothing but the algorithm is known: one key, or a table with one.
+    /// A stand-in job where only the algorithm is known. It assumes one secondary key of average length.
     pub fn usual(algorithm: Algorithm) -> Self {
         Self { work: algorithm.into(), keys: 1, key_bytes: USUAL_LENGTH, ..Self::default() }
     }

@@ -15,7 +15,7 @@ pub(crate) struct Record {
     pub(crate) run: String,
     /// When the record was written, in UTC.
     pub(crate) at: String,
-    /// For a partly applied file that can go on: the digests of the statements that have run.
+    /// For a partly applied file that can be resumed: the digests of the statements that have run.
     pub(crate) applied: Option<Vec<String>>,
 }
 
@@ -52,7 +52,7 @@ impl Ledger {
         self.0.get(name)?.last()
     }
 
-    /// If the file of that name is partly applied and can go on: the run, and the digests of the statements that have run.
+    /// For a partly applied file that can be resumed: the run's id, and the digests of the statements that have run.
     pub(crate) fn goes_on(&self, name: &str) -> Option<(&str, &[String])> {
         let record = self.named(name).filter(|record| record.state == FileState::Partial)?;
         Some((&record.run, record.applied.as_ref()?))

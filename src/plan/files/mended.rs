@@ -1,4 +1,4 @@
-//! Lets a file go on at the statement at which an earlier run failed, also after the rest of the file was mended.
+//! Resumes a file at the statement at which an earlier run failed, even if the rest of the file was edited since.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,7 @@ use crate::migration::{Direction, Text};
 use crate::plan::PlannedStatement;
 use crate::sql::{Dialect, Statement, may_hold_secret};
 
-/// The digest of every statement that may hold a secret. The journal keeps nothing from which a secret could be guessed.
+/// The placeholder digest for a statement that may hold a secret, which could be guessed from a real digest in the journal.
 const SECRET: &str = "secret";
 
 /// The digests of a file's statements that have run, if the plan's statements up to number `done` are complete. `planned` are
@@ -60,7 +60,7 @@ fn sets_up_session(kind: Kind) -> bool {
     matches!(kind, Kind::Set | Kind::SetRole | Kind::Use) || kind.class() == Class::Transaction
 }
 
-/// Where a partly applied file goes on.
+/// Where a partly applied file resumes.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Rest {
     /// The offsets of the statements that do not run again.
@@ -69,10 +69,10 @@ pub(crate) struct Rest {
     pub(crate) begins: Option<(usize, usize)>,
 }
 
-/// Why a file cannot go on where it failed.
+/// Why a file cannot be resumed where it failed.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Mismatch {
-    /// A sentence on the statement that is in the way.
+    /// The message that says which statement prevents it.
     pub(crate) why: String,
     /// The file has none of the statements that have run, so it may be another file of the same name.
     pub(crate) is_unrelated: bool,
@@ -122,7 +122,7 @@ impl Walk<'_> {
                 (self.applied, self.last) = (later, own);
                 false
             }
-            // A computed value would be another one now.
+            // A SET from tables, the clock or lost session state is not repeated: it could give another value now.
             Some(_) if sets_up_session(kind) => !(lacks_value || uses.reads_tables || uses.is_volatile),
             Some(_) => return Err(format!("{place} is not the one that has run in its place.")),
             // A plan does not show whether equal neighbours on one line are one statement in parts, or two.

@@ -41,7 +41,7 @@ impl Candidate<'_> {
     }
 }
 
-/// The files that a database has although the journal does not record them, by their places in the folder.
+/// The files that count as applied without a journal record, as with `--baseline`, by their positions in the folder.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Taken {
     pub(crate) files: BTreeSet<usize>,
@@ -55,13 +55,13 @@ impl Taken {
     }
 }
 
-/// How the files of a folder stand against the record of a database.
+/// The files of a folder, matched with the journal's records for one database.
 pub(crate) struct Matched<'l> {
     /// The record of each file, also if the file has another name now.
     pub(crate) records: Vec<Option<&'l Record>>,
-    /// The records of a folder's files that it no longer has under their names.
+    /// The records whose names no file of the folder has, as after a rename or deletion.
     absent: Vec<(&'l Record, Rank)>,
-    /// The place of the Flyway baseline file that stands, or is to stand, for all files before it.
+    /// The position of the Flyway baseline file that replaces all earlier files in this database.
     pub(crate) begins_at: Option<usize>,
 }
 
@@ -92,7 +92,7 @@ impl<'l> Matched<'l> {
         self.absent.iter().map(|(record, _)| *record).filter(move |record| record.in_folder && !is_matched(record))
     }
 
-    /// The missing file that has the text of this one.
+    /// The record of a missing file with this file's checksum: the same migration under its earlier version number.
     pub(crate) fn renumbered(&self, file: &Candidate<'_>) -> Option<&'l Record> {
         self.missing().find(|record| record.id.checksum == file.id.checksum && !file.repeats())
     }
@@ -201,7 +201,7 @@ impl Target<'_> {
         self.unless_accepted(EDITED_FILE, &text, "takes the new text as applied, without running it")
     }
 
-    /// Returns the record that takes the old name away.
+    /// Refuses a renumbered file without `--accept`. With it, returns the record that marks the old name as undone.
     fn renumbered(&self, file: &Candidate<'_>, record: &Record) -> Result<PlannedFile, Failure> {
         let text = format!(
             "`{}` has the text of `{}`, which was applied to `{}` at {} UTC and is no longer in the folder.",

@@ -13,12 +13,12 @@ pub struct PlannedFiles {
     /// stale.
     #[serde(rename = "once_as_of", default, skip_serializing_if = "Option::is_none")]
     pub once: Option<u64>,
-    /// The open run that has failed in one of these files. It is closed before the mended file goes on.
+    /// The id of an open run that failed in one of these files. It is closed before the corrected file resumes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mends: Option<String>,
 }
 
-/// A file in one database.
+/// A migration file and its state in one database, as the journal will record them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PlannedFile {
     /// The file name that its statements carry in `source.file`; `None` for a file that is recorded without running.

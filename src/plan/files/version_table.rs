@@ -31,7 +31,7 @@ pub(crate) fn version_query(table: &str, columns: &[String]) -> Option<&'static 
     })
 }
 
-/// The places of the files that these rows of a version table list. The error is a sentence on a row that is in the way.
+/// The positions in `files` of those that the version table lists as applied. Fails on a failed migration, or if no row matches.
 pub(crate) fn listed_files(rows: &[(String, String)], files: &[Candidate<'_>]) -> Result<BTreeSet<usize>, String> {
     let mut listed = BTreeSet::new();
     for (key, word) in rows {

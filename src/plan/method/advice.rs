@@ -1,4 +1,4 @@
-//! Plans each advice that names options before a refusal prints it, and puts the best advice first.
+//! Tests the options that a refusal suggests by planning with them, and puts the best advice first.
 
 use std::collections::HashMap;
 
@@ -34,7 +34,7 @@ pub(crate) fn keep_what_runs(plan: &mut Plan, replan: impl Fn(Override, &[String
     }
 }
 
-/// The options of the command that follows an advice; `None` if the advice names none.
+/// The `given` options with those that the advice suggests; `None` if it suggests no change.
 fn advised(advice: &Reason, given: &Options) -> Option<Options> {
     if advice.is(ReasonCode::MethodAuto) {
         return Some((Override::Auto, given.1.clone()));

@@ -86,7 +86,6 @@ pub(crate) const ROLL_UNSAFE: &str = "roll-unsafe";
 /// A statement up to this many times as long as the shortest possible one still counts as brief: timings vary by more than that.
 const SHORT: f64 = 1.5;
 
-/// Decides on one schema change.
 pub fn decide(question: &Question) -> Decision {
     // Shadow column and pt-osc both create their column or table in TOI, so a definition in the session's own zone rules them
     // out.

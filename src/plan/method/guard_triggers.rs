@@ -47,7 +47,7 @@ impl TableGuards {
         let (mut triggers, mut local) = (Vec::new(), Vec::new());
         for (number, ((of_changed, _, _, on, moment), body)) in bodies.into_iter().enumerate() {
             let name = format!("{GUARD_PREFIX}{digest}_{}", number + 1);
-            // A new trigger runs after those that are there, and sees what they have made of the row.
+            // A new trigger fires after the table's existing ones, so it checks the row as they have changed it.
             let create = format!(
                 "CREATE OR REPLACE TRIGGER {}.{} {moment} ON {}.{} FOR EACH ROW BEGIN{body} END",
                 quote(&on.database),

@@ -20,7 +20,7 @@ pub(crate) fn rejected_on(rejection: &Rejection, own: &TableName) -> TableName {
     }
 }
 
-/// Whether a query that was seen is one of these writes to `table`.
+/// Whether an observed application query is among the `writes` to `table` that guard triggers would reject.
 pub(crate) fn is_among(seen: &Seen, writes: &Writes, table: &TableName, known: &Known, dialect: Dialect) -> bool {
     let (sql, table) = (seen.text.as_str(), lower(table));
     let database = seen.database.as_deref().filter(|name| !name.is_empty()).unwrap_or(&table.database);

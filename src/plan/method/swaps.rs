@@ -39,7 +39,7 @@ impl Analysis {
         } else if self.dependents.iter().any(|dependent| dependent.stops.is_some()) {
             Some("A trigger uses what the statement takes away.".to_owned())
         } else if let Some(hang) = parent_hang::hang(self, situation) {
-            // A shadow table sends about ten such statements.
+            // A shadow table needs about ten DDL statements, each of which could hang the cluster.
             Some(hang)
         } else {
             self.methods.stays_here.as_ref().filter(|reason| !is_about_rows(reason)).map(|reason| reason.text.clone())
@@ -95,7 +95,7 @@ pub(crate) fn join(
     swaps
 }
 
-/// Where a kept swap stands in for the first of these statements of a revert: for how many, the reason, and its tables.
+/// If a revert can swap kept tables back instead of running its next statements: their count, the plan's note, and the tables.
 fn swap_back(analyses: &[Analysis], situation: &Situation<'_>) -> Option<(usize, Reason, Vec<ShadowTable>)> {
     let back = situation.swap_back_of(&analyses[0])?;
     let members = &analyses[..analyses.iter().take_while(|it| back.lines.contains(&it.source.line)).count()];
@@ -122,7 +122,8 @@ pub(crate) fn attach(mut swaps: BTreeMap<usize, Vec<ShadowTable>>, statements: &
                 }
                 statement.execution = Execution::ShadowTable { shadow_tables: tables };
             }
-            // These checks are written for a table that the earlier statements have changed. The backfill meets the same rows.
+            // These checks need the table as it is between two statements of one swap, which never exists. The backfill meets the
+            // rows.
             None => statement.late_checks.clear(),
         }
         if !copies.contains(&statement.index) {
@@ -183,7 +184,7 @@ fn added_again(analyses: &[Analysis], at: usize) -> Option<KeyGap<'_>> {
     key_gaps(analyses, at).into_iter().max_by_key(|gap| gap.again)
 }
 
-/// Like [`added_again`], but only if a statement in between takes longer than it would in the plain client.
+/// Like [`added_again`], but only if RSU, a copy or a chunked backfill in between prolongs the time without the key.
 fn gap<'a>(analyses: &'a [Analysis], decisions: &[Decision], at: usize) -> Option<KeyGap<'a>> {
     let is_stretched = |decision: &Decision| match decision.method {
         Method::Toi => false,

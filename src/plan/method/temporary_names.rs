@@ -8,7 +8,7 @@ pub(crate) const SHADOW_TABLE_PREFIX: &str = "galera_schema_shadow_";
 pub(crate) const OLD_TABLE_PREFIX: &str = "galera_schema_old_";
 /// A user variable that marks the migration's own sessions, so that the run's triggers can tell their writes from those of clients.
 pub(crate) const OWN_SESSION: &str = "@galera_schema_run";
-/// What the tag of an old table that is kept begins with, and so the names of that table and of the triggers that keep it current.
+/// Marks the names of an old table that `keep_old` keeps, and of the triggers that keep it current.
 pub(crate) const KEPT_TAG: &str = "k";
 pub(crate) const KEPT_TABLE_PREFIX: &str = "galera_schema_shadow_k";
 pub(crate) const KEPT_MIRROR_PREFIX: &str = "galera_schema_guard_mk";

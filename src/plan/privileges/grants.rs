@@ -79,7 +79,7 @@ fn name_or_star(text: &str) -> Option<(Option<String>, &str)> {
     }
 }
 
-/// Whether a list of privileges has this one.
+/// Whether the privileges include this one, by name or through `ALL PRIVILEGES`.
 pub(crate) fn holds(privileges: &BTreeSet<String>, privilege: &str) -> bool {
     privileges.contains(privilege) || (privileges.contains("ALL PRIVILEGES") && privilege != GRANT_OPTION)
 }

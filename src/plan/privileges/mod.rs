@@ -38,7 +38,6 @@ impl Level {
     }
 }
 
-/// A privilege on a level.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Right {
     /// The privilege's name in upper case, as in GRANT.

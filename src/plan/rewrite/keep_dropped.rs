@@ -163,8 +163,8 @@ impl Keeper<'_> {
         sql.map(|sql| vec![sql])
     }
 
-    /// The statement with these edits, and with what else the drop does to indexes and checks. `None` unless it leaves the
-    /// same table as the drop but for the kept columns.
+    /// Applies `edits`, which hide columns instead of dropping them, and adds clauses for what DROP COLUMN does to indexes and
+    /// checks. `None` unless purging the hidden columns would then give the same table as the original statement.
     fn as_after_drop(
         &self,
         analysis: &Analysis,

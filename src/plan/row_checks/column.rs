@@ -175,7 +175,7 @@ pub(super) fn misfits(data_type: &ColumnType, value: &str) -> Option<(RowDefect,
     Some((RowDefect::OutOfRange, format!("outside {low} to {high}"), format!("{value} < {low} OR {value} > {high}")))
 }
 
-/// The most characters that a text type takes whose limit is in characters.
+/// The length limit of CHAR or VARCHAR, in characters.
 fn longest_text(data_type: &ColumnType) -> Option<u64> {
     match data_type.base {
         BaseType::Char => Some(data_type.length.unwrap_or(1)),
@@ -186,7 +186,7 @@ fn longest_text(data_type: &ColumnType) -> Option<u64> {
     }
 }
 
-/// The most bytes that a type takes whose limit is in bytes.
+/// The length limit of a TEXT, BLOB or binary type, in bytes.
 fn longest_bytes(data_type: &ColumnType) -> Option<u64> {
     match data_type.base {
         BaseType::TinyText | BaseType::TinyBlob => Some((1 << 8) - 1),

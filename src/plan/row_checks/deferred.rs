@@ -48,7 +48,7 @@ struct Written {
     tables: BTreeSet<String>,
     /// The tables that were written by anything but an UPDATE.
     not_only_updated: BTreeSet<String>,
-    /// Every name in the UPDATEs, in lower case.
+    /// Every identifier in the UPDATEs, in lower case: a superset of the columns that they set.
     updated_names: BTreeSet<String>,
     /// Something has run that may write anywhere: a trigger, a routine, a view.
     any: bool,

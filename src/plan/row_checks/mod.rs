@@ -265,7 +265,7 @@ impl Questions<'_> {
         Some(DataCheck { code, what, all, blind: None, as_written: true, shows_keys: true })
     }
 
-    /// The columns that an expression reads. A word that is no column, such as a unit of time, is for the server to read.
+    /// The columns that an expression reads, without words that only look like columns, such as the unit of an INTERVAL.
     fn read_by<'e>(&self, expression: &'e Expr) -> Vec<&'e str> {
         let read = expression.facts.columns.iter().map(|column| column.value.as_str());
         read.filter(|name| self.after.table.is_none_or(|table| table.column(name).is_some())).collect()

@@ -44,7 +44,7 @@ pub struct TableCopy {
     /// Row checks that return a row if the copy would drop or truncate any. They run while planning, and again before the swap.
     #[serde(default)]
     pub guards: Vec<String>,
-    /// The table has constraints with names.
+    /// The table has foreign keys or table-level CHECKs. pt-osc renames them, which the user must accept.
     pub renames_constraints: bool,
 }
 

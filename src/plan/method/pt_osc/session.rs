@@ -73,8 +73,8 @@ pub(crate) fn time_zone(statement: &Statement, text: &str, session: &[String], d
     matches!(tokens(&zone, dialect)[..], [only] if only.kind != TokenKind::Variable).then_some(zone)
 }
 
-/// Why the tool's session would do something else than the migration's. `session` holds the SET statements in force, and
-/// `zoned` says whether the time zone decides on a value.
+/// Why a table copy, in its own session, could differ from ALTER TABLE in the migration's. `session` holds the SET statements in
+/// force. `zoned`: a copied value depends on the time zone.
 pub(crate) fn objections(
     statement: &Statement,
     text: &str,

@@ -7,7 +7,7 @@ use crate::plan::LateCheck;
 use crate::plan::row_checks::rows_with;
 use crate::sql::quote_name as quote;
 
-/// A table before and after the statement that its copy stands for.
+/// A table's definitions before and after ALTER TABLE, from which follows how a copy must convert its rows.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Values<'t> {
     pub(crate) before: &'t Table,
@@ -33,8 +33,8 @@ impl<'t> Values<'t> {
             .filter_map(move |old| Some((old, self.after.column_by_id(old.id)?)))
     }
 
-    /// The columns that get their values from the statement: new ones, and those whose type or expression changes. A new default
-    /// counts too, because existing rows have the old one.
+    /// The columns that are new, or change type, expression, default or nullability. Two statements that share one cannot share a
+    /// copy: after `ADD c INT DEFAULT 1` and `ALTER c SET DEFAULT 2`, existing rows must hold 1, but a single copy would store 2.
     pub(crate) fn changed_values(self) -> impl Iterator<Item = ColumnId> {
         let is_changed = move |new: &&Column| {
             self.before.column_by_id(new.id).is_none_or(|old| {
@@ -55,14 +55,15 @@ impl<'t> Values<'t> {
         self.copied().filter_map(|(old, _)| self.before.column_index(old.id)).collect()
     }
 
-    /// The positions of the clustered key's columns and of the ON UPDATE columns. Empty without an ON UPDATE column.
+    /// The positions of the clustered key's and the ON UPDATE columns; empty without the latter. pt-osc's trigger compares them with
+    /// the stored row, because after an UPDATE that changes nothing, NEW has a timestamp that was never stored.
     pub(crate) fn stamped_key(self) -> Vec<usize> {
         let stamped = || self.before.columns.iter().filter(|column| column.on_update_now);
         let key = self.key().map(|(_, column)| column).filter(|_| stamped().next().is_some());
         key.chain(stamped()).filter_map(|column| self.before.column_index(column.id)).collect()
     }
 
-    /// The columns of the key that the tool copies along.
+    /// The columns of the clustered key, by which pt-osc divides the table into chunks.
     fn key(self) -> impl Iterator<Item = (&'t KeyPart, &'t Column)> {
         let parts = self.before.clustered_key().into_iter().flat_map(|key| &key.parts);
         parts.filter_map(move |part| Some((part, self.before.column_by_id(part.column)?)))

@@ -32,7 +32,7 @@ pub enum KeyStage {
     Swap = 2,
     /// On the original table, from just before the swap.
     Retired = 3,
-    /// On the original table, from the start of the mirror.
+    /// A new cascading key, added to the original table too before the mirror triggers start.
     Early = 4,
     /// On the original table, while it is kept for a swap back.
     Kept = 5,
@@ -43,7 +43,7 @@ pub enum KeyStage {
 pub struct ShadowLink {
     #[serde(flatten)]
     pub link: Link,
-    /// The shadow table gets the key only when it is full. That is so for a key to itself whose columns change their type.
+    /// The shadow table gets the key only after the backfill: it is self-referencing, and the referenced columns change.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub after_backfill: bool,
 }
@@ -82,8 +82,9 @@ impl Link {
         Self { name: format!("{}{}_{digest}", Self::TEMPORARY_PREFIX, stage as u8), ..self.clone() }
     }
 
-    /// What is left of a restricting key on the original table, once the shadow table enforces it. After the swap the original's
-    /// rows are stale, and must not keep clients from deleting a parent. Only a cascade on update has to stay until then.
+    /// The key that replaces this RESTRICT key on the original table just before the swap, so that its stale rows cannot block the
+    /// delete of a parent afterwards. `None`: the key is just dropped, because it has no ON UPDATE action that must last until the
+    /// swap.
     pub(crate) fn retired(&self) -> Option<Self> {
         let cascades = matches!(self.on_update.as_deref(), Some("CASCADE" | "SET NULL"));
         cascades.then(|| Self { on_delete: self.on_update.clone(), ..self.during(KeyStage::Retired) })
@@ -147,7 +148,7 @@ pub(super) fn restricting(table: &TableName, Values { before, after }: Values<'_
     before.foreign_keys.iter().filter(restricts).filter(stays).map(|key| Link::of(table, before, key)).collect()
 }
 
-/// Whether a key changes rows of its table that the `other` table neither changes alike nor protects.
+/// Whether `key` cascades, and `other` has no matching key that does the same or restricts. The two tables would then diverge.
 fn cascades_alone(table: &TableName, key: &ForeignKey, other: &Table) -> bool {
     let agrees = |it: &ForeignKey| {
         cascades(key).into_iter().zip(cascades(it)).all(|(one, other)| one.zip(other).is_none_or(|(a, b)| a == b))
@@ -208,9 +209,9 @@ pub(super) fn stay_in_step(
     }
 }
 
-/// The names of the new foreign keys to other tables that bring the table's last indexes along.
+/// The names of the new foreign keys to other tables whose implicit indexes come last in the table's definition.
 ///
-/// Such an index gives way to a later CREATE INDEX on its columns, but only as long as its foreign key is never renamed.
+/// A later CREATE INDEX on the same columns replaces such an index, but only if its foreign key was never renamed.
 pub(super) fn with_implicit_index(table: &TableName, Values { before, after }: Values<'_>) -> Vec<String> {
     let is_of_new_key = |index: &&Key| {
         let key = after.foreign_key(&index.name).filter(|key| before.foreign_key(&key.name).is_none());

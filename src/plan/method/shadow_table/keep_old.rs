@@ -21,7 +21,7 @@ pub(in crate::plan) fn not_kept(why: &str) -> Reason {
     )
 }
 
-/// Keeps no old table where the rest of the plan would leave it stale, or where no revert would swap it back.
+/// Cancels `keep_old` for a swap if the rest of the plan would leave its old tables stale, or no revert could swap them back.
 pub(in crate::plan) fn withdraw_where_unsafe(statements: &mut [PlannedStatement]) {
     for at in 0..statements.len() {
         let backs: Vec<&ShadowTable> =
@@ -60,8 +60,8 @@ fn is_changed_by(back: &ShadowTable, statement: &PlannedStatement) -> bool {
     is_ddl && concerned.any(|table| statement.effect.names.contains(table))
 }
 
-/// Has the first statement drop the old tables whose time is over. One that is still kept goes with the first statement that
-/// changes its table, and that needs consent.
+/// Schedules the drop of old tables that earlier runs have kept. Expired ones go before the first statement. Others go before the
+/// first DDL on their table or its parents, which counts as data loss and needs consent.
 pub(in crate::plan) fn end_kept_swaps(statements: &mut [PlannedStatement], situation: &Situation<'_>) {
     let is_swapped_back = |swap: &&KeptSwap| situation.swaps_back.iter().any(|back| back.swap.id == swap.id);
     for swap in situation.kept_swaps.iter().filter(|swap| !is_swapped_back(swap)) {

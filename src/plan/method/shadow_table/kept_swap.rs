@@ -11,19 +11,19 @@ use super::ShadowTable;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeptSwap {
     pub id: SwapId,
-    /// The numbers of all statements that the swap has brought.
+    /// The numbers of the statements that took effect with this swap.
     pub statements: Vec<usize>,
     /// Parents stand before their children.
     pub tables: Vec<KeptTable>,
-    /// When the time ends, in UTC.
+    /// When `keep_old` expires, in UTC.
     #[serde(skip)]
     pub until: String,
-    /// The time is over, or somebody has dropped an old table. What is left goes without a question.
+    /// `keep_old` has expired, or somebody has dropped an old table. The next run drops the rest without asking.
     #[serde(skip)]
     pub has_expired: bool,
 }
 
-/// A run, and the number of the first statement of one of its swaps.
+/// Identifies a swap by its run's id and the number of its first statement.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SwapId {
     pub run: String,

@@ -34,7 +34,7 @@ impl RowSql<'_> {
              MESSAGE_TEXT = 'A foreign key constraint fails'; END IF",
             server_error::LOCK_WAIT_TIMEOUT,
         );
-        // The swap back takes the table `unfit` away first. From then on such a write must fail, or it would be lost.
+        // A revert removes the table `unfit` before it swaps. From then on a write that does not fit must fail, or it would be lost.
         let count =
             format!("BEGIN DECLARE EXIT HANDLER FOR 1146 {fail}; INSERT INTO {} VALUES (); END;", unfit.quoted());
         let body = |write: String, after_failure: &str| {
@@ -54,8 +54,8 @@ impl RowSql<'_> {
         ]
     }
 
-    /// The statement that finds out whether the change would turn the kept row into the client's row again. The server rounds some
-    /// values without an error, such as a third decimal, or `'007'` in a number.
+    /// The SQL that tests whether the old table has stored a client's row exactly, by converting it forward again. The server changes
+    /// some values without an error, such as a third decimal, or `'007'` in a number.
     fn round_trip(&self, values: Values<'_>, in_zone: &str) -> String {
         let may_differ = |(live, kept): &(&Column, &Column)| {
             let storage = |it: &Column| (it.data_type.clone(), it.nullable, it.auto_increment, it.generated.is_some());

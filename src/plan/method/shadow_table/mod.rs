@@ -34,17 +34,19 @@ pub struct ShadowTable {
     pub tag: String,
     /// The ALTER TABLE statements that give an empty copy of the table its new definition, without foreign keys.
     pub alters: Vec<String>,
-    /// The columns and keys that the shadow table must have then.
+    /// The columns and keys expected after `alters`. The run fails if the server has created others.
     pub shape: Vec<String>,
     /// The foreign keys that the table has in the end.
     pub foreign_keys: Vec<ShadowLink>,
-    /// The foreign keys of the original table that forbid deletes of a parent, and that the shadow table has too.
+    /// The foreign keys that forbid deleting a parent in both tables. The original loses them just before the swap: its stale rows
+    /// would block such deletes afterwards.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub restricting: Vec<Link>,
-    /// The new foreign keys that cascade, as the original table has them during the backfill.
+    /// The new cascading foreign keys, under temporary names. The run adds them to the original table too before the backfill, or a
+    /// cascade would change only the shadow table.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub early: Vec<Link>,
-    /// The new foreign keys whose index the server makes, in the order of these indexes. They have their own names from the start.
+    /// The new foreign keys with an implicit index, in index order. They get no temporary name: a rename makes the index explicit.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub with_implicit_index: Vec<String>,
     /// The old and the new name of each renamed column.
@@ -56,7 +58,7 @@ pub struct ShadowTable {
     /// The shadow table takes over the table's AUTO_INCREMENT counter.
     pub keeps_counter: bool,
     pub rows: RowCopy,
-    /// With `keep_old`: the original table as the shadow table of the revert. From the swap on, its mirror keeps it full.
+    /// With `keep_old`: the plan for swapping the original table back in. From the swap on, triggers keep that table current.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub back: Option<Box<Self>>,
 }
@@ -104,7 +106,7 @@ impl ShadowTable {
         shadow_name(&self.table, &self.tag, "_draft")
     }
 
-    /// A name that no table keeps beyond one statement.
+    /// A spare name, for renaming a table there and back within one RENAME TABLE.
     pub(crate) fn absent(&self) -> TableName {
         shadow_name(&self.table, &self.tag, "_absent")
     }
@@ -114,7 +116,7 @@ impl ShadowTable {
         shadow_name(&self.table, &self.tag, UNFIT)
     }
 
-    /// The name that exists from the swap until the clean-up. It is the original table, or an empty one if that is kept.
+    /// The table whose existence shows that the swap has happened: the renamed original, or an empty marker if the original is kept.
     pub(crate) fn old(&self) -> TableName {
         TableName::new(&self.table.database, format!("{OLD_TABLE_PREFIX}{}", self.tag))
     }
@@ -141,7 +143,7 @@ fn short_digest(text: &str) -> String {
     hex::encode(&Sha256::digest(text)[..4])
 }
 
-/// All that neighbouring statements do to one table.
+/// The combined effect of consecutive ALTERs on one table, which share one copy.
 struct TableChange<'s> {
     table: &'s TableName,
     statement: usize,

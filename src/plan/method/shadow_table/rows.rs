@@ -25,7 +25,7 @@ pub struct RowCopy {
     /// The INSERT .. SELECT of the rows that the shadow table lacks.
     pub backfill: String,
     pub parts: Chunks,
-    /// The query that locks the rows of a chunk first, in two halves around the chunk's range.
+    /// The SELECT that locks a chunk's source rows before they are copied, as the SQL before and after the key range.
     pub lock: (String, String),
     /// Row checks for values that only ALTER TABLE is known to convert. They run before the backfill, and before the swap.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -107,7 +107,7 @@ impl RowCopy {
     }
 }
 
-/// A column of the shadow table that the copy names. The server fills all others.
+/// A shadow table's column that the backfill and the triggers list in their INSERTs. The server fills all others.
 enum Target<'t> {
     Copied {
         old: &'t Column,
@@ -267,7 +267,7 @@ impl RowSql<'_> {
         let by_key = self.key.columns.iter().map(|(old, _)| format!("{SOURCE}.{0} = OLD.{0}", quote_name(&old.name)));
         let unchanged = table.columns.iter().filter(|column| column.generated.is_none()).map(|column| {
             let name = quote_name(&column.name);
-            // A collation takes different texts for equal.
+            // Compare bytes: a collation may treat different strings as equal.
             match is_text(&column.data_type.base) || matches!(column.data_type.base, BaseType::Enum | BaseType::Set) {
                 true => format!("CAST({SOURCE}.{name} AS BINARY) <=> CAST(OLD.{name} AS BINARY)"),
                 false => format!("{SOURCE}.{name} <=> OLD.{name}"),

@@ -24,7 +24,8 @@ pub struct AlterStep {
 }
 
 impl AlterStep {
-    /// `None` for anything but an ALTER TABLE, CREATE INDEX or DROP INDEX on a known table. The error is a sentence on why no shadow table can run it.
+    /// Prepares ALTER TABLE, CREATE INDEX or DROP INDEX for a shadow table, or says why none can run it. `None` for other statements,
+    /// and for an unknown table.
     pub(crate) fn of(
         statement: &Statement,
         text: &str,
@@ -62,7 +63,7 @@ impl AlterStep {
         Values { before: &self.before, after: &self.after }
     }
 
-    /// The statement for another table of the same definition; `None` if nothing is left of it.
+    /// This ALTER TABLE for the empty copy `table`; `None` if it changes only foreign keys.
     pub(super) fn statement_on(&self, table: &TableName) -> Option<String> {
         (!self.clauses.is_empty()).then(|| format!("ALTER TABLE {} {}", table.quoted(), self.clauses))
     }
@@ -132,7 +133,7 @@ fn against_clause(clause: &Operation) -> Option<&'static str> {
     })
 }
 
-/// The clauses as written, without hints and foreign keys. The index that a foreign key brings along takes that key's place.
+/// The clauses as written, without ALGORITHM, LOCK and foreign keys. A new foreign key's implicit index becomes an ADD KEY.
 fn clauses(alter: &AlterTable, text: &str, Values { before, after }: Values<'_>) -> String {
     let is_only_in = |key: &Key, other: &Table| key.generated_for_fk && other.keys.iter().all(|it| it.id != key.id);
     let is_named = |key: &Key| {
