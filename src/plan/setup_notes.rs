@@ -37,9 +37,11 @@ mod tests {
     #[test]
     fn only_what_is_missing_is_noted() {
         let mut nodes = [healthy("n1")];
+        nodes[0].facts.as_mut().unwrap().privileges = Ok(["CREATE".to_owned()].into());
         assert!(setup_notes(&nodes, false, "scratch".into()).is_empty());
         let facts = nodes[0].facts.as_mut().unwrap();
         facts.privileges = Ok(["SELECT".to_owned()].into());
+        facts.grants.clear();
         facts.disk_free = Err(Unseen { why: "no plugin".into(), grant: None });
         let notes = setup_notes(&nodes, false, "scratch".into());
         assert!(notes[0].contains("read-only") && notes[1].contains("rehearse") && notes[2].contains("disk"));
