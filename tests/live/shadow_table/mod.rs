@@ -132,7 +132,8 @@ async fn updates_of_connected_tables_do_not_hang_the_cluster() -> Result<(), Str
     {
         let key = parent.map(|parent| format!(", FOREIGN KEY (p) REFERENCES {parent} (id)")).unwrap_or_default();
         tables += &format!(
-            "CREATE TABLE {name} (id INT PRIMARY KEY, p INT, n INT{key}); INSERT INTO {name} SELECT seq, NULL, 0 FROM seq_0_to_2;"
+            "CREATE TABLE {name} (id INT AUTO_INCREMENT PRIMARY KEY, p INT, n INT{key}) AUTO_INCREMENT = 100; \
+             INSERT INTO {name} SELECT seq, NULL, 0 FROM seq_1_to_3;"
         );
     }
     tables += "CREATE TRIGGER never AFTER UPDATE ON other FOR EACH ROW DELETE FROM t WHERE NEW.n < 0";
@@ -146,7 +147,7 @@ async fn updates_of_connected_tables_do_not_hang_the_cluster() -> Result<(), Str
         assert_eq!(plan.stdout.contains("`never`"), warns, "{}{}", plan.stdout, plan.stderr);
     }
     let mut clients = JoinSet::new();
-    for (id, node) in sandbox.nodes().iter().enumerate() {
+    for (id, node) in (1..).zip(sandbox.nodes()) {
         let (mut conn, node) = (node.connect().await.unwrap(), node.clone());
         clients.spawn(async move {
             for table in ["parent", "t", "child", "sibling", "other"].iter().cycle() {
@@ -187,7 +188,8 @@ async fn nothing_is_cut_and_no_id_comes_twice() -> Result<(), String> {
     node.execute_in("st_cut", tables).await.unwrap();
     let wire = Tripwire::before(&sandbox).await;
     let narrow = apply("st_cut", "ALTER TABLE t MODIFY word VARCHAR(3), ADD UNIQUE KEY (code)");
-    let end = wire.run(&narrow, |step| step.sql.starts_with("ANALYZE")).await;
+    // Each node gets the counter by a statement of its own. The last node has not got it at this kill.
+    let end = wire.run(&narrow, |step| step.node == 1 && step.sql.contains(" AUTO_INCREMENT = ")).await;
     assert!(matches!(end, End::Killed(_)), "{end:?}");
     for (sql, error) in [
         ("INSERT INTO t VALUES (3, 'too long', 3)", "1406"),

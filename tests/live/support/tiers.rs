@@ -56,6 +56,7 @@ const QUICK: &[&str] = &[
     "referee::case::create_with_select",
     "referee::case::datetime_to_number",
     "referee::case::keep_check_blocks_inserts",
+    "referee::case::key_gap_between_toi_statements",
     "referee::case::parts_ignore_keeps_the_first",
     "referee::case::parts_make_room_for_each_other",
     "referee::case::parts_trigger_moves_the_key",

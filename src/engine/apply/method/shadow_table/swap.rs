@@ -9,7 +9,8 @@ use crate::engine::apply::method::backfill::forget_mark;
 use crate::engine::apply::method::shadow_column::outlive_statements;
 use crate::engine::apply::method::toi;
 use crate::engine::apply::nodes::Nodes;
-use crate::engine::apply::step::write_watch;
+use crate::engine::apply::step::triggers::on_node;
+use crate::engine::apply::step::{binlog, write_watch};
 use crate::engine::runtime::shadow_table::surroundings::Surroundings;
 use crate::plan::facts::TableName;
 use crate::plan::{KeyStage, Link, ShadowTable};
@@ -196,7 +197,12 @@ impl ShadowTableDriver<'_> {
             if counters(&mut cx.nodes, &table.shadow()).await?.iter().all(|counter| *counter >= wanted) {
                 break;
             }
-            self.send(cx, format!("ALTER TABLE {} AUTO_INCREMENT = {wanted}", table.shadow().quoted()), "").await?;
+            // In TOI this could hang the cluster: it has no clause that could name the tables whose triggers lock the shadow table.
+            let sql = format!("ALTER TABLE {} AUTO_INCREMENT = {wanted}", table.shadow().quoted());
+            let gtid = binlog::next_free(cx).await?;
+            for node in 0..cx.nodes.len() {
+                on_node(&mut cx.nodes, node, "", &sql, gtid).await?;
+            }
         }
         Ok(())
     }
