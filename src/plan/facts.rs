@@ -154,7 +154,7 @@ pub struct NodeFacts {
     /// The node's cumulative status counters.
     #[serde(default)]
     pub counters: Counters,
-    /// The rates of those counters between two samples.
+    /// How fast the node's replication counters grew between two samples.
     pub rates: Rates,
     /// Globals that change an algorithm, a result or the safety of a change, by lower-case name. A name that is
     /// missing is unknown to this server.

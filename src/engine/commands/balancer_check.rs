@@ -24,7 +24,7 @@ use crate::run::{Outcome, RunKind, RunState};
 
 /// How long the empty node stays drained: long enough for a health check or a monitor to undo the drain.
 const HOLD: Duration = Duration::from_secs(6);
-/// How often the drain is checked during the hold.
+/// How often `balancer check` confirms the drain while it keeps the node out of rotation.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The result of `schema balancer check`: how long each phase of the drain took, and what clients noticed.

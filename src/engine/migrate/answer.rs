@@ -49,7 +49,7 @@ pub enum Asking {
     Nobody,
     /// The person at the terminal. The function blocks.
     Terminal(fn(&Question) -> bool),
-    /// `schema answer`, within this time.
+    /// The question is written to the journal, and waits this long for somebody to run `schema answer`.
     Journal(Duration),
 }
 

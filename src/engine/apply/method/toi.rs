@@ -115,7 +115,7 @@ pub(crate) async fn send_quietly(cx: &mut Context<'_>, statement: usize, sql: St
 
 /// The session through which a TOI statement is sent.
 enum Sender {
-    /// A session for this statement alone.
+    /// A session that the run opens for one statement of its own, and closes afterwards.
     Run(Session),
     /// The connection that holds the migration's settings and user variables from one statement to the next.
     Migration(MigrationSession),

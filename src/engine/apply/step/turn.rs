@@ -303,8 +303,8 @@ pub(crate) async fn desync(cx: &mut Context<'_>, node: usize) -> Answer {
     }
 }
 
-/// Waits the settle time while a readmitted node serves. In a conversion window, the row checks overlap the end of the wait: they
-/// only read the table, so they take no longer than the DDL did.
+/// Waits the settle time while a readmitted node serves. While a column's type rolls, the search for values that fit only one
+/// of the two types overlaps the end of the wait: it only reads the table, so it takes no longer than the DDL did.
 pub(crate) async fn settle(cx: &mut Context<'_>, rows: &mut RowChecks, node: usize, state: &State) -> Answer {
     let time = cx.plan.policy.settle;
     if state.goal == Goal::Stop || time.is_zero() {

@@ -44,7 +44,7 @@ impl Selector<'_> {
     /// Selects the texts to run. Needs no query for plain statements in one database.
     ///
     /// # Errors
-    /// No database matches (exit 2), a file needs a person's word (exit 3), or the journal cannot be read (exit 4).
+    /// No database matches (exit 2), a file runs only with an `--accept` code (exit 3), or the journal cannot be read (exit 4).
     pub(super) async fn select(&self) -> Result<Selected, Failure> {
         let Request { texts, way, once, tenants, .. } = self.request;
         let databases = self.databases().await?;

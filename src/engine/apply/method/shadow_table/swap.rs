@@ -75,7 +75,7 @@ impl ShadowTableDriver<'_> {
         Ok(())
     }
 
-    /// Replays an earlier backfill on what clients have written since, and then once more behind a fence.
+    /// Replays an earlier backfill on what clients have written since, and then once more while triggers reject new writes.
     async fn replay_for_swap(&self, cx: &mut Context<'_>) -> Result<(), Answer> {
         if write_watch::ends_here(cx) {
             write_watch::catch_up(cx, false).await?;
