@@ -29,7 +29,6 @@ mod title;
 mod types;
 mod verify_rows;
 
-pub(crate) use crate::text::thousands;
 pub use analyze::analysis::{Analyses, Analysis, DataConcerned, MethodFacts, PartOf, Replacements, RowChangeFacts};
 pub(crate) use analyze::data_loss::DATA_LOSS;
 pub(crate) use analyze::dependents::{TRIGGER_FAILS, obstacle, warnings};

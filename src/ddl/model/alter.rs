@@ -6,7 +6,7 @@
 use std::collections::HashSet;
 
 use super::build::{PendingKey, foreign, json_check, numbered, partition};
-use super::table::same_name;
+use super::column::same_name;
 use super::{Column, ColumnDefault, ColumnId, HiddenDocId, Partition, Settings, Table, Visibility, charset, resolve};
 use crate::ddl::Refusal;
 use crate::ddl::ast::{

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::alter::{self, KEEPS, PASSES};
 use super::catalog::{Catalog, Database, Lookup, Object};
-use super::table::same_name;
+use super::column::same_name;
 use super::{HiddenDocId, Settings, Table};
 use crate::ddl::Refusal;
 use crate::ddl::ast::{

@@ -1,6 +1,6 @@
 //! CREATE TABLE to a table.
 
-use super::table::same_name;
+use super::column::same_name;
 use super::{
     Check, Column, ColumnDefault, ColumnId, ColumnType, ForeignKey, HiddenDocId, Key, KeyPart, Partition, Partitioning,
     Period, Settings, Table, TableOptions, Versioning, Visibility, charset, resolve,

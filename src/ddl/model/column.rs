@@ -97,3 +97,9 @@ impl Column {
         self.generated.as_ref().is_some_and(|generated| generated.kind == GeneratedKind::Virtual)
     }
 }
+
+/// Whether two names of columns, keys or constraints are the same to the server: it compares them without case.
+#[inline]
+pub(crate) fn same_name(a: &str, b: &str) -> bool {
+    a.eq_ignore_ascii_case(b) || (!a.is_ascii() && a.to_lowercase() == b.to_lowercase())
+}

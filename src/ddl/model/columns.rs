@@ -4,8 +4,7 @@ use std::ops::{Deref, Index, IndexMut};
 use std::slice::Iter;
 use std::sync::Arc;
 
-use super::column::{Column, ColumnId};
-use super::same_name;
+use super::column::{Column, ColumnId, same_name};
 
 /// A list of columns. A copy shares them until it changes one: a statement of a few bytes (LIKE) makes a table with
 /// thousands.

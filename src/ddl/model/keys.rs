@@ -1,7 +1,7 @@
 //! Keys: names, order, and what the server adds or leaves out.
 
 use super::charset::bytes_per_character;
-use super::table::same_name;
+use super::column::same_name;
 use super::{Column, ColumnId, Key, KeyId, KeyPart, Table};
 use crate::ddl::Refusal;
 use crate::ddl::ast::{BaseType, IndexType, KeyDef, KeyOption, KeyType};

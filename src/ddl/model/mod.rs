@@ -28,11 +28,11 @@ pub(crate) use build::engine_name;
 pub use catalog::{Catalog, Database, Lookup, Object};
 pub(crate) use charset::bytes_per_character;
 pub(super) use charset::{canonical, canonical_collation, is_charset, of_collation as charset_of};
+pub(crate) use column::same_name;
 pub use column::{Column, ColumnDefault, ColumnId, Generated, Visibility};
 pub use columns::{ColumnIter, Columns};
 pub(super) use resolve::lone_column;
 pub use settings::Settings;
-pub(crate) use table::same_name;
 pub use table::{
     Check, ForeignKey, HiddenDocId, Key, KeyId, KeyPart, Partition, Partitioning, Period, Table, TableOptions,
     Versioning,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::column::{Column, ColumnId};
+use super::column::{Column, ColumnId, same_name};
 use super::{Columns, Settings};
 use crate::ddl::ast::{IndexType, KeyType, PartitionMethod, ReferentialAction, TableOption};
 
@@ -326,10 +326,4 @@ impl Table {
     pub(crate) fn foreign_key(&self, name: &str) -> Option<&ForeignKey> {
         self.foreign_keys.iter().find(|key| same_name(&key.name, name))
     }
-}
-
-/// Whether two names of columns, keys or constraints are the same to the server: it compares them without case.
-#[inline]
-pub(crate) fn same_name(a: &str, b: &str) -> bool {
-    a.eq_ignore_ascii_case(b) || (!a.is_ascii() && a.to_lowercase() == b.to_lowercase())
 }

@@ -7,7 +7,7 @@ use super::wanted_watches::{Purpose, WantedWatch, Writes};
 use crate::ddl::model::{ColumnId, ForeignKey, Table};
 use crate::plan::Analysis;
 use crate::plan::facts::TableName;
-use crate::plan::method::shadow_table::joins_alike;
+use crate::plan::method::shadow_table::{joins_alike, parent_of};
 use crate::sql::quote_name;
 
 pub(in crate::plan) struct KeyGap<'a> {
@@ -62,8 +62,7 @@ impl KeyGap<'_> {
         };
         let own = fence(self.table.clone(), Writes { update: changes(&self.columns), delete: None, ..Writes::all() });
         let of_parent = self.foreign_key.map(|key| {
-            let parent =
-                TableName::new(key.parent_database.as_ref().unwrap_or(&self.table.database), &key.parent_table);
+            let parent = parent_of(self.table, key);
             fence(parent, Writes { insert: None, update: changes(&key.parent_columns), ..Writes::all() })
         });
         [own].into_iter().chain(of_parent).collect()

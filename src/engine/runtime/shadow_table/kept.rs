@@ -5,7 +5,8 @@ use crate::cluster::facts::table_ids;
 use crate::cluster::{ClusterError, Connector, Session, quote_name, snapshot};
 use crate::config::Settings;
 use crate::plan::facts::TableName;
-use crate::plan::{KeptSwap, KeptTable, thousands};
+use crate::plan::{KeptSwap, KeptTable};
+use crate::text::thousands;
 use crate::verify::Scope;
 
 /// The swaps that keep their old tables, oldest first. `journal` is the quoted name of the journal's database.

@@ -14,8 +14,8 @@ mod step;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-pub(in crate::plan) use foreign_keys::joins_alike;
 pub use foreign_keys::{KeyStage, Link, ShadowLink};
+pub(in crate::plan) use foreign_keys::{joins_alike, parent_of};
 pub use rows::{Mirror, RowCopy};
 pub use step::AlterStep;
 
