@@ -9,7 +9,7 @@ use tokio::process::Command;
 
 use crate::referee::servers::{start_without_galera, without_galera};
 use crate::referee::snapshot::Snapshot;
-use crate::support::until;
+use crate::support::{caught_up, until};
 
 /// A server that began with a dump of a node.
 pub struct Copy {
@@ -100,6 +100,8 @@ impl Copy {
 
     /// Becomes a replica of a node, by GTID.
     pub async fn follow(&self, sandbox: &Sandbox, source: &Node) {
+        // A node refuses a replica that has got a write from another node before this one has applied it (error 1236).
+        caught_up(source).await;
         let password = std::fs::read_to_string(sandbox.password_file()).unwrap();
         let sql = format!(
             "STOP SLAVE; CHANGE MASTER TO MASTER_HOST = '127.0.0.1', MASTER_PORT = {}, MASTER_USER = 'schema', \
