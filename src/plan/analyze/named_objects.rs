@@ -168,16 +168,19 @@ pub(crate) fn read_by(
 }
 
 /// Tables and views that a statement refers to without altering them as tables: views, the targets of triggers and grants, and
-/// the sources of CREATE TABLE .. SELECT.
+/// the sources of CREATE TABLE .. LIKE and CREATE TABLE .. SELECT.
 pub(crate) fn mentions(tree: &Statement, text: &str, database: Option<&str>, dialect: Dialect) -> Vec<TableName> {
     use Kind as K;
-    let skipped = match tree.kind {
-        K::Grant | K::CreateView | K::AlterView | K::DropView => 0,
-        K::CreateTrigger => 1,
-        _ => return read_by(tree, text, database, dialect).unwrap_or_default(),
+    let named: &[ObjectName] = match (tree.kind, &tree.body) {
+        (K::Grant | K::CreateView | K::AlterView | K::DropView, _) => &tree.objects,
+        (K::CreateTrigger, _) => tree.objects.get(1..).unwrap_or_default(),
+        (_, Body::CreateTable(create)) => match &create.source {
+            Some(CreateSource::Like(source)) => std::slice::from_ref(source),
+            _ => return read_by(tree, text, database, dialect).unwrap_or_default(),
+        },
+        _ => &[],
     };
-    let named = tree.objects.iter().skip(skipped);
-    named.filter_map(|name| Some(TableName::new(name.database_or(database)?, &name.name.value))).collect()
+    named.iter().filter_map(|name| Some(TableName::new(name.database_or(database)?, &name.name.value))).collect()
 }
 
 /// The first name that needs a database and has none.

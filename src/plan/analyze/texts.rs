@@ -242,6 +242,7 @@ mod tests {
             ("ALTER TABLE a ADD n INT; USE e; RENAME TABLE b TO f.c", "d.a e.b"),
             ("UPDATE a JOIN e.b USING (id) SET a.n = (SELECT MAX(n) FROM c)", "d.a d.c e.b"),
             ("CREATE TABLE a AS SELECT * FROM b; ALTER TABLE c EXCHANGE PARTITION p WITH TABLE e", "d.a d.b d.c d.e"),
+            ("CREATE TABLE a LIKE b; CREATE TABLE c (LIKE e.f)", "d.a d.b d.c e.f"),
             ("CREATE TRIGGER t BEFORE INSERT ON a FOR EACH ROW SET NEW.n = 1; DROP VIEW v", "d.a d.v"),
             ("CREATE PROCEDURE p() DELETE FROM a; CREATE OR REPLACE PROCEDURE p() DELETE FROM b; CALL P()", "d.b"),
         ] {
