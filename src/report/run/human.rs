@@ -223,7 +223,8 @@ pub fn answer(
         ];
         let parts: Vec<String> =
             parts.iter().filter(|(_, time)| *time >= 0.01).map(|(name, time)| format!("{name} {time:.2} s")).collect();
-        let _ = writeln!(page, "  {:.2} s in all: {}", seconds.total, parts.join(", "));
+        let parts = if parts.is_empty() { String::new() } else { format!(": {}", parts.join(", ")) };
+        let _ = writeln!(page, "  {:.2} s in all{parts}", seconds.total);
         let _ = writeln!(page, "  {}", crate::report::one_line(&compared(rows)));
     }
     if let Some((command, does)) = next_step(ending.outcome) {
