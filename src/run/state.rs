@@ -330,6 +330,12 @@ impl State {
         self.nodes.windows(2).any(|pair| pair[0].done != pair[1].done)
     }
 
+    /// Whether the conversion window counts as open although a node could not be reached. A run that is stopping sends rows only to
+    /// reachable nodes, and once schemas are mixed every node has had the setting.
+    pub(crate) fn window_may_skip_nodes(&self) -> bool {
+        self.goal == Goal::Stop || self.mixed()
+    }
+
     /// Whether any node holds anything of this run, or may hold it.
     pub fn progress(&self) -> bool {
         // A statement that was sent to all nodes counts until a survey has shown its effect.

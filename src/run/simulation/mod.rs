@@ -324,7 +324,7 @@ impl Cluster {
     }
 
     /// Carries an action out. `base` is the number of statements in the passes before this one.
-    fn act(&mut self, action: &Action, base: usize, cancelled: bool, refuses: bool, stopping: bool) -> Answer {
+    fn act(&mut self, action: &Action, base: usize, cancelled: bool, refuses: bool, may_skip: bool) -> Answer {
         let fault = |text: &str| Answer::Failed(Fault::new(FaultKind::Failed, text));
         if let Action::Copy = action {
             assert!((self.goes_on || !self.copying) && !self.old, "nothing of another copy is left");
@@ -371,7 +371,7 @@ impl Cluster {
                 for node in self.nodes.iter_mut().filter(|node| node.away == 0) {
                     (node.conversions, node.restarted) = ("ALL_LOSSY", false);
                 }
-                let all = stopping || self.nodes.iter().all(|node| node.away == 0);
+                let all = may_skip || self.nodes.iter().all(|node| node.away == 0);
                 if all { Answer::Done } else { Answer::Unsure("a node was left out".into()) }
             }
             Action::Guard if refuses => {
@@ -603,11 +603,11 @@ fn process(
             assert!(asked.iter().all(|effect| matches!(effect, Effect::Cancel(id) if *id == command.id)));
             cancelled = !asked.is_empty();
         }
-        let stopping = machine.state().goal == Goal::Stop;
+        let may_skip = machine.state().window_may_skip_nodes();
         cluster.goes_on =
             matches!(plan.passes[machine.state().pass].method, Method::ShadowColumn | Method::ShadowTable);
         cluster.swapped_together = plan.passes[machine.state().pass].statements.len();
-        let answer = cluster.act(&command.action, base, cancelled, luck == Luck::Refuses, stopping);
+        let answer = cluster.act(&command.action, base, cancelled, luck == Luck::Refuses, may_skip);
         cluster.strike(luck);
         cluster.tick();
         // TOI does not run on a node whose provider is paused: the stranger's statement comes between two steps.

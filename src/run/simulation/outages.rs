@@ -325,6 +325,19 @@ fn a_node_that_restarts_gets_the_conversion_window_back_before_anything_else() {
     }
 }
 
+#[test]
+fn no_node_changes_before_every_node_has_the_conversion_window() {
+    let plan = plan(&[(Method::Rsu, 1, true)], true);
+    let mut cluster = Cluster::new(3);
+    cluster.window_needed = true;
+    for at in 0..length(&plan, cluster.clone()) {
+        let mut cluster = cluster.clone();
+        with(&plan, &mut cluster, &mut State::fresh(&plan), at, Luck::Cut(2, FOR_EVER));
+        let has_window = cluster.nodes.iter().all(|node| !node.conversions.is_empty());
+        assert!(has_window || !cluster.mixed(), "{at} {cluster:?}");
+    }
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 3000, ..ProptestConfig::default() })]
 

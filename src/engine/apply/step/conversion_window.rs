@@ -6,7 +6,7 @@ use crate::cluster::{ClusterError, quote_text};
 use crate::engine::apply::context::{Context, failed};
 use crate::engine::apply::nodes::Nodes;
 use crate::event::Event;
-use crate::run::{Answer, Goal, State};
+use crate::run::{Answer, State};
 
 /// Whether two values of `slave_type_conversions` list the same options. The server may reorder them.
 pub(crate) fn same_conversions(one: &str, other: &str) -> bool {
@@ -59,15 +59,14 @@ pub(crate) fn way_back_in(node: &str, setting: &str) -> String {
     )
 }
 
-/// Sets the pass's `slave_type_conversions` on every node, and reads it back. Unreachable nodes are tolerated while the run is
-/// stopping (rows go only to reachable ones), or once schemas are mixed (every node has had the value).
+/// Sets the pass's `slave_type_conversions` on every node, and reads it back.
 pub(crate) async fn open(cx: &mut Context<'_>, state: &State) -> Answer {
     let Some(setting) = setting(cx) else {
         return Answer::Failed(failed("The plan names no conversion window."));
     };
     let values = vec![setting.clone(); cx.nodes.len()];
     match set_conversions(&mut cx.nodes, values).await {
-        Ok(left_out) if left_out.is_empty() || state.goal == Goal::Stop || state.mixed() => {
+        Ok(left_out) if left_out.is_empty() || state.window_may_skip_nodes() => {
             cx.report(Event::WindowOpened { setting });
             Answer::Done
         }
