@@ -124,4 +124,20 @@ mod tests {
         };
         assert_eq!(with_row_count(&block("ROW_COUNT()"), dialect(), 7), block("CAST(7 AS SIGNED)"));
     }
+
+    #[test]
+    fn a_value_is_volatile_if_another_session_of_the_run_may_get_another() {
+        for (value, is_volatile, looks_back) in [
+            ("NOW()", true, false),
+            ("CURRENT_TIMESTAMP", true, false),
+            ("CONCAT('a', uuid())", true, false),
+            ("CONCAT('now()', 1)", false, false),
+            ("(SELECT uuid FROM t)", false, false),
+            ("DATABASE()", false, false),
+            ("LAST_INSERT_ID()", false, true),
+        ] {
+            let found = SessionUse::of(&format!("SET @a = {value}"), dialect());
+            assert_eq!((found.is_volatile, found.looks_back), (is_volatile, looks_back), "{value}");
+        }
+    }
 }

@@ -208,4 +208,21 @@ mod tests {
         assert_eq!([run(Some("n1"), None), run(Some("n2"), None), run(Some("n2"), Some("m1"))], [0, 1, 2].map(Some));
         assert_eq!([run(None, None), run(Some("n1"), Some("m1")), run(Some("other"), None)], [None; 3]);
     }
+
+    #[test]
+    fn a_long_plan_notes_a_tiny_table_at_its_first_change() {
+        let table = TableName::new("d", "n");
+        for (passes, rows, noted) in [
+            (LONG_PLAN, Some(TINY_ROWS), &[1][..]),
+            (LONG_PLAN, Some(TINY_ROWS + 1), &[]),
+            (LONG_PLAN, None, &[]),
+            (LONG_PLAN - 1, Some(0), &[]),
+        ] {
+            let mut plan = plan(&vec![ADD; passes]);
+            let sizes = [(table.clone(), TableFacts { rows, ..TableFacts::default() })].into();
+            note_tiny_tables(&mut plan, &sizes, &[(table.clone(), CREATE.0.to_owned())].into());
+            let found = plan.statements.iter().filter(|statement| statement.rehearsal.finds_tiny.is_some());
+            assert_eq!(Vec::from_iter(found.map(|statement| statement.index)), noted, "{passes} passes, {rows:?} rows");
+        }
+    }
 }

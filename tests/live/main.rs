@@ -51,6 +51,7 @@ mod plan;
 mod privileges;
 #[path = "../real_proxysql.rs"]
 mod real_proxysql;
+mod reasons;
 mod recovery;
 mod referee;
 #[path = "../refusal_fixtures.rs"]
@@ -125,6 +126,7 @@ fn areas() -> Vec<Trial> {
         migrate::tests(),
         new_column::tests(),
         plan::tests(),
+        reasons::tests(),
         recovery::tests(),
         rows::tests(),
         sandbox::tests(),

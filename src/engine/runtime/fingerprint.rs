@@ -153,4 +153,20 @@ mod tests {
         let scope = objects(&[&statement("drop_table", &[TableName::new("a", "t"), TableName::new("b", "t")])]).scope;
         assert!(scope.has_database("a") && scope.has_database("b") && !scope.has_database("c"));
     }
+
+    #[test]
+    fn only_the_triggers_of_the_copy_are_left_out() {
+        let objects = Objects { passing: vec![("d".to_owned(), "pt_osc_ins".to_owned())], ..Objects::default() };
+        let without = fingerprint_of(SchemaSnapshot::default(), &objects, "n1").unwrap();
+        for (kind, database, name, counts) in [
+            (ObjectKind::Trigger, "d", "pt_osc_ins", false),
+            (ObjectKind::Trigger, "d", "audit", true),
+            (ObjectKind::Trigger, "other", "pt_osc_ins", true),
+            (ObjectKind::Table, "d", "pt_osc_ins", true),
+        ] {
+            let definition = Definition::Known { context: Vec::new(), sql: "CREATE".to_owned() };
+            let snapshot = SchemaSnapshot { objects: [(Object::new(kind, database, name), definition)].into() };
+            assert_eq!(fingerprint_of(snapshot, &objects, "n1").unwrap() != without, counts, "{database}.{name}");
+        }
+    }
 }

@@ -21,6 +21,7 @@ pub fn tests() -> Vec<Trial> {
         trial("migrate::outside::eight_instances_start_at_once", eight_instances_start_at_once),
         trial("migrate::outside::a_fresh_install_needs_no_runs", a_fresh_install_needs_no_runs),
         trial("migrate::outside::habits_of_drivers", habits_of_drivers),
+        trial("migrate::outside::a_client_gains_no_privilege", a_client_gains_no_privilege),
     ]
 }
 
@@ -100,6 +101,34 @@ async fn modes_comments_and_large_rows() -> Result<(), Error> {
     let trigger = trigger.expect_code(1).stderr;
     assert!(trigger.contains("ERROR 1419") && trigger.contains("log_bin_trust_function_creators = ON"), "{trigger}");
     Ok(())
+}
+
+/// All methods but TOI run under the program's account, where the server cannot check the client's privileges.
+async fn a_client_gains_no_privilege() -> Result<(), Error> {
+    let sandbox = shared().await;
+    database(&sandbox, "read_only").await;
+    let made = "create table t (id int primary key, n int); insert into t select seq, 1 from seq_1_to_30000; analyze table t; \
+                create or replace user reader@'%'; grant select on read_only.* to reader@'%'";
+    sandbox.nodes()[0].execute_in("read_only", made).await?;
+    let before = assert_equal(&sandbox, "read_only.t").await;
+    for (method, sql) in [
+        ("toi", "alter table t add m int"),
+        ("rsu", "create index i on t (n)"),
+        ("shadow-table", "alter table t modify n bigint"),
+        ("auto", "create table u (id int primary key)"),
+        ("auto", "create trigger g before insert on t for each row set new.n = 2"),
+        ("auto", "update t set n = 2"),
+        ("auto", "delete from t where n = 1"),
+        ("auto", "drop table t"),
+    ] {
+        let mut command = Command::new("/usr/bin/mariadb");
+        command.args(["--no-defaults", "-h{host}", "-P{port}", "-ureader", "read_only", "-e", sql]);
+        let refused = ran(through(&config(&sandbox, "10s"), &["--yes", "--method", method], &command)).expect_code(1);
+        assert!(refused.stderr.contains("ERROR 1142"), "{sql}: {}", refused.stderr);
+    }
+    assert_eq!(assert_equal(&sandbox, "read_only.t").await, before);
+    assert_eq!(sandbox.nodes()[0].value("select sum(n) from read_only.t").await?.as_deref(), Some("30000"));
+    sandbox.nodes()[0].execute("drop user reader@'%'").await
 }
 
 async fn files_that_applications_ship() -> Result<(), Error> {
