@@ -1,7 +1,7 @@
 //! Sessions with the nodes: what they are asked, what they say, and what happens to a session that was interrupted.
 //!
 //! [`Connector`] knows the nodes and how to log in. A [`Session`] is one connection to one node; everything on it has
-//! a time limit, and a session whose statement was interrupted refuses every further one (invariant 10).
+//! a time limit, and a session whose statement was interrupted refuses every further one.
 
 mod accounts;
 mod agreement;

@@ -1,7 +1,7 @@
 //! Reads a node's schema in bulk.
 //!
 //! SHOW CREATE is the one text that holds every option that matters, so it is what is compared. One round trip asks for
-//! many objects at once, `docs/dev/run.md` says why.
+//! many objects at once, on one connection to each node: a second one only costs the server more.
 
 use futures_util::future::LocalBoxFuture;
 

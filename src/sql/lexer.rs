@@ -1,4 +1,8 @@
 //! Tokens, read as a MariaDB server reads them.
+//!
+//! Executable comments are resolved here: `/*!NNNNN` runs from that version on, except 50700 to 99999, which mean MySQL;
+//! `/*M!NNNNNN` runs in MariaDB only and has no such gap; fewer than five digits are no version. What is skipped is a comment,
+//! and one level of comments within it is skipped too.
 
 use std::borrow::Cow;
 

@@ -1,4 +1,7 @@
 //! What the cluster's votes say of a node that is taken away: does the rest stay primary, and would it bear a crash?
+//!
+//! Quorum is counted in weights (`pc.weight`), as Galera does: twice the weight of the remaining nodes, plus that of nodes that
+//! left cleanly, must exceed the total. The weights are read again before each node.
 
 use super::check_names::Check;
 use crate::plan::facts::{NodeFacts, NodeObservation, seen_nodes};

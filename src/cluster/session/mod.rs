@@ -38,7 +38,7 @@ pub struct Outcome {
 ///
 /// The connection itself is moved out of the session while a statement is under way and only put back when its answer
 /// has been read to the end. A statement that was timed out, cancelled or cut off therefore leaves a session without a
-/// connection behind, by construction (invariant 10).
+/// connection behind, by construction.
 #[derive(Debug)]
 pub struct Session {
     node: Arc<str>,

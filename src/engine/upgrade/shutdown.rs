@@ -1,4 +1,8 @@
 //! Proof that a server has ended before its files are replaced.
+//!
+//! A missing answer is not enough: a server that is starting or receiving a state transfer does not answer either. Its process
+//! must be gone, and its log must say `Shutdown complete`, unless it never came up or the log does not reach back to its start.
+//! If neither log nor process is visible, the step fails.
 
 use std::time::{Duration, Instant};
 

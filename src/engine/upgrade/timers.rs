@@ -1,4 +1,7 @@
 //! Shortens Galera's group communication timers during an upgrade, so that writes stall less when a node rejoins.
+//!
+//! Rejoining stalls writes because none is ordered between the joiner's first message and the new primary view. Under load that
+//! takes one to three rounds of a retransmission timer, which the provider does not let go below 0.1 s.
 
 use serde_json::{Value, json};
 

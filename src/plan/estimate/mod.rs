@@ -31,12 +31,12 @@ const ONE_MORE_FILE: [f64; 4] = [0.1, 0.12, 0.4, 0.45];
 const ONE_MORE_TABLE: f64 = 0.6;
 
 /// The extra cost of rows outside the buffer pool, as a multiple of the normal cost, for: index build, rebuild, copy. Measured on
-/// tables of two and eight times the buffer pool, three servers on one disk (docs/dev/planner.md). Keys are read once and sorted
+/// tables of two and eight times the buffer pool, three servers on one disk. Keys are read once and sorted
 /// in files.
 const OUT_OF_MEMORY: [f64; 3] = [2.4, 1.8, 1.8];
 
 /// Seconds for a copy's insert into an index page outside the buffer pool, which is read and soon written back. On a table of
-/// 2 GB with one key of 250 MB and 256 MB of buffer pool that was nearly all of the time (docs/dev/planner.md).
+/// 2 GB with one key of 250 MB and 256 MB of buffer pool that was nearly all of the time.
 const MISSED_PAGE: f64 = 25e-6;
 
 /// The fraction of the buffer pool that holds index pages while a copy streams rows through it.

@@ -90,7 +90,7 @@ pub struct Costs {
 }
 
 impl Default for Costs {
-    /// Two to three times what three servers on four busy cores needed (docs/dev/planner.md).
+    /// Two to three times what three servers on four busy cores needed.
     fn default() -> Self {
         Self {
             brief: 0.014,
@@ -230,7 +230,7 @@ const ROWS_AT_ALL: f64 = 0.05;
 const FASTEST: f64 = 0.1;
 
 /// How much slower real tables are than a calibration shows, for: index build, rebuild, copy. They have more columns, and their
-/// nodes do other work (docs/dev/planner.md). Measured: 1.0 to 1.6; overestimating is the safer error.
+/// nodes do other work. Measured: 1.0 to 1.6; overestimating is the safer error.
 const REAL_TABLES: [f64; 3] = [1.2, 1.2, 1.35];
 
 impl Rates {

@@ -1,6 +1,8 @@
 //! Do all nodes hold the same rows? The queries that ask it, what their answers prove, and the statements that repair a row.
 //!
-//! Nodes are read a moment apart, and nothing stops the writes. `docs/dev/run.md` says why the answer holds all the same.
+//! Nodes are read a moment apart, and nothing stops the writes. `suspect.rs` says why the answer holds all the same.
+//!
+//! A range whose SHA-1 differs is halved until its rows can be listed. CRC-32 would not do: two differences can cancel out.
 
 mod column;
 mod findings;

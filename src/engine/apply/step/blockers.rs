@@ -1,4 +1,8 @@
 //! Waits for sessions that would block a statement in TOI, because the statement cannot be stopped once it is sent.
+//!
+//! Without `metadata_lock_info`, LOCK TABLES has two signs: the table is in use in every sample, and other sessions wait for a
+//! lock. After fifty such samples in a second, the table counts as busy if active statements named it in most of them, and else
+//! as locked.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -1,5 +1,8 @@
 //! Percona Toolkit's pt-online-schema-change as a child process: no shell, no password in its arguments, and only
 //! this process to keep it alive.
+//!
+//! The tool reads its option file from standard input: an unlinked file that is emptied once its sessions are open. If this
+//! process dies, the tool exits on its closed pipe.
 
 use std::collections::VecDeque;
 use std::io::Write;
