@@ -64,7 +64,7 @@ pub struct Change {
 }
 
 impl Change {
-    /// Whether the statement is idempotent: a second run leaves the same rows.
+    /// Whether the statement looks idempotent. Only the linter may rely on it: the text shows no trigger and no AUTO_INCREMENT.
     pub(crate) fn may_run_twice(&self) -> bool {
         self.settles || matches!(self.verb, Verb::Delete | Verb::Replace)
     }
@@ -375,14 +375,16 @@ mod tests {
 
     #[test]
     fn what_was_changed_is_not_changed_again() {
-        for (sql, settles) in [
+        for (sql, expected) in [
             ("UPDATE t SET name = CONCAT(first, ' ', last)", true),
             ("UPDATE t SET n = n + 1", false),
             ("UPDATE t x SET x.n = COALESCE(x.n, 0)", false),
             ("UPDATE t SET at = NOW()", false),
             ("UPDATE t SET code = UUID()", false),
+            ("DELETE FROM t WHERE n = 1", true),
+            ("INSERT INTO t SELECT * FROM u", false),
         ] {
-            assert_eq!(read(sql).settles, settles, "{sql}");
+            assert_eq!(read(sql).may_run_twice(), expected, "{sql}");
         }
     }
 

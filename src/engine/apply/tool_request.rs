@@ -95,7 +95,7 @@ pub(crate) struct ToolRequest {
     pub(crate) aside: Vec<(String, u64)>,
     /// A failed row change ends the run instead of leaving it resumable: the client gets the error and decides.
     pub(crate) takes_errors: bool,
-    /// A failed statement has committed chunks that a restart would change twice. This overrides `takes_errors`.
+    /// The row change has committed chunks, which a second start must not repeat. This overrides `takes_errors`.
     pub(crate) is_half_way: bool,
     /// The SET that copies the client's user variables into the run's session, which executes the client's DML.
     pub(crate) values: Option<String>,

@@ -34,6 +34,7 @@ pub fn tests() -> Vec<Trial> {
         trial("migrate::a_service_takes_several_clients", a_service_takes_several_clients),
         trial("migrate::what_was_rolled_back_is_not_done_twice", what_was_rolled_back_is_not_done_twice),
         trial("migrate::what_was_refused_half_way_goes_on_there", what_was_refused_half_way_goes_on_there),
+        trial("migrate::no_committed_chunk_runs_again", no_committed_chunk_runs_again),
         trial(
             "migrate::a_change_of_rows_that_loses_against_clients_goes_on",
             a_change_of_rows_that_loses_against_clients_goes_on,
@@ -403,6 +404,29 @@ async fn what_was_refused_half_way_goes_on_there() -> Result<(), Error> {
     // It has come to its end, so it is meant.
     ran(migrate(&sandbox, &[], &command)).expect_code(0);
     assert_eq!(sandbox.nodes()[0].value("select sum(n = 3) from half.t").await?.as_deref(), Some("60000"));
+    Ok(())
+}
+
+/// Both statements look as if they could be repeated. A trigger and AUTO_INCREMENT make each repeat add rows.
+async fn no_committed_chunk_runs_again() -> Result<(), Error> {
+    let sandbox = shared().await;
+    let made = "create table t (id int primary key, wide int, n tinyint); create table log (id int primary key auto_increment, n tinyint); \
+                insert into t select seq, if(seq = 9000, 999, 1), 0 from seq_1_to_60000; analyze table t; \
+                create trigger audit after update on t for each row insert into log (n) values (new.n)";
+    for (name, sql) in
+        [("rerun_update", "update t set n = wide"), ("rerun_replace", "replace into log (n) select wide from t")]
+    {
+        database(&sandbox, name).await;
+        let node = &sandbox.nodes()[0];
+        node.execute_in(name, made).await?;
+        let start = || ran(migrate(&sandbox, &[], &script(&sandbox, name, sql)));
+        let logged = format!("set statement wsrep_sync_wait = 1 for select count(*) from {name}.log");
+        start().expect_code(1);
+        assert_ne!(node.value(&logged).await?.as_deref(), Some("0"), "{sql} has committed no chunk");
+        node.execute_in(name, "delete from t where id = 9000").await?;
+        start().expect_code(0);
+        assert_eq!(node.value(&logged).await?.as_deref(), Some("59999"), "{sql}");
+    }
     Ok(())
 }
 

@@ -10,7 +10,7 @@ use super::objections::triggers;
 use super::throttle::{OtherWriters, thread_limit, wait_for_room, wait_for_threads};
 use super::{Count, Retries, begin, commit, is_too_large, lock, locking, looks_back, report_started};
 use crate::cluster::{ClusterError, Session};
-use crate::dml::{Chunks, change};
+use crate::dml::Chunks;
 use crate::engine::apply::context::Context;
 use crate::engine::apply::session::connection::MigrationSession;
 use crate::engine::apply::session::is_saved;
@@ -67,6 +67,7 @@ pub(super) async fn run(
     let (started, mut reported, mut looked) = (Instant::now(), Instant::now(), Instant::now());
     let (mut retries, mut others) = (Retries::default(), OtherWriters::default());
     while !done {
+        cx.request.is_half_way = upto.is_some();
         let end = part_end(&mut open.session, parts, upto.as_deref(), &mark.last, pace.size()).await?;
         let work = match divided.part(cx, open, (upto.as_deref(), &end), end == mark.last, count).await {
             Ok((now, work)) => {
@@ -85,11 +86,7 @@ pub(super) async fn run(
                 pace.too_large();
                 continue;
             }
-            Err(error) => {
-                let change = change(&statement.execute, cx.plan.dialect());
-                cx.request.is_half_way = upto.is_some() && !change.is_some_and(|change| change.may_run_twice());
-                return Err(error);
-            }
+            Err(error) => return Err(error),
         };
         let rest = pace.took(work);
         if reported.elapsed() > PROGRESS {

@@ -180,10 +180,7 @@ impl ShadowTableDriver<'_> {
             ..self.statement.clone()
         };
         loop {
-            let copied = backfill::in_chunks(cx, &statement).await;
-            // Whatever happens to a shadow table, the statement has changed none of the application's rows.
-            cx.request.is_half_way = false;
-            match copied {
+            match backfill::in_chunks(cx, &statement).await {
                 Ok(_) => return Ok(()),
                 // A long transaction of a client is no reason to throw hours of copying away.
                 Err(error) if is_lock_conflict(&error) => {
