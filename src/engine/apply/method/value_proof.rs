@@ -14,10 +14,7 @@ pub(super) const PROVE_WITHIN: Duration = Duration::from_secs(24 * 3600);
 
 /// The refusal to start a copy because of the rows that [`rows_in_the_way`] has found.
 pub(super) fn not_begun(found: &str) -> Fault {
-    let text = format!(
-        "The statement was not begun. Fix its rows and run `schema resume`, or run `schema abort` and apply it with \
-         `--method toi`. {found}"
-    );
+    let text = format!("The statement was not begun. Fix its rows, or apply it with `--method toi`. {found}");
     Fault::new(FaultKind::Refused, text)
 }
 
