@@ -10,35 +10,39 @@ pub fn tests() -> Vec<Trial> {
 }
 
 const TABLES: &str = "
-    CREATE TABLE t (id INT PRIMARY KEY AUTO_INCREMENT, a INT, b INT, KEY (a));
-    INSERT INTO t SELECT seq, 1, seq FROM seq_1_to_20000;
+    CREATE TABLE t (id INT PRIMARY KEY AUTO_INCREMENT, a INT, b INT, at TIMESTAMP NULL, KEY (a));
+    INSERT INTO t (id, a, b) SELECT seq, 1, 1 FROM seq_1_to_20000;
     CREATE TABLE parent (id INT PRIMARY KEY);
     CREATE TABLE child (id INT PRIMARY KEY, FOREIGN KEY (id) REFERENCES parent (id) ON DELETE CASCADE);
     INSERT INTO parent VALUES (1);
     INSERT INTO child VALUES (1);
     CREATE TABLE no_key (a INT);
     CREATE TABLE myisam (id INT PRIMARY KEY) ENGINE=MyISAM;
+    INSERT INTO myisam SELECT seq FROM seq_10_to_200000;
     ANALYZE TABLE t";
 
-/// The code, the method asked for, and a migration. In `{yes|no}`, the first text brings the reason and the second does not.
+/// The code, and the arguments of `schema plan`. In `{yes|no}`, the first text brings the reason and the second does not.
 #[rustfmt::skip]
-const CASES: &[(&str, &str, &str)] = &[
-    ("auto-increment-steps", "auto", "CREATE TABLE n LIKE t; INSERT INTO n ({a|id}) VALUES (1)"),
-    ("auto-increment-steps", "auto", "CREATE TABLE n LIKE t; INSERT INTO {n|t} (a) VALUES (1)"),
-    ("backfill-replayed", "auto", "ALTER TABLE t ADD c INT; UPDATE t SET c = b{; ALTER TABLE t DROP b|}"),
-    ("changed-together", "shadow-table", "{ALTER TABLE child DROP FOREIGN KEY child_ibfk_1; ALTER TABLE parent MODIFY id BIGINT; \
+const CASES: &[(&str, &str)] = &[
+    ("auto-increment-steps", "-e CREATE TABLE n LIKE t; INSERT INTO n ({a|id}) VALUES (1)"),
+    ("auto-increment-steps", "-e CREATE TABLE n LIKE t; INSERT INTO {n|t} (a) VALUES (1)"),
+    ("backfill-replayed", "-e ALTER TABLE t ADD c INT; UPDATE t SET c = b{; ALTER TABLE t DROP b|}"),
+    ("changed-together", "--method shadow-table -e {ALTER TABLE child DROP FOREIGN KEY child_ibfk_1; ALTER TABLE parent MODIFY id BIGINT; \
         ALTER TABLE child MODIFY id BIGINT, ADD FOREIGN KEY (id) REFERENCES parent (id)|ALTER TABLE child FORCE}"),
-    ("deletes-rows", "auto", "{DELETE FROM t|UPDATE t SET a = 2} WHERE b < 9"),
-    ("destroys-rows", "auto", "CREATE {OR REPLACE TABLE t|TABLE n} (id INT PRIMARY KEY)"),
-    ("no-shadow-table", "shadow-table", "ALTER TABLE {no_key|t} MODIFY a BIGINT"),
-    ("not-committed", "auto", "BEGIN; UPDATE t SET a = 2 WHERE id = 1{|; COMMIT}"),
-    ("one-copy", "shadow-table", "ALTER TABLE t MODIFY a BIGINT; ALTER TABLE {t|parent} FORCE"),
-    ("reads-rows", "auto", "ANALYZE TABLE t{ PERSISTENT FOR ALL|}"),
-    ("roll-conditions-open", "rsu", "ALTER TABLE t ADD FOREIGN KEY (a) REFERENCES {child|parent} (id)"),
-    ("rows-not-replicated", "auto", "CREATE TABLE n LIKE {myisam|parent}; INSERT INTO n VALUES (2)"),
-    ("rows-not-replicated", "auto", "INSERT INTO {myisam|parent} VALUES (2)"),
-    ("skips-written-rows", "auto", "ALTER TABLE t ADD c INT; UPDATE t SET {c|a} = b"),
-    ("wait-ignored", "auto", "ALTER TABLE t {NOWAIT|} ADD c INT"),
+    ("deletes-rows", "-e {DELETE FROM t|UPDATE t SET a = 2} WHERE b < 9"),
+    ("destroys-rows", "-e CREATE {OR REPLACE TABLE t|TABLE n} (id INT PRIMARY KEY)"),
+    ("no-shadow-table", "--method shadow-table -e ALTER TABLE {no_key|t} MODIFY a BIGINT"),
+    ("no-shadow-table", "--method shadow-table -e ALTER TABLE t ADD day DATE AS (DATE(at)) {STORED|VIRTUAL}"),
+    ("no-shadow-table", "--method shadow-table -e ALTER TABLE t ADD FOREIGN KEY ({b|a}) REFERENCES parent (id) ON DELETE CASCADE"),
+    ("not-committed", "-e BEGIN; UPDATE t SET a = 2 WHERE id = 1{|; COMMIT}"),
+    ("one-copy", "--method shadow-table -e ALTER TABLE t MODIFY a BIGINT; ALTER TABLE {t|parent} FORCE"),
+    ("reads-rows", "-e ANALYZE TABLE t{ PERSISTENT FOR ALL|}"),
+    ("roll-conditions-open", "--method rsu -e ALTER TABLE t ADD FOREIGN KEY (a) REFERENCES {child|parent} (id)"),
+    ("rows-not-replicated", "-e CREATE TABLE n LIKE {myisam|parent}; INSERT INTO n VALUES (2)"),
+    ("rows-not-replicated", "-e INSERT INTO {myisam|parent} VALUES (2)"),
+    ("rows-unchecked", "--check-timeout 1ms {|--accept rows-unchecked} -e ALTER TABLE myisam ENGINE=InnoDB"),
+    ("skips-written-rows", "-e ALTER TABLE t ADD c INT; UPDATE t SET {c|a} = b"),
+    ("wait-ignored", "-e ALTER TABLE t {NOWAIT|} ADD c INT"),
 ];
 
 async fn are_given_only_where_they_hold() -> Result<(), Error> {
@@ -49,12 +53,12 @@ async fn are_given_only_where_they_hold() -> Result<(), Error> {
         caught_up(node).await;
     }
     let mut wrong = Vec::new();
-    for (code, method, migration) in CASES {
-        let [before, yes, no, after] = Vec::from_iter(migration.split(['{', '|', '}'])).try_into().unwrap();
+    for (code, case) in CASES {
+        let [before, yes, no, after] = Vec::from_iter(case.split(['{', '|', '}'])).try_into().unwrap();
         for (text, holds) in [(yes, true), (no, false)] {
-            let sql = format!("{before}{text}{after}");
-            let options = ["plan", "--database", "reasons", "--format", "json", "--method", method, "-e", &sql];
-            let ran = schema(&sandbox, &options);
+            let arguments = format!("plan --database reasons --format json {before}{text}{after}");
+            let (options, sql) = arguments.split_once(" -e ").unwrap();
+            let ran = schema(&sandbox, &Vec::from_iter(options.split_whitespace().chain(["-e", sql])));
             let codes =
                 Vec::from_iter(ran.stdout.split(r#""code":"#).skip(1).filter_map(|rest| rest.split('"').nth(1)));
             if codes.is_empty() || codes.contains(code) != holds {

@@ -4,12 +4,16 @@ use galera_schema::sandbox::Error;
 use libtest_mimic::Trial;
 use serde_json::Value;
 
+use crate::resume::Running;
 use crate::running::cluster;
 use crate::support::{database, schema, schema_with, trial, until};
 
 /// The tests of this area.
 pub fn tests() -> Vec<Trial> {
-    vec![trial("report::a_roll_can_be_seen_afterwards", a_roll_can_be_seen_afterwards)]
+    vec![
+        trial("report::a_roll_can_be_seen_afterwards", a_roll_can_be_seen_afterwards),
+        trial("report::the_metrics_count_writes", the_metrics_count_writes),
+    ]
 }
 
 async fn a_roll_can_be_seen_afterwards() -> Result<(), Error> {
@@ -78,5 +82,27 @@ async fn a_roll_can_be_seen_afterwards() -> Result<(), Error> {
     let page = schema(&sandbox, &["report"]).expect_code(0).stdout;
     assert!(page.contains("class=\"changing\"") && !page.contains("class=\"chart writes\""), "{page}");
     assert!(schema(&sandbox, &["status", "--follow"]).expect_code(0).stdout.contains("No run is open"));
+    Ok(())
+}
+
+async fn the_metrics_count_writes() -> Result<(), Error> {
+    let sandbox = cluster().await;
+    database(&sandbox, "counted").await;
+    let node = &sandbox.nodes()[0];
+    node.execute("create table counted.t (id int primary key auto_increment, a int)").await?;
+    let folder = tempfile::tempdir().unwrap();
+    let metrics = folder.path().join("schema.prom");
+    let (file, sql) = (metrics.display().to_string(), "alter table counted.t drop a");
+    let apply = ["apply", "--yes", "--hold-before", "data-loss", "--metrics", &file, "-e", sql];
+    let mut run = Running::start(&sandbox.schema_toml(), &apply);
+    assert!(run.until("paused", 1));
+    until("the held run has counted a write", async || {
+        node.execute("insert into counted.t () values ()").await.unwrap();
+        let page = std::fs::read_to_string(&metrics).unwrap_or_default();
+        page.lines().filter_map(|line| line.strip_prefix("galera_schema_writes_total ")).any(|count| count != "0")
+    })
+    .await;
+    schema(&sandbox, &["resume", "--yes"]).expect_code(0);
+    assert!(run.until("run_finished", 1) && run.child.wait().unwrap().success());
     Ok(())
 }

@@ -103,6 +103,7 @@ mod tests {
         for (sql, reach, tables) in [
             ("UPDATE t SET a = 1", Some(Reach::All), "t"),
             ("UPDATE t SET a = 1 WHERE 1 = 1", Some(Reach::All), "t"),
+            ("UPDATE t SET a = 1 WHERE 2 = 2 = 0", Some(Reach::Some), "t"),
             ("UPDATE t SET a = 1 WHERE id = 1", Some(Reach::Some), "t"),
             ("UPDATE t SET a = 1 WHERE id > 0", Some(Reach::All), "t"),
             ("DELETE FROM t WHERE t.user_id >= 1", Some(Reach::All), "t"),

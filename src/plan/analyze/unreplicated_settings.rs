@@ -240,4 +240,10 @@ mod tests {
         }
         assert!(!differs("11.8.6", "SET alter_algorithm = 'COPY'; ALTER TABLE t ADD a INT"));
     }
+
+    #[test]
+    fn the_refusal_names_the_clause_that_replaces_the_setting() {
+        let analysis = last("10.11.19", "SET default_storage_engine = Aria; CREATE TABLE t (a INT)");
+        assert!(analysis.methods.stays_here.unwrap().text.contains("Write ENGINE="));
+    }
 }

@@ -330,6 +330,7 @@ fn no_node_changes_before_every_node_has_the_conversion_window() {
     let plan = plan(&[(Method::Rsu, 1, true)], true);
     let mut cluster = Cluster::new(3);
     cluster.window_needed = true;
+    assert!(!State::fresh(&plan).window_may_skip_nodes());
     for at in 0..length(&plan, cluster.clone()) {
         let mut cluster = cluster.clone();
         with(&plan, &mut cluster, &mut State::fresh(&plan), at, Luck::Cut(2, FOR_EVER));

@@ -100,13 +100,14 @@ async fn a_dry_run_asks_all_and_changes_nothing() -> Result<(), Error> {
                 primary key, a int, b int); insert into t select seq, seq % 11000, 1 from seq_1_to_12000; create view w as select id from t";
     sandbox.nodes()[0].execute_in("foreseen", made).await?;
     let sql = "select v, note, (select count(*) from w) from version; alter table t add c int; update t set c = 1; alter table t drop \
-               a; create table gone (id int primary key); drop table version; drop table gone; alter table t drop b";
+               a; delete from version; create table gone (id int primary key); drop table version; drop table gone; alter table t drop b";
     let dry_run =
         |sql: &str| ran(through(&config(&sandbox, "10s"), &["--dry-run"], &script(&sandbox, "foreseen", sql)));
     let position = async || sandbox.nodes()[0].status("wsrep_last_committed").await;
     let before = position().await?;
     let forecast = dry_run(sql).expect_code(3);
     assert!(forecast.stdout.starts_with("7\tit's\t10000\n"), "{}", forecast.stdout);
+    assert!(forecast.stdout.contains("  delete from version\n"), "{}", forecast.stdout);
     let hopeless = dry_run("alter table t add unique (a)").expect_code(3);
     assert!(
         hopeless.stdout.contains("whatever you accept") && !hopeless.stdout.contains("Next:"),

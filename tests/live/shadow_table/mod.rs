@@ -31,6 +31,7 @@ pub fn tests() -> Vec<Trial> {
         trial("shadow_table::cascades_within_a_table_whose_key_changes", cascades_within_a_table_whose_key_changes),
         trial("shadow_table::the_advised_migration_widens_a_family", the_advised_migration_widens_a_family),
         trial("shadow_table::truncated_rows_do_not_come_back", truncated_rows_do_not_come_back),
+        trial("shadow_table::a_row_written_after_the_plan_is_checked", a_row_written_after_the_plan_is_checked),
     ];
     own.into_iter().chain(keep_old::tests()).collect()
 }
@@ -293,5 +294,27 @@ async fn truncated_rows_do_not_come_back() -> Result<(), String> {
     assert!(matches!(end, End::Exit(5)), "{end:?}");
     assert_eq!(assert_equal(&sandbox, "st_empty.t").await, before);
     assert_eq!(node.value("SELECT COUNT(*) FROM st_empty.t").await.unwrap().as_deref(), Some("0"));
+    Ok(())
+}
+
+/// The row is found before the copy begins, and not by the proof at its end.
+async fn a_row_written_after_the_plan_is_checked() -> Result<(), String> {
+    let sandbox = shared().await;
+    database(&sandbox, "st_late").await;
+    let (wire, node) = (Tripwire::before(&sandbox).await, &sandbox.nodes()[0]);
+    node.execute_in("st_late", "CREATE TABLE t (id INT PRIMARY KEY, n TEXT); INSERT INTO t VALUES (1, '1')")
+        .await
+        .unwrap();
+    let change = apply("st_late", "ALTER TABLE t MODIFY n INT");
+    let end = wire.run(&change, |step| step.sql.starts_with("CREATE TABLE `st_late`")).await;
+    assert!(matches!(end, End::Killed(_)), "{end:?}");
+    node.execute_in("st_late", "INSERT INTO t VALUES (2, '2.5')").await.unwrap();
+    let stopped = schema(&sandbox, &["resume", "--yes"]).expect_code(5);
+    assert!(stopped.stdout.contains("not begun"), "{}", stopped.stdout);
+    node.execute_in("st_late", "UPDATE t SET n = id").await.unwrap();
+    caught_up(&sandbox.nodes()[1]).await;
+    caught_up(&sandbox.nodes()[2]).await;
+    schema(&sandbox, &change).expect_code(0);
+    assert!(assert_equal(&sandbox, "st_late.t").await.contains("n int"));
     Ok(())
 }

@@ -121,6 +121,8 @@ async fn past_the_balancer() -> Outcome {
 
     // An agent that could write is a client, unless the policy names it.
     let _agent = agent(&sandbox, "checker", "PROCESS, INSERT").await;
+    let plan = [&["plan"], &ROLL[2..]].concat();
+    says(&schema(&config(&sandbox, ""), &plan).await, "1 client connection(s) of node n3 bypass");
     let stopped = schema(&config(&sandbox, "drain_timeout = '1s'"), &ROLL).await;
     assert_ne!(stopped.code, 0);
     says(&stopped, "checker@");

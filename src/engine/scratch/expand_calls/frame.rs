@@ -136,3 +136,28 @@ pub(super) fn written(step: &Step, text: &str, labels: &[&str]) -> Option<String
         }
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_user_variable_replaces_a_local_only_where_a_value_must_stand() {
+        let mut frame = Frame::new(None, Dialect::new("10.11.19".parse().unwrap()));
+        for (name, kind) in [("n", "INT"), ("day", "DATE")] {
+            frame.locals.insert(name.to_owned(), Local { holder: format!("@{name}"), kind: kind.to_owned() });
+        }
+        for (sql, expected) in [
+            ("UPDATE t SET a = n", true),
+            ("INSERT INTO t VALUES (1, n)", true),
+            ("DELETE FROM t WHERE a BETWEEN n AND 9", true),
+            ("UPDATE t SET a = day", false),
+            ("UPDATE t SET a = 1, n = 2", false),
+            ("INSERT INTO t (n) VALUES (1)", false),
+            ("INSERT INTO t SELECT a FROM u JOIN v USING (n)", false),
+            ("DELETE FROM t WHERE a = 1 LIMIT n", false),
+        ] {
+            assert_eq!(frame.takes_holders(sql), expected, "{sql}");
+        }
+    }
+}

@@ -114,3 +114,24 @@ pub(crate) fn against_mode(sql_mode: &str) -> Option<String> {
         "A copy is not known to equal ALTER TABLE under the sql_mode {mode}. SET another one before the statement."
     ))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_copy_gets_the_time_zone_that_is_in_force() {
+        let dialect = Dialect::new("10.11.19".parse().unwrap());
+        for (set, prefix, expected) in [
+            ("SET autocommit = 1", "", Some("@@GLOBAL.time_zone")),
+            ("SET time_zone = DEFAULT", "", Some("@@GLOBAL.time_zone")),
+            ("SET time_zone = '+03:00'", "", Some("'+03:00'")),
+            ("SET time_zone = '+03:00'", "SET STATEMENT time_zone = '+05:00' FOR ", Some("'+05:00'")),
+            ("SET time_zone = @zone", "", None),
+        ] {
+            let text = format!("{prefix}ALTER TABLE t MODIFY at DATETIME");
+            let zone = time_zone(&parse(&text, dialect), &text, &[set.to_owned()], dialect);
+            assert_eq!(zone.as_deref(), expected, "{set}; {text}");
+        }
+    }
+}
