@@ -6,16 +6,16 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 use super::Migration;
 use super::record::Entry;
 use super::tool_session::{ToolSession, gone};
-use crate::cluster::{Connector, Node, Session, snapshot};
+use crate::cluster::{Connector, Node, Session, catch_up, snapshot};
 use crate::ddl::ast::Kind;
 use crate::endpoint::{Change, Endpoint, Reply};
 use crate::engine::apply::step::blockers::is_clear;
-use crate::engine::runtime::fingerprint::objects;
+use crate::engine::runtime::fingerprint::{Objects, objects};
 use crate::engine::runtime::reporter::{Listener, report_without_run};
 use crate::event::Event;
 use crate::failure::{ExitCode, Failure};
@@ -64,13 +64,13 @@ impl Migration<'_> {
         };
         let (connector, table, objects) = (self.connector, statement.table(), objects(&[statement]));
         let counted = table.as_ref().filter(|_| statement.effect.kind != Kind::CreateTable);
-        let (is_recorded, is_tiny, are_clear, replicates) = tokio::join!(
+        let (is_recorded, is_tiny, is_clear, replicates) = tokio::join!(
             self.record(Entry { sends: Some(plan.kept()), ..Entry::default() }),
             is_tiny(connector, endpoint.node(), counted),
-            connector.observe_all(async |session| is_clear(session, &objects, true).await),
+            all_nodes_are_clear(connector, &objects),
             async { change.backend.lock().await.values(REPLICATES).await },
         );
-        let is_clear = are_clear.into_iter().all(|is_clear| is_clear.unwrap_or(false));
+        let is_clear = is_clear || become_clear(connector, &objects).await;
         let reply = match is_recorded && is_tiny && is_clear && replicates.map_err(gone)? == [[Some("1".to_owned())]] {
             true => Some(change.backend.lock().await.ask(&change.sql).await.map_err(gone)?),
             false => None,
@@ -122,6 +122,23 @@ impl Migration<'_> {
             Failure::new(ExitCode::Unknown, format!("{count} statement(s) on new tables were sent in TOI. {why}"));
         Err(self.unverified.insert(failure.next("schema verify")).clone())
     }
+}
+
+async fn all_nodes_are_clear(connector: &Connector, objects: &Objects) -> bool {
+    let answers = connector.observe_all(async |session| is_clear(session, objects, true).await).await;
+    answers.into_iter().all(|is_clear| is_clear.unwrap_or(false))
+}
+
+/// Checks again for locks. The size query looks like one while it runs, and so does the last statement while a node applies it.
+async fn become_clear(connector: &Connector, objects: &Objects) -> bool {
+    for _ in 0..3 {
+        catch_up(connector, Duration::from_secs(1)).await;
+        if all_nodes_are_clear(connector, objects).await {
+            return true;
+        }
+        sleep(Duration::from_millis(20)).await;
+    }
+    false
 }
 
 async fn is_tiny(connector: &Connector, node: &Node, table: Option<&TableName>) -> bool {
