@@ -61,6 +61,16 @@ impl Journal {
         Ok((row.get::<String>("state")?.as_str().into(), body.and_then(|body| serde_json::from_str(&body).ok())))
     }
 
+    /// Whether a run has ended, and has not yet written the last part of its record.
+    pub(crate) async fn owes_last_part(&mut self, run: &str) -> Result<bool, ClusterError> {
+        let (database, run) = (self.database(), quote_text(run));
+        let sql = format!(
+            "SELECT COUNT(*) FROM {database}.run r LEFT JOIN {database}.track t ON t.run = r.id AND t.seq = 0 AND t.at >= r.ended \
+             WHERE r.id = {run} AND r.ended IS NOT NULL AND t.run IS NULL"
+        );
+        Ok(self.count(&sql).await? == Some(1))
+    }
+
     /// The parts of a run's record after the one of that number, in order and with their numbers, which begin at 1. Empty for a run of
     /// before there were any.
     pub async fn track(&mut self, run: &str, after: u64) -> Result<Vec<(u64, Value)>, ClusterError> {

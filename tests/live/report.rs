@@ -1,17 +1,21 @@
 //! What a run leaves for whoever looks at it: the page, the metrics, the messages.
 
+use std::io::{BufRead, BufReader};
+use std::process::Stdio;
+
 use galera_schema::sandbox::Error;
 use libtest_mimic::Trial;
 use serde_json::Value;
 
 use crate::resume::Running;
 use crate::running::cluster;
-use crate::support::{database, schema, schema_with, trial, until};
+use crate::support::{Ran, database, program, schema, schema_with, trial, until};
 
 /// The tests of this area.
 pub fn tests() -> Vec<Trial> {
     vec![
         trial("report::a_roll_can_be_seen_afterwards", a_roll_can_be_seen_afterwards),
+        trial("report::a_follower_holds_up_no_drain_and_sees_the_last_events", followed_to_the_end),
         trial("report::the_metrics_count_writes", the_metrics_count_writes),
     ]
 }
@@ -60,29 +64,46 @@ async fn a_roll_can_be_seen_afterwards() -> Result<(), Error> {
     let page = schema(&sandbox, &["report", last["run"].as_str().unwrap()]).expect_code(0).stdout;
     assert!(page.contains(">Failed<") && page.contains("exit code 3"), "{page}");
 
-    // Who watches a run is no client that holds up a drain.
-    let roll = {
-        let config = config.clone();
-        tokio::task::spawn_blocking(move || {
-            schema_with(&config, &["apply", "--yes", "--method", "rsu", "-e", "alter table rp.t force"])
-        })
-    };
-    let open = "select count(*) from galera_schema.run where state = 'running'";
-    until("the run is open", async || node.value(open).await.is_ok_and(|open| open.as_deref() == Some("1"))).await;
-    let seen = schema_with(&config, &["status", "--follow"]).expect_code(0);
-    roll.await.unwrap().expect_code(0);
-    assert!(seen.stdout.contains("ended: done"), "{}", seen.stdout);
-    for node in sandbox.nodes() {
-        let back = format!("{}  back in rotation", node.name());
-        assert!(seen.stderr.contains(&back), "{back}: {}", seen.stderr);
-    }
-
     // Runs of versions that kept no record have a timeline all the same.
+    let first: Value = serde_json::from_str(messages.lines().next().unwrap()).unwrap();
     node.execute("delete from galera_schema.track").await?;
-    let page = schema(&sandbox, &["report"]).expect_code(0).stdout;
+    let page = schema(&sandbox, &["report", first["run"].as_str().unwrap()]).expect_code(0).stdout;
     assert!(page.contains("class=\"changing\"") && !page.contains("class=\"chart writes\""), "{page}");
     assert!(schema(&sandbox, &["status", "--follow"]).expect_code(0).stdout.contains("No run is open"));
     Ok(())
+}
+
+async fn followed_to_the_end() -> Result<(), Error> {
+    /// Delays the events that a run writes after its end, so that the follower sees the end first.
+    const SLOW_LAST_EVENTS: &str = "create trigger galera_schema.slow before insert on galera_schema.track for each row \
+        do sleep(if(new.seq = 0 and (select ended is not null from galera_schema.run where id = new.run), 1.2, 0))";
+    let sandbox = cluster().await;
+    database(&sandbox, "followed").await;
+    let (config, node) = (sandbox.schema_toml(), &sandbox.nodes()[0]);
+    schema(&sandbox, &["apply", "--yes", "-e", "create table followed.t (id int primary key)"]).expect_code(0);
+    node.execute(SLOW_LAST_EVENTS).await?;
+    let roll = ["apply", "--yes", "--method", "rsu", "--hold-before", "node", "-e", "alter table followed.t force"];
+    let mut run = Running::start(&config, &roll);
+    assert!(run.until("paused", 1));
+
+    let mut follow = program();
+    follow.arg("--config").arg(&config).args(["status", "--follow"]);
+    let mut follower = follow.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    let mut lines = BufReader::new(follower.stderr.take().unwrap()).lines().map(Result::unwrap);
+    assert!(lines.any(|line| line.contains("followed.t")));
+    for next in ["paused", "paused", "run_finished"] {
+        schema(&sandbox, &["resume", "--yes"]).expect_code(0);
+        assert!(run.until(next, 1));
+    }
+    assert!(run.child.wait().unwrap().success());
+
+    let events = lines.collect::<Vec<_>>().join("\n");
+    let end = Ran::from(follower.wait_with_output().unwrap()).expect_code(0).stdout;
+    assert!(end.contains("ended: done"), "{end}");
+    for node in sandbox.nodes() {
+        assert!(events.contains(&format!("{}  back in rotation", node.name())), "{events}");
+    }
+    node.execute("drop trigger galera_schema.slow").await
 }
 
 async fn the_metrics_count_writes() -> Result<(), Error> {

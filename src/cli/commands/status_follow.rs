@@ -5,12 +5,13 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use serde::Deserialize;
-use tokio::time::sleep;
+use serde_json::Value;
+use tokio::time::{Instant, sleep};
 
 use crate::cli::terminal::live_view::Live;
 use crate::cli::terminal::{output, screen};
-use crate::cluster::Connector;
 use crate::cluster::journal::Journal;
+use crate::cluster::{ClusterError, Connector};
 use crate::config::Settings;
 use crate::engine::{now, open_run};
 use crate::failure::{ExitCode, Failure};
@@ -25,6 +26,8 @@ const PATIENCE: u32 = 60;
 /// How many readings may be the same before it is asked whether the run's process lives. A run says how it stands every ten seconds
 /// at least.
 const SILENT: u32 = 15;
+/// How long the last events of a run that has ended are awaited. Its process may have died before it wrote them.
+const LAST_EVENTS_WITHIN: Duration = Duration::from_secs(3);
 
 /// Shows the open run until it ends, and returns its id.
 pub(crate) async fn follow(connector: &Connector, settings: &Settings, quiet: bool) -> Result<Option<String>, Failure> {
@@ -47,7 +50,7 @@ pub(crate) async fn follow(connector: &Connector, settings: &Settings, quiet: bo
     let mut printed = 0;
     let (mut missed, mut same) = (0, 0);
     loop {
-        match journal.standing(&open.run).await {
+        match read_progress(&mut journal, &open.run).await {
             Ok((state, standing)) => {
                 missed = 0;
                 same += 1;
@@ -98,6 +101,19 @@ pub(crate) async fn follow(connector: &Connector, settings: &Settings, quiet: bo
         row.state.to_string().replace('_', " ")
     ))?;
     Ok(Some(open.run))
+}
+
+/// The run's state and progress. A run writes its last events after it has released the lease, so this waits for them.
+async fn read_progress(journal: &mut Journal, run: &str) -> Result<(RunState, Option<Value>), ClusterError> {
+    let (state, progress) = journal.standing(run).await?;
+    if state == RunState::Running {
+        return Ok((state, progress));
+    }
+    let since = Instant::now();
+    while since.elapsed() < LAST_EVENTS_WITHIN && journal.owes_last_part(run).await? {
+        sleep(POLL_INTERVAL / 10).await;
+    }
+    journal.standing(run).await
 }
 
 /// The exit code of a run that is no longer at work. Without `run`, that of the last schema change or upgrade.
