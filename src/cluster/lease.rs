@@ -157,6 +157,11 @@ impl LeaseRow {
         self.holder.as_ref().is_some_and(Holder::is_gone)
     }
 
+    /// Whether nobody holds the lease, or its holder is known to be gone.
+    pub(crate) fn is_free(&self) -> bool {
+        self.run.is_none() || self.is_gone()
+    }
+
     /// Whether the holder waits at a checkpoint, and would come back after another run.
     pub(crate) fn may_be_passed(&self) -> bool {
         self.waits.is_some() && !self.is_gone() && self.holder.as_ref().is_some_and(|holder| holder.comes_back)

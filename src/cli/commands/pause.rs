@@ -37,7 +37,7 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
                 Some(wait) => format!("Run {run} waits, and all nodes serve. {}", wait.text),
                 None => format!("Run {run} finishes its present step. Then it waits, and all nodes serve."),
             };
-            let lines = meanwhile.into_iter().chain(["No other run can start.", "`schema resume` lets it go on."]);
+            let lines = meanwhile.into_iter().chain(["`schema resume` lets it go on."]);
             lines.fold(head, |text, line| format!("{text}\n  {line}"))
         }
     };

@@ -4,9 +4,16 @@
 //! a checkpoint only by a write under its token, so certification lets either that write or the taking commit, never both. The
 //! passed run keeps its heartbeat in the second row, and takes the lease back when no other run is open.
 
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+
 use super::{Journal, is_conflict};
-use crate::cluster::lease::LeaseRow;
+use crate::cluster::lease::{DEAD_AFTER, LeaseRow};
 use crate::cluster::{ClusterError, quote_text};
+
+/// How often the lease is read while a passed run is expected back.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// How things stand for a waiting run that has found the lease in other hands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,6 +46,25 @@ impl Journal {
         LeaseRow::of(&self.read(&format!("{} OR {passed} ORDER BY name DESC", LeaseRow::query(&db))).await?, &db)
     }
 
+    /// Reads the lease, and waits if a passed run is about to take it back.
+    ///
+    /// The lease is free between the end of the passing run and that return. A command that trusted it then would take a live run
+    /// for a dead one. A passed run that does not return within [`DEAD_AFTER`] is dead.
+    pub(crate) async fn settled_lease(&mut self) -> Result<LeaseRow, ClusterError> {
+        let since = Instant::now();
+        loop {
+            let lease = self.lease().await?;
+            if !lease.is_free() || since.elapsed() >= DEAD_AFTER {
+                return Ok(lease);
+            }
+            let Some(open) = self.open_run(None).await? else { return Ok(lease) };
+            if self.lease_of(&open.id).await?.is_free() {
+                return Ok(lease);
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
     /// Moves the heartbeat of the run that was passed with `token`, and takes the lease back for it if nothing is in the way.
     pub(crate) async fn come_back(&mut self, run: &str, token: u64) -> Result<Passed, ClusterError> {
         let db = self.database.clone();
@@ -56,8 +82,7 @@ impl Journal {
         if self.lease_of(run).await?.token != token {
             return Ok(Passed::Never);
         }
-        let is_free = lease.run.is_none() || lease.is_gone();
-        let is_next = is_free && self.open_run(None).await?.is_some_and(|open| open.id == run);
+        let is_next = lease.is_free() && self.open_run(None).await?.is_some_and(|open| open.id == run);
         let next = lease.token + 1;
         let change = match is_next {
             false => format!("UPDATE {db}.lease SET beat = beat + 1 WHERE name = 'passed' AND token = {token}"),

@@ -41,7 +41,7 @@ impl Control {
     /// Finds the run that holds the lease. `None` if the lease is free, or its process is known to be dead.
     pub(crate) async fn open(connector: &Connector, settings: &Settings) -> Result<Option<Self>, ClusterError> {
         let mut journal = Journal::new(connector.clone(), &settings.journal.database);
-        let lease = if journal.exists().await? { Some(journal.lease().await?) } else { None };
+        let lease = if journal.exists().await? { Some(journal.settled_lease().await?) } else { None };
         match lease.filter(|lease| !lease.is_gone()).and_then(|lease| Some((lease.run.clone()?, lease))) {
             Some((run, lease)) => Ok(Some(Self { journal, lease, run })),
             None => {
@@ -113,7 +113,7 @@ impl Control {
             if now.token == self.lease.token && now.beat > beat {
                 return Ok(Some(now));
             }
-            if now.token != self.lease.token || now.run.is_none() || now.is_gone() {
+            if now.token != self.lease.token || now.is_free() {
                 break;
             }
             sleep(POLL_INTERVAL).await;

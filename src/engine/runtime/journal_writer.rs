@@ -166,7 +166,7 @@ impl JournalWriter {
         let is_change = new.kind == RunKind::Apply;
         let created = if is_change { journal.create_latest().await } else { journal.create().await };
         created.map_err(|error| unusable(&error, settings))?;
-        let (run, since) = (new_id(), Instant::now());
+        let run = new_id();
         loop {
             let first = journal.lease().await?;
             let passes = is_change && first.may_be_passed();
@@ -176,9 +176,8 @@ impl JournalWriter {
             } else if new.kind != RunKind::Lock
                 && let Some(open) = journal.open_run(None).await?
             {
-                // The open run is paused and had lent its lease to another. Wait until it has taken the lease back.
-                if since.elapsed() < DEAD_AFTER && journal.lease_of(&open.id).await?.may_be_passed() {
-                    tokio::time::sleep(POLL_INTERVAL).await;
+                // The open run may be a paused one that is about to take its lease back, and can then be passed.
+                if journal.settled_lease().await? != seen {
                     continue;
                 }
                 return Err(left(&mut journal, open).await?);
@@ -572,13 +571,13 @@ fn lost_to(lease: &LeaseRow) -> String {
 
 /// Returns the lease once it is free or its holder has proved dead. Refuses if the holder's heartbeat moves.
 async fn lease_or_wait(journal: &mut Journal) -> Result<LeaseRow, Failure> {
-    let first = journal.lease().await?;
+    let first = journal.settled_lease().await?;
     free_lease(journal, first).await
 }
 
 /// Like [`lease_or_wait`], for a lease that was just read.
 async fn free_lease(journal: &mut Journal, first: LeaseRow) -> Result<LeaseRow, Failure> {
-    if first.run.is_none() || first.is_gone() {
+    if first.is_free() {
         return Ok(first);
     }
     let since = Instant::now();

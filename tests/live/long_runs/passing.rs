@@ -1,7 +1,10 @@
 //! A run that waits lets another one pass.
 
+use std::time::Duration;
+
 use galera_schema::sandbox::Error;
 use libtest_mimic::Trial;
+use nix::sys::signal::Signal;
 
 use super::{INDEX, Run, closed_window, prepared, says, shown};
 use crate::running::{assert_all_home, assert_equal, cluster};
@@ -11,6 +14,7 @@ pub fn tests() -> Vec<Trial> {
     vec![
         trial("long_runs::passing::a_hotfix_passes_a_run_that_waits_for_its_window", hotfix),
         trial("long_runs::passing::the_waiting_run_is_killed_meanwhile", killed_meanwhile),
+        trial("long_runs::passing::requests_reach_a_run_that_is_slow_to_take_its_lease_back", slow_to_come_back),
     ]
 }
 
@@ -58,5 +62,27 @@ async fn killed_meanwhile() -> Result<(), Error> {
     Run::start(config, &["resume", "--ignore-window"]).ends_with(0);
     assert_eq!(shown(&sandbox, "ia a").await, [true; 3]);
     assert_all_home(&sandbox).await;
+    Ok(())
+}
+
+async fn slow_to_come_back() -> Result<(), Error> {
+    let sandbox = cluster().await;
+    let config = &prepared(&sandbox, 10).await?;
+    sandbox.nodes()[0].execute(HOTFIX).await?;
+    let mut run = Run::start(config, &[&INDEX[..], &["--window", &closed_window()]].concat());
+    run.waits("window", "statement 1 on n1");
+    for (request, answer) in [(&["pause"][..], "schema resume"), (&["resume", "--ignore-window"], "goes on")] {
+        schema_with(config, &FAILS_HALF_WAY).expect_code(6);
+        // The frozen run leaves the lease free after the abort, so the request finds no holder at first.
+        run.signal(Signal::SIGSTOP);
+        says(config, &["abort", "--yes"], 0, "1 applied");
+        std::thread::scope(|scope| {
+            scope.spawn(|| says(config, request, 0, answer));
+            std::thread::sleep(Duration::from_secs(1));
+            run.signal(Signal::SIGCONT);
+        });
+    }
+    run.ends_with(0);
+    assert_eq!(shown(&sandbox, "ia a").await, [true; 3]);
     Ok(())
 }

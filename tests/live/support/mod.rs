@@ -93,6 +93,7 @@ impl From<Output> for Ran {
 
 impl Ran {
     /// Fails unless the program ended with this code, and shows what it said.
+    #[track_caller]
     pub fn expect_code(self, code: i32) -> Self {
         let Self { stdout, stderr, .. } = &self;
         assert_eq!(self.code, code, "exit code\n--- stdout\n{stdout}\n--- stderr\n{stderr}");
