@@ -142,6 +142,8 @@ const QUICK: &[&str] = &[
 ];
 
 const SEARCH: &[&str] = &[
+    // Depends on timing: the server cannot check and close a connection atomically (docs/dev/drains.md).
+    "balancer::close_idle_never_cuts_a_transaction",
     "balancer::maxscale_*",
     "balancer::proxysql_*",
     "compat::pairs_*",
