@@ -12,6 +12,7 @@ use super::error::{Error, Result, log_tail};
 use super::files;
 use super::process::{self, Process, RunAs};
 use super::server::Server;
+use crate::server_error::LOCK_DEADLOCK;
 
 /// How long a node may take to answer after its start, state transfer included.
 const START_LIMIT: Duration = Duration::from_secs(90);
@@ -218,11 +219,19 @@ impl Node {
 
     /// The first column of the first row that a query gives, as text; `None` without a row or for NULL.
     ///
+    /// A replicated schema change aborts the readers of its table with error 1213, so such a query is sent again.
+    ///
     /// # Errors
     /// The server cannot be reached or answers with an error.
     pub async fn value(&self, sql: &str) -> std::result::Result<Option<String>, Error> {
         let mut conn = self.connect().await?;
-        let row: Option<mysql_async::Row> = conn.query_first(sql).await.map_err(|source| self.sql_error(source))?;
+        let mut retries = 5;
+        let row: Option<mysql_async::Row> = loop {
+            match conn.query_first(sql).await {
+                Err(mysql_async::Error::Server(error)) if error.code == LOCK_DEADLOCK && retries > 0 => retries -= 1,
+                row => break row.map_err(|source| self.sql_error(source))?,
+            }
+        };
         let _ = conn.disconnect().await;
         Ok(row.and_then(|mut row| row.take::<Option<String>, _>(0)).flatten())
     }

@@ -468,7 +468,8 @@ async fn what_a_dropped_fulltext_key_left_is_seen() -> Result<(), Error> {
                 WHERE t.name = 'plan_fulltext/t' AND c.name = 'FTS_DOC_ID' AND NOT EXISTS \
                 (SELECT 1 FROM information_schema.statistics WHERE table_schema = 'plan_fulltext' AND index_name = 'f')";
     for node in sandbox.nodes() {
-        until("the key came and went", async || node.value(left).await.unwrap().as_deref() == Some("1")).await;
+        caught_up(node).await;
+        assert_eq!(node.value(left).await?.as_deref(), Some("1"), "the key has left its column");
     }
     assert_eq!(algorithms(), ["INPLACE", "INPLACE", "NOCOPY"]);
     let before = innodb_id(node, table).await;
