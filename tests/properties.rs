@@ -7,6 +7,7 @@ use galera_schema::ddl::model::{Catalog, Settings};
 use galera_schema::sql::{Content, Dialect, ServerVersion, Source, Span};
 use galera_schema::{ddl, sql};
 use proptest::prelude::*;
+use proptest::test_runner::FileFailurePersistence;
 
 /// Pieces of which statements and traps are made.
 const PIECES: &[&str] = &[
@@ -170,8 +171,14 @@ fn hold(text: &str, dialect: Dialect) {
     }
 }
 
+/// The settings of a property test. Seeds that have failed are kept in `fixtures`, and are tried first.
+pub fn proptest_cases(cases: u32) -> ProptestConfig {
+    let seeds = FileFailurePersistence::SourceParallel("fixtures/proptest-regressions");
+    ProptestConfig { cases, failure_persistence: Some(Box::new(seeds)), ..ProptestConfig::default() }
+}
+
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 2000, ..ProptestConfig::default() })]
+    #![proptest_config(proptest_cases(2000))]
 
     #[test]
     fn any_bytes(bytes in prop::collection::vec(any::<u8>(), 0..200), dialect in dialects()) {

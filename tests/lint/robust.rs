@@ -5,6 +5,7 @@ use galera_schema::sql::LineIndex;
 use proptest::prelude::*;
 
 use super::{findings, project, sorted};
+use crate::properties::proptest_cases;
 
 fn check(path: &str, text: &str) {
     let lines = LineIndex::new(text);
@@ -40,7 +41,7 @@ fn a_file_may_end_anywhere() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(300))]
+    #![proptest_config(proptest_cases(300))]
 
     #[test]
     fn any_text_is_read(text in "\\PC{0,200}") {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use proptest::prelude::*;
+use proptest::test_runner::FileFailurePersistence;
 
 use super::plan::{RunPass, RunStatement};
 use super::*;
@@ -665,6 +666,12 @@ fn plan(shape: &[(Method, usize, bool)], invertible: bool) -> RunPlan {
         min_serving: 2,
         patience: Duration::from_secs(5),
     }
+}
+
+/// The settings of a property test. Seeds that have failed are kept in `fixtures`, and are tried first.
+fn proptest_cases(cases: u32) -> ProptestConfig {
+    let seeds = FileFailurePersistence::SourceParallel("fixtures/proptest-regressions");
+    ProptestConfig { cases, failure_persistence: Some(Box::new(seeds)), ..ProptestConfig::default() }
 }
 
 fn shapes() -> impl Strategy<Value = Vec<(Method, usize, bool)>> {

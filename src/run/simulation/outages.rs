@@ -340,7 +340,7 @@ fn no_node_changes_before_every_node_has_the_conversion_window() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 3000, ..ProptestConfig::default() })]
+    #![proptest_config(proptest_cases(3000))]
 
     /// Nodes come and go, the tool dies and is asked to stop: no run takes a node out that it does not bring home unless
     /// that very node was hit, and one `resume` in quiet times completes it.

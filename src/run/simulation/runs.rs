@@ -5,7 +5,7 @@ use proptest::prelude::*;
 use super::*;
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 2000, ..ProptestConfig::default() })]
+    #![proptest_config(proptest_cases(2000))]
 
     /// Killed any number of times, at any step: one `resume` without further mishap completes the run.
     #[test]

@@ -160,7 +160,7 @@ fn to_the_end(plan: &RunPlan, cluster: &mut Cluster) -> (Ending, bool) {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 400, ..ProptestConfig::default() })]
+    #![proptest_config(proptest_cases(400))]
 
     #[test]
     fn a_run_that_waits_ends_safe(
