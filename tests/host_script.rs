@@ -2,6 +2,8 @@
 
 use crate::deadline::command;
 
+const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/engine/upgrade/host.sh");
+
 /// A start that missed these options would lose the node's gcache size, segment and TLS.
 #[test]
 fn provider_options_are_read_in_every_spelling() {
@@ -13,7 +15,7 @@ fn provider_options_are_read_in_every_spelling() {
         let options = format!("[galera]\n{name} = \"gcache.size=2G; gmcast.segment=1\"\n");
         std::fs::write(home.path().join("my.cnf"), options).unwrap();
         let ran = command("sh")
-            .args([concat!(env!("CARGO_MANIFEST_DIR"), "/src/engine/upgrade/host.sh"), "try_installed", numbers, ""])
+            .args([SCRIPT, "try_installed", numbers, ""])
             .env("MARIADB_HOME", home.path())
             .output()
             .unwrap();
@@ -22,5 +24,39 @@ fn provider_options_are_read_in_every_spelling() {
             "provider-options=gcache.size=2G;gmcast.segment=1\n",
             "{ran:?}"
         );
+    }
+}
+
+/// What a call of one of the script's functions prints on a host whose packages offer these versions. `None` if it fails.
+fn printed_by(call: &str, offered: &str) -> Option<String> {
+    // With an action that it does not know, the script only defines its functions.
+    let text = format!(r#". "$0"; manager=fake; fake_versions() {{ printf '%s\n' {offered}; }}; {call}"#);
+    let ran = command("sh").args(["-c", text.as_str(), SCRIPT, "no-action"]).output().unwrap();
+    ran.status.success().then(|| String::from_utf8_lossy(&ran.stdout).trim().to_owned())
+}
+
+#[test]
+fn community_and_enterprise_packages_are_found_by_the_servers_version() {
+    let offered = "1:10.11.19-0+deb12u1 1:11.4.9+maria~deb12 1:11.8.5.2+maria~ubu2404 10.6.20_9-1.el9 10.6.20_16-1.el9";
+    for (asked, package) in [
+        ("10.11.19", Some("1:10.11.19-0+deb12u1")),
+        ("11.4.9", Some("1:11.4.9+maria~deb12")),
+        ("11.8.5", Some("1:11.8.5.2+maria~ubu2404")),
+        ("11.8.5.2", Some("1:11.8.5.2+maria~ubu2404")),
+        ("10.6.20", Some("10.6.20_16-1.el9")),
+        ("10.6.20-9", Some("10.6.20_9-1.el9")),
+        ("10.6.20_9-1.el9", Some("10.6.20_9-1.el9")),
+        ("10.6.20-1", None),
+        ("10.6.2", None),
+        ("11.8", None),
+    ] {
+        assert_eq!(printed_by(&format!("full_version {asked}"), offered).as_deref(), package, "{asked}");
+    }
+}
+
+#[test]
+fn the_servers_version_is_read_from_that_of_a_package() {
+    for package in ["1:11.8.5-0+deb13u1", "1:11.8.5+maria~deb12", "1:11.8.5.2+maria~ubu2404", "11.8.5_2-1.el9"] {
+        assert_eq!(printed_by(&format!("three_numbers {package}"), "").as_deref(), Some("11.8.5"), "{package}");
     }
 }

@@ -33,12 +33,19 @@ dnf_versions() { dnf -q repoquery --qf '%{version}-%{release}\n' "$(rpm_server)"
 zypper_versions() { zypper -n -q search -s -x "$(rpm_server)" | awk -F'|' '$3 ~ /package/ { gsub(/ /, "", $4); print $4 }'; }
 none_versions() { fail 'The host has no apt, dnf or zypper. Give [upgrade] an install command'; }
 
-# The package manager's spelling of a version such as 10.11.19.
+# The package manager's spelling of a version such as 10.11.19. An Enterprise release, which the server calls 11.8.5-2,
+# is 1:11.8.5.2+maria~ubu2404 for apt, and 11.8.5_2-1.el9 for rpm.
 full_version() {
-  "${manager}_versions" | sort -rV | awk -v want="$1" '{ bare = $1; sub(/^[0-9]+:/, "", bare) }
-    $1 == want || bare == want || index(bare, want "-") == 1 || index(bare, want "+") == 1 { print; found = 1; exit }
+  "${manager}_versions" | sort -rV | awk -v want="$1" '
+    function fits(text) { return text == want || index(text, want "-") == 1 || index(text, want "+") == 1 }
+    { bare = $1; sub(/^[0-9]+:/, "", bare); dashed = bare }
+    match(bare, /^[0-9]+\.[0-9]+\.[0-9]+[._]/) { dashed = substr(bare, 1, RLENGTH - 1) "-" substr(bare, RLENGTH + 1) }
+    $1 == want || fits(bare) || fits(dashed) { print; found = 1; exit }
     END { exit !found }' || fail "The packages do not offer $1"
 }
+
+# The three numbers of a package's version, with which the server's own version begins.
+three_numbers() { echo "${1#*:}" | sed 's/[-+_].*//' | cut -d. -f1-3; }
 
 # The packages that `prove` has chosen besides those that are installed. An interrupted installation finds them here again.
 notes=/var/lib/galera-schema
@@ -232,7 +239,7 @@ prove() {
   : > files
   for package in $packages; do "${manager}_files" "$package" >> files || fail "The files of $package cannot be listed"; done
   names < files > incoming
-  numbers=$(echo "${full#*:}" | sed 's/[-+].*//')
+  numbers=$(three_numbers "$full")
   grep -qx mariadbd incoming || mariadbd --no-defaults --version | grep -qF " $numbers-" || fail "No package that would be installed holds a server $numbers"
   choose_missing > chosen
   if [ -s chosen ]; then "${manager}_prepare" "$version" > /dev/null; fi
