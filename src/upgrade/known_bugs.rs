@@ -146,6 +146,12 @@ pub(super) fn hazards(
         let text = "MariaDB's manual warns of it for a rolling upgrade from 10.6; read jira.mariadb.org/browse/MDEV-33263 first";
         found.push(Hazard { id: "MDEV-33263".to_owned(), refuse: false, text: text.to_owned() });
     }
+    // From the manual's page "Upgrading from MariaDB 11.8 to MariaDB 12.3". Only the step into that series loses the setting.
+    if from < v(12, 3, 0) && (v(12, 3, 0)..v(12, 3, 3)).contains(&to) {
+        let text = "a node that is an asynchronous replica loses its `master_use_gtid`; set it again with CHANGE MASTER \
+                    (fixed in 12.3.3)";
+        found.push(Hazard { id: "MDEV-39788".to_owned(), refuse: false, text: text.to_owned() });
+    }
     found
 }
 
@@ -180,6 +186,15 @@ mod tests {
         assert!(!ids("10.6.20", "10.6.21", "rsync").contains(&"MDEV-33263".to_owned()));
         assert_eq!(ids("10.11.18", "10.11.19", "rsync"), ["MDEV-38843"]);
         assert_eq!(ids("10.11.19", "10.11.20", "rsync"), [""; 0]);
+    }
+
+    #[test]
+    fn the_step_into_an_early_12_3_resets_a_replicas_gtid_mode() {
+        let warns = |from: &str, to: &str| ids(from, to, "rsync").contains(&"MDEV-39788".to_owned());
+        assert!(warns("11.8.9", "12.3.2"));
+        assert!(!warns("11.8.9", "12.3.3"));
+        assert!(!warns("12.3.1", "12.3.2"));
+        assert!(!warns("11.4.9", "11.8.9"));
     }
 
     #[test]

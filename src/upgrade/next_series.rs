@@ -33,6 +33,7 @@ pub(super) fn checks(subject: &Subject) -> Vec<Check> {
         let text = format!("No test has met {}. What it changes is known only in part.", subject.target);
         checks.push(Check::fail(UNTESTED_VERSION, text).acceptable());
     }
+    checks.extend(removed_variables(from, to));
     match &subject.around.inventory {
         Ok(held) => checks.extend([
             versioned(held, from, to),
@@ -57,6 +58,18 @@ fn step(from: ServerVersion, to: ServerVersion) -> Check {
     let through = path(from, to).map_or(String::new(), |path| format!(" The supported path is {path}."));
     Check::fail(CODE, format!("MariaDB does not support this step as a rolling upgrade.{through} {NO_DDL}"))
         .acceptable()
+}
+
+/// From the manual's page "Upgrading from MariaDB 11.8 to MariaDB 12.3". It is unknown whether they stop a start, so this only
+/// warns. It does so whatever the nodes have configured, because clients use these variables too.
+fn removed_variables(from: ServerVersion, to: ServerVersion) -> Option<Check> {
+    const REMOVED_IN: ServerVersion = ServerVersion::new(12, 0, 0);
+    if from >= REMOVED_IN || to < REMOVED_IN {
+        return None;
+    }
+    let text = "MariaDB 12.0 has removed `big_tables`, `large_page_size` and `storage_engine`. A node may not start with them. \
+                Take them out of option files and applications; `default_storage_engine` replaces the last.";
+    Some(Check::warn("removed-variables", text))
 }
 
 fn versioned(held: &Inventory, from: ServerVersion, to: ServerVersion) -> Check {

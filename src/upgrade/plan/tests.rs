@@ -198,6 +198,17 @@ fn another_series_says_what_changes_for_this_cluster() {
 }
 
 #[test]
+fn only_the_step_to_12_warns_of_its_removed_variables() {
+    let code = "removed-variables";
+    check(|case| case.target = "12.3.3", code, Verdict::Warned);
+    for (from, target) in [("11.4.9", "11.8.9"), ("12.2.2", "12.3.3")] {
+        let nodes = ["n1", "n2", "n3"].map(|name| node(name, from)).into();
+        let plan = plan(&Case { nodes, target, ..case() });
+        assert!(plan.checks.iter().all(|check| check.code != code), "{plan:?}");
+    }
+}
+
+#[test]
 fn a_restart_takes_every_node() {
     let case = case();
     let target = Target { restart: true, ..Target::parse("10.11.18").unwrap() };
