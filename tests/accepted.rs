@@ -1,4 +1,4 @@
-//! Statements that a real server accepted, replayed from MariaDB's own test suites by `tests/accepted-replay`.
+//! Statements that a real server accepted, replayed from MariaDB's own test suites by `tests/tools/accepted-replay`.
 //!
 //! The suites are not part of this repository (their licence is another), so this runs only when `ACCEPTED` names the
 //! file that the replay wrote: `ACCEPTED=/tmp/accepted.jsonl cargo test --release --test tests accepted:: -- --ignored`.
@@ -11,7 +11,7 @@ use galera_schema::{ddl, sql};
 use serde_json::Value;
 
 fn records() -> Vec<Value> {
-    let path = std::env::var("ACCEPTED").expect("ACCEPTED names the file that tests/accepted-replay wrote");
+    let path = std::env::var("ACCEPTED").expect("ACCEPTED names the file that tests/tools/accepted-replay wrote");
     let text = std::fs::read_to_string(path).expect("the file that ACCEPTED names");
     let records = text.lines().map(|line| serde_json::from_str::<Value>(line).expect("a line of JSON"));
     let accepted: Vec<Value> = records.filter(|record| record["err"] == 0).collect();
@@ -69,7 +69,7 @@ fn expected_kind(sql: &str, dialect: Dialect) -> Option<String> {
 }
 
 #[test]
-#[ignore = "needs the file that tests/accepted-replay writes"]
+#[ignore = "needs the file that tests/tools/accepted-replay writes"]
 fn kinds_and_clauses() {
     let records = records();
     let (mut opaque, mut wrong, mut ddl) = (0, 0, 0);
@@ -174,7 +174,7 @@ fn comparable(table: &Table) -> Vec<String> {
 
 /// The table after a statement, by the model, against the table that SHOW CREATE TABLE describes.
 #[test]
-#[ignore = "needs the file that tests/accepted-replay writes"]
+#[ignore = "needs the file that tests/tools/accepted-replay writes"]
 fn the_model_follows_the_server() {
     let version = std::env::var("ACCEPTED_VERSION").unwrap_or_else(|_| "10.11.19".to_owned());
     let version: ServerVersion = version.parse().expect("a version");

@@ -1,4 +1,4 @@
-"""A control plane, kube-proxy and three Galera nodes, in the empty namespaces of `tests/hosts within`. All end with this process."""
+"""A control plane, kube-proxy and three Galera nodes, in the empty namespaces of `tests/tools/hosts within`. All end with this process."""
 
 import http.client
 import json

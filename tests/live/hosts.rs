@@ -26,7 +26,7 @@ pub fn tests() -> Vec<Trial> {
     tests.map(|test| (!has_its_hosts(&test), test)).map(|(is_ignored, test)| test.with_ignored_flag(is_ignored)).into()
 }
 
-const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/hosts");
+const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tools/hosts");
 const ALL: [u8; 3] = [1, 2, 3];
 const SITE: &str = "/etc/mysql/mariadb.conf.d/70-site.cnf";
 const PACKAGES: &str = "dpkg-query -Wf '${Package} ${db:Status-Abbrev}\\n'; apt-mark showauto";

@@ -2,7 +2,7 @@
 # MediaWiki 1.35 to 1.39.   mediawiki.sh old|upgrade
 set -eu
 for package in bullseye/mediawiki bookworm/mediawiki bookworm/mediawiki-classes; do
-  "$TESTS/fetch-package" $package "$KEPT/${package#*/}-${package%/*}"
+  "$TESTS/tools/fetch-package" $package "$KEPT/${package#*/}-${package%/*}"
 done
 
 if [ "$1" = old ]; then

@@ -153,7 +153,7 @@ fn roundcube() -> Application {
 /// The files of a package of a Debian release.
 fn unpacked(release: &str, package: &str) -> PathBuf {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("{package}-{release}"));
-    let mut fetch = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fetch-package"));
+    let mut fetch = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tools/fetch-package"));
     fetch.arg(format!("{release}/{package}")).arg(&folder);
     ran(fetch).expect_code(0);
     folder

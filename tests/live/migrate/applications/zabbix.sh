@@ -4,7 +4,7 @@
 # The server upgrades its database when it starts, and never exits. So it is ended once its log says that it is done.
 set -eu
 for release in bullseye bookworm; do
-  "$TESTS/fetch-package" $release/zabbix-server-mysql "$KEPT/zabbix-server-mysql-$release"
+  "$TESTS/tools/fetch-package" $release/zabbix-server-mysql "$KEPT/zabbix-server-mysql-$release"
 done
 
 if [ "$1" = old ]; then
