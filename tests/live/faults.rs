@@ -170,7 +170,7 @@ async fn the_node_under_ddl_is_killed() -> Result<(), Error> {
     scene.survive("node under DDL killed", run).await
 }
 
-/// What docs/reliability.md asks for before a full state transfer. The server would undo the DDL in which it crashed on the files
+/// What docs/guide/stopped.md asks for before a full state transfer. The server would undo the DDL in which it crashed on the files
 /// of its donor, and so drop a table that the others have.
 pub fn prepare_state_transfer(node: &Node) {
     let state = std::fs::read_to_string(node.data_dir().join("grastate.dat")).unwrap_or_default();
