@@ -106,7 +106,7 @@ impl Node {
     }
 
     /// The server's error log.
-    pub(crate) fn error_log(&self) -> PathBuf {
+    pub fn error_log(&self) -> PathBuf {
         self.dir.join("error.log")
     }
 

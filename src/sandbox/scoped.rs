@@ -2,12 +2,14 @@
 
 use std::ops::{Deref, DerefMut};
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
 use super::{Error, Options, Place, Sandbox, UpEvent};
 
 /// The folders of all scoped sandboxes of this process, those that are coming up included.
 static SCOPED: Mutex<Vec<PathBuf>> = Mutex::new(Vec::new());
+
+static BEFORE_DOWN: OnceLock<fn(&Sandbox)> = OnceLock::new();
 
 /// A sandbox that is taken down when the value is dropped, also by a panic.
 #[derive(Debug)]
@@ -62,6 +64,20 @@ impl DerefMut for Scoped {
     fn deref_mut(&mut self) -> &mut Sandbox {
         &mut self.sandbox
     }
+}
+
+impl Drop for Scoped {
+    fn drop(&mut self) {
+        if let Some(inspect) = BEFORE_DOWN.get() {
+            inspect(&self.sandbox);
+        }
+    }
+}
+
+/// From now on `inspect` sees each scoped sandbox that is dropped, while its logs are still there. Only the first call
+/// counts.
+pub fn before_each_down(inspect: fn(&Sandbox)) {
+    BEFORE_DOWN.get_or_init(|| inspect);
 }
 
 /// Takes down every scoped sandbox of this process, and lets it start no further server: for the moment when it is

@@ -20,7 +20,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use futures_util::FutureExt;
-use galera_schema::sandbox::workload::{Ledger, Profile, Window, Workload, fill, prepare};
+use galera_schema::sandbox::workload::{Dice, Ledger, Profile, Window, Workload, fill, prepare};
 use galera_schema::sandbox::{Node, Sandbox, Scoped, Shape};
 use libtest_mimic::{Completion, Trial};
 use nix::sys::signal::{Signal, kill};
@@ -60,19 +60,6 @@ static LANES: AtomicU64 = AtomicU64::new(0);
 static BEGUN: AtomicU64 = AtomicU64::new(0);
 static SURVIVED: AtomicU64 = AtomicU64::new(0);
 static FAILED: AtomicBool = AtomicBool::new(false);
-
-/// Numbers that follow from a seed (splitmix64).
-struct Dice(u64);
-
-impl Dice {
-    fn below(&mut self, limit: u64) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut number = self.0;
-        number = (number ^ (number >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        number = (number ^ (number >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        (number ^ (number >> 31)) % limit
-    }
-}
 
 /// The shape of the cluster for a seed. Neighbours share one, so that a cluster serves more than one round.
 fn shapes(seed: u64) -> &'static [Shape] {
@@ -290,6 +277,7 @@ async fn set_up(sandbox: &Sandbox, has_pools: bool) -> Result<Workload, String> 
         clients: 6,
         pace: Duration::from_millis(40),
         patience: Duration::from_secs(20),
+        ..Profile::default()
     };
     sandbox.nodes()[0]
         .execute(&format!("drop database if exists {DATABASE}"))

@@ -66,6 +66,7 @@ mod sandbox;
 mod servers;
 mod shadow_table;
 mod sites;
+mod soak;
 mod support;
 mod triggers;
 mod twin;
@@ -90,6 +91,7 @@ fn areas() -> Vec<Trial> {
         uses::tests(),
         compat::tests(),
         sites::tests(),
+        soak::tests(),
         releases::tests(),
         shadow_table::tests(),
         referee::tests(),

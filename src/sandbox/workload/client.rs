@@ -7,15 +7,20 @@ use mysql_async::{Conn, Opts};
 use tokio::time::timeout;
 
 use super::record::{Kind, Sample};
-use super::{Profile, Shared};
+use super::{Application, Cycle, Dice, Profile, Request, Shared};
 use crate::server_error;
 
 /// How long a client waits before it tries again after a failed login.
 const AFTER_A_FAILED_LOGIN: Duration = Duration::from_millis(50);
+/// The wait before a retry grows by this each time, so that the node can apply the write set that has won.
+const BACKOFF: Duration = Duration::from_millis(5);
 
 /// What came of a statement.
+#[derive(Clone, Copy, PartialEq, Eq)]
 enum Delivery {
     Ok,
+    /// Error 1213, and the client has a retry left.
+    Retry,
     /// The server answered with an error: the statement did nothing, the connection is good.
     Refused,
     /// No answer, or none that can be trusted: the connection must not be used again.
@@ -23,8 +28,10 @@ enum Delivery {
 }
 
 /// Works until the workload stops.
-pub(super) async fn run(number: u32, opts: &Opts, profile: &Profile, shared: &Shared) {
-    let mut client = Client { number, profile, shared, dice: u64::from(number) + 1, conn: None, last: 0, created: 0 };
+pub(super) async fn run(number: u32, opts: &Opts, profile: &Profile, application: &dyn Application, shared: &Shared) {
+    let mut client = Client { number, profile, shared, conn: None, last: 0, retries_left: 0 };
+    let mut dice = Dice(number.into());
+    let mut cycles = 0;
     // Pools fill up over a moment, not in one stroke.
     let spread = profile.pace * number / profile.clients.max(1);
     tokio::time::sleep(spread).await;
@@ -40,14 +47,21 @@ pub(super) async fn run(number: u32, opts: &Opts, profile: &Profile, shared: &Sh
                 continue;
             }
             let (least, most) = profile.renew;
-            renew_at = Instant::now() + least + (most.saturating_sub(least)).mul_f64(client.random(1_000) as f64 / 1e3);
+            renew_at = Instant::now() + least + (most.saturating_sub(least)).mul_f64(dice.below(1_000) as f64 / 1e3);
         }
-        client.cycle().await;
+        if let Ok(_working) = shared.pause.try_read() {
+            cycles += 1;
+            for request in application.requests(Cycle { profile, client: number, number: cycles, dice: &mut dice }) {
+                if client.request(&request).await != Delivery::Ok {
+                    break;
+                }
+            }
+        }
         next += profile.pace;
         let now = Instant::now();
         if next > now {
             tokio::time::sleep(next - now).await;
-        } else {
+        } else if now - next > profile.catch_up {
             next = now;
         }
     }
@@ -60,82 +74,53 @@ struct Client<'a> {
     number: u32,
     profile: &'a Profile,
     shared: &'a Shared,
-    /// The state of a small random generator, seeded with the client's number.
-    dice: u64,
     conn: Option<Conn>,
     /// The last number written into the ledger.
     last: u64,
-    /// How many new orders there were.
-    created: u64,
+    /// How often the present request may still be repeated.
+    retries_left: u32,
 }
 
 impl Client<'_> {
-    /// A read of some order, a change of an order of one's own, a new order, and a transfer in a transaction: what
-    /// one of these cycles does is one of them, and always a read.
-    async fn cycle(&mut self) {
-        let database = &self.profile.database;
-        let rows = self.profile.rows.max(1);
-        let any = 1 + self.random(rows);
-        let read = format!("select id, state, total from `{database}`.orders where id = {any}");
-        let mine = self.own_order();
-        let number = self.number;
-        let new = self.new_order();
-        let change = match self.random(10) {
-            0..4 => Some(format!("update `{database}`.orders set state = 'seen', total = total + 1 where id = {mine}")),
-            4..6 => Some(format!(
-                "insert into `{database}`.orders (id, customer, total, placed, note) values ({new}, {number}, 1, now(), 'live')"
-            )),
-            _ => None,
-        };
-        if !matches!(self.send(Kind::Read, &read).await, Delivery::Ok) {
-            return;
-        }
-        match change {
-            Some(change) => {
-                self.send(Kind::Write, &change).await;
+    async fn request(&mut self, request: &Request) -> Delivery {
+        self.retries_left = self.profile.retries;
+        loop {
+            let delivery = match request {
+                Request::Read(sql) => self.send(Kind::Read, sql).await,
+                Request::Write(sql) => self.send(Kind::Write, sql).await,
+                Request::Transaction(statements) => self.transaction(statements).await,
+            };
+            if delivery != Delivery::Retry {
+                return delivery;
             }
-            None => self.transfer().await,
+            self.retries_left -= 1;
+            tokio::time::sleep(BACKOFF * (self.profile.retries - self.retries_left)).await;
         }
     }
 
-    /// A row of the big table that no other client changes.
-    fn own_order(&mut self) -> u64 {
-        let clients = u64::from(self.profile.clients.max(1));
-        let each = (self.profile.rows / clients).max(1);
-        1 + u64::from(self.number) + clients * self.random(each)
-    }
-
-    /// The number of a new order that no other client uses. Not AUTO_INCREMENT: a server that repeats an aborted INSERT
-    /// on its own can run into the number that it has already given out.
-    fn new_order(&mut self) -> u64 {
-        self.created += 1;
-        self.profile.rows + u64::from(self.number) + u64::from(self.profile.clients.max(1)) * self.created
-    }
-
-    /// A transaction of two changes. The number in the ledger counts as written once COMMIT was acknowledged.
-    async fn transfer(&mut self) {
-        let database = &self.profile.database;
-        let (client, number) = (self.number, self.last + 1);
-        let steps = [
-            "start transaction".to_owned(),
-            format!("insert into `{database}`.ledger values ({client}, {number})"),
-            format!("update `{database}`.accounts set balance = balance + 1, changed = now(3) where client = {client}"),
-        ];
-        self.last = number;
-        for step in &steps {
-            if !matches!(self.send(Kind::Step, step).await, Delivery::Ok) {
-                // The server has rolled back, or the connection is gone and the server will.
-                if self.conn.is_some() {
-                    self.send(Kind::Step, "rollback").await;
+    /// The number in the ledger counts as written once COMMIT was acknowledged.
+    async fn transaction(&mut self, statements: &[String]) -> Delivery {
+        self.last += 1;
+        let (database, client, number) = (&self.profile.database, self.number, self.last);
+        let opening =
+            ["start transaction".to_owned(), format!("insert into `{database}`.ledger values ({client}, {number})")];
+        for statement in opening.iter().chain(statements) {
+            let delivery = self.send(Kind::Step, statement).await;
+            if delivery != Delivery::Ok {
+                // The next START TRANSACTION would commit half a transaction that a failed ROLLBACK has left open.
+                if self.send(Kind::Step, "rollback").await == Delivery::Refused {
+                    self.conn = None;
                 }
-                return;
+                return delivery;
             }
         }
-        match self.send(Kind::Write, "commit").await {
+        let delivery = self.send(Kind::Write, "commit").await;
+        match delivery {
             Delivery::Ok => self.shared.with(|state| state.ledger.acknowledge(client, number)),
-            Delivery::Refused => {}
+            Delivery::Retry | Delivery::Refused => {}
             Delivery::Broken => self.shared.with(|state| state.ledger.note_unknown(client, number)),
         }
+        delivery
     }
 
     async fn connect(&mut self, opts: &Opts) -> bool {
@@ -158,6 +143,12 @@ impl Client<'_> {
         let latency = began.elapsed();
         let (delivery, error) = match outcome {
             Ok(Ok(())) => (Delivery::Ok, None),
+            Ok(Err(mysql_async::Error::Server(error)))
+                if error.code == server_error::LOCK_DEADLOCK && self.retries_left > 0 =>
+            {
+                self.record(Kind::Retried, start, latency, None);
+                return Delivery::Retry;
+            }
             // COMMIT itself failed (ER_ERROR_DURING_COMMIT): the node had lost the others, and they may have the transaction.
             Ok(Err(mysql_async::Error::Server(error))) if error.code == server_error::ERROR_DURING_COMMIT => {
                 (Delivery::Broken, Some(describe(&mysql_async::Error::Server(error))))
@@ -177,14 +168,6 @@ impl Client<'_> {
         let sample = Sample { client: self.number, kind, start, latency, error };
         self.shared.with(|state| state.recording.samples.push(sample));
     }
-
-    /// A number below `limit`, by xorshift: good enough to choose rows, and the same in every run.
-    fn random(&mut self, limit: u64) -> u64 {
-        self.dice ^= self.dice << 13;
-        self.dice ^= self.dice >> 7;
-        self.dice ^= self.dice << 17;
-        self.dice % limit.max(1)
-    }
 }
 
 /// A new connection may lead to another node than the last one. It first waits until that node has applied whatever
@@ -193,7 +176,7 @@ impl Client<'_> {
 async fn login(opts: &Opts, database: &str) -> Result<Conn, mysql_async::Error> {
     let mut conn = Conn::new(opts.clone()).await?;
     conn.query_drop("set session wsrep_sync_wait = 1").await?;
-    conn.query_drop(format!("select count(*) from `{database}`.accounts")).await?;
+    conn.query_drop(format!("select 1 from `{database}`.ledger limit 1")).await?;
     conn.query_drop("set session wsrep_sync_wait = 0").await?;
     Ok(conn)
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::record::{Recording, Sample, Window};
+use super::record::{Kind, Recording, Sample, Window};
 
 /// The width of the bins that writes are counted in.
 const BIN: Duration = Duration::from_millis(100);
@@ -15,6 +15,8 @@ pub struct Figures {
     pub statements: usize,
     /// Acknowledged writes among them.
     pub writes: usize,
+    /// Conflicts after which a client sent its transaction again. They do not count as failed.
+    pub retried: usize,
     /// Failed statements, by what went wrong.
     pub failed: BTreeMap<String, usize>,
     /// The longest time in which no write of any client finished.
@@ -37,6 +39,7 @@ impl Figures {
     pub fn of(recording: &Recording, window: Window) -> Self {
         let inside: Vec<&Sample> = recording.samples.iter().filter(|sample| window.holds(sample.end())).collect();
         let mut figures = Self { statements: inside.len(), ..Self::default() };
+        figures.retried = inside.iter().filter(|sample| sample.kind == Kind::Retried).count();
         for error in inside.iter().filter_map(|sample| sample.error.as_ref()) {
             *figures.failed.entry(error.clone()).or_default() += 1;
         }
@@ -83,7 +86,6 @@ fn percentile(sorted: &[Duration], percent: usize) -> Duration {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::sandbox::workload::Kind;
 
     fn ms(milliseconds: u64) -> Duration {
         Duration::from_millis(milliseconds)

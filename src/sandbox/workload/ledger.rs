@@ -32,6 +32,15 @@ impl Losses {
 }
 
 impl Ledger {
+    /// The statement that creates the table `ledger`.
+    pub fn definition(database: &str) -> String {
+        format!(
+            "create table `{database}`.ledger (
+                client int unsigned not null, number bigint unsigned not null, primary key (client, number)
+            ) engine = InnoDB"
+        )
+    }
+
     pub(super) fn acknowledge(&mut self, client: u32, number: u64) {
         self.acknowledged.insert((client, number));
     }

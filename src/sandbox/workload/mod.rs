@@ -1,16 +1,17 @@
 //! An application to run against a sandbox, and an honest record of what it went through.
 //!
 //! The clients behave like the connections of an application's pool: they come through HAProxy, work at a steady
-//! pace, renew their connection every few seconds, and never retry, so that each failed statement shows. Each
-//! client writes rows of its own, as the users of an application do; two nodes therefore never fight over a row, and
-//! an idle cluster gives no errors.
+//! pace, and renew their connection every few seconds. An [`Application`] chooses what they send.
 //!
 //! Every statement's start, latency and error are recorded ([`Recording`]), [`Figures`] says what they come to in a
 //! stretch of time, and the [`Ledger`] knows which writes were acknowledged, to show that none was lost.
 
+mod application;
 mod client;
+mod dice;
 mod figures;
 mod ledger;
+mod own_rows;
 mod record;
 mod tables;
 
@@ -21,6 +22,8 @@ use std::time::{Duration, Instant};
 
 use mysql_async::Opts;
 
+pub use application::{Application, Cycle, Invariant, Request, broken_invariants};
+pub use dice::Dice;
 pub use figures::Figures;
 pub use ledger::{Ledger, Losses};
 pub use record::{Kind, Recording, Sample, Window};
@@ -31,9 +34,12 @@ pub use tables::{definitions, fill, prepare};
 pub struct Profile {
     /// How many connections the pool holds.
     pub clients: u32,
-    /// The time from one cycle of a client to its next; a cycle is a few statements. One that is late starts its
-    /// next at once and does not catch up on what it missed.
+    /// The time from one cycle of a client to its next; a cycle is a few statements.
     pub pace: Duration,
+    /// A client that is late by no more than this makes up for the cycles that it has missed.
+    pub catch_up: Duration,
+    /// How often a client repeats a transaction after error 1213. With 0, each conflict shows as a failed statement.
+    pub retries: u32,
     /// The least and the greatest age at which a connection is renewed, between two cycles.
     pub renew: (Duration, Duration),
     /// How long a client waits for one statement before it gives its connection up.
@@ -49,11 +55,21 @@ impl Default for Profile {
         Self {
             clients: 12,
             pace: Duration::from_millis(20),
+            catch_up: Duration::ZERO,
+            retries: 0,
             renew: (Duration::from_secs(2), Duration::from_secs(4)),
             patience: Duration::from_secs(60),
             database: "app".into(),
             rows: 0,
         }
+    }
+}
+
+impl Profile {
+    /// Paces the clients to so many cycles a second in all. They keep that rate across short stalls.
+    #[must_use]
+    pub fn at_rate(self, per_second: u32) -> Self {
+        Self { pace: Duration::from_secs(self.clients.into()) / per_second, catch_up: Duration::from_secs(5), ..self }
     }
 }
 
@@ -71,6 +87,8 @@ struct Shared {
     stop: AtomicBool,
     /// Ends the clients in the middle of whatever they are at.
     abandon: tokio::sync::Notify,
+    /// Each client holds it for reading during a cycle.
+    pause: tokio::sync::RwLock<()>,
     state: Mutex<State>,
 }
 
@@ -81,21 +99,32 @@ struct State {
 }
 
 impl Workload {
-    /// Starts the clients. `opts` is how they log in, such as [`super::Sandbox::app_opts`].
+    /// Starts clients that each write rows of their own, in the tables of [`prepare`]. `opts` is how they log in, such
+    /// as [`super::Sandbox::app_opts`].
     ///
     /// # Errors
     /// The thread or its runtime cannot be started.
     pub fn start(opts: Opts, profile: Profile) -> std::io::Result<Self> {
+        Self::start_with(opts, profile, Arc::new(own_rows::OwnRows))
+    }
+
+    /// Starts the clients of another application.
+    ///
+    /// # Errors
+    /// As [`Workload::start`].
+    pub fn start_with(opts: Opts, profile: Profile, application: Arc<dyn Application>) -> std::io::Result<Self> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let shared = Arc::new(Shared {
             started: Instant::now(),
             stop: AtomicBool::new(false),
             abandon: tokio::sync::Notify::new(),
+            pause: tokio::sync::RwLock::new(()),
             state: Mutex::new(State::default()),
         });
         let of_thread = Arc::clone(&shared);
         let thread = std::thread::Builder::new().name("workload".into()).spawn(move || {
-            let clients = (0..profile.clients).map(|number| client::run(number, &opts, &profile, &of_thread));
+            let clients =
+                (0..profile.clients).map(|number| client::run(number, &opts, &profile, &*application, &of_thread));
             runtime.block_on(async {
                 tokio::select! {
                     _ = futures_util::future::join_all(clients) => {}
@@ -119,6 +148,11 @@ impl Workload {
     /// The figures of a stretch of time.
     pub fn figures(&self, window: Window) -> Figures {
         self.shared.with(|state| Figures::of(&state.recording, window))
+    }
+
+    /// Waits until no client is in a cycle. None begins another until the result is dropped.
+    pub async fn pause(&self) -> tokio::sync::RwLockWriteGuard<'_, ()> {
+        self.shared.pause.write().await
     }
 
     /// Lets the clients finish what they are at, and gives what they recorded.

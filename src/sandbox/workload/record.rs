@@ -13,6 +13,8 @@ pub enum Kind {
     Step,
     /// A statement whose success makes rows durable: an autocommitted change, or COMMIT.
     Write,
+    /// A statement that met a conflict (error 1213), after which the client sent its transaction again.
+    Retried,
 }
 
 /// One statement of one client. Times count from the workload's start.

@@ -4,6 +4,7 @@ use mysql_async::prelude::Queryable;
 
 use super::super::Sandbox;
 use super::super::error::Error;
+use super::Ledger;
 
 /// Rows of the big table that one transaction fills. Smaller ones cost more round trips, larger ones hold up the
 /// other nodes' appliers.
@@ -45,11 +46,7 @@ pub fn definitions(database: &str, clients: u32) -> [String; 6] {
                 client int unsigned not null primary key, balance bigint not null, changed datetime(3) not null
             ) engine = InnoDB"
         ),
-        format!(
-            "create table `{database}`.ledger (
-                client int unsigned not null, number bigint unsigned not null, primary key (client, number)
-            ) engine = InnoDB"
-        ),
+        Ledger::definition(database),
         format!("insert into `{database}`.accounts select seq - 1, 0, now(3) from seq_1_to_{}", clients.max(1)),
     ]
 }

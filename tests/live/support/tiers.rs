@@ -126,6 +126,7 @@ const QUICK: &[&str] = &[
     "shadow_table::nothing_is_cut_and_no_id_comes_twice",
     "sites::a_pool_that_stays_*",
     "sites::leftovers_are_named_and_purged",
+    "soak::known::*",
     "triggers::a_forgotten_name_is_no_obstacle",
     "twin::what_a_killed_plan_left_is_dropped",
     "verify::every_kind_of_difference_is_found_and_repaired",
@@ -157,6 +158,7 @@ const SEARCH: &[&str] = &[
     "shadow_table::keep_old::resumed_*",
     "shadow_table::resumed_*",
     "sites::a_physical_backup_*",
+    "soak::clients_alone_do_no_harm",
 ];
 
 const SCRIPT: &[&str] = &[
@@ -170,6 +172,7 @@ const SCRIPT: &[&str] = &[
     "referee::script::*",
     "releases::record*",
     "shadow_table::keep_old::benchmark",
+    "soak::script",
 ];
 
 fn matches(pattern: &str, name: &str) -> bool {

@@ -1,0 +1,120 @@
+//! Changes that hang a cluster or cost it a node when they are sent as written, each with the write that does it.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use galera_schema::sandbox::workload::{Application, Cycle, Ledger, Profile, Request, Window, Workload};
+use libtest_mimic::Trial;
+
+use super::change::{Change, Outcome};
+use super::graph::DATABASE;
+use super::watch::watched;
+use crate::support::{caught_up, database, shared, trial, until};
+
+const TABLES: &str = "
+    CREATE TABLE author (id INT AUTO_INCREMENT PRIMARY KEY, n INT);
+    CREATE TABLE book (id INT AUTO_INCREMENT PRIMARY KEY, n INT, author INT,
+        CONSTRAINT written_by FOREIGN KEY (author) REFERENCES author (id) ON DELETE CASCADE);
+    CREATE TABLE price LIKE author;
+    CREATE TABLE price_log LIKE author;
+    CREATE TABLE shelf LIKE author;
+    CREATE TABLE reorder LIKE author;
+    INSERT INTO author SELECT seq, 0 FROM seq_1_to_200;
+    INSERT INTO book SELECT id, 0, id FROM author;
+    INSERT INTO price SELECT * FROM author;
+    INSERT INTO shelf SELECT * FROM author;
+    CREATE TRIGGER logged AFTER UPDATE ON price FOR EACH ROW INSERT INTO price_log (n) VALUES (NEW.n);
+    CREATE TRIGGER emptied AFTER UPDATE ON shelf FOR EACH ROW
+        IF NEW.n < 0 THEN INSERT INTO reorder (n) VALUES (NEW.id); END IF";
+
+const UPDATE_CHILD: &[&str] = &["UPDATE book SET n = n + 1 WHERE id = ?"];
+const INSERT_PARENT: &[&str] = &["INSERT INTO author (n) VALUES (?)"];
+const CHANGE_NOTHING: &[&str] = &["UPDATE price SET n = n WHERE id = ?"];
+const TRIGGER_ON_CHILD: &[&str] =
+    &["CREATE TRIGGER counted BEFORE INSERT ON book FOR EACH ROW SET NEW.n = 0", "DROP TRIGGER counted"];
+
+#[derive(Clone, Copy)]
+struct Case {
+    name: &'static str,
+    /// One transaction. `?` stands for an id.
+    client: &'static [&'static str],
+    changes: &'static [&'static str],
+    method: &'static str,
+    rounds: usize,
+}
+
+const fn case(name: &'static str, client: &'static [&'static str], changes: &'static [&'static str]) -> Case {
+    Case { name, client, changes, method: "auto", rounds: 6 }
+}
+
+const CASES: [Case; 8] = [
+    case("index_on_a_parent", UPDATE_CHILD, &["CREATE INDEX n ON author (n)", "DROP INDEX n ON author"]),
+    case("index_on_a_child", INSERT_PARENT, &["CREATE INDEX n ON book (n)", "DROP INDEX n ON book"]),
+    case("rename_of_a_parent", UPDATE_CHILD, &["RENAME TABLE author TO writer", "RENAME TABLE writer TO author"]),
+    case(
+        "column_on_the_target_of_a_trigger",
+        &["UPDATE shelf SET n = n + 1 WHERE id = ?"],
+        &["ALTER TABLE reorder ADD due DATE", "ALTER TABLE reorder DROP due"],
+    ),
+    case(
+        "column_on_an_audited_table",
+        CHANGE_NOTHING,
+        &["ALTER TABLE price ADD tax INT", "ALTER TABLE price DROP tax"],
+    ),
+    Case {
+        method: "shadow-table",
+        rounds: 2,
+        ..case("copy_of_an_audited_table", CHANGE_NOTHING, &["ALTER TABLE price FORCE"])
+    },
+    case("trigger_on_a_child", INSERT_PARENT, TRIGGER_ON_CHILD),
+    case(
+        "trigger_on_a_child_that_is_written_after_its_parent",
+        &["UPDATE author SET n = n + 1 WHERE id BETWEEN ? AND ? + 10", "INSERT INTO book (author) VALUES (?)"],
+        TRIGGER_ON_CHILD,
+    ),
+];
+
+pub fn tests() -> Vec<Trial> {
+    CASES.map(|case| trial(&format!("soak::known::{}", case.name), move || does_no_harm(case))).into()
+}
+
+impl Application for Case {
+    fn requests(&self, cycle: Cycle<'_>) -> Vec<Request> {
+        let id = cycle.dice.up_to(200).to_string();
+        vec![match self.client {
+            [only] => Request::Write(only.replace('?', &id)),
+            several => Request::Transaction(several.iter().map(|sql| sql.replace('?', &id)).collect()),
+        }]
+    }
+}
+
+async fn does_no_harm(case: Case) -> Result<(), galera_schema::sandbox::Error> {
+    let sandbox = shared().await;
+    database(&sandbox, DATABASE).await;
+    sandbox.nodes()[0].execute_in(DATABASE, &format!("{}; {TABLES}", Ledger::definition(DATABASE))).await?;
+    let login = mysql_async::OptsBuilder::from_opts(sandbox.app_opts()?).db_name(Some(DATABASE));
+    let pace = Duration::from_millis(10);
+    let profile = Profile { database: DATABASE.into(), clients: 6, pace, ..Profile::default() };
+    let workload = Workload::start_with(login.into(), profile, Arc::new(case)).unwrap();
+    let output = tempfile::NamedTempFile::new().unwrap();
+    let ended = watched(&sandbox, async {
+        for sql in case.changes.repeat(case.rounds) {
+            let change = Change::apply(sql).with(&["--method", case.method]);
+            if !matches!(change.run(&sandbox, output.path()).await, Outcome::Done) {
+                return Err(format!("`{sql}` has not run."));
+            }
+        }
+        let from = workload.now();
+        until("the clients still write", async || workload.figures(Window { from, to: workload.now() }).writes > 50)
+            .await;
+        for node in sandbox.nodes() {
+            caught_up(node).await;
+        }
+        Ok(())
+    });
+    if let Err(why) = ended.await {
+        panic!("{why}\n--- the last run\n{}", std::fs::read_to_string(&output).unwrap());
+    }
+    workload.stop();
+    Ok(())
+}
