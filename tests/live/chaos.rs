@@ -1,14 +1,13 @@
 //! Random migrations with random faults, on live clusters under load, from a seed. Up to three faults strike one
 //! migration, also while `resume` or `abort` brings it home. After each migration holds what `docs/reliability.md`
-//! promises: every acknowledged write is there, no node was voted out, all nodes hold the same schema and rows, are in
-//! rotation and Synced, nothing is left over, and the exit codes were true.
+//! promises: every acknowledged write is there, the shop's invariants hold, no node was voted out, all nodes hold the
+//! same schema and rows, are in rotation and Synced, nothing is left over, and the exit codes were true.
 //!
 //! Only the set-up of a round is ever repeated. Once the migration has begun, the first failure counts.
 //!
 //! `tests/chaos` runs as many as wanted; among the other live tests it is left out.
 
 mod replica;
-mod votes;
 mod waits;
 
 use std::collections::VecDeque;
@@ -16,11 +15,12 @@ use std::fmt::Write;
 use std::panic::AssertUnwindSafe;
 use std::path::Path;
 use std::process::{Command, Stdio};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use futures_util::FutureExt;
-use galera_schema::sandbox::workload::{Dice, Ledger, Profile, Window, Workload, fill, prepare};
+use galera_schema::sandbox::workload::{Dice, Ledger, Profile, Shop, Window, Workload, broken_invariants};
 use galera_schema::sandbox::{Node, Sandbox, Scoped, Shape};
 use libtest_mimic::{Completion, Trial};
 use nix::sys::signal::{Signal, kill};
@@ -28,7 +28,6 @@ use nix::unistd::Pid;
 use tokio::task::JoinHandle;
 
 use self::replica::StoppedReplica;
-use self::votes::Votes;
 use self::waits::Then;
 use crate::faults::prepare_state_transfer;
 use crate::long_runs::closed_window;
@@ -38,15 +37,13 @@ use crate::running::{assert_all_home, assert_equal};
 use crate::servers::note;
 use crate::sites::clients::agent;
 use crate::sites::site;
-use crate::support::{Ran, block_on, program, schema_with, trial, until};
+use crate::support::error_logs::{ErrorLogs, Harm};
+use crate::support::{Ran, incidents, program, schema_with, trial_within, until};
 
 /// Three clusters take turns with the seeds, because a round mostly waits.
 pub fn tests() -> Vec<Trial> {
-    let cluster = || block_on(random_faults_in_random_migrations()).map_err(Into::into);
-    (1..=3)
-        .map(|number| Trial::ignorable_test(format!("chaos::random_faults_in_random_migrations_{number}"), cluster))
-        .chain([trial("chaos::votes_and_their_causes_are_seen", votes::votes_and_their_causes_are_seen)])
-        .collect()
+    let name = |number| format!("chaos::random_faults_in_random_migrations_{number}");
+    (1..=3).map(|number| trial_within(&name(number), Duration::MAX, random_faults_in_random_migrations)).collect()
 }
 
 /// The longest that one command may take, faults included.
@@ -76,6 +73,7 @@ fn shapes(seed: u64) -> &'static [Shape] {
 
 /// A change, and the words by which it shows in the table's definition.
 struct Migration {
+    table: &'static str,
     statements: Vec<String>,
     method: &'static str,
     mark: String,
@@ -97,19 +95,29 @@ impl Migration {
             5 => (format!("add column {mark} int, force"), "pt-osc"),
             // Guards keep the old range meanwhile.
             6 => {
-                let statements = vec![format!("alter table {TABLE} modify customer bigint unsigned not null")];
-                let mark = "customer bigint(20) unsigned".into();
-                return Self { statements, method: "rsu", mark, counter: None, converts: true };
+                let statements = vec![format!("alter table {TABLE} modify views bigint not null default 0")];
+                let mark = "views bigint(20)".into();
+                return Self { table: TABLE, statements, method: "rsu", mark, counter: None, converts: true };
             }
             _ => {
                 let statements = vec![
                     format!("alter table {TABLE} add column {mark} int not null default 0"),
                     format!("update {TABLE} set {mark} = {mark} + 1"),
                 ];
-                return Self { statements, method: "auto", counter: Some(mark.clone()), mark, converts: false };
+                return Self {
+                    table: TABLE,
+                    statements,
+                    method: "auto",
+                    counter: Some(mark.clone()),
+                    mark,
+                    converts: false,
+                };
             }
         };
-        Self { statements: vec![format!("alter table {TABLE} {change}")], method, mark, counter: None, converts: false }
+        // pt-osc takes no table that has triggers or children.
+        let table = if method == "pt-osc" { "app.shipments" } else { TABLE };
+        let statements = vec![format!("alter table {table} {change}")];
+        Self { table, statements, method, mark, counter: None, converts: false }
     }
 }
 
@@ -178,7 +186,7 @@ struct Round<'a> {
     struck: u64,
     /// How often a node had to be started again that was voted out, late, for a fault of before.
     healed: u64,
-    votes: &'a mut Votes,
+    logs: &'a mut ErrorLogs,
     /// The nodes that were started again while a column's type rolled.
     without_conversions: Vec<String>,
     converts: bool,
@@ -192,6 +200,8 @@ struct Round<'a> {
 async fn random_faults_in_random_migrations() -> Result<Completion, String> {
     let number = |name: &str| std::env::var(name).ok().and_then(|value| value.parse::<u64>().ok());
     let Some(wanted) = number("SCHEMA_CHAOS_FAULTS") else { return Ok(Completion::ignored_with("see tests/chaos")) };
+    // Each round judges the votes itself, because one is a known limit.
+    incidents::plan(Harm::VotedOut);
     let first = number("SCHEMA_CHAOS_SEED").unwrap_or(1);
     let until = Duration::from_secs(number("SCHEMA_CHAOS_SECONDS").unwrap_or(u64::MAX >> 8));
     let started = Instant::now();
@@ -199,7 +209,7 @@ async fn random_faults_in_random_migrations() -> Result<Completion, String> {
     if wanted == 1 && lane > 0 {
         return Ok(Completion::ignored_with("one cluster is enough for one fault"));
     }
-    let mut kept: Option<(&[Shape], Scoped, Votes)> = None;
+    let mut kept: Option<(&[Shape], Scoped, ErrorLogs)> = None;
     let goes_on = || SURVIVED.load(Ordering::Relaxed) < wanted && !FAILED.load(Ordering::Relaxed);
     while goes_on() && started.elapsed() < until {
         // Each from a seed of its own, so that one alone can be run again.
@@ -208,20 +218,20 @@ async fn random_faults_in_random_migrations() -> Result<Completion, String> {
             // The other clusters may still be at work for minutes.
             eprintln!("chaos: seed {seed} FAILED\n{why}");
             FAILED.store(true, Ordering::Relaxed);
-            format!("{why}\nAgain: tests/chaos 1 {seed}")
+            format!("Seed {seed} has failed, see above. Again: tests/chaos 1 {seed}")
         };
         let begun = Instant::now();
         let has_pools = shapes(seed).contains(&Shape::OneWriter);
-        let (mut sandbox, mut votes) = match kept.take().filter(|(of, ..)| *of == shapes(seed)) {
-            Some((_, sandbox, votes)) => (sandbox, votes),
+        let (mut sandbox, mut logs) = match kept.take().filter(|(of, ..)| *of == shapes(seed)) {
+            Some((_, sandbox, logs)) => (sandbox, logs),
             None => {
                 let sandbox = site(shapes(seed)).await;
-                let votes = Votes::from_now(&sandbox);
-                (sandbox, votes)
+                let logs = ErrorLogs::of(&sandbox);
+                (sandbox, logs)
             }
         };
         let mut workload = set_up(&sandbox, has_pools).await;
-        if let Some(vote) = votes.since_last_look().first() {
+        if let Some(vote) = logs.new_incidents().first() {
             return Err(failed(format!("Before the migration began: {vote}")));
         }
         if let Err(why) = &workload {
@@ -229,10 +239,10 @@ async fn random_faults_in_random_migrations() -> Result<Completion, String> {
             // One that is not healthy is replaced.
             drop(sandbox);
             sandbox = site(shapes(seed)).await;
-            votes = Votes::from_now(&sandbox);
+            logs = ErrorLogs::of(&sandbox);
             workload = set_up(&sandbox, has_pools).await;
         }
-        let workload = workload.map_err(failed)?;
+        let (shop, workload) = workload.map_err(failed)?;
         let _exporter = agent(&sandbox, "exporter", "PROCESS, SELECT").await;
         let config = quick_config(&sandbox);
         std::fs::write(&config, format!("{}move_pools = {has_pools}\n", std::fs::read_to_string(&config).unwrap()))
@@ -246,7 +256,7 @@ async fn random_faults_in_random_migrations() -> Result<Completion, String> {
             struck: 0,
             healed: 0,
             alone: wanted == 1,
-            votes: &mut votes,
+            logs: &mut logs,
             without_conversions: Vec::new(),
             converts: false,
             replica,
@@ -254,45 +264,40 @@ async fn random_faults_in_random_migrations() -> Result<Completion, String> {
             aborted: false,
         };
         // A check that panics must say which seed it was, too.
-        let lived = AssertUnwindSafe(round.live(seed, workload)).catch_unwind().await;
+        let lived = AssertUnwindSafe(round.live(seed, &shop, workload)).catch_unwind().await;
         let lived = lived.unwrap_or_else(|_| Err("A check failed, see above.".to_owned()));
         // A vote explains whatever else went wrong.
         let lived = round.nobody_was_voted_out().and(lived);
         let survived = SURVIVED.fetch_add(round.struck, Ordering::Relaxed) + round.struck;
         eprintln!("chaos {survived} {:.1} s  {}", begun.elapsed().as_secs_f64(), round.story);
         lived.map_err(|why| failed(format!("{}\n{why}", round.story)))?;
-        kept = Some((shapes(seed), sandbox, votes));
+        kept = Some((shapes(seed), sandbox, logs));
     }
     eprintln!("chaos: {} faults in {:.0} s", SURVIVED.load(Ordering::Relaxed), started.elapsed().as_secs_f64());
     Ok(Completion::Completed)
 }
 
-/// Fills the table and starts the application. The tool has no part in it.
-async fn set_up(sandbox: &Sandbox, has_pools: bool) -> Result<Workload, String> {
+/// Fills the tables and starts the application. The tool has no part in it.
+async fn set_up(sandbox: &Sandbox, has_pools: bool) -> Result<(Arc<Shop>, Workload), String> {
     let hour = Duration::from_secs(3600);
     let profile = Profile {
         renew: if has_pools { (hour, hour) } else { Profile::default().renew },
         database: DATABASE.into(),
         rows: ROWS,
         clients: 6,
-        pace: Duration::from_millis(40),
+        pace: Duration::from_millis(80),
         patience: Duration::from_secs(20),
         ..Profile::default()
     };
-    sandbox.nodes()[0]
-        .execute(&format!("drop database if exists {DATABASE}"))
-        .await
-        .map_err(|error| error.to_string())?;
-    prepare(sandbox, &profile.database, profile.clients).await.map_err(|error| error.to_string())?;
-    fill(sandbox, &profile.database, profile.rows, |_| ()).await.map_err(|error| error.to_string())?;
-    let workload = Workload::start(sandbox.app_opts().map_err(|error| error.to_string())?, profile).unwrap();
+    let shop = Arc::new(Shop::create(sandbox, &profile).await.map_err(|error| error.to_string())?);
+    let workload = Workload::start_with(sandbox.app_opts().unwrap(), profile, shop.clone()).unwrap();
     while workload.figures(Window { from: Duration::ZERO, to: workload.now() }).writes <= 20 {
         if workload.now() > Duration::from_secs(30) {
             return Err("The application does not write.".to_owned());
         }
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
-    Ok(workload)
+    Ok((shop, workload))
 }
 
 impl<'a> Round<'a> {
@@ -303,7 +308,7 @@ impl<'a> Round<'a> {
         let _ = write!(self.story, "{what}; ");
     }
 
-    async fn live(&mut self, seed: u64, workload: Workload) -> Result<(), String> {
+    async fn live(&mut self, seed: u64, shop: &Shop, workload: Workload) -> Result<(), String> {
         let mut dice = Dice(seed);
         let migration = Migration::roll(&mut dice, seed);
         let mut faults: Faults = (0..=dice.below(3))
@@ -345,7 +350,7 @@ impl<'a> Round<'a> {
             arguments.extend(lost.iter().flat_map(|node| ["--gone-node", node.name()]));
         };
         let (_, ledger) = workload.stop();
-        self.look(&migration, done, &ledger).await.map_err(|why| format!("{why}\n{said}"))
+        self.look(&migration, done, shop, &ledger).await.map_err(|why| format!("{why}\n{said}"))
     }
 
     /// Whether the change was made, by what the command said. None when another command must end the run.
@@ -357,12 +362,12 @@ impl<'a> Round<'a> {
             ("abort", 0) if migration.counter.is_some() => Some(false),
             (_, 0) if self.aborted && migration.counter.is_some() => Some(false),
             // The command before it was killed before the run began, or after its end.
-            (_, 0) if ran.stdout.contains("No run is open") => Some(self.shows(&migration.mark).await),
+            (_, 0) if ran.stdout.contains("No run is open") => Some(self.shows(migration).await),
             ("resume", 0) => Some(true),
             // What had reached all nodes and has no way back stays, and is said.
             ("abort", 0) => {
                 let stays = ran.stdout.contains("Left:") || ran.stdout.contains("Done:");
-                Some(stays && self.shows(&migration.mark).await)
+                Some(stays && self.shows(migration).await)
             }
             _ => None,
         }
@@ -477,12 +482,12 @@ impl<'a> Round<'a> {
         }
     }
 
-    /// Fails when a node was voted out as inconsistent.
+    /// Fails when a node was voted out as inconsistent, or had a BF-BF conflict.
     ///
     /// One vote is a known limit (docs/reliability.md), and is reported instead: a node that restarts while a column's type
     /// rolls has lost `slave_type_conversions`, and refuses rows of the other type.
     fn nobody_was_voted_out(&mut self) -> Result<(), String> {
-        for vote in self.votes.since_last_look() {
+        for vote in self.logs.new_incidents() {
             if !(vote.is_about_a_conversion() && self.without_conversions.contains(&vote.node)) {
                 return Err(vote.to_string());
             }
@@ -568,14 +573,14 @@ impl<'a> Round<'a> {
         }
     }
 
-    async fn shows(&self, mark: &str) -> bool {
-        assert_equal(self.sandbox, TABLE).await.contains(&format!("{mark} "))
+    async fn shows(&self, Migration { table, mark, .. }: &Migration) -> bool {
+        assert_equal(self.sandbox, table).await.contains(&format!("{mark} "))
     }
 
     /// What holds after every run.
-    async fn look(&mut self, migration: &Migration, done: bool, ledger: &Ledger) -> Result<(), String> {
+    async fn look(&mut self, migration: &Migration, done: bool, shop: &Shop, ledger: &Ledger) -> Result<(), String> {
         assert_all_home(self.sandbox).await;
-        let shows = self.shows(&migration.mark).await;
+        let shows = self.shows(migration).await;
         // Of a migration with several statements, the first ones may stay when it stops.
         if shows != done && (done || migration.counter.is_none()) {
             return Err(format!("the exit codes say done = {done}, and the table does not"));
@@ -611,6 +616,11 @@ impl<'a> Round<'a> {
                 return Err(format!("{} differs from the first node: {differences:#?}", node.name()));
             }
         }
+        let broken =
+            broken_invariants(self.sandbox.nodes(), &shop.invariants()).await.map_err(|error| error.to_string())?;
+        if !broken.is_empty() {
+            return Err(broken.join("\n"));
+        }
         for node in self.sandbox.nodes() {
             let losses = ledger.check(node, DATABASE).await.map_err(|error| error.to_string())?;
             if !losses.lost.is_empty() {
@@ -639,9 +649,11 @@ impl<'a> Round<'a> {
 /// Scratch databases, guards, and what the copying tool makes.
 const LEFT_OVER: &str = "select group_concat(name) from (
     select schema_name name from information_schema.schemata where schema_name like 'galera\\_schema\\_%'
-    union all select trigger_name from information_schema.triggers where trigger_schema = 'app'
+    union all select trigger_name from information_schema.triggers
+        where trigger_schema = 'app' and trigger_name <> 'shipped'
     union all select table_name from information_schema.tables
-        where table_schema = 'app' and table_name not in ('orders', 'accounts', 'ledger')
+        where table_schema = 'app' and table_name not in ('orders', 'accounts', 'ledger', 'customers', 'districts',
+            'products', 'items', 'payments', 'tills', 'shipments')
     ) left_over";
 
 async fn frozen(nodes: &[&Node], seconds: u64) {

@@ -28,6 +28,7 @@ async fn applies_draws_and_leaves_nothing() -> Result<(), Error> {
         "statements failed during the rolls.",
         "ok  0 of the clients'",
         "0 are missing or duplicated",
+        "ok  Orders, items, payments and shipments add up on every node.",
         "ok  All nodes are Synced, in rotation and not desynced, and hold the same schema.",
     ] {
         assert!(page.contains(sentence), "`{sentence}` is missing in\n{page}");

@@ -158,6 +158,7 @@ fn main() {
     let is_short = matches!(tier, Some(Tier::Quick | Tier::Full));
     deadline::watch_children(if is_short { deadline::USUAL } else { 6 * deadline::USUAL });
     galera_schema::sandbox::down_all_on_signal().unwrap();
+    galera_schema::sandbox::before_each_down(support::incidents::collect);
     std::fs::write(support::times_file(), "").unwrap();
     let conclusion = libtest_mimic::run(&arguments, tests);
     galera_schema::sandbox::down_all_scoped();

@@ -1,9 +1,12 @@
 //! The application that tests and the demo run: it must itself be beyond doubt before it may judge others.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use galera_schema::sandbox::Error;
-use galera_schema::sandbox::workload::{Figures, Kind, Profile, Window, Workload, fill, prepare};
+use galera_schema::sandbox::workload::{
+    Figures, Kind, Profile, Shop, Window, Workload, broken_invariants, fill, prepare,
+};
 use libtest_mimic::Trial;
 
 use crate::support::{PATIENCE, shared, trial, until};
@@ -16,6 +19,7 @@ pub fn tests() -> Vec<Trial> {
             idle_cluster_gives_no_errors_and_loses_nothing,
         ),
         trial("workload::a_cut_and_a_stall_show", a_cut_and_a_stall_show),
+        trial("workload::the_shop_keeps_its_invariants", the_shop_keeps_its_invariants),
     ]
 }
 
@@ -43,6 +47,30 @@ async fn idle_cluster_gives_no_errors_and_loses_nothing() -> Result<(), Error> {
     // And the check itself can fail.
     sandbox.nodes()[1].execute("delete from workload_idle.ledger order by client, number limit 1").await?;
     assert_eq!(ledger.check(&sandbox.nodes()[2], &profile.database).await?.lost.len(), 1);
+    Ok(())
+}
+
+async fn the_shop_keeps_its_invariants() -> Result<(), Error> {
+    let sandbox = shared().await;
+    let profile = Profile { rows: 1_000, retries: 50, ..Profile::default() };
+    let shop = Arc::new(Shop::create(&sandbox, &profile).await?);
+    let workload = Workload::start_with(sandbox.app_opts()?, profile, shop.clone()).unwrap();
+    until("a thousand writes, and a conflict on a hot row", async || {
+        let figures = workload.figures(Window { from: Duration::ZERO, to: workload.now() });
+        figures.writes > 1_000 && figures.retried > 0
+    })
+    .await;
+    let (recording, ledger) = workload.stop();
+    assert_eq!(Figures::of(&recording, recording.whole()).failed, std::collections::BTreeMap::new());
+    let (nodes, invariants) = (sandbox.nodes(), shop.invariants());
+    assert!(ledger.check(&nodes[0], "app").await?.is_none());
+    assert_eq!(broken_invariants(nodes, &invariants).await?, [""; 0]);
+
+    // And each of them can fail.
+    let damage = "delete from payments limit 1; delete from shipments limit 1; \
+                  set foreign_key_checks = 0; update items set order_id = 0, quantity = 9 limit 1";
+    nodes[0].execute_in("app", damage).await?;
+    assert_eq!(broken_invariants(nodes, &invariants).await?.len(), nodes.len() * invariants.len());
     Ok(())
 }
 

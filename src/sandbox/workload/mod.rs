@@ -13,6 +13,7 @@ mod figures;
 mod ledger;
 mod own_rows;
 mod record;
+mod shop;
 mod tables;
 
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -27,6 +28,7 @@ pub use dice::Dice;
 pub use figures::Figures;
 pub use ledger::{Ledger, Losses};
 pub use record::{Kind, Recording, Sample, Window};
+pub use shop::Shop;
 pub use tables::{definitions, fill, prepare};
 
 /// What the clients do.

@@ -9,6 +9,8 @@ use super::Ledger;
 /// Rows of the big table that one transaction fills. Smaller ones cost more round trips, larger ones hold up the
 /// other nodes' appliers.
 const CHUNK: u64 = 20_000;
+/// The orders belong to so many customers, numbered from 0.
+pub(super) const CUSTOMERS: u64 = 50_000;
 
 /// Recreates the database: `orders` (the big table, empty), `accounts` (one row for each client) and `ledger`.
 ///
@@ -66,8 +68,8 @@ pub async fn fill(sandbox: &Sandbox, database: &str, rows: u64, mut progress: im
         // Written without randomness, so that a run can be repeated.
         let sql = format!(
             "insert into `{database}`.orders (id, customer, state, total, placed, note)
-             select seq, seq * 7919 % 50000, elt(1 + seq % 4, 'new', 'paid', 'sent', 'done'), seq * 37 % 100000 / 100,
-                    '2025-01-01' + interval seq second, repeat(md5(seq), 3)
+             select seq, seq * 7919 % {CUSTOMERS}, elt(1 + seq % 4, 'new', 'paid', 'sent', 'done'),
+                    seq * 37 % 100000 / 100, '2025-01-01' + interval seq second, repeat(md5(seq), 3)
              from seq_{}_to_{next}",
             done + 1
         );
@@ -81,7 +83,7 @@ pub async fn fill(sandbox: &Sandbox, database: &str, rows: u64, mut progress: im
 
 /// Waits until every node has what was written so far. A node that still applies the first rows gives new rows numbers
 /// that these already have.
-async fn applied(sandbox: &Sandbox) -> Result<(), Error> {
+pub(super) async fn applied(sandbox: &Sandbox) -> Result<(), Error> {
     for node in sandbox.nodes() {
         node.value("set statement wsrep_sync_wait = 1 for select 1").await?;
     }

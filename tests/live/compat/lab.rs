@@ -11,7 +11,8 @@ use galera_schema::sql::ServerVersion;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Row};
 
-use crate::support::PATIENCE;
+use crate::support::error_logs::Harm;
+use crate::support::{PATIENCE, incidents};
 
 /// What became of the rows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -91,6 +92,8 @@ pub const DATABASE: &str = "compat_live";
 
 impl Lab {
     pub async fn up(server_dir: Option<PathBuf>) -> Result<Self, Error> {
+        // The lab finds out which rows a node cannot apply.
+        incidents::plan(Harm::VotedOut);
         // One applier: a write set that waits holds up those after it, see `certify`.
         let extra_my_cnf = "wsrep_slave_threads = 1\n".to_owned();
         let options = Options { server_dir, haproxies: Vec::new(), extra_my_cnf, ..Options::default() };

@@ -11,7 +11,7 @@ use super::judge::{Judge, Outcome, Verdict};
 use super::recipe::{Method, Recipe};
 use super::shapes::Shape;
 use super::shrink::shrink;
-use crate::support::lock;
+use crate::support::{UsedClusters, incidents, lock};
 
 const OUTCOMES: [(Outcome, &str); 7] = [
     (Outcome::Run, "run"),
@@ -58,10 +58,13 @@ impl Trial {
             std::thread::scope(|scope| {
                 for _ in 0..self.clusters {
                     scope.spawn(|| {
+                        let clusters = UsedClusters;
                         let mut judge = Judge::default();
                         while let Some(seed) = next() {
                             runtime.block_on(self.one(&mut judge, seed, &totals));
                         }
+                        drop((judge, clusters));
+                        lock(&totals).faults.extend(incidents::judge().err());
                     });
                 }
             });

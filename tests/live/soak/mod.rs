@@ -9,6 +9,7 @@ mod graph;
 mod kinds;
 mod known;
 mod round;
+mod shop;
 mod totals;
 mod watch;
 
@@ -27,6 +28,10 @@ const PERCENT_WITHOUT_QUESTION: f64 = 95.0;
 pub fn tests() -> Vec<Trial> {
     let mut tests = known::tests();
     tests.push(trial("soak::clients_alone_do_no_harm", clients_alone_do_no_harm));
+    tests.push(trial(
+        "soak::the_key_of_orders_goes_to_bigint_and_back",
+        shop::the_key_of_orders_goes_to_bigint_and_back,
+    ));
     tests.push(trial_within("soak::script", Duration::MAX, script));
     tests
 }

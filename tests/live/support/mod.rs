@@ -1,6 +1,7 @@
 //! What the areas' tests share: the cluster, a runtime, and the program under test.
 
 pub mod error_logs;
+pub mod incidents;
 mod pool;
 pub mod tiers;
 mod trial;
@@ -13,7 +14,7 @@ use std::time::{Duration, Instant};
 use galera_schema::sandbox::{Node, Sandbox};
 
 pub use self::pool::{Shared, UsedClusters, shared};
-pub use self::trial::{block_on, times_file, trial, trial_within};
+pub use self::trial::{times_file, trial, trial_within};
 use crate::{deadline, servers};
 
 /// The limit of every wait for a condition. It is generous, so that only a fault reaches it and never a busy machine.

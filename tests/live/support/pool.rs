@@ -12,6 +12,7 @@ use galera_schema::sandbox::{Error, Options, Sandbox, Scoped};
 use galera_schema::sql::quote_name;
 use mysql_async::prelude::Queryable;
 
+use super::error_logs::ErrorLogs;
 use super::{lock, other_server};
 
 struct Cluster {
@@ -84,6 +85,10 @@ impl UsedClusters {
                 Ok(()) => settings_and_accounts(&cluster.sandbox).await,
                 Err(error) => Err(error),
             };
+            // Its logs would count against the next test too.
+            if !ErrorLogs::of(&cluster.sandbox).new_incidents().is_empty() {
+                continue;
+            }
             let now = now.map_err(|error| format!("The test has left its cluster unusable: {error}"))?;
             if now != cluster.baseline {
                 let (gone, new): (Vec<_>, Vec<_>) =

@@ -159,6 +159,7 @@ const SEARCH: &[&str] = &[
     "shadow_table::resumed_*",
     "sites::a_physical_backup_*",
     "soak::clients_alone_do_no_harm",
+    "soak::the_key_of_orders_*",
 ];
 
 const SCRIPT: &[&str] = &[

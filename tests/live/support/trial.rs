@@ -2,12 +2,13 @@
 
 use std::fmt::Debug;
 use std::io::Write;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use libtest_mimic::{Completion, Failed, Trial};
 
-use super::pool;
+use super::{incidents, pool};
 
 /// A cluster that hangs must not hold up the tests after it.
 const LONGEST: Duration = Duration::from_secs(20 * 60);
@@ -29,7 +30,8 @@ impl Ended for Completion {
     }
 }
 
-/// A test whose body is asynchronous. It fails when the body panics or returns an error, or leaves a shared cluster changed.
+/// A test whose body is asynchronous. It fails when the body panics or returns an error, leaves a shared cluster
+/// changed, or has [`incidents`] that it has not planned.
 pub fn trial<F, R, T, E>(name: &str, body: F) -> Trial
 where
     F: FnOnce() -> R + Send + 'static,
@@ -52,18 +54,22 @@ where
     Trial::ignorable_test(name, move || {
         let _stopwatch = Stopwatch { test: timed, started: Instant::now() };
         let clusters = pool::UsedClusters;
-        block_on(async {
+        let test = async {
             let ended = tokio::time::timeout(limit, body()).await;
             let ended = ended.map_err(|_| format!("The test has not ended after {} s.", limit.as_secs()))?;
             let completion = ended.map_err(|error| format!("{error:?}"))?.completion();
             clusters.hand_on().await?;
             Ok::<_, Failed>(completion)
-        })
+        };
+        let ended = catch_unwind(AssertUnwindSafe(|| block_on(test)));
+        // An incident explains whatever else went wrong.
+        incidents::judge()?;
+        ended.unwrap_or_else(|panic| resume_unwind(panic))
     })
 }
 
 /// Runs a future to its end on a runtime of its own.
-pub fn block_on<T>(work: impl Future<Output = T>) -> T {
+fn block_on<T>(work: impl Future<Output = T>) -> T {
     tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap().block_on(work)
 }
 

@@ -8,7 +8,8 @@ use serde_json::Value;
 
 use super::planted::on_one_node;
 use super::{fill, says};
-use crate::support::{program, schema, schema_with, shared};
+use crate::support::error_logs::Harm;
+use crate::support::{incidents, program, schema, schema_with, shared};
 
 const TABLE: &str =
     "create table t (id int primary key, v int, s varchar(10)); insert into t select seq, 1, 's' from seq_1_to_9";
@@ -55,6 +56,7 @@ pub(super) async fn before_done() -> Result<(), Error> {
 }
 
 pub(super) async fn after_a_vote() -> Result<(), Error> {
+    incidents::plan(Harm::VotedOut);
     let mut sandbox = shared().await;
     fill(&sandbox, TABLE).await?;
     on_one_node(&sandbox.nodes()[2], "d", "delete from t where id = 5").await;

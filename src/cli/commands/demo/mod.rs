@@ -6,6 +6,7 @@ mod summary;
 mod track;
 
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use super::report::story;
@@ -21,7 +22,7 @@ use crate::failure::{ExitCode, Failure};
 use crate::migration::Text;
 use crate::plan::{Method, Plan};
 use crate::report::{self, Style};
-use crate::sandbox::workload::{Figures, Profile, Recording, Window, Workload, fill, prepare};
+use crate::sandbox::workload::{Figures, Profile, Recording, Shop, Window, Workload, broken_invariants};
 use crate::sandbox::{Error, Options, Place, Sandbox, Scoped, UpEvent};
 use picture::{Chart, Pen, Phase, PhaseSpan};
 use summary::{How, Summary, SummaryRow};
@@ -32,10 +33,10 @@ const FILE: &str = include_str!("../../../../fixtures/demo.sql");
 /// That rebuild, the plain way.
 const REBUILD: &str = "ALTER TABLE orders FORCE";
 const DATABASE: &str = "app";
-/// Gives the orders their parents. The rows fit by construction, so the foreign key is added without a check.
-const CUSTOMERS: &str = "CREATE TABLE customers (id INT UNSIGNED NOT NULL PRIMARY KEY); \
-    INSERT INTO customers SELECT seq FROM seq_0_to_49999; SET foreign_key_checks = 0; \
-    ALTER TABLE orders ADD CONSTRAINT orders_customer FOREIGN KEY (customer) REFERENCES customers (id)";
+/// Twelve clients at this pace begin 200 transactions a second.
+const PACE: Duration = Duration::from_millis(60);
+/// Every application on Galera must retry after a conflict.
+const RETRIES: u32 = 20;
 /// How long the idle cluster is measured: about as long as a roll, for a longest gap grows with the time.
 const IDLE: Duration = Duration::from_secs(10);
 /// What a picture shows before and after.
@@ -146,25 +147,25 @@ struct Measured {
     plain: Window,
     acknowledged: usize,
     lost: usize,
+    broken: Vec<String>,
     left: Vec<String>,
 }
 
 /// Lets the clients work, and changes the schema under them in both ways.
 async fn measure(sandbox: &Sandbox, rows: u64, progress: &Progress) -> Result<Measured, Failure> {
-    let profile = Profile { database: DATABASE.into(), rows, renew: RENEW, ..Profile::default() };
+    let profile =
+        Profile { database: DATABASE.into(), rows, renew: RENEW, pace: PACE, retries: RETRIES, ..Profile::default() };
     let clients = profile.clients;
     progress.note(&format!("filling {DATABASE}.orders with {rows} rows"));
     let first = &sandbox.nodes()[0];
-    prepare(sandbox, DATABASE, clients).await?;
-    fill(sandbox, DATABASE, rows, |_| ()).await?;
-    first.execute_in(DATABASE, CUSTOMERS).await?;
+    let shop = Arc::new(Shop::create(sandbox, &profile).await?);
     for node in sandbox.nodes() {
         // Statistics decide what the plan expects a rebuild to cost; they are each node's own.
         node.execute(&format!("analyze local table `{DATABASE}`.orders")).await?;
     }
 
     progress.note(&format!("{clients} clients work through HAProxy; no schema change for some seconds"));
-    let workload = Workload::start(sandbox.app_opts()?, profile)
+    let workload = Workload::start_with(sandbox.app_opts()?, profile, shop.clone())
         .map_err(|error| Failure::unobservable(format!("The clients cannot be started: {error}.")))?;
     // The first second is the pool's filling up.
     tokio::time::sleep(Duration::from_secs(1)).await;
@@ -186,7 +187,8 @@ async fn measure(sandbox: &Sandbox, rows: u64, progress: &Progress) -> Result<Me
     }
     let nodes = sandbox.nodes().iter().map(|node| node.name().into()).collect();
     let (acknowledged, left) = (ledger.acknowledged(), left_over(sandbox).await?);
-    Ok(Measured { clients, recording, nodes, idle, plan, laps, plain, acknowledged, lost, left })
+    let broken = broken_invariants(sandbox.nodes(), &shop.invariants()).await?;
+    Ok(Measured { clients, recording, nodes, idle, plan, laps, plain, acknowledged, lost, broken, left })
 }
 
 impl Measured {
@@ -235,6 +237,7 @@ impl Measured {
                 .collect(),
             acknowledged: self.acknowledged,
             lost: self.lost,
+            broken: self.broken.clone(),
             left: self.left.clone(),
         }
     }

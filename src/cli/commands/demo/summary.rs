@@ -57,6 +57,8 @@ pub(super) struct Summary {
     pub(super) acknowledged: usize,
     /// Rows that some node lacks or has too much of.
     pub(super) lost: usize,
+    /// The application's invariants that do not hold on some node.
+    pub(super) broken: Vec<String>,
     /// What is not as it should be at the end; empty when everything is.
     pub(super) left: Vec<String>,
 }
@@ -68,15 +70,16 @@ const WALL_LIMIT: f64 = 1.15;
 
 /// The table and the sentences below it.
 pub(super) fn print(summary: &Summary, style: Style) -> String {
-    let mut page = table(style, ["statement", "method", "wall time", "longest write gap", "p99 write", "failed"]);
-    for column in 2..=5 {
+    let mut page =
+        table(style, ["statement", "method", "wall time", "longest write gap", "p99 write", "retried", "failed"]);
+    for column in 2..=6 {
         if let Some(column) = page.column_mut(column) {
             column.set_cell_alignment(CellAlignment::Right);
         }
     }
     // The texts of statements give way to the figures.
-    for column in 1..=5 {
-        if let Some(column) = page.column_mut(column).filter(|_| style.width >= 90) {
+    for column in 1..=6 {
+        if let Some(column) = page.column_mut(column).filter(|_| style.width >= 100) {
             column.set_constraint(ColumnConstraint::ContentWidth);
         }
     }
@@ -89,6 +92,7 @@ pub(super) fn print(summary: &Summary, style: Style) -> String {
             format!("{:.1} s", line.wall.as_secs_f64()),
             milliseconds(gap),
             if line.figures.writes == 0 { "-".into() } else { milliseconds(line.figures.p99) },
+            thousands(line.figures.retried),
             format!("{} of {}", line.figures.failures(), thousands(line.figures.statements)),
         ]);
     }
@@ -116,10 +120,9 @@ pub(super) fn print(summary: &Summary, style: Style) -> String {
         format!("{failures} of the clients' {} statements failed during the rolls.", thousands(statements)),
     );
     if all > failures {
-        // Any TOI statement does this to transactions that use its table (measured on 10.11.19).
-        let ended = all - failures;
-        add(true, format!("TOI aborted {ended} that used the table at that moment. Applications must retry them."));
+        add(false, format!("{} failed during the other changes.", all - failures));
     }
+    add(true, "Clients retry after error 1213, which comes from each other's writes and from DDL in TOI.".into());
     add(
         times <= GAP_LIMIT,
         format!(
@@ -148,11 +151,14 @@ pub(super) fn print(summary: &Summary, style: Style) -> String {
             summary.lost
         ),
     );
+    if summary.broken.is_empty() {
+        add(true, "Orders, items, payments and shipments add up on every node.".into());
+    }
     if summary.left.is_empty() {
         add(true, "All nodes are Synced, in rotation and not desynced, and hold the same schema.".into());
     }
-    for left in &summary.left {
-        add(false, left.clone());
+    for wrong in summary.broken.iter().chain(&summary.left) {
+        add(false, wrong.clone());
     }
     text
 }
@@ -199,6 +205,7 @@ mod tests {
             rolls: vec![(Duration::from_secs(20), Duration::from_secs(19))],
             acknowledged: 4_000,
             lost: 0,
+            broken: Vec::new(),
             left: Vec::new(),
         };
         let good = print(&summary, Style::plain(100));
@@ -206,9 +213,10 @@ mod tests {
         summary.applied = vec![line("ALTER TABLE orders FORCE", 31, 2)];
         summary.rolls = vec![(Duration::from_secs(23), Duration::from_secs(19))];
         summary.lost = 1;
+        summary.broken.push("On n2 an invariant is off by 1.".into());
         summary.left.push("n1 is desynced.".into());
         let bad = print(&summary, Style::plain(100));
-        assert_eq!(bad.matches("!!").count(), 5, "{bad}");
+        assert_eq!(bad.matches("!!").count(), 6, "{bad}");
         assert!(bad.contains("2 x connection lost"), "{bad}");
     }
 }
