@@ -85,6 +85,15 @@ pub const CASES: &[Case] = &[
         rows: 70_000,
         half_way: "select 1 from app.t where n > id and id = 1",
     },
+    Case {
+        name: "shadow-table",
+        since: 4,
+        policy: "",
+        options: &["--method", "shadow-table"],
+        sql: "ALTER TABLE t MODIFY n BIGINT NOT NULL",
+        rows: 20,
+        half_way: "select 1 from information_schema.triggers where trigger_schema = 'app'",
+    },
 ];
 
 /// Makes `t`, as every case finds it.

@@ -141,12 +141,14 @@ async fn fields(sandbox: &Sandbox) -> Lines {
     let widen = ["-e", "ALTER TABLE app.t MODIFY n BIGINT NOT NULL"];
     let roll = ["--method", "rsu", "--accept", "conversion-window,values-fit-old-type"];
     let dir = sandbox.dir().to_str().unwrap();
+    let folder = fixtures().join("migrations");
     let (json, ndjson) = (["--format", "json"], ["--format", "ndjson"]);
     for (name, arguments) in [
         ("plan (offline)", [&["plan", "--server-version", "10.11", "-e", add][..], &json].concat()),
         ("plan (toi)", [&["plan", "-e", add][..], &json].concat()),
         ("plan (rsu)", [&["plan"][..], &widen, &roll, &json].concat()),
         ("plan (pt-osc)", [&["plan", "--method", "pt-osc"][..], &widen, &json].concat()),
+        ("plan (shadow-table)", [&["plan", "--method", "shadow-table"][..], &widen, &json].concat()),
         ("plan (drop)", [&["plan", "-e", "ALTER TABLE app.t DROP COLUMN note"][..], &json].concat()),
         ("plan (promise)", [&["plan", "--method", "rsu", "-e", "ALTER TABLE app.t DROP note"][..], &json].concat()),
         ("plan (rows)", [&["plan", "-e", "UPDATE app.t SET n = n + 1"][..], &json].concat()),
@@ -155,6 +157,7 @@ async fn fields(sandbox: &Sandbox) -> Lines {
         ("apply (refused)", [&["apply", "--yes", "-e", add][..], &ndjson].concat()),
         ("resume", [&["resume"][..], &ndjson].concat()),
         ("history", [&["history"][..], &json].concat()),
+        ("migrations", [&["migrations", "--database", "app", folder.to_str().unwrap()][..], &json].concat()),
         ("uses", [&["uses", "app.t.note"][..], &json].concat()),
         ("balancer check", [&["balancer", "check"][..], &json].concat()),
         ("sandbox status", [&["sandbox", "status", "--dir", dir][..], &json].concat()),

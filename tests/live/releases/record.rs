@@ -75,8 +75,9 @@ async fn killed_half_way(sandbox: &Sandbox, case: &Case) {
         run.signal(Signal::SIGKILL);
         assert_eq!(run.end(), -1);
     } else {
-        // pt-osc reports no event between its start and its triggers, and one event too many lets the run swap the tables.
-        let pause = if case.name == "pt-osc" { Duration::from_secs(5) } else { BETWEEN_EVENTS };
+        // A copy reports no event between its start and its triggers, and one event too many lets it swap the tables.
+        let is_copy = ["pt-osc", "shadow-table"].contains(&case.name);
+        let pause = if is_copy { Duration::from_secs(5) } else { BETWEEN_EVENTS };
         kill_when(Running::in_step(&config, &arguments), pause, is_half_way).await;
     }
     let is_quiet = async || sandbox.nodes()[0].value(ITS_SESSIONS).await.unwrap().is_none();
@@ -95,6 +96,7 @@ async fn kill_when(mut run: Running, pause: Duration, holds: impl AsyncFn() -> b
 
 /// An upgrade that has finished the first node, and has drained the second.
 async fn upgrade(release: Release) {
+    crate::servers::fetched(new()).expect("the release to upgrade to");
     let site = Site::up("release", "").await;
     let sandbox = &site.sandbox;
     let names = stored_runs::names_of_an_upgrade(sandbox).await;

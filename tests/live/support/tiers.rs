@@ -115,6 +115,8 @@ const QUICK: &[&str] = &[
     "releases::format_2::toi_plan_runs",
     "releases::format_3::every_key_is_read",
     "releases::format_3::new_column_is_resumed",
+    "releases::format_4::every_key_is_read",
+    "releases::format_4::shadow_table_is_resumed",
     "report::the_metrics_count_writes",
     "resume::an_interrupted_drain_is_undone",
     "resume::toi_killed",
