@@ -1,6 +1,6 @@
 //! A test fails when a node of its clusters was voted out or had a BF-BF conflict, unless it has planned that.
 //!
-//! The logs are read when a cluster goes down, on the thread that drops it. A shared cluster with an incident goes down.
+//! The logs are read when a cluster goes down, on the thread that drops it. A shared one goes down if it has any.
 
 use std::cell::RefCell;
 

@@ -33,8 +33,8 @@ const FILE: &str = include_str!("../../../../fixtures/demo.sql");
 /// That rebuild, the plain way.
 const REBUILD: &str = "ALTER TABLE orders FORCE";
 const DATABASE: &str = "app";
-/// Twelve clients at this pace begin 200 transactions a second.
-const PACE: Duration = Duration::from_millis(60);
+/// Twelve clients at this pace begin 150 transactions a second.
+const PACE: Duration = Duration::from_millis(80);
 /// Every application on Galera must retry after a conflict.
 const RETRIES: u32 = 20;
 /// How long the idle cluster is measured: about as long as a roll, for a longest gap grows with the time.
