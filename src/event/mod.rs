@@ -8,6 +8,7 @@ use serde_json::{Map, Value};
 
 pub use upgrade::UpgradeEvent;
 
+use crate::run::hang::Hang;
 use crate::run::{Direction, Outcome, Standing};
 use crate::verify::rows::RowVerdict;
 
@@ -231,6 +232,10 @@ pub enum Event {
     },
     /// Something does not hold yet, and is waited for.
     Waiting { text: String },
+    /// DDL is stuck on a node, whoever has sent it, and writes stand.
+    Hang(Hang),
+    /// No node is seen stuck any more.
+    HangEnded {},
     /// The run waits at a checkpoint, and keeps its lease. All nodes serve.
     Paused {
         /// `pause`, `hold` or `window`.

@@ -21,6 +21,7 @@ pub mod uses;
 pub mod verify;
 pub mod verify_indexes;
 pub mod verify_rows;
+pub(crate) mod warnings;
 
 pub use fold::fold;
 pub(crate) use plan_markdown::markdown;

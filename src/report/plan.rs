@@ -6,7 +6,7 @@ use std::fmt::Write;
 
 use super::fold::wrap;
 use super::style::count;
-use super::{Style, files, one_line, printable, table};
+use super::{Style, files, one_line, printable, table, warnings};
 use crate::ddl;
 use crate::groups::grouped;
 use crate::migration::{Evidence, Framework};
@@ -280,19 +280,7 @@ fn head(page: &mut String, statement: &PlannedStatement, style: Style) {
 fn to_decide<'p>(page: &mut String, statement: &'p PlannedStatement, said: &mut HashMap<&'p str, usize>, style: Style) {
     let refused = statement.method() == Method::Refuse;
     let needless = statement.reasons.iter().find(|reason| reason.is(ReasonCode::FormatAsBefore));
-    // What clients can notice is shown without -v.
-    let is_noticed = |reason: &&ddl::Reason| {
-        reason.is_any(&[
-            ReasonCode::WritesFenced,
-            ReasonCode::IdSteps,
-            ReasonCode::NameMissing,
-            ReasonCode::RollGuarded,
-            ReasonCode::DeletesRows,
-            ReasonCode::ParentHang,
-            ReasonCode::TriggerHang,
-        ])
-    };
-    let notes: Vec<&ddl::Reason> = statement.reasons.iter().filter(is_noticed).collect();
+    let notes: Vec<&ddl::Reason> = warnings::noticed(statement).collect();
     let is_plain = statement.conditions.is_empty() && needless.is_none() && notes.is_empty();
     if !refused && statement.destroys.is_empty() && is_plain && statement.source.written.is_none() {
         return;

@@ -18,12 +18,15 @@ use crate::plan::facts::{
     Blocker, NodeFacts, NodeObservation, NodeState, Seen, nodes_by, on_nodes, seen_nodes, unseen_nodes,
 };
 use crate::run::OpenRun;
+use crate::run::hang::Hang;
 use crate::text::{shell_word, thousands};
 use crate::verify::Leftover;
 
 /// Everything that was seen at one moment.
 #[derive(Clone, Debug)]
 pub struct Status {
+    /// DDL that is stuck. The tables are not looked at then.
+    pub hang: Option<Hang>,
     /// Every configured node.
     pub nodes: Vec<NodeObservation>,
     /// Every configured balancer, in order.
@@ -74,6 +77,11 @@ impl Status {
         self.nodes.iter().all(|node| node.facts.is_ok())
             && self.balancers.iter().all(|balancer| balancer.error.is_none())
             && self.run.is_ok()
+            && self.hang.is_none()
+    }
+
+    fn is_stuck(&self, node: &str) -> bool {
+        self.hang.as_ref().is_some_and(|hang| hang.on(node).is_some())
     }
 
     fn seen(&self) -> impl Iterator<Item = (&str, &NodeFacts)> {
@@ -105,6 +113,7 @@ impl Status {
     pub(crate) fn obstacles(&self) -> Vec<Finding> {
         let finding = |check, saw: String, advice: &str| Finding::new(check, Verdict::Failed, saw, advice);
         let mut found = Vec::new();
+        found.extend(self.hang.iter().map(|hang| finding("hang", hang.text(), "")));
         match &self.run {
             Ok(Some(run)) => found.push(finding("run", run.what(), run.way_on())),
             Ok(None) => {}
@@ -160,7 +169,7 @@ impl Status {
         for names in members.values().filter(|names| names.len() > 1) {
             found.push(format!("{} are one and the same node.", names.join(" and ")));
         }
-        for (name, facts) in self.seen() {
+        for (name, facts) in self.seen().filter(|_| self.hang.is_none()) {
             let nameless = |blocker: &&Blocker| blocker.thread_id.is_none() && blocker.table.is_none();
             if let Some(stuck) = facts.blockers.iter().flatten().find(nameless) {
                 found.push(format!(
@@ -211,10 +220,18 @@ impl Status {
 }
 
 pub fn human(status: &Status, style: Style) -> String {
-    let mut out = match &status.run {
-        Ok(Some(run)) => super::run::open(run, style),
-        _ => String::new(),
-    };
+    let mut out = String::new();
+    if let Some(hang) = &status.hang {
+        let _ = writeln!(out, "{}\n", super::run::hang(hang, style));
+    }
+    match &status.run {
+        // The usual advice, to wait or to resume, does not hold in a hang.
+        Ok(Some(run)) if status.hang.is_some() => {
+            let _ = writeln!(out, "{}\n", style.warn(&run.what()));
+        }
+        Ok(Some(run)) => out.push_str(&super::run::open(run, style)),
+        _ => {}
+    }
     if let Some((_, facts)) = status.seen().next() {
         let seen = status.seen().count();
         let _ = writeln!(
@@ -237,7 +254,7 @@ pub fn human(status: &Status, style: Style) -> String {
         let mut row = vec![node.node.clone(), node.address.clone()];
         match &node.facts {
             Ok(facts) => row.extend([
-                state(facts, style),
+                if status.is_stuck(&node.node) { style.bad("stuck") } else { state(facts, style) },
                 format!("{:.0}", facts.rates.replicated),
                 facts.recv_queue.to_string(),
                 format!("{:.0} %", facts.rates.flow_control_paused * 100.0),
@@ -380,6 +397,7 @@ pub fn json(status: &Status) -> Value {
     json!({
         "v": 1,
         "complete": status.is_complete(),
+        "hang": status.hang,
         "cluster": cluster,
         "nodes": nodes,
         "balancers": status.balancers,

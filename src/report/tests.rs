@@ -86,6 +86,7 @@ fn the_status_of_a_cluster() {
         notes: vec!["Its server-state file is old.".to_owned()],
     };
     let status = Status {
+        hang: None,
         nodes: nodes.into(),
         balancers: vec![balancer],
         run: Ok(None),
@@ -143,6 +144,7 @@ fn the_status_at_80_columns() {
         standing: Some(half_way()),
     };
     let status = Status {
+        hang: None,
         nodes: nodes.into(),
         balancers: vec![BalancerStatus { name: "haproxy a".to_owned(), error: None, nodes: all, notes: Vec::new() }],
         run: Ok(Some(run)),
@@ -184,8 +186,15 @@ fn the_history_and_a_stop_at_80_columns() {
     };
     let history = at_80_columns(|style| super::run::history(std::slice::from_ref(&run), style));
     let (text, left) = ("Stopped by SIGTERM.".to_owned(), vec![half_way().words()]);
-    let ending =
-        Ending { outcome: Outcome::Resumable, text, left, error: None, outgrown: false, statements: Vec::new() };
+    let ending = Ending {
+        outcome: Outcome::Resumable,
+        text,
+        left,
+        error: None,
+        outgrown: false,
+        lacks_node: false,
+        statements: Vec::new(),
+    };
     let stop = at_80_columns(|style| answer(&ending, None, &[], Some(&half_way()), style));
     insta::assert_snapshot!(format!("{history}\n{stop}"));
 }
@@ -273,6 +282,7 @@ fn the_events_of_a_run() {
             left: vec!["n2 is out of rotation".into()],
             error: None,
             outgrown: false,
+            lacks_node: false,
             statements: Vec::new(),
         };
         lines.push_str(&format!(

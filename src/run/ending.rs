@@ -82,6 +82,9 @@ pub struct Ending {
     /// Nothing was changed, because a table has outgrown the planned method. A new plan may run.
     #[serde(skip)]
     pub outgrown: bool,
+    /// The last look has found a node out of service, which `text` names.
+    #[serde(skip)]
+    pub lacks_node: bool,
     /// What has become of each statement.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub statements: Vec<StatementResult>,
@@ -91,7 +94,15 @@ pub struct Ending {
 pub(super) fn ending(plan: &RunPlan, state: &State) -> Ending {
     let left = left_behind(plan, state);
     let (text, error) = state.fault.clone().map(|fault| (fault.text, fault.error)).unwrap_or_default();
-    Ending { outcome: outcome(plan, state), text, error, left, outgrown: false, statements: state.results(plan) }
+    Ending {
+        outcome: outcome(plan, state),
+        text,
+        error,
+        left,
+        outgrown: false,
+        lacks_node: false,
+        statements: state.results(plan),
+    }
 }
 
 fn outcome(plan: &RunPlan, state: &State) -> Outcome {

@@ -12,6 +12,7 @@ mod action;
 mod decide;
 mod direction;
 mod ending;
+pub mod hang;
 mod life_cycle;
 mod machine;
 mod method;

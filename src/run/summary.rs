@@ -28,6 +28,7 @@ pub(crate) struct RunSummary {
     pub(crate) node: Option<Option<String>>,
     /// One sentence for each thing that the run has changed and not put right.
     pub(crate) left: Vec<String>,
+    pub(crate) lacks_node: bool,
     pub(crate) standing: Option<Standing>,
     pub(crate) rows_compared: Option<Vec<String>>,
     pub(crate) measured: Vec<Measured>,
@@ -48,6 +49,7 @@ impl RunSummary {
             reason: or_default(&stored["reason"]),
             node: stored.get("node").map(or_default),
             left: or_default(&stored["left"]),
+            lacks_node: or_default(&stored["lacks_node"]),
             standing: or_default(&stored["standing"]),
             rows_compared: or_default(&stored["rows_compared"]),
             measured: or_default(&stored["measured"]),

@@ -33,6 +33,7 @@ mod faults;
 mod folders;
 mod guards;
 mod guide;
+mod hangs;
 mod hardened;
 mod harness;
 mod hosts;
@@ -114,6 +115,7 @@ fn areas() -> Vec<Trial> {
         folders::tests(),
         guide::tests(),
         guards::tests(),
+        hangs::tests(),
         hardened::tests(),
         harness::tests(),
         hosts::tests(),

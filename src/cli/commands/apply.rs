@@ -130,7 +130,8 @@ async fn prepare_and_run(args: &Args, global: &Global, view: &mut RunView) -> Re
         }
     }
     connector.keep_sessions();
-    let ended = plan_and_run(wanted, args, &connector, &mut settings, global, view).await;
+    let watch = view.hang_watch(&connector);
+    let ended = watch.during(plan_and_run(wanted, args, &connector, &mut settings, global, view)).await;
     connector.close_kept_sessions().await;
     ended
 }
@@ -250,7 +251,8 @@ pub(crate) async fn run_planned(
     global: &Global,
     view: &mut RunView,
 ) -> Result<Option<Ending>, Failure> {
-    run_paced((planned, settings.pacing.clone()), options, connector, settings, global, view).await
+    let watch = view.hang_watch(connector);
+    watch.during(run_paced((planned, settings.pacing.clone()), options, connector, settings, global, view)).await
 }
 
 pub(super) async fn run_paced(
@@ -262,7 +264,7 @@ pub(super) async fn run_paced(
     view: &mut RunView,
 ) -> Result<Option<Ending>, Failure> {
     let paced = pacer::findings_of(&planned.plan, &pacing, connector).await?;
-    planned.findings.extend(paced.iter().cloned());
+    planned.findings.extend(paced);
     global.recorder.checked(&planned.findings);
     let mut plan = planned.plan;
     if options.format == RunFormat::Ndjson {
@@ -271,7 +273,7 @@ pub(super) async fn run_paced(
         output::print(&report::plan::human(&plan.shown(), &planned.findings, global.detail(), screen::of_stdout()))?;
     }
     let mut warnings = planned.findings.clone();
-    warnings.retain(|finding| files::CHECKS.contains(&finding.check.as_str()));
+    warnings.retain(|finding| files::CHECKS.contains(&finding.check.as_str()) || report::warnings::is_news(finding));
     if plan.dialect().version.is_untested() {
         let untested = Finding::new(
             UNTESTED_VERSION,
@@ -284,10 +286,10 @@ pub(super) async fn run_paced(
         }
         warnings.push(untested);
     }
-    warnings.extend(paced.into_iter().filter(|finding| finding.verdict == Verdict::Warned));
     let mut destroys: Vec<String> = plan.shown().destroys().map(ToString::to_string).collect();
     let emptied: Vec<String> = plan.emptied().map(|loss| loss.to_string()).collect();
-    if !options.consent.yes && Terminal::open().is_some() {
+    let asks = !options.consent.yes && Terminal::open().is_some();
+    if asks {
         destroys.extend(emptied);
     } else if !options.consent.yes && !plan.accepts(DATA_LOSS) {
         let advice = "With `confirm_delete_all = true` under [policy], such a DELETE needs --accept data-loss.";
@@ -299,6 +301,15 @@ pub(super) async fn run_paced(
             engine::report_checks(&found, view);
         }
         warnings.extend(found);
+    }
+    // The question shows the whole plan, with these notes.
+    if !asks && plan.refused().next().is_none() {
+        let mut notes = report::warnings::of_statements(&plan);
+        notes.retain(|note| warnings.iter().all(|known| known.check != note.check));
+        if options.format == RunFormat::Ndjson {
+            engine::report_checks(&notes, view);
+        }
+        warnings.extend(notes);
     }
     if options.format == RunFormat::Human && !options.dry_run && !warnings.is_empty() {
         output::note(report::plan::findings(&warnings, screen::of_stderr()).trim_end());

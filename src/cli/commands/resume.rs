@@ -176,7 +176,9 @@ async fn take_over(
         Signals::listen()?,
         engine::Takeover { way, gone, agreed: agreed.as_deref(), ignore_window: window.ignore_window },
     );
-    Ok(match (engine::take_over_as(terms, &connector, &settings, view, &mut signals).await?, stopped) {
+    let watch = view.hang_watch(&connector);
+    let ending = watch.during(engine::take_over_as(terms, &connector, &settings, view, &mut signals)).await?;
+    Ok(match (ending, stopped) {
         (Some(ending), _) => Ended::Ran(ending),
         (None, Some((run, _))) => Ended::Idle(format!("Run {run} has ended. Nothing of it is left to undo.")),
         (None, None) => Ended::Idle(NOTHING_OPEN.to_owned()),

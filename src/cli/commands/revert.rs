@@ -80,7 +80,9 @@ async fn revert(args: &Args, global: &Global, view: &mut RunView) -> Result<Opti
     if passes {
         engine::refuse_early(&planned.plan, &connector, &settings).await?;
     }
-    run_paced((planned, args.run.pacing(&settings)), &args.run.options(), &connector, &settings, global, view).await
+    let (options, pacing) = (args.run.options(), args.run.pacing(&settings));
+    let watch = view.hang_watch(&connector);
+    watch.during(run_paced((planned, pacing), &options, &connector, &settings, global, view)).await
 }
 
 /// Plans the revert, with a swap back for each old table that is kept. `None` if there is nothing to undo.

@@ -14,6 +14,8 @@ use crate::cluster::facts::{Tables, observe_all, tables};
 use crate::config::{ConnectionArgs, Settings};
 use crate::engine::commands::keep_dropped::kept;
 use crate::engine::commands::keep_old;
+use crate::engine::runtime::hang::find_hang;
+use crate::engine::runtime::open_run::open_run_in_hang;
 use crate::engine::scratch::database::clean;
 use crate::engine::{leftovers, open_run, scarce_ids};
 use crate::failure::{ExitCode, Failure};
@@ -22,6 +24,7 @@ use crate::plan::facts::Unseen;
 use crate::plan::setup_notes::setup_notes;
 use crate::report;
 use crate::report::status::{BalancerStatus, NodeInBalancer, Status};
+use crate::run::hang::Hang;
 use crate::verify::SCRATCH_PREFIX;
 
 /// Over which time rates are taken.
@@ -30,7 +33,7 @@ const SAMPLE: Duration = Duration::from_millis(500);
 /// Cluster, nodes, balancers, and the run in progress.
 ///
 /// Shows what each balancer says beside what the cluster says, and names what does not fit together. Ends with 4 when
-/// a node, a balancer or the journal could not be seen.
+/// a node, a balancer or the journal could not be seen, and when DDL hangs.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -87,9 +90,36 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
 /// Looks at everything that is configured.
 pub(crate) async fn observed(connector: &Connector, settings: &Settings) -> Result<Status, Failure> {
     let fleet = Fleet::open(&settings.balancers, connector.nodes(), settings.policy.min_serving)?;
+    let no_hang = async { find_hang(connector).await.map_or(Ok(()), Err) };
+    let everything = async { Ok(everything(connector, settings, &fleet).await) };
+    match tokio::try_join!(no_hang, everything) {
+        Ok(((), status)) => Ok(status),
+        Err(hang) => Ok(in_hang(hang, connector, settings, &fleet).await),
+    }
+}
+
+/// Leaves out the application's tables, because reading them would wait for the stuck statement.
+async fn in_hang(hang: Hang, connector: &Connector, settings: &Settings, fleet: &Fleet) -> Status {
+    let (nodes, balancers, run) =
+        tokio::join!(observe_all(connector, SAMPLE), balancers(fleet), open_run_in_hang(connector, settings));
+    Status {
+        hang: Some(hang),
+        nodes,
+        balancers,
+        run: run.map_err(Unseen::from),
+        kept: Err(Unseen { why: "tables are not read while writes stand".to_owned(), grant: None }),
+        kept_swaps: Vec::new(),
+        leftovers: Vec::new(),
+        scarce_ids: Vec::new(),
+        setup_notes: Vec::new(),
+        at: jiff::Timestamp::now(),
+    }
+}
+
+async fn everything(connector: &Connector, settings: &Settings, fleet: &Fleet) -> Status {
     let (nodes, balancers, run, kept, kept_swaps, leftovers, scarce_ids, ()) = tokio::join!(
         observe_all(connector, SAMPLE),
-        balancers(&fleet),
+        balancers(fleet),
         open_run(connector, settings),
         kept(connector),
         keep_old::judged(connector, settings, |_| true),
@@ -100,7 +130,7 @@ pub(crate) async fn observed(connector: &Connector, settings: &Settings) -> Resu
     let (run, kept) = (run.map_err(Unseen::from), kept.map_err(Unseen::from));
     let setup_notes = setup_notes(&nodes, settings.changed_by_another, format!("{SCRATCH_PREFIX}0_0"));
     let at = jiff::Timestamp::now();
-    Ok(Status { nodes, balancers, run, kept, kept_swaps, leftovers, scarce_ids, setup_notes, at })
+    Status { hang: None, nodes, balancers, run, kept, kept_swaps, leftovers, scarce_ids, setup_notes, at }
 }
 
 async fn balancers(fleet: &Fleet) -> Vec<BalancerStatus> {

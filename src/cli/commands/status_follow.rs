@@ -13,11 +13,14 @@ use crate::cli::terminal::{output, screen};
 use crate::cluster::journal::Journal;
 use crate::cluster::{ClusterError, Connector};
 use crate::config::Settings;
+use crate::engine::runtime::hang::find_hang;
+use crate::engine::runtime::open_run::open_run_in_hang;
 use crate::engine::{now, open_run};
 use crate::failure::{ExitCode, Failure};
 use crate::report;
 use crate::report::track::{Chunk, RunProgress};
-use crate::run::{Life, RunKind, RunState, RunSummary};
+use crate::run::hang::Hang;
+use crate::run::{Life, OpenRun, RunKind, RunState, RunSummary};
 
 /// How often the journal is read.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -31,7 +34,8 @@ const LAST_EVENTS_WITHIN: Duration = Duration::from_secs(3);
 
 /// Shows the open run until it ends, and returns its id.
 pub(crate) async fn follow(connector: &Connector, settings: &Settings, quiet: bool) -> Result<Option<String>, Failure> {
-    let Some(open) = open_run(connector, settings).await? else {
+    let mut hang = None;
+    let Some(open) = look(connector, settings, &mut hang).await? else {
         output::print("No run is open. There is nothing to follow.")?;
         return Ok(None);
     };
@@ -74,7 +78,9 @@ pub(crate) async fn follow(connector: &Connector, settings: &Settings, quiet: bo
                 }
                 if same > SILENT {
                     same = 0;
-                    if let Some(left) = open_run(connector, settings).await?.filter(|run| run.life != Life::Alive) {
+                    if let Some(left) =
+                        look(connector, settings, &mut hang).await?.filter(|run| run.life != Life::Alive)
+                    {
                         drop(live);
                         journal.close().await;
                         output::print(&format!("{}\n  {}\n", left.what(), left.way_on()))?;
@@ -101,6 +107,20 @@ pub(crate) async fn follow(connector: &Connector, settings: &Settings, quiet: bo
         row.state.to_string().replace('_', " ")
     ))?;
     Ok(Some(open.run))
+}
+
+/// Finds the open run, and prints a hang that is not `known` yet: the run cannot write that news to the journal.
+async fn look(
+    connector: &Connector,
+    settings: &Settings,
+    known: &mut Option<Hang>,
+) -> Result<Option<OpenRun>, ClusterError> {
+    let Some(hang) = find_hang(connector).await else { return open_run(connector, settings).await };
+    if known.as_ref() != Some(&hang) {
+        output::note(&report::run::hang(&hang, screen::of_stderr()));
+        *known = Some(hang);
+    }
+    open_run_in_hang(connector, settings).await
 }
 
 /// The run's state and progress. A run writes its last events after it has released the lease, so this waits for them.

@@ -2,6 +2,7 @@
 
 pub(crate) mod consent;
 pub(crate) mod detach;
+mod hang_view;
 pub(crate) mod live_view;
 pub(crate) mod output;
 pub(crate) mod run_view;

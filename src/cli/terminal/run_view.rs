@@ -2,9 +2,12 @@
 
 use std::io::{ErrorKind, Write};
 
+use super::hang_view::HangView;
 use super::live_view::{self, Live};
 use super::{detach, output};
 use crate::cli::Global;
+use crate::cluster::Connector;
+use crate::engine::runtime::hang::HangWatch;
 use crate::engine::runtime::signals::ignores_hangup;
 use crate::engine::{self, Listener, Recorder, now};
 use crate::event::{Event, EventSink, Seconds, Stamped, UpgradeEvent};
@@ -80,6 +83,15 @@ impl RunView {
             standing: None,
             is_closed: false,
         }
+    }
+
+    /// A watch that reports in the format of this view.
+    pub(crate) fn hang_watch<'a>(&self, connector: &'a Connector) -> HangWatch<'a> {
+        let view = match self.format {
+            RunFormat::Human => HangView::Human,
+            RunFormat::Ndjson => HangView::Ndjson,
+        };
+        HangWatch::new(connector, self.recorder.clone(), Box::new(view))
     }
 
     /// Writes an event's text, and notes whether anybody is left to read it. Under `nohup` nobody has to be.

@@ -38,6 +38,7 @@ pub(crate) async fn drive(
                         error: None,
                         left: Vec::new(),
                         outgrown: false,
+                        lacks_node: false,
                         statements: Vec::new(),
                     },
                     stopped_at,

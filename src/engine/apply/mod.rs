@@ -15,6 +15,7 @@ use futures_util::future::LocalBoxFuture;
 use serde_json::{Value, json};
 
 use super::runtime::active_run::ActiveRun;
+use super::runtime::hang::last_look;
 use super::runtime::journal_writer::JournalWriter;
 use super::runtime::open_run::refuse_open;
 use super::runtime::pacer::Pacer;
@@ -191,6 +192,7 @@ pub(super) fn go<'a>(
         ending.left.extend_from_slice(&back_too_early);
         let rows_compared = verify_rows::at_the_end(&mut cx, machine.state(), &mut ending, signals).await;
         cx.seconds.total += cx.seconds.verify_rows;
+        add_last_look(&mut cx, &mut ending).await;
         let standing = (!ending.outcome.is_final()).then(|| Standing::of(machine.plan(), machine.state()));
         let summary = json!({
             "standing": standing,
@@ -199,6 +201,7 @@ pub(super) fn go<'a>(
             "text": ending.text,
             "node": stopped_at,
             "left": ending.left,
+            "lacks_node": ending.lacks_node,
             "seconds": cx.seconds,
             "measured": cx.measured,
             "rows_compared": rows_compared,
@@ -230,6 +233,21 @@ pub(super) fn go<'a>(
         cx.close_sessions().await;
         ending
     })
+}
+
+/// Adds to the run's last words which nodes are out of service. A refusal has named its reason already.
+async fn add_last_look(cx: &mut Context<'_>, ending: &mut Ending) {
+    if matches!(ending.outcome, Outcome::Refused | Outcome::Unobservable) {
+        return;
+    }
+    // Where sessions are kept, the look then needs no login.
+    cx.nodes.leave().await;
+    let recorder = &cx.run.reporter.recorder;
+    if let Some(problems) = last_look(&cx.nodes.connector, &cx.nodes.all, recorder).await {
+        recorder.lacks_node();
+        ending.lacks_node = true;
+        ending.text = format!("{} {problems}", ending.text).trim_start().to_owned();
+    }
 }
 
 /// Runs the migration's trailing SETs and queries, then cleans up watch triggers and its session. On failure the run stays open.

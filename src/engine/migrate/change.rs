@@ -21,9 +21,11 @@ use crate::engine::runtime::reporter::{Listener, report_without_run};
 use crate::event::Event;
 use crate::failure::Failure;
 use crate::migration::Text;
+use crate::plan::check::Finding;
 use crate::plan::{
     LOCK_RELEASED, Method, NO_BALANCER, NewTables, Override, Plan, PlannedStatement, ROWS_UNCHECKED, WRITE_STALL,
 };
+use crate::report::warnings;
 use crate::run::{Ending, Outcome};
 use crate::sql::without_secrets;
 
@@ -140,6 +142,7 @@ impl Migration<'_> {
         if let Some(failure) = planner::failure(&findings) {
             return Err(failure.into());
         }
+        self.warn(&plan, &findings, sink);
         let changes_nothing = plan.passes.is_empty();
         self.shortcut.get_or_insert_with(|| Shortcut::new(NewTables::new(profile, plan.server_version.clone())));
         let reply = match changes_nothing {
@@ -148,6 +151,18 @@ impl Migration<'_> {
             false => self.run(plan, change, endpoint, ToolRequest::default(), sink, signals).await?,
         };
         Ok(self.has_run(reply, &resent, changes_nothing, change, &session))
+    }
+
+    /// Reports the warnings of a plan, because nobody sees the plan itself.
+    fn warn(&mut self, plan: &Plan, findings: &[Finding], sink: &mut dyn Listener) {
+        for Finding { check, saw, advice, .. } in
+            [warnings::of_checks(findings), warnings::of_statements(plan)].concat()
+        {
+            let text = format!("{} [{check}]", format!("{saw} {advice}").trim_end());
+            if self.warned.insert(text.clone()) {
+                report_without_run(Event::Hint { node: None, text }, sink);
+            }
+        }
     }
 
     /// Tracks a successful schema change, for skipping repeats and for knowing which tables are new. Passes `reply` through.
@@ -242,6 +257,7 @@ impl Migration<'_> {
         {
             return Ok(change.backend.lock().await.ask(sql).await.map_err(gone)?);
         }
+        self.warn(&planned.plan, &planned.findings, sink);
         let request = ToolRequest { values: Some(values.script), ..ToolRequest::default() };
         let left = request.rows_left.clone();
         let reply = self.run(planned.plan, change, endpoint, request, sink, signals).await?.recorded();

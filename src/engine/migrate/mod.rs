@@ -38,11 +38,12 @@ use shortcut::Shortcut;
 pub(crate) use unreplicated::unreplicated_names;
 
 use super::planner::Carried;
+use super::runtime::hang::last_look;
 use super::runtime::journal_writer::JournalWriter;
 use super::runtime::node_state::provider;
 use super::runtime::notify::{News, message, send};
 use super::runtime::reporter::{Listener, report_without_run};
-use super::{Signals, Way};
+use super::{Signals, Way, now};
 use crate::cluster::journal::{NewRun, RunRow, WITHIN};
 use crate::cluster::{ClusterError, Connector};
 use crate::config::{Address, Node, Settings};
@@ -86,6 +87,8 @@ pub struct Migration<'a> {
     refusal: Option<ClientError>,
     /// Set when a run has stopped half-way: the reason for refusing all further changes.
     halted: Option<String>,
+    /// The warnings that were reported under this lease. The plans of many statements repeat the same.
+    warned: BTreeSet<String>,
 }
 
 /// The run that holds the lease: one tool command, or one burst of changes in a service.
@@ -188,6 +191,7 @@ impl<'a> Migration<'a> {
             unverified,
             refusal,
             halted,
+            warned: BTreeSet::new(),
         }
     }
 
@@ -247,9 +251,10 @@ impl<'a> Migration<'a> {
             run: writer.run().to_owned(),
             command: RunKind::Migrate.to_string(),
             title: title.to_owned(),
+            began: now(),
             ..RunProgress::default()
         };
-        sink.recorder().has_begun();
+        sink.recorder().begin_enclosing(&progress, &settings.notify);
         send(&settings.notify, &message(News::Started, &progress, title));
         let (plans, failed, noted, databases, known_writes, changes_memory, questions) = Default::default();
         let last_change = (0, Instant::now());
@@ -444,7 +449,10 @@ impl<'a> Migration<'a> {
             true => self.earlier.extend(command.plans.iter().cloned()),
             false => self.earlier.clear(),
         }
-        ended.notes.extend(self.end(exit_code, summary).await);
+        let problems = last_look(self.connector, self.connector.nodes(), &sink.recorder()).await;
+        ended.notes.extend(problems.clone());
+        ended.notes.extend(self.end(exit_code, summary, problems).await);
+        sink.recorder().end_enclosing();
         ended
     }
 
@@ -459,13 +467,14 @@ impl<'a> Migration<'a> {
 
     /// Releases the lease when the migration tool could not be started.
     pub async fn give_up(&mut self, failure: &Failure) {
-        self.end(failure.code.number().into(), Summary::default()).await;
+        self.end(failure.code.number().into(), Summary::default(), None).await;
     }
 
     /// Ends the command's run in the journal. Returns the error if that could not be written.
-    async fn end(&mut self, exit_code: i32, summary: Summary) -> Option<String> {
+    async fn end(&mut self, exit_code: i32, summary: Summary, node_problems: Option<String>) -> Option<String> {
         self.connector.close_kept_sessions().await;
         (self.carried, self.shortcut) = (None, None);
+        self.warned.clear();
         let Command { mut writer, mut progress, databases, changes_memory, .. } = self.command.take()?;
         let (state, text) = match exit_code {
             0 => (RunState::Done, None),
@@ -474,7 +483,8 @@ impl<'a> Migration<'a> {
         // A change that stopped half-way is an open run of its own, which the next command finishes.
         let halted = self.halted.take();
         let outcome = if halted.is_some() { "resumable".to_owned() } else { state.to_string() };
-        let text = text.into_iter().chain(halted).collect::<Vec<_>>().join(" ");
+        progress.lacks_node = node_problems.is_some();
+        let text = text.into_iter().chain(halted).chain(node_problems).collect::<Vec<_>>().join(" ");
         progress.finish(&outcome, u8::try_from(exit_code).unwrap_or(u8::MAX), &text);
         send(&self.settings.notify, &message(News::Finished, &progress, &text));
         let summary =

@@ -224,6 +224,7 @@ mod tests {
             error,
             left: Vec::new(),
             outgrown: false,
+            lacks_node: false,
             statements: Vec::new(),
         };
         let error = of_run(ending, true).reply().error.unwrap();

@@ -4,6 +4,7 @@ pub(crate) mod active_run;
 pub(crate) mod control;
 pub(crate) mod drain;
 pub(crate) mod fingerprint;
+pub(crate) mod hang;
 pub mod journal_writer;
 pub(crate) mod node_state;
 pub(crate) mod notify;

@@ -39,7 +39,10 @@ pub(crate) fn message(news: News, progress: &RunProgress, text: &str) -> Value {
         Some("unknown") => Some("schema verify"),
         _ => None,
     };
-    let needed = news == News::Waiting || next.is_some() || end.is_some_and(|end| needs_person(end.exit_code));
+    let needed = news == News::Waiting
+        || progress.lacks_node
+        || next.is_some()
+        || end.is_some_and(|end| needs_person(end.exit_code));
     json!({
         "v": 1,
         "event": word,

@@ -7,6 +7,7 @@ use serde::Deserialize;
 use serde_json::Value;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::hang::find_hang;
 use super::upgrade_record::UpgradeRecord;
 use crate::cluster::journal::{Journal, JournalEntry, RunRow, WITHIN};
 use crate::cluster::lease::{DEAD_AFTER, LeaseRow};
@@ -36,7 +37,7 @@ pub async fn cut_off(connector: &Connector, settings: &Settings, run: &str) -> R
     let mut left = None;
     if let Some(run) = journal.run(run).await?.filter(|run| run.state == RunState::Running) {
         let lease = journal.lease_of(&run.id).await?;
-        let life = life(&mut journal, &run, lease).await;
+        let life = life(connector, &mut journal, &run, lease).await;
         left = Some(described(&mut journal, run, life).await?).filter(|run| run.life == Life::Dead);
     }
     journal.close().await;
@@ -54,26 +55,37 @@ async fn find_open_run(
     journal.open().await?;
     let found = match timeout(PATIENCE, found(&mut journal, rivals)).await {
         Ok(Ok(Some((run, lease)))) => {
-            let life = life(&mut journal, &run, lease).await;
+            let life = life(connector, &mut journal, &run, lease).await;
             Ok(Some(described(&mut journal, run, life).await?))
         }
         Ok(found) => found.map(|_| None),
         // A TOI statement, probably the run's own, blocks synchronised reads. Read without waiting instead.
-        Err(_) => {
-            let mut journal = Journal::as_known(connector.clone(), database);
-            let run = match found(&mut journal, rivals).await? {
-                Some((run, lease)) => {
-                    let life = if holds(&lease, &run) { Life::Alive } else { at_rest(&run) };
-                    Some(described(&mut journal, run, life).await?)
-                }
-                None => None,
-            };
-            journal.close().await;
-            Ok(run)
-        }
+        Err(_) => as_known(connector, settings, rivals).await,
     };
     journal.close().await;
     found
+}
+
+/// Like [`open_run`], while nothing commits. A holder of the lease counts as alive, because it can write no heartbeat.
+pub(crate) async fn open_run_in_hang(
+    connector: &Connector,
+    settings: &Settings,
+) -> Result<Option<OpenRun>, ClusterError> {
+    as_known(connector, settings, true).await
+}
+
+/// The open run as one node knows it, without waiting for write sets or for a heartbeat.
+async fn as_known(connector: &Connector, settings: &Settings, rivals: bool) -> Result<Option<OpenRun>, ClusterError> {
+    let mut journal = Journal::as_known(connector.clone(), &settings.journal.database);
+    let run = match found(&mut journal, rivals).await? {
+        Some((run, lease)) => {
+            let life = if holds(&lease, &run) { Life::Alive } else { at_rest(&run) };
+            Some(described(&mut journal, run, life).await?)
+        }
+        None => None,
+    };
+    journal.close().await;
+    Ok(run)
 }
 
 /// Refuses (exit 3) if a run is open, unless it has stopped and `goes_on_with` accepts it. An unreadable journal passes here,
@@ -148,7 +160,7 @@ fn at_rest(run: &RunRow) -> Life {
 }
 
 /// Finds out whether the run's process is alive, by watching its heartbeat.
-async fn life(journal: &mut Journal, run: &RunRow, first: LeaseRow) -> Life {
+async fn life(connector: &Connector, journal: &mut Journal, run: &RunRow, first: LeaseRow) -> Life {
     if !holds(&first, run) {
         return at_rest(run);
     }
@@ -161,7 +173,8 @@ async fn life(journal: &mut Journal, run: &RunRow, first: LeaseRow) -> Life {
             _ => return Life::Alive,
         }
     }
-    Life::Dead
+    // A hang on another node stops the heartbeat, but not these reads.
+    if find_hang(connector).await.is_some() { Life::Alive } else { Life::Dead }
 }
 
 async fn described(journal: &mut Journal, run: RunRow, life: Life) -> Result<OpenRun, ClusterError> {

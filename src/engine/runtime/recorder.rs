@@ -10,11 +10,12 @@ use crate::cluster::Progress;
 use crate::cluster::journal::Journal;
 use crate::cluster::lease::Holder;
 use crate::config::Settings;
-use crate::event::{Event, Stamped, UpgradeEvent};
+use crate::event::{EVENT_VERSION, Event, Stamped, UpgradeEvent};
 use crate::failure::Failure;
 use crate::plan::check::Finding;
 use crate::report::track::{Chunk, Meter, Note, Reading, RunProgress, Segment, note};
 use crate::run::Outcome;
+use crate::run::hang::Hang;
 
 /// How often a run writes its status to the journal. The interval grows to `SAY_SELDOM` as the run gets longer.
 const SAY: Duration = Duration::from_secs(2);
@@ -50,6 +51,9 @@ struct Inner {
     part: bool,
     /// What the run is waiting for, and since when. After [`PATIENCE`], a person is notified.
     waits: Option<(String, Instant)>,
+    /// The run of `migrate` that holds the lease. It has no events of its own.
+    enclosing: Option<RunProgress>,
+    hang: Option<Hang>,
 }
 
 /// Seconds since 1970.
@@ -60,6 +64,10 @@ pub fn now() -> f64 {
 /// The current Unix time, rounded to the milliseconds that the record keeps.
 fn stamp() -> f64 {
     (now() * 1e3).round() / 1e3
+}
+
+pub(super) fn stamped(run: &str, at: f64, event: Event) -> Stamped {
+    Stamped { v: EVENT_VERSION, ts: format!("{:.3}", jiff::Timestamp::now()), run: run.to_owned(), at, event }
 }
 
 impl Progress for Recorder {
@@ -76,6 +84,24 @@ impl Inner {
         }
     }
 
+    /// The innermost run that has begun and not ended.
+    fn running(&self) -> Option<&RunProgress> {
+        let is_running = !self.progress.run.is_empty() && self.progress.end.is_none();
+        if is_running { Some(&self.progress) } else { self.enclosing.as_ref() }
+    }
+
+    /// Notifies at once, also before the run has begun.
+    fn notify_of_hang(&self, hang: &Hang) {
+        let (progress, notify) = match (self.running(), &self.announced) {
+            (Some(running), _) => (running.clone(), &self.notify),
+            (None, Some((command, notify))) => (before_run(command), notify),
+            (None, None) => (self.progress.clone(), &self.notify),
+        };
+        let mut message = message(News::Waiting, &progress, &hang.text());
+        message["hang"] = serde_json::json!(hang);
+        send(notify, &message);
+    }
+
     /// Notes that the run is waiting. A new text for a wait in progress keeps its start time.
     fn waits(&mut self, text: String) {
         let since = self.waits.take().map_or_else(Instant::now, |(_, since)| since);
@@ -84,7 +110,7 @@ impl Inner {
 
     fn goes_on(&mut self) {
         self.waits = None;
-        self.progress.needs_person = false;
+        self.progress.needs_person = self.hang.is_some();
     }
 }
 
@@ -94,16 +120,55 @@ impl Recorder {
         self.inner().announced = Some((command, settings.notify.clone()));
     }
 
-    /// Notes that the start notification was sent elsewhere, so that [`Recorder::not_begun`] sends none.
-    pub(crate) fn has_begun(&self) {
-        self.inner().announced = None;
+    /// Notes a run that notifies of its own start and end, so that [`Recorder::not_begun`] sends nothing.
+    pub(crate) fn begin_enclosing(&self, progress: &RunProgress, notify: &str) {
+        let mut inner = self.inner();
+        inner.announced = None;
+        inner.enclosing = Some(progress.clone());
+        notify.clone_into(&mut inner.notify);
+    }
+
+    pub(crate) fn end_enclosing(&self) {
+        self.inner().enclosing = None;
+    }
+
+    pub(crate) fn is_running(&self) -> bool {
+        self.inner().running().is_some()
+    }
+
+    pub(crate) fn hang(&self) -> Option<Hang> {
+        self.inner().hang.clone()
+    }
+
+    /// Notes whether DDL hangs. If that is news, records it, notifies, and returns the event.
+    pub(crate) fn set_hang(&self, hang: Option<Hang>) -> Option<Stamped> {
+        let mut inner = self.inner();
+        if inner.hang == hang {
+            return None;
+        }
+        if let Some(hang) = &hang {
+            inner.notify_of_hang(hang);
+        }
+        inner.hang.clone_from(&hang);
+        let event = hang.map_or(Event::HangEnded {}, Event::Hang);
+        let event = match inner.running() {
+            Some(running) => stamped(&running.run, now() - running.began, event),
+            None => stamped("", 0.0, event),
+        };
+        drop(inner);
+        self.event(&event);
+        Some(event)
+    }
+
+    /// Notes that a node is out of service at the run's end, so that the last notification asks for a person.
+    pub(crate) fn lacks_node(&self) {
+        self.inner().progress.lacks_node = true;
     }
 
     /// Sends the notification for a command that failed before its run began. Does nothing otherwise.
     pub(crate) fn not_begun(&self, failure: &Failure) {
         let Some((command, notify)) = self.inner().announced.take() else { return };
-        let mut progress =
-            RunProgress { command: command.to_owned(), title: "not begun".to_owned(), ..RunProgress::default() };
+        let mut progress = before_run(command);
         // Include the hints, because the recipient has not seen the terminal.
         let text = failure.to_string();
         progress.finish(Outcome::without_run(failure.code).word(), failure.code.number(), &text);
@@ -127,9 +192,9 @@ impl Recorder {
     /// Resets the record for a new run. `segments` are its planned parts: a node's turn, or a step on all nodes.
     pub(crate) fn begin(&self, nodes: Vec<String>, segments: Vec<Segment>, notify: &str) {
         let mut inner = self.inner();
-        let (checks, announced) = (std::mem::take(&mut inner.checks), inner.announced.take());
-        *inner =
-            Inner { checks, announced, notify: notify.to_owned(), by: Holder::this().to_string(), ..Inner::default() };
+        let Inner { checks, announced, enclosing, hang, .. } = std::mem::take(&mut *inner);
+        let (notify, by) = (notify.to_owned(), Holder::this().to_string());
+        *inner = Inner { checks, announced, enclosing, hang, notify, by, ..Inner::default() };
         inner.progress.begin(nodes, segments);
     }
 
@@ -255,6 +320,10 @@ impl Recorder {
             Err(error) => tracing::debug!("A part of the run's record was not saved: {error}"),
         }
     }
+}
+
+fn before_run(command: &str) -> RunProgress {
+    RunProgress { command: command.to_owned(), title: "not begun".to_owned(), ..RunProgress::default() }
 }
 
 fn millis(time: Duration) -> u64 {

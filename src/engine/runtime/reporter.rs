@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::recorder::Recorder;
-use crate::event::{EVENT_VERSION, Event, EventSink, Seconds, Stamped};
+use super::recorder::{Recorder, stamped};
+use crate::event::{Event, EventSink, Seconds, Stamped};
 use crate::failure::{ExitCode, Failure};
 use crate::plan::check::{Finding, Verdict};
 use crate::run::Outcome;
@@ -72,10 +72,6 @@ impl<'a> Reporter<'a> {
     pub(crate) fn elapsed(&self) -> f64 {
         self.started.elapsed().as_secs_f64()
     }
-}
-
-fn stamped(run: &str, at: f64, event: Event) -> Stamped {
-    Stamped { v: EVENT_VERSION, ts: format!("{:.3}", jiff::Timestamp::now()), run: run.to_owned(), at, event }
 }
 
 /// Reports an event before a run has begun, or where there is none.

@@ -51,7 +51,7 @@ pub(super) fn verdict(story: &Story, summary: &RunSummary) -> Headline {
         (RunKind::BalancerCheck, RunState::Done, _) => {
             "A node was drained and is back in rotation. No schema was changed."
         }
-        (RunKind::Apply, _, Some(outcome)) => headline(outcome, stays),
+        (RunKind::Apply, _, Some(outcome)) => headline(outcome, stays, summary.lacks_node),
         _ => "",
     };
     // Earlier versions did not record which rows were compared.

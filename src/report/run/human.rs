@@ -3,7 +3,8 @@
 use std::fmt::Write;
 
 use crate::event::{CopyPace, Event, Seconds, Stamped, UpgradeEvent};
-use crate::report::{Style, page};
+use crate::report::{Style, page, printable};
+use crate::run::hang::Hang;
 use crate::run::{Direction, Ending, Outcome, Standing};
 use crate::text::thousands;
 
@@ -99,6 +100,8 @@ pub fn words(event: &Stamped, style: Style) -> Option<Line> {
         Event::ComparingRows { text, .. } | Event::CheckingIndexes { text } => progress(text.clone()),
         Event::RowsCompared { text, .. } | Event::IndexesChecked { text, .. } => log(text.clone()),
         Event::Waiting { text } => log(style.warn(&format!("Waiting. {text}"))),
+        Event::Hang(hang) => log(style.bad(&hang.text().replace("\n  ", " "))),
+        Event::HangEnded {} => log("No node is seen stuck any more.".to_owned()),
         Event::Paused { text, .. } => log(style.warn(text)),
         Event::Resumed { seconds } => log(format!("going on after {}", crate::text::seconds(*seconds))),
         Event::Standing(standing) => progress(standing.words()),
@@ -150,8 +153,12 @@ pub(crate) fn matters(event: &Event) -> bool {
 }
 
 /// How the run ended, in a sentence. `left`: something is not as it was found.
-pub(crate) fn headline(outcome: Outcome, left: bool) -> &'static str {
+pub(crate) fn headline(outcome: Outcome, left: bool, lacks_node: bool) -> &'static str {
     match outcome {
+        Outcome::Done if lacks_node => "Done, but a node is out of service.",
+        Outcome::RolledBack if lacks_node => "Ended: what can be undone is undone, but a node is out of service.",
+        Outcome::Undone if lacks_node => "Failed, and undone, but a node is out of service.",
+        Outcome::Resumable if lacks_node => "Stopped half-way, and a node is out of service.",
         Outcome::Done => "Done: every node holds the new schema, is in rotation and Synced.",
         Outcome::RolledBack if left => "Ended: what can be undone is undone. Every node is in rotation and Synced.",
         Outcome::RolledBack => "Rolled back: every node is as it was before, in rotation and Synced.",
@@ -161,6 +168,13 @@ pub(crate) fn headline(outcome: Outcome, left: bool) -> &'static str {
         Outcome::Resumable => "Stopped half-way, in a safe state.",
         Outcome::Unknown => "A person must look.",
     }
+}
+
+/// A hang and the way out, on several lines.
+pub(crate) fn hang(hang: &Hang, style: Style) -> String {
+    let text = printable(&hang.text()).into_owned();
+    let (headline, rest) = text.split_once('\n').unwrap_or((&text, ""));
+    format!("{}\n{rest}", style.bad(headline))
 }
 
 /// The next command, and what it does.
@@ -190,9 +204,9 @@ pub fn answer(
     style: Style,
 ) -> String {
     let mut page = String::new();
-    let headline = headline(ending.outcome, !ending.left.is_empty());
+    let headline = headline(ending.outcome, !ending.left.is_empty(), ending.lacks_node);
     let headline = match ending.outcome {
-        Outcome::Done | Outcome::RolledBack => style.good(headline),
+        Outcome::Done | Outcome::RolledBack if !ending.lacks_node => style.good(headline),
         Outcome::Resumable => style.warn(headline),
         _ => style.bad(headline),
     };

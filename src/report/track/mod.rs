@@ -195,6 +195,7 @@ pub fn note(event: &Stamped, at: f64) -> Option<Note> {
     let (node, stage) = place(&event.event);
     let tone = match &event.event {
         Event::DdlFinished { error: Some(_), .. } | Event::ToiFinished { error: Some(_), .. } => Tone::Bad,
+        Event::Hang(_) => Tone::Bad,
         Event::Retry { .. } | Event::Waiting { .. } | Event::Hint { .. } | Event::Check { ok: false, .. } => Tone::Warn,
         Event::Upgrade { event: UpgradeEvent::StepFailed { .. }, .. } => Tone::Bad,
         Event::Upgrade { event: UpgradeEvent::BadLine { .. }, .. } => Tone::Warn,

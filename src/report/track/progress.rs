@@ -69,6 +69,9 @@ pub struct RunProgress {
     /// The run has waited for so long that a person may have to step in.
     #[serde(default)]
     pub needs_person: bool,
+    /// A node was out of service when the run ended.
+    #[serde(skip)]
+    pub lacks_node: bool,
     /// Since when the run has waited for `schema resume` or for its window.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub paused: Option<f64>,

@@ -37,6 +37,7 @@ const QUICK: &[&str] = &[
     "guards::a_column_that_only_some_nodes_have",
     "guards::a_wider_number_on_some_nodes",
     "guide::the_readme_tries_a_sandbox",
+    "hangs::apply_*",
     "harness::*",
     "kept::comes_back_with_its_data",
     "kept::leaves_the_indexes_and_checks_of_a_drop",

@@ -137,13 +137,25 @@ async fn migrate(args: Args, global: &Global) -> Result<i32, Failure> {
     if args.dry_run {
         return dry_run::run(&args, &args.terms(), &connector, &settings, &mut signals).await;
     }
-    let mut view = RunView::new(RunFormat::Human, global);
-    let mut migration = Migration::new(&connector, &settings, args.terms(), args.asking(), args.command_line());
+    let view = RunView::new(RunFormat::Human, global);
+    let watch = view.hang_watch(&connector);
+    watch.during(serve(&args, &connector, &settings, view, signals)).await
+}
+
+/// Serves the command until it ends, or any client until a signal comes. Returns the exit code.
+async fn serve(
+    args: &Args,
+    connector: &Connector,
+    settings: &Settings,
+    mut view: RunView,
+    mut signals: Signals,
+) -> Result<i32, Failure> {
+    let mut migration = Migration::new(connector, settings, args.terms(), args.asking(), args.command_line());
     match args.command_line() {
         Some(_) => migration.begin(args.wait, &mut view, &mut signals).await?,
         None => migration.may_serve(&mut view, &mut signals).await?,
     }
-    let (mut endpoint, baseline, mut child) = match start(&args, &mut migration, &connector, &settings).await {
+    let (mut endpoint, baseline, mut child) = match start(args, &mut migration, connector, settings).await {
         Ok(started) => started,
         Err(failure) => {
             migration.give_up(&failure).await;
@@ -178,7 +190,7 @@ async fn migrate(args: Args, global: &Global) -> Result<i32, Failure> {
     migration.unlock_all().await;
     let seen = endpoint.seen();
     let bypass = match baseline {
-        Some(baseline) => baseline.check(&connector, &seen, &migration.plans()).await,
+        Some(baseline) => baseline.check(connector, &seen, &migration.plans()).await,
         None => None,
     };
     let mut ended = migration.release(code, &endpoint, &mut view, &mut signals).await;

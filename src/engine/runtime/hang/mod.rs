@@ -1,0 +1,10 @@
+//! Looks for nodes that hang or have left the cluster. It only reads, and waits for no commit.
+
+mod last_look;
+mod probe;
+mod sample;
+mod watch;
+
+pub(crate) use last_look::last_look;
+pub(crate) use probe::find_hang;
+pub(crate) use watch::HangWatch;

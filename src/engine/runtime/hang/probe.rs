@@ -1,0 +1,94 @@
+//! Samples all nodes again and again, and has the samples judged.
+
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::sample;
+use crate::cluster::{ClusterError, Connector, Node, Session};
+use crate::run::hang::{Hang, Judgement, NodeSample, Round, judge};
+
+/// A node that is frozen or out of reach must not delay the news of another.
+const ANSWER_WITHIN: Duration = Duration::from_secs(2);
+/// The pause between rounds while somebody waits for the judgement.
+const SHORT_PAUSE: Duration = Duration::from_millis(250);
+/// More rounds than a judgement needs at that pace.
+const ROUNDS: usize = 32;
+
+/// Whether DDL hangs now. That takes two rounds, or some seconds where a node looks stuck.
+pub(crate) async fn find_hang(connector: &Connector) -> Option<Hang> {
+    let mut probe = Probe::new(connector);
+    let mut judgement = probe.look(|_| true).await;
+    for _ in 0..ROUNDS {
+        sleep(SHORT_PAUSE).await;
+        judgement = probe.look(|_| true).await;
+        if judgement != Judgement::Undecided {
+            break;
+        }
+    }
+    probe.close_sessions().await;
+    match judgement {
+        Judgement::Hangs(hang) => Some(hang),
+        Judgement::Clear | Judgement::Undecided => None,
+    }
+}
+
+pub(super) struct Probe<'a> {
+    connector: &'a Connector,
+    nodes: Vec<ProbedNode<'a>>,
+    began: Instant,
+    rounds: Vec<Round>,
+}
+
+struct ProbedNode<'a> {
+    node: &'a Node,
+    session: Option<Session>,
+    last_committed: Option<u64>,
+}
+
+impl<'a> Probe<'a> {
+    pub(super) fn new(connector: &'a Connector) -> Self {
+        let nodes = connector.nodes().iter().map(|node| ProbedNode { node, session: None, last_committed: None });
+        Self { connector, nodes: nodes.collect(), began: Instant::now(), rounds: Vec::new() }
+    }
+
+    /// Takes another round. `may_log_in` says, by name, which nodes may get a new session.
+    pub(super) async fn look(&mut self, may_log_in: impl Fn(&str) -> bool) -> Judgement {
+        let asked = self.nodes.iter_mut().filter(|probed| probed.session.is_some() || may_log_in(&probed.node.name));
+        let answers = join_all(asked.map(|probed| timeout(ANSWER_WITHIN, probed.sample(self.connector)))).await;
+        let mut nodes = Vec::new();
+        for answer in answers.into_iter().flatten() {
+            match answer {
+                Ok(sample) => nodes.push(sample),
+                Err(error) => tracing::debug!("A node was not checked for a hang: {error}"),
+            }
+        }
+        if self.rounds.len() == ROUNDS {
+            self.rounds.remove(0);
+        }
+        self.rounds.push(Round { at: self.began.elapsed(), nodes });
+        judge(&self.rounds)
+    }
+
+    pub(super) async fn close_sessions(&mut self) {
+        join_all(self.nodes.iter_mut().filter_map(|probed| probed.session.take()).map(Session::close)).await;
+    }
+}
+
+impl ProbedNode<'_> {
+    async fn sample(&mut self, connector: &Connector) -> Result<NodeSample, ClusterError> {
+        let mut session = match self.session.take() {
+            Some(session) => session,
+            None => connector.observer(self.node).await?,
+        };
+        let mut sample = sample::status(&mut session).await?;
+        // The process list of a busy server is long, and a node that commits is not stuck.
+        if self.last_committed == Some(sample.last_committed) && sample.is_synced() {
+            sample.threads = sample::threads(&mut session).await?;
+        }
+        self.last_committed = Some(sample.last_committed);
+        self.session = Some(session);
+        Ok(sample)
+    }
+}

@@ -1,0 +1,91 @@
+//! Reads from one node what the judgement of a hang rests on.
+
+use std::collections::BTreeMap;
+
+use crate::cluster::{ClusterError, Session};
+use crate::engine::runtime::node_state::changes_or;
+use crate::report::run::one_line;
+use crate::run::hang::{Ddl, NodeSample, Thread};
+use crate::sql::{Dialect, without_secrets};
+
+const STATUS: &str = "SHOW STATUS WHERE Variable_name IN \
+    ('wsrep_cluster_size', 'wsrep_cluster_status', 'wsrep_last_committed', 'wsrep_local_state_comment')";
+
+const TRANSACTIONS: &str = "SELECT own.trx_mysql_thread_id, own.trx_state = 'ROLLING BACK', holder.trx_mysql_thread_id \
+    FROM information_schema.INNODB_TRX own \
+    LEFT JOIN information_schema.INNODB_LOCK_WAITS waits ON waits.requesting_trx_id = own.trx_id \
+    LEFT JOIN information_schema.INNODB_TRX holder ON holder.trx_id = waits.blocking_trx_id \
+    WHERE own.trx_state IN ('LOCK WAIT', 'ROLLING BACK')";
+
+/// A sample without threads.
+pub(super) async fn status(session: &mut Session) -> Result<NodeSample, ClusterError> {
+    let mut values = BTreeMap::new();
+    for row in session.query(STATUS).await?.iter() {
+        values.insert(row.get::<String>(0)?, row.get::<String>(1)?);
+    }
+    let value = |name: &str| values.get(name).map_or("", String::as_str);
+    let state = match value("wsrep_cluster_status") {
+        "Primary" => value("wsrep_local_state_comment"),
+        other => other,
+    };
+    Ok(NodeSample {
+        node: session.node().to_owned(),
+        state: state.to_owned(),
+        members: value("wsrep_cluster_size").parse().unwrap_or_default(),
+        last_committed: value("wsrep_last_committed").parse().unwrap_or_default(),
+        threads: Vec::new(),
+    })
+}
+
+/// The threads that are not idle. An applier has the command `Sleep` also while it works.
+pub(super) async fn threads(session: &mut Session) -> Result<Vec<Thread>, ClusterError> {
+    let query = format!(
+        "SELECT ID, USER = 'system user' AND COMMAND NOT LIKE 'Slave%' AND IFNULL(STATE, '') NOT LIKE '%aborter%', \
+         IFNULL(STATE, ''), IF({}, INFO, NULL) \
+         FROM information_schema.PROCESSLIST WHERE COMMAND <> 'Sleep' OR USER = 'system user' ORDER BY TIME_MS DESC",
+        changes_or(&["analyze"])
+    );
+    let dialect = Dialect::new(session.version()?);
+    let mut threads = Vec::new();
+    for row in session.query(&query).await?.iter() {
+        let ddl = row.get::<Option<String>>(3)?.map(|sql| ddl(&sql, dialect));
+        threads.push(Thread { id: row.get(0)?, is_applier: row.get(1)?, state: row.get(2)?, ddl, ..Thread::default() });
+    }
+    // Each reading keeps the server from renewing its list of transactions for a moment, and drains need that list.
+    if threads.iter().any(|thread| thread.ddl.is_some()) {
+        add_transactions(session, &mut threads).await?;
+    }
+    Ok(threads)
+}
+
+fn ddl(sql: &str, dialect: Dialect) -> Ddl {
+    Ddl { kind: crate::ddl::parse(sql, dialect).kind, text: one_line(&without_secrets(sql)) }
+}
+
+async fn add_transactions(session: &mut Session, threads: &mut Vec<Thread>) -> Result<(), ClusterError> {
+    for row in session.query(TRANSACTIONS).await?.iter() {
+        let (id, rolls_back) = (row.get(0)?, row.get(1)?);
+        match threads.iter_mut().find(|thread| thread.id == id) {
+            Some(thread) => {
+                thread.rolls_back |= rolls_back;
+                thread.blocked_by.extend(row.get::<Option<u64>>(2)?);
+            }
+            // TOI also aborts the transactions of idle clients.
+            None => threads.push(Thread { id, rolls_back, ..Thread::default() }),
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::sql::ServerVersion;
+
+    #[test]
+    fn a_password_is_hidden_before_the_statement_is_cut() {
+        let sql = format!("CREATE USER app\n IDENTIFIED BY '{}'", "sesame".repeat(30));
+        let shown = ddl(&sql, Dialect::new(ServerVersion::new(10, 11, 19))).text;
+        assert_eq!(shown, "CREATE USER app IDENTIFIED BY '***'");
+    }
+}

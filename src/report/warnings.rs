@@ -1,0 +1,42 @@
+//! What a plan warns of. A run that nobody is asked about prints this in the place of the plan.
+
+use super::files;
+use crate::ddl::Reason;
+use crate::plan::check::{Finding, Verdict};
+use crate::plan::{Plan, PlannedStatement};
+use crate::reason_code::ReasonCode;
+
+const NOTICED_BY_CLIENTS: &[ReasonCode] = &[
+    ReasonCode::WritesFenced,
+    ReasonCode::IdSteps,
+    ReasonCode::NameMissing,
+    ReasonCode::RollGuarded,
+    ReasonCode::DeletesRows,
+    ReasonCode::ParentHang,
+    ReasonCode::TriggerHang,
+];
+
+/// What clients can notice of a statement.
+pub(super) fn noticed(statement: &PlannedStatement) -> impl Iterator<Item = &Reason> {
+    statement.reasons.iter().filter(|reason| reason.is_any(NOTICED_BY_CLIENTS))
+}
+
+/// The notes on a plan's statements, each once.
+pub(crate) fn of_statements(plan: &Plan) -> Vec<Finding> {
+    let mut warnings: Vec<Finding> = Vec::new();
+    for reason in files::fold_tenants(&plan.shown()).statements.iter().flat_map(noticed) {
+        if warnings.iter().all(|known| known.saw != reason.text) {
+            warnings.push(Finding::new(&reason.code, Verdict::Warned, reason.text.clone(), ""));
+        }
+    }
+    warnings
+}
+
+/// The warnings of the checks, without those that every plan on the cluster repeats.
+pub(crate) fn of_checks(findings: &[Finding]) -> Vec<Finding> {
+    findings.iter().filter(|finding| is_news(finding)).cloned().collect()
+}
+
+pub(crate) fn is_news(finding: &Finding) -> bool {
+    finding.verdict == Verdict::Warned && finding.brief.is_none()
+}

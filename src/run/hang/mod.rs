@@ -1,0 +1,108 @@
+//! DDL that waits for a lock on some node, and so stops the writes of the whole cluster (docs/hangs.md).
+
+mod judge;
+#[cfg(test)]
+mod tests;
+
+use serde::Serialize;
+
+pub(crate) use judge::{Ddl, Judgement, NodeSample, Round, Thread, judge};
+
+/// The nodes that are stuck, and what to do about it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Hang {
+    pub stuck: Vec<StuckNode>,
+    /// The steps, in order.
+    pub way_out: Vec<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct StuckNode {
+    pub node: String,
+    /// The statement's thread in the node's process list.
+    pub thread: u64,
+    /// The beginning of the statement, without secrets.
+    pub statement: String,
+    pub cause: Cause,
+    /// The `wsrep_last_committed` at which the node has stopped.
+    pub last_committed: u64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Cause {
+    /// An applier holds the lock, and may commit only after the statement.
+    Deadlock,
+    /// The holder of the lock is unknown. It may be a client or an applier.
+    Lock,
+}
+
+impl Hang {
+    /// `survivor` is the most advanced node that is not stuck. `members` is the size of the cluster.
+    fn new(stuck: Vec<StuckNode>, survivor: Option<&str>, members: usize) -> Self {
+        let mut way_out = Vec::new();
+        let locked = names(stuck.iter().filter(|node| node.cause == Cause::Lock));
+        if !locked.is_empty() {
+            way_out.push(format!(
+                "On {locked}, end any session that holds LOCK TABLES, FLUSH TABLES or a backup lock, and try KILL on \
+                 the statement's thread. Go on only if writes still stand."
+            ));
+        }
+        let nodes = names(stuck.iter());
+        let Some(survivor) = survivor else {
+            way_out.extend([
+                format!("No other node is seen Synced, so delete no file. On {nodes}, end mariadbd with `kill -9`."),
+                "If no Primary node is left, take the one where `galera_recovery` prints the highest position. Set \
+                 `safe_to_bootstrap: 1` in its grastate.dat, and run `galera_new_cluster` there."
+                    .to_owned(),
+                format!("Then, on each node that is down, {DISCARD_STATE}, and start MariaDB."),
+            ]);
+            return Self { stuck, way_out };
+        };
+        // The files go first, because systemd restarts a killed server by itself.
+        way_out.push(format!("On {nodes}, {DISCARD_STATE}. Then end mariadbd there with `kill -9`."));
+        if stuck.len() * 2 >= members {
+            way_out.push(format!(
+                "When {survivor} reports non-Primary, run `SET GLOBAL wsrep_provider_options = 'pc.bootstrap=YES'` on \
+                 {survivor} only."
+            ));
+        }
+        way_out.push(format!("When writes go on, start MariaDB on {nodes}. A full state transfer follows."));
+        Self { stuck, way_out }
+    }
+
+    /// What has happened, then the way out: a line for each node and each step.
+    pub fn text(&self) -> String {
+        let mut lines = vec!["Writes stand on the whole cluster, at the latest when flow control begins.".to_owned()];
+        for stuck in &self.stuck {
+            lines.push(format!("  {}", stuck.text()));
+        }
+        lines.push("The way out:".to_owned());
+        for (number, step) in (1..).zip(&self.way_out) {
+            lines.push(format!("  {number}. {step}"));
+        }
+        lines.join("\n")
+    }
+
+    pub(crate) fn on(&self, node: &str) -> Option<&StuckNode> {
+        self.stuck.iter().find(|stuck| stuck.node == node)
+    }
+}
+
+impl StuckNode {
+    pub(crate) fn text(&self) -> String {
+        let Self { node, thread, statement, cause, .. } = self;
+        let why = match cause {
+            Cause::Deadlock => "The statement and an applier thread wait for each other, by a server bug.",
+            Cause::Lock => "The statement waits for a lock.",
+        };
+        format!("Node {node} is stuck in `{statement}` (thread {thread}). {why}")
+    }
+}
+
+/// A server that was killed in DDL would otherwise undo that DDL on the files of its donor (seen on 10.11.19).
+const DISCARD_STATE: &str = "delete grastate.dat and ddl_recovery.log in the data folder";
+
+fn names<'a>(stuck: impl Iterator<Item = &'a StuckNode>) -> String {
+    stuck.map(|stuck| stuck.node.as_str()).collect::<Vec<_>>().join(" and ")
+}
