@@ -23,6 +23,7 @@ pub mod failure;
 mod groups;
 pub mod lint;
 pub mod migration;
+mod ordering;
 pub mod plan;
 pub mod reason_code;
 pub mod report;

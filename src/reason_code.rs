@@ -58,11 +58,11 @@ reason_codes! {
     SwapBack "swap-back",
 
     // What clients will notice.
+    ClusterHang "cluster-hang",
+    ConnectedTables "connected-tables",
     DeletesRows "deletes-rows",
     IdSteps "auto-increment-steps",
     NameMissing "name-missing",
-    ParentHang "parent-hang",
-    TriggerHang "trigger-hang",
     WritesFenced "writes-fenced",
 
     // Advice for a refused statement.

@@ -41,6 +41,7 @@ pub(crate) const SP_DOES_NOT_EXIST: u16 = 1305;
 pub(crate) const QUERY_INTERRUPTED: u16 = 1317;
 pub(crate) const WRONG_OBJECT: u16 = 1347;
 pub(crate) const VIEW_INVALID: u16 = 1356;
+pub(crate) const TRG_ALREADY_EXISTS: u16 = 1359;
 pub(crate) const NO_DEFAULT_FOR_FIELD: u16 = 1364;
 pub(crate) const TRUNCATED_WRONG_VALUE_FOR_FIELD: u16 = 1366;
 pub(crate) const PROCACCESS_DENIED_ERROR: u16 = 1370;

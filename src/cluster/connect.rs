@@ -182,7 +182,7 @@ impl Connector {
             "; SET SESSION sql_mode = '', sql_quote_show_create = 1, lock_wait_timeout = {locks}, max_statement_time = {seconds}, \
              wsrep_retry_autocommit = 0; USE {OWN_DATABASE}"
         );
-        let mut session = self.session_with(node, &more).await?;
+        let mut session = self.session_with(node, &more).await?.refusing_ddl();
         (session.retries, session.way_back) = (20, Some(self.pool.way_back(OBSERVER)));
         Ok(session)
     }

@@ -71,6 +71,15 @@ pub enum ClusterError {
         /// Column and value.
         what: String,
     },
+    /// A statement was not sent, because it could hang the cluster.
+    #[error("{0}")]
+    WouldHang(String),
+    /// A statement outside of replication has found its table locked at every attempt.
+    #[error(
+        "On node {node}, {table} was in use at every attempt for {seconds} s, and waiting for its lock could cost the \
+         cluster that node. End long transactions on the table, or move the node's clients to another one for a moment."
+    )]
+    NeverFree { node: String, table: String, seconds: u64 },
     /// The cluster cannot be worked with: no nodes known, another product, discovery without result.
     #[error("{0}")]
     Unsupported(String),
@@ -186,6 +195,7 @@ impl From<ClusterError> for Failure {
     fn from(error: ClusterError) -> Self {
         let code = match error {
             ClusterError::Usage(_) => ExitCode::Usage,
+            ClusterError::WouldHang(_) => ExitCode::Refused,
             _ => ExitCode::Unobservable,
         };
         let hint = error.hint();

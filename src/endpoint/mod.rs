@@ -23,7 +23,7 @@ use tokio::net::{TcpListener, ToSocketAddrs};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep};
 
-pub(crate) use backend::{BackendConnection, Reply, Texts};
+pub(crate) use backend::{BackendConnection, Reply, ServerError, Texts};
 pub(crate) use dry_run::Throwaway;
 pub(crate) use replay::Write;
 use replay::{Answer, Doubt, Place, Replay};

@@ -9,16 +9,18 @@ use super::facts::{TableFacts, TableName};
 use super::files::planned::PlannedFiles;
 use super::method::alternatives::why_not_online;
 use super::method::shadow_table::keep_old;
-use super::method::{parent_hang, swaps};
+use super::method::swaps;
 use super::rewrite::deterministic::runs_triggers;
 use super::{
     Amount, Analysis, COPY_STALL_SECONDS, ConversionWindow, DataConcerned, Decision, Deletion, Destroyed, Estimate,
-    Execution, Job, Keeps, LateCheck, Method, ONE_TRANSACTION, OWN_SESSION, PartOf, Plan, PlannedStatement, Policy,
-    Question, ROLL_UNSAFE, Rolling, RowWork, ShadowTable, Situation, Split, SplitStatement, StallModel, StatementRole,
-    TRIGGER_FAILS, TableGuards, WRITE_STALL, backfill, copy_seconds, decide, passes, roll_seconds, verify_rows,
+    Execution, Job, Keeps, LateCheck, Method, ONE_TRANSACTION, OWN_SESSION, Override, PartOf, Plan, PlannedStatement,
+    Policy, Question, ROLL_UNSAFE, Rolling, RowWork, ShadowTable, Situation, Split, SplitStatement, StallModel,
+    StatementRole, TRIGGER_FAILS, TableGuards, WRITE_STALL, backfill, copy_seconds, decide, passes, roll_seconds,
+    verify_rows,
 };
 use crate::ddl::ast::Kind;
 use crate::ddl::{Lost, Moves, Reason};
+use crate::ordering::CLUSTER_HANG;
 use crate::reason_code::ReasonCode;
 use crate::text::seconds;
 
@@ -99,7 +101,7 @@ fn planned(analysis: Analysis, mut decision: Decision, situation: &Situation<'_>
     if decision.method == Method::Refuse && fits {
         decision.reasons.extend(why_not_online(&analysis, situation));
     }
-    let may_hang = parent_hang::warning(&analysis, decision.method, situation);
+    let connected = analysis.methods.connections.note(decision.method);
     let estimate = price(&analysis, size, decision.method, situation);
     let facts = analysis.effect.tables.first().and_then(|table| situation.sizes.get(table));
     let suits_pt_osc = !analysis.has_triggers(situation.sizes) && facts.is_none_or(|it| it.referred_by.is_empty());
@@ -142,7 +144,7 @@ fn planned(analysis: Analysis, mut decision: Decision, situation: &Situation<'_>
         reasons.extend(analysis.notes);
     }
     reasons.extend(analysis.backfill.seeds_ids.then(id_steps));
-    reasons.extend(skipping.into_iter().chain(deleting).chain(may_hang));
+    reasons.extend(skipping.into_iter().chain(deleting).chain(connected));
     if roll_is_the_matter {
         reasons.extend(analysis.methods.rolling.why);
     }
@@ -460,7 +462,7 @@ fn verdict(analysis: &Analysis, size: Size, situation: &Situation<'_>) -> Decisi
     let stall_seconds = node_seconds(&analysis.job, size, situation);
     let shortest = Job::default().overhead(&situation.rates.costs);
     let shadow_table = analysis.alter_step(situation).map(|step| ShadowTable::of(&[(analysis.index, step?)]).map(drop));
-    decide(&Question {
+    let question = Question {
         shadow_table: shadow_table.as_ref(),
         // On an empty table any statement is as brief as a metadata change.
         metadata_only: analysis.judgement.moves == Moves::Nothing || analysis.data.empty,
@@ -485,7 +487,10 @@ fn verdict(analysis: &Analysis, size: Size, situation: &Situation<'_>) -> Decisi
         rolling: situation.rolling,
         wanted: situation.wanted,
         accepted: situation.accepted,
-    })
+    };
+    let decision = decide(&question);
+    let roll = || decide(&Question { wanted: Override::Rsu, ..question });
+    analysis.methods.connections.without_hang(decision, situation.wanted, situation.accepts(CLUSTER_HANG), roll)
 }
 
 fn price(analysis: &Analysis, size: Size, method: Method, situation: &Situation<'_>) -> Estimate {

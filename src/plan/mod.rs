@@ -59,6 +59,8 @@ pub(crate) use estimate::{COPY_STALL_SECONDS, copy_seconds, roll_seconds};
 pub use execution::{ConversionWindow, Execution, GuardObject, Method, RowWork, ShadowColumn, TableGuards};
 pub(crate) use method::advice::keep_what_runs;
 pub use method::alternatives::alternatives;
+pub use method::connections::Connections;
+pub(crate) use method::connections::Hang;
 pub(crate) use method::decide::ROLL_UNSAFE;
 pub(crate) use method::decide::WRITE_STALL;
 pub use method::decide::{Decision, Question, Rolling, decide};

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use super::facts::{TableFacts, TableName};
 use super::{Analysis, KeptSwap, Override, Policy, Rates, Rolling, SwapBack};
 use crate::ddl::Reason;
-use crate::usage::Program;
 
 static NO_SIZES: BTreeMap<TableName, TableFacts> = BTreeMap::new();
 static NO_OBSTACLES: BTreeMap<usize, Vec<Reason>> = BTreeMap::new();
@@ -46,8 +45,6 @@ pub struct Situation<'a> {
     pub kept_swaps: &'a [KeptSwap],
     /// For a revert: the `kept_swaps` whose old tables it swaps back in.
     pub swaps_back: &'a [SwapBack],
-    /// The triggers, routines and views of the server.
-    pub programs: &'a [Program],
 }
 
 impl<'a> Situation<'a> {
@@ -71,7 +68,6 @@ impl<'a> Situation<'a> {
             no_triggers: &NO_TABLES,
             kept_swaps: &[],
             swaps_back: &[],
-            programs: &[],
         }
     }
 

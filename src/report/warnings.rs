@@ -12,8 +12,7 @@ const NOTICED_BY_CLIENTS: &[ReasonCode] = &[
     ReasonCode::NameMissing,
     ReasonCode::RollGuarded,
     ReasonCode::DeletesRows,
-    ReasonCode::ParentHang,
-    ReasonCode::TriggerHang,
+    ReasonCode::ClusterHang,
 ];
 
 /// What clients can notice of a statement.

@@ -104,6 +104,17 @@ pub(crate) fn is_for_one_node(text: &str) -> bool {
 /// Character sets in which a byte of a letter may be a backslash or a quote.
 pub(crate) const UNSAFE_CHARSETS: &[&str] = &["big5", "cp932", "gb18030", "gbk", "sjis"];
 
+/// The dialect of a session that began in `initial`, after these SET statements.
+pub(crate) fn dialect_after(sets: &[String], initial: Dialect) -> Dialect {
+    let mut dialect = initial;
+    for text in sets {
+        let position = super::Position { line: 1, column: 1 };
+        let set = Statement { text, offset: 0, position, database: None, dialect, unfinished: false };
+        dialect = dialect_after_set(&set, initial);
+    }
+    dialect
+}
+
 /// The dialect after a SET statement. A value that is read from a variable, as dumps do at their end, stands for
 /// the dialect at the file's beginning.
 pub(crate) fn dialect_after_set(statement: &Statement<'_>, initial: Dialect) -> Dialect {

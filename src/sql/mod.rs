@@ -25,7 +25,7 @@ mod token_list;
 mod version;
 
 pub(crate) use abridged::abridged;
-pub(crate) use client::{UNSAFE_CHARSETS, dialect_after_set, is_for_one_node};
+pub(crate) use client::{UNSAFE_CHARSETS, dialect_after, dialect_after_set, is_for_one_node};
 pub(crate) use cursor::Cursor;
 pub(crate) use definer::with_definer;
 pub use dialect::Dialect;

@@ -6,7 +6,6 @@ mod normalize;
 mod query_log;
 mod references;
 mod stored_programs;
-mod trigger_reach;
 mod users;
 
 pub use distinct_queries::Gathered;
@@ -16,5 +15,4 @@ pub use query_log::{Log, Seen};
 pub(crate) use references::known_columns;
 pub use references::{Known, Reading, Thing, Use, Uses, lower, uses};
 pub use stored_programs::Program;
-pub(crate) use trigger_reach::triggers_reaching;
 pub use users::{Blind, Counter, Holder, Place, Usage};

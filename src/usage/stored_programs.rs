@@ -87,6 +87,11 @@ impl Program {
         Some(Self { object, on, parameters, text, dialect })
     }
 
+    /// The database and the name, in lower case.
+    pub(crate) fn name(&self) -> TableName {
+        lower(&TableName::new(&self.object.database, &self.object.name))
+    }
+
     /// The columns of a view, in lower case; `None` when they are not known.
     pub fn columns(&self) -> Option<BTreeSet<String>> {
         (self.object.kind == ObjectKind::View).then(|| results(&self.text, self.dialect))?

@@ -1,6 +1,7 @@
 //! Looks at the nodes: everything about a node in a handful of round trips, however many tables it has.
 
 mod activity;
+mod connections;
 mod filename;
 mod node;
 mod tables;
@@ -9,6 +10,7 @@ use std::time::Duration;
 
 pub(crate) use activity::signs_query;
 pub use activity::{Signs, Waiting};
+pub(crate) use connections::{being_written, table_graph};
 pub use tables::{Tables, TablesSeen, tables};
 pub(crate) use tables::{counters, table_ids};
 

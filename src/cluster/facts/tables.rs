@@ -23,11 +23,16 @@ pub enum Tables<'a> {
 
 /// What InnoDB's dictionary is asked. One look takes tens of milliseconds for 5,000 tables; the same facts from the
 /// standard information_schema open every table (docs/privileges.md says what PROCESS is needed for).
-const DICTIONARY: &str = "SELECT name, file_size FROM information_schema.innodb_sys_tablespaces; \
-    SELECT for_name, ref_name FROM information_schema.innodb_sys_foreign; \
-    SELECT table_id, name FROM information_schema.innodb_sys_tables; \
-    SELECT table_id FROM information_schema.innodb_sys_indexes WHERE name = 'PRIMARY'; \
-    SELECT table_id FROM information_schema.innodb_sys_columns WHERE name = 'FTS_DOC_ID'";
+fn dictionary_query() -> String {
+    let [name, child, parent] = ["name", "for_name", "ref_name"].map(filename::decoded);
+    format!(
+        "SELECT file_size, {name} FROM information_schema.innodb_sys_tablespaces; \
+         SELECT {child}, {parent} FROM information_schema.innodb_sys_foreign; \
+         SELECT table_id, name, {name} FROM information_schema.innodb_sys_tables; \
+         SELECT table_id FROM information_schema.innodb_sys_indexes WHERE name = 'PRIMARY'; \
+         SELECT table_id FROM information_schema.innodb_sys_columns WHERE name = 'FTS_DOC_ID'"
+    )
+}
 
 /// What was seen of a node's tables.
 #[derive(Clone, Debug)]
@@ -54,7 +59,8 @@ pub fn tables<'a>(session: &'a mut Session, which: Tables<'a>) -> LocalBoxFuture
          create_options FROM information_schema.tables WHERE table_type <> 'VIEW' AND {condition}"
         );
         let of_triggers = triggers_query(which);
-        session.send_ahead(&[&of_tables, &of_triggers, DICTIONARY]).await?;
+        let of_dictionary = dictionary_query();
+        session.send_ahead(&[&of_tables, &of_triggers, &of_dictionary]).await?;
         let rows = session.query(&of_tables).await?;
         for row in rows.iter() {
             let facts = TableFacts {
@@ -71,7 +77,7 @@ pub fn tables<'a>(session: &'a mut Session, which: Tables<'a>) -> LocalBoxFuture
             found.insert(TableName { database: row.get(0)?, table: row.get(1)? }, facts);
         }
         add_triggers(&mut found, &session.query(&of_triggers).await?)?;
-        let dictionary = match session.query_sets(DICTIONARY).await {
+        let dictionary = match session.query_sets(&of_dictionary).await {
             Ok(sets) => Ok(add_dictionary(&mut found, &sets)?),
             Err(error @ ClusterError::Server { .. }) => {
                 without_dictionary(session, which, &mut found).await?;
@@ -161,22 +167,20 @@ fn add_dictionary(
     [spaces, keys, tables, primary, doc_ids]: &[Rows; 5],
 ) -> Result<(), ClusterError> {
     for row in spaces.iter() {
-        let (name, size): (String, u64) = (row.get(0)?, row.get(1)?);
-        if let Some(facts) = filename::table(&name).and_then(|table| found.get_mut(&table)) {
+        let size: u64 = row.get(0)?;
+        if let Some(facts) = found.get_mut(&filename::table(&row, 1)?) {
             facts.file_bytes = Some(facts.file_bytes.unwrap_or(0) + size);
         }
     }
     for row in keys.iter() {
-        let (child, parent): (String, String) = (row.get(0)?, row.get(1)?);
-        let (Some(child), Some(parent)) = (filename::table(&child), filename::table(&parent)) else { continue };
-        add_key(found, child, parent);
+        add_key(found, filename::table(&row, 0)?, filename::table(&row, 2)?);
     }
     // Joined here: these tables have no index in the server, and its join of 5,000 tables took 2.7 s.
     let primary: HashSet<u64> = primary.column()?;
     let doc_ids: HashSet<u64> = doc_ids.column()?;
     for row in tables.iter() {
         let (id, name): (u64, String) = (row.get(0)?, row.get(1)?);
-        if let Some(facts) = filename::table(&name).and_then(|table| found.get_mut(&table)) {
+        if let Some(facts) = found.get_mut(&filename::table(&row, 2)?) {
             facts.partitions += u64::from(filename::is_partition(&name));
             facts.primary_key |= primary.contains(&id);
             facts.doc_id = Some(facts.doc_id == Some(true) || doc_ids.contains(&id));
@@ -231,21 +235,18 @@ async fn without_dictionary(
 
 /// The next AUTO_INCREMENT value of each table that InnoDB has in memory. `information_schema.tables` would open all tables.
 pub(crate) async fn counters(session: &mut Session) -> Result<Vec<(TableName, u64)>, ClusterError> {
-    const COUNTERS: &str = "SELECT name, autoinc FROM information_schema.innodb_sys_tablestats WHERE autoinc > 1";
-    let mut found = Vec::new();
-    for row in session.query(COUNTERS).await?.iter() {
-        let next = row.get(1)?;
-        found.extend(filename::table(&row.get::<String>(0)?).map(|table| (table, next)));
-    }
-    Ok(found)
+    let name = filename::decoded("name");
+    let sql = format!("SELECT autoinc, {name} FROM information_schema.innodb_sys_tablestats WHERE autoinc > 1");
+    session.query(&sql).await?.iter().map(|row| Ok((filename::table(&row, 1)?, row.get(0)?))).collect()
 }
 
 /// InnoDB's ids of a table, one for each partition. Instant changes and RENAME keep them; TRUNCATE and a rebuild do not.
 pub(crate) async fn table_ids(session: &mut Session, table: &TableName) -> Result<Vec<u64>, ClusterError> {
     let mut ids = Vec::new();
-    for row in session.query("SELECT table_id, name FROM information_schema.innodb_sys_tables ORDER BY 1").await?.iter()
-    {
-        if filename::table(&row.get::<String>(1)?).as_ref() == Some(table) {
+    let name = filename::decoded("name");
+    let sql = format!("SELECT table_id, {name} FROM information_schema.innodb_sys_tables ORDER BY 1");
+    for row in session.query(&sql).await?.iter() {
+        if filename::table(&row, 1)? == *table {
             ids.push(row.get(0)?);
         }
     }

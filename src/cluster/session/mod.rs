@@ -55,6 +55,8 @@ pub struct Session {
     pub(super) way_back: Option<WayBack>,
     /// The shortest time that an answer has taken.
     round_trip: Duration,
+    /// DDL passes only through [`Session::execute_ddl`].
+    refuses_ddl: bool,
 }
 
 impl Session {
@@ -72,6 +74,7 @@ impl Session {
             missing_plugins: MissingPlugins::default(),
             way_back: None,
             round_trip: Duration::MAX,
+            refuses_ddl: false,
         }
     }
 
@@ -188,7 +191,29 @@ impl Session {
     ///
     /// # Errors
     /// As [`Session::query`].
-    pub fn execute<'a>(
+    pub async fn execute(&mut self, sql: &str, limit: Option<Duration>) -> Result<Outcome, ClusterError> {
+        self.check_for_ddl(sql)?;
+        self.execute_ddl(sql, limit).await
+    }
+
+    /// Makes this session refuse DDL, so that none reaches a node past the code that makes it safe.
+    pub(crate) fn refusing_ddl(self) -> Self {
+        Self { refuses_ddl: true, ..self }
+    }
+
+    fn check_for_ddl(&self, sql: &str) -> Result<(), ClusterError> {
+        const VERBS: &[&str] = &["ALTER", "CREATE", "DROP", "OPTIMIZE", "RENAME", "REPAIR", "TRUNCATE"];
+        let verb = sql.split_whitespace().next().unwrap_or_default();
+        if self.refuses_ddl && VERBS.iter().any(|it| it.eq_ignore_ascii_case(verb)) {
+            let text =
+                format!("A {verb} statement was not sent, because it was not ordered against writes. This is a bug.");
+            return Err(ClusterError::Unsupported(text));
+        }
+        Ok(())
+    }
+
+    /// As [`Session::execute`], also where the session refuses DDL. `tests/architecture.rs` lists who may call this.
+    pub(crate) fn execute_ddl<'a>(
         &'a mut self,
         sql: &'a str,
         limit: Option<Duration>,
@@ -239,6 +264,7 @@ impl Session {
         limit: Duration,
     ) -> BoxFuture<'a, Result<Vec<Rows>, ClusterError>> {
         Box::pin(async move {
+            self.check_for_ddl(sql)?;
             if let Some(answer) = self.pipeline.take(sql) {
                 return answer;
             }

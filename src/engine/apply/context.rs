@@ -13,6 +13,7 @@ use crate::engine::runtime::pacer::Pacer;
 use crate::engine::runtime::signals::Halt;
 use crate::engine::scratch::session::AS_SENT;
 use crate::event::{Event, Seconds};
+use crate::ordering::CLUSTER_HANG;
 use crate::plan::{Plan, PlannedStatement};
 use crate::run::{Answer, Direction, Fault, FaultKind, Measured};
 use crate::server_error;
@@ -46,7 +47,8 @@ pub(crate) struct Context<'a> {
 }
 
 impl<'a> Context<'a> {
-    pub(crate) fn new(run: ActiveRun<'a>, plan: &'a Plan, nodes: Nodes) -> Self {
+    pub(crate) fn new(run: ActiveRun<'a>, plan: &'a Plan, mut nodes: Nodes) -> Self {
+        nodes.door.accepts_hang = plan.accepts(CLUSTER_HANG);
         let (session, watcher, request, pacer, halt, seconds, last_ddl, measured) = Default::default();
         Self {
             run,
@@ -100,10 +102,8 @@ impl<'a> Context<'a> {
         let table = format!("{}.{name}", self.run.writer.database());
         match self.nodes.writer_observer().await?.query(&format!("SELECT 1 FROM {table} LIMIT 0")).await {
             Err(error) if error.code() == Some(server_error::NO_SUCH_TABLE) => {
-                let mut session = self.nodes.on_writer().await?;
                 let create = format!("CREATE TABLE IF NOT EXISTS {table} ({columns}) ENGINE=InnoDB");
-                session.execute(&create, Some(Duration::from_secs(60))).await?;
-                session.close().await;
+                self.nodes.send_in_toi(&create).await?;
                 // Wait until every node has the table: a trigger on another node may write to it at once.
                 for node in self.nodes.others() {
                     self.observer(node).await?.query("SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1").await?;
@@ -162,7 +162,11 @@ impl From<ClusterError> for Fault {
 
 /// A fault with the given message that keeps the number of the server's error.
 pub(crate) fn failed_by(error: &ClusterError, text: impl Into<String>) -> Fault {
-    Fault { error: error.number(), ..failed(text) }
+    let was_not_sent = matches!(error, ClusterError::WouldHang(_) | ClusterError::NeverFree { .. });
+    Fault {
+        error: error.number(),
+        ..Fault::new(if was_not_sent { FaultKind::Refused } else { FaultKind::Failed }, text)
+    }
 }
 
 /// Turns the error of a repeatable action into an answer: `Unsure` if a survey must find out what happened, else `Failed`.

@@ -40,6 +40,10 @@ impl<'a> Executor<'a> {
             let Self { cx, turns, rsu, surveyor } = self;
             cx.pass = state.pass;
             cx.pacer.meanwhile = state.meanwhile();
+            // A roll, pt-osc or a procedure changes the schema past the door.
+            if matches!(action, Action::Begin { .. } | Action::Swap | Action::Tidy | Action::ChangeRows) {
+                cx.nodes.door.forget();
+            }
             if matches!(action, Action::Preflight { .. } | Action::Clear | Action::ChangeRows)
                 && begins(state)
                 && let Err(error) = Box::pin(end_kept_swaps(cx)).await

@@ -2,6 +2,7 @@
 
 pub(crate) mod applied_files;
 pub(crate) mod context;
+pub(crate) mod door;
 pub(crate) mod drive;
 pub(crate) mod executor;
 pub(crate) mod method;
@@ -133,7 +134,7 @@ async fn begin(
     pacing.store(&mut new.plan);
     let pacer = Pacer::new(pacing)?;
     let sender = request.client.as_ref().map(|client| client.node()).or(plan.first_to_get_it());
-    let (nodes, is_part) = (Nodes::new(connector.clone(), &plan.nodes, sender)?, around.is_some());
+    let (nodes, is_part) = (Nodes::new(connector.clone(), settings, &plan.nodes, sender)?, around.is_some());
     let writer = match around {
         Some(around) => {
             new.plan[WITHIN] = around.run().into();

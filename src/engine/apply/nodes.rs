@@ -1,10 +1,17 @@
 //! The nodes of a run, by their numbers in the plan, and the sessions with them.
 
+use std::time::Duration;
+
 use futures_util::future::join_all;
 
+use super::door::toi::{Request, ToiDoor};
 use crate::cluster::{ClusterError, Connector, Node, Session};
+use crate::config::Settings;
 use crate::engine::runtime::node_state::{Provider, provider};
 use crate::server_error;
+
+/// A short `drain_timeout` is no reason to leave triggers half-made.
+const LEAST_PATIENCE: Duration = Duration::from_secs(10);
 
 pub(crate) struct Nodes {
     pub(crate) connector: Connector,
@@ -13,15 +20,50 @@ pub(crate) struct Nodes {
     pub(crate) writer: usize,
     /// One monitoring session for each node, opened on demand.
     pub(crate) observers: Vec<Option<Session>>,
+    pub(crate) door: ToiDoor,
+    /// How long DDL on one node is tried while its table is in use.
+    pub(crate) patience: Duration,
+    /// A load balancer is configured.
+    pub(crate) can_drain: bool,
 }
 
 impl Nodes {
     /// Looks up `names` in the configuration, without connecting. `writer` defaults to the first of them.
-    pub(crate) fn new(connector: Connector, names: &[String], writer: Option<&str>) -> Result<Self, ClusterError> {
+    pub(crate) fn new(
+        connector: Connector,
+        settings: &Settings,
+        names: &[String],
+        writer: Option<&str>,
+    ) -> Result<Self, ClusterError> {
         let all = names.iter().map(|name| connector.node(name).cloned()).collect::<Result<Vec<_>, _>>()?;
         let observers = all.iter().map(|_| None).collect();
         let writer = names.iter().position(|name| Some(name.as_str()) == writer).unwrap_or(0);
-        Ok(Self { connector, all, writer, observers })
+        let door = ToiDoor::new(&settings.journal.database);
+        let patience = settings.policy.drain_timeout.max(LEAST_PATIENCE);
+        Ok(Self { connector, all, writer, observers, door, patience, can_drain: !settings.balancers.is_empty() })
+    }
+
+    /// The door for DDL in TOI, with the writer's monitoring session that it needs.
+    pub(crate) async fn toi_door(&mut self) -> Result<(&mut ToiDoor, &mut Session), ClusterError> {
+        self.writer_observer().await?;
+        let observer = self.observers[self.writer].as_mut().ok_or(ClusterError::Unusable { node: String::new() })?;
+        Ok((&mut self.door, observer))
+    }
+
+    /// Sends brief DDL of this program's own in TOI, and does not wait for the other nodes.
+    pub(crate) async fn send_in_toi(&mut self, sql: &str) -> Result<(), ClusterError> {
+        self.send_in_toi_from(self.writer, sql).await
+    }
+
+    pub(crate) async fn send_in_toi_from(&mut self, node: usize, sql: &str) -> Result<(), ClusterError> {
+        let (door, observer) = self.toi_door().await?;
+        let ordered = door.order(observer, Request::own(sql)).await?;
+        let mut session = self.session(node).await?;
+        session.query_all("SET SESSION wsrep_OSU_method = 'TOI'").await?;
+        let outcome = ordered.send(&mut session).await;
+        session.close().await;
+        self.door.follow(Request::own(sql), outcome.is_ok());
+        outcome
     }
 
     pub(crate) fn others(&self) -> Vec<usize> {
@@ -45,7 +87,7 @@ impl Nodes {
     }
 
     pub(crate) async fn session(&self, node: usize) -> Result<Session, ClusterError> {
-        self.connector.session(&self.all[node]).await
+        Ok(self.connector.session(&self.all[node]).await?.refusing_ddl())
     }
 
     /// The monitoring session of a node. It is reopened if it has broken.

@@ -5,9 +5,11 @@ use std::sync::{Arc, PoisonError};
 
 use tokio::sync::Mutex;
 
+use super::door::toi::{NotDone, Ordered};
 use super::session::saved_values::SavedValues;
 use crate::cluster::ClusterError;
-use crate::endpoint::{BackendConnection, Reply};
+use crate::endpoint::{BackendConnection, Reply, ServerError};
+use crate::ordering::Form;
 
 /// A client's session, and the last answer that it got.
 #[derive(Clone)]
@@ -15,11 +17,13 @@ pub(crate) struct ClientSession {
     node: String,
     backend: Arc<Mutex<BackendConnection>>,
     answer: Slot<Reply>,
+    /// The client is known to have the privileges for its statement, so the run's account may send it instead.
+    pub(crate) is_entitled: bool,
 }
 
 impl ClientSession {
     pub(crate) fn new(node: &str, backend: Arc<Mutex<BackendConnection>>) -> Self {
-        Self { node: node.to_owned(), backend, answer: Slot::default() }
+        Self { node: node.to_owned(), backend, answer: Slot::default(), is_entitled: false }
     }
 
     pub(crate) fn node(&self) -> &str {
@@ -48,40 +52,60 @@ impl ClientSession {
     }
 
     /// Executes a TOI statement in the client's session, and keeps the server's reply for the client.
-    pub(crate) async fn execute(&self, sql: &str) -> Result<(), ClusterError> {
+    pub(crate) async fn execute(&self, ordered: &Ordered) -> Result<(), NotDone> {
+        const STATE: &str = "SELECT @@SESSION.wsrep_on AND @@SESSION.wsrep_OSU_method = 'TOI', \
+                             @@SESSION.max_statement_time, @@SESSION.sql_notes + 0, @@character_set_client LIKE 'utf8%'";
         let broken = |error: std::io::Error| self.broken(&error);
         let mut backend = self.backend.lock().await;
-        // Check that the client has not switched replication or TOI off. Also lift its `max_statement_time`, which would end the
-        // statement on one node only.
-        let state = "SELECT @@SESSION.wsrep_on AND @@SESSION.wsrep_OSU_method = 'TOI', @@SESSION.max_statement_time";
-        let rows = backend.values(state).await.map_err(broken)?;
+        let rows = backend.values(STATE).await.map_err(broken)?;
         let value = |column: usize| rows.first().and_then(|row| row.get(column)?.as_deref());
         if value(0) != Some("1") {
-            return Err(ClusterError::Unsupported(
-                "This session would run the statement on one node only: it has changed wsrep_on or wsrep_OSU_method. \
-                 Nothing was sent."
-                    .to_owned(),
-            ));
+            let text = "This session would run the statement on one node only: it has changed wsrep_on or \
+                        wsrep_OSU_method. Nothing was sent.";
+            return Err(ClusterError::Unsupported(text.to_owned()).into());
         }
-        let limit = value(1).filter(|limit| limit.parse() != Ok(0.0)).map(ToOwned::to_owned);
-        if limit.is_some() {
-            backend.ask("SET SESSION max_statement_time = 0").await.map_err(broken)?;
+        if ordered.needs_utf8() && value(3) != Some("1") {
+            return Err(NotDone::not_utf8());
         }
-        let reply = backend.ask(sql).await.map_err(broken)?;
-        if let Some(limit) = limit {
-            backend.ask(&format!("SET SESSION max_statement_time = {limit}")).await.map_err(broken)?;
+        // The settings that are 0 for this statement, with their values.
+        let mut suspended = Vec::new();
+        // A time limit would end the statement on one node only.
+        if let Some(limit) = value(1).filter(|limit| limit.parse() != Ok(0.0)) {
+            suspended.push(("max_statement_time", limit));
         }
-        let error = reply.error.clone();
-        self.answer.set(reply);
-        match error {
-            None => Ok(()),
-            Some(error) => Err(ClusterError::Server {
-                node: self.node.clone(),
-                code: error.code,
-                sqlstate: error.state,
-                message: error.message,
-                grant: None,
-            }),
+        // The server notes each clause that it skips. A client that wrote IF EXISTS expects notes, and others do not.
+        if ordered.names_tables() && value(2) == Some("1") && !ordered.written().to_uppercase().contains("EXISTS") {
+            suspended.push(("sql_notes", "1"));
+        }
+        for (name, _) in &suspended {
+            backend.ask(&format!("SET SESSION {name} = 0")).await.map_err(broken)?;
+        }
+        let reply = backend.ask(&ordered.sql()).await.map_err(broken)?;
+        for (name, value) in &suspended {
+            backend.ask(&format!("SET SESSION {name} = {value}")).await.map_err(broken)?;
+        }
+        let outcome = reply.error.clone().map_or(Ok(()), |ServerError { code, state, message }| {
+            let node = self.node.clone();
+            Err(ordered.failure(ClusterError::Server { node, code, sqlstate: state, message, grant: None }))
+        });
+        if !matches!(outcome, Err(NotDone::WrongSession(_))) {
+            self.answer.set(reply);
+        }
+        outcome
+    }
+
+    /// Keeps the reply for a statement that another session has sent in the client's place.
+    pub(crate) async fn pass_on(&self, ordered: &Ordered, outcome: &Result<(), ClusterError>) {
+        match (outcome, ordered.form()) {
+            (Err(ClusterError::Server { code, sqlstate, message, .. }), _) => {
+                self.answer.set(Reply::refusal(*code, sqlstate, message));
+            }
+            (Ok(()), Some(Form::Steps { result: Some(query), .. })) => {
+                if let Ok(reply) = self.backend.lock().await.ask(query).await {
+                    self.answer.set(reply);
+                }
+            }
+            _ => {}
         }
     }
 }

@@ -37,7 +37,7 @@ pub(crate) async fn purge(swaps: &[KeptSwap], connector: &Connector, settings: &
     let all: Vec<String> = connector.nodes().iter().map(|node| node.name.clone()).collect();
     // The journal's node accepts writes, also where the others have `read_only`.
     let writable = writer.thread().await.map(|(node, _)| node);
-    let mut nodes = Nodes::new(connector.clone(), &all, writable.as_deref())?;
+    let mut nodes = Nodes::new(connector.clone(), settings, &all, writable.as_deref())?;
     let mut dropped = Ok(());
     for swap in swaps {
         dropped = dropped.and(drop_kept(&mut nodes, writer.database(), swap).await);

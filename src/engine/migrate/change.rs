@@ -7,7 +7,7 @@ use super::question::{Question, statement_id};
 use super::record::Entry;
 use super::refusal::{self, ClientError, ErrorSource, RefusalKind};
 use super::resent::Resent;
-use super::shortcut::Shortcut;
+use super::shortcut::{Shortcut, send_unwatched};
 use super::tool_session::{ClientAccount, ToolSession, gone, triggers_ask_who, values_of};
 use super::unreplicated_names;
 use crate::ddl::ast::Kind;
@@ -15,6 +15,7 @@ use crate::endpoint::replay::{Answer, Stop, Verdict};
 use crate::endpoint::{Change, Endpoint, Reply};
 use crate::engine::Signals;
 use crate::engine::apply::apply_for;
+use crate::engine::apply::door::toi::{self, ToiDoor};
 use crate::engine::apply::tool_request::{ClientSession, ToolRequest};
 use crate::engine::planner::{self, Carried, Planned, Request};
 use crate::engine::runtime::reporter::{Listener, report_without_run};
@@ -26,6 +27,7 @@ use crate::plan::{
     LOCK_RELEASED, Method, NO_BALANCER, NewTables, Override, Plan, PlannedStatement, ROWS_UNCHECKED, WRITE_STALL,
 };
 use crate::report::warnings;
+use crate::reason_code::ReasonCode;
 use crate::run::{Ending, Outcome};
 use crate::sql::without_secrets;
 
@@ -107,7 +109,14 @@ impl Migration<'_> {
                 }
                 match refusal::for_the_server(sql, change.dialect, rejected) {
                     Some(ErrorSource::Server(text)) => {
-                        return Ok(change.backend.lock().await.ask(&text).await.map_err(gone)?);
+                        // A statement takes its locks before it fails.
+                        let mut door = ToiDoor::new(&self.settings.journal.database);
+                        let request = toi::Request::of_migration(&text, &rejected.source);
+                        if let Some(reply) =
+                            send_unwatched(&mut door, self.connector, endpoint, change, request).await?
+                        {
+                            return Ok(reply);
+                        }
                     }
                     Some(ErrorSource::Nobody(number)) => return Err(refusal::as_a_server(rejected, number)),
                     None => {}
@@ -144,7 +153,8 @@ impl Migration<'_> {
         }
         self.warn(&plan, &findings, sink);
         let changes_nothing = plan.passes.is_empty();
-        self.shortcut.get_or_insert_with(|| Shortcut::new(NewTables::new(profile, plan.server_version.clone())));
+        let (version, home) = (plan.server_version.clone(), &self.settings.journal.database);
+        self.shortcut.get_or_insert_with(|| Shortcut::new(NewTables::new(profile, version), home)).door.forget();
         let reply = match changes_nothing {
             // The plan has no pass, so nothing concerns the other nodes: pass the statement through.
             true => change.backend.lock().await.ask(sql).await.map_err(gone)?,
@@ -296,11 +306,14 @@ impl Migration<'_> {
     ) -> Result<Reply, ClientError> {
         let plan = Plan { sent: Some(without_secrets(&change.sql).into_owned()), ..plan };
         let at_once = plan.passes.iter().all(|pass| pass.method == Method::Toi);
-        let client = ClientSession::new(&endpoint.node().name, change.backend.clone());
+        let mut client = ClientSession::new(&endpoint.node().name, change.backend.clone());
         // Check the client's privileges for what our account will run. For the rest, the server checks the client's own session.
         let by_the_run = !at_once || plan.statements.iter().any(|statement| statement.effect.kind.is_of_trigger());
         if by_the_run && !change.of_rows {
             ClientAccount::read(&mut *change.backend.lock().await).await?.may(&plan)?;
+        }
+        if at_once && plan.statements.iter().flat_map(|it| &it.reasons).any(|it| it.is(ReasonCode::ConnectedTables)) {
+            client.is_entitled = ClientAccount::read(&mut *change.backend.lock().await).await?.may(&plan).is_ok();
         }
         if !at_once && !change.of_rows {
             let asker = change.backend.lock().await.thread();

@@ -4,10 +4,13 @@
 use std::collections::BTreeMap;
 
 use crate::cluster::{ClusterError, Connector};
+use crate::config::Settings;
+use crate::engine::apply::door::local::on_node;
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::step::fence::Fence;
 use crate::engine::apply::step::triggers;
 use crate::engine::apply::step::write_watch::PLAIN_MODE;
+use crate::plan::Strategy;
 use crate::plan::Watch;
 use crate::plan::facts::TableName;
 
@@ -21,16 +24,23 @@ pub(super) struct TableLocks {
     failed: BTreeMap<u32, String>,
 }
 
-fn all_nodes(connector: &Connector) -> Result<Nodes, ClusterError> {
+fn all_nodes(connector: &Connector, settings: &Settings) -> Result<Nodes, ClusterError> {
     let names: Vec<String> = connector.nodes().iter().map(|node| node.name.clone()).collect();
-    Nodes::new(connector.clone(), &names, None)
+    Nodes::new(connector.clone(), settings, &names, None)
 }
 
 impl TableLocks {
-    /// Fences `tables` for the connection `thread`, or records why that failed. `may_fence` is false if the policy forbids triggers.
-    pub(super) async fn lock(&mut self, connector: &Connector, thread: u32, tables: Vec<TableName>, may_fence: bool) {
+    /// Fences `tables` for the connection `thread`, or records why that failed.
+    pub(super) async fn lock(
+        &mut self,
+        connector: &Connector,
+        settings: &Settings,
+        thread: u32,
+        tables: Vec<TableName>,
+    ) {
+        let may_fence = settings.policy.allows(Strategy::Guards);
         let fenced = async {
-            let mut nodes = all_nodes(connector)?;
+            let mut nodes = all_nodes(connector, settings)?;
             let fenced = self.fence_off(&mut nodes, thread, tables, may_fence).await;
             nodes.leave().await;
             fenced
@@ -69,7 +79,7 @@ impl TableLocks {
             self.fence.raise(nodes, &watch).await?;
             for node in (0..nodes.len()).filter(|_| !is_fenced) {
                 for trigger in &watch.triggers {
-                    match triggers::on_node(nodes, node, PLAIN_MODE, &trigger.create, None).await {
+                    match on_node(nodes, node, PLAIN_MODE, &trigger.create, None).await {
                         // A read-only node needs no fence.
                         Err(error) if error.is_read_only() => {}
                         made => made?,
@@ -85,7 +95,7 @@ impl TableLocks {
     }
 
     /// Lets writers in again. The triggers do nothing from then on, so one that cannot be dropped only gets a warning.
-    pub(super) async fn unlock(&mut self, connector: &Connector, thread: u32) {
+    pub(super) async fn unlock(&mut self, connector: &Connector, settings: &Settings, thread: u32) {
         self.failed.remove(&thread);
         let mut ended = self.held.remove(&thread).unwrap_or_default();
         ended.retain(|watch| !self.is_held(watch));
@@ -95,7 +105,7 @@ impl TableLocks {
         if self.held.is_empty() {
             std::mem::take(&mut self.fence).close().await;
         }
-        let Ok(mut nodes) = all_nodes(connector) else { return };
+        let Ok(mut nodes) = all_nodes(connector, settings) else { return };
         for trigger in ended.iter().flat_map(|watch| &watch.triggers) {
             for node in 0..nodes.len() {
                 if let Err(error) =
@@ -109,9 +119,9 @@ impl TableLocks {
     }
 
     /// Removes the fences of all sessions.
-    pub(super) async fn unlock_all(&mut self, connector: &Connector) {
+    pub(super) async fn unlock_all(&mut self, connector: &Connector, settings: &Settings) {
         while let Some(thread) = self.held.keys().next().copied() {
-            self.unlock(connector, thread).await;
+            self.unlock(connector, settings, thread).await;
         }
     }
 

@@ -51,7 +51,7 @@ use crate::endpoint::replay::Stop;
 use crate::endpoint::{Endpoint, Request, Write};
 use crate::event::Event;
 use crate::failure::{ExitCode, Failure};
-use crate::plan::{Plan, Strategy};
+use crate::plan::Plan;
 use crate::report::track::RunProgress;
 use crate::run::{Outcome, RunKind, RunState};
 
@@ -347,9 +347,8 @@ impl<'a> Migration<'a> {
                 return None;
             }
             Request::Lock(lock, _client) => {
-                self.locks.unlock(self.connector, lock.thread).await;
-                let may_fence = self.settings.policy.allows(Strategy::Guards);
-                self.locks.lock(self.connector, lock.thread, lock.tables, may_fence).await;
+                self.locks.unlock(self.connector, self.settings, lock.thread).await;
+                self.locks.lock(self.connector, self.settings, lock.thread, lock.tables).await;
                 return None;
             }
             Request::Copy(..) => return None,
@@ -403,7 +402,7 @@ impl<'a> Migration<'a> {
 
     /// Removes the fences on all tables that clients have locked.
     pub async fn unlock_all(&mut self) {
-        self.locks.unlock_all(self.connector).await;
+        self.locks.unlock_all(self.connector, self.settings).await;
     }
 
     /// Releases the lease after the tool has exited. After a failure, records what was completed for the next start.

@@ -11,14 +11,17 @@ use tokio::time::{Instant, sleep};
 use super::Migration;
 use super::record::Entry;
 use super::tool_session::{ToolSession, gone};
-use crate::cluster::{Connector, Node, Session, catch_up, snapshot};
+use crate::cluster::{ClusterError, Connector, Node, Session, catch_up, snapshot};
 use crate::ddl::ast::Kind;
 use crate::endpoint::{Change, Endpoint, Reply};
+use crate::engine::apply::door::toi::{NotDone, Request, ToiDoor};
 use crate::engine::apply::step::blockers::is_clear;
+use crate::engine::apply::tool_request::ClientSession;
 use crate::engine::runtime::fingerprint::{Objects, objects};
 use crate::engine::runtime::reporter::{Listener, report_without_run};
 use crate::event::Event;
 use crate::failure::{ExitCode, Failure};
+use crate::ordering::Form;
 use crate::plan::facts::TableName;
 use crate::plan::{NewTables, Override, Plan, TINY_ROWS};
 use crate::run::pacing::Pacing;
@@ -35,14 +38,15 @@ const REPLICATES: &str =
 /// The state of the fast path. It runs no preflight, so it is available only after another statement has passed one.
 pub(super) struct Shortcut {
     pub(super) tables: NewTables,
+    pub(super) door: ToiDoor,
     /// The tables that were changed since the nodes were last compared, and by how many statements.
     unverified: (BTreeSet<TableName>, usize),
     verified_at: Instant,
 }
 
 impl Shortcut {
-    pub(super) fn new(tables: NewTables) -> Self {
-        Self { tables, unverified: Default::default(), verified_at: Instant::now() }
+    pub(super) fn new(tables: NewTables, home: &str) -> Self {
+        Self { tables, door: ToiDoor::new(home), unverified: Default::default(), verified_at: Instant::now() }
     }
 }
 
@@ -71,9 +75,13 @@ impl Migration<'_> {
             async { change.backend.lock().await.values(REPLICATES).await },
         );
         let is_clear = is_clear || become_clear(connector, &objects).await;
-        let reply = match is_recorded && is_tiny && is_clear && replicates.map_err(gone)? == [[Some("1".to_owned())]] {
-            true => Some(change.backend.lock().await.ask(&change.sql).await.map_err(gone)?),
-            false => None,
+        let may_send = is_recorded && is_tiny && is_clear && replicates.map_err(gone)? == [[Some("1".to_owned())]];
+        let reply = match &mut self.shortcut {
+            Some(shortcut) if may_send => {
+                let request = Request::of_migration(&change.sql, &statement.source);
+                send_unwatched(&mut shortcut.door, connector, endpoint, change, request).await?
+            }
+            _ => None,
         };
         if reply.as_ref().is_none_or(|reply| reply.error.is_some()) {
             self.record(Entry { not_sent: true, ..Entry::default() }).await;
@@ -122,6 +130,37 @@ impl Migration<'_> {
             Failure::new(ExitCode::Unknown, format!("{count} statement(s) on new tables were sent in TOI. {why}"));
         Err(self.unverified.insert(failure.next("schema verify")).clone())
     }
+}
+
+/// Sends brief DDL in the client's session, without a run. `None` if that session cannot do so safely.
+pub(super) async fn send_unwatched(
+    door: &mut ToiDoor,
+    connector: &Connector,
+    endpoint: &Endpoint,
+    change: &Change,
+    request: Request<'_>,
+) -> Result<Option<Reply>, Failure> {
+    let node = endpoint.node();
+    let client = ClientSession::new(&node.name, change.backend.clone());
+    let mut ordered = connector.observe(node, async |observer| door.order(observer, request).await).await;
+    while let Ok(statement) = ordered {
+        let reply = match statement.form() {
+            None => Some(change.backend.lock().await.ask(&statement.sql()).await.map_err(gone)?),
+            Some(Form::Steps { .. }) => None,
+            Some(Form::Statement(_)) => match client.execute(&statement).await {
+                Ok(()) | Err(NotDone::WrongSession(_) | NotDone::Failed(ClusterError::Server { .. })) => {
+                    client.answer()
+                }
+                Err(NotDone::Failed(error)) => return Err(error.into()),
+            },
+        };
+        if let Some(reply) = reply {
+            door.follow(request, reply.error.is_none());
+            return Ok(Some(reply));
+        }
+        ordered = connector.observe(node, async |observer| door.as_written(observer, statement, "").await).await;
+    }
+    Ok(None)
 }
 
 async fn all_nodes_are_clear(connector: &Connector, objects: &Objects) -> bool {

@@ -5,6 +5,7 @@
 
 mod basis;
 mod cluster_state;
+mod connections;
 mod dependents;
 mod files;
 mod guards;

@@ -7,8 +7,7 @@ use crate::plan::{GUARD_PREFIX, Named};
 
 /// Reads all stored programs from the first node that answers. `None` if the migration concerns none of them.
 pub(super) async fn read(connector: &Connector, named: &Named, profile: &ServerProfile) -> Option<Programs> {
-    let needs_all = named.takes || named.changes_rows;
-    if !needs_all && !named.locks_table {
+    if !named.takes && !named.changes_rows {
         return None;
     }
     let mut why = None;
@@ -18,11 +17,10 @@ pub(super) async fn read(connector: &Connector, named: &Named, profile: &ServerP
             Ok(mut seen) => {
                 // The triggers of a stopped run are gone before another run begins.
                 seen.all.retain(|program| !program.object.name.starts_with(GUARD_PREFIX));
-                seen.hidden.retain(|_| needs_all);
                 return Some(seen);
             }
             Err(error) => why = why.or(Some(error)),
         }
     }
-    needs_all.then(|| Programs { all: Vec::new(), hidden: why.map(Unseen::from).into_iter().collect() })
+    Some(Programs { all: Vec::new(), hidden: why.map(Unseen::from).into_iter().collect() })
 }

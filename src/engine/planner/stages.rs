@@ -8,8 +8,8 @@ use super::files::{Selected, Selector};
 use super::rehearse::{Rehearsed, rehearse};
 use super::tables::KnownTables;
 use super::{
-    Choices, Request, basis, dependents, guards, keep_dropped, preflight, recent_queries, row_checks, row_count,
-    syntax, tables, unreadable, unreplicated, writer,
+    Choices, Request, basis, connections, dependents, guards, keep_dropped, preflight, recent_queries, row_checks,
+    row_count, syntax, tables, unreadable, unreplicated, writer,
 };
 use crate::cluster::{ClusterError, Connector, Node, Session, quote_name};
 use crate::config::Settings;
@@ -233,16 +233,26 @@ impl<'a> Planning<'a> {
         obstacles: &Obstacles,
     ) -> Plan {
         let Obstacles { of_statements: obstacles, misfits, unguardable, no_triggers } = obstacles;
-        let programs = tables.programs.as_ref().map_or(&[][..], |programs| &programs.all);
-        let mut situation =
-            Situation { obstacles, misfits, unguardable, no_triggers, programs, ..self.situation(&tables.sizes) };
+        if let Some(graph) = &tables.graph {
+            connections::annotate(graph.clone(), &mut analyses);
+        }
+        let may_roll = !self.settings.balancers.is_empty();
+        let mut situation = Situation { obstacles, misfits, unguardable, no_triggers, ..self.situation(&tables.sizes) };
         let mut plan = build(analyses.clone(), &situation);
         let (connector, nodes) = (self.connector, &self.cluster.nodes);
         // Each round rules out a method for some statements, and they fall to the next one.
         loop {
-            let mut changed = shadow_table::preflight::rule_out(connector, self.quietest, nodes, &plan, &mut analyses)
-                .await
-                || row_checks::rule_out_copies(connector, self.quietest, &plan, &mut analyses, &self.choices).await;
+            let mut changed = shadow_table::preflight::rule_out(
+                connector,
+                self.quietest,
+                nodes,
+                tables.graph.as_ref(),
+                &plan,
+                &mut analyses,
+            )
+            .await
+                || row_checks::rule_out_copies(connector, self.quietest, &plan, &mut analyses, &self.choices).await
+                || connections::rule_out(connector, self.quietest, may_roll, &plan, &mut analyses).await;
             // pt-osc is slow to start, so look for it only if a statement could use it.
             let copies =
                 |one: &PlannedStatement| one.alternatives.iter().any(|other| other.is(ReasonCode::InstallCopyTool));

@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::programs;
+use super::{connections, programs};
 use crate::cluster::facts::{Tables, tables};
 use crate::cluster::{ClusterError, Connector, Programs, Session, catch_up, snapshot_all};
 use crate::ddl::ServerProfile;
 use crate::ddl::ast::Kind;
 use crate::ddl::model::{Catalog, Database, HiddenDocId, Object as Known};
 use crate::engine::scratch::implicit_keys;
+use crate::ordering::TableGraph;
 use crate::plan::check::{Finding, Verdict};
 use crate::plan::facts::{TableFacts, TableName, Unseen};
 use crate::plan::{Amount, Named};
@@ -30,6 +31,8 @@ pub(super) struct KnownTables {
     pub(super) before: Catalog,
     /// The views, triggers, routines and events, unless the migration concerns none of them.
     pub(super) programs: Option<Programs>,
+    /// The connections between all tables, unless no statement locks one.
+    pub(super) graph: Option<TableGraph>,
 }
 
 impl KnownTables {
@@ -58,12 +61,13 @@ pub(super) async fn read_tables(
     };
     let definitions =
         async { if names.is_empty() && dropped.is_empty() { None } else { Some(snapshots(connector, &names).await) } };
-    let ((), snapshots, mut sizes, of_databases, programs) = tokio::join!(
+    let ((), snapshots, mut sizes, of_databases, programs, graph) = tokio::join!(
         know_names(connector, &mut catalog),
         definitions,
         look(Tables::Named(&names), !names.is_empty()),
         look(Tables::Of(&dropped), !dropped.is_empty()),
-        programs::read(connector, named, profile)
+        programs::read(connector, named, profile),
+        connections::read(connector, named)
     );
     let mut seen = KnownTables {
         named: names.clone(),
@@ -73,6 +77,7 @@ pub(super) async fn read_tables(
         definitions: BTreeMap::new(),
         findings: Vec::new(),
         programs,
+        graph,
     };
     let Some(snapshots) = snapshots else { return seen };
     sizes.extend(of_databases);

@@ -12,6 +12,8 @@ use crate::verify::{Definition, Object, ObjectKind, SchemaSnapshot, Scope};
 pub(crate) struct Objects {
     /// `db.table` of every statement, without repetition.
     pub(crate) tables: Vec<TableName>,
+    /// The tables that the statements lock or name besides their own. Only LOCK TABLES on these can hold them up.
+    pub(crate) connected: Vec<TableName>,
     /// The objects whose definitions go into the fingerprint.
     pub(crate) scope: Scope,
     /// The temporary triggers of pt-osc, which are left out of the fingerprint.
@@ -75,7 +77,14 @@ pub(crate) fn objects(statements: &[&PlannedStatement]) -> Objects {
     for child in shadow_tables().flat_map(|table| &table.children) {
         tables.extend((!tables.contains(child)).then(|| child.clone()));
     }
-    Objects { tables, scope, passing, hiding, has_shadow_tables: shadow_tables().next().is_some() }
+    Objects {
+        tables,
+        connected: Vec::new(),
+        scope,
+        passing,
+        hiding,
+        has_shadow_tables: shadow_tables().next().is_some(),
+    }
 }
 
 /// A fingerprint over the definitions of the objects as the node holds them now.

@@ -10,7 +10,7 @@ use crate::ddl::{
 use crate::migration::FileSummary;
 use crate::plan::facts::{TableFacts, TableName};
 use crate::plan::{
-    AlterStep, DataCheck, Deletion, Dependent, Idempotence, Job, Keeps, LateCheck, RowWork, Rows, RowsMet,
+    AlterStep, Connections, DataCheck, Deletion, Dependent, Idempotence, Job, Keeps, LateCheck, RowWork, Rows, RowsMet,
     ScratchResult, ShadowColumn, StatementEffect, StatementRole, StatementSource, TableCopy, WantedWatch,
 };
 use crate::sql::Dialect;
@@ -120,6 +120,8 @@ pub struct MethodFacts {
     pub lift_at: Option<u32>,
     /// Why the statement, sent in TOI, would have another result on the other nodes than on the one that receives it.
     pub stays_here: Option<Reason>,
+    /// The tables that foreign keys and triggers connect with the statement's own.
+    pub connections: Connections,
     /// The part of the statement that depends on the time zone.
     pub zone_use: Option<ZoneUse>,
     /// A rewrite that gives all nodes the same rows, where the statement as written would not.

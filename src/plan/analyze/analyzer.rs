@@ -303,6 +303,7 @@ impl<'c> StatementAnalyzer<'c> {
         let methods = MethodFacts {
             carried,
             lift_at: lift_at(tree),
+            connections: Default::default(),
             stays_here: stays_here.or_else(|| own.as_ref().map(|own| own.why.clone())),
             zone_use: zone.uses,
             deterministic: zone

@@ -6,9 +6,9 @@ use super::dependents::takes;
 use super::input::Input;
 use crate::ddl::ast::{Body, CreateSource, Ident, Kind, ObjectName, Operation, PartitionOp, Statement};
 use crate::dml::{Name, Routine, change};
+use crate::ordering::locks_table;
 use crate::plan::backfill::tables;
 use crate::plan::facts::TableName;
-use crate::plan::method::parent_hang::locks_table;
 use crate::plan::{StatementRole, role};
 use crate::sql::Dialect;
 

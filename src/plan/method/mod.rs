@@ -2,9 +2,9 @@
 
 pub(crate) mod advice;
 pub(crate) mod alternatives;
+pub(crate) mod connections;
 pub(crate) mod decide;
 pub(crate) mod guard_triggers;
-pub(crate) mod parent_hang;
 pub(crate) mod passes;
 pub(crate) mod pt_osc;
 pub(crate) mod rejected_writes;

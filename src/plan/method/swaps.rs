@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-use super::parent_hang;
 use super::shadow_table::kept_swap::KeptTable;
 use super::shadow_table::{AlterStep, ShadowTable, keep_old};
 use crate::ddl::Reason;
@@ -38,9 +37,6 @@ impl Analysis {
             Some("The policy forbids it (forbid).".to_owned())
         } else if self.dependents.iter().any(|dependent| dependent.stops.is_some()) {
             Some("A trigger uses what the statement takes away.".to_owned())
-        } else if let Some(hang) = parent_hang::hang(self, situation) {
-            // A shadow table needs about ten DDL statements, each of which could hang the cluster.
-            Some(hang)
         } else {
             self.methods.stays_here.as_ref().filter(|reason| !is_about_rows(reason)).map(|reason| reason.text.clone())
         };
@@ -332,15 +328,8 @@ mod tests {
     }
 
     #[test]
-    fn ddl_that_can_hang_the_cluster_is_named_and_gets_no_shadow_table() {
-        let warns = |version, sql| {
-            planned_on(version, sql, &[]).statements[0].reasons.iter().any(|it| it.code == "parent-hang")
-        };
-        assert!(warns("10.11.18", "ALTER TABLE p ADD n INT") && warns("11.8.9", "RENAME TABLE p TO q"));
-        assert!(!warns("10.11.19", "ALTER TABLE p ADD n INT") && !warns("10.11.18", "ALTER TABLE c ADD n INT"));
-        let copy = |table| planned_on("10.11.18", &format!("ALTER TABLE {table} MODIFY price DECIMAL(12,1)"), &[]);
-        assert_eq!(swaps(&copy("u")), [["u"]]);
-        assert!(copy("p").statements[0].why().contains("can hang the cluster"));
+    fn a_parent_gets_a_shadow_table_also_where_the_server_does_not_name_its_children() {
+        assert_eq!(swaps(&planned_on("10.11.18", "ALTER TABLE p MODIFY price DECIMAL(12,1)", &[])), [["p"]]);
     }
 
     #[test]

@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep};
 use super::toi;
 use crate::cluster::{ClusterError, Session, snapshot};
 use crate::engine::apply::context::{Context, POLL};
-use crate::engine::apply::step::blockers::is_clear;
+use crate::engine::apply::step::blockers::{is_clear, locked_by};
 use crate::engine::apply::step::survey::{look_at_nodes, wait_for_appliers};
 use crate::engine::runtime::fingerprint::objects;
 use crate::engine::runtime::signals::Stop;
@@ -85,7 +85,7 @@ async fn is_harmless_now(cx: &mut Context<'_>, batch: &Batch<'_>, sent: usize) -
     let (done, rest) = batch.statements.split_at(sent);
     let exists =
         |table: &&TableName| batch.before.contains_key(table) || done.iter().any(|it| it.effect.tables.contains(table));
-    let objects = objects(rest);
+    let Ok(objects) = locked_by(&mut cx.nodes, rest).await else { return false };
     let beyond_tiny = |table: &TableName| format!("(SELECT 1 FROM {} LIMIT {TINY_ROWS}, 1)", table.quoted());
     let sizes = objects.tables.iter().filter(exists).map(beyond_tiny).collect::<Vec<_>>().join(" UNION ALL ");
     let are_new = cx.plan.statements.iter().all(|statement| statement.rehearsal.finds_tiny.is_none());

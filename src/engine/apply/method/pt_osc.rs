@@ -14,6 +14,7 @@ use super::value_proof::{ask_all_rows, compare_copy, not_begun, rows_in_the_way}
 use crate::cluster::{ClusterError, Session, quote_name};
 use crate::ddl::model::{Settings, Table};
 use crate::engine::apply::context::{Context, failed, failed_by};
+use crate::engine::apply::door::local::table_of;
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::session::connection::NOT_KEPT;
 use crate::engine::apply::step::{binlog, checkpoint, triggers};
@@ -351,12 +352,8 @@ async fn try_tidy(cx: &mut Context<'_>, names: &Names) -> Result<Result<(), Faul
     if left.iter().any(|it| it.old) {
         drops.push(format!("DROP TABLE IF EXISTS {}", names.full(&names.old)));
     }
-    if !drops.is_empty() {
-        let mut session = toi::session(cx, "").await?;
-        for drop in &drops {
-            session.execute(drop, None).await?;
-        }
-        session.close().await;
+    for drop in &drops {
+        cx.nodes.send_in_toi(drop).await?;
     }
     dropped.append(&mut drops);
     if !dropped.is_empty() {
@@ -378,7 +375,7 @@ async fn log_dropped_triggers(cx: &mut Context<'_>, names: &Names) -> Result<(),
     let (mut gone, writer) = (Vec::new(), cx.nodes.writer);
     for trigger in all.iter().flatten() {
         // A trigger of that name that still exists belongs to somebody else.
-        if triggers::table_of(&mut cx.nodes, writer, &names.database, trigger).await?.is_none() {
+        if table_of(&mut cx.nodes, writer, &names.database, trigger).await?.is_none() {
             gone.push((names.database.as_str(), trigger.as_str()));
         }
     }

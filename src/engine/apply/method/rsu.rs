@@ -132,7 +132,7 @@ impl Rsu {
         let at = cx.nodes.all[node].clone();
         let text = sql.clone();
         let work = tokio::spawn(async move {
-            let outcome = session.execute(&text, None).await;
+            let outcome = session.execute_ddl(&text, None).await;
             (session, outcome)
         });
         self.ddl = Some(RunningDdl { node: at, thread, statement: index, direction, sql, work, gate });

@@ -6,11 +6,13 @@ use tokio::time::{Instant, sleep};
 
 use crate::cluster::{ClusterError, Session};
 use crate::engine::apply::context::{Context, failed};
+use crate::engine::apply::door::toi::{NotDone, Ordered, Request};
 use crate::engine::apply::session::connection::{MigrationSession, NOT_KEPT};
 use crate::engine::apply::step::triggers;
 use crate::engine::apply::tool_request::ClientSession;
 use crate::engine::runtime::node_state::{changes_or, provider};
 use crate::event::Event;
+use crate::ordering::Form;
 use crate::plan::PlannedStatement;
 use crate::run::{Answer, Direction, Fault, FaultKind};
 use crate::server_error;
@@ -59,12 +61,10 @@ pub(crate) async fn run(cx: &mut Context<'_>, direction: Direction) -> Answer {
     {
         return answer;
     }
+    let request = Request { is_own: false, ..in_migration(cx, &sql) };
     if direction == Direction::Forward {
-        let sender = match cx.request.client.clone() {
-            Some(client) => Ok(Sender::Client(client)),
-            None => of_migration(cx).await,
-        };
-        return deliver(cx, statement, sql, sender, true).await;
+        let via = cx.request.client.clone().map_or(Via::Migration, Via::Client);
+        return deliver(cx, statement, request, via, true).await;
     }
     let back = cx.statement(0).and_then(|statement| statement.rollback.as_ref());
     let Some(cheap) = back.and_then(|way| way.cheap(cx.plan.dialect())) else {
@@ -82,15 +82,9 @@ pub(crate) async fn run(cx: &mut Context<'_>, direction: Direction) -> Answer {
 /// Sends a statement of a batch, and does not wait for the other nodes. The session stays set up from one statement to the next,
 /// unless the migration has a SET or a USE between them.
 pub(super) async fn send_in_batch(cx: &mut Context<'_>, statement: &PlannedStatement, is_first: bool) -> Answer {
-    let is_set_up = |open: &mut MigrationSession| {
-        let follows = open.done + 1 == statement.index && statement.source.steps.is_empty();
-        !is_first && follows && open.database == statement.source.database
-    };
-    let sender = match cx.session.open.take_if(is_set_up) {
-        Some(open) => Ok(Sender::Migration(MigrationSession { done: statement.index, ..open })),
-        None => of_migration(cx).await,
-    };
-    let (started, outcome) = match execute(cx, statement.index, statement.execute.clone(), sender, true).await {
+    let request = Request::of_migration(&statement.execute, &statement.source);
+    let via = if is_first { Via::Migration } else { Via::Batch(statement) };
+    let (started, outcome) = match execute(cx, statement.index, request, via, true).await {
         Ok(executed) => executed,
         Err(answer) => return answer,
     };
@@ -103,14 +97,33 @@ pub(super) async fn send_in_batch(cx: &mut Context<'_>, statement: &PlannedState
 
 /// Sends SQL in TOI, and waits until every node has finished it. `before` is session setup (`; USE ..; SET ..`), or empty.
 pub(crate) async fn send(cx: &mut Context<'_>, statement: usize, sql: String, before: &str) -> Answer {
-    let sender = session(cx, before).await.map(Sender::Run);
-    deliver(cx, statement, sql, sender, true).await
+    deliver(cx, statement, in_migration(cx, &sql), Via::Run(before), true).await
 }
 
 /// Like [`send`] but without events, for a statement that only prepares or cleans up.
 pub(crate) async fn send_quietly(cx: &mut Context<'_>, statement: usize, sql: String, before: &str) -> Answer {
-    let sender = session(cx, before).await.map(Sender::Run);
-    deliver(cx, statement, sql, sender, false).await
+    deliver(cx, statement, in_migration(cx, &sql), Via::Run(before), false).await
+}
+
+/// Like [`send_quietly`], without session setup.
+pub(crate) async fn send_request(cx: &mut Context<'_>, statement: usize, request: Request<'_>) -> Answer {
+    deliver(cx, statement, request, Via::Run(""), false).await
+}
+
+/// This program's own SQL, which may quote the statement of the pass.
+fn in_migration<'r, 'p: 'r>(cx: &Context<'p>, sql: &'r str) -> Request<'r> {
+    Request { source: cx.statement(0).map(|statement| &statement.source), ..Request::own(sql) }
+}
+
+/// Which session is to send a statement.
+#[derive(Clone)]
+enum Via<'a> {
+    /// A new one, with this setup.
+    Run(&'a str),
+    Migration,
+    /// The migration's, for a later statement of a batch.
+    Batch(&'a PlannedStatement),
+    Client(ClientSession),
 }
 
 /// The session through which a TOI statement is sent.
@@ -124,6 +137,24 @@ enum Sender {
 }
 
 impl Sender {
+    async fn open(cx: &mut Context<'_>, via: &Via<'_>) -> Result<Self, ClusterError> {
+        match via {
+            Via::Run(before) => session(cx, before).await.map(Self::Run),
+            Via::Migration => of_migration(cx).await,
+            Via::Batch(statement) => {
+                let is_set_up = |open: &mut MigrationSession| {
+                    let follows = open.done + 1 == statement.index && statement.source.steps.is_empty();
+                    follows && open.database == statement.source.database
+                };
+                match cx.session.open.take_if(is_set_up) {
+                    Some(open) => Ok(Self::Migration(MigrationSession { done: statement.index, ..open })),
+                    None => of_migration(cx).await,
+                }
+            }
+            Via::Client(client) => Ok(Self::Client(client.clone())),
+        }
+    }
+
     fn node(&self) -> &str {
         match self {
             Self::Run(session) | Self::Migration(MigrationSession { session, .. }) => session.node(),
@@ -131,24 +162,25 @@ impl Sender {
         }
     }
 
-    /// Executes the statement. Returns the migration's session for reuse, if that was the sender.
-    async fn execute(self, sql: &str) -> Result<Option<MigrationSession>, ClusterError> {
+    /// Executes the statement. Also returns the migration's session for reuse, if that was the sender.
+    async fn execute(self, ordered: &Ordered) -> (Result<(), NotDone>, Option<MigrationSession>) {
         match self {
             Self::Run(mut session) => {
-                let outcome = session.execute(sql, None).await;
+                let outcome = ordered.send(&mut session).await;
                 session.close().await;
-                outcome.map(|_| None)
+                (outcome.map_err(|error| ordered.failure(error)), None)
             }
             Self::Migration(mut open) => {
-                if let Err(error) = open.execute(sql, false).await {
+                let outcome = open.send(ordered).await;
+                if let Err(NotDone::Failed(_)) = outcome {
                     open.session.close().await;
-                    return Err(error);
+                    return (outcome, None);
                 }
                 open.forget_database();
                 open.owes = Some(OWN_LIMITS);
-                Ok(Some(open))
+                (outcome, Some(open))
             }
-            Self::Client(client) => client.execute(sql).await.map(|()| None),
+            Self::Client(client) => (client.execute(ordered).await, None),
         }
     }
 }
@@ -166,14 +198,8 @@ async fn of_migration(cx: &mut Context<'_>) -> Result<Sender, ClusterError> {
 }
 
 /// Executes a TOI statement and waits for all nodes. `reported` says whether start and finish events are emitted.
-async fn deliver(
-    cx: &mut Context<'_>,
-    statement: usize,
-    sql: String,
-    sender: Result<Sender, ClusterError>,
-    reported: bool,
-) -> Answer {
-    let (started, outcome) = match execute(cx, statement, sql, sender, reported).await {
+async fn deliver(cx: &mut Context<'_>, statement: usize, request: Request<'_>, via: Via<'_>, reported: bool) -> Answer {
+    let (started, outcome) = match execute(cx, statement, request, via, reported).await {
         Ok(executed) => executed,
         Err(answer) => return answer,
     };
@@ -188,17 +214,68 @@ async fn deliver(
 async fn execute(
     cx: &mut Context<'_>,
     statement: usize,
-    sql: String,
-    sender: Result<Sender, ClusterError>,
+    request: Request<'_>,
+    via: Via<'_>,
     reported: bool,
 ) -> Result<(Instant, Result<(), ClusterError>), Answer> {
-    let sender = sender.map_err(|error| Answer::Failed(error.into()))?;
-    let node = sender.node().to_owned();
-    if reported {
-        cx.report(Event::ToiSent { node, statement, sql: without_secrets(&sql).into_owned() });
+    let not_sent = |error: ClusterError| Answer::Failed(error.into());
+    let (door, observer) = cx.nodes.toi_door().await.map_err(not_sent)?;
+    let mut ordered = door.order(observer, request).await.map_err(not_sent)?;
+    let (mut senders, mut announced) = (senders_of(&ordered, &via).into_iter(), None);
+    let mut why_not = "It takes several statements, and the client's privileges for them are unknown.".to_owned();
+    loop {
+        let sender = match senders.next() {
+            Some(sender) => sender,
+            None => {
+                let (door, observer) = cx.nodes.toi_door().await.map_err(not_sent)?;
+                ordered = door.as_written(observer, ordered, &why_not).await.map_err(not_sent)?;
+                via.clone()
+            }
+        };
+        let sender = Sender::open(cx, &sender).await.map_err(not_sent)?;
+        let sql = without_secrets(&ordered.sql()).into_owned();
+        if reported && announced.replace(sql.clone()).as_ref() != Some(&sql) {
+            cx.report(Event::ToiSent { node: sender.node().to_owned(), statement, sql });
+        }
+        let (started, is_delegated) = (Instant::now(), !matches!(sender, Sender::Client(_)));
+        let watched = watch(cx, statement, sender, ordered.clone()).await;
+        let outcome = match watched.inspect_err(|_| cx.nodes.door.forget())? {
+            Ok(()) => Ok(()),
+            Err(NotDone::Failed(error)) => Err(error),
+            Err(NotDone::WrongSession(why)) => {
+                why_not = why;
+                continue;
+            }
+        };
+        cx.nodes.door.follow(request, outcome.is_ok());
+        if let Via::Client(client) = &via
+            && is_delegated
+        {
+            client.pass_on(&ordered, &outcome).await;
+        }
+        return Ok((started, outcome));
     }
-    let started = Instant::now();
-    let mut work = tokio::spawn(async move { sender.execute(&sql).await });
+}
+
+/// The sessions that may send a statement, in the order in which they are tried.
+fn senders_of<'a>(ordered: &Ordered, via: &Via<'a>) -> Vec<Via<'a>> {
+    match (ordered.form(), via) {
+        (Some(Form::Steps { .. }), Via::Client(client)) if !client.is_entitled => Vec::new(),
+        (Some(Form::Steps { .. }), _) => vec![Via::Run("")],
+        // A client seldom has the privileges to name other tables.
+        (Some(Form::Statement(_)), Via::Client(client)) if client.is_entitled => vec![via.clone(), Via::Migration],
+        _ => vec![via.clone()],
+    }
+}
+
+/// Executes a statement, and reports its progress. `Err` means that its node gives no answer.
+async fn watch(
+    cx: &mut Context<'_>,
+    statement: usize,
+    sender: Sender,
+    ordered: Ordered,
+) -> Result<Result<(), NotDone>, Answer> {
+    let mut work = tokio::spawn(async move { sender.execute(&ordered).await });
     let mut next = Instant::now() + PROGRESS;
     let mut in_service = Instant::now();
     let outcome = loop {
@@ -224,9 +301,11 @@ async fn execute(
             }
         }
     };
-    let outcome =
-        outcome.unwrap_or_else(|error| Err(ClusterError::Interrupted { node: String::new(), why: error.to_string() }));
-    Ok((started, outcome.map(|open| open.into_iter().for_each(|open| open.put_back(cx)))))
+    let (outcome, open) = outcome.map_err(|error| Answer::Unsure(error.to_string()))?;
+    if let Some(open) = open {
+        open.put_back(cx);
+    }
+    Ok(outcome)
 }
 
 /// Waits until every node has committed all that the writer has. The limit is ten times the writer's time plus a minute, because
@@ -255,7 +334,7 @@ async fn wait_for_all_nodes(cx: &mut Context<'_>, statement: usize, needed: Dura
     Ok(())
 }
 
-pub(crate) async fn session(cx: &Context<'_>, before: &str) -> Result<Session, ClusterError> {
+async fn session(cx: &Context<'_>, before: &str) -> Result<Session, ClusterError> {
     let mut session = cx.nodes.on_writer().await?;
     reaches_all(&mut session, before).await?;
     Ok(session)

@@ -4,7 +4,8 @@
 use super::toi;
 use crate::cluster::ClusterError;
 use crate::engine::apply::context::{Context, answer};
-use crate::engine::apply::step::triggers::{needs_toi, on_node};
+use crate::engine::apply::door::local::on_node;
+use crate::engine::apply::step::triggers::needs_toi;
 use crate::plan::filled_with_rows;
 use crate::run::{Answer, Direction};
 use crate::sql::quote_name;

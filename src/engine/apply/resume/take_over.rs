@@ -109,7 +109,7 @@ pub async fn take_over_as(
         // Keep the finished segments too: their measured times improve the estimate for the remaining nodes.
         parts.retain_mut(|segment| open(segment) || before.as_ref().is_some_and(|before| before.has_ended(segment)));
     }
-    let nodes = Nodes::new(connector.clone(), &plan.nodes, plan.first_to_get_it())?;
+    let nodes = Nodes::new(connector.clone(), settings, &plan.nodes, plan.first_to_get_it())?;
     let mut run = ActiveRun::new(connector, fleet, writer, sink);
     run.record(plan.nodes.clone(), parts, &settings.notify).await;
     run.reporter.recorder.took(before.map(|before| before.took).unwrap_or_default());
@@ -254,7 +254,7 @@ pub async fn forget(gone: &LostMembers, connector: &Connector, settings: &Settin
     let run = ActiveRun::new(connector, fleet, writer, &mut sink);
     let mut cx = Context {
         pass: state.pass,
-        ..Context::new(run, &plan, Nodes::new(connector.clone(), names, plan.first_to_get_it())?)
+        ..Context::new(run, &plan, Nodes::new(connector.clone(), settings, names, plan.first_to_get_it())?)
     };
     let copy = if state.method.copy().is_there() {
         copy::left(&mut cx).await.unwrap_or_else(|error| Some(error.to_string()))

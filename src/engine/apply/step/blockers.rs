@@ -13,13 +13,15 @@ use super::in_use::{DOUBT, InUse, Table, is};
 use crate::cluster::facts::{signs_of_locks, signs_query};
 use crate::cluster::{ClusterError, Session};
 use crate::engine::apply::context::Context;
+use crate::engine::apply::door::toi::Request;
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::runtime::fingerprint::{Objects, objects};
 use crate::engine::runtime::node_state::changes_or;
 use crate::engine::runtime::process_list::{EXECUTING, RunningStatement};
 use crate::event::Event;
-use crate::plan::AfterDrainTimeout;
+use crate::ordering::locks_table;
 use crate::plan::check::names;
+use crate::plan::{AfterDrainTimeout, Method, PlannedStatement, SHADOW_TABLE_PREFIX, ShadowTable};
 use crate::run::{Answer, Fault, FaultKind};
 use crate::server_error;
 
@@ -89,7 +91,13 @@ async fn find_blockers(session: &mut Session, objects: &Objects) -> Result<Block
             found.push(Blocker { text, thread: Some(thread), suspected: false });
         }
     }
-    Ok(Blocking { blockers: found, ..Blocking::default() })
+    if objects.connected.is_empty() {
+        return Ok(Blocking { blockers: found, ..Blocking::default() });
+    }
+    // The plugin shows LOCK TABLES .. READ like the lock of any SELECT, of which a busy table always has some.
+    let mut signs = signs_of_locks(session).await?;
+    signs.in_use.retain(|one| objects.connected.iter().any(|table| is(table, one)));
+    Ok(Blocking { blockers: found, in_use: signs.in_use, at_work: signs.at_work })
 }
 
 /// Infers blockers from long transactions and lock waits, on a server without the `metadata_lock_info` plugin.
@@ -103,12 +111,12 @@ async fn by_signs(session: &mut Session, objects: &Objects, mut found: Vec<Block
         found.push(Blocker { text, thread: Some(thread), suspected: true });
     }
     let mut signs = signs_of_locks(session).await?;
-    let concerned = |text: &str| objects.tables.iter().any(|table| names(text, &table.table));
+    let concerned = |text: &str| objects.tables.iter().chain(&objects.connected).any(|table| names(text, &table.table));
     for one in signs.waiting.iter().filter(|one| one.statement.as_ref().is_none_or(|text| concerned(text))) {
         let text = format!("{node}: {} waits for a lock that somebody holds ({})", one.who, one.state);
         found.push(Blocker { text, thread: None, suspected: false });
     }
-    signs.in_use.retain(|one| objects.tables.iter().any(|table| is(table, one)));
+    signs.in_use.retain(|one| objects.tables.iter().chain(&objects.connected).any(|table| is(table, one)));
     Ok(Blocking { blockers: found, in_use: signs.in_use, at_work: signs.at_work })
 }
 
@@ -123,9 +131,31 @@ async fn looks(nodes: &mut Nodes, objects: &Objects) -> Result<Vec<Blocking>, Cl
     nodes.on_all(async |_, observer| find_blockers(observer, objects).await).await.into_iter().collect()
 }
 
+/// The objects of these statements, with the connected tables that they lock in TOI.
+pub(crate) async fn locked_by(nodes: &mut Nodes, statements: &[&PlannedStatement]) -> Result<Objects, ClusterError> {
+    let (door, observer) = nodes.toi_door().await?;
+    let mut connected = BTreeSet::new();
+    for statement in statements {
+        let (source, kind) = (&statement.source, statement.effect.kind);
+        if statement.method() == Method::ShadowTable {
+            connected.extend(ShadowTable::connected(statement.shadow_tables(), door.graph(observer).await?));
+        } else if statement.method() != Method::Rsu && locks_table(kind) && !kind.is_of_trigger() {
+            connected.extend(door.connected(observer, Request::of_migration(&source.sql, source)).await?);
+        }
+    }
+    let mut objects = objects(statements);
+    // No statement names a table that a mirror keeps busy, so it would look locked.
+    objects.connected.extend(connected.into_iter().filter(|table| !table.table.starts_with(SHADOW_TABLE_PREFIX)));
+    Ok(objects)
+}
+
 /// Waits until nothing on any node could hold the statement up.
 pub(crate) async fn wait_until_clear(cx: &mut Context<'_>) -> Answer {
-    let objects = objects(&cx.statements());
+    let statements = cx.statements();
+    let objects = match locked_by(&mut cx.nodes, &statements).await {
+        Ok(objects) => objects,
+        Err(error) => return Answer::Failed(Fault { kind: FaultKind::Unobservable, ..error.into() }),
+    };
     let mut started = Instant::now();
     let (mut reported, mut closed) = (false, false);
     let mut watched: Vec<InUse> = Vec::new();

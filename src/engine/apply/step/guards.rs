@@ -8,6 +8,7 @@ use super::blockers::wait_until_clear;
 use super::triggers::{self, needs_toi};
 use crate::cluster::{ClusterError, Session, quote_name};
 use crate::engine::apply::context::{Context, answer, failed};
+use crate::engine::apply::door::local::on_node;
 use crate::engine::apply::method::toi;
 use crate::event::Event;
 use crate::plan::{GUARD_PREFIX, GuardObject, TableGuards};
@@ -55,7 +56,7 @@ pub(crate) async fn add_local_guards(cx: &mut Context<'_>, node: usize, state: &
         let before = cx.text(place, Direction::Forward).map_or(String::new(), |(_, _, before)| before);
         let before = before + ANY_DATE;
         for trigger in &guards.local {
-            if let Err(error) = triggers::on_node(&mut cx.nodes, node, &before, &trigger.create, None).await {
+            if let Err(error) = on_node(&mut cx.nodes, node, &before, &trigger.create, None).await {
                 return answer(error);
             }
         }
@@ -148,7 +149,7 @@ pub(crate) async fn add_missing(
 ) -> Result<(), ClusterError> {
     let there = guard_triggers(cx.observer(node).await?).await?;
     for trigger in wanted.iter().filter(|trigger| !is_among(&there, trigger)) {
-        match triggers::on_node(&mut cx.nodes, node, before, &trigger.create, None).await {
+        match on_node(&mut cx.nodes, node, before, &trigger.create, None).await {
             Err(error) if needs_toi(&error) => {
                 everywhere_or(cx, trigger.create.clone(), before).await?;
             }

@@ -1,34 +1,23 @@
 //! Triggers are made and removed on each node by a statement of its own, outside of replication.
 //!
-//! In TOI the server certifies such a statement without the trigger's table. Another applier may then write rows of that table
-//! at the same time. Both wait for each other, and with them the whole cluster, until a node is killed ("MDL BF-BF conflict";
-//! seen with MariaDB 10.11.19).
+//! In TOI such a statement has a certification key for its own table only, and no clause that could name the connected
+//! ones. So it can hang the cluster.
 
-use std::time::Duration;
-
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::binlog;
 use super::gtid::Gtid;
 use crate::cluster::ClusterError;
-use crate::ddl::ast::{Kind, ObjectName};
+use crate::ddl::ast::Kind;
 use crate::ddl::parse;
 use crate::engine::apply::context::{Context, failed_by};
+use crate::engine::apply::door::local::{on_node, table_of};
 use crate::engine::apply::nodes::Nodes;
-use crate::engine::scratch::session::unreplicated;
 use crate::event::Event;
 use crate::run::Answer;
 use crate::server_error;
-use crate::sql::{Dialect, quote_name, with_definer, without_secrets};
+use crate::sql::{quote_name, with_definer, without_secrets};
 
-/// How long a trigger statement is retried on one node while it cannot lock its table.
-const LOCAL: Duration = Duration::from_secs(60);
-/// The initial time limit of one attempt to lock the table.
-///
-/// Nobody can write to the table meanwhile. A client's write may wait for an earlier write set from another node, which waits for
-/// the statement, which waits for the client: nothing moves until the statement gives up. A cluster's writes stalled for 940 ms
-/// with `lock_wait_timeout = 1`, and for 12 ms with this (10.11.19, four clients).
-const WAIT: Duration = Duration::from_millis(20);
 /// How often dropping a trigger is attempted on a node where it is still there.
 const ATTEMPTS: usize = 5;
 
@@ -65,6 +54,7 @@ pub(crate) async fn on_each_node(
     cx.report(Event::ToiSent { node: cx.name(cx.nodes.writer), statement, sql: without_secrets(&sql).into_owned() });
     let started = Instant::now();
     let (mut outcome, gtid) = (Ok(()), cx.gtids.map(|gtids| gtids.of(0)));
+    let mut has_changed = false;
     for node in 0..cx.nodes.len() {
         // Drop through `drop_trigger`, not as written: the server may have lost the file that names the trigger's table.
         let there = match dropped {
@@ -76,10 +66,14 @@ pub(crate) async fn on_each_node(
             (Ok(true), Some((database, name))) => drop_trigger(&mut cx.nodes, node, database, name, gtid).await,
             _ => on_node(&mut cx.nodes, node, &before, &sql, gtid).await,
         };
-        if outcome.is_err() {
-            break;
+        match &outcome {
+            Ok(()) => has_changed = true,
+            Err(ClusterError::NeverFree { .. }) if cx.nodes.can_drain => {}
+            Err(_) => return Some(ended_everywhere(cx, statement, started, outcome, true)),
         }
     }
+    // The survey finds a node on which the table was never free, and that node gets its turn as in a roll.
+    let outcome = if has_changed { Ok(()) } else { outcome };
     Some(ended_everywhere(cx, statement, started, outcome, true))
 }
 
@@ -141,10 +135,7 @@ pub(crate) async fn drop_trigger(
     match on_node(nodes, node, "", &drop, gtid).await {
         // Fall back to TOI. If another node has already dropped the trigger, this does nothing.
         Err(error) if needs_toi(&error) => {
-            let mut session = nodes.session(if error.is_read_only() { nodes.writer } else { node }).await?;
-            session.execute(&drop, None).await?;
-            session.close().await;
-            return Ok(());
+            return nodes.send_in_toi_from(if error.is_read_only() { nodes.writer } else { node }, &drop).await;
         }
         done => done?,
     }
@@ -165,84 +156,4 @@ pub(crate) async fn drop_trigger(
     }
     let why = format!("The trigger {name} is still there after it was dropped.");
     Err(ClusterError::Interrupted { node: nodes.name(node), why })
-}
-
-/// The table of a trigger on one node. `None` where the trigger is not.
-pub(crate) async fn table_of(
-    nodes: &mut Nodes,
-    node: usize,
-    database: &str,
-    trigger: &str,
-) -> Result<Option<String>, ClusterError> {
-    const TABLE: &str = "SELECT event_object_table FROM information_schema.triggers WHERE trigger_schema = ? AND BINARY trigger_name = ? LIMIT 1";
-    nodes.observer(node).await?.query_with(TABLE, (database, trigger)).await?.scalar()
-}
-
-/// A SELECT that loads the table of a CREATE or DROP TRIGGER into the table cache; [`on_node`] says why. `None` for other SQL.
-async fn opening(nodes: &mut Nodes, node: usize, sql: &str) -> Result<Option<String>, ClusterError> {
-    let tree = parse(sql, Dialect::new(nodes.observer(node).await?.version()?));
-    let table = match (tree.kind, &tree.objects[..]) {
-        (Kind::CreateTrigger, [_, table, ..]) => {
-            Some((table.database.clone().map(|name| name.value), table.name.value.clone()))
-        }
-        (Kind::DropTrigger, [ObjectName { database: Some(database), name }]) => {
-            let table = table_of(nodes, node, &database.value, &name.value).await?;
-            table.map(|table| (Some(database.value.clone()), table))
-        }
-        _ => None,
-    };
-    Ok(table.map(|(database, table)| {
-        let database = database.map_or_else(String::new, |name| quote_name(&name) + ".");
-        format!("SELECT 1 FROM {database}{} LIMIT 0", quote_name(&table))
-    }))
-}
-
-/// Runs `sql` on one node, unreplicated, after the session setup `before` (`; USE ..; SET ..`). Retries if an applier aborts it or
-/// the table is locked. Without a `gtid` it stays out of the binary log.
-pub(crate) async fn on_node(
-    nodes: &mut Nodes,
-    node: usize,
-    before: &str,
-    sql: &str,
-    gtid: Option<Gtid>,
-) -> Result<(), ClusterError> {
-    /// The errors of an attempt that could not lock the table in time, or was aborted by an applier.
-    const TRY_AGAIN: [u16; 4] = [
-        server_error::LOCK_WAIT_TIMEOUT,
-        server_error::LOCK_DEADLOCK,
-        server_error::QUERY_INTERRUPTED,
-        server_error::STATEMENT_TIMEOUT,
-    ];
-    let deadline = Instant::now() + LOCAL;
-    let mut wait = WAIT;
-    let open = opening(nodes, node, sql).await?;
-    loop {
-        let mut session = unreplicated(&nodes.connector, &nodes.all[node]).await?;
-        session.query_all(&format!("SELECT 1{before}")).await?;
-        let attempt = async {
-            // Open the table before setting the timeout. A server that is interrupted while it loads triggers takes them for
-            // broken, also for its clients; an open table is not loaded again.
-            if let Some(open) = &open {
-                session.query(open).await?;
-            }
-            if let Some(gtid) = gtid {
-                binlog::log_next(&mut session, gtid).await?;
-            }
-            session.query(&format!("SET SESSION max_statement_time = {}", wait.as_secs_f64())).await?;
-            session.execute(sql, Some(LOCAL)).await
-        };
-        match attempt.await {
-            Ok(_) => {
-                session.close().await;
-                return Ok(());
-            }
-            Err(error) if error.code().is_some_and(|code| TRY_AGAIN.contains(&code)) && Instant::now() < deadline => {
-                // Give the blocked writers as much time as they had to wait.
-                sleep(wait).await;
-                // A slow node needs longer for the statement itself.
-                wait = wait.mul_f64(1.5).min(Duration::from_secs(1));
-            }
-            Err(error) => return Err(error),
-        }
-    }
 }

@@ -183,9 +183,7 @@ pub(crate) async fn end(cx: &mut Context<'_>, for_good: bool) -> Result<(), Clus
     }
     remove(cx, usize::MAX).await?;
     if all(cx.plan).any(|(_, watch)| watch.records) {
-        let mut session = cx.nodes.on_writer().await?;
-        session.execute(&format!("DROP TABLE IF EXISTS {}.{WRITTEN_KEYS}", cx.run.writer.database()), None).await?;
-        session.close().await;
+        cx.nodes.send_in_toi(&format!("DROP TABLE IF EXISTS {}.{WRITTEN_KEYS}", cx.run.writer.database())).await?;
     }
     Ok(())
 }

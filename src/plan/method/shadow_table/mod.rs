@@ -11,6 +11,8 @@ mod mirror_back;
 mod rows;
 mod step;
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
@@ -22,6 +24,7 @@ pub use step::AlterStep;
 use super::pt_osc::{Values, shape};
 use super::temporary_names::{KEPT_TAG, OLD_TABLE_PREFIX, SHADOW_TABLE_PREFIX};
 use crate::ddl::model::ColumnDefault;
+use crate::ordering::TableGraph;
 use crate::plan::facts::TableName;
 
 /// How one table is changed through a shadow table. Tables that are swapped together stand in a list, parents first.
@@ -89,6 +92,13 @@ impl ShadowTable {
         let tables: Vec<&TableName> = changes.iter().map(|change| change.table).collect();
         // Children get the lower numbers, so that dropping the tables in the order of their names works.
         changes.iter().enumerate().map(|(at, change)| describe(change, tables.len() - at, &tables)).collect()
+    }
+
+    /// The other tables that a swap of `tables` locks or names. It also alters their children.
+    pub(crate) fn connected(tables: &[Self], graph: &TableGraph) -> BTreeSet<TableName> {
+        let children: BTreeSet<TableName> = tables.iter().flat_map(|table| table.children.clone()).collect();
+        let changed = tables.iter().map(|table| table.table.clone()).chain(children.clone()).collect();
+        &graph.named_by_rename(&changed) | &children
     }
 
     /// Whether the shadow table is the old table of an earlier swap, and so needs no backfill.

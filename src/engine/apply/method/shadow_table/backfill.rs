@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use super::{Halt, ShadowTableDriver, done, on_nodes, triggers};
+use super::{Halt, ShadowTableDriver, done, on_nodes, rename, triggers};
 use crate::engine::apply::context::{Context, failed, failed_by};
 use crate::engine::apply::method::backfill::{self, is_lock_conflict};
 use crate::engine::apply::method::value_proof::{Mismatch, compare_copy, not_begun, rows_in_the_way};
@@ -130,8 +130,7 @@ impl ShadowTableDriver<'_> {
         // the mirror began, and has not committed yet.
         let live = &table.table;
         let pairs = [(live.clone(), table.absent()), (table.absent(), live.clone()), (table.draft(), table.shadow())];
-        let start = self.rename(cx, &pairs).await?;
-        self.send(cx, start, "").await
+        self.send(cx, rename(&pairs), "").await
     }
 
     async fn backfill_and_compare(&self, cx: &mut Context<'_>, table: &ShadowTable) -> Result<(), Halt> {

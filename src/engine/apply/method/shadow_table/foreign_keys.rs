@@ -38,9 +38,10 @@ impl ShadowTableDriver<'_> {
         let kept =
             table.keys.iter().filter(is_at_stake).map(|key| format!("RENAME INDEX {0} TO {0}", quote_name(&key.name)));
         let dropped = from.iter().filter(has).map(|link| format!("DROP FOREIGN KEY {}", quote_name(&link.name)));
-        let mut clauses: Vec<String> = dropped.chain(added.iter().map(|link| link.clause())).chain(kept).collect();
-        let Some(changed) = added.first().copied().or(from.iter().find(has)) else { return Ok(()) };
-        clauses.extend(self.ordering_clauses(cx, child, &changed.name).await?);
+        let clauses: Vec<String> = dropped.chain(added.iter().map(|link| link.clause())).chain(kept).collect();
+        if clauses.is_empty() {
+            return Ok(());
+        }
         self.send(cx, format!("ALTER TABLE {} {}, ALGORITHM = NOCOPY", child.quoted(), clauses.join(", ")), UNCHECKED)
             .await
     }

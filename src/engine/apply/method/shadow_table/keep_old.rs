@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Halt, ShadowTableDriver, on_nodes, triggers};
+use super::{Halt, ShadowTableDriver, on_nodes, rename, triggers};
 use crate::cluster::ClusterError;
 use crate::cluster::facts::{Tables, table_ids, tables};
 use crate::engine::apply::context::{Context, failed};
@@ -94,8 +94,7 @@ impl ShadowTableDriver<'_> {
         if on_nodes(&mut cx.nodes, &table.old()).await? > 0 {
             self.unlink(cx, &table.old()).await?;
             self.drop_tables(cx, [table.draft()].into_iter()).await?;
-            let rename = self.rename(cx, &[(table.old(), table.draft())]).await?;
-            self.send(cx, rename, "").await?;
+            self.send(cx, rename(&[(table.old(), table.draft())]), "").await?;
         }
         cx.hint(format!("The replaced table of {} is large. `schema purge` or the next run drops it.", table.table));
         Ok(())
@@ -133,8 +132,7 @@ impl ShadowTableDriver<'_> {
         for table in self.tables {
             // Rename the log of unmirrorable writes. Open transactions that have inserted into it then fail certification.
             if on_nodes(&mut cx.nodes, &table.unfit()).await? > 0 {
-                let sql = self.rename(cx, &[(table.unfit(), table.draft())]).await?;
-                self.send(cx, sql, "").await?;
+                self.send(cx, rename(&[(table.unfit(), table.draft())]), "").await?;
             }
         }
         let obstacle = match self.kept_swap(cx).await? {
@@ -172,7 +170,7 @@ pub(crate) async fn drop_kept(nodes: &mut Nodes, journal: &str, swap: &KeptSwap)
     for KeptTable { back, .. } in swap.tables.iter().rev() {
         for table in [back.shadow(), back.unfit(), back.draft()] {
             if on_nodes(nodes, &table).await? > 0 {
-                execute(nodes, &format!("DROP TABLE IF EXISTS {}", table.quoted())).await?;
+                nodes.send_in_toi(&format!("DROP TABLE IF EXISTS {}", table.quoted())).await?;
             }
         }
     }
@@ -186,7 +184,6 @@ async fn forget(nodes: &Nodes, journal: &str, id: &SwapId) -> Result<(), Cluster
 
 async fn execute(nodes: &Nodes, sql: &str) -> Result<(), ClusterError> {
     let mut session = nodes.on_writer().await?;
-    session.query_all("SET SESSION wsrep_OSU_method = 'TOI'").await?;
     session.execute(sql, None).await?;
     session.close().await;
     Ok(())

@@ -7,14 +7,11 @@ mod backfill;
 mod foreign_keys;
 mod handover;
 pub(crate) mod keep_old;
-mod rename;
 mod swap;
 mod triggers;
 
-use tokio::sync::OnceCell;
-
 use super::toi;
-use crate::cluster::{ClusterError, Programs};
+use crate::cluster::ClusterError;
 use crate::engine::apply::context::{Context, answer};
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::runtime::shadow_table::kept::exists;
@@ -54,8 +51,6 @@ pub(crate) struct ShadowTableDriver<'a> {
     tables: &'a [ShadowTable],
     /// The session setup (`USE`, `SET`) of the migration.
     before: String,
-    /// The triggers, routines and views of the server, read once for each step.
-    programs: OnceCell<Programs>,
 }
 
 impl<'a> ShadowTableDriver<'a> {
@@ -63,7 +58,7 @@ impl<'a> ShadowTableDriver<'a> {
     pub(super) fn of(cx: &Context<'a>) -> Option<Self> {
         let statement = cx.statement(0).filter(|statement| !statement.shadow_tables().is_empty())?;
         let before = cx.text(0, Direction::Forward).map(|(_, _, before)| before).unwrap_or_default();
-        Some(Self { statement, tables: statement.shadow_tables(), before, programs: OnceCell::new() })
+        Some(Self { statement, tables: statement.shadow_tables(), before })
     }
 
     /// Makes the shadow tables, starts their mirrors, backfills them, and proves that they hold the rows of their tables.
@@ -140,4 +135,10 @@ async fn on_nodes(nodes: &mut Nodes, table: &TableName) -> Result<usize, Cluster
         count += usize::from(exists(nodes.observer(node).await?, table).await?);
     }
     Ok(count)
+}
+
+/// The statement that renames the first table of each pair to the second.
+fn rename(pairs: &[(TableName, TableName)]) -> String {
+    let clauses: Vec<String> = pairs.iter().map(|(from, to)| format!("{} TO {}", from.quoted(), to.quoted())).collect();
+    format!("RENAME TABLE {}", clauses.join(", "))
 }

@@ -2,14 +2,15 @@
 
 use super::handover::Handover;
 use super::triggers::Text;
-use super::{Halt, ShadowTableDriver, done, exists, on_nodes, triggers};
+use super::{Halt, ShadowTableDriver, done, exists, on_nodes, rename, triggers};
 use crate::cluster::ClusterError;
 use crate::engine::apply::context::{Context, failed};
+use crate::engine::apply::door::local::on_node;
+use crate::engine::apply::door::toi::Request;
 use crate::engine::apply::method::backfill::forget_mark;
 use crate::engine::apply::method::shadow_column::outlive_statements;
 use crate::engine::apply::method::toi;
 use crate::engine::apply::nodes::Nodes;
-use crate::engine::apply::step::triggers::on_node;
 use crate::engine::apply::step::{binlog, write_watch};
 use crate::engine::runtime::shadow_table::surroundings::Surroundings;
 use crate::plan::facts::TableName;
@@ -64,7 +65,7 @@ impl ShadowTableDriver<'_> {
             let sign = table.back.as_ref().map(|_| (table.draft(), table.old()));
             [(table.table.clone(), table.retired()), (table.shadow(), table.table.clone())].into_iter().chain(sign)
         };
-        let swap = self.rename(cx, &self.tables.iter().flat_map(pairs).collect::<Vec<_>>()).await?;
+        let swap = rename(&self.tables.iter().flat_map(pairs).collect::<Vec<_>>());
         let swapped = match self.replay_for_swap(cx).await {
             Err(failure) => failure,
             Ok(()) => toi::send(cx, self.statement.index, swap, "").await,
@@ -142,14 +143,12 @@ impl ShadowTableDriver<'_> {
     pub(super) async fn undo(&self, cx: &mut Context<'_>) -> Result<(), Halt> {
         self.take_back(cx).await?;
         for table in self.tables.iter().rev() {
-            // Renaming the shadow table stops the mirror on all nodes at once. A plain DROP would not be ordered against the write
-            // sets that still need the table.
             self.drop_tables(cx, [table.draft()].into_iter()).await?;
             if on_nodes(&mut cx.nodes, &table.shadow()).await? > 0 {
-                // Stale rows would block deletes of their parents. One compound statement runs the DROP even if this process dies.
-                let (rename, draft) =
-                    (self.rename(cx, &[(table.shadow(), table.draft())]).await?, table.draft().quoted());
-                self.send(cx, format!("BEGIN NOT ATOMIC {rename}; DROP TABLE IF EXISTS {draft}; END"), "").await?;
+                // This stops the mirror on all nodes at once.
+                let drop = format!("DROP TABLE IF EXISTS {}", table.shadow().quoted());
+                let request = Request { written_from: Some(&table.table), ..Request::own(&drop) };
+                done(toi::send_request(cx, self.statement.index, request).await)?;
             }
         }
         for table in self.tables {
@@ -197,7 +196,7 @@ impl ShadowTableDriver<'_> {
             if counters(&mut cx.nodes, &table.shadow()).await?.iter().all(|counter| *counter >= wanted) {
                 break;
             }
-            // In TOI this could hang the cluster: it has no clause that could name the tables whose triggers lock the shadow table.
+            // In TOI each round would fail the open transactions of the table's clients.
             let sql = format!("ALTER TABLE {} AUTO_INCREMENT = {wanted}", table.shadow().quoted());
             let gtid = binlog::next_free(cx).await?;
             for node in 0..cx.nodes.len() {

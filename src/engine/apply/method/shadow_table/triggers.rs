@@ -14,9 +14,10 @@
 
 use crate::cluster::{ClusterError, Session, quote_name};
 use crate::engine::apply::context::Context;
+use crate::engine::apply::door::local::{on_node, table_of};
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::step::binlog;
-use crate::engine::apply::step::triggers::{drop_trigger, on_node, table_of};
+use crate::engine::apply::step::triggers::drop_trigger;
 use crate::engine::runtime::shadow_table::own_triggers::{OwnTrigger, Source, listed};
 use crate::plan::ShadowTable;
 use crate::plan::facts::TableName;

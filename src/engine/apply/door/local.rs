@@ -1,0 +1,117 @@
+//! The door for DDL on one node, outside of replication. It never waits for a lock.
+//!
+//! Appliers queue behind a session that waits for an exclusive lock. One that already holds a weaker lock on the table
+//! closes a cycle, loses the deadlock, and gets its node voted out. So a statement here takes its lock at once or not
+//! at all, and is tried many times.
+
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+
+use crate::cluster::{ClusterError, Session};
+use crate::ddl::ast::{Kind, ObjectName};
+use crate::ddl::parse;
+use crate::engine::apply::nodes::Nodes;
+use crate::engine::apply::step::binlog;
+use crate::engine::apply::step::gtid::Gtid;
+use crate::engine::scratch::session::unreplicated;
+use crate::server_error;
+use crate::sql::{Dialect, quote_name};
+
+const NO_WAIT: &str = "SET SESSION lock_wait_timeout = 0, innodb_lock_wait_timeout = 0, max_statement_time = 0";
+/// The pause between two attempts. A failed one holds nobody up, and a busy table is free for moments only.
+const PAUSE: Duration = Duration::from_millis(1);
+/// How long the statement itself may take.
+const LIMIT: Duration = Duration::from_secs(60);
+
+/// Runs `sql` on one node, after the session setup `before` (`; USE ..; SET ..`). Without a `gtid` it stays out of the
+/// binary log.
+///
+/// # Errors
+/// [`ClusterError::NeverFree`] if no attempt gets the table's lock within the run's `drain_timeout`.
+pub(crate) async fn on_node(
+    nodes: &mut Nodes,
+    node: usize,
+    before: &str,
+    sql: &str,
+    gtid: Option<Gtid>,
+) -> Result<(), ClusterError> {
+    nodes.door.forget();
+    let deadline = Instant::now() + nodes.patience;
+    let table = table_of_trigger(nodes, node, sql).await?;
+    let mut was_killed = false;
+    while Instant::now() < deadline {
+        let mut session = unreplicated(&nodes.connector, &nodes.all[node]).await?;
+        session.query_all(&format!("SELECT 1{before}; {NO_WAIT}")).await?;
+        if let Some(gtid) = gtid {
+            binlog::log_next(&mut session, gtid).await?;
+        }
+        let mut outcome = attempt(&mut session, table.as_deref(), sql).await;
+        while outcome.as_ref().is_err_and(is_locked) && Instant::now() < deadline {
+            sleep(PAUSE).await;
+            outcome = attempt(&mut session, table.as_deref(), sql).await;
+        }
+        session.close().await;
+        match outcome {
+            Err(error) if is_locked(&error) => {}
+            Err(error) if is_killed(&error) => was_killed = true,
+            // The kill came too late to stop the statement.
+            Err(error) if was_killed && error.code() == Some(server_error::TRG_ALREADY_EXISTS) => return Ok(()),
+            outcome => return outcome,
+        }
+    }
+    let table = table.unwrap_or_else(|| "the table".to_owned());
+    Err(ClusterError::NeverFree { node: nodes.name(node), table, seconds: nodes.patience.as_secs() })
+}
+
+async fn attempt(session: &mut Session, table: Option<&str>, sql: &str) -> Result<(), ClusterError> {
+    // The server parses a table's triggers for each instance that it opens. If an applier kills the statement just
+    // then, the instance is cached with its triggers marked as broken, and whoever gets it fails with error 1064. No
+    // applier kills a SELECT, so one leaves spare instances in the cache first.
+    if let Some(table) = table {
+        session.query(&format!("SELECT 1 FROM {table} a, {table} b, {table} c, {table} d LIMIT 0")).await?;
+    }
+    session.execute_ddl(sql, Some(LIMIT)).await.map(drop)
+}
+
+fn is_locked(error: &ClusterError) -> bool {
+    error.code() == Some(server_error::LOCK_WAIT_TIMEOUT)
+}
+
+/// Whether an applier has ended this attempt or an earlier one, because it needed the table.
+fn is_killed(error: &ClusterError) -> bool {
+    match error.code() {
+        Some(server_error::LOCK_DEADLOCK | server_error::QUERY_INTERRUPTED) => true,
+        // The statement has met an instance with broken triggers, and has closed it.
+        Some(server_error::PARSE_ERROR) => error.server_message().is_some_and(|it| it.contains("was interrupted")),
+        _ => false,
+    }
+}
+
+/// The quoted table of a CREATE or DROP TRIGGER. `None` for other SQL.
+async fn table_of_trigger(nodes: &mut Nodes, node: usize, sql: &str) -> Result<Option<String>, ClusterError> {
+    let tree = parse(sql, Dialect::new(nodes.observer(node).await?.version()?));
+    let (database, table) = match (tree.kind, &tree.objects[..]) {
+        (Kind::CreateTrigger, [trigger, table, ..]) => {
+            (table.database_or(trigger.database_or(None)), Some(table.name.value.clone()))
+        }
+        (Kind::DropTrigger, [ObjectName { database: Some(database), name }]) => {
+            (Some(database.value.as_str()), table_of(nodes, node, &database.value, &name.value).await?)
+        }
+        _ => return Ok(None),
+    };
+    let database = database.map_or_else(String::new, |name| quote_name(name) + ".");
+    Ok(table.map(|table| database + &quote_name(&table)))
+}
+
+/// The table of a trigger on one node. `None` where the trigger is not.
+pub(crate) async fn table_of(
+    nodes: &mut Nodes,
+    node: usize,
+    database: &str,
+    trigger: &str,
+) -> Result<Option<String>, ClusterError> {
+    const TABLE: &str = "SELECT event_object_table FROM information_schema.triggers WHERE trigger_schema = ? AND \
+                         BINARY trigger_name = ? LIMIT 1";
+    nodes.observer(node).await?.query_with(TABLE, (database, trigger)).await?.scalar()
+}

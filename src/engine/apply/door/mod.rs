@@ -1,0 +1,7 @@
+//! The two doors through which DDL reaches a node that applies write sets: `toi` for all nodes at once, and `local`
+//! for one node. The other sessions of a run refuse DDL.
+//!
+//! A roll needs neither, because RSU pauses the node's appliers.
+
+pub(crate) mod local;
+pub(crate) mod toi;

@@ -1,0 +1,241 @@
+//! The door for DDL in TOI. Only it can make an [`Ordered`] statement, and the senders take nothing else.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use crate::cluster::facts::{being_written, table_graph};
+use crate::cluster::{ClusterError, Session, quote_name};
+use crate::ddl::ast::Kind;
+use crate::ddl::parse;
+use crate::ordering::{Ddl, Form, Spelling, TableGraph, Trial, hang_warning, locks_table};
+use crate::plan::StatementSource;
+use crate::server_error;
+use crate::sql::{Dialect, TableName, dialect_after};
+
+/// How long the graph is used without being read again. Others may change the schema while a step lasts.
+const FRESH: Duration = Duration::from_secs(5);
+
+/// A statement that asks to be sent.
+#[derive(Clone, Copy)]
+pub(crate) struct Request<'a> {
+    pub(crate) sql: &'a str,
+    /// The migration's statement whose default database and settings are in force.
+    pub(crate) source: Option<&'a StatementSource>,
+    /// This program wrote the statement.
+    pub(crate) is_own: bool,
+    /// A table that counts as connected, because its trigger may exist on some nodes only.
+    pub(crate) written_from: Option<&'a TableName>,
+}
+
+impl<'a> Request<'a> {
+    pub(crate) fn own(sql: &'a str) -> Self {
+        Self { sql, source: None, is_own: true, written_from: None }
+    }
+
+    pub(crate) fn of_migration(sql: &'a str, source: &'a StatementSource) -> Self {
+        Self { sql, source: Some(source), is_own: false, written_from: None }
+    }
+
+    fn parsed(&self, graph: &TableGraph) -> Ddl {
+        let settings = self.source.map_or(&[][..], |source| &source.session);
+        let database = self.source.and_then(|source| source.database.as_deref());
+        Ddl::new(self.sql, dialect_after(settings, graph.server.dialect), database, graph.server)
+    }
+}
+
+/// A statement that may be sent in TOI now.
+#[derive(Clone, Debug)]
+pub(crate) struct Ordered {
+    written: String,
+    /// The connected tables for which `written` has no key.
+    unordered: BTreeSet<TableName>,
+    /// What is sent in the place of `written`.
+    spelling: Option<Spelling>,
+}
+
+impl Ordered {
+    pub(crate) fn sql(&self) -> String {
+        self.spelling.as_ref().map_or_else(|| self.written.clone(), Spelling::sql)
+    }
+
+    pub(crate) fn written(&self) -> &str {
+        &self.written
+    }
+
+    /// The form of what is sent; `None` for the written statement.
+    pub(crate) fn form(&self) -> Option<&Form> {
+        self.spelling.as_ref().map(|spelling| &spelling.form)
+    }
+
+    pub(crate) fn names_tables(&self) -> bool {
+        self.spelling.as_ref().is_some_and(|spelling| !spelling.named.is_empty())
+    }
+
+    /// Whether names were added that only a session in UTF-8 reads rightly.
+    pub(crate) fn needs_utf8(&self) -> bool {
+        self.spelling.iter().flat_map(|spelling| &spelling.named).any(|table| !table.to_string().is_ascii())
+    }
+
+    pub(crate) async fn send(&self, session: &mut Session) -> Result<(), ClusterError> {
+        session.execute_ddl(&self.sql(), None).await.map(drop)
+    }
+
+    /// What an error of this statement means. The server checks privileges before it replicates anything.
+    pub(crate) fn failure(&self, error: ClusterError) -> NotDone {
+        if self.spelling.is_some() && error.is_denied() {
+            NotDone::WrongSession(error.to_string())
+        } else {
+            NotDone::Failed(error)
+        }
+    }
+}
+
+pub(crate) enum NotDone {
+    /// Nothing has run, because this session cannot send the safe spelling. The text says why.
+    WrongSession(String),
+    Failed(ClusterError),
+}
+
+impl NotDone {
+    pub(crate) fn not_utf8() -> Self {
+        Self::WrongSession(
+            "The session's character set is not UTF-8, which the name of a connected table needs.".to_owned(),
+        )
+    }
+}
+
+impl From<ClusterError> for NotDone {
+    fn from(error: ClusterError) -> Self {
+        Self::Failed(error)
+    }
+}
+
+/// Orders statements against write sets. Its methods take a monitoring session with the node that gets them.
+pub(crate) struct ToiDoor {
+    graph: Option<(TableGraph, Instant)>,
+    /// The journal's database, in which the account may make a temporary table.
+    home: String,
+    /// The user has accepted `cluster-hang`.
+    pub(crate) accepts_hang: bool,
+}
+
+impl ToiDoor {
+    pub(crate) fn new(home: &str) -> Self {
+        Self { graph: None, home: home.to_owned(), accepts_hang: false }
+    }
+
+    /// The statement in a form that cannot hang the cluster.
+    ///
+    /// # Errors
+    /// [`ClusterError::WouldHang`] if there is none, and clients write to a connected table.
+    pub(crate) async fn order(
+        &mut self,
+        observer: &mut Session,
+        request: Request<'_>,
+    ) -> Result<Ordered, ClusterError> {
+        let mut ordered = Ordered { written: request.sql.to_owned(), unordered: BTreeSet::new(), spelling: None };
+        let kind = parse(request.sql, Dialect::new(observer.version()?)).kind;
+        if !locks_table(kind) {
+            return Ok(ordered);
+        }
+        // For these the graph decides what is sent, and not only which tables are named.
+        if matches!(kind, Kind::DropTable | Kind::TruncateTable | Kind::RenameTable) {
+            self.forget();
+        }
+        let graph = self.graph(observer).await?;
+        let ddl = request.parsed(graph);
+        ordered.unordered = graph.locks(&ddl).unordered;
+        ordered.unordered.extend(request.written_from.filter(|table| graph.has(table)).cloned());
+        if ordered.unordered.is_empty() {
+            return Ok(ordered);
+        }
+        let Some(spelling) = graph.spelling(&ddl, &ordered.unordered, request.is_own) else {
+            return self.as_written(observer, ordered, "").await;
+        };
+        match self.rehearse(observer, &spelling.trials).await? {
+            Ok(()) => Ok(Ordered { spelling: Some(spelling), ..ordered }),
+            Err(why) => self.as_written(observer, ordered, &why).await,
+        }
+    }
+
+    /// Gives up the safe spelling, for the reason `why`. That is allowed while no connected table is being written.
+    pub(crate) async fn as_written(
+        &self,
+        observer: &mut Session,
+        ordered: Ordered,
+        why: &str,
+    ) -> Result<Ordered, ClusterError> {
+        if !self.accepts_hang
+            && let Some(table) = being_written(observer, &ordered.unordered).await?
+        {
+            let why = if why.is_empty() { String::new() } else { format!(" Its safe form cannot be used. {why}") };
+            return Err(ClusterError::WouldHang(format!("The statement was not sent. {}{why}", hang_warning(&table))));
+        }
+        Ok(Ordered { spelling: None, ..ordered })
+    }
+
+    /// The other tables that a statement locks or names.
+    pub(crate) async fn connected(
+        &mut self,
+        observer: &mut Session,
+        request: Request<'_>,
+    ) -> Result<BTreeSet<TableName>, ClusterError> {
+        let graph = self.graph(observer).await?;
+        Ok(graph.connected(&request.parsed(graph)))
+    }
+
+    /// Brings the graph up to date with a statement that was sent.
+    pub(crate) fn follow(&mut self, request: Request<'_>, has_succeeded: bool) {
+        match &mut self.graph {
+            Some((graph, _)) if has_succeeded => graph.follow(&request.parsed(graph)),
+            _ => self.forget(),
+        }
+    }
+
+    /// Has the graph read again, after the schema was changed in another way than through this door.
+    pub(crate) fn forget(&mut self) {
+        self.graph = None;
+    }
+
+    pub(crate) async fn graph(&mut self, observer: &mut Session) -> Result<&TableGraph, ClusterError> {
+        let known = match self.graph.take() {
+            Some((graph, read)) if read.elapsed() < FRESH => (graph, read),
+            _ => (table_graph(observer).await?, Instant::now()),
+        };
+        Ok(&self.graph.insert(known).0)
+    }
+
+    /// Tries a spelling's clauses on a temporary table, which is not replicated. The inner error says what has failed.
+    async fn rehearse(&self, observer: &mut Session, trials: &[Trial]) -> Result<Result<(), String>, ClusterError> {
+        let table = format!("{}.rehearsal", quote_name(&self.home));
+        let question = |trial: &Trial| match trial {
+            Trial::Condition(condition) => format!("SELECT {condition}"),
+            Trial::Clause { accepted, misses_table } => format!(
+                "BEGIN NOT ATOMIC DECLARE is_missed BOOL DEFAULT FALSE; \
+                 DECLARE EXIT HANDLER FOR SQLEXCEPTION BEGIN DROP TEMPORARY TABLE IF EXISTS {table}; RESIGNAL; END; \
+                 CREATE OR REPLACE TEMPORARY TABLE {table} (id INT PRIMARY KEY); ALTER TABLE {table}{accepted}; \
+                 BEGIN DECLARE EXIT HANDLER FOR 1142, 1146 SET is_missed = TRUE; ALTER TABLE {table}{misses_table}; END; \
+                 DROP TEMPORARY TABLE {table}; SELECT is_missed; END"
+            ),
+        };
+        let questions: Vec<String> = trials.iter().map(question).collect();
+        observer.send_ahead(&questions.iter().map(String::as_str).collect::<Vec<_>>()).await?;
+        for question in &questions {
+            match observer.query(question).await {
+                Ok(answer) if answer.scalar()? == Some(true) => {}
+                Ok(_) => return Ok(Err("It does not suit this table or this server.".to_owned())),
+                Err(error) if is_passing(&error) => return Err(error),
+                Err(error) => return Ok(Err(error.to_string())),
+            }
+        }
+        Ok(Ok(()))
+    }
+}
+
+/// Whether an error says nothing about the SQL that met it.
+fn is_passing(error: &ClusterError) -> bool {
+    let is_locked = matches!(error.code(), Some(server_error::LOCK_WAIT_TIMEOUT | server_error::LOCK_DEADLOCK));
+    is_locked || error.code().is_none() || error.is_not_ready() || error.is_too_late()
+}

@@ -1,0 +1,124 @@
+//! Which tables are connected: by foreign keys, and by what their triggers write.
+
+use std::cell::OnceCell;
+use std::collections::BTreeSet;
+
+use super::trigger_targets::trigger_targets;
+use crate::sql::{Dialect, TableName};
+use crate::usage::{Program, lower};
+
+pub(super) type Tables = BTreeSet<TableName>;
+
+/// What the spelling of a statement depends on, besides its tables.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Server {
+    /// The dialect of a new session.
+    pub(crate) dialect: Dialect,
+    /// `lower_case_table_names` is not 0.
+    pub(crate) folds_names: bool,
+    /// The node that gets a statement from its client runs what stands in `/*!99997 .. */`.
+    pub(crate) reads_galera_comments: bool,
+}
+
+impl Server {
+    /// A name as this server compares it.
+    pub(super) fn fold(&self, name: TableName) -> TableName {
+        if self.folds_names { lower(&name) } else { name }
+    }
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct ForeignKey {
+    /// Empty if the server has chosen the name after the graph was read.
+    pub(crate) name: String,
+    pub(crate) child: TableName,
+    pub(crate) parent: TableName,
+    /// The key has CASCADE or SET NULL, on delete or on update.
+    pub(crate) cascades: bool,
+}
+
+/// The tables of a server, and their connections. A connection may name a table that does not exist yet.
+#[derive(Clone, Debug)]
+pub(crate) struct TableGraph {
+    pub(crate) server: Server,
+    /// Tables, sequences and views.
+    pub(super) tables: Tables,
+    pub(super) foreign_keys: Vec<ForeignKey>,
+    programs: Vec<Program>,
+    /// Derived from `programs`: pairs of a table, and a table that its triggers lock for writing.
+    trigger_targets: OnceCell<Vec<(TableName, TableName)>>,
+}
+
+impl TableGraph {
+    pub(crate) fn new(
+        server: Server,
+        tables: Vec<TableName>,
+        foreign_keys: Vec<ForeignKey>,
+        programs: Vec<Program>,
+    ) -> Self {
+        let tables = tables.into_iter().map(|table| server.fold(table)).collect();
+        let fold =
+            |key: ForeignKey| ForeignKey { child: server.fold(key.child), parent: server.fold(key.parent), ..key };
+        let foreign_keys = foreign_keys.into_iter().map(fold).collect();
+        Self { server, tables, foreign_keys, programs, trigger_targets: OnceCell::new() }
+    }
+
+    pub(crate) fn has(&self, table: &TableName) -> bool {
+        self.tables.contains(table)
+    }
+
+    pub(super) fn programs(&self) -> &[Program] {
+        &self.programs
+    }
+
+    pub(super) fn programs_mut(&mut self) -> &mut Vec<Program> {
+        self.trigger_targets.take();
+        &mut self.programs
+    }
+
+    pub(super) fn has_triggers(&self, table: &TableName) -> bool {
+        self.programs.iter().flat_map(|program| &program.on).any(|(on, _)| self.server.fold(on.clone()) == *table)
+    }
+
+    pub(super) fn parents(&self, of: &Tables) -> Tables {
+        self.foreign_keys.iter().filter(|key| of.contains(&key.child)).map(|key| key.parent.clone()).collect()
+    }
+
+    pub(super) fn children(&self, of: &Tables) -> Tables {
+        self.foreign_keys.iter().filter(|key| of.contains(&key.parent)).map(|key| key.child.clone()).collect()
+    }
+
+    /// The tables whose write sets make an applier lock one of `locked`.
+    pub(super) fn contenders(&self, locked: &Tables) -> Tables {
+        // An applier also opens the children of each table that it opens for writing.
+        self.writers(locked | &self.parents(locked))
+    }
+
+    /// The tables whose write sets make an applier open one of `tables` for writing.
+    ///
+    /// A write set lists every table that its statement had locked for writing, along triggers and cascades. It has
+    /// keys only for those in which a row changed, and that may be no more than one target of a trigger.
+    pub(super) fn writers(&self, tables: Tables) -> Tables {
+        let by_trigger = self.trigger_targets.get_or_init(|| trigger_targets(&self.programs, &self.server));
+        let by_trigger = by_trigger.iter().map(|(table, target)| (table, target));
+        let by_cascade = self.foreign_keys.iter().filter(|key| key.cascades).map(|key| (&key.parent, &key.child));
+        let written_by_clients = reachable(tables, by_trigger.clone().chain(by_cascade).map(|(from, to)| (to, from)));
+        &reachable(written_by_clients, by_trigger) & &self.tables
+    }
+}
+
+/// The tables `from`, and all to which a path of `edges` leads.
+fn reachable<'g>(from: Tables, edges: impl Iterator<Item = (&'g TableName, &'g TableName)> + Clone) -> Tables {
+    let mut found = from;
+    loop {
+        let count = found.len();
+        for (from, to) in edges.clone() {
+            if found.contains(from) && !found.contains(to) {
+                found.insert(to.clone());
+            }
+        }
+        if found.len() == count {
+            return found;
+        }
+    }
+}

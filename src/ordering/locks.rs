@@ -1,0 +1,117 @@
+//! What a statement locks in TOI, and which certification keys the server gives it by itself.
+
+use super::graph::{TableGraph, Tables};
+use super::statement::Ddl;
+use crate::ddl::ast::{Body, Kind, Operation, PartitionOp};
+use crate::sql::{ServerVersion, TableName};
+use crate::usage::lower;
+
+/// ALTER and TRUNCATE TABLE get keys for the table's parents (MDEV-21577).
+const ALTER_HAS_PARENTS: [ServerVersion; 2] = [ServerVersion::new(10, 4, 18), ServerVersion::new(10, 5, 9)];
+/// DROP TABLE gets them too (MDEV-35018).
+const DROP_HAS_PARENTS: [ServerVersion; 4] = [
+    ServerVersion::new(10, 6, 21),
+    ServerVersion::new(10, 11, 11),
+    ServerVersion::new(11, 4, 5),
+    ServerVersion::new(11, 8, 2),
+];
+/// All three get keys for the children (MDEV-34784). Only series on which that was seen are listed.
+const HAS_CHILDREN: [ServerVersion; 2] = [ServerVersion::new(10, 11, 19), ServerVersion::new(11, 8, 9)];
+
+/// Whether a statement of this kind can take a lock on a table that conflicts with an applier's.
+pub(crate) fn locks_table(kind: Kind) -> bool {
+    use Kind as K;
+    matches!(kind, K::CreateTable | K::AlterTable | K::DropTable | K::RenameTable | K::TruncateTable)
+        || matches!(kind, K::CreateIndex | K::DropIndex | K::OptimizeTable | K::RepairTable)
+        || matches!(kind, K::CreateTrigger | K::DropTrigger | K::AlterSequence | K::DropSequence)
+        || matches!(kind, K::CreateDatabase | K::DropDatabase)
+}
+
+/// The write sets against which a statement must be ordered.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Locks {
+    /// The other tables whose write sets can hold a lock that the statement needs.
+    pub(crate) connected: Tables,
+    /// Those of them for which the statement, as it is written, has no key.
+    pub(crate) unordered: Tables,
+}
+
+impl TableGraph {
+    pub(crate) fn locks(&self, ddl: &Ddl) -> Locks {
+        let own = self.own_tables(ddl);
+        if own.is_empty() {
+            return Locks::default();
+        }
+        let new_parents: Tables = ddl.new_foreign_keys().into_iter().map(|key| key.parent).collect();
+        // InnoDB also locks the children of a table that it changes. A trigger does not concern it.
+        let locked = if ddl.tree.kind.is_of_trigger() { own.clone() } else { &own | &self.children(&own) };
+        let connected = &(&self.contenders(&locked) | &self.writers(new_parents.clone())) - &own;
+        let unordered = &(&connected - &new_parents) - &self.keyed_by_server(ddl, &own);
+        Locks { connected, unordered }
+    }
+
+    /// The tables that a RENAME of `tables` must name besides them.
+    pub(crate) fn named_by_rename(&self, tables: &Tables) -> Tables {
+        let mut named = tables | &self.children(tables);
+        // RENAME locks each name exclusively, also one that it skips. So these need their own contenders too.
+        loop {
+            let contenders = self.contenders(&named);
+            if contenders.is_subset(&named) {
+                return &named - tables;
+            }
+            named.extend(contenders);
+        }
+    }
+
+    /// The tables that the statement names and locks exclusively.
+    pub(super) fn own_tables(&self, ddl: &Ddl) -> Tables {
+        let tree = &ddl.tree;
+        let named: Vec<TableName> = tree.touched().iter().map(|name| ddl.name(name)).collect();
+        let is_there = named.first().is_some_and(|table| self.tables.contains(table));
+        match (&tree.body, tree.kind) {
+            _ if ddl.empties_database() => {
+                let database = ddl.named_database().unwrap_or_default();
+                self.tables.iter().filter(|table| table.database == database).cloned().collect()
+            }
+            (_, kind) if !locks_table(kind) || kind == Kind::CreateDatabase => Tables::new(),
+            (Body::CreateTable(create), _) if create.temporary || is_there && !create.or_replace => Tables::new(),
+            (Body::CreateTable(create), _) => Tables::from([ddl.name(&create.table)]),
+            (Body::Drop(drop), _) if drop.temporary => Tables::new(),
+            (Body::AlterTable(alter), _) if alter.operations().any(only_reads) => Tables::new(),
+            (_, Kind::CreateTrigger) => {
+                let on = named.first().zip(tree.objects.get(1));
+                on.map(|(trigger, table)| ddl.name_in(&trigger.database, table)).into_iter().collect()
+            }
+            (_, Kind::DropTrigger) => {
+                let dropped = self.programs().iter().filter(|it| named.iter().any(|name| lower(name) == it.name()));
+                dropped.flat_map(|trigger| &trigger.on).map(|(table, _)| self.server.fold(table.clone())).collect()
+            }
+            _ if named.iter().any(|table| self.tables.contains(table)) => named.into_iter().collect(),
+            _ => Tables::new(),
+        }
+    }
+
+    /// The parents and children for which the server adds a key.
+    fn keyed_by_server(&self, ddl: &Ddl, own: &Tables) -> Tables {
+        let version = self.server.dialect.version;
+        let is_of_partitions = ddl.tree.operations().iter().any(|clause| matches!(clause, Operation::Partition(_)));
+        let has_parents = match ddl.tree.kind {
+            Kind::AlterTable | Kind::TruncateTable => !is_of_partitions && version.has_fix(&ALTER_HAS_PARENTS),
+            Kind::DropTable => version.has_fix(&DROP_HAS_PARENTS),
+            _ => false,
+        };
+        if !has_parents {
+            return Tables::new();
+        }
+        let opened = own & &self.tables;
+        let mut keyed = self.parents(&opened);
+        if HAS_CHILDREN.iter().any(|fix| fix.series() == version.series() && version >= *fix) {
+            keyed.extend(self.children(&opened));
+        }
+        keyed
+    }
+}
+
+fn only_reads(clause: &Operation) -> bool {
+    matches!(clause, Operation::Partition(it) if matches!(**it, PartitionOp::Analyze { .. } | PartitionOp::Check(_)))
+}

@@ -1,0 +1,36 @@
+//! Orders DDL in TOI against every write set that could lock its tables (docs/hangs.md).
+//!
+//! Galera lets a write set wait for earlier DDL only if the two share a certification key. But an applier locks more
+//! tables than its write set has keys for. If it takes a lock that the DDL needs, each waits for the other for ever.
+//! So the DDL must get a key for each table whose write sets can do that.
+//!
+//! `graph` knows these tables, `locks` what a statement locks and which keys the server gives it, and `spelling` how
+//! to add the others.
+
+mod follow;
+mod graph;
+mod locks;
+mod spelling;
+mod statement;
+#[cfg(test)]
+mod tests;
+mod trigger_targets;
+
+pub(crate) use graph::{ForeignKey, Server, TableGraph};
+pub(crate) use locks::locks_table;
+pub(crate) use spelling::{Form, Spelling, Trial};
+pub(crate) use statement::Ddl;
+
+use crate::reason_code::ReasonCode;
+use crate::sql::TableName;
+
+/// The `--accept` code for DDL that has no safe spelling, while clients write to a connected table.
+pub(crate) const CLUSTER_HANG: &str = ReasonCode::ClusterHang.as_str();
+
+/// Why such DDL needs consent, and what to do.
+pub(crate) fn hang_warning(written: &TableName) -> String {
+    format!(
+        "By a server bug it can hang the whole cluster while clients write to {written}, which is connected with its table \
+         by foreign keys or triggers. Pause these writes, or take the risk: --accept {CLUSTER_HANG}."
+    )
+}

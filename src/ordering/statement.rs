@@ -1,0 +1,74 @@
+//! A statement that is about to be sent, with its names resolved.
+
+use super::graph::{ForeignKey, Server};
+use crate::ddl::ast::{Body, ColumnDef, Ident, Kind, ObjectName, Operation, References, ReferentialAction, Statement};
+use crate::ddl::parse;
+use crate::sql::{Dialect, Lexer, TableName, TokenKind, spliced};
+
+pub(crate) struct Ddl {
+    /// The statement without the marks of executable comments, inside which no further one could be added.
+    pub(super) sql: String,
+    pub(super) tree: Statement,
+    pub(super) dialect: Dialect,
+    /// The default database.
+    pub(super) database: String,
+    pub(super) server: Server,
+}
+
+impl Ddl {
+    pub(crate) fn new(sql: &str, dialect: Dialect, database: Option<&str>, server: Server) -> Self {
+        let marks = Lexer::new(sql, dialect).filter(|token| token.kind == TokenKind::CommentMark);
+        let sql = spliced(sql, marks.map(|mark| (mark.span.range(), " ")));
+        Self { tree: parse(&sql, dialect), sql, dialect, database: database.unwrap_or_default().to_owned(), server }
+    }
+
+    pub(super) fn name(&self, name: &ObjectName) -> TableName {
+        self.name_in(&self.database, name)
+    }
+
+    pub(super) fn name_in(&self, database: &str, name: &ObjectName) -> TableName {
+        self.server.fold(TableName::new(name.database_or(Some(database)).unwrap_or_default(), &name.name.value))
+    }
+
+    /// The database of a CREATE or DROP DATABASE, as the server compares it.
+    pub(super) fn named_database(&self) -> Option<String> {
+        self.tree.objects.first().map(|name| self.name(name).table)
+    }
+
+    pub(super) fn empties_database(&self) -> bool {
+        self.tree.kind == Kind::DropDatabase || matches!(&self.tree.body, Body::Database(it) if it.or_replace)
+    }
+
+    /// The foreign keys that a CREATE or ALTER TABLE adds.
+    pub(super) fn new_foreign_keys(&self) -> Vec<ForeignKey> {
+        fn of_column(column: &ColumnDef) -> Option<(Option<&Ident>, &References)> {
+            Some((None, column.references.as_ref()?))
+        }
+        let mut written = Vec::new();
+        let child = match &self.tree.body {
+            Body::CreateTable(create) => {
+                written.extend(create.columns.iter().filter_map(of_column));
+                written.extend(create.foreign_keys.iter().map(|key| (key.written_name(), &key.references)));
+                self.name(&create.table)
+            }
+            Body::AlterTable(alter) => {
+                for operation in alter.operations() {
+                    match operation {
+                        Operation::AddForeignKey(key) => written.push((key.written_name(), &key.references)),
+                        other => written.extend(other.definition().and_then(of_column)),
+                    }
+                }
+                self.name(&alter.table)
+            }
+            _ => return Vec::new(),
+        };
+        let changes_rows = |action| matches!(action, Some(ReferentialAction::Cascade | ReferentialAction::SetNull));
+        let key = |(name, references): (Option<&Ident>, &References)| ForeignKey {
+            name: name.map(|name| name.value.clone()).unwrap_or_default(),
+            child: child.clone(),
+            parent: self.name_in(&child.database, &references.table),
+            cascades: changes_rows(references.on_delete) || changes_rows(references.on_update),
+        };
+        written.into_iter().map(key).collect()
+    }
+}

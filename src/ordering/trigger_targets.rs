@@ -1,0 +1,81 @@
+//! Which tables a trigger locks for writing: by itself, or through routines and views.
+//!
+//! This reads tokens and no grammar, so no syntax can hide a table, and thousands of triggers take milliseconds. In
+//! doubt a name counts as a table: one too many costs clients a retry, and one too few can hang the cluster.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::graph::Server;
+use crate::sql::{TableName, Token, tokens};
+use crate::usage::{Program, lower};
+use crate::verify::ObjectKind;
+
+/// The words that can stand directly before the table of an INSERT or a REPLACE.
+const BEFORE_INSERTED: &[&str] = &["INSERT", "REPLACE", "INTO", "IGNORE", "LOW_PRIORITY", "HIGH_PRIORITY", "DELAYED"];
+/// The other words that can stand directly before a table or a sequence.
+const BEFORE_TABLE: &[&str] = &["UPDATE", "FROM", "JOIN", "STRAIGHT_JOIN", "USING", "FOR", "OJ"];
+/// A statement with one of these words may lock each of its tables for writing. That includes SELECT .. FOR UPDATE.
+const LOCKS_ALL: &[&str] = &["UPDATE", "DELETE", "NEXT", "NEXTVAL", "SETVAL"];
+
+/// Pairs of a table, and a table that its triggers lock for writing.
+pub(super) fn trigger_targets(programs: &[Program], server: &Server) -> Vec<(TableName, TableName)> {
+    let mut callable: BTreeMap<TableName, Vec<&Program>> = BTreeMap::new();
+    for program in programs.iter().filter(|it| !matches!(it.object.kind, ObjectKind::Trigger | ObjectKind::Event)) {
+        callable.entry(program.name()).or_default().push(program);
+    }
+    let mut pairs = BTreeSet::new();
+    for trigger in programs {
+        let Some((table, _)) = &trigger.on else { continue };
+        let mut seen = BTreeSet::new();
+        let mut waiting = mentions(trigger, false);
+        while let Some((name, is_written)) = waiting.pop() {
+            let name = server.fold(name);
+            if !seen.insert((name.clone(), is_written)) {
+                continue;
+            }
+            let mut is_view = false;
+            for next in callable.get(&lower(&name)).into_iter().flatten() {
+                let is_this_view = next.object.kind == ObjectKind::View
+                    && server.fold(TableName::new(&next.object.database, &next.object.name)) == name;
+                is_view |= is_this_view;
+                waiting.extend(mentions(next, is_this_view && is_written));
+            }
+            if is_written && !is_view {
+                pairs.insert((server.fold(table.clone()), name));
+            }
+        }
+    }
+    pairs.into_iter().collect()
+}
+
+/// Each name in a program's text, and whether it may be a table that is locked for writing.
+fn mentions(program: &Program, is_written_view: bool) -> Vec<(TableName, bool)> {
+    let (text, home) = (program.text.as_str(), program.object.database.as_str());
+    let unquoted = |token: &Token| token.unquoted(text, program.dialect).into_owned();
+    let mut found = Vec::new();
+    for statement in tokens(text, program.dialect).split(|token| token.is_punct(b';')) {
+        // ON DUPLICATE KEY UPDATE locks no further table.
+        let up_to_upsert =
+            statement.windows(2).position(|two| two[0].is_word(text, "KEY") && two[1].is_word(text, "UPDATE"));
+        let verbs = &statement[..up_to_upsert.unwrap_or(statement.len())];
+        let locks_all = is_written_view || verbs.iter().any(|token| token.is_any(text, LOCKS_ALL));
+        for at in 0..statement.len() {
+            let (name, rest) = match &statement[at..] {
+                [first, dot, second, rest @ ..] if first.is_name() && dot.is_punct(b'.') && second.is_name() => {
+                    // The first part may also be a package, or the sequence of `name.NEXTVAL`.
+                    found.push((TableName::new(home, unquoted(first)), second.is_word(text, "NEXTVAL")));
+                    (TableName::new(unquoted(first), unquoted(second)), rest)
+                }
+                [only, rest @ ..] if only.is_name() => (TableName::new(home, unquoted(only)), rest),
+                _ => continue,
+            };
+            let is_assigned = rest.first().is_some_and(|next| next.is_punct(b'='));
+            let is_written = statement[..at].last().is_some_and(|before| {
+                let may_be_table = before.is_any(text, BEFORE_TABLE) || before.is_punct(b',') || before.is_punct(b'(');
+                before.is_any(text, BEFORE_INSERTED) || locks_all && may_be_table && !is_assigned
+            });
+            found.push((name, is_written));
+        }
+    }
+    found
+}

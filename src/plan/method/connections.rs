@@ -1,0 +1,73 @@
+//! How the tables that are connected with a statement's own affect its method (docs/hangs.md).
+
+use std::collections::BTreeSet;
+
+use super::decide::Decision;
+use crate::ddl::Reason;
+use crate::ordering::CLUSTER_HANG;
+use crate::plan::{Method, Override};
+use crate::reason_code::ReasonCode;
+use crate::sql::TableName;
+
+/// How many connected tables a plan lists by name.
+const LISTED: usize = 5;
+
+#[derive(Clone, Debug, Default)]
+pub struct Connections {
+    /// The tables against whose writes the statement is ordered in TOI.
+    pub(crate) tables: BTreeSet<TableName>,
+    /// Those against which no known spelling orders it.
+    pub(crate) unordered: BTreeSet<TableName>,
+    pub(crate) hang: Option<Hang>,
+}
+
+/// A method that could hang the cluster, because clients are writing to a connected table.
+#[derive(Clone, Debug)]
+pub(crate) struct Hang {
+    pub(crate) method: Method,
+    pub(crate) reason: Reason,
+    /// A load balancer is configured.
+    pub(crate) may_roll: bool,
+}
+
+impl Connections {
+    /// Replaces a decision that could hang the cluster: by a `roll` if that needs no consent, or else by a refusal.
+    pub(crate) fn without_hang(
+        &self,
+        mut decision: Decision,
+        wanted: Override,
+        is_accepted: bool,
+        roll: impl FnOnce() -> Decision,
+    ) -> Decision {
+        let Some(hang) = self.hang.as_ref().filter(|hang| hang.method == decision.method) else { return decision };
+        if is_accepted {
+            decision.reasons.push(hang.reason.clone());
+            return decision;
+        }
+        if hang.may_roll && wanted == Override::Auto {
+            let roll = roll();
+            if roll.method == Method::Rsu && !roll.guarded {
+                let text = "In TOI it could hang the cluster, because clients write to a connected table. So it rolls.";
+                return Decision { reasons: vec![Reason::new("roll-avoids-hang", text)], ..roll };
+            }
+        }
+        Decision { open: vec![CLUSTER_HANG.to_owned()], ..Decision::new(Method::Refuse, vec![hang.reason.clone()]) }
+    }
+
+    /// What the clients of the connected tables notice of a statement in TOI.
+    pub(crate) fn note(&self, method: Method) -> Option<Reason> {
+        if method != Method::Toi || self.tables.is_empty() {
+            return None;
+        }
+        let mut names: Vec<String> = self.tables.iter().take(LISTED).map(ToString::to_string).collect();
+        if self.tables.len() > LISTED {
+            names.push(format!("and {} more", self.tables.len() - LISTED));
+        }
+        let text = format!(
+            "Foreign keys or triggers connect its table with {}. A transaction that is open on one of these may fail with \
+             error 1213, and must be retried.",
+            names.join(", ")
+        );
+        Some(Reason::new(ReasonCode::ConnectedTables, text))
+    }
+}
