@@ -327,6 +327,20 @@ fn the_map_names_what_is_there() {
     assert!(missing.is_empty(), "{}", missing.join("\n"));
 }
 
+/// A run's sessions refuse DDL, except through `execute_ddl`.
+#[test]
+fn ddl_passes_through_the_doors() {
+    let senders = [
+        "src/engine/apply/door/local.rs",
+        "src/engine/apply/door/toi.rs",
+        // RSU pauses the node's appliers.
+        "src/engine/apply/method/rsu.rs",
+    ];
+    let files = TOP.iter().flat_map(|room| code(room));
+    let found: BTreeSet<String> = files.filter(|(_, text)| names(text, "execute_ddl")).map(|(file, _)| file).collect();
+    assert_eq!(Vec::from_iter(found), senders);
+}
+
 /// `cargo install --git` looks through the whole repository, and asks which package is meant where it finds two.
 #[test]
 fn there_is_one_package() {

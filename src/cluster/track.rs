@@ -20,7 +20,7 @@ impl Journal {
         }
         let sql = format!(
             "CREATE TABLE IF NOT EXISTS {table} (run varchar(40) NOT NULL, seq bigint unsigned NOT NULL, at datetime(6) NOT NULL, \
-             body longtext NOT NULL, PRIMARY KEY (run, seq)) ENGINE=InnoDB"
+             body longtext NOT NULL, PRIMARY KEY (run, seq)) ENGINE=InnoDB CHARSET=utf8mb4 COLLATE=utf8mb4_bin"
         );
         self.session().await?.execute(&sql, Some(std::time::Duration::from_secs(60))).await.map(drop)
     }

@@ -9,6 +9,7 @@
 
 mod follow;
 mod graph;
+mod index_statements;
 mod locks;
 mod spelling;
 mod statement;

@@ -4,14 +4,10 @@
 //! the names stand in such a comment. Other nodes, replicas and a recovery skip it, and need not have those tables.
 
 use super::graph::{TableGraph, Tables};
+use super::index_statements::{add_index, drop_index};
 use super::statement::Ddl;
-use crate::ddl::ast::{
-    AlterTable, BaseType, Body, ColumnDef, CreateIndex, CreateTable, DefaultValue, DropIndex, Kind, LockWait,
-    Operation, Rename,
-};
-use crate::sql::{
-    ServerVersion, TableName, Token, closing, find_word, quote_name, quote_text, spliced, text_of, tokens,
-};
+use crate::ddl::ast::{AlterTable, BaseType, Body, ColumnDef, CreateTable, DefaultValue, Kind, Operation, Rename};
+use crate::sql::{ServerVersion, TableName, quote_name, quote_text, spliced};
 
 /// A name that no table and no column has.
 const ABSENT: &str = "galera_schema_absent";
@@ -325,51 +321,6 @@ fn moved_foreign_key(alter: &AlterTable) -> Option<&str> {
         _ => None,
     });
     name.map(|name| name.value.as_str())
-}
-
-/// CREATE INDEX as ALTER TABLE, from the pieces of its text.
-fn add_index(ddl: &Ddl, index: &CreateIndex) -> Option<String> {
-    if !index.unknown.is_empty() || index.or_replace && index.key.if_not_exists {
-        return None;
-    }
-    let sql = ddl.sql.as_str();
-    let all = tokens(sql, ddl.dialect);
-    let at = |byte: u32| all.partition_point(|token: &Token| token.span.start < byte);
-    let (_on, head) = all[at(index.key.span.start)..at(index.table.span().start)].split_last()?;
-    let tail = &all[at(index.table.span().end)..];
-    let (columns, tail) = tail.split_at_checked(closing(tail) + 1)?;
-    let wait = wait_clause(index.wait);
-    let options = tail.get(wait.split_whitespace().count()..find_word(tail, sql, &["ALGORITHM", "LOCK"]))?;
-    let mut clauses = Vec::new();
-    if index.or_replace {
-        clauses.push(format!("DROP INDEX IF EXISTS {}", index.key.name.as_ref()?.span.of(sql)));
-    }
-    let pieces: Vec<&str> = [head, columns, options].into_iter().filter_map(|piece| text_of(sql, piece)).collect();
-    clauses.push(format!("ADD {}", pieces.join(" ")));
-    clauses.extend(index.algorithm.iter().map(|algorithm| format!("ALGORITHM={algorithm}")));
-    clauses.extend(index.lock.iter().map(|lock| format!("LOCK={lock}")));
-    Some(format!("{}ALTER TABLE {}{wait} {}", prefix(ddl), index.table.span().of(sql), clauses.join(", ")))
-}
-
-/// DROP INDEX as ALTER TABLE.
-fn drop_index(ddl: &Ddl, index: &DropIndex) -> Option<String> {
-    let (table, name) = (index.table.span().of(&ddl.sql), index.name.span.of(&ddl.sql));
-    let if_exists = if index.if_exists { "IF EXISTS " } else { "" };
-    let wait = wait_clause(index.wait);
-    index.unknown.is_empty().then(|| format!("{}ALTER TABLE {table}{wait} DROP INDEX {if_exists}{name}", prefix(ddl)))
-}
-
-/// What stands before the statement itself: comments, and SET STATEMENT .. FOR.
-fn prefix(ddl: &Ddl) -> &str {
-    &ddl.sql[..ddl.tree.span.start as usize]
-}
-
-fn wait_clause(wait: Option<LockWait>) -> String {
-    match wait {
-        None => String::new(),
-        Some(LockWait::NoWait) => " NOWAIT".to_owned(),
-        Some(LockWait::Seconds(seconds)) => format!(" WAIT {seconds}"),
-    }
 }
 
 /// The condition that a table's row in `information_schema.tables` has a property.

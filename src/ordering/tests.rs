@@ -1,1 +1,139 @@
+use super::{Ddl, Server, TableGraph};
+use crate::sql::Dialect;
 
+const SCHEMA: &[&str] = &[
+    "CREATE TABLE alone (id INT)",
+    "CREATE TABLE top (id INT)",
+    "CREATE TABLE mid (id INT, CONSTRAINT up FOREIGN KEY (id) REFERENCES top (id) ON DELETE CASCADE)",
+    "CREATE TABLE leaf (id INT, CONSTRAINT leaf_ibfk_1 FOREIGN KEY (id) REFERENCES mid (id))",
+    "CREATE TABLE sibling (id INT REFERENCES top (id))",
+    "CREATE TABLE account (id INT)",
+    "CREATE TABLE e.`prüfung` (id INT)",
+    "CREATE TRIGGER audited AFTER UPDATE ON account FOR EACH ROW INSERT INTO e.`prüfung` VALUES (1)",
+];
+
+fn ddl(graph: &TableGraph, sql: &str) -> Ddl {
+    Ddl::new(sql, graph.server.dialect, Some("d"), graph.server)
+}
+
+fn graph_on(version: &str, folds_names: bool, more: &[&str]) -> TableGraph {
+    let server = Server { dialect: Dialect::new(version.parse().unwrap()), folds_names, reads_galera_comments: true };
+    let mut graph = TableGraph::new(server, Vec::new(), Vec::new(), Vec::new());
+    for sql in SCHEMA.iter().chain(more) {
+        graph.follow(&ddl(&graph, sql));
+    }
+    graph
+}
+
+fn unordered(graph: &TableGraph, sql: &str) -> String {
+    let tables = graph.locks(&ddl(graph, sql)).unordered;
+    tables.into_iter().map(|table| table.table).collect::<Vec<_>>().join(" ")
+}
+
+fn sent(graph: &TableGraph, sql: &str) -> Option<String> {
+    let ddl = ddl(graph, sql);
+    graph.spelling(&ddl, &graph.locks(&ddl).unordered, false).map(|spelling| spelling.sql())
+}
+
+#[test]
+fn a_statement_names_only_what_the_server_leaves_out() {
+    let (old, new) = (graph_on("10.11.18", false, &[]), graph_on("10.11.19", false, &[]));
+    for (sql, on_old, on_new) in [
+        ("CREATE INDEX i ON alone (id)", "", ""),
+        ("CREATE INDEX i ON top (id)", "mid sibling", "mid sibling"),
+        ("ALTER TABLE top FORCE", "mid sibling", ""),
+        ("ALTER TABLE sibling FORCE", "", ""),
+        ("ALTER TABLE leaf FORCE", "top", "top"),
+        ("TRUNCATE leaf", "top", "top"),
+        ("ALTER TABLE account FORCE", "prüfung", "prüfung"),
+        ("ALTER TABLE e.`prüfung` FORCE", "account", "account"),
+        ("ALTER TABLE alone ADD FOREIGN KEY (id) REFERENCES mid (id)", "top", "top"),
+        ("CREATE TABLE IF NOT EXISTS leaf (id INT)", "", ""),
+        ("CREATE TRIGGER g BEFORE INSERT ON top FOR EACH ROW DO 1", "", ""),
+        ("CREATE TRIGGER g BEFORE INSERT ON mid FOR EACH ROW DO 1", "top", "top"),
+        ("DROP TRIGGER audited", "prüfung", "prüfung"),
+        ("DROP DATABASE e", "account", "account"),
+        ("ANALYZE TABLE top", "", ""),
+    ] {
+        assert_eq!([unordered(&old, sql), unordered(&new, sql)], [on_old, on_new], "{sql}");
+    }
+}
+
+#[test]
+fn a_trigger_connects_what_it_locks_for_writing() {
+    for (body, is_connected) in [
+        ("IF NEW.id < 0 THEN INSERT IGNORE alone VALUES (1); END IF", true),
+        ("UPDATE top JOIN d.alone USING (id) SET top.id = 1", true),
+        ("SET NEW.id = (SELECT id FROM alone FOR UPDATE)", true),
+        ("SET NEW.id = Counted(NEW.id)", true),
+        ("SET NEW.id = (SELECT n FROM calling)", true),
+        ("SET NEW.id = (SELECT COUNT(*) FROM alone)", false),
+        ("SET NEW.id = (SELECT COUNT(*) FROM v)", false),
+        ("INSERT INTO top (id, alone) VALUES (1, 1) ON DUPLICATE KEY UPDATE id = 1, alone = 2", false),
+        ("UPDATE e.alone SET id = 1, alone = NEW.alone", false),
+    ] {
+        let more = [
+            "CREATE TABLE source (id INT)",
+            &format!("CREATE TRIGGER g BEFORE UPDATE ON source FOR EACH ROW {body}"),
+            "CREATE FUNCTION counted(n INT) RETURNS INT BEGIN CALL clear; RETURN n; END",
+            "CREATE PROCEDURE clear() DELETE FROM v",
+            "CREATE VIEW v AS SELECT id FROM alone",
+            "CREATE VIEW calling AS SELECT counted(1) AS n",
+        ];
+        let tables = unordered(&graph_on("11.8.9", false, &more), "ALTER TABLE alone FORCE");
+        assert_eq!(tables.contains("source"), is_connected, "{body}");
+    }
+}
+
+#[test]
+fn the_graph_follows_the_migration() {
+    for (earlier, sql, tables) in [
+        ("RENAME TABLE top TO peak", "ALTER TABLE leaf FORCE", "peak"),
+        ("ALTER TABLE mid DROP FOREIGN KEY UP", "ALTER TABLE leaf FORCE", ""),
+        ("ALTER TABLE account RENAME TO client", "TRUNCATE e.`prüfung`", "client"),
+        ("DROP TRIGGER audited", "TRUNCATE e.`prüfung`", ""),
+        ("CREATE OR REPLACE TABLE account (id INT)", "TRUNCATE e.`prüfung`", ""),
+        ("DROP DATABASE e", "ALTER TABLE account FORCE", ""),
+        ("DROP TABLE e.`prüfung`", "RENAME TABLE alone TO e.`prüfung`", "account"),
+    ] {
+        assert_eq!(unordered(&graph_on("10.11.19", false, &[earlier]), sql), tables, "{earlier}");
+    }
+}
+
+#[test]
+fn names_are_compared_as_the_server_does() {
+    let tables = |folds_names| unordered(&graph_on("10.11.19", folds_names, &[]), "ALTER TABLE D.Leaf FORCE");
+    assert_eq!([tables(true), tables(false)], ["top", ""]);
+}
+
+#[test]
+fn a_name_cannot_end_the_comment() {
+    let graph = graph_on("10.11.18", false, &["CREATE TABLE `*/, DROP id` (id INT REFERENCES alone (id))"]);
+    let sql = sent(&graph, "ALTER TABLE alone FORCE").unwrap();
+    assert!(sql.contains("`*/, DROP id`") && !sql.contains("99997"), "{sql}");
+}
+
+#[test]
+fn spellings() {
+    let graph = graph_on("10.11.19", false, &[]);
+    let statements = [
+        "CREATE INDEX i ON alone (id)",
+        "CREATE INDEX i ON top (id)",
+        "CREATE OR REPLACE UNIQUE INDEX i USING BTREE ON top (id DESC) WAIT 2 COMMENT 'c' ALGORITHM=NOCOPY LOCK=NONE",
+        "SET STATEMENT sql_mode = '' FOR DROP INDEX IF EXISTS i ON leaf NOWAIT -- gone",
+        "ALTER TABLE account ADD n INT, ORDER BY id, n",
+        "ALTER TABLE account PARTITION BY HASH (id)",
+        "/*!40000 ALTER TABLE account DISABLE KEYS */",
+        "RENAME TABLE mid TO middle",
+        "RENAME TABLE mid TO middle, missing TO other",
+        "CREATE OR REPLACE TABLE account (id INT PRIMARY KEY, n INT NOT NULL DEFAULT -1)",
+        "CREATE OR REPLACE TABLE account (id INT PRIMARY KEY)",
+        "OPTIMIZE TABLE top",
+        "TRUNCATE e.`prüfung`",
+        "TRUNCATE account",
+        "DROP TABLE IF EXISTS leaf, missing",
+        "ALTER TABLE e.`prüfung` DROP PARTITION p",
+    ];
+    let shown = |sql: &str| format!("{sql}\n    {}\n", sent(&graph, sql).unwrap_or("(no safe spelling)".to_owned()));
+    insta::assert_snapshot!(statements.map(shown).join("\n"));
+}

@@ -163,7 +163,8 @@ async fn answers_of_the_written_statement() -> Outcome {
         clients.stop().await;
         node.execute("DROP USER doors@'%'").await?;
         let [plain, through] = [plain, through].map(Ran::from);
-        let errors = |ran: &Ran| ran.stderr.lines().filter(|line| line.starts_with("ERROR")).collect::<Vec<_>>().join("\n");
+        let errors =
+            |ran: &Ran| ran.stderr.lines().filter(|line| line.starts_with("ERROR")).collect::<Vec<_>>().join("\n");
         assert_eq!(errors(&plain).lines().count(), 3, "{}", plain.stderr);
         assert_eq!((&through.stdout, errors(&through)), (&plain.stdout, errors(&plain)), "{scope}: {}", through.stderr);
     }
@@ -179,8 +180,16 @@ async fn without_a_safe_spelling() -> Outcome {
     // The plan knows of the first. The second shows only when its spelling is rehearsed.
     for sql in ["ALTER TABLE log TRUNCATE PARTITION a", "ALTER TABLE `лист` COMMENT 'changed'"] {
         let ran = apply(&sandbox, "door_asks", sql, &[]).expect_code(3);
-        assert!(ran.stdout.contains("--accept cluster-hang"), "{}{}", ran.stdout, ran.stderr);
+        let said = ran.stdout + &ran.stderr;
+        assert!(said.contains("--accept cluster-hang"), "{said}");
     }
+    // The server sends the DDL of a procedure that a tool calls, so it cannot be spelled differently.
+    node.execute("CREATE PROCEDURE door_asks.p() CREATE INDEX by_n ON top (n)").await?;
+    let mut migrate = program();
+    migrate.arg("--config").arg(sandbox.schema_toml()).env("MYSQL_HOME", node.client_home());
+    migrate.args(["migrate", "--yes", "--", "mariadb", "-h{host}", "-P{port}", "door_asks", "-e", "CALL p()"]);
+    let called = Ran::from(migrate.output()?).expect_code(1);
+    assert!(called.stderr.contains("--accept cluster-hang"), "{}", called.stderr);
     assert_eq!(count(node, "door_asks.log").await, "2");
     let rolled = apply(&sandbox, "door_asks", "ALTER TABLE log REBUILD PARTITION a", &[]).expect_code(0);
     assert_eq!(rolled.stdout.matches("\"rsu_proven\"").count(), 3, "{}", rolled.stdout);
@@ -199,7 +208,8 @@ async fn a_lock_on_a_connected_table() -> Outcome {
     let mut backup = sandbox.nodes()[0].connect().await?;
     backup.query_drop("LOCK TABLES door_lock.log READ").await?;
     let config = quick_config(&sandbox);
-    let mut run = Running::start(config.path(), &["-e", "RENAME TABLE door_lock.`лист` TO door_lock.leaf"]);
+    let mut run =
+        Running::start(config.path(), &["apply", "--yes", "-e", "RENAME TABLE door_lock.`лист` TO door_lock.leaf"]);
     assert!(run.until("waiting", 1));
     // Had the RENAME been sent, no write of the cluster would end.
     sandbox.nodes()[0].execute("UPDATE door_lock.`лист` SET n = 0").await?;
@@ -218,7 +228,7 @@ async fn a_table_that_is_never_free() -> Outcome {
     caught_up(&sandbox.nodes()[1]).await;
     holder.query_drop("START TRANSACTION READ ONLY; SELECT 1 FROM door_busy.top LIMIT 0").await?;
     let ran = apply(&sandbox, "door_busy", "ALTER TABLE top FORCE", &["--method", "shadow-table"]);
-    assert!(matches!(ran.code, 3 | 5) && ran.stdout.contains("in use at every attempt"), "{}", ran.stdout);
+    assert!(ran.code == 5 && ran.stdout.contains("in use at every attempt"), "{}", ran.stdout);
     for node in sandbox.nodes() {
         assert_eq!(count(node, triggers).await, "1");
         assert_eq!(count(node, "information_schema.tables WHERE table_schema = 'door_busy'").await, "4");
@@ -226,7 +236,7 @@ async fn a_table_that_is_never_free() -> Outcome {
 
     let config = quick_config(&sandbox);
     let create = "CREATE TRIGGER door_busy.second BEFORE INSERT ON door_busy.top FOR EACH ROW SET NEW.n = 1";
-    let mut run = Running::start(config.path(), &["-e", create]);
+    let mut run = Running::start(config.path(), &["apply", "--yes", "-e", create]);
     assert!(run.until("drain_started", 1));
     holder.disconnect().await?;
     assert!(run.until("run_finished", 1));

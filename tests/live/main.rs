@@ -28,6 +28,7 @@ mod copy;
 #[path = "../deadline.rs"]
 mod deadline;
 mod demo;
+mod doors;
 mod facts;
 mod faults;
 mod folders;
@@ -100,6 +101,7 @@ fn areas() -> Vec<Trial> {
         conversion::tests(),
         copy::tests(),
         demo::tests(),
+        doors::tests(),
         report::tests(),
         resume::tests(),
         privileges::tests(),

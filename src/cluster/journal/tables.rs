@@ -83,21 +83,23 @@ impl Journal {
 
 /// The statements that make the tables of version 1. Whoever finds the lease's row finds all of them.
 fn first_version(database: &str) -> [String; 5] {
+    // A DBA may have made the database beforehand, in another character set.
+    const OPTIONS: &str = "ENGINE=InnoDB CHARSET=utf8mb4 COLLATE=utf8mb4_bin";
     [
         format!("CREATE DATABASE IF NOT EXISTS {database} CHARACTER SET utf8mb4 COLLATE utf8mb4_bin"),
         format!(
             "CREATE TABLE IF NOT EXISTS {database}.run (id varchar(40) NOT NULL, kind varchar(16) NOT NULL, state varchar(16) NOT \
              NULL, title text NOT NULL, plan longtext NOT NULL DEFAULT '', summary longtext, holder text NOT NULL, token bigint unsigned \
-             NOT NULL, started datetime(6) NOT NULL, ended datetime(6), PRIMARY KEY (id)) ENGINE=InnoDB"
+             NOT NULL, started datetime(6) NOT NULL, ended datetime(6), PRIMARY KEY (id)) {OPTIONS}"
         ),
         format!(
             "CREATE TABLE IF NOT EXISTS {database}.journal (run varchar(40) NOT NULL, seq bigint unsigned NOT NULL, token bigint \
              unsigned NOT NULL, at datetime(6) NOT NULL, step varchar(64) NOT NULL, body longtext NOT NULL, PRIMARY KEY (run, \
-             seq)) ENGINE=InnoDB"
+             seq)) {OPTIONS}"
         ),
         format!(
             "CREATE TABLE IF NOT EXISTS {database}.lease (name varchar(32) NOT NULL, token bigint unsigned NOT NULL, beat bigint \
-             unsigned NOT NULL, run varchar(40), holder text, taken datetime(6), PRIMARY KEY (name)) ENGINE=InnoDB"
+             unsigned NOT NULL, run varchar(40), holder text, taken datetime(6), PRIMARY KEY (name)) {OPTIONS}"
         ),
         // A row that was lost must not bring back tokens that were given out.
         format!(

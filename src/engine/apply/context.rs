@@ -162,11 +162,7 @@ impl From<ClusterError> for Fault {
 
 /// A fault with the given message that keeps the number of the server's error.
 pub(crate) fn failed_by(error: &ClusterError, text: impl Into<String>) -> Fault {
-    let was_not_sent = matches!(error, ClusterError::WouldHang(_) | ClusterError::NeverFree { .. });
-    Fault {
-        error: error.number(),
-        ..Fault::new(if was_not_sent { FaultKind::Refused } else { FaultKind::Failed }, text)
-    }
+    Fault { error: error.number(), ..failed(text) }
 }
 
 /// Turns the error of a repeatable action into an answer: `Unsure` if a survey must find out what happened, else `Failed`.

@@ -60,7 +60,7 @@ impl Nodes {
         let ordered = door.order(observer, Request::own(sql)).await?;
         let mut session = self.session(node).await?;
         session.query_all("SET SESSION wsrep_OSU_method = 'TOI'").await?;
-        let outcome = ordered.send(&mut session).await;
+        let outcome = ordered.send(&mut session).await.map(drop);
         session.close().await;
         self.door.follow(Request::own(sql), outcome.is_ok());
         outcome

@@ -7,15 +7,15 @@ use super::question::{Question, statement_id};
 use super::record::Entry;
 use super::refusal::{self, ClientError, ErrorSource, RefusalKind};
 use super::resent::Resent;
-use super::shortcut::{Shortcut, send_unwatched};
+use super::shortcut::Shortcut;
 use super::tool_session::{ClientAccount, ToolSession, gone, triggers_ask_who, values_of};
-use super::unreplicated_names;
+use super::{unreplicated_names, without_run};
 use crate::ddl::ast::Kind;
 use crate::endpoint::replay::{Answer, Stop, Verdict};
 use crate::endpoint::{Change, Endpoint, Reply};
 use crate::engine::Signals;
 use crate::engine::apply::apply_for;
-use crate::engine::apply::door::toi::{self, ToiDoor};
+use crate::engine::apply::door::toi;
 use crate::engine::apply::tool_request::{ClientSession, ToolRequest};
 use crate::engine::planner::{self, Carried, Planned, Request};
 use crate::engine::runtime::reporter::{Listener, report_without_run};
@@ -110,13 +110,8 @@ impl Migration<'_> {
                 match refusal::for_the_server(sql, change.dialect, rejected) {
                     Some(ErrorSource::Server(text)) => {
                         // A statement takes its locks before it fails.
-                        let mut door = ToiDoor::new(&self.settings.journal.database);
                         let request = toi::Request::of_migration(&text, &rejected.source);
-                        if let Some(reply) =
-                            send_unwatched(&mut door, self.connector, endpoint, change, request).await?
-                        {
-                            return Ok(reply);
-                        }
+                        return Ok(self.send_without_run(request, &planned.plan, change, endpoint).await?);
                     }
                     Some(ErrorSource::Nobody(number)) => return Err(refusal::as_a_server(rejected, number)),
                     None => {}
@@ -155,10 +150,13 @@ impl Migration<'_> {
         let changes_nothing = plan.passes.is_empty();
         let (version, home) = (plan.server_version.clone(), &self.settings.journal.database);
         self.shortcut.get_or_insert_with(|| Shortcut::new(NewTables::new(profile, version), home)).door.forget();
-        let reply = match changes_nothing {
-            // The plan has no pass, so nothing concerns the other nodes: pass the statement through.
-            true => change.backend.lock().await.ask(sql).await.map_err(gone)?,
-            false => self.run(plan, change, endpoint, ToolRequest::default(), sink, signals).await?,
+        let reply = if changes_nothing {
+            // The plan has no pass, but the client expects the server's answer.
+            let source = plan.statements.last().map(|statement| &statement.source);
+            let request = toi::Request { sql, source, is_own: false, written_from: None };
+            self.send_without_run(request, &plan, change, endpoint).await?
+        } else {
+            self.run(plan, change, endpoint, ToolRequest::default(), sink, signals).await?
         };
         Ok(self.has_run(reply, &resent, changes_nothing, change, &session))
     }
@@ -173,6 +171,17 @@ impl Migration<'_> {
                 report_without_run(Event::Hint { node: None, text }, sink);
             }
         }
+    }
+
+    async fn send_without_run(
+        &self,
+        request: toi::Request<'_>,
+        plan: &Plan,
+        change: &Change,
+        endpoint: &Endpoint,
+    ) -> Result<Reply, Failure> {
+        let mut door = without_run::door(self.settings, plan);
+        without_run::send(&mut door, self.connector, endpoint, change, request).await?
     }
 
     /// Tracks a successful schema change, for skipping repeats and for knowing which tables are new. Passes `reply` through.
@@ -250,7 +259,7 @@ impl Migration<'_> {
             Err(refused) => return Ok(refused),
         };
         if crate::ddl::parse(sql, change.dialect).kind == Kind::Call {
-            return self.call(change, &session).await;
+            return self.call(change, &session, endpoint).await;
         }
         let (account, values) = {
             let mut backend = change.backend.lock().await;
@@ -279,8 +288,18 @@ impl Migration<'_> {
     }
 
     /// Runs a CALL in the client's session. If it only changes rows, and not too many, it is retried on conflicts with clients.
-    async fn call(&mut self, change: &Change, session: &ToolSession) -> Result<Reply, ClientError> {
+    async fn call(
+        &mut self,
+        change: &Change,
+        session: &ToolSession,
+        endpoint: &Endpoint,
+    ) -> Result<Reply, ClientError> {
         let planned = self.plan(session, &change.sql, &statement_id(session.home(), &change.sql, change.dialect)).await;
+        if let Ok(Planned { plan, .. }) = &planned {
+            let door = without_run::door(self.settings, plan);
+            let check = async |observer: &mut _| without_run::check_call(door, observer, plan).await;
+            self.connector.observe(endpoint.node(), check).await.map_err(Failure::from)?;
+        }
         let call = planned.as_ref().ok().and_then(|planned| planned.plan.statements.last());
         let may_repeat = call.is_some_and(|call| {
             call.method() == Method::Rows

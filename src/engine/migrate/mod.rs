@@ -18,6 +18,7 @@ mod still_applied;
 mod throwaway;
 mod tool_session;
 mod unreplicated;
+mod without_run;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -11,17 +11,16 @@ use tokio::time::{Instant, sleep};
 use super::Migration;
 use super::record::Entry;
 use super::tool_session::{ToolSession, gone};
-use crate::cluster::{ClusterError, Connector, Node, Session, catch_up, snapshot};
+use super::without_run;
+use crate::cluster::{Connector, Node, Session, catch_up, snapshot};
 use crate::ddl::ast::Kind;
 use crate::endpoint::{Change, Endpoint, Reply};
-use crate::engine::apply::door::toi::{NotDone, Request, ToiDoor};
+use crate::engine::apply::door::toi::{Request, ToiDoor};
 use crate::engine::apply::step::blockers::is_clear;
-use crate::engine::apply::tool_request::ClientSession;
 use crate::engine::runtime::fingerprint::{Objects, objects};
 use crate::engine::runtime::reporter::{Listener, report_without_run};
 use crate::event::Event;
 use crate::failure::{ExitCode, Failure};
-use crate::ordering::Form;
 use crate::plan::facts::TableName;
 use crate::plan::{NewTables, Override, Plan, TINY_ROWS};
 use crate::run::pacing::Pacing;
@@ -79,7 +78,7 @@ impl Migration<'_> {
         let reply = match &mut self.shortcut {
             Some(shortcut) if may_send => {
                 let request = Request::of_migration(&change.sql, &statement.source);
-                send_unwatched(&mut shortcut.door, connector, endpoint, change, request).await?
+                without_run::send(&mut shortcut.door, connector, endpoint, change, request).await?.ok()
             }
             _ => None,
         };
@@ -130,37 +129,6 @@ impl Migration<'_> {
             Failure::new(ExitCode::Unknown, format!("{count} statement(s) on new tables were sent in TOI. {why}"));
         Err(self.unverified.insert(failure.next("schema verify")).clone())
     }
-}
-
-/// Sends brief DDL in the client's session, without a run. `None` if that session cannot do so safely.
-pub(super) async fn send_unwatched(
-    door: &mut ToiDoor,
-    connector: &Connector,
-    endpoint: &Endpoint,
-    change: &Change,
-    request: Request<'_>,
-) -> Result<Option<Reply>, Failure> {
-    let node = endpoint.node();
-    let client = ClientSession::new(&node.name, change.backend.clone());
-    let mut ordered = connector.observe(node, async |observer| door.order(observer, request).await).await;
-    while let Ok(statement) = ordered {
-        let reply = match statement.form() {
-            None => Some(change.backend.lock().await.ask(&statement.sql()).await.map_err(gone)?),
-            Some(Form::Steps { .. }) => None,
-            Some(Form::Statement(_)) => match client.execute(&statement).await {
-                Ok(()) | Err(NotDone::WrongSession(_) | NotDone::Failed(ClusterError::Server { .. })) => {
-                    client.answer()
-                }
-                Err(NotDone::Failed(error)) => return Err(error.into()),
-            },
-        };
-        if let Some(reply) = reply {
-            door.follow(request, reply.error.is_none());
-            return Ok(Some(reply));
-        }
-        ordered = connector.observe(node, async |observer| door.as_written(observer, statement, "").await).await;
-    }
-    Ok(None)
 }
 
 async fn all_nodes_are_clear(connector: &Connector, objects: &Objects) -> bool {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::cluster::facts::{being_written, table_graph};
-use crate::cluster::{ClusterError, Session, quote_name};
+use crate::cluster::{ClusterError, Outcome, Session, quote_name};
 use crate::ddl::ast::Kind;
 use crate::ddl::parse;
 use crate::ordering::{Ddl, Form, Spelling, TableGraph, Trial, hang_warning, locks_table};
@@ -78,8 +78,8 @@ impl Ordered {
         self.spelling.iter().flat_map(|spelling| &spelling.named).any(|table| !table.to_string().is_ascii())
     }
 
-    pub(crate) async fn send(&self, session: &mut Session) -> Result<(), ClusterError> {
-        session.execute_ddl(&self.sql(), None).await.map(drop)
+    pub(crate) async fn send(&self, session: &mut Session) -> Result<Outcome, ClusterError> {
+        session.execute_ddl(&self.sql(), None).await
     }
 
     /// What an error of this statement means. The server checks privileges before it replicates anything.

@@ -166,7 +166,7 @@ impl Sender {
     async fn execute(self, ordered: &Ordered) -> (Result<(), NotDone>, Option<MigrationSession>) {
         match self {
             Self::Run(mut session) => {
-                let outcome = ordered.send(&mut session).await;
+                let outcome = ordered.send(&mut session).await.map(drop);
                 session.close().await;
                 (outcome.map_err(|error| ordered.failure(error)), None)
             }
@@ -218,7 +218,11 @@ async fn execute(
     via: Via<'_>,
     reported: bool,
 ) -> Result<(Instant, Result<(), ClusterError>), Answer> {
-    let not_sent = |error: ClusterError| Answer::Failed(error.into());
+    let not_sent = |error: ClusterError| match error {
+        // Before a statement of its own, the run may have made something that it must remove.
+        ClusterError::WouldHang(text) if !request.is_own => Answer::Failed(Fault::new(FaultKind::Refused, text)),
+        error => Answer::Failed(error.into()),
+    };
     let (door, observer) = cx.nodes.toi_door().await.map_err(not_sent)?;
     let mut ordered = door.order(observer, request).await.map_err(not_sent)?;
     let (mut senders, mut announced) = (senders_of(&ordered, &via).into_iter(), None);

@@ -102,26 +102,25 @@ impl MigrationSession {
     /// Executes migration SQL in the migration's character set. With `looks_back`, `self.row_count` replaces `ROW_COUNT()` in it.
     pub(crate) async fn execute(&mut self, sql: &str, looks_back: bool) -> Result<Outcome, ClusterError> {
         let replaced = looks_back.then(|| with_row_count(sql, self.dialect, self.row_count));
-        // The planner lets no DDL come this way but that of temporary tables.
-        self.in_own_charset(replaced.as_deref().unwrap_or(sql)).await
+        self.read_as_written().await?;
+        let outcome = self.session.execute(replaced.as_deref().unwrap_or(sql), None).await;
+        self.ended(outcome).await
     }
 
     /// Executes a statement in TOI.
     pub(crate) async fn send(&mut self, ordered: &Ordered) -> Result<(), NotDone> {
         let is_utf8 = self.charset.as_ref().is_none_or(|charset| charset.starts_with("utf8"));
-        let outcome = if is_utf8 || !ordered.needs_utf8() {
-            self.in_own_charset(&ordered.sql()).await.map(drop)
-        } else if ordered.written().is_ascii() {
-            ordered.send(&mut self.session).await
-        } else {
+        if is_utf8 || !ordered.needs_utf8() {
+            self.read_as_written().await?;
+        } else if !ordered.written().is_ascii() {
             return Err(NotDone::not_utf8());
-        };
-        outcome.map_err(|error| ordered.failure(error))
+        }
+        let outcome = ordered.send(&mut self.session).await;
+        self.ended(outcome).await.map(drop).map_err(|error| ordered.failure(error))
     }
 
-    async fn in_own_charset(&mut self, sql: &str) -> Result<Outcome, ClusterError> {
-        self.read_as_written().await?;
-        let outcome = self.session.execute_ddl(sql, None).await;
+    /// After migration SQL: returns to utf8mb4, and notes the row count.
+    async fn ended(&mut self, outcome: Result<Outcome, ClusterError>) -> Result<Outcome, ClusterError> {
         if self.charset.is_some() && self.session.is_usable() {
             self.session.query(AS_SENT).await?;
         }

@@ -1,0 +1,62 @@
+//! Takes DDL that gets no run through the door for TOI: that of the fast path, one that fails or changes nothing, and
+//! that of a procedure.
+
+use super::tool_session::gone;
+use crate::cluster::{ClusterError, Connector, Session};
+use crate::config::Settings;
+use crate::endpoint::{Change, Endpoint, Reply};
+use crate::engine::apply::door::toi::{NotDone, Request, ToiDoor};
+use crate::engine::apply::tool_request::ClientSession;
+use crate::failure::Failure;
+use crate::ordering::{CLUSTER_HANG, Form};
+use crate::plan::Plan;
+
+/// A door for the statements of this plan.
+pub(super) fn door(settings: &Settings, plan: &Plan) -> ToiDoor {
+    let mut door = ToiDoor::new(&settings.journal.database);
+    door.accepts_hang = plan.accepts(CLUSTER_HANG);
+    door
+}
+
+/// Sends brief DDL in the client's session. The inner error says why it was not sent.
+pub(super) async fn send(
+    door: &mut ToiDoor,
+    connector: &Connector,
+    endpoint: &Endpoint,
+    change: &Change,
+    request: Request<'_>,
+) -> Result<Result<Reply, Failure>, Failure> {
+    let node = endpoint.node();
+    let client = ClientSession::new(&node.name, change.backend.clone());
+    let mut next = connector.observe(node, async |observer| door.order(observer, request).await).await;
+    loop {
+        let ordered = match next {
+            Ok(ordered) => ordered,
+            Err(error) => return Ok(Err(error.into())),
+        };
+        let reply = match ordered.form() {
+            None => Some(change.backend.lock().await.ask(&ordered.sql()).await.map_err(gone)?),
+            Some(Form::Steps { .. }) => None,
+            Some(Form::Statement(_)) => match client.execute(&ordered).await {
+                Err(NotDone::Failed(error)) if error.code().is_none() => return Err(error.into()),
+                _ => client.answer(),
+            },
+        };
+        if let Some(reply) = reply {
+            door.follow(request, reply.error.is_none());
+            return Ok(Ok(reply));
+        }
+        next = connector.observe(node, async |observer| door.as_written(observer, ordered, "").await).await;
+    }
+}
+
+/// Refuses a CALL whose DDL could hang the cluster. The server runs that DDL as it is written; `plan` lists it.
+pub(super) async fn check_call(mut door: ToiDoor, observer: &mut Session, plan: &Plan) -> Result<(), ClusterError> {
+    for source in plan.statements.iter().map(|statement| &statement.source) {
+        let request = Request::of_migration(source.sql.as_str(), source);
+        let ordered = door.order(observer, request).await?;
+        door.as_written(observer, ordered, "It stands in a procedure; `schema apply` can run that CALL.").await?;
+        door.follow(request, true);
+    }
+    Ok(())
+}
