@@ -52,7 +52,7 @@ pub struct Global {
     /// The configuration file. [default: ./schema.toml, when it exists]
     #[arg(long, global = true, value_name = "FILE", env = "SCHEMA_CONFIG", value_parser = OsStringValueParser::new().map(PathBuf::from))]
     pub config: Option<PathBuf>,
-    /// Write nothing anywhere: neither scratch databases nor journal nor lease. The servers refuse this program every write.
+    /// Write nothing in the cluster: neither scratch databases nor journal nor lease. The servers refuse this program every write.
     #[arg(long, global = true)]
     pub read_only: bool,
     /// Show the whole plan, and each step on stderr; repeat it for more.

@@ -98,6 +98,11 @@ pub(super) fn classify(text: &str, dialect: Dialect) -> Intent {
     }
 }
 
+/// Whether a statement calls a procedure or is a block, so that the server may run DDL for it.
+pub(super) fn may_hold_ddl(text: &str, asked: &Intent, dialect: Dialect) -> bool {
+    *asked == Intent::Call || *asked == Intent::Rows && crate::ddl::parse(text, dialect).kind == Kind::Compound
+}
+
 /// The tables of an UPDATE, a DELETE or an INSERT .. SELECT that needs nothing of its session, and leaves it nothing.
 fn bulk(text: &str, dialect: Dialect) -> Option<Vec<Name>> {
     let change = dml::change(text, dialect)?;

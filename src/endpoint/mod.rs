@@ -37,6 +37,8 @@ use crate::wire::{Encryption, PasswordProof, TlsOffer, Wire};
 pub enum Request {
     /// A schema change, or a change of many rows.
     Change(Change),
+    /// A client is about to run a procedure or a block by itself, which may hold DDL. An error forbids that.
+    Inspect(Change),
     /// A client is about to commit these row changes.
     Commits(Vec<Write>, Waiting),
     /// A client has committed these row changes.

@@ -185,11 +185,13 @@ async fn without_a_safe_spelling() -> Outcome {
     }
     // The server sends the DDL of a procedure that a tool calls, so it cannot be spelled differently.
     node.execute("CREATE PROCEDURE door_asks.p() CREATE INDEX by_n ON top (n)").await?;
-    let mut migrate = program();
-    migrate.arg("--config").arg(sandbox.schema_toml()).env("MYSQL_HOME", node.client_home());
-    migrate.args(["migrate", "--yes", "--", "mariadb", "-h{host}", "-P{port}", "door_asks", "-e", "CALL p()"]);
-    let called = Ran::from(migrate.output()?).expect_code(1);
-    assert!(called.stderr.contains("--accept cluster-hang"), "{}", called.stderr);
+    for sql in ["CALL p()", "BEGIN // CALL p()", "IF 1 THEN CREATE INDEX by_n ON top (n); END IF"] {
+        let mut migrate = program();
+        migrate.arg("--config").arg(sandbox.schema_toml()).env("MYSQL_HOME", node.client_home());
+        migrate.args(["migrate", "--yes", "--forget", "--", "mariadb", "-h{host}", "-P{port}", "--delimiter=//"]);
+        let called = Ran::from(migrate.args(["door_asks", "-e", sql]).output()?).expect_code(1);
+        assert!(called.stderr.contains("--accept cluster-hang"), "{sql}: {}", called.stderr);
+    }
     assert_eq!(count(node, "door_asks.log").await, "2");
     let rolled = apply(&sandbox, "door_asks", "ALTER TABLE log REBUILD PARTITION a", &[]).expect_code(0);
     assert_eq!(rolled.stdout.matches("\"rsu_proven\"").count(), 3, "{}", rolled.stdout);

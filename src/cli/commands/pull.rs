@@ -16,7 +16,8 @@ use crate::wanted::{Declared, Schema, differing, drops_everything, file_name, fi
 
 /// Writes the schema of a database into a folder, one file for each object.
 ///
-/// In a folder that has files already, it changes only those whose objects differ.
+/// In a folder that has files already, it rewrites those whose objects differ, without their comments, and deletes
+/// those whose objects are gone.
 #[derive(Debug, clap::Args)]
 #[command(arg = output::human_only())]
 #[command(after_help = "\

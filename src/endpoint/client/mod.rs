@@ -14,7 +14,7 @@ use pump::pump;
 use writes::Writes;
 
 use super::backend::{BackendConnection, Reply};
-use super::classify::{Intent, Prepared, PreparedText, classify, without_socket};
+use super::classify::{Intent, Prepared, PreparedText, classify, may_hold_ddl, without_socket};
 use super::response::{Form, Kind, MORE_RESULTS, Response};
 use super::{Change, EndpointState, Lock, Registration, Request, Waiting, dry_run};
 use crate::ddl::ast::ObjectName;
@@ -304,7 +304,10 @@ impl Client {
                 return self.pass(&message, Kind::Results).await;
             }
         }
-        let passes = !looks_back && !suspect && !is_recorded && parts.iter().all(|(_, asked)| plain(asked));
+        let passes = !looks_back
+            && !suspect
+            && !is_recorded
+            && parts.iter().all(|(part, asked)| plain(asked) && !may_hold_ddl(part.text, asked, self.dialect));
         // If several statements may not be sent at once, the node reports that itself.
         if passes || (parts.len() > 1 && !several) {
             parts.iter().for_each(|(part, asked)| self.follow(part.text, asked));
@@ -375,6 +378,9 @@ impl Client {
             self.follow(part.text, &asked);
             return Ok(reply);
         }
+        if let Some(refusal) = self.objection_to_ddl(part.text, &asked).await {
+            return Ok(refusal);
+        }
         if is_alone && self.executes_row_change(&asked).await? {
             self.follow(part.text, &Intent::Rows);
             return self.backend.lock().await.until_committed(replaced.as_deref().unwrap_or(part.text)).await;
@@ -411,6 +417,19 @@ impl Client {
             }
             _ => self.backend.lock().await.command(&command, Kind::Results).await,
         }
+    }
+
+    /// The error for a procedure or a block whose DDL could hang the cluster.
+    async fn objection_to_ddl(&self, text: &str, asked: &Intent) -> Option<Reply> {
+        // The planner could not read the tables that this session has locked.
+        if self.locks.is_some() || !may_hold_ddl(text, asked, self.dialect) {
+            return None;
+        }
+        let (reply, answer) = oneshot::channel();
+        let (sql, backend) = (text.to_owned(), Arc::clone(&self.backend));
+        let change = Change { of_rows: true, writes: Vec::new(), sql, dialect: self.dialect, backend, reply };
+        self.shared.requests.send(Request::Inspect(change)).ok()?;
+        answer.await.ok().filter(|reply| reply.error.is_some())
     }
 
     /// Whether the statement is an EXECUTE of a row change that ROLLBACK undoes completely.

@@ -295,10 +295,8 @@ impl Migration<'_> {
         endpoint: &Endpoint,
     ) -> Result<Reply, ClientError> {
         let planned = self.plan(session, &change.sql, &statement_id(session.home(), &change.sql, change.dialect)).await;
-        if let Ok(Planned { plan, .. }) = &planned {
-            let door = without_run::door(self.settings, plan);
-            let check = async |observer: &mut _| without_run::check_call(door, observer, plan).await;
-            self.connector.observe(endpoint.node(), check).await.map_err(Failure::from)?;
+        if let Ok(planned) = &planned {
+            without_run::check_written(self.connector, self.settings, endpoint, &planned.plan).await?;
         }
         let call = planned.as_ref().ok().and_then(|planned| planned.plan.statements.last());
         let may_repeat = call.is_some_and(|call| {
@@ -312,6 +310,16 @@ impl Migration<'_> {
         let reply =
             if may_repeat { backend.until_committed(&change.sql).await } else { backend.ask(&change.sql).await };
         Ok(reply.map_err(gone)?)
+    }
+
+    /// Refuses a CALL or a block whose DDL could hang the cluster. The client's transaction stays open.
+    pub(super) async fn inspect(&mut self, change: &Change, endpoint: &Endpoint) -> Result<(), Failure> {
+        let Ok(session) = ToolSession::read(&mut *change.backend.lock().await, "DO 0").await? else { return Ok(()) };
+        match self.plan(&session, &change.sql, &statement_id(session.home(), &change.sql, change.dialect)).await {
+            Ok(planned) => without_run::check_written(self.connector, self.settings, endpoint, &planned.plan).await,
+            // The server has a better error for what cannot be planned.
+            Err(_) => Ok(()),
+        }
     }
 
     async fn run(

@@ -131,7 +131,7 @@ impl<'a> DryRun<'a> {
                 let _ = client.send(Ok(self.settle(&repetition, endpoint)));
                 Ok(())
             }
-            Request::Commits(..) | Request::Failed(..) | Request::Lock(..) => Ok(()),
+            Request::Commits(..) | Request::Failed(..) | Request::Lock(..) | Request::Inspect(_) => Ok(()),
             Request::Change(change) => self.change(&change, endpoint).await.map(|reply| change.answer(reply)),
         };
         self.failure = self.failure.take().or(served.err());

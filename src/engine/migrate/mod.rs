@@ -49,7 +49,7 @@ use crate::cluster::journal::{NewRun, RunRow, WITHIN};
 use crate::cluster::{ClusterError, Connector};
 use crate::config::{Address, Node, Settings};
 use crate::endpoint::replay::Stop;
-use crate::endpoint::{Endpoint, Request, Write};
+use crate::endpoint::{Endpoint, Reply, Request, Write};
 use crate::event::Event;
 use crate::failure::{ExitCode, Failure};
 use crate::plan::Plan;
@@ -350,6 +350,11 @@ impl<'a> Migration<'a> {
             Request::Lock(lock, _client) => {
                 self.locks.unlock(self.connector, self.settings, lock.thread).await;
                 self.locks.lock(self.connector, self.settings, lock.thread, lock.tables).await;
+                return None;
+            }
+            Request::Inspect(change) => {
+                let inspected = self.inspect(&change, endpoint).await;
+                change.answer(inspected.map_or_else(|failure| self.refuse(failure.into(), sink), |()| Reply::done()));
                 return None;
             }
             Request::Copy(..) => return None,

@@ -2,7 +2,7 @@
 //! that of a procedure.
 
 use super::tool_session::gone;
-use crate::cluster::{ClusterError, Connector, Session};
+use crate::cluster::{Connector, Session};
 use crate::config::Settings;
 use crate::endpoint::{Change, Endpoint, Reply};
 use crate::engine::apply::door::toi::{NotDone, Request, ToiDoor};
@@ -50,13 +50,23 @@ pub(super) async fn send(
     }
 }
 
-/// Refuses a CALL whose DDL could hang the cluster. The server runs that DDL as it is written; `plan` lists it.
-pub(super) async fn check_call(mut door: ToiDoor, observer: &mut Session, plan: &Plan) -> Result<(), ClusterError> {
-    for source in plan.statements.iter().map(|statement| &statement.source) {
-        let request = Request::of_migration(source.sql.as_str(), source);
-        let ordered = door.order(observer, request).await?;
-        door.as_written(observer, ordered, "It stands in a procedure; `schema apply` can run that CALL.").await?;
-        door.follow(request, true);
-    }
-    Ok(())
+/// Refuses the plan of a CALL or a block if its DDL could hang the cluster. The server runs that as it is written.
+pub(super) async fn check_written(
+    connector: &Connector,
+    settings: &Settings,
+    endpoint: &Endpoint,
+    plan: &Plan,
+) -> Result<(), Failure> {
+    const WHY: &str = "It stands in a procedure or a block, which `schema apply` can run safely.";
+    let mut door = door(settings, plan);
+    let check = async |observer: &mut Session| {
+        for source in plan.statements.iter().map(|statement| &statement.source) {
+            let request = Request::of_migration(&source.sql, source);
+            let ordered = door.order(observer, request).await?;
+            door.as_written(observer, ordered, WHY).await?;
+            door.follow(request, true);
+        }
+        Ok(())
+    };
+    Ok(connector.observe(endpoint.node(), check).await?)
 }
