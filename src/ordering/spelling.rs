@@ -266,7 +266,8 @@ impl TableGraph {
             let keys = then.foreign_keys.iter().filter(|key| key.child == *table);
             let clauses: Vec<String> = keys.map(|key| format!("DROP FOREIGN KEY {}", quote_name(&key.name))).collect();
             if !clauses.is_empty() {
-                let sql = format!("ALTER TABLE {} {}", table.quoted(), clauses.join(", "));
+                // A replica that ignores the table has skipped the RENAME.
+                let sql = format!("ALTER TABLE IF EXISTS {} {}", table.quoted(), clauses.join(", "));
                 let alter = Ddl::new(&sql, ddl.dialect, None, self.server);
                 parts.push(then.spelling(&alter, &(&then.locks(&alter).unordered - &discarded), true)?);
             }

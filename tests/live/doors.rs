@@ -120,6 +120,7 @@ async fn end_as_a_plain_server() -> Outcome {
     let before = dump(&nodes[0]).await;
     let (plain, replica, mut recovery) =
         tokio::join!(Copy::of(&before, 101), Copy::of(&before, 102), Copy::of(&before, 103));
+    replica.node().execute("SET GLOBAL replicate_do_db = 'app'").await?;
     replica.follow(&sandbox, &nodes[0]).await;
     let clients = Clients::start(&sandbox, "app").await;
     for sql in RESPELLED {
@@ -184,8 +185,8 @@ async fn without_a_safe_spelling() -> Outcome {
         assert!(said.contains("--accept cluster-hang"), "{said}");
     }
     // The server sends the DDL of a procedure that a tool calls, so it cannot be spelled differently.
-    node.execute("CREATE PROCEDURE door_asks.p() CREATE INDEX by_n ON top (n)").await?;
-    for sql in ["CALL p()", "BEGIN // CALL p()", "IF 1 THEN CREATE INDEX by_n ON top (n); END IF"] {
+    node.execute("CREATE PROCEDURE door_asks.p() CREATE INDEX by_n ON log (n)").await?;
+    for sql in ["CALL p()", "BEGIN // CALL p()", "IF 1 THEN CREATE INDEX by_n ON log (n); END IF"] {
         let mut migrate = program();
         migrate.arg("--config").arg(sandbox.schema_toml()).env("MYSQL_HOME", node.client_home());
         migrate.args(["migrate", "--yes", "--forget", "--", "mariadb", "-h{host}", "-P{port}", "--delimiter=//"]);

@@ -16,7 +16,7 @@ use crate::ordering::Form;
 use crate::plan::PlannedStatement;
 use crate::run::{Answer, Direction, Fault, FaultKind};
 use crate::server_error;
-use crate::sql::without_secrets;
+use crate::sql::{quote_name, without_secrets};
 
 const PROGRESS: Duration = Duration::from_millis(500);
 /// The longest interval for polling whether a node has finished the statement. The first polls come sooner.
@@ -225,7 +225,11 @@ async fn execute(
     };
     let (door, observer) = cx.nodes.toi_door().await.map_err(not_sent)?;
     let mut ordered = door.order(observer, request).await.map_err(not_sent)?;
-    let (mut senders, mut announced) = (senders_of(&ordered, &via).into_iter(), None);
+    // A replica with `replicate_do_db` goes by the default database.
+    let database = request.source.and_then(|source| source.database.as_deref());
+    let enter = database.map_or_else(String::new, |name| format!("; USE {}", quote_name(name)));
+    let mut senders = senders_of(&ordered, &via, &enter).into_iter();
+    let mut announced = None;
     let mut why_not = "It takes several statements, and the client's privileges for them are unknown.".to_owned();
     loop {
         let sender = match senders.next() {
@@ -261,11 +265,11 @@ async fn execute(
     }
 }
 
-/// The sessions that may send a statement, in the order in which they are tried.
-fn senders_of<'a>(ordered: &Ordered, via: &Via<'a>) -> Vec<Via<'a>> {
+/// The sessions that may send a statement, in the order in which they are tried. `enter` is its USE.
+fn senders_of<'a>(ordered: &Ordered, via: &Via<'a>, enter: &'a str) -> Vec<Via<'a>> {
     match (ordered.form(), via) {
         (Some(Form::Steps { .. }), Via::Client(client)) if !client.is_entitled => Vec::new(),
-        (Some(Form::Steps { .. }), _) => vec![Via::Run("")],
+        (Some(Form::Steps { .. }), Via::Migration | Via::Batch(_) | Via::Client(_)) => vec![Via::Run(enter)],
         // A client seldom has the privileges to name other tables.
         (Some(Form::Statement(_)), Via::Client(client)) if client.is_entitled => vec![via.clone(), Via::Migration],
         _ => vec![via.clone()],
