@@ -26,8 +26,8 @@ use crate::plan::check::Finding;
 use crate::plan::{
     LOCK_RELEASED, Method, NO_BALANCER, NewTables, Override, Plan, PlannedStatement, ROWS_UNCHECKED, WRITE_STALL,
 };
-use crate::report::warnings;
 use crate::reason_code::ReasonCode;
+use crate::report::warnings;
 use crate::run::{Ending, Outcome};
 use crate::sql::without_secrets;
 

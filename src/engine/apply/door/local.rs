@@ -21,6 +21,8 @@ use crate::sql::{Dialect, quote_name};
 const NO_WAIT: &str = "SET SESSION lock_wait_timeout = 0, innodb_lock_wait_timeout = 0, max_statement_time = 0";
 /// The pause between two attempts. A failed one holds nobody up, and a busy table is free for moments only.
 const PAUSE: Duration = Duration::from_millis(1);
+/// How often triggers must fail to load to count as really broken.
+const RELOADS: usize = 10;
 /// How long the statement itself may take.
 const LIMIT: Duration = Duration::from_secs(60);
 
@@ -40,6 +42,7 @@ pub(crate) async fn on_node(
     let deadline = Instant::now() + nodes.patience;
     let table = table_of_trigger(nodes, node, sql).await?;
     let mut was_killed = false;
+    let mut reloads = 0;
     while Instant::now() < deadline {
         let mut session = unreplicated(&nodes.connector, &nodes.all[node]).await?;
         session.query_all(&format!("SELECT 1{before}; {NO_WAIT}")).await?;
@@ -55,6 +58,7 @@ pub(crate) async fn on_node(
         match outcome {
             Err(error) if is_locked(&error) => {}
             Err(error) if is_killed(&error) => was_killed = true,
+            Err(error) if has_met_broken_triggers(&error) && reloads < RELOADS => reloads += 1,
             // The kill came too late to stop the statement.
             Err(error) if was_killed && error.code() == Some(server_error::TRG_ALREADY_EXISTS) => return Ok(()),
             outcome => return outcome,
@@ -78,14 +82,15 @@ fn is_locked(error: &ClusterError) -> bool {
     error.code() == Some(server_error::LOCK_WAIT_TIMEOUT)
 }
 
-/// Whether an applier has ended this attempt or an earlier one, because it needed the table.
+/// Whether an applier has ended the attempt, because it needed the table.
 fn is_killed(error: &ClusterError) -> bool {
-    match error.code() {
-        Some(server_error::LOCK_DEADLOCK | server_error::QUERY_INTERRUPTED) => true,
-        // The statement has met an instance with broken triggers, and has closed it.
-        Some(server_error::PARSE_ERROR) => error.server_message().is_some_and(|it| it.contains("was interrupted")),
-        _ => false,
-    }
+    matches!(error.code(), Some(server_error::LOCK_DEADLOCK | server_error::QUERY_INTERRUPTED))
+}
+
+/// Whether the attempt has met an instance of the table whose triggers count as broken. It has then closed that one.
+fn has_met_broken_triggers(error: &ClusterError) -> bool {
+    error.code() == Some(server_error::PARSE_ERROR)
+        && error.server_message().is_some_and(|message| message.contains("has an error in its body"))
 }
 
 /// The quoted table of a CREATE or DROP TRIGGER. `None` for other SQL.
