@@ -33,11 +33,10 @@ impl TableGraph {
             }
             (_, Kind::DropTrigger) => self.remove_programs(ObjectKind::Trigger, &names),
             (_, Kind::CreateView | Kind::CreateSequence) => self.tables.extend(names.into_iter().next()),
-            _ if ddl.empties_database() => {
-                let database = ddl.named_database().unwrap_or_default();
-                self.remove_tables(|table| table.database == database);
-            }
             _ => {}
+        }
+        if let Some(database) = ddl.dropped_database() {
+            self.remove_tables(|table| table.database == database);
         }
         for (from, to) in ddl.tree.renamed_tables() {
             self.rename(&ddl.name(from), &ddl.name(to));

@@ -3,29 +3,12 @@
 use std::cell::OnceCell;
 use std::collections::BTreeSet;
 
+use super::server::Server;
 use super::trigger_targets::trigger_targets;
-use crate::sql::{Dialect, TableName};
-use crate::usage::{Program, lower};
+use crate::sql::TableName;
+use crate::usage::Program;
 
 pub(super) type Tables = BTreeSet<TableName>;
-
-/// What the spelling of a statement depends on, besides its tables.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Server {
-    /// The dialect of a new session.
-    pub(crate) dialect: Dialect,
-    /// `lower_case_table_names` is not 0.
-    pub(crate) folds_names: bool,
-    /// The node that gets a statement from its client runs what stands in `/*!99997 .. */`.
-    pub(crate) reads_galera_comments: bool,
-}
-
-impl Server {
-    /// A name as this server compares it.
-    pub(super) fn fold(&self, name: TableName) -> TableName {
-        if self.folds_names { lower(&name) } else { name }
-    }
-}
 
 #[derive(Clone, Debug)]
 pub(crate) struct ForeignKey {

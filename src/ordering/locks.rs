@@ -65,15 +65,14 @@ impl TableGraph {
 
     /// The tables that the statement names and locks exclusively.
     pub(super) fn own_tables(&self, ddl: &Ddl) -> Tables {
+        if let Some(database) = ddl.dropped_database() {
+            return self.tables.iter().filter(|table| table.database == database).cloned().collect();
+        }
         let tree = &ddl.tree;
         let named: Vec<TableName> = tree.touched().iter().map(|name| ddl.name(name)).collect();
         let is_there = named.first().is_some_and(|table| self.tables.contains(table));
         match (&tree.body, tree.kind) {
-            _ if ddl.empties_database() => {
-                let database = ddl.named_database().unwrap_or_default();
-                self.tables.iter().filter(|table| table.database == database).cloned().collect()
-            }
-            (_, kind) if !locks_table(kind) || kind == Kind::CreateDatabase => Tables::new(),
+            (_, kind) if !locks_table(kind) => Tables::new(),
             (Body::CreateTable(create), _) if create.temporary || is_there && !create.or_replace => Tables::new(),
             (Body::CreateTable(create), _) => Tables::from([ddl.name(&create.table)]),
             (Body::Drop(drop), _) if drop.temporary => Tables::new(),

@@ -11,22 +11,23 @@ mod follow;
 mod graph;
 mod index_statements;
 mod locks;
+mod server;
 mod spelling;
 mod statement;
 #[cfg(test)]
 mod tests;
 mod trigger_targets;
 
-pub(crate) use graph::{ForeignKey, Server, TableGraph};
+pub(crate) use graph::{ForeignKey, TableGraph};
 pub(crate) use locks::locks_table;
+pub(crate) use server::Server;
 pub(crate) use spelling::{Form, Spelling, Trial};
 pub(crate) use statement::Ddl;
 
-use crate::reason_code::ReasonCode;
 use crate::sql::TableName;
 
 /// The `--accept` code for DDL that has no safe spelling, while clients write to a connected table.
-pub(crate) const CLUSTER_HANG: &str = ReasonCode::ClusterHang.as_str();
+pub(crate) const CLUSTER_HANG: &str = "cluster-hang";
 
 /// Why such DDL needs consent, and what to do.
 pub(crate) fn hang_warning(written: &TableName) -> String {

@@ -1,6 +1,7 @@
 //! A statement that is about to be sent, with its names resolved.
 
-use super::graph::{ForeignKey, Server};
+use super::graph::ForeignKey;
+use super::server::Server;
 use crate::ddl::ast::{Body, ColumnDef, Ident, Kind, ObjectName, Operation, References, ReferentialAction, Statement};
 use crate::ddl::parse;
 use crate::sql::{Dialect, Lexer, TableName, TokenKind, spliced};
@@ -30,13 +31,14 @@ impl Ddl {
         self.server.fold(TableName::new(name.database_or(Some(database)).unwrap_or_default(), &name.name.value))
     }
 
-    /// The database of a CREATE or DROP DATABASE, as the server compares it.
-    pub(super) fn named_database(&self) -> Option<String> {
-        self.tree.objects.first().map(|name| self.name(name).table)
-    }
-
-    pub(super) fn empties_database(&self) -> bool {
-        self.tree.kind == Kind::DropDatabase || matches!(&self.tree.body, Body::Database(it) if it.or_replace)
+    /// The database that the statement drops or replaces, as the server compares it.
+    pub(super) fn dropped_database(&self) -> Option<String> {
+        let name = match &self.tree.body {
+            Body::Drop(drop) if self.tree.kind == Kind::DropDatabase => &drop.names.first()?.name,
+            Body::Database(create) if create.or_replace => create.name.as_ref()?,
+            _ => return None,
+        };
+        Some(self.server.fold(TableName::new(&name.value, "")).database)
     }
 
     /// The foreign keys that a CREATE or ALTER TABLE adds.

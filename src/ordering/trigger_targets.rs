@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::graph::Server;
+use super::server::Server;
 use crate::sql::{TableName, Token, tokens};
 use crate::usage::{Program, lower};
 use crate::verify::ObjectKind;

@@ -1,0 +1,21 @@
+//! What the spelling of a statement depends on, besides its tables.
+
+use crate::sql::{Dialect, TableName};
+use crate::usage::lower;
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Server {
+    /// The dialect of a new session.
+    pub(crate) dialect: Dialect,
+    /// `lower_case_table_names` is not 0.
+    pub(crate) folds_names: bool,
+    /// The node that gets a statement from its client runs what stands in `/*!99997 .. */`.
+    pub(crate) reads_galera_comments: bool,
+}
+
+impl Server {
+    /// A name as this server compares it.
+    pub(super) fn fold(&self, name: TableName) -> TableName {
+        if self.folds_names { lower(&name) } else { name }
+    }
+}
