@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::ServerConfig;
@@ -64,8 +64,7 @@ fn acceptor() -> TlsAcceptor {
     TlsAcceptor::from(Arc::new(config))
 }
 
-async fn answer(listener: &TcpListener, encrypts: bool) -> Vec<u8> {
-    let (mut socket, _) = listener.accept().await.unwrap();
+async fn answer(mut socket: TcpStream, encrypts: bool) -> Vec<u8> {
     send(&mut socket, 0, &greeting(encrypts)).await;
     let (number, login) = read(&mut socket).await;
     if login[1] & 0x08 == 0 {
@@ -90,16 +89,24 @@ async fn gets_no_password() {
             ),
         )
         .unwrap();
-        let client = tokio::task::spawn_blocking(move || {
+        let mut client = tokio::task::spawn_blocking(move || {
             let mut command = crate::deadline::command(env!("CARGO_BIN_EXE_schema"));
             command.arg("--config").arg(config).args(["status"]).env("MYSQL_PWD", PASSWORD).stdin(Stdio::null());
             command.output().unwrap()
         });
-        let said = timeout(Duration::from_secs(180), answer(&listener, encrypts)).await.expect("the program logs in");
-        drop(listener);
-        let output = client.await.unwrap();
+        let mut logins = Vec::new();
+        let output = loop {
+            tokio::select! {
+                output = &mut client => break output.unwrap(),
+                accepted = listener.accept() => logins.push(tokio::spawn(answer(accepted.unwrap().0, encrypts))),
+            }
+        };
         let told = format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
-        assert!(said.is_empty(), "{tls}: it answered {said:?}");
+        assert!(!logins.is_empty(), "{tls}: {told}");
+        for login in logins {
+            let said = login.await.unwrap();
+            assert!(said.is_empty(), "{tls}: it answered {said:?}");
+        }
         assert!(told.contains("asks for the password itself"), "{tls}: {told}");
     }
 }
