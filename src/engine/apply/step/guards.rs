@@ -120,6 +120,7 @@ pub(crate) async fn guard(cx: &mut Context<'_>) -> Answer {
                 return answer(error);
             }
         }
+        triggers::reload(cx, &guards.table).await;
     }
     for node in 0..cx.nodes.len() {
         match guarded(cx, node).await {

@@ -13,10 +13,11 @@ use crate::ddl::parse;
 use crate::engine::apply::context::{Context, failed_by};
 use crate::engine::apply::door::local::{on_node, table_of};
 use crate::engine::apply::nodes::Nodes;
+use crate::engine::runtime::shadow_table::own_triggers::EMPTIED;
 use crate::event::Event;
 use crate::run::Answer;
 use crate::server_error;
-use crate::sql::{quote_name, with_definer, without_secrets};
+use crate::sql::{TableName, quote_name, with_definer, without_secrets};
 
 /// How often dropping a trigger is attempted on a node where it is still there.
 const ATTEMPTS: usize = 5;
@@ -120,9 +121,12 @@ async fn owner(cx: &Context<'_>) -> Result<Option<Owner>, ClusterError> {
 
 /// Drops a trigger on one node, outside of replication, if it is there.
 ///
-/// An applier that ends DROP TRIGGER at the wrong moment leaves the trigger without the file that names its table: it works on,
-/// and no DROP finds it (seen on 10.11.19). The same name on another table of the database brings the file back, and then the
-/// trigger can be replaced and dropped.
+/// DROP TRIGGER may get an instance of the table on which loading the triggers was interrupted (docs/hangs.md). It then
+/// writes back only those that were loaded, so all later ones are lost (seen on 10.11.19). The trigger therefore first
+/// becomes an empty one at the end of the list, by a statement that refuses such an instance.
+///
+/// If the trigger itself was not loaded, it stays without the file that names its table, and no DROP finds it. The same
+/// name on another table of the database brings the file back, and then the trigger can be replaced and dropped.
 pub(crate) async fn drop_trigger(
     nodes: &mut Nodes,
     node: usize,
@@ -132,7 +136,14 @@ pub(crate) async fn drop_trigger(
 ) -> Result<(), ClusterError> {
     let name = format!("{}.{}", quote_name(database), quote_name(trigger));
     let drop = format!("DROP TRIGGER IF EXISTS {name}");
-    match on_node(nodes, node, "", &drop, gtid).await {
+    let create = |on: &str| format!("CREATE OR REPLACE TRIGGER {name} AFTER DELETE ON {on} FOR EACH ROW {EMPTIED}");
+    let dropped = async {
+        if let Some(table) = table_with_later_triggers(nodes, node, database, trigger).await? {
+            on_node(nodes, node, "", &create(&table.quoted()), None).await?;
+        }
+        on_node(nodes, node, "", &drop, gtid).await
+    };
+    match dropped.await {
         // Fall back to TOI. If another node has already dropped the trigger, this does nothing.
         Err(error) if needs_toi(&error) => {
             return nodes.send_in_toi_from(if error.is_read_only() { nodes.writer } else { node }, &drop).await;
@@ -142,8 +153,6 @@ pub(crate) async fn drop_trigger(
     for _ in 0..ATTEMPTS {
         let Some(table) = table_of(nodes, node, database, trigger).await? else { return Ok(()) };
         let table = format!("{}.{}", quote_name(database), quote_name(&table));
-        let create =
-            |on: &str| format!("CREATE OR REPLACE TRIGGER {name} BEFORE INSERT ON {on} FOR EACH ROW BEGIN END");
         for sql in [
             format!("CREATE TABLE IF NOT EXISTS {name} (a INT)"),
             create(&name),
@@ -156,4 +165,38 @@ pub(crate) async fn drop_trigger(
     }
     let why = format!("The trigger {name} is still there after it was dropped.");
     Err(ClusterError::Interrupted { node: nodes.name(node), why })
+}
+
+/// The table of a trigger, unless the server loads that trigger last of all on the table.
+async fn table_with_later_triggers(
+    nodes: &mut Nodes,
+    node: usize,
+    database: &str,
+    trigger: &str,
+) -> Result<Option<TableName>, ClusterError> {
+    const LAST: &str = "SELECT trigger_name FROM information_schema.triggers WHERE event_object_schema = ? AND \
+        event_object_table = ? ORDER BY FIELD(event_manipulation, 'DELETE', 'UPDATE', 'INSERT'), action_timing, \
+        action_order DESC LIMIT 1";
+    let Some(table) = table_of(nodes, node, database, trigger).await? else { return Ok(None) };
+    let last: Option<String> = nodes.observer(node).await?.query_with(LAST, (database, &table)).await?.scalar()?;
+    Ok((last.as_deref() != Some(trigger)).then(|| TableName::new(database, table)))
+}
+
+/// After a series of DDL on a table with triggers: replaces the instances of it that each node has cached.
+///
+/// A client that an applier aborts while it opens the table leaves one on which every write fails (docs/hangs.md). No
+/// applier aborts LOCK TABLES, and FLUSH opens all its instances again, so that clients find sound ones.
+pub(crate) async fn reload(cx: &mut Context<'_>, table: &TableName) {
+    const INSTANCES: usize = 8;
+    // The lock must not outlast a process that freezes after an error.
+    const SETUP: &str = "; SET SESSION wait_timeout = 1";
+    let name = table.quoted();
+    let spares: String = (1..INSTANCES).map(|number| format!(", {name} AS galera_schema_{number} WRITE")).collect();
+    let sql = format!("LOCK TABLES {name} WRITE{spares}; FLUSH LOCAL TABLES {name}; UNLOCK TABLES");
+    for node in 0..cx.nodes.len() {
+        // The run does not depend on it, and an account may lack LOCK TABLES or RELOAD.
+        if let Err(error) = on_node(&mut cx.nodes, node, SETUP, &sql, None).await {
+            tracing::info!("The triggers of {table} were not reloaded: {error}");
+        }
+    }
 }

@@ -1,6 +1,6 @@
 //! Reads which old tables are kept after their swap, and whether they can still be swapped back.
 
-use super::own_triggers::listed;
+use super::own_triggers::has_mirrors;
 use crate::cluster::facts::table_ids;
 use crate::cluster::{ClusterError, Connector, Session, quote_name, snapshot};
 use crate::config::Settings;
@@ -55,9 +55,7 @@ async fn obstacle_on(session: &mut Session, swap: &KeptSwap) -> Result<Option<St
     session.query("SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1").await?;
     for KeptTable { back, ids, definition } in &swap.tables {
         let (table, node) = (&back.table, session.node().to_owned());
-        let triggers = listed(session, table).await?;
-        let is_mirrored =
-            back.rows.mirrors.iter().all(|mirror| triggers.iter().any(|(it, _)| it.name == mirror.trigger));
+        let is_mirrored = has_mirrors(session, back).await?;
         // `unfit()` logs the writes that the kept table could not hold. A revert in progress has renamed it to `draft()`.
         let unfit = if exists(session, &back.unfit()).await? { back.unfit() } else { back.draft() };
         if !(is_mirrored && exists(session, &back.shadow()).await? && exists(session, &unfit).await?) {

@@ -8,12 +8,23 @@ use crate::plan::facts::TableName;
 use crate::plan::{GUARD_PREFIX, ShadowTable};
 use crate::sql::{Dialect, Token, tokens};
 
+/// The body that a trigger may get just before it is dropped. After a kill, such a trigger counts as gone.
+pub(crate) const EMPTIED: &str = "BEGIN END";
+
 /// One of the application's triggers. Its text is read from the servers when it is needed, and never saved: it may hold a secret.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct OwnTrigger {
     pub(crate) name: String,
     /// When the trigger fires, such as `AFTER UPDATE`.
     pub(crate) moment: String,
+}
+
+/// Whether a table has its mirror triggers on a node. One that was [`EMPTIED`] has another event.
+pub(crate) async fn has_mirrors(session: &mut Session, table: &ShadowTable) -> Result<bool, ClusterError> {
+    let there = listed(session, &table.table).await?;
+    let mut mirrors = table.rows.mirrors.iter();
+    Ok(mirrors
+        .all(|mirror| there.iter().any(|(it, _)| it.name == mirror.trigger && it.moment.ends_with(&mirror.event))))
 }
 
 /// The triggers of a table, in the order in which they fire, each with its definer.

@@ -8,6 +8,7 @@ use crate::engine::apply::method::backfill::{self, is_lock_conflict};
 use crate::engine::apply::method::value_proof::{Mismatch, compare_copy, not_begun, rows_in_the_way};
 use crate::engine::apply::session::connection::NOT_KEPT;
 use crate::engine::apply::step::blockers::wait_until_clear;
+use crate::engine::apply::step::triggers::reload;
 use crate::engine::apply::step::{preflight, write_watch};
 use crate::engine::runtime::shadow_table::surroundings::{Surroundings, definition};
 use crate::plan::{Execution, KeyStage, Link, PlannedStatement, RowWork, ShadowTable, StatementSource, shape};
@@ -130,7 +131,9 @@ impl ShadowTableDriver<'_> {
         // the mirror began, and has not committed yet.
         let live = &table.table;
         let pairs = [(live.clone(), table.absent()), (table.absent(), live.clone()), (table.draft(), table.shadow())];
-        self.send(cx, rename(&pairs), "").await
+        self.send(cx, rename(&pairs), "").await?;
+        reload(cx, live).await;
+        Ok(())
     }
 
     async fn backfill_and_compare(&self, cx: &mut Context<'_>, table: &ShadowTable) -> Result<(), Halt> {

@@ -11,6 +11,7 @@ use crate::engine::apply::method::backfill::forget_mark;
 use crate::engine::apply::method::shadow_column::outlive_statements;
 use crate::engine::apply::method::toi;
 use crate::engine::apply::nodes::Nodes;
+use crate::engine::apply::step::triggers::reload;
 use crate::engine::apply::step::{binlog, write_watch};
 use crate::engine::runtime::shadow_table::surroundings::Surroundings;
 use crate::plan::facts::TableName;
@@ -132,6 +133,11 @@ impl ShadowTableDriver<'_> {
             (link.during(stage), link.clone())
         });
         self.relink_all(cx, of_children.chain(own).collect()).await?;
+        for (table, own) in self.tables.iter().zip(&handover.surroundings.triggers) {
+            if table.back.is_some() || !own.is_empty() {
+                reload(cx, &table.table).await;
+            }
+        }
         self.forget_marks(cx).await?;
         if !handover.postpones_drop {
             self.record_kept_tables(cx, handover.kept).await?;

@@ -18,7 +18,7 @@ use crate::engine::apply::door::local::{on_node, table_of};
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::step::binlog;
 use crate::engine::apply::step::triggers::drop_trigger;
-use crate::engine::runtime::shadow_table::own_triggers::{OwnTrigger, Source, listed};
+use crate::engine::runtime::shadow_table::own_triggers::{self, EMPTIED, OwnTrigger, Source, listed};
 use crate::plan::ShadowTable;
 use crate::plan::facts::TableName;
 
@@ -52,8 +52,7 @@ pub(super) async fn make_mirrors(
 
 pub(super) async fn has_mirrors(nodes: &mut Nodes, table: &ShadowTable) -> Result<bool, ClusterError> {
     for node in 0..nodes.len() {
-        let there = listed(nodes.observer(node).await?, &table.table).await?;
-        if !table.rows.mirrors.iter().all(|mirror| there.iter().any(|(it, _)| it.name == mirror.trigger)) {
+        if !own_triggers::has_mirrors(nodes.observer(node).await?, table).await? {
             return Ok(false);
         }
     }
@@ -63,7 +62,8 @@ pub(super) async fn has_mirrors(nodes: &mut Nodes, table: &ShadowTable) -> Resul
 /// Drops the mirror triggers and stand-ins that stand on `on`, on every node.
 pub(super) async fn drop_temporary(nodes: &mut Nodes, table: &ShadowTable, on: &TableName) -> Result<(), ClusterError> {
     for node in 0..nodes.len() {
-        for (trigger, _) in listed(nodes.observer(node).await?, on).await? {
+        // Backwards, so that the mirror of DELETE goes last: emptied, it alone would still look like a mirror.
+        for (trigger, _) in listed(nodes.observer(node).await?, on).await?.into_iter().rev() {
             if trigger.name.contains(&table.tag) {
                 drop_trigger(nodes, node, &on.database, &trigger.name, None).await?;
             }
@@ -163,6 +163,9 @@ async fn of_stand_in(
         return Ok(None);
     }
     let source = Source::read(nodes.observer(node).await?, database, &name).await?;
+    if source.as_ref().is_some_and(|source| source.body == EMPTIED) {
+        return Ok(None);
+    }
     let own = source.and_then(|it| Some(Source { body: Switch::While.inside(table, &it.body)?.to_owned(), ..it }));
     own.map(Some).ok_or_else(|| missing(nodes, node, &name))
 }
