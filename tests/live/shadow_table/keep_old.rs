@@ -254,7 +254,9 @@ async fn a_large_replaced_table_is_left_to_purge() -> Result<(), Error> {
     wire.finish(&keeping("1h", "st_purge", "ALTER TABLE t MODIFY n BIGINT")).await;
     // Each of these values takes a page of 16 KB.
     node.execute_in("st_purge", "INSERT INTO t SELECT seq, 1, 0, REPEAT('x', 8200) FROM seq_1_to_2200").await?;
-    let sets_aside = |step: &Step| step.sql.starts_with("RENAME TABLE IF EXISTS `st_purge`.`galera_schema_old_");
+    let sets_aside = |step: &Step| {
+        step.sql.starts_with("RENAME TABLE") && step.sql.matches("_old_").count() == 1 && step.sql.contains("_draft`")
+    };
     let end = wire.run(&["revert"], sets_aside).await;
     assert!(matches!(end, End::Killed(_)), "{end:?}");
     wire.finish(&["resume"]).await;

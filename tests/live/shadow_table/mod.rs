@@ -142,11 +142,8 @@ async fn updates_of_connected_tables_do_not_hang_the_cluster() -> Result<(), Str
     for node in sandbox.nodes() {
         caught_up(node).await;
     }
-    for (table, warns) in [("t", true), ("sibling", false)] {
-        let plan =
-            schema(&sandbox, &["plan", "--database", "st_hang", "-e", &format!("ALTER TABLE {table} ADD a INT")]);
-        assert_eq!(plan.stdout.contains("`never`"), warns, "{}{}", plan.stdout, plan.stderr);
-    }
+    let plan = schema(&sandbox, &["plan", "-v", "--database", "st_hang", "-e", "ALTER TABLE t ADD a INT"]);
+    assert!(plan.stdout.contains("st_hang.other"), "{}{}", plan.stdout, plan.stderr);
     let mut clients = JoinSet::new();
     for (id, node) in (1..).zip(sandbox.nodes()) {
         let (mut conn, node) = (node.connect().await.unwrap(), node.clone());
