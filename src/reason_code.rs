@@ -62,6 +62,9 @@ reason_codes! {
     ConnectedTables "connected-tables",
     DeletesRows "deletes-rows",
     IdSteps "auto-increment-steps",
+    DefinerMustStay "definer-must-stay",
+    HistogramsLost "histograms-lost",
+    SnapshotIsolation "snapshot-isolation",
     NameMissing "name-missing",
     WritesFenced "writes-fenced",
 

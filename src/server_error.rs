@@ -19,6 +19,7 @@ pub(crate) const NO_SUCH_THREAD: u16 = 1094;
 pub(crate) const KILL_DENIED_ERROR: u16 = 1095;
 pub(crate) const UNKNOWN_TABLE: u16 = 1109;
 pub(crate) const WRONG_VALUE_COUNT_ON_ROW: u16 = 1136;
+pub(crate) const NONEXISTING_GRANT: u16 = 1141;
 pub(crate) const TABLEACCESS_DENIED_ERROR: u16 = 1142;
 pub(crate) const COLUMNACCESS_DENIED_ERROR: u16 = 1143;
 pub(crate) const NO_SUCH_TABLE: u16 = 1146;

@@ -134,6 +134,7 @@ pub(super) struct Policy {
     pub(super) forbid: Option<Vec<Text>>,
     pub(super) keep_dropped: Option<Text>,
     pub(super) keep_old: Option<Text>,
+    pub(super) definer: Option<String>,
     pub(super) verify_rows: Option<Text>,
     pub(super) confirm_delete_all: Option<bool>,
     pub(super) window: Option<Text>,

@@ -46,10 +46,6 @@ impl TableGraph {
         Self { server, tables, foreign_keys, programs, trigger_targets: OnceCell::new() }
     }
 
-    pub(crate) fn has(&self, table: &TableName) -> bool {
-        self.tables.contains(table)
-    }
-
     pub(super) fn programs(&self) -> &[Program] {
         &self.programs
     }

@@ -462,8 +462,11 @@ fn verdict(analysis: &Analysis, size: Size, situation: &Situation<'_>) -> Decisi
     let stall_seconds = node_seconds(&analysis.job, size, situation);
     let shortest = Job::default().overhead(&situation.rates.costs);
     let shadow_table = analysis.alter_step(situation).map(|step| ShadowTable::of(&[(analysis.index, step?)]).map(drop));
+    // No row changes by a default, so even `--method shadow-table` makes no copy for one.
+    let only_sets_defaults =
+        !analysis.effect.operations.is_empty() && analysis.effect.operations.iter().all(|it| it.op == "set_default");
     let question = Question {
-        shadow_table: shadow_table.as_ref(),
+        shadow_table: if only_sets_defaults { None } else { shadow_table.as_ref() },
         // On an empty table any statement is as brief as a metadata change.
         metadata_only: analysis.judgement.moves == Moves::Nothing || analysis.data.empty,
         stays_here: stays_here.as_ref(),

@@ -219,9 +219,17 @@ impl NodeFacts {
         self.may(privilege) == Some(true) || self.grants.iter().any(|grant| grant.allows(privilege, on))
     }
 
-    /// Whether the node changes rows without firing triggers, because it applies another server's binary log.
-    pub(crate) fn passes_triggers_by(&self) -> bool {
-        self.follows && self.global("slave_run_triggers_for_rbr").is_none_or(|runs| runs == "NO")
+    /// Why a trigger on this node does not fire exactly once for each changed row, as a fragment of a message.
+    ///
+    /// `slave_run_triggers_for_rbr = YES` is no remedy: it fires nothing where the source's table has a trigger.
+    pub(crate) fn why_triggers_misfire(&self) -> Option<&'static str> {
+        if self.global("slave_run_triggers_for_rbr") == Some("ENFORCE") {
+            return Some("slave_run_triggers_for_rbr = ENFORCE fires them again on the other nodes. Set it to NO");
+        }
+        self.follows.then_some(
+            "a node replicates from another server and runs no triggers for these rows. Stop that replication during \
+             the change",
+        )
     }
 
     /// How many of the members are arbitrators (garbd): these have no address for clients.

@@ -69,7 +69,7 @@ pub use method::pt_osc::TableCopy;
 pub(crate) use method::pt_osc::{COPY_TOOL, Values, against_mode, shape, table_copy};
 pub(crate) use method::rejected_writes::{is_among, rejected_on};
 pub use method::shadow_table::kept_swap::{KeptSwap, KeptTable, SwapBack, SwapId};
-pub use method::shadow_table::{AlterStep, KeyStage, Link, Mirror, RowCopy, ShadowLink, ShadowTable};
+pub use method::shadow_table::{AlterStep, KeyNames, KeyStage, Link, Mirror, RowCopy, ShadowLink, ShadowTable};
 pub(crate) use method::temporary_names::{
     GUARD_PREFIX, KEPT_MIRROR_PREFIX, KEPT_TABLE_PREFIX, OLD_TABLE_PREFIX, OWN_SESSION, SHADOW_TABLE_PREFIX,
 };
@@ -78,6 +78,7 @@ pub(crate) use passing::obstacle_to_passing;
 pub(crate) use policy::ONE_TRANSACTION;
 pub use policy::{AfterDrainTimeout, Policy, Strategy, VerifyRows};
 pub use privileges::grants::Grant;
+pub(crate) use privileges::grants::like;
 pub use privileges::{Level, Need, Right, When, needs};
 pub(crate) use quorum::stays_primary;
 pub(crate) use revert::{PARTIAL_REVERT, REVERT_TEXT, Revert};

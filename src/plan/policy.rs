@@ -108,6 +108,9 @@ pub struct Policy {
     /// How long the old table of a shadow table stays mirrored, so that `revert` can swap it back; `None` where it is dropped.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keep_old: Option<Duration>,
+    /// The lasting account, as `user@host` or a role, that defines mirror triggers. `None`: that of the run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub definer: Option<String>,
     #[serde(default, skip_serializing_if = "VerifyRows::is_auto")]
     pub verify_rows: VerifyRows,
     /// A DELETE without a condition needs consent, as TRUNCATE does.
@@ -157,6 +160,7 @@ impl Policy {
             forbid: std::mem::take(&mut self.forbid),
             keep_dropped: self.keep_dropped,
             keep_old: self.keep_old,
+            definer: self.definer.take(),
             ..now.clone()
         };
     }
@@ -178,6 +182,7 @@ impl Default for Policy {
             forbid: Vec::new(),
             keep_dropped: None,
             keep_old: None,
+            definer: None,
             verify_rows: VerifyRows::Auto,
             confirm_delete_all: false,
         }

@@ -335,6 +335,10 @@ pub fn human(status: &Status, style: Style) -> String {
 fn kept_swap(swap: &KeptSwap, obstacle: Option<&str>, style: Style) -> String {
     let (run, names, until) = (&swap.id.run, swap.names(), &swap.until);
     let purge = swap.tables.first().map(|kept| shell_word(&kept.back.table.to_string())).unwrap_or_default();
+    if let Some(why) = &swap.fault {
+        let text = format!("Writes to {names} fail. {why} `schema purge {purge}` drops the old table, and ends that.");
+        return format!("{} {}", style.warn("!"), printable(&text));
+    }
     let text = match obstacle {
         _ if swap.has_expired => format!(
             "The old table of {names} has expired, and is still there. `schema purge` or the next run drops it."
@@ -392,7 +396,10 @@ pub fn json(status: &Status) -> Value {
         .collect();
     let old_tables = status.kept_swaps.iter().map(|(swap, obstacle)| {
         let tables: Vec<String> = swap.tables.iter().map(|kept| kept.back.table.to_string()).collect();
-        json!({"run": swap.id.run, "tables": tables, "until": swap.until, "expired": swap.has_expired, "obstacle": obstacle})
+        json!({
+            "run": swap.id.run, "tables": tables, "until": swap.until, "expired": swap.has_expired,
+            "obstacle": obstacle, "fault": swap.fault,
+        })
     });
     json!({
         "v": 1,

@@ -13,6 +13,9 @@ const NOTICED_BY_CLIENTS: &[ReasonCode] = &[
     ReasonCode::RollGuarded,
     ReasonCode::DeletesRows,
     ReasonCode::ClusterHang,
+    ReasonCode::DefinerMustStay,
+    ReasonCode::HistogramsLost,
+    ReasonCode::SnapshotIsolation,
 ];
 
 /// What clients can notice of a statement.

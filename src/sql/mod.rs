@@ -35,7 +35,7 @@ pub(crate) use lexer::without_comments;
 pub use lexer::{Lexer, Token, TokenKind, replaced, tokens};
 pub(crate) use mistyped::{is_invisible, is_typographic_quote, mistake, stray, stray_character};
 pub use position::{LineIndex, Position};
-pub(crate) use quote::{hex_text, leading_name};
+pub(crate) use quote::{hex_text, leading_name, quote_account};
 pub use quote::{quote_name, quote_text};
 pub use secret::first_words;
 pub(crate) use secret::{may_hold_secret, starred, without_secrets};

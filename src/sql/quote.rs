@@ -5,6 +5,16 @@ pub fn quote_name(name: &str) -> String {
     ["`", &name.replace('`', "``"), "`"].concat()
 }
 
+/// An account in backquotes. It is given as `user@host`, with quotes or without, or as a role.
+pub(crate) fn quote_account(account: &str) -> String {
+    let part = |text: &str| quote_name(text.trim_matches(['\'', '`']));
+    match account.rsplit_once('@') {
+        None => part(account),
+        Some((role, "")) => part(role),
+        Some((user, host)) => format!("{}@{}", part(user), part(host)),
+    }
+}
+
 /// The name in backquotes at the beginning, and what follows it.
 pub(crate) fn leading_name(text: &str) -> Option<(String, &str)> {
     let mut rest = text.strip_prefix('`')?;

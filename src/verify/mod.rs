@@ -18,4 +18,4 @@ pub use definition::{Definition, Object, ObjectKind, SchemaSnapshot};
 pub use leftover::Leftover;
 pub use scope::Scope;
 pub(crate) use scope::{SCRATCH_PREFIX, SYSTEM_DATABASES, matches};
-pub(crate) use table_options::is_sequence;
+pub(crate) use table_options::{is_sequence, without_counter};

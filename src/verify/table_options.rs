@@ -5,7 +5,7 @@ use std::ops::Range;
 use crate::sql::{Dialect, ServerVersion, TokenKind, tokens};
 
 /// The text without the next AUTO_INCREMENT value, which may differ between nodes.
-pub(super) fn without_counter(sql: &str) -> String {
+pub(crate) fn without_counter(sql: &str) -> String {
     option(sql, " AUTO_INCREMENT=").map_or_else(|| sql.to_owned(), |at| [&sql[..at.start], &sql[at.end..]].concat())
 }
 

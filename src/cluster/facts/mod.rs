@@ -4,6 +4,7 @@ mod activity;
 mod connections;
 mod filename;
 mod node;
+mod snapshots;
 mod tables;
 
 use std::time::Duration;
@@ -11,6 +12,7 @@ use std::time::Duration;
 pub(crate) use activity::signs_query;
 pub use activity::{Signs, Waiting};
 pub(crate) use connections::{being_written, table_graph};
+pub(crate) use snapshots::Snapshots;
 pub use tables::{Tables, TablesSeen, tables};
 pub(crate) use tables::{counters, table_ids};
 

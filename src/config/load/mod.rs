@@ -378,6 +378,7 @@ impl Source<'_> {
             verify_rows,
             confirm_delete_all: policy.confirm_delete_all.unwrap_or(default.confirm_delete_all),
             keep_dropped: unless_zero(self.duration("keep_dropped", policy.keep_dropped.as_ref(), Duration::ZERO)?),
+            definer: policy.definer.clone(),
             keep_old: unless_zero(self.duration("keep_old", policy.keep_old.as_ref(), Duration::ZERO)?),
         })
     }

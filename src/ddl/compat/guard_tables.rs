@@ -14,8 +14,9 @@ use crate::sql::{quote_name as quote, quote_text};
 const CLIENT_TEXT: &str = "DECLARE `guard text` LONGTEXT CHARACTER SET latin1 DEFAULT (SELECT CONVERT(info_binary USING latin1) \
                            FROM information_schema.processlist WHERE id = CONNECTION_ID());";
 
-/// What may stand before the first word of a statement.
-const COMMENTS: &str = "(?is)^([[:space:]]|/[*].*?[*]/|(-- |#).*?(?m:$))*+";
+/// What may stand before the verb of a statement: comments, and SET STATEMENT .. FOR.
+const PREAMBLE: &str =
+    "(?is)^([[:space:]]|/[*].*?[*]/|(-- |#).*?(?m:$)|SET[[:space:]]+STATEMENT.*?[[:<:]]FOR[[:>:]])*+";
 
 /// What may stand between two words. An executable comment counts as its content.
 const BLANKS: &str = "([[:space:]]|/[*]M?![0-9]*|[*]/|/[*].*?[*]/|(-- |#).*?(?m:$))+";
@@ -250,7 +251,7 @@ impl KeyGuard {
                 take.collect::<Vec<_>>().join(", "),
             )
         };
-        let lenient = quote_text(&format!("{COMMENTS}INSERT.*[[:<:]](IGNORE|DUPLICATE)[[:>:]]"));
+        let lenient = quote_text(&format!("{PREAMBLE}INSERT.*[[:<:]](IGNORE|DUPLICATE)[[:>:]]"));
         // VALUES() would give the other row's key. The process list cuts a text at 65,535 bytes.
         let reads_key =
             identity.iter().flat_map(|name| ["VALUES(", "VALUE(", "."].map(|head| format!("{head}{name})")));
@@ -269,7 +270,7 @@ impl KeyGuard {
         let insert = format!("{insert} AND {}", free.collect::<Vec<_>>().join(" AND "));
         let update = format!(
             "`guard text` REGEXP {}",
-            quote_text(&format!("{COMMENTS}UPDATE[[:space:]]+(LOW_PRIORITY[[:space:]]+)?IGNORE[[:>:]]"))
+            quote_text(&format!("{PREAMBLE}UPDATE[[:space:]]+(LOW_PRIORITY[[:space:]]+)?IGNORE[[:>:]]"))
         );
         let whole = is_whole(&self.parts, "NEW");
         let moved = format!("{whole} AND NOT ({})", pairs(&self.parts, "OLD.", "<=>", "NEW."));
@@ -383,7 +384,7 @@ impl ParentGuard {
             // parent might stay after all.
             let action = cascade.map_or(refused.clone(), |cascade| {
                 let ignores =
-                    quote_text(&format!("{COMMENTS}DELETE({BLANKS}(LOW_PRIORITY|QUICK))*{BLANKS}IGNORE[[:>:]]"));
+                    quote_text(&format!("{PREAMBLE}DELETE({BLANKS}(LOW_PRIORITY|QUICK))*{BLANKS}IGNORE[[:>:]]"));
                 format!(
                     "BEGIN {CLIENT_TEXT} IF `guard text` NOT REGEXP {ignores} THEN {cascade} WHERE \
                      {theirs}; ELSE {refused} END IF; END;"

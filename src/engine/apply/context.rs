@@ -7,6 +7,7 @@ use super::session::connection::SessionKeeper;
 use super::step::fence::Watcher;
 use super::step::gtid::Reserved;
 use super::tool_request::ToolRequest;
+use crate::cluster::facts::Snapshots;
 use crate::cluster::{ClusterError, Session, quote_name};
 use crate::engine::runtime::active_run::ActiveRun;
 use crate::engine::runtime::pacer::Pacer;
@@ -44,6 +45,8 @@ pub(crate) struct Context<'a> {
     pub(crate) outgrown: bool,
     /// When the checksums of the pass's shadow tables last matched their originals. A late swap compares them again.
     pub(crate) proven: Option<Instant>,
+    /// For each node, the snapshots that were open when the pass's copy had got its last chunk.
+    pub(crate) old_snapshots: Option<Vec<Snapshots>>,
 }
 
 impl<'a> Context<'a> {
@@ -66,6 +69,7 @@ impl<'a> Context<'a> {
             measured,
             outgrown: false,
             proven: None,
+            old_snapshots: None,
         }
     }
 
@@ -121,6 +125,11 @@ impl<'a> Context<'a> {
     /// The statement at this zero-based position of the current pass.
     pub(crate) fn statement(&self, place: usize) -> Option<&'a PlannedStatement> {
         self.statements().get(place).copied()
+    }
+
+    /// The number in the plan of the current pass's first statement.
+    pub(crate) fn first_index(&self) -> usize {
+        self.statement(0).map_or(0, |statement| statement.index)
     }
 
     /// Returns a statement's index in the plan, the SQL to send in this direction, and its session setup (`; USE db; SET ...`).

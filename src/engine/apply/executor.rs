@@ -134,6 +134,11 @@ async fn before_first_node(cx: &mut Context<'_>, state: &State) -> Result<(), An
 /// Readies a TOI statement: waits for lock holders, checks `max_stall`, and fences writes if a backfill needs a final replay. The
 /// fence comes last, because client writes fail while it is up.
 async fn clear(cx: &mut Context<'_>, state: &State) -> Answer {
+    if state.method.copy() == Extent::Whole
+        && let Err(fault) = copy::outlive_snapshots(cx).await
+    {
+        return Answer::Failed(fault);
+    }
     let cleared = blockers::wait_until_clear(cx).await;
     if cleared != Answer::Done || !begins(state) {
         return cleared;

@@ -52,18 +52,27 @@ impl Nodes {
 
     /// Sends brief DDL of this program's own in TOI, and does not wait for the other nodes.
     pub(crate) async fn send_in_toi(&mut self, sql: &str) -> Result<(), ClusterError> {
-        self.send_in_toi_from(self.writer, sql).await
+        self.send_in_toi_from(self.writer, "", sql).await
     }
 
-    pub(crate) async fn send_in_toi_from(&mut self, node: usize, sql: &str) -> Result<(), ClusterError> {
+    /// The same from any node, after the session `setup` (`; USE ..`).
+    pub(crate) async fn send_in_toi_from(&mut self, node: usize, setup: &str, sql: &str) -> Result<(), ClusterError> {
         let (door, observer) = self.toi_door().await?;
         let ordered = door.order(observer, Request::own(sql)).await?;
         let mut session = self.session(node).await?;
-        session.query_all("SET SESSION wsrep_OSU_method = 'TOI'").await?;
+        session.query_all(&format!("SET SESSION wsrep_OSU_method = 'TOI'{setup}")).await?;
         let outcome = ordered.send(&mut session).await.map(drop);
         session.close().await;
         self.door.follow(Request::own(sql), outcome.is_ok());
         outcome
+    }
+
+    /// Runs one row change on the writer.
+    pub(crate) async fn write(&self, sql: &str) -> Result<(), ClusterError> {
+        let mut session = self.on_writer().await?;
+        session.query(sql).await?;
+        session.close().await;
+        Ok(())
     }
 
     pub(crate) fn others(&self) -> Vec<usize> {

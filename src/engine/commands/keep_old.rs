@@ -9,7 +9,7 @@ use crate::engine::apply::method::shadow_table::keep_old::drop_kept;
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::runtime::journal_writer::JournalWriter;
 pub(crate) use crate::engine::runtime::shadow_table::kept::kept_swaps;
-use crate::engine::runtime::shadow_table::kept::obstacle;
+use crate::engine::runtime::shadow_table::kept::{failing_writes, obstacle};
 use crate::failure::{ExitCode, Failure};
 use crate::plan::KeptSwap;
 use crate::run::{Outcome, RunKind, RunState};
@@ -24,7 +24,8 @@ pub(crate) async fn judged(
     // A journal that cannot be read is reported by the caller, which reads it too.
     for swap in kept_swaps(connector, settings).await.unwrap_or_default().into_iter().filter(is_wanted) {
         let obstacle = obstacle(connector, &swap).await;
-        judged.push((swap, obstacle));
+        let fault = failing_writes(connector, &swap).await;
+        judged.push((KeptSwap { fault, ..swap }, obstacle));
     }
     judged
 }

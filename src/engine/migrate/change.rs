@@ -18,6 +18,7 @@ use crate::engine::apply::apply_for;
 use crate::engine::apply::door::toi;
 use crate::engine::apply::tool_request::{ClientSession, ToolRequest};
 use crate::engine::planner::{self, Carried, Planned, Request};
+use crate::engine::runtime::replicas::filters;
 use crate::engine::runtime::reporter::{Listener, report_without_run};
 use crate::event::Event;
 use crate::failure::Failure;
@@ -153,7 +154,7 @@ impl Migration<'_> {
         let reply = if changes_nothing {
             // The plan has no pass, but the client expects the server's answer.
             let source = plan.statements.last().map(|statement| &statement.source);
-            let request = toi::Request { sql, source, is_own: false, written_from: None };
+            let request = toi::Request { sql, source, is_own: false };
             self.send_without_run(request, &plan, change, endpoint).await?
         } else {
             self.run(plan, change, endpoint, ToolRequest::default(), sink, signals).await?
@@ -233,7 +234,8 @@ impl Migration<'_> {
                 return Ok(planned);
             }
         }
-        let planned = planner::plan(self.connector, self.settings, &request).await?;
+        let mut planned = planner::plan(self.connector, self.settings, &request).await?;
+        planned.findings.extend(filters::findings(&planned.plan, &[], self.connector).await);
         self.carried = planned.plan.rates.filter(|_| is_brief(&planned.plan)).map(|rates| Carried { rates });
         // Force TOI only as the last resort: a roll may have become possible since the stall was accepted.
         let may_stall = request.wanted == Override::Auto && self.terms.for_one(id).any(|code| code == WRITE_STALL);

@@ -18,6 +18,7 @@ use crate::ddl::{Reason, ServerProfile};
 use crate::engine::runtime::pt_osc;
 use crate::engine::runtime::shadow_table;
 use crate::engine::scratch::expand_calls::expand_calls;
+use crate::engine::scratch::swaps;
 use crate::failure::Failure;
 use crate::migration::{Direction, FileSummary, Text};
 use crate::plan::check::{Finding, Stage, Verdict};
@@ -252,7 +253,8 @@ impl<'a> Planning<'a> {
             )
             .await
                 || row_checks::rule_out_copies(connector, self.quietest, &plan, &mut analyses, &self.choices).await
-                || connections::rule_out(connector, self.quietest, may_roll, &plan, &mut analyses).await;
+                || connections::rule_out(connector, self.quietest, may_roll, &plan, &mut analyses).await
+                || self.rehearse_swaps(tables, &plan, &mut analyses).await;
             // pt-osc is slow to start, so look for it only if a statement could use it.
             let copies =
                 |one: &PlannedStatement| one.alternatives.iter().any(|other| other.is(ReasonCode::InstallCopyTool));
@@ -265,6 +267,8 @@ impl<'a> Planning<'a> {
             plan = build(analyses.clone(), &situation);
         }
         shadow_table::family::advise(connector, self.quietest, &mut plan).await;
+        let account = (self.choices.stage == Stage::BeforeRun).then_some(self.server.account.as_str());
+        shadow_table::preflight::warn(&mut plan, nodes, account);
         keep_what_runs(&mut plan, |wanted, accepted| {
             build(analyses.clone(), &Situation { wanted, accepted, ..situation })
         });
@@ -272,6 +276,27 @@ impl<'a> Planning<'a> {
         let farthest = seen_nodes(&self.cluster.nodes).map(|(_, facts)| facts.round_trip).max();
         add_round_trips(&mut plan, farthest.unwrap_or_default());
         Plan { check_timeout: Some(self.choices.check_timeout), ..plan }
+    }
+
+    /// Rules out a shadow table whose steps fail on empty copies. Returns whether the plan must be built again.
+    async fn rehearse_swaps(&self, tables: &KnownTables, plan: &Plan, analyses: &mut [Analysis]) -> bool {
+        if self.settings.read_only {
+            return false;
+        }
+        let settings = &tables.before.settings;
+        match Box::pin(swaps::first_failure(self.connector, self.quietest, plan, analyses, &tables.sizes, settings))
+            .await
+        {
+            Ok(Some((at, why))) => {
+                analyses[at].methods.alter_step = Some(Err(format!("It was tried on empty copies. {why}")));
+                return true;
+            }
+            Ok(None) => {}
+            // The rehearsal of the statements has reported that.
+            Err(error) if error.is_denied() => {}
+            Err(error) => tracing::warn!("The shadow table could not be tried on empty copies. {error}"),
+        }
+        false
     }
 
     /// Orders the nodes so that the one taking the clients' writes comes last, then hashes the plan and the facts it depends on.

@@ -16,7 +16,7 @@ pub(crate) mod pools;
 pub(crate) mod process_list;
 pub(crate) mod pt_osc;
 pub(crate) mod recorder;
-mod replicas;
+pub(crate) mod replicas;
 pub(crate) mod reporter;
 pub(crate) mod sampler;
 pub(crate) mod shadow_table;

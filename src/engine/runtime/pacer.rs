@@ -9,7 +9,8 @@ use tokio::time::{Instant, sleep};
 
 use super::active_run::ActiveRun;
 use super::journal_writer::JournalError;
-use super::replicas::Replicas;
+use super::replicas::filters;
+use super::replicas::lag::Replicas;
 use super::signals::Hangup;
 use crate::cluster::Connector;
 use crate::event::Event;
@@ -73,6 +74,11 @@ impl Pacer {
     /// Fails (exit 2) if this host does not know the window's time zone.
     pub(crate) fn new(pacing: Pacing) -> Result<Self, Failure> {
         Ok(Self { gate: Gate::new(pacing.hold_before.clone(), calendar(&pacing)?), pacing, ..Self::default() })
+    }
+
+    /// The replicas that `--replica` names.
+    pub(crate) fn named_replicas(&self) -> &[String] {
+        &self.pacing.replicas
     }
 
     /// The pacer for a resumed run, from the pacing in its stored plan. Fails (exit 3) if this version cannot read that.
@@ -253,12 +259,13 @@ pub(crate) fn is_open(pacing: &Pacing) -> bool {
     calendar(pacing).ok().flatten().is_none_or(is_open)
 }
 
-/// The pacing [`findings`] for a schema change. A refused plan has no steps, and so no findings.
+/// The pacing [`findings`] for a schema change, and those on the replicas that its copies wait for.
 pub(crate) async fn findings_of(plan: &Plan, pacing: &Pacing, connector: &Connector) -> Result<Vec<Finding>, Failure> {
-    if *pacing == Pacing::default() || plan.passes.is_empty() {
-        return Ok(Vec::new());
+    let mut found = filters::findings(plan, &pacing.replicas, connector).await;
+    if *pacing != Pacing::default() && !plan.passes.is_empty() {
+        found.extend(findings(pacing, &Step::all(plan), connector).await?);
     }
-    findings(pacing, &Step::all(plan), connector).await
+    Ok(found)
 }
 
 /// Findings on a plan's pacing: which step falls into which maintenance window, and whether the replicas can be asked.

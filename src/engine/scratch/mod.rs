@@ -5,4 +5,5 @@ pub(crate) mod expand_calls;
 pub(crate) mod implicit_keys;
 pub(crate) mod rehearsal;
 pub(crate) mod session;
+pub(crate) mod swaps;
 pub(crate) mod throwaway;

@@ -24,6 +24,13 @@ use crate::verify::{Object, ObjectKind};
 const NEEDS_MORE: [u16; 2] =
     [server_error::ALTER_OPERATION_NOT_SUPPORTED, server_error::ALTER_OPERATION_NOT_SUPPORTED_REASON];
 
+/// Errors that are not the statement's fault: full disks, locks, privileges, limits and settings of the node; the
+/// uncopied members of a MERGE table; statements that an old server cannot prepare.
+pub(super) const OF_THE_NODE: [u16; 20] = [
+    1021, 1030, 1041, 1044, 1114, 1142, 1143, 1168, 1205, 1213, 1227, 1290, 1295, 1317, 1370, 1410, 1419, 1666, 1836,
+    1969,
+];
+
 /// What the server did with a statement.
 #[derive(Debug, Default)]
 pub(crate) struct RehearsalResult {
@@ -60,18 +67,7 @@ pub(crate) async fn run_on_copies(
         Some(session) => session,
         None => on_trial(connector, node).await?,
     };
-    let mut rehearsal = Rehearsal {
-        scratch: ScratchDatabase::new(&mut session, settings).await?,
-        dialect: settings.dialect,
-        mode: None,
-        unsure: BTreeSet::new(),
-        reworded: BTreeSet::new(),
-        unlike: BTreeSet::new(),
-        routines: BTreeSet::new(),
-        lost: false,
-        is_set,
-        shown: RehearsalResults::new(),
-    };
+    let mut rehearsal = Rehearsal { is_set, ..Rehearsal::new(&mut session, settings).await? };
     let played = rehearsal.all(&mut session, analyses, tables).await;
     rehearsal.scratch.drop_all(&mut session).await?;
     match purpose.filter(|_| played.is_ok()) {
@@ -95,8 +91,8 @@ fn purpose(analyses: &[Analysis]) -> Option<String> {
     serves.then(|| format!("rehearsal {}", sets.join(";")))
 }
 
-struct Rehearsal {
-    scratch: ScratchDatabase,
+pub(super) struct Rehearsal {
+    pub(super) scratch: ScratchDatabase,
     /// The dialect in which the current statement was parsed.
     dialect: Dialect,
     /// The dialect that the server's session is confirmed to use; `None` after a SET.
@@ -117,6 +113,21 @@ struct Rehearsal {
 }
 
 impl Rehearsal {
+    pub(super) async fn new(session: &mut Session, settings: &Settings) -> Result<Self, ClusterError> {
+        Ok(Self {
+            scratch: ScratchDatabase::new(session, settings).await?,
+            dialect: settings.dialect,
+            mode: None,
+            unsure: BTreeSet::new(),
+            reworded: BTreeSet::new(),
+            unlike: BTreeSet::new(),
+            routines: BTreeSet::new(),
+            lost: false,
+            is_set: false,
+            shown: RehearsalResults::new(),
+        })
+    }
+
     async fn all(
         &mut self,
         session: &mut Session,
@@ -124,6 +135,10 @@ impl Rehearsal {
         tables: &BTreeMap<TableName, TableFacts>,
     ) -> Result<(), ClusterError> {
         self.copy(session, analyses, tables).await?;
+        self.play(session, analyses).await
+    }
+
+    pub(super) async fn play(&mut self, session: &mut Session, analyses: &[Analysis]) -> Result<(), ClusterError> {
         let mut database = None;
         for analysis in analyses {
             if analysis.source.database != database {
@@ -166,7 +181,7 @@ impl Rehearsal {
     }
 
     /// Makes the scratch databases, and in them empty copies of the tables concerned and of those tied to them by foreign keys.
-    async fn copy(
+    pub(super) async fn copy(
         &mut self,
         session: &mut Session,
         analyses: &[Analysis],
@@ -228,6 +243,11 @@ impl Rehearsal {
 
     fn fold(&self, name: &TableName) -> TableName {
         TableName::new(self.scratch.fold(&name.database), self.scratch.fold(&name.table))
+    }
+
+    /// Whether a table's copy is as the real table will be at this point of the migration.
+    pub(super) fn is_sure_of(&self, table: &TableName) -> bool {
+        !self.lost && !self.unsure.contains(&self.fold(table))
     }
 
     fn is_unsure(&self, analysis: &Analysis) -> bool {
@@ -378,12 +398,6 @@ impl Rehearsal {
         analysis: &Analysis,
         error: ClusterError,
     ) -> Result<(), ClusterError> {
-        /// Errors that are not the statement's fault: full disks, locks, privileges, limits and settings of the node; the
-        /// uncopied members of a MERGE table; statements that an old server cannot prepare.
-        const OF_THE_NODE: [u16; 20] = [
-            1021, 1030, 1041, 1044, 1114, 1142, 1143, 1168, 1205, 1213, 1227, 1290, 1295, 1317, 1370, 1410, 1419, 1666,
-            1836, 1969,
-        ];
         /// Errors for a missing or duplicate database, table, column, key, parent table or trigger. An inexact copy may cause them.
         const NAMES: [u16; 19] = [
             1005, 1049, 1050, 1051, 1054, 1060, 1061, 1072, 1091, 1146, 1176, 1215, 1347, 1356, 1359, 1360, 1822, 1824,

@@ -2,7 +2,6 @@
 
 use super::{AHEAD, Check, CheckInput, Inspect, Notes, Verdict};
 use crate::plan::facts::{TableFacts, TableName};
-use crate::plan::method::guard_triggers::PASSED_BY;
 use crate::plan::{COPY_TOOL, TableCopy};
 use crate::sql::quote_name as quote;
 
@@ -15,8 +14,8 @@ pub(super) const CHECK: Check = Check {
 
 fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
     if input.copies().next().is_some() {
-        for (name, _) in input.seen().filter(|(_, facts)| facts.passes_triggers_by()) {
-            notes.fail(name, format!("The copy would lose rows: {PASSED_BY}."), "");
+        for (name, why) in input.seen().filter_map(|(name, facts)| Some((name, facts.why_triggers_misfire()?))) {
+            notes.fail(name, format!("The copy would lose rows: {why}."), "");
         }
     }
     for copy in input.copies() {

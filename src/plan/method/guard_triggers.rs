@@ -11,10 +11,6 @@ use crate::plan::facts::{NodeFacts, TableName};
 use crate::plan::{GuardObject, TableGuards, needs};
 use crate::sql::{Dialect, quote_name as quote};
 
-/// The message for a node on which replicated rows bypass triggers.
-pub(crate) const PASSED_BY: &str = "a node replicates from another server and runs no triggers for these rows. Stop that replication during the \
-                                    change, or set slave_run_triggers_for_rbr = YES there";
-
 impl TableGuards {
     /// The triggers and helper tables for these guards; `None` without guards. `home` is the database for the helper tables.
     pub fn of(table: &TableName, guards: &[Guard], home: &str) -> Option<Self> {
@@ -69,8 +65,8 @@ impl TableGuards {
             quote(&table.table)
         );
         let reason = |text: String| Reason::new("no-guards", text);
-        if facts.passes_triggers_by() {
-            return Some(reason(format!("Triggers cannot guarantee them: {PASSED_BY}.")));
+        if let Some(why) = facts.why_triggers_misfire() {
+            return Some(reason(format!("Triggers cannot guarantee them: {why}.")));
         }
         let dialect = Dialect::new(facts.version);
         let lacking = needs(&parse(&sql, dialect), &sql, dialect, None).iter().find_map(|need| lacks(facts, need))?;

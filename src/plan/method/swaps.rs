@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use super::shadow_table::kept_swap::KeptTable;
-use super::shadow_table::{AlterStep, ShadowTable, keep_old};
+use super::shadow_table::{AlterStep, ShadowTable, keep_old, new_cascades};
 use crate::ddl::Reason;
 use crate::plan::backfill::key_gaps::{KeyGap, key_gaps};
 use crate::plan::facts::TableName;
@@ -60,7 +60,8 @@ pub(crate) fn join(
             continue;
         }
         let last = last_of_group(analyses, decisions, first, situation);
-        let has_gap = (first..=last).any(|at| gap(analyses, decisions, at).is_some());
+        let is_chain = cascades_on(analyses, decisions, first, situation).is_some_and(|end| end <= last);
+        let has_gap = is_chain || (first..=last).any(|at| gap(analyses, decisions, at).is_some());
         let is_wanted = has_gap || decisions[first].method == Method::ShadowTable;
         let together = is_wanted.then(|| shadow_tables(&analyses[first..=last], situation));
         let is_whole = added_again(analyses, first).is_some_and(|gap| gap.again <= last);
@@ -69,7 +70,7 @@ pub(crate) fn join(
             ask_about_gap(analyses, decisions, first, why, situation);
         }
         let is_copied = decisions[first].method == Method::ShadowTable;
-        let together = together.and_then(Result::ok).filter(|_| is_whole || is_copied);
+        let together = together.and_then(Result::ok).filter(|_| is_whole || is_chain || is_copied);
         let alone = || is_copied.then(|| shadow_tables(&analyses[first..=first], situation).ok())?;
         let swap = together.map(|tables| (first..=last, tables)).or_else(|| Some((first..=first, alone()?)));
         let Some((members, mut tables)) = swap else {
@@ -160,7 +161,7 @@ fn last_of_group(analyses: &[Analysis], decisions: &[Decision], first: usize, si
     };
     let (mut at, mut last) = (first, first);
     while at <= last && step(first).is_some() && matches!(situation.wanted, Override::Auto | Override::ShadowTable) {
-        let again = added_again(analyses, at).map(|gap| gap.again);
+        let again = added_again(analyses, at).map(|gap| gap.again).max(cascades_on(analyses, decisions, at, situation));
         last = last.max(again.filter(|again| (at + 1..=*again).all(follows)).unwrap_or(0));
         let has_table = |next: &AlterStep| (first..=last).filter_map(step).any(|member| member.table == next.table);
         if at == last
@@ -173,6 +174,20 @@ fn last_of_group(analyses: &[Analysis], decisions: &[Decision], first: usize, si
         at += 1;
     }
     last
+}
+
+/// If the statement at `at` lets deletes cascade into its table: the place of the last one that passes them on to a child,
+/// unless all up to there run in TOI. Until that key is in force too, the first cascade would leave orphans.
+fn cascades_on(analyses: &[Analysis], decisions: &[Decision], at: usize, situation: &Situation<'_>) -> Option<usize> {
+    let mut steps = analyses[at..].iter().map_while(|analysis| analysis.alter_step(situation)?.ok());
+    let first = steps.next().filter(|step| !new_cascades(&step.table, step.values()).is_empty())?;
+    let mut last = None;
+    for (later, step) in (at + 1..).zip(steps) {
+        if step.table != first.table && new_cascades(&step.table, step.values()).contains(&first.table) {
+            last = Some(later);
+        }
+    }
+    last.filter(|last| decisions[at..=*last].iter().any(|decision| decision.method != Method::Toi))
 }
 
 /// Of the keys that the statement at `at` drops, the one that is added again last.

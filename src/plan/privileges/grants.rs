@@ -97,7 +97,7 @@ impl fmt::Display for Level {
 }
 
 /// `LIKE` with `\` as the escape, upper and lower case alike: what matters is never to miss a grant that is there.
-fn like(pattern: &[u8], text: &[u8]) -> bool {
+pub(crate) fn like(pattern: &[u8], text: &[u8]) -> bool {
     match pattern {
         [] => text.is_empty(),
         [b'%', rest @ ..] => (0..=text.len()).any(|at| like(rest, &text[at..])),

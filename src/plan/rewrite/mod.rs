@@ -2,17 +2,22 @@
 
 pub(crate) mod constant_functions;
 pub(crate) mod create_select;
+mod defaults_first;
 pub(crate) mod deterministic;
+mod filled_aside;
 pub(crate) mod keep_dropped;
 pub(crate) mod split_alter;
 
-use super::{Analyses, Analyzer, Keeping, Situation};
+use std::collections::BTreeMap;
+
+use super::{Analyses, Analysis, Analyzer, Keeping, Replacements, Situation};
 use crate::ddl::model::Catalog;
 use crate::migration::Unreadable;
 
 impl Analyzer<'_> {
-    /// Analyzes the texts with all rewrites, in this order: drops are kept, values become deterministic, and statements that are
-    /// too expensive are split. The statements are applied to `catalog`. `situation` is what is known before the row checks.
+    /// Analyzes the texts with all rewrites, in this order: drops are kept, values become deterministic, statements that are
+    /// too expensive are split, and clients are spared a half-made column or table.
+    /// The statements are applied to `catalog`. `situation` is what is known before the row checks.
     pub(crate) fn rewritten(
         &self,
         catalog: &mut Catalog,
@@ -25,7 +30,26 @@ impl Analyzer<'_> {
         if let Some(split) = self.split(&analyses, (&before, catalog), situation, &replacements)? {
             (analyses, *catalog) = split;
         }
+        let mut instead = defaults_first::instead(&analyses.statements, situation);
+        instead.extend(filled_aside::instead(&analyses.statements, &before));
+        if !instead.is_empty() {
+            let mut after = before;
+            let rewritten = self.analyze(&mut after, &replacing(&analyses.statements, instead))?;
+            if rewritten.statements.iter().all(Analysis::fits) {
+                (analyses, *catalog) = (rewritten, after);
+            }
+        }
         kept.explain(&mut analyses.statements);
         Ok(analyses)
     }
+}
+
+/// The texts of all analyses, where `instead` has others for some of them by their numbers in the plan.
+fn replacing(analyses: &[Analysis], mut instead: BTreeMap<usize, Vec<String>>) -> Replacements {
+    let mut all = Replacements::new();
+    for analysis in analyses {
+        let texts = instead.remove(&analysis.index).unwrap_or_else(|| vec![analysis.source.sql.clone()]);
+        all.entry(analysis.part_of.written).or_default().extend(texts);
+    }
+    all
 }

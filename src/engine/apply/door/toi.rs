@@ -25,17 +25,15 @@ pub(crate) struct Request<'a> {
     pub(crate) source: Option<&'a StatementSource>,
     /// This program wrote the statement.
     pub(crate) is_own: bool,
-    /// A table that counts as connected, because its trigger may exist on some nodes only.
-    pub(crate) written_from: Option<&'a TableName>,
 }
 
 impl<'a> Request<'a> {
     pub(crate) fn own(sql: &'a str) -> Self {
-        Self { sql, source: None, is_own: true, written_from: None }
+        Self { sql, source: None, is_own: true }
     }
 
     pub(crate) fn of_migration(sql: &'a str, source: &'a StatementSource) -> Self {
-        Self { sql, source: Some(source), is_own: false, written_from: None }
+        Self { sql, source: Some(source), is_own: false }
     }
 
     fn parsed(&self, graph: &TableGraph) -> Ddl {
@@ -147,7 +145,6 @@ impl ToiDoor {
         let graph = self.graph(observer).await?;
         let ddl = request.parsed(graph);
         ordered.unordered = graph.locks(&ddl).unordered;
-        ordered.unordered.extend(request.written_from.filter(|table| graph.has(table)).cloned());
         if ordered.unordered.is_empty() {
             return Ok(ordered);
         }

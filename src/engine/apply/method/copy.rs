@@ -1,13 +1,14 @@
 //! Dispatches to the methods that fill a copy online and swap it in: shadow column, shadow table and pt-osc. `run/method/copy.rs`
 //! orders the steps.
 
+use super::old_snapshots;
 use super::pt_osc::PtOsc;
 use super::shadow_column::ShadowColumnDriver;
 use super::shadow_table::ShadowTableDriver;
 use crate::cluster::ClusterError;
 use crate::engine::apply::context::{Context, failed};
 use crate::engine::apply::session::connection::NOT_KEPT;
-use crate::run::Answer;
+use crate::run::{Answer, Fault};
 
 /// The driver for the pass's copy. There is none if the journal does not hold the statement.
 enum Driver<'a> {
@@ -23,11 +24,20 @@ fn driver<'a>(cx: &Context<'a>) -> Option<Driver<'a>> {
 
 /// Fills the shadow column or table copy, and verifies that it is complete.
 pub(crate) async fn fill(cx: &mut Context<'_>) -> Answer {
+    cx.old_snapshots = None;
     match driver(cx) {
         Some(Driver::Column(column)) => column.fill(cx).await,
         Some(Driver::Table(table)) => table.fill(cx).await,
         Some(Driver::Tool(tool)) => tool.fill(cx).await,
         None => Answer::Failed(failed(NOT_KEPT)),
+    }
+}
+
+/// Waits for the readers that would see a part of the copy only. An old table that is swapped back was always whole.
+pub(crate) async fn outlive_snapshots(cx: &mut Context<'_>) -> Result<(), Fault> {
+    match driver(cx) {
+        Some(Driver::Table(table)) if table.is_swap_back() => Ok(()),
+        _ => Box::pin(old_snapshots::before_swap(cx)).await,
     }
 }
 

@@ -3,6 +3,7 @@
 pub(super) mod backfill;
 pub(super) mod batch;
 pub(super) mod copy;
+mod old_snapshots;
 pub(super) mod pt_osc;
 pub(super) mod rsu;
 mod shadow_column;

@@ -105,11 +105,6 @@ pub(crate) async fn send_quietly(cx: &mut Context<'_>, statement: usize, sql: St
     deliver(cx, statement, in_migration(cx, &sql), Via::Run(before), false).await
 }
 
-/// Like [`send_quietly`], without session setup.
-pub(crate) async fn send_request(cx: &mut Context<'_>, statement: usize, request: Request<'_>) -> Answer {
-    deliver(cx, statement, request, Via::Run(""), false).await
-}
-
 /// This program's own SQL, which may quote the statement of the pass.
 fn in_migration<'r, 'p: 'r>(cx: &Context<'p>, sql: &'r str) -> Request<'r> {
     Request { source: cx.statement(0).map(|statement| &statement.source), ..Request::own(sql) }

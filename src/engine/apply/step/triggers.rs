@@ -17,7 +17,7 @@ use crate::engine::runtime::shadow_table::own_triggers::EMPTIED;
 use crate::event::Event;
 use crate::run::Answer;
 use crate::server_error;
-use crate::sql::{TableName, quote_name, with_definer, without_secrets};
+use crate::sql::{TableName, quote_account, quote_name, with_definer, without_secrets};
 
 /// How often dropping a trigger is attempted on a node where it is still there.
 const ATTEMPTS: usize = 5;
@@ -114,9 +114,7 @@ async fn owner(cx: &Context<'_>) -> Result<Option<Owner>, ClusterError> {
             None => return Ok(None),
         },
     };
-    let account = account.unwrap_or_default();
-    let (user, host) = account.rsplit_once('@').unwrap_or((&account, "%"));
-    Ok(Some(Owner { account: format!("{}@{}", quote_name(user), quote_name(host)), before }))
+    Ok(Some(Owner { account: quote_account(&account.unwrap_or_default()), before }))
 }
 
 /// Drops a trigger on one node, outside of replication, if it is there.
@@ -141,12 +139,14 @@ pub(crate) async fn drop_trigger(
         if let Some(table) = table_with_later_triggers(nodes, node, database, trigger).await? {
             on_node(nodes, node, "", &create(&table.quoted()), None).await?;
         }
-        on_node(nodes, node, "", &drop, gtid).await
+        // A replica with `replicate_do_db` goes by the default database.
+        let setup = if gtid.is_some() { format!("; USE {}", quote_name(database)) } else { String::new() };
+        on_node(nodes, node, &setup, &drop, gtid).await
     };
     match dropped.await {
         // Fall back to TOI. If another node has already dropped the trigger, this does nothing.
         Err(error) if needs_toi(&error) => {
-            return nodes.send_in_toi_from(if error.is_read_only() { nodes.writer } else { node }, &drop).await;
+            return nodes.send_in_toi_from(if error.is_read_only() { nodes.writer } else { node }, "", &drop).await;
         }
         done => done?,
     }

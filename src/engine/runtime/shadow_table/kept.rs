@@ -1,6 +1,7 @@
 //! Reads which old tables are kept after their swap, and whether they can still be swapped back.
 
-use super::own_triggers::has_mirrors;
+use super::definers::{self, Unfit};
+use super::own_triggers::{has_mirrors, listed};
 use crate::cluster::facts::table_ids;
 use crate::cluster::{ClusterError, Connector, Session, quote_name, snapshot};
 use crate::config::Settings;
@@ -56,8 +57,7 @@ async fn obstacle_on(session: &mut Session, swap: &KeptSwap) -> Result<Option<St
     for KeptTable { back, ids, definition } in &swap.tables {
         let (table, node) = (&back.table, session.node().to_owned());
         let is_mirrored = has_mirrors(session, back).await?;
-        // `unfit()` logs the writes that the kept table could not hold. A revert in progress has renamed it to `draft()`.
-        let unfit = if exists(session, &back.unfit()).await? { back.unfit() } else { back.draft() };
+        let unfit = if exists(session, &back.unfit()).await? { back.unfit() } else { back.closed_log() };
         if !(is_mirrored && exists(session, &back.shadow()).await? && exists(session, &unfit).await?) {
             return Ok(Some(format!("Node {node} lacks the old table of {table}, or its triggers.")));
         }
@@ -78,6 +78,22 @@ async fn obstacle_on(session: &mut Session, swap: &KeptSwap) -> Result<Option<St
         }
     }
     Ok(None)
+}
+
+/// A sentence on why the triggers that keep the old tables current make every write fail; `None` if that is not seen.
+pub(crate) async fn failing_writes(connector: &Connector, swap: &KeptSwap) -> Option<String> {
+    let look = async |session: &mut Session| {
+        for KeptTable { back, .. } in &swap.tables {
+            let triggers = listed(session, &back.table).await?;
+            let Some((_, definer)) = triggers.iter().find(|(it, _)| it.name.contains(&back.tag)) else { continue };
+            match definers::unfit(session, definer, &back.table.database, definers::TO_MIRROR).await? {
+                None | Some(Unfit::Unseen) => {}
+                Some(why) => return Ok(Some(format!("The definer of the mirror triggers, {definer}, {why}."))),
+            }
+        }
+        Ok(None)
+    };
+    connector.observe_all(look).await.into_iter().flatten().flatten().next()
 }
 
 /// The fingerprint of a table's definition, as `verify` compares it.

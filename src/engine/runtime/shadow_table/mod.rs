@@ -1,7 +1,9 @@
-//! What both the plan and the run read about a table that is changed through a shadow table.
+//! What the plan and the run share of the shadow table method: what they read about a table, and the sequence of DDL.
 
+pub(crate) mod definers;
 pub(crate) mod family;
 pub(crate) mod kept;
 pub(crate) mod own_triggers;
 pub(crate) mod preflight;
+pub(crate) mod sequence;
 pub(crate) mod surroundings;

@@ -1,6 +1,7 @@
 //! Reads the application's triggers of a table, in a form from which they can be made again on its shadow table.
 
 use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
 
 use crate::cluster::{ClusterError, Session, quote_name, quote_text};
 use crate::ddl::rewrite::safe_conversions::is_name;
@@ -11,12 +12,18 @@ use crate::sql::{Dialect, Token, tokens};
 /// The body that a trigger may get just before it is dropped. After a kill, such a trigger counts as gone.
 pub(crate) const EMPTIED: &str = "BEGIN END";
 
-/// One of the application's triggers. Its text is read from the servers when it is needed, and never saved: it may hold a secret.
+/// One of the application's triggers. Its body is read from the servers when it is needed, and never saved: it may hold a secret.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct OwnTrigger {
     pub(crate) name: String,
     /// When the trigger fires, such as `AFTER UPDATE`.
     pub(crate) moment: String,
+    /// The server's text from the DEFINER clause to `FOR EACH ROW`. A swap of format 4 has recorded neither this nor `digest`.
+    #[serde(default)]
+    pub(crate) head: Option<String>,
+    /// A digest of all that SHOW CREATE TRIGGER says, except the time.
+    #[serde(default)]
+    digest: Option<String>,
 }
 
 /// Whether a table has its mirror triggers on a node. One that was [`EMPTIED`] has another event.
@@ -35,90 +42,143 @@ pub(crate) async fn listed(
     const TRIGGERS: &str = "SELECT trigger_name, CONCAT(action_timing, ' ', REPLACE(event_manipulation, ',', ' OR ')), definer \
         FROM information_schema.triggers WHERE event_object_schema = ? AND event_object_table = ? ORDER BY 2, action_order";
     let rows = session.query_with(TRIGGERS, (&table.database, &table.table)).await?;
-    rows.iter().map(|row| Ok((OwnTrigger { name: row.get(0)?, moment: row.get(1)? }, row.get(2)?))).collect()
+    rows.iter()
+        .map(|row| Ok((OwnTrigger { name: row.get(0)?, moment: row.get(1)?, head: None, digest: None }, row.get(2)?)))
+        .collect()
 }
 
-/// The application's triggers of a table. The inner error is a sentence on why one of them cannot be moved.
+/// The mirror triggers and stand-ins of `table` that stand on `on`, in the order in which they are dropped. The mirror of
+/// DELETE is last: [`EMPTIED`], it alone would still look like a mirror.
+pub(crate) async fn temporary(
+    session: &mut Session,
+    table: &ShadowTable,
+    on: &TableName,
+) -> Result<Vec<String>, ClusterError> {
+    let names = listed(session, on).await?.into_iter().rev().map(|(trigger, _)| trigger.name);
+    Ok(names.filter(|name| name.contains(&table.tag)).collect())
+}
+
+/// The collation that a new trigger in this database would get.
+pub(super) async fn database_collation(session: &mut Session, database: &str) -> Result<String, ClusterError> {
+    const COLLATION: &str = "SELECT default_collation_name FROM information_schema.schemata WHERE schema_name = ?";
+    Ok(session.query_with(COLLATION, (database,)).await?.scalar()?.unwrap_or_default())
+}
+
+/// Like [`listed`], without this program's temporary triggers. `tag` is that of the shadow table.
+pub(super) async fn of_application(
+    session: &mut Session,
+    table: &TableName,
+    tag: &str,
+) -> Result<Vec<(OwnTrigger, String)>, ClusterError> {
+    let mut all = listed(session, table).await?;
+    all.retain(|(it, _)| !it.name.contains(tag) && !it.name.starts_with(GUARD_PREFIX));
+    Ok(all)
+}
+
+/// Records the application's triggers of a table. The inner error is a sentence on why one of them cannot be moved.
 pub(super) async fn own(
     session: &mut Session,
     table: &ShadowTable,
 ) -> Result<Result<Vec<OwnTrigger>, String>, ClusterError> {
-    let (mut found, database) = (Vec::new(), &table.table.database);
-    for (trigger, definer) in listed(session, &table.table).await? {
+    let triggers = of_application(session, &table.table, &table.tag).await?;
+    let are_names_ascii = table.table.table.is_ascii() && triggers.iter().all(|(it, _)| it.name.is_ascii());
+    let mut found = Vec::new();
+    for (trigger, _) in triggers {
         let name = &trigger.name;
-        // Skip this program's temporary triggers: they are not needed after the swap.
-        if name.contains(&table.tag) || name.starts_with(GUARD_PREFIX) {
-            continue;
+        if trigger.moment.contains(" OR ") {
+            return Ok(Err(format!(
+                "The trigger `{name}` has several events, so its place in the order cannot be kept."
+            )));
         }
-        if Source::read(session, database, name).await?.is_none() {
+        // These names are sent in UTF-8, within a statement in the trigger's character set.
+        let source = Source::read(session, &table.table.database, name).await?;
+        let Some(source) = source.filter(|source| source.is_utf8 || are_names_ascii) else {
             return Ok(Err(format!(
                 "The trigger `{name}` is written in a mode or character set that cannot be repeated."
             )));
-        }
-        if !may_use_database(session, &definer, database).await? {
-            return Ok(Err(format!(
-                "The definer of the trigger `{name}`, {definer}, is not known to have SELECT and TRIGGER on all of `{database}`, \
-                 which it needs during the swap."
-            )));
-        }
-        found.push(trigger);
+        };
+        found.push(OwnTrigger { digest: Some(source.digest()), head: Some(source.text.head), ..trigger });
     }
     Ok(Ok(found))
 }
 
-/// Whether a definer's privileges reach the temporary tables too. With grants on single tables its triggers would fail there.
-async fn may_use_database(session: &mut Session, definer: &str, database: &str) -> Result<bool, ClusterError> {
-    const HELD: &str = "SELECT COUNT(DISTINCT privilege_type) FROM (SELECT grantee, privilege_type FROM \
-        information_schema.user_privileges UNION ALL SELECT grantee, privilege_type FROM information_schema.schema_privileges \
-        WHERE ? LIKE table_schema) AS held WHERE grantee = ? AND privilege_type IN ('SELECT', 'TRIGGER')";
-    let (user, host) = definer.rsplit_once('@').unwrap_or((definer, ""));
-    let held = session.query_with(HELD, (database, format!("'{user}'@'{host}'"))).await?.scalar::<u64>()?;
-    Ok(held == Some(2))
-}
-
-/// A trigger's definition and creation settings from SHOW CREATE TRIGGER, enough to recreate it on another table.
+/// All that SHOW CREATE TRIGGER says about a trigger.
 pub(crate) struct Source {
     /// The session setup with the trigger's database, `sql_mode` and character set.
     pub(crate) setup: String,
-    /// The DEFINER clause.
-    pub(crate) definer: String,
-    pub(crate) body: String,
+    /// The database's collation when the trigger was made. Its variables have that one.
+    pub(crate) database_collation: String,
+    is_utf8: bool,
+    pub(crate) text: TriggerText,
 }
 
 impl Source {
-    /// Reads a trigger's definition. `None` if it cannot be recreated safely: Oracle mode, or non-ASCII text that is not UTF-8.
+    /// Reads a trigger's definition. `None` if it cannot be recreated safely: Oracle mode, or bytes that are not UTF-8.
     pub(crate) async fn read(session: &mut Session, database: &str, name: &str) -> Result<Option<Self>, ClusterError> {
-        let rows = session.query(&format!("SHOW CREATE TRIGGER {}.{}", quote_name(database), quote_name(name))).await?;
+        // Converted to another character set, an emoji from a client in utf8mb3 would become `????`.
+        let (database, name) = (quote_name(database), quote_name(name));
+        let show = format!("SET STATEMENT character_set_results = binary FOR SHOW CREATE TRIGGER {database}.{name}");
+        let rows = session.query(&show).await?;
         let Some(row) = rows.first() else { return Ok(None) };
-        let (mode, create, charset, collation): (String, String, String, String) =
-            (row.get(1)?, row.get(2)?, row.get(3)?, row.get(4)?);
+        let Ok(create) = String::from_utf8(row.get(2)?) else { return Ok(None) };
+        let (mode, charset, collation): (String, String, String) = (row.get(1)?, row.get(3)?, row.get(4)?);
         let dialect = Dialect::new(session.version()?).with_sql_mode(&mode);
-        let is_readable = charset.starts_with("utf8") || create.is_ascii();
-        let is_safe = is_readable && !dialect.oracle && is_name(&charset) && is_name(&collation);
+        if dialect.oracle || !is_name(&charset) || !is_name(&collation) {
+            return Ok(None);
+        }
         let setup = format!(
-            "; USE {}; SET SESSION sql_mode = {}, character_set_client = {charset}, collation_connection = {collation}",
-            quote_name(database),
+            "; USE {database}; SET SESSION sql_mode = {}, character_set_client = {charset}, collation_connection = {collation}",
             quote_text(&mode)
         );
-        let parts = definer_and_body(&create, dialect).filter(|_| is_safe);
-        Ok(parts.map(|(definer, body)| Self { setup, definer: definer.to_owned(), body: body.to_owned() }))
+        let Some(text) = TriggerText::of(&create, dialect) else { return Ok(None) };
+        Ok(Some(Self { setup, database_collation: row.get(5)?, is_utf8: charset.starts_with("utf8"), text }))
     }
 
-    pub(crate) fn create(&self, name: &str, trigger: &OwnTrigger, on: &TableName, body: &str) -> String {
-        let (definer, name, moment, on) = (&self.definer, quote_name(name), &trigger.moment, quote_name(&on.table));
-        format!("CREATE OR REPLACE {definer} TRIGGER {name} {moment} ON {on} FOR EACH ROW {body}")
+    fn digest(&self) -> String {
+        let parts = [&self.setup, &self.database_collation, &self.text.head, self.text.body.trim()];
+        hex::encode(Sha256::digest(parts.join("\n")))
     }
 }
 
-/// Cuts the DEFINER clause and the body out of what SHOW CREATE TRIGGER prints.
-fn definer_and_body(create: &str, dialect: Dialect) -> Option<(&str, &str)> {
-    let tokens = tokens(create, dialect);
-    let trigger = tokens.iter().find(|token| token.is_word(create, "TRIGGER"))?;
-    let is_each_row =
-        |three: &&[Token]| three.iter().zip(["FOR", "EACH", "ROW"]).all(|(token, word)| token.is_word(create, word));
-    let row = tokens.windows(3).find(is_each_row)?[2];
-    let definer = create.get(tokens.first()?.span.end as usize..trigger.span.start as usize)?;
-    Some((definer.trim(), create.get(row.span.end as usize..)?.trim()))
+/// The pieces of a trigger's statement, each as the server has it.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct TriggerText {
+    /// From the DEFINER clause to `FOR EACH ROW`. IF NOT EXISTS is left out, because OR REPLACE does not go with it.
+    head: String,
+    definer: String,
+    /// Such as `BEFORE UPDATE OF price`.
+    event: String,
+    /// All after `FOR EACH ROW`, with the blanks before it.
+    pub(crate) body: String,
+}
+
+impl TriggerText {
+    fn of(create: &str, dialect: Dialect) -> Option<Self> {
+        let tokens = tokens(create, dialect);
+        let is_at = |at: usize, words: &[&str]| {
+            words.iter().zip(at..).all(|(word, at)| tokens.get(at).is_some_and(|it| it.is_word(create, word)))
+        };
+        let find = |from: usize, words: &[&str]| (from..tokens.len()).find(|at| is_at(*at, words));
+        let between = |first: &Token, last: &Token| create.get(first.span.start as usize..last.span.end as usize);
+        let trigger = find(1, &["TRIGGER"])?;
+        let name = if is_at(trigger + 1, &["IF", "NOT", "EXISTS"]) { trigger + 4 } else { trigger + 1 };
+        let event = if tokens.get(name + 1)?.is_punct(b'.') { name + 3 } else { name + 1 };
+        let on = find(event, &["ON"])?;
+        let row = tokens[find(on, &["FOR", "EACH", "ROW"])? + 2].span.end as usize;
+        let after_trigger = create.get(tokens[name - 1].span.end as usize..row)?;
+        Some(Self {
+            head: format!("{}{after_trigger}", between(&tokens[1], &tokens[trigger])?),
+            definer: between(&tokens[1], &tokens[trigger - 1]).unwrap_or_default().to_owned(),
+            event: between(&tokens[event], &tokens[on - 1])?.to_owned(),
+            body: create.get(row..)?.to_owned(),
+        })
+    }
+
+    /// The head of the same trigger under another name, or on another table of its database.
+    pub(crate) fn head_as(&self, name: &str, on: &TableName) -> String {
+        let Self { definer, event, .. } = self;
+        format!("{definer} TRIGGER {} {event} ON {} FOR EACH ROW", quote_name(name), quote_name(&on.table))
+    }
 }
 
 #[cfg(test)]
@@ -128,9 +188,14 @@ mod tests {
 
     #[test]
     fn names_that_look_like_keywords_do_not_move_the_cuts() {
-        let create =
-            "CREATE DEFINER=`trigger`@`%` trigger `for each row` AFTER INSERT ON t\nfor /* a */ each row\n DO 1 -- why";
-        let parts = definer_and_body(create, Dialect::new(ServerVersion::new(10, 11, 19)));
-        assert_eq!(parts, Some(("DEFINER=`trigger`@`%`", "DO 1 -- why")));
+        let rest = "`for each row`.after after UPDATE OF `on`, b ON t\nfor /* a */ each row";
+        let create = format!("CREATE DEFINER=`trigger`@`%` trigger if not exists {rest}\n DO 1 -- why");
+        let expected = TriggerText {
+            head: format!("DEFINER=`trigger`@`%` trigger {rest}"),
+            definer: "DEFINER=`trigger`@`%`".to_owned(),
+            event: "after UPDATE OF `on`, b".to_owned(),
+            body: "\n DO 1 -- why".to_owned(),
+        };
+        assert_eq!(TriggerText::of(&create, Dialect::new(ServerVersion::new(11, 8, 9))), Some(expected));
     }
 }

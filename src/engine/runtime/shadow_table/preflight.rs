@@ -2,12 +2,17 @@
 
 use std::collections::BTreeSet;
 
+use super::definers;
+use super::kept::exists;
+use super::own_triggers::temporary;
 use super::surroundings::Surroundings;
-use crate::cluster::{Connector, Node};
+use crate::cluster::{ClusterError, Connector, Node, Session};
+use crate::ddl::Reason;
 use crate::ordering::TableGraph;
 use crate::plan::check::may;
 use crate::plan::facts::{NodeFacts, NodeObservation, TableName, seen_nodes};
 use crate::plan::{Analysis, Level, Plan, ShadowTable, TableGuards};
+use crate::reason_code::ReasonCode;
 
 /// Rules out the shadow table for statements where it would fail. Returns whether the plan must be built again.
 pub(crate) async fn rule_out(
@@ -26,8 +31,9 @@ pub(crate) async fn rule_out(
             seen_nodes(nodes).find_map(|(_, facts)| tables.iter().find_map(|table| lacking(table, &connected, facts)));
         if objection.is_none() {
             // An error is left to the run, which reads the same before it begins.
-            let read = connector.observe(node, async |session| Surroundings::read(session, tables).await).await;
-            objection = read.ok().and_then(Result::err);
+            let definer = plan.policy.definer.as_deref();
+            let read = connector.observe(node, async |session| against_moving(session, tables, definer).await).await;
+            objection = read.ok().flatten();
         }
         if let Some(why) = objection {
             analysis.methods.alter_step = Some(Err(why));
@@ -35,6 +41,72 @@ pub(crate) async fn rule_out(
         }
     }
     ruled_out
+}
+
+/// A sentence on why the triggers or children of the tables cannot be carried over. `definer` is that of the policy.
+pub(crate) async fn against_moving(
+    session: &mut Session,
+    tables: &[ShadowTable],
+    definer: Option<&str>,
+) -> Result<Option<String>, ClusterError> {
+    match Surroundings::read(session, tables).await? {
+        Ok(_) => definers::objection(session, tables, definer).await,
+        Err(why) => Ok(Some(why)),
+    }
+}
+
+/// A sentence on a table or trigger that has a name which these shadow tables need. It may hold another change.
+pub(crate) async fn leftover(session: &mut Session, tables: &[ShadowTable]) -> Result<Option<String>, ClusterError> {
+    const ADVICE: &str = "is left over from another run. `schema purge --leftovers` removes it.";
+    for table in tables {
+        for name in [table.old(), table.rescued()] {
+            if exists(session, &name).await? {
+                return Ok(Some(format!("The table {name} is left over from a swap. Check it, and drop it.")));
+            }
+        }
+        for name in [table.shadow(), table.retired()] {
+            if exists(session, &name).await? {
+                return Ok(Some(format!("The table {name} {ADVICE}")));
+            }
+        }
+        if let Some(name) = temporary(session, table, &table.table).await?.first() {
+            return Ok(Some(format!("The trigger `{name}` {ADVICE}")));
+        }
+    }
+    Ok(None)
+}
+
+/// Adds what the user must know about the plan's shadow tables on these nodes. `account` is the one that will run it.
+pub(crate) fn warn(plan: &mut Plan, nodes: &[NodeObservation], account: Option<&str>) {
+    let mut always = Vec::new();
+    if seen_nodes(nodes).any(|(_, facts)| facts.is_on("innodb_snapshot_isolation")) {
+        let text = "With innodb_snapshot_isolation, a transaction fails with error 1020 if it changes a row that was \
+                    copied after its first read. It must be retried, as after 1213.";
+        always.push(Reason::new(ReasonCode::SnapshotIsolation, text));
+    }
+    let histograms = Level::Table(TableName::new("mysql", "column_stats"));
+    if !seen_nodes(nodes).all(|(_, facts)| ["DELETE", "INSERT", "SELECT"].iter().all(|it| may(facts, it, &histograms)))
+    {
+        let text = "If the table has histograms, collect them again afterwards. Carrying them over needs DELETE, INSERT \
+                    and SELECT on mysql.table_stats, column_stats and index_stats.";
+        always.push(Reason::new(ReasonCode::HistogramsLost, text));
+    }
+    let (account, advice) = match &plan.policy.definer {
+        Some(definer) => (definer.as_str(), ""),
+        None => (account.unwrap_or("that applies this"), " `definer` in [policy] names a lasting one."),
+    };
+    for statement in plan.statements.iter_mut().filter(|it| !it.shadow_tables().is_empty()) {
+        if statement.shadow_tables()[0].back.is_some() {
+            let text = format!(
+                "The account {account} must keep its privileges while the old table is kept, or all writes to the \
+                 table fail.{advice}"
+            );
+            statement.reasons.push(Reason::new(ReasonCode::DefinerMustStay, text));
+        }
+        if !statement.shadow_tables()[0].is_kept() {
+            statement.reasons.extend(always.clone());
+        }
+    }
 }
 
 /// Why the account cannot make a shadow table on this node, or why its triggers would miss writes.

@@ -1,5 +1,6 @@
 //! Reads what a table hands over to its shadow table at the swap: its triggers, and the foreign keys of its children.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -28,22 +29,10 @@ impl Surroundings {
         shadows: &[ShadowTable],
     ) -> Result<Result<Self, String>, ClusterError> {
         let names: Vec<TableName> = shadows.iter().map(|shadow| shadow.table.clone()).collect();
-        let seen = tables(session, Tables::Named(&names)).await?;
-        if seen.dictionary.is_err() {
-            return Ok(Err("Without the privilege PROCESS, not all foreign keys to the table can be seen.".to_owned()));
-        }
-        let mut children: Vec<&TableName> = seen.tables.values().flat_map(|facts| &facts.referred_by).collect();
-        children.retain(|child| !names.contains(child) && !child.table.starts_with(SHADOW_TABLE_PREFIX));
-        children.sort();
-        children.dedup();
-        let mut found = Self::default();
-        for child in children {
-            let table = definition(session, child).await?;
-            if table.versioning.is_some() || table.incomplete {
-                return Ok(Err(format!("The foreign key of {child} cannot be moved to the new table.")));
-            }
-            found.children.extend(Link::all_of(child, &table).into_iter().filter(|link| names.contains(&link.parent)));
-        }
+        let mut found = match incoming_keys(session, &names).await? {
+            Ok(children) => Self { children, triggers: Vec::new() },
+            Err(why) => return Ok(Err(why)),
+        };
         for shadow in shadows {
             match own_triggers::own(session, shadow).await? {
                 Ok(own) => found.triggers.push(own),
@@ -54,6 +43,33 @@ impl Surroundings {
     }
 }
 
+/// The foreign keys by which other tables of the application refer to these. The inner error says why one cannot be moved.
+pub(super) async fn incoming_keys(
+    session: &mut Session,
+    parents: &[TableName],
+) -> Result<Result<Vec<Link>, String>, ClusterError> {
+    let seen = tables(session, Tables::Named(parents)).await?;
+    if seen.dictionary.is_err() {
+        return Ok(Err("Without the privilege PROCESS, not all foreign keys to the table can be seen.".to_owned()));
+    }
+    let mut children: BTreeSet<&TableName> = seen.tables.values().flat_map(|facts| &facts.referred_by).collect();
+    children.retain(|child| !parents.contains(child) && !child.table.starts_with(SHADOW_TABLE_PREFIX));
+    let mut keys = Vec::new();
+    for child in children {
+        let table = definition(session, child).await?;
+        if table.versioning.is_some() || table.incomplete {
+            return Ok(Err(format!("The foreign key of {child} cannot be moved to the new table.")));
+        }
+        keys.extend(Link::all_of(child, &table).into_iter().filter(|link| parents.contains(&link.parent)));
+    }
+    Ok(Ok(keys))
+}
+
+pub(super) async fn show_create(session: &mut Session, table: &TableName) -> Result<String, ClusterError> {
+    let rows = session.query(&format!("SET STATEMENT sql_mode = '' FOR SHOW CREATE TABLE {}", table.quoted())).await?;
+    Ok(rows.first().map(|row| row.get(1)).transpose()?.unwrap_or_default())
+}
+
 /// A table's current definition, parsed from SHOW CREATE TABLE.
 pub(crate) async fn definition(session: &mut Session, table: &TableName) -> Result<Arc<Table>, ClusterError> {
     Ok(modelled(session, table).await?.1)
@@ -61,9 +77,7 @@ pub(crate) async fn definition(session: &mut Session, table: &TableName) -> Resu
 
 /// A table as the node has it now, and a schema model that holds only this table.
 pub(super) async fn modelled(session: &mut Session, table: &TableName) -> Result<(Catalog, Arc<Table>), ClusterError> {
-    let show = format!("SET STATEMENT sql_mode = '' FOR SHOW CREATE TABLE {}", table.quoted());
-    let rows = session.query(&show).await?;
-    let create: String = rows.first().map(|row| row.get(1)).transpose()?.unwrap_or_default();
+    let create = show_create(session, table).await?;
     let settings = Settings::of(session.version()?);
     let tree = parse(&create, settings.dialect);
     let mut catalog = Catalog::new(settings);

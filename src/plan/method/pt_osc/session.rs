@@ -87,7 +87,8 @@ pub(crate) fn objections(
     let reaches = |(name, value, own): &&(String, String, bool)| match name.as_str() {
         _ if value.eq_ignore_ascii_case("default") => true,
         name if OF_TEXT.contains(&name) => {
-            text.is_ascii() || value.trim_matches(['\'', '"']).to_ascii_lowercase().starts_with("utf8mb4")
+            let needed = if text.chars().any(|char| char.len_utf8() == 4) { "utf8mb4" } else { "utf8" };
+            text.is_ascii() || value.trim_matches(['\'', '"']).to_ascii_lowercase().starts_with(needed)
         }
         // The triggers would convert in the zone of each client.
         "time_zone" => !zoned,

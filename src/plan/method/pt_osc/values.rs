@@ -191,7 +191,7 @@ impl<'t> Values<'t> {
     }
 
     /// Whether a generated column has the expression and the type that it had, and so have the columns that it reads.
-    fn is_computed_as_before(self, column: &Column) -> bool {
+    pub(crate) fn is_computed_as_before(self, column: &Column) -> bool {
         let unchanged = |id: &_| {
             let types = self.before.column_by_id(*id).zip(self.after.column_by_id(*id));
             types.is_some_and(|(old, new)| old.data_type == new.data_type && old.generated == new.generated)

@@ -38,6 +38,42 @@ pub enum KeyStage {
     Kept = 5,
 }
 
+/// How the temporary names of foreign keys are made.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum KeyNames {
+    /// From a digest of the name. Stopped runs and kept tables of format 4 have such keys.
+    #[default]
+    Digests,
+    /// The name with a suffix. InnoDB follows the keys to a parent in the order of their names, and a DELETE that
+    /// cascades may be valid in that order only. `!` sorts before letters, digits and `_`, so a key keeps its place.
+    InOrder,
+}
+
+impl KeyNames {
+    /// What every temporary name contains.
+    pub(crate) const fn marker(self) -> &'static str {
+        match self {
+            Self::Digests => "galera_schema_key_",
+            Self::InOrder => "!galera_",
+        }
+    }
+
+    /// A key under its temporary name.
+    pub(crate) fn during(self, stage: KeyStage, link: &Link) -> Link {
+        const LONGEST_NAME: usize = 64;
+        let suffix = format!("{}{}", self.marker(), stage as u8);
+        let digest = short_digest(&format!("{} {}", link.child, link.name.to_lowercase()));
+        let room = LONGEST_NAME - suffix.len();
+        let name = match self {
+            Self::Digests => format!("{suffix}_{digest}"),
+            Self::InOrder if link.name.chars().count() <= room => format!("{}{suffix}", link.name),
+            Self::InOrder => link.name.chars().take(room - digest.len()).collect::<String>() + &digest + &suffix,
+        };
+        Link { name, ..link.clone() }
+    }
+}
+
 /// A foreign key of a table that is swapped.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ShadowLink {
@@ -49,9 +85,6 @@ pub struct ShadowLink {
 }
 
 impl Link {
-    /// What the name of a foreign key begins with around the swap.
-    pub(crate) const TEMPORARY_PREFIX: &str = "galera_schema_key_";
-
     /// The foreign keys of `table`, which is called `child`.
     pub(crate) fn all_of(child: &TableName, table: &Table) -> Vec<Self> {
         table.foreign_keys.iter().map(|key| Self::of(child, table, key)).collect()
@@ -75,19 +108,16 @@ impl Link {
         }
     }
 
-    /// The key under its temporary name.
-    #[must_use]
-    pub(crate) fn during(&self, stage: KeyStage) -> Self {
-        let digest = short_digest(&format!("{} {}", self.child, self.name.to_lowercase()));
-        Self { name: format!("{}{}_{digest}", Self::TEMPORARY_PREFIX, stage as u8), ..self.clone() }
+    pub(crate) fn has_temporary_name(&self) -> bool {
+        [KeyNames::Digests, KeyNames::InOrder].iter().any(|names| self.name.contains(names.marker()))
     }
 
     /// The key that replaces this RESTRICT key on the original table just before the swap, so that its stale rows cannot block the
     /// delete of a parent afterwards. `None`: the key is just dropped, because it has no ON UPDATE action that must last until the
     /// swap.
-    pub(crate) fn retired(&self) -> Option<Self> {
+    pub(crate) fn retired(&self, names: KeyNames) -> Option<Self> {
         let cascades = matches!(self.on_update.as_deref(), Some("CASCADE" | "SET NULL"));
-        cascades.then(|| Self { on_delete: self.on_update.clone(), ..self.during(KeyStage::Retired) })
+        cascades.then(|| Self { on_delete: self.on_update.clone(), ..names.during(KeyStage::Retired, self) })
     }
 
     /// For a key to its own table that `shadow` got only after its backfill: the statement that makes up for the cascades that the
@@ -156,12 +186,14 @@ fn cascades_alone(table: &TableName, key: &ForeignKey, other: &Table) -> bool {
     key.cascades() && !other.foreign_keys.iter().any(|it| joins_alike(table, key, it) && agrees(it))
 }
 
+/// The parents from which a change lets rows cascade into its table for the first time.
+pub(in crate::plan) fn new_cascades(table: &TableName, Values { before, after }: Values<'_>) -> Vec<TableName> {
+    let new = after.foreign_keys.iter().filter(|key| cascades_alone(table, key, before));
+    new.map(|key| parent_of(table, key)).collect()
+}
+
 /// The new foreign keys that cascade. The original table gets them too, from the start, so that both tables change alike.
-pub(super) fn early(
-    table: &TableName,
-    Values { before, after }: Values<'_>,
-    together: &[&TableName],
-) -> Result<Vec<Link>, String> {
+pub(super) fn early(table: &TableName, Values { before, after }: Values<'_>) -> Result<Vec<Link>, String> {
     let is_kept = |id: &ColumnId| {
         before.column_by_id(*id).zip(after.column_by_id(*id)).is_some_and(|(old, new)| old.data_type == new.data_type)
     };
@@ -173,8 +205,8 @@ pub(super) fn early(
                 && whole.take(key.columns.len()).eq(key.columns.iter().copied())
         };
         let fits = key.columns.iter().all(is_kept) && before.keys.iter().any(leads);
-        match fits && !together.contains(&&parent_of(table, key)) {
-            true => Ok(Link::of(table, before, key).during(KeyStage::Early)),
+        match fits && parent_of(table, key) != *table {
+            true => Ok(KeyNames::InOrder.during(KeyStage::Early, &Link::of(table, before, key))),
             false => Err(format!(
                 "The foreign key `{}` would cascade in only one of the two tables. Add its columns and an index on them in a \
                  migration of their own.",
@@ -269,4 +301,33 @@ pub(super) fn parents_first(mut waiting: Vec<TableChange<'_>>) -> Result<Vec<Tab
         sorted.push(waiting.remove(next.ok_or("The foreign keys of the tables form a circle.")?));
     }
     Ok(sorted)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_temporary_name_keeps_its_place_and_fits() {
+        let long = "ü".repeat(63);
+        let names =
+            ["Fk", "fk", "fk0", "fk_a", "t_ibfk_1", "t_ibfk_10", "t_ibfk_2", &format!("x{long}"), &format!("y{long}")];
+        let temporary = names.map(|name| {
+            let link = Link {
+                child: TableName::new("d", "t"),
+                name: name.to_owned(),
+                columns: Vec::new(),
+                parent: TableName::new("d", "p"),
+                parent_columns: Vec::new(),
+                on_delete: None,
+                on_update: None,
+            };
+            KeyNames::InOrder.during(KeyStage::Swap, &link).name
+        });
+        for (at, name) in temporary.iter().enumerate() {
+            let mut mixed = names;
+            mixed[at] = name;
+            assert!(mixed.is_sorted() && name.chars().count() <= 64, "{mixed:?}");
+        }
+    }
 }

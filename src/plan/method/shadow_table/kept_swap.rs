@@ -21,6 +21,9 @@ pub struct KeptSwap {
     /// `keep_old` has expired, or somebody has dropped an old table. The next run drops the rest without asking.
     #[serde(skip)]
     pub has_expired: bool,
+    /// Why all writes to the tables in use fail, where `status` has found that.
+    #[serde(skip)]
+    pub fault: Option<String>,
 }
 
 /// Identifies a swap by its run's id and the number of its first statement.

@@ -1,15 +1,12 @@
 //! The triggers that keep an old table current after the swap. Unlike the mirror before the swap, they let every write succeed: one
 //! that the old table cannot hold is only counted, and ends the possibility to swap back.
 
-use super::rows::RowSql;
-use crate::ddl::model::Column;
-use crate::ddl::rewrite::safe_conversions::{conversion, stored};
+use super::rows::{FITS, RowSql};
 use crate::plan::Values;
 use crate::plan::facts::TableName;
 use crate::server_error;
 use crate::sql::quote_name;
 
-const FITS: &str = "galera_schema_fits";
 const KEY_ERROR: &str = "galera_schema_key_error";
 
 impl RowSql<'_> {
@@ -35,8 +32,10 @@ impl RowSql<'_> {
             server_error::LOCK_WAIT_TIMEOUT,
         );
         // A revert removes the table `unfit` before it swaps. From then on a write that does not fit must fail, or it would be lost.
-        let count =
-            format!("BEGIN DECLARE EXIT HANDLER FOR 1146 {fail}; INSERT INTO {} VALUES (); END;", unfit.quoted());
+        let count = format!(
+            "BEGIN DECLARE EXIT HANDLER FOR 1146 {fail}; INSERT INTO {} VALUES (); END;",
+            quote_name(&unfit.table)
+        );
         let body = |write: String, after_failure: &str| {
             let (probe, write) = (self.probe(), quietly(&note_key_errors, &write));
             format!(
@@ -44,7 +43,11 @@ impl RowSql<'_> {
                  {count}{after_failure} END IF; END;"
             )
         };
-        let (check, delete) = (self.round_trip(values, in_zone), format!("{in_zone}{};", self.delete_row()));
+        let check = match self.exact_row(values) {
+            Some(row) => format!("{in_zone}SELECT COUNT(*) INTO {FITS} {row};"),
+            None => format!("SET {FITS} = TRUE;"),
+        };
+        let delete = format!("{in_zone}{};", self.delete_row());
         let update = format!("{in_zone}{}; {check}", self.update_row());
         [
             body(format!("{in_zone}{}; {check}", self.insert_row("INSERT", "NEW")), ""),
@@ -52,28 +55,5 @@ impl RowSql<'_> {
             body(format!("IF {is_untouched} THEN SET {FITS} = TRUE; ELSE {update} END IF;"), &quietly("", &delete)),
             body(format!("{delete} SET {FITS} = TRUE;"), ""),
         ]
-    }
-
-    /// The SQL that tests whether the old table has stored a client's row exactly, by converting it forward again. The server changes
-    /// some values without an error, such as a third decimal, or `'007'` in a number.
-    fn round_trip(&self, values: Values<'_>, in_zone: &str) -> String {
-        let may_differ = |(live, kept): &(&Column, &Column)| {
-            let storage = |it: &Column| (it.data_type.clone(), it.nullable, it.auto_increment, it.generated.is_some());
-            live.generated.is_none() && storage(live) != storage(kept)
-        };
-        let is_equal = |(live, kept): (&Column, &Column)| {
-            let column = format!("{}.{}", self.shadow, quote_name(&kept.name));
-            let again = conversion(&kept.data_type, &live.data_type, &column).map_or(column, |it| it.value);
-            let written = stored(&live.data_type, &format!("NEW.{}", quote_name(&live.name)));
-            format!(" AND CAST({again} AS BINARY) <=> CAST({written} AS BINARY)")
-        };
-        match values.pairs().filter(may_differ).map(is_equal).collect::<String>() {
-            conditions if conditions.is_empty() => format!("SET {FITS} = TRUE;"),
-            conditions => format!(
-                "{in_zone}SELECT COUNT(*) INTO {FITS} FROM {} WHERE {}{conditions} LOCK IN SHARE MODE;",
-                self.shadow,
-                self.same_row("NEW")
-            ),
-        }
     }
 }

@@ -16,14 +16,14 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-pub use foreign_keys::{KeyStage, Link, ShadowLink};
-pub(in crate::plan) use foreign_keys::{joins_alike, parent_of};
+pub use foreign_keys::{KeyNames, KeyStage, Link, ShadowLink};
+pub(in crate::plan) use foreign_keys::{joins_alike, new_cascades, parent_of};
 pub use rows::{Mirror, RowCopy};
 pub use step::AlterStep;
 
 use super::pt_osc::{Values, shape};
 use super::temporary_names::{KEPT_TAG, OLD_TABLE_PREFIX, SHADOW_TABLE_PREFIX};
-use crate::ddl::model::ColumnDefault;
+use crate::ddl::model::{ColumnDefault, same_name};
 use crate::ordering::TableGraph;
 use crate::plan::facts::TableName;
 
@@ -41,6 +41,8 @@ pub struct ShadowTable {
     pub shape: Vec<String>,
     /// The foreign keys that the table has in the end.
     pub foreign_keys: Vec<ShadowLink>,
+    #[serde(default)]
+    pub key_names: KeyNames,
     /// The foreign keys that forbid deleting a parent in both tables. The original loses them just before the swap: its stale rows
     /// would block such deletes afterwards.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -116,7 +118,34 @@ impl ShadowTable {
         shadow_name(&self.table, &self.tag, "_draft")
     }
 
-    /// A spare name, for renaming a table there and back within one RENAME TABLE.
+    /// Where the original is kept: an empty table that the swap renames to [`Self::old`]. The draft's name is free by then.
+    pub(crate) fn swap_marker(&self) -> TableName {
+        self.draft()
+    }
+
+    /// For a kept table, which has no draft: the name of [`Self::unfit`] once a swap back has begun.
+    pub(crate) fn closed_log(&self) -> TableName {
+        self.draft()
+    }
+
+    /// Where the original table stays if somebody has changed it in the moment of the swap. No run drops it.
+    pub(crate) fn rescued(&self) -> TableName {
+        TableName::new(&self.table.database, format!("galera_schema_rescued_{}", self.tag))
+    }
+
+    /// Every name of a table in this description, so that a rehearsal can point it at empty copies.
+    pub(crate) fn table_names(&mut self) -> Vec<&mut TableName> {
+        let mut names = vec![&mut self.table];
+        names.extend(&mut self.children);
+        let own = self.foreign_keys.iter_mut().map(|key| &mut key.link);
+        for link in own.chain(&mut self.restricting).chain(&mut self.early) {
+            names.extend([&mut link.child, &mut link.parent]);
+        }
+        names.extend(self.back.iter_mut().flat_map(|back| back.table_names()));
+        names
+    }
+
+    /// A name that no table has.
     pub(crate) fn absent(&self) -> TableName {
         shadow_name(&self.table, &self.tag, "_absent")
     }
@@ -138,7 +167,7 @@ impl ShadowTable {
 
     /// The name that a column of the original table has in the shadow table.
     pub(crate) fn new_name<'n>(&'n self, column: &'n str) -> &'n str {
-        self.renamed.iter().find(|(old, _)| old.eq_ignore_ascii_case(column)).map_or(column, |(_, new)| new)
+        self.renamed.iter().find(|(old, _)| same_name(old, column)).map_or(column, |(_, new)| new)
     }
 }
 
@@ -218,8 +247,9 @@ impl<'s> TableChange<'s> {
             alters: Vec::new(),
             shape: shape(after),
             foreign_keys: foreign_keys::of_shadow(self.table, values, together)?,
+            key_names: KeyNames::InOrder,
             restricting: foreign_keys::restricting(self.table, values),
-            early: foreign_keys::early(self.table, values, together)?,
+            early: foreign_keys::early(self.table, values)?,
             with_implicit_index: foreign_keys::with_implicit_index(self.table, values),
             renamed: renamed.map(|(old, new)| (old.name.clone(), new.name.clone())).collect(),
             children: Vec::new(),

@@ -6,7 +6,7 @@ use super::{UNFIT, shadow_name};
 use crate::ddl::ast::KeyType;
 use crate::ddl::is_computed_in_zone;
 use crate::ddl::model::{BaseType, Column, ColumnDefault, ColumnId, ColumnType, Key, Table};
-use crate::ddl::rewrite::safe_conversions::{conversion, is_bytes, is_name, is_text};
+use crate::ddl::rewrite::safe_conversions::{conversion, is_bytes, is_name, is_text, stored};
 use crate::dml::{Chunks, KeyColumn, KeyKind, key_kind};
 use crate::plan::facts::TableName;
 use crate::plan::method::temporary_names::KEPT_TAG;
@@ -15,6 +15,8 @@ use crate::sql::quote_name;
 
 /// The alias of the original table in the backfill.
 const SOURCE: &str = "t";
+/// The variable in which a trigger notes that the shadow table holds a row exactly.
+pub(super) const FITS: &str = "galera_schema_fits";
 
 /// How the rows of a table reach its shadow table.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -59,11 +61,8 @@ impl Mirror {
 impl RowCopy {
     /// `zone` is the migration's time zone. The error is a sentence on why the rows cannot be copied.
     pub(super) fn of(table: &TableName, tag: &str, values: Values<'_>, zone: &str) -> Result<Self, String> {
-        let sql = RowSql {
-            shadow: shadow_name(table, tag, "").quoted(),
-            targets: targets(values)?,
-            key: RowKey::of(values)?,
-        };
+        let shadow = shadow_name(table, tag, "");
+        let sql = RowSql { shadow: quote_name(&shadow.table), targets: targets(values)?, key: RowKey::of(values)? };
         let from = format!("{} AS {SOURCE} FORCE INDEX ({})", table.quoted(), quote_name(&sql.key.index.name));
         let head = format!("{} SELECT {} FROM {from} WHERE ", sql.insert("INSERT"), sql.values(SOURCE).join(", "));
         let backfill = format!("{head}NOT EXISTS (SELECT 1 FROM {} WHERE {})", sql.shadow, sql.same_row(SOURCE));
@@ -71,19 +70,20 @@ impl RowCopy {
         let mode = if values.before.is_clustered_by(sql.key.index) { "LOCK IN SHARE MODE" } else { "FOR UPDATE" };
         let has_timestamp = sql.key.columns.iter().any(|(old, _)| old.data_type.base == BaseType::Timestamp);
         let zone = if has_timestamp { "'+00:00'" } else { zone };
-        let (checksums, compared) = values.checksums(&table.quoted(), &sql.shadow);
+        let (checksums, compared) = values.checksums(&table.quoted(), &shadow.quoted());
         let is_untouched = sql.is_untouched(table, values.before);
         let in_zone =
             if values.depend_on_zone() { format!("SET STATEMENT time_zone = {zone} FOR ") } else { String::new() };
         let mirrors = match tag.starts_with(KEPT_TAG) {
             true => sql.mirrors_back(values, &is_untouched, &in_zone, &shadow_name(table, tag, UNFIT)),
-            false => sql.mirrors(&is_untouched, &in_zone),
+            false => sql.mirrors(values, &is_untouched, &in_zone),
         };
         Ok(Self {
             // `exists_to_in` would read the whole shadow table for each chunk. Foreign key checks put the parents' keys into the
             // write set, so that certification sees a delete of a parent on another node.
             settings: format!(
-                "SET SESSION sql_mode = CONCAT_WS(',', NULLIF(@@sql_mode, ''), 'STRICT_ALL_TABLES,NO_AUTO_VALUE_ON_ZERO'), \
+                "SET NAMES utf8mb4, SESSION sql_mode = CONCAT_WS(',', NULLIF(@@sql_mode, ''), \
+                 'STRICT_ALL_TABLES,NO_AUTO_VALUE_ON_ZERO'), \
                  time_zone = {zone}, foreign_key_checks = 1, unique_checks = 1, innodb_lock_wait_timeout = 1, \
                  optimizer_switch = 'exists_to_in=off'"
             ),
@@ -234,6 +234,7 @@ fn comparable(old: &ColumnType, new: &ColumnType, value: &str) -> Option<String>
 
 /// Writes the pieces of SQL that triggers and backfill share. `row` is NEW, OLD, or the alias of the original table.
 pub(super) struct RowSql<'t> {
+    /// Quoted, and without its database: a dump may restore the triggers under another one.
     pub(super) shadow: String,
     targets: Vec<Target<'t>>,
     key: RowKey<'t>,
@@ -270,10 +271,13 @@ impl RowSql<'_> {
             // Compare bytes: a collation may treat different strings as equal.
             match is_text(&column.data_type.base) || matches!(column.data_type.base, BaseType::Enum | BaseType::Set) {
                 true => format!("CAST({SOURCE}.{name} AS BINARY) <=> CAST(OLD.{name} AS BINARY)"),
-                false => format!("{SOURCE}.{name} <=> OLD.{name}"),
+                // `<=>` can drop the fraction of a TIMESTAMP in OLD (10.11.19).
+                false => {
+                    format!("IFNULL({SOURCE}.{name} = OLD.{name}, {SOURCE}.{name} IS NULL AND OLD.{name} IS NULL)")
+                }
             }
         });
-        let (table, index) = (name.quoted(), quote_name(&self.key.index.name));
+        let (table, index) = (quote_name(&name.table), quote_name(&self.key.index.name));
         let all = by_key.chain(unchanged).collect::<Vec<_>>().join(" AND ");
         format!("EXISTS (SELECT 1 FROM {table} AS {SOURCE} USE INDEX ({index}) WHERE {all} LOCK IN SHARE MODE)")
     }
@@ -301,24 +305,76 @@ impl RowSql<'_> {
         format!("DO (SELECT 1 FROM {} LIMIT 0)", self.shadow)
     }
 
+    /// The FROM clause that finds NEW in the shadow table only if its changed columns were stored exactly; `None` if no
+    /// column changes. The server alters some values without an error, such as a third decimal, or `'007'` in a number.
+    pub(super) fn exact_row(&self, values: Values<'_>) -> Option<String> {
+        let storage = |it: &Column| (it.data_type.clone(), it.nullable, it.auto_increment, it.generated.is_some());
+        let mut conditions = String::new();
+        for (live, mirrored) in values.pairs() {
+            if live.generated.is_none() && storage(live) != storage(mirrored) {
+                let column = format!("{}.{}", self.shadow, quote_name(&mirrored.name));
+                let back = conversion(&mirrored.data_type, &live.data_type, &column).map_or(column, |it| it.value);
+                let written = stored(&live.data_type, &format!("NEW.{}", quote_name(&live.name)));
+                conditions += &format!(" AND CAST({back} AS BINARY) <=> CAST({written} AS BINARY)");
+            }
+        }
+        let row = format!("FROM {} WHERE {}{conditions} LOCK IN SHARE MODE", self.shadow, self.same_row("NEW"));
+        (!conditions.is_empty()).then_some(row)
+    }
+
+    /// A write that is strict about the columns that change, and about no others. If it fails, it is repeated without
+    /// strict mode, and the error stands only if a changed column has not stored its value exactly.
+    fn strictly(&self, values: Values<'_>, in_zone: &str, write: &str) -> String {
+        if !needs_lenient_retry(values) {
+            return format!("{in_zone}{write};");
+        }
+        let zone = in_zone.strip_prefix("SET STATEMENT").map_or_else(|| " FOR ".to_owned(), |zone| format!(",{zone}"));
+        let check = self.exact_row(values).map_or_else(String::new, |row| {
+            format!("{in_zone}SELECT COUNT(*) INTO {FITS} {row}; IF NOT {FITS} THEN RESIGNAL; END IF; ")
+        });
+        format!(
+            "BEGIN DECLARE {FITS} BOOL; DECLARE EXIT HANDLER FOR SQLEXCEPTION BEGIN SET STATEMENT sql_mode = \
+             'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES'{zone}{write}; {check}END; {in_zone}{write}; END;"
+        )
+    }
+
     /// The statements of the triggers after INSERT, UPDATE and DELETE. `in_zone` makes one convert in the migration's time zone.
-    fn mirrors(&self, is_untouched: &str, in_zone: &str) -> [String; 3] {
+    fn mirrors(&self, values: Values<'_>, is_untouched: &str, in_zone: &str) -> [String; 3] {
         // Writing the old row first puts its key into the client's write set, so that a chunk on another node loses against it.
         // What IGNORE lets pass here is overwritten or deleted by the next statement, which is strict.
         let old_row = self.insert_row("INSERT IGNORE", "OLD");
         // The replay of a backfill sets its columns to NULL (error 1048), and fills them again in the same transaction. The
         // handler stands around the UPDATE alone, because it would also catch the warning 1048 of INSERT IGNORE.
         let update = format!(
-            "BEGIN DECLARE EXIT HANDLER FOR 1048 IF {OWN_SESSION} IS NULL THEN RESIGNAL; END IF; {in_zone}{}; END",
-            self.update_row()
+            "BEGIN DECLARE EXIT HANDLER FOR 1048 IF {OWN_SESSION} IS NULL THEN RESIGNAL; END IF; {} END",
+            self.strictly(values, in_zone, &self.update_row())
         );
         [
-            format!("{in_zone}{};", self.insert_row("INSERT", "NEW")),
+            self.strictly(values, in_zone, &self.insert_row("INSERT", "NEW")),
             // The probe comes first: on a kept table this trigger still fires after the swap, when the table has other columns.
             format!("{}; IF NOT {is_untouched} THEN {in_zone}{old_row}; {update}; END IF;", self.probe()),
             format!("{in_zone}{old_row}; {in_zone}{};", self.delete_row()),
         ]
     }
+}
+
+/// Whether strict mode can reject a row because of something that does not change: a zero date, or an expression that
+/// divides by zero. Not if the change computes values of its own, because nothing would show that those were cut.
+fn needs_lenient_retry(values: Values<'_>) -> bool {
+    let Values { before, after } = values;
+    let mut depends_on_mode = !after.checks.is_empty();
+    for new in after.columns.iter() {
+        let computes = match before.column_by_id(new.id) {
+            Some(old) => (old.generated.is_some() || new.generated.is_some()) && !values.is_computed_as_before(new),
+            None => new.generated.is_some() || matches!(new.default, ColumnDefault::Expression { .. }),
+        };
+        if computes {
+            return false;
+        }
+        let is_date = matches!(new.data_type.base, BaseType::Date | BaseType::DateTime | BaseType::Timestamp);
+        depends_on_mode |= is_date || new.generated.is_some();
+    }
+    depends_on_mode
 }
 
 /// The expression whose assignment stores in `new` what ALTER TABLE would make of `old`.

@@ -59,7 +59,7 @@ impl AlterStep {
         Some(Ok(Self { table, before, after, clauses, zone, sets_counter }))
     }
 
-    pub(super) fn values(&self) -> Values<'_> {
+    pub(in crate::plan) fn values(&self) -> Values<'_> {
         Values { before: &self.before, after: &self.after }
     }
 

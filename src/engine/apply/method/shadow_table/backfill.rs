@@ -2,17 +2,21 @@
 
 use std::time::{Duration, Instant};
 
-use super::{Halt, ShadowTableDriver, done, on_nodes, rename, triggers};
+use super::journal::COPIED;
+use super::{ShadowTableDriver, done};
 use crate::engine::apply::context::{Context, failed, failed_by};
 use crate::engine::apply::method::backfill::{self, is_lock_conflict};
+use crate::engine::apply::method::old_snapshots;
 use crate::engine::apply::method::value_proof::{Mismatch, compare_copy, not_begun, rows_in_the_way};
 use crate::engine::apply::session::connection::NOT_KEPT;
 use crate::engine::apply::step::blockers::wait_until_clear;
 use crate::engine::apply::step::triggers::reload;
 use crate::engine::apply::step::{preflight, write_watch};
-use crate::engine::runtime::shadow_table::surroundings::{Surroundings, definition};
-use crate::plan::{Execution, KeyStage, Link, PlannedStatement, RowWork, ShadowTable, StatementSource, shape};
-use crate::run::{Fault, FaultKind};
+use crate::engine::runtime::shadow_table::own_triggers::has_mirrors;
+use crate::engine::runtime::shadow_table::preflight::{against_moving, leftover};
+use crate::engine::runtime::shadow_table::sequence::{Halt, on_nodes};
+use crate::plan::{Execution, KeyNames, PlannedStatement, RowWork, ShadowTable, StatementSource};
+use crate::run::{Answer, Fault, FaultKind};
 
 /// The most backfills of a table whose copy lacks rows. A cascade fires no trigger, and can move a row into a range already copied.
 const ROUNDS: usize = 3;
@@ -22,9 +26,13 @@ const PROOF_HOLDS: Duration = Duration::from_secs(2);
 impl ShadowTableDriver<'_> {
     pub(super) async fn fill_all(&self, cx: &mut Context<'_>) -> Result<(), Halt> {
         self.outlive_statements(cx).await?;
+        if self.is_swap_back() {
+            return self.sequence.link_shadows(cx).await;
+        }
+        self.refuse_leftovers(cx).await?;
         let mut mirrored = 0;
         for table in self.tables {
-            match on_nodes(&mut cx.nodes, &table.shadow()).await? {
+            match on_nodes(cx, &table.shadow()).await? {
                 0 => break,
                 _ if self.is_mirrored(cx, table).await? => mirrored += 1,
                 _ => {
@@ -37,16 +45,18 @@ impl ShadowTableDriver<'_> {
         }
         if mirrored == 0 {
             self.preflight(cx).await?;
+            let records = self.sequence.record_tables(cx).await?;
+            COPIED.save(cx, &records).await?;
+            self.sequence.link_early(cx).await?;
         }
         for (at, table) in self.tables.iter().enumerate() {
             if at >= mirrored {
-                self.make_draft(cx, table).await?;
                 self.start_mirror(cx, table).await?;
             }
             if write_watch::ends_here(cx) {
                 // The mirror now rejects rows that violate the new definition. Replay the earlier backfill to fix those before it.
-                write_watch::catch_up(cx, false).await.map_err(Halt)?;
-                preflight::late_checks(cx).await.map_err(Halt)?;
+                write_watch::catch_up(cx, false).await.map_err(Halt::Answer)?;
+                preflight::late_checks(cx).await.map_err(Halt::Answer)?;
             }
             self.backfill_and_compare(cx, table).await?;
         }
@@ -61,7 +71,7 @@ impl ShadowTableDriver<'_> {
         }
         for table in self.tables {
             if let Some(mismatch) =
-                compare_copy(cx, &self.setup(table), &table.rows.checksums, &table.rows.compared).await?
+                compare_copy(cx, &self.sequence.row_setup(table), &table.rows.checksums, &table.rows.compared).await?
             {
                 return Err(mismatch.fault().into());
             }
@@ -71,8 +81,20 @@ impl ShadowTableDriver<'_> {
 
     /// Whether every node has the shadow table and the triggers that write to it.
     pub(super) async fn is_mirrored(&self, cx: &mut Context<'_>, table: &ShadowTable) -> Result<bool, Halt> {
-        let everywhere = on_nodes(&mut cx.nodes, &table.shadow()).await? == cx.nodes.len();
-        Ok(everywhere && triggers::has_mirrors(&mut cx.nodes, table).await?)
+        for node in 0..cx.nodes.len() {
+            if !has_mirrors(cx.observer(node).await?, table).await? {
+                return Ok(false);
+            }
+        }
+        Ok(on_nodes(cx, &table.shadow()).await? == cx.nodes.len())
+    }
+
+    /// Makes sure that a shadow table which exists is this run's own. A run of format 4 has no record to show that.
+    async fn refuse_leftovers(&self, cx: &mut Context<'_>) -> Result<(), Halt> {
+        if self.tables[0].key_names == KeyNames::Digests || COPIED.read(cx).await?.is_some() {
+            return Ok(());
+        }
+        leftover(cx.nodes.writer_observer().await?, self.tables).await?.map_or(Ok(()), |why| Err(refused(&why)))
     }
 
     /// Checks for triggers, foreign keys and rows that would otherwise fail the change only after hours of copying.
@@ -80,68 +102,39 @@ impl ShadowTableDriver<'_> {
         if self.tables.iter().flat_map(|table| &table.alters).any(String::is_empty) {
             return Err(failed(NOT_KEPT).into());
         }
-        if let Err(why) = Surroundings::read(cx.nodes.writer_observer().await?, self.tables).await? {
-            return Err(Fault::new(FaultKind::Refused, format!("The statement was not begun. {why}")).into());
+        if let Some(why) = against_moving(cx.nodes.writer_observer().await?, self.tables, self.sequence.definer).await?
+        {
+            return Err(refused(&why));
         }
         // Skip the row checks if an earlier backfill is still to be replayed: it may fix the rows that they would find.
         for table in if write_watch::ends_here(cx) { &[] } else { self.tables } {
-            if let Some(found) = rows_in_the_way(cx, &self.setup(table), &table.rows.irregular).await? {
+            if let Some(found) = rows_in_the_way(cx, &self.sequence.row_setup(table), &table.rows.irregular).await? {
                 return Err(not_begun(&found).into());
             }
         }
-        Ok(())
+        done(wait_until_clear(cx).await)
     }
 
-    /// Creates the draft: the empty shadow table, under a name that no trigger writes to. Checks its definition against the plan.
-    async fn make_draft(&self, cx: &mut Context<'_>, table: &ShadowTable) -> Result<(), Halt> {
-        let draft = table.draft();
-        self.drop_tables(cx, [draft.clone()].into_iter()).await?;
-        backfill::forget_mark(cx, table.statement).await?;
-        self.send(cx, format!("CREATE TABLE {} LIKE {}", draft.quoted(), table.table.quoted()), "").await?;
-        for alter in &table.alters {
-            self.send(cx, alter.clone(), &self.before).await?;
-        }
-        self.link_draft(cx, table).await?;
-        let show = format!("SET STATEMENT wsrep_sync_wait = 9 FOR SHOW CREATE TABLE {}", draft.quoted());
-        let mut texts: Vec<Option<String>> = Vec::new();
-        for node in 0..cx.nodes.len() {
-            texts.push(cx.observer(node).await?.query(&show).await?.first().map(|row| row.get(1)).transpose()?);
-        }
-        if texts.iter().any(|text| *text != texts[0]) {
-            let text = format!("The nodes have made different shadow tables of {}. Name each collation.", table.table);
-            return Err(failed(text).into());
-        }
-        let made = shape(&*definition(cx.nodes.writer_observer().await?, &draft).await?);
-        let only_in = |one: &[String], other: &[String]| one.iter().find(|line| !other.contains(line)).cloned();
-        let missing = only_in(&table.shape, &made).map(|line| format!("it has no {line}"));
-        match missing.or_else(|| only_in(&made, &table.shape).map(|line| format!("it has {line}"))) {
-            Some(why) => {
-                Err(failed(format!("The shadow table of {} differs from the plan: {why}.", table.table)).into())
-            }
-            None => Ok(()),
-        }
-    }
-
-    /// Makes the mirror triggers node by node, and then starts them all at once by giving the draft the name that they write to.
     async fn start_mirror(&self, cx: &mut Context<'_>, table: &ShadowTable) -> Result<(), Halt> {
-        done(wait_until_clear(cx).await)?;
-        self.relink(cx, &table.table, &[], &table.early).await?;
-        triggers::make_mirrors(&mut cx.nodes, table, &table.table, &self.setup(table)).await?;
-        // The table itself is renamed there and back. That makes certification refuse every transaction that wrote to it before
-        // the mirror began, and has not committed yet.
-        let live = &table.table;
-        let pairs = [(live.clone(), table.absent()), (table.absent(), live.clone()), (table.draft(), table.shadow())];
-        self.send(cx, rename(&pairs), "").await?;
-        reload(cx, live).await;
+        backfill::forget_mark(cx, table.statement).await?;
+        self.sequence.make_draft(cx, table).await?;
+        old_snapshots::before_mirror(cx).await?;
+        // A refusal would say that nothing was made.
+        if let Answer::Failed(fault) = wait_until_clear(cx).await {
+            return Err(Fault { kind: FaultKind::Failed, ..fault }.into());
+        }
+        self.sequence.start_mirror(cx, table).await?;
+        reload(cx, &table.table).await;
         Ok(())
     }
 
     async fn backfill_and_compare(&self, cx: &mut Context<'_>, table: &ShadowTable) -> Result<(), Halt> {
-        let (setup, rows) = (self.setup(table), &table.rows);
+        let (setup, rows) = (self.sequence.row_setup(table), &table.rows);
         let mut round = 1;
         loop {
             self.backfill(cx, table).await?;
             self.link_to_itself(cx, table).await?;
+            old_snapshots::note(cx).await?;
             if let Some(found) = rows_in_the_way(cx, &setup, &rows.irregular).await? {
                 return Err(failed(found).into());
             }
@@ -158,7 +151,7 @@ impl ShadowTableDriver<'_> {
     async fn link_to_itself(&self, cx: &mut Context<'_>, table: &ShadowTable) -> Result<(), Halt> {
         let shadow = table.shadow();
         for link in table.foreign_keys.iter().filter(|key| key.after_backfill).map(|key| &key.link) {
-            self.relink(cx, &shadow, &[], &[Link { parent: shadow.clone(), ..link.during(KeyStage::Swap) }]).await?;
+            self.sequence.link_to_itself(cx, table, link).await?;
             if let Some(sql) = link.missed_cascades(&shadow) {
                 let mut session = cx.nodes.on_writer().await?;
                 let done = backfill::tried(&mut session, &sql).await;
@@ -176,7 +169,7 @@ impl ShadowTableDriver<'_> {
         let work = RowWork::in_chunks(table.statement, table.rows.parts.clone());
         let statement = PlannedStatement {
             index: table.statement,
-            source: StatementSource { session, ..source.clone() },
+            source: StatementSource { session, database: Some(table.table.database.clone()), ..source.clone() },
             execute: table.rows.backfill.clone(),
             execution: Execution::Rows { rows: Box::new(RowWork { lock: Some(table.rows.lock.clone()), ..work }) },
             ..self.statement.clone()
@@ -197,4 +190,8 @@ impl ShadowTableDriver<'_> {
             }
         }
     }
+}
+
+fn refused(why: &str) -> Halt {
+    Fault::new(FaultKind::Refused, format!("The statement was not begun. {why}")).into()
 }

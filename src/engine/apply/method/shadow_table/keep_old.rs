@@ -5,35 +5,31 @@
 
 use std::collections::BTreeMap;
 
-use super::{Halt, ShadowTableDriver, on_nodes, rename, triggers};
+use super::ShadowTableDriver;
 use crate::cluster::ClusterError;
 use crate::cluster::facts::{Tables, table_ids, tables};
 use crate::engine::apply::context::{Context, failed};
 use crate::engine::apply::nodes::Nodes;
+use crate::engine::apply::step::triggers::drop_trigger;
 use crate::engine::runtime::shadow_table::kept;
-use crate::engine::runtime::shadow_table::surroundings::definition;
+use crate::engine::runtime::shadow_table::own_triggers::temporary;
+use crate::engine::runtime::shadow_table::sequence::{Halt, enter, rename_table};
 use crate::plan::facts::TableFacts;
-use crate::plan::{KeptSwap, KeptTable, KeyStage, Link, ShadowTable, SwapId};
+use crate::plan::{KeptSwap, KeptTable, ShadowTable, SwapId};
 use crate::sql::hex_text;
 
-const COUNTED_ROWS: &str = "(id BIGINT UNSIGNED NOT NULL AUTO_INCREMENT PRIMARY KEY) ENGINE=InnoDB";
 /// The most bytes of replaced tables that a revert drops at once. DROP TABLE stalls all writes, on some disks for 3 s a GB.
 const QUICK_TO_DROP: u64 = 32 << 20;
 
 impl ShadowTableDriver<'_> {
-    pub(super) fn is_swap_back(&self) -> bool {
+    pub(crate) fn is_swap_back(&self) -> bool {
         self.tables.iter().all(ShadowTable::is_kept)
     }
 
-    /// For `keep_old`: gives each shadow table reverse mirror triggers, which keep the original table current after the swap.
-    pub(super) async fn prepare_to_keep(&self, cx: &mut Context<'_>) -> Result<Vec<KeptTable>, Halt> {
+    /// The records of the tables that `keep_old` keeps after the swap.
+    pub(super) async fn tables_to_keep(&self, cx: &mut Context<'_>) -> Result<Vec<KeptTable>, Halt> {
         let mut kept = Vec::new();
         for (table, back) in self.tables.iter().filter_map(|table| Some((table, table.back.as_deref()?))) {
-            // Two helper tables: a marker that the swap renames to `old()` to show that it ran, and a log of unmirrorable writes.
-            for helper in [table.draft(), back.unfit()] {
-                self.send(cx, format!("CREATE TABLE IF NOT EXISTS {} {COUNTED_ROWS}", helper.quoted()), "").await?;
-            }
-            triggers::make_mirrors(&mut cx.nodes, back, &table.shadow(), &self.setup(back)).await?;
             let mut ids = BTreeMap::new();
             for node in 0..cx.nodes.len() {
                 ids.insert(cx.name(node), table_ids(cx.observer(node).await?, &table.shadow()).await?);
@@ -41,15 +37,6 @@ impl ShadowTableDriver<'_> {
             kept.push(KeptTable { back: back.clone(), ids, definition: None });
         }
         Ok(kept)
-    }
-
-    /// After the swap: frees the names of a kept table's foreign keys, and drops its mirror. Its cascades stay in force.
-    pub(super) async fn set_kept_table_aside(&self, cx: &mut Context<'_>, table: &ShadowTable) -> Result<(), Halt> {
-        let Some(kept) = table.back.as_deref().map(ShadowTable::shadow) else { return Ok(()) };
-        triggers::drop_temporary(&mut cx.nodes, table, &kept).await?;
-        let mut named = Link::all_of(&kept, &*definition(cx.nodes.writer_observer().await?, &kept).await?);
-        named.retain(|link| !link.name.starts_with(Link::TEMPORARY_PREFIX));
-        self.relink(cx, &kept, &named, &Vec::from_iter(named.iter().map(|link| link.during(KeyStage::Kept)))).await
     }
 
     /// At the end of a swap: records the tables that it keeps. A swap back deletes the record, because it has used them up.
@@ -68,7 +55,7 @@ impl ShadowTableDriver<'_> {
         }
         let id = SwapId { run: cx.run.id().to_owned(), statement: self.statement.index };
         let statements = cx.statements().iter().map(|statement| statement.index).collect();
-        let swap = KeptSwap { id, statements, tables, until: String::new(), has_expired: false };
+        let swap = KeptSwap { id, statements, tables, until: String::new(), has_expired: false, fault: None };
         let sql = format!(
             "REPLACE INTO {journal}.kept_swap VALUES ({}, {}, UTC_TIMESTAMP() + INTERVAL {} SECOND, {})",
             hex_text(&swap.id.run),
@@ -76,7 +63,7 @@ impl ShadowTableDriver<'_> {
             time.as_secs(),
             hex_text(&serde_json::to_string(&swap).unwrap_or_default())
         );
-        Ok(execute(&cx.nodes, &sql).await?)
+        Ok(cx.nodes.write(&sql).await?)
     }
 
     /// Whether this is a swap back that replaces large tables. It is often an emergency, and must not wait for their drop.
@@ -89,17 +76,6 @@ impl ShadowTableDriver<'_> {
         Ok(seen.tables.values().filter_map(TableFacts::bytes).sum::<u64>() > QUICK_TO_DROP)
     }
 
-    /// Defers the DROP of a table that a revert replaced: renames it to `draft()`, which [`drop_kept`] drops later.
-    pub(super) async fn leave_for_purge(&self, cx: &mut Context<'_>, table: &ShadowTable) -> Result<(), Halt> {
-        if on_nodes(&mut cx.nodes, &table.old()).await? > 0 {
-            self.unlink(cx, &table.old()).await?;
-            self.drop_tables(cx, [table.draft()].into_iter()).await?;
-            self.send(cx, rename(&[(table.old(), table.draft())]), "").await?;
-        }
-        cx.hint(format!("The replaced table of {} is large. `schema purge` or the next run drops it.", table.table));
-        Ok(())
-    }
-
     /// The record of the tables that this pass swaps back.
     pub(super) async fn kept_swap(&self, cx: &mut Context<'_>) -> Result<Option<KeptSwap>, ClusterError> {
         if !self.is_swap_back() {
@@ -109,31 +85,11 @@ impl ShadowTableDriver<'_> {
         Ok(swaps.into_iter().find(|swap| swap.tables.iter().any(|kept| kept.back.tag == self.tables[0].tag)))
     }
 
-    /// Readies the kept old tables for a revert. They have all rows already, so they need only a shadow table's foreign keys.
-    pub(super) async fn link_kept_tables(&self, cx: &mut Context<'_>) -> Result<(), Halt> {
-        self.outlive_statements(cx).await?;
-        for table in self.tables {
-            let wanted = table.foreign_keys.iter().map(|key| {
-                let link = &key.link;
-                let stage = if link.parent == link.child { KeyStage::Swap } else { KeyStage::Backfill };
-                let parent = self.tables.iter().find(|other| other.table == link.parent);
-                Link { parent: parent.map_or(link.parent.clone(), ShadowTable::shadow), ..link.during(stage) }
-            });
-            let (kept, wanted): (_, Vec<Link>) = (table.shadow(), wanted.collect());
-            let mut others = Link::all_of(&kept, &*definition(cx.nodes.writer_observer().await?, &kept).await?);
-            others.retain(|link| wanted.iter().all(|it| it.name != link.name));
-            self.relink(cx, &kept, &others, &wanted).await?;
-        }
-        Ok(())
-    }
-
     /// Verifies before a revert that the kept tables have missed no write. From here on, a write that they cannot hold fails.
     pub(super) async fn prove_kept_tables(&self, cx: &mut Context<'_>) -> Result<(), Halt> {
         for table in self.tables {
             // Rename the log of unmirrorable writes. Open transactions that have inserted into it then fail certification.
-            if on_nodes(&mut cx.nodes, &table.unfit()).await? > 0 {
-                self.send(cx, rename(&[(table.unfit(), table.draft())]), "").await?;
-            }
+            rename_table(cx, &table.unfit(), &table.closed_log()).await?;
         }
         let obstacle = match self.kept_swap(cx).await? {
             Some(swap) => kept::obstacle(&cx.nodes.connector, &swap).await,
@@ -165,12 +121,18 @@ pub(crate) async fn end_kept_swaps(cx: &mut Context<'_>) -> Result<(), ClusterEr
 pub(crate) async fn drop_kept(nodes: &mut Nodes, journal: &str, swap: &KeptSwap) -> Result<(), ClusterError> {
     // The triggers go first. Until then every client that writes to the table also locks the old one, and a DROP in TOI would wait.
     for KeptTable { back, .. } in swap.tables.iter().rev() {
-        triggers::drop_temporary(nodes, back, &back.table).await?;
+        for node in 0..nodes.len() {
+            for name in temporary(nodes.observer(node).await?, back, &back.table).await? {
+                drop_trigger(nodes, node, &back.table.database, &name, None).await?;
+            }
+        }
     }
     for KeptTable { back, .. } in swap.tables.iter().rev() {
-        for table in [back.shadow(), back.unfit(), back.draft()] {
-            if on_nodes(nodes, &table).await? > 0 {
-                nodes.send_in_toi(&format!("DROP TABLE IF EXISTS {}", table.quoted())).await?;
+        for table in [back.shadow(), back.unfit(), back.closed_log()] {
+            if kept::exists(nodes.writer_observer().await?, &table).await? {
+                nodes
+                    .send_in_toi_from(nodes.writer, &enter(&table), &format!("DROP TABLE IF EXISTS {}", table.quoted()))
+                    .await?;
             }
         }
     }
@@ -179,12 +141,5 @@ pub(crate) async fn drop_kept(nodes: &mut Nodes, journal: &str, swap: &KeptSwap)
 
 async fn forget(nodes: &Nodes, journal: &str, id: &SwapId) -> Result<(), ClusterError> {
     let (run, unit) = (hex_text(&id.run), id.statement);
-    execute(nodes, &format!("DELETE FROM {journal}.kept_swap WHERE run = {run} AND unit = {unit}")).await
-}
-
-async fn execute(nodes: &Nodes, sql: &str) -> Result<(), ClusterError> {
-    let mut session = nodes.on_writer().await?;
-    session.execute(sql, None).await?;
-    session.close().await;
-    Ok(())
+    nodes.write(&format!("DELETE FROM {journal}.kept_swap WHERE run = {run} AND unit = {unit}")).await
 }

@@ -2,39 +2,31 @@
 
 use std::time::Duration;
 
+use super::{at_address, registered};
 use crate::cluster::{ClusterError, Connector, Node, Session};
 use crate::text::seconds;
 
 /// The replicas, each with a session once it has answered. One that goes away stays on the list.
-pub(super) struct Replicas(Vec<(Node, Option<Session>)>);
+pub(crate) struct Replicas(Vec<(Node, Option<Session>)>);
 
 impl Replicas {
     /// The replicas in `named`, or if that is empty, those now connected to any node.
-    pub(super) async fn find(connector: &Connector, named: &[String]) -> Result<Self, ClusterError> {
+    pub(crate) async fn find(connector: &Connector, named: &[String]) -> Result<Self, ClusterError> {
         let mut names = named.to_vec();
         if named.is_empty() {
-            for rows in connector.observe_all(async |session| session.query("SHOW SLAVE HOSTS").await).await {
-                for row in rows?.iter() {
-                    let (host, port): (String, u64) = (row.get("Host")?, row.get("Port")?);
-                    names.push(if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") });
-                }
+            for found in connector.observe_all(registered).await {
+                names.extend(found?.into_iter().map(|(_, address)| address));
             }
         }
-        let replica = |name: String| match name.parse() {
-            Ok(address) => Ok((Node { name, address }, None)),
-            Err(_) => Err(ClusterError::Usage(format!(
-                "The replica `{name}` has no address; name it with --replica HOST:PORT."
-            ))),
-        };
-        names.into_iter().map(replica).collect::<Result<_, _>>().map(Self)
+        names.into_iter().map(|name| Ok((at_address(name)?, None))).collect::<Result<_, _>>().map(Self)
     }
 
-    pub(super) fn names(&self) -> Vec<&str> {
+    pub(crate) fn names(&self) -> Vec<&str> {
         self.0.iter().map(|(node, _)| node.name.as_str()).collect()
     }
 
     /// Describes the first replica that lags more than `limit` or does not replicate. The text is stable while the lag lasts.
-    pub(super) async fn behind(
+    pub(crate) async fn behind(
         &mut self,
         connector: &Connector,
         limit: Duration,

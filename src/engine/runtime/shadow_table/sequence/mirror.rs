@@ -1,0 +1,142 @@
+//! Makes a shadow table and starts its mirror, and takes both away again.
+
+use super::foreign_keys::{relink, stop_restricting};
+use super::side_effects::exact_alter;
+use super::triggers::{drop_temporary, make_mirrors};
+use super::{Halt, Sequence, Site, drop_table, enter, on_nodes};
+use crate::cluster::ClusterError;
+use crate::engine::runtime::shadow_table::surroundings::{definition, show_create};
+use crate::plan::facts::TableName;
+use crate::plan::{ShadowTable, shape};
+use crate::run::FaultKind;
+
+/// The most attempts to raise the shadow table's AUTO_INCREMENT to the original's, which client inserts keep advancing.
+const COUNTER_ROUNDS: usize = 3;
+
+impl Sequence<'_> {
+    /// Puts the new cascading foreign keys on the original tables. Children come first, so that no cascade orphans a row.
+    pub(crate) async fn link_early(&self, site: &mut impl Site) -> Result<(), Halt> {
+        for table in self.tables.iter().rev() {
+            relink(site, &table.table, &[], &table.early).await?;
+        }
+        Ok(())
+    }
+
+    /// Creates the draft: the empty shadow table, under a name that no trigger writes to.
+    pub(crate) async fn make_draft(&self, site: &mut impl Site, table: &ShadowTable) -> Result<(), Halt> {
+        let draft = table.draft();
+        let setup = enter(&draft);
+        drop_table(site, &draft).await?;
+        site.everywhere(&setup, &format!("CREATE TABLE {} LIKE {}", draft.quoted(), table.table.quoted())).await?;
+        for alter in &table.alters {
+            site.everywhere(&format!("{setup}{}", self.migration_setup), alter).await?;
+        }
+        self.link_draft(site, table).await?;
+        let first = show_create(site.writer().await?, &draft).await?;
+        for node in 0..site.node_count() {
+            if show_create(site.node(node).await?, &draft).await? != first {
+                let text =
+                    format!("The nodes have made different shadow tables of {}. Name each collation.", table.table);
+                return Err(Halt::new(FaultKind::Failed, text));
+            }
+        }
+        if table.keeps_counter && is_copied_by_any_alter(site, &draft).await? {
+            let wanted = counters(site, &table.table).await?.into_iter().max().unwrap_or(0);
+            let sql = exact_alter(site.writer().await?, &draft, &format!("AUTO_INCREMENT = {wanted}")).await?;
+            site.everywhere(&setup, &sql).await?;
+        }
+        check_shape(site, table, &draft).await
+    }
+
+    /// Makes the mirror triggers node by node, and then starts them all at once.
+    pub(crate) async fn start_mirror(&self, site: &mut impl Site, table: &ShadowTable) -> Result<(), Halt> {
+        make_mirrors(site, self, table, &table.table).await?;
+        switch_mirror(site, table, &table.draft(), &table.shadow()).await
+    }
+
+    /// Lifts the shadow table's AUTO_INCREMENT counter to that of the table, which may have given ids to rows that are gone.
+    pub(crate) async fn raise_counter(&self, site: &mut impl Site, table: &ShadowTable) -> Result<(), Halt> {
+        let shadow = table.shadow();
+        if !table.keeps_counter || is_copied_by_any_alter(site, &shadow).await? {
+            return Ok(());
+        }
+        for _ in 0..COUNTER_ROUNDS {
+            let wanted = counters(site, &table.table).await?.into_iter().max().unwrap_or(0);
+            if counters(site, &shadow).await?.iter().all(|counter| *counter >= wanted) {
+                break;
+            }
+            // In TOI each round would fail the open transactions of the table's clients.
+            let sql = exact_alter(site.writer().await?, &shadow, &format!("AUTO_INCREMENT = {wanted}")).await?;
+            let gtid = site.next_gtid().await?;
+            for node in 0..site.node_count() {
+                site.on_node(node, &enter(&shadow), &sql, gtid).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Removes the shadow tables and their mirrors. A prepared swap must have been taken back.
+    pub(crate) async fn discard(&self, site: &mut impl Site) -> Result<(), Halt> {
+        for table in self.tables.iter().rev() {
+            drop_table(site, &table.draft()).await?;
+            if on_nodes(site, &table.shadow()).await? > 0 {
+                // A rollback must end also where the server cannot change these keys.
+                let _ = stop_restricting(site, table).await;
+                switch_mirror(site, table, &table.shadow(), &table.draft()).await?;
+                drop_table(site, &table.draft()).await?;
+            }
+        }
+        for table in self.tables {
+            drop_temporary(site, table, &table.table).await?;
+            // The log of unmirrorable writes stays if a kept table uses it: a run killed after its clean-up gets here too.
+            let kept = table.back.as_deref().unwrap_or(table);
+            if on_nodes(site, &kept.shadow()).await? == 0 {
+                drop_table(site, &kept.unfit()).await?;
+            }
+            relink(site, &table.table, &table.early, &[]).await?;
+        }
+        Ok(())
+    }
+}
+
+/// Starts or stops a mirror on all nodes at once, by giving or taking the name that its triggers write to.
+///
+/// The second pair is skipped, but names the table. So certification refuses every open transaction that has written to it.
+async fn switch_mirror(
+    site: &mut impl Site,
+    table: &ShadowTable,
+    from: &TableName,
+    to: &TableName,
+) -> Result<(), Halt> {
+    let [from, to, absent, live] = [from, to, &table.absent(), &table.table].map(TableName::quoted);
+    site.everywhere(&enter(&table.table), &format!("RENAME TABLE IF EXISTS {from} TO {to}, {absent} TO {live}")).await
+}
+
+/// Checks that the table `made` has the columns and keys that the plan expects.
+pub(super) async fn check_shape(site: &mut impl Site, table: &ShadowTable, made: &TableName) -> Result<(), Halt> {
+    let made = shape(&*definition(site.writer().await?, made).await?);
+    let why = if let Some(line) = table.shape.iter().find(|line| !made.contains(line)) {
+        format!("it has no {line}")
+    } else if let Some(line) = made.iter().find(|line| !table.shape.contains(line)) {
+        format!("it has {line}")
+    } else {
+        return Ok(());
+    };
+    Err(Halt::new(FaultKind::Failed, format!("The shadow table of {} differs from the plan: {why}.", table.table)))
+}
+
+/// Whether a table has a long unique key. Even a new counter copies it then (10.11.19), so it gets that while it is empty.
+async fn is_copied_by_any_alter(site: &mut impl Site, table: &TableName) -> Result<bool, ClusterError> {
+    Ok(definition(site.writer().await?, table).await?.keys.iter().any(|key| key.long_hash))
+}
+
+/// The next AUTO_INCREMENT value of a table on each node.
+async fn counters(site: &mut impl Site, table: &TableName) -> Result<Vec<u64>, ClusterError> {
+    const COUNTER: &str =
+        "SELECT IFNULL(auto_increment, 0) FROM information_schema.tables WHERE table_schema = ? AND table_name = ?";
+    let mut all = Vec::new();
+    for node in 0..site.node_count() {
+        all.extend(site.node(node).await?.query_with(COUNTER, (&table.database, &table.table)).await?.scalar::<u64>()?);
+    }
+    Ok(all)
+}

@@ -1,0 +1,142 @@
+//! The DDL of a shadow table, from the empty draft to the clean-up; docs/shadow-table.md has its steps.
+//!
+//! The plan runs this code on empty copies and the run on the cluster, so what was rehearsed is what is sent.
+//!
+//! Every step leaves the tables in a state in which clients can go on writing, with triggers and foreign keys in force.
+//! Each also finds out from the servers what is left of it, so a run that was killed repeats it.
+
+mod foreign_keys;
+mod mirror;
+pub(crate) mod record;
+mod side_effects;
+mod swap;
+mod triggers;
+
+use self::record::Handover;
+use super::kept::exists;
+use crate::cluster::{ClusterError, Session, quote_name};
+use crate::plan::facts::TableName;
+use crate::plan::{KeyStage, Link, ShadowTable};
+use crate::run::{Answer, Fault, FaultKind};
+
+/// Where a sequence runs: on the nodes of a run, or in scratch databases. A `setup` is `; USE ..; SET ..`.
+pub(crate) trait Site {
+    /// The place of one statement in the binary logs of all nodes.
+    type Gtid: Copy;
+
+    fn node_count(&self) -> usize;
+    /// The monitoring session of a node.
+    async fn node(&mut self, node: usize) -> Result<&mut Session, ClusterError>;
+    /// The monitoring session of the node to which statements for all nodes are sent.
+    async fn writer(&mut self) -> Result<&mut Session, ClusterError>;
+    /// Runs DDL on all nodes at once.
+    async fn everywhere(&mut self, setup: &str, sql: &str) -> Result<(), Halt>;
+    /// Runs DDL on one node. Without a `gtid` replicas do not get it.
+    async fn on_node(&mut self, node: usize, setup: &str, sql: &str, gtid: Option<Self::Gtid>) -> Result<(), Halt>;
+    async fn drop_trigger(
+        &mut self,
+        node: usize,
+        database: &str,
+        name: &str,
+        gtid: Option<Self::Gtid>,
+    ) -> Result<(), Halt>;
+    async fn next_gtid(&mut self) -> Result<Option<Self::Gtid>, ClusterError>;
+}
+
+/// Why a step has not ended.
+pub(crate) enum Halt {
+    Error(ClusterError),
+    /// Any but `Done`.
+    Answer(Answer),
+}
+
+impl Halt {
+    fn new(kind: FaultKind, text: String) -> Self {
+        Fault::new(kind, text).into()
+    }
+}
+
+impl From<ClusterError> for Halt {
+    fn from(error: ClusterError) -> Self {
+        Self::Error(error)
+    }
+}
+
+impl From<Fault> for Halt {
+    fn from(fault: Fault) -> Self {
+        Self::Answer(Answer::Failed(fault))
+    }
+}
+
+/// The steps for the tables of one swap.
+pub(crate) struct Sequence<'a> {
+    /// The tables that one RENAME swaps, with foreign key parents before their children.
+    pub(crate) tables: &'a [ShadowTable],
+    /// The setup that gives a session the migration's settings.
+    pub(crate) migration_setup: String,
+    /// The policy's definer for mirror triggers.
+    pub(crate) definer: Option<&'a str>,
+}
+
+impl Sequence<'_> {
+    /// The setup under which the rows of `table` are mirrored and compared.
+    pub(crate) fn row_setup(&self, table: &ShadowTable) -> String {
+        format!("{}{}; {}", self.migration_setup, enter(&table.table), table.rows.settings)
+    }
+
+    /// A foreign key under its temporary name.
+    fn during(&self, stage: KeyStage, link: &Link) -> Link {
+        self.tables[0].key_names.during(stage, link)
+    }
+
+    /// Each child's foreign key in three forms: as it was, pointing at the shadow table, and as it ends. A child that
+    /// somebody has dropped is left out.
+    async fn moves(&self, site: &mut impl Site, handover: &Handover) -> Result<Vec<[Link; 3]>, ClusterError> {
+        let mut moves = Vec::new();
+        for link in &handover.surroundings.children {
+            let Some(parent) = self.tables.iter().find(|table| table.table == link.parent) else { continue };
+            let parent_columns = link.parent_columns.iter().map(|name| parent.new_name(name).to_owned()).collect();
+            let last = Link { parent_columns, ..link.clone() };
+            if exists(site.writer().await?, &link.child).await? {
+                moves.push([
+                    link.clone(),
+                    Link { parent: parent.shadow(), ..self.during(KeyStage::Swap, &last) },
+                    last,
+                ]);
+            }
+        }
+        // This is the order in which InnoDB follows the keys.
+        moves.sort_by_key(|[link, ..]| format!("{}/{}", link.child.database, link.name));
+        Ok(moves)
+    }
+}
+
+/// The setup for a statement on this table. A replica with `replicate_do_db` goes by the default database.
+pub(crate) fn enter(table: &TableName) -> String {
+    format!("; USE {}", quote_name(&table.database))
+}
+
+/// How many nodes have a table.
+pub(crate) async fn on_nodes(site: &mut impl Site, table: &TableName) -> Result<usize, ClusterError> {
+    let mut count = 0;
+    for node in 0..site.node_count() {
+        count += usize::from(exists(site.node(node).await?, table).await?);
+    }
+    Ok(count)
+}
+
+/// Drops a table if any node has it.
+async fn drop_table(site: &mut impl Site, table: &TableName) -> Result<(), Halt> {
+    if on_nodes(site, table).await? == 0 {
+        return Ok(());
+    }
+    site.everywhere(&enter(table), &format!("DROP TABLE IF EXISTS {}", table.quoted())).await
+}
+
+/// Renames a table if any node has it.
+pub(crate) async fn rename_table(site: &mut impl Site, from: &TableName, to: &TableName) -> Result<(), Halt> {
+    if on_nodes(site, from).await? == 0 {
+        return Ok(());
+    }
+    site.everywhere(&enter(from), &format!("RENAME TABLE {} TO {}", from.quoted(), to.quoted())).await
+}

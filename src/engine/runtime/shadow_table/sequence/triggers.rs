@@ -1,0 +1,221 @@
+//! The mirror triggers, and the way of a table's own triggers to the new table.
+//!
+//! A trigger goes with its table through a RENAME, and a database cannot hold two triggers of one name. So the new table first gets
+//! a stand-in for each trigger. Whether a trigger fires is tied to whether the old table's name exists, because that changes for
+//! all nodes at once:
+//!
+//! | from            | the old table's name | what fires                                       |
+//! |-----------------|----------------------|--------------------------------------------------|
+//! | the start       | is free              | the trigger, on the original table               |
+//! | the swap        | exists               | its stand-in, on the new table                   |
+//! | the drop of it  | is free              | the trigger under its own name, on the new table |
+//!
+//! An original table that is kept goes on getting writes after the swap, so its triggers are tied to that name too.
+
+use std::collections::BTreeMap;
+
+use super::{Halt, Sequence, Site};
+use crate::cluster::{ClusterError, Session, quote_name};
+use crate::engine::runtime::shadow_table::own_triggers::{
+    EMPTIED, OwnTrigger, Source, database_collation, listed, temporary,
+};
+use crate::plan::ShadowTable;
+use crate::plan::facts::TableName;
+use crate::sql::quote_account;
+
+/// Makes the mirror triggers of `table` on the table `on`, on every node.
+pub(super) async fn make_mirrors(
+    site: &mut impl Site,
+    sequence: &Sequence<'_>,
+    table: &ShadowTable,
+    on: &TableName,
+) -> Result<(), Halt> {
+    let definer = sequence.definer.map(|it| format!("DEFINER = {} ", quote_account(it))).unwrap_or_default();
+    for node in 0..site.node_count() {
+        let there = listed(site.node(node).await?, on).await?;
+        for mirror in &table.rows.mirrors {
+            let moment = format!("AFTER {}", mirror.event);
+            // The mirror comes first: the table's own trigger may add a child, whose parent must be in the shadow table by then.
+            let first = there.iter().map(|(it, _)| it).find(|it| it.moment == moment && !it.name.contains(&table.tag));
+            let (name, on) = (quote_name(&mirror.trigger), quote_name(&on.table));
+            let sql = create(&format!("{definer}TRIGGER {name} {moment} ON {on} FOR EACH ROW"), first, &mirror.body);
+            site.on_node(node, &sequence.row_setup(table), &sql, None).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Drops the mirror triggers and stand-ins that stand on `on`, on every node.
+pub(super) async fn drop_temporary(site: &mut impl Site, table: &ShadowTable, on: &TableName) -> Result<(), Halt> {
+    for node in 0..site.node_count() {
+        for name in temporary(site.node(node).await?, table, on).await? {
+            site.drop_trigger(node, &on.database, &name, None).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Before the swap: gives the shadow table a stand-in for each trigger. They fire from the swap on.
+pub(super) async fn make_stand_ins(site: &mut impl Site, table: &ShadowTable, own: &[OwnTrigger]) -> Result<(), Halt> {
+    for (at, trigger) in own.iter().enumerate() {
+        for node in 0..site.node_count() {
+            let session = site.node(node).await?;
+            let source = Source::read(session, &table.table.database, &trigger.name).await?;
+            let source = source.ok_or_else(|| changed(session, &trigger.name))?;
+            let head = source.text.head_as(&stand_in(table, at), &table.shadow());
+            let sql = create(&head, None, &Switch::While.around(table, &source.text.body));
+            set_collation(site, &table.table.database, &source.database_collation).await?;
+            site.on_node(node, &source.setup, &sql, None).await?;
+        }
+    }
+    Ok(())
+}
+
+/// After the swap: moves each trigger's name from the old table to the new one. There it fires once the old table is dropped.
+pub(super) async fn move_names(site: &mut impl Site, table: &ShadowTable, own: &[OwnTrigger]) -> Result<(), Halt> {
+    let database = &table.table.database;
+    for (at, trigger) in own.iter().enumerate() {
+        let gtid = site.next_gtid().await?;
+        for node in 0..site.node_count() {
+            let session = site.node(node).await?;
+            let source = of_stand_in(session, table, &table.table, at).await?;
+            let source = source.ok_or_else(|| changed(session, &stand_in(table, at)))?;
+            if has_trigger(session, &table.retired(), &trigger.name).await? {
+                site.drop_trigger(node, database, &trigger.name, gtid).await?;
+            }
+            let head = source.text.head_as(&trigger.name, &table.table);
+            let sql = create(&head, None, &Switch::Unless.around(table, &source.text.body));
+            set_collation(site, database, &source.database_collation).await?;
+            site.on_node(node, &source.setup, &sql, None).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Which body [`rewrite`] gives to the application's triggers.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Text {
+    /// Wrapped in a condition that ends at the swap, so that writes mirrored to a kept old table do not fire them again.
+    UntilSwap,
+    /// The original body, restored when a prepared swap is undone.
+    AsBefore,
+    /// The original body, on the new table. Only this form goes to the binary log, and so to replicas.
+    Final,
+}
+
+/// Recreates the application's triggers (`own`) from their stand-ins, with their original heads and firing order.
+pub(super) async fn rewrite(
+    site: &mut impl Site,
+    table: &ShadowTable,
+    own: &[OwnTrigger],
+    text: Text,
+) -> Result<(), Halt> {
+    let with_stand_ins = if text == Text::Final { table.table.clone() } else { table.shadow() };
+    // Backwards, so that each can be put before the next one.
+    for (at, trigger) in own.iter().enumerate().rev() {
+        let next = own.get(at + 1).filter(|next| next.moment == trigger.moment);
+        let gtid = if text == Text::Final { site.next_gtid().await? } else { None };
+        for node in 0..site.node_count() {
+            let Some(source) = of_stand_in(site.node(node).await?, table, &with_stand_ins, at).await? else { continue };
+            let head = trigger.head.clone().unwrap_or_else(|| source.text.head_as(&trigger.name, &table.table));
+            let body = match text {
+                Text::UntilSwap => Switch::Unless.around(table, &source.text.body),
+                Text::AsBefore | Text::Final => source.text.body,
+            };
+            set_collation(site, &table.table.database, &source.database_collation).await?;
+            site.on_node(node, &source.setup, &create(&head, next, &body), gtid).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Gives a database this default collation, unless it has it. A new trigger takes its collation from there, and no
+/// clause or setting names another one. `mariadb-dump` restores triggers in the same way.
+async fn set_collation(site: &mut impl Site, database: &str, wanted: &str) -> Result<(), Halt> {
+    if database_collation(site.writer().await?, database).await? == wanted {
+        return Ok(());
+    }
+    let name = quote_name(database);
+    site.everywhere(&format!("; USE {name}"), &format!("ALTER DATABASE {name} COLLATE {}", quote_name(wanted))).await
+}
+
+/// After triggers were made, with whatever `outcome`: gives the databases their own collations back.
+pub(super) async fn restore_collations(
+    site: &mut impl Site,
+    own: &BTreeMap<String, String>,
+    outcome: Result<(), Halt>,
+) -> Result<(), Halt> {
+    for (database, collation) in own {
+        set_collation(site, database, collation).await?;
+    }
+    outcome
+}
+
+/// The statement for a trigger that fires before `next`. The server stores its text without the PRECEDES clause and the
+/// blank before that, so the body needs a blank of its own.
+fn create(head: &str, next: Option<&OwnTrigger>, body: &str) -> String {
+    let place = next.map(|next| format!(" PRECEDES {}", quote_name(&next.name))).unwrap_or_default();
+    let blank = if body.starts_with(char::is_whitespace) { "" } else { " " };
+    format!("CREATE OR REPLACE {head}{place}{blank}{body}")
+}
+
+fn stand_in(table: &ShadowTable, number: usize) -> String {
+    format!("galera_schema_trigger_{}_{number}", table.tag)
+}
+
+async fn has_trigger(session: &mut Session, table: &TableName, name: &str) -> Result<bool, ClusterError> {
+    Ok(listed(session, table).await?.iter().any(|(trigger, _)| trigger.name == name))
+}
+
+/// Recovers the table's trigger `number` from its stand-in, which is `on` this table now. `None` if the node has none.
+async fn of_stand_in(
+    session: &mut Session,
+    table: &ShadowTable,
+    on: &TableName,
+    number: usize,
+) -> Result<Option<Source>, ClusterError> {
+    let name = stand_in(table, number);
+    if !has_trigger(session, on, &name).await? {
+        return Ok(None);
+    }
+    let mut source = Source::read(session, &on.database, &name).await?.ok_or_else(|| changed(session, &name))?;
+    let body = source.text.body.trim();
+    if body == EMPTIED {
+        return Ok(None);
+    }
+    source.text.body = Switch::While.inside(table, body).ok_or_else(|| changed(session, &name))?.to_owned();
+    Ok(Some(source))
+}
+
+fn changed(session: &Session, trigger: &str) -> ClusterError {
+    ClusterError::Unsupported(format!("Somebody has changed the trigger `{trigger}` on node {}.", session.node()))
+}
+
+/// A condition around a trigger's body: it runs only `While` the table `old()` exists (swap to clean-up), or `Unless` it does.
+#[derive(Clone, Copy)]
+enum Switch {
+    While,
+    Unless,
+}
+
+impl Switch {
+    /// Closes the IF around the body. It starts on a new line, because the body may end in a line comment.
+    const TAIL: &str = "\n; END IF; END";
+
+    fn head(self, table: &ShadowTable) -> String {
+        let not = if matches!(self, Self::Unless) { "NOT " } else { "" };
+        format!(
+            "BEGIN DECLARE galera_schema_old BOOL DEFAULT TRUE; BEGIN DECLARE EXIT HANDLER FOR 1146 SET galera_schema_old = \
+             FALSE; DO (SELECT 1 FROM {} LIMIT 0); END; IF {not}galera_schema_old THEN\n",
+            quote_name(&table.old().table)
+        )
+    }
+
+    fn around(self, table: &ShadowTable, body: &str) -> String {
+        format!("{}{body}{}", self.head(table), Self::TAIL)
+    }
+
+    fn inside<'b>(self, table: &ShadowTable, body: &'b str) -> Option<&'b str> {
+        body.strip_prefix(&self.head(table))?.strip_suffix(Self::TAIL)
+    }
+}

@@ -1,0 +1,177 @@
+//! Rehearses a plan's shadow tables on empty copies: mirror, moves of keys, stand-in triggers, swap and clean-up. What the
+//! server refuses here would otherwise fail after hours of copying, or after the swap.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+
+use super::rehearsal::{OF_THE_NODE, Rehearsal};
+use super::session::{LIMIT, on_trial};
+use crate::cluster::{ClusterError, Connector, Node, Session, quote_name};
+use crate::ddl::model::Settings;
+use crate::engine::runtime::shadow_table::sequence::{Halt, Sequence, Site, enter};
+use crate::failure::sentence;
+use crate::plan::facts::{TableFacts, TableName};
+use crate::plan::{Analysis, Method, Plan, ShadowTable};
+use crate::run::Answer;
+use crate::server_error;
+use crate::sql::{Dialect, hex_text};
+
+/// Finds the first swap that fails. Returns the place of its first statement in `analyses`, and a sentence on why.
+///
+/// # Errors
+/// When the account may not rehearse, or the node does not answer.
+pub(crate) async fn first_failure(
+    connector: &Connector,
+    node: &Node,
+    plan: &Plan,
+    analyses: &[Analysis],
+    tables: &BTreeMap<TableName, TableFacts>,
+    settings: &Settings,
+) -> Result<Option<(usize, String)>, ClusterError> {
+    let is_copy = |at: &usize| plan.statements[*at].shadow_tables().iter().any(|table| !table.is_kept());
+    let firsts: Vec<usize> = (0..plan.statements.len()).filter(is_copy).collect();
+    let Some(last) = firsts.last() else { return Ok(None) };
+    let mut site = Copies { sender: on_trial(connector, node).await?, observer: connector.observer(node).await? };
+    let mut session = on_trial(connector, node).await?;
+    let mut rehearsal = Rehearsal::new(&mut session, settings).await?;
+    let found = async {
+        rehearsal.copy(&mut session, &analyses[..end_of_swap(plan, *last)], tables).await?;
+        let mut next = 0;
+        for &first in &firsts {
+            rehearsal.play(&mut session, &analyses[next..first]).await?;
+            next = first;
+            let Some(tables) = on_copies(&rehearsal, plan.statements[first].shadow_tables(), analyses[first].dialect)
+            else {
+                continue;
+            };
+            let sequence =
+                Sequence { tables: &tables, migration_setup: settings_of(&mut session).await?, definer: None };
+            if let Some(why) = Box::pin(play(&sequence, &mut site)).await.or_else(objection)? {
+                return Ok(Some((first, rehearsal.scratch.real(&why))));
+            }
+            next = end_of_swap(plan, first);
+        }
+        Ok(None)
+    };
+    let found = Box::pin(found).await;
+    site.sender.close().await;
+    site.observer.close().await;
+    rehearsal.scratch.end(session).await?;
+    found
+}
+
+/// The place after the last statement that shares the swap of the one at `first`.
+fn end_of_swap(plan: &Plan, first: usize) -> usize {
+    let later = plan.statements[first + 1..].iter();
+    first + 1 + later.take_while(|it| it.method() == Method::ShadowTable && it.shadow_tables().is_empty()).count()
+}
+
+/// The same shadow tables for the empty copies. `None` if one of their tables has no true copy.
+fn on_copies(rehearsal: &Rehearsal, tables: &[ShadowTable], dialect: Dialect) -> Option<Vec<ShadowTable>> {
+    let mut tables = tables.to_vec();
+    for table in &mut tables {
+        for name in table.table_names() {
+            if !rehearsal.is_sure_of(name) {
+                return None;
+            }
+            name.database = rehearsal.scratch.of(&name.database)?.clone();
+        }
+        for alter in &mut table.alters {
+            *alter = rehearsal.scratch.renamed(alter, dialect);
+        }
+    }
+    Some(tables)
+}
+
+/// The setup that gives another session those settings of this one which a shadow table lets a migration change.
+async fn settings_of(session: &mut Session) -> Result<String, ClusterError> {
+    let mut setup = String::new();
+    for name in ["sql_mode", "time_zone", "collation_connection"] {
+        let value: String = session.query(&format!("SELECT @@{name}")).await?.scalar()?.unwrap_or_default();
+        setup += &format!("; SET SESSION {name} = {}", hex_text(&value));
+    }
+    Ok(setup)
+}
+
+/// Runs the steps in the order of a run. Returns what they have changed besides the plan.
+async fn play(sequence: &Sequence<'_>, site: &mut Copies) -> Result<Option<String>, Halt> {
+    let copied = sequence.record_tables(site).await?;
+    sequence.link_early(site).await?;
+    for table in sequence.tables {
+        sequence.make_draft(site, table).await?;
+        sequence.start_mirror(site, table).await?;
+        for key in table.foreign_keys.iter().filter(|key| key.after_backfill) {
+            sequence.link_to_itself(site, table, &key.link).await?;
+        }
+        sequence.raise_counter(site, table).await?;
+    }
+    let handover = sequence.record(site, copied).await?;
+    sequence.prepare(site, &handover).await?;
+    sequence.prove_prepared(site, &handover).await?;
+    site.everywhere(&enter(&sequence.tables[0].table), &sequence.rename()).await?;
+    sequence.finish(site, &handover).await?;
+    Ok(sequence.difference(site, &handover).await?)
+}
+
+/// What a failed step says against the shadow table. An error of the node or of the account says nothing.
+fn objection(halt: Halt) -> Result<Option<String>, ClusterError> {
+    match halt {
+        Halt::Error(ClusterError::Server { code, message, .. }) if !OF_THE_NODE.contains(&code) => {
+            let cause = match code {
+                server_error::ALTER_OPERATION_NOT_SUPPORTED_REASON => {
+                    "A foreign key cannot be moved without copying its table, as beside a UNIQUE key USING HASH."
+                }
+                server_error::BAD_FIELD_ERROR => {
+                    "A trigger names a column that the new table lacks. Rename columns in a migration of their own."
+                }
+                _ => "A step fails.",
+            };
+            Ok(Some(sentence(format!("{cause} The server answers {code}: {message}"))))
+        }
+        Halt::Error(error) => Err(error),
+        Halt::Answer(Answer::Failed(fault)) => Ok(Some(fault.text)),
+        Halt::Answer(_) => Ok(None),
+    }
+}
+
+/// Scratch databases on one node, as the site of a sequence.
+struct Copies {
+    sender: Session,
+    observer: Session,
+}
+
+impl Site for Copies {
+    type Gtid = Infallible;
+
+    fn node_count(&self) -> usize {
+        1
+    }
+
+    async fn node(&mut self, _: usize) -> Result<&mut Session, ClusterError> {
+        Ok(&mut self.observer)
+    }
+
+    async fn writer(&mut self) -> Result<&mut Session, ClusterError> {
+        Ok(&mut self.observer)
+    }
+
+    async fn everywhere(&mut self, setup: &str, sql: &str) -> Result<(), Halt> {
+        // A run takes a new session for each statement.
+        self.sender.query("SET NAMES utf8mb4, sql_mode = DEFAULT, time_zone = DEFAULT, foreign_key_checks = 1").await?;
+        self.sender.query_all(&format!("DO 0{setup}")).await?;
+        self.sender.execute(sql, Some(LIMIT)).await?;
+        Ok(())
+    }
+
+    async fn on_node(&mut self, _: usize, setup: &str, sql: &str, _: Option<Infallible>) -> Result<(), Halt> {
+        self.everywhere(setup, sql).await
+    }
+
+    async fn drop_trigger(&mut self, _: usize, database: &str, name: &str, _: Option<Infallible>) -> Result<(), Halt> {
+        self.everywhere("", &format!("DROP TRIGGER {}.{}", quote_name(database), quote_name(name))).await
+    }
+
+    async fn next_gtid(&mut self) -> Result<Option<Infallible>, ClusterError> {
+        Ok(None)
+    }
+}
