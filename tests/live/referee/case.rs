@@ -15,7 +15,10 @@
 //!
 //! | setting | meaning |
 //! |---|---|
-//! | `expect` | `run`; `run or refusal`; `failure`: the plain client fails, and so must the run; `foreseen failure`: the plan says so |
+//! | `expect` | `run`; `refusal`; `failure`: the plain client fails, and so must the run; `foreseen failure`: the plan says so |
+//! | `methods used` | all that a run takes, as `Run::methods` names them; `none` where its events show none |
+//! | `refusal says` | words of the refusal |
+//! | `purge` | a table whose kept old table is dropped when the client has ended |
 //! | `policy` | a line for `[policy]` |
 //! | `args` | more arguments of the command |
 //! | `through` | `migrate`, in the place of `apply` |
@@ -29,8 +32,11 @@
 
 use std::fmt;
 
-const SETTINGS: [&str; 12] = [
+const SETTINGS: [&str; 15] = [
     "expect",
+    "methods used",
+    "refusal says",
+    "purge",
     "policy",
     "args",
     "through",

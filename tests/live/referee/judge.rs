@@ -120,7 +120,7 @@ impl Judge {
 
 async fn play(servers: &Servers, case: &Case, forget: bool) -> Result<Verdict, Trouble> {
     let (nodes, ignored) = (servers.cluster.nodes(), case.words("ignore"));
-    let snapshots = || try_join_all(nodes.iter().map(|node| Snapshot::take(node, DATABASE, &ignored)));
+    let snapshots = || try_join_all(nodes.iter().map(|node| Snapshot::with_surroundings(node, DATABASE, &ignored)));
     if forget {
         nodes[0].execute("DROP DATABASE IF EXISTS galera_schema").await?;
     }

@@ -14,6 +14,7 @@ pub mod servers;
 mod shapes;
 mod shrink;
 pub mod snapshot;
+mod surroundings;
 mod trial;
 mod twin;
 
@@ -32,10 +33,13 @@ const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/rows");
 const QUICK: u64 = 120;
 /// Of a hundred generated migrations, so many must run: to refuse is not enough.
 const MUST_RUN: usize = 85;
+/// The same for those that vary the surroundings of a shadow table.
+const MUST_RUN_AS_COPY: usize = 90;
 
 pub fn tests() -> Vec<Trial> {
     let mut tests = vec![
         trial("referee::first_seeds_leave_the_same_rows", quick_trial),
+        trial("referee::surroundings_stay_as_they_are", surroundings_stay),
         trial("referee::planted_differences_are_found", planted::differences_are_found),
         trial_within("referee::script::generated", Duration::MAX, || long_trial(number("COUNT").unwrap_or(3000))),
     ];
@@ -49,10 +53,10 @@ fn of_file(file: PathBuf, loud: bool) -> Trial {
     let name = file.file_stem().unwrap().to_string_lossy().replace('-', "_");
     trial(&format!("referee::{}::{name}", if loud { "script::named" } else { "case" }), move || async move {
         let case = Case::parse(&std::fs::read_to_string(&file).unwrap())?;
-        let expected: &[Outcome] = match case.get("expect") {
-            Some("run") => &[Outcome::Run],
-            Some("run or refusal") => &[Outcome::Run, Outcome::Refused],
-            Some("failure" | "foreseen failure") => &[Outcome::Failed],
+        let expected = match case.get("expect") {
+            Some("run") => Outcome::Run,
+            Some("refusal") => Outcome::Refused,
+            Some("failure" | "foreseen failure") => Outcome::Failed,
             other => return Err(format!("{other:?} cannot be expected")),
         };
         let verdict = Judge::default().judge(&case).await;
@@ -60,8 +64,13 @@ fn of_file(file: PathBuf, loud: bool) -> Trial {
         if loud {
             eprintln!("{}{name}: {line}", verdict.output);
         }
-        if !expected.contains(&verdict.outcome) {
+        if verdict.outcome != expected || !case.all("refusal says").all(|words| verdict.text.contains(words)) {
             return Err(line);
+        }
+        // A case that is named on the command line may be a generated one, which does not know its methods.
+        let methods = if verdict.methods.is_empty() { vec!["none"] } else { Vec::from_iter(verdict.methods) };
+        if expected == Outcome::Run && !loud && case.words("methods used") != methods {
+            return Err(format!("The case states other methods: {line}"));
         }
         if case.get("expect") == Some("foreseen failure") && verdict.code != Some(3) {
             return Err(format!("The plan has not refused it: {line}"));
@@ -82,6 +91,7 @@ fn generated(first: u64, count: u64) -> trial::Trial {
         folder: Path::new(env!("CARGO_TARGET_TMPDIR")).join("referee"),
         shapes: shapes::read(&Path::new(FIXTURES).join("shapes")),
         forced: None,
+        varies_surroundings: false,
     }
 }
 
@@ -90,7 +100,11 @@ async fn quick_trial() -> Result<(), String> {
     for method in ["toi", "rsu", "guards", "new-column", "shadow-table", "rows", "parts"] {
         assert!(totals.has_used(method), "nothing has run by {method}\n{}", totals.table());
     }
-    conclude(&totals)
+    conclude(&totals, MUST_RUN)
+}
+
+async fn surroundings_stay() -> Result<(), String> {
+    conclude(&trial::Trial { varies_surroundings: true, ..generated(1, 6) }.run().await, MUST_RUN_AS_COPY)
 }
 
 async fn long_trial(count: u64) -> Result<(), String> {
@@ -101,20 +115,28 @@ async fn long_trial(count: u64) -> Result<(), String> {
         shrinking: number("SHRINK").unwrap_or(usual.shrinking),
         folder: std::env::var_os("SCHEMA_REFEREE_OUT").map_or(usual.folder.clone(), Into::into),
         forced: std::env::var("SCHEMA_REFEREE_METHOD").ok().map(|name| Method::forced(&name)),
+        varies_surroundings: number("SURROUNDINGS").is_some(),
         ..usual
     };
     if number("SHOW").is_some() {
-        trial.seeds.for_each(|seed| eprintln!("{}", Recipe::draw(seed, &trial.shapes, trial.forced).case()));
+        for seed in trial.seeds {
+            let case = if trial.varies_surroundings {
+                surroundings::case(seed)
+            } else {
+                Recipe::draw(seed, &trial.shapes, trial.forced).case()
+            };
+            eprintln!("{case}");
+        }
         return Ok(());
     }
-    conclude(&trial.run().await)
+    conclude(&trial.run().await, if trial.varies_surroundings { MUST_RUN_AS_COPY } else { MUST_RUN })
 }
 
-fn conclude(totals: &trial::Totals) -> Result<(), String> {
+fn conclude(totals: &trial::Totals, must_run: usize) -> Result<(), String> {
     eprint!("{}", totals.table());
     match totals.faults.as_slice() {
-        [] if totals.percent_run() >= MUST_RUN => Ok(()),
-        [] => Err(format!("{} % of the migrations ran, and {MUST_RUN} % must.", totals.percent_run())),
+        [] if totals.percent_run() >= must_run => Ok(()),
+        [] => Err(format!("{} % of the migrations ran, and {must_run} % must.", totals.percent_run())),
         [first, ..] => Err(format!("{} migrations were different or broken. The first: {first}", totals.faults.len())),
     }
 }

@@ -11,7 +11,7 @@ pub async fn differences_are_found() -> Result<(), Trouble> {
     let servers = Servers::take().await;
     let after = async |sql: &str| {
         load(servers.plain(), &format!("{TABLES}{sql}")).await?;
-        Snapshot::take(servers.plain(), DATABASE, &["t.token"]).await
+        Snapshot::with_surroundings(servers.plain(), DATABASE, &["t.token"]).await
     };
     let untouched = after("").await?;
     assert_eq!(after("").await?.unlike(&untouched), [""; 0]);
@@ -23,6 +23,8 @@ pub async fn differences_are_found() -> Result<(), Trouble> {
         ("UPDATE t SET seen = NOW() WHERE id = 2", "`seen` is now"),
         ("DELETE FROM t WHERE id = 2", "('2') is there 0 times in the place of 1"),
         ("INSERT INTO log VALUES (1)", "('1') is there 2 times in the place of 1"),
+        ("ANALYZE TABLE t PERSISTENT FOR ALL", "statistics t: it is left over"),
+        ("ALTER DATABASE COLLATE utf8mb4_bin", "utf8mb4_bin"),
         ("CREATE INDEX extra ON t (word)", "KEY `extra`"),
         ("CREATE TRIGGER extra BEFORE UPDATE ON t FOR EACH ROW SET NEW.part = 2", "trigger extra: it is left over"),
     ] {

@@ -136,7 +136,7 @@ impl Recipe {
     }
 
     pub fn case(&self) -> Case {
-        let mut settings = vec![("expect".to_owned(), "run or refusal".to_owned())];
+        let mut settings = vec![("expect".to_owned(), "run".to_owned())];
         let policy = if self.is_forced { &[TINY] } else { self.method.policy };
         settings.extend(policy.iter().map(|line| ("policy".into(), (*line).into())));
         let own = self.shapes.iter().flat_map(|shape| &shape.lines);

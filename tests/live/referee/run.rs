@@ -157,6 +157,13 @@ pub async fn run(cluster: &Sandbox, case: &Case) -> Result<Run, Trouble> {
     let code = child.wait().await?.code().unwrap_or(-1);
     order.send_replace(Order::Stop);
     let mut ledger = client.await?;
+    if let Some(table) = case.get("purge").filter(|_| code == 0) {
+        // If this fails, the comparison shows what is left.
+        program(cluster, &cluster.schema_toml())
+            .args(["purge", "--yes", &format!("{DATABASE}.{table}")])
+            .output()
+            .await?;
+    }
     // The client hears of the event some time after it. For what it wrote meanwhile the case promises nothing.
     for write in &mut ledger.writes {
         write.acknowledged = write.acknowledged.filter(|at| stopped.is_none_or(|stopped| *at < stopped));

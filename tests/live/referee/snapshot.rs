@@ -39,6 +39,31 @@ impl Snapshot {
         }
     }
 
+    /// Like [`Self::take`], with the database's own definition, SHOW CREATE TRIGGER to the byte, and the statistics.
+    pub async fn with_surroundings(node: &Node, database: &str, ignored: &[&str]) -> Result<Self, Trouble> {
+        const STATISTICS: &str = "SELECT table_name, cardinality FROM mysql.table_stats WHERE db_name = DATABASE() \
+            UNION ALL SELECT table_name, CONCAT_WS(' ', column_name, HEX(max_value), avg_frequency, hist_type, hist_size) \
+            FROM mysql.column_stats WHERE db_name = DATABASE() UNION ALL SELECT table_name, CONCAT_WS(' ', index_name, \
+            prefix_arity, avg_frequency) FROM mysql.index_stats WHERE db_name = DATABASE() ORDER BY 1, 2";
+        let mut snapshot = Self::take(node, database, ignored).await?;
+        let mut conn = node.connect().await?;
+        conn.query_drop(format!("SET NAMES utf8mb4, character_set_results = binary; USE {}", quote_name(database)))
+            .await?;
+        for (name, object) in &mut snapshot.0 {
+            let Some(trigger) = name.strip_prefix("trigger ") else { continue };
+            let shown: Row = conn.query_first(format!("SHOW CREATE TRIGGER {}", quote_name(trigger))).await?.unwrap();
+            let text = |at: usize| String::from_utf8_lossy(&shown.get::<Vec<u8>, _>(at).unwrap()).into_owned();
+            object.definition.extend((2..6).map(text));
+        }
+        for (table, line) in conn.query::<(String, String), _>(STATISTICS).await? {
+            snapshot.0.entry(format!("statistics {table}")).or_default().definition.push(line);
+        }
+        let definition = conn.query("SELECT @@collation_database").await?;
+        snapshot.0.insert("the database".into(), Object { definition, ..Object::default() });
+        conn.disconnect().await?;
+        Ok(snapshot)
+    }
+
     async fn read(node: &Node, database: &str, ignored: &[&str]) -> Result<Self, Trouble> {
         let mut conn = session(node).await?;
         // One wait for the apply queue is enough: nobody writes while this is taken.

@@ -7,10 +7,12 @@ use std::path::PathBuf;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
+use super::case::Case;
 use super::judge::{Judge, Outcome, Verdict};
 use super::recipe::{Method, Recipe};
 use super::shapes::Shape;
 use super::shrink::shrink;
+use super::surroundings;
 use crate::support::{UsedClusters, incidents, lock};
 
 const OUTCOMES: [(Outcome, &str); 7] = [
@@ -38,6 +40,8 @@ pub struct Trial {
     pub folder: PathBuf,
     pub shapes: Vec<Shape>,
     pub forced: Option<&'static Method>,
+    /// The migrations come from [`surroundings`], and not from the shapes.
+    pub varies_surroundings: bool,
 }
 
 /// How many migrations have ended how, by a heading such as `kind parts`.
@@ -72,27 +76,41 @@ impl Trial {
         totals.into_inner().unwrap()
     }
 
-    async fn one(&self, judge: &mut Judge, seed: u64, totals: &Mutex<Totals>) {
-        let (mut recipe, begun) = (Recipe::draw(seed, &self.shapes, self.forced), Instant::now());
+    /// Judges the recipe of a seed, and shrinks a difference. Returns its case, and the headings under which it counts.
+    async fn of_recipe(&self, judge: &mut Judge, seed: u64) -> (Case, Verdict, Vec<String>) {
+        let mut recipe = Recipe::draw(seed, &self.shapes, self.forced);
         let mut verdict = judge.judge(&recipe.case()).await;
-        let (outcome, seconds) = (verdict.outcome, begun.elapsed().as_secs_f64());
-        let mut headings = vec!["all".to_owned(), format!("asked {}", recipe.method.name)];
-        headings.extend(verdict.methods.iter().map(|method| format!("used {method}")));
+        let mut headings = vec![format!("asked {}", recipe.method.name)];
         headings.extend(recipe.migrate.then(|| "with migrate".into()));
-        headings.extend((verdict.sent > 0).then(|| "with clients".into()));
-        headings.extend(verdict.rejected.then(|| "with client errors".into()));
-        if outcome == Outcome::Different {
+        if verdict.outcome == Outcome::Different {
             (recipe, verdict) = shrink(judge, recipe, verdict, self.shrinking).await;
         }
         // Of a difference, only the kinds that are left after shrinking count.
         headings.extend(recipe.kinds().iter().map(|kind| format!("kind {kind}")));
-        let mut line = format!("{seed} {} {} {seconds:.1}s {}", word(outcome), recipe.method.name, recipe.names());
+        (recipe.case(), verdict, headings)
+    }
+
+    async fn one(&self, judge: &mut Judge, seed: u64, totals: &Mutex<Totals>) {
+        let begun = Instant::now();
+        let (case, verdict, mut headings) = if self.varies_surroundings {
+            let case = surroundings::case(seed);
+            let verdict = judge.judge(&case).await;
+            (case, verdict, Vec::new())
+        } else {
+            self.of_recipe(judge, seed).await
+        };
+        let (outcome, seconds) = (verdict.outcome, begun.elapsed().as_secs_f64());
+        headings.push("all".to_owned());
+        headings.extend(verdict.methods.iter().map(|method| format!("used {method}")));
+        headings.extend((verdict.sent > 0).then(|| "with clients".into()));
+        headings.extend(verdict.rejected.then(|| "with client errors".into()));
+        let mut line = format!("{} {seconds:.1}s {}", word(outcome), case.about[0]);
         if outcome != Outcome::Run {
             write!(line, " -- {}", verdict.text).unwrap();
         }
         let fault = outcome >= Outcome::Different;
         if fault {
-            write!(line, " -- {}", self.save(&recipe, &verdict).display()).unwrap();
+            write!(line, " -- {}", self.save(seed, case, &verdict).display()).unwrap();
         }
         eprintln!("{line}");
         let mut totals = lock(totals);
@@ -102,10 +120,9 @@ impl Trial {
         }
     }
 
-    fn save(&self, recipe: &Recipe, verdict: &Verdict) -> PathBuf {
-        let mut case = recipe.case();
+    fn save(&self, seed: u64, mut case: Case, verdict: &Verdict) -> PathBuf {
         case.about.push(format!("Seen: {}", verdict.text.replace('\n', " ")));
-        let file = self.folder.join(format!("seed-{}.sql", recipe.seed));
+        let file = self.folder.join(format!("seed-{seed}.sql"));
         std::fs::create_dir_all(&self.folder).unwrap();
         std::fs::write(&file, case.to_string()).unwrap();
         std::fs::write(file.with_extension("log"), &verdict.output).unwrap();

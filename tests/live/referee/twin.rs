@@ -42,7 +42,7 @@ impl Twin {
         }
         Ok(Some(Self {
             error: (ran.code != 0).then(|| last_line(&ran.stderr).to_owned()),
-            snapshot: Snapshot::take(plain, DATABASE, &case.words("ignore")).await?,
+            snapshot: Snapshot::with_surroundings(plain, DATABASE, &case.words("ignore")).await?,
             answers: answers(plain, case).await?,
         }))
     }

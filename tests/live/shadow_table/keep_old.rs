@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use super::shop::{Shop, WIDEN};
 use super::tripwire::{End, NewSteps, Step, Tripwire};
-use super::{apply, is_swap};
+use super::{apply, is_swap, keeping};
 use crate::folders::{assert_says, value};
 use crate::running::{assert_equal, cluster};
 use crate::sites::backup::{Copy, dump};
@@ -37,10 +37,6 @@ const WIDEN_ALL: &str = "ALTER TABLE t MODIFY n BIGINT, MODIFY price DECIMAL(9,3
 
 /// The revert of [`WIDEN`] without an old table. It is partial on paper, because FLOAT to DECIMAL may round.
 const COPY_BACK: [&str; 5] = ["revert", "--method", "shadow-table", "--accept", "partial-revert"];
-
-fn keeping<'a>(time: &'a str, database: &'a str, sql: &'a str) -> Vec<&'a str> {
-    [&apply(database, sql)[..], &["--keep-old", time]].concat()
-}
 
 /// Makes the table `t`, and widens its columns.
 async fn widened(sandbox: &Sandbox, name: &str, time: &str) -> Result<(), Error> {

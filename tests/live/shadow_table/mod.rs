@@ -1,21 +1,24 @@
 //! Tables that are changed through a shadow table, with their triggers and foreign keys, while clients write on all nodes.
 
+mod faults;
 mod keep_old;
+mod readers;
 mod shop;
+mod surroundings;
 mod tripwire;
 
 use std::time::{Duration, Instant};
 
-use galera_schema::sandbox::Node;
+use galera_schema::sandbox::{Node, Sandbox};
 use libtest_mimic::Trial;
 use mysql_async::Error;
 use mysql_async::prelude::Queryable;
 use tokio::task::JoinSet;
 
 use self::shop::{Shop, WIDEN};
-use self::tripwire::{End, NewSteps, Tripwire};
+use self::tripwire::{End, NewSteps, Step, Tripwire};
 use crate::running::assert_equal;
-use crate::support::{caught_up, database, schema, shared, trial};
+use crate::support::{Ran, caught_up, database, schema, schema_with, shared, trial};
 
 pub fn tests() -> Vec<Trial> {
     let own = vec![
@@ -33,11 +36,41 @@ pub fn tests() -> Vec<Trial> {
         trial("shadow_table::truncated_rows_do_not_come_back", truncated_rows_do_not_come_back),
         trial("shadow_table::a_row_written_after_the_plan_is_checked", a_row_written_after_the_plan_is_checked),
     ];
-    own.into_iter().chain(keep_old::tests()).collect()
+    [own, faults::tests(), keep_old::tests(), readers::tests(), surroundings::tests()].into_iter().flatten().collect()
 }
 
 fn apply<'a>(database: &'a str, sql: &'a str) -> [&'a str; 7] {
     ["apply", "--method", "shadow-table", "--database", database, "-e", sql]
+}
+
+fn keeping<'a>(time: &'a str, database: &'a str, sql: &'a str) -> Vec<&'a str> {
+    [&apply(database, sql)[..], &["--keep-old", time]].concat()
+}
+
+/// Runs the program with more lines in `[policy]`.
+fn schema_under(sandbox: &Sandbox, policy: &str, arguments: &[&str]) -> Ran {
+    let toml = std::fs::read_to_string(sandbox.schema_toml()).unwrap();
+    let config = tempfile::Builder::new().suffix(".toml").tempfile().unwrap();
+    std::fs::write(&config, format!("{}[policy]\n{policy}\n", toml.split_once("[policy]").unwrap().0)).unwrap();
+    schema_with(config.path(), arguments)
+}
+
+/// Makes a database with these tables, and waits until all nodes have them.
+async fn loaded(sandbox: &Sandbox, name: &str, tables: &str) {
+    database(sandbox, name).await;
+    sandbox.nodes()[0].execute(&format!("USE `{name}`; {tables}")).await.unwrap();
+    for node in sandbox.nodes() {
+        caught_up(node).await;
+    }
+}
+
+fn is_chunk(step: &Step) -> bool {
+    step.sql.starts_with("INSERT INTO")
+}
+
+/// The first step after the proof.
+fn is_analyze(step: &Step) -> bool {
+    step.sql.starts_with("ANALYZE")
 }
 
 fn is_swap(sql: &str) -> bool {
@@ -181,7 +214,7 @@ async fn nothing_is_cut_and_no_id_comes_twice() -> Result<(), String> {
     let sandbox = shared().await;
     database(&sandbox, "st_cut").await;
     let node = &sandbox.nodes()[0];
-    let tables = "CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY, word VARCHAR(20), code INT); \
+    let tables = "CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY, word VARCHAR(20), code INT, day DATE INVISIBLE); \
                   INSERT INTO t VALUES (1, 'a', 1), (2, 'b', 2), (9000, 'c', 3); DELETE FROM t WHERE id = 9000";
     node.execute_in("st_cut", tables).await.unwrap();
     let wire = Tripwire::before(&sandbox).await;
@@ -224,9 +257,8 @@ async fn cascades_within_a_table_whose_key_changes() -> Result<(), String> {
         let widen = format!(
             "ALTER TABLE t DROP FOREIGN KEY up; ALTER TABLE t MODIFY id BIGINT, MODIFY up BIGINT; ALTER TABLE t ADD {key}"
         );
-        let end = wire
-            .hold_back(&apply("st_tree", &widen), |step| step.sql.contains("ADD CONSTRAINT `galera_schema_key"))
-            .await;
+        let end =
+            wire.hold_back(&apply("st_tree", &widen), |step| step.sql.contains("ADD CONSTRAINT `up!galera")).await;
         assert!(matches!(end, End::Killed(_)), "{end:?}");
         node.execute_in("st_tree", "DELETE FROM t WHERE id = 2").await.unwrap();
         wire.finish(&["resume"]).await;
@@ -284,7 +316,7 @@ async fn truncated_rows_do_not_come_back() -> Result<(), String> {
     let table = "CREATE TABLE t (at TIMESTAMP PRIMARY KEY, n INT); INSERT INTO t SELECT FROM_UNIXTIME(seq), seq FROM seq_1_to_900";
     node.execute_in("st_empty", table).await.unwrap();
     let before = assert_equal(&sandbox, "st_empty.t").await;
-    let end = wire.run(&apply("st_empty", "ALTER TABLE t MODIFY n TEXT"), |step| step.sql.starts_with("ANALYZE")).await;
+    let end = wire.run(&apply("st_empty", "ALTER TABLE t MODIFY n TEXT"), is_analyze).await;
     assert!(matches!(end, End::Killed(_)), "{end:?}");
     node.execute_in("st_empty", "TRUNCATE t").await.unwrap();
     let end = wire.run(&["resume"], |_| false).await;

@@ -1,10 +1,9 @@
 //! Relays between the program and the nodes that stop the program at a statement of the test's choice.
 
 use std::collections::BTreeSet;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
-use galera_schema::sandbox::Sandbox;
+use galera_schema::sandbox::{Node, Sandbox};
 use tempfile::NamedTempFile;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -14,7 +13,9 @@ use tokio::sync::Notify;
 use crate::support::{lock, program};
 
 /// How the statements begin that change a definition, or what the run knows about its swap.
-const STEPS: [&str; 9] = [
+const STEPS: &[&str] = &[
+    "CREATE TABLE IF NOT EXISTS `st_",
+    "ALTER DATABASE `",
     "CREATE TABLE `",
     "CREATE OR REPLACE",
     "ALTER TABLE `",
@@ -22,8 +23,9 @@ const STEPS: [&str; 9] = [
     "DROP TABLE IF EXISTS `",
     "DROP TRIGGER",
     "ANALYZE TABLE `",
-    "`.handover VALUES",
-    "INSERT INTO `st_",
+    "REPLACE INTO `galera_schema`",
+    "DELETE FROM `galera_schema`",
+    "INSERT INTO `galera_schema_shadow_",
 ];
 
 type Choice = Box<dyn FnMut(&Step) -> bool + Send>;
@@ -40,8 +42,21 @@ struct Wire {
     choice: Mutex<Option<Choice>>,
     tripped_by: Mutex<Option<Step>>,
     tripped: Notify,
-    /// The node never gets the statement at which the program is killed.
-    holds_back: AtomicBool,
+    effect: Mutex<Effect>,
+}
+
+/// What happens at the chosen step.
+#[derive(Default)]
+enum Effect {
+    /// The program is killed, and the node gets the statement.
+    #[default]
+    Kill,
+    /// The program is killed, and the node never gets it.
+    HoldBack,
+    /// The node answers it with this error.
+    Error(u16),
+    /// Somebody runs this SQL just before it.
+    Intrusion(Box<Node>, String),
 }
 
 pub struct Tripwire {
@@ -62,7 +77,7 @@ impl Tripwire {
         let toml = std::fs::read_to_string(sandbox.schema_toml()).unwrap();
         let mut toml = toml.split_once("[policy]").unwrap().0.to_owned() + "[policy]\nsettle = \"0s\"\n";
         let wire = Arc::new(Wire::default());
-        for (node, port) in sandbox.nodes().iter().map(galera_schema::sandbox::Node::port).enumerate() {
+        for (node, port) in sandbox.nodes().iter().map(Node::port).enumerate() {
             let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
             toml = toml.replace(&format!("127.0.0.1:{port}\""), &format!("{}\"", listener.local_addr().unwrap()));
             let wire = Arc::clone(&wire);
@@ -87,7 +102,7 @@ impl Tripwire {
             output = command.output() => {
                 let output = output.unwrap();
                 if !output.status.success() {
-                    eprintln!("{}", String::from_utf8_lossy(&output.stderr));
+                    eprintln!("{}", String::from_utf8_lossy(&[output.stderr, output.stdout].concat()));
                 }
                 End::Exit(output.status.code().unwrap_or(-1))
             }
@@ -96,8 +111,44 @@ impl Tripwire {
 
     /// Like [`Self::run`], but the node does not get that step.
     pub async fn hold_back(&self, arguments: &[&str], choice: impl FnMut(&Step) -> bool + Send + 'static) -> End {
-        self.wire.holds_back.store(true, Ordering::SeqCst);
+        *lock(&self.wire.effect) = Effect::HoldBack;
         self.run(arguments, choice).await
+    }
+
+    /// Runs the program, and answers that step with a server's error. Returns the exit code, and the step if one was taken.
+    pub async fn fail(
+        &self,
+        arguments: &[&str],
+        error: u16,
+        choice: impl FnMut(&Step) -> bool + Send + 'static,
+    ) -> (i32, Option<Step>) {
+        self.survive(arguments, Effect::Error(error), choice).await
+    }
+
+    /// Runs the program, and `sql` on a node just before that step. Returns the exit code.
+    pub async fn intrude(
+        &self,
+        arguments: &[&str],
+        (node, sql): (&Node, &str),
+        choice: impl FnMut(&Step) -> bool + Send + 'static,
+    ) -> i32 {
+        let (code, step) =
+            self.survive(arguments, Effect::Intrusion(Box::new(node.clone()), sql.to_owned()), choice).await;
+        assert!(step.is_some(), "the step before which `{sql}` was to run has not come; exit {code}");
+        code
+    }
+
+    async fn survive(
+        &self,
+        arguments: &[&str],
+        effect: Effect,
+        choice: impl FnMut(&Step) -> bool + Send + 'static,
+    ) -> (i32, Option<Step>) {
+        *lock(&self.wire.effect) = effect;
+        let end = self.run(arguments, choice).await;
+        *lock(&self.wire.effect) = Effect::Kill;
+        let End::Exit(code) = end else { panic!("{end:?}") };
+        (code, lock(&self.wire.tripped_by).take())
     }
 
     /// Runs the program, which must end with 0.
@@ -115,10 +166,13 @@ impl NewSteps {
     pub fn choice(&self) -> impl FnMut(&Step) -> bool + Send + 'static {
         let seen = Arc::clone(&self.0);
         move |step| {
-            let has_values =
-                ["INSERT INTO `st_", "`.handover", "ALTER TABLE"].iter().any(|it| step.sql.starts_with(it));
+            let has_values = ["INSERT INTO `galera_schema_shadow_", "REPLACE", "DELETE", "ALTER TABLE"]
+                .iter()
+                .any(|it| step.sql.starts_with(it));
             let is_kept = |letter: &char| !has_values || !letter.is_ascii_hexdigit();
-            lock(&seen).insert(Step { node: step.node, sql: step.sql.chars().filter(is_kept).collect() })
+            // The two writes of a swap's record differ only within its hexadecimal text.
+            let sql = step.sql.replace(&hex::encode("\"swapped\":true"), "!");
+            lock(&seen).insert(Step { node: step.node, sql: sql.chars().filter(is_kept).collect() })
         }
     }
 
@@ -136,28 +190,40 @@ async fn relay(client: TcpStream, node: usize, port: u16, wire: Arc<Wire>) -> st
     let answers =
         tokio::spawn(async move { tokio::io::copy(&mut from_server, &mut to_client).await.map(|_| to_client) });
     let mut buffer = vec![0; 1 << 16];
+    let mut is_rehearsal = false;
     while let count @ 1.. = from_client.read(&mut buffer).await? {
         let text = String::from_utf8_lossy(&buffer[..count]);
         let start =
             STEPS.iter().filter_map(|start| text.find(start)).min().filter(|at| !text[..*at].ends_with("SHOW "));
         // The plan tries its statements in scratch databases, before there is a run.
+        is_rehearsal |= text.contains("USE `galera_schema_twin_");
+        let signs = ["`st_", "TRIGGER", ".handover", ".copied_tables", ".kept_swap"];
         let is_of_run =
-            !text.contains("galera_schema_twin_") && ["`st_", "TRIGGER", "handover"].iter().any(|it| text.contains(it));
+            !is_rehearsal && !text.contains("galera_schema_twin_") && signs.iter().any(|it| text.contains(it));
         // The journal gets the plan as JSON, with the same statements in it.
         let step =
             start.filter(|_| is_of_run && !text.contains("\":")).map(|at| Step { node, sql: text[at..].to_owned() });
         let step = step.filter(|step| lock(&wire.choice).take_if(|choice| choice(step)).is_some());
+        let mut packet = buffer[..count].to_vec();
         if step.is_some() {
             *lock(&wire.tripped_by) = step;
-            wire.tripped.notify_one();
-            // The program must not hear the answer, so the statement is held until the program is dead.
-            let statement =
-                if wire.holds_back.swap(false, Ordering::SeqCst) { Vec::new() } else { buffer[..count].to_vec() };
-            while from_client.read(&mut buffer).await.is_ok_and(|count| count > 0) {}
-            answers.abort();
-            return to_server.write_all(&statement).await;
+            let effect = std::mem::take(&mut *lock(&wire.effect));
+            match effect {
+                Effect::Intrusion(node, sql) => node.execute(&sql).await.unwrap(),
+                Effect::Error(code) => {
+                    let query = format!("\x03SIGNAL SQLSTATE 'HY000' SET MYSQL_ERRNO = {code}");
+                    packet = [&u32::try_from(query.len()).unwrap().to_le_bytes(), query.as_bytes()].concat();
+                }
+                Effect::Kill | Effect::HoldBack => {
+                    wire.tripped.notify_one();
+                    // The program must not hear the answer, so the statement is held until the program is dead.
+                    while from_client.read(&mut buffer).await.is_ok_and(|count| count > 0) {}
+                    answers.abort();
+                    return if matches!(effect, Effect::Kill) { to_server.write_all(&packet).await } else { Ok(()) };
+                }
+            }
         }
-        to_server.write_all(&buffer[..count]).await?;
+        to_server.write_all(&packet).await?;
     }
     Ok(())
 }

@@ -98,6 +98,13 @@ impl Copy {
         self.restored = (file, end);
     }
 
+    /// Lets the program log in here as on the nodes.
+    pub async fn take_password_of(&self, sandbox: &Sandbox) {
+        let password = std::fs::read_to_string(sandbox.password_file()).unwrap();
+        self.node().execute(&format!("SET PASSWORD = PASSWORD('{}')", password.trim())).await.unwrap();
+        std::fs::write(self.server.password_file(), password).unwrap();
+    }
+
     /// Becomes a replica of a node, by GTID.
     pub async fn follow(&self, sandbox: &Sandbox, source: &Node) {
         // A node refuses a replica that has got a write from another node before this one has applied it (error 1236).

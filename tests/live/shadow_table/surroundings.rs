@@ -1,0 +1,106 @@
+//! What stands around a table, where a case of the referee cannot show it: accounts, settings, and a swap back.
+
+use galera_schema::sandbox::{Error, Options, Scoped, Shape};
+use libtest_mimic::Trial;
+
+use super::{apply, keeping, loaded, schema_under};
+use crate::folders::{assert_says, value};
+use crate::referee::snapshot::Snapshot;
+use crate::servers::{NEXT_SERIES, fetched};
+use crate::support::{schema, shared, trial};
+
+pub fn tests() -> Vec<Trial> {
+    let named = |name: &str| format!("shadow_table::surroundings::{name}");
+    vec![
+        trial(&named("the_definer_of_a_mirror_is_checked_and_named"), the_definer_of_a_mirror_is_checked_and_named),
+        trial(
+            &named("settings_that_concern_the_mirror_are_in_the_plan"),
+            settings_that_concern_the_mirror_are_in_the_plan,
+        ),
+        trial(
+            &named("a_swap_back_keeps_fractions_and_names_outside_ascii"),
+            a_swap_back_keeps_fractions_and_names_outside_ascii,
+        ),
+        trial(&named("update_of_a_column_stays_in_its_trigger"), update_of_a_column_stays_in_its_trigger),
+    ]
+}
+
+const TABLE: &str = "CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY, n INT)";
+const WIDEN: &str = "ALTER TABLE t MODIFY n BIGINT";
+
+async fn the_definer_of_a_mirror_is_checked_and_named() -> Result<(), Error> {
+    let sandbox = shared().await;
+    let node = &sandbox.nodes()[0];
+    loaded(&sandbox, "st_definer", &format!("CREATE USER lasting ACCOUNT LOCK; {TABLE}")).await;
+    let change = [&keeping("1h", "st_definer", WIDEN)[..], &["--yes"]].concat();
+    assert_says(&schema(&sandbox, &[&change[..], &["--dry-run"]].concat()), &["The account 'schema'@", "`definer`"]);
+    let run = || schema_under(&sandbox, "definer = \"lasting@%\"", &change);
+    assert_says(&run().expect_code(3), &["lasting@%, lacks DELETE"]);
+    loaded(
+        &sandbox,
+        "st_definer",
+        &format!("GRANT DELETE, INSERT, SELECT, TRIGGER, UPDATE ON st_definer.* TO lasting; {TABLE}"),
+    )
+    .await;
+    assert_says(&run().expect_code(0), &["The account lasting@% must keep its privileges"]);
+    let write = "INSERT INTO st_definer.t (n) VALUES (1)";
+    node.execute(write).await?;
+    for (harm, said) in
+        [("REVOKE INSERT ON st_definer.* FROM lasting", "lacks INSERT"), ("DROP USER lasting", "does not exist")]
+    {
+        node.execute(harm).await?;
+        assert!(node.execute(write).await.is_err());
+        assert_says(&schema(&sandbox, &["status"]), &["Writes to st_definer.t fail", said]);
+    }
+    schema(&sandbox, &["purge", "--yes", "st_definer.t"]).expect_code(0);
+    node.execute(write).await
+}
+
+async fn settings_that_concern_the_mirror_are_in_the_plan() -> Result<(), Error> {
+    let sandbox = shared().await;
+    loaded(&sandbox, "st_settings", TABLE).await;
+    for (name, setting, code, said) in [
+        ("innodb_snapshot_isolation", "ON", 0, "error 1020"),
+        ("slave_run_triggers_for_rbr", "ENFORCE", 3, "fires them again"),
+    ] {
+        sandbox.nodes()[2].execute(&format!("SET GLOBAL {name} = {setting}")).await?;
+        let plan = schema(&sandbox, &[&apply("st_settings", WIDEN)[..], &["--dry-run"]].concat());
+        sandbox.nodes()[2].execute(&format!("SET GLOBAL {name} = DEFAULT")).await?;
+        assert_says(&plan.expect_code(code), &[said]);
+    }
+    Ok(())
+}
+
+async fn a_swap_back_keeps_fractions_and_names_outside_ascii() -> Result<(), Error> {
+    const NAME: &str = "st_Büro 2";
+    const TABLES: &str = "CREATE TABLE клиент (id INT PRIMARY KEY, n INT, at TIMESTAMP(3) NULL ON UPDATE NOW(3));
+        CREATE TABLE aufträge (id INT PRIMARY KEY, FOREIGN KEY (id) REFERENCES клиент (id) ON DELETE CASCADE);
+        INSERT INTO клиент SELECT seq, 0, '2020-01-01 01:01:01.5' FROM seq_1_to_3; INSERT INTO aufträge VALUES (3);
+        CREATE TRIGGER `st_Büro 2`.zählt BEFORE INSERT ON `st_Büro 2`.клиент FOR EACH ROW SET NEW.n = 1";
+    const WRITES: &str =
+        "UPDATE клиент SET n = 0 WHERE id = 1; UPDATE клиент SET at = '2020-01-01 01:01:01' WHERE id = 2;
+        DELETE FROM клиент WHERE id = 3; INSERT INTO клиент (id) VALUES (4); INSERT INTO aufträge VALUES (4)";
+    let sandbox = shared().await;
+    let node = &sandbox.nodes()[0];
+    loaded(&sandbox, NAME, &format!("{TABLES}; {WRITES}")).await;
+    let expected = Snapshot::with_surroundings(node, NAME, &[]).await.unwrap();
+    loaded(&sandbox, NAME, TABLES).await;
+    schema(&sandbox, &keeping("1h", NAME, "ALTER TABLE клиент MODIFY n BIGINT")).expect_code(0);
+    node.execute(&format!("USE `{NAME}`; {WRITES}")).await?;
+    assert_says(&schema(&sandbox, &["revert", "--yes"]).expect_code(0), &["galera_schema_old_k"]);
+    assert_eq!(Snapshot::with_surroundings(node, NAME, &[]).await.unwrap().unlike(&expected), [""; 0]);
+    Ok(())
+}
+
+async fn update_of_a_column_stays_in_its_trigger() -> Result<(), Error> {
+    let Some(server) = fetched(NEXT_SERIES) else { return Ok(()) };
+    let options = Options { nodes: 1, shapes: vec![Shape::NoBalancer], server_dir: Some(server), ..Options::default() };
+    let sandbox = Scoped::up("update-of", &options).await?;
+    let tables = "CREATE TABLE t (id INT PRIMARY KEY, n INT, price INT, edits INT); INSERT INTO t VALUES (1, 0, 0, 0);
+        CREATE TRIGGER counts BEFORE UPDATE OF price ON t FOR EACH ROW SET NEW.edits = OLD.edits + 1";
+    loaded(&sandbox, "st_of", tables).await;
+    schema(&sandbox, &apply("st_of", WIDEN)).expect_code(0);
+    sandbox.nodes()[0].execute_in("st_of", "UPDATE t SET n = 1; UPDATE t SET price = 1").await?;
+    assert_eq!(value(&sandbox, "SELECT edits FROM st_of.t").await?, "1");
+    Ok(())
+}
