@@ -322,8 +322,8 @@ impl RowSql<'_> {
         (!conditions.is_empty()).then_some(row)
     }
 
-    /// A write that is strict about the columns that change, and about no others. If it fails, it is repeated without
-    /// strict mode, and the error stands only if a changed column has not stored its value exactly.
+    /// A write that is strict about the columns that change, and about no others. If a value fails it, it is repeated
+    /// without strict mode, and the error stands only if a changed column has not stored its value exactly.
     fn strictly(&self, values: Values<'_>, in_zone: &str, write: &str) -> String {
         if !needs_lenient_retry(values) {
             return format!("{in_zone}{write};");
@@ -333,7 +333,8 @@ impl RowSql<'_> {
             format!("{in_zone}SELECT COUNT(*) INTO {FITS} {row}; IF NOT {FITS} THEN RESIGNAL; END IF; ")
         });
         format!(
-            "BEGIN DECLARE {FITS} BOOL; DECLARE EXIT HANDLER FOR SQLEXCEPTION BEGIN SET STATEMENT sql_mode = \
+            "BEGIN DECLARE {FITS} BOOL; DECLARE EXIT HANDLER FOR SQLSTATE '23000', 1146, 1205 RESIGNAL; \
+             DECLARE EXIT HANDLER FOR SQLEXCEPTION BEGIN SET STATEMENT sql_mode = \
              'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES'{zone}{write}; {check}END; {in_zone}{write}; END;"
         )
     }

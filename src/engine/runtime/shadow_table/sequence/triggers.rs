@@ -132,11 +132,17 @@ pub(super) async fn rewrite(
 /// Gives a database this default collation, unless it has it. A new trigger takes its collation from there, and no
 /// clause or setting names another one. `mariadb-dump` restores triggers in the same way.
 async fn set_collation(site: &mut impl Site, database: &str, wanted: &str) -> Result<(), Halt> {
-    if database_collation(site.writer().await?, database).await? == wanted {
+    let present = database_collation(site.writer().await?, database).await?;
+    if present == wanted {
         return Ok(());
     }
-    let name = quote_name(database);
-    site.everywhere(&format!("; USE {name}"), &format!("ALTER DATABASE {name} COLLATE {}", quote_name(wanted))).await
+    let setup = format!("; USE {}", quote_name(database));
+    let alter = |collation: &str| format!("ALTER DATABASE {} COLLATE {}", quote_name(database), quote_name(collation));
+    // LOCK TABLES on any table of the database would hold the statement up, and in TOI all writes with it.
+    for node in 0..site.node_count() {
+        site.on_node(node, &setup, &alter(&present), None).await?;
+    }
+    site.everywhere(&setup, &alter(wanted)).await
 }
 
 /// After triggers were made, with whatever `outcome`: gives the databases their own collations back.
