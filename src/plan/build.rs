@@ -42,7 +42,7 @@ pub fn build(mut analyses: Vec<Analysis>, situation: &Situation<'_>) -> Plan {
     swaps::attach(shadow_tables, &mut statements);
     backfill::watches(&watching, &mut statements, situation);
     keep_old::withdraw_where_unsafe(&mut statements);
-    keep_old::end_kept_swaps(&mut statements, situation);
+    keep_old::end_revertible_swaps(&mut statements, situation);
     verify_rows::add(&mut statements, &to_innodb, situation);
     let refused = statements.iter().any(|statement| statement.method() == Method::Refuse);
     Plan {
@@ -93,97 +93,30 @@ fn facts_of<'s>(table: &TableName, situation: &Situation<'s>) -> Option<Cow<'s, 
     })
 }
 
-fn planned(analysis: Analysis, mut decision: Decision, situation: &Situation<'_>) -> PlannedStatement {
+fn planned(mut analysis: Analysis, mut decision: Decision, situation: &Situation<'_>) -> PlannedStatement {
     // A statement that conflicts with its table or its rows must be fixed first: no other method is worth suggesting.
     let refusing = analysis.refusing();
     let fits = refusing.is_empty() && !situation.obstacles.contains_key(&analysis.index);
-    let size = size(&analysis, situation);
     if decision.method == Method::Refuse && fits {
         decision.reasons.extend(why_not_online(&analysis, situation));
     }
-    let connected = analysis.methods.connections.note(decision.method);
-    let estimate = price(&analysis, size, decision.method, situation);
-    let facts = analysis.effect.tables.first().and_then(|table| situation.sizes.get(table));
-    let suits_pt_osc = !analysis.has_triggers(situation.sizes) && facts.is_none_or(|it| it.referred_by.is_empty());
-    let split = split(&analysis, size, situation);
-    let (whole_up_to, large) = (Some(whole_up_to(situation.policy)), is_large(&analysis, size));
-    let rows = analysis.backfill.rows.map(|rows| RowWork { whole_up_to, large, ..rows });
-    let only_where = rows.as_ref().filter(|_| decision.method == Method::Rows).and_then(|rows| rows.parts.as_ref());
-    let skipping = only_where.and_then(|parts| parts.only_where.as_deref()).map(skips_written_rows);
-    let grows = analysis.job.work != WorkKind::Nothing || analysis.job.gone > 0.0;
-    let is_limited = grows && !situation.accepts(WRITE_STALL);
-    let stall_model = is_limited.then(|| StallModel { job: job_on(&analysis.job, size), memory: situation.memory });
-    let mut destroys = data_loss::measured(analysis.data.destroys, situation);
-    if decision.reasons.iter().any(|reason| reason.is(ReasonCode::SwapBack)) {
-        // An old table is only swapped back if it holds every value exactly.
-        destroys.retain(|destroyed| !matches!(destroyed.loss.lost, Lost::Values { .. }));
-    }
-    if let Some(first) = destroys.first_mut() {
-        first.not_kept = analysis.data.not_kept;
-    }
-    let deletes = analysis.backfill.deletes.map(|deletion| {
-        let by_statistics = || situation.sizes.get(&deletion.table).filter(|_| deletion.all)?.rows;
-        Deletion { rows: deletion.rows.or_else(by_statistics), ..deletion }
-    });
-    destroys.extend(deletes.as_ref().filter(|_| situation.policy.confirm_delete_all).and_then(Deletion::loss));
-    let mut reasons: Vec<Reason> = destroys.iter().map(Destroyed::reason).collect();
-    let deleting = deletes.as_ref().filter(|_| destroys.is_empty()).map(Deletion::reason);
-    if analysis.role == StatementRole::Change {
-        reasons.extend(analysis.judgement.reasons);
-    }
     let decided_by = refusing.into_iter().chain(decision.reasons.iter().map(|reason| reason.code.clone())).collect();
-    if analysis.part_of.of > 1 && analysis.data.keeps.is_empty() && analysis.effect.kind != Kind::DropTable {
-        reasons.insert(0, taken_apart(analysis.part_of));
+    let size = size(&analysis, situation);
+    let estimate = price(&analysis, size, decision.method, situation);
+    let split = split(&analysis, size, situation);
+    let mut alternatives = alternatives(&analysis, &decision, fits, situation);
+    if fits {
+        alternatives.extend(split.as_ref().map(proposal));
     }
-    reasons.splice(0..0, analysis.data.keeps.iter().map(Keeps::reason));
-    let roll_is_the_matter = decision.reasons.iter().any(|reason| reason.code == ROLL_UNSAFE);
-    // For a refused statement, the reasons for the refusal come first.
-    let first = if decision.method == Method::Refuse { 0 } else { reasons.len() };
-    reasons.splice(first..first, decision.reasons);
-    if decision.method != Method::Refuse {
-        reasons.extend(analysis.notes);
-    }
-    reasons.extend(analysis.backfill.seeds_ids.then(id_steps));
-    reasons.extend(skipping.into_iter().chain(deleting).chain(connected));
-    if roll_is_the_matter {
-        reasons.extend(analysis.methods.rolling.why);
-    }
-    let guarded = analysis.effect.tables.first().filter(|_| decision.guarded);
-    let mut guards = analysis.methods.rolling.guards;
-    if analysis.backfill.watches.iter().any(|watch| watch.replays()) {
-        // A replay resets its columns to NULL, and fills them again in the same transaction.
-        guards.iter_mut().for_each(|guard| guard.let_nulls_pass(&format!("{OWN_SESSION} IS NOT NULL")));
-    }
-    let guards = guarded.and_then(|table| TableGuards::of(table, &guards, situation.home));
+    let (destroys, deletes) = losses(&analysis, &decision, situation);
+    let reasons = reasons(&analysis, &decision, &destroys, deletes.as_ref());
+    let execution = execution(&mut analysis, &decision, size, situation);
     let mut late_checks = analysis.data.late_checks;
     if decision.method == Method::Rsu && !situation.accepts(ROWS_UNCHECKED) {
         // Check again for incompatible rows at run time: clients can write one until the guard triggers exist.
         let what = "values that fit only one of the two schemas".to_owned();
         late_checks.extend(analysis.methods.rolling.misfits.map(|sql| LateCheck { what, sql, shows_keys: false }));
     }
-    let mut alternatives = decision.alternatives;
-    if decision.method == Method::Refuse && analysis.role == StatementRole::Change && fits {
-        alternatives.splice(
-            0..0,
-            analysis.methods.alternatives.into_iter().filter(|it| suits_pt_osc || !it.is(ReasonCode::UseCopyTool)),
-        );
-    } else if matches!(decision.method, Method::ShadowColumn | Method::ShadowTable) {
-        // Still suggest appending the ENUM or SET members instead: that is much faster than a backfill.
-        alternatives
-            .extend(analysis.methods.alternatives.into_iter().filter(|other| other.is(ReasonCode::AppendMembers)));
-    }
-    alternatives.extend(split.as_ref().filter(|_| fits).map(proposal));
-    let conversion_window = analysis.methods.rolling.window.map(ConversionWindow::from);
-    // `decide` chooses a copying method only where the analysis has prepared it.
-    let execution = match (decision.method, analysis.methods.shadow_column, analysis.methods.copy) {
-        (Method::Toi, ..) => Execution::Toi { stall_model },
-        (Method::Rsu, ..) => Execution::Rsu { conversion_window, guards },
-        (Method::ShadowColumn, Some(column), _) => Execution::ShadowColumn { shadow_column: Box::new(column) },
-        (Method::ShadowTable, ..) => Execution::ShadowTable { shadow_tables: Vec::new() },
-        (Method::PtOsc, _, Some(Ok(copy))) => Execution::PtOsc { copy },
-        (Method::Rows, ..) => Execution::Rows { rows: Box::new(rows.unwrap_or_default()) },
-        (Method::Refuse | Method::ShadowColumn | Method::PtOsc, ..) => Execution::Refuse,
-    };
     PlannedStatement {
         index: analysis.index,
         execute: match &execution {
@@ -222,6 +155,110 @@ fn planned(analysis: Analysis, mut decision: Decision, situation: &Situation<'_>
         dependents: analysis.dependents,
         idle: matches!(analysis.role, StatementRole::Session | StatementRole::LeftOut(_)),
     }
+}
+
+/// The data that a statement destroys, and the rows that it deletes.
+fn losses(analysis: &Analysis, decision: &Decision, situation: &Situation<'_>) -> (Vec<Destroyed>, Option<Deletion>) {
+    let mut destroys = data_loss::measured(analysis.data.destroys.clone(), situation);
+    if decision.reasons.iter().any(|reason| reason.is(ReasonCode::SwapBack)) {
+        // An old table is only swapped back if it holds every value exactly.
+        destroys.retain(|destroyed| !matches!(destroyed.loss.lost, Lost::Values { .. }));
+    }
+    if let Some(first) = destroys.first_mut() {
+        first.not_kept.clone_from(&analysis.data.not_kept);
+    }
+    let Some(mut deletion) = analysis.backfill.deletes.clone() else { return (destroys, None) };
+    if deletion.all && deletion.rows.is_none() {
+        deletion.rows = situation.sizes.get(&deletion.table).and_then(|facts| facts.rows);
+    }
+    if situation.policy.confirm_delete_all {
+        destroys.extend(deletion.loss());
+    }
+    (destroys, Some(deletion))
+}
+
+/// All that the plan says about a statement. For a refused one, the reasons for the refusal come first.
+fn reasons(
+    analysis: &Analysis,
+    decision: &Decision,
+    destroys: &[Destroyed],
+    deletes: Option<&Deletion>,
+) -> Vec<Reason> {
+    let mut reasons: Vec<Reason> = analysis.data.keeps.iter().map(Keeps::reason).collect();
+    if analysis.part_of.of > 1 && analysis.data.keeps.is_empty() && analysis.effect.kind != Kind::DropTable {
+        reasons.push(taken_apart(analysis.part_of));
+    }
+    reasons.extend(destroys.iter().map(Destroyed::reason));
+    if analysis.role == StatementRole::Change {
+        reasons.extend_from_slice(&analysis.judgement.reasons);
+    }
+    if decision.method == Method::Refuse {
+        reasons.splice(0..0, decision.reasons.iter().cloned());
+    } else {
+        reasons.extend(decision.reasons.iter().chain(&analysis.notes).cloned());
+    }
+    if analysis.backfill.seeds_ids {
+        reasons.push(id_steps());
+    }
+    if let (Method::Rows, Some(RowWork { parts: Some(parts), .. })) = (decision.method, &analysis.backfill.rows) {
+        reasons.extend(parts.only_where.as_deref().map(skips_written_rows));
+    }
+    if destroys.is_empty() {
+        reasons.extend(deletes.map(Deletion::reason));
+    }
+    reasons.extend(analysis.methods.connections.note(decision.method));
+    if decision.reasons.iter().any(|reason| reason.code == ROLL_UNSAFE) {
+        reasons.extend(analysis.methods.rolling.why.clone());
+    }
+    reasons
+}
+
+/// Other ways to make a change. `fits`: the statement itself is valid, on its table and on its rows.
+fn alternatives(analysis: &Analysis, decision: &Decision, fits: bool, situation: &Situation<'_>) -> Vec<Reason> {
+    let mut alternatives = decision.alternatives.clone();
+    let others = analysis.methods.alternatives.iter();
+    if decision.method == Method::Refuse && analysis.role == StatementRole::Change && fits {
+        let facts = analysis.effect.tables.first().and_then(|table| situation.sizes.get(table));
+        let suits_pt_osc = !analysis.has_triggers(situation.sizes) && facts.is_none_or(|it| it.referred_by.is_empty());
+        alternatives.splice(0..0, others.filter(|it| suits_pt_osc || !it.is(ReasonCode::UseCopyTool)).cloned());
+    } else if matches!(decision.method, Method::ShadowColumn | Method::ShadowTable) {
+        // Still suggest appending the ENUM or SET members instead: that is much faster than a backfill.
+        alternatives.extend(others.filter(|other| other.is(ReasonCode::AppendMembers)).cloned());
+    }
+    alternatives
+}
+
+/// Takes from the analysis what the chosen method needs. `decide` chooses a copy only where the analysis has prepared it.
+fn execution(analysis: &mut Analysis, decision: &Decision, size: Size, situation: &Situation<'_>) -> Execution {
+    match (decision.method, analysis.methods.shadow_column.take(), analysis.methods.copy.take()) {
+        (Method::Toi, ..) => {
+            let grows = analysis.job.work != WorkKind::Nothing || analysis.job.gone > 0.0;
+            let model = StallModel { job: job_on(&analysis.job, size), memory: situation.memory };
+            Execution::Toi { stall_model: (grows && !situation.accepts(WRITE_STALL)).then_some(model) }
+        }
+        (Method::Rsu, ..) => Execution::Rsu {
+            conversion_window: analysis.methods.rolling.window.take().map(ConversionWindow::from),
+            guards: if decision.guarded { guards(analysis, situation) } else { None },
+        },
+        (Method::ShadowColumn, Some(column), _) => Execution::ShadowColumn { shadow_column: Box::new(column) },
+        (Method::ShadowTable, ..) => Execution::ShadowTable { shadow_tables: Vec::new() },
+        (Method::PtOsc, _, Some(Ok(copy))) => Execution::PtOsc { copy },
+        (Method::Rows, ..) => {
+            let (whole_up_to, large) = (Some(whole_up_to(situation.policy)), is_large(analysis, size));
+            let rows = analysis.backfill.rows.take().map(|rows| RowWork { whole_up_to, large, ..rows });
+            Execution::Rows { rows: Box::new(rows.unwrap_or_default()) }
+        }
+        (Method::Refuse | Method::ShadowColumn | Method::PtOsc, ..) => Execution::Refuse,
+    }
+}
+
+fn guards(analysis: &Analysis, situation: &Situation<'_>) -> Option<TableGuards> {
+    let mut guards = analysis.methods.rolling.guards.clone();
+    if analysis.backfill.watches.iter().any(|watch| watch.replays()) {
+        // A replay resets its columns to NULL, and fills them again in the same transaction.
+        guards.iter_mut().for_each(|guard| guard.let_nulls_pass(&format!("{OWN_SESSION} IS NOT NULL")));
+    }
+    TableGuards::of(analysis.effect.tables.first()?, &guards, situation.home)
 }
 
 fn skips_written_rows(condition: &str) -> Reason {

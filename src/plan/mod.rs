@@ -61,17 +61,20 @@ pub(crate) use method::advice::keep_what_runs;
 pub use method::alternatives::alternatives;
 pub use method::connections::Connections;
 pub(crate) use method::connections::Hang;
+pub(crate) use method::copy::session::against_mode;
+pub(crate) use method::copy::shape;
+pub(crate) use method::copy::values::Values;
 pub(crate) use method::decide::ROLL_UNSAFE;
 pub(crate) use method::decide::WRITE_STALL;
 pub use method::decide::{Decision, Question, Rolling, decide};
 pub use method::passes::passes;
 pub use method::pt_osc::TableCopy;
-pub(crate) use method::pt_osc::{COPY_TOOL, Values, against_mode, shape, table_copy};
+pub(crate) use method::pt_osc::{COPY_TOOL, table_copy};
 pub(crate) use method::rejected_writes::{is_among, rejected_on};
-pub use method::shadow_table::kept_swap::{KeptSwap, KeptTable, SwapBack, SwapId};
+pub use method::shadow_table::revertible_swap::{OldTable, RevertibleSwap, SwapBack, SwapId};
 pub use method::shadow_table::{AlterStep, KeyNames, KeyStage, Link, Mirror, RowCopy, ShadowLink, ShadowTable};
 pub(crate) use method::temporary_names::{
-    GUARD_PREFIX, KEPT_MIRROR_PREFIX, KEPT_TABLE_PREFIX, OLD_TABLE_PREFIX, OWN_SESSION, SHADOW_TABLE_PREFIX,
+    GUARD_PREFIX, OLD_TABLE_PREFIX, OWN_SESSION, SHADOW_TABLE_PREFIX, SWAP_BACK_MIRROR_PREFIX, SWAP_BACK_TABLE_PREFIX,
 };
 pub(crate) use new_tables::{NewTables, TINY_ROWS};
 pub(crate) use passing::obstacle_to_passing;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::facts::{TableFacts, TableName};
-use super::{Analysis, KeptSwap, Override, Policy, Rates, Rolling, SwapBack};
+use super::{Analysis, Override, Policy, Rates, RevertibleSwap, Rolling, SwapBack};
 use crate::ddl::Reason;
 
 static NO_SIZES: BTreeMap<TableName, TableFacts> = BTreeMap::new();
@@ -42,8 +42,8 @@ pub struct Situation<'a> {
     /// By table: why no trigger can record or fence client writes to it.
     pub no_triggers: &'a BTreeMap<TableName, Reason>,
     /// The swaps of earlier runs whose old tables are kept.
-    pub kept_swaps: &'a [KeptSwap],
-    /// For a revert: the `kept_swaps` whose old tables it swaps back in.
+    pub revertible_swaps: &'a [RevertibleSwap],
+    /// For a revert: the `revertible_swaps` whose old tables it swaps back in.
     pub swaps_back: &'a [SwapBack],
 }
 
@@ -66,7 +66,7 @@ impl<'a> Situation<'a> {
             home,
             unguardable: &NO_REASONS,
             no_triggers: &NO_TABLES,
-            kept_swaps: &[],
+            revertible_swaps: &[],
             swaps_back: &[],
         }
     }

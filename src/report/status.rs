@@ -11,7 +11,7 @@ use super::Style;
 use super::grid::Grid;
 use super::printable;
 use crate::ddl::Kept;
-use crate::plan::KeptSwap;
+use crate::plan::RevertibleSwap;
 use crate::plan::check::{Finding, Verdict};
 use crate::plan::facts::ScarceIds;
 use crate::plan::facts::{
@@ -36,7 +36,7 @@ pub struct Status {
     /// What was dropped and is kept; the reason where no node answered.
     pub kept: Seen<Vec<Kept>>,
     /// The swaps whose old tables are kept, each with a sentence on why it cannot be swapped back, if so.
-    pub kept_swaps: Vec<(KeptSwap, Option<String>)>,
+    pub revertible_swaps: Vec<(RevertibleSwap, Option<String>)>,
     /// What runs have left, and no open run needs.
     pub leftovers: Vec<Leftover>,
     pub scarce_ids: Vec<ScarceIds>,
@@ -314,8 +314,8 @@ pub fn human(status: &Status, style: Style) -> String {
             let _ = writeln!(out, "{} what was dropped and is kept: {why}", style.bad("not seen:"));
         }
     }
-    for (swap, obstacle) in &status.kept_swaps {
-        let _ = writeln!(out, "{}", kept_swap(swap, obstacle.as_deref(), style));
+    for (swap, obstacle) in &status.revertible_swaps {
+        let _ = writeln!(out, "{}", revertible_swap(swap, obstacle.as_deref(), style));
     }
     for contradiction in status.contradictions() {
         let _ = writeln!(out, "{} {contradiction}", style.warn("!"));
@@ -332,7 +332,7 @@ pub fn human(status: &Status, style: Style) -> String {
 }
 
 /// A line on the old tables of a swap. Each write costs a second one until they are dropped, so useless ones are a warning.
-fn kept_swap(swap: &KeptSwap, obstacle: Option<&str>, style: Style) -> String {
+fn revertible_swap(swap: &RevertibleSwap, obstacle: Option<&str>, style: Style) -> String {
     let (run, names, until) = (&swap.id.run, swap.names(), &swap.until);
     let purge = swap.tables.first().map(|kept| shell_word(&kept.back.table.to_string())).unwrap_or_default();
     if let Some(why) = &swap.fault {
@@ -394,7 +394,7 @@ pub fn json(status: &Status) -> Value {
             Err(why) => json!({"node": node.node, "address": node.address, "seen": false, "why": why.why}),
         })
         .collect();
-    let old_tables = status.kept_swaps.iter().map(|(swap, obstacle)| {
+    let old_tables = status.revertible_swaps.iter().map(|(swap, obstacle)| {
         let tables: Vec<String> = swap.tables.iter().map(|kept| kept.back.table.to_string()).collect();
         json!({
             "run": swap.id.run, "tables": tables, "until": swap.until, "expired": swap.has_expired,

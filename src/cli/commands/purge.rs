@@ -16,7 +16,7 @@ use crate::engine::planner::Planned;
 use crate::engine::{self, planner};
 use crate::failure::{ExitCode, Failure};
 use crate::migration::Text;
-use crate::plan::KeptSwap;
+use crate::plan::RevertibleSwap;
 
 /// Removes for good what `keep_dropped` and `keep_old` have kept, once its time is over.
 ///
@@ -73,9 +73,9 @@ async fn purge(args: &Args, global: &Global, view: &mut RunView) -> Result<Ended
         return purge_leftovers(args, &connector, &mut settings, global, view).await;
     }
     let all = kept(&connector).await.map_err(unseen)?;
-    let mut old_tables = keep_old::kept_swaps(&connector, &settings).await.map_err(unseen)?;
+    let mut old_tables = keep_old::revertible_swaps(&connector, &settings).await.map_err(unseen)?;
     let has_table =
-        |swap: &KeptSwap, name: &String| swap.tables.iter().any(|kept| kept.back.table.to_string() == *name);
+        |swap: &RevertibleSwap, name: &String| swap.tables.iter().any(|kept| kept.back.table.to_string() == *name);
     old_tables.retain(|swap| match args.names.as_slice() {
         [] => swap.has_expired,
         names => names.iter().any(|name| has_table(swap, name)),
@@ -123,12 +123,12 @@ async fn purge(args: &Args, global: &Global, view: &mut RunView) -> Result<Ended
 
 /// Drops the old tables of swaps, and returns a sentence on what was done.
 async fn purge_old_tables(
-    swaps: &[KeptSwap],
+    swaps: &[RevertibleSwap],
     args: &Args,
     connector: &Connector,
     settings: &Settings,
 ) -> Result<String, Failure> {
-    let names = swaps.iter().map(KeptSwap::names).collect::<Vec<_>>().join(", ");
+    let names = swaps.iter().map(RevertibleSwap::names).collect::<Vec<_>>().join(", ");
     let names = crate::report::printable(&names);
     if args.dry_run {
         return Ok(format!("The old tables of {names} would be dropped. This was a dry run: nothing was changed."));

@@ -19,7 +19,7 @@ use crate::engine::commands::revert::{Past, Reverting, revertible};
 use crate::engine::planner::{self, Planned, Request};
 use crate::failure::{ExitCode, Failure};
 use crate::migration::Text;
-use crate::plan::{KeptSwap, PARTIAL_REVERT, REVERT_TEXT, ShadowTable};
+use crate::plan::{PARTIAL_REVERT, REVERT_TEXT, RevertibleSwap, ShadowTable};
 use crate::run::Ending;
 
 /// Takes a finished run back, and keeps what clients have written since.
@@ -93,7 +93,7 @@ async fn plan(
     settings: &mut Settings,
 ) -> Result<Option<Planned>, Failure> {
     let may_swap = matches!(args.method, MethodArg::Auto | MethodArg::ShadowTable);
-    let mut kept: Vec<KeptSwap> = Vec::new();
+    let mut kept: Vec<RevertibleSwap> = Vec::new();
     for (swap, obstacle) in keep_old::judged(connector, settings, |swap| may_swap && swap.id.run == past.row.id).await {
         match obstacle {
             Some(why) => {
@@ -118,7 +118,7 @@ async fn plan(
         };
         let mut planned = planner::plan(connector, settings, &request).await?;
         let tables: Vec<&ShadowTable> = planned.plan.statements.iter().flat_map(|it| it.shadow_tables()).collect();
-        let is_unused = |swap: &mut KeptSwap| tables.iter().all(|table| table.tag != swap.tables[0].back.tag);
+        let is_unused = |swap: &mut RevertibleSwap| tables.iter().all(|table| table.tag != swap.tables[0].back.tag);
         // The planner has skipped the row checks of a swap back, so it starts again without one that it could not use.
         if kept.extract_if(.., is_unused).count() == 0 {
             stays.iter().for_each(|stays| output::note(&crate::report::printable(stays)));

@@ -108,7 +108,7 @@ async fn in_hang(hang: Hang, connector: &Connector, settings: &Settings, fleet: 
         balancers,
         run: run.map_err(Unseen::from),
         kept: Err(Unseen { why: "tables are not read while writes stand".to_owned(), grant: None }),
-        kept_swaps: Vec::new(),
+        revertible_swaps: Vec::new(),
         leftovers: Vec::new(),
         scarce_ids: Vec::new(),
         setup_notes: Vec::new(),
@@ -117,7 +117,7 @@ async fn in_hang(hang: Hang, connector: &Connector, settings: &Settings, fleet: 
 }
 
 async fn everything(connector: &Connector, settings: &Settings, fleet: &Fleet) -> Status {
-    let (nodes, balancers, run, kept, kept_swaps, leftovers, scarce_ids, ()) = tokio::join!(
+    let (nodes, balancers, run, kept, revertible_swaps, leftovers, scarce_ids, ()) = tokio::join!(
         observe_all(connector, SAMPLE),
         balancers(fleet),
         open_run(connector, settings),
@@ -130,7 +130,7 @@ async fn everything(connector: &Connector, settings: &Settings, fleet: &Fleet) -
     let (run, kept) = (run.map_err(Unseen::from), kept.map_err(Unseen::from));
     let setup_notes = setup_notes(&nodes, settings.changed_by_another, format!("{SCRATCH_PREFIX}0_0"));
     let at = jiff::Timestamp::now();
-    Status { hang: None, nodes, balancers, run, kept, kept_swaps, leftovers, scarce_ids, setup_notes, at }
+    Status { hang: None, nodes, balancers, run, kept, revertible_swaps, leftovers, scarce_ids, setup_notes, at }
 }
 
 async fn balancers(fleet: &Fleet) -> Vec<BalancerStatus> {

@@ -7,7 +7,7 @@ use futures_util::future::LocalBoxFuture;
 use super::{filename, unseen};
 use crate::cluster::{ClusterError, Rows, Session, quote_text};
 use crate::plan::facts::{Seen, TableFacts, TableName};
-use crate::plan::{KEPT_MIRROR_PREFIX, KEPT_TABLE_PREFIX};
+use crate::plan::{SWAP_BACK_MIRROR_PREFIX, SWAP_BACK_TABLE_PREFIX};
 use crate::verify::SYSTEM_DATABASES;
 
 /// Which tables are looked at.
@@ -132,7 +132,7 @@ fn add_triggers(found: &mut BTreeMap<TableName, TableFacts>, triggers: &Rows) ->
     for row in triggers.iter() {
         let name = TableName { database: row.get(0)?, table: row.get(1)? };
         let trigger: String = row.get(2)?;
-        if let Some(facts) = found.get_mut(&name).filter(|_| !trigger.starts_with(KEPT_MIRROR_PREFIX)) {
+        if let Some(facts) = found.get_mut(&name).filter(|_| !trigger.starts_with(SWAP_BACK_MIRROR_PREFIX)) {
             facts.triggers.push(trigger);
         }
     }
@@ -193,7 +193,7 @@ fn add_key(found: &mut BTreeMap<TableName, TableFacts>, child: TableName, parent
     if let Some(facts) = found.get_mut(&child) {
         facts.refers_to.push(parent.clone());
     }
-    if let Some(facts) = found.get_mut(&parent).filter(|_| !child.table.starts_with(KEPT_TABLE_PREFIX)) {
+    if let Some(facts) = found.get_mut(&parent).filter(|_| !child.table.starts_with(SWAP_BACK_TABLE_PREFIX)) {
         facts.referred_by.push(child);
     }
 }

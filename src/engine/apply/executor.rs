@@ -7,7 +7,7 @@ use tokio::time::sleep;
 
 use super::context::{Context, answer};
 use super::method::rsu::Rsu;
-use super::method::shadow_table::keep_old::end_kept_swaps;
+use super::method::shadow_table::keep_old::end_revertible_swaps;
 use super::method::{backfill, batch, copy, toi, without_default};
 use super::session;
 use super::step::survey::{self, Surveyor};
@@ -46,7 +46,7 @@ impl<'a> Executor<'a> {
             }
             if matches!(action, Action::Preflight { .. } | Action::Clear | Action::ChangeRows)
                 && begins(state)
-                && let Err(error) = Box::pin(end_kept_swaps(cx)).await
+                && let Err(error) = Box::pin(end_revertible_swaps(cx)).await
             {
                 return answer(error);
             }

@@ -5,34 +5,34 @@ use serde_json::{Value, json};
 use crate::cluster::Connector;
 use crate::cluster::journal::NewRun;
 use crate::config::Settings;
-use crate::engine::apply::method::shadow_table::keep_old::drop_kept;
+use crate::engine::apply::method::shadow_table::keep_old::drop_old_tables;
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::runtime::journal_writer::JournalWriter;
-pub(crate) use crate::engine::runtime::shadow_table::kept::kept_swaps;
-use crate::engine::runtime::shadow_table::kept::{failing_writes, obstacle};
+pub(crate) use crate::engine::runtime::shadow_table::old_tables::revertible_swaps;
+use crate::engine::runtime::shadow_table::old_tables::{failing_writes, obstacle};
 use crate::failure::{ExitCode, Failure};
-use crate::plan::KeptSwap;
+use crate::plan::RevertibleSwap;
 use crate::run::{Outcome, RunKind, RunState};
 
 /// The table swaps whose originals are kept, filtered by `is_wanted`. Each comes with the reason if it cannot be swapped back.
 pub(crate) async fn judged(
     connector: &Connector,
     settings: &Settings,
-    is_wanted: impl Fn(&KeptSwap) -> bool,
-) -> Vec<(KeptSwap, Option<String>)> {
+    is_wanted: impl Fn(&RevertibleSwap) -> bool,
+) -> Vec<(RevertibleSwap, Option<String>)> {
     let mut judged = Vec::new();
     // A journal that cannot be read is reported by the caller, which reads it too.
-    for swap in kept_swaps(connector, settings).await.unwrap_or_default().into_iter().filter(is_wanted) {
+    for swap in revertible_swaps(connector, settings).await.unwrap_or_default().into_iter().filter(is_wanted) {
         let obstacle = obstacle(connector, &swap).await;
         let fault = failing_writes(connector, &swap).await;
-        judged.push((KeptSwap { fault, ..swap }, obstacle));
+        judged.push((RevertibleSwap { fault, ..swap }, obstacle));
     }
     judged
 }
 
 /// Drops the old tables of these swaps under the lease. What a killed process leaves is dropped by the next one.
-pub(crate) async fn purge(swaps: &[KeptSwap], connector: &Connector, settings: &Settings) -> Result<(), Failure> {
-    let names: Vec<String> = swaps.iter().map(KeptSwap::names).collect();
+pub(crate) async fn purge(swaps: &[RevertibleSwap], connector: &Connector, settings: &Settings) -> Result<(), Failure> {
+    let names: Vec<String> = swaps.iter().map(RevertibleSwap::names).collect();
     let new = NewRun { kind: RunKind::Purge, title: format!("old tables of {}", names.join(", ")), plan: Value::Null };
     let mut writer = JournalWriter::begin(connector, settings, new).await?;
     let all: Vec<String> = connector.nodes().iter().map(|node| node.name.clone()).collect();
@@ -41,7 +41,7 @@ pub(crate) async fn purge(swaps: &[KeptSwap], connector: &Connector, settings: &
     let mut nodes = Nodes::new(connector.clone(), settings, &all, writable.as_deref())?;
     let mut dropped = Ok(());
     for swap in swaps {
-        dropped = dropped.and(drop_kept(&mut nodes, writer.database(), swap).await);
+        dropped = dropped.and(drop_old_tables(&mut nodes, writer.database(), swap).await);
     }
     nodes.leave().await;
     let (state, summary) = match &dropped {

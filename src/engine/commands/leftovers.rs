@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::keep_old::kept_swaps;
+use super::keep_old::revertible_swaps;
 use crate::cluster::{ClusterError, Connector, Session, quote_name, quote_text};
 use crate::config::Settings;
 use crate::ddl::SHADOW_COLUMN_PREFIX;
@@ -22,7 +22,9 @@ pub(crate) async fn leftovers(connector: &Connector, settings: &Settings) -> Vec
         return Vec::new();
     }
     // Report only what both scans found: a run may have ended in between, and another one begun.
-    let (second, Ok(kept)) = (on_all_nodes().await, kept_swaps(connector, settings).await) else { return Vec::new() };
+    let (second, Ok(kept)) = (on_all_nodes().await, revertible_swaps(connector, settings).await) else {
+        return Vec::new();
+    };
     let is_kept = |leftover: &&Leftover| {
         let (Leftover::Trigger { name, .. }
         | Leftover::Column { name, .. }

@@ -8,7 +8,7 @@ use crate::engine::runtime::past_runs::results;
 use crate::failure::Failure;
 use crate::plan::facts::TableName;
 use crate::plan::files::planned::PlannedFile;
-use crate::plan::{KeptSwap, Plan, PlannedStatement, Revert, SwapBack};
+use crate::plan::{Plan, PlannedStatement, Revert, RevertibleSwap, SwapBack};
 use crate::run::{RunState, StatementState};
 
 /// The statements and file records that revert a run.
@@ -69,10 +69,11 @@ pub(crate) async fn revertible<'r>(
 
 impl Past<'_> {
     /// Builds the revert of this run. For the swaps in `kept`, the original table is swapped back instead of running an inverse.
-    pub(crate) fn reverting(&self, kept: &[KeptSwap]) -> Reverting {
+    pub(crate) fn reverting(&self, kept: &[RevertibleSwap]) -> Reverting {
         let swapped_back: Vec<usize> = kept.iter().flat_map(|swap| swap.statements.clone()).collect();
         let revert = Revert::of(&self.plan, &self.statements(), &swapped_back);
-        let back = |swap: &KeptSwap| Some(SwapBack { lines: revert.lines_of(&swap.statements)?, swap: swap.clone() });
+        let back =
+            |swap: &RevertibleSwap| Some(SwapBack { lines: revert.lines_of(&swap.statements)?, swap: swap.clone() });
         Reverting { records: self.records(&revert), swaps_back: kept.iter().filter_map(back).collect(), revert }
     }
 

@@ -4,7 +4,7 @@ use crate::cluster::facts::{being_written, table_graph};
 use crate::cluster::{Connector, Node};
 use crate::ddl::Reason;
 use crate::ordering::{CLUSTER_HANG, Ddl, TableGraph, hang_warning};
-use crate::plan::{Analysis, Hang, KEPT_TABLE_PREFIX, Method, Named, Plan};
+use crate::plan::{Analysis, Hang, Method, Named, Plan, SWAP_BACK_TABLE_PREFIX};
 
 /// Reads the graph from the first node that answers, if a statement needs it. An error is left to the run, which reads
 /// the same.
@@ -15,7 +15,7 @@ pub(super) async fn read(connector: &Connector, named: &Named) -> Option<TableGr
     for node in connector.nodes() {
         if let Ok(mut graph) = connector.observe(node, table_graph).await {
             // A run drops a kept old table before it changes a table that it concerns.
-            graph.remove_tables(|table| table.table.starts_with(KEPT_TABLE_PREFIX));
+            graph.remove_tables(|table| table.table.starts_with(SWAP_BACK_TABLE_PREFIX));
             return Some(graph);
         }
     }

@@ -26,8 +26,9 @@ use crate::plan::facts::{NodeFacts, TableFacts, TableName, seen_nodes};
 use crate::plan::files::planned::PlannedFiles;
 use crate::plan::setup_notes::NAME_ACCOUNT;
 use crate::plan::{
-    Analysis, Analyzer, Keeping, KeptSwap, Named, Plan, PlannedStatement, Situation, TableGuards, UnqualifiedName,
-    WantedWatch, accounts, add_round_trips, build, defer_row_checks, keep_what_runs, note_tiny_tables, whole_up_to,
+    Analysis, Analyzer, Keeping, Named, Plan, PlannedStatement, RevertibleSwap, Situation, TableGuards,
+    UnqualifiedName, WantedWatch, accounts, add_round_trips, build, defer_row_checks, keep_what_runs, note_tiny_tables,
+    whole_up_to,
 };
 use crate::reason_code::ReasonCode;
 
@@ -46,7 +47,7 @@ pub(super) struct Planning<'a> {
     quietest: &'a Node,
     /// The planning account, if it is read-only and no account for changes is configured.
     read_only_account: Option<String>,
-    kept_swaps: Vec<KeptSwap>,
+    revertible_swaps: Vec<RevertibleSwap>,
 }
 
 /// The reasons found on the cluster against statements or methods. [`Situation`] explains each field.
@@ -77,10 +78,21 @@ impl<'a> Planning<'a> {
         let (profile, quietest) = (profile(&server), connector.node(&cluster.quietest).map_err(unseen)?);
         let read_only_account = read_only.filter(|_| !settings.changed_by_another);
         let journal = quote_name(&settings.journal.database);
-        let kept_swaps = connector.observe(quietest, async |session| shadow_table::kept::read(session, &journal).await);
+        let revertible_swaps =
+            connector.observe(quietest, async |session| shadow_table::old_tables::read(session, &journal).await);
         // The preflight names a node that does not answer.
-        let kept_swaps = kept_swaps.await.unwrap_or_default();
-        Ok(Self { connector, settings, choices, cluster, server, profile, quietest, read_only_account, kept_swaps })
+        let revertible_swaps = revertible_swaps.await.unwrap_or_default();
+        Ok(Self {
+            connector,
+            settings,
+            choices,
+            cluster,
+            server,
+            profile,
+            quietest,
+            read_only_account,
+            revertible_swaps,
+        })
     }
 
     /// Finds out which files are to run, and in which databases.
@@ -135,7 +147,7 @@ impl<'a> Planning<'a> {
             accepted: self.choices.accepted,
             sizes,
             memory: memory(&self.cluster.nodes),
-            kept_swaps: &self.kept_swaps,
+            revertible_swaps: &self.revertible_swaps,
             swaps_back: self.choices.swaps_back,
             ..Situation::new(&self.server.version_text, &self.settings.policy, &self.settings.journal.database)
         }

@@ -28,7 +28,7 @@ pub(crate) async fn first_failure(
     tables: &BTreeMap<TableName, TableFacts>,
     settings: &Settings,
 ) -> Result<Option<(usize, String)>, ClusterError> {
-    let is_copy = |at: &usize| plan.statements[*at].shadow_tables().iter().any(|table| !table.is_kept());
+    let is_copy = |at: &usize| plan.statements[*at].shadow_tables().iter().any(|table| !table.is_swap_back());
     let firsts: Vec<usize> = (0..plan.statements.len()).filter(is_copy).collect();
     let Some(last) = firsts.last() else { return Ok(None) };
     let mut site = Copies { sender: on_trial(connector, node).await?, observer: connector.observer(node).await? };

@@ -3,6 +3,7 @@
 pub(crate) mod advice;
 pub(crate) mod alternatives;
 pub(crate) mod connections;
+pub(crate) mod copy;
 pub(crate) mod decide;
 pub(crate) mod guard_triggers;
 pub(crate) mod passes;
@@ -12,3 +13,5 @@ pub(crate) mod shadow_column;
 pub(crate) mod shadow_table;
 pub(crate) mod swaps;
 pub(crate) mod temporary_names;
+#[cfg(test)]
+mod tests;

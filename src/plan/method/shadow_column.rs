@@ -1,6 +1,7 @@
 //! What a run needs to change columns by shadow columns: statements, triggers, backfill and proof.
 
-use super::pt_osc::{irregular_values, time_zone};
+use super::copy::session::time_zone;
+use super::copy::values::irregular_values;
 use crate::ddl::ast::Statement;
 use crate::ddl::model::{Applied, Table};
 use crate::ddl::{Guard, SHADOW_COLUMN_PREFIX, ServerProfile, ShadowColumns, Shadowed, shadow_columns};

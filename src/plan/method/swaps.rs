@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-use super::shadow_table::kept_swap::KeptTable;
+use super::shadow_table::revertible_swap::OldTable;
 use super::shadow_table::{AlterStep, ShadowTable, keep_old, new_cascades};
 use crate::ddl::Reason;
 use crate::plan::backfill::key_gaps::{KeyGap, key_gaps};
@@ -97,7 +97,7 @@ fn swap_back(analyses: &[Analysis], situation: &Situation<'_>) -> Option<(usize,
     let back = situation.swap_back_of(&analyses[0])?;
     let members = &analyses[..analyses.iter().take_while(|it| back.lines.contains(&it.source.line)).count()];
     let may_run = |it: &Analysis| it.is_valid_change() && matches!(it.methods.alter_step, Some(Ok(_)));
-    let table = |kept: &KeptTable| ShadowTable {
+    let table = |kept: &OldTable| ShadowTable {
         statement: members[0].index,
         children: children(&kept.back.table, situation),
         ..kept.back.clone()
@@ -112,7 +112,7 @@ pub(crate) fn attach(mut swaps: BTreeMap<usize, Vec<ShadowTable>>, statements: &
     for statement in statements.iter_mut().filter(|statement| statement.method() == Method::ShadowTable) {
         match swaps.remove(&statement.index) {
             Some(tables) => {
-                copies = tables.iter().filter(|table| !table.is_kept()).map(|table| table.statement).collect();
+                copies = tables.iter().filter(|table| !table.is_swap_back()).map(|table| table.statement).collect();
                 if copies.is_empty() {
                     // The kept tables hold only rows that fit them.
                     statement.late_checks.clear();

@@ -9,6 +9,6 @@ pub(crate) const OLD_TABLE_PREFIX: &str = "galera_schema_old_";
 /// A user variable that marks the migration's own sessions, so that the run's triggers can tell their writes from those of clients.
 pub(crate) const OWN_SESSION: &str = "@galera_schema_run";
 /// Marks the names of an old table that `keep_old` keeps, and of the triggers that keep it current.
-pub(crate) const KEPT_TAG: &str = "k";
-pub(crate) const KEPT_TABLE_PREFIX: &str = "galera_schema_shadow_k";
-pub(crate) const KEPT_MIRROR_PREFIX: &str = "galera_schema_guard_mk";
+pub(crate) const SWAP_BACK_TAG: &str = "k";
+pub(crate) const SWAP_BACK_TABLE_PREFIX: &str = "galera_schema_shadow_k";
+pub(crate) const SWAP_BACK_MIRROR_PREFIX: &str = "galera_schema_guard_mk";

@@ -2,7 +2,7 @@
 
 pub(crate) mod definers;
 pub(crate) mod family;
-pub(crate) mod kept;
+pub(crate) mod old_tables;
 pub(crate) mod own_triggers;
 pub(crate) mod preflight;
 pub(crate) mod sequence;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::definers;
-use super::kept::exists;
+use super::old_tables::exists;
 use super::own_triggers::temporary;
 use super::surroundings::Surroundings;
 use crate::cluster::{ClusterError, Connector, Node, Session};
@@ -103,7 +103,7 @@ pub(crate) fn warn(plan: &mut Plan, nodes: &[NodeObservation], account: Option<&
             );
             statement.reasons.push(Reason::new(ReasonCode::DefinerMustStay, text));
         }
-        if !statement.shadow_tables()[0].is_kept() {
+        if !statement.shadow_tables()[0].is_swap_back() {
             statement.reasons.extend(always.clone());
         }
     }

@@ -5,18 +5,14 @@
 //! Read from the tool's source, 3.2.1: it copies with `INSERT IGNORE`, so what a key, a foreign key or a type does not
 //! take is left out or cut without an error; it finds renames with a pattern; it renames every constraint of the copy.
 
-mod session;
-mod values;
+mod columns;
 
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-pub(crate) use session::against_mode;
-pub(crate) use session::{objections as session_objections, time_zone};
-pub(crate) use values::Values;
-pub(crate) use values::irregular_values;
-
+use super::copy::values::Values;
+use super::copy::{session, shape};
 use crate::ddl::ast::{AlterTable, Body, KeyType, Operation, Statement};
 use crate::ddl::model::{Applied, Catalog, Key, Settings, Table};
 use crate::ddl::{Condition, Reason, ServerProfile};
@@ -253,26 +249,6 @@ const MAX_FLOW_CONTROL: &str = "10";
 /// retries it at the same size. With 500 writes a second, 100,000 rows took a minute in one of two runs at 0.2 s, and 2.4 to 6.5
 /// s in four runs at this value. The tool's default is 0.5 s.
 const CHUNK_SECONDS: &str = "0.02";
-
-/// A table's columns and keys as comparable lines: only what matters to rows, and nothing that depends on how it was written.
-pub(crate) fn shape(table: &Table) -> Vec<String> {
-    // SHOW CREATE TABLE prints a member's characters of four bytes as `?`.
-    let columns = table.columns.iter().enumerate().map(|(at, column)| {
-        format!("column {} `{}` {}", at + 1, column.name.to_lowercase(), column.data_type)
-            .replace(|char: char| char.len_utf8() == 4, "?")
-            + if column.nullable { "" } else { " NOT NULL" }
-            + if column.generated.is_some() { " generated" } else { "" }
-    });
-    let keys = table.keys.iter().map(|key| {
-        let columns: Vec<String> = key
-            .parts
-            .iter()
-            .map(|part| table.column_by_id(part.column).map_or_else(String::new, |column| column.name.to_lowercase()))
-            .collect();
-        format!("key {:?} `{}` ({})", key.kind, key.name.to_lowercase(), columns.join(", "))
-    });
-    columns.chain(keys).collect()
-}
 
 /// Whether a name needs no escaping in the tool's DSN, in DBI, or in the tool's own patterns.
 fn is_plain(name: &str) -> bool {

@@ -1,14 +1,14 @@
 //! `keep_old`: which swaps keep their old tables, which statements end that, and the swap back (docs/revert.md).
 
 use super::ShadowTable;
-use super::kept_swap::KeptSwap;
+use super::revertible_swap::RevertibleSwap;
 use crate::ddl::ast::Kind;
 use crate::ddl::{Loss, Lost, Reason};
 use crate::plan::facts::TableName;
 use crate::plan::{Destroyed, Execution, Method, PlannedStatement, Situation};
 use crate::reason_code::ReasonCode;
 
-pub(in crate::plan) fn swapped_back(swap: &KeptSwap) -> Reason {
+pub(in crate::plan) fn swapped_back(swap: &RevertibleSwap) -> Reason {
     let text =
         format!("Run {} has kept the old table current. One RENAME swaps it back, and no row is copied.", swap.id.run);
     Reason::new(ReasonCode::SwapBack, text)
@@ -62,9 +62,9 @@ fn is_changed_by(back: &ShadowTable, statement: &PlannedStatement) -> bool {
 
 /// Schedules the drop of old tables that earlier runs have kept. Expired ones go before the first statement. Others go before the
 /// first DDL on their table or its parents, which counts as data loss and needs consent.
-pub(in crate::plan) fn end_kept_swaps(statements: &mut [PlannedStatement], situation: &Situation<'_>) {
-    let is_swapped_back = |swap: &&KeptSwap| situation.swaps_back.iter().any(|back| back.swap.id == swap.id);
-    for swap in situation.kept_swaps.iter().filter(|swap| !is_swapped_back(swap)) {
+pub(in crate::plan) fn end_revertible_swaps(statements: &mut [PlannedStatement], situation: &Situation<'_>) {
+    let is_swapped_back = |swap: &&RevertibleSwap| situation.swaps_back.iter().any(|back| back.swap.id == swap.id);
+    for swap in situation.revertible_swaps.iter().filter(|swap| !is_swapped_back(swap)) {
         let ends_it = |statement: &&mut PlannedStatement| match swap.has_expired {
             true => statement.touches_cluster(),
             false => swap.tables.iter().any(|kept| is_changed_by(&kept.back, statement)),

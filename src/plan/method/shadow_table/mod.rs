@@ -6,8 +6,8 @@
 
 mod foreign_keys;
 pub(in crate::plan) mod keep_old;
-pub(in crate::plan) mod kept_swap;
 mod mirror_back;
+pub(in crate::plan) mod revertible_swap;
 mod rows;
 mod step;
 
@@ -21,8 +21,9 @@ pub(in crate::plan) use foreign_keys::{joins_alike, new_cascades, parent_of};
 pub use rows::{Mirror, RowCopy};
 pub use step::AlterStep;
 
-use super::pt_osc::{Values, shape};
-use super::temporary_names::{KEPT_TAG, OLD_TABLE_PREFIX, SHADOW_TABLE_PREFIX};
+use super::copy::shape;
+use super::copy::values::Values;
+use super::temporary_names::{OLD_TABLE_PREFIX, SHADOW_TABLE_PREFIX, SWAP_BACK_TAG};
 use crate::ddl::model::{ColumnDefault, same_name};
 use crate::ordering::TableGraph;
 use crate::plan::facts::TableName;
@@ -104,8 +105,8 @@ impl ShadowTable {
     }
 
     /// Whether the shadow table is the old table of an earlier swap, and so needs no backfill.
-    pub(crate) fn is_kept(&self) -> bool {
-        self.tag.starts_with(KEPT_TAG)
+    pub(crate) fn is_swap_back(&self) -> bool {
+        self.tag.starts_with(SWAP_BACK_TAG)
     }
 
     /// The table that is filled, and that the mirror triggers write to.
@@ -126,6 +127,11 @@ impl ShadowTable {
     /// For a kept table, which has no draft: the name of [`Self::unfit`] once a swap back has begun.
     pub(crate) fn closed_log(&self) -> TableName {
         self.draft()
+    }
+
+    /// After a swap back, when [`Self::closed_log`] is gone: a large replaced table that waits for `schema purge`.
+    pub(crate) fn awaiting_purge(&self) -> TableName {
+        self.closed_log()
     }
 
     /// Where the original table stays if somebody has changed it in the moment of the swap. No run drops it.
@@ -230,7 +236,7 @@ impl<'s> TableChange<'s> {
         foreign_keys::stay_in_step(self.table, self.values, together)?;
         let Values { before, after } = self.values;
         // Objects are found by the tag in their names, so this one must not contain the tag of the change itself.
-        let tag = format!("{KEPT_TAG}{number}_{}", short_digest(&self.tag(number)));
+        let tag = format!("{SWAP_BACK_TAG}{number}_{}", short_digest(&self.tag(number)));
         self.described(tag, Values { before: after, after: before }, together)
     }
 

@@ -9,7 +9,7 @@ use crate::ddl::model::{BaseType, Column, ColumnDefault, ColumnId, ColumnType, K
 use crate::ddl::rewrite::safe_conversions::{conversion, is_bytes, is_name, is_text, stored};
 use crate::dml::{Chunks, KeyColumn, KeyKind, key_kind};
 use crate::plan::facts::TableName;
-use crate::plan::method::temporary_names::KEPT_TAG;
+use crate::plan::method::temporary_names::SWAP_BACK_TAG;
 use crate::plan::{GUARD_PREFIX, LateCheck, OWN_SESSION, Values};
 use crate::sql::quote_name;
 
@@ -74,7 +74,7 @@ impl RowCopy {
         let is_untouched = sql.is_untouched(table, values.before);
         let in_zone =
             if values.depend_on_zone() { format!("SET STATEMENT time_zone = {zone} FOR ") } else { String::new() };
-        let mirrors = match tag.starts_with(KEPT_TAG) {
+        let mirrors = match tag.starts_with(SWAP_BACK_TAG) {
             true => sql.mirrors_back(values, &is_untouched, &in_zone, &shadow_name(table, tag, UNFIT)),
             false => sql.mirrors(values, &is_untouched, &in_zone),
         };

@@ -6,7 +6,8 @@ use crate::ddl::ast::{AlterTable, Body, Operation, Statement};
 use crate::ddl::model::{Applied, Key, Table, same_name};
 use crate::ddl::{ServerProfile, key_definition};
 use crate::plan::facts::TableName;
-use crate::plan::method::pt_osc::{Values, session_objections, time_zone};
+use crate::plan::method::copy::session::{objections as session_objections, time_zone};
+use crate::plan::method::copy::values::Values;
 use crate::sql::quote_name;
 
 /// An ALTER TABLE whose clauses can be applied to an empty copy of its table.

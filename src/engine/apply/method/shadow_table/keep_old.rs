@@ -11,11 +11,11 @@ use crate::cluster::facts::{Tables, table_ids, tables};
 use crate::engine::apply::context::{Context, failed};
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::step::triggers::drop_trigger;
-use crate::engine::runtime::shadow_table::kept;
+use crate::engine::runtime::shadow_table::old_tables;
 use crate::engine::runtime::shadow_table::own_triggers::temporary;
 use crate::engine::runtime::shadow_table::sequence::{Halt, enter, rename_table};
 use crate::plan::facts::TableFacts;
-use crate::plan::{KeptSwap, KeptTable, ShadowTable, SwapId};
+use crate::plan::{OldTable, RevertibleSwap, ShadowTable, SwapId};
 use crate::sql::hex_text;
 
 /// The most bytes of replaced tables that a revert drops at once. DROP TABLE stalls all writes, on some disks for 3 s a GB.
@@ -23,39 +23,35 @@ const QUICK_TO_DROP: u64 = 32 << 20;
 
 impl ShadowTableDriver<'_> {
     pub(crate) fn is_swap_back(&self) -> bool {
-        self.tables.iter().all(ShadowTable::is_kept)
+        self.tables.iter().all(ShadowTable::is_swap_back)
     }
 
     /// The records of the tables that `keep_old` keeps after the swap.
-    pub(super) async fn tables_to_keep(&self, cx: &mut Context<'_>) -> Result<Vec<KeptTable>, Halt> {
+    pub(super) async fn tables_to_keep(&self, cx: &mut Context<'_>) -> Result<Vec<OldTable>, Halt> {
         let mut kept = Vec::new();
         for (table, back) in self.tables.iter().filter_map(|table| Some((table, table.back.as_deref()?))) {
             let mut ids = BTreeMap::new();
             for node in 0..cx.nodes.len() {
                 ids.insert(cx.name(node), table_ids(cx.observer(node).await?, &table.shadow()).await?);
             }
-            kept.push(KeptTable { back: back.clone(), ids, definition: None });
+            kept.push(OldTable { back: back.clone(), ids, definition: None });
         }
         Ok(kept)
     }
 
     /// At the end of a swap: records the tables that it keeps. A swap back deletes the record, because it has used them up.
-    pub(super) async fn record_kept_tables(
-        &self,
-        cx: &mut Context<'_>,
-        mut tables: Vec<KeptTable>,
-    ) -> Result<(), Halt> {
+    pub(super) async fn record_old_tables(&self, cx: &mut Context<'_>, mut tables: Vec<OldTable>) -> Result<(), Halt> {
         let journal = cx.run.writer.database().to_owned();
-        if let Some(used) = self.kept_swap(cx).await? {
+        if let Some(used) = self.revertible_swap(cx).await? {
             forget(&cx.nodes, &journal, &used.id).await?;
         }
         let Some(time) = cx.plan.policy.keep_old.filter(|_| !tables.is_empty()) else { return Ok(()) };
         for table in &mut tables {
-            table.definition = kept::fingerprint(cx.nodes.writer_observer().await?, &table.back.table).await?;
+            table.definition = old_tables::fingerprint(cx.nodes.writer_observer().await?, &table.back.table).await?;
         }
         let id = SwapId { run: cx.run.id().to_owned(), statement: self.statement.index };
         let statements = cx.statements().iter().map(|statement| statement.index).collect();
-        let swap = KeptSwap { id, statements, tables, until: String::new(), has_expired: false, fault: None };
+        let swap = RevertibleSwap { id, statements, tables, until: String::new(), has_expired: false, fault: None };
         let sql = format!(
             "REPLACE INTO {journal}.kept_swap VALUES ({}, {}, UTC_TIMESTAMP() + INTERVAL {} SECOND, {})",
             hex_text(&swap.id.run),
@@ -77,22 +73,22 @@ impl ShadowTableDriver<'_> {
     }
 
     /// The record of the tables that this pass swaps back.
-    pub(super) async fn kept_swap(&self, cx: &mut Context<'_>) -> Result<Option<KeptSwap>, ClusterError> {
+    pub(super) async fn revertible_swap(&self, cx: &mut Context<'_>) -> Result<Option<RevertibleSwap>, ClusterError> {
         if !self.is_swap_back() {
             return Ok(None);
         }
-        let swaps = kept::read(cx.nodes.writer_observer().await?, cx.run.writer.database()).await?;
+        let swaps = old_tables::read(cx.nodes.writer_observer().await?, cx.run.writer.database()).await?;
         Ok(swaps.into_iter().find(|swap| swap.tables.iter().any(|kept| kept.back.tag == self.tables[0].tag)))
     }
 
     /// Verifies before a revert that the kept tables have missed no write. From here on, a write that they cannot hold fails.
-    pub(super) async fn prove_kept_tables(&self, cx: &mut Context<'_>) -> Result<(), Halt> {
+    pub(super) async fn prove_old_tables(&self, cx: &mut Context<'_>) -> Result<(), Halt> {
         for table in self.tables {
             // Rename the log of unmirrorable writes. Open transactions that have inserted into it then fail certification.
             rename_table(cx, &table.unfit(), &table.closed_log()).await?;
         }
-        let obstacle = match self.kept_swap(cx).await? {
-            Some(swap) => kept::obstacle(&cx.nodes.connector, &swap).await,
+        let obstacle = match self.revertible_swap(cx).await? {
+            Some(swap) => old_tables::obstacle(&cx.nodes.connector, &swap).await,
             None => Some("Its record is gone.".to_owned()),
         };
         let fault =
@@ -102,15 +98,15 @@ impl ShadowTableDriver<'_> {
 }
 
 /// Before a pass: drops the old tables that have expired, or that its statements would leave stale.
-pub(crate) async fn end_kept_swaps(cx: &mut Context<'_>) -> Result<(), ClusterError> {
+pub(crate) async fn end_revertible_swaps(cx: &mut Context<'_>) -> Result<(), ClusterError> {
     let ended: Vec<&SwapId> = cx.statements().into_iter().flat_map(|statement| &statement.ends_kept).collect();
     if ended.is_empty() {
         return Ok(());
     }
     let journal = cx.run.writer.database().to_owned();
-    for swap in kept::read(cx.nodes.writer_observer().await?, &journal).await? {
+    for swap in old_tables::read(cx.nodes.writer_observer().await?, &journal).await? {
         if ended.contains(&&swap.id) {
-            drop_kept(&mut cx.nodes, &journal, &swap).await?;
+            drop_old_tables(&mut cx.nodes, &journal, &swap).await?;
             cx.hint(format!("The old table that run {} kept of {} is dropped.", swap.id.run, swap.names()));
         }
     }
@@ -118,18 +114,22 @@ pub(crate) async fn end_kept_swaps(cx: &mut Context<'_>) -> Result<(), ClusterEr
 }
 
 /// Drops the old tables of a swap with their triggers and their record. May be repeated.
-pub(crate) async fn drop_kept(nodes: &mut Nodes, journal: &str, swap: &KeptSwap) -> Result<(), ClusterError> {
+pub(crate) async fn drop_old_tables(
+    nodes: &mut Nodes,
+    journal: &str,
+    swap: &RevertibleSwap,
+) -> Result<(), ClusterError> {
     // The triggers go first. Until then every client that writes to the table also locks the old one, and a DROP in TOI would wait.
-    for KeptTable { back, .. } in swap.tables.iter().rev() {
+    for OldTable { back, .. } in swap.tables.iter().rev() {
         for node in 0..nodes.len() {
             for name in temporary(nodes.observer(node).await?, back, &back.table).await? {
                 drop_trigger(nodes, node, &back.table.database, &name, None).await?;
             }
         }
     }
-    for KeptTable { back, .. } in swap.tables.iter().rev() {
+    for OldTable { back, .. } in swap.tables.iter().rev() {
         for table in [back.shadow(), back.unfit(), back.closed_log()] {
-            if kept::exists(nodes.writer_observer().await?, &table).await? {
+            if old_tables::exists(nodes.writer_observer().await?, &table).await? {
                 nodes
                     .send_in_toi_from(nodes.writer, &enter(&table), &format!("DROP TABLE IF EXISTS {}", table.quoted()))
                     .await?;

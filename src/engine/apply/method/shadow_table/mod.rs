@@ -11,7 +11,7 @@ mod swap;
 use self::journal::HANDOVER;
 use crate::cluster::ClusterError;
 use crate::engine::apply::context::{Context, answer};
-use crate::engine::runtime::shadow_table::kept::exists;
+use crate::engine::runtime::shadow_table::old_tables::exists;
 use crate::engine::runtime::shadow_table::own_triggers::temporary;
 use crate::engine::runtime::shadow_table::sequence::{Halt, Sequence};
 use crate::plan::{PlannedStatement, ShadowTable};
@@ -74,8 +74,8 @@ impl<'a> ShadowTableDriver<'a> {
 
     /// Names a node that still has temporary tables or triggers of this change; `None` if no node has.
     pub(super) async fn left(&self, cx: &mut Context<'_>) -> Result<Option<String>, ClusterError> {
-        // After a revert, `draft()` may be the replaced table that waits for `schema purge`. That is no leftover.
-        let is_recorded = self.kept_swap(cx).await?.is_some();
+        // After a swap back, the name of the draft may be that of `awaiting_purge()`. That is no leftover.
+        let is_recorded = self.revertible_swap(cx).await?.is_some();
         for table in self.tables {
             for node in 0..cx.nodes.len() {
                 let observer = cx.observer(node).await?;

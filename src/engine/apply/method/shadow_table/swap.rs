@@ -55,7 +55,7 @@ impl ShadowTableDriver<'_> {
             return Err(Fault::new(FaultKind::Refused, why).into());
         }
         if self.is_swap_back() {
-            self.prove_kept_tables(cx).await?;
+            self.prove_old_tables(cx).await?;
         } else {
             self.renew_proof(cx).await?;
         }
@@ -116,7 +116,7 @@ impl ShadowTableDriver<'_> {
         if handover.postpones_drop {
             cx.hint("The replaced table is large. `schema purge` or the next run drops it.");
         } else {
-            self.record_kept_tables(cx, handover.kept).await?;
+            self.record_old_tables(cx, handover.kept).await?;
         }
         // The record goes in any case. No step could repair a difference, and the run must be able to end.
         HANDOVER.delete(cx).await?;
@@ -129,7 +129,7 @@ impl ShadowTableDriver<'_> {
     pub(super) async fn undo(&self, cx: &mut Context<'_>) -> Result<(), Halt> {
         self.take_back(cx).await?;
         self.sequence.discard(cx).await?;
-        self.record_kept_tables(cx, Vec::new()).await?;
+        self.record_old_tables(cx, Vec::new()).await?;
         Ok(self.forget_copy(cx).await?)
     }
 

@@ -41,7 +41,7 @@ impl Sequence<'_> {
         for table in self.tables {
             let mut wanted = Vec::new();
             for ShadowLink { link, .. } in &table.foreign_keys {
-                let has_its_name = !table.is_kept() && table.with_implicit_index.contains(&link.name);
+                let has_its_name = !table.is_swap_back() && table.with_implicit_index.contains(&link.name);
                 wanted.push(if has_its_name { self.to_shadow(link.clone()) } else { self.at_swap(link) });
             }
             let mut others = keys_of(site, &table.shadow()).await?;

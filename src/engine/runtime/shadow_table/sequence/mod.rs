@@ -13,7 +13,7 @@ mod swap;
 mod triggers;
 
 use self::record::Handover;
-use super::kept::exists;
+use super::old_tables::exists;
 use crate::cluster::{ClusterError, Session, quote_name};
 use crate::plan::facts::TableName;
 use crate::plan::{KeyStage, Link, ShadowTable};

@@ -10,11 +10,11 @@ use super::foreign_keys::keys_of;
 use super::mirror::check_shape;
 use super::{Halt, Sequence, Site};
 use crate::cluster::ClusterError;
-use crate::engine::runtime::shadow_table::kept::exists;
+use crate::engine::runtime::shadow_table::old_tables::exists;
 use crate::engine::runtime::shadow_table::own_triggers::{OwnTrigger, database_collation, of_application, own};
 use crate::engine::runtime::shadow_table::surroundings::{Surroundings, incoming_keys, show_create};
 use crate::plan::facts::TableName;
-use crate::plan::{KeptTable, Link, ShadowTable};
+use crate::plan::{Link, OldTable, ShadowTable};
 use crate::run::FaultKind;
 use crate::verify::without_counter;
 
@@ -48,7 +48,7 @@ pub(crate) struct Handover {
     pub(crate) swapped: bool,
     /// The old tables that are kept after the swap.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) kept: Vec<KeptTable>,
+    pub(crate) kept: Vec<OldTable>,
     /// Whether a revert leaves the replaced tables to `schema purge`, because dropping them now would stall writes.
     #[serde(default)]
     pub(crate) postpones_drop: bool,
@@ -74,7 +74,7 @@ impl Sequence<'_> {
             if TableRecord::read(site, &table.table).await? != record {
                 return Err(altered(&table.table));
             }
-            if !table.is_kept() {
+            if !table.is_swap_back() {
                 check_shape(site, table, &table.shadow()).await?;
             }
             tables.push((record, digest(site, &table.shadow()).await?));

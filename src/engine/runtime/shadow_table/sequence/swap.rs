@@ -4,7 +4,7 @@ use super::foreign_keys::{keys_of, relink, relink_all};
 use super::record::Handover;
 use super::triggers::{Text, drop_temporary, make_mirrors, make_stand_ins, move_names, restore_collations, rewrite};
 use super::{Halt, Sequence, Site, drop_table, enter, rename_table};
-use crate::engine::runtime::shadow_table::kept::exists;
+use crate::engine::runtime::shadow_table::old_tables::exists;
 use crate::plan::{KeyStage, Link, ShadowTable};
 
 impl Sequence<'_> {
@@ -114,7 +114,7 @@ impl Sequence<'_> {
             drop_temporary(site, table, &original).await?;
             return rename_table(site, &original, &table.rescued()).await;
         } else if handover.postpones_drop {
-            return rename_table(site, &original, &table.draft()).await;
+            return rename_table(site, &original, &table.awaiting_purge()).await;
         }
         drop_table(site, &table.old()).await
     }

@@ -6,12 +6,12 @@ use crate::cluster::facts::table_ids;
 use crate::cluster::{ClusterError, Connector, Session, quote_name, snapshot};
 use crate::config::Settings;
 use crate::plan::facts::TableName;
-use crate::plan::{KeptSwap, KeptTable};
+use crate::plan::{OldTable, RevertibleSwap};
 use crate::text::thousands;
 use crate::verify::Scope;
 
 /// The swaps that keep their old tables, oldest first. `journal` is the quoted name of the journal's database.
-pub(crate) async fn read(session: &mut Session, journal: &str) -> Result<Vec<KeptSwap>, ClusterError> {
+pub(crate) async fn read(session: &mut Session, journal: &str) -> Result<Vec<RevertibleSwap>, ClusterError> {
     let sql = format!(
         "SET STATEMENT wsrep_sync_wait = 1 FOR SELECT body, CAST(until AS CHAR), until <= UTC_TIMESTAMP() FROM \
          {journal}.kept_swap ORDER BY until"
@@ -24,18 +24,21 @@ pub(crate) async fn read(session: &mut Session, journal: &str) -> Result<Vec<Kep
     let mut swaps = Vec::new();
     for row in rows.iter() {
         let damaged = |error| ClusterError::Unsupported(format!("A row in {journal}.kept_swap is damaged: {error}"));
-        let swap: KeptSwap = serde_json::from_str(&row.get::<String>(0)?).map_err(damaged)?;
+        let swap: RevertibleSwap = serde_json::from_str(&row.get::<String>(0)?).map_err(damaged)?;
         let mut has_expired = row.get(2)?;
         for kept in &swap.tables {
             has_expired |= !exists(session, &kept.back.shadow()).await?;
         }
-        swaps.push(KeptSwap { until: row.get(1)?, has_expired, ..swap });
+        swaps.push(RevertibleSwap { until: row.get(1)?, has_expired, ..swap });
     }
     Ok(swaps)
 }
 
 /// Like [`read`], on the first node that answers.
-pub(crate) async fn kept_swaps(connector: &Connector, settings: &Settings) -> Result<Vec<KeptSwap>, ClusterError> {
+pub(crate) async fn revertible_swaps(
+    connector: &Connector,
+    settings: &Settings,
+) -> Result<Vec<RevertibleSwap>, ClusterError> {
     let (journal, mut found) = (quote_name(&settings.journal.database), Ok(Vec::new()));
     for node in connector.nodes() {
         found = connector.observe(node, async |session| read(session, &journal).await).await;
@@ -47,14 +50,14 @@ pub(crate) async fn kept_swaps(connector: &Connector, settings: &Settings) -> Re
 }
 
 /// A sentence on why the old tables cannot be swapped back; `None` if they can.
-pub(crate) async fn obstacle(connector: &Connector, swap: &KeptSwap) -> Option<String> {
+pub(crate) async fn obstacle(connector: &Connector, swap: &RevertibleSwap) -> Option<String> {
     let found = connector.observe_all(async |session| obstacle_on(session, swap).await).await;
     found.into_iter().find_map(|found| found.unwrap_or_else(|error| Some(error.to_string())))
 }
 
-async fn obstacle_on(session: &mut Session, swap: &KeptSwap) -> Result<Option<String>, ClusterError> {
+async fn obstacle_on(session: &mut Session, swap: &RevertibleSwap) -> Result<Option<String>, ClusterError> {
     session.query("SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1").await?;
-    for KeptTable { back, ids, definition } in &swap.tables {
+    for OldTable { back, ids, definition } in &swap.tables {
         let (table, node) = (&back.table, session.node().to_owned());
         let is_mirrored = has_mirrors(session, back).await?;
         let unfit = if exists(session, &back.unfit()).await? { back.unfit() } else { back.closed_log() };
@@ -81,9 +84,9 @@ async fn obstacle_on(session: &mut Session, swap: &KeptSwap) -> Result<Option<St
 }
 
 /// A sentence on why the triggers that keep the old tables current make every write fail; `None` if that is not seen.
-pub(crate) async fn failing_writes(connector: &Connector, swap: &KeptSwap) -> Option<String> {
+pub(crate) async fn failing_writes(connector: &Connector, swap: &RevertibleSwap) -> Option<String> {
     let look = async |session: &mut Session| {
-        for KeptTable { back, .. } in &swap.tables {
+        for OldTable { back, .. } in &swap.tables {
             let triggers = listed(session, &back.table).await?;
             let Some((_, definer)) = triggers.iter().find(|(it, _)| it.name.contains(&back.tag)) else { continue };
             match definers::unfit(session, definer, &back.table.database, definers::TO_MIRROR).await? {

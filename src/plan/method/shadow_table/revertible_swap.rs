@@ -9,12 +9,12 @@ use super::ShadowTable;
 
 /// A swap whose old tables are kept, as the journal records it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct KeptSwap {
+pub struct RevertibleSwap {
     pub id: SwapId,
     /// The numbers of the statements that took effect with this swap.
     pub statements: Vec<usize>,
     /// Parents stand before their children.
-    pub tables: Vec<KeptTable>,
+    pub tables: Vec<OldTable>,
     /// When `keep_old` expires, in UTC.
     #[serde(skip)]
     pub until: String,
@@ -34,7 +34,7 @@ pub struct SwapId {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct KeptTable {
+pub struct OldTable {
     /// The old table as the shadow table of the revert.
     pub back: ShadowTable,
     /// InnoDB's ids of the table in use, by node. TRUNCATE fires no trigger, but gives the table new ids.
@@ -43,7 +43,7 @@ pub struct KeptTable {
     pub definition: Option<String>,
 }
 
-impl KeptSwap {
+impl RevertibleSwap {
     /// The tables in use, for a message.
     pub(crate) fn names(&self) -> String {
         self.tables.iter().map(|kept| kept.back.table.to_string()).collect::<Vec<_>>().join(", ")
@@ -53,7 +53,7 @@ impl KeptSwap {
 /// A kept swap that a revert takes back.
 #[derive(Clone, Debug)]
 pub struct SwapBack {
-    pub swap: KeptSwap,
+    pub swap: RevertibleSwap,
     /// The lines of the revert's SQL that hold the inverses of its statements.
     pub lines: RangeInclusive<usize>,
 }

@@ -1,0 +1,141 @@
+//! The values of a table copy: which columns are copied, and the proof that they are what ALTER TABLE stores.
+
+use crate::ddl::model::{BaseType, Column, ColumnDefault, ColumnId, KeyPart, Table};
+use crate::ddl::rewrite::safe_conversions::{conversion, depends_on_zone, stored};
+use crate::plan::LateCheck;
+use crate::plan::row_checks::rows_with;
+use crate::sql::quote_name as quote;
+
+/// A table's definitions before and after ALTER TABLE, from which follows how a copy must convert its rows.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Values<'t> {
+    pub(crate) before: &'t Table,
+    pub(crate) after: &'t Table,
+}
+
+/// The description of a row check for values that a copy might convert differently from ALTER TABLE.
+pub(crate) fn irregular_values(column: &str) -> String {
+    format!("values of `{column}` that only ALTER TABLE itself is known to convert or refuse")
+}
+
+impl<'t> Values<'t> {
+    /// The columns that stay, as they are before and after.
+    pub(crate) fn pairs(self) -> impl Iterator<Item = (&'t Column, &'t Column)> {
+        self.before.columns.iter().filter_map(move |old| Some((old, self.after.column_by_id(old.id)?)))
+    }
+
+    /// Like [`Self::pairs`], but skips most of the unchanged columns.
+    pub(in crate::plan) fn changed(self) -> impl Iterator<Item = (&'t Column, &'t Column)> {
+        self.before
+            .columns
+            .apart_from(&self.after.columns)
+            .filter_map(move |old| Some((old, self.after.column_by_id(old.id)?)))
+    }
+
+    /// The columns that are new, or change type, expression, default or nullability. Two statements that share one cannot share a
+    /// copy: after `ADD c INT DEFAULT 1` and `ALTER c SET DEFAULT 2`, existing rows must hold 1, but a single copy would store 2.
+    pub(crate) fn changed_values(self) -> impl Iterator<Item = ColumnId> {
+        let is_changed = move |new: &&Column| {
+            self.before.column_by_id(new.id).is_none_or(|old| {
+                (&old.data_type, &old.generated, &old.default, old.nullable)
+                    != (&new.data_type, &new.generated, &new.default, new.nullable)
+            })
+        };
+        self.after.columns.iter().filter(is_changed).map(|column| column.id)
+    }
+
+    /// The column pairs whose values are copied. The server computes the generated ones.
+    pub(in crate::plan) fn copied(self) -> impl Iterator<Item = (&'t Column, &'t Column)> {
+        self.pairs().filter(|(_, new)| new.generated.is_none())
+    }
+
+    /// The columns of the clustered key.
+    pub(in crate::plan) fn key(self) -> impl Iterator<Item = (&'t KeyPart, &'t Column)> {
+        let parts = self.before.clustered_key().into_iter().flat_map(|key| &key.parts);
+        parts.filter_map(move |part| Some((part, self.before.column_by_id(part.column)?)))
+    }
+
+    /// Whether the time zone of the copying session decides on a value of the copy, or on its definition.
+    pub(crate) fn depend_on_zone(self) -> bool {
+        let is_timestamp = |column: &Column| column.data_type.base == BaseType::Timestamp;
+        let computed = |new: &Column| {
+            let old = || self.before.column_by_id(new.id);
+            let clock = matches!(new.default, ColumnDefault::Now) && !is_timestamp(new);
+            let default = (clock || matches!(new.default, ColumnDefault::Expression { .. })) && old().is_none();
+            let reads = new.generated.iter().flat_map(|generated| &generated.columns);
+            let moment =
+                is_timestamp(new) && is_moment(&new.default) && old().is_none_or(|old| old.default != new.default);
+            default || moment || reads.filter_map(|id| self.after.column_by_id(*id)).any(is_timestamp)
+        };
+        self.changed().any(|(old, new)| depends_on_zone(&old.data_type, &new.data_type))
+            || self.after.columns.iter().any(computed)
+    }
+
+    /// Row checks for values that the copy might store differently from ALTER TABLE.
+    pub(crate) fn irregular(self) -> Vec<LateCheck> {
+        let mut checks = Vec::new();
+        for (old, new) in self.copied() {
+            let (name, quoted) = (&old.name, quote(&old.name));
+            let mut ask = |what: String, condition: &str| checks.push(rows_with(self.before, name, what, condition));
+            if let Some(condition) = conversion(&old.data_type, &new.data_type, &quoted).and_then(|it| it.irregular) {
+                ask(irregular_values(name), &condition);
+            }
+            if new.auto_increment && !old.auto_increment {
+                let what = format!("rows with 0 or NULL in `{name}`, to which ALTER TABLE gives another number");
+                ask(what, &format!("IFNULL({quoted}, 0) = 0"));
+            } else if old.nullable && !new.nullable {
+                ask(format!("rows in which `{name}` is NULL"), &format!("{quoted} IS NULL"));
+            }
+        }
+        checks
+    }
+
+    /// Whether a generated column has the expression and the type that it had, and so have the columns that it reads.
+    pub(crate) fn is_computed_as_before(self, column: &Column) -> bool {
+        let unchanged = |id: &_| {
+            let types = self.before.column_by_id(*id).zip(self.after.column_by_id(*id));
+            types.is_some_and(|(old, new)| old.data_type == new.data_type && old.generated == new.generated)
+        };
+        // What another generated column holds may have changed with the columns that this one reads.
+        let reads = |id: &_| {
+            let generated =
+                self.after.column_by_id(*id).filter(|other| other.generated.is_some() && other.id != column.id);
+            unchanged(id) && generated.is_none_or(|other| self.is_computed_as_before(other))
+        };
+        unchanged(&column.id) && column.generated.iter().flat_map(|generated| &generated.columns).all(reads)
+    }
+
+    /// The query that verifies a copy, and the columns that it compares. It returns a row count and a checksum for each column,
+    /// twice: for what ALTER TABLE would make of `table`, and for `copy`. The two rows must be equal after their first value.
+    /// Each value is hashed together with its row's key.
+    pub(crate) fn checksums(self, table: &str, copy: &str) -> (String, Vec<&'t str>) {
+        // Skip generated columns whose expression or inputs change: the old table has no value to compare them with.
+        let compared = self
+            .pairs()
+            .filter(|(_, new)| new.generated.is_none() || !new.is_virtual() && self.is_computed_as_before(new));
+        let (mut names, mut key, mut values) = (Vec::new(), [vec![], vec![]], [vec![], vec![]]);
+        for (old, new) in compared {
+            let quoted = quote(&old.name);
+            let expected = conversion(&old.data_type, &new.data_type, &quoted).map_or(quoted.clone(), |it| it.value);
+            for (side, value) in [expected, stored(&new.data_type, &quote(&new.name))].into_iter().enumerate() {
+                let sum = format!("CRC32({value})");
+                if self.key().any(|(part, _)| part.column == old.id) {
+                    key[side].push(sum.clone());
+                }
+                values[side].push(sum);
+            }
+            names.push(old.name.as_str());
+        }
+        let select = |side: usize, from: &str| {
+            let key = key[side].iter().map(|part| format!("{part}, ")).collect::<String>();
+            let sums = values[side].iter().map(|value| format!(", SUM(CRC32(CONCAT_WS(',', {key}{value})))"));
+            format!("SELECT {side}, COUNT(*){} FROM {from}", sums.collect::<String>())
+        };
+        (format!("{} UNION ALL {} ORDER BY 1", select(0, table), select(1, copy)), names)
+    }
+}
+
+/// Whether a default is a time other than zero.
+pub(in crate::plan) fn is_moment(default: &ColumnDefault) -> bool {
+    matches!(default, ColumnDefault::Literal(text) if text.contains(|char| matches!(char, '1'..='9')))
+}

@@ -1,0 +1,96 @@
+//! Pins the method, the reasons and the SQL for thirty hard changes of a large shop. `fixtures/hard/snapshots` shows each
+//! trigger whole.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::ddl::ServerProfile;
+use crate::ddl::model::Catalog;
+use crate::migration::{Direction, Text};
+use crate::plan::facts::{TableFacts, TableName};
+use crate::plan::{
+    Analyzer, Keeping, KeyStage, Plan, PlannedStatement, Policy, Rolling, ShadowTable, Situation, build,
+};
+
+const TABLES: &str = include_str!("../../../fixtures/hard/tables.sql");
+const CHANGES: &str = include_str!("../../../fixtures/hard/changes.sql");
+
+#[test]
+fn hard_changes_keep_their_methods_and_their_sql() {
+    for change in CHANGES.split("-- ").skip(1) {
+        let (name, sql) = change.split_once('\n').unwrap();
+        assert_plan(name, sql, &Policy::default());
+    }
+}
+
+#[test]
+fn an_old_table_is_kept_current_by_these_triggers() {
+    let policy = Policy { keep_old: Some(Duration::from_secs(60)), ..Policy::default() };
+    assert_plan("keep-old", "ALTER TABLE orders MODIFY total DECIMAL(14,2) NOT NULL", &policy);
+}
+
+fn assert_plan(name: &str, sql: &str, policy: &Policy) {
+    let plan = planned(sql, policy);
+    let mut lines = vec![format!("-- passes {:?}", Vec::from_iter(plan.passes.iter().map(|pass| &pass.statements)))];
+    lines.extend(plan.statements.iter().flat_map(described));
+    insta::with_settings!({
+        snapshot_path => "../../../fixtures/hard/snapshots", prepend_module_to_snapshot => false, omit_expression => true
+    }, {
+        insta::assert_snapshot!(name, lines.join("\n").replace("; ", ";\n    "));
+    });
+}
+
+fn planned(sql: &str, policy: &Policy) -> Plan {
+    let profile = ServerProfile::of("10.11.19".parse().unwrap());
+    let dump = format!("CREATE DATABASE app CHARACTER SET utf8mb4; USE app; {TABLES}");
+    let mut catalog = Catalog::from_dump(&dump, profile.settings.clone());
+    let mut sizes = BTreeMap::new();
+    for table in catalog.tables() {
+        let children = catalog.tables().filter(|it| it.foreign_keys.iter().any(|key| key.parent_table == table.name));
+        let facts = TableFacts {
+            rows: Some(20_000_000),
+            data_bytes: Some(4_000_000_000),
+            index_bytes: Some(1_000_000_000),
+            referred_by: children.map(|child| TableName::new("app", &child.name)).collect(),
+            triggers: if table.name == "orders" { vec!["orders_audit".to_owned()] } else { Vec::new() },
+            ..TableFacts::default()
+        };
+        sizes.insert(TableName::new("app", &table.name), facts);
+    }
+    let situation =
+        Situation { rolling: Rolling::Nodes(3), sizes: &sizes, ..Situation::new("10.11.19", policy, "galera_schema") };
+    let texts = [Text::new("-e", sql)];
+    let analyzer =
+        Analyzer { texts: &texts, way: Direction::Up, database: Some("app"), profile: &profile, programs: &[] };
+    build(analyzer.rewritten(&mut catalog, &situation, &Keeping::default()).unwrap().statements, &situation)
+}
+
+fn described(statement: &PlannedStatement) -> Vec<String> {
+    let codes = Vec::from_iter(statement.reasons.iter().map(|reason| reason.code.as_str()));
+    let heading = format!("\n-- {} {}: {}", statement.index, statement.method().label(), codes.join(", "));
+    let mut lines = vec![heading, statement.execute.clone()];
+    lines.extend(statement.rollback.iter().flat_map(|it| &it.sql).map(|sql| format!("-- rollback\n{sql}")));
+    lines.extend(statement.conversion_window().map(|window| format!("-- conversion window {}", window.setting)));
+    lines.extend(statement.late_checks.iter().map(|check| format!("-- row check\n{}", check.sql)));
+    let guards = statement.guards().into_iter().flat_map(|it| it.tables.iter().chain(&it.triggers).chain(&it.local));
+    let watches = statement.watches.iter().flat_map(|watch| &watch.triggers);
+    lines.extend(guards.chain(watches).map(|object| format!("-- guard\n{}", object.create)));
+    lines.extend(statement.shadow_tables().iter().flat_map(of_shadow_table));
+    lines
+}
+
+fn of_shadow_table(table: &ShadowTable) -> Vec<String> {
+    let mut lines = vec![format!("\n-- shadow table of {}, keeps its counter: {}", table.table, table.keeps_counter)];
+    lines.extend(table.alters.clone());
+    lines.extend(table.foreign_keys.iter().map(|key| table.key_names.during(KeyStage::Backfill, &key.link).clause()));
+    lines.extend(table.early.iter().map(|link| format!("-- on the original too\n{}", link.clause())));
+    lines.extend(table.restricting.iter().map(|link| format!("-- the original loses {} before the swap", link.name)));
+    lines.push(table.rows.settings.clone());
+    for mirror in table.rows.mirrors.iter().chain(table.back.iter().flat_map(|back| &back.rows.mirrors)) {
+        lines.push(format!("-- {}, AFTER {}\n{}", mirror.trigger, mirror.event, mirror.body));
+    }
+    lines.push(format!("-- backfill\n{} .. {}\n{}", table.rows.lock.0, table.rows.lock.1, table.rows.backfill));
+    lines.extend(table.rows.irregular.iter().map(|check| format!("-- row check\n{}", check.sql)));
+    lines.push(format!("-- proof\n{}", table.rows.checksums));
+    lines
+}
