@@ -157,10 +157,10 @@ pub(super) async fn restore_collations(
     outcome
 }
 
-/// The statement for a trigger that fires before `next`. The server stores its text without the PRECEDES clause and the
-/// blank before that, so the body needs a blank of its own.
+/// The statement for a trigger that fires before `next`. The server stores its text without all from the end of `ROW`
+/// to that of PRECEDES, so the body needs a blank of its own. Under IGNORE_SPACE a blank after `ROW` would stay.
 fn create(head: &str, next: Option<&OwnTrigger>, body: &str) -> String {
-    let place = next.map(|next| format!(" PRECEDES {}", quote_name(&next.name))).unwrap_or_default();
+    let place = next.map(|next| format!("/**/PRECEDES {}", quote_name(&next.name))).unwrap_or_default();
     let blank = if body.starts_with(char::is_whitespace) { "" } else { " " };
     format!("CREATE OR REPLACE {head}{place}{blank}{body}")
 }
