@@ -253,6 +253,7 @@ impl<'a> Planning<'a> {
         let mut situation = Situation { obstacles, misfits, unguardable, no_triggers, ..self.situation(&tables.sizes) };
         let mut plan = build(analyses.clone(), &situation);
         let (connector, nodes) = (self.connector, &self.cluster.nodes);
+        let account = (self.choices.stage == Stage::BeforeRun).then_some(self.server.account.as_str());
         // Each round rules out a method for some statements, and they fall to the next one.
         loop {
             let mut changed = shadow_table::preflight::rule_out(
@@ -261,6 +262,7 @@ impl<'a> Planning<'a> {
                 nodes,
                 tables.graph.as_ref(),
                 &plan,
+                account,
                 &mut analyses,
             )
             .await
@@ -279,7 +281,6 @@ impl<'a> Planning<'a> {
             plan = build(analyses.clone(), &situation);
         }
         shadow_table::family::advise(connector, self.quietest, &mut plan).await;
-        let account = (self.choices.stage == Stage::BeforeRun).then_some(self.server.account.as_str());
         shadow_table::preflight::warn(&mut plan, nodes, account);
         keep_what_runs(&mut plan, |wanted, accepted| {
             build(analyses.clone(), &Situation { wanted, accepted, ..situation })

@@ -16,7 +16,7 @@ const PLAIN_NAMES: &[&str] =
     &["article", "bill", "Card", "order", "two words", "a-b", "t", "MixedCase", "zone", "it`s"];
 const OTHER_NAMES: &[&str] = &["aufträge", "Élève", "клиент", "注文", "τιμή", "größe 2", "Año", "İl", "طلب", "żółw"];
 const COLLATIONS: &[&str] = &["utf8mb4_general_ci", "utf8mb4_bin", "latin1_swedish_ci", "utf8mb3_unicode_ci"];
-const MODES: &[&str] = &["DEFAULT", "''", "'TRADITIONAL'", "'ANSI'", "'ONLY_FULL_GROUP_BY,NO_UNSIGNED_SUBTRACTION'"];
+const MODES: &[&str] = &["DEFAULT", "''", "'TRADITIONAL'", "'ANSI'", "'ONLY_FULL_GROUP_BY,NO_BACKSLASH_ESCAPES'"];
 
 /// The changes, each with the role of the table that it copies last. Clients' writes are valid before and after each.
 const CHANGES: &[(&str, &str)] = &[

@@ -12,6 +12,7 @@ use crate::support::{schema, shared, trial};
 pub fn tests() -> Vec<Trial> {
     let named = |name: &str| format!("shadow_table::surroundings::{name}");
     vec![
+        trial(&named("privileges_by_a_role_do_not_make_a_definer"), privileges_by_a_role_do_not_make_a_definer),
         trial(&named("the_definer_of_a_mirror_is_checked_and_named"), the_definer_of_a_mirror_is_checked_and_named),
         trial(
             &named("settings_that_concern_the_mirror_are_in_the_plan"),
@@ -54,6 +55,25 @@ async fn the_definer_of_a_mirror_is_checked_and_named() -> Result<(), Error> {
     }
     schema(&sandbox, &["purge", "--yes", "st_definer.t"]).expect_code(0);
     node.execute(write).await
+}
+
+/// The triggers of such an account would fail every write of the application.
+async fn privileges_by_a_role_do_not_make_a_definer() -> Result<(), Error> {
+    let sandbox = shared().await;
+    let node = &sandbox.nodes()[0];
+    let password = std::fs::read_to_string(sandbox.password_file()).unwrap();
+    let account = format!(
+        "CREATE ROLE dba; GRANT ALL ON *.* TO dba; GRANT dba TO member IDENTIFIED BY '{}'; SET DEFAULT ROLE dba FOR member",
+        password.trim()
+    );
+    loaded(&sandbox, "st_role", &format!("{account}; {TABLE}")).await;
+    let change = [&apply("st_role", WIDEN)[..], &["--user", "member"]].concat();
+    assert_says(&schema(&sandbox, &change).expect_code(3), &["Roles do not count"]);
+    schema_under(&sandbox, "definer = \"dba\"", &[&change[..], &["--keep-old", "1h"]].concat()).expect_code(0);
+    node.execute_in("st_role", "INSERT INTO t (n) VALUES (1)").await?;
+    node.execute_in("st_role", "CREATE DEFINER = member TRIGGER own BEFORE INSERT ON t FOR EACH ROW DO 1").await?;
+    assert!(node.execute_in("st_role", "INSERT INTO t (n) VALUES (2)").await.is_err());
+    node.execute("DROP USER member; DROP ROLE dba").await
 }
 
 async fn settings_that_concern_the_mirror_are_in_the_plan() -> Result<(), Error> {

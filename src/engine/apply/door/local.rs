@@ -73,9 +73,14 @@ async fn attempt(session: &mut Session, table: Option<&str>, sql: &str) -> Resul
     // then, the instance is cached with its triggers marked as broken, and whoever gets it fails with error 1064. No
     // applier kills a SELECT, so one leaves spare instances in the cache first.
     if let Some(table) = table {
-        session.query(&format!("SELECT 1 FROM {table} a, {table} b, {table} c, {table} d LIMIT 0")).await?;
+        session.query(&spare_instances(table)).await?;
     }
     session.execute_ddl(sql, Some(LIMIT)).await.map(drop)
+}
+
+/// A query that leaves instances of this quoted table in the server's cache.
+pub(crate) fn spare_instances(table: &str) -> String {
+    format!("SELECT 1 FROM {table} a, {table} b, {table} c, {table} d LIMIT 0")
 }
 
 fn is_locked(error: &ClusterError) -> bool {

@@ -29,8 +29,8 @@ impl fmt::Display for Unfit {
     }
 }
 
-/// A sentence on a definer whose triggers would fail. `of_mirrors` is the policy's `definer`.
-pub(crate) async fn objection(
+/// A sentence on a definer whose triggers would fail. `of_mirrors` is unknown in a plan that another account will run.
+pub(super) async fn objection(
     session: &mut Session,
     tables: &[ShadowTable],
     of_mirrors: Option<&str>,
@@ -40,7 +40,9 @@ pub(crate) async fn objection(
         if let Some(definer) = of_mirrors
             && let Some(why) = unfit(session, definer, database, TO_MIRROR).await?
         {
-            return Ok(Some(format!("The `definer` of the policy, {definer}, {why}.")));
+            return Ok(Some(format!(
+                "The definer of the mirror triggers, {definer}, {why}. Roles do not count. `definer` in [policy] names another."
+            )));
         }
         for (trigger, definer) in of_application(session, &table.table, &table.tag).await? {
             if let Some(why) = unfit(session, &definer, database, TO_STAND_IN).await? {

@@ -1,6 +1,6 @@
 //! What the plan and the run share of the shadow table method: what they read about a table, and the sequence of DDL.
 
-pub(crate) mod definers;
+mod definers;
 pub(crate) mod family;
 pub(crate) mod old_tables;
 pub(crate) mod own_triggers;

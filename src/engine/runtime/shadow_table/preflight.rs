@@ -14,13 +14,15 @@ use crate::plan::facts::{NodeFacts, NodeObservation, TableName, seen_nodes};
 use crate::plan::{Analysis, Level, Plan, ShadowTable, TableGuards};
 use crate::reason_code::ReasonCode;
 
-/// Rules out the shadow table for statements where it would fail. Returns whether the plan must be built again.
+/// Rules out the shadow table for statements where it would fail. `account` is the one that will run it.
+/// Returns whether the plan must be built again.
 pub(crate) async fn rule_out(
     connector: &Connector,
     node: &Node,
     nodes: &[NodeObservation],
     graph: Option<&TableGraph>,
     plan: &Plan,
+    account: Option<&str>,
     analyses: &mut [Analysis],
 ) -> bool {
     let mut ruled_out = false;
@@ -31,7 +33,7 @@ pub(crate) async fn rule_out(
             seen_nodes(nodes).find_map(|(_, facts)| tables.iter().find_map(|table| lacking(table, &connected, facts)));
         if objection.is_none() {
             // An error is left to the run, which reads the same before it begins.
-            let definer = plan.policy.definer.as_deref();
+            let definer = plan.policy.definer.as_deref().or(account);
             let read = connector.observe(node, async |session| against_moving(session, tables, definer).await).await;
             objection = read.ok().flatten();
         }
@@ -43,7 +45,7 @@ pub(crate) async fn rule_out(
     ruled_out
 }
 
-/// A sentence on why the triggers or children of the tables cannot be carried over. `definer` is that of the policy.
+/// A sentence on why the triggers or children of the tables cannot be carried over. `definer` is that of the mirrors.
 pub(crate) async fn against_moving(
     session: &mut Session,
     tables: &[ShadowTable],

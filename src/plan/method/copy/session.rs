@@ -102,18 +102,19 @@ pub(crate) fn objections(
     if tokens(text, dialect).iter().any(|token| token.kind == TokenKind::Variable) {
         found.push("The statement reads a variable, which the copy's session does not have.".to_owned());
     }
-    found.extend(against_mode(&profile.sql_mode));
+    found.extend(unlisted_mode(&profile.sql_mode).map(unknown_under));
     found
 }
 
-/// Why the tool cannot copy under this `sql_mode`.
+/// Why pt-osc cannot copy under this `sql_mode`.
 pub(crate) fn against_mode(sql_mode: &str) -> Option<String> {
     // The tool reads the definition with backslashes as escapes, and would create the copy without.
     let escapes = || mode_words(sql_mode)?.into_iter().find(|word| *word == "NO_BACKSLASH_ESCAPES");
-    let mode = unlisted_mode(sql_mode).or_else(escapes)?;
-    Some(format!(
-        "A copy is not known to equal ALTER TABLE under the sql_mode {mode}. SET another one before the statement."
-    ))
+    unlisted_mode(sql_mode).or_else(escapes).map(unknown_under)
+}
+
+fn unknown_under(mode: &str) -> String {
+    format!("A copy is not known to equal ALTER TABLE under the sql_mode {mode}. SET another one before the statement.")
 }
 
 #[cfg(test)]

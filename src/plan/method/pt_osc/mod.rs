@@ -71,7 +71,11 @@ pub(crate) fn table_copy(
     }
     let values =
         applied.before.as_deref().zip(applied.after.as_deref()).map(|(before, after)| Values { before, after });
-    for why in session::objections(statement, text, session, profile, values.is_none_or(Values::depend_on_zone)) {
+    let mut of_session =
+        session::objections(statement, text, session, profile, values.is_none_or(Values::depend_on_zone));
+    of_session.extend(session::against_mode(&profile.sql_mode));
+    of_session.dedup();
+    for why in of_session {
         object("copy-clause", &why);
     }
     if profile.settings.dialect.ansi_quotes {

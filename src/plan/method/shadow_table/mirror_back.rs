@@ -48,9 +48,9 @@ impl RowSql<'_> {
             None => format!("SET {FITS} = TRUE;"),
         };
         let delete = format!("{in_zone}{};", self.delete_row());
-        let update = format!("{in_zone}{}; {check}", self.update_row());
+        let update = format!("{} {check}", self.strictly(values, in_zone, &self.update_row()));
         [
-            body(format!("{in_zone}{}; {check}", self.insert_row("INSERT", "NEW")), ""),
+            body(format!("{} {check}", self.strictly(values, in_zone, &self.insert_row("INSERT", "NEW"))), ""),
             // A stale row would still follow its old parent's cascades, so it is removed.
             body(format!("IF {is_untouched} THEN SET {FITS} = TRUE; ELSE {update} END IF;"), &quietly("", &delete)),
             body(format!("{delete} SET {FITS} = TRUE;"), ""),

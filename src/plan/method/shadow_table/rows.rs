@@ -324,7 +324,7 @@ impl RowSql<'_> {
 
     /// A write that is strict about the columns that change, and about no others. If a value fails it, it is repeated
     /// without strict mode, and the error stands only if a changed column has not stored its value exactly.
-    fn strictly(&self, values: Values<'_>, in_zone: &str, write: &str) -> String {
+    pub(super) fn strictly(&self, values: Values<'_>, in_zone: &str, write: &str) -> String {
         if !needs_lenient_retry(values) {
             return format!("{in_zone}{write};");
         }

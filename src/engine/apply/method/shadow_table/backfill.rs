@@ -13,7 +13,7 @@ use crate::engine::apply::step::blockers::wait_until_clear;
 use crate::engine::apply::step::triggers::reload;
 use crate::engine::apply::step::{preflight, write_watch};
 use crate::engine::runtime::shadow_table::own_triggers::has_mirrors;
-use crate::engine::runtime::shadow_table::preflight::{against_moving, leftover};
+use crate::engine::runtime::shadow_table::preflight::leftover;
 use crate::engine::runtime::shadow_table::sequence::{Halt, on_nodes};
 use crate::plan::{Execution, KeyNames, PlannedStatement, RowWork, ShadowTable, StatementSource};
 use crate::run::{Answer, Fault, FaultKind};
@@ -102,8 +102,7 @@ impl ShadowTableDriver<'_> {
         if self.tables.iter().flat_map(|table| &table.alters).any(String::is_empty) {
             return Err(failed(NOT_KEPT).into());
         }
-        if let Some(why) = against_moving(cx.nodes.writer_observer().await?, self.tables, self.sequence.definer).await?
-        {
+        if let Some(why) = self.objection(cx).await? {
             return Err(refused(&why));
         }
         // Skip the row checks if an earlier backfill is still to be replayed: it may fix the rows that they would find.
@@ -112,7 +111,11 @@ impl ShadowTableDriver<'_> {
                 return Err(not_begun(&found).into());
             }
         }
-        done(wait_until_clear(cx).await)
+        // The row checks may have taken long, and the next step alters these tables.
+        if self.tables.iter().any(|table| !table.early.is_empty()) {
+            done(wait_until_clear(cx).await)?;
+        }
+        Ok(())
     }
 
     async fn start_mirror(&self, cx: &mut Context<'_>, table: &ShadowTable) -> Result<(), Halt> {

@@ -13,6 +13,7 @@ use crate::cluster::ClusterError;
 use crate::engine::apply::context::{Context, answer};
 use crate::engine::runtime::shadow_table::old_tables::exists;
 use crate::engine::runtime::shadow_table::own_triggers::temporary;
+use crate::engine::runtime::shadow_table::preflight::against_moving;
 use crate::engine::runtime::shadow_table::sequence::{Halt, Sequence};
 use crate::plan::{PlannedStatement, ShadowTable};
 use crate::run::{Answer, Direction};
@@ -70,6 +71,13 @@ impl<'a> ShadowTableDriver<'a> {
             return Ok(true);
         }
         Ok(HANDOVER.read(cx).await?.is_some_and(|handover| handover.swapped))
+    }
+
+    /// A sentence on why the triggers or children cannot be carried over now, or the mirror would fail.
+    async fn objection(&self, cx: &mut Context<'_>) -> Result<Option<String>, ClusterError> {
+        let observer = cx.nodes.writer_observer().await?;
+        let definer = self.sequence.definer.unwrap_or(observer.account()).to_owned();
+        against_moving(observer, self.tables, Some(&definer)).await
     }
 
     /// Names a node that still has temporary tables or triggers of this change; `None` if no node has.

@@ -25,6 +25,7 @@ impl Site for Context<'_> {
     }
 
     async fn everywhere(&mut self, setup: &str, sql: &str) -> Result<(), Halt> {
+        Box::pin(open_tables(self)).await;
         done(Box::pin(toi::send_quietly(self, self.first_index(), sql.to_owned(), setup)).await)
     }
 
@@ -39,4 +40,20 @@ impl Site for Context<'_> {
     async fn next_gtid(&mut self) -> Result<Option<Gtid>, ClusterError> {
         binlog::next_free(self).await
     }
+}
+
+/// Before a statement in TOI: caches instances of the pass's tables, which the statement before it may have closed.
+///
+/// Otherwise clients open them, and one that is aborted while it parses the triggers leaves an instance on which every
+/// write fails with error 1064 (docs/hangs.md).
+pub(super) async fn open_tables(cx: &mut Context<'_>) {
+    let tables = cx.statement(0).map_or(&[][..], |statement| statement.shadow_tables());
+    let open = async |_: usize, observer: &mut Session| {
+        for table in tables.iter().flat_map(|it| [it.table.clone(), it.shadow(), it.retired()]) {
+            // Not every table is there at each step, and the run does not depend on this.
+            let _ = observer.query(&local::spare_instances(&table.quoted())).await;
+        }
+        Ok(())
+    };
+    cx.nodes.on_all(open).await;
 }

@@ -1,7 +1,9 @@
 //! The swap of shadow tables, the clean-up after it, and the rollback before it.
 
+use std::time::{Duration, Instant};
+
 use super::journal::{COPIED, HANDOVER};
-use super::{ShadowTableDriver, done, statistics};
+use super::{ShadowTableDriver, done, site, statistics};
 use crate::cluster::ClusterError;
 use crate::engine::apply::context::{Context, failed};
 use crate::engine::apply::method::backfill::forget_mark;
@@ -10,10 +12,12 @@ use crate::engine::apply::method::toi;
 use crate::engine::apply::step::blockers::wait_until_clear;
 use crate::engine::apply::step::triggers::reload;
 use crate::engine::apply::step::write_watch;
-use crate::engine::runtime::shadow_table::definers;
 use crate::engine::runtime::shadow_table::sequence::record::Handover;
 use crate::engine::runtime::shadow_table::sequence::{Halt, enter, on_nodes};
 use crate::run::{Answer, Fault, FaultKind};
+
+/// For how long the look at lock holders that precedes the swap is relied on.
+const STAYS_CLEAR: Duration = Duration::from_secs(1);
 
 impl ShadowTableDriver<'_> {
     pub(super) async fn hand_over(&self, cx: &mut Context<'_>) -> Result<(), Halt> {
@@ -39,6 +43,7 @@ impl ShadowTableDriver<'_> {
 
     /// Does all that may take long, and then records the tables' surroundings.
     async fn get_ready(&self, cx: &mut Context<'_>) -> Result<Handover, Halt> {
+        let cleared = Instant::now();
         let copied = match COPIED.read(cx).await? {
             Some(copied) => copied,
             // A swap back has made no copy, and a run of format 4 no record.
@@ -49,9 +54,7 @@ impl ShadowTableDriver<'_> {
                 return Err(failed(format!("Somebody has removed the mirror of {} on a node.", table.table)).into());
             }
         }
-        if let Some(why) =
-            definers::objection(cx.nodes.writer_observer().await?, self.tables, self.sequence.definer).await?
-        {
+        if let Some(why) = self.objection(cx).await? {
             return Err(Fault::new(FaultKind::Refused, why).into());
         }
         if self.is_swap_back() {
@@ -63,7 +66,9 @@ impl ShadowTableDriver<'_> {
             self.sequence.raise_counter(cx, table).await?;
             statistics::carry_over(cx, table).await?;
         }
-        done(wait_until_clear(cx).await)?;
+        if cleared.elapsed() > STAYS_CLEAR {
+            done(wait_until_clear(cx).await)?;
+        }
         let mut handover = self.sequence.record(cx, copied).await?;
         handover.kept = self.tables_to_keep(cx).await?;
         handover.postpones_drop = self.should_postpone_drop(cx).await?;
@@ -77,6 +82,7 @@ impl ShadowTableDriver<'_> {
             write_watch::catch_up(cx, true).await.map_err(Halt::Answer)?;
         }
         self.sequence.prove_prepared(cx, handover).await?;
+        site::open_tables(cx).await;
         done(toi::send(cx, self.statement.index, self.sequence.rename(), &enter(&self.tables[0].table)).await)
     }
 
