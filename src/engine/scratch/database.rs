@@ -256,19 +256,20 @@ impl ScratchDatabase {
     }
 
     /// Copies a trigger. It never fires here, but it takes its name and is dropped with its table.
+    /// Returns whether it is broken: it names a column that is gone, and so cannot be created again.
     pub(crate) async fn copy_trigger(
         &self,
         session: &mut Session,
         database: &str,
         trigger: &str,
-    ) -> Result<(), ClusterError> {
-        let Some(scratch) = self.of(database) else { return Ok(()) };
+    ) -> Result<bool, ClusterError> {
+        let Some(scratch) = self.of(database) else { return Ok(false) };
         let show = format!("SHOW CREATE TRIGGER {}.{}", quote_name(database), quote_name(trigger));
         let rows = match session.query(&show).await {
-            Err(ClusterError::Server { .. }) => return Ok(()),
+            Err(ClusterError::Server { .. }) => return Ok(false),
             rows => rows?,
         };
-        let Some(row) = rows.first() else { return Ok(()) };
+        let Some(row) = rows.first() else { return Ok(false) };
         let (mode, create): (String, Option<String>) = (row.get(1)?, row.get(2)?);
         let create = self.renamed(&create.unwrap_or_default(), self.settings.dialect.with_sql_mode(&mode));
         let mode = format!(
@@ -277,9 +278,11 @@ impl ScratchDatabase {
             quote_text(&mode)
         );
         session.query_all(&mode).await?;
-        server_only(session.query(&create).await)?;
+        let made = session.query(&create).await;
+        let is_broken = made.as_ref().is_err_and(|error| error.code() == Some(server_error::BAD_FIELD_ERROR));
+        server_only(made)?;
         session.query("SET SESSION sql_mode = @galera_schema_mode").await?;
-        Ok(())
+        Ok(is_broken)
     }
 
     /// What SHOW CREATE TABLE prints of a scratch table, in the names of the real databases.

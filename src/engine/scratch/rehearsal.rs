@@ -101,6 +101,8 @@ pub(super) struct Rehearsal {
     unsure: BTreeSet<TableName>,
     /// Tables whose scratch copy SHOW CREATE prints differently from the real table.
     reworded: BTreeSet<TableName>,
+    /// The triggers that name a column which is gone, each after its table. They have no copy.
+    pub(super) broken_triggers: Vec<(TableName, String)>,
     /// Statements about triggers of tables that cannot be copied.
     unlike: BTreeSet<usize>,
     /// The lower-case names of routines and other objects that the migration creates but the rehearsal skips.
@@ -120,6 +122,7 @@ impl Rehearsal {
             mode: None,
             unsure: BTreeSet::new(),
             reworded: BTreeSet::new(),
+            broken_triggers: Vec::new(),
             unlike: BTreeSet::new(),
             routines: BTreeSet::new(),
             lost: false,
@@ -226,7 +229,9 @@ impl Rehearsal {
                 self.unsure.insert(name.clone());
             }
             for trigger in known.into_iter().flat_map(|facts| &facts.triggers) {
-                self.scratch.copy_trigger(session, &name.database, trigger).await?;
+                if self.scratch.copy_trigger(session, &name.database, trigger).await? {
+                    self.broken_triggers.push((name.clone(), trigger.clone()));
+                }
             }
         }
         // DROP TRIGGER does not name its table, so look the table up and copy both.

@@ -40,6 +40,12 @@ pub(crate) async fn first_failure(
         for &first in &firsts {
             rehearsal.play(&mut session, &analyses[next..first]).await?;
             next = first;
+            if let Some(trigger) = broken_trigger(&rehearsal, plan, first) {
+                return Ok(Some((
+                    first,
+                    format!("The trigger `{trigger}` names a column that is gone. Fix it first."),
+                )));
+            }
             let Some(tables) = on_copies(&rehearsal, plan.statements[first].shadow_tables(), analyses[first].dialect)
             else {
                 continue;
@@ -64,6 +70,18 @@ pub(crate) async fn first_failure(
 fn end_of_swap(plan: &Plan, first: usize) -> usize {
     let later = plan.statements[first + 1..].iter();
     first + 1 + later.take_while(|it| it.method() == Method::ShadowTable && it.shadow_tables().is_empty()).count()
+}
+
+/// A broken trigger on a table of the swap at `first`, unless an earlier statement drops or replaces it.
+fn broken_trigger<'r>(rehearsal: &'r Rehearsal, plan: &Plan, first: usize) -> Option<&'r str> {
+    for (table, trigger) in &rehearsal.broken_triggers {
+        let name = TableName::new(&table.database, trigger);
+        let is_replaced = plan.statements[..first].iter().any(|earlier| earlier.effect.names.contains(&name));
+        if !is_replaced && plan.statements[first].shadow_tables().iter().any(|it| it.table == *table) {
+            return Some(trigger);
+        }
+    }
+    None
 }
 
 /// The same shadow tables for the empty copies. `None` if one of their tables has no true copy.

@@ -54,8 +54,7 @@ fn redirected(analysis: &Analysis, table: &TableName, aside: &TableName) -> Opti
     let (sql, dialect) = (&analysis.source.sql, analysis.dialect);
     let is_on_table = match analysis.effect.kind {
         Kind::CreateTable | Kind::CreateIndex | Kind::AlterTable => {
-            analysis.effect.tables.first() == Some(table)
-                && parse(sql, dialect).renamed_tables().into_iter().next().is_none()
+            analysis.effect.tables.first() == Some(table) && parse(sql, dialect).renamed_tables().next().is_none()
         }
         Kind::Dml => {
             let change = change(sql, dialect)?;

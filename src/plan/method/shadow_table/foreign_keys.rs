@@ -79,7 +79,7 @@ impl KeyNames {
 pub struct ShadowLink {
     #[serde(flatten)]
     pub link: Link,
-    /// The shadow table gets the key only after the backfill: it is self-referencing, and the referenced columns change.
+    /// The shadow table gets the key only after the backfill: it is self-referencing, and only restricts or its columns change.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub after_backfill: bool,
 }
@@ -275,7 +275,14 @@ pub(super) fn of_shadow(
     let link = |key: &ForeignKey| {
         let link = Link::of(table, after, key);
         // Until it is full, the shadow table finds the parents of its own rows in the original table, which needs equal types.
-        let after_backfill = link.parent == *table && !link.parent_columns.iter().all(is_unchanged);
+        // A key that only restricts is left to the original: a cascade reaches that first, and the shadow rows would block it.
+        let restricts_as_before = before.foreign_keys.iter().any(|old| {
+            joins_alike(table, key, old)
+                && old.parent_columns == key.parent_columns
+                && cascades(old)[0].or(cascades(key)[0]).is_none()
+        });
+        let after_backfill =
+            link.parent == *table && (restricts_as_before || !link.parent_columns.iter().all(is_unchanged));
         if after_backfill && !is_in(key, before) {
             return Err(format!("The new foreign key `{}` refers to its own table, whose key changes.", key.name));
         }

@@ -289,7 +289,8 @@ async fn as_written(
 /// Backfills a shadow column or table in chunks, in a separate session. Returns the changed rows, including earlier attempts.
 pub(crate) async fn in_chunks(cx: &mut Context<'_>, statement: &PlannedStatement) -> Result<u64, ClusterError> {
     let marks = Marks::of(cx, statement.index).await?;
-    let mut open = MigrationSession::beside(cx, statement).await?;
+    // This program wrote the SQL, in UTF-8, whatever character set the migration names.
+    let mut open = MigrationSession { charset: None, ..MigrationSession::beside(cx, statement).await? };
     let mark = marks.read(&mut open.session).await?;
     let count = chunks::run(cx, &mut open, &marks, statement, mark).await;
     open.session.close().await;
