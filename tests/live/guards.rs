@@ -260,7 +260,7 @@ async fn no_duplicate_comes_from_two_nodes() -> Result<(), Error> {
         bad: &[("insert into gu_unique.t (u) values (17)", 1062)],
         open: &[
             ("insert into gu_unique.t (u) values (floor(10000 + rand() * 300))", 1062),
-            ("update gu_unique.t set u = floor(10000 + rand() * 300) where id = 1 + connection_id() % 4000", 1062),
+            ("update gu_unique.t set u = floor(10000 + rand() * 300) where id = 100 + connection_id() % 4000", 1062),
             ("insert into gu_unique.t (id, u) values (4999, 4999) on duplicate key update n = n + 1", 1213),
             ("delete from gu_unique.t where id > 5000 order by id desc limit 1", 1213),
             // Nodes apply changes side by side: the old row must go before the new one comes.
