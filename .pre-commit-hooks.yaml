@@ -5,3 +5,4 @@
   language: rust
   types_or: [sql]
   require_serial: true
+  verbose: true

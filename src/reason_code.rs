@@ -58,8 +58,15 @@ reason_codes! {
     SwapBack "swap-back",
 
     // What clients will notice.
+    CannotRoll "cannot-roll",
+    CollationLost "collation-lost",
     ClusterHang "cluster-hang",
     ConnectedTables "connected-tables",
+    IndexesLast "indexes-last",
+    DroppedNodeByNode "dropped-node-by-node",
+    DependentsFail "dependents-fail",
+    DropsObject "drops-object",
+    ValuesChange "values-change",
     DeletesRows "deletes-rows",
     IdSteps "auto-increment-steps",
     DefinerMustStay "definer-must-stay",
@@ -88,6 +95,10 @@ impl From<ReasonCode> for String {
 /// What a row check looks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RowDefect {
+    /// Values that a conversion changes without an error.
+    Altered,
+    /// An AUTO_INCREMENT counter beyond the column's new type.
+    Counter,
     Duplicates,
     InvalidCharacters,
     InvalidValues,
@@ -106,6 +117,8 @@ pub enum RowDefect {
 impl RowDefect {
     pub const fn as_str(self) -> &'static str {
         match self {
+            Self::Altered => "altered",
+            Self::Counter => "counter",
             Self::Duplicates => "duplicates",
             Self::InvalidCharacters => "invalid-characters",
             Self::InvalidValues => "invalid-values",

@@ -6,6 +6,7 @@ use std::path::Path;
 use crate::config::{read_file, read_settings, with_line_feeds};
 use crate::ddl::ast::Kind;
 use crate::failure::Failure;
+use crate::lint::TableStats;
 use crate::migration::{Reading, undone_by};
 use crate::sql::{self, Dialect};
 
@@ -57,4 +58,13 @@ pub(super) fn dump(path: &Path, dialect: Dialect) -> Result<String, Failure> {
 
 fn unreadable(path: &Path, why: &str) -> Failure {
     Failure::usage(format!("`{}` could not be read: {why}. Nothing was changed.", path.display()))
+}
+
+/// The file that `--stats` names.
+pub(super) fn stats(path: &Path) -> Result<TableStats, Failure> {
+    let bytes =
+        read_file(path).map_err(|error| Failure::usage(format!("{} cannot be read: {error}.", path.display())))?;
+    serde_json::from_str(sql::Source::new(&bytes).text()).map_err(|error| {
+        Failure::usage(format!("{} is not what `schema status --export-stats` writes: {error}.", path.display()))
+    })
 }

@@ -154,8 +154,8 @@ fn literals_after(marker: &str, folder: &str) -> Vec<String> {
 #[test]
 fn every_condition_and_check_is_listed() {
     for (page, marker, folder) in [
-        ("docs/accept.md", "sides.condition(", "src/ddl/compat"),
-        ("docs/accept.md", "sides.kept(", "src/ddl/compat"),
+        ("docs/fallbacks.md", "sides.condition(", "src/ddl/compat"),
+        ("docs/fallbacks.md", "sides.kept(", "src/ddl/compat"),
         ("docs/checks.md", " name:", "src/plan/check"),
     ] {
         let text = fs::read_to_string(root().join(page)).unwrap();
@@ -176,7 +176,7 @@ fn every_code_that_can_be_accepted_is_listed() {
     let asked = ["accepts(", "--accept {"].into_iter().flat_map(|marker| source.split(marker).skip(1));
     let constants: Vec<&str> = asked.filter_map(|rest| rest.split([')', '}']).next()).filter(is_constant).collect();
     assert!(constants.len() > 20, "{constants:?}");
-    let page = read("docs/accept.md");
+    let page = read("docs/accept.md") + &read("docs/fallbacks.md");
     for constant in constants {
         let (_, rest) = source.split_once(&format!("const {constant}: &str = \"")).expect(constant);
         let code = rest.split('"').next().unwrap();

@@ -130,6 +130,7 @@ impl RequestArgs {
         Ok(Request {
             carried: None,
             swaps_back: Vec::new(),
+            keeps_values: false,
             once: self.once(&texts)?,
             texts,
             tenants: self.databases.tenants(),
@@ -166,7 +167,7 @@ impl RequestArgs {
                 alike.databases.extend(tenant);
                 continue;
             }
-            pending.migration.maybe_renames.iter().for_each(|note| output::note(&crate::report::printable(note)));
+            pending.migration.notes.iter().for_each(|note| output::note(&crate::report::printable(note)));
             let name = tenant.as_ref().map_or_else(|| "diff".to_owned(), |tenant| format!("diff of {tenant}"));
             let mut text = Text { databases: Vec::from_iter(tenant), ..Text::new(name, pending.script) };
             text.reading.framework = Some(Framework::Plain);

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use super::input::read_file;
+use super::terminal::output;
 use crate::cluster::{Connector, Node};
 use crate::engine::commands::wanted::{Differ, Present};
 use crate::failure::Failure;
@@ -28,9 +29,15 @@ pub(super) struct Folder {
 }
 
 impl Folder {
+    /// A folder that is yet to be made.
+    pub(super) fn empty(path: &Path, args: &IgnoreArgs) -> Self {
+        let ignored = Ignored { objects: args.ignore.clone(), partitions: args.ignore_partitions.clone() };
+        Self { path: path.to_owned(), files: Vec::new(), ignored }
+    }
+
     /// Reads the `.sql` files of a folder and of those in it, or one file.
     pub(super) fn read(path: &Path, args: &IgnoreArgs) -> Result<Self, Failure> {
-        let mut ignored = Ignored { objects: args.ignore.clone(), partitions: args.ignore_partitions.clone() };
+        let mut ignored = Self::empty(path, args).ignored;
         if path.join(IGNORE_FILE).exists() {
             ignored.read(&String::from_utf8_lossy(&read_file(&path.join(IGNORE_FILE))?).replace('\u{feff}', ""));
         }
@@ -74,11 +81,12 @@ impl Folder {
     pub(super) async fn migration(
         &self,
         differ: &mut Differ<'_>,
-        present: &Present,
+        present: &mut Present,
         database: Option<&str>,
         may_drop_all: bool,
     ) -> Result<Migration, Failure> {
-        let wanted = self.wanted(database)?;
+        let mut wanted = self.wanted(database)?;
+        present.refuse_unknown(&wanted)?;
         if !may_drop_all && drops_everything(&present.schema, &wanted) {
             let has = if wanted.is_empty() { "no CREATE statement" } else { "none of the present tables" };
             let text =
@@ -86,7 +94,24 @@ impl Folder {
             return Err(Failure::usage(text)
                 .hint(format!("Check the folder's name. If you mean it, add `--accept {DROP_ALL}`.")));
         }
+        if let Some(writer) = self.partial_writer() {
+            let spared = present.spare_other_kinds(&mut wanted).join(", ");
+            if !spared.is_empty() {
+                output::note(&format!("Left alone, because {writer} has written none: {spared}."));
+            }
+        }
         differ.migration(present, &wanted).await
+    }
+
+    /// The tool that has written the files, if it leaves some kinds of object out.
+    fn partial_writer(&self) -> Option<&'static str> {
+        const OF_A_DUMP: [&str; 4] = ["-- MariaDB dump", "-- MySQL dump", "/*!40101 SET ", "/*M!999999"];
+        let has_mark = |line: &[u8]| OF_A_DUMP.iter().any(|mark| line.starts_with(mark.as_bytes()));
+        let folder = if self.path.is_dir() { &self.path } else { self.path.parent()? };
+        if folder.join(".skeema").exists() {
+            return Some("skeema");
+        }
+        self.files.iter().any(|(_, bytes)| bytes.split(|byte| *byte == b'\n').any(has_mark)).then_some("the dump")
     }
 
     /// The migration of each of these databases, with its text. Those that need none are left out.
@@ -101,9 +126,9 @@ impl Folder {
             let mut all = Vec::new();
             for database in databases {
                 connector.waits_for(format!("comparing {database} with {}", self.path.display()));
-                let present = Present::read(connector, node, database, &self.ignored).await?;
+                let mut present = Present::read(connector, node, database, &self.ignored).await?;
                 let migration = self
-                    .migration(&mut differ, &present, Some(database), accepted.iter().any(|it| it == DROP_ALL))
+                    .migration(&mut differ, &mut present, Some(database), accepted.iter().any(|it| it == DROP_ALL))
                     .await?;
                 let script = migration.script(&present.usual_mode);
                 all.extend((!migration.steps.is_empty()).then(|| Pending {

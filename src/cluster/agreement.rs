@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
 
-use super::{ClusterError, Connector, Session, snapshot, snapshot_all};
+use super::{ClusterError, Connector, Session, exact_snapshot, snapshot_queries};
 use crate::verify::{Comparison, Difference, Object, ObjectKind, SchemaSnapshot, Scope, compare};
 
 /// How long a node may take to catch up before what it shows counts. Longer than any pause that flow control should
@@ -53,7 +53,7 @@ async fn without_time_zones(connector: &Connector, scope: &Scope, comparison: &m
     let scope = narrowed(scope, comparison);
     let in_utc = async |session: &mut Session| {
         session.query("SET SESSION time_zone = '+00:00'").await?;
-        Ok((session.node().to_owned(), snapshot(session, &scope).await?))
+        Ok((session.node().to_owned(), exact_snapshot(session, &scope).await?))
     };
     let Ok(snapshots) = connector.observe_all(in_utc).await.into_iter().collect::<Result<Vec<_>, _>>() else { return };
     let utc = compare(&snapshots);
@@ -66,7 +66,13 @@ async fn without_time_zones(connector: &Connector, scope: &Scope, comparison: &m
 
 async fn read(connector: &Connector, scope: &Scope) -> (Vec<(String, SchemaSnapshot)>, Vec<(String, ClusterError)>) {
     let (mut snapshots, mut missing) = (Vec::new(), Vec::new());
-    for (node, snapshot) in snapshot_all(connector, scope).await {
+    let ahead = snapshot_queries(scope);
+    let look = async |session: &mut Session| {
+        session.send_ahead(&Vec::from_iter(ahead.iter().map(String::as_str))).await?;
+        exact_snapshot(session, scope).await
+    };
+    let names = connector.nodes().iter().map(|node| node.name.clone());
+    for (node, snapshot) in names.zip(connector.observe_all(look).await) {
         match snapshot {
             Ok(snapshot) => snapshots.push((node, snapshot)),
             Err(error) => missing.push((node, error)),

@@ -126,6 +126,31 @@ impl ClusterError {
         self.code() == Some(server_error::UNKNOWN_COM_ERROR)
     }
 
+    /// Whether the same request may succeed a little later, without anybody doing anything.
+    pub(crate) fn is_passing(&self) -> bool {
+        use server_error as e;
+        const LOCKS: [u16; 4] = [e::CHECKREAD, e::LOCK_WAIT_TIMEOUT, e::LOCK_DEADLOCK, e::TABLE_DEF_CHANGED];
+        const KILLS: [u16; 3] = [e::QUERY_INTERRUPTED, e::STATEMENT_TIMEOUT, e::CONNECTION_KILLED];
+        const OF_NODE: [u16; 3] = [e::UNKNOWN_COM_ERROR, e::SERVER_SHUTDOWN, e::ERROR_DURING_COMMIT];
+        match self {
+            Self::Connect { reason, .. } => !matches!(reason, ConnectReason::Denied | ConnectReason::Tls),
+            Self::Server { code, .. } => LOCKS.contains(code) || KILLS.contains(code) || OF_NODE.contains(code),
+            Self::Interrupted { .. } | Self::Unusable { .. } => true,
+            _ => false,
+        }
+    }
+
+    /// Whether a table has refused a row for its values.
+    pub(crate) fn is_about_row(&self) -> bool {
+        use server_error as e;
+        /// A warning that strict mode has raised, a data exception, and a violated constraint.
+        const CLASSES: [&str; 3] = ["01", "22", "23"];
+        const OTHERS: [u16; 4] =
+            [e::TOO_BIG_ROWSIZE, e::INVALID_CHARACTER_STRING, e::NO_DEFAULT_FOR_FIELD, e::NO_PARTITION_FOR_GIVEN_VALUE];
+        let Self::Server { code, sqlstate, .. } = self else { return false };
+        CLASSES.iter().any(|class| sqlstate.starts_with(class)) || OTHERS.contains(code)
+    }
+
     /// Whether a query names a column or a table that is not there (ER_BAD_FIELD_ERROR, ER_NO_SUCH_TABLE).
     pub(crate) fn names_nothing(&self) -> bool {
         matches!(self.code(), Some(server_error::BAD_FIELD_ERROR | server_error::NO_SUCH_TABLE))

@@ -56,6 +56,15 @@ pub fn snapshot<'a>(
     })
 }
 
+/// Those of the named objects that the node has.
+pub(crate) async fn snapshot_of(session: &mut Session, objects: &[Object]) -> Result<SchemaSnapshot, ClusterError> {
+    let mut snapshot = SchemaSnapshot::default();
+    for chunk in objects.chunks(CHUNK) {
+        read(session, chunk, &mut snapshot).await?;
+    }
+    Ok(snapshot)
+}
+
 /// The queries that [`snapshot`] begins with, for a caller that sends them ahead. Those that may fail come last.
 pub(crate) fn snapshot_queries(scope: &Scope) -> Vec<String> {
     if scope.tables.is_empty() {

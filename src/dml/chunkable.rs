@@ -2,7 +2,7 @@
 //!
 //! Each row must stand for itself, whatever the others are. One table divides the statement, by its keys. So:
 //! - the statement changes one table, and has no LIMIT, ORDER BY, GROUP BY, DISTINCT, aggregate or derived table: each of these looks
-//!   at several rows at once ([`insert`], [`update`], [`delete`]);
+//!   at several rows at once ([`insert`], [`update`], [`delete`]). [`super::groupings`] has the one exception;
 //! - every word of it is understood, and every function is a built-in one that looks at its arguments only ([`listed`]);
 //! - it does not read the table that it changes ([`super::Change::reads_its_own`]), except as [`super::self_reads`] lists;
 //! - nothing moves a row from one part into another: neither the statement, nor ON UPDATE ([`super::parts`]), nor a trigger
@@ -11,10 +11,11 @@
 
 use std::ops::ControlFlow;
 
-use sqlparser::ast::{self, Delete, Expr, FromTable, Insert, Query, SetExpr, TableFactor, TableWithJoins, Update};
+use sqlparser::ast::{self, Delete, Expr, FromTable, Insert, Query, SetExpr, Update};
 
 use super::SessionUse;
-use super::parser::{Name, factors, name, targets};
+use super::groupings::{Grouping, groupings};
+use super::parser::{JoinedTable, Name, holds_no_query, joined_tables, name, targets};
 use crate::sql::{Dialect, Function, Lexer, TokenKind, tokens};
 
 /// How a statement can be split into chunks.
@@ -28,6 +29,7 @@ pub struct Divisible {
     pub sets: Vec<String>,
     /// IGNORE, REPLACE or ON DUPLICATE KEY UPDATE: which of two rows with one key stays depends on the order in which they are read.
     pub in_order: bool,
+    pub groupings: Vec<Grouping>,
 }
 
 /// Why a statement cannot run in chunks, as a fragment of a message.
@@ -42,16 +44,9 @@ const OF_WHICH: WhyNotDivisible = "it does not say which of its tables changes: 
                          name different aliases";
 const SEVERAL: WhyNotDivisible = "it changes several tables";
 
-#[derive(Clone)]
-struct JoinedTable {
-    name: Name,
-    /// The alias or name that qualifies the table's columns; `None` where it is the only table.
-    shown: Option<String>,
-}
-
 impl JoinedTable {
     fn divides(self, sets: Vec<String>) -> Divisible {
-        Divisible { by: self.name, shown: self.shown, sets, in_order: false }
+        Divisible { by: self.name, shown: self.shown, sets, in_order: false, groupings: Vec::new() }
     }
 }
 
@@ -151,11 +146,18 @@ pub(crate) fn update(
     let set = set.filter(|set| set.shown.is_none() || sets.iter().all(|(of, _)| *of == set.shown));
     let changed = changed(set.as_ref(), &tables);
     let ends = update.limit.is_some() || !update.order_by.is_empty() || update.returning.is_some();
-    let divisible = match set {
-        _ if !holds_no_query(list) || update.from.is_some() => Err(HOLDS_QUERY),
+    let groupings = match holds_no_query(list) {
+        true => Some(Vec::new()),
+        false => set.as_ref().and_then(|set| groupings(update, set.shown.as_deref()?)),
+    };
+    let divisible = match (set, groupings) {
+        _ if update.from.is_some() => Err(HOLDS_QUERY),
+        (_, None) => Err(HOLDS_QUERY),
         _ if ends => Err(ENDS),
-        None => Err(OF_WHICH),
-        Some(set) => Ok(set.divides(sets.into_iter().map(|(_, column)| column).collect())),
+        (None, _) => Err(OF_WHICH),
+        (Some(set), Some(groupings)) => {
+            Ok(Divisible { groupings, ..set.divides(sets.into_iter().map(|(_, column)| column).collect()) })
+        }
     };
     (changed, divisible)
 }
@@ -180,21 +182,6 @@ pub(crate) fn delete(delete: &Delete) -> (Vec<Name>, Result<Divisible, WhyNotDiv
     (changed, divisible)
 }
 
-/// The tables of a FROM list, leaving out derived tables.
-fn joined_tables(list: &[TableWithJoins]) -> Vec<JoinedTable> {
-    let alone = list.len() == 1 && list.iter().all(|table| table.joins.is_empty());
-    let all = list.iter().flat_map(factors);
-    all.filter_map(|factor| match factor {
-        TableFactor::Table { name: table, alias, .. } => {
-            let name = name(table);
-            let shown = alias.as_ref().map_or_else(|| name.1.clone(), |alias| alias.name.value.clone());
-            Some(JoinedTable { name, shown: (!alone).then_some(shown) })
-        }
-        _ => None,
-    })
-    .collect()
-}
-
 /// The table with the alias or name `shown`; `None` unless exactly one matches.
 fn one_of(tables: &[JoinedTable], shown: &str) -> Option<JoinedTable> {
     let mut found = tables.iter().filter(|table| table.shown.as_deref().unwrap_or(&table.name.1) == shown);
@@ -204,11 +191,6 @@ fn one_of(tables: &[JoinedTable], shown: &str) -> Option<JoinedTable> {
 /// The tables that a statement may change: `one` where the target is known, otherwise `all`.
 fn changed(one: Option<&JoinedTable>, all: &[JoinedTable]) -> Vec<Name> {
     one.map_or_else(|| all.iter().map(|table| table.name.clone()).collect(), |one| vec![one.name.clone()])
-}
-
-/// Whether a FROM list has no derived table, which would be computed again for each chunk.
-fn holds_no_query(list: &[TableWithJoins]) -> bool {
-    list.iter().flat_map(factors).all(|factor| matches!(factor, TableFactor::Table { .. }))
 }
 
 /// The first table of a query, provided that each result row comes from one of its rows, so that its key can chunk the query.

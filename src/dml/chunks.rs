@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::clauses::condition_place;
-use super::{Change, UpdateShape, Verb};
+use super::{Change, GroupedJoin, UpdateShape, Verb};
 use crate::ddl::ast::KeyType as Kind;
 use crate::ddl::model::{BaseType, ColumnType, Table};
 use crate::sql::{Dialect, TableName, quote_name};
@@ -45,6 +45,24 @@ impl KeyKind {
 pub struct KeyColumn {
     pub name: String,
     pub kind: KeyKind,
+    /// Only the index of a table without a unique key can hold NULL. It sorts first.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub nullable: bool,
+}
+
+impl KeyColumn {
+    /// The condition that the column sorts before or after `bound`, as `sign` says.
+    fn compare(&self, name: &str, sign: &str, bound: &str) -> String {
+        match (sign, bound) {
+            ("<", "NULL") => "FALSE".to_owned(),
+            ("<=" | "=", "NULL") => format!("{name} IS NULL"),
+            (">", "NULL") => format!("{name} IS NOT NULL"),
+            (">=", "NULL") => "TRUE".to_owned(),
+            ("=", _) => format!("{name} = {bound}"),
+            ("<" | "<=", _) if self.nullable => format!("({} OR {name} IS NULL)", self.kind.compare(name, sign, bound)),
+            _ => self.kind.compare(name, sign, bound),
+        }
+    }
 }
 
 /// How a statement is run in chunks along a primary key.
@@ -69,6 +87,9 @@ pub struct Chunks {
     /// The statement reads other rows of the table that it changes. A trigger there could change what later chunks read.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub reads_itself: bool,
+    /// The grouped subqueries that an UPDATE joins, in the order of its text.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub grouped: Vec<GroupedJoin>,
 }
 
 /// How `change`, parsed from `sql`, can run in chunks along the primary key of `table`. The error says why it cannot, as a
@@ -96,7 +117,7 @@ pub fn parts(change: &Change, sql: &str, dialect: Dialect, name: TableName, tabl
             }
         };
         counted |= column.auto_increment;
-        key.push(KeyColumn { name: column.name.clone(), kind });
+        key.push(KeyColumn { name: column.name.clone(), kind, nullable: false });
     }
     let is_own_parent = table.foreign_keys.iter().any(|key| key.cascades() && key.parent_table == table.name);
     if change.verb == Verb::Delete && is_own_parent {
@@ -117,6 +138,7 @@ pub fn parts(change: &Change, sql: &str, dialect: Dialect, name: TableName, tabl
         in_order: divisible.in_order,
         only_where: None,
         reads_itself: false,
+        grouped: Vec::new(),
     })
 }
 
@@ -135,7 +157,7 @@ pub(crate) fn key_kind(data_type: &ColumnType) -> Option<KeyKind> {
 }
 
 /// The statement with `condition` ANDed to its WHERE clause, whose byte range is `from..to`.
-fn narrowed(sql: &str, (from, to): (usize, usize), condition: &str) -> String {
+pub(crate) fn narrowed(sql: &str, (from, to): (usize, usize), condition: &str) -> String {
     if from == to {
         // The newline ends a trailing line comment, which would swallow the added text.
         return format!("{}\n WHERE {condition}{}", &sql[..from], &sql[to..]);
@@ -150,7 +172,7 @@ impl Chunks {
         let condition = self.only_where.iter().fold(range, |range, more| format!("{range} AND {more}"));
         // To materialize a subquery, the server would read the whole table for each chunk.
         let hint = if self.reads_itself { "SET STATEMENT optimizer_switch = 'materialization=off' FOR " } else { "" };
-        format!("{hint}{}", narrowed(sql, self.condition, &condition))
+        format!("{hint}{}", self.narrowed(sql, &condition))
     }
 
     /// The statement for all rows at once.
@@ -160,7 +182,19 @@ impl Chunks {
 
     /// The statement, restricted to the rows with these primary keys.
     pub(crate) fn statement_on(&self, sql: &str, keys: &[Vec<String>]) -> String {
-        narrowed(sql, self.condition, &self.one_of(self.shown.as_deref(), keys))
+        self.narrowed(sql, &self.one_of(self.shown.as_deref(), keys))
+    }
+
+    /// The statement for the rows that meet a condition. Its grouped subqueries compute only the groups of these rows.
+    fn narrowed(&self, sql: &str, condition: &str) -> String {
+        let mut sql = narrowed(sql, self.condition, condition);
+        let (table, shown) = (self.table.quoted(), quote_name(self.shown.as_ref().unwrap_or(&self.table.table)));
+        // From the last to the first, so that the places stay valid.
+        for GroupedJoin { condition: place, by, joined_to } in self.grouped.iter().rev() {
+            let wanted = format!("SELECT {shown}.{} FROM {table} AS {shown} WHERE {condition}", quote_name(joined_to));
+            sql = narrowed(&sql, *place, &format!("{by} IN ({wanted})"));
+        }
+        sql
     }
 
     /// The condition that matches exactly these primary keys. `shown` qualifies the column names.
@@ -179,9 +213,20 @@ impl Chunks {
 
     /// The condition `after < key <= last`. `shown` qualifies the column names.
     pub fn range(&self, shown: Option<&str>, after: Option<&[String]>, last: &[String]) -> String {
-        let mut range = vec![self.compare(shown, "<", last, true)];
+        self.open_range(shown, after, Some(last))
+    }
+
+    /// Like [`Self::range`], but either end may be open.
+    pub(crate) fn open_range(&self, shown: Option<&str>, after: Option<&[String]>, last: Option<&[String]>) -> String {
+        let mut range = Vec::from_iter(last.map(|last| self.compare(shown, "<", last, true)));
         range.extend(after.map(|after| self.compare(shown, ">", after, false)));
-        range.join(" AND ")
+        if range.is_empty() { "TRUE".to_owned() } else { range.join(" AND ") }
+    }
+
+    /// The condition that matches all primary keys but these, of which there must be one at least.
+    pub(crate) fn none_of(&self, shown: Option<&str>, keys: &[Vec<String>]) -> String {
+        let rows = Vec::from_iter(keys.iter().map(|key| format!("({})", key.join(", "))));
+        format!("({}) NOT IN ({})", self.names(shown).join(", "), rows.join(", "))
     }
 
     /// `(a > 1) OR (a = 1 AND b > 2)`, written so that the server reads a range of the index.
@@ -190,9 +235,10 @@ impl Chunks {
         let deepest = names.len().saturating_sub(1);
         let ways: Vec<String> = (0..names.len())
             .map(|depth| {
-                let mut all: Vec<String> = (0..depth).map(|at| format!("{} = {}", names[at], bound[at])).collect();
+                let mut all: Vec<String> =
+                    (0..depth).map(|at| self.key[at].compare(&names[at], "=", &bound[at])).collect();
                 let equal = if or_equal && depth == deepest { "=" } else { "" };
-                all.push(self.key[depth].kind.compare(&names[depth], &format!("{sign}{equal}"), &bound[depth]));
+                all.push(self.key[depth].compare(&names[depth], &format!("{sign}{equal}"), &bound[depth]));
                 format!("({})", all.join(" AND "))
             })
             .collect();
@@ -200,7 +246,7 @@ impl Chunks {
             [only] => only.clone(),
             _ => format!(
                 "({} AND ({}))",
-                self.key[0].kind.compare(&names[0], &format!("{sign}="), &bound[0]),
+                self.key[0].compare(&names[0], &format!("{sign}="), &bound[0]),
                 ways.join(" OR ")
             ),
         }
@@ -211,25 +257,21 @@ impl Chunks {
         self.literals_of("")
     }
 
-    /// A list of expressions for a trigger that gives the key of the NEW row as SQL literals.
-    pub(crate) fn literals_of_new(&self) -> String {
-        self.literals_of("NEW.")
-    }
-
-    fn literals_of(&self, row: &str) -> String {
-        let literal = |(column, name): (&KeyColumn, String)| match column.kind {
-            KeyKind::Number => format!("CAST({name} AS CHAR)"),
-            KeyKind::Float => format!("CAST(CAST({name} AS DOUBLE) AS CHAR)"),
-            KeyKind::Member(_) => format!("CAST({name} + 0 AS CHAR)"),
-            KeyKind::Bytes => format!("CONCAT('_', CHARSET({name}), ' x''', HEX({name}), '''')"),
-            KeyKind::Quoted => format!("QUOTE(CAST({name} AS CHAR))"),
-        };
-        self.key
-            .iter()
-            .zip(self.names(None).into_iter().map(|name| format!("{row}{name}")))
-            .map(literal)
-            .collect::<Vec<_>>()
-            .join(", ")
+    /// Like [`Self::literals`], for a trigger. `row` is `NEW.` or `OLD.`.
+    pub(crate) fn literals_of(&self, row: &str) -> String {
+        let mut literals = Vec::new();
+        for column in &self.key {
+            let name = format!("{row}{}", quote_name(&column.name));
+            let literal = match column.kind {
+                KeyKind::Number => format!("CAST({name} AS CHAR)"),
+                KeyKind::Float => format!("CAST(CAST({name} AS DOUBLE) AS CHAR)"),
+                KeyKind::Member(_) => format!("CAST({name} + 0 AS CHAR)"),
+                KeyKind::Bytes => format!("CONCAT('_', CHARSET({name}), ' x''', HEX({name}), '''')"),
+                KeyKind::Quoted => format!("QUOTE(CAST({name} AS CHAR))"),
+            };
+            literals.push(if column.nullable { format!("IFNULL({literal}, 'NULL')") } else { literal });
+        }
+        literals.join(", ")
     }
 
     /// The key's columns, for ORDER BY.

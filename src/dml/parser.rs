@@ -1,6 +1,8 @@
 //! sqlparser, and the parts of its trees that several readers need.
 
-use sqlparser::ast::{Assignment, AssignmentTarget, ObjectName, Statement, TableFactor, TableWithJoins};
+use sqlparser::ast::{
+    Assignment, AssignmentTarget, BinaryOperator, Expr, ObjectName, Statement, TableFactor, TableWithJoins,
+};
 use sqlparser::dialect::MySqlDialect;
 use sqlparser::parser::Parser;
 
@@ -35,4 +37,52 @@ pub(crate) fn targets(assignment: &Assignment) -> &[ObjectName] {
         AssignmentTarget::ColumnName(column) => std::slice::from_ref(column),
         AssignmentTarget::Tuple(columns) => columns,
     }
+}
+
+/// The name of the column that an expression is, if it is bare or qualified by `table`.
+pub(super) fn column_of<'e>(expr: &'e Expr, table: &str) -> Option<&'e str> {
+    match expr {
+        Expr::Identifier(column) => Some(&column.value),
+        Expr::CompoundIdentifier(parts) => match parts.as_slice() {
+            [of, column] if of.value == table => Some(&column.value),
+            _ => None,
+        },
+        _ => None,
+    }
+}
+
+/// The conditions that AND joins.
+pub(super) fn conjuncts(condition: &Expr) -> Vec<&Expr> {
+    match condition {
+        Expr::BinaryOp { left, op: BinaryOperator::And, right } => [conjuncts(left), conjuncts(right)].concat(),
+        Expr::Nested(inner) => conjuncts(inner),
+        other => vec![other],
+    }
+}
+
+#[derive(Clone)]
+pub(super) struct JoinedTable {
+    pub(super) name: Name,
+    /// The alias or name that qualifies the table's columns; `None` where it is the only table.
+    pub(super) shown: Option<String>,
+}
+
+/// The tables of a FROM list, leaving out derived tables.
+pub(super) fn joined_tables(list: &[TableWithJoins]) -> Vec<JoinedTable> {
+    let alone = list.len() == 1 && list.iter().all(|table| table.joins.is_empty());
+    let all = list.iter().flat_map(factors);
+    all.filter_map(|factor| match factor {
+        TableFactor::Table { name: table, alias, .. } => {
+            let name = name(table);
+            let shown = alias.as_ref().map_or_else(|| name.1.clone(), |alias| alias.name.value.clone());
+            Some(JoinedTable { name, shown: (!alone).then_some(shown) })
+        }
+        _ => None,
+    })
+    .collect()
+}
+
+/// Whether a FROM list has no derived table, which would be computed again for each chunk.
+pub(super) fn holds_no_query(list: &[TableWithJoins]) -> bool {
+    list.iter().flat_map(factors).all(|factor| matches!(factor, TableFactor::Table { .. }))
 }

@@ -7,7 +7,7 @@ use sqlparser::ast::{
 };
 
 use super::chunkable::Divisible;
-use super::parser::{Name, name, parse};
+use super::parser::{Name, column_of, conjuncts, name, parse};
 use crate::ddl::model::{Column, Table, Visibility};
 use crate::sql::{Dialect, Token, tokens};
 
@@ -60,6 +60,16 @@ pub(crate) fn inserts_missing_rows(sql: &str, source: &Table, target: &Table) ->
         Some(source.primary_key()?.parts.iter().all(|part| source.column_by_id(part.column).is_some_and(is_found_by)))
     };
     check().unwrap_or(false)
+}
+
+/// The column of `target` in which an INSERT .. SELECT stores `column` of its first table, `source`, unchanged.
+pub(crate) fn copy_of<'t>(column: &str, sql: &str, source: &'t Table, target: &'t Table) -> Option<&'t Column> {
+    let Some(Statement::Insert(insert)) = parse(sql)?.pop() else { return None };
+    let select = plain_select(insert.source.as_deref()?)?;
+    let copied = copied_columns(&insert, select, first_table(select)?.1, source, target);
+    let (from, to) = copied.into_iter().find(|(from, _)| from.name == column)?;
+    let are_integers = from.data_type.base.is_integer() && to.data_type.base.is_integer();
+    (to.generated.is_none() && (are_integers || from.data_type == to.data_type)).then_some(to)
 }
 
 /// The pairs of a column of the table called `outer` and one of `target` that a condition looks rows up by.
@@ -124,25 +134,4 @@ fn first_table(select: &Select) -> Option<(Name, &str)> {
     let TableFactor::Table { name: table, alias, .. } = &select.from.first()?.relation else { return None };
     let shown = alias.as_ref().map(|alias| &alias.name).or_else(|| table.0.last()?.as_ident())?;
     Some((name(table), &shown.value))
-}
-
-/// The name of the column that an expression is, if it is bare or qualified by `table`.
-fn column_of<'e>(expr: &'e Expr, table: &str) -> Option<&'e str> {
-    match expr {
-        Expr::Identifier(column) => Some(&column.value),
-        Expr::CompoundIdentifier(parts) => match parts.as_slice() {
-            [of, column] if of.value == table => Some(&column.value),
-            _ => None,
-        },
-        _ => None,
-    }
-}
-
-/// The conditions that AND joins.
-fn conjuncts(condition: &Expr) -> Vec<&Expr> {
-    match condition {
-        Expr::BinaryOp { left, op: BinaryOperator::And, right } => [conjuncts(left), conjuncts(right)].concat(),
-        Expr::Nested(inner) => conjuncts(inner),
-        other => vec![other],
-    }
 }

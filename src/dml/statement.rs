@@ -7,7 +7,7 @@ use sqlparser::ast::{self, Expr, ObjectName, TableFactor, TableObject, Visit, Vi
 use super::SessionUse;
 use super::chunkable::{self, Divisible, WhyNotDivisible};
 use super::parser::{Name, name, parse, targets};
-use crate::sql::{Cursor, Dialect, Function, Token, abridged, spliced, tokens};
+use crate::sql::{Cursor, Dialect, Function, Token, abridged, find_outside, spliced, tokens, up_to};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Verb {
@@ -236,9 +236,11 @@ fn without_sequences(sql: &str, dialect: Dialect) -> String {
 /// `UPDATE a, b SET ..` as `UPDATE a JOIN b SET ..`, which is the same and which the parser knows.
 fn joined(sql: &str, dialect: Dialect) -> Option<String> {
     let tokens = tokens(sql, dialect);
-    let before = tokens.iter().take_while(|token| !token.is_word(sql, "SET"));
-    let joins: Vec<_> =
-        before.filter(|token| token.is_punct(b',')).map(|comma| (comma.span.range(), " JOIN ")).collect();
+    let (mut rest, mut joins) = (up_to(&tokens, sql, &["SET"]), Vec::new());
+    while let Some(comma) = find_outside(rest, |token| token.is_punct(b',')) {
+        joins.push((rest[comma].span.range(), " JOIN "));
+        rest = &rest[comma + 1..];
+    }
     (!joins.is_empty()).then(|| spliced(sql, joins))
 }
 
@@ -304,7 +306,10 @@ mod tests {
             ("UPDATE t JOIN u ON u.id = t.id SET n = u.n", None),
             ("UPDATE t JOIN u ON u.id = t.id SET t.n = u.n, u.n = 0", None),
             ("UPDATE t JOIN t AS u ON u.id = t.p SET t.n = u.n", None),
-            ("UPDATE t JOIN (SELECT id, COUNT(*) AS n FROM u GROUP BY id) AS u ON u.id = t.id SET t.n = u.n", None),
+            (
+                "UPDATE t JOIN (SELECT id, COUNT(*) AS n FROM u GROUP BY id) AS u ON u.id = t.id SET t.n = u.n",
+                Some("t"),
+            ),
             ("DELETE x FROM t AS x JOIN u ON u.id = x.id", Some("t")),
             ("DELETE t, u FROM t JOIN u ON u.id = t.id", None),
             ("UPDATE app.t JOIN archive.t ON archive.t.id = app.t.id SET archive.t.n = app.t.n", None),

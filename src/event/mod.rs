@@ -192,6 +192,15 @@ pub enum Event {
         #[serde(skip_serializing_if = "Option::is_none")]
         pace: Option<CopyPace>,
     },
+    /// A part of a copied table has been read.
+    ScanProgress {
+        /// The statement's index in the plan.
+        statement: usize,
+        scan: ScanKind,
+        /// How many rows have been read so far, earlier tries included.
+        rows: u64,
+        pace: CopyPace,
+    },
     /// The rows have changed, once.
     RowsFinished {
         /// The statement's index in the plan.
@@ -341,7 +350,27 @@ pub trait EventSink {
     fn event(&mut self, event: &Stamped);
 }
 
-/// How fast a table is copied, and how long that will go on.
+/// Why all rows of a copied table are read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ScanKind {
+    /// For rows that would fail the copy.
+    Preflight,
+    /// To compare them with the shadow table.
+    Proof,
+}
+
+impl ScanKind {
+    /// What has happened to the rows that were read.
+    pub(crate) fn done(self) -> &'static str {
+        match self {
+            Self::Preflight => "checked",
+            Self::Proof => "proven",
+        }
+    }
+}
+
+/// How fast a table is copied or read, and how long that will go on.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub struct CopyPace {
     /// The table's rows by the server's statistics.

@@ -4,6 +4,7 @@ use crate::ddl::ServerProfile;
 use crate::ddl::ast::ObjectName;
 use crate::ddl::model::{Catalog, Settings};
 use crate::lint::stats::{TableSize, TableStats};
+use crate::ordering::OfflineGraph;
 use crate::sql::{Dialect, ServerVersion};
 use crate::usage::Gathered;
 
@@ -20,6 +21,10 @@ pub struct Context {
     pub version: Option<ServerVersion>,
     /// The tables as they are before the first file, from `--schema`.
     pub schema: Option<Catalog>,
+    /// How foreign keys and triggers connect those tables.
+    pub graph: Option<OfflineGraph>,
+    /// No plain client runs the files: `runs_through_schema` of the settings.
+    pub runs_through_schema: bool,
     /// There are other files, and it is unknown whether they run between the schema and this one.
     pub among_others: bool,
     /// SQL is looked at in the same run.
@@ -55,6 +60,7 @@ impl Context {
         let mut schema = Catalog::from_dump(dump, self.settings());
         schema.read_whole();
         self.schema = Some(schema);
+        self.graph = Some(OfflineGraph::of_dump(dump, self.dialect()));
     }
 
     /// How large a table is, where that is known.

@@ -38,6 +38,7 @@ pub use findings::sink::{FindingBuilder, Sink};
 pub use history::History;
 pub use row_queries::DataQuery;
 pub use rule::{Group, Rule};
+pub(crate) use rules::changed_history::{Change, changed_history};
 pub use rules::{RULES, find};
 pub use settings::{Level, LintConfig, PathConfig, Settings};
 pub use stall::Wait;

@@ -52,7 +52,7 @@ pub struct Rule {
     pub needs_context: bool,
     /// Its page in Markdown: what happens, why, the safe rewrite, a wrong and a right example.
     pub page: &'static str,
-    /// Looks at one file. `None` for the rules about the linter's own comments, which the linter itself applies.
+    /// Looks at one file. `None` for the rules about comments and whole histories, which the linter itself applies.
     pub check: Option<fn(&ParsedFile<'_>, &mut Sink)>,
 }
 

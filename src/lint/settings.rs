@@ -16,6 +16,8 @@ pub struct LintConfig {
     pub fail_on: Option<Severity>,
     /// The version of the servers that the files are for, as `--server-version`.
     pub server_version: Option<String>,
+    /// The files run through `schema apply` or `schema migrate`, so DDL that would hang from a plain client is not reported.
+    pub runs_through_schema: bool,
     /// Globs of the files that are linted, also where they seem to be for another database system. Without any, all others are.
     pub include: Vec<String>,
     /// Globs of files that are not read at all.

@@ -54,8 +54,6 @@ const TEMPLATE: &str =
     "This is a template, which chooses its SQL by tags. Let its program write the SQL first, and run that.";
 const UNFINISHED: &str =
     "This statement does not end: a quote, a comment or a BEGIN .. END is still open at the end of the file.";
-const OPEN_COMMENT: &str =
-    "This comment does not end, so the rest of the file would be passed over. Close it with `*/`.";
 
 impl MigrationFile<'_> {
     /// Gives the statements of one way as the framework sends them, in the order in which they run.
@@ -186,10 +184,7 @@ impl Migration<'_> {
         let invalid = self.invalid.get(self.invalid.partition_point(|at| *at < start)).filter(|at| **at < end);
         match (&piece.content, invalid) {
             (Content::Trivia(dialect), _) if end == code.len() => {
-                let last = sql::Lexer::new(&code[start..], *dialect).last()?;
-                let (comment, at) = (last.text(&code[start..]), start + last.span.start as usize);
-                let is_open = comment.strip_prefix("/*").is_some_and(|rest| !rest.ends_with("*/"));
-                is_open.then(|| Obstacle::new(at..at + 2, Cause::Text, OPEN_COMMENT))
+                sql::open_comment(code, start, *dialect).map(|open| Obstacle::new(open.span, Cause::Text, open.why))
             }
             (Content::Trivia(_) | Content::Delimiter, _) => None,
             (_, Some(at)) => {

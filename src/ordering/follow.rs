@@ -42,7 +42,7 @@ impl TableGraph {
             self.rename(&ddl.name(from), &ddl.name(to));
         }
         if let Some(program) = Program::made(&ddl.tree, &ddl.sql, Some(&ddl.database), ddl.dialect) {
-            self.programs_mut().push(program);
+            self.add_program(program);
         }
     }
 
@@ -69,13 +69,13 @@ impl TableGraph {
         let server = self.server;
         self.tables.retain(|table| !is_gone(table));
         self.foreign_keys.retain(|key| !is_gone(&key.child));
-        self.programs_mut().retain(|it| it.on.as_ref().is_none_or(|(table, _)| !is_gone(&server.fold(table.clone()))));
+        self.retain_programs(|it| it.on.as_ref().is_none_or(|(table, _)| !is_gone(&server.fold(table.clone()))));
     }
 
     fn remove_programs(&mut self, kind: ObjectKind, names: &[TableName]) {
         let server = self.server;
         let name = |program: &Program| server.fold(TableName::new(&program.object.database, &program.object.name));
-        self.programs_mut().retain(|program| program.object.kind != kind || !names.contains(&name(program)));
+        self.retain_programs(|program| program.object.kind != kind || !names.contains(&name(program)));
     }
 
     /// Foreign keys follow a renamed table at both ends. Its triggers go with it, but no trigger's text changes.

@@ -1,7 +1,7 @@
 //! Which tables are connected: by foreign keys, and by what their triggers write.
 
-use std::cell::OnceCell;
 use std::collections::BTreeSet;
+use std::sync::OnceLock;
 
 use super::server::Server;
 use super::trigger_targets::trigger_targets;
@@ -29,7 +29,7 @@ pub(crate) struct TableGraph {
     pub(super) foreign_keys: Vec<ForeignKey>,
     programs: Vec<Program>,
     /// Derived from `programs`: pairs of a table, and a table that its triggers lock for writing.
-    trigger_targets: OnceCell<Vec<(TableName, TableName)>>,
+    trigger_targets: OnceLock<Vec<(TableName, TableName)>>,
 }
 
 impl TableGraph {
@@ -43,7 +43,7 @@ impl TableGraph {
         let fold =
             |key: ForeignKey| ForeignKey { child: server.fold(key.child), parent: server.fold(key.parent), ..key };
         let foreign_keys = foreign_keys.into_iter().map(fold).collect();
-        Self { server, tables, foreign_keys, programs, trigger_targets: OnceCell::new() }
+        Self { server, tables, foreign_keys, programs, trigger_targets: OnceLock::new() }
     }
 
     pub(super) fn programs(&self) -> &[Program] {
@@ -53,6 +53,23 @@ impl TableGraph {
     pub(super) fn programs_mut(&mut self) -> &mut Vec<Program> {
         self.trigger_targets.take();
         &mut self.programs
+    }
+
+    pub(super) fn add_program(&mut self, program: Program) {
+        match self.trigger_targets.get_mut() {
+            // Nothing calls a trigger, so the targets of the others stay.
+            Some(known) if program.on.is_some() => {
+                known.extend(trigger_targets(std::slice::from_ref(&program), &self.programs, &self.server));
+                self.programs.push(program);
+            }
+            _ => self.programs_mut().push(program),
+        }
+    }
+
+    pub(super) fn retain_programs(&mut self, stays: impl Fn(&Program) -> bool) {
+        if !self.programs.iter().all(&stays) {
+            self.programs_mut().retain(stays);
+        }
     }
 
     pub(super) fn has_triggers(&self, table: &TableName) -> bool {
@@ -78,7 +95,8 @@ impl TableGraph {
     /// A write set lists every table that its statement had locked for writing, along triggers and cascades. It has
     /// keys only for those in which a row changed, and that may be no more than one target of a trigger.
     pub(super) fn writers(&self, tables: Tables) -> Tables {
-        let by_trigger = self.trigger_targets.get_or_init(|| trigger_targets(&self.programs, &self.server));
+        let by_trigger =
+            self.trigger_targets.get_or_init(|| trigger_targets(&self.programs, &self.programs, &self.server));
         let by_trigger = by_trigger.iter().map(|(table, target)| (table, target));
         let by_cascade = self.foreign_keys.iter().filter(|key| key.cascades).map(|key| (&key.parent, &key.child));
         let written_by_clients = reachable(tables, by_trigger.clone().chain(by_cascade).map(|(from, to)| (to, from)));

@@ -11,6 +11,7 @@ mod follow;
 mod graph;
 mod index_statements;
 mod locks;
+mod offline;
 mod server;
 mod spelling;
 mod statement;
@@ -20,8 +21,9 @@ mod trigger_targets;
 
 pub(crate) use graph::{ForeignKey, TableGraph};
 pub(crate) use locks::locks_table;
+pub(crate) use offline::{Hazard, OfflineGraph};
 pub(crate) use server::Server;
-pub(crate) use spelling::{Form, Spelling, Trial};
+pub(crate) use spelling::{AWAITING_DROP, Form, Spelling, Trial};
 pub(crate) use statement::Ddl;
 
 use crate::sql::TableName;

@@ -11,11 +11,16 @@ pub(crate) struct Server {
     pub(crate) folds_names: bool,
     /// The node that gets a statement from its client runs what stands in `/*!99997 .. */`.
     pub(crate) reads_galera_comments: bool,
+    /// Offline, all tables count as those of one database without a name.
+    pub(crate) ignores_databases: bool,
 }
 
 impl Server {
     /// A name as this server compares it.
-    pub(super) fn fold(&self, name: TableName) -> TableName {
+    pub(super) fn fold(&self, mut name: TableName) -> TableName {
+        if self.ignores_databases {
+            name.database.clear();
+        }
         if self.folds_names { lower(&name) } else { name }
     }
 }

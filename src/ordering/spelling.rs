@@ -13,6 +13,8 @@ use crate::sql::{ServerVersion, TableName, quote_name, quote_text, spliced};
 const ABSENT: &str = "galera_schema_absent";
 /// What the name of a table begins with between its RENAME and its DROP. `verify` reports one that is left.
 const DISCARDED: &str = "galera_schema_shadow_discarded_";
+/// The same for a table that each node drops by itself.
+pub(crate) const AWAITING_DROP: &str = "galera_schema_shadow_discarded_at_";
 const RENAME_IF_EXISTS: ServerVersion = ServerVersion::new(10, 5, 2);
 
 /// SQL that can stand in for a statement, and cannot hang the cluster.
@@ -41,6 +43,14 @@ pub(crate) enum Trial {
     /// The server must accept the first clause of ALTER TABLE. It must miss the table that the second one names, which
     /// proves that such names reach the statement's list of tables.
     Clause { accepted: String, misses_table: String },
+}
+
+/// What becomes of a table that has been renamed away.
+#[derive(Clone, Copy)]
+enum Disposal {
+    InToi,
+    /// It is left for each node to drop. The number goes into its name, so that no node can have that one already.
+    OnEachNode(u64),
 }
 
 impl Spelling {
@@ -87,16 +97,37 @@ impl TableGraph {
             (Body::RenameTable { if_exists, renames }, _) => self.rename_table(ddl, *if_exists, renames, unordered),
             (Body::CreateTable(create), _) => self.create(ddl, create, unordered),
             (Body::Maintenance(it), Kind::OptimizeTable) if !it.local => self.optimize(ddl),
-            (Body::TruncateTable { table, .. }, _) => self.truncate(ddl, &ddl.name(table)),
-            (Body::Drop(drop), Kind::DropTable) => self.drop_table(ddl, drop.if_exists, unordered),
+            (Body::TruncateTable { table, .. }, _) => self.truncate(ddl, &ddl.name(table), Disposal::InToi),
+            (Body::Drop(drop), Kind::DropTable) => self.drop_table(ddl, drop.if_exists, Disposal::InToi),
             _ => None,
+        }
+    }
+
+    /// The spelling of a DROP or TRUNCATE TABLE that deletes no file, but leaves the rows in tables named
+    /// [`AWAITING_DROP`]. `stamp` must be a new number each time.
+    pub(crate) fn renaming_away(&self, ddl: &Ddl, stamp: u64) -> Option<Spelling> {
+        let disposal = Disposal::OnEachNode(stamp);
+        match (&ddl.tree.body, ddl.tree.kind) {
+            _ if self.removed_by(ddl).is_empty() || self.server.dialect.version < RENAME_IF_EXISTS => None,
+            (Body::TruncateTable { table, .. }, _) => self.truncate(ddl, &ddl.name(table), disposal),
+            (Body::Drop(drop), Kind::DropTable) => self.drop_table(ddl, drop.if_exists, disposal),
+            _ => None,
+        }
+    }
+
+    /// The tables whose files a DROP or TRUNCATE TABLE deletes.
+    pub(crate) fn removed_by(&self, ddl: &Ddl) -> Tables {
+        match ddl.tree.kind {
+            Kind::DropTable | Kind::TruncateTable => &self.own_tables(ddl) & &self.tables,
+            _ => Tables::new(),
         }
     }
 
     /// The other tables on which the statement's spelling takes locks, or ends transactions.
     pub(crate) fn connected(&self, ddl: &Ddl) -> Tables {
         let locks = self.locks(ddl);
-        let named = self.spelling(ddl, &locks.unordered, false).map(|spelling| spelling.named);
+        let spelling = self.renaming_away(ddl, 0).or_else(|| self.spelling(ddl, &locks.unordered, false));
+        let named = spelling.map(|spelling| spelling.named);
         &locks.connected | &named.unwrap_or_default()
     }
 
@@ -222,29 +253,31 @@ impl TableGraph {
     }
 
     /// Swaps an empty copy in. LIKE copies neither foreign keys nor triggers, so the table must have none.
-    fn truncate(&self, ddl: &Ddl, table: &TableName) -> Option<Spelling> {
+    fn truncate(&self, ddl: &Ddl, table: &TableName, disposal: Disposal) -> Option<Spelling> {
         if self.has_triggers(table) || self.foreign_keys.iter().any(|key| key.child == *table || key.parent == *table) {
             return None;
         }
         let mut then = self.clone();
-        let empty = then.spare_name(table);
+        let empty = then.spare_name(table, Disposal::InToi);
         then.tables.insert(empty.clone());
-        let [name, empty, full] = [table, &empty, &then.spare_name(table)].map(TableName::quoted);
+        let [name, empty, full] = [table, &empty, &then.spare_name(table, disposal)].map(TableName::quoted);
         let is_copied_whole =
             "engine = 'InnoDB' AND table_type = 'BASE TABLE' AND create_options NOT LIKE '%DIRECTORY%'";
         let plain = |sql: String| Spelling::statement(sql, Tables::new());
-        let parts = vec![
+        let mut parts = vec![
             plain(format!("DECLARE EXIT HANDLER FOR SQLEXCEPTION BEGIN DROP TABLE IF EXISTS {empty}; RESIGNAL; END")),
             plain(format!("CREATE TABLE {empty} LIKE {name}")).provided(table_has(table, is_copied_whole)),
             then.respelled(ddl, &format!("RENAME TABLE {name} TO {full}, {empty} TO {name}"), true)?,
-            plain(format!("DROP TABLE {full}")),
         ];
+        if let Disposal::InToi = disposal {
+            parts.push(plain(format!("DROP TABLE {full}")));
+        }
         Some(Spelling::steps(parts, None))
     }
 
     /// Renames the tables away from the triggers that write to them, and drops their foreign keys. Then no applier
     /// opens them any more.
-    fn drop_table(&self, ddl: &Ddl, if_exists: bool, unordered: &Tables) -> Option<Spelling> {
+    fn drop_table(&self, ddl: &Ddl, if_exists: bool, disposal: Disposal) -> Option<Spelling> {
         let named = self.own_tables(ddl);
         let dropped = &named & &self.tables;
         // The foreign key of a child that stays would follow the RENAME.
@@ -253,15 +286,16 @@ impl TableGraph {
         }
         let (mut then, mut pairs, mut discarded) = (self.clone(), Vec::new(), Tables::new());
         for table in &dropped {
-            let spare = then.spare_name(table);
+            let spare = then.spare_name(table, disposal);
             then.rename(table, &spare);
             pairs.push(format!("{} TO {}", table.quoted(), spare.quoted()));
             discarded.insert(spare);
         }
         let rename = Ddl::new(&format!("RENAME TABLE {}", pairs.join(", ")), ddl.dialect, None, self.server);
+        let unordered = &self.locks(ddl).unordered | &self.locks(&rename).unordered;
         // DROP TABLE leaves a view alone.
         let are_tables = dropped.iter().map(|table| table_has(table, "table_type <> 'VIEW'"));
-        let mut parts = vec![are_tables.fold(self.spelling(&rename, unordered, true)?, Spelling::provided)];
+        let mut parts = vec![are_tables.fold(self.spelling(&rename, &unordered, true)?, Spelling::provided)];
         for table in &discarded {
             let keys = then.foreign_keys.iter().filter(|key| key.child == *table);
             let clauses: Vec<String> = keys.map(|key| format!("DROP FOREIGN KEY {}", quote_name(&key.name))).collect();
@@ -272,15 +306,23 @@ impl TableGraph {
                 parts.push(then.spelling(&alter, &(&then.locks(&alter).unordered - &discarded), true)?);
             }
         }
-        parts.push(Spelling::statement(format!("DROP TABLE {}", joined(&discarded, |it| it, ", ")), Tables::new()));
-        Some(Spelling::steps(parts, None))
+        if let Disposal::InToi = disposal {
+            parts.push(Spelling::statement(format!("DROP TABLE {}", joined(&discarded, |it| it, ", ")), Tables::new()));
+            return Some(Spelling::steps(parts, None));
+        }
+        let with_keys = dropped.iter().filter(|table| self.foreign_keys.iter().any(|key| key.child == **table));
+        Some(with_keys.map(alters_instantly).fold(Spelling::steps(parts, None), Spelling::provided))
     }
 
     /// A free name in the database of `beside`.
-    fn spare_name(&self, beside: &TableName) -> TableName {
+    fn spare_name(&self, beside: &TableName, disposal: Disposal) -> TableName {
+        let prefix = match disposal {
+            Disposal::InToi => DISCARDED.to_owned(),
+            Disposal::OnEachNode(stamp) => format!("{AWAITING_DROP}{stamp}_"),
+        };
         let mut number = 1;
         loop {
-            let name = TableName::new(&beside.database, format!("{DISCARDED}{number}"));
+            let name = TableName::new(&beside.database, format!("{prefix}{number}"));
             if !self.tables.contains(&name) {
                 return name;
             }
@@ -330,6 +372,15 @@ fn table_has(table: &TableName, property: &str) -> String {
     format!(
         "EXISTS (SELECT 1 FROM information_schema.tables WHERE table_schema = {database} AND table_name = {table} AND \
          {property})"
+    )
+}
+
+/// The condition that a table has no long unique key, beside which the server copies it to drop a foreign key.
+fn alters_instantly(table: &TableName) -> String {
+    let (database, table) = (quote_text(&table.database), quote_text(&table.table));
+    format!(
+        "NOT EXISTS (SELECT 1 FROM information_schema.statistics WHERE table_schema = {database} AND table_name = \
+         {table} AND index_type = 'HASH')"
     )
 }
 

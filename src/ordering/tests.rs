@@ -17,7 +17,12 @@ fn ddl(graph: &TableGraph, sql: &str) -> Ddl {
 }
 
 fn graph_on(version: &str, folds_names: bool, more: &[&str]) -> TableGraph {
-    let server = Server { dialect: Dialect::new(version.parse().unwrap()), folds_names, reads_galera_comments: true };
+    let server = Server {
+        dialect: Dialect::new(version.parse().unwrap()),
+        folds_names,
+        reads_galera_comments: true,
+        ignores_databases: false,
+    };
     let mut graph = TableGraph::new(server, Vec::new(), Vec::new(), Vec::new());
     for sql in SCHEMA.iter().chain(more) {
         graph.follow(&ddl(&graph, sql));

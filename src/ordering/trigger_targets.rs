@@ -17,14 +17,18 @@ const BEFORE_TABLE: &[&str] = &["UPDATE", "FROM", "JOIN", "STRAIGHT_JOIN", "USIN
 /// A statement with one of these words may lock each of its tables for writing. That includes SELECT .. FOR UPDATE.
 const LOCKS_ALL: &[&str] = &["UPDATE", "DELETE", "NEXT", "NEXTVAL", "SETVAL"];
 
-/// Pairs of a table, and a table that its triggers lock for writing.
-pub(super) fn trigger_targets(programs: &[Program], server: &Server) -> Vec<(TableName, TableName)> {
+/// Pairs of a table, and a table that its `triggers` lock for writing. They may use the `programs`.
+pub(super) fn trigger_targets(
+    triggers: &[Program],
+    programs: &[Program],
+    server: &Server,
+) -> Vec<(TableName, TableName)> {
     let mut callable: BTreeMap<TableName, Vec<&Program>> = BTreeMap::new();
     for program in programs.iter().filter(|it| !matches!(it.object.kind, ObjectKind::Trigger | ObjectKind::Event)) {
         callable.entry(program.name()).or_default().push(program);
     }
     let mut pairs = BTreeSet::new();
-    for trigger in programs {
+    for trigger in triggers {
         let Some((table, _)) = &trigger.on else { continue };
         let mut seen = BTreeSet::new();
         let mut waiting = mentions(trigger, false);

@@ -1,7 +1,7 @@
 //! Builds the plan from the analyses, the observed facts and the policy.
 
 use std::borrow::Cow;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::analyze::data_loss;
 use super::estimate::work::WorkKind;
@@ -9,14 +9,14 @@ use super::facts::{TableFacts, TableName};
 use super::files::planned::PlannedFiles;
 use super::method::alternatives::why_not_online;
 use super::method::shadow_table::keep_old;
-use super::method::swaps;
+use super::method::{index_roll, rather_copy, swaps};
 use super::rewrite::deterministic::runs_triggers;
 use super::{
     Amount, Analysis, COPY_STALL_SECONDS, ConversionWindow, DataConcerned, Decision, Deletion, Destroyed, Estimate,
     Execution, Job, Keeps, LateCheck, Method, ONE_TRANSACTION, OWN_SESSION, Override, PartOf, Plan, PlannedStatement,
     Policy, Question, ROLL_UNSAFE, Rolling, RowWork, ShadowTable, Situation, Split, SplitStatement, StallModel,
-    StatementRole, TRIGGER_FAILS, TableGuards, WRITE_STALL, backfill, copy_seconds, decide, passes, roll_seconds,
-    verify_rows,
+    StatementRole, Strategy, TRIGGER_FAILS, TableGuards, WRITE_STALL, backfill, beyond_reading, copy_seconds, decide,
+    passes, roll_seconds, verify_rows,
 };
 use crate::ddl::ast::Kind;
 use crate::ddl::{Lost, Moves, Reason};
@@ -29,17 +29,26 @@ pub fn build(mut analyses: Vec<Analysis>, situation: &Situation<'_>) -> Plan {
     count_added_rows(&mut analyses, situation);
     let watching: Vec<Analysis> =
         analyses.iter().filter(|analysis| !analysis.backfill.watches.is_empty()).cloned().collect();
+    for watch in watching.iter().flat_map(|analysis| &analysis.backfill.watches) {
+        watch.mark(&mut analyses);
+    }
     let to_innodb = analyses.iter().filter(|analysis| verify_rows::makes_innodb(analysis, situation));
     let to_innodb: Vec<usize> = to_innodb.map(|analysis| analysis.index).collect();
     let mut decisions: Vec<Decision> =
         analyses.iter().map(|analysis| verdict(analysis, size(analysis, situation), situation)).collect();
-    let shadow_tables = swaps::join(&analyses, &mut decisions, situation);
+    let mut shadow_tables = swaps::join(&analyses, &mut decisions, situation);
+    let mut copy_times = BTreeMap::new();
+    for (first, tables) in &mut shadow_tables {
+        let from_first = &analyses[analyses.partition_point(|analysis| analysis.index < *first)..];
+        copy_times.extend(index_roll::choose(tables, from_first, situation));
+    }
     let mut statements: Vec<PlannedStatement> = analyses
         .into_iter()
         .zip(decisions)
         .map(|(analysis, decision)| planned(analysis, decision, situation))
         .collect();
     swaps::attach(shadow_tables, &mut statements);
+    index_roll::announce(&copy_times, &mut statements);
     backfill::watches(&watching, &mut statements, situation);
     keep_old::withdraw_where_unsafe(&mut statements);
     keep_old::end_revertible_swaps(&mut statements, situation);
@@ -102,7 +111,12 @@ fn planned(mut analysis: Analysis, mut decision: Decision, situation: &Situation
     }
     let decided_by = refusing.into_iter().chain(decision.reasons.iter().map(|reason| reason.code.clone())).collect();
     let size = size(&analysis, situation);
-    let estimate = price(&analysis, size, decision.method, situation);
+    let mut estimate = price(&analysis, size, decision.method, situation);
+    if decision.reasons.iter().any(|reason| reason.is(ReasonCode::DroppedNodeByNode)) {
+        analysis.job.gone = 0.0;
+        estimate.stall_seconds = node_seconds(&analysis.job, size, situation);
+        estimate.total_seconds = estimate.node_seconds.map(|one| one * situation.rolling.nodes() as f64);
+    }
     let split = split(&analysis, size, situation);
     let mut alternatives = alternatives(&analysis, &decision, fits, situation);
     if fits {
@@ -148,6 +162,7 @@ fn planned(mut analysis: Analysis, mut decision: Decision, situation: &Situation
         estimate,
         split,
         rollback: analysis.rollback,
+        old_texts: None,
         late_checks,
         sweeps: Vec::new(),
         watches: Vec::new(),
@@ -245,7 +260,9 @@ fn execution(analysis: &mut Analysis, decision: &Decision, size: Size, situation
         (Method::PtOsc, _, Some(Ok(copy))) => Execution::PtOsc { copy },
         (Method::Rows, ..) => {
             let (whole_up_to, large) = (Some(whole_up_to(situation.policy)), is_large(analysis, size));
-            let rows = analysis.backfill.rows.take().map(|rows| RowWork { whole_up_to, large, ..rows });
+            let calls = !analysis.backfill.lists && beyond_reading(&analysis.source.sql, analysis.dialect).is_some();
+            let runs_programs = calls || analysis.has_triggers(situation.sizes);
+            let rows = analysis.backfill.rows.take().map(|rows| RowWork { whole_up_to, large, runs_programs, ..rows });
             Execution::Rows { rows: Box::new(rows.unwrap_or_default()) }
         }
         (Method::Refuse | Method::ShadowColumn | Method::PtOsc, ..) => Execution::Refuse,
@@ -325,9 +342,20 @@ fn of_rows(analysis: &Analysis, size: Size, situation: &Situation<'_>) -> Decisi
     let lopsided = parts.is_some_and(|parts| others > ONE_TRANSACTION && rows_of(&parts.table) < others / 4);
     let is_undermined = parts.is_some_and(|parts| parts.reads_itself) && analysis.has_triggers(situation.sizes);
     let divided = parts.is_some() && !lopsided && !is_undermined;
+    if let Some(rows) = analysis.backfill.deletes.as_ref().and_then(|deletion| deletion.cascaded_at_once(divided))
+        && rows > ONE_TRANSACTION
+        && !situation.accepts(LARGE_WRITE_SET)
+    {
+        let text = format!(
+            "Foreign keys pass it on to about {rows} rows in one transaction, and the whole cluster would wait. Delete the \
+             child rows first, or accept the wait: --accept {LARGE_WRITE_SET}."
+        );
+        return Decision { open: vec![LARGE_WRITE_SET.to_owned()], ..decision(Method::Refuse, LARGE_WRITE_SET, &text) };
+    }
+    let fan_out = analysis.backfill.deletes.as_ref().map_or(1, Deletion::fan_out);
     let work = analysis.backfill.rows.as_ref().filter(|rows| rows.transaction.is_none());
     let in_batches = work.and_then(|rows| rows.routine.as_ref()).is_some_and(|routine| !routine.unbounded);
-    match size.rows.filter(|rows| *rows > whole_up_to(situation.policy) && !analysis.data.fresh) {
+    match size.rows.filter(|rows| *rows > whole_up_to(situation.policy) / fan_out && !analysis.data.fresh) {
         Some(rows) if is_large(analysis, size) && !divided && !in_batches && !situation.accepts(LARGE_WRITE_SET) => {
             let why = match &analysis.backfill.whole {
                 _ if lopsided => "the first table of its query is much smaller than another one",
@@ -383,7 +411,12 @@ fn size(analysis: &Analysis, situation: &Situation<'_>) -> Size {
         let there = situation.sizes.iter().filter(|(table, _)| dropped(table)).map(|(_, facts)| Cow::Borrowed(facts));
         (situation.rolling != Rolling::Offline).then(|| there.collect())
     };
-    let Some(facts) = facts else { return Size::default() };
+    let Some(mut facts) = facts else { return Size::default() };
+    if let [only] = &mut facts[..]
+        && let Some(named) = only.of_partitions(&analysis.effect.partitions)
+    {
+        *only = Cow::Owned(named);
+    }
     Size {
         rows: facts.iter().map(|facts| facts.rows).sum(),
         bytes: facts.iter().map(|facts| facts.bytes()).sum(),
@@ -502,7 +535,13 @@ fn verdict(analysis: &Analysis, size: Size, situation: &Situation<'_>) -> Decisi
     // No row changes by a default, so even `--method shadow-table` makes no copy for one.
     let only_sets_defaults =
         !analysis.effect.operations.is_empty() && analysis.effect.operations.iter().all(|it| it.op == "set_default");
+    let rather_copy = rather_copy::why(analysis, situation);
     let question = Question {
+        rather_copy: rather_copy.as_ref(),
+        prefers_shadow_column: analysis
+            .methods
+            .saved_method
+            .map_or(analysis.methods.is_watched, |it| it == Method::ShadowColumn),
         shadow_table: if only_sets_defaults { None } else { shadow_table.as_ref() },
         // On an empty table any statement is as brief as a metadata change.
         metadata_only: analysis.judgement.moves == Moves::Nothing || analysis.data.empty,
@@ -529,8 +568,21 @@ fn verdict(analysis: &Analysis, size: Size, situation: &Situation<'_>) -> Decisi
         accepted: situation.accepted,
     };
     let decision = decide(&question);
+    if decision.method != Method::Toi && may_drop_node_by_node(analysis, situation) {
+        let text = "TOI only renames the table away. Each node then deletes its files by itself, while writes go on.";
+        return note(ReasonCode::DroppedNodeByNode.as_str(), text);
+    }
     let roll = || decide(&Question { wanted: Override::Rsu, ..question });
     analysis.methods.connections.without_hang(decision, situation.wanted, situation.accepts(CLUSTER_HANG), roll)
+}
+
+fn may_drop_node_by_node(analysis: &Analysis, situation: &Situation<'_>) -> bool {
+    let methods = &analysis.methods;
+    methods.connections.can_rename_away
+        && methods.stays_here.is_none()
+        && methods.saved_method.is_none_or(|method| method == Method::Toi)
+        && situation.wanted == Override::Auto
+        && situation.policy.allows(Strategy::Toi)
 }
 
 fn price(analysis: &Analysis, size: Size, method: Method, situation: &Situation<'_>) -> Estimate {
@@ -552,10 +604,7 @@ fn price(analysis: &Analysis, size: Size, method: Method, situation: &Situation<
         return Estimate { stall_seconds: Some(0.0), total_seconds: Some(0.0), ..Estimate::default() };
     }
     let seconds = node_seconds(&analysis.job, size, situation);
-    let nodes = match situation.rolling {
-        Rolling::Nodes(nodes) => nodes,
-        Rolling::Offline => 3,
-    };
+    let nodes = situation.rolling.nodes();
     let (stall, total) = match method {
         // A drained node stalls no client.
         Method::Rsu => (Some(0.0), seconds.map(|ddl| roll_seconds(ddl, nodes, &situation.rates, situation.policy))),
@@ -564,7 +613,7 @@ fn price(analysis: &Analysis, size: Size, method: Method, situation: &Situation<
             (Some(swap), in_chunks.map(|fill| 2.5 * fill + 4.0 * swap))
         }
         Method::ShadowTable => {
-            // A swap with its preparation and clean-up is about ten brief statements in TOI.
+            // This stands only where `index_roll` knows no size under the table's name, as after a RENAME.
             let brief = Job::default().overhead(&situation.rates.costs);
             (Some(COPY_STALL_SECONDS), in_chunks.map(|fill| fill + 10.0 * brief))
         }

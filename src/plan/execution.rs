@@ -180,15 +180,15 @@ pub struct RowWork {
     /// The statement may change more rows than one write set should ever hold.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub large: bool,
+    /// The statement may fire triggers or call functions, which can write to any table.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub runs_programs: bool,
     /// The migration has set an isolation level, so the run must not switch to READ COMMITTED.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub own_isolation: bool,
     /// The effects of the statement, where it is a CALL or a block.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub routine: Option<Routine>,
-    /// For a shadow table's backfill: the SELECT that locks a chunk's source rows, as the SQL before and after the key range.
-    #[serde(skip)]
-    pub lock: Option<(String, String)>,
 }
 
 impl RowWork {

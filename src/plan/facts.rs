@@ -402,6 +402,14 @@ pub struct TableFacts {
 }
 
 impl TableFacts {
+    /// The facts of these partitions alone. `None` without any, or if the size of one is unknown.
+    pub(crate) fn of_partitions(&self, names: &[String]) -> Option<Self> {
+        let sizes: Option<Vec<_>> =
+            names.iter().map(|name| self.by_partition.get(&name.to_lowercase()).copied()).collect();
+        let (rows, bytes) = sizes?.into_iter().reduce(|sum, one| (sum.0 + one.0, sum.1 + one.1))?;
+        Some(Self { rows: Some(rows), data_bytes: Some(bytes), index_bytes: Some(0), file_bytes: None, ..self.clone() })
+    }
+
     /// What the table occupies: the files' size where it is known and larger than what the statistics say.
     pub fn bytes(&self) -> Option<u64> {
         let statistics = self.data_bytes.map(|data| data + self.index_bytes.unwrap_or(0));

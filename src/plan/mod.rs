@@ -72,7 +72,10 @@ pub use method::pt_osc::TableCopy;
 pub(crate) use method::pt_osc::{COPY_TOOL, table_copy};
 pub(crate) use method::rejected_writes::{is_among, rejected_on};
 pub use method::shadow_table::revertible_swap::{OldTable, RevertibleSwap, SwapBack, SwapId};
-pub use method::shadow_table::{AlterStep, KeyNames, KeyStage, Link, Mirror, RowCopy, ShadowLink, ShadowTable};
+pub use method::shadow_table::{
+    AlterStep, KeyNames, KeyStage, Keyless, LateIndexes, Link, Mirror, RangeProof, RowCopy, ShadowLink, ShadowTable,
+    with_row_variables,
+};
 pub(crate) use method::temporary_names::{
     GUARD_PREFIX, OLD_TABLE_PREFIX, OWN_SESSION, SHADOW_TABLE_PREFIX, SWAP_BACK_MIRROR_PREFIX, SWAP_BACK_TABLE_PREFIX,
 };
@@ -84,7 +87,7 @@ pub use privileges::grants::Grant;
 pub(crate) use privileges::grants::like;
 pub use privileges::{Level, Need, Right, When, needs};
 pub(crate) use quorum::stays_primary;
-pub(crate) use revert::{PARTIAL_REVERT, REVERT_TEXT, Revert};
+pub(crate) use revert::{PARTIAL_REVERT, REVERT_TEXT, Revert, left_by};
 pub(crate) use rewrite::create_select::filled_with_rows;
 pub use rewrite::keep_dropped::{Keeping, keep};
 pub use roll_order::Failover;
@@ -95,7 +98,7 @@ pub(crate) use saved::{Difference, REPLANNED, SavedPlan};
 pub use seal::FORMAT;
 pub use situation::Situation;
 pub use types::{
-    Basis, Deletion, Dependent, Destroyed, Estimate, Idempotence, Keeps, LeftTable, Override, Pass, Plan,
-    PlannedStatement, Replay, ReplayedUpdate, ScratchResult, ServerChoice, SessionStep, Split, SplitStatement,
+    Basis, Cascade, Deletion, Dependent, Destroyed, Estimate, Idempotence, Keeps, LeftTable, OldText, Override, Pass,
+    Plan, PlannedStatement, Replay, ReplayedUpdate, ScratchResult, ServerChoice, SessionStep, Split, SplitStatement,
     StatementEffect, StatementSource, Sweep, Watch, Writer,
 };

@@ -65,6 +65,10 @@ impl SavedPlan {
         let mut found = Vec::new();
         for (then, now) in self.plan.statements.iter().zip(&today.statements).filter(|(_, now)| !now.idle) {
             for ((what, before), (_, after)) in steps(then).into_iter().zip(steps(now)).filter(|(a, b)| a != b) {
+                // A later release knows more inverses.
+                if (what, before.as_str()) == ("rollback", "none") {
+                    continue;
+                }
                 let [before, after] = [&before, &after].map(|text| without_secrets(text));
                 found.push(format!("Statement {}, {what}. Saved: {before}. Today: {after}.", now.index));
             }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::facts::{TableFacts, TableName};
-use super::{Analysis, Override, Policy, Rates, RevertibleSwap, Rolling, SwapBack};
+use super::{Analysis, Override, Policy, Rates, RevertibleSwap, Rolling, Strategy, SwapBack};
 use crate::ddl::Reason;
 
 static NO_SIZES: BTreeMap<TableName, TableFacts> = BTreeMap::new();
@@ -19,6 +19,12 @@ pub struct Situation<'a> {
     pub policy: &'a Policy,
     pub rates: Rates,
     pub rolling: Rolling,
+    /// A load balancer is configured, and no preflight check stands against a roll that only saves time.
+    pub can_drain: bool,
+    /// Why the preflight would refuse any roll, as the beginning of a sentence.
+    pub against_roll: Option<&'static str>,
+    /// The plan is a trial, for which `accepted` has `writes-rejected` although the user has not said so.
+    pub assumes_consent: bool,
     /// The nodes in the order of a roll.
     pub nodes: &'a [String],
     /// The method given with `--method`.
@@ -55,6 +61,9 @@ impl<'a> Situation<'a> {
             policy,
             rates: Rates::default(),
             rolling: Rolling::Offline,
+            can_drain: false,
+            against_roll: None,
+            assumes_consent: false,
             nodes: &[],
             wanted: Override::Auto,
             accepted: &[],
@@ -74,6 +83,10 @@ impl<'a> Situation<'a> {
     /// The kept old tables that a revert swaps back in instead of running this statement.
     pub(crate) fn swap_back_of(&self, analysis: &Analysis) -> Option<&'a SwapBack> {
         self.swaps_back.iter().find(|back| back.lines.contains(&analysis.source.line))
+    }
+
+    pub(super) fn may_roll_indexes(&self) -> bool {
+        self.can_drain && self.policy.allows(Strategy::Rsu) && self.rolling.nodes() > self.policy.min_serving.max(1)
     }
 
     pub(super) fn accepts(&self, code: &str) -> bool {

@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 use super::facts::TableName;
 use super::files::planned::PlannedFiles;
 use super::{
-    ConversionWindow, Execution, GuardObject, LateCheck, Method, Need, Policy, Rates, RowWork, ShadowColumn,
-    ShadowTable, StallModel, SwapId, TableCopy, TableGuards,
+    ConversionWindow, Execution, GuardObject, LateCheck, LateIndexes, Method, Need, Policy, Rates, RowWork,
+    ShadowColumn, ShadowTable, StallModel, SwapId, TableCopy, TableGuards,
 };
 use crate::ddl::ast::{ClauseSummary, Kind};
 use crate::ddl::{self, Algorithm, Compatibility, Condition, Lock, Loss, Reason};
@@ -141,6 +141,9 @@ pub struct StatementEffect {
     /// The tables to which the foreign keys of its table refer afterwards.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub parents: Vec<TableName>,
+    /// The partitions whose rows the statement copies, if it leaves the others alone.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub partitions: Vec<String>,
     /// The string columns that become numbers, dates or the like. A revert cannot restore their spelling: `'007'` returns as `'7'`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub parses_texts: Vec<String>,
@@ -238,6 +241,9 @@ pub struct PlannedStatement {
     /// The statement's inverse.
     #[serde(rename = "way_back", default, skip_serializing_if = "Option::is_none")]
     pub rollback: Option<ddl::Rollback>,
+    /// What `revert` restores, if the statement changes views, triggers, routines or events whose texts could be read.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub old_texts: Option<Vec<OldText>>,
     /// The row checks that run just before the statement, because its rows can change after planning.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub late_checks: Vec<LateCheck>,
@@ -260,6 +266,11 @@ pub struct PlannedStatement {
 }
 
 impl PlannedStatement {
+    /// Whether TOI may only rename the statement's tables away, and each node drops them afterwards.
+    pub(crate) fn drops_node_by_node(&self) -> bool {
+        self.reasons.iter().any(|reason| reason.is(ReasonCode::DroppedNodeByNode))
+    }
+
     /// Whether this is among the reasons that chose the statement's method.
     pub(crate) fn is_decided_by(&self, code: ReasonCode) -> bool {
         self.decided_by.iter().any(|own| own == code.as_str())
@@ -433,7 +444,33 @@ impl Plan {
 
     /// Whether a pass takes nodes out of rotation.
     pub(crate) fn rolls(&self) -> bool {
-        self.passes.iter().any(|pass| pass.method == Method::Rsu)
+        self.passes.iter().any(|pass| pass.method == Method::Rsu) || self.rolls_indexes()
+    }
+
+    /// Whether a roll builds the indexes of a shadow table.
+    pub(crate) fn rolls_indexes(&self) -> bool {
+        self.statements.iter().flat_map(|one| one.shadow_tables()).any(|table| table.late_indexes.is_some())
+    }
+
+    /// The tables that a pass swaps.
+    pub(crate) fn shadow_tables_of(&self, pass: usize) -> &[ShadowTable] {
+        let swap = self.passes.get(pass).filter(|pass| pass.method == Method::ShadowTable);
+        let first = swap.and_then(|pass| self.statement(*pass.statements.first()?));
+        first.map_or(&[], PlannedStatement::shadow_tables)
+    }
+
+    /// The shadow tables of a pass whose indexes a roll builds, in the order of a node's turn.
+    pub(crate) fn index_builds(&self, pass: usize) -> Vec<(&ShadowTable, &LateIndexes)> {
+        self.shadow_tables_of(pass).iter().filter_map(|table| Some((table, table.late_indexes.as_ref()?))).collect()
+    }
+
+    /// The estimated seconds that a node spends in RSU in its turn of a pass.
+    pub(crate) fn turn_seconds(&self, pass: usize) -> f64 {
+        let rolled = match self.passes[pass].method {
+            Method::Rsu => self.statements_of(pass),
+            _ => self.index_builds(pass).iter().filter_map(|(table, _)| self.statement(table.statement)).collect(),
+        };
+        rolled.iter().filter_map(|one| one.estimate.node_seconds).sum()
     }
 
     /// Stores the files' summaries, and counts the statements that belong to the other direction.
@@ -553,6 +590,15 @@ pub struct Dependent {
     pub stops: Option<String>,
 }
 
+/// A view, trigger, routine or event as it was before a statement.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OldText {
+    pub object: Object,
+    /// Its CREATE OR REPLACE; `None` if it did not exist.
+    pub sql: Option<String>,
+    pub sql_mode: Option<String>,
+}
+
 /// A column or a table that a statement drops and that is kept.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Keeps {
@@ -571,6 +617,17 @@ pub struct Deletion {
     pub all: bool,
     /// How many rows it would remove now; `None` where they could not be counted.
     pub rows: Option<u64>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub cascades: Vec<Cascade>,
+}
+
+/// The rows of a child table that a foreign key deletes, or sets to NULL, with those of a DELETE.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Cascade {
+    pub table: TableName,
+    pub rows: Option<u64>,
+    /// How many go with one deleted row, on average.
+    pub per_row: u64,
 }
 
 /// Data that a statement destroys, and how much.
@@ -627,6 +684,9 @@ pub struct Replay {
     /// Restricts the replay to rows in which this column is NULL.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub where_null: Option<String>,
+    /// Where the statements are INSERT .. SELECT: their target and its key, by which a row's earlier copies are deleted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub copies: Option<Box<Chunks>>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -13,6 +13,7 @@ use crate::migration::{Evidence, Framework};
 use crate::plan::check::{Finding, Verdict};
 use crate::plan::{Costs, DATA_LOSS, Destroyed, Method, Pass, Plan, PlannedStatement, Revert};
 use crate::reason_code::ReasonCode;
+use crate::sql::{Dialect, ServerVersion};
 use crate::text::seconds;
 
 /// How much a page says.
@@ -87,7 +88,7 @@ fn row(statement: &PlannedStatement, detail: Detail) -> [String; 7] {
     [
         statement.index.to_string(),
         what(statement),
-        one_line(statement.effect.object.as_deref().unwrap_or_default()).into_owned(),
+        one_line(&statement.effect.object.clone().or_else(|| database(statement)).unwrap_or_default()).into_owned(),
         server_does(statement, detail),
         how(statement).to_owned(),
         time(statement.estimate.stall_seconds),
@@ -187,9 +188,19 @@ fn totals(plan: &Plan) -> String {
     let total = each(|statement| statement.estimate.total_seconds).sum::<Option<f64>>();
     let stalls = each(|statement| statement.estimate.stall_seconds).collect::<Option<Vec<f64>>>();
     let worst = plan.rates.map_or(1.0, |rates| rates.uncertainty());
+    let limit = plan.policy.max_stall.as_secs_f64();
+    let is_slow_toi = |it: &PlannedStatement| {
+        !it.method().swaps() && it.estimate.stall_seconds.is_some_and(|stall| stall * worst > limit)
+    };
     let stall = match stalls.map(|all| all.into_iter().fold(0.0, f64::max)) {
         None => "How long writes wait is unknown".to_owned(),
         Some(stall) if stall <= 0.0 => "Writes do not wait".to_owned(),
+        Some(stall) if stall * worst > limit && !plan.statements.iter().any(is_slow_toi) => format!(
+            "Writes wait for {}, at worst {}. That is above max_stall, but even an instant statement in TOI, such as a \
+             swap, can take so long",
+            seconds(stall),
+            seconds(stall * worst)
+        ),
         Some(stall) => format!("Writes wait for {}, at worst {}", seconds(stall), seconds(stall * worst)),
     };
     match total {
@@ -216,12 +227,21 @@ pub fn calibration(costs: &Costs) -> String {
     )
 }
 
-/// A statement by its first clause, such as `add_column +2`, or else by its kind.
+/// A statement by its first clause, such as `add_column and 2 more`, or else by its kind.
 fn summary(kind: ddl::ast::Kind, clauses: &[&str]) -> String {
     match clauses {
         [] => kind.to_string(),
         [one] => (*one).to_owned(),
-        [first, rest @ ..] => format!("{first} +{}", rest.len()),
+        [first, rest @ ..] => format!("{first} and {} more", rest.len()),
+    }
+}
+
+/// The database that a statement creates, alters or drops.
+fn database(statement: &PlannedStatement) -> Option<String> {
+    match ddl::parse(&statement.source.sql, Dialect::new(ServerVersion::new(10, 11, 0))).body {
+        ddl::ast::Body::Database(database) => Some(database.name?.value),
+        ddl::ast::Body::Drop(drop) => Some(drop.names.first()?.name.value.clone()),
+        _ => None,
     }
 }
 
@@ -229,7 +249,10 @@ fn what(statement: &PlannedStatement) -> String {
     let mut clauses = Vec::from_iter(statement.clauses());
     // A step may begin by dropping an index that only the run needed.
     clauses.sort_by_key(|clause| statement.source.written.is_some() && *clause == "drop_index");
-    let what = summary(statement.effect.kind, &clauses);
+    let what = match statement.effect.kind {
+        ddl::ast::Kind::Dml => "row change".to_owned(),
+        kind => summary(kind, &clauses),
+    };
     if statement.destroys.is_empty() { what } else { format!("destroys data: {what}") }
 }
 
@@ -376,6 +399,11 @@ fn explained(page: &mut String, statement: &PlannedStatement, style: Style) {
 fn item(page: &mut String, style: Style, label: &str, code: &str, text: &str) {
     const INDENT: usize = 15;
     let loss = code == DATA_LOSS;
+    // A script is printed as it is, to be copied.
+    let (text, script) = match text.split_once('\n') {
+        Some(both) if code == ReasonCode::ChangeTogether.as_str() => both,
+        _ => (text, ""),
+    };
     let code = if code.is_empty() { String::new() } else { format!(" [{code}]") };
     let width = usize::from(style.width).saturating_sub(INDENT).max(30);
     let mut label = format!("   {label:<12}");
@@ -386,6 +414,9 @@ fn item(page: &mut String, style: Style, label: &str, code: &str, text: &str) {
             writeln!(page, "{}{line}", style.dim(&label))
         };
         label = " ".repeat(INDENT);
+    }
+    for line in script.lines() {
+        let _ = writeln!(page, "{label}{}", printable(line));
     }
 }
 

@@ -193,6 +193,7 @@ fn the_history_and_a_stop_at_80_columns() {
         error: None,
         outgrown: false,
         lacks_node: false,
+        keeps_copy: false,
         statements: Vec::new(),
     };
     let stop = at_80_columns(|style| answer(&ending, None, &[], Some(&half_way()), style));
@@ -283,6 +284,7 @@ fn the_events_of_a_run() {
             error: None,
             outgrown: false,
             lacks_node: false,
+            keeps_copy: false,
             statements: Vec::new(),
         };
         lines.push_str(&format!(

@@ -31,7 +31,7 @@ pub enum Action {
     Drain { node: usize },
     /// Sets `wsrep_desync=ON` on the node.
     Desync { node: usize },
-    /// Sends the statement in RSU while a gate holds it, and proves that RSU began.
+    /// Sends the statement in RSU while a gate holds it, and proves that RSU began. In a copy, `statement` counts index builds.
     Begin { node: usize, statement: usize, direction: Direction },
     /// Releases the gate (the metadata lock that holds the RSU statement), and waits for the statement to finish.
     Release { node: usize, statement: usize, direction: Direction },
@@ -200,6 +200,8 @@ pub struct Seen {
     pub obstacle: Option<String>,
     /// The copy of this pass has been swapped in, and the old table is still there.
     pub swapped: bool,
+    /// The number of the pass's shadow tables that have their late indexes.
+    pub indexed: usize,
 }
 
 /// The outcome of [`Action::Begin`].

@@ -3,7 +3,7 @@
 use super::method::lacks_local_guards;
 use super::method_state::MethodState;
 use super::plan::RunPass;
-use super::{Action, Before, Direction, Extent, Goal, Place, RunPlan, State};
+use super::{Action, Before, Extent, Goal, Place, RunPlan, State};
 
 /// How long a run waits before it looks again at nodes that are not ready, in milliseconds.
 const PAUSE_MILLIS: u64 = 500;
@@ -34,8 +34,7 @@ pub(super) fn next(plan: &RunPlan, state: &State) -> Next {
     {
         return Next::Do(Action::HandBack { node });
     }
-    let wanting = state.next_node(pass);
-    if let (Some(node), None, Some(_)) = (state.now.settling, away, wanting) {
+    if let (Some(node), None, Some(_)) = (state.now.settling, away, state.next_turn(pass)) {
         return Next::Do(Action::Settle { node });
     }
     if !state.now.surveyed {
@@ -49,7 +48,7 @@ pub(super) fn next(plan: &RunPlan, state: &State) -> Next {
         .or_else(|| steps.next(state, pass));
     match action {
         Some(action) => Next::Do(checkpoint(state, pass, &action).map_or(action, Action::Checkpoint)),
-        None if state.goal == Goal::Forward && wanting.is_none() => Next::Turn,
+        None if state.goal == Goal::Forward && state.next_node(pass).is_none() => Next::Turn,
         None => Next::End,
     }
 }
@@ -70,7 +69,9 @@ fn checkpoint(state: &State, pass: &RunPass, action: &Action) -> Option<Before> 
     }
     let begins = state.goal == Goal::Forward && state.all_hold(0);
     match (state.method, action) {
-        (MethodState::Rsu(_), Action::Preflight { node } | Action::Drain { node }) => Some(Before::Node(*node)),
+        (MethodState::Rsu(_) | MethodState::Copy(_), Action::Preflight { node } | Action::Drain { node }) => {
+            Some(Before::Node(*node))
+        }
         (MethodState::Rsu(_), Action::OpenWindow | Action::Clear | Action::Guard) if begins => {
             state.next_node(pass).map(Before::Node)
         }
@@ -100,20 +101,10 @@ fn with_node_away(state: &State, pass: &RunPass, node: usize) -> Action {
     if !it.compared {
         return Action::Compare { node };
     }
-    match state.target(pass) {
-        Some(target) if it.done != target => {
-            if it.place != Place::Out {
-                return Action::Drain { node };
-            }
-            if !it.desynced {
-                return Action::Desync { node };
-            }
-            if it.done < target {
-                Action::Begin { node, statement: it.done, direction: Direction::Forward }
-            } else {
-                Action::Begin { node, statement: it.done - 1, direction: Direction::Back }
-            }
-        }
+    match state.due_on(pass, node) {
+        Some(_) if it.place != Place::Out => Action::Drain { node },
+        Some(_) if !it.desynced => Action::Desync { node },
+        Some((statement, direction)) => Action::Begin { node, statement, direction },
         _ if lacks_local_guards(state, pass, node) => Action::GuardLocally { node },
         _ if it.desynced => Action::CatchUp { node },
         _ => Action::Admit { node },

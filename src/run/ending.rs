@@ -85,6 +85,9 @@ pub struct Ending {
     /// The last look has found a node out of service, which `text` names.
     #[serde(skip)]
     pub lacks_node: bool,
+    /// The run has stopped before a swap, and its shadow tables stay.
+    #[serde(skip)]
+    pub keeps_copy: bool,
     /// What has become of each statement.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub statements: Vec<StatementResult>,
@@ -101,8 +104,17 @@ pub(super) fn ending(plan: &RunPlan, state: &State) -> Ending {
         left,
         outgrown: false,
         lacks_node: false,
+        keeps_copy: keeps_copy(plan, state),
         statements: state.results(plan),
     }
+}
+
+fn keeps_copy(plan: &RunPlan, state: &State) -> bool {
+    let is_spoiled = state.goal == Goal::Back || state.fault.as_ref().is_some_and(|fault| fault.spoils_copy);
+    plan.method(state.pass) == Some(Method::ShadowTable)
+        && state.method.copy().is_there()
+        && !state.method.sent()
+        && !is_spoiled
 }
 
 fn outcome(plan: &RunPlan, state: &State) -> Outcome {
@@ -189,7 +201,13 @@ fn left_behind(plan: &RunPlan, state: &State) -> Vec<String> {
                 .to_owned(),
         );
     }
-    if state.method.copy().is_there() {
+    if keeps_copy(plan, state) {
+        left.push(
+            "The shadow table is kept, and its mirror is still on: each write to the table costs a second one. `schema \
+             resume` goes on from here, and `schema abort` drops the copy."
+                .to_owned(),
+        );
+    } else if state.method.copy().is_there() {
         left.push(
             "A copy was begun: its triggers, and its table or hidden column, may still be there. `schema resume` and `schema abort` \
              remove them."

@@ -229,14 +229,11 @@ impl Machine {
             (Action::Begin { node, .. } | Action::Release { node, .. }, Answer::Failed(fault)) => {
                 state.in_flight = None;
                 state.nodes[*node].compared = false;
-                let already_back = state.goal == Goal::Back;
                 // A refusal means that clients did not leave the node. The schema change is sound, so stop instead of rolling
                 // back.
                 let waits = fault.kind == FaultKind::Refused;
                 state.blame(fault);
-                if state.goal != Goal::Stop {
-                    state.goal = if already_back || waits { Goal::Stop } else { roll_back_or_stop(&self.plan, state) };
-                }
+                state.goal = if waits { Goal::Stop } else { after_failed_turn(&self.plan, state) };
             }
             // The statement may have finished before the kill. The next survey finds out, and clears `in_flight`.
             (Action::Release { .. }, Answer::Cancelled) => state.now.surveyed = false,
@@ -283,8 +280,7 @@ impl Machine {
                 state.now.attempts += 1;
                 if state.now.attempts >= ATTEMPTS && state.goal != Goal::Stop {
                     state.blame(fault);
-                    state.goal =
-                        if state.goal == Goal::Back { Goal::Stop } else { roll_back_or_stop(&self.plan, state) };
+                    state.goal = after_failed_turn(&self.plan, state);
                 }
             }
         }
@@ -295,6 +291,10 @@ impl Machine {
         let state = &mut self.state;
         state.in_flight = None;
         state.now.attempts = 0;
+        if let MethodState::Copy(_) = state.method {
+            state.nodes[node].indexed = statement + 1;
+            return;
+        }
         state.nodes[node].compared = false;
         state.nodes[node].done = match direction {
             Direction::Forward => statement + 1,
@@ -394,6 +394,14 @@ impl Machine {
         self.state.blame(Fault::new(FaultKind::Failed, text));
         self.state.now.stuck = true;
     }
+}
+
+/// The goal after a statement has failed in RSU. A failed index build is no reason to drop its copy.
+fn after_failed_turn(plan: &RunPlan, state: &State) -> Goal {
+    if state.goal != Goal::Forward || state.method.copy().is_there() {
+        return Goal::Stop;
+    }
+    roll_back_or_stop(plan, state)
 }
 
 /// Updates the state for an action that has succeeded.

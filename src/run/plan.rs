@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use crate::ddl::Verdict;
+use crate::ddl::ast::Kind;
 use crate::plan::{Method, Plan, PlannedStatement, batch_lengths};
 
 /// A statement as the machine sees it.
@@ -39,6 +40,8 @@ pub struct RunPass {
     pub needs_local_guards: bool,
     /// The number of passes in the batch that begins with this one, or 0.
     pub batch: usize,
+    /// The number of shadow tables whose indexes each node builds before the swap.
+    pub index_builds: usize,
 }
 
 /// The machine's view of a plan: no text of statements, no names.
@@ -72,6 +75,7 @@ impl RunPlan {
                 RunPass {
                     method: pass.method,
                     batch,
+                    index_builds: plan.index_builds(number).len(),
                     statements: statements
                         .iter()
                         .map(|statement| RunStatement::of(statement, &plan.accepted))
@@ -125,7 +129,7 @@ fn rollable(statement: &PlannedStatement, accepted: &[String]) -> bool {
 fn name(statement: &PlannedStatement) -> String {
     let clauses: Vec<&str> = statement.clauses().collect();
     let what = if clauses.is_empty() { statement.effect.kind.to_string() } else { clauses.join(", ") };
-    let what = what.replace('_', " ");
+    let what = if statement.effect.kind == Kind::Dml { "row change".to_owned() } else { what.replace('_', " ") };
     match &statement.effect.object {
         Some(object) => format!("{what} on {object}"),
         None => what,

@@ -123,6 +123,7 @@ mod tests {
                 guards: false,
                 needs_local_guards: false,
                 batch: 0,
+                index_builds: 0,
             };
             let plan = RunPlan {
                 passes: vec![pass; 2],

@@ -1,8 +1,11 @@
 //! The state of a run: what is known of each node, and the run's goal.
 
+use std::cmp::Ordering;
+
 use serde::{Deserialize, Serialize};
 
-use super::method_state::{MethodState, Toi};
+use super::Direction;
+use super::method_state::{Extent, MethodState, Toi};
 use super::plan::{RunPass, RunPlan};
 use crate::failure::ExitCode;
 
@@ -30,6 +33,9 @@ pub struct Node {
     /// The node has the local guard triggers that only a changed node can have, as far as was seen.
     #[serde(skip)]
     pub has_local_guards: bool,
+    /// The number of the pass's shadow tables that have their late indexes on this node, as far as was seen.
+    #[serde(skip)]
+    pub indexed: usize,
     /// The node may be standing in for the writer: it may hold the writer's clients, or have `read_only` switched off for them.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub stands_in: bool,
@@ -102,11 +108,30 @@ pub struct Fault {
     /// The number of the row change that has failed, where those before it in its transaction were committed.
     #[serde(skip)]
     pub next_statement: Option<usize>,
+    /// The step may succeed if it is repeated a little later.
+    #[serde(skip)]
+    pub is_passing: bool,
+    /// The shadow tables are of no further use. After any other fault they stay for `resume`.
+    #[serde(skip)]
+    pub spoils_copy: bool,
 }
 
 impl Fault {
     pub fn new(kind: FaultKind, text: impl Into<String>) -> Self {
-        Self { kind, text: text.into(), error: None, left_nothing: false, next_statement: None }
+        Self {
+            kind,
+            text: text.into(),
+            error: None,
+            left_nothing: false,
+            next_statement: None,
+            is_passing: false,
+            spoils_copy: false,
+        }
+    }
+
+    /// A failure after which the copy must not be swapped in, such as a wrong row.
+    pub fn of_copy(text: impl Into<String>) -> Self {
+        Self { spoils_copy: true, ..Self::new(FaultKind::Failed, text) }
     }
 }
 
@@ -131,7 +156,7 @@ pub struct SentStatement {
     pub node: usize,
     /// The statement's index in the pass, from 0.
     pub statement: usize,
-    pub direction: super::Direction,
+    pub direction: Direction,
 }
 
 /// The name of an action, and its node.
@@ -208,6 +233,7 @@ impl State {
             done: 0,
             compared: true,
             has_local_guards: false,
+            indexed: 0,
             stands_in: false,
             conversions: None,
         };
@@ -267,7 +293,7 @@ impl State {
         self.now.attempts = 0;
         self.now.steps.0.clear();
         for node in &mut self.nodes {
-            node.done = 0;
+            (node.done, node.indexed) = (0, 0);
             node.compared = true;
         }
     }
@@ -323,6 +349,25 @@ impl State {
     pub(super) fn next_node(&self, pass: &RunPass) -> Option<usize> {
         let target = self.target(pass)?;
         self.nodes.iter().position(|node| node.done != target)
+    }
+
+    /// What a node has to run next in RSU: a statement of the pass, its inverse, or the index build of a shadow table.
+    pub(super) fn due_on(&self, pass: &RunPass, node: usize) -> Option<(usize, Direction)> {
+        let it = &self.nodes[node];
+        if let MethodState::Copy(copying) = self.method {
+            let awaits_swap = self.goal == Goal::Forward && copying.copy == Extent::Whole && copying.swap.is_none();
+            return (awaits_swap && it.indexed < pass.index_builds).then_some((it.indexed, Direction::Forward));
+        }
+        match it.done.cmp(&self.target(pass)?) {
+            Ordering::Less => Some((it.done, Direction::Forward)),
+            Ordering::Equal => None,
+            Ordering::Greater => Some((it.done - 1, Direction::Back)),
+        }
+    }
+
+    /// The first node that has something to run in RSU.
+    pub(super) fn next_turn(&self, pass: &RunPass) -> Option<usize> {
+        (0..self.nodes.len()).find(|node| self.due_on(pass, *node).is_some())
     }
 
     /// Not all nodes hold the same statements of the pass.

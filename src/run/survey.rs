@@ -51,11 +51,11 @@ pub(super) fn absorb(plan: &RunPlan, state: &mut State, seen: &[Seen]) {
 /// Whether the drained node has reached the goal and is healthy. It then returns to service before the run waits for other nodes.
 fn returns_first(plan: &RunPlan, state: &mut State, seen: &[Seen]) -> bool {
     let (Some(node), Some(pass)) = (state.away(), plan.passes.get(state.pass)) else { return false };
-    let Some(target) = state.target(pass) else { return false };
-    state.in_flight.is_none()
+    state.goal != Goal::Stop
+        && state.in_flight.is_none()
         && judge(plan, state, Goal::Stop, seen).is_ok()
         && own_schema(plan, state, seen, None).is_ok()
-        && state.nodes[node].done == target
+        && state.due_on(pass, node).is_none()
 }
 
 /// Handles an RSU statement that still runs after its session was lost. The run waits for it without limit, as for any other. A
@@ -233,7 +233,8 @@ fn place_in_chain(
     }
     let was_sent = was_in_flight
         .is_some_and(|sent| sent.node == number && sent.direction == Direction::Forward && sent.statement == done);
-    if was_sent && state.chain.get(done + 1).is_some_and(Option::is_none) {
+    // An index build changes only the shadow table, which has no part in the fingerprint.
+    if was_sent && !state.method.copy().is_there() && state.chain.get(done + 1).is_some_and(Option::is_none) {
         // The first node's statement finished unobserved, so its fingerprint becomes the expected one.
         state.chain[done + 1] = Some(schema.to_owned());
         state.nodes[number].done = done + 1;
@@ -269,6 +270,7 @@ mod tests {
         };
         let pass = RunPass {
             batch: 0,
+            index_builds: 0,
             method: Method::Toi,
             statements: vec![statement],
             window: false,

@@ -65,6 +65,14 @@ pub(crate) fn stray(char: char) -> Option<String> {
     Some(format!("{what} (U+{:04X}) stands here. {advice}", u32::from(char)))
 }
 
+/// A comment that does not end, in the blanks and comments from `start` to the end of a file.
+pub(crate) fn open_comment(file: &str, start: usize, dialect: super::Dialect) -> Option<Mistake> {
+    let last = super::Lexer::new(&file[start..], dialect).last()?;
+    let (comment, at) = (last.text(&file[start..]), start + last.span.start as usize);
+    let why = "This comment does not end, so the rest of the file would be passed over. Close it with `*/`.";
+    (!comment.strip_prefix("/*")?.ends_with("*/")).then(|| Mistake { span: at..at + 2, why: why.to_owned() })
+}
+
 /// The first stray character outside of quotes and comments.
 pub(crate) fn stray_character(statement: &Statement<'_>) -> Option<Mistake> {
     let text = statement.text;

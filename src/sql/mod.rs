@@ -33,7 +33,7 @@ pub(crate) use functions::Function;
 pub(crate) use lexer::unquote;
 pub(crate) use lexer::without_comments;
 pub use lexer::{Lexer, Token, TokenKind, replaced, tokens};
-pub(crate) use mistyped::{is_invisible, is_typographic_quote, mistake, stray, stray_character};
+pub(crate) use mistyped::{is_invisible, is_typographic_quote, mistake, open_comment, stray, stray_character};
 pub use position::{LineIndex, Position};
 pub(crate) use quote::{hex_text, leading_name, quote_account};
 pub use quote::{quote_name, quote_text};

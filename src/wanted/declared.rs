@@ -33,7 +33,11 @@ pub(crate) struct Declared {
     /// As `` `user`@`host` ``. `None` in a file leaves the definer as it is.
     pub(super) definer: Option<String>,
     /// For an event.
-    pub(super) is_disabled: bool,
+    pub(crate) is_disabled: bool,
+    /// The event has DISABLE ON SLAVE, which says nothing about its status.
+    pub(super) keeps_status: bool,
+    /// For a table: the AUTO_INCREMENT value that it starts at, if it is new.
+    pub(super) first_id: Option<u64>,
     /// `None` in a file leaves the `sql_mode` of a routine, trigger or event as it is.
     pub(crate) sql_mode: Option<String>,
     pub(super) dialect: Dialect,
@@ -50,7 +54,7 @@ pub(crate) struct Declared {
 
 impl Declared {
     /// `None` for a statement that creates none of the kinds of object that a database holds.
-    pub(super) fn parse(text: &str, dialect: Dialect) -> Option<Self> {
+    pub(crate) fn parse(text: &str, dialect: Dialect) -> Option<Self> {
         let text = &without_marks(text, dialect);
         let all = tokens(text, dialect);
         let between =
@@ -83,6 +87,8 @@ impl Declared {
             sql: format!("{head}{}", text_after(text, &all, rest)),
             definer,
             is_disabled: false,
+            keeps_status: false,
+            first_id: None,
             sql_mode: None,
             dialect,
             fires: None,
@@ -114,8 +120,14 @@ impl Declared {
         // Each node but one has DISABLE ON SLAVE, so that the event runs once.
         let is_on_replica = all.get(at + 1).is_some_and(|token| token.is_word(&sql, "ON"));
         self.is_disabled = all[at].is_word(&sql, "DISABLE") && !is_on_replica;
+        self.keeps_status = is_on_replica;
         let end = all.get(at + if is_on_replica { 3 } else { 1 }).map_or(sql.len(), |token| token.span.start as usize);
         self.sql.replace_range(all[at].span.start as usize..end, "");
+    }
+
+    /// Lets a trigger fire before or after another one: `word` is PRECEDES or FOLLOWS.
+    pub(crate) fn set_order(&mut self, word: &str, other: &str) {
+        self.sql = self.sql.replacen(" FOR EACH ROW ", &format!(" FOR EACH ROW {word} {} ", quote_name(other)), 1);
     }
 
     /// The whole statement, as a file or a migration has it.
@@ -153,7 +165,7 @@ impl Declared {
     pub(super) fn is_met_by(&self, present: &Self) -> bool {
         self.definer.as_ref().is_none_or(|_| self.definer == present.definer)
             && self.sql_mode.as_ref().is_none_or(|_| !self.is_program() || self.sql_mode == present.sql_mode)
-            && self.is_disabled == present.is_disabled
+            && (self.keeps_status || self.is_disabled == present.is_disabled)
             && self.has_text_of(present)
     }
 

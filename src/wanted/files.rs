@@ -1,15 +1,13 @@
 //! Reads the files of a wanted schema, and writes those of `pull`.
 
 use super::declared::qualified_name;
+use super::renames::{self, MISPLACED, RENAMED};
 use super::{Declared, Place, Schema};
 use crate::ddl::ast::{Body, CreateSource, Kind};
 use crate::ddl::parse;
 use crate::failure::Failure;
-use crate::sql::{self, Dialect, Source, Token, TokenKind, quote_text, tokens};
+use crate::sql::{self, Content, Dialect, LineIndex, Piece, Source, Token, TokenKind, quote_text, tokens};
 use crate::verify::{Object, ObjectKind};
-
-/// The comment that declares a rename, before the old name.
-pub(super) const RENAMED: &str = "@renamed from=";
 
 fn bad(place: &Place, why: impl std::fmt::Display) -> Failure {
     Failure::usage(format!("{place}: {why} Nothing was changed."))
@@ -28,7 +26,12 @@ pub(crate) fn read_files(
     for (file, bytes) in files {
         let source = Source::new(bytes);
         reader.sql_mode = None;
-        for statement in sql::split(source.text(), &dialect).statements() {
+        for piece in sql::split(source.text(), &dialect).pieces() {
+            if let Some((at, why)) = flaw(&piece, source.text()) {
+                let line = LineIndex::new(source.text()).position(source.text(), at).line;
+                return Err(bad(&Place { file: file.clone(), line }, why));
+            }
+            let Content::Statement(statement) = piece.content else { continue };
             let place = Place { file: file.clone(), line: statement.position.line };
             if !source.invalid().is_empty() && statement.text.contains(char::REPLACEMENT_CHARACTER) {
                 return Err(bad(&place, "The statement has bytes that are not UTF-8."));
@@ -41,6 +44,26 @@ pub(crate) fn read_files(
         }
     }
     reader.end()
+}
+
+/// A mistake that would hide objects or a rename, with its offset in the file.
+fn flaw(piece: &Piece<'_>, file: &str) -> Option<(usize, String)> {
+    let start = piece.span.start;
+    let mistake = match &piece.content {
+        Content::Trivia(dialect) => {
+            if let Some(at) = file[piece.span.clone()].find(RENAMED) {
+                return Some((start + at, MISPLACED.to_owned()));
+            }
+            sql::open_comment(&file[..piece.span.end], start, *dialect)
+        }
+        Content::Client(command) => return Some((start, command.refusal.as_ref()?.to_string())),
+        Content::Statement(statement) if statement.unfinished => {
+            return Some((start, "This statement does not end: a quote, comment or block is left open.".to_owned()));
+        }
+        Content::Statement(statement) => sql::stray_character(statement),
+        Content::Delimiter => None,
+    };
+    mistake.map(|mistake| (mistake.span.start, mistake.why))
 }
 
 #[derive(Default)]
@@ -136,7 +159,11 @@ impl Reader {
             return Err(bad(&place, format!("`{name}` is defined a second time. The first is at {first}.")));
         }
         if kind == ObjectKind::Table {
-            read_renames(&mut declared, text);
+            renames::read(&mut declared, text).map_err(|why| bad(&place, why))?;
+            if let Body::CreateTable(create) = parse(text, dialect).body {
+                let option = create.options.iter().rfind(|option| option.name == "auto_increment");
+                declared.first_id = option.and_then(|option| option.value.parse().ok());
+            }
         }
         self.dropped.retain(|(_, dropped)| *dropped != name);
         (declared.sql_mode, declared.place) = (self.sql_mode.clone(), Some(place));
@@ -145,6 +172,7 @@ impl Reader {
     }
 
     fn end(mut self) -> Result<Schema, Failure> {
+        renames::refuse_exchange(&renames::declared_of_tables(&self.schema)).map_err(Failure::usage)?;
         for (place, table, sql) in self.indexes {
             let declared = self.schema.get_mut(&Object::new(ObjectKind::Table, "", &table));
             let declared = declared.ok_or_else(|| bad(&place, format!("No file creates the table `{table}`.")))?;
@@ -168,23 +196,6 @@ fn only_adds_keys(text: &str, all: &[Token]) -> bool {
         depth == 0 && token.is_punct(b',')
     });
     clauses.all(|clause| matches!(clause, [add, key, ..] if add.is_word(text, "ADD") && key.is_any(text, KEYS)))
-}
-
-/// Reads the comments that declare renames. One belongs to the table or the column that its line begins with.
-fn read_renames(declared: &mut Declared, text: &str) {
-    let dialect = declared.dialect;
-    for (line, old) in text.lines().filter_map(|line| line.split_once(RENAMED)) {
-        let first = |text: &str| {
-            let all = tokens(text, dialect);
-            let first = all.iter().find(|token| !token.is_punct(b','))?;
-            Some((first.is_word(text, "CREATE"), first.unquoted(text, dialect).into_owned()))
-        };
-        match first(line).zip(first(old)) {
-            Some(((true, _), (_, old))) => declared.renamed_from = Some(old),
-            Some(((false, new), (_, old))) => declared.renamed_columns.push((old, new)),
-            None => {}
-        }
-    }
 }
 
 /// The name of the file for an object. Tables, views and sequences share their names, and the other kinds have a suffix.

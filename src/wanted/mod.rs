@@ -9,10 +9,12 @@ mod ignored;
 mod migration;
 mod printed;
 mod related;
+mod renames;
 mod step;
 mod tables;
 #[cfg(test)]
 mod tests;
+mod triggers;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,7 +26,7 @@ pub(crate) use printed::{OTHER_DATABASE, printed};
 pub(crate) use related::with_related;
 pub(crate) use tables::ForeignKeys;
 
-use crate::verify::Object;
+use crate::verify::{Object, ObjectKind};
 
 /// The objects of one database. Their keys have no database.
 pub(crate) type Schema = BTreeMap<Object, Declared>;
@@ -34,5 +36,13 @@ pub(crate) fn differing(present: &Schema, wanted: &Schema) -> BTreeSet<Object> {
     let differs = |object: &&Object| {
         present.get(*object).zip(wanted.get(*object)).is_none_or(|(present, wanted)| !wanted.is_met_by(present))
     };
-    present.keys().chain(wanted.keys()).filter(differs).cloned().collect()
+    let mut found: BTreeSet<Object> = present.keys().chain(wanted.keys()).filter(differs).cloned().collect();
+    // A rename concerns both of its names, also where one has the same definition afterwards.
+    for (old, new) in renames::declared_of_tables(wanted) {
+        let [old, new] = [old, new].map(|name| Object::new(ObjectKind::Table, "", name));
+        if present.contains_key(&old) && (found.contains(&old) || found.contains(&new)) {
+            found.extend([old, new]);
+        }
+    }
+    found
 }

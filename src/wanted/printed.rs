@@ -6,7 +6,7 @@ use super::declared::without_lines;
 use super::ignored::OWN_PREFIX;
 use super::{Declared, Ignored, Schema};
 use crate::failure::Failure;
-use crate::sql::{Dialect, Token, TokenKind, quote_name, tokens};
+use crate::sql::{Dialect, Token, TokenKind, leading_name, quote_name, tokens};
 use crate::verify::{Definition, ObjectKind, SchemaSnapshot};
 
 /// In a scratch database this stands before the name of another database that a foreign key refers to. So it finds no real parent.
@@ -44,14 +44,17 @@ pub(crate) fn printed(
             let is_kept = |line: &str| line.strip_prefix("  `").is_some_and(|name| name.starts_with(OWN_PREFIX));
             declared.sql = without_lines(&declared.sql, is_kept).replace(OTHER_DATABASE, "");
         }
+        // InnoDB ignores this option, and no ALTER TABLE removes it from a table that was once Aria.
+        if let Some((columns, options)) = declared.sql.split_once("\n) ENGINE=InnoDB") {
+            declared.sql = format!("{columns}\n) ENGINE=InnoDB{}", options.replacen(" PAGE_CHECKSUM=1", "", 1));
+        }
         let order = value("action_order").and_then(|order| order.parse::<u32>().ok());
         triggers.extend(declared.fires.clone().zip(order).map(|place| (place, declared.object.clone())));
         schema.insert(declared.object.clone(), declared);
     }
     for (((fires, _), earlier), ((next_fires, _), later)) in triggers.iter().zip(triggers.iter().skip(1)) {
         if let Some(later) = schema.get_mut(later).filter(|_| fires == next_fires) {
-            let follows = format!(" FOR EACH ROW FOLLOWS {} ", quote_name(&earlier.name));
-            later.sql = later.sql.replacen(" FOR EACH ROW ", &follows, 1);
+            later.set_order("FOLLOWS", &earlier.name);
         }
     }
     unqualify(&mut schema, database);
@@ -68,6 +71,7 @@ impl Declared {
     /// Gives what a scratch database has printed the parts of its `source` that were not sent there.
     pub(crate) fn complete_from(&mut self, source: &Self) {
         (self.definer, self.is_disabled) = (source.definer.clone(), source.is_disabled);
+        (self.keeps_status, self.first_id) = (source.keeps_status, source.first_id);
         (self.renamed_from, self.renamed_columns) = (source.renamed_from.clone(), source.renamed_columns.clone());
         self.sql_mode = self.sql_mode.take().filter(|_| source.sql_mode.is_some());
     }
@@ -81,6 +85,34 @@ impl Declared {
                 self.sql.replace_range(own.span.start as usize..own.span.end as usize, today.text(&present.sql));
             }
         }
+    }
+
+    /// The server numbers the foreign keys that `source` does not name. Each keeps the name of its like in `present`.
+    pub(crate) fn keep_key_names(&mut self, source: &Self, present: &Self) {
+        let is_written = |name: &str| {
+            let mut texts = source.indexes.iter().map(|(_, sql)| sql).chain([&source.sql]);
+            texts.any(|sql| {
+                tokens(sql, source.dialect).iter().any(|it| it.is_name() && it.unquoted(sql, source.dialect) == name)
+            })
+        };
+        let unnamed = |table: &Self| Vec::from_iter(table.numbered_keys().filter(|(name, _)| !is_written(name)));
+        let (own, mut theirs) = (unnamed(self), unnamed(present));
+        let mut like = |definition: &String| Some(theirs.remove(theirs.iter().position(|it| it.1 == *definition)?).0);
+        let kept = Vec::from_iter(own.iter().map(|(_, definition)| like(definition)));
+        let mut free = own.iter().map(|(name, _)| name).filter(|name| !kept.iter().flatten().any(|it| it == *name));
+        for ((old, definition), new) in own.iter().zip(&kept) {
+            let line = |name: &str| format!("CONSTRAINT {}{definition}", quote_name(name));
+            self.sql = self.sql.replacen(&line(old), &line(new.as_ref().or_else(|| free.next()).unwrap_or(old)), 1);
+        }
+    }
+
+    /// The name and the definition of each foreign key that is called `t_ibfk_1`, or from 12.1 on `1`.
+    fn numbered_keys(&self) -> impl Iterator<Item = (String, String)> {
+        self.sql.lines().filter_map(|line| {
+            let (name, definition) = leading_name(line.strip_prefix("  CONSTRAINT ")?.trim_end_matches(','))?;
+            let is_numbered = name.rsplit("_ibfk_").next()?.parse::<u32>().is_ok();
+            (is_numbered && definition.starts_with(" FOREIGN KEY")).then(|| (name, definition.to_owned()))
+        })
     }
 
     fn time_after(&self, word: &str) -> Option<Token> {

@@ -28,6 +28,7 @@ impl Step {
     pub(super) fn create(wanted: &Declared, present: Option<&Declared>) -> Self {
         let mut whole = wanted.clone();
         whole.definer = whole.definer.or_else(|| present?.definer.clone());
+        whole.is_disabled |= whole.keeps_status && present.is_some_and(|present| present.is_disabled);
         let sql_mode = whole.sql_mode.clone().or_else(|| present?.sql_mode.clone()).filter(|_| whole.is_program());
         let verb = |sql: String| match (present, wanted.object.kind) {
             (None, _) => sql,

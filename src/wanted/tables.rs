@@ -6,8 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::declared::without_lines;
-use super::files::RENAMED;
 use super::related::in_order;
+use super::renames::{self, RENAMED};
 use super::step::Step;
 use super::{Declared, Schema};
 use crate::ddl::TableDiff;
@@ -29,15 +29,6 @@ fn table(name: &str) -> Object {
     Object::new(ObjectKind::Table, "", name)
 }
 
-/// The new name of each table that is declared as renamed, by its old one. A rename that has happened declares nothing.
-pub(super) fn renamed_tables(present: &Schema, wanted: &Schema) -> BTreeMap<String, String> {
-    let renamed = wanted.values().filter_map(|it| Some((it.renamed_from.clone()?, it.object.name.clone())));
-    let is_due = |(old, new): &(String, String)| {
-        present.contains_key(&table(old)) && !present.contains_key(&table(new)) && !wanted.contains_key(&table(old))
-    };
-    renamed.filter(is_due).collect()
-}
-
 /// A table of either schema, under its name after the renames.
 struct Entry<'s> {
     present: Option<&'s Declared>,
@@ -49,16 +40,27 @@ struct Entry<'s> {
 #[derive(Default)]
 pub(super) struct TableSteps {
     pub(super) steps: Vec<Step>,
-    pub(super) maybe_renames: Vec<String>,
+    pub(super) notes: Vec<String>,
 }
 
 pub(super) fn table_steps(present: &Schema, wanted: &Schema, foreign_keys: ForeignKeys) -> Result<TableSteps, Failure> {
-    let renamed = renamed_tables(present, wanted);
-    let mut tables = Tables { entries: entries(present, wanted, &renamed)?, found: TableSteps::default() };
+    let renamed = renames::of_tables(present, wanted)?;
+    let mut tables = Tables {
+        entries: entries(present, wanted, &BTreeMap::from_iter(renamed.clone()))?,
+        found: TableSteps::default(),
+    };
     for (old, new) in &renamed {
         tables.push(new, format!("RENAME TABLE {} TO {}", quote_name(old), quote_name(new)));
     }
     tables.note_maybe_renames();
+    for (name, entry) in &tables.entries {
+        for column in entry.diff.emptied_columns() {
+            tables
+                .found
+                .notes
+                .push(format!("The virtual column `{name}.{column}` becomes a plain one, and is empty then."));
+        }
+    }
     tables.arrange(foreign_keys);
     Ok(tables.found)
 }
@@ -78,7 +80,7 @@ fn entries<'s>(
     let mut entries = BTreeMap::new();
     for (name, (present, wanted)) in pairs {
         let Some((before, after)) = present.or(wanted).zip(wanted.or(present)) else { continue };
-        let diff = TableDiff::read(&before.sql, &after.sql, &after.renamed_columns);
+        let diff = TableDiff::read(&before.sql, &after.sql, &renames::of_columns(before, after)?);
         let not_understood = || {
             Failure::refused(format!("The definition of the table `{name}` is not understood. Nothing was changed."))
         };
@@ -208,7 +210,11 @@ impl<'s> Tables<'s> {
         let waits = |line: &str| {
             waiting.iter().any(|key| line.starts_with(&format!("  CONSTRAINT {} FOREIGN", quote_name(&key.name))))
         };
-        self.push(name, without_lines(&wanted.sql, waits));
+        let mut sql = without_lines(&wanted.sql, waits);
+        if let Some(id) = wanted.first_id {
+            sql = sql.replacen("\n) ENGINE=", &format!("\n) AUTO_INCREMENT={id} ENGINE="), 1);
+        }
+        self.push(name, sql);
         later.extend(waiting.into_iter().map(|key| (name.to_owned(), key)));
     }
 
@@ -224,7 +230,7 @@ impl<'s> Tables<'s> {
     }
 
     fn note_maybe_renames(&mut self) {
-        let notes = &mut self.found.maybe_renames;
+        let notes = &mut self.found.notes;
         let mut note = |what: String, old: &String, line: &str| {
             let comment = format!(
                 "-- {RENAMED}{}",

@@ -5,6 +5,7 @@ mod command;
 mod fix;
 mod linear;
 mod pages;
+mod review;
 mod robust;
 
 use galera_schema::lint::{Context, Finding, Settings, lint};

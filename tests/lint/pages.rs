@@ -51,7 +51,8 @@ fn every_page_says_what_why_and_how() {
 #[test]
 fn the_wrong_example_is_found_and_the_right_one_is_not() {
     let mut wrong = Vec::new();
-    for rule in RULES {
+    // `review.rs` has the examples of that rule, which need a repository.
+    for rule in RULES.iter().filter(|rule| rule.id != "changed-history") {
         for (heading, expected) in [("Wrong", true), ("Right", false)] {
             let example = example(rule.page, heading);
             let found = findings(&example.path, &example.sql, &example.context);

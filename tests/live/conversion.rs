@@ -3,11 +3,12 @@
 
 use std::collections::BTreeMap;
 
-use galera_schema::ddl::model::{Applied, Catalog, ColumnType};
+use galera_schema::ddl::model::{Applied, Catalog, ColumnType, Table};
 use galera_schema::ddl::rewrite::safe_conversions::{Conversion, conversion, lenient, stored};
 use galera_schema::ddl::{ServerProfile, parse};
 use galera_schema::plan::facts::TableName;
-use galera_schema::plan::{Parent, Rows, data_checks};
+use galera_schema::plan::{Parent, Rows, data_checks, with_row_variables};
+use galera_schema::sql::Dialect;
 use libtest_mimic::Trial;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
@@ -73,6 +74,7 @@ type Values = BTreeMap<u32, Option<String>>;
 /// One node, on which nothing is replicated. Its tables are MyISAM, whose DDL is quick; the server converts above the engines.
 struct Referee {
     conn: Conn,
+    dialect: Dialect,
 }
 
 impl Referee {
@@ -106,7 +108,8 @@ impl Referee {
     }
 
     /// On regular rows ALTER TABLE, INSERT .. SELECT and a trigger store what the list says.
-    async fn listed(&mut self, old: &ColumnType, new: &ColumnType, written: &str) -> Result<(), String> {
+    async fn listed(&mut self, table: &Table, new: &ColumnType, written: &str) -> Result<(), String> {
+        let old = &table.column("c").unwrap().data_type;
         let Some(Conversion { value, assignable, irregular }) = conversion(old, new, "c") else { return Ok(()) };
         let regular = format!("({}) IS NOT TRUE", irregular.as_deref().unwrap_or("FALSE"));
         let expected = self.values(&value, &format!("old WHERE {regular}")).await?;
@@ -116,15 +119,24 @@ impl Referee {
         self.holds("altered", new, &expected, "ALTER TABLE").await?;
         let by_trigger =
             conversion(old, new, "NEW.c").filter(|_| !assignable).map_or("NEW.c".to_owned(), |it| it.value);
+        let value_in_trigger = conversion(old, new, "NEW.c").unwrap().value;
+        let body = format!("REPLACE INTO copied VALUES (NEW.id, {by_trigger}, CAST({value_in_trigger} AS BINARY));");
+        for body in [with_row_variables(&body, table, self.dialect), body] {
+            self.run(&format!(
+                "CREATE OR REPLACE TABLE copied (id INT PRIMARY KEY, c {written} NULL, said BLOB); CREATE OR REPLACE TRIGGER \
+                 copies AFTER UPDATE ON old FOR EACH ROW {body} UPDATE old SET id = id WHERE {regular}"
+            ))
+            .await?;
+            self.holds("copied", new, &expected, &body).await?;
+            if self.values("said", "copied").await? != expected {
+                return Err(format!("the list says something else in {body}"));
+            }
+        }
+        let by_query = if assignable { "c" } else { &value };
         self.run(&format!(
-            "CREATE OR REPLACE TABLE copied (id INT PRIMARY KEY, c {written} NULL); CREATE OR REPLACE TRIGGER copies AFTER UPDATE \
-             ON old FOR EACH ROW REPLACE INTO copied VALUES (NEW.id, {by_trigger}); UPDATE old SET id = id WHERE {regular}"
+            "DELETE FROM copied; INSERT INTO copied (id, c) SELECT id, {by_query} FROM old WHERE {regular}"
         ))
         .await?;
-        self.holds("copied", new, &expected, "a trigger").await?;
-        let by_query = if assignable { "c" } else { &value };
-        self.run(&format!("DELETE FROM copied; INSERT INTO copied SELECT id, {by_query} FROM old WHERE {regular}"))
-            .await?;
         self.holds("copied", new, &expected, "INSERT .. SELECT").await
     }
 
@@ -174,7 +186,7 @@ async fn the_list_holds_on_a_server() -> Result<(), String> {
     let node = &sandbox.nodes()[0];
     let profile = ServerProfile::of(node.value("SELECT VERSION()").await.unwrap().unwrap().parse().unwrap());
     node.execute("ALTER DATABASE conversion CHARACTER SET utf8mb4").await.unwrap();
-    let mut referee = Referee { conn: node.connect().await.unwrap() };
+    let mut referee = Referee { conn: node.connect().await.unwrap(), dialect: profile.settings.dialect };
     let settings =
         "wsrep_on = OFF, default_storage_engine = MyISAM, sql_mode = 'STRICT_ALL_TABLES', time_zone = '+00:00'";
     referee.run(&format!("USE conversion; SET NAMES utf8mb4; SET {settings}")).await?;
@@ -186,11 +198,11 @@ async fn the_list_holds_on_a_server() -> Result<(), String> {
         referee.run(&format!("{create}; INSERT IGNORE INTO old VALUES {}", rows.join(", "))).await?;
         for (to, _) in TYPES {
             let (applied, checks) = changed(&profile, from, to);
-            let [old, new] =
-                [applied.before, applied.after].map(|table| table.unwrap().column("c").unwrap().data_type.clone());
+            let [old, new] = [applied.before.as_ref(), applied.after.as_ref()]
+                .map(|table| table.unwrap().column("c").unwrap().data_type.clone());
             listed += usize::from(conversion(&old, &new, "c").is_some());
             let verdicts = [
-                referee.listed(&old, &new, to).await,
+                referee.listed(applied.before.as_ref().unwrap(), &new, to).await,
                 referee.lenient(&old, &new, to).await,
                 referee.refuses(&checks, to).await,
             ];

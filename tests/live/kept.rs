@@ -309,7 +309,8 @@ async fn is_removed_when_its_time_is_over() -> Result<(), Error> {
     let purged = schema_with(&strict, &["purge", "--yes", "--format", "ndjson"]).expect_code(0);
     let events: Vec<Value> = purged.stdout.lines().map(json).collect();
     let of = |kind: &str| events.iter().filter(|event| event["kind"] == kind).count();
-    assert_eq!((of("drained"), of("toi_sent")), (3, 1), "{}", purged.stdout);
+    assert_eq!((of("drained"), of("toi_sent")), (0, 2), "{}", purged.stdout);
+    assert!(purged.stdout.contains("_discarded_at_"), "{}", purged.stdout);
     let kept = "select group_concat(distinct table_name order by 1) from information_schema.columns where table_schema = 'kept' \
                 and concat(table_name, column_name) like '%kept_%'";
     for node in sandbox.nodes() {

@@ -44,6 +44,7 @@ mod lease;
 mod lock_account;
 mod long_runs;
 mod loss;
+mod lossless;
 mod mcp;
 mod migrate;
 mod new_column;
@@ -54,6 +55,7 @@ mod privileges;
 #[path = "../real_proxysql.rs"]
 mod real_proxysql;
 mod reasons;
+mod recipes;
 mod recovery;
 mod referee;
 #[path = "../refusal_fixtures.rs"]
@@ -68,6 +70,7 @@ mod sandbox;
 mod servers;
 mod shadow_table;
 mod sites;
+mod size_limits;
 mod soak;
 mod support;
 mod triggers;
@@ -99,6 +102,7 @@ fn areas() -> Vec<Trial> {
         referee::tests(),
         faults::tests(),
         conversion::tests(),
+        size_limits::tests(),
         copy::tests(),
         demo::tests(),
         doors::tests(),
@@ -128,11 +132,13 @@ fn areas() -> Vec<Trial> {
         chaos::tests(),
         long_runs::tests(),
         loss::tests(),
+        lossless::tests(),
         mcp::tests(),
         migrate::tests(),
         new_column::tests(),
         plan::tests(),
         reasons::tests(),
+        recipes::tests(),
         recovery::tests(),
         rows::tests(),
         sandbox::tests(),
@@ -159,7 +165,7 @@ fn main() {
     let tier = Tier::chosen().or(arguments.filter.is_none().then_some(Tier::Quick));
     tests.retain(|test| tier.is_none_or(|tier| Tier::of(test.name()) == tier));
     // Real applications and real hosts are installed by processes that take long.
-    let is_short = matches!(tier, Some(Tier::Quick | Tier::Full));
+    let is_short = matches!(tier, Some(Tier::Quick | Tier::Full | Tier::Long));
     deadline::watch_children(if is_short { deadline::USUAL } else { 6 * deadline::USUAL });
     galera_schema::sandbox::down_all_on_signal().unwrap();
     galera_schema::sandbox::before_each_down(support::incidents::collect);

@@ -311,7 +311,7 @@ async fn methods_follow_the_facts() -> Result<(), Error> {
     for (sql, method, algorithm) in [
         ("ALTER TABLE plan_methods.big ADD COLUMN n INT", "TOI", "INSTANT"),
         ("ALTER TABLE plan_methods.big FORCE", "RSU", "INPLACE"),
-        ("ALTER TABLE plan_methods.big MODIFY a BIGINT", "RSU", "COPY"),
+        ("ALTER TABLE plan_methods.big MODIFY a BIGINT", "SHADOW-TABLE", "COPY"),
     ] {
         let (_, plan) = planned(&sandbox, sql, &[]);
         let statement = &plan["statements"][0];
@@ -329,7 +329,7 @@ async fn methods_follow_the_facts() -> Result<(), Error> {
     ran.expect_code(0);
     assert_eq!(plan["statements"][0]["method"], "TOI");
     let sql = "ALTER TABLE plan_methods.big MODIFY a BIGINT";
-    let (ran, plan) = planned(&sandbox, sql, &[]);
+    let (ran, plan) = planned(&sandbox, sql, &["--method", "rsu"]);
     ran.expect_code(0);
     assert!(codes(&plan, "reasons").contains(&"roll-guarded".to_owned()), "{plan}");
     assert_eq!(plan["statements"][0]["guards"]["triggers"].as_array().unwrap().len(), 2);
@@ -714,8 +714,6 @@ async fn what_moves_no_row_may_stall_too_long() -> Result<(), Error> {
     let folder = tempfile::tempdir().unwrap();
     let strict = with_max_stall(&sandbox, folder.path(), "10ms");
     for (sql, code, alternative) in [
-        ("DROP TABLE plan_stall.big", "stall-over-policy", "rename-now-remove-later"),
-        ("TRUNCATE TABLE plan_stall.big", "stall-over-policy", "rename-now-remove-later"),
         ("DROP DATABASE plan_stall", "stall-over-policy", "toi-in-a-window"),
         ("ALTER TABLE plan_stall.parted ADD COLUMN n INT", "stall-over-policy", ""),
         ("ALTER TABLE plan_stall.whole EXCHANGE PARTITION p0 WITH TABLE plan_stall.big", "stall-over-policy", ""),
@@ -731,7 +729,11 @@ async fn what_moves_no_row_may_stall_too_long() -> Result<(), Error> {
             "{sql}: {alternatives:?}"
         );
     }
-    schema_with(&strict, &["apply", "--yes", "-e", "DROP TABLE plan_stall.big"]).expect_code(3);
+    for sql in ["DROP TABLE plan_stall.big", "TRUNCATE TABLE plan_stall.big"] {
+        let ran = schema_with(&strict, &["plan", "-v", "-e", sql]).expect_code(0);
+        assert!(ran.stdout.contains("[dropped-node-by-node]"), "{}", ran.stdout);
+    }
+    schema_with(&strict, &["apply", "--yes", "-e", "DROP DATABASE plan_stall"]).expect_code(3);
     assert_eq!(node.value("SELECT COUNT(*) FROM plan_stall.big").await?.as_deref(), Some("120000"));
     // Within the policy they run, with both tables compared after them.
     for sql in [

@@ -50,7 +50,10 @@ async fn the_record_says_what_stays() -> Result<(), Error> {
     assert_eq!(states, ["applied", "applied", "not_run"]);
     assert_eq!((run["state"].as_str(), run["partly_applied"].as_bool()), (Some("rolled_back"), Some(true)));
     let id = run["run"].as_str().unwrap();
-    assert_says(&schema(&sandbox, &["history", id]), &["partly applied", "2. applied: UPDATE", "3. not run: INSERT"]);
+    assert_says(
+        &schema(&sandbox, &["history", id]),
+        &["partly applied", "2. applied: UPDATE", "3. not applied: INSERT"],
+    );
     let page = schema(&sandbox, &["report", id]).expect_code(0).stdout;
     assert!(
         page.contains("Partly applied") && page.contains("not run") && !page.contains("as it was before"),

@@ -12,6 +12,7 @@ pub fn tests() -> Vec<Trial> {
         trial("twin::the_server_speaks_before_anything_runs", the_server_speaks_before_anything_runs),
         trial("twin::what_a_killed_plan_left_is_dropped", what_a_killed_plan_left_is_dropped),
         trial("twin::names_are_found_without_case", names_are_found_without_case),
+        trial("twin::a_new_database_has_its_character_set", a_new_database_has_its_character_set),
     ]
 }
 
@@ -130,5 +131,14 @@ async fn what_a_killed_plan_left_is_dropped() -> Result<(), String> {
     assert_eq!(scratch(&sandbox).await, 1);
     schema(&sandbox, &["plan", "-e", "CREATE DATABASE twin_other"]).expect_code(0);
     until("the scratch database is dropped", async || scratch(&sandbox).await == 0).await;
+    Ok(())
+}
+
+async fn a_new_database_has_its_character_set() -> Result<(), String> {
+    let sandbox = shared().await;
+    for (charset, code) in [("utf8mb4", 0), ("latin1", 1)] {
+        let sql = format!("CREATE DATABASE fresh CHARSET {charset}; CREATE TABLE fresh.t (a CHAR DEFAULT '🌍' KEY)");
+        schema(&sandbox, &["plan", "-e", &sql]).expect_code(code);
+    }
     Ok(())
 }

@@ -291,6 +291,8 @@ pub(super) async fn run_paced(
     let asks = !options.consent.yes && Terminal::open().is_some();
     if asks {
         destroys.extend(emptied);
+        let reasons = plan.statements.iter().flat_map(|statement| &statement.reasons);
+        destroys.extend(reasons.filter(|it| it.is(ReasonCode::DropsObject)).map(|it| it.text.clone()));
     } else if !options.consent.yes && !plan.accepts(DATA_LOSS) {
         let advice = "With `confirm_delete_all = true` under [policy], such a DELETE needs --accept data-loss.";
         let found: Vec<Finding> = emptied
@@ -346,7 +348,8 @@ pub(super) async fn run_paced(
     }
     engine::close_mended(&plan.files, connector, settings).await?;
     let mut signals = Signals::listen()?;
-    engine::apply_paced(plan, pacing, connector, settings, view, &mut signals).await.map(Some)
+    let ending = engine::apply_paced(plan, pacing, connector, settings, view, &mut signals).await?;
+    super::resume::after_ctrl_c(ending, options.consent, connector, settings, view, &mut signals).await.map(Some)
 }
 
 /// Where the plan comes from.
@@ -391,7 +394,8 @@ fn refuse_another_plan(saved: &SavedPlan, today: &Plan) -> Result<(), Failure> {
 /// The next command after a refusal: the same with the codes that are open, where these are all that it takes.
 fn after_refusal(plan: &Plan) -> String {
     if plan.refused().any(|statement| statement.open.is_empty()) {
-        return this_command_with("--dry-run -v");
+        let is_dry = std::env::args().any(|word| word == "--dry-run");
+        return this_command_with(if is_dry { "-v" } else { "--dry-run -v" });
     }
     let open: BTreeSet<&str> = plan.refused().flat_map(|statement| &statement.open).map(String::as_str).collect();
     this_command_with(&format!("--accept {}", open.into_iter().collect::<Vec<_>>().join(",")))
@@ -409,7 +413,7 @@ pub(crate) fn refuse_what_is_refused(plan: &Plan) -> Result<(), Failure> {
         let tenant = statement.source.tenant.as_ref().map_or(String::new(), |tenant| format!(" in {tenant}"));
         failure = failure.hint(format!("{place}{tenant}: {}", why.join(" ")));
         for alternative in &statement.alternatives {
-            failure = failure.hint(alternative.text.clone());
+            failure = alternative.text.lines().fold(failure, Failure::hint);
         }
     }
     Err(failure)

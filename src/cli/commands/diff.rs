@@ -79,8 +79,8 @@ async fn of_folders(old: &Path, new: &Path, args: &Args) -> Result<Vec<Pending>,
     let (mut old, new) = (Folder::read(old, &args.ignore)?, Folder::read(new, &args.ignore)?);
     old.ignored = new.ignored.clone();
     let database = args.databases.database.as_deref();
-    let (present, mut differ) = (Present::of_files(old.wanted(database)?), Differ::new(None, &new.ignored));
-    let migration = new.migration(&mut differ, &present, database, !args.accept.is_empty()).await;
+    let (mut present, mut differ) = (Present::of_files(old.wanted(database)?), Differ::new(None, &new.ignored));
+    let migration = new.migration(&mut differ, &mut present, database, !args.accept.is_empty()).await;
     differ.close().await;
     let (migration, database) = (migration?, database.unwrap_or_default().to_owned());
     let script = migration.script(&present.usual_mode);

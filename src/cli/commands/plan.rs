@@ -12,13 +12,16 @@ use crate::cli::{Global, beside};
 use crate::cluster::Connector;
 use crate::config::{ConnectionArgs, Journal, Offline};
 use crate::ddl::model::Catalog;
-use crate::ddl::{ServerProfile, Term};
+use crate::ddl::{Reason, ServerProfile, Term, parse};
 use crate::engine::commands::calibrate::calibrate;
 use crate::engine::planner::{self, Planned, unreadable};
 use crate::engine::runtime::pacer;
 use crate::failure::{ExitCode, Failure};
+use crate::ordering::OfflineGraph;
 use crate::plan::check::{Finding, Verdict};
+use crate::plan::facts::{TableFacts, TableName};
 use crate::plan::{Analyses, Analyzer, Keeping, Plan, Replacements, Situation, build, keep};
+use crate::reason_code::ReasonCode;
 use crate::run::OpenRun;
 use crate::sql::ServerVersion;
 use crate::{engine, report};
@@ -42,6 +45,9 @@ pub(crate) struct Args {
     /// CREATE TABLE statements of the tables concerned, as `mariadb-dump --no-data` prints them.
     #[arg(long, value_name = "DUMP", requires = "server_version")]
     schema: Option<PathBuf>,
+    /// The sizes of those tables, from `schema status --export-stats FILE`. Without it, each counts as large.
+    #[arg(long, value_name = "FILE", requires = "schema")]
+    stats: Option<PathBuf>,
     /// Save the plan for `schema apply --plan`.
     #[arg(long, value_name = "FILE", conflicts_with = "server_version")]
     out: Option<PathBuf>,
@@ -170,10 +176,12 @@ fn offline(args: &Args, version: ServerVersion, global: &Global) -> Result<Plan,
     args.request.adjust(&mut policy);
     let texts = args.request.texts()?;
     let profile = ServerProfile::of(version);
-    let mut catalog = match &args.schema {
-        Some(dump) => read_dump(dump, &profile)?,
-        None => Catalog::new(profile.settings.clone()),
-    };
+    let dump = args.schema.as_ref().map(|path| beside::dump(path, profile.settings.dialect)).transpose()?;
+    let dump = dump.unwrap_or_default();
+    let mut catalog = Catalog::from_dump(&dump, profile.settings.clone());
+    catalog.read_whole();
+    let mut graph = OfflineGraph::of_dump(&dump, profile.settings.dialect);
+    let sizes = args.stats.as_deref().map(|path| sizes(path, &graph)).transpose()?.unwrap_or_default();
     let database = args.request.databases.database.as_deref();
     catalog.default_database = database.map(ToOwned::to_owned);
     let way = args.request.way();
@@ -186,25 +194,49 @@ fn offline(args: &Args, version: ServerVersion, global: &Global) -> Result<Plan,
         kept = keep(&written.statements, &before, &BTreeMap::new(), Term::new(jiff::Timestamp::now(), time));
         catalog = before;
     }
-    let analyses = analyzer.analyze_deterministic(&mut catalog, &BTreeMap::new(), &mut kept.instead);
-    let Analyses { statements: mut analyses, files } = analyses.map_err(unreadable)?;
-    kept.explain(&mut analyses);
-    if analyses.is_empty() {
-        planner::may_be_empty(&texts, way, &files)?;
-    }
     let (version, home) = (format!("{version}-MariaDB"), Journal::default().database);
     let situation = Situation {
         wanted: args.request.method.into(),
         accepted: &args.request.accept,
+        sizes: &sizes,
         ..Situation::new(&version, &policy, &home)
     };
+    // Only sizes show whether splitting a statement pays.
+    let Analyses { statements: mut analyses, files } = if args.stats.is_some() {
+        analyzer.rewritten(&mut catalog, &situation, &kept).map_err(unreadable)?
+    } else {
+        let mut written =
+            analyzer.analyze_deterministic(&mut catalog, &sizes, &mut kept.instead).map_err(unreadable)?;
+        kept.explain(&mut written.statements);
+        written
+    };
+    if analyses.is_empty() {
+        planner::may_be_empty(&texts, way, &files)?;
+    }
+    for analysis in analyses.iter_mut().filter(|it| it.is_valid_change()) {
+        let (sql, dialect) = (&analysis.source.sql, analysis.dialect);
+        if let Some(hazard) = graph.follow(&parse(sql, dialect), sql, dialect)
+            && !analysis.data.fresh
+        {
+            analysis
+                .notes
+                .push(Reason::new(ReasonCode::ClusterHang, format!("{} {}", hazard.danger(), hazard.remedy())));
+        }
+    }
     let mut plan = build(analyses, &situation);
     plan.take_summaries(files);
     Ok(plan)
 }
 
-fn read_dump(path: &Path, profile: &ServerProfile) -> Result<Catalog, Failure> {
-    let mut catalog = Catalog::from_dump(&beside::dump(path, profile.settings.dialect)?, profile.settings.clone());
-    catalog.read_whole();
-    Ok(catalog)
+fn sizes(stats: &Path, graph: &OfflineGraph) -> Result<BTreeMap<TableName, TableFacts>, Failure> {
+    let mut sizes = BTreeMap::new();
+    for (name, size) in beside::stats(stats)?.tables {
+        let (database, table) = name.split_once('.').unwrap_or(("", &name));
+        let (rows, data_bytes, triggers) = (Some(size.rows), Some(size.bytes), graph.triggers_of(table));
+        sizes.insert(
+            TableName::new(database, table),
+            TableFacts { rows, data_bytes, triggers, ..TableFacts::default() },
+        );
+    }
+    Ok(sizes)
 }

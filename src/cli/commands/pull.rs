@@ -10,6 +10,7 @@ use crate::config::ConnectionArgs;
 use crate::engine::commands::wanted::{Differ, Present};
 use crate::engine::migrate::choose_node;
 use crate::failure::{ExitCode, Failure};
+use crate::migration::is_versioned;
 use crate::report::printable;
 use crate::verify::Object;
 use crate::wanted::{Declared, Schema, differing, drops_everything, file_name, file_text};
@@ -29,6 +30,9 @@ pub(crate) struct Args {
     /// The database.
     #[arg(long, value_name = "DB")]
     database: String,
+    /// Only list the files that would change.
+    #[arg(long)]
+    dry_run: bool,
     #[command(flatten)]
     ignore: IgnoreArgs,
     #[command(flatten)]
@@ -40,15 +44,25 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
 }
 
 async fn pull(args: &Args, global: &Global) -> Result<(), Failure> {
-    let not_written =
-        |path: &Path, error| Failure::usage(format!("`{}` could not be written: {error}.", path.display()));
     let settings = global.settings(&args.connection)?;
     let connector = global.connect(&settings).await?;
     let node = choose_node(&connector, None).await?;
-    std::fs::create_dir_all(&args.folder).map_err(|error| not_written(&args.folder, error))?;
-    let (folder, database) = (Folder::read(&args.folder, &args.ignore)?, Some(args.database.as_str()));
+    let folder = match args.folder.exists() {
+        true => Folder::read(&args.folder, &args.ignore)?,
+        false => Folder::empty(&args.folder, &args.ignore),
+    };
+    let database = Some(args.database.as_str());
+    let objects = folder.objects(database)?;
+    refuse_migrations(&args.folder, &objects)?;
     let (present, wanted) =
         (Present::read(&connector, &node, &args.database, &folder.ignored).await?, folder.wanted(database)?);
+    present.refuse_unknown(&wanted)?;
+    for hidden in &present.hidden {
+        output::note(&printable(&format!(
+            "The account may not see all {}. It would with: {}",
+            hidden.name, hidden.grant
+        )));
+    }
     if drops_everything(&wanted, &present.schema) {
         let text = format!(
             "`{}` has none of the folder's tables, so all their files would go. Nothing was changed.",
@@ -66,24 +80,64 @@ async fn pull(args: &Args, global: &Global) -> Result<(), Failure> {
         }
     }
     differ.close().await;
-    let objects = folder.objects(database)?;
     let files = files_to_write(&folder, &args.folder, &objects, &present.schema, &changed);
+    let is_dry = args.dry_run || settings.read_only;
+    if !is_dry {
+        std::fs::create_dir_all(&args.folder).map_err(|error| not_written(&args.folder, &error))?;
+    }
     for (path, objects) in &files {
-        let verb = if objects.is_empty() {
-            "deleted"
-        } else if path.exists() {
-            "changed"
+        if is_outside(path, &args.folder) {
+            output::note(&printable(&format!(
+                "`{}` differs, but a link leads out of the folder. It stays.",
+                path.display()
+            )));
         } else {
-            "created"
-        };
-        match objects.is_empty() {
-            true => std::fs::remove_file(path).map_err(|error| not_written(path, error))?,
-            false => output::save(path, file_text(objects, &present.usual_mode).as_bytes(), output::Readers::All)?,
+            update(path, &file_text(objects, &present.usual_mode), is_dry)?;
         }
-        output::print(&printable(&format!("{verb} {}\n", path.display())))?;
     }
     if files.is_empty() {
         output::note("The folder is up to date.");
+    }
+    Ok(())
+}
+
+/// Writes a file, or deletes it if its text is empty, and says so.
+fn update(path: &Path, text: &str, is_dry: bool) -> Result<(), Failure> {
+    let verb = match (text.is_empty(), path.exists()) {
+        (true, _) => "delete",
+        (false, true) => "change",
+        (false, false) => "create",
+    };
+    if is_dry {
+        return output::print(&printable(&format!("would {verb} {}\n", path.display())));
+    }
+    if text.is_empty() {
+        std::fs::remove_file(path).map_err(|error| not_written(path, &error))?;
+    } else {
+        output::save(path, text.as_bytes(), output::Readers::All)?;
+    }
+    output::print(&printable(&format!("{verb}d {}\n", path.display())))
+}
+
+fn not_written(path: &Path, error: &std::io::Error) -> Failure {
+    Failure::usage(format!("`{}` could not be written: {error}.", path.display()))
+}
+
+fn is_outside(file: &Path, folder: &Path) -> bool {
+    matches!((file.canonicalize(), folder.canonicalize()), (Ok(file), Ok(folder)) if !file.starts_with(&folder))
+}
+
+/// A migration that has run must never change. A table may have a name that only looks like a version.
+fn refuse_migrations(folder: &Path, objects: &Schema) -> Result<(), Failure> {
+    for declared in objects.values() {
+        let Some(name) = declared.place.as_ref().and_then(|it| Path::new(&it.file).strip_prefix(folder).ok()) else {
+            continue;
+        };
+        if !name.ends_with(file_name(declared)) && is_versioned(&format!("migrations/{}", name.display())) {
+            let text =
+                format!("`{}` holds migrations, such as `{}`. Nothing was changed.", folder.display(), name.display());
+            return Err(Failure::usage(text).hint("Pull into another folder."));
+        }
     }
     Ok(())
 }

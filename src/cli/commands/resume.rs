@@ -4,7 +4,7 @@ use serde_json::json;
 
 use crate::cli::Global;
 use crate::cli::metrics::MetricsArg;
-use crate::cli::terminal::consent::{Consent, Question};
+use crate::cli::terminal::consent::{Consent, Question, Terminal};
 use crate::cli::terminal::detach::{self, Detach};
 use crate::cli::terminal::run_view::{Ended, RunFormat, RunView};
 use crate::cluster::Connector;
@@ -13,7 +13,7 @@ use crate::engine::runtime::control::Control;
 use crate::engine::{self, Signals, Way};
 use crate::failure::{ExitCode, Failure};
 use crate::report;
-use crate::run::RunKind;
+use crate::run::{Ending, Outcome, RunKind};
 
 /// The answer where there is nothing to end.
 pub(crate) const NOTHING_OPEN: &str = "No run is open: there is nothing to do.";
@@ -179,8 +179,46 @@ async fn take_over(
     let watch = view.hang_watch(&connector);
     let ending = watch.during(engine::take_over_as(terms, &connector, &settings, view, &mut signals)).await?;
     Ok(match (ending, stopped) {
-        (Some(ending), _) => Ended::Ran(ending),
+        (Some(ending), _) => {
+            Ended::Ran(after_ctrl_c(ending, consent, &connector, &settings, view, &mut signals).await?)
+        }
         (None, Some((run, _))) => Ended::Idle(format!("Run {run} has ended. Nothing of it is left to undo.")),
         (None, None) => Ended::Idle(NOTHING_OPEN.to_owned()),
+    })
+}
+
+/// If Ctrl-C has stopped a copy, asks on the terminal whether to drop it. Returns how the run stands afterwards.
+pub(super) async fn after_ctrl_c(
+    stopped: Ending,
+    consent: Consent,
+    connector: &Connector,
+    settings: &Settings,
+    view: &mut RunView,
+    signals: &mut Signals,
+) -> Result<Ending, Failure> {
+    const QUESTION: &str = "\nThe copy has stopped, and `schema resume` can go on with it. Drop it instead?";
+    if !stopped.keeps_copy || !signals.is_ctrl_c() || consent.yes {
+        return Ok(stopped);
+    }
+    let Some(mut terminal) = Terminal::open() else { return Ok(stopped) };
+    // Somebody may end this run and begin another one while the person thinks.
+    let gone = engine::LostMembers::default();
+    let Ok(Some(open)) = engine::remaining(Way::Back, &gone, connector, settings).await else { return Ok(stopped) };
+    connector.close_kept_sessions().await;
+    let (answers, answer) = tokio::sync::oneshot::channel();
+    std::thread::spawn(move || answers.send(terminal.yes(QUESTION)));
+    let drops = tokio::select! {
+        answer = answer => answer.unwrap_or(false),
+        () = signals.next() => false,
+    };
+    if !drops {
+        return Ok(stopped);
+    }
+    Ok(match engine::take_over(Way::Back, &gone, Some(&open.run), connector, settings, view, signals).await? {
+        // The migration has not run, so the command must not end with 0.
+        Some(aborted) if aborted.outcome == Outcome::RolledBack => {
+            Ending { outcome: Outcome::Undone, text: stopped.text, ..aborted }
+        }
+        other => other.unwrap_or(stopped),
     })
 }

@@ -20,6 +20,7 @@ use crate::engine::planner::{self, Planned, Request};
 use crate::failure::{ExitCode, Failure};
 use crate::migration::Text;
 use crate::plan::{PARTIAL_REVERT, REVERT_TEXT, RevertibleSwap, ShadowTable};
+use crate::reason_code::ReasonCode;
 use crate::run::Ending;
 
 /// Takes a finished run back, and keeps what clients have written since.
@@ -102,18 +103,22 @@ async fn plan(
             None => kept.push(swap),
         }
     }
+    let changed = past.changed_since(connector).await?;
     loop {
         let Reverting { revert, records, swaps_back } = past.reverting(&kept);
-        let stays: Vec<String> = revert.stays.iter().map(|(index, why)| format!("Statement {index}: {why}")).collect();
+        let mut stays: Vec<String> =
+            revert.stays.iter().map(|(index, why)| format!("Statement {index}: {why}")).collect();
         if revert.sql.is_empty() && stays.is_empty() {
             return Ok(None);
         }
+        stays.extend_from_slice(&changed);
         refuse_partial(&past.row.id, &stays, !revert.sql.is_empty(), args)?;
         let request = Request {
             wanted: args.method.into(),
             accepted: args.accept.clone(),
             check_timeout: args.check_timeout,
             swaps_back,
+            keeps_values: !args.accept.iter().any(|code| code == ReasonCode::ValuesChange.as_str()),
             ..own_request(settings, vec![Text::new(REVERT_TEXT, revert.text())])
         };
         let mut planned = planner::plan(connector, settings, &request).await?;

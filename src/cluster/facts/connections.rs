@@ -52,7 +52,7 @@ fn server(session: &Session, settings: &Rows) -> Result<Server, ClusterError> {
     let missing = || ClusterError::Shape { node: session.node().to_owned(), what: "a row was expected".to_owned() };
     let row = settings.first().ok_or_else(missing)?;
     let dialect = Dialect::new(session.version()?).with_sql_mode(&row.get::<String>(0)?);
-    Ok(Server { dialect, folds_names: row.get(1)?, reads_galera_comments: row.get(2)? })
+    Ok(Server { dialect, folds_names: row.get(1)?, reads_galera_comments: row.get(2)?, ignores_databases: false })
 }
 
 /// One of these tables that is being written, on any node. A recent write may be the migration's own, so this waits

@@ -2,6 +2,7 @@
 
 mod activity;
 mod connections;
+mod disks;
 mod filename;
 mod node;
 mod snapshots;
@@ -12,6 +13,7 @@ use std::time::Duration;
 pub(crate) use activity::signs_query;
 pub use activity::{Signs, Waiting};
 pub(crate) use connections::{being_written, table_graph};
+pub(crate) use disks::disk_of;
 pub(crate) use snapshots::Snapshots;
 pub use tables::{Tables, TablesSeen, tables};
 pub(crate) use tables::{counters, table_ids};

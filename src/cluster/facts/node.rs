@@ -5,11 +5,11 @@ use std::time::{Duration, Instant};
 
 use futures_util::future::LocalBoxFuture;
 
+use super::disks::{self, DISKS};
 use super::{activity, unseen};
 use crate::cluster::{ClusterError, Rows, Session};
 use crate::plan::facts::{Counters, NodeFacts, NodeState, Rates, Seen, Unseen};
 use crate::plan::{Grant, UTC_OFFSETS};
-use crate::server_error;
 
 /// What SHOW GLOBAL VARIABLES is kept of, beside everything that begins with `wsrep_` or `innodb_`: settings that change
 /// which algorithm a statement takes, what comes out of it, or whether it is safe (measured on 10.11.19), and where the
@@ -79,7 +79,6 @@ const BETWEEN_OPEN_LOOKS: Duration = Duration::from_millis(3);
 
 const STATUS: &str = "SHOW GLOBAL STATUS LIKE 'wsrep\\_%'";
 
-const DISKS: &str = "SELECT path, available FROM information_schema.disks";
 const GRANTS: &str = "SHOW GRANTS";
 
 /// How far the server's time zone is from UTC, in winter and in summer.
@@ -176,7 +175,7 @@ pub(super) fn observe(session: &mut Session, sample: Duration) -> LocalBoxFuture
         let threads = activity::threads(session).await?;
         let locks = activity::metadata_locks(session).await?;
         let open_before = activity::open_tables(session).await?;
-        let disk_free = disk_free(session, variables.get("datadir").unwrap_or_default()).await?;
+        let disk = disks::holding(session, variables.get("datadir").unwrap_or_default()).await?;
         let (privileges, grants) = privileges(session).await?;
         tokio::time::sleep(sample.saturating_sub(began.elapsed())).await;
         session.send_ahead(&[STATUS, activity::THREADS, activity::OPEN_TABLES]).await?;
@@ -216,7 +215,7 @@ pub(super) fn observe(session: &mut Session, sample: Duration) -> LocalBoxFuture
             client_sessions: sessions.client_sessions,
             idle: sessions.idle,
             follows: sessions.follows,
-            disk_free,
+            disk_free: disk.map(|disk| disk.free),
             privileges,
             grants,
             ..seen
@@ -348,30 +347,6 @@ fn recv_queue_limit(options: &BTreeMap<String, String>, members: u64) -> Option<
         .iter()
         .any(|name| options.get(*name).is_some_and(|value| matches!(value.as_str(), "yes" | "YES" | "1" | "true")));
     Some(if single { limit as u64 } else { (limit * (members.max(1) as f64).sqrt()) as u64 })
-}
-
-/// Free bytes on the disk that holds the data directory, by the `disks` plugin.
-async fn disk_free(session: &mut Session, datadir: &str) -> Result<Seen<u64>, ClusterError> {
-    let rows = match session.query(DISKS).await {
-        Ok(rows) => rows,
-        Err(ClusterError::Server { code: server_error::UNKNOWN_TABLE, .. }) => {
-            let why = "the server's plugin `disks` is not loaded".to_owned();
-            return Ok(Err(Unseen { why, grant: None }));
-        }
-        Err(error @ ClusterError::Server { .. }) => return Ok(Err(unseen(&error))),
-        Err(error) => return Err(error),
-    };
-    let mut best: Option<(usize, u64)> = None;
-    for row in rows.iter() {
-        let (path, kibibytes): (String, u64) = (row.get(0)?, row.get(1)?);
-        let holds = path == "/" || datadir == path || datadir.starts_with(&format!("{}/", path.trim_end_matches('/')));
-        if holds && best.is_none_or(|(length, _)| path.len() > length) {
-            best = Some((path.len(), kibibytes.saturating_mul(1024)));
-        }
-    }
-    Ok(best
-        .map(|(_, free)| free)
-        .ok_or_else(|| Unseen { why: format!("the server's list of disks has none for {datadir}"), grant: None }))
 }
 
 /// The account's privileges on `*.*`, and what it may do on single databases and tables.

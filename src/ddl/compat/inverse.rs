@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use super::render::{self, definition, own_checks, qualified};
 use crate::ddl::ast::KeyType;
-use crate::ddl::model::{Check, Column, ColumnId, Key, KeyId, Table, Versioning, Visibility};
+use crate::ddl::model::{Check, Column, ColumnId, ForeignKey, Key, KeyId, Table, Versioning, Visibility};
 use crate::ddl::{Instead, Loss, Lost};
 use crate::sql::{quote_name as quote, quote_text};
 
@@ -73,6 +73,15 @@ impl<'a> Inverse<'a> {
             self.clauses.push("ADD SYSTEM VERSIONING".to_owned());
             self.lost.push("the history stays lost".to_owned());
         }
+        if !self.clauses.is_empty() {
+            for old in before.columns.iter() {
+                let Some(clause) = old.restated_default() else { continue };
+                let restated = definition(before, old);
+                if !self.clauses.iter().any(|other| other.contains(&restated)) {
+                    self.clauses.push(clause);
+                }
+            }
+        }
         if before.name != after.name || before.database != after.database {
             self.clauses.push(format!("RENAME TO {}", qualified(before.database.as_deref(), &before.name)));
         }
@@ -80,7 +89,7 @@ impl<'a> Inverse<'a> {
 
     fn drop_constraints(&mut self) {
         let (before, after) = (self.before, self.after);
-        for key in after.foreign_keys.iter().filter(|key| before.foreign_key(&key.name).is_none()) {
+        for key in foreign_keys_beyond(after, before) {
             self.clauses.push(format!("DROP FOREIGN KEY {}", quote(&key.name)));
         }
         for check in checks_beyond(after, before) {
@@ -93,7 +102,7 @@ impl<'a> Inverse<'a> {
 
     fn add_constraints(&mut self) {
         let (before, after) = (self.before, self.after);
-        for key in before.foreign_keys.iter().filter(|key| after.foreign_key(&key.name).is_none()) {
+        for key in foreign_keys_beyond(before, after) {
             self.clauses.push(format!("ADD {}", render::foreign_key(before, key)));
         }
         for check in checks_beyond(before, after) {
@@ -257,6 +266,15 @@ impl<'a> Inverse<'a> {
             }
         }
     }
+}
+
+/// The foreign keys of one form of a table that the other does not have. Names that the server chose follow the table's.
+fn foreign_keys_beyond<'a>(table: &'a Table, other: &'a Table) -> impl Iterator<Item = &'a ForeignKey> {
+    table.foreign_keys.iter().filter(move |key| {
+        let number = key.name.strip_prefix(&format!("{}_ibfk_", table.name));
+        let renamed = number.and_then(|number| other.foreign_key(&format!("{}_ibfk_{number}", other.name)));
+        renamed.or(other.foreign_key(&key.name)).is_none()
+    })
 }
 
 /// The checks of one form of a table that the other does not have, without those of columns.

@@ -26,15 +26,9 @@ impl TableDiff {
         let settings = printing_settings();
         let ((mut present, had_partitions), (wanted, partitions)) =
             (read(present, &settings)?, read(wanted, &settings)?);
-        let is_due = |(old, new): &&(String, String)| {
-            present.column(old).is_some()
-                && wanted.column(new).is_some()
-                && present.column(new).is_none()
-                && wanted.column(old).is_none()
-        };
         let clause =
             |(old, new): &(String, String)| format!("RENAME COLUMN {} TO {}", quote_name(old), quote_name(new));
-        let clauses = Vec::from_iter(renamed.iter().filter(is_due).map(clause));
+        let clauses = Vec::from_iter(renamed.iter().map(clause));
         let mut under_new_names = if clauses.is_empty() {
             present.clone()
         } else {
@@ -88,6 +82,16 @@ impl TableDiff {
         if only_in(&self.wanted, &self.present).is_empty() { Vec::new() } else { dropped }
     }
 
+    /// The virtual columns that are dropped, and added again as plain ones.
+    pub(crate) fn emptied_columns(&self) -> impl Iterator<Item = &str> {
+        let is_plain = |name: &str| self.wanted.column(name).is_some_and(|new| new.generated.is_none());
+        self.present
+            .columns
+            .iter()
+            .filter(move |old| old.is_virtual() && is_plain(&old.name))
+            .map(|old| old.name.as_str())
+    }
+
     pub(crate) fn columns_of(&self, key: &ForeignKey) -> Vec<String> {
         key.columns.iter().filter_map(|id| Some(self.wanted.column_by_id(*id)?.name.clone())).collect()
     }
@@ -120,11 +124,11 @@ impl TableDiff {
         let added = self.wanted_keys.iter().filter(|key| !self.present_keys.contains(key));
         clauses.extend(self.keeping_indexes(&Vec::from_iter(added.cloned())));
         let mut clauses = clauses.join(",\n  ");
-        let mut appended = None;
+        let mut apart = None;
         match &self.partitions {
             [had, wanted] if had == wanted => {}
-            [Some(had), Some(wanted)] if appended_partitions(had, wanted).is_some() => {
-                appended = appended_partitions(had, wanted)
+            [Some(had), Some(wanted)] if changed_partitions(had, wanted).is_some() => {
+                apart = changed_partitions(had, wanted)
             }
             // Never DROP PARTITION: this moves the rows, and loses none.
             [_, wanted] => {
@@ -132,7 +136,7 @@ impl TableDiff {
                     format!("{clauses}\n  {}", wanted.as_deref().unwrap_or("REMOVE PARTITIONING")).trim().to_owned()
             }
         }
-        let changes = Some(clauses).filter(|it| !it.is_empty()).into_iter().chain(appended);
+        let changes = Some(clauses).filter(|it| !it.is_empty()).into_iter().chain(apart);
         changes.map(|clauses| self.alter(&clauses)).collect()
     }
 
@@ -181,8 +185,28 @@ fn clauses(present: &Table, wanted: &Table) -> Vec<String> {
     }
 }
 
-/// The ADD PARTITION, if the wanted list only goes on after the present one.
-fn appended_partitions(had: &str, wanted: &str) -> Option<String> {
-    let rest = wanted.strip_prefix(had.strip_suffix(')')?)?.strip_prefix(',')?;
-    (had.contains(" VALUES ") && !had.contains("SUBPARTITION")).then(|| format!("ADD PARTITION ({}", rest.trim_start()))
+/// The clause that touches only the partitions that change: ADD at the end, or REORGANIZE within the same range.
+fn changed_partitions(had: &str, wanted: &str) -> Option<String> {
+    fn read(text: &str) -> Option<(&str, Vec<&str>)> {
+        let (scheme, list) = text.strip_suffix(')')?.split_once("\n(")?;
+        (list.contains(" VALUES ") && !text.contains("SUBPARTITION")).then(|| (scheme, list.split(",\n ").collect()))
+    }
+    fn bound<'t>(list: &[&'t str]) -> Option<&'t str> {
+        list.last()?.split_once(" VALUES LESS THAN ")?.1.split(" ENGINE = ").next()
+    }
+    let ((scheme, old), (new_scheme, new)) = (read(had)?, read(wanted)?);
+    if scheme != new_scheme {
+        return None;
+    }
+    let same = old.iter().zip(&new).take_while(|(old, new)| old == new).count();
+    let (old, new) = (&old[same..], &new[same..]);
+    if old.is_empty() {
+        return Some(format!("ADD PARTITION ({})", new.join(",\n ")));
+    }
+    let same = old.iter().rev().zip(new.iter().rev()).take_while(|(old, new)| old == new).count();
+    let mut spans = (0..=same).rev().map(|kept| (&old[..old.len() - kept], &new[..new.len() - kept]));
+    let (old, new) = spans.find(|(old, new)| bound(old).is_some() && bound(old) == bound(new))?;
+    let names: Option<Vec<&str>> =
+        old.iter().map(|it| it.strip_prefix("PARTITION ")?.split(" VALUES ").next()).collect();
+    Some(format!("REORGANIZE PARTITION {} INTO ({})", names?.join(", "), new.join(",\n ")))
 }

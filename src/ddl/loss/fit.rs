@@ -43,6 +43,10 @@ pub fn fit(old: &ColumnType, new: &ColumnType) -> Fit {
         return temporal(old, new);
     }
     if !new.members.is_empty() {
+        // A number becomes the member at that position.
+        if old.base.is_numeric() {
+            return Fit::Cut;
+        }
         let gone = old.members.iter().any(|member| !new.members.contains(member));
         let from_set = old.base == BaseType::Set && new.base == BaseType::Enum;
         return refused_if(old.members.is_empty() || gone || from_set);

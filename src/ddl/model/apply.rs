@@ -134,7 +134,14 @@ impl Catalog {
         let holds = |home: &str| self.databases.get(home).is_some_and(|home| home.objects.contains_key(&*object));
         // A dump without USE has its tables under no name; they are wherever they were found.
         let elsewhere = !database.is_empty() && !holds(&database) && holds("");
-        self.databases.entry(if elsewhere { String::new() } else { database }).or_default()
+        // A migration without USE changes the table in the one database that has it, where foreign keys look for it.
+        let holders = Vec::from_iter(self.databases.keys().filter(|home| database.is_empty() && holds(home)));
+        let home = match holders[..] {
+            [only] => only.clone(),
+            _ if elsewhere => String::new(),
+            _ => database,
+        };
+        self.databases.entry(home).or_default()
     }
 
     fn put(&mut self, name: &ObjectName, object: Object, database: Option<&str>) -> Applied {
@@ -393,6 +400,10 @@ impl Catalog {
         }
         // One name serves tables, views and sequences.
         if !matches!(self.table(to.database_or(database), &to.name.value), Lookup::Absent | Lookup::Unknown) {
+            let source = self.table(from.database_or(database), &from.name.value);
+            if if_exists && matches!(source, Lookup::Absent | Lookup::Unknown) {
+                return Applied::default();
+            }
             problems.push(Refusal::fit(to.span(), format!("There is a {} already.", to.qualified(database))));
             return Applied { before: old, after: None, problems };
         }

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use super::ColumnType;
-use crate::ddl::ast::GeneratedKind;
+use crate::ddl::ast::{BaseType, GeneratedKind};
+use crate::sql::quote_name;
 
 /// A column's identity: it survives renames, so that the table before and after a statement can be compared.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -92,6 +93,16 @@ pub struct Column {
 }
 
 impl Column {
+    /// The clause that keeps a FLOAT default of over six digits. Without it, any ALTER TABLE may round that (10.11.19).
+    pub(crate) fn restated_default(&self) -> Option<String> {
+        let (BaseType::Float, ColumnDefault::Literal(text)) = (&self.data_type.base, &self.default) else {
+            return None;
+        };
+        let value: f32 = text.trim_matches('\'').parse().ok()?;
+        let is_rounded = self.data_type.decimals.is_none() && format!("{value:.5e}").parse() != Ok(value);
+        is_rounded.then(|| format!("ALTER COLUMN {} SET DEFAULT {text}", quote_name(&self.name)))
+    }
+
     /// Whether it is computed whenever it is read.
     pub(crate) fn is_virtual(&self) -> bool {
         self.generated.as_ref().is_some_and(|generated| generated.kind == GeneratedKind::Virtual)

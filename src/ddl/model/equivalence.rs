@@ -17,7 +17,16 @@ impl Table {
         // An empty copy restarts the counter.
         table.options.auto_increment = known.options.auto_increment;
         for column in table.columns.all_mut(|_| true) {
-            column.data_type.srid = known.column(&column.name).and_then(|column| column.data_type.srid);
+            let Some(known) = known.column(&column.name) else { continue };
+            column.data_type.srid = known.data_type.srid;
+            // Members and defaults are not always printed exactly.
+            let members = &mut column.data_type.members;
+            if members.len() == known.data_type.members.len() && members.iter().any(|member| member.contains('?')) {
+                members.clone_from(&known.data_type.members);
+            }
+            if let (ColumnDefault::Literal(_), ColumnDefault::Literal(_)) = (&column.default, &known.default) {
+                column.default = known.default.clone();
+            }
         }
         for key in &mut table.keys {
             key.generated_for_fk = known.keys.iter().any(|other| other.name == key.name && other.generated_for_fk);

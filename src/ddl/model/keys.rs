@@ -141,8 +141,8 @@ impl Table {
     /// The longest part and the longest key, in bytes, with pages of 16 KiB.
     fn key_limits(&self) -> Option<(u64, u64)> {
         match (self.options.engine.as_str(), self.options.row_format.as_deref()) {
-            ("InnoDB", Some("REDUNDANT" | "COMPACT")) => Some((767, 3500)),
-            ("InnoDB", _) => Some((3072, 3500)),
+            ("InnoDB", Some("REDUNDANT" | "COMPACT")) => Some((767, 3072)),
+            ("InnoDB", _) => Some((3072, 3072)),
             ("MyISAM", _) => Some((1000, 1000)),
             ("Aria", _) => Some((2300, 2300)),
             _ => None,

@@ -58,6 +58,11 @@ pub struct Key {
 }
 
 impl Key {
+    /// Whether the server can read a range of values from this index.
+    pub(crate) fn is_ordered(&self) -> bool {
+        matches!(self.kind, KeyType::Primary | KeyType::Unique | KeyType::Index) && !self.long_hash && !self.ignored
+    }
+
     /// Whether the column is one of its parts.
     pub(crate) fn has_column(&self, id: ColumnId) -> bool {
         self.parts.iter().any(|part| part.column == id)

@@ -60,7 +60,14 @@ impl fmt::Display for ColumnType {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.base.name())?;
         if matches!(self.base, BaseType::Enum | BaseType::Set) {
-            let members: Vec<String> = self.members.iter().map(|member| crate::sql::quote_text(member)).collect();
+            // A member that is no text is kept as its hexadecimal literal.
+            let written = |member: &String| match member.strip_prefix("x'").and_then(|rest| rest.strip_suffix('\'')) {
+                Some(digits) if self.charset.as_deref() == Some("binary") && hex::decode(digits).is_ok() => {
+                    member.clone()
+                }
+                _ => crate::sql::quote_text(member),
+            };
+            let members: Vec<String> = self.members.iter().map(written).collect();
             write!(f, "({})", members.join(","))?;
         }
         match (self.length, self.decimals) {

@@ -88,6 +88,10 @@ pub fn stored(data_type: &ColumnType, column: &str) -> String {
         // A FLOAT is printed with six digits only.
         T::Float | T::Double => format!("CAST({column} AS DOUBLE)"),
         T::Enum | T::Set | T::Bit => format!("CAST({column} AS UNSIGNED)"),
+        // Of a zero TIMESTAMP the function gives 0 in a table, but NULL in a trigger's row.
+        T::Timestamp if column.starts_with("NEW.") || column.starts_with("OLD.") => {
+            format!("CAST(IF({column} IS NULL, NULL, IFNULL(UNIX_TIMESTAMP({column}), 0)) AS DECIMAL(18,6))")
+        }
         T::Timestamp => format!("CAST(UNIX_TIMESTAMP({column}) AS DECIMAL(18,6))"),
         T::Uuid | T::Inet4 | T::Inet6 => format!("CAST({column} AS CHAR CHARACTER SET ascii)"),
         base if base.is_geometry() => format!("CONCAT(ST_SRID({column}), ST_ASBINARY({column}))"),
@@ -101,7 +105,7 @@ pub(crate) fn depends_on_zone(old: &ColumnType, new: &ColumnType) -> bool {
     (old.base == T::Timestamp) != (new.base == T::Timestamp)
 }
 
-/// Whether SHOW CREATE TABLE may have printed a member or the default wrongly: a character of four bytes becomes `?` there, and
+/// Whether SHOW CREATE TABLE may print a member or the default wrongly: a character of four bytes becomes `?` there, and
 /// bytes that are no text do not survive being read as text (10.11.19).
 pub(crate) fn may_be_misprinted(column: &Column) -> bool {
     let data_type = &column.data_type;
@@ -111,7 +115,13 @@ pub(crate) fn may_be_misprinted(column: &Column) -> bool {
         _ => "",
     };
     let mut texts = data_type.members.iter().map(String::as_str).chain([default]);
-    texts.any(|text| four_bytes && text.contains('?') || text.contains(char::REPLACEMENT_CHARACTER))
+    let is_lost =
+        |char: char| four_bytes && (char == '?' || char.len_utf8() == 4) || char == char::REPLACEMENT_CHARACTER;
+    let is_no_text = |text: &str| {
+        let bytes = text.strip_prefix("x'").and_then(|digits| hex::decode(digits.trim_end_matches('\'')).ok());
+        bytes.is_some_and(|bytes| std::str::from_utf8(&bytes).is_err())
+    };
+    texts.any(|text| text.contains(is_lost) || is_no_text(text))
 }
 
 /// The words of `sql_mode` that change neither the conversions of this list nor how their SQL is read.

@@ -148,6 +148,8 @@ fn size(data_type: &DataType) -> Option<String> {
         T::TinyInt | T::SmallInt | T::MediumInt | T::Int | T::BigInt => most(255, "digits to show"),
         T::Time | T::DateTime | T::Timestamp => most(6, "fractional digits"),
         T::Float if decimals.is_none() => most(53, "bits"),
+        T::Float | T::Double if decimals > Some(30) => Some("30 digits after the decimal point are allowed.".into()),
+        T::Set if data_type.members.len() > 64 => Some("a SET can have 64 members.".into()),
         T::Float | T::Double => most(255, "digits"),
         T::Decimal => most(65, "digits").or_else(|| {
             decimals.filter(|digits| *digits > 38).map(|_| "38 digits after the decimal point are allowed.".into())

@@ -96,17 +96,22 @@ fn in_page(table: &Table, column: &Column, pointer: u64) -> u64 {
 /// At least how many bytes a value takes of a type whose values take as many each.
 pub(super) fn fixed(data_type: &ColumnType) -> u64 {
     let length = data_type.length.unwrap_or(0);
+    let decimals = u64::from(data_type.decimals.unwrap_or(0));
+    // Nine digits take four bytes.
+    let packed = |digits: u64| digits / 9 * 4 + (digits % 9).div_ceil(2);
     match data_type.base {
-        BaseType::TinyInt | BaseType::Year | BaseType::Enum | BaseType::Set => 1,
+        BaseType::TinyInt | BaseType::Year => 1,
+        BaseType::Enum | BaseType::Set => data_type.member_bytes() as u64,
         BaseType::SmallInt => 2,
-        BaseType::MediumInt | BaseType::Date | BaseType::Time => 3,
-        BaseType::Int | BaseType::Float | BaseType::Timestamp | BaseType::Inet4 => 4,
-        BaseType::DateTime => 5,
+        BaseType::MediumInt | BaseType::Date => 3,
+        BaseType::Int | BaseType::Float | BaseType::Inet4 => 4,
+        BaseType::Time => 3 + packed(decimals),
+        BaseType::Timestamp => 4 + packed(decimals),
+        BaseType::DateTime => 5 + packed(decimals),
         BaseType::BigInt | BaseType::Double => 8,
         BaseType::Uuid | BaseType::Inet6 => 16,
         BaseType::Bit => length / 8,
-        // Nine digits take four bytes.
-        BaseType::Decimal => length * 4 / 9,
+        BaseType::Decimal => packed(length.saturating_sub(decimals)) + packed(decimals),
         BaseType::Vector => length * 4,
         _ => 0,
     }

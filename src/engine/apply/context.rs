@@ -1,6 +1,6 @@
 //! What every driver of a schema change works with: the plan, the sessions with the nodes, and the run.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use super::nodes::Nodes;
 use super::session::connection::SessionKeeper;
@@ -18,6 +18,7 @@ use crate::ordering::CLUSTER_HANG;
 use crate::plan::{Plan, PlannedStatement};
 use crate::run::{Answer, Direction, Fault, FaultKind, Measured};
 use crate::server_error;
+use crate::sql::TableName;
 
 /// The interval for polling a node while the run waits for it.
 pub(crate) const POLL: Duration = Duration::from_millis(10);
@@ -43,8 +44,6 @@ pub(crate) struct Context<'a> {
     pub(crate) measured: Vec<Measured>,
     /// A statement was held back because its table has grown too large for TOI.
     pub(crate) outgrown: bool,
-    /// When the checksums of the pass's shadow tables last matched their originals. A late swap compares them again.
-    pub(crate) proven: Option<Instant>,
     /// For each node, the snapshots that were open when the pass's copy had got its last chunk.
     pub(crate) old_snapshots: Option<Vec<Snapshots>>,
 }
@@ -68,7 +67,6 @@ impl<'a> Context<'a> {
             last_ddl,
             measured,
             outgrown: false,
-            proven: None,
             old_snapshots: None,
         }
     }
@@ -153,6 +151,24 @@ impl<'a> Context<'a> {
         Some((statement.index, sql, before))
     }
 
+    /// Like [`Self::text`], for a node's turn in a roll. In a copy, that builds the indexes of a shadow table.
+    pub(crate) fn rolled_text(&self, place: usize, direction: Direction) -> Option<(usize, String, String)> {
+        let Some(&(table, late)) = self.plan.index_builds(self.pass).get(place) else {
+            return self.text(place, direction);
+        };
+        let settings = self.text(0, Direction::Forward).map(|(.., setup)| setup).unwrap_or_default();
+        let setup = format!("{settings}; USE {}", quote_name(&table.table.database));
+        Some((table.statement, late.build(&table.shadow()), setup))
+    }
+
+    /// The table that [`Self::rolled_text`] changes.
+    pub(crate) fn rolled_table(&self, place: usize) -> Option<TableName> {
+        match self.plan.index_builds(self.pass).get(place) {
+            Some((table, _)) => Some(table.shadow()),
+            None => self.statement(place)?.table(),
+        }
+    }
+
     pub(crate) async fn close_sessions(&mut self) {
         self.run.stop_sampling().await;
         self.nodes.leave().await;
@@ -171,7 +187,7 @@ impl From<ClusterError> for Fault {
 
 /// A fault with the given message that keeps the number of the server's error.
 pub(crate) fn failed_by(error: &ClusterError, text: impl Into<String>) -> Fault {
-    Fault { error: error.number(), ..failed(text) }
+    Fault { error: error.number(), is_passing: error.is_passing(), ..failed(text) }
 }
 
 /// Turns the error of a repeatable action into an answer: `Unsure` if a survey must find out what happened, else `Failed`.

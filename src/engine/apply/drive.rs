@@ -39,6 +39,7 @@ pub(crate) async fn drive(
                         left: Vec::new(),
                         outgrown: false,
                         lacks_node: false,
+                        keeps_copy: false,
                         statements: Vec::new(),
                     },
                     stopped_at,

@@ -6,6 +6,7 @@ use futures_util::future::LocalBoxFuture;
 use tokio::time::sleep;
 
 use super::context::{Context, answer};
+use super::door::discard;
 use super::method::rsu::Rsu;
 use super::method::shadow_table::keep_old::end_revertible_swaps;
 use super::method::{backfill, batch, copy, toi, without_default};
@@ -65,6 +66,8 @@ impl<'a> Executor<'a> {
                 }
                 Action::Checkpoint(before) => {
                     write_watch::lower_ended(cx).await;
+                    // The end of the run repeats this, and reports an error.
+                    let _ = discard::drop_on_each_node(&mut cx.nodes, cx.gtids).await;
                     checkpoint::before_step(cx, state, before).await
                 }
                 Action::Preflight { node } => preflight::preflight(cx, node).await,
@@ -135,9 +138,9 @@ async fn before_first_node(cx: &mut Context<'_>, state: &State) -> Result<(), An
 /// fence comes last, because client writes fail while it is up.
 async fn clear(cx: &mut Context<'_>, state: &State) -> Answer {
     if state.method.copy() == Extent::Whole
-        && let Err(fault) = copy::outlive_snapshots(cx).await
+        && let Err(failure) = copy::before_swap(cx).await
     {
-        return Answer::Failed(fault);
+        return failure;
     }
     let cleared = blockers::wait_until_clear(cx).await;
     if cleared != Answer::Done || !begins(state) {

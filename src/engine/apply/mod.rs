@@ -28,11 +28,13 @@ use crate::cluster::journal::{Journal, NewRun, WITHIN};
 use crate::config::Settings;
 use crate::event::Event;
 use crate::failure::{ExitCode, Failure};
+use crate::ordering::AWAITING_DROP;
 use crate::plan::{Method, NO_BALANCER, Plan};
 use crate::report::track::segments;
 use crate::run::pacing::Pacing;
 use crate::run::{Ending, FaultKind, Goal, Machine, Outcome, RunKind, RunPlan, Standing, State};
 use context::Context;
+use door::discard;
 use executor::Executor;
 use nodes::Nodes;
 use step::{binlog, verify_rows, write_watch};
@@ -176,7 +178,7 @@ pub(super) fn go<'a>(
         cx.seconds.total = cx.run.reporter.elapsed();
         let refused = machine.state().fault.as_ref().is_some_and(|fault| fault.kind == FaultKind::Failed);
         let ToolRequest { takes_errors, is_half_way, .. } = cx.request;
-        if takes_errors && refused && !is_half_way && ending.outcome == Outcome::Resumable {
+        if takes_errors && refused && !is_half_way && !ending.keeps_copy && ending.outcome == Outcome::Resumable {
             ending.outcome = Outcome::Undone;
             ending.left = vec!["A part of its rows may have changed.".to_owned()];
         }
@@ -260,6 +262,12 @@ async fn wind_up(cx: &mut Context<'_>, ending: &mut Ending, goal: Goal) {
         ending.outcome = Outcome::Resumable;
         ending.text = format!("The migration has not come to its end: {error}");
         ending.left.push("The statements before it stay. `schema abort` ends the run.".to_owned());
+    }
+    if ending.outcome.is_final()
+        && let Err(error) = discard::drop_on_each_node(&mut cx.nodes, cx.gtids).await
+    {
+        ending.outcome = Outcome::Resumable;
+        ending.left.push(format!("A table named `{AWAITING_DROP}...` may be left. `schema resume` drops it. {error}"));
     }
     if let Err(error) = write_watch::end(cx, ending.outcome.is_final()).await {
         ending.outcome = Outcome::Resumable;

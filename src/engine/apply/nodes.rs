@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 
-use super::door::toi::{Request, ToiDoor};
+use super::door::toi::{Ordered, Request, ToiDoor};
 use crate::cluster::{ClusterError, Connector, Node, Session};
 use crate::config::Settings;
 use crate::engine::runtime::node_state::{Provider, provider};
@@ -25,6 +25,8 @@ pub(crate) struct Nodes {
     pub(crate) patience: Duration,
     /// A load balancer is configured.
     pub(crate) can_drain: bool,
+    /// A node may have tables that were renamed away, and not yet dropped.
+    pub(crate) may_await_drop: bool,
 }
 
 impl Nodes {
@@ -40,7 +42,16 @@ impl Nodes {
         let writer = names.iter().position(|name| Some(name.as_str()) == writer).unwrap_or(0);
         let door = ToiDoor::new(&settings.journal.database);
         let patience = settings.policy.drain_timeout.max(LEAST_PATIENCE);
-        Ok(Self { connector, all, writer, observers, door, patience, can_drain: !settings.balancers.is_empty() })
+        Ok(Self {
+            connector,
+            all,
+            writer,
+            observers,
+            door,
+            patience,
+            can_drain: !settings.balancers.is_empty(),
+            may_await_drop: false,
+        })
     }
 
     /// The door for DDL in TOI, with the writer's monitoring session that it needs.
@@ -59,11 +70,20 @@ impl Nodes {
     pub(crate) async fn send_in_toi_from(&mut self, node: usize, setup: &str, sql: &str) -> Result<(), ClusterError> {
         let (door, observer) = self.toi_door().await?;
         let ordered = door.order(observer, Request::own(sql)).await?;
+        self.send_ordered(node, setup, &ordered).await
+    }
+
+    pub(crate) async fn send_ordered(
+        &mut self,
+        node: usize,
+        setup: &str,
+        ordered: &Ordered,
+    ) -> Result<(), ClusterError> {
         let mut session = self.session(node).await?;
         session.query_all(&format!("SET SESSION wsrep_OSU_method = 'TOI'{setup}")).await?;
         let outcome = ordered.send(&mut session).await.map(drop);
         session.close().await;
-        self.door.follow(Request::own(sql), outcome.is_ok());
+        self.door.follow(Request::own(ordered.written()), outcome.is_ok());
         outcome
     }
 

@@ -3,13 +3,16 @@
 use std::collections::BTreeSet;
 
 use crate::cluster::journal::{Journal, RunRow, WITHIN};
+use crate::cluster::{Connector, snapshot};
+use crate::engine::migrate::choose_node;
 use crate::engine::runtime::open_run::plan_of;
 use crate::engine::runtime::past_runs::results;
 use crate::failure::Failure;
 use crate::plan::facts::TableName;
 use crate::plan::files::planned::PlannedFile;
-use crate::plan::{Plan, PlannedStatement, Revert, RevertibleSwap, SwapBack};
+use crate::plan::{Plan, PlannedStatement, Revert, RevertibleSwap, SwapBack, left_by};
 use crate::run::{RunState, StatementState};
+use crate::verify::Scope;
 
 /// The statements and file records that revert a run.
 pub(crate) struct Reverting {
@@ -31,7 +34,12 @@ impl<'r> Past<'r> {
     async fn of(journal: &mut Journal, row: &'r RunRow) -> Result<Option<Self>, Failure> {
         let results = results(journal, row).await?.into_iter().filter(|result| result.state.stays());
         let stays: Vec<_> = results.map(|result| (result.index, result.state == StatementState::Applied)).collect();
-        Ok(plan_of(row).filter(|_| !stays.is_empty()).map(|plan| Self { row, plan, stays }))
+        if stays.is_empty() {
+            return Ok(None);
+        }
+        let unreadable =
+            || Failure::refused(format!("The plan of run {} cannot be read. Nothing was changed.", row.id));
+        Ok(Some(Self { row, plan: plan_of(row).ok_or_else(unreadable)?, stays }))
     }
 
     fn statements(&self) -> Vec<&PlannedStatement> {
@@ -68,6 +76,27 @@ pub(crate) async fn revertible<'r>(
 }
 
 impl Past<'_> {
+    /// A sentence for each table that is no longer as the run has left it.
+    pub(crate) async fn changed_since(&self, connector: &Connector) -> Result<Vec<String>, Failure> {
+        let left = left_by(&self.statements());
+        if left.is_empty() {
+            return Ok(Vec::new());
+        }
+        let scope = Scope::of_tables(left.iter().map(|(_, left)| left.table.clone()).collect());
+        let node = choose_node(connector, None).await?;
+        let now = connector.observe(&node, async |session| snapshot(session, &scope).await).await?;
+        let mut changed = Vec::new();
+        for (index, left) in left {
+            if now.fingerprint_of(&left.table).as_ref() != Some(&left.definition) {
+                changed.push(format!(
+                    "Statement {index}: {} was altered since. The inverse may overwrite that.",
+                    left.table
+                ));
+            }
+        }
+        Ok(changed)
+    }
+
     /// Builds the revert of this run. For the swaps in `kept`, the original table is swapped back instead of running an inverse.
     pub(crate) fn reverting(&self, kept: &[RevertibleSwap]) -> Reverting {
         let swapped_back: Vec<usize> = kept.iter().flat_map(|swap| swap.statements.clone()).collect();

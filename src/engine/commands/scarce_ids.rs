@@ -59,7 +59,8 @@ async fn examine(
                 largest,
                 // Galera gives each node every third value in a cluster of three, also when only one node writes.
                 rows_left: largest.saturating_sub(next) / nodes.max(1),
-                migration: migration(session, table, &[(column.name.clone(), wide)], None).await?,
+                migration: migration(session, &[(table.clone(), column.name.clone(), wide)], &[]).await?.join("; ")
+                    + ";",
             });
         }
     }

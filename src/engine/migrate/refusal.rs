@@ -219,6 +219,7 @@ mod tests {
     fn a_server_s_error_keeps_its_number() {
         let error = Some((1062, "23000".to_owned()));
         let ending = Ending {
+            keeps_copy: false,
             outcome: Outcome::Undone,
             text: "Duplicate entry".to_owned(),
             error,

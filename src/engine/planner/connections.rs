@@ -1,10 +1,14 @@
 //! What a plan says about connected tables: whose clients must retry, and which statements could hang the cluster.
 
+use std::collections::BTreeSet;
+
 use crate::cluster::facts::{being_written, table_graph};
 use crate::cluster::{Connector, Node};
 use crate::ddl::Reason;
 use crate::ordering::{CLUSTER_HANG, Ddl, TableGraph, hang_warning};
-use crate::plan::{Analysis, Hang, Method, Named, Plan, SWAP_BACK_TABLE_PREFIX};
+use crate::plan::check::may;
+use crate::plan::facts::{NodeFacts, NodeObservation, TableName, seen_nodes};
+use crate::plan::{Analysis, Hang, Level, Method, Named, Plan, SWAP_BACK_TABLE_PREFIX};
 
 /// Reads the graph from the first node that answers, if a statement needs it. An error is left to the run, which reads
 /// the same.
@@ -23,7 +27,7 @@ pub(super) async fn read(connector: &Connector, named: &Named) -> Option<TableGr
 }
 
 /// Gives each statement its connected tables, as the statements before it leave them.
-pub(super) fn annotate(mut graph: TableGraph, analyses: &mut [Analysis]) {
+pub(super) fn annotate(mut graph: TableGraph, nodes: &[NodeObservation], analyses: &mut [Analysis]) {
     for analysis in analyses.iter_mut().filter(|analysis| analysis.is_valid_change()) {
         let source = &analysis.source;
         let ddl = Ddl::new(&source.sql, analysis.dialect, source.database.as_deref(), graph.server);
@@ -32,12 +36,27 @@ pub(super) fn annotate(mut graph: TableGraph, analyses: &mut [Analysis]) {
             let connections = &mut analysis.methods.connections;
             let unordered = graph.locks(&ddl).unordered;
             connections.tables = graph.connected(&ddl);
+            if let Some(spelling) = graph.renaming_away(&ddl, 0) {
+                let removed = graph.removed_by(&ddl);
+                connections.can_rename_away =
+                    seen_nodes(nodes).all(|(_, facts)| may_rename_away(facts, &removed, &spelling.named));
+            }
             if graph.spelling(&ddl, &unordered, false).is_none() {
                 connections.unordered = unordered;
             }
         }
         graph.follow(&ddl);
     }
+}
+
+/// Whether the account may rename the tables `removed` away, name the others, and drop outside of replication.
+fn may_rename_away(facts: &NodeFacts, removed: &BTreeSet<TableName>, named: &BTreeSet<TableName>) -> bool {
+    let has = |privileges: &[&str], on: Level| privileges.iter().all(|privilege| may(facts, privilege, &on));
+    removed.iter().all(|table| has(&["ALTER", "CREATE", "DROP", "INSERT"], Level::Database(table.database.clone())))
+        && named.iter().all(|table| has(&["CREATE", "INSERT", "SELECT"], Level::Table(table.clone())))
+        && has(&["SUPER"], Level::Everything)
+        && (!facts.is_on("read_only") || has(&["READ_ONLY ADMIN"], Level::Everything))
+        && (!facts.is_on("log_bin") || has(&["BINLOG ADMIN", "BINLOG REPLAY"], Level::Everything))
 }
 
 /// Rules out the chosen method where it could hang the cluster now. Returns whether the plan must be built again.

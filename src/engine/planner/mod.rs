@@ -4,9 +4,9 @@
 //! [`plan`] lists the stages, and `stages.rs` has a function for each.
 
 mod basis;
+mod cascades;
 mod cluster_state;
 mod connections;
-mod dependents;
 mod files;
 mod guards;
 mod keep_dropped;
@@ -50,9 +50,8 @@ use crate::ddl::ServerProfile;
 use crate::ddl::model::Catalog;
 use crate::failure::Failure;
 use crate::migration::{Direction, FileSummary, Text, Unreadable};
-use crate::plan::check::{Finding, Stage};
+use crate::plan::check::{Finding, Stage, would_never_catch_up};
 use crate::plan::files::planned::PlannedFiles;
-use crate::plan::files::tenants;
 use crate::plan::{Analyzer, Method, Named, Override, Plan, Rates, SwapBack, named_in_plan, reanalyze};
 use crate::sql::{Dialect, ServerVersion};
 
@@ -82,6 +81,8 @@ pub struct Request {
     pub carried: Option<Carried>,
     /// For a revert: the kept original tables that are swapped back instead of running the inverse statements.
     pub swaps_back: Vec<SwapBack>,
+    /// For a revert: a value that a conversion would alter refuses the statement.
+    pub keeps_values: bool,
 }
 
 /// Whether files that have run in a database are left out.
@@ -131,6 +132,7 @@ impl Request {
             to_run: true,
             carried: None,
             swaps_back: Vec::new(),
+            keeps_values: false,
         }
     }
 
@@ -163,6 +165,7 @@ struct Choices<'a> {
     stage: Stage,
     carried: Option<Carried>,
     swaps_back: &'a [SwapBack],
+    keeps_values: bool,
 }
 
 /// Plans on a live cluster. Reads only.
@@ -176,12 +179,12 @@ pub fn plan<'a>(
     request: &'a Request,
 ) -> LocalBoxFuture<'a, Result<Planned, Failure>> {
     Box::pin(async move {
-        let Request { wanted, ref accepted, check_timeout, way, carried, ref swaps_back, .. } = *request;
+        let Request { wanted, ref accepted, check_timeout, way, carried, ref swaps_back, keeps_values, .. } = *request;
         let stage = if request.to_run { Stage::BeforeRun } else { Stage::Plan };
         let planning = Planning::observe(
             connector,
             settings,
-            Choices { wanted, accepted, check_timeout, stage, carried, swaps_back },
+            Choices { wanted, accepted, check_timeout, stage, carried, swaps_back, keeps_values },
         )
         .await?;
         let database = request.database.as_deref().map(|name| planning.profile.settings.fold(name));
@@ -221,7 +224,8 @@ pub fn plan<'a>(
         );
         let (unparsed, mut rehearsed) = (unparsed?, rehearsed?);
         rehearsed.refused.extend(unparsed);
-        let mut planned = decide(&planning, tables, rehearsed, files, analyses.files).await?;
+        let mut planned =
+            decide(&planning, tables, rehearsed, files, analyses.files, !settings.balancers.is_empty()).await?;
         planned.findings.extend(findings);
         Ok(planned)
     })
@@ -249,6 +253,7 @@ pub(crate) fn recheck<'a>(
             stage: Stage::BeforeRun,
             carried: None,
             swaps_back: &[],
+            keeps_values: false,
         };
         let planning = Planning::observe(connector, settings, choices).await?;
 
@@ -259,11 +264,18 @@ pub(crate) fn recheck<'a>(
         let analyze = |catalog: &mut Catalog| Ok(reanalyze(saved, catalog, &programs, &planning.profile));
         let analyses = analyze(&mut tables.catalog)?;
         let mut rehearsed = planning.rehearse(&tables, analyses, analyze).await?;
+        for (analysis, then) in rehearsed.analyses.iter_mut().zip(&saved.statements) {
+            analysis.methods.saved_method = Some(then.method());
+            if then.effect.kind.is_of_trigger() && then.watches.is_empty() {
+                // A plan of format 4 has no fence between the DROP and the CREATE of a trigger.
+                analysis.backfill.watches.clear();
+            }
+        }
         // A plan that has chosen pt-osc or a roll keeps it, also where a new plan would take a shadow table.
         if saved.statements.iter().all(|statement| statement.method() != Method::ShadowTable) {
             rehearsed.analyses.iter_mut().for_each(|analysis| analysis.methods.alter_step = None);
         }
-        decide(&planning, tables, rehearsed, saved.files.clone(), saved.read_as.clone()).await
+        decide(&planning, tables, rehearsed, saved.files.clone(), saved.read_as.clone(), saved.rolls_indexes()).await
     })
 }
 
@@ -274,6 +286,7 @@ fn decide<'a>(
     rehearsed: Rehearsed,
     files: PlannedFiles,
     read_as: Vec<FileSummary>,
+    mut can_drain: bool,
 ) -> LocalBoxFuture<'a, Result<Planned, Failure>> {
     Box::pin(async move {
         let Rehearsed { mut analyses, refused, finding } = rehearsed;
@@ -283,13 +296,22 @@ fn decide<'a>(
         planning.check_nodes(&tables, &mut analyses, &mut obstacles).await?;
         let losses_alone =
             analyses.iter().map(|analysis| (analysis.index, analysis.judgement.destroys.clone())).collect();
-        let mut plan = planning.choose_methods(&tables, analyses, &obstacles).await;
-        plan.take_files(files);
-        plan.take_summaries(read_as);
-        tables.findings.extend(tenants::differences(&plan, &tables.definitions));
-        planning.order_and_seal(&tables, &mut plan).await;
-        let findings = planning.preflight(tables, &plan).await?;
-        Ok(Planned { plan, findings, losses_alone, profile: planning.profile.clone() })
+        loop {
+            let mut plan = planning.choose_methods(&tables, analyses.clone(), &obstacles, can_drain).await;
+            plan.take_files(files.clone());
+            plan.take_summaries(read_as.clone());
+            planning.keep_old_texts(&mut plan).await;
+            planning.order_and_seal(&tables, &mut plan).await;
+            let findings = planning.preflight(&tables, &plan).await?;
+            if obstacles.against_roll.is_none() && findings.iter().any(would_never_catch_up) {
+                (obstacles.against_roll, can_drain) = (Some("A node might never catch up after its turn"), false);
+                continue;
+            }
+            if !plan.rolls_indexes() || planning.suits_index_roll(&plan, &findings).await {
+                return Ok(Planned { plan, findings, losses_alone, profile: planning.profile.clone() });
+            }
+            can_drain = false;
+        }
     })
 }
 

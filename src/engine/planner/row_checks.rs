@@ -1,6 +1,6 @@
 //! Runs the row checks on the least busy node, within a time limit.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use futures_util::stream::{self, StreamExt as _};
 
@@ -17,6 +17,36 @@ const MISFIT: &str = "rows-misfit";
 
 /// How many row checks run concurrently. Each may scan a table larger than memory, and concurrent scans share the disk reads.
 const AT_ONCE: usize = 3;
+
+/// The time for a row check that only informs, or that the run repeats.
+const GLANCE: Duration = Duration::from_secs(2);
+
+/// Makes each value that the statement would alter a reason to refuse it.
+pub(super) fn demand_exact_values(analysis: &mut Analysis) {
+    let data = &mut analysis.data;
+    for (today, then) in data.altered_values.drain(..) {
+        match today.blind {
+            None => data.data_checks.push(today),
+            Some(_) => data.late_checks.push(then),
+        }
+    }
+}
+
+/// Notes samples of the values that the statement alters, or else the query that would find them.
+pub(super) async fn name_altered_values(connector: &Connector, node: &Node, analysis: &mut Analysis) {
+    for (check, _) in std::mem::take(&mut analysis.data.altered_values) {
+        if check.blind.is_some() {
+            continue;
+        }
+        let settings = (&*analysis, Some(analysis.source.session.as_slice()));
+        let text = match question(connector, node, &check.some(), settings, Instant::now() + GLANCE).await {
+            Ok(rows) if !rows.is_empty() => format!("There are {}, such as {}.", check.what, samples(&rows)),
+            Err(error) if error.is_too_late() => format!("There may be {}. This finds them: {}", check.what, check.all),
+            _ => continue,
+        };
+        analysis.notes.push(Reason::new(ReasonCode::ValuesChange, text));
+    }
+}
 
 /// Runs a statement's row checks. Returns the reasons why it would fail by any method, and a reason against rolling it.
 pub(super) async fn ask(
@@ -89,8 +119,14 @@ pub(super) async fn rule_out_copies(
                 (_, Some((before, after))) if planned.method().swaps() => Values { before, after }.irregular(),
                 _ => continue,
             };
-        let end = Instant::now() + wish.check_timeout;
-        for check in checks {
+        let now = Instant::now();
+        // Earlier statements may remove orphans.
+        let is_first =
+            plan.statements.iter().find(|it| it.touches_cluster()).is_some_and(|it| it.index == planned.index);
+        let tables = if is_first { planned.shadow_tables() } else { &[] };
+        let ties = Vec::from_iter(tables.iter().filter_map(|table| table.rows.ties("TRUE")));
+        let orphans = tables.iter().flat_map(|table| &table.orphans).chain(&ties).map(|check| (check, now + GLANCE));
+        for (check, end) in orphans.chain(checks.iter().map(|check| (check, now + wish.check_timeout))) {
             let rows = question(connector, node, &check.sql, (analysis, Some(&analysis.source.session)), end).await;
             let Some(rows) = rows.ok().filter(|rows| !rows.is_empty()) else { continue };
             let found = format!("{}, such as {}", check.what, samples(&rows));

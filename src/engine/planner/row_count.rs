@@ -1,11 +1,13 @@
 //! How many rows a row change touches, as the server expects it. That decides between one transaction and chunks.
 
-use std::time::Duration;
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
 
+use super::cascades;
 use crate::cluster::{Connector, Node, Session, quote_name};
 use crate::dml::{without_limit, written_rows};
 use crate::engine::scratch::session;
-use crate::plan::facts::TableName;
+use crate::plan::facts::{TableFacts, TableName};
 use crate::plan::{Analysis, Deletion, ONE_TRANSACTION, StatementRole, beyond_reading};
 use crate::sql::Dialect;
 
@@ -53,19 +55,29 @@ async fn writes_few(session: &mut Session, analysis: &Analysis, tables: &[TableN
     session.ask(&one_too_many, limit).await.is_ok_and(|rows| rows.is_empty())
 }
 
-/// How many rows a DELETE would remove now. It is only shown, so a count that takes long is given up.
+/// Counts what a DELETE would remove now, also from children. A count that takes long is given up.
 async fn count_deleted(
     session: &mut Session,
+    deletion: &mut Deletion,
     analysis: &Analysis,
     tables: &[TableName],
+    has_children: bool,
     limit: Duration,
-) -> Option<u64> {
-    const PATIENCE: Duration = Duration::from_secs(2);
-    let query = written_rows(&analysis.source.sql, analysis.dialect)?;
-    if without_limit(&analysis.source.sql, analysis.dialect).is_some() || !only_reads(session, &query, tables).await {
-        return None;
+) {
+    let (sql, patience) = (&analysis.source.sql, limit.min(Duration::from_secs(2)));
+    let mut counted = None;
+    if let Some(query) = written_rows(sql, analysis.dialect)
+        && without_limit(sql, analysis.dialect).is_none()
+        && only_reads(session, &query, tables).await
+        && let Ok(count) = session.ask(&format!("SELECT COUNT(*) FROM ({query}) deleted"), patience).await
+    {
+        (deletion.rows, counted) = (count.scalar().ok().flatten(), Some(query));
     }
-    session.ask(&format!("SELECT COUNT(*) FROM ({query}) deleted"), limit.min(PATIENCE)).await.ok()?.scalar().ok()?
+    if has_children {
+        let deleted = counted.as_deref().and_then(|query| query.strip_prefix("SELECT 1 "));
+        let cascades = Box::pin(cascades::follow(session, deletion, deleted, Instant::now() + patience)).await;
+        deletion.cascades = cascades.unwrap_or_default();
+    }
 }
 
 /// Marks the row changes that touch few enough rows for one transaction. If the server cannot tell, because the migration has yet
@@ -73,6 +85,7 @@ async fn count_deleted(
 pub(super) async fn count_rows(
     connector: &Connector,
     node: &Node,
+    sizes: &BTreeMap<TableName, TableFacts>,
     analyses: &mut [Analysis],
     most: u64,
     limit: Duration,
@@ -99,9 +112,14 @@ pub(super) async fn count_rows(
         analysis.backfill.few = looks_at_few(session, &analysis.source.sql, &tables, most).await
             || analysis.backfill.rows.as_ref().is_some_and(|rows| rows.parts.is_none())
                 && writes_few(session, analysis, &tables, limit).await;
-        if let Some(deletion) = analysis.backfill.deletes.take() {
-            let rows = count_deleted(session, analysis, &tables, limit).await;
-            analysis.backfill.deletes = Some(Deletion { rows, ..deletion });
+        if let Some(mut deletion) = analysis.backfill.deletes.take() {
+            let has_children = sizes.get(&deletion.table).is_some_and(|facts| !facts.referred_by.is_empty());
+            count_deleted(session, &mut deletion, analysis, &tables, has_children, limit).await;
+            let has_chunks = analysis.backfill.rows.as_ref().is_some_and(|rows| rows.parts.is_some());
+            if has_chunks && deletion.cascaded_at_once(false) > Some(most) {
+                analysis.backfill.few = false;
+            }
+            analysis.backfill.deletes = Some(deletion);
         }
     }
     if let Some(session) = session {

@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use super::cluster_state::{ClusterState, memory, profile, reference, rolling, unseen};
 use super::files::{Selected, Selector};
+use super::programs::{dependents, old_texts};
 use super::rehearse::{Rehearsed, rehearse};
 use super::tables::KnownTables;
 use super::{
-    Choices, Request, basis, connections, dependents, guards, keep_dropped, preflight, recent_queries, row_checks,
-    row_count, syntax, tables, unreadable, unreplicated, writer,
+    Choices, Request, basis, connections, guards, keep_dropped, preflight, recent_queries, row_checks, row_count,
+    syntax, tables, unreadable, unreplicated, writer,
 };
 use crate::cluster::{ClusterError, Connector, Node, Session, quote_name};
 use crate::config::Settings;
@@ -24,13 +25,14 @@ use crate::migration::{Direction, FileSummary, Text};
 use crate::plan::check::{Finding, Stage, Verdict};
 use crate::plan::facts::{NodeFacts, TableFacts, TableName, seen_nodes};
 use crate::plan::files::planned::PlannedFiles;
+use crate::plan::files::tenants;
 use crate::plan::setup_notes::NAME_ACCOUNT;
 use crate::plan::{
-    Analysis, Analyzer, Keeping, Named, Plan, PlannedStatement, RevertibleSwap, Situation, TableGuards,
+    Analysis, Analyzer, Keeping, NO_BALANCER, Named, Plan, PlannedStatement, RevertibleSwap, Situation, TableGuards,
     UnqualifiedName, WantedWatch, accounts, add_round_trips, build, defer_row_checks, keep_what_runs, note_tiny_tables,
     whole_up_to,
 };
-use crate::reason_code::ReasonCode;
+use crate::reason_code::{ReasonCode, RowDefect};
 
 /// How long planning for an immediate run waits for strained nodes to catch up.
 const CATCH_UP: Duration = Duration::from_secs(20);
@@ -53,6 +55,7 @@ pub(super) struct Planning<'a> {
 /// The reasons found on the cluster against statements or methods. [`Situation`] explains each field.
 #[derive(Default)]
 pub(super) struct Obstacles {
+    pub(super) against_roll: Option<&'static str>,
     of_statements: BTreeMap<usize, Vec<Reason>>,
     misfits: BTreeMap<usize, Reason>,
     unguardable: BTreeMap<usize, Reason>,
@@ -142,6 +145,9 @@ impl<'a> Planning<'a> {
         Situation {
             rates: self.cluster.rates,
             rolling: rolling(&self.cluster.nodes),
+            against_roll: (self.settings.balancers.is_empty()
+                && !self.choices.accepted.iter().any(|it| it == NO_BALANCER))
+            .then_some("No load balancer is configured"),
             nodes: &self.cluster.order,
             wanted: self.choices.wanted,
             accepted: self.choices.accepted,
@@ -168,15 +174,16 @@ impl<'a> Planning<'a> {
         analyses: Vec<Analysis>,
         anew: impl Fn(&mut Catalog) -> Result<Vec<Analysis>, Failure>,
     ) -> Result<Rehearsed, Failure> {
-        rehearse(
-            self.connector,
-            self.quietest,
-            self.settings.read_only,
-            (&tables.before, &tables.sizes),
-            analyses,
-            anew,
-        )
-        .await
+        let Self { connector, quietest, settings, .. } = *self;
+        let seen = (&tables.before, &tables.sizes);
+        let mut rehearsed = rehearse(connector, quietest, settings.read_only, seen, analyses, &anew).await?;
+        // Without a rehearsal, only the children's definitions show what their foreign keys forbid.
+        if rehearsed.finding.is_some()
+            && let Some(mut catalog) = tables.with_children(connector, quietest).await
+        {
+            rehearsed.analyses = anew(&mut catalog)?;
+        }
+        Ok(rehearsed)
     }
 
     /// Counts the rows of row changes, and looks for rows on which a schema change would fail. `refused` is what the server
@@ -188,14 +195,25 @@ impl<'a> Planning<'a> {
         refused: BTreeMap<usize, Reason>,
     ) -> Obstacles {
         let (most, limit) = (whole_up_to(&self.settings.policy), self.choices.check_timeout);
-        row_count::count_rows(self.connector, self.quietest, analyses, most, limit).await;
+        row_count::count_rows(self.connector, self.quietest, &tables.sizes, analyses, most, limit).await;
         defer_row_checks(analyses, &tables.sizes);
         let mut obstacles = Obstacles::default();
-        // Swapping a kept original table back converts no rows, so it needs no row check.
         let situation = self.situation(&tables.sizes);
-        for analysis in analyses.iter().filter(|it| it.is_valid_change() && situation.swap_back_of(it).is_none()) {
+        for analysis in analyses.iter_mut().filter(|it| it.is_valid_change()) {
             self.connector.waits_for(format!("checking whether statement {} can run on the rows", analysis.index));
+            if self.choices.keeps_values {
+                row_checks::demand_exact_values(analysis);
+            }
+            // Swapping a kept original table back converts no rows.
+            if situation.swap_back_of(analysis).is_some() {
+                analysis.data.data_checks.retain(|check| check.code == RowDefect::Counter);
+                analysis.data.altered_values.clear();
+                analysis.methods.rolling.misfits = None;
+            }
             let (found, misfit) = row_checks::ask(self.connector, self.quietest, analysis, &self.choices).await;
+            if found.is_empty() {
+                row_checks::name_altered_values(self.connector, self.quietest, analysis).await;
+            }
             obstacles.of_statements.extend((!found.is_empty()).then_some((analysis.index, found)));
             obstacles.misfits.extend(misfit.map(|misfit| (analysis.index, misfit)));
         }
@@ -244,13 +262,16 @@ impl<'a> Planning<'a> {
         tables: &KnownTables,
         mut analyses: Vec<Analysis>,
         obstacles: &Obstacles,
+        can_drain: bool,
     ) -> Plan {
-        let Obstacles { of_statements: obstacles, misfits, unguardable, no_triggers } = obstacles;
+        let Obstacles { against_roll, of_statements: obstacles, misfits, unguardable, no_triggers } = obstacles;
         if let Some(graph) = &tables.graph {
-            connections::annotate(graph.clone(), &mut analyses);
+            connections::annotate(graph.clone(), &self.cluster.nodes, &mut analyses);
         }
         let may_roll = !self.settings.balancers.is_empty();
-        let mut situation = Situation { obstacles, misfits, unguardable, no_triggers, ..self.situation(&tables.sizes) };
+        let mut situation =
+            Situation { obstacles, misfits, unguardable, no_triggers, can_drain, ..self.situation(&tables.sizes) };
+        situation.against_roll = situation.against_roll.or(*against_roll);
         let mut plan = build(analyses.clone(), &situation);
         let (connector, nodes) = (self.connector, &self.cluster.nodes);
         let account = (self.choices.stage == Stage::BeforeRun).then_some(self.server.account.as_str());
@@ -312,6 +333,13 @@ impl<'a> Planning<'a> {
         false
     }
 
+    /// Keeps the texts of the stored programs that the plan drops or replaces. The steps of a tool are never reverted.
+    pub(super) async fn keep_old_texts(&self, plan: &mut Plan) {
+        if self.choices.carried.is_none() {
+            Box::pin(old_texts::keep(self.connector, self.quietest, plan)).await;
+        }
+    }
+
     /// Orders the nodes so that the one taking the clients' writes comes last, then hashes the plan and the facts it depends on.
     pub(super) async fn order_and_seal(&self, tables: &KnownTables, plan: &mut Plan) {
         let parts = basis::rests_on(plan, &self.server, &tables.definitions);
@@ -320,13 +348,14 @@ impl<'a> Planning<'a> {
     }
 
     /// Checks what must hold before the plan may run.
-    pub(super) async fn preflight(&self, tables: KnownTables, plan: &Plan) -> Result<Vec<Finding>, Failure> {
+    pub(super) async fn preflight(&self, tables: &KnownTables, plan: &Plan) -> Result<Vec<Finding>, Failure> {
         let Self { connector, settings, .. } = self;
         connector.waits_for("checking what must hold before a change");
-        let concerned = (tables.named.as_slice(), tables.sizes);
+        let concerned = (tables.named.as_slice(), tables.sizes.clone());
         let mut findings =
             preflight::checked(self.choices.stage, connector, settings, plan, &self.cluster.nodes, concerned).await?;
-        findings.extend(tables.findings);
+        findings.extend_from_slice(&tables.findings);
+        findings.extend(tenants::differences(plan, &tables.definitions));
         findings.extend(writer::findings(connector, settings, plan).await);
         if let Some(account) = &self.read_only_account {
             let saw = format!("{account} is read-only. Running this plan needs an account that may change the schema.");
@@ -334,6 +363,14 @@ impl<'a> Planning<'a> {
             findings.push(Finding { brief, ..Finding::new("privileges", Verdict::Warned, saw, NAME_ACCOUNT) });
         }
         Ok(findings)
+    }
+
+    /// Whether the roll that builds a plan's indexes can run as things are. It only saves time, so it is never the
+    /// reason for a refusal, nor for moving the clients of a single writer.
+    pub(super) async fn suits_index_roll(&self, plan: &Plan, findings: &[Finding]) -> bool {
+        findings.iter().all(|finding| finding.verdict < Verdict::Failed)
+            && !plan.writer.as_ref().is_some_and(|writer| writer.pinned)
+            && writer::balancers_work(self.connector, self.settings).await
     }
 
     /// The usage error for a name without a database. Its hint lists the databases that have such a table.

@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use super::{connections, programs};
 use crate::cluster::facts::{Tables, tables};
-use crate::cluster::{ClusterError, Connector, Programs, Session, catch_up, snapshot_all};
+use crate::cluster::{
+    ClusterError, Connector, Node, Programs, Session, catch_up, exact_table, may_be_inexact, snapshot_all, snapshot_of,
+};
 use crate::ddl::ServerProfile;
 use crate::ddl::ast::Kind;
 use crate::ddl::model::{Catalog, Database, HiddenDocId, Object as Known};
@@ -13,9 +15,9 @@ use crate::engine::scratch::implicit_keys;
 use crate::ordering::TableGraph;
 use crate::plan::check::{Finding, Verdict};
 use crate::plan::facts::{TableFacts, TableName, Unseen};
-use crate::plan::{Amount, Named};
+use crate::plan::{Amount, Named, SHADOW_TABLE_PREFIX};
 use crate::usage::Program;
-use crate::verify::{Definition, ObjectKind, SchemaSnapshot, Scope, compare};
+use crate::verify::{Definition, Object, ObjectKind, SchemaSnapshot, Scope, compare};
 
 pub(super) struct KnownTables {
     /// The tables that the statements name.
@@ -36,6 +38,22 @@ pub(super) struct KnownTables {
 }
 
 impl KnownTables {
+    /// The schema before the first statement, with the children of its tables. `None` if that adds nothing.
+    pub(super) async fn with_children(&self, connector: &Connector, node: &Node) -> Option<Catalog> {
+        let children = self.sizes.values().flat_map(|facts| &facts.referred_by);
+        let children = children.filter(|it| !self.named.contains(it) && !it.table.starts_with(SHADOW_TABLE_PREFIX));
+        let objects = Vec::from_iter(children.map(|it| Object::new(ObjectKind::Table, &it.database, &it.table)));
+        objects.first()?;
+        let seen = connector.observe(node, async |session| snapshot_of(session, &objects).await).await.ok()?;
+        let mut catalog = self.before.clone();
+        for (object, definition) in &seen.objects {
+            if let Definition::Known { sql, .. } = definition {
+                catalog.apply(&crate::ddl::parse(sql, catalog.settings.dialect), sql, Some(&object.database));
+            }
+        }
+        Some(catalog)
+    }
+
     pub(super) fn program_texts(&self) -> Vec<Program> {
         self.programs.as_ref().map(|programs| programs.all.clone()).unwrap_or_default()
     }
@@ -96,7 +114,7 @@ pub(super) async fn read_tables(
             }
         }
     }
-    let Some((_, reference)) = snapshots.shown.first() else { return seen };
+    let Some((node, reference)) = snapshots.shown.first() else { return seen };
     for (object, definition) in &reference.objects {
         let Definition::Known { sql, .. } = definition else { continue };
         // The Sequence engine shows its tables, such as `seq_1_to_10`, even in a database that does not exist.
@@ -104,8 +122,14 @@ pub(super) async fn read_tables(
             continue;
         }
         if matches!(object.kind, ObjectKind::Table | ObjectKind::Sequence | ObjectKind::View) {
-            let statement = crate::ddl::parse(sql, seen.catalog.settings.dialect);
-            seen.catalog.apply(&statement, sql, Some(&object.database));
+            let name = TableName::new(&object.database, &object.name);
+            let exact = exact(connector, node, &name, sql).await.unwrap_or_else(|error| {
+                let saw = format!("The defaults of {name} could not be read: {error}");
+                seen.findings.push(Finding::new("same-definition", Verdict::Unseen, saw, ""));
+                sql.clone()
+            });
+            let statement = crate::ddl::parse(&exact, seen.catalog.settings.dialect);
+            seen.catalog.apply(&statement, &exact, Some(&object.database));
         }
         if object.kind == ObjectKind::Table {
             let name = TableName::new(&object.database, &object.name);
@@ -127,10 +151,17 @@ pub(super) async fn read_tables(
             database.objects.insert(name.table.clone(), Known::Gone);
         }
     }
-    know_implicit_keys(connector, &snapshots.shown[0].0, named, &mut seen).await;
-    seen.findings = agreement(&snapshots);
+    know_implicit_keys(connector, node, named, &mut seen).await;
+    seen.findings.extend(agreement(&snapshots));
     seen.before = seen.catalog.clone();
     seen
+}
+
+async fn exact(connector: &Connector, node: &str, table: &TableName, printed: &str) -> Result<String, ClusterError> {
+    if !may_be_inexact(printed) {
+        return Ok(printed.to_owned());
+    }
+    connector.observe(connector.node(node)?, async |session| exact_table(session, table, printed).await).await
 }
 
 /// Marks the implicit foreign key indexes that a new index of the migration would replace. A read-only account cannot find them.

@@ -29,6 +29,11 @@ async fn traffic(fleet: Option<&Fleet>) -> Traffic {
     timeout(PATIENCE, fleet.traffic()).await.ok().and_then(Result::ok).unwrap_or_default()
 }
 
+pub(super) async fn balancers_work(connector: &Connector, settings: &Settings) -> bool {
+    let Some(fleet) = fleet(connector, settings) else { return false };
+    fleet.consent().is_none() && fleet.check().await.is_ok()
+}
+
 /// The one node that takes the clients' writes.
 pub(crate) async fn find_writer(
     connector: &Connector,

@@ -3,6 +3,7 @@
 use crate::cluster::{ClusterError, Session, snapshot};
 use crate::ddl::SHADOW_COLUMN_PREFIX;
 use crate::ddl::ast::Kind;
+use crate::ordering::AWAITING_DROP;
 use crate::plan::facts::TableName;
 use crate::plan::{OLD_TABLE_PREFIX, PlannedStatement, SHADOW_TABLE_PREFIX, SWAP_BACK_TABLE_PREFIX};
 use crate::verify::{Definition, Object, ObjectKind, SchemaSnapshot, Scope};
@@ -102,7 +103,9 @@ pub(super) fn fingerprint_of(
         object.kind != ObjectKind::Trigger
             || objects.passing.iter().all(|(database, name)| *database != object.database || *name != object.name)
     });
-    snapshot.objects.retain(|object, _| !object.name.starts_with(SWAP_BACK_TABLE_PREFIX));
+    snapshot.objects.retain(|object, _| {
+        ![SWAP_BACK_TABLE_PREFIX, AWAITING_DROP].iter().any(|prefix| object.name.starts_with(prefix))
+    });
     for table in &objects.hiding {
         let object = Object::new(ObjectKind::Table, &table.database, &table.table);
         if let Some(Definition::Known { sql, .. }) = snapshot.objects.get_mut(&object) {

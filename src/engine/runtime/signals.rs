@@ -42,6 +42,11 @@ impl Signals {
         self.last == Some(SIGHUP)
     }
 
+    /// Whether the last signal was SIGINT, after which a person is likely to be there.
+    pub(crate) fn is_ctrl_c(&self) -> bool {
+        self.last == Some(SIGINT)
+    }
+
     /// A sentence that names the last signal as the cause of a stop.
     pub(crate) fn cause(&self) -> String {
         match self.last {

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::session::{LIMIT, has_safe_engines, unreplicated};
 use crate::cluster::{ClusterError, Connector, Session, quote_name, quote_text};
+use crate::ddl::ast::DatabaseDef;
 use crate::ddl::model::Settings;
 use crate::plan::facts::TableName;
 use crate::server_error;
@@ -141,6 +142,17 @@ impl ScratchDatabase {
         Ok(())
     }
 
+    /// The statement that gives a new database's scratch database its character set and collation, which tables inherit.
+    pub(super) fn with_defaults_of(&self, new: &DatabaseDef) -> Option<String> {
+        let name = &new.name.as_ref()?.value;
+        let inherited = new.options.iter().filter(|it| it.name == "charset" || it.name == "collate");
+        let options = String::from_iter(inherited.map(|it| format!(" {} {}", it.name, quote_name(&it.value))));
+        if options.is_empty() || self.defaults.contains_key(&self.fold(name)) {
+            return None;
+        }
+        Some(format!("ALTER DATABASE {}{options}", quote_name(self.of(name)?)))
+    }
+
     /// Drops the scratch databases and closes the session. An interrupted session may still be running a statement, so its
     /// databases are left for a later [`clean`].
     pub(crate) async fn end(&self, mut session: Session) -> Result<(), ClusterError> {
@@ -183,7 +195,10 @@ impl ScratchDatabase {
         }
         // Cut a MERGE table's UNION, its last option: the member tables are not copied, and it serves as well without them.
         let alone = shown.rfind(" UNION=(").filter(|_| shown.contains(") ENGINE=MRG_MyISAM"));
-        let create = self.renamed(&shown[..alone.unwrap_or(shown.len())], dialect);
+        let create = match crate::cluster::exact_table(session, name, &shown[..alone.unwrap_or(shown.len())]).await {
+            Err(ClusterError::Server { .. }) => return Ok(Likeness::None),
+            exact => self.renamed(&exact?, dialect),
+        };
         // Empty `sql_mode` matches the backquotes of SHOW CREATE. Foreign key checks are off, as tables come in any order.
         const PLAIN: &str = "SET @galera_schema_mode = @@sql_mode; SET @galera_schema_checks = @@foreign_key_checks; \
                              SET SESSION sql_mode = '', foreign_key_checks = 0";

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::database::{Likeness, ScratchDatabase, server_only};
 use super::session::{SQL_MODE, evaluate, has_safe_engines, on_trial, reads_alike, still_on_trial};
 use crate::cluster::{ClusterError, Connector, Node, Session, quote_name, without_missing_tables};
-use crate::ddl::ast::Kind;
+use crate::ddl::ast::{Body, Kind};
 use crate::ddl::model::Settings;
 use crate::ddl::{Algorithm, Lock, Moves, Reason, in_this_way, parse};
 use crate::failure::sentence;
@@ -109,6 +109,8 @@ pub(super) struct Rehearsal {
     routines: BTreeSet<String>,
     /// A skipped statement may have changed any table, so all copies are unreliable from here on.
     lost: bool,
+    /// A view of the migration could not be created, as when it calls a routine.
+    lacks_view: bool,
     /// The pooled session has already run the migration's SETs.
     is_set: bool,
     shown: RehearsalResults,
@@ -126,6 +128,7 @@ impl Rehearsal {
             unlike: BTreeSet::new(),
             routines: BTreeSet::new(),
             lost: false,
+            lacks_view: false,
             is_set: false,
             shown: RehearsalResults::new(),
         })
@@ -156,6 +159,12 @@ impl Rehearsal {
                 // The server would parse the statement differently, so the plan refuses it.
                 self.lost = true;
                 continue;
+            }
+            if analysis.effect.kind == Kind::CreateDatabase
+                && let Body::Database(new) = &parse(&analysis.source.sql, analysis.dialect).body
+                && let Some(sql) = self.scratch.with_defaults_of(new)
+            {
+                server_only(session.query(&sql).await)?;
             }
             match analysis.role {
                 StatementRole::Session if self.is_set => {}
@@ -413,6 +422,7 @@ impl Rehearsal {
             server_error::SP_DOES_NOT_EXIST => self.has_routine(session, &message).await?,
             // A table or alias has the name of a database, so the rewrite to scratch names may have caused the error.
             _ if !self.scratch.named(&analysis.source.sql, self.dialect).1.is_empty() => true,
+            code if self.lacks_view && analysis.effect.kind == Kind::CreateView => NAMES.contains(&code),
             code => NAMES.contains(&code) && self.is_unsure(analysis),
         };
         if !of_the_copies && !OF_THE_NODE.contains(&code) {
@@ -426,6 +436,10 @@ impl Rehearsal {
             analysis.effect.tables.iter().chain(&analysis.mentions).map(|name| self.fold(name)).collect();
         self.lost |= names.is_empty();
         self.unsure.extend(names);
+        if matches!(analysis.effect.kind, Kind::CreateView | Kind::AlterView) {
+            // The tables that a view reads are not known here, so a later view may be missing this one.
+            self.lacks_view = true;
+        }
         Ok(())
     }
 

@@ -118,8 +118,11 @@ async fn play(sequence: &Sequence<'_>, site: &mut Copies) -> Result<Option<Strin
     for table in sequence.tables {
         sequence.make_draft(site, table).await?;
         sequence.start_mirror(site, table).await?;
-        for key in table.foreign_keys.iter().filter(|key| key.after_backfill) {
-            sequence.link_to_itself(site, table, &key.link).await?;
+        for link in table.late_links_to_itself() {
+            sequence.link_to_itself(site, table, link).await?;
+        }
+        if let Some(late) = &table.late_indexes {
+            site.everywhere(&sequence.migration_setup, &late.build(&table.shadow())).await?;
         }
         sequence.raise_counter(site, table).await?;
     }

@@ -569,7 +569,7 @@ fn follow<'a>(
         let end = statement.offset + statement.text.len();
         let as_sent = migration.text.get(statement.offset..end) == Some(statement.text);
         let judged = as_sent && !statement.unfinished;
-        let TableEffect { applied, trust, earlier, unique, never_named, first } =
+        let TableEffect { applied, trust, earlier, unique, never_named, first, hazard, meant_table } =
             file_history.follow(direction, &ast, &statement, &profile, judged);
         let of_new_table =
             ast.objects.first().is_some_and(|name| tables.is_new(name, statement.database.as_deref(), moment));
@@ -605,6 +605,8 @@ fn follow<'a>(
             refusals: applied.problems,
             trust,
             never_named,
+            hazard,
+            meant_table,
             first,
             profile,
             of_new_table,

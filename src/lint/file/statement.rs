@@ -14,6 +14,7 @@ use crate::lint::cost::{Before, Cheaper, StatementCost, alone, cheaper, cost, ju
 use crate::lint::history::known_columns::Earlier;
 use crate::lint::history::unique_keys::Unique;
 use crate::migration::Direction;
+use crate::ordering::Hazard;
 use crate::sql::{self, Dialect, Span, Token};
 
 /// Whether the server takes a statement, as far as is known.
@@ -64,6 +65,10 @@ pub struct Unit<'a> {
     pub(crate) never_named: bool,
     /// No statement before it, in files that are reported on, has made or changed its table.
     pub(crate) first: bool,
+    /// From a plain client it can hang the cluster.
+    pub(crate) hazard: Option<Hazard>,
+    /// Its table is unknown, and this one has nearly the same name.
+    pub(crate) meant_table: Option<String>,
     /// The file has made the first table that it names.
     pub(crate) of_new_table: bool,
     pub(crate) cost: OnceCell<Option<StatementCost>>,

@@ -204,7 +204,9 @@ fn matters(file: &LintedFile, finding: &Finding) -> Vec<FindingKey> {
     }
     let matter = |(span, table): (&Range<usize>, Option<&str>)| {
         let words: Vec<&str> = file.text.get(span.clone()).unwrap_or_default().split_whitespace().collect();
-        (finding.rule, finding.back, table.unwrap_or_default().to_owned(), words.join(" "))
+        // A finding that marks no words is about its own file.
+        let subject = if words.is_empty() { file.path.clone() } else { words.join(" ") };
+        (finding.rule, finding.back, table.unwrap_or_default().to_owned(), subject)
     };
     finding.subjects().zip(finding.tables()).map(matter).collect()
 }

@@ -18,6 +18,7 @@ use crate::ddl::ast::{Body, Class, KeyType, Kind, ObjectName, Operation, Stateme
 use crate::ddl::model::{Applied, Catalog, Lookup, Table};
 use crate::ddl::{ServerProfile, broken_keys};
 use crate::migration::Direction;
+use crate::ordering::{Hazard, OfflineGraph};
 use crate::sql::spliced;
 use keyless_tables::Keyless;
 use known_columns::{Earlier, EarlierColumns};
@@ -29,6 +30,7 @@ use unique_keys::{Unique, UniqueKeys};
 #[derive(Clone, Debug)]
 pub struct History {
     catalog: Catalog,
+    graph: OfflineGraph,
     /// What is known of other tables.
     columns: EarlierColumns,
     unique: UniqueKeys,
@@ -70,6 +72,8 @@ pub(super) struct TableEffect {
     pub(super) never_named: bool,
     /// No statement before it, in files that are reported on, has made or changed its table.
     pub(super) first: bool,
+    pub(super) hazard: Option<Hazard>,
+    pub(super) meant_table: Option<String>,
 }
 
 impl From<Applied> for TableEffect {
@@ -85,6 +89,7 @@ impl History {
         let schema = context.schema.clone().filter(|_| !context.among_others);
         Self {
             catalog: schema.unwrap_or_else(|| Catalog::new(context.settings())),
+            graph: context.graph.clone().unwrap_or_else(|| OfflineGraph::of_dump("", context.dialect())),
             columns: EarlierColumns::default(),
             unique: UniqueKeys::default(),
             doubted: HashSet::default(),
@@ -156,6 +161,8 @@ impl History {
             };
             ast.objects.iter().all(|name| known(name) == Lookup::Unknown && !named(name))
         };
+        let hazard = self.graph.follow(ast, statement.text, statement.dialect);
+        let meant_table = self.meant_table(context, ast, default);
         self.piece.follow(ast);
         if ast.kind.class() == Class::Ddl && !self.blocks_instant {
             let text = statement.text.to_ascii_uppercase();
@@ -171,13 +178,35 @@ impl History {
         for name in ast.touched().iter().filter(|_| changes && !self.silent) {
             first |= self.reported.insert(name.name.value.to_lowercase());
         }
-        let followed = TableEffect { never_named, first, ..self.on_tables(context, ast, statement, profile, judged) };
+        let followed = TableEffect {
+            never_named,
+            first,
+            hazard,
+            meant_table,
+            ..self.on_tables(context, ast, statement, profile, judged)
+        };
         if followed.applied.before.is_some() || !followed.applied.problems.is_empty() {
             return followed;
         }
         let by = judged.then_some(statement.by);
         let unique = self.unique.follow(ast, default, by == Some(By::Itself));
         TableEffect { earlier: self.columns.follow(ast, statement.text, default, by), unique, ..followed }
+    }
+
+    /// For a change of a table that no file has named: a known table whose name differs by one letter.
+    fn meant_table(&self, context: &Context, ast: &Statement, database: Option<&str>) -> Option<String> {
+        let object = ast.objects.first().filter(|_| matches!(ast.kind, Kind::AlterTable | Kind::CreateIndex))?;
+        let name = &object.name.value;
+        let is_known = self.named.contains_key(&name.to_lowercase())
+            || self.catalog.table(object.database_or(database), name) != Lookup::Unknown;
+        if is_known || !self.newest || self.any_doubted || context.schema.is_some() || name.len() < 5 {
+            return None;
+        }
+        // Numbered tables are meant to differ so.
+        if name.contains(|char: char| char.is_ascii_digit()) {
+            return None;
+        }
+        self.catalog.tables().map(|it| &it.name).find(|known| strsim::osa_distance(known, name) == 1).cloned()
     }
 
     fn on_tables(

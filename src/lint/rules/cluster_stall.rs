@@ -20,8 +20,8 @@ pub(crate) const RULE: Rule = Rule::new("cluster-stall", Group::Stall, Severity:
     .page(include_str!("../../../docs/rules/cluster-stall.md"))
     .check(check);
 
-const HELP: &str = "Run it with `schema apply`, which changes one node after the other where that is safe; `schema plan` says \
-                    whether it is.";
+const HELP: &str =
+    "Run it with `schema apply`, which rolls it node by node or takes a shadow table; `schema plan` says which.";
 
 const APPEND: &str = "Write new members after the old ones: then only the definition changes.";
 

@@ -59,7 +59,7 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
         sink.report(span, message)
             .severity(if sure { Severity::Warning } else { Severity::Info })
             .about(Problem::Roll)
-            .help(HELP);
+            .help(format!("{HELP} As it is, `schema apply` takes a shadow table."));
     }
 }
 

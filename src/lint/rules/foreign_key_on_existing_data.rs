@@ -1,7 +1,7 @@
 //! Foreign keys on tables that hold rows.
 
 use crate::ddl::ast::{AlterTable, Clause, Ident, KeyType, Operation, References};
-use crate::ddl::model::ForeignKey;
+use crate::ddl::model::{ForeignKey, same_name};
 use crate::lint::clauses::is_plain;
 use crate::lint::file::statement::{Unit, quoted};
 use crate::lint::{Group, NameChange, ParsedFile, Problem, Rule, Severity, Sink};
@@ -36,11 +36,16 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
         }
         let Some(question) = question else {
             let Some(wait) = wait else { continue };
-            let name = columns.first().map(|column| quoted(column)).unwrap_or_default();
-            let is_new = columns
-                .iter()
-                .any(|column| file.column_before(unit, NameChange::MakesNulls, &alter.table, &column.value))
-                || alter.operations().any(|operation| matches!(operation, Operation::AddColumn { .. }));
+            let is_added = |name: &Ident| {
+                let adds = |it: &Operation| matches!(it, Operation::AddColumn { column, .. } if same_name(&column.name.value, &name.value));
+                file.column_before(unit, NameChange::MakesNulls, &alter.table, &name.value)
+                    || alter.operations().any(adds)
+            };
+            let new = columns.iter().find(|column| is_added(column));
+            let (name, is_new) =
+                (new.or(columns.first()).map(|column| quoted(column)).unwrap_or_default(), new.is_some());
+            let stays_in_force = duplicate(unit, &columns).is_some()
+                || alter.operations().any(|operation| matches!(operation, Operation::DropForeignKey { .. }));
             let duplicate = duplicate(unit, &columns).map_or(String::new(), |name| {
                 format!(" The foreign key `{name}` on the same columns stays in force beside it.")
             });
@@ -49,7 +54,15 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
                 "To check a foreign key on {name}, which {why}, {child} is copied row by row while \
                  every write of the cluster waits. {wait}{duplicate}"
             );
-            sink.report(unit.range(clause.span), message)
+            let report = sink.report(unit.range(clause.span), message);
+            if !is_new && !stays_in_force {
+                report.severity(wait.severity).mentions(Problem::Stall).help(
+                    "Clients can write orphans while the key is off. Run the file as it is with `schema apply`: shadow \
+                     tables keep the key in force.",
+                );
+                continue;
+            }
+            report
                 .stalls(wait)
                 .help(
                     "Without the check only the definition changes, and an index is built; no row can lack its parent.",

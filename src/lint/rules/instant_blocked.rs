@@ -29,7 +29,7 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
             reason.text
         );
         sink.report(unit.range(clause.span), message).stalls(wait).help(
-            "Run it with `schema apply`, which changes one node after the other, or drop what is in the way first.",
+            "Run it with `schema apply`, which rolls it or takes a shadow table, or drop what is in the way first.",
         );
     }
 }

@@ -6,7 +6,7 @@ use crate::ddl::Algorithm;
 use crate::ddl::ast::{Kind, Operation, PartitionOp};
 use crate::ddl::knowledge::known_bugs;
 use crate::ddl::model::{BaseType, Table};
-use crate::lint::{Group, ParsedFile, Rule, Severity, Sink, Unit};
+use crate::lint::{Edit, Group, ParsedFile, Rule, Severity, Sink, Unit};
 use crate::sql::ServerVersion;
 
 pub(super) const RULE: Rule = Rule::new("known-server-bug", Group::Migration, Severity::Warning)
@@ -15,6 +15,9 @@ pub(super) const RULE: Rule = Rule::new("known-server-bug", Group::Migration, Se
     .check(check);
 
 fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
+    if !file.context.runs_through_schema {
+        hangs(file, sink);
+    }
     let Some(version) = file.context.version else { return };
     let bugs: Vec<_> = known_bugs(version).collect();
     if bugs.is_empty() {
@@ -42,6 +45,22 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
                     fixed => format!("It is fixed in {}.", fixed.join(", ")),
                 });
         }
+    }
+}
+
+/// DDL that the server does not order against the writes to connected tables (docs/hangs.md).
+fn hangs(file: &ParsedFile<'_>, sink: &mut Sink) {
+    for unit in file.units.iter().filter(|unit| !unit.of_new_table && unit.refusals.is_empty()) {
+        let Some(hazard) = &unit.hazard else { continue };
+        if unit.ast.objects.last().is_some_and(|table| unit.ast.kind == Kind::CreateTrigger && file.is_new(unit, table))
+        {
+            continue;
+        }
+        let certain = hazard.instead.clone().filter(|_| hazard.is_certain);
+        sink.report(unit.head(), hazard.danger())
+            .help(hazard.remedy())
+            .instead(hazard.instead.as_ref().map(|sql| format!("{sql};")))
+            .fix(certain.map(|text| Edit { range: unit.whole(), text }));
     }
 }
 

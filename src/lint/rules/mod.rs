@@ -1,6 +1,7 @@
 //! The rules, one file each. To add one: a file here with a `RULE`, its line in [`RULES`], and its page in `docs/rules`.
 
 mod add_column_with_index;
+pub(super) mod changed_history;
 mod charset_conversion;
 mod check_on_existing_data;
 mod cluster_stall;
@@ -106,6 +107,7 @@ pub static RULES: &[&Rule] = &[
     &replication_switch::RULE,
     &sequence_cache::RULE,
     &trigger_or_event::RULE,
+    &changed_history::RULE,
     &drop_constraint::RULE,
     &executable_comment::RULE,
     &insert_without_columns::RULE,

@@ -1,8 +1,8 @@
 //! Statements that the server will not take.
 
-use foldhash::HashSet;
+use foldhash::{HashMap, HashSet};
 
-use crate::ddl::ast::Kind;
+use crate::ddl::ast::{Body, Kind};
 use crate::lint::file::statement::Trust;
 use crate::lint::{Group, ParsedFile, Rule, Severity, Sink, StatementCost, Unit, Wait};
 use crate::plan::Job;
@@ -17,7 +17,12 @@ pub(crate) const RULE: Rule = Rule::new("server-refuses", Group::Migration, Seve
 const ELSEWHERE: &[ReasonCode] = &[ReasonCode::NotInVersion, ReasonCode::ReservedWord, ReasonCode::SequenceCache];
 
 fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
+    parents_come_later(file, sink);
     for unit in &file.units {
+        if let Some(meant) = &unit.meant_table {
+            let message = format!("No file creates {}. Is `{meant}` meant?", unit.quoted_table());
+            sink.report(unit.head(), message).severity(Severity::Warning);
+        }
         let mut reported = HashSet::default();
         let ours = unit.refusals.iter().filter(|refusal| !ELSEWHERE.contains(&refusal.code));
         for refusal in ours.filter(|refusal| reported.insert(&refusal.text)) {
@@ -44,6 +49,29 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
     }
 }
 
+/// Foreign keys to a table that the file creates only afterwards. A tool may have switched the checks off.
+fn parents_come_later(file: &ParsedFile<'_>, sink: &mut Sink) {
+    let mut first_named: HashMap<String, &Unit<'_>> = HashMap::default();
+    for (_, unit) in file.own() {
+        for name in unit.ast.touched() {
+            first_named.entry(name.qualified(unit.database.as_deref())).or_insert(unit);
+        }
+    }
+    for (_, unit) in file.own().filter(|(_, it)| it.profile.foreign_key_checks && it.refusals.is_empty()) {
+        let Body::CreateTable(create) = &unit.ast.body else { continue };
+        let in_columns = create.columns.iter().filter_map(|column| column.references.as_ref());
+        for key in in_columns.chain(create.foreign_keys.iter().map(|key| &key.references)) {
+            if let Some(later) = first_named.get(&key.table.qualified(unit.database.as_deref()))
+                && later.offset > unit.offset
+                && matches!(&later.ast.body, Body::CreateTable(parent) if !parent.if_not_exists && !parent.or_replace)
+            {
+                let message = format!("The parent {} does not exist yet. Create it first.", unit.quoted(&key.table));
+                sink.report(unit.range(key.span), message).severity(Severity::Warning);
+            }
+        }
+    }
+}
+
 /// An ALGORITHM or a LOCK that the table does not allow.
 fn way(file: &ParsedFile<'_>, unit: &Unit<'_>, cost: &StatementCost, sink: &mut Sink) {
     let Some(reason) = cost.reasons.iter().find(|reason| reason.is(ReasonCode::RefusedByServer)) else { return };
@@ -53,7 +81,7 @@ fn way(file: &ParsedFile<'_>, unit: &Unit<'_>, cost: &StatementCost, sink: &mut 
         report.help("This is cheaper:").instead(Some(cheaper.text()));
     } else if let Some(wait) = Wait::of(&Job::usual(cost.algorithm), file.size(unit)) {
         report.help(format!(
-            "Then every write of the cluster waits for it. {wait} `schema apply` changes one node after the other where that is safe."
+            "Then every write of the cluster waits for it. {wait} `schema apply` rolls it, or takes a shadow table."
         ));
     }
 }

@@ -49,6 +49,6 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
         };
         sink.report(unit.range(clause.span), message)
             .stalls(wait)
-            .help("Run it with `schema apply`, which changes one node after the other where that is safe.");
+            .help("Run it with `schema apply`, which rolls it node by node or takes a shadow table.");
     }
 }

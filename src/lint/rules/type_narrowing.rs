@@ -69,7 +69,7 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
             sink.report(unit.range(column.data_type.span), message)
                 .mentions(Problem::Stall)
                 .column(&old.value)
-                .help("Add a new column and move the values in batches, or make sure that all values fit.")
+                .help("`schema apply` checks that all values fit, and converts a large table through a shadow table.")
                 .asks(question.filter(|_| !numbered));
         }
     }

@@ -93,7 +93,7 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
             .severity(severity)
             // Batches cannot stay in the file.
             .mentions(Problem::HalfDone)
-            .help("Go along the primary key in batches of some thousand rows, each in a transaction of its own.");
+            .help("Go along the primary key in batches of some thousand rows, as `schema apply` does.");
     }
 }
 

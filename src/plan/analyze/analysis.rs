@@ -80,6 +80,8 @@ pub struct DataConcerned {
     pub empty: bool,
     /// Row checks that can run while planning, on the present rows.
     pub data_checks: Vec<DataCheck>,
+    /// Row checks for values that the statement changes without an error: on the present rows, and just before it runs.
+    pub altered_values: Vec<(DataCheck, LateCheck)>,
     /// Row checks that must wait until just before the statement runs, because earlier statements change the rows.
     pub late_checks: Vec<LateCheck>,
     /// The row checks in their run-time form. They replace `data_checks` where the present rows cannot answer those.
@@ -114,6 +116,10 @@ pub struct RowChangeFacts {
 /// What the choice between TOI, RSU, shadow column, shadow table and pt-osc needs to know of a statement.
 #[derive(Clone, Debug)]
 pub struct MethodFacts {
+    /// The method that a saved plan has for the statement. It stays while it can run, also where a better one is known.
+    pub saved_method: Option<crate::plan::Method>,
+    /// The triggers of a backfill must stay on the table throughout, which a shadow table does not allow.
+    pub is_watched: bool,
     /// A `SET STATEMENT .. FOR ` prefix, or nothing, so that all nodes run the statement with the migration's settings.
     pub carried: String,
     /// The byte offset at which another setting can override the statement's own `SET STATEMENT max_statement_time`.

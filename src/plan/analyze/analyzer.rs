@@ -17,14 +17,16 @@ use crate::ddl::ast::{Body, CreateSource, Kind, ObjectName, Operation, Scope, St
 use crate::ddl::model::{Applied, Catalog, Column, Lookup};
 use crate::ddl::rewrite::safe_conversions::{is_bytes, is_text};
 use crate::ddl::{
-    Judgement, Moves, OwnValues, Reason, ServerProfile, SplitPart, append_members, judge, own_values, preparation,
-    rollback, rolling, split, without_effect,
+    Judgement, Moves, OwnValues, Reason, Rollback, ServerProfile, SplitPart, append_members, judge, own_values,
+    preparation, rollback, rolling, split, without_effect,
 };
 use crate::dml::{Change, Name, Routine, SessionUse, Verb, change_among};
 use crate::plan::backfill::{self, Protection, RowHistory, Transactions};
+use crate::plan::estimate::work::copied_partitions;
 use crate::plan::facts::TableName;
 use crate::plan::rewrite::constant_functions::ConstantFunctions;
-use crate::plan::rewrite::create_select::{drops_duplicates, filled_apart};
+use crate::plan::rewrite::create_select::{drops_duplicates, filled_apart, inherits_inexactly};
+use crate::plan::row_checks::round_trip::altered_values;
 use crate::plan::{
     AlterStep, Analysis, DataCheck, DataConcerned, Deletion, Idempotence, Job, Keeps, LateCheck, Link, MethodFacts,
     Parent, PartOf, RowChangeFacts, RowWork, Rows, RowsMet, ScratchResult, SessionStep, ShadowColumn, StatementEffect,
@@ -82,6 +84,8 @@ impl Written<'_> {
 
 /// The result of applying a statement to the schema that the earlier statements leave.
 struct Judged {
+    /// The statement's object may have been there before.
+    existed: bool,
     applied: Applied,
     judgement: Judgement,
     watches: Vec<WantedWatch>,
@@ -105,6 +109,8 @@ pub(crate) struct StatementAnalyzer<'c> {
     /// The tables whose rows the statements so far change.
     changed: BTreeSet<TableName>,
     origins: Origins,
+    /// The views, triggers, routines and events before the migration.
+    programs: Vec<Program>,
     history: RowHistory,
     name_gaps: NameGaps,
     procedures: Procedures,
@@ -126,7 +132,8 @@ impl<'c> StatementAnalyzer<'c> {
             local: Local::default(),
             transactions: Transactions::default(),
             changed: BTreeSet::new(),
-            origins: Origins::default(),
+            origins: Origins::new(profile.settings.dialect),
+            programs: programs.to_vec(),
             name_gaps: NameGaps::default(),
             history: RowHistory::new(catalog.clone(), programs),
             procedures: Procedures::default(),
@@ -143,6 +150,7 @@ impl<'c> StatementAnalyzer<'c> {
         backfill::units(&mut self.analyses);
         backfill::locked(&mut self.analyses, self.history.today());
         backfill::key_gaps::fence_key_gaps(&mut self.analyses);
+        backfill::trigger_gaps::protect(&mut self.analyses, &self.programs);
         self.analyses
     }
 
@@ -171,6 +179,7 @@ impl<'c> StatementAnalyzer<'c> {
         match analysis.role {
             StatementRole::Rows => self.follow_rows(&mut analysis, routine),
             StatementRole::Change => {
+                analysis.notes.extend(data_loss::lost_collations(&tree, &analysis));
                 let (index, tables) = (analysis.index, &analysis.effect.names);
                 analysis.notes.extend(self.name_gaps.follow(index, tables, self.history.today(), self.catalog));
                 if let Body::CreateTable(create) = &tree.body
@@ -242,13 +251,22 @@ impl<'c> StatementAnalyzer<'c> {
             fresh,
             empty,
             data_checks,
+            altered_values: self.altered_values(&applied, &rows),
             late_checks,
             rows_met,
             destroys,
             not_kept,
             keeps,
         };
-        Judged { applied, judgement, watches, data }
+        Judged { existed, applied, judgement, watches, data }
+    }
+
+    fn altered_values(&self, applied: &Applied, today: &Rows) -> Vec<(DataCheck, LateCheck)> {
+        let Some(before) = &applied.before else { return Vec::new() };
+        let name = TableName::new(before.database.as_deref().unwrap_or_default(), &before.name);
+        let checks =
+            |rows: &Rows| altered_values(applied, rows, self.profile.known_strict() != Some(false)).into_iter();
+        checks(today).zip(checks(&Rows::In(name, applied.before.clone())).map(LateCheck::from)).collect()
     }
 
     /// Predicts the algorithm and lock that the server will use.
@@ -272,7 +290,7 @@ impl<'c> StatementAnalyzer<'c> {
             }
         }
         let own = self.own_values(written, &judged);
-        let Judged { applied, mut judgement, watches, data } = judged;
+        let Judged { existed, applied, mut judgement, watches, data } = judged;
         let moves = (!data.empty).then_some(judgement.moves);
         let subject = Subject { tree, text, dialect, database, applied: &applied, moves, catalog: self.catalog };
         let zone = subject.in_zone(self.local.time_zone(), &self.global);
@@ -293,14 +311,21 @@ impl<'c> StatementAnalyzer<'c> {
             names: tree.touched().iter().filter_map(with_database).collect(),
             tables: tables_of(tree, database),
             parents: links.into_iter().map(|link| link.parent).collect(),
+            partitions: copied_partitions(tree),
             parses_texts: parsed_texts(&applied),
             operations: tree.clause_summaries(text),
             needs: if is_change { needs(tree, text, dialect, database) } else { Vec::new() },
         };
         let appended = append_members(tree, text, &applied, &judgement, &self.profile);
         let stays_here = self.local.against(tree).or(zone.against).or_else(|| in_one_session(tree));
-        let stays_here = stays_here.or_else(|| drops_duplicates(tree, text, dialect));
+        let stays_here = stays_here.or_else(|| drops_duplicates(tree, text, dialect)).or_else(|| {
+            let read = super::named_objects::read_by(tree, text, database, dialect)?;
+            let sources = read.iter().filter_map(|name| self.catalog.table(Some(&name.database), &name.table).table());
+            inherits_inexactly(sources.map(AsRef::as_ref), text, dialect)
+        });
         let methods = MethodFacts {
+            saved_method: None,
+            is_watched: false,
             carried,
             lift_at: lift_at(tree),
             connections: Default::default(),
@@ -339,7 +364,12 @@ impl<'c> StatementAnalyzer<'c> {
             rehearsal: ScratchResult::default(),
             before: applied.before.clone(),
             after: applied.after.clone(),
-            rollback: rollback(tree, text, &applied, database),
+            rollback: match &tree.body {
+                Body::CreateTable(create) if !existed && applied.problems.is_empty() => {
+                    Some(Rollback::of_new_table(&create.table, database))
+                }
+                _ => rollback(tree, text, &applied, database),
+            },
             switches_keys: matches!(tree.operations().as_slice(), [Operation::Keys(_)]),
             idempotence: Idempotence::of(tree, &applied),
             problems: if is_change { applied.problems } else { Vec::new() },

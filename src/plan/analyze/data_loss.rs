@@ -3,9 +3,11 @@
 use std::fmt;
 
 use super::row_origin::Origins;
+use crate::ddl::ast::{Operation, Statement};
 use crate::ddl::model::{Applied, Catalog, Table};
 use crate::ddl::{Loss, Lost, Reason};
-use crate::plan::{Destroyed, Rolling, Rows, Situation};
+use crate::plan::{Analysis, Destroyed, Rolling, Rows, Situation, Values};
+use crate::reason_code::ReasonCode;
 use crate::text::{size, thousands};
 
 /// The reason code for data loss, which is also the word for `--accept`.
@@ -22,7 +24,10 @@ impl Destroyed {
     /// What is lost, and how much.
     pub fn what(&self) -> String {
         let bytes = self.bytes.map(|bytes| format!(" ({})", size(bytes))).unwrap_or_default();
-        let rows = self.rows.map(|rows| format!(" That is about {} rows{bytes}.", thousands(rows)));
+        let rows = self.rows.map(|rows| match rows {
+            1 => format!(" That is one row{bytes}."),
+            _ => format!(" That is about {} rows{bytes}.", thousands(rows)),
+        });
         let not_kept = self.not_kept.as_ref().map(|why| format!(" It is not kept: {why}"));
         format!("{}{}{}", self.loss, rows.unwrap_or_default(), not_kept.unwrap_or_default())
     }
@@ -74,6 +79,21 @@ pub(crate) fn of_today(
 /// Whether `column` of the table `now` was added by the plan, so that `today` does not have it.
 fn is_new(column: &str, now: Option<&Table>, today: &Table) -> bool {
     now.and_then(|table| table.column(column)).is_some_and(|column| today.column_by_id(column.id).is_none())
+}
+
+/// Names the columns whose own collation CONVERT TO replaces. A token that was compared exactly may then ignore case.
+pub(crate) fn lost_collations(tree: &Statement, analysis: &Analysis) -> Option<Reason> {
+    let (before, after) = analysis.before.as_deref().zip(analysis.after.as_deref())?;
+    tree.operations().iter().find(|it| matches!(it, Operation::ConvertCharset { .. }))?;
+    let mut lost = Vec::new();
+    for (old, new) in (Values { before, after }).pairs() {
+        let (from, to) = (&old.data_type.collation, &new.data_type.collation);
+        if from != to && *from != before.options.collation && *to == after.options.collation {
+            lost.extend(from.as_ref().map(|own| format!("`{}` ({own})", old.name)));
+        }
+    }
+    let text = format!("Columns of `{}` lose their own collation: {}.", before.name, lost.join(", "));
+    (!lost.is_empty()).then(|| Reason::new(ReasonCode::CollationLost, text))
 }
 
 /// Adds the present row counts and sizes to a statement's losses.

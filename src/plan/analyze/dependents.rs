@@ -390,7 +390,7 @@ pub(crate) fn warnings(dependents: &[&Dependent]) -> Vec<Reason> {
         }
         let (code, text) = if sure {
             (
-                "dependents-fail",
+                crate::reason_code::ReasonCode::DependentsFail.as_str(),
                 format!("These objects fail afterwards: {list}. Create them again in the same file, or drop them."),
             )
         } else {

@@ -58,7 +58,7 @@ impl Named {
         }
         self.tables.extend(tables.into_iter().chain(mentions(&tree, text, database, dialect)));
         self.dropped.extend(databases_dropped(&tree));
-        self.takes |= takes(&tree, text);
+        self.takes |= takes(&tree, text) || tree.kind == Kind::DropTrigger;
         self.locks_table |= locks_table(tree.kind);
         self.changes_rows |= is_of_rows;
         self.key_columns.extend(key_columns(&tree));

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use crate::ddl::ast::{Body, CreateSource, Kind, ObjectName, Operation, PartitionOp, Statement};
 use crate::ddl::model::{Catalog, Lookup, Table};
-use crate::plan::facts::TableName;
+use crate::sql::{Dialect, TableName};
 
 /// Which table holds, before the migration, the rows that a statement will meet after earlier renames and exchanges.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -58,15 +58,20 @@ impl Rows {
 }
 
 /// Where the rows of all tables are, statement after statement.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub(crate) struct Origins {
-    /// By qualified name in lower case. A table that is not here was not touched yet.
-    moved: BTreeMap<String, Rows>,
+    dialect: Dialect,
+    /// By name as the server keeps it. A table that is not here was not touched yet.
+    moved: BTreeMap<TableName, Rows>,
     /// By target table, keyed like `moved`: the statement number and a source table of each INSERT .. SELECT, for size estimates.
-    inserted: BTreeMap<String, Vec<(usize, TableName)>>,
+    inserted: BTreeMap<TableName, Vec<(usize, TableName)>>,
 }
 
 impl Origins {
+    pub(crate) fn new(dialect: Dialect) -> Self {
+        Self { dialect, moved: BTreeMap::new(), inserted: BTreeMap::new() }
+    }
+
     /// Where the rows of a table are, as the plan stands. `catalog` holds the definitions at this point, which are those
     /// of today for a table that no statement has touched.
     pub(crate) fn of(&self, name: &ObjectName, database: Option<&str>, catalog: &Catalog) -> Rows {
@@ -75,7 +80,7 @@ impl Origins {
 
     /// Like [`Self::of`], with the database and table given as strings.
     pub(crate) fn at(&self, database: Option<&str>, table: &str, catalog: &Catalog) -> Rows {
-        if let Some(rows) = self.moved.get(&key_of(database, table)) {
+        if let Some(rows) = self.moved.get(&self.key_of(database, table)) {
             return rows.clone();
         }
         match catalog.table(database, table) {
@@ -93,25 +98,25 @@ impl Origins {
                 Rows::Nowhere if table.starts_with("seq_") => vec![TableName::new(database, table)],
                 rows => rows.tables().unwrap_or_default(),
             };
-            let inserted = self.inserted.get(&key_of(Some(database), table)).into_iter().flatten();
+            let inserted = self.inserted.get(&self.key_of(Some(database), table)).into_iter().flatten();
             sources.extend(present.into_iter().chain(inserted.map(|(_, source)| source.clone())));
         }
         sources.sort();
         sources.dedup();
-        let inserted = self.inserted.entry(key_of(Some(&table.database), &table.table)).or_default();
+        let inserted = self.inserted.entry(self.key_of(Some(&table.database), &table.table)).or_default();
         inserted.extend(sources.into_iter().map(|source| (index, source)));
     }
 
     /// The INSERT .. SELECTs into a table so far, each with a present table that it reads.
     pub(crate) fn inserted(&self, name: &ObjectName, database: Option<&str>) -> Vec<(usize, TableName)> {
-        self.inserted.get(&key(name, database)).cloned().unwrap_or_default()
+        self.inserted.get(&self.key(name, database)).cloned().unwrap_or_default()
     }
 
     /// Records the origins of these tables before a statement changes `catalog`, which then loses their original definitions.
     pub(crate) fn touch(&mut self, names: &[ObjectName], database: Option<&str>, catalog: &Catalog) {
         for name in names {
             let rows = self.of(name, database, catalog);
-            self.moved.insert(key(name, database), rows);
+            self.moved.insert(self.key(name, database), rows);
         }
     }
 
@@ -131,18 +136,18 @@ impl Origins {
                     Some(CreateSource::Query(_)) => read.map_or(Rows::Unknown, Rows::Copied),
                     _ => Rows::Nowhere,
                 };
-                self.moved.insert(key(&create.table, database), rows);
-                self.inserted.remove(&key(&create.table, database));
+                self.moved.insert(self.key(&create.table, database), rows);
+                self.inserted.remove(&self.key(&create.table, database));
             }
             Body::Drop(drop) if tree.kind == Kind::DropTable => {
                 for name in &drop.names {
-                    self.moved.insert(key(name, database), Rows::Nowhere);
+                    self.moved.insert(self.key(name, database), Rows::Nowhere);
                 }
             }
             Body::Drop(drop) if tree.kind == Kind::DropDatabase => {
                 for name in &drop.names {
-                    let of_it = format!("{}.", name.name.value.to_lowercase());
-                    for (_, rows) in self.moved.iter_mut().filter(|(name, _)| name.starts_with(&of_it)) {
+                    let of_it = self.dialect.fold(&name.name.value);
+                    for (_, rows) in self.moved.iter_mut().filter(|(name, _)| name.database == of_it) {
                         *rows = Rows::Nowhere;
                     }
                 }
@@ -166,11 +171,11 @@ impl Origins {
     }
 
     fn rename(&mut self, from: &ObjectName, to: &ObjectName, database: Option<&str>) {
-        if let Some(rows) = self.moved.insert(key(from, database), Rows::Nowhere) {
-            self.moved.insert(key(to, database), rows);
+        if let Some(rows) = self.moved.insert(self.key(from, database), Rows::Nowhere) {
+            self.moved.insert(self.key(to, database), rows);
         }
-        let inserted = self.inserted.remove(&key(from, database)).unwrap_or_default();
-        self.inserted.insert(key(to, database), inserted);
+        let inserted = self.inserted.remove(&self.key(from, database)).unwrap_or_default();
+        self.inserted.insert(self.key(to, database), inserted);
     }
 
     fn move_partition(&mut self, op: &PartitionOp, table: &ObjectName, database: Option<&str>) {
@@ -180,26 +185,23 @@ impl Origins {
         else {
             return;
         };
-        let rows = |name| self.moved.get(&key(name, database)).unwrap_or(&Rows::Unknown);
+        let rows = |name| self.moved.get(&self.key(name, database)).unwrap_or(&Rows::Unknown);
         let (here, there) = match op {
             // The remaining rows are a subset of the old ones, so checking all of the old ones is safe.
             PartitionOp::ConvertToTable { .. } => (rows(table).clone(), rows(table).part()),
             PartitionOp::ConvertFromTable { .. } => (rows(table).mixed(rows(other)), Rows::Nowhere),
             _ => (rows(table).mixed(rows(other)), rows(table).mixed(rows(other))),
         };
-        self.moved.insert(key(table, database), here);
-        self.moved.insert(key(other, database), there);
+        self.moved.insert(self.key(table, database), here);
+        self.moved.insert(self.key(other, database), there);
     }
-}
 
-fn key(name: &ObjectName, database: Option<&str>) -> String {
-    key_of(name.database_or(database), &name.name.value)
-}
+    fn key(&self, name: &ObjectName, database: Option<&str>) -> TableName {
+        self.key_of(name.database_or(database), &name.name.value)
+    }
 
-fn key_of(database: Option<&str>, table: &str) -> String {
-    match database {
-        Some(database) => format!("{database}.{table}").to_lowercase(),
-        None => table.to_lowercase(),
+    fn key_of(&self, database: Option<&str>, table: &str) -> TableName {
+        TableName::new(self.dialect.fold(database.unwrap_or_default()), self.dialect.fold(table))
     }
 }
 
@@ -213,7 +215,7 @@ mod tests {
         let settings = ServerProfile::of("10.11.19".parse().unwrap()).settings;
         let dump = "CREATE TABLE app.t (id INT PRIMARY KEY); CREATE TABLE app.u (id INT PRIMARY KEY);";
         let mut catalog = Catalog::from_dump(dump, settings.clone());
-        let mut origins = Origins::default();
+        let mut origins = Origins::new(settings.dialect);
         for sql in statements {
             let tree = parse(sql, settings.dialect);
             let name = tree.objects.first();
@@ -238,7 +240,8 @@ mod tests {
         for (statements, table, expected) in [
             (&[][..], "t", "app.t known"),
             (&[], "other.t", "other.t unknown"),
-            (&["RENAME TABLE t TO v"], "V", "app.t known"),
+            (&["RENAME TABLE t TO v"], "v", "app.t known"),
+            (&["CREATE TABLE T (id INT)"], "t", "app.t known"),
             (&["RENAME TABLE t TO v"], "t", "nowhere"),
             (&["ALTER TABLE t ADD c INT, RENAME TO v"], "v", "app.t known"),
             (&["RENAME TABLE t TO x, u TO t, x TO u"], "t", "app.u known"),

@@ -6,16 +6,20 @@
 //! - they set only columns that the migration has added, starting from their initial values ([`replayed`]); or one column, in rows
 //!   where it is NULL ([`filled`]);
 //! - no other statement has changed what they read, or has read what they set.
+//!
+//! `moved_columns` adds the INSERTs that may be replayed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::footprint::Footprint;
+use super::moved_columns::ColumnMove;
 use super::wanted_watches::Writes;
 use crate::ddl::model::{BaseType, Column, ColumnDefault, Table};
 use crate::dml::{Chunks, UpdateShape, Verb};
 use crate::plan::facts::TableName;
 use crate::plan::{Analysis, Replay, ReplayedUpdate};
 use crate::sql::quote_name;
+use crate::usage::lower;
 
 /// The columns that the migration has added.
 type Added = BTreeMap<ColumnName, Column>;
@@ -40,6 +44,8 @@ pub(super) struct RowChange {
     pub(super) footprint: Footprint,
     /// How to run this UPDATE again on just the rows that clients write after it. `None` if it cannot be restricted to those.
     pub(super) backfill: Option<Backfill>,
+    /// The same for an INSERT .. SELECT.
+    pub(super) moved: Option<ColumnMove>,
     /// The number of the schema change after which this statement cannot be replayed, and how to replay it until then.
     pub(super) ended: Option<(usize, Option<CatchUp>)>,
 }
@@ -59,7 +65,7 @@ impl RowChange {
 
     pub(super) fn names(&self, place: &ColumnName) -> bool {
         let is_key = |backfill: &Backfill| backfill.keys().any(|key| key == place.1);
-        let is_own = self.sets.contains(&place.1) || self.backfill.as_ref().is_some_and(is_key);
+        let is_own = self.moved.is_some() || self.sets.contains(&place.1) || self.backfill.as_ref().is_some_and(is_key);
         self.reads(place) || self.tables.contains(&place.0) && is_own
     }
 }
@@ -117,9 +123,43 @@ pub(super) struct CatchUp {
 
 /// The row changes that are linked to `changes[at]` through added columns, and how to replay them, if that is safe.
 pub(super) fn replayed(changes: &[RowChange], added: &Added, at: usize) -> (BTreeSet<usize>, Option<CatchUp>) {
+    if let Some((chain, catch_up)) = moved_again(changes, at) {
+        return (chain, Some(catch_up));
+    }
     let (chain, places) = chain(changes, added, at);
     let catch_up = backfills(changes, &chain, &places).and_then(|backfills| recomputed(&backfills, &places, added));
     (chain, catch_up)
+}
+
+/// The row changes that write the same table as `changes[at]`, and how to replay them; `None` if that is not safe.
+fn moved_again(changes: &[RowChange], at: usize) -> Option<(BTreeSet<usize>, CatchUp)> {
+    let model = changes[at].moved.as_ref()?;
+    let (source, target) = (lower(&model.insert.parts.table), lower(&model.copies.table));
+    let first = changes.iter().position(|change| change.footprint.written_tables().contains(&target))?;
+    let (mut chain, mut inserts, mut read) = (BTreeSet::<usize>::new(), Vec::new(), BTreeSet::new());
+    for (at, change) in changes.iter().enumerate().skip(first) {
+        if !change.footprint.written_tables().contains(&target) {
+            let outdates = chain.iter().any(|insert| is_outdated(&changes[*insert], change));
+            if outdates || change.footprint.reads(&target, None).is_some() {
+                return None;
+            }
+            continue;
+        }
+        let moved = change.moved.as_ref()?;
+        let is_alike = (&moved.insert.parts.table, &moved.copies, &moved.session)
+            == (&model.insert.parts.table, &model.copies, &model.session);
+        if !is_alike || moved.is_first != (at == first) || change.has_ended() || change.footprint.runs_trigger {
+            return None;
+        }
+        chain.insert(at);
+        inserts.push(moved.insert.clone());
+        read.extend(moved.source_columns.iter().filter(|name| change.footprint.reads(&source, Some(name)).is_some()));
+    }
+    let from = changes[first].statement;
+    let replay =
+        Replay { statement: from, updates: inserts, where_null: None, copies: Some(Box::new(model.copies.clone())) };
+    let writes = Writes { update: Some(changed(read)), ..Writes::all() };
+    Some((chain, CatchUp { table: source, from, writes, replay, emptied: BTreeSet::new() }))
 }
 
 /// How to replay the backfill of a column on the rows where it is still NULL.
@@ -223,7 +263,7 @@ fn recomputed(backfills: &[(&RowChange, &Backfill)], places: &BTreeSet<ColumnNam
         let assignments: Vec<String> = reset.iter().map(begun).chain(kept).collect::<Option<_>>()?;
         let parts = &backfill.update.parts;
         let sql = format!("UPDATE {} SET {}", parts.table.quoted(), assignments.join(", "));
-        let parts = Chunks { shown: None, condition: (sql.len(), sql.len()), ..parts.clone() };
+        let parts = Chunks { shown: None, condition: (sql.len(), sql.len()), grouped: Vec::new(), ..parts.clone() };
         updates.insert(0, ReplayedUpdate { sql, parts });
     }
     let is_source = |name: &String| {
@@ -252,7 +292,7 @@ fn catch_up(backfills: &[(&RowChange, &Backfill)], updates: Vec<ReplayedUpdate>)
         table: first.tables.first()?.clone(),
         from: first.statement,
         writes: Writes::default(),
-        replay: Replay { statement: first.statement, updates, where_null: None },
+        replay: Replay { statement: first.statement, updates, where_null: None, copies: None },
         emptied: BTreeSet::new(),
     })
 }

@@ -4,7 +4,7 @@ use std::fmt;
 
 use crate::ddl::{Loss, Lost, Reason};
 use crate::dml::{Change, Verb, condition_place, without_limit};
-use crate::plan::{Analysis, Deletion, Destroyed};
+use crate::plan::{Analysis, Cascade, Deletion, Destroyed};
 use crate::reason_code::ReasonCode;
 use crate::text::thousands;
 
@@ -15,7 +15,17 @@ impl Deletion {
         let (from, to) = condition_place(sql, dialect);
         let is_partial = crate::sql::tokens(sql, dialect).iter().any(|token| token.is_word(sql, "PARTITION"));
         let all = from == to && change.named.len() == 1 && without_limit(sql, dialect).is_none() && !is_partial;
-        Some(Self { table, all, rows: None })
+        Some(Self { table, all, rows: None, cascades: Vec::new() })
+    }
+
+    /// How many rows change for each deleted one, itself included.
+    pub(crate) fn fan_out(&self) -> u64 {
+        1 + self.cascades.iter().map(|cascade| cascade.per_row).sum::<u64>()
+    }
+
+    /// The fewest child rows that one transaction must change.
+    pub(crate) fn cascaded_at_once(&self, in_chunks: bool) -> Option<u64> {
+        if in_chunks { Some(self.fan_out() - 1) } else { self.cascades.iter().map(|cascade| cascade.rows).sum() }
     }
 
     /// The loss, where the statement empties its table as TRUNCATE would.
@@ -33,8 +43,14 @@ impl fmt::Display for Deletion {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match (self.loss(), self.rows) {
             (Some(loss), _) => loss.fmt(f),
+            (None, Some(1)) => write!(f, "It deletes rows of {}: one matches now.", self.table),
             (None, Some(rows)) => write!(f, "It deletes rows of {}: about {} match now.", self.table, thousands(rows)),
             (None, None) => write!(f, "It deletes rows of {}. They could not be counted beforehand.", self.table),
+        }?;
+        for Cascade { table, rows, .. } in &self.cascades {
+            let about = rows.map_or_else(String::new, |rows| format!("about {} ", thousands(rows)));
+            write!(f, " A foreign key passes it on to {about}rows of {table}.")?;
         }
+        Ok(())
     }
 }

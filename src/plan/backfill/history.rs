@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::catch_up::{Backfill, CatchUp, ColumnName, RowChange, changed, filled, is_not_default, replayed};
 use super::footprint::{Footprint, StoredPrograms};
+use super::moved_columns::ColumnMove;
 use super::removals::{Removed, Renames, removed_by};
 use super::safe_pairs::is_safe;
 use super::targets::Unfilled;
@@ -149,8 +150,15 @@ impl RowHistory {
             backfill: shape
                 .zip(own.filter(|own| !own.incomplete))
                 .and_then(|(shape, own)| Backfill::of(analysis, shape, own)),
+            moved: change.zip(changed.first()).and_then(|(change, into)| self.moved(analysis, change, into, catalog)),
             ended: None,
         }
+    }
+
+    fn moved(&self, analysis: &Analysis, change: &Change, into: &TableName, catalog: &Catalog) -> Option<ColumnMove> {
+        let (mut moved, target) = (ColumnMove::of(analysis, change, into, catalog)?, lower(into));
+        moved.is_first = self.unfilled.created(&target).is_some() && !self.is_theirs(&target, None);
+        Some(moved)
     }
 
     /// Records the rows that CREATE TABLE .. SELECT copies into `table` by `query`.
@@ -171,6 +179,7 @@ impl RowHistory {
             copies_rows: true,
             footprint: Footprint::of(directly, &self.programs, catalog, &known),
             backfill: None,
+            moved: None,
             ended: None,
         };
         self.unfilled.follow(&change);
@@ -328,6 +337,8 @@ impl RowHistory {
             let mut from = earlier.statement;
             if let Some((until, Some(catch_up))) = &earlier.ended
                 && self.is_theirs(&catch_up.table, None)
+                // Where a whole table moves, the rows that a cascade deletes would come back: it fires no trigger.
+                && (gone.column.is_some() || catch_up.replay.copies.is_none())
             {
                 let is_own = catch_up.table == gone.table;
                 let watch = WantedWatch {
@@ -478,6 +489,22 @@ mod tests {
     }
 
     #[test]
+    fn moved_columns_are_replayed_where_their_copies_can_be_found() {
+        for (keys, rows, expected) in [
+            ("KEY (t)", "SELECT id, old FROM t WHERE old <> ''", "replay t 3-4 x1"),
+            ("KEY (t)", "SELECT id + 1, old FROM t", "fence t 3-4"),
+            ("KEY (v)", "SELECT id, old FROM t", "fence t 3-4"),
+            ("KEY (t), UNIQUE (v)", "SELECT id, old FROM t", "fence t 3-4"),
+            ("KEY (t)", "SELECT id, old FROM t; UPDATE b SET v = TRIM(v)", "fence t 3-5"),
+            ("KEY (t)", "VALUES (1, 'own'); INSERT INTO b SELECT id, old FROM t", "fence t 4-5"),
+        ] {
+            let sql =
+                format!("CREATE TABLE b (t INT, v CHAR(9), {keys}); INSERT INTO b {rows}; ALTER TABLE t DROP old");
+            assert_eq!(watched(&sql), expected, "{sql}");
+        }
+    }
+
+    #[test]
     fn a_source_is_found_behind_whatever_stands_before_it() {
         for (before, backfill) in [
             ("CREATE VIEW v AS SELECT id, old AS was FROM t", "INSERT INTO a (id, town) SELECT id, was FROM v"),
@@ -487,7 +514,7 @@ mod tests {
             ),
             ("CREATE PROCEDURE p() UPDATE t SET new = old", "CALL p()"),
             ("CREATE TRIGGER r BEFORE UPDATE ON t FOR EACH ROW SET NEW.name = OLD.old", "UPDATE t SET n = 1"),
-            ("CREATE TABLE b LIKE t", "INSERT INTO b SELECT * FROM t"),
+            ("CREATE TABLE b LIKE t", "INSERT IGNORE INTO b SELECT * FROM t"),
             ("DO 0", "BEGIN NOT ATOMIC UPDATE t SET new = old; END"),
             ("DO 0", "CREATE TABLE b (x INT) SELECT old FROM t"),
             ("DO 0", "DELETE FROM t WHERE old = 'gone'"),

@@ -22,12 +22,10 @@ pub(in crate::plan) struct KeyGap<'a> {
 
 /// The keys that the statement at `at` drops and a later one adds again.
 pub(in crate::plan) fn key_gaps(analyses: &[Analysis], at: usize) -> Vec<KeyGap<'_>> {
-    let Analysis { before: Some(before), after: Some(after), effect, .. } = &analyses[at] else { return Vec::new() };
-    let Some(table) = effect.tables.first() else { return Vec::new() };
+    let Analysis { before: Some(before), after: Some(after), .. } = &analyses[at] else { return Vec::new() };
+    let Some(table) = table_of(&analyses[at]) else { return Vec::new() };
     let gap = |name, foreign_key, columns: &[ColumnId], has_key: &dyn Fn(&Table) -> bool| {
-        let adds_key = |later: &Analysis| {
-            later.effect.tables.first() == Some(table) && later.after.as_deref().is_some_and(has_key)
-        };
+        let adds_key = |later: &Analysis| table_of(later) == Some(table) && later.after.as_deref().is_some_and(has_key);
         let later = (!has_key(after)).then(|| analyses[at + 1..].iter().position(adds_key))??;
         let columns = columns.iter().filter_map(|id| Some(before.column_by_id(*id)?.name.clone())).collect();
         Some(KeyGap { name, foreign_key, again: at + 1 + later, table, columns })
@@ -41,6 +39,11 @@ pub(in crate::plan) fn key_gaps(analyses: &[Analysis], at: usize) -> Vec<KeyGap<
         gap(&key.name, None, &columns, &|later| later.unique_keys_within(&columns).next().is_some())
     });
     foreign.chain(unique).collect()
+}
+
+/// An offline plan may know a table and not its database.
+fn table_of(analysis: &Analysis) -> Option<&TableName> {
+    analysis.effect.tables.first().or_else(|| Some(&analysis.methods.alter_step.as_ref()?.as_ref().ok()?.table))
 }
 
 /// Requests triggers that block conflicting writes while a key is dropped. Tables that the migration creates need none.

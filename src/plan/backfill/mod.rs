@@ -6,10 +6,12 @@ pub(super) mod footprint;
 mod history;
 pub(super) mod key_gaps;
 mod locks;
+mod moved_columns;
 mod removals;
 mod safe_pairs;
 mod targets;
 mod transactions;
+pub(super) mod trigger_gaps;
 mod wanted_watches;
 mod write_watch;
 

@@ -3,7 +3,7 @@
 use crate::ddl::Reason;
 use crate::ddl::ast::{Body, Kind, Statement};
 use crate::ddl::model::{BaseType, Catalog, Column};
-use crate::dml::{Change, Chunks, Name, Verb, inserts_missing_rows, parts, updates_other_columns};
+use crate::dml::{Change, Chunks, Name, Verb, grouped_joins, inserts_missing_rows, parts, updates_other_columns};
 use crate::plan::facts::TableName;
 use crate::plan::{Analysis, Level, Need, Right, StatementRole, When};
 use crate::sql::{Dialect, tokens};
@@ -74,7 +74,7 @@ pub(crate) fn divided(
     let (written, table) = &divisible.by;
     let known = |(written, table): &Name| {
         let database = written.as_deref().or(database)?;
-        Some((TableName::new(database, table), catalog.table(Some(database), table).table()?.clone()))
+        Some((TableName::new(database, table), catalog.table(Some(database), table).table()?.as_ref()))
     };
     // A view may read anything, including the same table.
     if let Some((_, other)) = change.named.iter().find(|name| known(name).is_none()) {
@@ -85,9 +85,9 @@ pub(crate) fn divided(
     };
     let is_independent = match (change.own_reads(database), change.verb) {
         (0, _) => true,
-        (_, Verb::Update) => updates_other_columns(text, dialect, divisible, &by),
+        (_, Verb::Update) => updates_other_columns(text, dialect, divisible, by),
         (1, Verb::Insert) => {
-            change.changed.iter().filter_map(known).any(|(_, target)| inserts_missing_rows(text, &by, &target))
+            change.changed.iter().filter_map(known).any(|(_, target)| inserts_missing_rows(text, by, target))
         }
         _ => false,
     };
@@ -101,7 +101,8 @@ pub(crate) fn divided(
     if let Some((name, _)) = filled.filter(|(_, table)| table.columns.iter().any(is_scarce)) {
         return Err(format!("chunks would use up the AUTO_INCREMENT values of `{}`", name.table));
     }
-    Ok(Chunks { reads_itself: change.reads_its_own(database), ..parts(change, text, dialect, name, &by)? })
+    let grouped = grouped_joins(&divisible.groupings, (text, dialect), by, |name| Some(known(name)?.1))?;
+    Ok(Chunks { reads_itself: change.reads_its_own(database), grouped, ..parts(change, text, dialect, name, by)? })
 }
 
 /// Qualifies names with the default database, leaving out duplicates and names whose database is unknown.

@@ -49,6 +49,8 @@ pub(super) enum Purpose {
     Key,
     /// A foreign key or unique index is off until a later statement adds it again.
     KeyGap { key: String },
+    /// A trigger is dropped, and a later statement creates its successor.
+    TriggerGap,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

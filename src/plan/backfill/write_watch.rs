@@ -6,6 +6,7 @@
 
 use sha2::{Digest, Sha256};
 
+use super::catch_up::changed;
 use super::wanted_watches::{Purpose, Remover, WantedWatch, Writes};
 use crate::ddl::Reason;
 use crate::plan::facts::TableName;
@@ -68,6 +69,13 @@ fn total_seconds(statements: &[PlannedStatement]) -> Option<f64> {
     statements.iter().map(|one| one.estimate.total_seconds).sum()
 }
 
+/// Whether statements end so soon that clients can retry until then.
+fn is_brief(statements: &[PlannedStatement]) -> bool {
+    const SECONDS: f64 = 2.0;
+    statements.iter().all(|one| matches!(one.method(), Method::Toi | Method::Rows))
+        && total_seconds(statements).is_some_and(|total| total <= SECONDS)
+}
+
 impl WantedWatch {
     /// Decides between replay, fence, no triggers and refusal. `within` are the statements that the watch spans.
     fn outcome(
@@ -87,10 +95,12 @@ impl WantedWatch {
         if let Some(why) = self.objection(within, situation) {
             return self.without_triggers(long || copies, &why, situation);
         }
-        // A replay would run the triggers of the table once more.
+        // A replay would run the triggers of the table once more, or give inserted rows other ids.
         let has_triggers =
             new_trigger || situation.sizes.get(&self.table).is_some_and(|facts| !facts.triggers.is_empty());
-        let prefers_fence = has_triggers && !long && !copies && !matches!(self.purpose, Purpose::NotNull { .. });
+        let inserts_again = self.replay.as_ref().is_some_and(|(_, replay)| replay.copies.is_some());
+        let prefers_fence =
+            (has_triggers || inserts_again) && !long && !copies && !matches!(self.purpose, Purpose::NotNull { .. });
         let replay = self.replay.as_ref().filter(|_| !prefers_fence);
         let reason = match (&self.purpose, replay) {
             (_, Some(_)) => self.replayed(),
@@ -103,6 +113,9 @@ impl WantedWatch {
             (Purpose::KeyGap { .. }, None)
                 if total_seconds(within) > Some(situation.policy.max_stall.as_secs_f64()) =>
             {
+                return self.without_triggers(long, TOO_LONG, situation);
+            }
+            (Purpose::TriggerGap, None) if !is_brief(within) => {
                 return self.without_triggers(long, TOO_LONG, situation);
             }
             (_, None) => self.fenced_for(within),
@@ -126,6 +139,20 @@ impl WantedWatch {
         }
     }
 
+    /// Triggers for a replay may stay until a shadow table's swap, because the replayed rows are mirrored. Blocking triggers
+    /// would reject writes for the whole copy. That is harmless only for NULLs, which the shadow table rejects anyway.
+    const fn may_end_in_swap(&self) -> bool {
+        self.replay.is_some() || matches!(self.purpose, Purpose::NotNull { .. })
+    }
+
+    /// Marks the changes of the table that the triggers must outlast.
+    pub(in crate::plan) fn mark(&self, analyses: &mut [Analysis]) {
+        let outlasted = self.from..self.until + usize::from(!self.may_end_in_swap());
+        for analysis in analyses.iter_mut().skip(self.from - 1).take(outlasted.len()) {
+            analysis.methods.is_watched |= analysis.effect.tables.contains(&self.table);
+        }
+    }
+
     /// Why the table cannot have the triggers.
     fn objection(&self, within: &[PlannedStatement], situation: &Situation<'_>) -> Option<String> {
         if !situation.policy.allows(Strategy::Guards) {
@@ -134,12 +161,9 @@ impl WantedWatch {
         if let Some(reason) = situation.no_triggers.get(&self.table) {
             return Some(reason.text.clone());
         }
-        // Triggers for a replay may stay until a shadow table's swap, because the replayed rows are mirrored. Blocking triggers would
-        // reject writes for the whole copy. That is harmless only for NULLs, which the shadow table rejects anyway.
-        let may_end_in_swap = self.replay.is_some() || matches!(self.purpose, Purpose::NotNull { .. });
         let last_swap = within.iter().rposition(|one| !one.shadow_tables().is_empty());
         let ends_in_it =
-            |at: &usize| may_end_in_swap && within[*at..].iter().all(|one| one.method() == Method::ShadowTable);
+            |at: &usize| self.may_end_in_swap() && within[*at..].iter().all(|one| one.method() == Method::ShadowTable);
         let within = &within[..last_swap.filter(ends_in_it).unwrap_or(within.len())];
         let of_it = within.iter().filter(|one| one.rows().is_none() && one.effect.tables.contains(&self.table));
         of_it.into_iter().find_map(|one| {
@@ -189,6 +213,12 @@ impl WantedWatch {
                 format!(
                     "The key `{key}` is off from statement {from} on. If a client's write breaks it meanwhile, this statement \
                      fails, as on a single server. {why}"
+                ),
+            ))),
+            Purpose::TriggerGap => Outcome::Unwatched(Some(Reason::new(
+                ReasonCode::WritesFenced,
+                format!(
+                    "From statement {from} to here, writes to {table} miss a trigger, as on a single server. {why}"
                 ),
             ))),
             Purpose::Key => Outcome::Unwatched(Some(Reason::new(
@@ -241,6 +271,7 @@ impl WantedWatch {
             Purpose::KeyGap { key } => {
                 (format!("writes to {table} that could break `{key}`"), "That key is off meanwhile.".to_owned())
             }
+            Purpose::TriggerGap => (format!("writes to {table}"), "They would miss a trigger.".to_owned()),
             Purpose::Lock => (format!("writes to {table}"), "The migration has locked the table.".to_owned()),
         };
         let span = if from == until {
@@ -262,19 +293,15 @@ impl WantedWatch {
             &Sha256::digest(format!("{table} {}", if *purpose == Purpose::Lock { 0 } else { number + 1 }))[..4],
         );
         let name = format!("{GUARD_PREFIX}w{digest}");
-        let key = replay.and_then(|(_, replay)| replay.updates.first());
-        let key = key.map_or_else(String::new, |update| update.parts.literals_of_new());
-        // The trigger records the key before it tests the lock, so that raising the fence can wait for uncommitted records.
-        let record = match records {
-            true => format!(
-                "INSERT INTO {}.{WRITTEN_KEYS} (watch, row_key) VALUES ('{name}', JSON_ARRAY({key})); ",
-                quote_name(home)
-            ),
+        let record = |event: &str| match records {
+            true => record_keys(home, &name, event, replay.map(|(_, replay)| replay)),
             false => String::new(),
         };
         let watched = replay.map_or(fenced, |(watched, _)| watched);
         let trigger = |event: &str, watched: Option<&str>, fenced: Option<&str>| {
             let trigger = format!("{name}_{}", event.to_ascii_lowercase());
+            // The trigger records the key before it tests the lock, so that raising the fence can wait for uncommitted records.
+            let record = record(event);
             // The handler ignores error 1054: after the schema change, a column that the trigger names is gone.
             let create = format!(
                 "CREATE OR REPLACE TRIGGER {}.{} AFTER {event} ON {} FOR EACH ROW BEGIN \
@@ -294,5 +321,25 @@ impl WantedWatch {
         let triggers = events.filter_map(|((event, watched), (_, fenced))| trigger(event, watched, fenced)).collect();
         let replay = replay.map(|(_, replay)| replay.clone());
         Watch { name, table: table.clone(), from: *from, triggers, records, narrow, replay }
+    }
+}
+
+/// The statements by which the trigger for `event` records a write. Where rows are copied, a key that goes counts too.
+fn record_keys(home: &str, watch: &str, event: &str, replay: Option<&Replay>) -> String {
+    let parts = replay.and_then(|replay| replay.updates.first()).map(|update| &update.parts);
+    let record = |row: &str| {
+        let key = parts.map_or_else(String::new, |parts| parts.literals_of(row));
+        format!(
+            "INSERT INTO {}.{WRITTEN_KEYS} (watch, row_key) VALUES ('{watch}', JSON_ARRAY({key})); ",
+            quote_name(home)
+        )
+    };
+    match (event, parts) {
+        ("DELETE", _) => record("OLD."),
+        ("UPDATE", Some(parts)) if replay.is_some_and(|replay| replay.copies.is_some()) => {
+            let moves = changed(parts.key.iter().map(|column| &column.name));
+            format!("IF {moves} THEN {}END IF; {}", record("OLD."), record("NEW."))
+        }
+        _ => record("NEW."),
     }
 }

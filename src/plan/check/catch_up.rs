@@ -1,9 +1,9 @@
 //! A node applies no write sets while it runs a statement in RSU. Checks that it has the disk to queue them, and can catch up.
 
-use super::{AHEAD, Check, CheckInput, Inspect, Notes, Verdict};
+use super::{AHEAD, Check, CheckInput, Finding, Inspect, Notes, Verdict};
+use crate::plan::Plan;
 use crate::plan::estimate::catch_up::WriteLoad;
 use crate::plan::estimate::rates::as_f64;
-use crate::plan::{Method, Plan};
 use crate::text::{seconds, size};
 
 pub(super) const CHECK: Check = Check {
@@ -23,9 +23,11 @@ const NOTICEABLE: f64 = 5.0;
 
 /// The longest time in seconds for which one RSU pass keeps a node from applying write sets; `None` below [`LONG_TURN`].
 pub(crate) fn long_turn(plan: &Plan) -> Option<f64> {
-    let rolls = (0..plan.passes.len()).filter(|pass| plan.passes[*pass].method == Method::Rsu);
-    let turn = |pass| plan.statements_of(pass).iter().filter_map(|one| one.estimate.node_seconds).sum::<f64>();
-    rolls.map(turn).reduce(f64::max).filter(|turn| *turn >= LONG_TURN)
+    (0..plan.passes.len()).map(|pass| plan.turn_seconds(pass)).reduce(f64::max).filter(|turn| *turn >= LONG_TURN)
+}
+
+pub(crate) fn would_never_catch_up(finding: &Finding) -> bool {
+    finding.check == CHECK.name && finding.verdict == Verdict::Failed
 }
 
 fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {

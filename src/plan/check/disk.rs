@@ -34,7 +34,10 @@ pub(super) fn needed(plan: &Plan) -> u64 {
         .chain(swaps)
         .max()
         .unwrap_or(0);
-    largest.saturating_mul(2)
+    // With `keep_old`, the old tables of all swaps are there in the end.
+    let keeps = |pass: &usize| plan.shadow_tables_of(*pass).iter().any(|table| table.back.is_some());
+    let kept: u64 = (0..plan.passes.len()).filter(keeps).map(of_swap).sum();
+    largest.saturating_add(largest.max(kept))
 }
 
 fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {

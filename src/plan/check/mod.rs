@@ -34,7 +34,7 @@ mod versions;
 
 pub(crate) use balancer::NO_BALANCER;
 pub(crate) use binlog::NOT_IN_BINLOG;
-pub(crate) use catch_up::long_turn;
+pub(crate) use catch_up::{long_turn, would_never_catch_up};
 pub(crate) use flow_control::is_strained;
 pub use naming::names;
 pub(crate) use quorum::QUORUM;
@@ -139,7 +139,9 @@ impl<'a> CheckInput<'a> {
 
     /// Whether any node will be taken out of service for RSU.
     fn rolls(&self) -> bool {
-        self.leaving.is_some() || self.plan.statements.iter().any(|statement| statement.method() == Method::Rsu)
+        self.leaving.is_some()
+            || self.plan.rolls_indexes()
+            || self.plan.statements.iter().any(|statement| statement.method() == Method::Rsu)
     }
 
     /// Whether any DDL runs in TOI, including the steps of a shadow column or of pt-osc.

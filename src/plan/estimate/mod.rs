@@ -6,6 +6,7 @@
 pub(crate) mod catch_up;
 pub(crate) mod rates;
 pub(crate) mod round_trips;
+pub(super) mod shadow_table;
 pub(crate) mod stall_model;
 pub(crate) mod work;
 

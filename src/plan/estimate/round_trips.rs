@@ -11,6 +11,8 @@ const TOI: f64 = 8.0;
 const TURN: f64 = 60.0;
 const TRANSACTION: f64 = 20.0;
 const CHUNK: f64 = 8.0;
+/// A shadow table's chunk takes two, one for its commit, and one to look at the apply queues.
+const COPY_CHUNK: f64 = 4.0;
 /// The assumed rows of a chunk, where the nodes are so far away that its round trips matter.
 const CHUNK_ROWS: f64 = 2_500.0;
 /// The least cost of a round trip: the server's own work on a survey's queries, or on a commit.
@@ -33,9 +35,8 @@ pub(crate) fn add_round_trips(plan: &mut Plan, round_trip: Duration) {
             Method::Toi => (TOI, 0.0),
             Method::Rsu => (turns, 0.0),
             Method::Rows if statement.rows().is_none_or(is_whole) => (TRANSACTION, 0.0),
-            Method::Rows | Method::ShadowColumn | Method::ShadowTable | Method::PtOsc | Method::Refuse => {
-                (TRANSACTION, chunks)
-            }
+            Method::ShadowTable => (TRANSACTION, chunks * COPY_CHUNK / CHUNK),
+            Method::Rows | Method::ShadowColumn | Method::PtOsc | Method::Refuse => (TRANSACTION, chunks),
         };
         // The backfill rate was measured with nearby nodes, so it already includes `LEAST` for each round trip of a chunk.
         let waited = (std::mem::take(&mut once) + fixed) * round_trip.max(LEAST).as_secs_f64()

@@ -66,6 +66,21 @@ impl Job {
         Self { work: algorithm.into(), keys: 1, key_bytes: USUAL_LENGTH, ..Self::default() }
     }
 
+    /// The job of making those secondary keys of a table that `is_made` chooses.
+    pub(super) fn with_keys(work: WorkKind, table: &Table, is_made: impl Fn(&Key) -> bool) -> Self {
+        let not_text = ROW_HEAD + table.columns.iter().filter_map(fixed).sum::<u64>();
+        let mut job = Self { work, not_text, ..Self::default() };
+        for key in table.keys.iter().filter(|key| key.kind != KeyType::Primary && is_made(key)) {
+            if key.kind == KeyType::Fulltext {
+                job.text_share += text_share(key, table);
+            } else {
+                job.keys += 1;
+                job.key_bytes += columns(key, table).map(length).sum::<u64>();
+            }
+        }
+        job
+    }
+
     /// The job of a statement that was judged on these tables. For an unknown table, the keys that the text names count.
     pub fn of(statement: &Statement, applied: &Applied, judgement: &Judgement) -> Self {
         let work = match judgement.moves {
@@ -104,9 +119,15 @@ impl Job {
         let text: f64 = made.iter().filter(|key| key.kind == KeyType::Fulltext).map(|key| text_share(key, after)).sum();
         let plain = made.iter().filter(|key| key.kind != KeyType::Fulltext);
         let of_text = FULLTEXT_FILES * (made.len() - plain.clone().count());
+        let untouched = match copied_partitions(statement).len() {
+            0 => 0,
+            named => {
+                before.and_then(|it| it.partitioning.as_ref()).map_or(0, |it| it.partitions.len().saturating_sub(named))
+            }
+        };
         Self {
             work,
-            files: count(files(before).max(files(Some(after))) + of_text),
+            files: count(files(before).max(files(Some(after))) - untouched + of_text),
             keys: count(plain.clone().count() + parents),
             gone: 0.0,
             tables: 0,
@@ -136,6 +157,17 @@ impl Job {
         let key_bytes = A_LOOK[0] + A_LOOK[1] * u64::from(count(columns));
         // Each file is only opened, as for a metadata change. That costs a fifth of building keys in it.
         Self { work: WorkKind::Keys, key_bytes, files: count(files(table)) / 5, ..Self::default() }
+    }
+}
+
+/// The partitions that REORGANIZE or REBUILD names. No row of the others is read.
+pub(crate) fn copied_partitions(statement: &Statement) -> Vec<String> {
+    let [Operation::Partition(maintenance)] = statement.operations()[..] else { return Vec::new() };
+    match maintenance.as_ref() {
+        PartitionOp::Reorganize { names, .. } | PartitionOp::Rebuild(PartitionNames::Names(names)) => {
+            names.iter().map(|name| name.value.clone()).collect()
+        }
+        _ => Vec::new(),
     }
 }
 

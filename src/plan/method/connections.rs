@@ -19,6 +19,8 @@ pub struct Connections {
     /// Those against which no known spelling orders it.
     pub(crate) unordered: BTreeSet<TableName>,
     pub(crate) hang: Option<Hang>,
+    /// The statement deletes tables that can be renamed away, and dropped on each node.
+    pub(crate) can_rename_away: bool,
 }
 
 /// A method that could hang the cluster, because clients are writing to a connected table.

@@ -15,6 +15,15 @@ pub enum Rolling {
     Nodes(usize),
 }
 
+impl Rolling {
+    pub(crate) fn nodes(self) -> usize {
+        match self {
+            Self::Nodes(nodes) => nodes,
+            Self::Offline => 3,
+        }
+    }
+}
+
 /// Everything that the decision on one schema change rests on.
 #[derive(Clone, Copy, Debug)]
 pub struct Question<'a> {
@@ -42,6 +51,10 @@ pub struct Question<'a> {
     pub shadow_column: bool,
     /// Whether a shadow table can make the change, or why not. `None` where the statement copies no table.
     pub shadow_table: Option<&'a Result<(), String>>,
+    /// Why a shadow table is to be taken although the statement could roll.
+    pub rather_copy: Option<&'a Reason>,
+    /// A shadow column comes before a shadow table: a saved plan has it, or a backfill needs its triggers.
+    pub prefers_shadow_column: bool,
     /// The request for pt-online-schema-change, or why it cannot run this statement. `None` for anything but ALTER TABLE.
     pub copy: Option<&'a Result<TableCopy, Vec<Reason>>>,
     /// Whether pt-online-schema-change is installed; `None` where the table rules it out (triggers, child tables, or unknown).
@@ -324,15 +337,20 @@ fn automatic(question: &Question, toi: Suitability, rsu: Suitability) -> Decisio
     if toi.acceptable {
         return Decision::new(Method::Toi, vec![toi.reason]);
     }
+    let can_copy = matches!(question.shadow_table, Some(Ok(())));
     if rsu.acceptable {
+        if can_copy && let Some(why) = question.rather_copy {
+            return Decision::new(Method::ShadowTable, vec![toi.reason, why.clone(), copied_beside()]);
+        }
         let guarded = rsu.guarded;
         return Decision { guarded, ..Decision::new(Method::Rsu, vec![toi.reason, rsu.reason]) };
     }
-    if question.shadow_column && question.policy.allows(Strategy::ShadowColumn) {
-        return Decision::new(Method::ShadowColumn, vec![toi.reason, rsu.reason, filled_beside()]);
-    }
-    if let Some(Ok(())) = question.shadow_table {
+    let can_fill = question.shadow_column && question.policy.allows(Strategy::ShadowColumn);
+    if can_copy && !(can_fill && question.prefers_shadow_column) {
         return Decision::new(Method::ShadowTable, vec![toi.reason, rsu.reason, copied_beside()]);
+    }
+    if can_fill {
+        return Decision::new(Method::ShadowColumn, vec![toi.reason, rsu.reason, filled_beside()]);
     }
     let (mut alternatives, mut open) = (Vec::new(), Vec::new());
     if let (Some(Ok(copy)), Some(installed), true) =
@@ -350,9 +368,11 @@ fn automatic(question: &Question, toi: Suitability, rsu: Suitability) -> Decisio
     }
     if rsu.reason.code == WRITES_REJECTED || rsu.reason.is(ReasonCode::RollConditionsOpen) {
         let codes: Vec<String> = open_codes(&rsu.conditions, question.accepted).map(ToOwned::to_owned).collect();
+        let open_ones = rsu.conditions.iter().filter(|it| codes.contains(&it.code) && it.code != WRITES_REJECTED);
+        let stated = String::from_iter(open_ones.map(|condition| format!(" {}", condition.text)));
         alternatives.push(Reason::new(
             "accept-conditions",
-            format!("Roll it with RSU once the application meets the conditions: add {}.", accepting(&codes)),
+            format!("Roll it with RSU once the application meets the conditions: add {}.{stated}", accepting(&codes)),
         ));
         if question.policy.allows(Strategy::Rsu) {
             open = codes;
@@ -465,6 +485,8 @@ mod tests {
             misfits: case.misfits.as_ref(),
             shadow_column: false,
             shadow_table: None,
+            rather_copy: None,
+            prefers_shadow_column: false,
             copy: None,
             copies: None,
             toi: Estimate { stall_seconds: case.stall, ..Estimate::default() },

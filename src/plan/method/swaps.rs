@@ -22,8 +22,7 @@ impl Analysis {
     /// the statement is no valid ALTER TABLE, or its table has no rows to copy or is not known.
     pub(crate) fn alter_step(&self, situation: &Situation<'_>) -> Option<Result<&AlterStep, String>> {
         let step = self.methods.alter_step.as_ref()?;
-        let has_rows = !self.data.empty && situation.rolling != crate::plan::Rolling::Offline;
-        if !has_rows || !self.is_valid_change() || situation.obstacles.contains_key(&self.index) {
+        if self.data.empty || !self.is_valid_change() || situation.obstacles.contains_key(&self.index) {
             return None;
         }
         // One node computes each row, so values that would differ between nodes are no obstacle. A definition that would differ is.
@@ -96,7 +95,11 @@ pub(crate) fn join(
 fn swap_back(analyses: &[Analysis], situation: &Situation<'_>) -> Option<(usize, Reason, Vec<ShadowTable>)> {
     let back = situation.swap_back_of(&analyses[0])?;
     let members = &analyses[..analyses.iter().take_while(|it| back.lines.contains(&it.source.line)).count()];
-    let may_run = |it: &Analysis| it.is_valid_change() && matches!(it.methods.alter_step, Some(Ok(_)));
+    let may_run = |it: &Analysis| {
+        it.is_valid_change()
+            && !situation.obstacles.contains_key(&it.index)
+            && matches!(it.methods.alter_step, Some(Ok(_)))
+    };
     let table = |kept: &OldTable| ShadowTable {
         statement: members[0].index,
         children: children(&kept.back.table, situation),

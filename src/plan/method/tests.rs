@@ -19,18 +19,21 @@ const CHANGES: &str = include_str!("../../../fixtures/hard/changes.sql");
 fn hard_changes_keep_their_methods_and_their_sql() {
     for change in CHANGES.split("-- ").skip(1) {
         let (name, sql) = change.split_once('\n').unwrap();
-        assert_plan(name, sql, &Policy::default());
+        assert_plan(name, "10.11.19", sql, &Policy::default());
     }
 }
 
 #[test]
 fn an_old_table_is_kept_current_by_these_triggers() {
     let policy = Policy { keep_old: Some(Duration::from_secs(60)), ..Policy::default() };
-    assert_plan("keep-old", "ALTER TABLE orders MODIFY total DECIMAL(14,2) NOT NULL", &policy);
+    for (name, version) in [("keep-old", "10.11.19"), ("keep-old-row-variables", "11.8.9")] {
+        assert_plan(name, version, "ALTER TABLE orders MODIFY total DECIMAL(14,2) NOT NULL", &policy);
+    }
 }
 
-fn assert_plan(name: &str, sql: &str, policy: &Policy) {
-    let plan = planned(sql, policy);
+fn assert_plan(name: &str, version: &str, sql: &str, policy: &Policy) {
+    let plan = planned(version, sql, policy, Rolling::Nodes(3));
+    assert_eq!(planned(version, sql, policy, Rolling::Offline).passes, plan.passes, "{name} without a cluster");
     let mut lines = vec![format!("-- passes {:?}", Vec::from_iter(plan.passes.iter().map(|pass| &pass.statements)))];
     lines.extend(plan.statements.iter().flat_map(described));
     insta::with_settings!({
@@ -40,8 +43,8 @@ fn assert_plan(name: &str, sql: &str, policy: &Policy) {
     });
 }
 
-fn planned(sql: &str, policy: &Policy) -> Plan {
-    let profile = ServerProfile::of("10.11.19".parse().unwrap());
+fn planned(version: &str, sql: &str, policy: &Policy, rolling: Rolling) -> Plan {
+    let profile = ServerProfile::of(version.parse().unwrap());
     let dump = format!("CREATE DATABASE app CHARACTER SET utf8mb4; USE app; {TABLES}");
     let mut catalog = Catalog::from_dump(&dump, profile.settings.clone());
     let mut sizes = BTreeMap::new();
@@ -57,8 +60,7 @@ fn planned(sql: &str, policy: &Policy) -> Plan {
         };
         sizes.insert(TableName::new("app", &table.name), facts);
     }
-    let situation =
-        Situation { rolling: Rolling::Nodes(3), sizes: &sizes, ..Situation::new("10.11.19", policy, "galera_schema") };
+    let situation = Situation { rolling, sizes: &sizes, ..Situation::new(version, policy, "galera_schema") };
     let texts = [Text::new("-e", sql)];
     let analyzer =
         Analyzer { texts: &texts, way: Direction::Up, database: Some("app"), profile: &profile, programs: &[] };
@@ -89,8 +91,8 @@ fn of_shadow_table(table: &ShadowTable) -> Vec<String> {
     for mirror in table.rows.mirrors.iter().chain(table.back.iter().flat_map(|back| &back.rows.mirrors)) {
         lines.push(format!("-- {}, AFTER {}\n{}", mirror.trigger, mirror.event, mirror.body));
     }
-    lines.push(format!("-- backfill\n{} .. {}\n{}", table.rows.lock.0, table.rows.lock.1, table.rows.backfill));
+    lines.push(format!("-- backfill\n{}", table.rows.insert_missing("..").join("\n")));
     lines.extend(table.rows.irregular.iter().map(|check| format!("-- row check\n{}", check.sql)));
-    lines.push(format!("-- proof\n{}", table.rows.checksums));
+    lines.push(format!("-- proof\n{}", table.rows.proof.as_ref().unwrap().query(table, None, None)));
     lines
 }

@@ -1,6 +1,8 @@
 //! CREATE TABLE .. SELECT. Galera sends it as one write set, whatever its size, so it becomes an empty table and an INSERT.
 
 use crate::ddl::ast::{Body, CreateSource, CreateTable, Statement};
+use crate::ddl::model::{BaseType, Column, ColumnDefault, Table, same_name};
+use crate::ddl::rewrite::safe_conversions::may_be_misprinted;
 use crate::ddl::{DeterministicRewrite, Reason};
 use crate::sql::{Dialect, Span, Token, find_outside, tokens};
 
@@ -45,6 +47,33 @@ pub(crate) fn drops_duplicates(tree: &Statement, text: &str, dialect: Dialect) -
     let word = on_duplicates(text, filled(tree)?.1, dialect)?.text(text);
     let text = format!(
         "CREATE TABLE .. {word} SELECT can cost the cluster a node. Create the table first, and fill it by INSERT IGNORE or REPLACE."
+    );
+    Some(Reason::new("rows-differ", text))
+}
+
+/// Refuses a CREATE TABLE .. SELECT that may inherit a member or a default which SHOW CREATE TABLE prints inexactly. The
+/// other nodes get that text. They then differ, or fail and vote the first node out (10.11.19).
+pub(crate) fn inherits_inexactly<'t>(
+    sources: impl Iterator<Item = &'t Table>,
+    text: &str,
+    dialect: Dialect,
+) -> Option<Reason> {
+    let is_inexact = |column: &&Column| {
+        let is_rounded = |text: &str| text.parse::<f32>().is_ok_and(|it| format!("{it:.5e}").parse() != Ok(it));
+        may_be_misprinted(column)
+            || column.data_type.base == BaseType::Float
+                && matches!(&column.default, ColumnDefault::Literal(text) if is_rounded(text))
+    };
+    let is_selected = |column: &&Column| {
+        tokens(text, dialect)
+            .iter()
+            .any(|it| it.text(text) == "*" || same_name(&it.unquoted(text, dialect), &column.name))
+    };
+    let column = sources.flat_map(|table| &table.columns).filter(is_inexact).find(is_selected)?;
+    let text = format!(
+        "CREATE TABLE .. SELECT may not replicate the members or the default of `{}` exactly, and can cost the \
+         cluster a node. Create the table first, and fill it by INSERT .. SELECT.",
+        column.name
     );
     Some(Reason::new("rows-differ", text))
 }

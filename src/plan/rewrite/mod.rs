@@ -5,6 +5,7 @@ pub(crate) mod create_select;
 mod defaults_first;
 pub(crate) mod deterministic;
 mod filled_aside;
+mod for_a_copy;
 pub(crate) mod keep_dropped;
 pub(crate) mod split_alter;
 
@@ -16,7 +17,7 @@ use crate::migration::Unreadable;
 
 impl Analyzer<'_> {
     /// Analyzes the texts with all rewrites, in this order: drops are kept, values become deterministic, statements that are
-    /// too expensive are split, and clients are spared a half-made column or table.
+    /// too expensive are split or made fit for a copy, and clients are spared a half-made column or table.
     /// The statements are applied to `catalog`. `situation` is what is known before the row checks.
     pub(crate) fn rewritten(
         &self,
@@ -29,6 +30,9 @@ impl Analyzer<'_> {
         let mut analyses = self.analyze_deterministic(catalog, situation.sizes, &mut replacements)?;
         if let Some(split) = self.split(&analyses, (&before, catalog), situation, &replacements)? {
             (analyses, *catalog) = split;
+        }
+        if let Some(copied) = self.for_a_copy(&analyses, &before, situation, kept)? {
+            (analyses, *catalog) = copied;
         }
         let mut instead = defaults_first::instead(&analyses.statements, situation);
         instead.extend(filled_aside::instead(&analyses.statements, &before));

@@ -29,7 +29,8 @@ impl Analyzer<'_> {
         }
         // Assume that the guards may reject writes. Whether the application is affected is checked later, for each part.
         let accepted: Vec<String> = situation.accepted.iter().cloned().chain([WRITES_REJECTED.to_owned()]).collect();
-        let situation = &Situation { accepted: &accepted, ..*situation };
+        let situation =
+            &Situation { accepted: &accepted, assumes_consent: !situation.accepts(WRITES_REJECTED), ..*situation };
         let mut replacements = kept.clone();
         replacements.extend(cheaper(&whole.statements, situation));
         // The statements for which splitting has failed, and which stay as they were written.
@@ -63,8 +64,8 @@ impl Analyzer<'_> {
                 {
                     continue;
                 }
-                if let Some(Preparation { first, then, last }) =
-                    analysis.methods.preparation.as_ref().filter(|_| analysis.fits())
+                if let Some(Preparation { first, then, last }) = &analysis.methods.preparation
+                    && analysis.fits()
                 {
                     let texts = replacements.entry(written).or_insert_with(|| vec![analysis.source.sql.clone()]);
                     let prepared = [first.clone(), then.clone()].into_iter().chain(last.clone());
@@ -138,7 +139,8 @@ mod tests {
             ..TableFacts::default()
         };
         let sizes = BTreeMap::from([(TableName::new("d", "t"), facts)]);
-        let policy = Policy::default();
+        // A shadow table needs no parts.
+        let policy = Policy { forbid: vec![crate::plan::Strategy::ShadowTable], ..Policy::default() };
         let situation = Situation {
             rolling: Rolling::Nodes(3),
             sizes: &sizes,

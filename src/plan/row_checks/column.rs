@@ -45,6 +45,7 @@ pub(super) fn checks(old: &Column, new: &Column, source: Source<'_>, checks: &mu
     }
     if let Some((what, condition)) = out_of_range(&old.data_type, &new.data_type, &quoted).filter(|_| !is_packed) {
         let junk = no_number(&old.data_type, &new.data_type, &quoted);
+        let what = if junk.is_some() { format!("{what}, or not written as such a number") } else { what };
         let condition = junk.map_or(condition.clone(), |junk| format!("{condition} OR {junk}"));
         ask(RowDefect::OutOfRange, format!("values of `{name}` {what}"), condition);
     }

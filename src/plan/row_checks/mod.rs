@@ -8,6 +8,7 @@ mod column;
 pub(crate) mod deferred;
 mod late;
 mod partition;
+pub(crate) mod round_trip;
 mod source;
 #[cfg(test)]
 mod tests;
@@ -23,6 +24,7 @@ use crate::ddl::ast::{
     Statement,
 };
 use crate::ddl::model::{Applied, ColumnId, KeyPart, Table};
+use crate::dml::{condition_place, narrowed};
 use crate::reason_code::RowDefect;
 use crate::sql::{Dialect, ServerVersion, quote_name as quote};
 
@@ -39,6 +41,14 @@ pub struct LateCheck {
     /// The query returns keys or values that show which rows it found.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub shows_keys: bool,
+}
+
+impl LateCheck {
+    /// The query of a check from [`rows_with`], for those rows only that meet a `condition`.
+    pub(crate) fn within(&self, condition: &str, dialect: Dialect) -> String {
+        let (query, limit) = self.sql.split_at(self.sql.rfind(" LIMIT ").unwrap_or(self.sql.len()));
+        narrowed(query, condition_place(query, dialect), condition) + limit
+    }
 }
 
 impl From<DataCheck> for LateCheck {
@@ -78,7 +88,12 @@ impl DataCheck {
             | RowDefect::MembersInUse => ignore || !strict,
             RowDefect::Duplicates => ignore && ordered,
             RowDefect::Violations => ignore,
-            RowDefect::Irregular | RowDefect::Nulls | RowDefect::Orphans | RowDefect::Unnumbered => false,
+            RowDefect::Altered
+            | RowDefect::Counter
+            | RowDefect::Irregular
+            | RowDefect::Nulls
+            | RowDefect::Orphans
+            | RowDefect::Unnumbered => false,
         }
     }
 
@@ -347,7 +362,8 @@ impl Questions<'_> {
             "SELECT {columns}, COUNT(*) AS `rows` FROM {relation} WHERE {} GROUP BY {columns} HAVING COUNT(*) > 1",
             no_nulls.join(" AND ")
         );
-        Some(DataCheck { code: RowDefect::Duplicates, what, all, blind: None, as_written: false, shows_keys: true })
+        let as_written = relation.contains(" AS DATETIME(");
+        Some(DataCheck { code: RowDefect::Duplicates, what, all, blind: None, as_written, shows_keys: true })
     }
 
     /// The check for rows without a parent under a new foreign key. If the key lists no parent columns, the server takes those of

@@ -120,6 +120,9 @@ fn value(column: &Column, table: &Table, now: Option<&Table>, distinct: bool) ->
             Value::Hidden(format!("the values of `{name}` are computed in another way before it"))
         } else if keeps_values(then, later) || distinct && stays_distinct(then, later) {
             Value::Column(old.name.clone())
+        } else if distinct && (&then.base, &later.base) == (&BaseType::Timestamp, &BaseType::DateTime) {
+            // Two moments can have one local time.
+            Value::Converted(format!("CAST({} AS DATETIME({}))", quote(&old.name), later.decimals.unwrap_or(0)))
         } else {
             let hidden = || Value::Hidden(format!("the values of `{name}` are converted before it"));
             converted(then, later, &quote(&old.name)).map_or_else(hidden, Value::Converted)

@@ -5,21 +5,29 @@ use std::fmt::Write;
 use super::code_host::{cell, fenced};
 use super::{Placed, placed_worst_first, tally};
 use crate::lint::LintedFile;
+use crate::report::printable;
 
 /// About as many lines as a screen has.
 const SCREEN: usize = 40;
 /// Longer rewrites are not shown here.
 const LONGEST: usize = 10;
 
+/// The addresses under which a forge shows the linted files, and the pages of the rules.
+#[derive(Default)]
+pub(crate) struct Links {
+    pub(crate) files: Option<String>,
+    pub(crate) rules: Option<String>,
+}
+
 /// The worst findings as a list, and how many more there are.
-pub(crate) fn markdown(files: &[LintedFile]) -> String {
+pub(crate) fn markdown(files: &[LintedFile], links: &Links) -> String {
     let mut out = format!("### schema lint\n\n{}\n", tally(files));
     let all = placed_worst_first(files);
     let mut lines = 0;
     let mut shown = 0;
     for at in &all {
-        let one = finding(at);
-        let height = height(&one);
+        let one = finding(at, links);
+        let height = height(&finding(at, &Links::default()));
         // One line is for what is not shown.
         if shown > 0 && lines + height > SCREEN - 6 {
             break;
@@ -39,14 +47,39 @@ fn height(text: &str) -> usize {
     text.lines().map(|line| line.chars().count().div_ceil(120).max(1)).sum()
 }
 
-fn finding(at: &Placed<'_>) -> String {
-    let finding = at.finding;
-    let place = format!("{}:{}", at.file.path, at.start.line);
-    let mut out = format!("\n**{}** {} ({}): {}", finding.severity, cell(&place), finding.rule, cell(&finding.message));
-    if let Some(help) = &finding.help {
-        let _ = write!(out, " {}", cell(help));
+/// A message with its names as code, and all else escaped.
+fn prose(text: &str) -> String {
+    let parts = Vec::from_iter(text.split('`'));
+    let is_paired = parts.len() % 2 == 1 && !text.contains("``") && !text.contains('\n');
+    let code_or_text =
+        |(at, part): (usize, &str)| if at % 2 == 1 { format!("`{}`", printable(part)) } else { cell(part) };
+    if is_paired { parts.into_iter().enumerate().map(code_or_text).collect() } else { cell(text) }
+}
+
+fn link(text: &str, base: Option<&String>, path: &str, anchor: &str) -> String {
+    let escaped = |byte: u8| match byte.is_ascii_alphanumeric() || b"/._-".contains(&byte) {
+        true => char::from(byte).to_string(),
+        false => format!("%{byte:02X}"),
+    };
+    match base {
+        Some(base) => format!("[{}]({base}/{}{anchor})", cell(text), String::from_iter(path.bytes().map(escaped))),
+        None => cell(text),
     }
-    out.push('\n');
+}
+
+fn finding(at: &Placed<'_>, links: &Links) -> String {
+    let (finding, path, line) = (at.finding, &at.file.path, at.start.line);
+    let place = link(&format!("{path}:{line}"), links.files.as_ref(), path, &format!("#L{line}"));
+    let rule = link(finding.rule, links.rules.as_ref(), &format!("{}.md", finding.rule), "");
+    let (mut help, mut queries) = (finding.help.clone().unwrap_or_default(), String::new());
+    for sql in finding.asks.iter().filter_map(|question| question.sql.as_ref()) {
+        if help.contains(sql) {
+            help = help.replacen(&format!(" {sql};"), "", 1).replace(" row:", " row (below).");
+            queries += &fenced("sql", &format!("{sql};"));
+        }
+    }
+    let text = prose(format!("{} {help}", finding.message).trim_end());
+    let mut out = format!("\n**{}** {place} ({rule}): {text}\n{queries}", finding.severity);
     if let Some(instead) = finding.instead.as_ref().filter(|text| text.lines().count() <= LONGEST) {
         out.push_str(&fenced("sql", instead));
     }
@@ -67,7 +100,9 @@ mod tests {
         let alter = "ALTER TABLE t ADD COLUMN a INT NULL, ADD INDEX a (a);\n";
         let mut files: Vec<LintedFile> = (0..50).map(|number| file(&format!("{number}.sql"), alter)).collect();
         files.push(file("a_b.sql", &format!("{alter}CREATE TABLE m (id INT PRIMARY KEY) ENGINE=MyISAM;\n")));
-        let said = markdown(&files);
+        let said = markdown(&files, &Links { files: Some("/files".to_owned()), rules: Some("/rules".to_owned()) });
+        assert!(said.contains("](/files/a_b.sql#L2) ([non-innodb-engine](/rules/non-innodb-engine.md))"), "{said}");
+        assert!(said.contains(" `m` "), "{said}");
         assert!(said.lines().count() <= SCREEN, "{said}");
         assert!(said.find("error**").unwrap() < said.find("warning**").unwrap(), "{said}");
         assert!(said.contains("a\\_b.sql:2") && said.contains("more are not shown"), "{said}");

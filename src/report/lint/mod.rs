@@ -20,7 +20,7 @@ pub use code_host::{github, gitlab};
 pub use human::human;
 pub use json::json;
 pub use junit::junit;
-pub(crate) use markdown::markdown;
+pub(crate) use markdown::{Links, markdown};
 pub use sarif::sarif;
 
 /// `2 errors, 1 warning in 3 files`.

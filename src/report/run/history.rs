@@ -102,7 +102,11 @@ impl PastRun {
 impl PastStatement {
     fn line(&self) -> String {
         let Self { index, sql, method, estimate, .. } = self;
-        let state = self.state.map(|state| format!("{}: ", state.words())).unwrap_or_default();
+        let state = match self.state {
+            // The journal does not tell a statement that failed from one that was never sent. The error follows the list.
+            Some(StatementState::NotRun) => "not applied: ".to_owned(),
+            state => state.map(|state| format!("{}: ", state.words())).unwrap_or_default(),
+        };
         let predicted = seconds(estimate.node_seconds.or(estimate.total_seconds));
         let each = if *method == Method::Rsu { " on a node" } else { "" };
         let on_node = |measured: &NodeSeconds| match &measured.node {

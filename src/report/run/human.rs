@@ -93,7 +93,8 @@ pub fn words(event: &Stamped, style: Style) -> Option<Line> {
         Event::ToiProgress { node, state, queue, .. } => progress(format!("{node}  {state}, {queue} write sets wait")),
         Event::ToiFinished { seconds, .. } => log(format!("all   answered in {seconds:.3} s")),
         Event::RowsStarted { node, statement, sql } => log(format!("{node}  statement {statement}: {}", one_line(sql))),
-        Event::RowsProgress { rows, pace: Some(pace), .. } => progress(copied(*rows, pace)),
+        Event::RowsProgress { rows, pace: Some(pace), .. } => progress(rows_so_far(*rows, "copied", pace)),
+        Event::ScanProgress { scan, rows, pace, .. } => progress(rows_so_far(*rows, scan.done(), pace)),
         Event::RowsProgress { rows, seconds, .. } => progress(format!("{rows} rows changed in {seconds:.0} s")),
         Event::RowsFinished { rows, seconds, .. } => log(format!("{rows} rows changed in {seconds:.2} s")),
         Event::Verified { nodes, .. } => log(format!("{}  {}", nodes.join(" "), style.good("equal, as planned"))),
@@ -241,17 +242,20 @@ pub fn answer(
         let _ = writeln!(page, "  {:.2} s in all{parts}", seconds.total);
         let _ = writeln!(page, "  {}", crate::report::one_line(&compared(rows)));
     }
+    if ending.outcome == Outcome::Resumable && ending.error.is_some() && !ending.keeps_copy {
+        let _ = writeln!(page, "  If the statement is wrong, correct the file and run the same `schema apply` again.");
+    }
     if let Some((command, does)) = next_step(ending.outcome) {
         let _ = writeln!(page, "  Next: {command}   ({does})");
     }
     page
 }
 
-/// How far the backfill of a shadow table is.
-pub(crate) fn copied(rows: u64, pace: &CopyPace) -> String {
+/// How far the backfill or the proof of a shadow table is.
+pub(crate) fn rows_so_far(rows: u64, done: &str, pace: &CopyPace) -> String {
     let (rows, all, rate) = (thousands(rows), thousands(pace.rows_expected), thousands(pace.rows_per_second));
     format!(
-        "{rows} of about {all} rows copied, {rate} a second, about {} left",
+        "{rows} of about {all} rows {done}, {rate} a second, about {} left",
         crate::text::seconds(pace.seconds_left.max(1) as f64)
     )
 }

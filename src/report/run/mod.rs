@@ -9,7 +9,7 @@ mod standing;
 
 pub use history::{NodeSeconds, PastRun, PastStatement, history};
 pub use human::{Line, answer, show, words};
-pub(crate) use human::{compared, copied, hang, headline, matters, next_step, one_line};
+pub(crate) use human::{compared, hang, headline, matters, next_step, one_line, rows_so_far};
 pub use ndjson::ndjson;
 pub use open::open;
 pub(crate) use remaining::remaining;

@@ -302,7 +302,12 @@ impl RunProgress {
                 self.segment_begins(at);
                 self.doing = format!("statement {statement} changes rows through {node}");
             }
-            Event::RowsProgress { rows, pace: Some(pace), .. } => self.doing = crate::report::run::copied(*rows, pace),
+            Event::RowsProgress { rows, pace: Some(pace), .. } => {
+                self.doing = crate::report::run::rows_so_far(*rows, "copied", pace)
+            }
+            Event::ScanProgress { scan, rows, pace, .. } => {
+                self.doing = crate::report::run::rows_so_far(*rows, scan.done(), pace)
+            }
             Event::RowsProgress { rows, .. } => self.doing = format!("{rows} rows changed so far"),
             Event::ComparingRows { text, .. } | Event::CheckingIndexes { text } => {
                 self.segment_begins(at);

@@ -14,6 +14,9 @@ const STUCK_FOR: Duration = Duration::from_secs(3);
 /// through a statement that sets no state of its own (`wsrep_handle_mdl_conflict` and `wsrep_TOI_begin`).
 const IN_ISOLATION: &str = "Waiting to execute in isolation";
 
+/// DDL shows this from when it has aborted a client until it sets its next state.
+pub(crate) const AFTER_ABORT: &str = "Waiting for TOI DDL";
+
 /// One look at all nodes that answer.
 #[derive(Clone, Debug)]
 pub(crate) struct Round {
@@ -159,7 +162,12 @@ impl Thread {
     }
 
     fn waits_for_lock(&self) -> bool {
-        !self.blocked_by.is_empty() || (self.state.starts_with("Waiting for ") && self.state.ends_with(" lock"))
+        let kind = self.ddl.as_ref().map(|ddl| ddl.kind);
+        // These set a state for their work. Before that, they can wait for the table cache.
+        let alters = matches!(kind, Some(Kind::AlterTable | Kind::CreateIndex | Kind::DropIndex));
+        !self.blocked_by.is_empty()
+            || (alters && self.state == AFTER_ABORT)
+            || (self.state.starts_with("Waiting for ") && self.state.ends_with(" lock"))
     }
 
     /// Whether it applies a large write set, or rolls a large transaction back. Both end by themselves.

@@ -6,7 +6,7 @@ mod tests;
 
 use serde::Serialize;
 
-pub(crate) use judge::{Ddl, Judgement, NodeSample, Round, Thread, judge};
+pub(crate) use judge::{AFTER_ABORT, Ddl, Judgement, NodeSample, Round, Thread, judge};
 
 /// The nodes that are stuck, and what to do about it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -45,7 +45,7 @@ impl Hang {
         if !locked.is_empty() {
             way_out.push(format!(
                 "On {locked}, end any session that holds LOCK TABLES, FLUSH TABLES or a backup lock, and try KILL on \
-                 the statement's thread. Go on only if writes still stand."
+                 the statement's thread. Then run FLUSH LOCAL TABLES there. Go on only if writes still stand."
             ));
         }
         let nodes = names(stuck.iter());

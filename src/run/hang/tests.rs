@@ -116,3 +116,13 @@ fn the_way_out_depends_on_the_quorum() {
     assert!(two.contains("On n1 and n2, delete") && two.contains("'pc.bootstrap=YES'` on n3 only"), "{two}");
     assert!(all.contains("delete no file") && all.contains("galera_new_cluster"), "{all}");
 }
+
+#[test]
+fn an_alter_that_waits_for_the_table_cache_is_stuck_and_a_slow_drop_is_not() {
+    for thread in [client, applier] {
+        let idle = applier(7, "wsrep applier committed", "");
+        let hang = hang(&rounds(1, &[thread(2, AFTER_ABORT, INDEX), idle.clone()]));
+        assert!(hang.way_out[0].contains("FLUSH LOCAL TABLES"), "{hang:?}");
+        assert_eq!(judge(&rounds(1, &[thread(2, AFTER_ABORT, "DROP TABLE t"), idle])), Judgement::Clear);
+    }
+}

@@ -1,22 +1,39 @@
-//! A copy of a table or of columns: fill it, swap it in on all nodes at once, remove what is left.
+//! A copy of a table or of columns: fill it, build its late indexes node by node, swap it in on all nodes at once, remove what is left.
 
-use super::{Steps, once_cleared};
+use super::{Steps, once_cleared, take_next_node};
 use crate::plan::Method;
 use crate::run::method_state::{Copying, Reply};
 use crate::run::plan::RunPass;
 use crate::run::state::Problem;
 use crate::run::{Action, Extent, Fault, FaultKind, Goal, Seen, State};
 
+impl Copying {
+    /// Whether what exists of the copy is to stay.
+    fn stays(self, state: &State, method: Method) -> bool {
+        let is_whole = self.copy == Extent::Whole;
+        match (state.goal, &state.fault) {
+            // pt-osc cannot continue a backfill.
+            (Goal::Forward, _) => is_whole || self.swap.is_none() && method != Method::PtOsc,
+            (Goal::Stop, Some(fault)) if method == Method::ShadowTable => {
+                !fault.spoils_copy && self.swap != Some(Reply::Done)
+            }
+            // A session that blocks the swap is no reason to drop a complete copy.
+            (Goal::Stop, Some(fault)) => is_whole && fault.kind == FaultKind::Refused,
+            (Goal::Back, _) | (Goal::Stop, None) => false,
+        }
+    }
+}
+
 impl Steps for Copying {
     fn next(&self, state: &State, pass: &RunPass) -> Option<Action> {
-        let (due, whole) = (state.goal == Goal::Forward && self.swap.is_none(), self.copy == Extent::Whole);
-        // Keep a complete copy, even when a session blocks the swap. Also keep one whose backfill will continue, which pt-osc cannot.
-        let refused = state.fault.as_ref().is_some_and(|fault| fault.kind == FaultKind::Refused);
-        let waits = state.goal == Goal::Forward || state.goal == Goal::Stop && refused;
-        if self.copy.is_there() && !(whole && waits || due && pass.method != Method::PtOsc) {
+        if self.copy.is_there() && !self.stays(state, pass.method) {
             return Some(Action::Tidy);
         }
-        due.then(|| once_cleared(state, if whole { Action::Swap } else { Action::Copy }))
+        if state.goal != Goal::Forward || self.swap.is_some() {
+            return None;
+        }
+        let action = if self.copy == Extent::Whole { Action::Swap } else { Action::Copy };
+        Some(take_next_node(state, pass).unwrap_or_else(|| once_cleared(state, action)))
     }
 
     fn intend(&mut self, action: &Action) {
@@ -46,6 +63,12 @@ impl Steps for Copying {
         }
     }
 
+    fn observe(&mut self, state: &mut State, seen: &[Seen]) {
+        for (node, it) in state.nodes.iter_mut().zip(seen) {
+            node.indexed = it.indexed;
+        }
+    }
+
     /// Finds out whether the swap has happened. The old table or column shows that on every node, whatever the server replied.
     fn read(&mut self, state: &mut State, pass: &RunPass, seen: &[Seen], schemas: &[String]) -> Result<(), Problem> {
         // The copy has all statements of the pass applied, so one swap completes them all.
@@ -72,7 +95,7 @@ impl Steps for Copying {
         }
         if self.copy == Extent::Whole && schemas.iter().any(|schema| state.chain[0].as_ref() != Some(schema)) {
             let text = "Somebody changed the table while it was copied. The copy would undo that, so it is dropped.";
-            return Err(Problem { fault: Fault::new(FaultKind::Failed, text), passing: false });
+            return Err(Problem { fault: Fault::of_copy(text), passing: false });
         }
         Ok(())
     }

@@ -74,7 +74,7 @@ impl State {
 
 /// The preflight or the drain for the next node that has not reached the goal.
 fn take_next_node(state: &State, pass: &RunPass) -> Option<Action> {
-    let node = state.next_node(pass)?;
+    let node = state.next_turn(pass)?;
     Some(if state.now.passed_preflight == Some(node) { Action::Drain { node } } else { Action::Preflight { node } })
 }
 

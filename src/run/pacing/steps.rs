@@ -44,6 +44,12 @@ impl Step {
         let destroys = statements.iter().any(|one| !one.destroys.is_empty());
         let holds = |own: Option<Hold>, loses: bool| own.into_iter().chain(loses.then_some(Hold::DataLoss)).collect();
         match before {
+            Before::Node(node) if method.swaps() => Self {
+                name: format!("the indexes of {what} on {}", plan.nodes[node]),
+                holds: vec![Hold::Node],
+                seconds: plan.turn_seconds(pass) * uncertainty(plan),
+                in_chunks: false,
+            },
             Before::Node(node) => Self {
                 name: format!("{what} on {}", plan.nodes[node]),
                 holds: holds(Some(Hold::Node), destroys && is_first),
@@ -73,6 +79,10 @@ impl Step {
             let places = match pass.method {
                 _ if fenced.is_some() => vec![Before::Statement],
                 Method::Rsu => (0..plan.nodes.len()).map(Before::Node).collect(),
+                _ if !plan.index_builds(number).is_empty() => {
+                    let turns = (0..plan.nodes.len()).map(Before::Node);
+                    [Before::Statement].into_iter().chain(turns).chain([Before::Swap]).collect()
+                }
                 method if method.swaps() => vec![Before::Statement, Before::Swap],
                 _ => vec![Before::Statement],
             };

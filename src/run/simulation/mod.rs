@@ -33,6 +33,8 @@ struct SimNode {
     guarded: bool,
     /// The local guard triggers, which only a changed node can have, are there.
     has_local_guards: bool,
+    /// The shadow tables that have their late indexes.
+    indexed: usize,
     /// The number of surveys for which the node stays unreachable.
     away: usize,
     /// The node is unreachable because its server is down.
@@ -67,6 +69,8 @@ struct Cluster {
     goes_on: bool,
     /// How many statements the swap of the present pass brings.
     swapped_together: usize,
+    /// How many index builds each node owes before that swap.
+    index_builds: usize,
     /// The table that was swapped out is still there.
     old: bool,
     /// How often a stranger has changed the table everywhere.
@@ -164,6 +168,7 @@ impl Cluster {
             conversions: "",
             guarded: false,
             has_local_guards: false,
+            indexed: 0,
             away: 0,
             down: false,
             joining: 0,
@@ -182,6 +187,7 @@ impl Cluster {
             copying: false,
             goes_on: false,
             swapped_together: 1,
+            index_builds: 0,
             old: false,
             strange: 0,
             incompatible: Vec::new(),
@@ -247,6 +253,7 @@ impl Cluster {
         for node in &mut self.nodes {
             if let Some(schema) = node.running.take() {
                 node.schema = schema;
+                node.indexed += usize::from(self.copying);
             }
         }
     }
@@ -269,6 +276,7 @@ impl Cluster {
             has_local_guards: node.has_local_guards,
             obstacle: None,
             swapped: self.old,
+            indexed: node.indexed,
         };
         let look = |node: &SimNode| match node.away {
             0 => seen(node),
@@ -444,6 +452,11 @@ impl Cluster {
                 if refuses {
                     return Answer::Begun(Begun::Stopped(Fault::new(FaultKind::Failed, "pending transactions")));
                 }
+                if self.copying {
+                    assert_eq!(it.indexed, *statement, "each index is built once");
+                    it.running = Some(it.schema);
+                    return Answer::Begun(Begun::Proven);
+                }
                 let wanted = base + statement + usize::from(*direction == Direction::Forward);
                 assert_eq!(it.schema.abs_diff(wanted), 1, "statements in order");
                 if self.bad == Some((*node, base + statement)) && *direction == Direction::Forward {
@@ -491,17 +504,19 @@ impl Cluster {
                 }
                 Answer::Done
             }
-            Action::Copy if refuses => fault("a chunk could not be copied"),
+            Action::Copy if refuses => Answer::Failed(Fault::of_copy("a row could not be copied")),
             Action::Copy => Answer::Done,
             Action::Swap if refuses => fault("the table is locked"),
             Action::Swap => {
                 assert!(self.copying, "only a copy is swapped in");
+                assert!(self.nodes.iter().all(|node| node.indexed == self.index_builds), "with all its indexes");
                 (self.copying, self.old) = (false, true);
                 self.nodes.iter_mut().for_each(|node| node.schema += self.swapped_together);
                 Answer::Done
             }
             Action::Tidy => {
                 (self.copying, self.old) = (false, false);
+                self.nodes.iter_mut().for_each(|node| node.indexed = 0);
                 Answer::Done
             }
             Action::SendBatch { .. } | Action::CountBatch { .. } if self.nodes.iter().any(|node| node.away > 0) => {
@@ -607,6 +622,7 @@ fn process(
         let may_skip = machine.state().window_may_skip_nodes();
         cluster.goes_on =
             matches!(plan.passes[machine.state().pass].method, Method::ShadowColumn | Method::ShadowTable);
+        cluster.index_builds = plan.passes[machine.state().pass].index_builds;
         cluster.swapped_together = plan.passes[machine.state().pass].statements.len();
         let answer = cluster.act(&command.action, base, cancelled, luck == Luck::Refuses, may_skip);
         cluster.strike(luck);
@@ -642,6 +658,7 @@ fn plan(shape: &[(Method, usize, bool)], invertible: bool) -> RunPlan {
         .iter()
         .map(|(method, statements, window)| RunPass {
             batch: 0,
+            index_builds: if *method == Method::ShadowTable { statements - 1 } else { 0 },
             method: *method,
             statements: (0..*statements)
                 .map(|_| {

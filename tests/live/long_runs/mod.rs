@@ -209,7 +209,7 @@ async fn grown_in_the_wait() -> Result<(), Error> {
     let held_back = run.event("run_finished");
     assert!(held_back["text"].as_str().unwrap().contains("Its table has grown"), "{held_back}");
     assert_eq!(held_back["exit_code"], 3);
-    run.event("drain_started");
+    run.event("rows_started");
     run.ends_with(0);
     assert_eq!(shown(&sandbox, "bigint").await, [true; 3]);
     assert_all_home(&sandbox).await;

@@ -11,7 +11,7 @@ mod planted;
 mod recipe;
 mod run;
 pub mod servers;
-mod shapes;
+pub mod shapes;
 mod shrink;
 pub mod snapshot;
 mod surroundings;

@@ -16,7 +16,8 @@ pub struct Method {
 const TINY: &str = "max_stall = \"1ms\"";
 const TOI: Method = Method { name: "toi", policy: &["max_stall = \"1h\""], rows: &[20, 60, 200] };
 const RSU: Method = Method { name: "rsu", policy: &[TINY], rows: &[60, 200] };
-const NEW_COLUMN: Method = Method { name: "new-column", policy: &[TINY, "forbid = [\"rsu\"]"], rows: &[60, 200, 600] };
+const NEW_COLUMN: Method =
+    Method { name: "new-column", policy: &[TINY, "forbid = [\"rsu\", \"shadow-table\"]"], rows: &[60, 200, 600] };
 const COPY: &[&str] = &[TINY, "forbid = [\"rsu\", \"new-column\"]"];
 /// The first chunk of either copy has 1,000 rows.
 const SHADOW_TABLE: Method = Method { name: "shadow-table", policy: COPY, rows: &[100, 200, 1300] };

@@ -13,6 +13,7 @@ use super::{apply, is_swap, keeping};
 use crate::folders::{assert_says, value};
 use crate::running::{assert_equal, cluster};
 use crate::sites::backup::{Copy, dump};
+use crate::soak::watch::watched;
 use crate::support::{caught_up, database, schema, shared, trial, until};
 
 pub fn tests() -> Vec<Trial> {
@@ -69,12 +70,15 @@ fn copies_rows(step: &Step) -> bool {
 async fn a_family_is_swapped_back_under_writes() -> Result<(), Error> {
     let sandbox = shared().await;
     let (wire, shop) = (Tripwire::before(&sandbox).await, Shop::open(&sandbox, "st_back").await);
-    wire.finish(&keeping("30m", "st_back", WIDEN)).await;
-    shop.serve_a_round().await;
-    let kept = old_tables(&sandbox);
-    assert_eq!(kept[0]["tables"], serde_json::json!(["st_back.orders", "st_back.item"]));
-    assert!(kept[0]["obstacle"].is_null(), "{kept:?}");
-    let end = wire.run(&["revert"], copies_rows).await;
+    let there_and_back = async {
+        wire.finish(&keeping("30m", "st_back", WIDEN)).await;
+        shop.serve_a_round().await;
+        let kept = old_tables(&sandbox);
+        assert_eq!(kept[0]["tables"], serde_json::json!(["st_back.orders", "st_back.item"]));
+        assert!(kept[0]["obstacle"].is_null(), "{kept:?}");
+        Ok(wire.run(&["revert"], copies_rows).await)
+    };
+    let end = watched(&sandbox, there_and_back).await.unwrap_or_else(|harm| panic!("{harm}"));
     assert!(matches!(end, End::Exit(0)), "{end:?}");
     shop.close("").await;
     assert_eq!((old_tables(&sandbox).len(), own_objects(&sandbox, "st_back").await?.as_str()), (0, "0"));

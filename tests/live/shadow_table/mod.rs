@@ -1,7 +1,10 @@
 //! Tables that are changed through a shadow table, with their triggers and foreign keys, while clients write on all nodes.
 
+mod benchmark;
 mod faults;
 mod keep_old;
+mod keyless;
+mod large;
 mod readers;
 mod shop;
 mod surroundings;
@@ -36,7 +39,19 @@ pub fn tests() -> Vec<Trial> {
         trial("shadow_table::truncated_rows_do_not_come_back", truncated_rows_do_not_come_back),
         trial("shadow_table::a_row_written_after_the_plan_is_checked", a_row_written_after_the_plan_is_checked),
     ];
-    [own, faults::tests(), keep_old::tests(), readers::tests(), surroundings::tests()].into_iter().flatten().collect()
+    [
+        own,
+        benchmark::tests(),
+        faults::tests(),
+        keep_old::tests(),
+        keyless::tests(),
+        large::tests(),
+        readers::tests(),
+        surroundings::tests(),
+    ]
+    .into_iter()
+    .flatten()
+    .collect()
 }
 
 fn apply<'a>(database: &'a str, sql: &'a str) -> [&'a str; 7] {
@@ -289,7 +304,7 @@ async fn the_advised_migration_widens_a_family() -> Result<(), String> {
                 let plan = json(&["plan", "--database", "st_advice", "-e", sql]);
                 let advice =
                     plan["statements"][0]["alternatives"][0]["text"].as_str().unwrap_or_else(|| panic!("{plan}"));
-                advice.split_once(": ").unwrap().1.to_owned()
+                advice.split_once(":\n").unwrap().1.to_owned()
             }
             None => {
                 let scarce = &json(&["status"])["scarce_ids"][0];

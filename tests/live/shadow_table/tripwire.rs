@@ -187,8 +187,8 @@ async fn relay(client: TcpStream, node: usize, port: u16, wire: Arc<Wire>) -> st
     server.set_nodelay(true)?;
     let ((mut from_client, mut to_client), (mut from_server, mut to_server)) =
         (client.into_split(), server.into_split());
-    let answers =
-        tokio::spawn(async move { tokio::io::copy(&mut from_server, &mut to_client).await.map(|_| to_client) });
+    // When the node closes the connection, the end of this task passes that on. The program would otherwise wait for ever.
+    let answers = tokio::spawn(async move { tokio::io::copy(&mut from_server, &mut to_client).await });
     let mut buffer = vec![0; 1 << 16];
     let mut is_rehearsal = false;
     while let count @ 1.. = from_client.read(&mut buffer).await? {
@@ -197,7 +197,8 @@ async fn relay(client: TcpStream, node: usize, port: u16, wire: Arc<Wire>) -> st
             STEPS.iter().filter_map(|start| text.find(start)).min().filter(|at| !text[..*at].ends_with("SHOW "));
         // The plan tries its statements in scratch databases, before there is a run.
         is_rehearsal |= text.contains("USE `galera_schema_twin_");
-        let signs = ["`st_", "TRIGGER", ".handover", ".copied_tables", ".kept_swap"];
+        let signs =
+            ["`st_", "TRIGGER", ".handover", ".copied_tables", ".proven_rows", ".kept_swap", "galera_schema_digest"];
         let is_of_run =
             !is_rehearsal && !text.contains("galera_schema_twin_") && signs.iter().any(|it| text.contains(it));
         // The journal gets the plan as JSON, with the same statements in it.

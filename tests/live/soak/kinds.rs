@@ -271,7 +271,7 @@ fn guards(graph: &Graph, dice: &mut Dice) -> Series {
 
 fn shadow_column(graph: &Graph, dice: &mut Dice) -> Series {
     Series::of_clauses(graph.plain_log(), dice, &["MODIFY size VARCHAR(20)", "MODIFY size INT"])
-        .under("max_stall = '1ms'\nforbid = ['rsu']")
+        .under("max_stall = '1ms'\nforbid = ['rsu', 'shadow-table']")
 }
 
 fn shadow_table(graph: &Graph, dice: &mut Dice) -> Series {

@@ -11,7 +11,7 @@ mod known;
 mod round;
 mod shop;
 mod totals;
-mod watch;
+pub mod watch;
 
 use std::time::Duration;
 

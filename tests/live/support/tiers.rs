@@ -8,6 +8,8 @@ pub enum Tier {
     Quick,
     /// `tests/run full`: deterministic, with pinned packages.
     Full,
+    /// `tests/run long`: as those, but each takes about a minute or more.
+    Long,
     /// `tests/run search`: random, or with real applications.
     Search,
     /// Started by a script of its own, which sets what it needs.
@@ -49,6 +51,9 @@ const QUICK: &[&str] = &[
     "loss::a_delete_is_counted_*",
     "loss::needs_a_word_without_a_terminal",
     "loss::values_are_cut_as_known",
+    "lossless::pull::*",
+    "lossless::revert::*",
+    "lossless::to::*",
     "migrate::a_service_takes_several_clients",
     "migrate::outside::a_client_gains_no_privilege",
     "migrate::outside::a_fresh_install_*",
@@ -78,6 +83,7 @@ const QUICK: &[&str] = &[
     "referee::case::backfill_into_a_copy_that_takes_over",
     "referee::case::backfill_into_a_name_that_clients_write",
     "referee::case::backfill_with_history_triggers",
+    "referee::case::chunks_grouped_join",
     "referee::case::chunks_read_what_they_cascade_into",
     "referee::case::chunks_under_safe_updates",
     "referee::case::copy_with_stored_column_over_timestamp",
@@ -132,6 +138,8 @@ const QUICK: &[&str] = &[
     "shadow_table::a_family_*",
     "shadow_table::a_row_written_after_the_plan_is_checked",
     "shadow_table::keep_old::a_family_*",
+    "shadow_table::large::errors_*",
+    "shadow_table::large::the_proof_*",
     "shadow_table::nothing_is_cut_and_no_id_comes_twice",
     "sites::a_pool_that_stays_*",
     "sites::leftovers_are_named_and_purged",
@@ -149,6 +157,28 @@ const QUICK: &[&str] = &[
     "wanted::each_tenant_gets_its_own_migration",
     "wanted::pull_edit_and_apply",
     "wanted::what_is_ignored_stays",
+];
+
+const LONG: &[&str] = &[
+    "compat::verdicts_hold_on_a_live_cluster",
+    "conversion::the_list_holds_on_a_server",
+    "copy::a_loaded_table_*",
+    "copy::killed_interrupted_and_cleared_away",
+    "migrate::restart::refused_at_*",
+    "migrate::restart::with_repairs_*",
+    "oracle::system::generated_cases_are_predicted",
+    "oracle::system::plans_are_never_cheaper",
+    "references::queries_of_a_framework_are_found",
+    "resume::globals_of_the_server_change_nothing",
+    "rows::a_join_fills_a_large_table_in_parts",
+    "rows::clients_that_write_meanwhile_lose_nothing",
+    "shadow_table::updates_of_connected_*",
+    "sites::a_pool_moves_twice_*",
+    "sites::gtids_survive_*",
+    "sites::restores_and_replicas_without_*",
+    "upgrade::a_full_transfer_is_announced",
+    "upgrade::faults_*",
+    "upgrade::killed_at_every_step",
 ];
 
 const SEARCH: &[&str] = &[
@@ -182,6 +212,7 @@ const SCRIPT: &[&str] = &[
     "oracle::suites_are_predicted",
     "referee::script::*",
     "releases::record*",
+    "shadow_table::benchmark::*",
     "shadow_table::keep_old::benchmark",
     "soak::script",
 ];
@@ -192,7 +223,7 @@ fn matches(pattern: &str, name: &str) -> bool {
 
 impl Tier {
     pub fn of(name: &str) -> Self {
-        let lists = [(Self::Script, SCRIPT), (Self::Search, SEARCH), (Self::Quick, QUICK)];
+        let lists = [(Self::Script, SCRIPT), (Self::Search, SEARCH), (Self::Long, LONG), (Self::Quick, QUICK)];
         let found = lists.into_iter().find(|(_, list)| list.iter().any(|pattern| matches(pattern, name)));
         found.map_or(Self::Full, |(tier, _)| tier)
     }
@@ -202,8 +233,9 @@ impl Tier {
         std::env::var("SCHEMA_TEST_TIER").ok().map(|name| match name.as_str() {
             "quick" => Self::Quick,
             "full" => Self::Full,
+            "long" => Self::Long,
             "search" => Self::Search,
-            other => panic!("SCHEMA_TEST_TIER is quick, full or search, not `{other}`"),
+            other => panic!("SCHEMA_TEST_TIER is quick, full, long or search, not `{other}`"),
         })
     }
 }
@@ -211,6 +243,6 @@ impl Tier {
 /// Fails on an entry that names no test: a renamed test would change its tier unnoticed.
 pub fn assert_lists_are_current(tests: &[Trial]) {
     let is_stale = |pattern: &&&str| !tests.iter().any(|test| matches(pattern, test.name()));
-    let stale: Vec<_> = [QUICK, SEARCH, SCRIPT].into_iter().flatten().filter(is_stale).collect();
+    let stale: Vec<_> = [QUICK, LONG, SEARCH, SCRIPT].into_iter().flatten().filter(is_stale).collect();
     assert!(stale.is_empty(), "tests/live/support/tiers.rs names no test with {stale:?}");
 }

@@ -276,6 +276,7 @@ async fn found(
         }
         settings.balancers = written.balancers;
         settings.policy = written.policy;
+        settings.changed_by_another = written.changed_by_another;
         if created.is_some() && at.known.as_deref().is_none_or(is_untouched) {
             settings.login = written.login;
         }

@@ -1,25 +1,16 @@
 //! Context: a dump, sizes, a version.
 
-use std::path::Path;
-
 use super::Args;
 use crate::cli::beside;
 use crate::cli::terminal::output;
-use crate::config::read_file;
 use crate::engine::usage::read_queries;
 use crate::failure::Failure;
-use crate::lint::{Context, LintConfig, TableStats};
-use crate::sql::Source;
+use crate::lint::{Context, LintConfig};
 
 /// What the command line says about the servers.
 pub(super) fn read_context(args: &Args, config: &LintConfig) -> Result<Context, Failure> {
-    let mut context = Context::default();
-    if let Some(path) = &args.stats {
-        let stats: TableStats = serde_json::from_str(&read(path)?).map_err(|error| {
-            Failure::usage(format!("{} is not what `schema status --export-stats` writes: {error}.", path.display()))
-        })?;
-        context.stats = Some(stats);
-    }
+    let mut context = Context { runs_through_schema: config.runs_through_schema, ..Context::default() };
+    context.stats = args.stats.as_deref().map(beside::stats).transpose()?;
     let measured = context.stats.as_ref().and_then(|stats| stats.server_version.as_deref());
     if let Some(version) = args.server_version.as_deref().or(config.server_version.as_deref()).or(measured) {
         context.version = Some(version.parse().map_err(|error| Failure::usage(format!("{error}.")))?);
@@ -35,10 +26,4 @@ pub(super) fn read_context(args: &Args, config: &LintConfig) -> Result<Context, 
         }
     }
     Ok(context)
-}
-
-fn read(path: &Path) -> Result<String, Failure> {
-    let bytes =
-        read_file(path).map_err(|error| Failure::usage(format!("{} cannot be read: {error}.", path.display())))?;
-    Ok(Source::new(&bytes).text().to_owned())
 }

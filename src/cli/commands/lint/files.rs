@@ -1,6 +1,6 @@
 //! Which files are linted, and what their bytes say.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::os::unix::fs::FileTypeExt;
 use std::path::{Component, Path, PathBuf};
 
@@ -40,7 +40,7 @@ impl Input {
         Self { name, key, path, checked: true, named: true, more: 0, for_tests: false, may_have_run: false }
     }
 
-    fn file(path: &Path, base: &Path) -> Self {
+    pub(super) fn file(path: &Path, base: &Path) -> Self {
         let path = path.strip_prefix("./").unwrap_or(path);
         Self::new(slashed(path), key(path, base), Some(path.to_owned()))
     }
@@ -143,8 +143,13 @@ pub(super) fn inputs(args: &Args, base: &Path) -> Result<Vec<Input>, Failure> {
     }
     // The dump has the tables as they are.
     if args.schema.is_none() {
-        let beside = paths.iter().filter(|path| path.is_file()).map(|path| before(path, base));
-        inputs.extend(beside.collect::<Result<Vec<_>, _>>()?.into_iter().flatten());
+        for (folder, depth) in
+            BTreeSet::from_iter(paths.iter().filter(|it| it.is_file()).filter_map(|it| history_of(it)))
+        {
+            let found =
+                search(folder, base, Some(depth))?.into_iter().filter(|it| migration::program(&it.name).is_none());
+            inputs.extend(found.map(|input| Input { checked: false, for_tests: false, ..input }));
+        }
     }
     let named: HashSet<String> = inputs.iter().filter(|input| input.named).map(|input| input.name.clone()).collect();
     inputs.iter_mut().for_each(|input| input.named = named.contains(&input.name));
@@ -168,20 +173,17 @@ pub(super) fn name_from_repository(linted: &mut [LintedFile]) {
     }
 }
 
-/// What may run before a file that was named: what stands beside it and counts versions, as it does.
-fn before(path: &Path, base: &Path) -> Result<Vec<Input>, Failure> {
+/// The folder in which the history of a named file begins, and how deep its files lie. `t1.sql` has none.
+fn history_of(path: &Path) -> Option<(&Path, usize)> {
     let name = slashed(path);
-    if !migration::is_versioned(&name) {
-        return Ok(Vec::new());
+    let is_only_numbered =
+        name.trim_end_matches(".sql").ends_with(|it: char| it.is_ascii_digit()) && !migration::names_its_version(&name);
+    if !migration::is_versioned(&name) && (migration::stands_alone(&name) || is_only_numbered) {
+        return None;
     }
-    let depth = migration::depth(&name);
-    let folder = path.ancestors().nth(depth + 1).filter(|folder| !folder.as_os_str().is_empty());
-    let mut found = search(folder.unwrap_or(Path::new(".")), base, Some(depth + 1))?;
-    found.retain_mut(|input| {
-        (input.checked, input.for_tests) = (false, false);
-        migration::program(&input.name).is_none()
-    });
-    Ok(found)
+    let depth = migration::depth(&name) + 1;
+    let folder = path.ancestors().nth(depth).filter(|folder| !folder.as_os_str().is_empty());
+    Some((folder.unwrap_or(Path::new(".")), depth))
 }
 
 /// Refuses a link that leads out of `tree`, and what is no file but would be read for ever. Anyone who proposes a change to a

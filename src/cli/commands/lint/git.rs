@@ -20,6 +20,11 @@ pub(super) fn changed_since(rev: &str) -> Result<HashSet<PathBuf>, Failure> {
     Ok(files)
 }
 
+/// The files of `rev` that were edited (`M`) or deleted (`D`) since. [`changed_since`] must have taken `rev`.
+pub(super) fn with_status(status: char, rev: &str) -> Result<HashSet<PathBuf>, Failure> {
+    listed(&["diff", "--name-only", "-z", "--no-renames", &format!("--diff-filter={status}"), rev, "--"])
+}
+
 /// Files, as absolute paths, that stand in the working tree as they were committed. Empty where there is no repository.
 pub(super) fn committed() -> HashSet<PathBuf> {
     let known = listed(&["ls-files", "-z"]).and_then(|known| Ok((known, changed_since("HEAD")?)));

@@ -5,6 +5,7 @@ mod context;
 mod files;
 mod git;
 mod play;
+mod since;
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -97,12 +98,14 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
             input.may_have_run = input.real_path().is_some_and(|path| committed.contains(&path));
         }
     }
+    let mut of_history = Vec::new();
     if let Some(rev) = &args.since {
         let changed = git::changed_since(rev)?;
         let given = inputs.iter().filter(|input| input.checked).count();
         for input in &mut inputs {
             input.checked &= input.path.is_none() || input.real_path().is_some_and(|path| changed.contains(&path));
         }
+        of_history = since::judge(rev, &inputs, &args.paths, base, &settings)?;
         if given > 0 && !inputs.iter().any(|input| input.checked) {
             output::note(&format!("Files given: {given}; added or changed since {rev}: none."));
         }
@@ -135,6 +138,7 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
         ));
     }
     drop_needless(&mut linted);
+    since::merge(of_history, &mut linted);
     // A statement that an older file has as well is new in a new one.
     let mut new_baseline = None;
     if let Some(path) = &args.baseline
@@ -151,7 +155,9 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
         fold_causes(&mut linted);
     }
     name_others(&mut linted);
-    if matches!(args.format, Format::Github | Format::Gitlab | Format::Sarif) {
+    if matches!(args.format, Format::Github | Format::Gitlab | Format::Sarif)
+        || args.format == Format::Markdown && links().files.is_some()
+    {
         files::name_from_repository(&mut linted);
     }
     print(args.format, fail_on, &linted)?;
@@ -179,6 +185,16 @@ fn fail_on(typed: Option<&str>, config: &LintConfig) -> Option<Severity> {
     }
 }
 
+/// The addresses that the variables of a pipeline give. One with a login is left out.
+fn links() -> report::Links {
+    let var = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty() && !value.contains('@'));
+    let github =
+        || Some(format!("{}/{}/blob/{}", var("GITHUB_SERVER_URL")?, var("GITHUB_REPOSITORY")?, var("GITHUB_SHA")?));
+    let gitlab = || Some(format!("{}/-/blob/{}", var("CI_PROJECT_URL")?, var("CI_COMMIT_SHA")?));
+    let rules = var("SCHEMA_REPOSITORY").map(|url| format!("{}/blob/HEAD/docs/rules", url.trim_end_matches(".git")));
+    report::Links { files: github().or_else(gitlab), rules }
+}
+
 fn print(format: Format, fail_on: Option<Severity>, linted: &[LintedFile]) -> Result<(), Failure> {
     let text = match format {
         Format::Human => report::human(linted),
@@ -187,7 +203,7 @@ fn print(format: Format, fail_on: Option<Severity>, linted: &[LintedFile]) -> Re
         Format::Github => report::github(linted),
         Format::Gitlab => report::gitlab(linted),
         Format::Junit => report::junit(linted, fail_on),
-        Format::Markdown => report::markdown(linted),
+        Format::Markdown => report::markdown(linted, &links()),
     };
     match format {
         Format::Human => output::print(&text)?,

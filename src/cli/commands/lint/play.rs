@@ -106,7 +106,7 @@ pub(super) fn play(mut inputs: Vec<Input>, options: LintOptions<'_>) -> Result<L
                 *played.left_out.entry(system).or_default() += usize::from(file.input.checked);
                 continue;
             }
-            let newest = step.newest || options.changed && file.input.checked;
+            let newest = step.newest || (options.changed || file.input.named) && file.input.checked;
             jobs.push(FileJob { file, newest, relay: relays.len(), place });
             place += 1;
         }

@@ -28,6 +28,14 @@ pub struct Rollback {
 const NEEDLESS: &str = "It leaves nothing to undo in the definition.";
 
 impl Rollback {
+    /// For the CREATE of a table that was not there before.
+    pub(crate) fn of_new_table(table: &ObjectName, database: Option<&str>) -> Self {
+        let (database, name) = (table.database_or(database), &table.name.value);
+        let destroys = vec![Loss::of(Lost::Table { replaced: false }, database, name)];
+        let sql = format!("DROP TABLE {}", qualified(database, name));
+        Self { destroys, ..with(sql, "The table goes with whatever was written to it.") }
+    }
+
     /// Whether the statement has left the definition as it was, as a rebuild does.
     pub(crate) fn is_needless(&self) -> bool {
         self.text == NEEDLESS
@@ -94,13 +102,7 @@ pub fn rollback(statement: &Statement, text: &str, applied: &Applied, database: 
         Body::CreateTable(create) if create.if_not_exists => Some(none(
             "If the table was not there before, DROP TABLE takes it away again; if it was, nothing was done.",
         )),
-        Body::CreateTable(create) => {
-            let back =
-                with(format!("DROP TABLE {}", name(&create.table)), "The table goes with whatever was written to it.");
-            let loss =
-                Loss::of(Lost::Table { replaced: false }, create.table.database_or(database), &create.table.name.value);
-            Some(Rollback { destroys: vec![loss], ..back })
-        }
+        Body::CreateTable(create) => Some(Rollback::of_new_table(&create.table, database)),
         Body::RenameTable { if_exists: true, .. } => Some(none(
             "If the table was there, RENAME TABLE gives it its old name again; if it was not, nothing was done.",
         )),
@@ -134,7 +136,11 @@ fn created(statement: &Statement, text: &str, database: Option<&str>) -> Option<
     let object = statement.objects.first()?;
     let head = text.get(..object.span().start as usize)?.to_ascii_uppercase();
     if head.split_whitespace().any(|word| matches!(word, "REPLACE" | "EXISTS")) {
-        return Some(none("What was there before under that name is not kept here."));
+        return Some(none(&format!(
+            "The earlier text of the {} `{}` is not kept.",
+            what.to_lowercase(),
+            object.name.value
+        )));
     }
     // A function from a library belongs to no database.
     let library = text.to_ascii_uppercase().split_whitespace().any(|word| word == "SONAME");

@@ -23,8 +23,8 @@ const NO_WAIT: &str = "SET SESSION lock_wait_timeout = 0, innodb_lock_wait_timeo
 const PAUSE: Duration = Duration::from_millis(1);
 /// How often triggers must fail to load to count as really broken.
 const RELOADS: usize = 10;
-/// How long the statement itself may take.
-const LIMIT: Duration = Duration::from_secs(60);
+/// How long the statement itself may take. Deleting a file of a terabyte takes many minutes.
+const LIMIT: Duration = Duration::from_secs(3600);
 
 /// Runs `sql` on one node, after the session setup `before` (`; USE ..; SET ..`). Without a `gtid` it stays out of the
 /// binary log.

@@ -3,5 +3,6 @@
 //!
 //! A roll needs neither, because RSU pauses the node's appliers.
 
+pub(crate) mod discard;
 pub(crate) mod local;
 pub(crate) mod toi;

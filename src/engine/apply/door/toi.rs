@@ -11,7 +11,6 @@ use crate::ddl::ast::Kind;
 use crate::ddl::parse;
 use crate::ordering::{Ddl, Form, Spelling, TableGraph, Trial, hang_warning, locks_table};
 use crate::plan::StatementSource;
-use crate::server_error;
 use crate::sql::{Dialect, TableName, dialect_after};
 
 /// How long the graph is used without being read again. Others may change the schema while a step lasts.
@@ -157,6 +156,37 @@ impl ToiDoor {
         }
     }
 
+    /// The tables whose files a statement deletes.
+    pub(super) async fn removed_by(
+        &mut self,
+        observer: &mut Session,
+        request: Request<'_>,
+    ) -> Result<Vec<TableName>, ClusterError> {
+        if !matches!(parse(request.sql, Dialect::new(observer.version()?)).kind, Kind::DropTable | Kind::TruncateTable)
+        {
+            return Ok(Vec::new());
+        }
+        let graph = self.graph(observer).await?;
+        Ok(graph.removed_by(&request.parsed(graph)).into_iter().collect())
+    }
+
+    /// A DROP or TRUNCATE in a form that only renames its tables away. `None` if there is none.
+    pub(super) async fn rename_away(
+        &mut self,
+        observer: &mut Session,
+        request: Request<'_>,
+    ) -> Result<Option<Ordered>, ClusterError> {
+        self.forget();
+        let graph = self.graph(observer).await?;
+        let (ddl, stamp) = (request.parsed(graph), jiff::Timestamp::now().as_millisecond().unsigned_abs());
+        let Some(spelling) = graph.renaming_away(&ddl, stamp) else { return Ok(None) };
+        let unordered = graph.locks(&ddl).unordered;
+        if self.rehearse(observer, &spelling.trials).await?.is_err() {
+            return Ok(None);
+        }
+        Ok(Some(Ordered { written: request.sql.to_owned(), unordered, spelling: Some(spelling) }))
+    }
+
     /// Gives up the safe spelling, for the reason `why`. That is allowed while no connected table is being written.
     pub(crate) async fn as_written(
         &self,
@@ -223,16 +253,10 @@ impl ToiDoor {
             match observer.query(question).await {
                 Ok(answer) if answer.scalar()? == Some(true) => {}
                 Ok(_) => return Ok(Err("It does not suit this table or this server.".to_owned())),
-                Err(error) if is_passing(&error) => return Err(error),
+                Err(error) if error.is_passing() => return Err(error),
                 Err(error) => return Ok(Err(error.to_string())),
             }
         }
         Ok(Ok(()))
     }
-}
-
-/// Whether an error says nothing about the SQL that met it.
-fn is_passing(error: &ClusterError) -> bool {
-    let is_locked = matches!(error.code(), Some(server_error::LOCK_WAIT_TIMEOUT | server_error::LOCK_DEADLOCK));
-    is_locked || error.code().is_none() || error.is_not_ready() || error.is_too_late()
 }

@@ -8,7 +8,7 @@ use super::shadow_table::ShadowTableDriver;
 use crate::cluster::ClusterError;
 use crate::engine::apply::context::{Context, failed};
 use crate::engine::apply::session::connection::NOT_KEPT;
-use crate::run::{Answer, Fault};
+use crate::run::Answer;
 
 /// The driver for the pass's copy. There is none if the journal does not hold the statement.
 enum Driver<'a> {
@@ -33,12 +33,19 @@ pub(crate) async fn fill(cx: &mut Context<'_>) -> Answer {
     }
 }
 
-/// Waits for the readers that would see a part of the copy only. An old table that is swapped back was always whole.
-pub(crate) async fn outlive_snapshots(cx: &mut Context<'_>) -> Result<(), Fault> {
-    match driver(cx) {
-        Some(Driver::Table(table)) if table.is_swap_back() => Ok(()),
-        _ => Box::pin(old_snapshots::before_swap(cx)).await,
+/// Renews a proof that has lapsed, and waits for the readers that would see a part of the copy only.
+pub(crate) async fn before_swap(cx: &mut Context<'_>) -> Result<(), Answer> {
+    if let Some(Driver::Table(table)) = driver(cx) {
+        // An old table that is swapped back was always whole.
+        if table.is_swap_back() {
+            return Ok(());
+        }
+        match table.renew_proof(cx).await {
+            Answer::Done => {}
+            failure => return Err(failure),
+        }
     }
+    Box::pin(old_snapshots::before_swap(cx)).await.map_err(Answer::Failed)
 }
 
 /// Swaps the copy in on all nodes at once. Succeeds if the swap has already happened.

@@ -19,7 +19,7 @@ use crate::engine::runtime::process_list::{EXECUTING, RunningStatement};
 use crate::engine::runtime::signals::Stop;
 use crate::event::Event;
 use crate::plan::facts::TableName;
-use crate::plan::{AfterDrainTimeout, NOT_IN_BINLOG, PlannedStatement};
+use crate::plan::{AfterDrainTimeout, NOT_IN_BINLOG};
 use crate::run::{Answer, Begun, Direction};
 use crate::server_error;
 use crate::sql::without_secrets;
@@ -117,13 +117,13 @@ impl Rsu {
         place: usize,
         direction: Direction,
     ) -> Result<Begun, ClusterError> {
-        let Some((index, sql, before_it)) = cx.text(place, direction) else {
+        let Some((index, sql, before_it)) = cx.rolled_text(place, direction) else {
             return Err(ClusterError::Unsupported(NOT_KEPT.to_owned()));
         };
         if direction == Direction::Back {
             guards::drop_local_guards(cx, node).await?;
         }
-        let table = cx.statement(place).and_then(PlannedStatement::table);
+        let table = cx.rolled_table(place);
         let before = cx.nodes.provider(node).await?;
         let mut session = dedicated(cx, node, place, &before_it).await?;
         let gate = gate(cx, node, table.as_ref()).await?;
@@ -485,15 +485,12 @@ async fn holders(cx: &mut Context<'_>, node: usize) -> Result<Vec<(u64, String)>
 
 /// Kills a statement that a dead process left running. It is recognised by its exact text in the process list.
 async fn kill_orphan(cx: &mut Context<'_>, node: usize) -> Result<(), ClusterError> {
-    let texts: Vec<String> = cx
-        .statements()
-        .iter()
-        .flat_map(|statement| {
-            let back = statement.rollback.as_ref().and_then(|way| way.sql.clone());
-            [Some(statement.execute.clone()), back]
-        })
-        .flatten()
-        .collect();
+    let mut texts = Vec::new();
+    for place in 0..cx.statements().len() {
+        for direction in [Direction::Forward, Direction::Back] {
+            texts.extend(cx.rolled_text(place, direction).map(|(_, sql, _)| sql));
+        }
+    }
     let observer = cx.observer(node).await?;
     let query = RunningStatement::query(&format!("{EXECUTING} AND INFO IS NOT NULL"));
     for RunningStatement { thread, sql, .. } in RunningStatement::read(observer, &query).await? {

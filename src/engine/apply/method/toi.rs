@@ -6,6 +6,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::cluster::{ClusterError, Session};
 use crate::engine::apply::context::{Context, failed};
+use crate::engine::apply::door::discard;
 use crate::engine::apply::door::toi::{NotDone, Ordered, Request};
 use crate::engine::apply::session::connection::{MigrationSession, NOT_KEPT};
 use crate::engine::apply::step::triggers;
@@ -13,7 +14,7 @@ use crate::engine::apply::tool_request::ClientSession;
 use crate::engine::runtime::node_state::{changes_or, provider};
 use crate::event::Event;
 use crate::ordering::Form;
-use crate::plan::PlannedStatement;
+use crate::plan::{PlannedStatement, WRITE_STALL};
 use crate::run::{Answer, Direction, Fault, FaultKind};
 use crate::server_error;
 use crate::sql::{quote_name, without_secrets};
@@ -202,7 +203,10 @@ async fn deliver(cx: &mut Context<'_>, statement: usize, request: Request<'_>, v
     if let Err(why) = wait_for_all_nodes(cx, statement, started.elapsed()).await {
         cx.hint(format!("It is unknown whether every node has finished statement {statement}: {why}"));
     }
-    triggers::ended_everywhere(cx, statement, started, outcome, reported)
+    let answer = triggers::ended_everywhere(cx, statement, started, outcome, reported);
+    // The end of the run repeats this, and reports an error.
+    let _ = Box::pin(discard::drop_on_each_node(&mut cx.nodes, cx.gtids)).await;
+    answer
 }
 
 /// Executes a TOI statement, and returns when it was sent and what its node has answered. `Err` means that there is no such answer.
@@ -218,8 +222,22 @@ async fn execute(
         ClusterError::WouldHang(text) if !request.is_own => Answer::Failed(Fault::new(FaultKind::Refused, text)),
         error => Answer::Failed(error.into()),
     };
-    let (door, observer) = cx.nodes.toi_door().await.map_err(not_sent)?;
-    let mut ordered = door.order(observer, request).await.map_err(not_sent)?;
+    // The plan has allowed such a statement in TOI only because it deletes no file there.
+    let must_rename = !request.is_own && cx.plan.statement(statement).is_some_and(PlannedStatement::drops_node_by_node);
+    let renaming = match via {
+        _ if must_rename => discard::rename_away(&mut cx.nodes, request).await,
+        // A batch has only tiny tables.
+        Via::Batch(_) => Ok(None),
+        _ => discard::if_large(&mut cx.nodes, request).await,
+    };
+    let mut ordered = match renaming.map_err(not_sent)? {
+        Some(ordered) => ordered,
+        None if must_rename => return Err(would_stall(statement, "The table or the account does not allow it.")),
+        None => {
+            let (door, observer) = cx.nodes.toi_door().await.map_err(not_sent)?;
+            door.order(observer, request).await.map_err(not_sent)?
+        }
+    };
     // A replica with `replicate_do_db` goes by the default database.
     let database = request.source.and_then(|source| source.database.as_deref());
     let enter = database.map_or_else(String::new, |name| format!("; USE {}", quote_name(name)));
@@ -229,6 +247,7 @@ async fn execute(
     loop {
         let sender = match senders.next() {
             Some(sender) => sender,
+            None if must_rename => return Err(would_stall(statement, &why_not)),
             None => {
                 let (door, observer) = cx.nodes.toi_door().await.map_err(not_sent)?;
                 ordered = door.as_written(observer, ordered, &why_not).await.map_err(not_sent)?;
@@ -258,6 +277,14 @@ async fn execute(
         }
         return Ok((started, outcome));
     }
+}
+
+fn would_stall(statement: usize, why: &str) -> Answer {
+    let text = format!(
+        "Statement {statement} was not sent: its table cannot be renamed away and dropped node by node. {why} To let \
+         all writes wait for it, apply it with `--method toi --accept {WRITE_STALL}`."
+    );
+    Answer::Failed(Fault::new(FaultKind::Refused, text))
 }
 
 /// The sessions that may send a statement, in the order in which they are tried. `enter` is its USE.

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use crate::cluster::{ClusterError, Rows};
-use crate::engine::apply::context::{Context, failed};
+use crate::cluster::{ClusterError, Rows, Session};
+use crate::engine::apply::context::Context;
 use crate::engine::planner::samples;
 use crate::plan::LateCheck;
 use crate::run::{Fault, FaultKind};
@@ -27,15 +27,15 @@ pub(super) async fn rows_in_the_way(
     for check in checks {
         let rows = ask_all_rows(cx, before, &check.sql).await?;
         if !rows.is_empty() {
-            return Ok(Some(format!(
-                "There are {}, such as {}. Some of them: {}",
-                check.what,
-                samples(&rows),
-                check.sql
-            )));
+            return Ok(Some(found(check, &rows)));
         }
     }
     Ok(None)
+}
+
+/// A sentence on the `rows` that a check has found.
+pub(super) fn found(check: &LateCheck, rows: &Rows) -> String {
+    format!("There are {}, such as {}. Some of them: {}", check.what, samples(rows), check.sql)
 }
 
 /// How a copy differs from what ALTER TABLE would make of its table.
@@ -49,8 +49,20 @@ pub(super) enum Mismatch {
 }
 
 impl Mismatch {
+    pub(super) fn lacks_rows(&self) -> bool {
+        matches!(self, Self::Count { table, copy } if copy < table)
+    }
+
+    /// The mismatch of a key range, as that of the whole table so far. `equal` rows lie before the range.
+    pub(super) fn after(self, equal: u64) -> Self {
+        match self {
+            Self::Count { table, copy } => Self::Count { table: equal + table, copy: equal + copy },
+            values @ Self::Values(_) => values,
+        }
+    }
+
     pub(super) fn fault(&self) -> Fault {
-        failed(match self {
+        Fault::of_copy(match self {
             Self::Count { table, copy } => {
                 format!("The copy has {copy} rows and the table {table}: some would be lost.")
             }
@@ -90,13 +102,7 @@ pub(super) async fn compare_copy(
 pub(super) async fn ask_all_rows(cx: &Context<'_>, before: &str, sql: &str) -> Result<Rows, ClusterError> {
     /// The query is retried, because any TOI DDL on one of its tables aborts it.
     const TRIES: u32 = 3;
-    let mut session = cx.nodes.on_writer().await?;
-    session
-        .query_all(&format!(
-            "SET SESSION wsrep_sync_wait = 1{before}; SET SESSION sql_select_limit = DEFAULT, sql_big_selects = 1; \
-             SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ"
-        ))
-        .await?;
+    let mut session = reader(cx, before).await?;
     let mut tries = 1;
     let rows = loop {
         match session.ask(sql, PROVE_WITHIN).await {
@@ -106,4 +112,16 @@ pub(super) async fn ask_all_rows(cx: &Context<'_>, before: &str, sql: &str) -> R
     };
     session.close().await;
     Ok(rows)
+}
+
+/// A session on the writer in which each query has a snapshot of its own, with all of the cluster's commits.
+pub(super) async fn reader(cx: &Context<'_>, before: &str) -> Result<Session, ClusterError> {
+    let mut session = cx.nodes.on_writer().await?;
+    session
+        .query_all(&format!(
+            "SET SESSION wsrep_sync_wait = 1{before}; SET SESSION sql_select_limit = DEFAULT, sql_big_selects = 1, \
+             autocommit = 1; SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ"
+        ))
+        .await?;
+    Ok(session)
 }

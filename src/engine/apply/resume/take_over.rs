@@ -110,6 +110,7 @@ pub async fn take_over_as(
         parts.retain_mut(|segment| open(segment) || before.as_ref().is_some_and(|before| before.has_ended(segment)));
     }
     let nodes = Nodes::new(connector.clone(), settings, &plan.nodes, plan.first_to_get_it())?;
+    let nodes = Nodes { may_await_drop: true, ..nodes };
     let mut run = ActiveRun::new(connector, fleet, writer, sink);
     run.record(plan.nodes.clone(), parts, &settings.notify).await;
     run.reporter.recorder.took(before.map(|before| before.took).unwrap_or_default());

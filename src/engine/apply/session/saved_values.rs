@@ -57,5 +57,5 @@ impl SavedValues {
 /// The names and types of the user variables, without this program's session marker.
 fn variables(names: &Texts) -> impl Iterator<Item = (&str, &str)> {
     let all = names.iter().filter_map(|row| Some((row.first()?.as_deref()?, row.get(1)?.as_deref()?)));
-    all.filter(|(name, _)| crate::plan::OWN_SESSION.strip_prefix('@') != Some(name))
+    all.filter(|(name, _)| crate::plan::OWN_SESSION.strip_prefix('@') != Some(name) && *name != "galera_schema_bytes")
 }

@@ -13,22 +13,22 @@ use crate::server_error;
 pub(crate) async fn reserve(cx: &mut Context<'_>, pass: usize, direction: Direction) -> Result<(), ClusterError> {
     if cx.gtids.is_none_or(|gtids| (gtids.pass, gtids.direction) != (pass, direction)) {
         let count = cx.plan.statements_of(pass).len();
-        cx.gtids = last_used(cx).await?.map(|after| Reserved { pass, direction, after, count });
+        cx.gtids = last_used(&mut cx.nodes, cx.gtids).await?.map(|after| Reserved { pass, direction, after, count });
     }
     Ok(())
 }
 
 /// A GTID for one statement that is about to run on each node. `None` where no node has a binary log.
 pub(crate) async fn next_free(cx: &mut Context<'_>) -> Result<Option<Gtid>, ClusterError> {
-    Ok(last_used(cx).await?.map(|last| last.plus(1)))
+    Ok(last_used(&mut cx.nodes, cx.gtids).await?.map(|last| last.plus(1)))
 }
 
 /// The highest GTID that is used or reserved. `None` where no node has a binary log.
-async fn last_used(cx: &mut Context<'_>) -> Result<Option<Gtid>, ClusterError> {
-    let reserved = cx.gtids.as_ref().map(Reserved::last);
+pub(crate) async fn last_used(nodes: &mut Nodes, reserved: Option<Reserved>) -> Result<Option<Gtid>, ClusterError> {
+    let reserved = reserved.as_ref().map(Reserved::last);
     let mut logs = Vec::new();
-    for node in 0..cx.nodes.len() {
-        match async { position(cx.nodes.observer(node).await?).await }.await {
+    for node in 0..nodes.len() {
+        match async { position(nodes.observer(node).await?).await }.await {
             Ok(log) => logs.extend(log),
             // A rollback must not wait for an unreachable node. That node has no GTID beyond the reserved ones.
             Err(_) if reserved.is_some() => {}
@@ -122,7 +122,7 @@ pub(crate) async fn log_dropped(cx: &mut Context<'_>, triggers: &[(&str, &str)])
 }
 
 async fn log_everywhere(cx: &mut Context<'_>, statements: &[String]) -> Result<(), ClusterError> {
-    let Some(after) = last_used(cx).await? else { return Ok(()) };
+    let Some(after) = last_used(&mut cx.nodes, cx.gtids).await? else { return Ok(()) };
     // Without the privileges triggers are made and dropped in TOI, which logs both.
     if !may_run_locally(&cx.nodes).await? {
         return Ok(());

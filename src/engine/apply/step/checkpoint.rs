@@ -27,7 +27,7 @@ pub(crate) async fn between_chunks(cx: &mut Context<'_>, session: Option<&mut Se
     if !cx.watcher.fence.is_up() {
         cx.pacer.rest(&cx.run).await;
     }
-    // Stopping would discard a copy, so a hangup takes effect only after the swap.
+    // A stop would leave a mirror on with nobody to see that, or discard a copy. So a hangup takes effect only after the swap.
     let is_copy = cx.plan.passes.get(cx.pass).is_some_and(|pass| pass.method.swaps());
     pass(cx, &Step::next_chunk(cx.plan, cx.pass), WaitReasons { schedule: true, lag: true, hangup: !is_copy }, session)
         .await;

@@ -16,7 +16,9 @@ pub(crate) async fn check(cx: &mut Context<'_>) -> Result<(), Answer> {
     };
     let seen = async { tables(cx.nodes.writer_observer().await?, Tables::Named(&statement.effect.names)).await };
     let seen = seen.await.map_err(answer)?;
-    let Some(stall) = model.outgrown(seen.tables.values(), planned, &rates, cx.plan.policy.max_stall) else {
+    let sizes =
+        seen.tables.into_values().map(|facts| facts.of_partitions(&statement.effect.partitions).unwrap_or(facts));
+    let Some(stall) = model.outgrown(Vec::from_iter(sizes).iter(), planned, &rates, cx.plan.policy.max_stall) else {
         return Ok(());
     };
     cx.outgrown = true;

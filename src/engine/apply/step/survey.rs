@@ -18,7 +18,7 @@ use crate::engine::runtime::fingerprint::{Objects, fingerprint, objects};
 use crate::engine::runtime::node_state::{Look, read_node};
 use crate::plan::Method;
 use crate::plan::facts::TableName;
-use crate::run::{Answer, Goal, Place, Seen, State};
+use crate::run::{Answer, Extent, Goal, Place, Seen, State};
 
 /// How long a survey waits for a node that applies more slowly than the others.
 const LEVEL_WITHIN: Duration = Duration::from_secs(1);
@@ -39,7 +39,10 @@ impl Surveyor {
             turns.keep_drained(cx, sent.node).await;
         }
         let statements = cx.statements();
-        let objects = objects(&statements);
+        let mut objects = objects(&statements);
+        // An index build that a killed run has left makes its node busy.
+        let index_builds = cx.plan.index_builds(state.pass);
+        objects.tables.extend(index_builds.iter().map(|(table, _)| table.shadow()));
         let mut looks = look_at_nodes(cx, &objects).await;
         if let Some(away) = state.nodes.iter().position(|node| !node.in_service()) {
             match &looks[away] {
@@ -101,9 +104,8 @@ impl Surveyor {
         }
         if state.method.copy().is_there() {
             for (node, it) in seen.iter_mut().enumerate().filter(|(_, it)| it.unreachable.is_none()) {
-                match copy::is_swapped(cx, node).await {
-                    Ok(swapped) => it.swapped = swapped,
-                    Err(error) => it.unreachable = Some(error.to_string()),
+                if let Err(error) = look_at_copy(cx, state, node, it).await {
+                    it.unreachable = Some(error.to_string());
                 }
             }
         }
@@ -117,13 +119,42 @@ impl Surveyor {
         }
         let rolls = cx.plan.passes.get(state.pass).is_some_and(|pass| pass.method == Method::Rsu);
         let differ = seen.windows(2).any(|pair| pair[0].schema != pair[1].schema);
-        if rolls || differ || state.nodes.iter().any(|node| !node.in_service()) {
+        let builds = state.method.copy() == Extent::Whole && seen.iter().any(|it| it.indexed < index_builds.len());
+        if rolls || builds || differ || state.nodes.iter().any(|node| !node.in_service()) {
             look_at_balancers(cx, turns, &mut seen).await;
         }
         let took = started.elapsed();
         cx.seconds.survey += took.as_secs_f64();
         Answer::Survey { seen, millis: u64::try_from(took.as_millis()).unwrap_or(u64::MAX) }
     }
+}
+
+/// Finds out how far the copy of the pass has come on a node.
+async fn look_at_copy(cx: &mut Context<'_>, state: &State, node: usize, seen: &mut Seen) -> Result<(), ClusterError> {
+    // No swap happens during a node's turn, and the journal may not be readable there.
+    if state.nodes.iter().all(|node| node.in_service()) {
+        seen.swapped = copy::is_swapped(cx, node).await?;
+    }
+    if seen.busy.is_some() {
+        return Ok(());
+    }
+    for (table, late) in cx.plan.index_builds(state.pass) {
+        const INDEX: &str =
+            "SELECT 1 FROM information_schema.statistics WHERE table_schema = ? AND table_name = ? AND index_name = ?";
+        let shadow = table.shadow();
+        // One statement builds all of them.
+        if cx
+            .observer(node)
+            .await?
+            .query_with(INDEX, (&shadow.database, &shadow.table, &late.names[0]))
+            .await?
+            .is_empty()
+        {
+            break;
+        }
+        seen.indexed += 1;
+    }
+    Ok(())
 }
 
 pub(crate) async fn look_at_nodes(cx: &mut Context<'_>, objects: &Objects) -> Vec<Result<Look, ClusterError>> {
@@ -187,6 +218,7 @@ fn seen_of(
         has_local_guards: false,
         obstacle: look.obstacle.clone(),
         swapped: false,
+        indexed: 0,
     }
 }
 

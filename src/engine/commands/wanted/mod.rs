@@ -1,63 +1,17 @@
 //! `pull`, `diff` and `--to`: compares a database with a folder of CREATE statements, and tests the migration between the two.
 
+mod present;
 mod scratch;
 
 use std::collections::BTreeSet;
 
+pub(crate) use present::Present;
 use scratch::Scratch;
 
-use crate::cluster::{Connector, Node, Session, quote_name, snapshot};
+use crate::cluster::{Connector, Node};
 use crate::failure::Failure;
-use crate::sql::Dialect;
-use crate::verify::{Object, Scope};
-use crate::wanted::{ForeignKeys, Ignored, Migration, Schema, differing, printed, with_related};
-
-/// The schema that a migration starts from.
-#[derive(Default)]
-pub(crate) struct Present {
-    pub(crate) schema: Schema,
-    /// The character set and collation of its database, as options of CREATE DATABASE.
-    defaults: String,
-    /// The server's `sql_mode`.
-    pub(crate) usual_mode: String,
-}
-
-impl Present {
-    pub(crate) fn of_files(schema: Schema) -> Self {
-        Self { schema, usual_mode: "DEFAULT".to_owned(), ..Self::default() }
-    }
-
-    /// # Errors
-    /// There is no such database (exit 2), or the account may not read all of it (exit 4).
-    pub(crate) async fn read(
-        connector: &Connector,
-        node: &Node,
-        database: &str,
-        ignored: &Ignored,
-    ) -> Result<Self, Failure> {
-        const DEFAULTS: &str = "SELECT CONCAT('CHARACTER SET ', default_character_set_name, ' COLLATE ', default_collation_name), \
-            @@GLOBAL.sql_mode FROM information_schema.schemata WHERE schema_name = ?";
-        let read = async |session: &mut Session| {
-            let Some((defaults, usual_mode)) =
-                session.query_with(DEFAULTS, (database,)).await?.first().map(|row| (row.get(0), row.get(1)))
-            else {
-                return Ok(None);
-            };
-            // In its own database the server prints a view without the database's name.
-            session.query(&format!("USE {}", quote_name(database))).await?;
-            let seen = snapshot(session, &Scope::of_databases(vec![database.to_owned()])).await;
-            session.query(&format!("USE {}", crate::cluster::OWN_DATABASE)).await?;
-            Ok(Some((seen?, Dialect::new(session.version()?), defaults?, usual_mode?)))
-        };
-        let missing = || {
-            Failure::usage(format!(
-                "There is no database `{database}`, or the account cannot see it. Nothing was changed."
-            ))
-        };
-        let (seen, dialect, defaults, usual_mode) = connector.observe(node, read).await?.ok_or_else(missing)?;
-        Ok(Self { schema: printed(seen, database, dialect, ignored)?, defaults, usual_mode })
-    }
-}
+use crate::verify::Object;
+use crate::wanted::{ForeignKeys, Ignored, Migration, Schema, differing, with_related};
 
 /// Compares schemas by their SHOW CREATE output, so that spelling does not count. Opens a scratch database only if the texts differ.
 pub(crate) struct Differ<'a> {
@@ -114,6 +68,7 @@ impl<'a> Differ<'a> {
         for (object, declared) in &mut wanted {
             if let Some((source, present)) = sources.get(object).zip(present.get(object)) {
                 declared.keep_times(source, present);
+                declared.keep_key_names(source, present);
             }
         }
         self.ignored.keep_partitions(&present, &mut wanted);

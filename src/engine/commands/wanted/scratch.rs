@@ -2,8 +2,10 @@
 
 use std::time::Duration;
 
-use crate::cluster::{ClusterError, Connector, Node, Session, quote_name, quote_text, snapshot};
+use crate::cluster::{ClusterError, Connector, Node, Session, exact_snapshot, quote_name, quote_text};
 use crate::config::{ConnectionArgs, Settings};
+use crate::ddl::model::Catalog;
+use crate::ddl::{ServerProfile, parse};
 use crate::engine::scratch::database::clean;
 use crate::engine::scratch::session::{has_safe_engines, unreplicated};
 use crate::engine::scratch::throwaway::throwaway_server;
@@ -11,7 +13,7 @@ use crate::failure::Failure;
 use crate::sandbox::Scoped;
 use crate::sql::{Dialect, replaced, tokens};
 use crate::verify::{ObjectKind, SCRATCH_PREFIX, Scope};
-use crate::wanted::{Declared, Ignored, OTHER_DATABASE, Schema, printed};
+use crate::wanted::{Declared, Ignored, OTHER_DATABASE, Place, Schema, printed};
 
 /// How long a statement may take. A table with a thousand partitions has as many files.
 const LIMIT: Duration = Duration::from_secs(120);
@@ -41,7 +43,17 @@ impl Scratch {
         let server = throwaway_server("diff", cluster).await?;
         let connector =
             Connector::open(&Settings::load(Some(&server.schema_toml()), &ConnectionArgs::default())?).await?;
-        Ok(Self::on(&connector, &connector.nodes()[0], Some(server)).await?)
+        let mut scratch = Self::on(&connector, &connector.nodes()[0], Some(server)).await?;
+        if let Some((connector, node)) = cluster
+            && connector.observe(node, default_collation).await? != default_collation(&mut scratch.session).await?
+        {
+            let text =
+                "The MariaDB on this machine is too old to choose collations as the cluster does. Nothing was changed.";
+            return Err(
+                Failure::unobservable(text).hint("Install the cluster's version, or use the account for changes.")
+            );
+        }
+        Ok(scratch)
     }
 
     async fn on(connector: &Connector, node: &Node, throwaway: Option<Scoped>) -> Result<Self, ClusterError> {
@@ -138,11 +150,15 @@ impl Scratch {
             }
             if refused.len() == left.len() {
                 let (declared, why) = refused.remove(0);
+                let why = explained(why, sources, self.dialect);
                 self.stand_in_for(declared, &why).await?;
             }
             left = refused.into_iter().map(|(declared, _)| declared).collect();
         }
         self.session.query("SET SESSION foreign_key_checks = 1").await?;
+        for declared in sources.values() {
+            self.add_foreign_keys(declared).await?;
+        }
         let mut loaded = self.printed().await?;
         loaded
             .iter_mut()
@@ -153,12 +169,22 @@ impl Scratch {
 
     async fn create(&mut self, declared: &Declared) -> Result<Result<(), String>, Failure> {
         let created = self.run(&declared.on_trial(), declared.sql_mode.as_ref()).await?;
-        for (place, sql) in declared.indexes.iter().filter(|_| created.is_ok()) {
-            let refused =
-                |why| Failure::usage(format!("{place}: the server refuses this key: {why}. Nothing was changed."));
-            self.run(sql, declared.sql_mode.as_ref()).await?.map_err(refused)?;
+        for (place, sql) in declared.indexes.iter().filter(|(_, sql)| created.is_ok() && !adds_foreign_key(sql)) {
+            self.run(sql, declared.sql_mode.as_ref()).await?.map_err(|why| refused_key(place, &why))?;
         }
         Ok(created)
+    }
+
+    /// Adds the foreign keys that stand apart from their table. Without checks the server may name one after its index,
+    /// so they are off only for a parent that was not loaded.
+    async fn add_foreign_keys(&mut self, declared: &Declared) -> Result<(), Failure> {
+        for (place, sql) in declared.indexes.iter().filter(|(_, sql)| adds_foreign_key(sql)) {
+            if let Err(why) = self.run(sql, declared.sql_mode.as_ref()).await? {
+                let unchecked = format!("SET STATEMENT foreign_key_checks = 0 FOR {sql}");
+                self.run(&unchecked, declared.sql_mode.as_ref()).await?.map_err(|_| refused_key(place, &why))?;
+            }
+        }
+        Ok(())
     }
 
     /// Creates a placeholder for a broken view of the live database. For any other object, fails with the server's error `why`.
@@ -183,7 +209,40 @@ impl Scratch {
     pub(super) async fn printed(&mut self) -> Result<Schema, Failure> {
         self.set_mode(Some(&String::new())).await?;
         self.session.query("SET SESSION sql_quote_show_create = 1").await?;
-        let seen = snapshot(&mut self.session, &Scope::of_databases(vec![self.name.clone()])).await?;
+        let seen = exact_snapshot(&mut self.session, &Scope::of_databases(vec![self.name.clone()])).await?;
         printed(seen, &self.name, self.dialect, &Ignored::default())
     }
+}
+
+/// The server's error, and for a foreign key what the model finds wrong: the server names neither table nor column.
+fn explained(why: String, sources: &Schema, dialect: Dialect) -> String {
+    if !why.contains("errno: 150") {
+        return why;
+    }
+    let mut profile = ServerProfile::of(dialect.version);
+    profile.foreign_key_checks = false;
+    let tables = Vec::from_iter(sources.values().filter(|it| it.object.kind == ObjectKind::Table));
+    let dump = String::from_iter(tables.iter().map(|it| it.on_trial() + "\n;"));
+    let all = Catalog::from_dump(&dump, profile.settings.clone());
+    for table in tables {
+        let (mut catalog, name) = (all.clone(), quote_name(&table.object.name));
+        for sql in [format!("DROP TABLE {name}"), table.on_trial()] {
+            if let Some(problem) = catalog.run(&parse(&sql, dialect), &sql, None, &profile).problems.first() {
+                return format!("{why}. In {name}: {}", problem.text.trim_end_matches('.'));
+            }
+        }
+    }
+    why
+}
+
+async fn default_collation(session: &mut Session) -> Result<Option<String>, ClusterError> {
+    session.query("SELECT COLLATION(CONVERT('' USING utf8mb4))").await?.scalar()
+}
+
+fn adds_foreign_key(sql: &str) -> bool {
+    sql.to_ascii_uppercase().contains("REFERENCES")
+}
+
+fn refused_key(place: &Place, why: &str) -> Failure {
+    Failure::usage(format!("{place}: the server refuses this key: {why}. Nothing was changed."))
 }

@@ -65,12 +65,21 @@ impl Selector<'_> {
         baseline: Baseline,
         ledger: &Ledger,
     ) -> Result<Taken, Failure> {
-        let version_table = tables.iter().find(|table| VERSION_TABLES.contains(&table.to_lowercase().as_str()));
+        let readable = Vec::from_iter(tables.iter().filter(|table| version_query(table, &[]).is_some()));
+        let any = tables.iter().find(|table| VERSION_TABLES.contains(&table.to_lowercase().as_str()));
+        let version_table = readable.first().copied().or(any);
         let refused = |text: String| Failure::refused(format!("{text} Nothing was changed."));
         match (baseline, version_table) {
             (Baseline::UpTo(last), _) => Ok(Taken::up_to(last)),
             // Once the journal tracks this folder, the framework's version table is out of date.
             _ if ledger.newest().any(|record| record.in_folder) => Ok(Taken::default()),
+            (Baseline::VersionTable, _) if readable.len() > 1 => {
+                let text = format!("`{database}` has two version tables, `{}` and `{}`.", readable[0], readable[1]);
+                Err(refused(text).hint(BY_BASELINE))
+            }
+            (Baseline::VersionTable, None) if !tables.is_empty() => {
+                Err(refused(format!("`{database}` has no version table of a known name.")).hint(BY_BASELINE))
+            }
             (Baseline::VersionTable, Some(table)) => {
                 let table = TableName::new(database, table);
                 let listed = self.version_rows(&table).await?.ok_or_else(|| "Its form is not known.".to_owned());

@@ -124,7 +124,9 @@ pub(super) fn go_on(
             Ok(rest) => {
                 let next = rest.begins.map_or_else(
                     || "No statement is left.".to_owned(),
-                    |(number, line)| format!("It goes on at statement {number} (line {line})."),
+                    |(number, line)| {
+                        format!("It goes on at statement {number} (line {line}). The plan numbers only what is left.")
+                    },
                 );
                 findings.push(Finding::new(
                     APPLIED_BEFORE,

@@ -1,8 +1,9 @@
-//! Looks for nodes that hang or have left the cluster. It only reads, and waits for no commit.
+//! Looks for nodes that hang or have left the cluster. It writes no row, and waits for no commit.
 
 mod last_look;
 mod probe;
 mod sample;
+mod table_cache;
 mod watch;
 
 pub(crate) use last_look::last_look;

@@ -6,6 +6,7 @@ use futures_util::future::join_all;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::sample;
+use super::table_cache::TableCache;
 use crate::cluster::{ClusterError, Connector, Node, Session};
 use crate::run::hang::{Hang, Judgement, NodeSample, Round, judge};
 
@@ -45,11 +46,20 @@ struct ProbedNode<'a> {
     node: &'a Node,
     session: Option<Session>,
     last_committed: Option<u64>,
+    table_cache: TableCache,
+    /// The last request has failed. Only the next sample asks again, so that the node delays nothing else.
+    is_silent: bool,
 }
 
 impl<'a> Probe<'a> {
     pub(super) fn new(connector: &'a Connector) -> Self {
-        let nodes = connector.nodes().iter().map(|node| ProbedNode { node, session: None, last_committed: None });
+        let nodes = connector.nodes().iter().map(|node| ProbedNode {
+            node,
+            session: None,
+            last_committed: None,
+            table_cache: TableCache::default(),
+            is_silent: false,
+        });
         Self { connector, nodes: nodes.collect(), began: Instant::now(), rounds: Vec::new() }
     }
 
@@ -71,24 +81,47 @@ impl<'a> Probe<'a> {
         judge(&self.rounds)
     }
 
+    /// Ends the one kind of hang that can be ended without harm, on the nodes that `serves` names.
+    pub(super) async fn free_ddl(&mut self, serves: impl Fn(&str) -> bool) {
+        let asked = self.nodes.iter_mut().filter(|probed| !probed.is_silent && serves(&probed.node.name));
+        // If that fails, the samples show the hang.
+        join_all(asked.map(|probed| timeout(ANSWER_WITHIN, probed.free_ddl(self.connector)))).await;
+    }
+
     pub(super) async fn close_sessions(&mut self) {
         join_all(self.nodes.iter_mut().filter_map(|probed| probed.session.take()).map(Session::close)).await;
     }
 }
 
 impl ProbedNode<'_> {
+    async fn take_session(&mut self, connector: &Connector) -> Result<Session, ClusterError> {
+        self.is_silent = true;
+        match self.session.take() {
+            Some(session) => Ok(session),
+            None => connector.observer(self.node).await,
+        }
+    }
+
+    fn put_back(&mut self, session: Session) {
+        (self.session, self.is_silent) = (Some(session), false);
+    }
+
+    async fn free_ddl(&mut self, connector: &Connector) -> Result<(), ClusterError> {
+        let mut session = self.take_session(connector).await?;
+        self.table_cache.free_ddl(&mut session).await?;
+        self.put_back(session);
+        Ok(())
+    }
+
     async fn sample(&mut self, connector: &Connector) -> Result<NodeSample, ClusterError> {
-        let mut session = match self.session.take() {
-            Some(session) => session,
-            None => connector.observer(self.node).await?,
-        };
+        let mut session = self.take_session(connector).await?;
         let mut sample = sample::status(&mut session).await?;
         // The process list of a busy server is long, and a node that commits is not stuck.
         if self.last_committed == Some(sample.last_committed) && sample.is_synced() {
             sample.threads = sample::threads(&mut session).await?;
         }
         self.last_committed = Some(sample.last_committed);
-        self.session = Some(session);
+        self.put_back(session);
         Ok(sample)
     }
 }

@@ -11,8 +11,10 @@ use crate::engine::runtime::recorder::Recorder;
 use crate::event::EventSink;
 use crate::run::hang::Judgement;
 
-/// A command that ends sooner pays nothing for the watch.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// How often a run looks for DDL that it can free. Writes wait for up to twice as long. A command that ends sooner pays
+/// nothing for the watch.
+const FREE_INTERVAL: Duration = Duration::from_millis(200);
 /// How long the nodes are watched before a run has begun. That finds a hang which is there already. A command that
 /// waits for the lease, or for a client, leaves the nodes alone afterwards.
 const WITHOUT_RUN: Duration = Duration::from_secs(15);
@@ -47,7 +49,14 @@ impl<'a> HangWatch<'a> {
     async fn watch(&mut self, probe: &mut Probe<'_>) -> Infallible {
         let began = Instant::now();
         loop {
-            sleep(POLL_INTERVAL).await;
+            let next_look = Instant::now() + POLL_INTERVAL;
+            while Instant::now() < next_look {
+                sleep(FREE_INTERVAL).await;
+                if self.recorder.is_running() {
+                    let progress = self.recorder.progress();
+                    probe.free_ddl(|node| progress.serves(node)).await;
+                }
+            }
             if self.recorder.is_running() || self.recorder.hang().is_some() || began.elapsed() < WITHOUT_RUN {
                 self.look(probe).await;
             }

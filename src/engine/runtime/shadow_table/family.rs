@@ -2,33 +2,51 @@
 
 use std::collections::BTreeMap;
 
-use super::surroundings::{definition, modelled};
+use super::surroundings::{definition, exact_definition, modelled};
 use crate::cluster::facts::{Tables, tables};
 use crate::cluster::{ClusterError, Connector, Node, Session, quote_name};
 use crate::ddl::model::{Column, ColumnType, same_name};
 use crate::ddl::{Reason, column_definition, parse};
 use crate::plan::facts::TableName;
-use crate::plan::{Link, Method, Plan};
+use crate::plan::{Link, Method, Plan, PlannedStatement};
 use crate::reason_code::ReasonCode;
+use crate::sql::without_secrets;
 
-/// For each type change that a foreign key forbids, suggests a migration that changes the parent and child columns together.
+/// A column of a table, with its new type.
+pub(crate) type NewType = (TableName, String, ColumnType);
+
+/// If foreign keys forbid changes of type, gives the first of them the whole file as it can run, one statement a line.
 pub(crate) async fn advise(connector: &Connector, node: &Node, plan: &mut Plan) {
-    for planned in plan.statements.iter_mut().filter(|planned| planned.method() == Method::Refuse) {
-        // Errors 1832 and 1833, as the server or the rules word them.
-        let is_tied =
-            ["used in a foreign key", "cannot get another type"].iter().any(|words| planned.why().contains(words));
-        let Some(table) = planned.table().filter(|_| is_tied) else { continue };
-        let written = &planned.source.sql;
-        let whole = async |session: &mut Session| match new_types(session, &table, written).await? {
-            Some(changes) if !changes.is_empty() => migration(session, &table, &changes, Some(written)).await.map(Some),
-            _ => Ok(None),
-        };
-        if let Ok(Some(sql)) = connector.observe(node, whole).await {
-            let text =
-                format!("Change both sides in one migration. The foreign keys stay in force while it runs: {sql}");
-            planned.alternatives.insert(0, Reason::new(ReasonCode::ChangeTogether, text));
-        }
+    let Some(first) = plan.statements.iter().position(is_tied) else { return };
+    let source = &plan.statements[first].source;
+    let is_beside = |it: &&PlannedStatement| (&it.source.file, &it.source.tenant) == (&source.file, &source.tenant);
+    let file = Vec::from_iter(plan.statements.iter().filter(is_beside));
+    if let Ok(Some(script)) = connector.observe(node, async |session| whole_file(session, &file).await).await {
+        let text =
+            format!("Change both sides in one migration. The foreign keys stay in force while it runs:\n{script}");
+        plan.statements[first].alternatives.insert(0, Reason::new(ReasonCode::ChangeTogether, text));
     }
+}
+
+/// Errors 1832 and 1833, as the server or the rules word them.
+fn is_tied(statement: &PlannedStatement) -> bool {
+    statement.method() == Method::Refuse
+        && ["used in a foreign key", "cannot get another type"].iter().any(|words| statement.why().contains(words))
+}
+
+async fn whole_file(session: &mut Session, file: &[&PlannedStatement]) -> Result<Option<String>, ClusterError> {
+    let (mut changes, mut tied) = (Vec::new(), Vec::new());
+    for (at, statement) in file.iter().enumerate().filter(|(_, it)| is_tied(it)) {
+        let Some(table) = statement.table() else { continue };
+        let Some(own) = new_types(session, &table, &statement.source.sql).await? else { return Ok(None) };
+        changes.extend(own.into_iter().map(|(column, to)| (table.clone(), column, to)));
+        tied.push(at);
+    }
+    let (Some(&first), Some(&last), false) = (tied.first(), tied.last(), changes.is_empty()) else { return Ok(None) };
+    let mut texts = Vec::from_iter(file.iter().map(|it| without_secrets(&it.source.sql).into_owned()));
+    let together = migration(session, &changes, &texts[first..=last]).await?;
+    texts.splice(first..=last, together);
+    Ok(Some(texts.join(";\n") + ";"))
 }
 
 /// The columns to which a statement would give another type if its table had no foreign keys. `None` if one of them also gets
@@ -50,15 +68,13 @@ async fn new_types(
 }
 
 /// SQL that drops the foreign keys on the columns in `changes`, changes the types on both sides, and adds the keys again. `written`,
-/// the user's own ALTER TABLE, replaces the generated one for these columns.
+/// the user's own statements, replace the generated ones for these columns.
 pub(crate) async fn migration(
     session: &mut Session,
-    table: &TableName,
-    changes: &[(String, ColumnType)],
-    written: Option<&str>,
-) -> Result<String, ClusterError> {
-    let mut columns: Vec<(TableName, String, &ColumnType)> =
-        changes.iter().map(|(name, to)| (table.clone(), name.clone(), to)).collect();
+    changes: &[NewType],
+    written: &[String],
+) -> Result<Vec<String>, ClusterError> {
+    let mut columns = changes.to_vec();
     let mut links: Vec<Link> = Vec::new();
     let mut next = 0;
     while let Some((owner, name, to)) = columns.get(next).cloned() {
@@ -72,7 +88,7 @@ pub(crate) async fn migration(
             let Some(pair) = sides.into_iter().find(|pair| pair.iter().any(is_it)) else { continue };
             for (table, column) in pair {
                 if !columns.iter().any(|known| known.0 == *table && same_name(&known.1, column)) {
-                    columns.push((table.clone(), column.clone(), to));
+                    columns.push((table.clone(), column.clone(), to.clone()));
                 }
             }
             links.extend((!links.contains(&link)).then_some(link));
@@ -80,8 +96,8 @@ pub(crate) async fn migration(
         next += 1;
     }
     let mut modified: BTreeMap<TableName, Vec<String>> = BTreeMap::new();
-    for (owner, name, to) in columns.into_iter().skip(written.map_or(0, |_| changes.len())) {
-        let defined = definition(session, &owner).await?;
+    for (owner, name, to) in columns.into_iter().skip(if written.is_empty() { 0 } else { changes.len() }) {
+        let defined = exact_definition(session, &owner).await?;
         let column = defined.column(&name).map(|old| Column { data_type: to.clone(), ..old.clone() });
         modified
             .entry(owner)
@@ -92,8 +108,7 @@ pub(crate) async fn migration(
     let dropped = links.iter().map(|link| alter(&link.child, &format!("DROP FOREIGN KEY {}", quote_name(&link.name))));
     let modified = modified.iter().map(|(table, clauses)| alter(table, &clauses.join(", ")));
     let added = links.iter().map(|link| alter(&link.child, &link.clause()));
-    let all = dropped.chain(written.map(str::to_owned)).chain(modified).chain(added);
-    Ok(all.map(|sql| sql + ";").collect::<Vec<_>>().join(" "))
+    Ok(dropped.chain(written.iter().cloned()).chain(modified).chain(added).collect())
 }
 
 /// The foreign keys of a table and of its children.

@@ -51,8 +51,16 @@ pub(crate) async fn revertible_swaps(
 
 /// A sentence on why the old tables cannot be swapped back; `None` if they can.
 pub(crate) async fn obstacle(connector: &Connector, swap: &RevertibleSwap) -> Option<String> {
+    certain_obstacle(connector, swap).await.unwrap_or_else(|error| Some(error.to_string()))
+}
+
+/// Like [`obstacle`], but a node that cannot be read is an error. That is no reason to give an old table up.
+pub(crate) async fn certain_obstacle(
+    connector: &Connector,
+    swap: &RevertibleSwap,
+) -> Result<Option<String>, ClusterError> {
     let found = connector.observe_all(async |session| obstacle_on(session, swap).await).await;
-    found.into_iter().find_map(|found| found.unwrap_or_else(|error| Some(error.to_string())))
+    found.into_iter().find_map(Result::transpose).transpose()
 }
 
 async fn obstacle_on(session: &mut Session, swap: &RevertibleSwap) -> Result<Option<String>, ClusterError> {

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::own_triggers::{self, OwnTrigger};
 use crate::cluster::facts::{Tables, tables};
-use crate::cluster::{ClusterError, Session};
+use crate::cluster::{ClusterError, Session, exact_table};
 use crate::ddl::model::{Catalog, Settings, Table};
 use crate::ddl::parse;
 use crate::plan::facts::TableName;
@@ -72,16 +72,27 @@ pub(super) async fn show_create(session: &mut Session, table: &TableName) -> Res
 
 /// A table's current definition, parsed from SHOW CREATE TABLE.
 pub(crate) async fn definition(session: &mut Session, table: &TableName) -> Result<Arc<Table>, ClusterError> {
+    let create = show_create(session, table).await?;
+    Ok(model(session, table, &create)?.1)
+}
+
+/// Like [`definition`], for a caller that restates columns.
+pub(crate) async fn exact_definition(session: &mut Session, table: &TableName) -> Result<Arc<Table>, ClusterError> {
     Ok(modelled(session, table).await?.1)
 }
 
-/// A table as the node has it now, and a schema model that holds only this table.
+/// A table exactly as the node has it now, and a schema model that holds only this table.
 pub(super) async fn modelled(session: &mut Session, table: &TableName) -> Result<(Catalog, Arc<Table>), ClusterError> {
-    let create = show_create(session, table).await?;
+    let printed = show_create(session, table).await?;
+    let create = exact_table(session, table, &printed).await?;
+    model(session, table, &create)
+}
+
+fn model(session: &Session, table: &TableName, create: &str) -> Result<(Catalog, Arc<Table>), ClusterError> {
     let settings = Settings::of(session.version()?);
-    let tree = parse(&create, settings.dialect);
+    let tree = parse(create, settings.dialect);
     let mut catalog = Catalog::new(settings);
-    let read = catalog.apply(&tree, &create, Some(&table.database)).after;
+    let read = catalog.apply(&tree, create, Some(&table.database)).after;
     read.map(|read| (catalog, read))
         .ok_or_else(|| ClusterError::Unsupported(format!("The definition of {table} could not be read.")))
 }

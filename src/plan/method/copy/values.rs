@@ -49,6 +49,11 @@ impl<'t> Values<'t> {
         self.pairs().filter(|(_, new)| new.generated.is_none())
     }
 
+    /// The AUTO_INCREMENT column that the table gains.
+    pub(in crate::plan) fn new_counter(self) -> Option<&'t Column> {
+        self.after.columns.iter().find(|new| new.auto_increment && self.before.column_by_id(new.id).is_none())
+    }
+
     /// The columns of the clustered key.
     pub(in crate::plan) fn key(self) -> impl Iterator<Item = (&'t KeyPart, &'t Column)> {
         let parts = self.before.clustered_key().into_iter().flat_map(|key| &key.parts);
@@ -105,16 +110,18 @@ impl<'t> Values<'t> {
         unchanged(&column.id) && column.generated.iter().flat_map(|generated| &generated.columns).all(reads)
     }
 
+    /// The columns that a proof compares. The old table has no value for a generated one whose expression or inputs change.
+    pub(in crate::plan) fn compared(self) -> impl Iterator<Item = (&'t Column, &'t Column)> {
+        self.pairs()
+            .filter(move |(_, new)| new.generated.is_none() || !new.is_virtual() && self.is_computed_as_before(new))
+    }
+
     /// The query that verifies a copy, and the columns that it compares. It returns a row count and a checksum for each column,
     /// twice: for what ALTER TABLE would make of `table`, and for `copy`. The two rows must be equal after their first value.
     /// Each value is hashed together with its row's key.
     pub(crate) fn checksums(self, table: &str, copy: &str) -> (String, Vec<&'t str>) {
-        // Skip generated columns whose expression or inputs change: the old table has no value to compare them with.
-        let compared = self
-            .pairs()
-            .filter(|(_, new)| new.generated.is_none() || !new.is_virtual() && self.is_computed_as_before(new));
         let (mut names, mut key, mut values) = (Vec::new(), [vec![], vec![]], [vec![], vec![]]);
-        for (old, new) in compared {
+        for (old, new) in self.compared() {
             let quoted = quote(&old.name);
             let expected = conversion(&old.data_type, &new.data_type, &quoted).map_or(quoted.clone(), |it| it.value);
             for (side, value) in [expected, stored(&new.data_type, &quote(&new.name))].into_iter().enumerate() {

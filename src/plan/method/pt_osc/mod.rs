@@ -1,6 +1,6 @@
 //! What Percona Toolkit's pt-online-schema-change is asked for: a second table with the new definition, filled in chunks
 //! while triggers on the old one keep it in step. The tool only copies; the tables are swapped by the run itself, once
-//! the copy was seen to be whole (docs/run.md).
+//! the copy was seen to be whole (docs/fallbacks.md).
 //!
 //! Read from the tool's source, 3.2.1: it copies with `INSERT IGNORE`, so what a key, a foreign key or a type does not
 //! take is left out or cut without an error; it finds renames with a pattern; it renames every constraint of the copy.

@@ -5,8 +5,9 @@ use serde::{Deserialize, Serialize};
 use super::{TableChange, short_digest};
 use crate::ddl::ast::{KeyType, ReferentialAction};
 use crate::ddl::model::{ColumnId, ForeignKey, Key, Table, same_name};
-use crate::plan::Values;
 use crate::plan::facts::TableName;
+use crate::plan::row_checks::rows_with;
+use crate::plan::{LateCheck, Values};
 use crate::sql::quote_name;
 
 /// A foreign key, with all that is needed to make it again.
@@ -79,7 +80,7 @@ impl KeyNames {
 pub struct ShadowLink {
     #[serde(flatten)]
     pub link: Link,
-    /// The shadow table gets the key only after the backfill: it is self-referencing, and only restricts or its columns change.
+    /// The shadow table gets the key only after the backfill: it only restricts, or refers to its own table by columns that change.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub after_backfill: bool,
 }
@@ -255,12 +256,57 @@ pub(super) fn with_implicit_index(table: &TableName, Values { before, after }: V
     names
 }
 
+/// The original table's foreign key that does all the work of `key` until the swap, because both only restrict.
+///
+/// With a key of its own, each chunk would put its parents into its write set, and lose against every client that
+/// updates one of them.
+fn enforced_by_original<'t>(table: &TableName, key: &ForeignKey, values: Values<'t>) -> Option<&'t ForeignKey> {
+    let Values { before, after } = values;
+    let compares_alike = |id: &ColumnId| {
+        let Some((old, new)) = before.column_by_id(*id).zip(after.column_by_id(*id)) else { return false };
+        let are_integers = old.data_type.base.is_integer() && new.data_type.base.is_integer();
+        (old.data_type == new.data_type || are_integers) && old.generated == new.generated
+    };
+    if key.cascades() || parent_of(table, key) == *table || !key.columns.iter().all(compares_alike) {
+        return None;
+    }
+    let old = before.foreign_key(&key.name)?;
+    (joins_alike(table, key, old) && old.parent_columns == key.parent_columns && !old.cascades()).then_some(old)
+}
+
+/// The row checks for old orphans, which ALTER TABLE would refuse to copy. Where foreign keys are not `checked`, they
+/// stay under a key of [`enforced_by_original`]. A key that cascades must be in force during the backfill.
+pub(super) fn orphan_checks(table: &TableName, values: Values<'_>, checked: bool) -> Vec<LateCheck> {
+    let mut checks = Vec::new();
+    for new in &values.after.foreign_keys {
+        let Some(key) = values.before.foreign_key(&new.name).filter(|old| joins_alike(table, new, old)) else {
+            continue;
+        };
+        if !checked && enforced_by_original(table, new, values).is_some() {
+            continue;
+        }
+        let link = Link::of(table, values.before, key);
+        let (mut are_set, mut join) = (Vec::new(), Vec::new());
+        for (own, parent) in link.columns.iter().zip(&link.parent_columns) {
+            let own = format!("{}.{}", table.quoted(), quote_name(own));
+            are_set.push(format!("{own} IS NOT NULL"));
+            join.push(format!("galera_parent.{} = {own}", quote_name(parent)));
+        }
+        let (are_set, join, parent) = (are_set.join(" AND "), join.join(" AND "), link.parent.quoted());
+        let condition = format!("{are_set} AND NOT EXISTS (SELECT 1 FROM {parent} AS galera_parent WHERE {join})");
+        let what = format!("rows without a parent by the foreign key `{}`", link.name);
+        checks.push(rows_with(values.before, &link.columns[0], what, &condition));
+    }
+    checks
+}
+
 /// The foreign keys of a table's shadow. `together` are all tables of the swap.
 pub(super) fn of_shadow(
     table: &TableName,
-    Values { before, after }: Values<'_>,
+    values: Values<'_>,
     together: &[&TableName],
 ) -> Result<Vec<ShadowLink>, String> {
+    let Values { before, after } = values;
     let is_in = |key: &ForeignKey, other: &Table| other.foreign_keys.iter().any(|it| joins_alike(table, key, it));
     if let Some(key) = before.foreign_keys.iter().find(|key| cascades_alone(table, key, after)) {
         return Err(format!(
@@ -290,7 +336,7 @@ pub(super) fn of_shadow(
         if is_new && link.parent != *table && together.contains(&&link.parent) {
             return Err(format!("The foreign key `{}` is on a new column, and its parent changes too.", key.name));
         }
-        Ok(ShadowLink { link, after_backfill })
+        Ok(ShadowLink { link, after_backfill: after_backfill || enforced_by_original(table, key, values).is_some() })
     };
     after.foreign_keys.iter().map(link).collect()
 }

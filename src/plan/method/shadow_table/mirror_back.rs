@@ -1,7 +1,10 @@
 //! The triggers that keep an old table current after the swap. Unlike the mirror before the swap, they let every write succeed: one
 //! that the old table cannot hold is only counted, and ends the possibility to swap back.
 
-use super::rows::{FITS, RowSql};
+use super::row_sql::{FITS, RowSql};
+use crate::ddl::model::{BaseType, Column};
+use crate::ddl::rewrite::safe_conversions::{is_bytes, is_text, stored};
+use crate::ddl::{Fit, fit};
 use crate::plan::Values;
 use crate::plan::facts::TableName;
 use crate::server_error;
@@ -17,7 +20,10 @@ impl RowSql<'_> {
         is_untouched: &str,
         in_zone: &str,
         unfit: &TableName,
-    ) -> [String; 3] {
+    ) -> Result<[String; 3], String> {
+        if let Some((live, _)) = self.key.columns.iter().find(|(live, kept)| holds_more(kept, live)) {
+            return Err(format!("The key column `{}` may be spelt otherwise in the old table.", live.name));
+        }
         let quietly = |handlers: &str, sql: &str| {
             format!("BEGIN {handlers}DECLARE EXIT HANDLER FOR SQLEXCEPTION BEGIN END; {sql} END;")
         };
@@ -48,12 +54,34 @@ impl RowSql<'_> {
             None => format!("SET {FITS} = TRUE;"),
         };
         let delete = format!("{in_zone}{};", self.delete_row());
-        let update = format!("{} {check}", self.strictly(values, in_zone, &self.update_row()));
-        [
+        let update = format!("{} {check}", self.update_kept_row(values, in_zone));
+        Ok([
             body(format!("{} {check}", self.strictly(values, in_zone, &self.insert_row("INSERT", "NEW"))), ""),
             // A stale row would still follow its old parent's cascades, so it is removed.
             body(format!("IF {is_untouched} THEN SET {FITS} = TRUE; ELSE {update} END IF;"), &quietly("", &delete)),
             body(format!("{delete} SET {FITS} = TRUE;"), ""),
-        ]
+        ])
     }
+
+    /// A value that the change has cut or respelt stays whole in the kept table, until a client changes that column.
+    fn update_kept_row(&self, values: Values<'_>, in_zone: &str) -> String {
+        let cut = Vec::from_iter(values.copied().filter(|(live, kept)| holds_more(kept, live)).map(|(live, _)| live));
+        let mut sql = String::new();
+        for live in &cut {
+            let [new, old] =
+                ["NEW", "OLD"].map(|row| stored(&live.data_type, &format!("{row}.{}", quote_name(&live.name))));
+            let update = self.update_row(|column| column.id == live.id);
+            sql +=
+                &format!("IF NOT (CAST({new} AS BINARY) <=> CAST({old} AS BINARY)) THEN {in_zone}{update}; END IF; ");
+        }
+        sql + &self.strictly(values, in_zone, &self.update_row(|column| !cut.contains(&column)))
+    }
+}
+
+/// Whether the kept column may hold digits or a spelling that its conversion to the live one has lost.
+fn holds_more(kept: &Column, live: &Column) -> bool {
+    let (from, to) = (&kept.data_type, &live.data_type);
+    let keeps_text = to.base == from.base || to.base != BaseType::Char && (is_text(&to.base) || is_bytes(&to.base));
+    let has_other_members = !to.members.is_empty() && from.members.iter().any(|it| !to.members.contains(it));
+    fit(from, to) == Fit::Cut || is_text(&from.base) && !keeps_text || has_other_members
 }

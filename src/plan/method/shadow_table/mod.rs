@@ -6,8 +6,14 @@
 
 mod foreign_keys;
 pub(in crate::plan) mod keep_old;
+mod keyless;
+mod late_indexes;
 mod mirror_back;
+mod range_proof;
 pub(in crate::plan) mod revertible_swap;
+mod row_key;
+mod row_sql;
+mod row_variables;
 mod rows;
 mod step;
 
@@ -18,6 +24,11 @@ use sha2::{Digest, Sha256};
 
 pub use foreign_keys::{KeyNames, KeyStage, Link, ShadowLink};
 pub(in crate::plan) use foreign_keys::{joins_alike, new_cascades, parent_of};
+pub use keyless::Keyless;
+pub use late_indexes::LateIndexes;
+pub use range_proof::RangeProof;
+pub(in crate::plan) use row_key::variety;
+pub use row_variables::with_row_variables;
 pub use rows::{Mirror, RowCopy};
 pub use step::AlterStep;
 
@@ -25,7 +36,9 @@ use super::copy::shape;
 use super::copy::values::Values;
 use super::temporary_names::{OLD_TABLE_PREFIX, SHADOW_TABLE_PREFIX, SWAP_BACK_TAG};
 use crate::ddl::model::{ColumnDefault, same_name};
+use crate::dml::Chunks;
 use crate::ordering::TableGraph;
+use crate::plan::LateCheck;
 use crate::plan::facts::TableName;
 
 /// How one table is changed through a shadow table. Tables that are swapped together stand in a list, parents first.
@@ -64,6 +77,12 @@ pub struct ShadowTable {
     /// The shadow table takes over the table's AUTO_INCREMENT counter.
     pub keeps_counter: bool,
     pub rows: RowCopy,
+    /// Row checks for rows without a parent, by the foreign keys that the shadow table gets only for the swap.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub orphans: Vec<LateCheck>,
+    /// The indexes that a roll builds after the backfill.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub late_indexes: Option<LateIndexes>,
     /// With `keep_old`: the plan for swapping the original table back in. From the swap on, triggers keep that table current.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub back: Option<Box<Self>>,
@@ -114,6 +133,17 @@ impl ShadowTable {
         shadow_name(&self.table, &self.tag, "")
     }
 
+    /// The shadow table's key, if its ranges hold the same rows as those of the table.
+    pub(crate) fn shadow_key(&self) -> Option<Chunks> {
+        let key = self.rows.proof.as_ref()?.shadow_key.clone()?;
+        Some(Chunks { table: self.shadow(), key, ..self.rows.parts.clone() })
+    }
+
+    /// The foreign keys of the table to itself that the shadow table gets when it is full.
+    pub(crate) fn late_links_to_itself(&self) -> impl Iterator<Item = &Link> {
+        self.foreign_keys.iter().filter(|key| key.after_backfill && key.link.parent == self.table).map(|key| &key.link)
+    }
+
     /// The shadow table's name while it is prepared. The mirror triggers do not see it yet.
     pub(crate) fn draft(&self) -> TableName {
         shadow_name(&self.table, &self.tag, "_draft")
@@ -151,6 +181,11 @@ impl ShadowTable {
         names
     }
 
+    /// The helper table of a [`Keyless`] copy.
+    pub(crate) fn claims(&self) -> Option<TableName> {
+        self.rows.keyless.is_some().then(|| shadow_name(&self.table, &self.tag, CLAIMS))
+    }
+
     /// A name that no table has.
     pub(crate) fn absent(&self) -> TableName {
         shadow_name(&self.table, &self.tag, "_absent")
@@ -178,6 +213,7 @@ impl ShadowTable {
 }
 
 const UNFIT: &str = "_unfit";
+const CLAIMS: &str = "_claims";
 
 fn shadow_name(table: &TableName, tag: &str, ending: &str) -> TableName {
     TableName::new(&table.database, format!("{SHADOW_TABLE_PREFIX}{tag}{ending}"))
@@ -261,7 +297,9 @@ impl<'s> TableChange<'s> {
             children: Vec::new(),
             keeps_counter: [before, after].iter().all(|table| table.columns.iter().any(|it| it.auto_increment))
                 && !self.steps.iter().any(|step| step.sets_counter),
-            rows: RowCopy::of(self.table, &tag, values, &self.steps[0].zone)?,
+            rows: RowCopy::of(self.table, &tag, values, self.steps[0])?,
+            orphans: foreign_keys::orphan_checks(self.table, values, self.steps[0].checks_foreign_keys),
+            late_indexes: None,
             tag,
             back: None,
         })

@@ -8,7 +8,7 @@ use crate::ddl::{ServerProfile, key_definition};
 use crate::plan::facts::TableName;
 use crate::plan::method::copy::session::{objections as session_objections, time_zone};
 use crate::plan::method::copy::values::Values;
-use crate::sql::quote_name;
+use crate::sql::{Dialect, quote_name};
 
 /// An ALTER TABLE whose clauses can be applied to an empty copy of its table.
 #[derive(Clone, Debug)]
@@ -20,6 +20,10 @@ pub struct AlterStep {
     clauses: String,
     /// The migration's time zone, as a value for SET.
     pub(super) zone: String,
+    pub(super) is_in_utc: bool,
+    pub(super) dialect: Dialect,
+    /// `foreign_key_checks` is on.
+    pub(super) checks_foreign_keys: bool,
     /// The statement has `AUTO_INCREMENT = n`.
     pub(super) sets_counter: bool,
 }
@@ -40,7 +44,7 @@ impl AlterStep {
             _ => return None,
         };
         let (before, after) = applied.before.clone().zip(applied.after.clone())?;
-        let table = TableName::new(before.database.as_ref()?, &before.name);
+        let table = TableName::new(before.database.as_deref().unwrap_or_default(), &before.name);
         let objection = against_tables(&before, &after)
             .or_else(|| alter?.ignore.then_some("IGNORE drops rows that violate a key."))
             .or_else(|| alter?.operations().find_map(against_clause))
@@ -57,7 +61,9 @@ impl AlterStep {
         let sets_counter = alter.is_some_and(|alter| alter.operations().any(is_counter));
         let values = Values { before: &before, after: &after };
         let clauses = alter.map_or_else(|| index_clauses(values), |alter| clauses(alter, text, values));
-        Some(Ok(Self { table, before, after, clauses, zone, sets_counter }))
+        let is_in_utc = profile.is_in_zone(&zone) && profile.is_in_zone("+00:00");
+        let (checks_foreign_keys, dialect) = (profile.foreign_key_checks, profile.settings.dialect);
+        Some(Ok(Self { table, before, after, clauses, zone, is_in_utc, dialect, checks_foreign_keys, sets_counter }))
     }
 
     pub(in crate::plan) fn values(&self) -> Values<'_> {

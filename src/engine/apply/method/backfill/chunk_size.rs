@@ -141,6 +141,13 @@ impl ChunkSize {
         };
     }
 
+    /// Makes chunks smaller for a DELETE that changes `fan_out` rows for each of its own.
+    pub(crate) fn count_cascades(&mut self, fan_out: u64) {
+        if fan_out > 1 {
+            self.most = (LEAST_OF_SLOW / fan_out).max(1);
+        }
+    }
+
     /// Caps later chunks at half the current size, after the server refused a write set as too large.
     pub(crate) fn too_large(&mut self) {
         self.most = (self.size() / 2).max(1);

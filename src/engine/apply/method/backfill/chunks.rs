@@ -7,18 +7,17 @@ use tokio::time::{Instant, sleep};
 use super::chunk_size::ChunkSize;
 use super::marks::{Mark, Marks};
 use super::objections::triggers;
-use super::throttle::{OtherWriters, thread_limit, wait_for_room, wait_for_threads};
-use super::{Count, Retries, begin, commit, is_too_large, lock, locking, looks_back, report_started};
-use crate::cluster::{ClusterError, Session};
+use super::ranges::{Ranges, last_key};
+use super::throttle::{OtherWriters, wait_for_room};
+use super::{Count, PROGRESS, Retries, begin, commit, is_too_large, lock, locking, looks_back, report_started};
+use crate::cluster::{ClusterError, quote_name};
 use crate::dml::Chunks;
 use crate::engine::apply::context::Context;
 use crate::engine::apply::session::connection::MigrationSession;
 use crate::engine::apply::session::is_saved;
 use crate::engine::apply::step::checkpoint::between_chunks;
-use crate::event::{CopyPace, Event};
+use crate::event::Event;
 use crate::plan::PlannedStatement;
-
-const PROGRESS: Duration = Duration::from_secs(1);
 
 /// Runs the remaining chunks of the statement, starting at `mark`. Returns the changed rows, including earlier attempts.
 pub(super) async fn run(
@@ -49,18 +48,16 @@ pub(super) async fn run(
     if !parts.stamps && triggers(cx, &parts.table).await?.is_empty() {
         open.session.query(&format!("SET SESSION timestamp = {}", mark.began)).await?;
     }
-    let of_copy = statement.rows().and_then(|rows| rows.lock.clone());
-    let round_trip = open.session.round_trip();
-    let (mut pace, expected) = match of_copy {
-        Some(_) => (
-            ChunkSize::for_copy(round_trip, cx.plan.policy.max_stall),
-            Some(estimated_rows(&mut open.session, parts).await?),
-        ),
-        None => (ChunkSize::at_distance(round_trip), None),
-    };
-    let most_threads = if of_copy.is_some() { Some(thread_limit(&mut cx.nodes).await?) } else { None };
-    let of_update = || locking(cx, statement).map(|rows| (format!("{rows} AND"), "FOR UPDATE".to_owned()));
-    let locking = of_copy.or_else(of_update);
+    let mut pace = ChunkSize::at_distance(open.session.round_trip());
+    if let Some(deletion) = &statement.deletes {
+        pace.count_cascades(deletion.fan_out());
+    }
+    let ranges = Ranges::of(&mut open.session, parts).await?;
+    let mut locking = locking(cx, statement);
+    // The statement's own tables would compute all groups for each chunk.
+    if let (Some(query), Some(shown), [_, ..]) = (&mut locking, &parts.shown, parts.grouped.as_slice()) {
+        *query = format!("SELECT COUNT(*) FROM {} AS {} WHERE TRUE", parts.table.quoted(), quote_name(shown));
+    }
     let divided = Divided { statement, parts, marks, locking, row_count: open.row_count };
     let (mut upto, mut done, mut count) =
         (mark.upto, mark.done, Count { changed: mark.changed, matched: mark.changed });
@@ -68,7 +65,8 @@ pub(super) async fn run(
     let (mut retries, mut others) = (Retries::default(), OtherWriters::default());
     while !done {
         cx.request.is_half_way = upto.is_some();
-        let end = part_end(&mut open.session, parts, upto.as_deref(), &mark.last, pace.size()).await?;
+        let end = ranges.end(&mut open.session, upto.as_deref(), Some(&mark.last), pace.size()).await?;
+        let end = end.unwrap_or_else(|| mark.last.clone());
         let work = match divided.part(cx, open, (upto.as_deref(), &end), end == mark.last, count).await {
             Ok((now, work)) => {
                 (count, done, retries) = (now, end == mark.last, Retries::default());
@@ -92,16 +90,12 @@ pub(super) async fn run(
         if reported.elapsed() > PROGRESS {
             reported = Instant::now();
             let seconds = started.elapsed().as_secs_f64();
-            let pace = expected.map(|expected| CopyPace::of(expected, mark.changed, count.changed, seconds));
-            cx.report(Event::RowsProgress { statement: statement.index, rows: count.changed, seconds, pace });
+            cx.report(Event::RowsProgress { statement: statement.index, rows: count.changed, seconds, pace: None });
         }
         // Two round trips pass before the next chunk starts its work, and they count towards the pause.
         let rest = rest.saturating_sub(open.session.round_trip() * 2);
         if !rest.is_zero() && others.are_active(cx.nodes.last_committed(cx.nodes.writer).await.ok(), Instant::now()) {
             sleep(rest).await;
-        }
-        if let Some(limit) = most_threads {
-            wait_for_threads(&mut cx.nodes, looked, limit).await;
         }
         wait_for_room(&mut cx.nodes, &mut looked).await;
         if !done {
@@ -110,13 +104,6 @@ pub(super) async fn run(
     }
     open.session.query("SET SESSION timestamp = DEFAULT").await?;
     Ok(count)
-}
-
-/// The table's rows by the server's statistics.
-async fn estimated_rows(session: &mut Session, parts: &Chunks) -> Result<u64, ClusterError> {
-    const ROWS: &str =
-        "SELECT IFNULL(table_rows, 0) FROM information_schema.tables WHERE table_schema = ? AND table_name = ?";
-    Ok(session.query_with(ROWS, (&parts.table.database, &parts.table.table)).await?.scalar()?.unwrap_or(0))
 }
 
 /// Writes the first progress mark with the table's current last key; later rows are not backfilled. `None` if the table is empty.
@@ -137,8 +124,8 @@ struct Divided<'a> {
     statement: &'a PlannedStatement,
     parts: &'a Chunks,
     marks: &'a Marks,
-    /// The locking read that precedes each chunk: the SQL before the key range condition, and the lock clause after it.
-    locking: Option<(String, String)>,
+    /// The query that locks each chunk's rows first, without its key range.
+    locking: Option<String>,
     /// `ROW_COUNT()` before the statement.
     row_count: i64,
 }
@@ -161,9 +148,12 @@ impl Divided<'_> {
             if keeps_id { "START TRANSACTION; SET @galera_schema_id = LAST_INSERT_ID()" } else { "START TRANSACTION" };
         begin(&mut open.session, statement, true, start).await?;
         let began = Instant::now();
-        if let Some((query, mode)) = &self.locking {
-            lock(&mut open.session, &format!("{query} {} {mode}", parts.range(parts.shown.as_deref(), from, end)))
-                .await?;
+        if let Some(query) = &self.locking {
+            lock(
+                &mut open.session,
+                &format!("{query} AND {} FOR UPDATE", parts.range(parts.shown.as_deref(), from, end)),
+            )
+            .await?;
         }
         open.row_count = self.row_count;
         let outcome = open.execute(&parts.statement(&statement.execute, from, end), looks_back(statement)).await?;
@@ -181,27 +171,4 @@ impl Divided<'_> {
         commit(&mut open.session).await?;
         Ok((count, work))
     }
-}
-
-/// Selects primary keys as SQL literals. `rest` is the part of the query after the table name.
-pub(super) async fn keys(session: &mut Session, parts: &Chunks, rest: &str) -> Result<Vec<Vec<String>>, ClusterError> {
-    let rows = session.query(&format!("SELECT {} FROM {} {rest}", parts.literals(), parts.table.quoted())).await?;
-    rows.iter().map(|row| (0..parts.key.len()).map(|column| row.get(column)).collect()).collect()
-}
-
-pub(super) async fn last_key(session: &mut Session, parts: &Chunks) -> Result<Option<Vec<String>>, ClusterError> {
-    Ok(keys(session, parts, &format!("ORDER BY {} LIMIT 1", parts.order("DESC"))).await?.pop())
-}
-
-/// The primary key at which the next chunk of `size` rows ends, at most `last`.
-pub(super) async fn part_end(
-    session: &mut Session,
-    parts: &Chunks,
-    after: Option<&[String]>,
-    last: &[String],
-    size: u64,
-) -> Result<Vec<String>, ClusterError> {
-    let rest =
-        format!("WHERE {} ORDER BY {} LIMIT 1 OFFSET {}", parts.range(None, after, last), parts.order("ASC"), size - 1);
-    Ok(keys(session, parts, &rest).await?.pop().unwrap_or_else(|| last.to_vec()))
 }

@@ -8,11 +8,15 @@ pub(crate) mod chunk_size;
 mod chunks;
 mod marks;
 mod objections;
+pub(super) mod ranges;
 pub(in crate::engine) mod replay;
 mod retries;
 mod sweep;
-mod throttle;
+pub(super) mod table_copy;
+pub(super) mod throttle;
 mod trial_run;
+
+use std::time::Duration;
 
 use tokio::time::Instant;
 
@@ -30,7 +34,7 @@ use crate::engine::apply::step::write_watch;
 use crate::engine::apply::tool_request::RowsLeft;
 use crate::engine::planner::looks_at_few;
 use crate::event::Event;
-use crate::plan::{ONE_TRANSACTION, PlannedStatement, RowWork};
+use crate::plan::{Deletion, ONE_TRANSACTION, PlannedStatement, RowWork};
 use crate::run::{Answer, Fault};
 use crate::sql::without_secrets;
 
@@ -39,9 +43,14 @@ const TRIES_WHOLE: u32 = 2;
 /// The most rows that run as one transaction if the plan sets no limit.
 const FEW: u64 = ONE_TRANSACTION / 10;
 
-/// Whether the transaction exceeded `wsrep_max_ws_rows`. Rows written by triggers count, so only the server knows what fits.
+/// How often a backfill reports its progress.
+pub(super) const PROGRESS: Duration = Duration::from_secs(1);
+
+/// Whether the transaction exceeded `wsrep_max_ws_rows` or `wsrep_max_ws_size`. Rows written by triggers count, so only the
+/// server knows what fits.
 fn is_too_large(error: &ClusterError) -> bool {
-    error.server_message().is_some_and(|message| message.contains("wsrep_max_ws_rows"))
+    const SIGNS: [&str; 3] = ["wsrep_max_ws_rows", "Maximum writeset size", "Message too long"];
+    error.server_message().is_some_and(|message| SIGNS.iter().any(|sign| message.contains(sign)))
 }
 
 /// The `Changed` and `Rows matched` figures of the server, summed over statements or chunks.
@@ -171,7 +180,7 @@ async fn needs_parts(
     attempt: u32,
 ) -> Result<bool, ClusterError> {
     open.reach(cx, statement).await?;
-    let most = rows.whole_up_to.unwrap_or(FEW);
+    let most = rows.whole_up_to.unwrap_or(FEW) / statement.deletes.as_ref().map_or(1, Deletion::fan_out);
     if attempt < TRIES_WHOLE
         && looks_at_few(&mut open.session, &statement.execute, &statement.effect.tables, most).await
     {
@@ -286,7 +295,7 @@ async fn as_written(
     Ok(count)
 }
 
-/// Backfills a shadow column or table in chunks, in a separate session. Returns the changed rows, including earlier attempts.
+/// Backfills a shadow column in chunks, in a separate session. Returns the changed rows, including earlier attempts.
 pub(crate) async fn in_chunks(cx: &mut Context<'_>, statement: &PlannedStatement) -> Result<u64, ClusterError> {
     let marks = Marks::of(cx, statement.index).await?;
     // This program wrote the SQL, in UTF-8, whatever character set the migration names.

@@ -2,7 +2,7 @@
 
 use tokio::time::Instant;
 
-use super::chunks::keys;
+use super::ranges::keys;
 use super::throttle::wait_for_room;
 use super::{Retries, begin, commit, is_lock_conflict, is_too_large};
 use crate::cluster::ClusterError;
@@ -70,6 +70,10 @@ async fn batch(
         replay.where_null.as_ref().map_or_else(String::new, |column| format!(" AND {} IS NULL", quote_name(column)));
     let there =
         keys(&mut open.session, parts, &format!("WHERE {}{is_null} FOR UPDATE", parts.one_of(None, &written))).await?;
+    if let Some(copies) = &replay.copies {
+        open.execute(&format!("DELETE FROM {} WHERE {}", copies.table.quoted(), copies.one_of(None, &written)), false)
+            .await?;
+    }
     for update in replay.updates.iter().filter(|_| !there.is_empty()) {
         open.execute(&update.parts.statement_on(&update.sql, &there), false).await?;
     }

@@ -38,10 +38,15 @@ impl Retries {
         self.0 < MAX_RETRIES
     }
 
+    /// Whether more than bad luck is in the way.
+    pub(super) fn have_lasted(&self) -> bool {
+        self.0 >= MAX_RETRIES / 4
+    }
+
     /// Counts a repetition and waits before it. The wait has jitter: a client with a fixed rhythm would win each time.
     pub(super) async fn back_off(&mut self) {
         self.0 += 1;
         let percent = 50 + RandomState::new().hash_one(self.0) % 101;
-        sleep((STEP * self.0).mul_f64(percent as f64 / 100.0)).await;
+        sleep((STEP * self.0.min(MAX_RETRIES)).mul_f64(percent as f64 / 100.0)).await;
     }
 }

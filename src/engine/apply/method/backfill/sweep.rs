@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use super::chunk_size::rest;
-use super::chunks::{last_key, part_end};
+use super::ranges::{Ranges, last_key};
 use super::throttle::wait_for_room;
 use super::{FEW as FEW_ROWS, Retries, is_too_large};
 use crate::cluster::{ClusterError, Session};
@@ -65,10 +65,11 @@ pub(crate) async fn until_few(
 async fn over_all(cx: &mut Context<'_>, session: &mut Session, sql: &str, parts: &Chunks) -> Result<u64, ClusterError> {
     let (mut upto, mut changed, mut size, mut retries) = (None::<Vec<String>>, 0, ASKED[0], Retries::default());
     let mut looked = Instant::now();
+    let ranges = Ranges::of(session, parts).await?;
     while let Some(last) = last_key(session, parts).await? {
         let mut count = 0;
         while upto.as_ref() != Some(&last) {
-            let end = part_end(session, parts, upto.as_deref(), &last, size).await?;
+            let end = ranges.end(session, upto.as_deref(), Some(&last), size).await?.unwrap_or_else(|| last.clone());
             let began = Instant::now();
             let sql = parts.statement(sql, upto.as_deref(), &end);
             let rows = match few(session, &sql, size).await {

@@ -4,8 +4,12 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
+use crate::cluster::facts::disk_of;
 use crate::cluster::{ClusterError, Session};
+use crate::engine::apply::context::Context;
 use crate::engine::apply::nodes::Nodes;
+use crate::engine::apply::step::checkpoint::between_chunks;
+use crate::text::size;
 
 /// The next chunk waits while another node's apply queue is longer than this.
 const QUEUE: u64 = 20;
@@ -19,6 +23,10 @@ const LONGEST_WAIT: Duration = Duration::from_secs(5);
 
 /// A table copy waits while a node has more running threads than this, and than twice the number at the start.
 const THREADS: u64 = 25;
+
+/// A copy leaves a twentieth of each disk free, within these bounds in bytes. Some chunks may wait to be applied.
+const DISK_RESERVE: (u64, u64) = (100_000_000, 2_000_000_000);
+const DISK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long after a foreign write a backfill still pauses between chunks. Short, as the run's journal writes count as foreign.
 const PAUSES_FOR: Duration = Duration::from_millis(100);
@@ -42,8 +50,61 @@ impl OtherWriters {
     }
 }
 
+/// All that a copy or a scan of a whole table waits for between two chunks.
+pub(crate) struct Throttle {
+    most_threads: u64,
+    looked: Instant,
+    /// The database whose disk the work fills.
+    fills: Option<String>,
+}
+
+impl Throttle {
+    pub(crate) async fn new(nodes: &mut Nodes) -> Result<Self, ClusterError> {
+        Ok(Self { most_threads: thread_limit(nodes).await?, looked: Instant::now(), fills: None })
+    }
+
+    pub(super) fn writing_to(self, database: &str) -> Self {
+        Self { fills: Some(database.to_owned()), ..self }
+    }
+
+    /// `session` does the work, and must be outside a transaction.
+    pub(crate) async fn wait(&mut self, cx: &mut Context<'_>, session: &mut Session) {
+        wait_for_threads(&mut cx.nodes, self.looked, self.most_threads).await;
+        while let Some(why) = self.full_disk(&mut cx.nodes).await {
+            cx.run.reporter.waiting(&why);
+            sleep(DISK_INTERVAL).await;
+            // This keeps the session alive. If it is lost, the next chunk shows that.
+            let _ = session.query("DO 0").await;
+            between_chunks(cx, Some(session)).await;
+        }
+        wait_for_room(&mut cx.nodes, &mut self.looked).await;
+        between_chunks(cx, Some(session)).await;
+    }
+
+    /// Names a node whose disk is nearly full. One that cannot apply a chunk is voted out.
+    async fn full_disk(&mut self, nodes: &mut Nodes) -> Option<String> {
+        let database = self.fills.as_deref()?;
+        let disks = nodes.on_all(async |_, observer| disk_of(observer, database).await).await;
+        if disks.iter().all(|disk| matches!(disk, Ok(Err(_)))) {
+            // No node shows its disks, and the plan has said so.
+            self.fills = None;
+        }
+        for (node, disk) in disks.into_iter().enumerate() {
+            let Ok(Ok(disk)) = disk else { continue };
+            let reserve = (disk.total / 20).clamp(DISK_RESERVE.0, DISK_RESERVE.1);
+            if disk.free < reserve {
+                let (node, reserve) = (nodes.name(node), size(reserve));
+                return Some(format!(
+                    "Node {node} has less than {reserve} of disk free. The copy waits for more room."
+                ));
+            }
+        }
+        None
+    }
+}
+
 /// The number of running threads above which a table copy waits, from the load that the nodes have now.
-pub(super) async fn thread_limit(nodes: &mut Nodes) -> Result<u64, ClusterError> {
+async fn thread_limit(nodes: &mut Nodes) -> Result<u64, ClusterError> {
     let mut limit = THREADS;
     for node in 0..nodes.len() {
         let rows = nodes.observer(node).await?.query("SHOW GLOBAL STATUS LIKE 'Threads_running'").await?;
@@ -53,7 +114,7 @@ pub(super) async fn thread_limit(nodes: &mut Nodes) -> Result<u64, ClusterError>
 }
 
 /// Waits for nodes with `Threads_running` above `limit`, unless the last check (`looked`) was within [`POLL_INTERVAL`].
-pub(super) async fn wait_for_threads(nodes: &mut Nodes, looked: Instant, limit: u64) {
+async fn wait_for_threads(nodes: &mut Nodes, looked: Instant, limit: u64) {
     let is_busy = |running: &[u64]| running.first().is_some_and(|running| *running > limit);
     let wait = async |_: usize, observer: &mut Session| {
         wait_while(observer, "Threads_running", is_busy, LONGEST_WAIT).await;

@@ -4,7 +4,7 @@
 //! for first.
 
 use super::chunk_size::ChunkSize;
-use super::chunks::{last_key, part_end};
+use super::ranges::{Ranges, last_key};
 use super::{begin, looks_back};
 use crate::cluster::ClusterError;
 use crate::dml::{Verb, change};
@@ -29,6 +29,7 @@ pub(super) async fn run(
     if !leaves_no_trace(cx, statement).await? {
         return Ok(());
     }
+    let ranges = Ranges::of(&mut open.session, parts).await?;
     let Some(last) = last_key(&mut open.session, parts).await? else { return Ok(()) };
     let (mut upto, mut pace, row_count) =
         (None::<Vec<String>>, ChunkSize::for_trial(open.session.round_trip()), open.row_count);
@@ -36,7 +37,8 @@ pub(super) async fn run(
         cx.run
             .reporter
             .waiting(&format!("Statement {} is tried on every row before the first one changes.", statement.index));
-        let end = part_end(&mut open.session, parts, upto.as_deref(), &last, pace.size()).await?;
+        let end = ranges.end(&mut open.session, upto.as_deref(), Some(&last), pace.size()).await?;
+        let end = end.unwrap_or_else(|| last.clone());
         begin(&mut open.session, statement, true, "START TRANSACTION").await?;
         let began = std::time::Instant::now();
         let tried =

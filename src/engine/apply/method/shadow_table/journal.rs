@@ -2,28 +2,57 @@
 
 use std::marker::PhantomData;
 
-use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 
 use crate::cluster::ClusterError;
 use crate::engine::apply::context::Context;
 use crate::engine::runtime::shadow_table::sequence::record::{Handover, TableRecord};
+use crate::plan::ShadowTable;
 use crate::server_error;
 use crate::sql::hex_text;
 
 /// The tables as they were before their copy. It also shows that the shadow tables are this run's own.
-pub(super) const COPIED: Entry<Vec<TableRecord>> = Entry("copied_tables", PhantomData);
+pub(super) const COPIED: Entry<Vec<TableRecord>> = Entry::new("copied_tables");
 /// There from the preparation of a swap to the end of its clean-up.
-pub(super) const HANDOVER: Entry<Handover> = Entry("handover", PhantomData);
+pub(super) const HANDOVER: Entry<Handover> = Entry::new("handover");
+/// One row for each table, from the start of its proof to the clean-up.
+pub(super) const PROVEN: Entry<Proven> = Entry::new("proven_rows");
 
-/// The present pass's row in the table of this name.
-pub(super) struct Entry<T>(&'static str, PhantomData<T>);
+/// How far the proof of one table has come.
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct Proven {
+    /// A node, and InnoDB's ids of both tables there when the proof began.
+    pub(super) ids: (String, Vec<u64>),
+    /// The last key that is proven.
+    pub(super) upto: Option<Vec<String>>,
+    pub(super) rows: u64,
+    pub(super) is_complete: bool,
+}
+
+/// A row in the table of this name.
+pub(super) struct Entry<T> {
+    table: &'static str,
+    /// The number of the row's statement, unless that is the first of the present pass.
+    statement: Option<usize>,
+    body: PhantomData<T>,
+}
 
 impl<T: Serialize + DeserializeOwned> Entry<T> {
+    const fn new(table: &'static str) -> Self {
+        Self { table, statement: None, body: PhantomData }
+    }
+
+    pub(super) fn of(self, table: &ShadowTable) -> Self {
+        Self { statement: Some(table.statement), ..self }
+    }
+
     pub(super) async fn read(&self, cx: &mut Context<'_>) -> Result<Option<T>, ClusterError> {
-        let table = format!("{}.{}", cx.run.writer.database(), self.0);
-        let sql =
-            format!("SET STATEMENT wsrep_sync_wait = 1 FOR SELECT body FROM {table} WHERE (run, unit) = ({})", key(cx));
+        let table = format!("{}.{}", cx.run.writer.database(), self.table);
+        let sql = format!(
+            "SET STATEMENT wsrep_sync_wait = 1 FOR SELECT body FROM {table} WHERE (run, unit) = ({})",
+            self.key(cx)
+        );
         let body: Option<String> = match cx.nodes.writer_observer().await?.query(&sql).await {
             Err(error) if error.code() == Some(server_error::NO_SUCH_TABLE) => None,
             rows => rows?.scalar()?,
@@ -35,21 +64,21 @@ impl<T: Serialize + DeserializeOwned> Entry<T> {
     pub(super) async fn save(&self, cx: &mut Context<'_>, value: &T) -> Result<(), ClusterError> {
         let table = self.table(cx).await?;
         let body = hex_text(&serde_json::to_string(value).unwrap_or_default());
-        cx.nodes.write(&format!("REPLACE INTO {table} VALUES ({}, {body})", key(cx))).await
+        cx.nodes.write(&format!("REPLACE INTO {table} VALUES ({}, {body})", self.key(cx))).await
     }
 
     pub(super) async fn delete(&self, cx: &mut Context<'_>) -> Result<(), ClusterError> {
         let table = self.table(cx).await?;
-        cx.nodes.write(&format!("DELETE FROM {table} WHERE (run, unit) = ({})", key(cx))).await
+        cx.nodes.write(&format!("DELETE FROM {table} WHERE (run, unit) = ({})", self.key(cx))).await
     }
 
     async fn table(&self, cx: &mut Context<'_>) -> Result<String, ClusterError> {
         const COLUMNS: &str =
             "run varchar(40) NOT NULL, unit int unsigned NOT NULL, body mediumblob NOT NULL, PRIMARY KEY (run, unit)";
-        cx.own_table(self.0, COLUMNS).await
+        cx.own_table(self.table, COLUMNS).await
     }
-}
 
-fn key(cx: &Context<'_>) -> String {
-    format!("{}, {}", hex_text(cx.run.id()), cx.first_index())
+    fn key(&self, cx: &Context<'_>) -> String {
+        format!("{}, {}", hex_text(cx.run.id()), self.statement.unwrap_or_else(|| cx.first_index()))
+    }
 }

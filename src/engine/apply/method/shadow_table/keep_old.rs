@@ -8,7 +8,8 @@ use std::collections::BTreeMap;
 use super::ShadowTableDriver;
 use crate::cluster::ClusterError;
 use crate::cluster::facts::{Tables, table_ids, tables};
-use crate::engine::apply::context::{Context, failed};
+use crate::engine::apply::context::Context;
+use crate::engine::apply::door::discard;
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::step::triggers::drop_trigger;
 use crate::engine::runtime::shadow_table::old_tables;
@@ -16,9 +17,10 @@ use crate::engine::runtime::shadow_table::own_triggers::temporary;
 use crate::engine::runtime::shadow_table::sequence::{Halt, enter, rename_table};
 use crate::plan::facts::TableFacts;
 use crate::plan::{OldTable, RevertibleSwap, ShadowTable, SwapId};
+use crate::run::Fault;
 use crate::sql::hex_text;
 
-/// The most bytes of replaced tables that a revert drops at once. DROP TABLE stalls all writes, on some disks for 3 s a GB.
+/// The most bytes of replaced tables that a revert drops at once. Some disks need 3 s for a GB.
 const QUICK_TO_DROP: u64 = 32 << 20;
 
 impl ShadowTableDriver<'_> {
@@ -88,11 +90,12 @@ impl ShadowTableDriver<'_> {
             rename_table(cx, &table.unfit(), &table.closed_log()).await?;
         }
         let obstacle = match self.revertible_swap(cx).await? {
-            Some(swap) => old_tables::obstacle(&cx.nodes.connector, &swap).await,
+            Some(swap) => old_tables::certain_obstacle(&cx.nodes.connector, &swap).await?,
             None => Some("Its record is gone.".to_owned()),
         };
-        let fault =
-            |why| failed(format!("The old table cannot be swapped back. {why} The next revert copies the rows."));
+        let fault = |why| {
+            Fault::of_copy(format!("The old table cannot be swapped back. {why} The next revert copies the rows."))
+        };
         obstacle.map_or(Ok(()), |why| Err(fault(why).into()))
     }
 }
@@ -130,9 +133,7 @@ pub(crate) async fn drop_old_tables(
     for OldTable { back, .. } in swap.tables.iter().rev() {
         for table in [back.shadow(), back.unfit(), back.closed_log()] {
             if old_tables::exists(nodes.writer_observer().await?, &table).await? {
-                nodes
-                    .send_in_toi_from(nodes.writer, &enter(&table), &format!("DROP TABLE IF EXISTS {}", table.quoted()))
-                    .await?;
+                discard::drop_table(nodes, &enter(&table), &table).await?;
             }
         }
     }

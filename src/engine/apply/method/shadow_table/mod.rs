@@ -4,19 +4,29 @@
 mod backfill;
 mod journal;
 pub(crate) mod keep_old;
+mod proof;
+mod scan;
 mod site;
 mod statistics;
 mod swap;
 
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+
 use self::journal::HANDOVER;
 use crate::cluster::ClusterError;
-use crate::engine::apply::context::{Context, answer};
+use crate::engine::apply::context::{Context, answer, failed_by};
+use crate::engine::apply::step::blockers::wait_until_clear;
 use crate::engine::runtime::shadow_table::old_tables::exists;
 use crate::engine::runtime::shadow_table::own_triggers::temporary;
 use crate::engine::runtime::shadow_table::preflight::against_moving;
 use crate::engine::runtime::shadow_table::sequence::{Halt, Sequence};
 use crate::plan::{PlannedStatement, ShadowTable};
-use crate::run::{Answer, Direction};
+use crate::run::{Answer, Direction, Fault};
+
+/// The pause before a step is repeated. It doubles each time.
+const FIRST_PAUSE: Duration = Duration::from_millis(250);
 
 /// Turns any answer but `Done` into an error, for use with `?`.
 fn done(answer: Answer) -> Result<(), Halt> {
@@ -29,6 +39,43 @@ fn answered(outcome: Result<(), Halt>) -> Answer {
         Err(Halt::Error(error)) => answer(error),
         Err(Halt::Answer(answer)) => answer,
     }
+}
+
+/// Runs a step, and repeats it after a passing error, until the pauses add up to the run's patience.
+async fn patiently<'a>(cx: &mut Context<'a>, step: impl AsyncFn(&mut Context<'a>) -> Result<(), Halt>) -> Answer {
+    let mut pause = FIRST_PAUSE;
+    let mut is_repeated = false;
+    loop {
+        let began = Instant::now();
+        // A session may have locked a table during the pause, and DDL in TOI would wait for it.
+        let mut answer = if is_repeated { Box::pin(wait_until_clear(cx)).await } else { Answer::Done };
+        if answer == Answer::Done {
+            answer = answered(Box::pin(step(cx)).await);
+        }
+        // An error after so much work is a new one.
+        if began.elapsed() > 10 * cx.nodes.patience {
+            pause = FIRST_PAUSE;
+        }
+        // Clients cannot write while a fence is up.
+        let may_wait = pause < cx.nodes.patience && !cx.watcher.fence.is_up();
+        match answer {
+            Answer::Failed(fault) if fault.is_passing && may_wait => {
+                cx.run.reporter.waiting(&format!("The step is repeated. {}", fault.text));
+            }
+            answer => return answer,
+        }
+        sleep(pause).await;
+        (pause, is_repeated) = (2 * pause, true);
+    }
+}
+
+/// What the error of a chunk means for the copy.
+fn not_copied(table: &ShadowTable, error: ClusterError) -> Halt {
+    if !error.is_about_row() {
+        return error.into();
+    }
+    let text = format!("A row of {} could not be copied, and the table is as it was: {error}", table.table);
+    Fault { spoils_copy: true, ..failed_by(&error, text) }.into()
 }
 
 /// The driver of the shadow table method, for the statements of one swap.
@@ -52,17 +99,29 @@ impl<'a> ShadowTableDriver<'a> {
 
     /// Makes the shadow tables, starts their mirrors, backfills them, and proves that they hold the rows of their tables.
     pub(super) async fn fill(&self, cx: &mut Context<'_>) -> Answer {
-        answered(Box::pin(self.fill_all(cx)).await)
+        patiently(cx, async |cx| self.fill_all(cx).await).await
+    }
+
+    /// Proves again each table that was truncated or rebuilt since its proof.
+    pub(super) async fn renew_proof(&self, cx: &mut Context<'_>) -> Answer {
+        patiently(cx, async |cx| {
+            self.check_mirrors(cx).await?;
+            for table in self.tables {
+                self.prove(cx, table).await?;
+            }
+            Ok(())
+        })
+        .await
     }
 
     /// Moves triggers and incoming foreign keys to the shadow tables, then swaps these in with one RENAME TABLE.
     pub(super) async fn swap(&self, cx: &mut Context<'_>) -> Answer {
-        answered(Box::pin(self.hand_over(cx)).await)
+        patiently(cx, async |cx| self.hand_over(cx).await).await
     }
 
     /// After the swap, gives triggers and foreign keys their names back and drops the old tables. Before it, undoes everything.
     pub(super) async fn tidy(&self, cx: &mut Context<'_>) -> Answer {
-        answered(Box::pin(self.finish_or_undo(cx)).await)
+        patiently(cx, async |cx| self.finish_or_undo(cx).await).await
     }
 
     /// Whether the tables were swapped on a node, and the clean-up has not ended.
@@ -88,7 +147,11 @@ impl<'a> ShadowTableDriver<'a> {
             for node in 0..cx.nodes.len() {
                 let observer = cx.observer(node).await?;
                 let mut is_left = !temporary(observer, table, &table.table).await?.is_empty();
-                for name in [table.shadow(), table.old()].into_iter().chain((!is_recorded).then(|| table.draft())) {
+                for name in [table.shadow(), table.old()]
+                    .into_iter()
+                    .chain(table.claims())
+                    .chain((!is_recorded).then(|| table.draft()))
+                {
                     is_left |= exists(observer, &name).await?;
                 }
                 if is_left {

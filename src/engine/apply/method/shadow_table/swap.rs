@@ -2,10 +2,10 @@
 
 use std::time::{Duration, Instant};
 
-use super::journal::{COPIED, HANDOVER};
+use super::journal::{COPIED, HANDOVER, PROVEN};
 use super::{ShadowTableDriver, done, site, statistics};
 use crate::cluster::ClusterError;
-use crate::engine::apply::context::{Context, failed};
+use crate::engine::apply::context::Context;
 use crate::engine::apply::method::backfill::forget_mark;
 use crate::engine::apply::method::shadow_column::outlive_statements;
 use crate::engine::apply::method::toi;
@@ -29,16 +29,31 @@ impl ShadowTableDriver<'_> {
         self.take_back(cx).await?;
         let handover = self.get_ready(cx).await?;
         HANDOVER.save(cx, &handover).await?;
-        self.sequence.prepare(cx, &handover).await?;
-        let swapped = self.rename(cx, &handover).await;
+        let swapped = self.prepare_and_rename(cx, &handover).await;
         write_watch::lower(cx).await;
         match &swapped {
             // The clean-up repeats this, and reports an error.
             Ok(()) => drop(self.sequence.release_parents(cx).await),
-            Err(Halt::Answer(Answer::Failed(fault))) if fault.kind == FaultKind::Refused => self.take_back(cx).await?,
-            Err(_) => {}
+            // The run may stop for long. If this fails too, `resume` and `abort` repeat it.
+            Err(Halt::Answer(Answer::Failed(_)) | Halt::Error(_)) => drop(self.take_back_unless_swapped(cx).await),
+            Err(Halt::Answer(_)) => {}
         }
         swapped
+    }
+
+    async fn take_back_unless_swapped(&self, cx: &mut Context<'_>) -> Result<(), Halt> {
+        self.outlive_statements(cx).await?;
+        if on_nodes(cx, &self.tables[0].old()).await? == 0 { self.take_back(cx).await } else { Ok(()) }
+    }
+
+    pub(super) async fn check_mirrors(&self, cx: &mut Context<'_>) -> Result<(), Halt> {
+        for table in self.tables {
+            if !self.is_mirrored(cx, table).await? {
+                let text = format!("Somebody has removed the mirror of {} on a node.", table.table);
+                return Err(Fault::of_copy(text).into());
+            }
+        }
+        Ok(())
     }
 
     /// Does all that may take long, and then records the tables' surroundings.
@@ -49,18 +64,12 @@ impl ShadowTableDriver<'_> {
             // A swap back has made no copy, and a run of format 4 no record.
             None => self.sequence.record_tables(cx).await?,
         };
-        for table in self.tables {
-            if !self.is_mirrored(cx, table).await? {
-                return Err(failed(format!("Somebody has removed the mirror of {} on a node.", table.table)).into());
-            }
-        }
+        self.check_mirrors(cx).await?;
         if let Some(why) = self.objection(cx).await? {
             return Err(Fault::new(FaultKind::Refused, why).into());
         }
         if self.is_swap_back() {
             self.prove_old_tables(cx).await?;
-        } else {
-            self.renew_proof(cx).await?;
         }
         for table in self.tables {
             self.sequence.raise_counter(cx, table).await?;
@@ -75,13 +84,17 @@ impl ShadowTableDriver<'_> {
         Ok(handover)
     }
 
-    async fn rename(&self, cx: &mut Context<'_>, handover: &Handover) -> Result<(), Halt> {
+    async fn prepare_and_rename(&self, cx: &mut Context<'_>, handover: &Handover) -> Result<(), Halt> {
+        self.sequence.prepare(cx, handover).await?;
         // An earlier backfill is replayed on what clients have written since, and once more while triggers reject writes.
         if write_watch::ends_here(cx) {
             write_watch::catch_up(cx, false).await.map_err(Halt::Answer)?;
             write_watch::catch_up(cx, true).await.map_err(Halt::Answer)?;
         }
         self.sequence.prove_prepared(cx, handover).await?;
+        if !self.is_swap_back() {
+            self.check_proofs(cx).await?;
+        }
         site::open_tables(cx).await;
         done(toi::send(cx, self.statement.index, self.sequence.rename(), &enter(&self.tables[0].table)).await)
     }
@@ -148,6 +161,7 @@ impl ShadowTableDriver<'_> {
     async fn forget_copy(&self, cx: &mut Context<'_>) -> Result<(), ClusterError> {
         for table in self.tables {
             forget_mark(cx, table.statement).await?;
+            PROVEN.of(table).delete(cx).await?;
         }
         COPIED.delete(cx).await
     }

@@ -7,8 +7,8 @@ use super::{Halt, Sequence, Site, drop_table, enter, on_nodes};
 use crate::cluster::ClusterError;
 use crate::engine::runtime::shadow_table::surroundings::{definition, show_create};
 use crate::plan::facts::TableName;
-use crate::plan::{ShadowTable, shape};
-use crate::run::FaultKind;
+use crate::plan::{Keyless, ShadowTable, shape};
+use crate::run::Fault;
 
 /// The most attempts to raise the shadow table's AUTO_INCREMENT to the original's, which client inserts keep advancing.
 const COUNTER_ROUNDS: usize = 3;
@@ -37,7 +37,7 @@ impl Sequence<'_> {
             if show_create(site.node(node).await?, &draft).await? != first {
                 let text =
                     format!("The nodes have made different shadow tables of {}. Name each collation.", table.table);
-                return Err(Halt::new(FaultKind::Failed, text));
+                return Err(Fault::of_copy(text).into());
             }
         }
         if table.keeps_counter && is_copied_by_any_alter(site, &draft).await? {
@@ -45,11 +45,19 @@ impl Sequence<'_> {
             let sql = exact_alter(site.writer().await?, &draft, &format!("AUTO_INCREMENT = {wanted}")).await?;
             site.everywhere(&setup, &sql).await?;
         }
-        check_shape(site, table, &draft).await
+        check_shape(site, table, &draft).await?;
+        if let Some(late) = &table.late_indexes {
+            let sql = format!("ALTER TABLE {} {}", draft.quoted(), late.drop_clauses());
+            site.everywhere(&format!("{setup}{}", self.migration_setup), &sql).await?;
+        }
+        Ok(())
     }
 
     /// Makes the mirror triggers node by node, and then starts them all at once.
     pub(crate) async fn start_mirror(&self, site: &mut impl Site, table: &ShadowTable) -> Result<(), Halt> {
+        if let Some(claims) = table.claims() {
+            site.everywhere(&enter(&claims), &Keyless::create_claims(&claims)).await?;
+        }
         make_mirrors(site, self, table, &table.table).await?;
         switch_mirror(site, table, &table.draft(), &table.shadow()).await
     }
@@ -88,6 +96,7 @@ impl Sequence<'_> {
         }
         for table in self.tables {
             drop_temporary(site, table, &table.table).await?;
+            drop_claims(site, table).await?;
             // The log of unmirrorable writes stays if a kept table uses it: a run killed after its clean-up gets here too.
             let kept = table.back.as_deref().unwrap_or(table);
             if on_nodes(site, &kept.shadow()).await? == 0 {
@@ -97,6 +106,11 @@ impl Sequence<'_> {
         }
         Ok(())
     }
+}
+
+pub(super) async fn drop_claims(site: &mut impl Site, table: &ShadowTable) -> Result<(), Halt> {
+    let Some(claims) = table.claims() else { return Ok(()) };
+    drop_table(site, &claims).await
 }
 
 /// Starts or stops a mirror on all nodes at once, by giving or taking the name that its triggers write to.
@@ -122,7 +136,7 @@ pub(super) async fn check_shape(site: &mut impl Site, table: &ShadowTable, made:
     } else {
         return Ok(());
     };
-    Err(Halt::new(FaultKind::Failed, format!("The shadow table of {} differs from the plan: {why}.", table.table)))
+    Err(Fault::of_copy(format!("The shadow table of {} differs from the plan: {why}.", table.table)).into())
 }
 
 /// Whether a table has a long unique key. Even a new counter copies it then (10.11.19), so it gets that while it is empty.

@@ -15,7 +15,7 @@ use crate::engine::runtime::shadow_table::own_triggers::{OwnTrigger, database_co
 use crate::engine::runtime::shadow_table::surroundings::{Surroundings, incoming_keys, show_create};
 use crate::plan::facts::TableName;
 use crate::plan::{Link, OldTable, ShadowTable};
-use crate::run::FaultKind;
+use crate::run::{Fault, FaultKind};
 use crate::verify::without_counter;
 
 /// A table's definition, apart from its name and its counter.
@@ -49,7 +49,7 @@ pub(crate) struct Handover {
     /// The old tables that are kept after the swap.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) kept: Vec<OldTable>,
-    /// Whether a revert leaves the replaced tables to `schema purge`, because dropping them now would stall writes.
+    /// Whether a revert leaves the replaced tables to `schema purge`, so that it ends sooner.
     #[serde(default)]
     pub(crate) postpones_drop: bool,
 }
@@ -173,7 +173,7 @@ fn first_unlike<'t>(one: &'t [OwnTrigger], other: &'t [OwnTrigger]) -> Option<&'
 
 fn altered(table: &TableName) -> Halt {
     let text = format!("Somebody changed {table} during the copy. The copy would undo that, so it is dropped.");
-    Halt::new(FaultKind::Failed, text)
+    Fault::of_copy(text).into()
 }
 
 /// Foreign keys as comparable texts. The server prints a column's name in the case of its definition.

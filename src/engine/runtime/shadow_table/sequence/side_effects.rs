@@ -1,9 +1,9 @@
 //! What an instant ALTER TABLE changes unasked (10.11.19). A swap also alters the children, which must stay as they are.
 
 use super::{Halt, Site};
-use crate::cluster::{ClusterError, Session, quote_name};
-use crate::ddl::model::{BaseType, ColumnDefault};
-use crate::engine::runtime::shadow_table::surroundings::definition;
+use crate::cluster::{ClusterError, Session};
+use crate::ddl::model::Column;
+use crate::engine::runtime::shadow_table::surroundings::exact_definition;
 use crate::plan::facts::TableName;
 use crate::sql::hex_text;
 
@@ -14,23 +14,8 @@ pub(super) async fn exact_alter(
     clauses: &str,
 ) -> Result<String, ClusterError> {
     let mut sql = format!("ALTER TABLE {} {clauses}", table.quoted());
-    for column in definition(session, table).await?.columns.iter() {
-        let (BaseType::Float, ColumnDefault::Literal(printed)) = (&column.data_type.base, &column.default) else {
-            continue;
-        };
-        let name = quote_name(&column.name);
-        // In a WHERE, DEFAULT() is evaluated also on an empty table.
-        let query = format!(
-            "SET @galera_schema_default = NULL; SELECT 1 FROM {} WHERE (@galera_schema_default := DEFAULT({name}) + 0e0) \
-             * 0 + 1 LIMIT 1; SELECT CAST(@galera_schema_default AS CHAR)",
-            table.quoted()
-        );
-        let [_, value] = session.query_sets(&query).await?;
-        if let Some(exact) = value.scalar::<Option<String>>()?.flatten()
-            && exact.parse::<f32>() != printed.parse()
-        {
-            sql += &format!(", ALTER COLUMN {name} SET DEFAULT {exact}");
-        }
+    for clause in exact_definition(session, table).await?.columns.iter().filter_map(Column::restated_default) {
+        sql += &format!(", {clause}");
     }
     Ok(sql)
 }

@@ -1,6 +1,7 @@
 //! Prepares the swap of shadow tables, takes that back, and cleans up after it.
 
 use super::foreign_keys::{keys_of, relink, relink_all};
+use super::mirror::drop_claims;
 use super::record::Handover;
 use super::triggers::{Text, drop_temporary, make_mirrors, make_stand_ins, move_names, restore_collations, rewrite};
 use super::{Halt, Sequence, Site, drop_table, enter, rename_table};
@@ -92,6 +93,7 @@ impl Sequence<'_> {
             let made = rewrite(site, table, own, Text::Final).await;
             restore_collations(site, &handover.collations, made).await?;
             drop_temporary(site, table, &table.table).await?;
+            drop_claims(site, table).await?;
         }
         let of_children = self.moves(site, handover).await?.into_iter().map(|[_, during, last]| (during, last));
         let own = self.tables.iter().flat_map(|table| &table.foreign_keys);

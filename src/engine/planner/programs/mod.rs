@@ -1,5 +1,8 @@
 //! Stored programs that may name what a migration changes.
 
+pub(super) mod dependents;
+pub(super) mod old_texts;
+
 use crate::cluster::{Connector, Programs, programs};
 use crate::ddl::ServerProfile;
 use crate::plan::facts::Unseen;

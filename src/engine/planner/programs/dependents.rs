@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use super::tables::KnownTables;
 use crate::ddl::Reason;
+use crate::engine::planner::tables::KnownTables;
 use crate::plan::check::{Finding, Verdict};
 use crate::plan::{Analysis, Dependent, TRIGGER_FAILS, dependents, obstacle, warnings};
 
 /// Attaches to each statement the stored programs that it would break, and warns of programs that could not be read.
-pub(super) fn annotate(
+pub(in crate::engine::planner) fn annotate(
     seen: &mut KnownTables,
     analyses: &mut [Analysis],
     obstacles: &mut BTreeMap<usize, Vec<Reason>>,

@@ -1,0 +1,18 @@
+name: ci
+on:
+  pull_request:
+  push:
+    branches: [main]
+permissions:
+  contents: read
+jobs:
+  test:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    container:
+      # The tests install Debian's MariaDB, and keep its data in memory.
+      image: rust:1-bookworm
+      options: --init --shm-size=12g
+    steps:
+      - uses: actions/checkout@v4
+      - run: .ci/run

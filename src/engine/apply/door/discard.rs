@@ -1,0 +1,89 @@
+//! Drops large tables without stalling writes. While a statement in TOI deletes a file, no node commits. So TOI only
+//! renames the table away, and each node then drops it by itself, all under one GTID.
+
+use std::collections::BTreeSet;
+
+use super::local::on_node;
+use super::toi::{Ordered, Request};
+use crate::cluster::facts::{Tables, tables};
+use crate::cluster::{ClusterError, quote_name};
+use crate::engine::apply::nodes::Nodes;
+use crate::engine::apply::step::binlog;
+use crate::engine::apply::step::gtid::Reserved;
+use crate::engine::runtime::shadow_table::old_tables::exists;
+use crate::ordering::AWAITING_DROP;
+use crate::sql::TableName;
+
+/// Files of up to so many bytes are deleted in about the time that a RENAME takes.
+const SMALL: u64 = 16 << 20;
+
+/// The statement as [`rename_away`] gives it, if it deletes large files.
+pub(crate) async fn if_large(nodes: &mut Nodes, request: Request<'_>) -> Result<Option<Ordered>, ClusterError> {
+    let (door, observer) = nodes.toi_door().await?;
+    let removed = door.removed_by(observer, request).await?;
+    if removed.is_empty() {
+        return Ok(None);
+    }
+    let seen = tables(observer, Tables::Named(&removed)).await?;
+    let bytes: u64 = seen.tables.values().filter_map(|facts| facts.file_bytes.max(facts.bytes())).sum();
+    if bytes > SMALL { rename_away(nodes, request).await } else { Ok(None) }
+}
+
+/// The part of a DROP or TRUNCATE TABLE that runs in TOI, after which [`drop_on_each_node`] must follow. `None` if the
+/// tables or the account do not allow that.
+pub(crate) async fn rename_away(nodes: &mut Nodes, request: Request<'_>) -> Result<Option<Ordered>, ClusterError> {
+    let (door, observer) = nodes.toi_door().await?;
+    let Some(ordered) = door.rename_away(observer, request).await? else { return Ok(None) };
+    for table in door.removed_by(observer, request).await? {
+        // A RENAME that failed on one node alone would cost the cluster that node.
+        for node in nodes.others() {
+            if !exists(nodes.observer(node).await?, &table).await? {
+                return Ok(None);
+            }
+        }
+    }
+    if !binlog::may_run_locally(nodes).await? {
+        return Ok(None);
+    }
+    nodes.may_await_drop = true;
+    Ok(Some(ordered))
+}
+
+/// Drops the tables that have been renamed away, from every node. `reserved` are the run's GTIDs.
+pub(crate) async fn drop_on_each_node(nodes: &mut Nodes, reserved: Option<Reserved>) -> Result<(), ClusterError> {
+    if !nodes.may_await_drop {
+        return Ok(());
+    }
+    let query = format!(
+        "SET STATEMENT wsrep_sync_wait = 1 FOR SELECT table_schema, table_name FROM information_schema.tables WHERE \
+         LEFT(table_name, {}) = '{AWAITING_DROP}'",
+        AWAITING_DROP.len()
+    );
+    let mut found = BTreeSet::new();
+    for rows in nodes.on_all(async |_, observer| observer.query(&query).await).await {
+        for row in rows?.iter() {
+            found.insert(TableName::new(row.get::<String>(0)?, row.get::<String>(1)?));
+        }
+    }
+    for table in found {
+        let gtid = binlog::last_used(nodes, reserved).await?.map(|last| last.plus(1));
+        let (enter, table) = (format!("; USE {}", quote_name(&table.database)), table.quoted());
+        for node in 0..nodes.len() {
+            // InnoDB deletes a file that it has not opened under latches for which all sessions wait.
+            let _ = nodes.observer(node).await?.query(&format!("SELECT 1 FROM {table} LIMIT 1")).await;
+            on_node(nodes, node, &enter, &format!("DROP TABLE IF EXISTS {table}"), gtid).await?;
+        }
+    }
+    nodes.may_await_drop = false;
+    Ok(())
+}
+
+/// Drops a table of this program's own between two passes, after the session `setup`.
+pub(crate) async fn drop_table(nodes: &mut Nodes, setup: &str, table: &TableName) -> Result<(), ClusterError> {
+    let sql = format!("DROP TABLE IF EXISTS {}", table.quoted());
+    let Some(ordered) = if_large(nodes, Request::own(&sql)).await? else {
+        return nodes.send_in_toi_from(nodes.writer, setup, &sql).await;
+    };
+    nodes.send_ordered(nodes.writer, setup, &ordered).await?;
+    drop_on_each_node(nodes, None).await
+}

@@ -1,0 +1,79 @@
+//! Cuts a table into key ranges of so many rows, and of no more than a few megabytes.
+
+use crate::cluster::{ClusterError, Rows, Session, quote_name};
+use crate::dml::Chunks;
+
+/// A key, as one SQL literal for each of its columns.
+pub(crate) type Key = Vec<String>;
+
+/// The most bytes of long values in a range. A chunk is one write set, and commits wait while a node applies it.
+const BYTES: u64 = 4 << 20;
+
+pub(crate) struct Ranges<'a> {
+    parts: &'a Chunks,
+    /// The SQL for the bytes of a row's long values. Empty if no column can hold any.
+    long_values: String,
+}
+
+impl<'a> Ranges<'a> {
+    pub(crate) async fn of(session: &mut Session, parts: &'a Chunks) -> Result<Self, ClusterError> {
+        const LONG_COLUMNS: &str = "SELECT column_name FROM information_schema.columns WHERE table_schema = ? AND \
+                                    table_name = ? AND character_octet_length > 1024 AND extra NOT LIKE 'VIRTUAL%' \
+                                    LIMIT 4096";
+        let names: Vec<String> =
+            session.query_with(LONG_COLUMNS, (&parts.table.database, &parts.table.table)).await?.column()?;
+        let lengths = Vec::from_iter(names.iter().map(|name| format!("IFNULL(OCTET_LENGTH({}), 0)", quote_name(name))));
+        Ok(Self { parts, long_values: lengths.join(" + ") })
+    }
+
+    /// The key at which the next range of `size` rows ends; `None` if fewer are left up to `last`.
+    pub(crate) async fn end(
+        &self,
+        session: &mut Session,
+        after: Option<&[String]>,
+        last: Option<&[String]>,
+        size: u64,
+    ) -> Result<Option<Key>, ClusterError> {
+        Ok(keys_in(&session.query(&self.end_query(after, last, size)).await?)?.pop())
+    }
+
+    /// The SQL behind [`Self::end`], which can share a round trip with a chunk.
+    pub(super) fn end_query(&self, after: Option<&[String]>, last: Option<&[String]>, size: u64) -> String {
+        let (range, order) = (self.parts.open_range(None, after, last), self.parts.order("ASC"));
+        let rows = format!("{} WHERE {range}", select_keys(self.parts));
+        if self.long_values.is_empty() {
+            return format!("{rows} ORDER BY {order} LIMIT 1 OFFSET {}", size - 1);
+        }
+        // A running sum lets the scan stop at the limit. Each row counts for at least its share, which limits the rows too.
+        format!(
+            "SET @galera_schema_bytes = 0; {rows} AND (@galera_schema_bytes := @galera_schema_bytes + GREATEST({}, {})) \
+             >= {BYTES} ORDER BY {order} LIMIT 1",
+            BYTES.div_ceil(size),
+            self.long_values
+        )
+    }
+}
+
+fn select_keys(parts: &Chunks) -> String {
+    format!("SELECT {} FROM {}", parts.literals(), parts.table.quoted())
+}
+
+pub(super) fn keys_in(rows: &Rows) -> Result<Vec<Key>, ClusterError> {
+    rows.iter().map(|row| (0..row.width()).map(|column| row.get(column)).collect()).collect()
+}
+
+/// Selects keys. `rest` is the part of the query after the table name.
+pub(super) async fn keys(session: &mut Session, parts: &Chunks, rest: &str) -> Result<Vec<Key>, ClusterError> {
+    keys_in(&session.query(&format!("{} {rest}", select_keys(parts))).await?)
+}
+
+pub(super) async fn last_key(session: &mut Session, parts: &Chunks) -> Result<Option<Key>, ClusterError> {
+    Ok(keys(session, parts, &format!("ORDER BY {} LIMIT 1", parts.order("DESC"))).await?.pop())
+}
+
+/// The table's rows by the server's statistics.
+pub(crate) async fn estimated_rows(session: &mut Session, parts: &Chunks) -> Result<u64, ClusterError> {
+    const ROWS: &str = "SELECT IFNULL(table_rows, 0) FROM information_schema.tables WHERE table_schema = ? AND \
+                        table_name = ? LIMIT 1";
+    Ok(session.query_with(ROWS, (&parts.table.database, &parts.table.table)).await?.scalar()?.unwrap_or(0))
+}

@@ -1,0 +1,215 @@
+//! Backfills a shadow table.
+//!
+//! A chunk takes two round trips. One asks which rows of its range the mirror has written already. The other copies the
+//! rest by a plain INSERT .. SELECT, and finds the end of the next range. So a chunk locks no row that clients keep
+//! changing. It can be repeated at will, and the progress mark need not commit with it.
+
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+
+use super::chunk_size::ChunkSize;
+use super::marks::Marks;
+use super::ranges::{Key, Ranges, estimated_rows, keys, keys_in, last_key};
+use super::throttle::Throttle;
+use super::{PROGRESS, Retries, is_lock_conflict, is_too_large};
+use crate::cluster::{ClusterError, Session};
+use crate::dml::Chunks;
+use crate::engine::apply::context::Context;
+use crate::engine::apply::session::connection::MigrationSession;
+use crate::event::{CopyPace, Event};
+use crate::plan::{PlannedStatement, ShadowTable};
+use crate::server_error;
+use crate::sql::without_secrets;
+
+/// The most mirrored rows in one chunk. From 1,000 values on, the server turns their list into a subquery.
+const MOST_MIRRORED: usize = 900;
+/// How long a chunk may go unanswered. Somebody's DDL in TOI holds up its commit.
+const LIMIT: Duration = Duration::from_secs(3600);
+
+pub(crate) struct Copier<'a> {
+    table: &'a ShadowTable,
+    /// The shadow table's key, if it sorts like that of the table.
+    shadow_key: Option<Chunks>,
+    session: Session,
+    ranges: Ranges<'a>,
+    size: ChunkSize,
+    throttle: Throttle,
+    /// Where the next chunk ends, if the last one has found that out.
+    next_end: Option<Key>,
+}
+
+/// A chunk that has committed.
+struct Copied {
+    end: Key,
+    /// With those that the mirror had written.
+    rows: u64,
+}
+
+impl<'a> Copier<'a> {
+    /// `statement` is the first of the swap, whose settings the session gets.
+    pub(crate) async fn open(
+        cx: &mut Context<'_>,
+        statement: &PlannedStatement,
+        table: &'a ShadowTable,
+    ) -> Result<Self, ClusterError> {
+        // READ COMMITTED takes no gap locks. A conflict must come back here, so that the chunk shrinks.
+        const SETTINGS: &str = "SET SESSION autocommit = 1, wsrep_retry_autocommit = 0; \
+                                SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED";
+        let mut open = MigrationSession::beside(cx, statement).await?;
+        open.enter(Some(&table.table.database)).await?;
+        let mut session = open.session;
+        session.query_all(&format!("{}; {SETTINGS}", table.rows.settings)).await?;
+        Ok(Self {
+            table,
+            shadow_key: table.shadow_key(),
+            ranges: Ranges::of(&mut session, &table.rows.parts).await?,
+            size: ChunkSize::for_copy(session.round_trip(), cx.plan.policy.max_stall),
+            throttle: Throttle::new(&mut cx.nodes).await?.writing_to(&table.table.database),
+            session,
+            next_end: None,
+        })
+    }
+
+    /// Copies the rows that the shadow table lacks, from the progress mark on.
+    pub(crate) async fn copy_all(mut self, cx: &mut Context<'_>) -> Result<(), ClusterError> {
+        let (statement, parts) = (self.table.statement, &self.table.rows.parts);
+        let marks = Marks::of(cx, statement).await?;
+        if marks.read(&mut self.session).await?.is_none()
+            && let Some(last) = last_key(&mut self.session, parts).await?
+        {
+            marks.begin(&mut self.session, Some(&last)).await?;
+        }
+        let Some(mut mark) = marks.read(&mut self.session).await?.filter(|mark| !mark.done) else {
+            self.session.close().await;
+            return Ok(());
+        };
+        let sql = without_secrets(self.table.rows.insert()).into_owned();
+        cx.report(Event::RowsStarted { node: self.session.node().to_owned(), statement, sql });
+        // All chunks share one NOW(), as the rows of one ALTER TABLE would.
+        self.session.query(&format!("SET SESSION timestamp = {}", mark.began)).await?;
+        let expected = estimated_rows(&mut self.session, parts).await?;
+        let (started, mut marked) = (Instant::now(), Instant::now());
+        let (mut upto, mut rows, rows_before) = (mark.upto.clone(), mark.changed, mark.changed);
+        loop {
+            let chunk = self.next_chunk(cx, upto.as_deref(), &mark.last).await?;
+            let is_done = chunk.end == mark.last;
+            (upto, rows) = (Some(chunk.end), rows + chunk.rows);
+            if is_done || marked.elapsed() > PROGRESS {
+                let more = rows - mark.changed;
+                marks.advance(&mut self.session, mark.upto.as_deref(), upto.as_deref(), more, is_done).await?;
+                if is_done {
+                    self.session.close().await;
+                    return Ok(());
+                }
+                (mark.upto, mark.changed, marked) = (upto.clone(), rows, Instant::now());
+                let seconds = started.elapsed().as_secs_f64();
+                let pace = Some(CopyPace::of(expected, rows_before, rows, seconds));
+                cx.report(Event::RowsProgress { statement, rows, seconds, pace });
+            }
+            self.throttle.wait(cx, &mut self.session).await;
+        }
+    }
+
+    /// Copies the rows that the shadow table lacks in one range of keys.
+    pub(crate) async fn copy_range(
+        mut self,
+        cx: &mut Context<'_>,
+        mut upto: Option<Key>,
+        mut last: Option<Key>,
+    ) -> Result<(), ClusterError> {
+        if last.is_none() {
+            last = last_key(&mut self.session, &self.table.rows.parts).await?;
+        }
+        while let Some(last) = last.as_ref().filter(|last| upto.as_ref() != Some(last)) {
+            upto = Some(self.next_chunk(cx, upto.as_deref(), last).await?.end);
+            self.throttle.wait(cx, &mut self.session).await;
+        }
+        self.session.close().await;
+        Ok(())
+    }
+
+    /// Commits the next chunk, however often clients get in its way.
+    async fn next_chunk(
+        &mut self,
+        cx: &mut Context<'_>,
+        after: Option<&[String]>,
+        last: &[String],
+    ) -> Result<Copied, ClusterError> {
+        let mut retries = Retries::default();
+        loop {
+            match self.attempt(after, last).await {
+                Err(error) if is_lock_conflict(&error) => self.size.shrink_after_conflict(),
+                Err(error) if is_too_large(&error) && self.size.size() > 1 => self.size.too_large(),
+                outcome => return outcome,
+            }
+            self.session.query("ROLLBACK").await?;
+            if retries.have_lasted() {
+                cx.run.reporter.waiting(&format!("Clients hold rows of {}.", self.table.table));
+            }
+            retries.back_off().await;
+            self.throttle.wait(cx, &mut self.session).await;
+        }
+    }
+
+    async fn attempt(&mut self, after: Option<&[String]>, last: &[String]) -> Result<Copied, ClusterError> {
+        let copy = &self.table.rows;
+        let mut end = match self.next_end.take() {
+            Some(end) => end,
+            None => {
+                self.ranges.end(&mut self.session, after, Some(last), self.size.size()).await?.unwrap_or(last.into())
+            }
+        };
+        if copy.keyless.is_some() {
+            let began = Instant::now();
+            let rows = self.insert_missing(&copy.rows_to_copy(after, &end, &[])).await?;
+            sleep(self.size.took(began.elapsed())).await;
+            return Ok(Copied { end, rows });
+        }
+        let mirrored = self.mirrored(after, &end).await?;
+        let is_cut_short = mirrored.len() == MOST_MIRRORED;
+        if is_cut_short {
+            end.clone_from(&mirrored[MOST_MIRRORED - 1]);
+        }
+        let wanted = copy.rows_to_copy(after, &end, &mirrored);
+        let find_next = self.ranges.end_query(Some(&end), Some(last), self.size.size());
+        let sql = format!("{}; SELECT ROW_COUNT() LIMIT 1; {find_next}", copy.insert_all(&wanted));
+        let began = Instant::now();
+        let inserted = match self.session.query_all_within(&sql, LIMIT).await.as_deref() {
+            Ok([count, next]) => {
+                self.next_end = Some(keys_in(next)?.pop().unwrap_or(last.into()));
+                count.scalar()?.unwrap_or(0)
+            }
+            Ok(_) => {
+                let node = self.session.node().to_owned();
+                return Err(ClusterError::Shape { node, what: "2 results were expected".to_owned() });
+            }
+            Err(error) if error.code() == Some(server_error::DUP_ENTRY) => self.insert_missing(&wanted).await?,
+            Err(error) => return Err(error.clone()),
+        };
+        // The time of a shortened chunk says nothing about the size that was asked for.
+        if !is_cut_short {
+            sleep(self.size.took(began.elapsed().saturating_sub(self.session.round_trip()))).await;
+        }
+        Ok(Copied { end, rows: inserted + mirrored.len() as u64 })
+    }
+
+    /// The first keys of a range that the shadow table has already. None are known where it sorts them otherwise.
+    async fn mirrored(&mut self, after: Option<&[String]>, end: &[String]) -> Result<Vec<Key>, ClusterError> {
+        let Some(key) = &self.shadow_key else { return Ok(Vec::new()) };
+        let rest = format!("WHERE {} ORDER BY {} LIMIT {MOST_MIRRORED}", key.range(None, after, end), key.order("ASC"));
+        keys(&mut self.session, key, &rest).await
+    }
+
+    /// The slow way, where the mirror has come first or no key would show that: locks the rows, and looks each one up
+    /// in the shadow table. A duplicate is then a real one.
+    async fn insert_missing(&mut self, wanted: &str) -> Result<u64, ClusterError> {
+        self.session.query("START TRANSACTION").await?;
+        let mut inserted = 0;
+        for sql in self.table.rows.insert_missing(wanted) {
+            inserted = self.session.execute(&sql, Some(LIMIT)).await?.affected_rows;
+        }
+        self.session.execute("COMMIT", Some(LIMIT)).await?;
+        Ok(inserted)
+    }
+}

@@ -1,0 +1,42 @@
+//! How long a shadow table takes: its backfill, its proof, and the roll that builds its indexes. The factors are rough:
+//! `tests/bench/large-table` prints the estimate beside the real time.
+
+use super::work::{Job, WorkKind};
+use super::{Amount, roll_seconds};
+use crate::ddl::model::{Key, Table};
+use crate::plan::{LateIndexes, Situation};
+
+/// The backfill's time beside that of the server's own copy. Each chunk is also certified and applied.
+const REPLICATED: f64 = 2.5;
+/// The proof's time beside that of the server's own copy of the bare rows.
+const PROOF: f64 = 0.4;
+/// The brief statements in TOI of one table, and of each foreign key that points at it.
+const STATEMENTS: (f64, f64) = (10.0, 2.0);
+
+/// In seconds.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::plan) struct CopyTime {
+    pub(in crate::plan) total: f64,
+    /// What one node needs for the late indexes.
+    pub(in crate::plan) index_build: Option<f64>,
+}
+
+/// `after` is the table's new definition.
+pub(in crate::plan) fn copy_time(
+    after: &Table,
+    amount: Amount,
+    children: usize,
+    late: Option<&LateIndexes>,
+    situation: &Situation<'_>,
+) -> CopyTime {
+    let Situation { rates, memory, policy, .. } = situation;
+    let is_late = |key: &Key| late.is_some_and(|late| late.names.contains(&key.name));
+    // Chunks read and write the rows in key order, so only the indexes suffer from a small buffer pool.
+    let fill = Job::with_keys(WorkKind::Copy, after, |key| !is_late(key));
+    let backfill = REPLICATED * (fill.warm(amount, rates) + fill.missed(amount, *memory));
+    let proof = PROOF * rates.costs.copy.of(amount.rows, amount.data);
+    let swap = (STATEMENTS.0 + STATEMENTS.1 * children as f64) * Job::default().overhead(&rates.costs);
+    let index_build = late.map(|_| Job::with_keys(WorkKind::Keys, after, is_late).warm(amount, rates));
+    let roll = index_build.map_or(0.0, |build| roll_seconds(build, situation.rolling.nodes(), rates, policy));
+    CopyTime { total: backfill + proof + swap + roll, index_build }
+}

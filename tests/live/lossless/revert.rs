@@ -1,0 +1,148 @@
+//! Apply, write, revert.
+
+use galera_schema::sandbox::Error;
+use libtest_mimic::Trial;
+
+use super::{probe, shop, write};
+use crate::folders::{assert_says, in_shop};
+use crate::support::{schema, shared, trial};
+
+pub fn tests() -> Vec<Trial> {
+    CASES.iter().map(|case| trial(&format!("lossless::revert::{}", case.name), move || play(case))).collect()
+}
+
+struct Case {
+    name: &'static str,
+    tables: &'static str,
+    change: &'static str,
+    keeps_old: bool,
+    /// What a client does between the change and its revert.
+    later: &'static str,
+    /// The words of the refusal, if the revert must not run.
+    refused: Option<&'static str>,
+    then: (&'static str, &'static str),
+}
+
+const USUAL: Case = Case {
+    name: "",
+    tables:
+        "CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY, n INT, d DECIMAL(9,3), at TIMESTAMP NOT NULL DEFAULT NOW());
+             INSERT INTO t VALUES (1, 5, 1.125, '2020-02-02 02:00')",
+    change: "",
+    keeps_old: false,
+    later: "DO 0",
+    refused: None,
+    then: ("SELECT COUNT(*) FROM information_schema.tables WHERE table_schema = 'shop'", "1"),
+};
+
+const CASES: &[Case] = &[
+    Case {
+        name: "digits_are_not_rounded",
+        change: "ALTER TABLE t MODIFY d DECIMAL(11,5)",
+        keeps_old: true,
+        later: "UPDATE t SET d = 1.00005",
+        refused: Some("such as (1, 1.00005)"),
+        then: ("SELECT d FROM shop.t", "1.00005"),
+        ..USUAL
+    },
+    Case {
+        name: "text_is_not_respelt",
+        change: "ALTER TABLE t MODIFY n VARCHAR(12)",
+        later: "UPDATE t SET n = '007'",
+        refused: Some("such as (1, 007)"),
+        ..USUAL
+    },
+    Case {
+        name: "null_does_not_become_now",
+        change: "ALTER TABLE t MODIFY at TIMESTAMP NULL",
+        later: "UPDATE t SET at = NULL",
+        refused: Some("become the present time"),
+        ..USUAL
+    },
+    Case {
+        name: "the_counter_must_fit",
+        change: "ALTER TABLE t MODIFY id BIGINT AUTO_INCREMENT",
+        later: "INSERT INTO t (id) VALUES (1e10); DELETE FROM t WHERE id > 1",
+        refused: Some("resets the counter"),
+        ..USUAL
+    },
+    Case {
+        name: "a_later_alter_is_not_overwritten",
+        change: "ALTER TABLE t RENAME COLUMN n TO m",
+        later: "ALTER TABLE t ALTER m SET DEFAULT 9",
+        refused: Some("shop.t was altered since"),
+        ..USUAL
+    },
+    Case {
+        name: "defaults_and_members_are_exact",
+        tables: "CREATE TABLE t (id INT KEY, e ENUM('a', '🌍') DEFAULT '🌍', b BINARY(2) DEFAULT 0xFE, f FLOAT DEFAULT 7654321)",
+        change: "ALTER TABLE t RENAME COLUMN e TO x, ALTER b SET DEFAULT 'b'",
+        then: (
+            "INSERT INTO t (id) VALUES (1); SELECT CONCAT_WS(' ', HEX(e), HEX(b), f + 0e0) FROM shop.t",
+            "F09F8C8D FE00 7654321",
+        ),
+        ..USUAL
+    },
+    Case {
+        name: "a_swap_back_has_all_digits",
+        change: "ALTER TABLE t MODIFY d DECIMAL(9,1)",
+        keeps_old: true,
+        later: "UPDATE t SET n = 6; INSERT INTO t (d) VALUES (2); UPDATE t SET d = 3 WHERE d = 2",
+        then: ("SELECT GROUP_CONCAT(d ORDER BY id) FROM shop.t", "1.125,3.000"),
+        ..USUAL
+    },
+    Case {
+        name: "a_deleted_row_stays_deleted",
+        tables: "CREATE TABLE t (k VARCHAR(9) COLLATE utf8mb4_bin PRIMARY KEY); INSERT INTO t VALUES ('Up')",
+        change: "ALTER TABLE t MODIFY k ENUM('up', 'down') NOT NULL",
+        keeps_old: true,
+        later: "DELETE FROM t",
+        then: ("SELECT COUNT(*) FROM shop.t", "0"),
+        ..USUAL
+    },
+    Case {
+        name: "unnamed_keys_follow_the_table",
+        tables: "CREATE TABLE p (id INT KEY); CREATE TABLE t (id INT KEY, up INT, FOREIGN KEY (up) REFERENCES p (id))",
+        change: "ALTER TABLE t ADD n INT, RENAME TO u",
+        then: ("SELECT index_name FROM information_schema.statistics WHERE table_schema = 'shop' AND non_unique", "up"),
+        ..USUAL
+    },
+    Case {
+        name: "a_time_zone_from_a_variable",
+        change: "SET @z = @@time_zone; SET time_zone = '+05:00'; ALTER TABLE t MODIFY at DATETIME; SET time_zone = @z;
+                 ALTER TABLE t ADD m INT",
+        then: ("SELECT CONCAT(at) FROM shop.t", "2020-02-02 02:00:00"),
+        ..USUAL
+    },
+    Case {
+        name: "tables_of_a_dump",
+        change: "SET foreign_key_checks = 0; CREATE TABLE c (id INT KEY, FOREIGN KEY (id) REFERENCES p (id));
+                 CREATE TABLE IF NOT EXISTS p (id INT KEY)",
+        ..USUAL
+    },
+    Case {
+        name: "a_trigger_comes_back_after_its_column",
+        tables: "CREATE TABLE t (id INT KEY, n INT); CREATE TRIGGER g BEFORE INSERT ON t FOR EACH ROW SET NEW.n = 1",
+        change: "ALTER TABLE t RENAME COLUMN n TO m; CREATE OR REPLACE TRIGGER g BEFORE INSERT ON t FOR EACH ROW SET NEW.m = 2",
+        then: ("INSERT INTO t (id) VALUES (1); SELECT n FROM shop.t", "1"),
+        ..USUAL
+    },
+];
+
+async fn play(case: &Case) -> Result<(), Error> {
+    let sandbox = shared().await;
+    shop(&sandbox, case.tables).await?;
+    let mut apply = vec!["apply", "--yes", "-e", case.change];
+    if case.keeps_old {
+        apply.extend(["--method", "shadow-table", "--keep-old", "30m", "--accept", "rows-unchecked"]);
+    }
+    in_shop(&sandbox, &apply).expect_code(0);
+    write(&sandbox, case.later).await?;
+    let reverted = schema(&sandbox, &["revert", "--yes"]).expect_code(if case.refused.is_some() { 3 } else { 0 });
+    assert_says(&reverted, case.refused.as_slice());
+    assert_eq!(probe(&sandbox, case.then.0).await?, case.then.1);
+    if case.keeps_old && case.refused.is_some() {
+        schema(&sandbox, &["purge", "shop.t", "--yes"]).expect_code(0);
+    }
+    Ok(())
+}
