@@ -12,7 +12,7 @@ use libtest_mimic::Trial;
 
 use crate::resume::Running;
 use crate::running::{Step, apply, assert_all_home, assert_equal, assert_same_rows, cluster, definition, plan};
-use crate::support::{PATIENCE, database, measured, rows_or, schema, trial, until};
+use crate::support::{PATIENCE, all_caught_up, database, measured, rows_or, schema, trial, until};
 
 /// The tests of this area.
 pub fn tests() -> Vec<Trial> {
@@ -265,6 +265,7 @@ async fn conversion_window() -> Result<(), Error> {
     let sandbox = cluster().await;
     database(&sandbox, "ap_window").await;
     sandbox.nodes()[0].execute("create table ap_window.t (id int primary key auto_increment, a int)").await?;
+    all_caught_up(&sandbox).await;
     let step = Step {
         sql: "alter table ap_window.t modify a bigint",
         object: "ap_window.t",
@@ -482,6 +483,7 @@ async fn a_blocker_delays_toi_and_then_refuses_it() -> Result<(), Error> {
     let sandbox = cluster().await;
     database(&sandbox, "ap_block").await;
     sandbox.nodes()[0].execute("create table ap_block.t (id int primary key)").await?;
+    all_caught_up(&sandbox).await;
     let step = || Step {
         sql: "alter table ap_block.t add column n int, algorithm=instant",
         object: "ap_block.t",

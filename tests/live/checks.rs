@@ -11,7 +11,7 @@ use serde_json::Value;
 use crate::plan::codes;
 use crate::resume::Running;
 use crate::running::{assert_all_home, cluster};
-use crate::support::{PATIENCE, Ran, database, disks_show, schema, schema_with, shared, trial, until};
+use crate::support::{PATIENCE, Ran, all_caught_up, database, disks_show, schema, schema_with, shared, trial, until};
 
 /// The tests of this area.
 pub fn tests() -> Vec<Trial> {
@@ -37,6 +37,7 @@ const REBUILD: &str = "ALTER TABLE checks.t FORCE";
 async fn prepared(sandbox: &Sandbox) {
     database(sandbox, "checks").await;
     sandbox.nodes()[0].execute("CREATE TABLE checks.t (id INT PRIMARY KEY, a INT)").await.unwrap();
+    all_caught_up(sandbox).await;
 }
 
 /// Expects that `plan` names this check, with this exit code and something to do about it.

@@ -9,7 +9,7 @@ use libtest_mimic::Trial;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, OptsBuilder};
 
-use crate::support::{Ran, caught_up, database, program, shared, trial};
+use crate::support::{Ran, all_caught_up, caught_up, database, program, shared, trial};
 
 /// The tests of this area.
 pub fn tests() -> Vec<Trial> {
@@ -200,6 +200,7 @@ async fn read_only_writes_nothing() -> Result<(), Error> {
     let sandbox = shared().await;
     database(&sandbox, "app").await;
     sandbox.nodes()[0].execute("create table app.t (id int primary key)").await?;
+    all_caught_up(&sandbox).await;
     let writes = async || {
         let mut seen = Vec::new();
         for node in sandbox.nodes() {

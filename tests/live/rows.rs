@@ -6,7 +6,7 @@ use nix::sys::signal::Signal;
 
 use crate::faults::after;
 use crate::resume::{Running, quick_config};
-use crate::support::{Ran, Shared, database, program, schema, schema_with, shared, trial, until};
+use crate::support::{Ran, Shared, all_caught_up, database, program, schema, schema_with, shared, trial, until};
 
 pub fn tests() -> Vec<Trial> {
     vec![
@@ -28,6 +28,7 @@ async fn table(sandbox: &Shared, name: &str, rows: usize) {
     ] {
         node.execute_in(name, &sql).await.unwrap();
     }
+    all_caught_up(sandbox).await;
 }
 
 /// What a query gives on each node, once the node has applied what was committed before.

@@ -10,7 +10,7 @@ use nix::sys::signal::Signal;
 
 use crate::resume::{Running, quick_config};
 use crate::running::{assert_all_home, cluster};
-use crate::support::{database, schema_with, trial, until};
+use crate::support::{all_caught_up, database, schema_with, trial, until};
 
 /// The tests of this area.
 pub fn tests() -> Vec<Trial> {
@@ -39,6 +39,7 @@ async fn filled(sandbox: &Sandbox, name: &str) {
     let node = &sandbox.nodes()[0];
     node.execute(&format!("create table {name}.t (id int primary key auto_increment, n int, seen int)")).await.unwrap();
     node.execute(&format!("insert into {name}.t (n) select seq from mysql.seq_1_to_1000")).await.unwrap();
+    all_caught_up(sandbox).await;
 }
 
 /// A session that keeps DDL off a table on one node. It reads no row, so InnoDB knows no transaction of it, and a run does not

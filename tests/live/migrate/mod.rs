@@ -17,7 +17,7 @@ use std::time::Duration;
 use galera_schema::sandbox::{Error, Sandbox};
 use libtest_mimic::Trial;
 
-use crate::support::{BINARY, PATIENCE, Ran, database, program, schema, shared, trial, until};
+use crate::support::{BINARY, PATIENCE, Ran, all_caught_up, database, program, schema, shared, trial, until};
 
 /// The tests of this area.
 pub fn tests() -> Vec<Trial> {
@@ -458,6 +458,7 @@ async fn a_change_of_rows_that_loses_against_clients_goes_on() -> Result<(), Err
     database(&sandbox, "hot").await;
     let made = "create table t (id int primary key, n int not null, u int unique); insert into t select seq, 0, seq from seq_1_to_60000";
     sandbox.nodes()[0].execute_in("hot", made).await?;
+    all_caught_up(&sandbox).await;
     for (sql, code, total) in [
         // Large, and in parts from the beginning.
         ("set autocommit = 0; update t set n = n + 1; insert into t values (0, 0, 0); commit", 0, "60000"),

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use galera_schema::sandbox::{Node, Sandbox};
 
 use crate::running::{assert_all_home, definition};
-use crate::support::{database, schema};
+use crate::support::{all_caught_up, database, schema};
 
 pub struct Case {
     pub name: &'static str,
@@ -103,6 +103,7 @@ pub async fn set_up(sandbox: &Sandbox, name: &str, rows: u32) {
     for sql in [table, &fill(rows, 0), "analyze table t"] {
         sandbox.nodes()[0].execute_in(name, sql).await.unwrap();
     }
+    all_caught_up(sandbox).await;
 }
 
 /// Fills `t`. So many rows from the first on have been through the backfill of the case `rows`.

@@ -21,7 +21,7 @@ use tokio::task::JoinSet;
 use self::shop::{Shop, WIDEN};
 use self::tripwire::{End, NewSteps, Step, Tripwire};
 use crate::running::assert_equal;
-use crate::support::{Ran, caught_up, database, schema, schema_with, shared, trial};
+use crate::support::{Ran, all_caught_up, caught_up, database, schema, schema_with, shared, trial};
 
 pub fn tests() -> Vec<Trial> {
     let own = vec![
@@ -74,9 +74,7 @@ fn schema_under(sandbox: &Sandbox, policy: &str, arguments: &[&str]) -> Ran {
 async fn loaded(sandbox: &Sandbox, name: &str, tables: &str) {
     database(sandbox, name).await;
     sandbox.nodes()[0].execute(&format!("USE `{name}`; {tables}")).await.unwrap();
-    for node in sandbox.nodes() {
-        caught_up(node).await;
-    }
+    all_caught_up(sandbox).await;
 }
 
 fn is_chunk(step: &Step) -> bool {

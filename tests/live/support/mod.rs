@@ -51,9 +51,13 @@ pub async fn database(sandbox: &Sandbox, name: &str) {
     // Foreign keys between its own tables stand in the way of CREATE OR REPLACE.
     node.execute(&format!("drop database if exists `{name}`")).await.unwrap();
     node.execute(&format!("create database `{name}`")).await.unwrap();
-    // A client of the load balancer may come to a node that has yet to apply it.
-    for other in &sandbox.nodes()[1..] {
-        caught_up(other).await;
+    all_caught_up(sandbox).await;
+}
+
+/// Ends a test's set-up. A statement returns before the other nodes have applied it, and a client may come to any of them.
+pub async fn all_caught_up(sandbox: &Sandbox) {
+    for node in sandbox.nodes() {
+        caught_up(node).await;
     }
 }
 
