@@ -107,10 +107,28 @@ impl MigrationSession {
         self.ended(outcome).await
     }
 
+    /// Executes the statement `written` in a form that names key columns. Those names are UTF-8, whatever character set
+    /// the migration has set, and an ASCII statement reads the same in all.
+    pub(crate) async fn execute_narrowed(
+        &mut self,
+        written: &str,
+        narrowed: &str,
+        looks_back: bool,
+    ) -> Result<Outcome, ClusterError> {
+        let charset = if written.is_ascii() { self.charset.take() } else { None };
+        let outcome = self.execute(narrowed, looks_back).await;
+        self.charset = self.charset.take().or(charset);
+        outcome
+    }
+
+    /// Whether the server reads the migration's SQL as the UTF-8 that it is.
+    pub(crate) fn reads_utf8(&self) -> bool {
+        self.charset.as_ref().is_none_or(|charset| charset.starts_with("utf8"))
+    }
+
     /// Executes a statement in TOI.
     pub(crate) async fn send(&mut self, ordered: &Ordered) -> Result<(), NotDone> {
-        let is_utf8 = self.charset.as_ref().is_none_or(|charset| charset.starts_with("utf8"));
-        if is_utf8 || !ordered.needs_utf8() {
+        if self.reads_utf8() || !ordered.needs_utf8() {
             self.read_as_written().await?;
         } else if !ordered.written().is_ascii() {
             return Err(NotDone::not_utf8());

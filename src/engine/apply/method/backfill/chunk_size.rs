@@ -6,7 +6,7 @@ use std::time::Duration;
 /// ms chunks made the longest wait in ten seconds nearly five times that of an idle cluster, 5 ms chunks two and a half times.
 /// Both change nearly as many rows a second.
 const PART: Duration = Duration::from_millis(5);
-/// The upper limit of a chunk's target time on a distant node. There a chunk's eight round trips would take a hundred times as
+/// The upper limit of a chunk's target time on a distant node. There a chunk's round trips would take fifty times as
 /// long as its work, so the target grows to a third of a round trip.
 const FAR_PART: Duration = Duration::from_millis(20);
 /// The bounds of the target time for a chunk of a table copy, which is a tenth of `max_stall`. The mirror costs the clients

@@ -1,4 +1,7 @@
 //! Runs one backfill statement in chunks along the primary key.
+//!
+//! A chunk takes three round trips. The first changes the rows. The second advances the progress mark and finds the end
+//! of the next chunk. The third commits, which depends on the answers of the second.
 
 use std::time::Duration;
 
@@ -7,10 +10,13 @@ use tokio::time::{Instant, sleep};
 use super::chunk_size::ChunkSize;
 use super::marks::{Mark, Marks};
 use super::objections::triggers;
-use super::ranges::{Ranges, last_key};
+use super::ranges::{Key, Ranges, last_key};
 use super::throttle::{OtherWriters, wait_for_room};
-use super::{Count, PROGRESS, Retries, begin, commit, is_too_large, lock, locking, looks_back, report_started};
-use crate::cluster::{ClusterError, quote_name};
+use super::{
+    Count, PROGRESS, REPLICATES, Retries, begin, commit, is_too_large, lock, locking_a_chunk, looks_back,
+    report_started,
+};
+use crate::cluster::{ClusterError, Outcome, Session};
 use crate::dml::Chunks;
 use crate::engine::apply::context::Context;
 use crate::engine::apply::session::connection::MigrationSession;
@@ -53,40 +59,43 @@ pub(super) async fn run(
         pace.count_cascades(deletion.fan_out());
     }
     let ranges = Ranges::of(&mut open.session, parts).await?;
-    let mut locking = locking(cx, statement);
-    // The statement's own tables would compute all groups for each chunk.
-    if let (Some(query), Some(shown), [_, ..]) = (&mut locking, &parts.shown, parts.grouped.as_slice()) {
-        *query = format!("SELECT COUNT(*) FROM {} AS {} WHERE TRUE", parts.table.quoted(), quote_name(shown));
-    }
-    let divided = Divided { statement, parts, marks, locking, row_count: open.row_count };
+    let locking = locking_a_chunk(cx, statement, parts);
+    let mut divided = Divided {
+        statement,
+        parts,
+        marks,
+        locking,
+        row_count: open.row_count,
+        ranges,
+        pace,
+        last: mark.last,
+        next_end: None,
+    };
     let (mut upto, mut done, mut count) =
         (mark.upto, mark.done, Count { changed: mark.changed, matched: mark.changed });
     let (started, mut reported, mut looked) = (Instant::now(), Instant::now(), Instant::now());
     let (mut retries, mut others) = (Retries::default(), OtherWriters::default());
     while !done {
         cx.request.is_half_way = upto.is_some();
-        let end = ranges.end(&mut open.session, upto.as_deref(), Some(&mark.last), pace.size()).await?;
-        let end = end.unwrap_or_else(|| mark.last.clone());
-        let work = match divided.part(cx, open, (upto.as_deref(), &end), end == mark.last, count).await {
-            Ok((now, work)) => {
-                (count, done, retries) = (now, end == mark.last, Retries::default());
-                upto = Some(end);
-                work
+        let rest = match divided.next_chunk(cx, open, upto.as_deref(), count).await {
+            Ok(chunk) => {
+                (count, done, retries) = (chunk.total, chunk.end == divided.last, Retries::default());
+                upto = Some(chunk.end);
+                chunk.rest
             }
             Err(error) if retries.allow(&error) => {
                 open.session.query("ROLLBACK").await?;
-                pace.shrink_after_conflict();
+                divided.pace.shrink_after_conflict();
                 retries.back_off().await;
                 continue;
             }
-            Err(error) if is_too_large(&error) && pace.size() > 1 => {
+            Err(error) if is_too_large(&error) && divided.pace.size() > 1 => {
                 open.session.query("ROLLBACK").await?;
-                pace.too_large();
+                divided.pace.too_large();
                 continue;
             }
             Err(error) => return Err(error),
         };
-        let rest = pace.took(work);
         if reported.elapsed() > PROGRESS {
             reported = Instant::now();
             let seconds = started.elapsed().as_secs_f64();
@@ -128,47 +137,88 @@ struct Divided<'a> {
     locking: Option<String>,
     /// `ROW_COUNT()` before the statement.
     row_count: i64,
+    ranges: Ranges<'a>,
+    pace: ChunkSize,
+    /// The key at which the last chunk ends.
+    last: Key,
+    /// Where the next chunk ends, if the one before it has found that out.
+    next_end: Option<Key>,
+}
+
+/// A chunk that has committed.
+struct Committed {
+    end: Key,
+    /// With the rows of all earlier chunks.
+    total: Count,
+    /// How long to pause after it.
+    rest: Duration,
 }
 
 impl Divided<'_> {
-    /// Commits the chunk with keys after `from` up to `end`, together with its progress mark. `before` counts the rows of earlier
-    /// chunks. Returns the new total, and the execution time without network and commit.
-    async fn part(
-        &self,
+    /// Commits the chunk after the key `from`, together with its progress mark. `before` counts the rows of earlier chunks.
+    async fn next_chunk(
+        &mut self,
         cx: &mut Context<'_>,
         open: &mut MigrationSession,
-        (from, end): (Option<&[String]>, &[String]),
-        is_last: bool,
+        from: Option<&[String]>,
         before: Count,
-    ) -> Result<(Count, Duration), ClusterError> {
-        let Self { statement, parts, marks, .. } = self;
+    ) -> Result<Committed, ClusterError> {
+        let end = match self.next_end.take() {
+            Some(end) => end,
+            None => self.end_after(&mut open.session, from).await?,
+        };
+        let is_last = end == self.last;
         // Later chunks must not overwrite LAST_INSERT_ID(), which belongs to the statement's first row.
         let keeps_id = before.changed > 0 && is_saved(cx);
-        let start =
-            if keeps_id { "START TRANSACTION; SET @galera_schema_id = LAST_INSERT_ID()" } else { "START TRANSACTION" };
-        begin(&mut open.session, statement, true, start).await?;
-        let began = Instant::now();
-        if let Some(query) = &self.locking {
-            lock(
-                &mut open.session,
-                &format!("{query} AND {} FOR UPDATE", parts.range(parts.shown.as_deref(), from, end)),
-            )
-            .await?;
-        }
-        open.row_count = self.row_count;
-        let outcome = open.execute(&parts.statement(&statement.execute, from, end), looks_back(statement)).await?;
-        let on_the_way = open.session.round_trip() * (1 + u32::from(self.locking.is_some()));
-        let (work, mut count) = (began.elapsed().saturating_sub(on_the_way), before);
-        count.add(&outcome);
+        let (outcome, work) = self.change_rows(open, from, &end, keeps_id).await?;
+        let (rest, mut total) = (self.pace.took(work), before);
+        total.add(&outcome);
         if keeps_id {
             open.session.query("SET SESSION last_insert_id = @galera_schema_id").await?;
         }
-        marks.advance(&mut open.session, from, Some(end), outcome.affected_rows, is_last).await?;
-        open.row_count = if is_last { i64::try_from(count.changed).unwrap_or(i64::MAX) } else { self.row_count };
-        if is_last || before.changed == 0 && count.changed > 0 {
+        let advance = self.marks.advance_sql(from, Some(&end), outcome.affected_rows, is_last);
+        let find_next = self.ranges.end_query(Some(&end), Some(&self.last), self.pace.size());
+        open.session.send_ahead(&[&advance, &find_next, REPLICATES]).await?;
+        self.marks.advance(&mut open.session, from, Some(&end), outcome.affected_rows, is_last).await?;
+        let next_end = self.end_after(&mut open.session, Some(&end)).await?;
+        open.row_count = if is_last { i64::try_from(total.changed).unwrap_or(i64::MAX) } else { self.row_count };
+        if is_last || before.changed == 0 && total.changed > 0 {
             open.save(cx).await?;
         }
         commit(&mut open.session).await?;
-        Ok((count, work))
+        self.next_end = Some(next_end);
+        Ok(Committed { end, total, rest })
+    }
+
+    async fn end_after(&self, session: &mut Session, from: Option<&[String]>) -> Result<Key, ClusterError> {
+        let end = self.ranges.end(session, from, Some(&self.last), self.pace.size()).await?;
+        Ok(end.unwrap_or_else(|| self.last.clone()))
+    }
+
+    /// Begins a transaction, and runs the statement on one range of keys. Returns also its time without the network.
+    async fn change_rows(
+        &self,
+        open: &mut MigrationSession,
+        from: Option<&[String]>,
+        end: &[String],
+        saves_id: bool,
+    ) -> Result<(Outcome, Duration), ClusterError> {
+        let Self { statement, parts, .. } = self;
+        let start =
+            if saves_id { "START TRANSACTION; SET @galera_schema_id = LAST_INSERT_ID()" } else { "START TRANSACTION" };
+        let (start, chunk) = (begin(statement, true, start), parts.statement(&statement.execute, from, end));
+        let began = Instant::now();
+        let (sql, round_trips) = match &self.locking {
+            Some(query) => {
+                open.session.query_all(&start).await?;
+                let range = parts.range(parts.shown.as_deref(), from, end);
+                lock(&mut open.session, &format!("{query} AND {range} FOR UPDATE")).await?;
+                (chunk, 3)
+            }
+            None => (format!("{start}; {chunk}"), 1),
+        };
+        open.row_count = self.row_count;
+        let outcome = open.execute_narrowed(&statement.execute, &sql, looks_back(statement)).await?;
+        Ok((outcome, began.elapsed().saturating_sub(open.session.round_trip() * round_trips)))
     }
 }

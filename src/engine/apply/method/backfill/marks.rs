@@ -1,6 +1,7 @@
 //! Progress marks: rows of `change_mark` that commit together with a row change and record how far it has come.
 
-use crate::cluster::{ClusterError, Session};
+use super::LIMIT;
+use crate::cluster::{ClusterError, Rows, Session};
 use crate::engine::apply::context::Context;
 use crate::server_error;
 use crate::sql::hex_text;
@@ -84,16 +85,21 @@ impl Marks {
         rows: u64,
         done: bool,
     ) -> Result<(), ClusterError> {
-        let (Self { table, run, unit }, from, to, done) = (self, json(from), json(to), u8::from(done));
-        let sql = format!(
-            "UPDATE {table} SET upto = {to}, done = {done}, changed = changed + {rows} WHERE run = {run} AND unit = {unit} AND \
-             upto <=> {from} AND done = 0"
-        );
-        if session.execute(&sql, None).await?.affected_rows == 1 {
+        let counted = session.query_all_within(&self.advance_sql(from, to, rows, done), LIMIT).await?;
+        if counted.first().map(Rows::scalar::<i64>).transpose()?.flatten() == Some(1) {
             return Ok(());
         }
         session.query("ROLLBACK").await?;
         Err(moved(session))
+    }
+
+    /// What [`Self::advance`] sends, so that it can be sent ahead.
+    pub(super) fn advance_sql(&self, from: Option<&[String]>, to: Option<&[String]>, rows: u64, done: bool) -> String {
+        let (Self { table, run, unit }, from, to, done) = (self, json(from), json(to), u8::from(done));
+        format!(
+            "UPDATE {table} SET upto = {to}, done = {done}, changed = changed + {rows} WHERE run = {run} AND unit = {unit} AND \
+             upto <=> {from} AND done = 0; SELECT ROW_COUNT() LIMIT 1"
+        )
     }
 }
 

@@ -27,7 +27,7 @@ pub(super) use retries::is_lock_conflict;
 pub(crate) use sweep::{tried, until_few};
 
 use crate::cluster::{ClusterError, Outcome, Session};
-use crate::dml::{UpdateShape, change};
+use crate::dml::{Chunks, UpdateShape, change};
 use crate::engine::apply::context::Context;
 use crate::engine::apply::session::connection::{MigrationSession, NOT_KEPT};
 use crate::engine::apply::step::write_watch;
@@ -36,12 +36,17 @@ use crate::engine::planner::looks_at_few;
 use crate::event::Event;
 use crate::plan::{Deletion, ONE_TRANSACTION, PlannedStatement, RowWork};
 use crate::run::{Answer, Fault};
-use crate::sql::without_secrets;
+use crate::sql::{quote_name, without_secrets};
 
 /// How many attempts a statement gets as one transaction, before lock conflicts make it run in chunks.
 const TRIES_WHOLE: u32 = 2;
 /// The most rows that run as one transaction if the plan sets no limit.
 const FEW: u64 = ONE_TRANSACTION / 10;
+
+/// How long a write of the program's own may go unanswered. Somebody's DDL in TOI holds up its commit.
+const LIMIT: Duration = Duration::from_secs(3600);
+/// What [`commit`] asks first.
+const REPLICATES: &str = "SELECT @@SESSION.wsrep_on";
 
 /// How often a backfill reports its progress.
 pub(super) const PROGRESS: Duration = Duration::from_secs(1);
@@ -186,7 +191,7 @@ async fn needs_parts(
     {
         return Ok(false);
     }
-    let Some(why) = objections::objection(cx, &mut open.session, statement).await? else { return Ok(true) };
+    let Some(why) = objections::objection(cx, open, statement).await? else { return Ok(true) };
     if rows.large && !cx.plan.accepts(crate::plan::LARGE_WRITE_SET) {
         return Err(ClusterError::Unsupported(format!(
             "Statement {} was not sent. It cannot run in chunks, because {why}, and as one transaction it would hold the \
@@ -216,7 +221,7 @@ async fn transaction(
     open.reach(cx, first).await?;
     let is_alone = statements.len() == 1;
     // Autocommit is off because a handler may swallow the error that ended the transaction. What follows must not commit then.
-    begin(&mut open.session, first, is_alone, "SET SESSION autocommit = 0").await?;
+    open.session.query_all(&begin(first, is_alone, "SET SESSION autocommit = 0")).await?;
     if mark.is_none() {
         marks.begin(&mut open.session, None).await?;
     }
@@ -315,17 +320,12 @@ fn report_started(cx: &mut Context<'_>, node: &str, statement: &PlannedStatement
     cx.report(Event::RowsStarted { node: node.to_owned(), statement: statement.index, sql });
 }
 
-/// Begins a transaction with `start`. A single statement runs in READ COMMITTED unless the migration sets an isolation level.
+/// The SQL that begins a transaction with `start`. A single statement runs in READ COMMITTED unless the migration sets an isolation level.
 /// That avoids read and gap locks, for which clients on other nodes would keep aborting it, and for which INSERTs would wait.
-async fn begin(
-    session: &mut Session,
-    statement: &PlannedStatement,
-    is_alone: bool,
-    start: &str,
-) -> Result<(), ClusterError> {
+fn begin(statement: &PlannedStatement, is_alone: bool, start: &str) -> String {
     let own_isolation = statement.rows().is_some_and(|rows| rows.own_isolation);
     let level = if is_alone && !own_isolation { "SET TRANSACTION ISOLATION LEVEL READ COMMITTED; " } else { "" };
-    session.query_all(&format!("{level}{start}")).await.map(drop)
+    format!("{level}{start}")
 }
 
 /// The query that locks an UPDATE's rows first, if the table has an ON UPDATE timestamp. That timestamp is the statement's start
@@ -334,6 +334,18 @@ fn locking(cx: &Context<'_>, statement: &PlannedStatement) -> Option<String> {
     statement.rows()?.parts.as_ref().filter(|parts| parts.stamps)?;
     let (sql, dialect) = (&statement.execute, cx.plan.dialect());
     Some(format!("SELECT COUNT(*) {}", UpdateShape::of(&change(sql, dialect)?, sql, dialect)?.rows))
+}
+
+/// As [`locking`], for a chunk, whose key range is still to be added.
+fn locking_a_chunk(cx: &Context<'_>, statement: &PlannedStatement, parts: &Chunks) -> Option<String> {
+    let whole = locking(cx, statement)?;
+    match &parts.shown {
+        // The statement's own tables would compute all groups for each chunk.
+        Some(shown) if !parts.grouped.is_empty() => {
+            Some(format!("SELECT COUNT(*) FROM {} AS {} WHERE TRUE", parts.table.quoted(), quote_name(shown)))
+        }
+        _ => Some(whole),
+    }
 }
 
 async fn lock(session: &mut Session, sql: &str) -> Result<(), ClusterError> {
@@ -346,7 +358,7 @@ async fn lock(session: &mut Session, sql: &str) -> Result<(), ClusterError> {
 
 /// Commits, unless a trigger or function has switched `wsrep_on` off: then it rolls back, as the rows would not replicate.
 async fn commit(session: &mut Session) -> Result<(), ClusterError> {
-    if session.query("SELECT @@SESSION.wsrep_on").await?.scalar::<bool>()? == Some(true) {
+    if session.query(REPLICATES).await?.scalar::<bool>()? == Some(true) {
         return session.query("COMMIT").await.map(drop);
     }
     session.query("ROLLBACK").await?;

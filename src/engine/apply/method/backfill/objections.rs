@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::cluster::{ClusterError, Session};
 use crate::dml::{Verb, assigned_by_trigger, change};
 use crate::engine::apply::context::Context;
+use crate::engine::apply::session::connection::MigrationSession;
 use crate::engine::scratch::session::LIMIT;
 use crate::plan::PlannedStatement;
 use crate::sql::TableName;
@@ -30,11 +31,16 @@ pub(super) async fn triggers(cx: &mut Context<'_>, table: &TableName) -> Result<
 /// Why running the statement in chunks could give another result than running it whole, judged by the live triggers and EXPLAIN.
 pub(super) async fn objection(
     cx: &mut Context<'_>,
-    session: &mut Session,
+    open: &mut MigrationSession,
     statement: &PlannedStatement,
 ) -> Result<Option<String>, ClusterError> {
     let Some(parts) = statement.rows().and_then(|rows| rows.parts.as_ref()) else { return Ok(None) };
-    let dialect = cx.plan.dialect();
+    if !open.reads_utf8() && !statement.execute.is_ascii() && parts.key.iter().any(|key| !key.name.is_ascii()) {
+        return Ok(Some(
+            "the character set that the migration has set would misread the primary key's name".to_owned(),
+        ));
+    }
+    let (session, dialect) = (&mut open.session, cx.plan.dialect());
     let verb = change(&statement.execute, dialect).map(|change| change.verb);
     if verb == Some(Verb::Delete)
         && let Some(table) = emptied_source(cx, &parts.table, &statement.effect.tables).await?

@@ -65,17 +65,17 @@ async fn batch(
     let Some(parts) = replay.updates.first().map(|update| &update.parts).filter(|_| !ids.is_empty()) else {
         return Ok(0);
     };
-    begin(&mut open.session, statement, true, "START TRANSACTION").await?;
+    open.session.query_all(&begin(statement, true, "START TRANSACTION")).await?;
     let is_null =
         replay.where_null.as_ref().map_or_else(String::new, |column| format!(" AND {} IS NULL", quote_name(column)));
     let there =
         keys(&mut open.session, parts, &format!("WHERE {}{is_null} FOR UPDATE", parts.one_of(None, &written))).await?;
     if let Some(copies) = &replay.copies {
-        open.execute(&format!("DELETE FROM {} WHERE {}", copies.table.quoted(), copies.one_of(None, &written)), false)
-            .await?;
+        let sql = format!("DELETE FROM {} WHERE {}", copies.table.quoted(), copies.one_of(None, &written));
+        open.session.execute(&sql, None).await?;
     }
     for update in replay.updates.iter().filter(|_| !there.is_empty()) {
-        open.execute(&update.parts.statement_on(&update.sql, &there), false).await?;
+        open.execute_narrowed(&update.sql, &update.parts.statement_on(&update.sql, &there), false).await?;
     }
     open.session.query(&format!("DELETE FROM {records} AND id IN ({})", ids.join(", "))).await?;
     commit(&mut open.session).await?;

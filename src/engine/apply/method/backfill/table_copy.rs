@@ -4,15 +4,13 @@
 //! rest by a plain INSERT .. SELECT, and finds the end of the next range. So a chunk locks no row that clients keep
 //! changing. It can be repeated at will, and the progress mark need not commit with it.
 
-use std::time::Duration;
-
 use tokio::time::{Instant, sleep};
 
 use super::chunk_size::ChunkSize;
 use super::marks::Marks;
 use super::ranges::{Key, Ranges, estimated_rows, keys, keys_in, last_key};
 use super::throttle::Throttle;
-use super::{PROGRESS, Retries, is_lock_conflict, is_too_large};
+use super::{LIMIT, PROGRESS, Retries, is_lock_conflict, is_too_large};
 use crate::cluster::{ClusterError, Session};
 use crate::dml::Chunks;
 use crate::engine::apply::context::Context;
@@ -24,8 +22,6 @@ use crate::sql::without_secrets;
 
 /// The most mirrored rows in one chunk. From 1,000 values on, the server turns their list into a subquery.
 const MOST_MIRRORED: usize = 900;
-/// How long a chunk may go unanswered. Somebody's DDL in TOI holds up its commit.
-const LIMIT: Duration = Duration::from_secs(3600);
 
 pub(crate) struct Copier<'a> {
     table: &'a ShadowTable,

@@ -33,16 +33,16 @@ pub(super) async fn run(
     let Some(last) = last_key(&mut open.session, parts).await? else { return Ok(()) };
     let (mut upto, mut pace, row_count) =
         (None::<Vec<String>>, ChunkSize::for_trial(open.session.round_trip()), open.row_count);
+    let start = begin(statement, true, "START TRANSACTION");
     while upto.as_ref() != Some(&last) {
         cx.run
             .reporter
             .waiting(&format!("Statement {} is tried on every row before the first one changes.", statement.index));
         let end = ranges.end(&mut open.session, upto.as_deref(), Some(&last), pace.size()).await?;
         let end = end.unwrap_or_else(|| last.clone());
-        begin(&mut open.session, statement, true, "START TRANSACTION").await?;
+        let sql = format!("{start}; {}", parts.statement(&statement.execute, upto.as_deref(), &end));
         let began = std::time::Instant::now();
-        let tried =
-            open.execute(&parts.statement(&statement.execute, upto.as_deref(), &end), looks_back(statement)).await;
+        let tried = open.execute_narrowed(&statement.execute, &sql, looks_back(statement)).await;
         pace.took(began.elapsed().saturating_sub(open.session.round_trip()));
         open.row_count = row_count;
         // ROLLBACK itself fails if a client's write has already aborted the transaction.
