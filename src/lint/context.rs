@@ -5,6 +5,7 @@ use crate::ddl::ast::ObjectName;
 use crate::ddl::model::{Catalog, Settings};
 use crate::lint::stats::{TableSize, TableStats};
 use crate::ordering::OfflineGraph;
+use crate::plan::Policy;
 use crate::sql::{Dialect, ServerVersion};
 use crate::usage::Gathered;
 
@@ -25,6 +26,8 @@ pub struct Context {
     pub graph: Option<OfflineGraph>,
     /// No plain client runs the files: `runs_through_schema` of the settings.
     pub runs_through_schema: bool,
+    /// The `[policy]` under which `schema apply` would choose the methods.
+    pub policy: Policy,
     /// There are other files, and it is unknown whether they run between the schema and this one.
     pub among_others: bool,
     /// SQL is looked at in the same run.

@@ -9,6 +9,7 @@ mod cost;
 mod file;
 mod findings;
 mod history;
+mod methods;
 mod row_queries;
 mod rule;
 mod rules;
@@ -90,13 +91,18 @@ pub fn pass(file: MigrationFile<'_>, context: &Context, turn: HistoryAccess<'_>)
 const MOST_PLACEHOLDERS: usize = 20;
 
 /// The same as [`lint_in`], with the findings that are there for their rewrites only.
-fn lint_text(file: MigrationFile<'_>, context: &Context, settings: &Settings, turn: HistoryAccess<'_>) -> Vec<Finding> {
-    let MigrationFile { path, text, .. } = file;
+fn lint_text(
+    source: MigrationFile<'_>,
+    context: &Context,
+    settings: &Settings,
+    turn: HistoryAccess<'_>,
+) -> Vec<Finding> {
+    let MigrationFile { path, text, .. } = source;
     if let Some(program) = program(path) {
         turn(&mut History::doubt_all);
         return not_read(&program, path, text, context, settings);
     }
-    let migration = Migration::read(file, context.dialect());
+    let migration = Migration::read(source, context.dialect());
     let texts = nested_statements::Texts::default();
     let file = ParsedFile::read(&migration, context, &texts, turn);
     let mut sink = Sink::default();
@@ -124,6 +130,7 @@ fn lint_text(file: MigrationFile<'_>, context: &Context, settings: &Settings, tu
     obey_ignores(&file, settings, &mut findings);
     deduplicate::absorb(&file, &mut findings);
     deduplicate::gather(&file, &mut findings);
+    methods::name(source, &file, &mut findings);
     name_placeholders(&migration, &mut findings);
     findings.sort_by(|a, b| (a.span.start, a.rule, a.span.end).cmp(&(b.span.start, b.rule, b.span.end)));
     // A procedure that is read as a whole and as what it runs says the same twice.

@@ -1,8 +1,10 @@
 //! A pull request: the linter knows what `apply` knows.
 
 use std::path::Path;
+use std::time::Duration;
 
 use galera_schema::lint::{Context, Finding};
+use galera_schema::plan::Strategy;
 use serde_json::Value;
 
 use super::findings;
@@ -13,6 +15,9 @@ const SHOP: &str = "USE shop; CREATE TABLE p (id INT KEY, n INT); CREATE TABLE a
     CREATE TRIGGER g AFTER UPDATE ON stock FOR EACH ROW INSERT INTO audit VALUES (NEW.id);
     CREATE TABLE fits (id INT KEY, a VARBINARY(3000), b VARBINARY(72), UNIQUE (a, b));
     CREATE TABLE hashed (id INT KEY, a VARBINARY(3000), b VARBINARY(73), UNIQUE (a, b))";
+
+const WIDER_KEY: &str = "ALTER TABLE c DROP FOREIGN KEY c_p; ALTER TABLE p MODIFY id BIGINT;
+    ALTER TABLE c MODIFY p BIGINT; ALTER TABLE c ADD CONSTRAINT c_p FOREIGN KEY (p) REFERENCES p (id)";
 
 fn found(version: &str, sql: &str, rule: &str) -> Option<Finding> {
     let mut context = Context { version: version.parse().ok(), ..Context::default() };
@@ -42,6 +47,34 @@ fn ddl_that_can_hang_is_reported_and_its_safe_spelling_is_not() {
     }
 }
 
+/// What the findings say that `schema apply` does.
+fn methods(sql: &str, context: &Context) -> Vec<String> {
+    let helps = findings("x.sql", sql, context).into_iter().filter_map(|finding| finding.help);
+    helps.filter_map(|help| Some(help.rsplit_once("`schema apply` ")?.1.to_owned())).collect()
+}
+
+#[test]
+fn a_finding_names_the_method_of_the_plan() {
+    let mut context = Context { runs_through_schema: true, ..Context::default() };
+    context.read_schema(SHOP);
+    let says = |sql: &str, context: &Context, words: &str| {
+        let said = methods(sql, context);
+        assert!(!said.is_empty() && said.iter().all(|it| it.starts_with(words)), "{sql}: {said:?}");
+    };
+    says("CREATE INDEX i ON alone (n)", &context, "rolls it node by node, while");
+    says("ALTER TABLE alone MODIFY n VARCHAR(20)", &context, "makes the change in a shadow table");
+    says(WIDER_KEY, &context, "makes the change in a shadow table");
+    says("ALTER TABLE alone ADD SYSTEM VERSIONING", &context, "refuses it");
+    says("CREATE INDEX i ON unknown (n)", &Context::default(), "rolls it node by node or takes a shadow table");
+
+    context.policy.forbid = vec![Strategy::Rsu];
+    says("CREATE INDEX i ON alone (n)", &context, "makes the change in a shadow table");
+    context.policy.max_stall = Duration::from_secs(3600);
+    let stats = r#"{"v": 1, "tables": {"shop.alone": {"rows": 5000000, "bytes": 500000000}}}"#;
+    context.stats = Some(serde_json::from_str(stats).unwrap());
+    says("CREATE INDEX i ON alone (n)", &context, "keeps the wait within");
+}
+
 #[test]
 fn no_advice_is_unsafe() {
     const RULE: &str = "foreign-key-on-existing-data";
@@ -66,6 +99,24 @@ fn linted(folder: &Path, arguments: &str, rule: &str) -> String {
     let json: Value = serde_json::from_slice(&output).unwrap();
     let of_rule = json["findings"].as_array().unwrap().iter().filter(|it| it["rule"] == rule);
     Vec::from_iter(of_rule.map(|it| format!("{} {}", it["severity"], it["message"]))).join("\n")
+}
+
+#[test]
+fn a_history_without_a_database_is_planned_as_one_with_it() {
+    let folder = tempfile::tempdir().unwrap();
+    for (name, text) in [
+        ("V1__a.sql", SHOP.strip_prefix("USE shop;").unwrap()),
+        ("V2__b.sql", WIDER_KEY),
+        ("sizes.json", r#"{"v": 1, "tables": {"shop.alone": {"rows": 10, "bytes": 16384}}}"#),
+        ("index", "CREATE INDEX i ON alone (n)"),
+    ] {
+        std::fs::write(folder.path().join(name), text).unwrap();
+    }
+    let schema = |arguments| String::from_utf8(run(folder.path(), env!("CARGO_BIN_EXE_schema"), arguments)).unwrap();
+    let said = schema("lint V2__b.sql");
+    assert!(said.contains("in a shadow table") && !said.contains("refuses") && !said.contains("--accept"), "{said}");
+    let plan = schema("plan --server-version 10.11 --schema V1__a.sql --stats sizes.json index");
+    assert!(plan.contains(" TOI "), "{plan}");
 }
 
 #[test]

@@ -182,7 +182,7 @@ fn offline(args: &Args, version: ServerVersion, global: &Global) -> Result<Plan,
     catalog.read_whole();
     let mut graph = OfflineGraph::of_dump(&dump, profile.settings.dialect);
     let sizes = args.stats.as_deref().map(|path| sizes(path, &graph)).transpose()?.unwrap_or_default();
-    let database = args.request.databases.database.as_deref();
+    let database = args.request.databases.database.as_deref().or_else(|| only_database(&sizes));
     catalog.default_database = database.map(ToOwned::to_owned);
     let way = args.request.way();
     let before = catalog.clone();
@@ -201,15 +201,8 @@ fn offline(args: &Args, version: ServerVersion, global: &Global) -> Result<Plan,
         sizes: &sizes,
         ..Situation::new(&version, &policy, &home)
     };
-    // Only sizes show whether splitting a statement pays.
-    let Analyses { statements: mut analyses, files } = if args.stats.is_some() {
-        analyzer.rewritten(&mut catalog, &situation, &kept).map_err(unreadable)?
-    } else {
-        let mut written =
-            analyzer.analyze_deterministic(&mut catalog, &sizes, &mut kept.instead).map_err(unreadable)?;
-        kept.explain(&mut written.statements);
-        written
-    };
+    let Analyses { statements: mut analyses, files } =
+        analyzer.offline(&mut catalog, &situation, kept).map_err(unreadable)?;
     if analyses.is_empty() {
         planner::may_be_empty(&texts, way, &files)?;
     }
@@ -226,6 +219,12 @@ fn offline(args: &Args, version: ServerVersion, global: &Global) -> Result<Plan,
     let mut plan = build(analyses, &situation);
     plan.take_summaries(files);
     Ok(plan)
+}
+
+/// The database that all sizes are of. Without one, no size would be found for a table that is named without its database.
+fn only_database(sizes: &BTreeMap<TableName, TableFacts>) -> Option<&str> {
+    let first = &sizes.keys().next()?.database;
+    sizes.keys().all(|table| table.database == *first).then_some(first)
 }
 
 fn sizes(stats: &Path, graph: &OfflineGraph) -> Result<BTreeMap<TableName, TableFacts>, Failure> {

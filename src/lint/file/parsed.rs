@@ -16,7 +16,7 @@ use crate::ddl::ast::{
     AlterTable, Body, Class, Clause, ForeignKeyDef, Ident, KeyDef, KeyType, Kind, ObjectName, Operation, Scope,
     Statement,
 };
-use crate::ddl::model::{BaseType, Column, Table, same_name};
+use crate::ddl::model::{BaseType, Catalog, Column, Table, same_name};
 use crate::ddl::{self, Algorithm, Loss};
 use crate::lint::clauses::{adds_column, adds_primary_key, drops_primary_key, names_charset};
 use crate::lint::context::Context;
@@ -51,6 +51,8 @@ pub struct ParsedFile<'a> {
     pub(crate) may_block_instant: bool,
     /// No file of its history has run before it.
     pub(crate) is_first: bool,
+    /// The tables that it names, with their parents and children, as they are before it.
+    pub(in crate::lint) surroundings: Catalog,
     tables: NewTables,
     name_changes: NameChanges,
     /// Tables, in lower case, that get no other rows from the files than those that they write out; of those that the file names.
@@ -101,6 +103,7 @@ impl<'a> ParsedFile<'a> {
         let (mut may_block_instant, mut is_first) = (true, true);
         let mut listed = seed_tables::names(&statements);
         let mut emptied = HashSet::default();
+        let mut surroundings = Catalog::new(context.settings());
         let writes = |tag: &Range<usize>| migration.direction(tag.start) == Direction::Up;
         turn(&mut |history| {
             // A template's output is unknown.
@@ -110,6 +113,8 @@ impl<'a> ParsedFile<'a> {
             listed = history.listed.among(std::mem::take(&mut listed));
             is_first = history.is_empty();
             let mut file_history = FileHistory::new(migration.path, context, history);
+            let trees = statements.iter().map(|(tree, statement)| (tree, statement.database.as_deref()));
+            surroundings = file_history.history.surroundings(context, trees);
             emptied.clone_from(&file_history.history.piece.emptied);
             parts = follow(migration, context, std::mem::take(&mut statements), &mut file_history);
             may_block_instant = file_history.history.may_block_instant(context);
@@ -133,6 +138,7 @@ impl<'a> ParsedFile<'a> {
             rows,
             may_block_instant,
             is_first,
+            surroundings,
         }
     }
 

@@ -4,6 +4,7 @@ pub(crate) mod keyless_tables;
 pub(crate) mod known_columns;
 pub(crate) mod seed_tables;
 pub(crate) mod split_migration;
+mod surroundings;
 pub(crate) mod unique_keys;
 
 use std::sync::Arc;

@@ -20,9 +20,6 @@ pub(crate) const RULE: Rule = Rule::new("cluster-stall", Group::Stall, Severity:
     .page(include_str!("../../../docs/rules/cluster-stall.md"))
     .check(check);
 
-const HELP: &str =
-    "Run it with `schema apply`, which rolls it node by node or takes a shadow table; `schema plan` says which.";
-
 const APPEND: &str = "Write new members after the old ones: then only the definition changes.";
 
 fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
@@ -58,17 +55,18 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
         let may_fail = cost.reasons.iter().any(|reason| reason.is(ReasonCode::NotNull));
         let or_copies = or_copies(file, unit);
         let appended = appended(unit);
-        let (why, help) = match appended {
-            None if inserts_members(unit) => (String::new(), APPEND),
-            Some(_) => (" New members stand between old ones, so every row gets other numbers.".to_owned(), APPEND),
-            None => (why, HELP),
+        let (why, can_append) = match appended {
+            None if inserts_members(unit) => (String::new(), true),
+            Some(_) => (" New members stand between old ones, so every row gets other numbers.".to_owned(), true),
+            None => (why, false),
         };
         let message = format!("Every write of the cluster waits while {does}.{why}{unless}{or_copies}{in_vain} {wait}");
-        sink.report(blame(file, unit), message)
-            .stalls(wait)
-            .waits(Some(wait).filter(|_| !may_fail && help == HELP))
-            .help(help)
-            .instead(appended.map(|sql| format!("{sql};")));
+        let report = sink.report(blame(file, unit), message).stalls(wait);
+        if can_append {
+            report.help(APPEND).instead(appended.map(|sql| format!("{sql};")));
+        } else if !may_fail {
+            report.waits(Some(wait));
+        }
     }
 }
 
@@ -168,7 +166,7 @@ fn may_copy(file: &ParsedFile<'_>, unit: &Unit<'_>, table: &str, sink: &mut Sink
     if let Some(((one, old), wait)) = retyped.zip(Wait::of(&Job::usual(Algorithm::Copy), file.size(unit))) {
         let why = format!("It runs where {} is of type {old}, which is stored differently.", quoted(one.old));
         let message = format!("Every write of the cluster waits while {table} is copied row by row. {why} {wait}");
-        sink.report(unit.range(one.clause.span), message).stalls(wait).waits(Some(wait)).help(HELP);
+        sink.report(unit.range(one.clause.span), message).stalls(wait).waits(Some(wait));
         return;
     }
     let judged = restated(unit).map(|one| (likely(one.old, one.column), one));

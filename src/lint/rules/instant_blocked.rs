@@ -28,9 +28,7 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
             unit.quoted(&alter.table),
             reason.text
         );
-        sink.report(unit.range(clause.span), message).stalls(wait).help(
-            "Run it with `schema apply`, which rolls it or takes a shadow table, or drop what is in the way first.",
-        );
+        sink.report(unit.range(clause.span), message).stalls(wait).help("Drop what is in the way first.");
     }
 }
 

@@ -81,7 +81,7 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
                 subject: other.whole(),
                 table: Some(table.clone()),
             }))
-            .help("Write one ALTER TABLE with the clauses of all, and run it with `schema apply`.")
+            .help("Write one ALTER TABLE with the clauses of all.")
             .instead(joined.map(|joined| format!("{};", joined.sql)));
     }
 }

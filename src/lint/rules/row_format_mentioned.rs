@@ -34,9 +34,7 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
                 "{written} rebuilds {table} while every write of the cluster waits, even if the table has it already. {wait}"
             ),
         };
-        sink.report(unit.range(option.span), message)
-            .stalls(wait)
-            .help("Leave it out unless the format is to change; then change it with `schema apply`, node by node.");
+        sink.report(unit.range(option.span), message).stalls(wait).help("Leave it out unless the format is to change.");
     }
 }
 

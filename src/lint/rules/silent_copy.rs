@@ -47,8 +47,6 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
             ),
             (false, _) => format!("{what} copies {table} row by row while every write of the cluster waits. {wait}"),
         };
-        sink.report(unit.range(clause.span), message)
-            .stalls(wait)
-            .help("Run it with `schema apply`, which rolls it node by node or takes a shadow table.");
+        sink.report(unit.range(clause.span), message).stalls(wait);
     }
 }

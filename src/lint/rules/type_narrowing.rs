@@ -69,7 +69,7 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
             sink.report(unit.range(column.data_type.span), message)
                 .mentions(Problem::Stall)
                 .column(&old.value)
-                .help("`schema apply` checks that all values fit, and converts a large table through a shadow table.")
+                .help("`schema plan` checks that all values fit.")
                 .asks(question.filter(|_| !numbered));
         }
     }

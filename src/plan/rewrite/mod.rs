@@ -46,6 +46,21 @@ impl Analyzer<'_> {
         kept.explain(&mut analyses.statements);
         Ok(analyses)
     }
+
+    /// As [`Self::rewritten`], without a cluster. Only sizes show whether splitting a statement pays.
+    pub(crate) fn offline(
+        &self,
+        catalog: &mut Catalog,
+        situation: &Situation<'_>,
+        mut kept: Keeping,
+    ) -> Result<Analyses, Unreadable> {
+        if !situation.sizes.is_empty() {
+            return self.rewritten(catalog, situation, &kept);
+        }
+        let mut analyses = self.analyze_deterministic(catalog, situation.sizes, &mut kept.instead)?;
+        kept.explain(&mut analyses.statements);
+        Ok(analyses)
+    }
 }
 
 /// The texts of all analyses, where `instead` has others for some of them by their numbers in the plan.

@@ -6,10 +6,11 @@ use crate::cli::terminal::output;
 use crate::engine::usage::read_queries;
 use crate::failure::Failure;
 use crate::lint::{Context, LintConfig};
+use crate::plan::Policy;
 
 /// What the command line says about the servers.
-pub(super) fn read_context(args: &Args, config: &LintConfig) -> Result<Context, Failure> {
-    let mut context = Context { runs_through_schema: config.runs_through_schema, ..Context::default() };
+pub(super) fn read_context(args: &Args, config: &LintConfig, policy: Policy) -> Result<Context, Failure> {
+    let mut context = Context { runs_through_schema: config.runs_through_schema, policy, ..Context::default() };
     context.stats = args.stats.as_deref().map(beside::stats).transpose()?;
     let measured = context.stats.as_ref().and_then(|stats| stats.server_version.as_deref());
     if let Some(version) = args.server_version.as_deref().or(config.server_version.as_deref()).or(measured) {

@@ -86,10 +86,10 @@ enum Format {
 }
 
 pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
-    let Offline { lint: config, framework: framework_of_files, .. } = Offline::load(global.config.as_deref())?;
+    let Offline { lint: config, framework: framework_of_files, policy, .. } = Offline::load(global.config.as_deref())?;
     let settings = Settings::new(&config).map_err(|why| Failure::usage(format!("{why}.")))?;
     let fail_on = fail_on(args.fail_on.as_deref(), &config);
-    let mut context = context::read_context(&args, &config)?;
+    let mut context = context::read_context(&args, &config, policy)?;
     let base = global.config.as_deref().and_then(Path::parent).unwrap_or(Path::new(""));
     let mut inputs = files::inputs(&args, base)?;
     if args.fix && args.since.is_none() {
