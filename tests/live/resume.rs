@@ -116,6 +116,11 @@ impl Running {
         self.read.iter().filter(|line| line.contains(&format!("\"kind\":\"{kind}\""))).count()
     }
 
+    /// The event that was read last.
+    pub fn last_event(&self) -> &str {
+        self.read.last().map_or("", String::as_str)
+    }
+
     /// Reads one event. False when the program has ended.
     pub fn next_event(&mut self) -> bool {
         self.lines.next().and_then(Result::ok).map(|line| self.read.push(line)).is_some()

@@ -6,7 +6,8 @@ use super::{Amount, roll_seconds};
 use crate::ddl::model::{Key, Table};
 use crate::plan::{LateIndexes, Situation};
 
-/// The backfill's time beside that of the server's own copy. Each chunk is also certified and applied.
+/// The backfill's time beside that of the server's own copy in memory. Each chunk is also certified and applied. A page
+/// that is read from disk costs both the same.
 const REPLICATED: f64 = 2.5;
 /// The proof's time beside that of the server's own copy of the bare rows.
 const PROOF: f64 = 0.4;
@@ -33,7 +34,7 @@ pub(in crate::plan) fn copy_time(
     let is_late = |key: &Key| late.is_some_and(|late| late.names.contains(&key.name));
     // Chunks read and write the rows in key order, so only the indexes suffer from a small buffer pool.
     let fill = Job::with_keys(WorkKind::Copy, after, |key| !is_late(key));
-    let backfill = REPLICATED * (fill.warm(amount, rates) + fill.missed(amount, *memory));
+    let backfill = REPLICATED * fill.warm(amount, rates) + fill.missed(amount, *memory);
     let proof = PROOF * rates.costs.copy.of(amount.rows, amount.data);
     let swap = (STATEMENTS.0 + STATEMENTS.1 * children as f64) * Job::default().overhead(&rates.costs);
     let index_build = late.map(|_| Job::with_keys(WorkKind::Keys, after, is_late).warm(amount, rates));

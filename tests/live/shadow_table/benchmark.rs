@@ -7,10 +7,12 @@ use std::time::{Duration, Instant};
 use galera_schema::sandbox::workload::{Profile, Shop, Window, Workload, broken_invariants};
 use galera_schema::sandbox::{Error, Options, Sandbox, Scoped, Shape};
 use libtest_mimic::Trial;
+use nix::sys::signal::Signal;
 use serde_json::Value;
 
 use super::{apply, loaded};
 use crate::folders::value;
+use crate::resume::Running;
 use crate::soak::watch::watched;
 use crate::support::{caught_up, program, schema, schema_with, trial_within};
 
@@ -40,9 +42,14 @@ async fn copy() -> Result<(), Error> {
     let file = std::fs::metadata(sandbox.nodes()[0].data_dir().join("app/orders.ibd")).unwrap();
     eprintln!("{} rows, {} MB on disk", profile.rows, file.len() / 1_000_000);
 
+    let rows = profile.rows;
     let workload = Workload::start_with(sandbox.app_opts()?, profile, shop.clone()).unwrap();
     for (way, digits) in std::env::var("SCHEMA_BENCH_WAYS").unwrap().split(',').zip(12..) {
         let clause = format!("MODIFY total DECIMAL({digits},2) NOT NULL");
+        if way == "stopped" {
+            stopped_twice(&sandbox, &clause, rows).await?;
+            continue;
+        }
         let command = if way == "pt-osc" { pt_osc(&sandbox, &clause) } else { shadow_table(&sandbox, way, &clause) };
         let from = workload.now();
         let seen = watched(&sandbox, observed(&sandbox, command)).await;
@@ -63,6 +70,38 @@ async fn copy() -> Result<(), Error> {
         // pt-osc moves triggers and foreign keys while clients write.
         assert!(broken.is_empty() || way == "pt-osc", "{broken:?}");
     }
+    Ok(())
+}
+
+/// Sends SIGTERM in the backfill and in the proof, and prints how many of the table's `rows` each resume goes over again.
+async fn stopped_twice(sandbox: &Sandbox, clause: &str, rows: u64) -> Result<(), Error> {
+    let (config, sql) = (sandbox.schema_toml(), format!("ALTER TABLE orders {clause}"));
+    let number = async |query: &str| Ok::<_, Error>(value(sandbox, query).await?.parse::<i64>().unwrap());
+    let stop = async |run: Running| {
+        // Events come just after a progress mark, and the worst moment is just before the next one.
+        tokio::time::sleep(Duration::from_millis(900)).await;
+        run.signal(Signal::SIGTERM);
+        assert_eq!(run.end(), 6);
+    };
+
+    let mut run = Running::start(&config, &apply("app", &sql));
+    assert!(run.until("rows_progress", 5));
+    stop(run).await;
+    let shadow = value(sandbox, "SHOW TABLES FROM app LIKE 'galera%'").await?;
+    let marked = number("SELECT changed FROM galera_schema.change_mark WHERE NOT done").await?;
+    let again = number(&format!("SELECT COUNT(*) FROM app.{shadow}")).await? - marked;
+    eprintln!("stopped in the backfill: at most {again} of {rows} rows lie beyond the progress mark");
+
+    let mut run = Running::start(&config, &["resume"]);
+    assert!(run.until("scan_progress", 2));
+    stop(run).await;
+    let proven = number("SELECT JSON_VALUE(body, '$.rows') FROM galera_schema.proven_rows").await?;
+    let mut run = Running::start(&config, &["resume"]);
+    assert!(run.until("scan_progress", 1));
+    let first = serde_json::from_str::<Value>(run.last_event()).unwrap()["rows"].as_i64().unwrap();
+    assert!(first > proven && run.times_seen("rows_started") == 0, "the proof goes on at row {proven}, not {first}");
+    eprintln!("stopped in the proof: {proven} rows stay proven, and the next report is at {first}");
+    assert_eq!(run.end(), 0);
     Ok(())
 }
 

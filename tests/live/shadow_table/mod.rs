@@ -2,6 +2,7 @@
 
 mod benchmark;
 mod faults;
+mod interrupted;
 mod keep_old;
 mod keyless;
 mod large;
@@ -43,6 +44,7 @@ pub fn tests() -> Vec<Trial> {
         own,
         benchmark::tests(),
         faults::tests(),
+        interrupted::tests(),
         keep_old::tests(),
         keyless::tests(),
         large::tests(),

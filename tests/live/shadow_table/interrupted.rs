@@ -1,0 +1,107 @@
+//! A copy meets Ctrl-C, or a disk that fills.
+
+use std::io::{Read, Write};
+use std::path::Path;
+use std::process::{ChildStdout, Command, Stdio};
+
+use galera_schema::sandbox::{Error, Options, Scoped};
+use libtest_mimic::{Completion, Trial};
+
+use super::{apply, loaded};
+use crate::folders::value;
+use crate::resume::Running;
+use crate::running::{assert_equal, assert_same_rows};
+use crate::servers;
+use crate::support::{BINARY, all_caught_up, database, schema, shared, trial};
+
+pub fn tests() -> Vec<Trial> {
+    vec![
+        trial("shadow_table::interrupted::ctrl_c_asks_whether_to_drop_the_copy", ctrl_c_asks_whether_to_drop_the_copy),
+        trial("shadow_table::interrupted::a_copy_waits_for_a_full_disk", a_copy_waits_for_a_full_disk),
+    ]
+}
+
+const TABLE: &str = "CREATE TABLE t (id INT PRIMARY KEY, n INT); INSERT INTO t SELECT seq, seq FROM seq_1_to_5000";
+const WIDEN: &str = "ALTER TABLE t MODIFY n BIGINT";
+
+fn read_until(screen: &mut ChildStdout, words: &str) {
+    let (mut shown, mut byte) = (Vec::new(), [0]);
+    while !shown.ends_with(words.as_bytes()) {
+        assert_eq!(screen.read(&mut byte).unwrap(), 1, "no `{words}` in {}", String::from_utf8_lossy(&shown));
+        shown.push(byte[0]);
+    }
+}
+
+async fn ctrl_c_asks_whether_to_drop_the_copy() -> Result<(), Error> {
+    let sandbox = shared().await;
+    loaded(&sandbox, "st_ctrl_c", TABLE).await;
+    let command = format!(
+        "exec {BINARY} --config {} apply --method shadow-table --hold-before swap --database st_ctrl_c -e '{WIDEN}'",
+        sandbox.schema_toml().display()
+    );
+    let tables = "SELECT COUNT(*) FROM information_schema.tables WHERE table_schema = 'st_ctrl_c'";
+    for (answer, code, left) in [("y\n", 5, "1"), ("n\n", 6, "2")] {
+        let mut terminal = Command::new("script");
+        terminal.args(["-qefc", &command, "/dev/null"]).env("TERM", "dumb").env("NO_COLOR", "1");
+        let mut run = terminal.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+        let (mut keys, mut screen) = (run.stdin.take().unwrap(), run.stdout.take().unwrap());
+        for (words, typed) in [("[y/N] ", "y\n"), ("schema resume", "\x03"), ("Drop it instead? [y/N] ", answer)] {
+            read_until(&mut screen, words);
+            keys.write_all(typed.as_bytes()).unwrap();
+        }
+        screen.read_to_end(&mut Vec::new()).unwrap();
+        assert_eq!(run.wait().unwrap().code(), Some(code), "{answer}");
+        assert_eq!(value(&sandbox, tables).await?, left, "{answer}");
+    }
+    schema(&sandbox, &["abort", "--yes"]).expect_code(0);
+    assert_eq!(value(&sandbox, tables).await?, "1");
+    Ok(())
+}
+
+/// A file system of 160 MB over a database's folder.
+struct SmallDisk<'a>(&'a Path);
+
+impl<'a> SmallDisk<'a> {
+    fn over(folder: &'a Path) -> Option<Self> {
+        let options = std::fs::read(folder.join("db.opt")).unwrap();
+        // The plugin `disks` lists only devices whose names begin with a slash.
+        let mounted =
+            Command::new("mount").args(["-t", "tmpfs", "-o", "size=160m,mode=777", "/small"]).arg(folder).status();
+        let disk = mounted.is_ok_and(|status| status.success()).then(|| Self(folder))?;
+        std::fs::write(folder.join("db.opt"), options).unwrap();
+        Some(disk)
+    }
+}
+
+impl Drop for SmallDisk<'_> {
+    fn drop(&mut self) {
+        Command::new("umount").arg("-l").arg(self.0).status().unwrap();
+    }
+}
+
+async fn a_copy_waits_for_a_full_disk() -> Result<Completion, Error> {
+    let options = Options { extra_my_cnf: "plugin_load_add = disks\n".to_owned(), ..Options::default() };
+    let sandbox = Scoped::up("disk", &options).await?;
+    database(&sandbox, "tight").await;
+    let folder = sandbox.nodes()[2].data_dir().join("tight");
+    let Some(_disk) = SmallDisk::over(&folder) else {
+        servers::note("What a full disk does to a copy was not tested: no file system can be mounted here.");
+        return Ok(Completion::ignored_with("no file system can be mounted"));
+    };
+    sandbox.nodes()[0].execute_in("tight", TABLE).await?;
+    all_caught_up(&sandbox).await;
+    // The plan finds room for the table, but the copy would use up the reserve.
+    let ballast = folder.join("ballast");
+    std::fs::write(&ballast, vec![1; 80_000_000]).unwrap();
+
+    let mut run = Running::start(&sandbox.schema_toml(), &apply("tight", WIDEN));
+    assert!(run.until("rows_started", 1) && run.until("waiting", 1));
+    assert!(run.last_event().contains("Node n3 has less than 100 MB of disk free"), "{}", run.last_event());
+    let shadow = value(&sandbox, "SHOW TABLES FROM tight LIKE 'galera%'").await?;
+    assert_eq!(value(&sandbox, &format!("SELECT COUNT(*) < 5000 FROM tight.{shadow}")).await?, "1");
+    std::fs::remove_file(ballast).unwrap();
+    assert_eq!(run.end(), 0);
+    assert!(assert_equal(&sandbox, "tight.t").await.contains("bigint"));
+    assert_same_rows(&sandbox, "tight.t").await;
+    Ok(Completion::Completed)
+}
