@@ -14,7 +14,7 @@ mod time_zone;
 mod validate;
 
 pub use classify::{Judgement, Moves, judge};
-pub(crate) use classify::{in_this_way, is_of_an_unknown_table, without_effect};
+pub(crate) use classify::{in_this_way, is_of_an_unknown_table, with_lock, without_effect};
 pub(crate) use compat::TableDiff;
 pub(crate) use compat::render::{definition as column_definition, key as key_definition};
 pub use compat::{Guard, Preparation, Rejection, Rollback, Rolling, Window, Writes, repair_table, rollback, rolling};

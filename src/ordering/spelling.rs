@@ -367,7 +367,7 @@ fn moved_foreign_key(alter: &AlterTable) -> Option<&str> {
 }
 
 /// The condition that a table's row in `information_schema.tables` has a property.
-fn table_has(table: &TableName, property: &str) -> String {
+pub(super) fn table_has(table: &TableName, property: &str) -> String {
     let (database, table) = (quote_text(&table.database), quote_text(&table.table));
     format!(
         "EXISTS (SELECT 1 FROM information_schema.tables WHERE table_schema = {database} AND table_name = {table} AND \

@@ -41,6 +41,33 @@ fn sent(graph: &TableGraph, sql: &str) -> Option<String> {
 }
 
 #[test]
+fn what_may_copy_online_gets_a_lock() {
+    let locked = |version, sql| ddl(&graph_on(version, false, &[]), sql).locked_copy().map(|it| it.sql);
+    for (sql, expected) in [
+        (
+            "ALTER TABLE t MODIFY n BIGINT, lock = none, ADD m INT",
+            "ALTER TABLE t MODIFY n BIGINT, LOCK=SHARED, ADD m INT",
+        ),
+        ("ALTER ONLINE TABLE t FORCE, ALGORITHM=COPY", "ALTER ONLINE TABLE t FORCE, ALGORITHM=COPY, LOCK=SHARED"),
+        ("ALTER TABLE t MODIFY n INT -- back", "ALTER TABLE t MODIFY n INT, LOCK=EXCLUSIVE -- back"),
+        ("ALTER TABLE t ORDER BY n", "ALTER TABLE t LOCK=EXCLUSIVE, ORDER BY n"),
+        ("CREATE UNIQUE INDEX u ON t (body) LOCK=NONE", "ALTER TABLE t ADD UNIQUE INDEX u (body), LOCK=SHARED"),
+        ("DROP INDEX `PRIMARY` ON t", "ALTER TABLE t DROP INDEX `PRIMARY`, LOCK=EXCLUSIVE"),
+    ] {
+        assert_eq!(locked("11.8.9", sql).as_deref(), Some(expected));
+        assert_eq!(locked("10.11.19", sql), None);
+    }
+    for sql in [
+        "ALTER TABLE t ADD m INT, ALGORITHM=INSTANT, LOCK=NONE",
+        "ALTER TABLE t MODIFY n BIGINT, LOCK=SHARED",
+        "ALTER TABLE t DROP PARTITION p",
+        "TRUNCATE t",
+    ] {
+        assert_eq!(locked("11.8.9", sql), None, "{sql}");
+    }
+}
+
+#[test]
 fn a_statement_names_only_what_the_server_leaves_out() {
     let (old, new) = (graph_on("10.11.18", false, &[]), graph_on("10.11.19", false, &[]));
     for (sql, on_old, on_new) in [

@@ -13,6 +13,7 @@ const SHOP: &str = "USE shop; CREATE TABLE p (id INT KEY, n INT); CREATE TABLE a
     CREATE TABLE c (id INT KEY, p INT, n INT, CONSTRAINT c_p FOREIGN KEY (p) REFERENCES p (id));
     CREATE TABLE stock (id INT KEY); CREATE TABLE audit (id INT KEY);
     CREATE TRIGGER g AFTER UPDATE ON stock FOR EACH ROW INSERT INTO audit VALUES (NEW.id);
+    CREATE TABLE parted (id INT KEY, n INT) PARTITION BY HASH (id) PARTITIONS 2;
     CREATE TABLE fits (id INT KEY, a VARBINARY(3000), b VARBINARY(72), UNIQUE (a, b));
     CREATE TABLE hashed (id INT KEY, a VARBINARY(3000), b VARBINARY(73), UNIQUE (a, b))";
 
@@ -44,6 +45,17 @@ fn ddl_that_can_hang_is_reported_and_its_safe_spelling_is_not() {
                 assert!(found(version, &safe, rule).is_none(), "{rule}: {safe}");
             }
         }
+    }
+}
+
+#[test]
+fn an_online_copy_of_a_partitioned_table_is_reported() {
+    let instead = |version, sql| found(version, sql, "known-server-bug").map(|finding| finding.instead.unwrap());
+    let locked = "ALTER TABLE parted MODIFY n BIGINT, LOCK=SHARED;";
+    assert_eq!(instead("11.8.9", "ALTER TABLE parted MODIFY n BIGINT").as_deref(), Some(locked));
+    assert_eq!(instead("10.11.19", "ALTER TABLE parted MODIFY n BIGINT"), None);
+    for sql in [locked, "ALTER TABLE parted ADD m INT", "ALTER TABLE alone MODIFY n BIGINT"] {
+        assert_eq!(instead("11.8.9", sql), None, "{sql}");
     }
 }
 

@@ -2,7 +2,7 @@
 
 use crate::ddl::ast::{AlterTable, Append, Body, Operation};
 use crate::ddl::{Algorithm, Lock};
-use crate::sql::Dialect;
+use crate::sql::{Dialect, spliced};
 
 /// Which clauses to add.
 pub(super) struct AddedClauses {
@@ -40,22 +40,29 @@ pub(super) fn place(alter: &AlterTable, append: Append) -> InsertAt {
     }
 }
 
+/// As [`place`]; `None` beside a clause that takes neither ALGORITHM nor LOCK.
+fn place_if_any(alter: &AlterTable) -> Option<InsertAt> {
+    use Operation as O;
+    let takes_none = |it: &O| matches!(it, O::Partition(_) | O::DiscardTablespace | O::ImportTablespace | O::Opaque);
+    if alter.operations().any(takes_none) { None } else { Some(place(alter, alter.append?)) }
+}
+
+/// The ALTER TABLE `text` with this LOCK in the place of its own; `None` where it takes none.
+pub(crate) fn with_lock(text: &str, alter: &AlterTable, lock: Lock) -> Option<String> {
+    if alter.lock.is_none() {
+        return Some(with_guard(text, place_if_any(alter)?, &AddedClauses { algorithm: None, lock: Some(lock) }));
+    }
+    let written = alter.clauses.iter().filter(|clause| matches!(clause.operation, Operation::Lock(_)));
+    Some(spliced(text, written.map(|clause| (clause.span.range(), format!("LOCK={}", lock.keyword())))))
+}
+
 /// The statement with this ALGORITHM and this LOCK; `None` where it takes none, or says one itself.
 pub(crate) fn in_this_way(text: &str, dialect: Dialect, algorithm: Algorithm, lock: Lock) -> Option<String> {
     let statement = crate::ddl::parse(text, dialect);
     let place = match &statement.body {
         Body::AlterTable(alter) => {
             let own = alter.algorithm.is_some() || alter.lock.is_some() || alter.online;
-            let takes_none = alter.operations().any(|operation| {
-                matches!(
-                    operation,
-                    Operation::Partition(_)
-                        | Operation::DiscardTablespace
-                        | Operation::ImportTablespace
-                        | Operation::Opaque
-                )
-            });
-            alter.append.filter(|_| !own && !takes_none).map(|append| place(alter, append))?
+            place_if_any(alter).filter(|_| !own)?
         }
         Body::CreateIndex(index) if index.algorithm.is_none() && index.lock.is_none() => InsertAt::After(index.append),
         _ => return None,

@@ -12,7 +12,7 @@ mod system_time;
 mod tests;
 pub(crate) mod type_change;
 
-pub(crate) use algorithm_clause::in_this_way;
+pub(crate) use algorithm_clause::{in_this_way, with_lock};
 pub use data_movement::Moves;
 pub(crate) use gather::plain_text;
 pub(crate) use judge::is_of_an_unknown_table;

@@ -2,11 +2,12 @@
 
 use foldhash::HashSet;
 
-use crate::ddl::Algorithm;
 use crate::ddl::ast::{Kind, Operation, PartitionOp};
 use crate::ddl::knowledge::known_bugs;
 use crate::ddl::model::{BaseType, Table};
+use crate::ddl::{Algorithm, Lock, with_lock};
 use crate::lint::{Edit, Group, ParsedFile, Rule, Severity, Sink, Unit};
+use crate::ordering::COPIES_ONLINE;
 use crate::sql::ServerVersion;
 
 pub(super) const RULE: Rule = Rule::new("known-server-bug", Group::Migration, Severity::Warning)
@@ -17,6 +18,7 @@ pub(super) const RULE: Rule = Rule::new("known-server-bug", Group::Migration, Se
 fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
     if !file.context.runs_through_schema {
         hangs(file, sink);
+        online_copies(file, sink);
     }
     let Some(version) = file.context.version else { return };
     let bugs: Vec<_> = known_bugs(version).collect();
@@ -61,6 +63,27 @@ fn hangs(file: &ParsedFile<'_>, sink: &mut Sink) {
             .help(hazard.remedy())
             .instead(hazard.instead.as_ref().map(|sql| format!("{sql};")))
             .fix(certain.map(|text| Edit { range: unit.whole(), text }));
+    }
+}
+
+/// A copy of a partitioned table under LOCK=NONE keeps writes that were rolled back (docs/hangs.md).
+fn online_copies(file: &ParsedFile<'_>, sink: &mut Sink) {
+    if file.context.version.is_none_or(|version| version < COPIES_ONLINE) {
+        return;
+    }
+    for (unit, alter) in file.alters() {
+        let is_partitioned = unit.before.as_ref().is_some_and(|table| table.partitioning.is_some());
+        let is_copied = || file.cost(unit).is_some_and(|cost| cost.algorithm == Algorithm::Copy);
+        if !is_partitioned || matches!(alter.lock.as_deref(), Some("SHARED" | "EXCLUSIVE")) || !is_copied() {
+            continue;
+        }
+        let Some(locked) = with_lock(unit.sql, alter, Lock::Shared) else { continue };
+        let message = "From a plain client, this copy of a partitioned table keeps writes that were rolled back meanwhile. \
+                       The nodes then have different rows, and nothing reports it.";
+        sink.report(unit.head(), message)
+            .help("`schema apply` sends it with a lock.")
+            .instead(Some(format!("{locked};")))
+            .fix(Some(Edit { range: unit.whole(), text: locked }));
     }
 }
 

@@ -8,6 +8,7 @@ mod clients;
 mod graph;
 mod kinds;
 mod known;
+mod partitioned;
 mod round;
 mod shop;
 mod totals;
@@ -32,6 +33,8 @@ pub fn tests() -> Vec<Trial> {
         "soak::the_key_of_orders_goes_to_bigint_and_back",
         shop::the_key_of_orders_goes_to_bigint_and_back,
     ));
+    tests
+        .push(trial("soak::an_online_copy_keeps_no_aborted_write", partitioned::an_online_copy_keeps_no_aborted_write));
     tests.push(trial_within("soak::script", Duration::MAX, script));
     tests
 }

@@ -19,7 +19,7 @@ use crate::referee::snapshot::Snapshot;
 use crate::support::{PATIENCE, caught_up, until};
 
 /// Transactions that the clients begin in a second. Some meet a conflict or a renamed table, and 200 should commit.
-const RATE: u32 = 250;
+const RATE: u32 = 300;
 
 pub struct Round {
     seed: u64,

@@ -52,11 +52,19 @@ async fn harm(sandbox: &Sandbox) -> String {
                 && now != *position
             {
                 (*position, *since) = (now, Instant::now());
+            } else if has_its_turn(node).await {
+                *since = Instant::now();
             } else if since.elapsed() > HANG {
                 return format!("The cluster hangs: {} has committed nothing for {} s.", node.name(), HANG.as_secs());
             }
         }
     }
+}
+
+/// A node in a roll commits nothing while it builds an index, which takes minutes on a large table.
+async fn has_its_turn(node: &Node) -> bool {
+    let state = timeout(ANSWER, node.status("wsrep_local_state_comment")).await;
+    matches!(state, Ok(Ok(Some(state))) if state == "Donor/Desynced")
 }
 
 async fn process_list(node: &Node) -> Option<String> {

@@ -45,6 +45,7 @@ impl<'a> Request<'a> {
 /// A statement that may be sent in TOI now.
 #[derive(Clone, Debug)]
 pub(crate) struct Ordered {
+    /// The statement as it was requested, but for the LOCK that a partitioned table needs.
     written: String,
     /// The connected tables for which `written` has no key.
     unordered: BTreeSet<TableName>,
@@ -123,7 +124,7 @@ impl ToiDoor {
         Self { graph: None, home: home.to_owned(), accepts_hang: false }
     }
 
-    /// The statement in a form that cannot hang the cluster.
+    /// The statement in a form that cannot hang the cluster, nor leave its nodes with different rows.
     ///
     /// # Errors
     /// [`ClusterError::WouldHang`] if there is none, and clients write to a connected table.
@@ -142,7 +143,13 @@ impl ToiDoor {
             self.forget();
         }
         let graph = self.graph(observer).await?;
-        let ddl = request.parsed(graph);
+        let mut ddl = request.parsed(graph);
+        if let Some(locked) = ddl.locked_copy()
+            && observer.query(&locked.is_needed).await?.scalar()? == Some(true)
+        {
+            ordered.written = locked.sql;
+            ddl = Request { sql: &ordered.written, ..request }.parsed(graph);
+        }
         ordered.unordered = graph.locks(&ddl).unordered;
         if ordered.unordered.is_empty() {
             return Ok(ordered);
