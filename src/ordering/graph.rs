@@ -1,12 +1,12 @@
-//! Which tables are connected: by foreign keys, and by what their triggers write.
+//! Which tables are connected: by foreign keys, and by what their triggers use.
 
 use std::collections::BTreeSet;
 use std::sync::OnceLock;
 
 use super::server::Server;
-use super::trigger_targets::trigger_targets;
+use super::trigger_targets::{TriggerTargets, trigger_targets};
 use crate::sql::TableName;
-use crate::usage::Program;
+use crate::usage::{Program, lower};
 
 pub(super) type Tables = BTreeSet<TableName>;
 
@@ -28,8 +28,8 @@ pub(crate) struct TableGraph {
     pub(super) tables: Tables,
     pub(super) foreign_keys: Vec<ForeignKey>,
     programs: Vec<Program>,
-    /// Derived from `programs`: pairs of a table, and a table that its triggers lock for writing.
-    trigger_targets: OnceLock<Vec<(TableName, TableName)>>,
+    /// Derived from `programs`.
+    trigger_targets: OnceLock<TriggerTargets>,
 }
 
 impl TableGraph {
@@ -87,7 +87,26 @@ impl TableGraph {
     /// The tables whose write sets make an applier lock one of `locked`.
     pub(super) fn contenders(&self, locked: &Tables) -> Tables {
         // An applier also opens the children of each table that it opens for writing.
-        self.writers(locked | &self.parents(locked))
+        &self.writers(locked | &self.parents(locked)) | &self.contenders_by_cascade(locked)
+    }
+
+    /// The tables whose write sets make an applier lock one of the tables, views or routines `names` for a trigger.
+    ///
+    /// An applier fires no trigger. But where it opens a child for a cascade, it locks all that the child's triggers
+    /// use, and those of the tables that they write (10.11.19).
+    pub(super) fn contenders_by_cascade(&self, names: &Tables) -> Tables {
+        if !self.foreign_keys.iter().any(|key| key.cascades) {
+            return Tables::new();
+        }
+        let (targets, names) = (self.trigger_targets(), Tables::from_iter(names.iter().map(lower)));
+        let users = targets.used.iter().filter(|(_, name)| names.contains(name)).map(|(table, _)| table.clone());
+        let firing = reachable(users.collect(), targets.written.iter().map(|(table, target)| (target, table)));
+        let cascades = self.foreign_keys.iter().filter(|key| key.cascades && firing.contains(&key.child));
+        self.writers(cascades.map(|key| key.parent.clone()).collect())
+    }
+
+    fn trigger_targets(&self) -> &TriggerTargets {
+        self.trigger_targets.get_or_init(|| trigger_targets(&self.programs, &self.programs, &self.server))
     }
 
     /// The tables whose write sets make an applier open one of `tables` for writing.
@@ -95,9 +114,7 @@ impl TableGraph {
     /// A write set lists every table that its statement had locked for writing, along triggers and cascades. It has
     /// keys only for those in which a row changed, and that may be no more than one target of a trigger.
     pub(super) fn writers(&self, tables: Tables) -> Tables {
-        let by_trigger =
-            self.trigger_targets.get_or_init(|| trigger_targets(&self.programs, &self.programs, &self.server));
-        let by_trigger = by_trigger.iter().map(|(table, target)| (table, target));
+        let by_trigger = self.trigger_targets().written.iter().map(|(table, target)| (table, target));
         let by_cascade = self.foreign_keys.iter().filter(|key| key.cascades).map(|key| (&key.parent, &key.child));
         let written_by_clients = reachable(tables, by_trigger.clone().chain(by_cascade).map(|(from, to)| (to, from)));
         &reachable(written_by_clients, by_trigger) & &self.tables

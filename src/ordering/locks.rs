@@ -27,6 +27,19 @@ pub(crate) fn locks_table(kind: Kind) -> bool {
         || matches!(kind, K::CreateDatabase | K::DropDatabase)
 }
 
+/// Whether a statement of this kind locks a view or a routine, which an applier can lock for a trigger.
+fn locks_program(kind: Kind) -> bool {
+    use Kind as K;
+    matches!(kind, K::CreateView | K::AlterView | K::DropView)
+        || matches!(kind, K::CreateProcedure | K::AlterProcedure | K::DropProcedure)
+        || matches!(kind, K::CreateFunction | K::AlterFunction | K::DropFunction)
+}
+
+/// Whether a statement of this kind must be ordered against write sets.
+pub(crate) fn can_hang(kind: Kind) -> bool {
+    locks_table(kind) || locks_program(kind)
+}
+
 /// The write sets against which a statement must be ordered.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Locks {
@@ -38,6 +51,10 @@ pub(crate) struct Locks {
 
 impl TableGraph {
     pub(crate) fn locks(&self, ddl: &Ddl) -> Locks {
+        if locks_program(ddl.tree.kind) {
+            let connected = self.contenders_by_cascade(&ddl.tree.objects.iter().map(|name| ddl.name(name)).collect());
+            return Locks { unordered: connected.clone(), connected };
+        }
         let own = self.own_tables(ddl);
         if own.is_empty() {
             return Locks::default();

@@ -21,7 +21,7 @@ mod tests;
 mod trigger_targets;
 
 pub(crate) use graph::{ForeignKey, TableGraph};
-pub(crate) use locks::locks_table;
+pub(crate) use locks::{can_hang, locks_table};
 pub(crate) use offline::{Hazard, OfflineGraph};
 pub(crate) use online_copy::COPIES_ONLINE;
 pub(crate) use server::Server;

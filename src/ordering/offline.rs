@@ -63,7 +63,7 @@ impl OfflineGraph {
 
     /// Applies a statement, and says whether it could have hung the cluster.
     pub(crate) fn follow(&mut self, tree: &Statement, sql: &str, dialect: Dialect) -> Option<Hazard> {
-        if tree.kind.class() != Class::Ddl && !super::locks::locks_table(tree.kind) {
+        if tree.kind.class() != Class::Ddl && !super::locks::can_hang(tree.kind) {
             return None;
         }
         let (server, database) = (self.0.server, String::new());

@@ -41,6 +41,38 @@ fn sent(graph: &TableGraph, sql: &str) -> Option<String> {
 }
 
 #[test]
+fn a_cascade_connects_all_that_the_triggers_of_the_child_use() {
+    let with_trigger = |on: &str, body: &str| {
+        let more = [
+            "CREATE TABLE log (id INT)",
+            "CREATE VIEW v AS SELECT id FROM alone",
+            "CREATE FUNCTION counted() RETURNS INT RETURN (SELECT COUNT(*) FROM v)",
+            "CREATE TRIGGER noted AFTER INSERT ON log FOR EACH ROW SET @n = Counted()",
+            &format!("CREATE TRIGGER g AFTER DELETE ON {on} FOR EACH ROW {body}"),
+        ];
+        graph_on("10.11.19", false, &more)
+    };
+    let statements = ["ALTER TABLE alone FORCE", "DROP FUNCTION COUNTED", "ALTER VIEW v AS SELECT 1"];
+    for body in ["SET @n = counted()", "INSERT INTO log VALUES (1)"] {
+        for sql in statements {
+            assert_eq!(unordered(&with_trigger("mid", body), sql), "top", "{body}: {sql}");
+            // No key cascades into these.
+            assert_eq!(unordered(&with_trigger("top", body), sql), "", "{body}: {sql}");
+            assert_eq!(unordered(&with_trigger("leaf", body), sql), "", "{body}: {sql}");
+        }
+    }
+    for (body, sql, expected) in [
+        ("SET @n = (SELECT 1 FROM log, alone)", "DROP TABLE alone", "top"),
+        ("SET @n = (SELECT id, alone FROM log WHERE alone = 1)", "DROP TABLE alone", ""),
+        ("CALL dropped", "CREATE PROCEDURE dropped() DO 1", "top"),
+        ("CALL dropped", "CREATE PROCEDURE other() DO 1", ""),
+    ] {
+        assert_eq!(unordered(&with_trigger("mid", body), sql), expected, "{body}: {sql}");
+    }
+    assert_eq!(sent(&with_trigger("mid", "DO counted()"), "DROP FUNCTION counted"), None);
+}
+
+#[test]
 fn what_may_copy_online_gets_a_lock() {
     let locked = |version, sql| ddl(&graph_on(version, false, &[]), sql).locked_copy().map(|it| it.sql);
     for (sql, expected) in [

@@ -13,7 +13,7 @@ use crate::plan::{Analysis, Hang, Level, Method, Named, Plan, SWAP_BACK_TABLE_PR
 /// Reads the graph from the first node that answers, if a statement needs it. An error is left to the run, which reads
 /// the same.
 pub(super) async fn read(connector: &Connector, named: &Named) -> Option<TableGraph> {
-    if !named.locks_table {
+    if !named.can_hang {
         return None;
     }
     for node in connector.nodes() {

@@ -6,7 +6,7 @@ use super::dependents::takes;
 use super::input::Input;
 use crate::ddl::ast::{Body, CreateSource, Ident, Kind, ObjectName, Operation, PartitionOp, Statement};
 use crate::dml::{Name, Routine, change};
-use crate::ordering::locks_table;
+use crate::ordering::can_hang;
 use crate::plan::backfill::tables;
 use crate::plan::facts::TableName;
 use crate::plan::{StatementRole, role};
@@ -25,7 +25,7 @@ pub struct Named {
     /// A statement changes rows, so it may run triggers, routines and views.
     pub changes_rows: bool,
     /// A statement locks a table, to which the triggers of other tables may write.
-    pub locks_table: bool,
+    pub can_hang: bool,
     /// The first columns of new keys, and renamed columns, in lower case. They may affect the implicit key of a foreign key.
     pub key_columns: BTreeSet<String>,
 }
@@ -59,7 +59,7 @@ impl Named {
         self.tables.extend(tables.into_iter().chain(mentions(&tree, text, database, dialect)));
         self.dropped.extend(databases_dropped(&tree));
         self.takes |= takes(&tree, text) || tree.kind == Kind::DropTrigger;
-        self.locks_table |= locks_table(tree.kind);
+        self.can_hang |= can_hang(tree.kind);
         self.changes_rows |= is_of_rows;
         self.key_columns.extend(key_columns(&tree));
     }

@@ -9,7 +9,7 @@ use crate::cluster::facts::{being_written, table_graph};
 use crate::cluster::{ClusterError, Outcome, Session, quote_name};
 use crate::ddl::ast::Kind;
 use crate::ddl::parse;
-use crate::ordering::{Ddl, Form, Spelling, TableGraph, Trial, hang_warning, locks_table};
+use crate::ordering::{Ddl, Form, Spelling, TableGraph, Trial, can_hang, hang_warning};
 use crate::plan::StatementSource;
 use crate::sql::{Dialect, TableName, dialect_after};
 
@@ -135,7 +135,7 @@ impl ToiDoor {
     ) -> Result<Ordered, ClusterError> {
         let mut ordered = Ordered { written: request.sql.to_owned(), unordered: BTreeSet::new(), spelling: None };
         let kind = parse(request.sql, Dialect::new(observer.version()?)).kind;
-        if !locks_table(kind) {
+        if !can_hang(kind) {
             return Ok(ordered);
         }
         // For these the graph decides what is sent, and not only which tables are named.
