@@ -64,6 +64,18 @@ impl<'a> Reporter<'a> {
         }
     }
 
+    /// Awaits work that has no progress to show, and says every few seconds that it goes on.
+    pub(crate) async fn during<T>(&mut self, what: &str, work: impl Future<Output = T>) -> T {
+        const INTERVAL: Duration = Duration::from_secs(5);
+        let (mut work, began) = (std::pin::pin!(work), Instant::now());
+        loop {
+            match tokio::time::timeout(INTERVAL, &mut work).await {
+                Ok(done) => return done,
+                Err(_) => self.waiting(&format!("{what}, for {} s now.", began.elapsed().as_secs())),
+            }
+        }
+    }
+
     pub(crate) fn is_unheard(&self) -> bool {
         self.sink.borrow().is_gone()
     }

@@ -24,7 +24,7 @@ pub struct Named {
     pub takes: bool,
     /// A statement changes rows, so it may run triggers, routines and views.
     pub changes_rows: bool,
-    /// A statement locks a table, to which the triggers of other tables may write.
+    /// A statement locks a table, view or routine, which the triggers of other tables may use.
     pub can_hang: bool,
     /// The first columns of new keys, and renamed columns, in lower case. They may affect the implicit key of a foreign key.
     pub key_columns: BTreeSet<String>,

@@ -205,7 +205,8 @@ async fn deliver(cx: &mut Context<'_>, statement: usize, request: Request<'_>, v
     }
     let answer = triggers::ended_everywhere(cx, statement, started, outcome, reported);
     // The end of the run repeats this, and reports an error.
-    let _ = Box::pin(discard::drop_on_each_node(&mut cx.nodes, cx.gtids)).await;
+    let dropping = Box::pin(discard::drop_on_each_node(&mut cx.nodes, cx.gtids));
+    let _ = cx.run.reporter.during("The nodes delete a table's files, one after the other", dropping).await;
     answer
 }
 
