@@ -7,7 +7,7 @@
 use super::index_statements::{add_index, drop_index};
 use super::spelling::table_has;
 use super::statement::Ddl;
-use crate::ddl::ast::Body;
+use crate::ddl::ast::{AlterTable, Body, Operation, PartitionMethod};
 use crate::ddl::{Lock, with_lock};
 use crate::sql::ServerVersion;
 
@@ -39,11 +39,18 @@ impl Ddl {
         }
         let lock = match alter.lock.as_deref().or(alter.online.then_some("NONE")) {
             Some("NONE") => Lock::Shared,
-            // Every change accepts this one.
+            None if only_sets_interval(alter) => return None,
+            // Every other change accepts this one.
             None | Some("DEFAULT") => Lock::Exclusive,
             Some(_) => return None,
         };
         let is_partitioned = table_has(&self.name(&alter.table), "create_options LIKE '%partitioned%'");
         Some(LockedCopy { is_needed: format!("SELECT {is_partitioned}"), sql: with_lock(&self.sql, alter, lock)? })
     }
+}
+
+/// Whether the statement may only give the partitions of history another interval. The server takes no LOCK with that.
+fn only_sets_interval(alter: &AlterTable) -> bool {
+    let [Operation::PartitionBy(new)] = Vec::from_iter(alter.operations())[..] else { return false };
+    matches!(new.method, PartitionMethod::SystemTime(_)) && new.partitions.is_empty() && new.count.is_none()
 }

@@ -93,6 +93,7 @@ fn what_may_copy_online_gets_a_lock() {
         "ALTER TABLE t ADD m INT, ALGORITHM=INSTANT, LOCK=NONE",
         "ALTER TABLE t MODIFY n BIGINT, LOCK=SHARED",
         "ALTER TABLE t DROP PARTITION p",
+        "ALTER TABLE t PARTITION BY SYSTEM_TIME INTERVAL 1 DAY",
         "TRUNCATE t",
     ] {
         assert_eq!(locked("11.8.9", sql), None, "{sql}");

@@ -16,19 +16,25 @@ pub(super) enum InsertAt {
     After(Append),
     /// Before the first clause, which stands at this byte: ORDER BY takes everything after it for columns.
     Before(u32),
+    /// At this byte of an ALTER TABLE that has no clause.
+    Alone(u32),
 }
 
 /// Puts the clauses in where the statement takes them.
 pub(super) fn with_guard(text: &str, place: InsertAt, guard: &AddedClauses) -> String {
     let algorithm = guard.algorithm.map(|algorithm| ("ALGORITHM=", algorithm.keyword()));
     let clauses = algorithm.into_iter().chain(guard.lock.map(|lock| ("LOCK=", lock.keyword())));
-    let (at, before, after) = match place {
-        InsertAt::After(append) => (append.at, if append.comma { ", " } else { " " }, ""),
-        InsertAt::Before(at) => (at, "", ", "),
+    let (at, before, between, after) = match place {
+        InsertAt::After(Append { at, comma: true }) => (at, ", ", ", ", ""),
+        InsertAt::After(Append { at, comma: false }) => (at, " ", " ", ""),
+        InsertAt::Before(at) => (at, "", ", ", ", "),
+        InsertAt::Alone(at) => (at, " ", ", ", ""),
     };
-    let Some((head, tail)) = text.split_at_checked(at as usize) else { return text.to_owned() };
-    let added = clauses.flat_map(|(name, value)| [before, name, value, after]);
-    [head].into_iter().chain(added).chain([tail]).collect::<Vec<_>>().concat()
+    let added = Vec::from_iter(clauses.map(|(name, value)| format!("{name}{value}"))).join(between);
+    match text.split_at_checked(at as usize) {
+        Some((head, tail)) if !added.is_empty() => format!("{head}{before}{added}{after}{tail}"),
+        _ => text.to_owned(),
+    }
 }
 
 /// Where more clauses can be written in an ALTER TABLE.
@@ -36,7 +42,8 @@ pub(super) fn place(alter: &AlterTable, append: Append) -> InsertAt {
     let orders = alter.operations().any(|operation| matches!(operation, Operation::OrderBy(_)));
     match alter.clauses.first().filter(|_| orders) {
         Some(first) => InsertAt::Before(first.span.start),
-        None => InsertAt::After(append),
+        None if append.comma => InsertAt::After(append),
+        None => InsertAt::Alone(append.at),
     }
 }
 
@@ -68,4 +75,22 @@ pub(crate) fn in_this_way(text: &str, dialect: Dialect, algorithm: Algorithm, lo
         _ => return None,
     };
     Some(with_guard(text, place, &AddedClauses { algorithm: Some(algorithm), lock: Some(lock) }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn clauses_are_separated_as_each_statement_needs() {
+        let dialect = Dialect::new("10.11.19".parse().unwrap());
+        for (sql, expected) in [
+            ("ALTER TABLE t", "ALTER TABLE t ALGORITHM=INSTANT, LOCK=NONE"),
+            ("ALTER TABLE t FORCE", "ALTER TABLE t FORCE, ALGORITHM=INSTANT, LOCK=NONE"),
+            ("ALTER TABLE t ORDER BY a", "ALTER TABLE t ALGORITHM=INSTANT, LOCK=NONE, ORDER BY a"),
+            ("CREATE INDEX i ON t (a)", "CREATE INDEX i ON t (a) ALGORITHM=INSTANT LOCK=NONE"),
+        ] {
+            assert_eq!(in_this_way(sql, dialect, Algorithm::Instant, Lock::None).as_deref(), Some(expected));
+        }
+    }
 }
