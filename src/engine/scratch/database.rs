@@ -33,7 +33,7 @@ pub(crate) async fn clean(connector: &Connector) {
         if !names.is_empty() {
             let mut session = unreplicated(connector, node).await?;
             for name in names {
-                session.query(&format!("DROP DATABASE IF EXISTS {}", quote_name(&name))).await?;
+                drop_database(&mut session, &name).await?;
             }
             session.close().await;
         }
@@ -42,6 +42,12 @@ pub(crate) async fn clean(connector: &Connector) {
     for error in left.await.into_iter().filter_map(Result::err).filter(|error| !error.is_connect()) {
         tracing::info!("The scratch databases of an earlier plan could not be searched. {error}");
     }
+}
+
+/// Drops a scratch database, also if a foreign key in another one refers to it.
+async fn drop_database(session: &mut Session, name: &str) -> Result<(), ClusterError> {
+    let sql = format!("SET STATEMENT foreign_key_checks = 0 FOR DROP DATABASE IF EXISTS {}", quote_name(name));
+    session.query(&sql).await.map(drop)
 }
 
 /// Tables with more partitions get no scratch copy: each partition is a file, so it would take too long.
@@ -165,7 +171,7 @@ impl ScratchDatabase {
     pub(crate) async fn drop_all(&self, session: &mut Session) -> Result<(), ClusterError> {
         if session.is_usable() {
             for (_, scratch) in self.databases() {
-                session.query(&format!("DROP DATABASE IF EXISTS {}", quote_name(scratch))).await?;
+                drop_database(session, scratch).await?;
             }
         }
         Ok(())
