@@ -155,7 +155,7 @@ fn literals_after(marker: &str, folder: &str) -> Vec<String> {
 fn every_condition_and_check_is_listed() {
     for (page, marker, folder) in [
         ("docs/fallbacks.md", "sides.condition(", "src/ddl/compat"),
-        ("docs/fallbacks.md", "sides.kept(", "src/ddl/compat"),
+        ("docs/fallbacks.md", "sides.guarded(", "src/ddl/compat"),
         ("docs/checks.md", " name:", "src/plan/check"),
     ] {
         let text = fs::read_to_string(root().join(page)).unwrap();

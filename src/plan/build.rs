@@ -137,8 +137,10 @@ fn planned(mut analysis: Analysis, mut decision: Decision, situation: &Situation
             Execution::PtOsc { copy } => copy.command(),
             Execution::ShadowColumn { shadow_column } => shadow_column.texts(),
             _ if analysis.role == StatementRole::Change && decision.method != Method::ShadowTable => {
-                let lifted = analysis.methods.lift_at.filter(|_| decision.method == Method::Toi);
-                lifted.map_or(analysis.judgement.execute.clone(), |at| without_limit(&analysis.judgement.execute, at))
+                match analysis.methods.lift_at {
+                    Some(at) if decision.method == Method::Toi => without_limit(&analysis.judgement.execute, at),
+                    _ => analysis.judgement.execute.clone(),
+                }
             }
             _ => analysis.source.sql.clone(),
         },
@@ -304,7 +306,7 @@ fn in_the_way(obstacles: &[Reason]) -> Decision {
     const ACCEPTABLE: &[&str] = &[ROWS_UNCHECKED, TRIGGER_FAILS];
     let codes: BTreeSet<&str> = obstacles.iter().map(|reason| reason.code.as_str()).collect();
     let all = codes.iter().all(|code| ACCEPTABLE.contains(code));
-    let open = codes.into_iter().filter(|_| all).map(ToOwned::to_owned).collect();
+    let open = if all { codes.into_iter().map(ToOwned::to_owned).collect() } else { Vec::new() };
     Decision { open, ..Decision::new(Method::Refuse, obstacles.to_vec()) }
 }
 
@@ -404,7 +406,7 @@ fn size(analysis: &Analysis, situation: &Situation<'_>) -> Size {
         // For a row change, the size of a `seq_1_to_N` table stays unknown: the run decides whether it needs chunks.
         let is_counted =
             |table: &TableName| analysis.role != StatementRole::Rows || situation.sizes.contains_key(table);
-        let facts = |table| facts_of(table, situation).filter(|_| is_counted(table));
+        let facts = |table| if is_counted(table) { facts_of(table, situation) } else { None };
         analysis.data.weighs.as_ref().and_then(|tables| tables.iter().map(facts).collect())
     } else {
         let dropped = |table: &TableName| analysis.data.drops.contains(&table.database);
@@ -528,7 +530,7 @@ fn verdict(analysis: &Analysis, size: Size, situation: &Situation<'_>) -> Decisi
         why
     });
     let facts = analysis.effect.tables.first().and_then(|table| situation.sizes.get(table));
-    let without_triggers = facts.filter(|_| !analysis.has_triggers(situation.sizes));
+    let without_triggers = if analysis.has_triggers(situation.sizes) { None } else { facts };
     let stall_seconds = node_seconds(&analysis.job, size, situation);
     let shortest = Job::default().overhead(&situation.rates.costs);
     let shadow_table = analysis.alter_step(situation).map(|step| ShadowTable::of(&[(analysis.index, step?)]).map(drop));
@@ -547,7 +549,7 @@ fn verdict(analysis: &Analysis, size: Size, situation: &Situation<'_>) -> Decisi
         metadata_only: analysis.judgement.moves == Moves::Nothing || analysis.data.empty,
         stays_here: stays_here.as_ref(),
         zone_use: analysis.methods.zone_use.as_ref(),
-        shortest: stall_seconds.filter(|_| analysis.data.empty).unwrap_or(shortest),
+        shortest: if analysis.data.empty { stall_seconds.unwrap_or(shortest) } else { shortest },
         rsu: &analysis.methods.rolling.compatibility,
         promises: &analysis.methods.rolling.promises,
         rejections: &analysis.methods.rolling.rejections,
@@ -558,7 +560,7 @@ fn verdict(analysis: &Analysis, size: Size, situation: &Situation<'_>) -> Decisi
             && !situation.unguardable.contains_key(&analysis.index)
             && without_triggers.is_some(),
         // A table that the plan itself makes is empty: there is nothing to copy.
-        copy: analysis.methods.copy.as_ref().filter(|_| !analysis.data.fresh),
+        copy: if analysis.data.fresh { None } else { analysis.methods.copy.as_ref() },
         copies: without_triggers.and_then(|facts| facts.referred_by.is_empty().then_some(situation.copies)),
         toi: Estimate { stall_seconds, ..Estimate::default() },
         uncertainty: situation.rates.uncertainty(),
@@ -591,7 +593,10 @@ fn price(analysis: &Analysis, size: Size, method: Method, situation: &Situation<
     #[allow(clippy::cast_precision_loss, reason = "an estimate")]
     let in_chunks = size.rows.map(|rows| rows as f64 / 20_000.0);
     if analysis.role == StatementRole::Rows {
-        let total = in_chunks.filter(|_| !analysis.backfill.few).unwrap_or(0.01);
+        let total = match in_chunks {
+            Some(seconds) if !analysis.backfill.few => seconds,
+            _ => 0.01,
+        };
         return Estimate {
             rows: size.rows,
             bytes: size.bytes,

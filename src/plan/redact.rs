@@ -46,7 +46,7 @@ impl Plan {
     /// The plan as it may be kept in the journal: without the text of statements that may hold a secret. A run that
     /// stops before such a statement can only go on from the file that it came from.
     #[must_use]
-    pub fn kept(&self) -> Self {
+    pub fn for_journal(&self) -> Self {
         let mut plan = self.clone();
         for statement in plan.statements.iter_mut().filter(|statement| has_secret(statement)) {
             statement.source.sql =
@@ -129,6 +129,6 @@ mod tests {
         let analyses = analyzed(sql, "d", &mut catalog, &profile);
         let plan = build(analyses, &Situation::new("10.11.19", &Policy::default(), "galera_schema"));
         assert!(plan.statements[0].split.is_some());
-        assert!(!serde_json::to_string(&plan.kept()).unwrap().contains("hunter2"));
+        assert!(!serde_json::to_string(&plan.for_journal()).unwrap().contains("hunter2"));
     }
 }

@@ -169,9 +169,11 @@ impl Status {
         for names in members.values().filter(|names| names.len() > 1) {
             found.push(format!("{} are one and the same node.", names.join(" and ")));
         }
-        for (name, facts) in self.seen().filter(|_| self.hang.is_none()) {
+        for (name, facts) in self.seen() {
             let nameless = |blocker: &&Blocker| blocker.thread_id.is_none() && blocker.table.is_none();
-            if let Some(stuck) = facts.blockers.iter().flatten().find(nameless) {
+            if self.hang.is_none()
+                && let Some(stuck) = facts.blockers.iter().flatten().find(nameless)
+            {
                 found.push(format!(
                     "On node {name} {} holds {}. Commits on it hang, and soon those of the whole cluster, although it \
                      reports {}. Find the session on that node (LOCK TABLES, most likely), and \
@@ -334,7 +336,7 @@ pub fn human(status: &Status, style: Style) -> String {
 /// A line on the old tables of a swap. Each write costs a second one until they are dropped, so useless ones are a warning.
 fn revertible_swap(swap: &RevertibleSwap, obstacle: Option<&str>, style: Style) -> String {
     let (run, names, until) = (&swap.id.run, swap.names(), &swap.until);
-    let purge = swap.tables.first().map(|kept| shell_word(&kept.back.table.to_string())).unwrap_or_default();
+    let purge = swap.tables.first().map(|old| shell_word(&old.back.table.to_string())).unwrap_or_default();
     if let Some(why) = &swap.fault {
         let text = format!("Writes to {names} fail. {why} `schema purge {purge}` drops the old table, and ends that.");
         return format!("{} {}", style.warn("!"), printable(&text));
@@ -395,7 +397,7 @@ pub fn json(status: &Status) -> Value {
         })
         .collect();
     let old_tables = status.revertible_swaps.iter().map(|(swap, obstacle)| {
-        let tables: Vec<String> = swap.tables.iter().map(|kept| kept.back.table.to_string()).collect();
+        let tables: Vec<String> = swap.tables.iter().map(|old| old.back.table.to_string()).collect();
         json!({
             "run": swap.id.run, "tables": tables, "until": swap.until, "expired": swap.has_expired,
             "obstacle": obstacle, "fault": swap.fault,

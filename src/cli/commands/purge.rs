@@ -75,7 +75,7 @@ async fn purge(args: &Args, global: &Global, view: &mut RunView) -> Result<Ended
     let all = kept(&connector).await.map_err(unseen)?;
     let mut old_tables = keep_old::revertible_swaps(&connector, &settings).await.map_err(unseen)?;
     let has_table =
-        |swap: &RevertibleSwap, name: &String| swap.tables.iter().any(|kept| kept.back.table.to_string() == *name);
+        |swap: &RevertibleSwap, name: &String| swap.tables.iter().any(|old| old.back.table.to_string() == *name);
     old_tables.retain(|swap| match args.names.as_slice() {
         [] => swap.has_expired,
         names => names.iter().any(|name| has_table(swap, name)),

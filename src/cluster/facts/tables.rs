@@ -132,7 +132,9 @@ fn add_triggers(found: &mut BTreeMap<TableName, TableFacts>, triggers: &Rows) ->
     for row in triggers.iter() {
         let name = TableName { database: row.get(0)?, table: row.get(1)? };
         let trigger: String = row.get(2)?;
-        if let Some(facts) = found.get_mut(&name).filter(|_| !trigger.starts_with(SWAP_BACK_MIRROR_PREFIX)) {
+        if let Some(facts) = found.get_mut(&name)
+            && !trigger.starts_with(SWAP_BACK_MIRROR_PREFIX)
+        {
             facts.triggers.push(trigger);
         }
     }
@@ -193,7 +195,9 @@ fn add_key(found: &mut BTreeMap<TableName, TableFacts>, child: TableName, parent
     if let Some(facts) = found.get_mut(&child) {
         facts.refers_to.push(parent.clone());
     }
-    if let Some(facts) = found.get_mut(&parent).filter(|_| !child.table.starts_with(SWAP_BACK_TABLE_PREFIX)) {
+    if let Some(facts) = found.get_mut(&parent)
+        && !child.table.starts_with(SWAP_BACK_TABLE_PREFIX)
+    {
         facts.referred_by.push(child);
     }
 }

@@ -67,9 +67,8 @@ pub(crate) fn with_lock(text: &str, alter: &AlterTable, lock: Lock) -> Option<St
 pub(crate) fn in_this_way(text: &str, dialect: Dialect, algorithm: Algorithm, lock: Lock) -> Option<String> {
     let statement = crate::ddl::parse(text, dialect);
     let place = match &statement.body {
-        Body::AlterTable(alter) => {
-            let own = alter.algorithm.is_some() || alter.lock.is_some() || alter.online;
-            place_if_any(alter).filter(|_| !own)?
+        Body::AlterTable(alter) if alter.algorithm.is_none() && alter.lock.is_none() && !alter.online => {
+            place_if_any(alter)?
         }
         Body::CreateIndex(index) if index.algorithm.is_none() && index.lock.is_none() => InsertAt::After(index.append),
         _ => return None,

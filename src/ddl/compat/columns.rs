@@ -86,11 +86,11 @@ pub(super) fn compare(sides: &mut Sides, old: &Column, new: &Column, profile: &S
         let text = format!(
             "Nothing writes NULL to `{name}`, {UNTIL}: a changed node keeps another value, and the change fails on the next node."
         );
-        sides.kept("no-nulls", text, guard::nulls(old, new));
+        sides.guarded("no-nulls", text, guard::nulls(old, new));
     } else if !old.nullable && new.nullable {
         sides.flows(Ok, Conditional);
         let text = format!("Nothing writes NULL to `{name}`, {UNTIL}: unchanged nodes keep another value instead.");
-        sides.kept("no-nulls", text, guard::nulls(old, new));
+        sides.guarded("no-nulls", text, guard::nulls(old, new));
     }
     if new.auto_increment && !old.auto_increment {
         sides.flows(Conditional, Ok);
@@ -224,7 +224,7 @@ fn converted(sides: &mut Sides, profile: &ServerProfile) {
         sides.window = true;
         let text = "slave_type_conversions is set to ALL_NON_LOSSY,ALL_LOSSY on all nodes while the change rolls, and restored \
                     afterwards; without it rows are refused and nodes are lost.";
-        sides.kept("conversion-window", text, Some(Vec::new()));
+        sides.guarded("conversion-window", text, Some(Vec::new()));
     }
 }
 
@@ -244,7 +244,7 @@ fn within(sides: &mut Sides, old: &Column, new: &Column, profile: &ServerProfile
             .replace("{name}", &new.name)
             .replace("{old}", &old.data_type.to_string())
             .replace("{new}", &new.data_type.to_string());
-        sides.kept(code, format!("{text} This holds {UNTIL}."), guard::limit(*limit, old, new));
+        sides.guarded(code, format!("{text} This holds {UNTIL}."), guard::limit(*limit, old, new));
         // A node knows one of two names only, so no query could be asked of all.
         if old.name.eq_ignore_ascii_case(&new.name)
             && let Some(misfit) = column_types::beyond(*limit, &quote(&new.name), &old.data_type, &new.data_type)

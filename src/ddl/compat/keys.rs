@@ -29,7 +29,7 @@ pub(super) fn compare(sides: &mut Sides, before: &Table, after: &Table) {
             "Nothing writes a duplicate of key `{}`, {UNTIL}: an unchanged node accepts it, and the changed ones are lost.",
             key.name
         );
-        sides.kept("no-duplicates", text, guard_tables::once(key, before, after).map(|key| vec![Guard::Key(key)]));
+        sides.guarded("no-duplicates", text, guard_tables::once(key, before, after).map(|key| vec![Guard::Key(key)]));
     }
     for key in gone.filter(|key| !forbidden_anyway(key, before, after)) {
         sides.flows(Ok, Conditional);
@@ -109,7 +109,7 @@ fn unnoticed(sides: &mut Sides, what: &str, which: &str, guard: Option<KeyGuard>
         "Only one node is written to, {UNTIL}: changed and unchanged nodes certify {what} differently, so transactions of both \
          {which} do not notice each other, and a node may be lost."
     );
-    sides.kept("single-writer", text, guard.map(|key| vec![Guard::Key(key)]));
+    sides.guarded("single-writer", text, guard.map(|key| vec![Guard::Key(key)]));
 }
 
 /// Whether a value has the same bytes in a key before and after.
@@ -155,7 +155,7 @@ pub(super) fn compare_foreign(sides: &mut Sides, before: &Table, after: &Table) 
                 "Nothing deletes a row of `{}` or changes its key, {UNTIL}: foreign key `{}` changes rows only on nodes that have it.",
                 key.parent_table, key.name
             );
-            sides.kept("parents-unchanged", text, guard());
+            sides.guarded("parents-unchanged", text, guard());
         }
         let (flows, who) = if added { ((Conditional, Ok), "an unchanged") } else { ((Ok, Conditional), "a changed") };
         sides.flows(flows.0, flows.1);
@@ -163,6 +163,6 @@ pub(super) fn compare_foreign(sides: &mut Sides, before: &Table, after: &Table) 
             "Nothing writes a row without a parent in `{}`, {UNTIL}: {who} node accepts it, and the others are lost.",
             key.parent_table
         );
-        sides.kept("no-orphans", text, guard());
+        sides.guarded("no-orphans", text, guard());
     }
 }

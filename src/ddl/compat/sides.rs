@@ -48,11 +48,11 @@ impl Sides {
 
     /// A condition that only the application can keep.
     pub(super) fn condition(&mut self, code: &str, text: impl Into<String>) {
-        self.kept(code, text, None);
+        self.guarded(code, text, None);
     }
 
     /// A condition that these guards keep; `None` where there are none for it. One without any is kept by the run itself.
-    pub(super) fn kept(&mut self, code: &str, text: impl Into<String>, guards: Option<Vec<Guard>>) {
+    pub(super) fn guarded(&mut self, code: &str, text: impl Into<String>, guards: Option<Vec<Guard>>) {
         match guards {
             Some(guards) => {
                 for guard in guards {

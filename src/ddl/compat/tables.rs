@@ -227,7 +227,7 @@ fn added(sides: &mut Sides, before: &Table, new: &Column, profile: &ServerProfil
         return;
     }
     let text = format!("Nothing writes `{}`, {UNTIL}: rows that reach unchanged nodes lose it.", new.name);
-    sides.kept(reason_code::NEW_COLUMN_UNUSED, text, guard::unused(new));
+    sides.guarded(reason_code::NEW_COLUMN_UNUSED, text, guard::unused(new));
 }
 
 fn checks(sides: &mut Sides, before: &Table, after: &Table, profile: &ServerProfile) {
@@ -244,7 +244,7 @@ fn checks(sides: &mut Sides, before: &Table, after: &Table, profile: &ServerProf
             "Every row satisfies `{}`, {UNTIL}: unchanged nodes accept others, and the change fails on the next node.",
             check.name
         );
-        sides.kept("rows-satisfy-check", text, guard::check(check, before, after, profile.settings.dialect));
+        sides.guarded("rows-satisfy-check", text, guard::check(check, before, after, profile.settings.dialect));
     }
     let periods =
         |table: &Table| table.periods.iter().map(|period| period.name.to_ascii_lowercase()).collect::<Vec<_>>();

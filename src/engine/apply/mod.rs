@@ -131,7 +131,7 @@ async fn begin(
     let mut new = NewRun {
         kind: RunKind::Apply,
         title: plan.title(),
-        plan: serde_json::to_value(plan.kept()).unwrap_or(Value::Null),
+        plan: serde_json::to_value(plan.for_journal()).unwrap_or(Value::Null),
     };
     pacing.store(&mut new.plan);
     let pacer = Pacer::new(pacing)?;

@@ -22,14 +22,14 @@ pub(crate) async fn leftovers(connector: &Connector, settings: &Settings) -> Vec
         return Vec::new();
     }
     // Report only what both scans found: a run may have ended in between, and another one begun.
-    let (second, Ok(kept)) = (on_all_nodes().await, revertible_swaps(connector, settings).await) else {
+    let (second, Ok(swaps)) = (on_all_nodes().await, revertible_swaps(connector, settings).await) else {
         return Vec::new();
     };
     let is_kept = |leftover: &&Leftover| {
         let (Leftover::Trigger { name, .. }
         | Leftover::Column { name, .. }
         | Leftover::Table(TableName { table: name, .. })) = leftover;
-        kept.iter().flat_map(|swap| &swap.tables).any(|table| name.contains(&table.back.tag))
+        swaps.iter().flat_map(|swap| &swap.tables).any(|table| name.contains(&table.back.tag))
     };
     first.intersection(&second).filter(|leftover| !is_kept(leftover)).cloned().collect()
 }

@@ -68,7 +68,7 @@ impl Migration<'_> {
         let (connector, table, objects) = (self.connector, statement.table(), objects(&[statement]));
         let counted = table.as_ref().filter(|_| statement.effect.kind != Kind::CreateTable);
         let (is_recorded, is_tiny, is_clear, replicates) = tokio::join!(
-            self.record(Entry { sends: Some(plan.kept()), ..Entry::default() }),
+            self.record(Entry { sends: Some(plan.for_journal()), ..Entry::default() }),
             is_tiny(connector, endpoint.node(), counted),
             all_nodes_are_clear(connector, &objects),
             async { change.backend.lock().await.values(REPLICATES).await },

@@ -196,7 +196,10 @@ impl History {
 
     /// For a change of a table that no file has named: a known table whose name differs by one letter.
     fn meant_table(&self, context: &Context, ast: &Statement, database: Option<&str>) -> Option<String> {
-        let object = ast.objects.first().filter(|_| matches!(ast.kind, Kind::AlterTable | Kind::CreateIndex))?;
+        if !matches!(ast.kind, Kind::AlterTable | Kind::CreateIndex) {
+            return None;
+        }
+        let object = ast.objects.first()?;
         let name = &object.name.value;
         let is_known = self.named.contains_key(&name.to_lowercase())
             || self.catalog.table(object.database_or(database), name) != Lookup::Unknown;

@@ -58,7 +58,7 @@ fn hangs(file: &ParsedFile<'_>, sink: &mut Sink) {
         {
             continue;
         }
-        let certain = hazard.instead.clone().filter(|_| hazard.is_certain);
+        let certain = if hazard.is_certain { hazard.instead.clone() } else { None };
         sink.report(unit.head(), hazard.danger())
             .help(hazard.remedy())
             .instead(hazard.instead.as_ref().map(|sql| format!("{sql};")))

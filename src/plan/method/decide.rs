@@ -103,7 +103,7 @@ pub fn decide(question: &Question) -> Decision {
     // Shadow column and pt-osc both create their column or table in TOI, so a definition in the session's own zone rules them
     // out.
     let own_zone = question.stays_here.filter(|reason| reason.is(ReasonCode::OwnTimeZone));
-    let no_copy_of = own_zone.filter(|_| question.zone_use.is_some_and(|uses| uses.in_definition));
+    let no_copy_of = if question.zone_use.is_some_and(|uses| uses.in_definition) { own_zone } else { None };
     let declined = no_copy_of.map(|reason| Err(vec![reason.clone()]));
     let question = &Question {
         shadow_column: question.shadow_column && declined.is_none(),
@@ -216,7 +216,9 @@ fn rsu_verdict(question: &Question) -> Suitability {
         return Suitability::no(misfits.clone());
     }
     let differs = |reason: &&Reason| reason.is_any(&[ReasonCode::RowsDiffer, ReasonCode::RowsDifferInRoll]);
-    if let Some(reason) = question.stays_here.filter(differs).filter(|_| question.rsu.verdict != Verdict::Unsafe) {
+    if let Some(reason) = question.stays_here.filter(differs)
+        && question.rsu.verdict != Verdict::Unsafe
+    {
         return Suitability::no(reason.clone());
     }
     match question.rsu.verdict {
@@ -389,8 +391,11 @@ fn automatic(question: &Question, toi: Suitability, rsu: Suitability) -> Decisio
         ));
     }
     let mut reasons = vec![toi.reason, rsu.reason];
-    let unfit = question.shadow_table.filter(|_| question.policy.allows(Strategy::ShadowTable));
-    reasons.extend(unfit.and_then(|it| it.as_ref().err()).map(|why| no_shadow_table(why)));
+    if question.policy.allows(Strategy::ShadowTable)
+        && let Some(Err(why)) = question.shadow_table
+    {
+        reasons.push(no_shadow_table(why));
+    }
     Decision { alternatives, open, ..Decision::new(Method::Refuse, reasons) }
 }
 

@@ -65,13 +65,17 @@ pub(crate) fn join(
         let together = is_wanted.then(|| shadow_tables(&analyses[first..=last], situation));
         let is_whole = added_again(analyses, first).is_some_and(|gap| gap.again <= last);
         if !(is_whole && matches!(together, Some(Ok(_)))) {
-            let why = together.clone().and_then(Result::err).filter(|_| is_whole);
+            let why = if is_whole { together.clone().and_then(Result::err) } else { None };
             ask_about_gap(analyses, decisions, first, why, situation);
         }
         let is_copied = decisions[first].method == Method::ShadowTable;
-        let together = together.and_then(Result::ok).filter(|_| is_whole || is_chain || is_copied);
-        let alone = || is_copied.then(|| shadow_tables(&analyses[first..=first], situation).ok())?;
-        let swap = together.map(|tables| (first..=last, tables)).or_else(|| Some((first..=first, alone()?)));
+        let swap = match together {
+            Some(Ok(tables)) if is_whole || is_chain || is_copied => Some((first..=last, tables)),
+            _ if is_copied => {
+                shadow_tables(&analyses[first..=first], situation).ok().map(|tables| (first..=first, tables))
+            }
+            _ => None,
+        };
         let Some((members, mut tables)) = swap else {
             first += 1;
             continue;
@@ -100,10 +104,10 @@ fn swap_back(analyses: &[Analysis], situation: &Situation<'_>) -> Option<(usize,
             && !situation.obstacles.contains_key(&it.index)
             && matches!(it.methods.alter_step, Some(Ok(_)))
     };
-    let table = |kept: &OldTable| ShadowTable {
+    let table = |old: &OldTable| ShadowTable {
         statement: members[0].index,
-        children: children(&kept.back.table, situation),
-        ..kept.back.clone()
+        children: children(&old.back.table, situation),
+        ..old.back.clone()
     };
     let tables = back.swap.tables.iter().map(table).collect();
     members.iter().all(may_run).then(|| (members.len(), keep_old::swapped_back(&back.swap), tables))

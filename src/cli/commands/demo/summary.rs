@@ -79,7 +79,9 @@ pub(super) fn print(summary: &Summary, style: Style) -> String {
     }
     // The texts of statements give way to the figures.
     for column in 1..=6 {
-        if let Some(column) = page.column_mut(column).filter(|_| style.width >= 100) {
+        if style.width >= 100
+            && let Some(column) = page.column_mut(column)
+        {
             column.set_constraint(ColumnConstraint::ContentWidth);
         }
     }

@@ -26,8 +26,8 @@ pub(crate) async fn read(session: &mut Session, journal: &str) -> Result<Vec<Rev
         let damaged = |error| ClusterError::Unsupported(format!("A row in {journal}.kept_swap is damaged: {error}"));
         let swap: RevertibleSwap = serde_json::from_str(&row.get::<String>(0)?).map_err(damaged)?;
         let mut has_expired = row.get(2)?;
-        for kept in &swap.tables {
-            has_expired |= !exists(session, &kept.back.shadow()).await?;
+        for old in &swap.tables {
+            has_expired |= !exists(session, &old.back.shadow()).await?;
         }
         swaps.push(RevertibleSwap { until: row.get(1)?, has_expired, ..swap });
     }

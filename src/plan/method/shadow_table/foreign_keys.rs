@@ -36,7 +36,7 @@ pub enum KeyStage {
     /// A new cascading key, added to the original table too before the mirror triggers start.
     Early = 4,
     /// On the original table, while it is kept for a swap back.
-    Kept = 5,
+    OldTable = 5,
 }
 
 /// How the temporary names of foreign keys are made.

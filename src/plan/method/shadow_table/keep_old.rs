@@ -67,11 +67,14 @@ pub(in crate::plan) fn end_revertible_swaps(statements: &mut [PlannedStatement],
     for swap in situation.revertible_swaps.iter().filter(|swap| !is_swapped_back(swap)) {
         let ends_it = |statement: &&mut PlannedStatement| match swap.has_expired {
             true => statement.touches_cluster(),
-            false => swap.tables.iter().any(|kept| is_changed_by(&kept.back, statement)),
+            false => swap.tables.iter().any(|old| is_changed_by(&old.back, statement)),
         };
         let Some(statement) = statements.iter_mut().find(ends_it) else { continue };
         statement.ends_kept.push(swap.id.clone());
-        for TableName { database, table } in swap.tables.iter().filter(|_| !swap.has_expired).map(|it| &it.back.table) {
+        if swap.has_expired {
+            continue;
+        }
+        for TableName { database, table } in swap.tables.iter().map(|it| &it.back.table) {
             let loss = Loss::of(Lost::OldTable { run: swap.id.run.clone() }, Some(database), table);
             let destroyed = Destroyed { loss, rows: None, bytes: None, not_kept: None };
             statement.reasons.push(destroyed.reason());

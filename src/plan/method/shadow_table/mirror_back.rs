@@ -21,7 +21,7 @@ impl RowSql<'_> {
         in_zone: &str,
         unfit: &TableName,
     ) -> Result<[String; 3], String> {
-        if let Some((live, _)) = self.key.columns.iter().find(|(live, kept)| holds_more(kept, live)) {
+        if let Some((live, _)) = self.key.columns.iter().find(|(live, old)| holds_more(old, live)) {
             return Err(format!("The key column `{}` may be spelt otherwise in the old table.", live.name));
         }
         let quietly = |handlers: &str, sql: &str| {
@@ -65,7 +65,7 @@ impl RowSql<'_> {
 
     /// A value that the change has cut or respelt stays whole in the kept table, until a client changes that column.
     fn update_kept_row(&self, values: Values<'_>, in_zone: &str) -> String {
-        let cut = Vec::from_iter(values.copied().filter(|(live, kept)| holds_more(kept, live)).map(|(live, _)| live));
+        let cut = Vec::from_iter(values.copied().filter(|(live, old)| holds_more(old, live)).map(|(live, _)| live));
         let mut sql = String::new();
         for live in &cut {
             let [new, old] =
@@ -79,8 +79,8 @@ impl RowSql<'_> {
 }
 
 /// Whether the kept column may hold digits or a spelling that its conversion to the live one has lost.
-fn holds_more(kept: &Column, live: &Column) -> bool {
-    let (from, to) = (&kept.data_type, &live.data_type);
+fn holds_more(old: &Column, live: &Column) -> bool {
+    let (from, to) = (&old.data_type, &live.data_type);
     let keeps_text = to.base == from.base || to.base != BaseType::Char && (is_text(&to.base) || is_bytes(&to.base));
     let has_other_members = !to.members.is_empty() && from.members.iter().any(|it| !to.members.contains(it));
     fit(from, to) == Fit::Cut || is_text(&from.base) && !keeps_text || has_other_members

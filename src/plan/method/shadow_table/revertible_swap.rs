@@ -46,7 +46,7 @@ pub struct OldTable {
 impl RevertibleSwap {
     /// The tables in use, for a message.
     pub(crate) fn names(&self) -> String {
-        self.tables.iter().map(|kept| kept.back.table.to_string()).collect::<Vec<_>>().join(", ")
+        self.tables.iter().map(|old| old.back.table.to_string()).collect::<Vec<_>>().join(", ")
     }
 }
 

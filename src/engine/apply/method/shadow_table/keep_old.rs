@@ -30,15 +30,15 @@ impl ShadowTableDriver<'_> {
 
     /// The records of the tables that `keep_old` keeps after the swap.
     pub(super) async fn tables_to_keep(&self, cx: &mut Context<'_>) -> Result<Vec<OldTable>, Halt> {
-        let mut kept = Vec::new();
+        let mut old_tables = Vec::new();
         for (table, back) in self.tables.iter().filter_map(|table| Some((table, table.back.as_deref()?))) {
             let mut ids = BTreeMap::new();
             for node in 0..cx.nodes.len() {
                 ids.insert(cx.name(node), table_ids(cx.observer(node).await?, &table.shadow()).await?);
             }
-            kept.push(OldTable { back: back.clone(), ids, definition: None });
+            old_tables.push(OldTable { back: back.clone(), ids, definition: None });
         }
-        Ok(kept)
+        Ok(old_tables)
     }
 
     /// At the end of a swap: records the tables that it keeps. A swap back deletes the record, because it has used them up.
@@ -47,7 +47,10 @@ impl ShadowTableDriver<'_> {
         if let Some(used) = self.revertible_swap(cx).await? {
             forget(&cx.nodes, &journal, &used.id).await?;
         }
-        let Some(time) = cx.plan.policy.keep_old.filter(|_| !tables.is_empty()) else { return Ok(()) };
+        let Some(time) = cx.plan.policy.keep_old else { return Ok(()) };
+        if tables.is_empty() {
+            return Ok(());
+        }
         for table in &mut tables {
             table.definition = old_tables::fingerprint(cx.nodes.writer_observer().await?, &table.back.table).await?;
         }
@@ -80,7 +83,7 @@ impl ShadowTableDriver<'_> {
             return Ok(None);
         }
         let swaps = old_tables::read(cx.nodes.writer_observer().await?, cx.run.writer.database()).await?;
-        Ok(swaps.into_iter().find(|swap| swap.tables.iter().any(|kept| kept.back.tag == self.tables[0].tag)))
+        Ok(swaps.into_iter().find(|swap| swap.tables.iter().any(|old| old.back.tag == self.tables[0].tag)))
     }
 
     /// Verifies before a revert that the kept tables have missed no write. From here on, a write that they cannot hold fails.

@@ -79,7 +79,7 @@ impl ShadowTableDriver<'_> {
             done(wait_until_clear(cx).await)?;
         }
         let mut handover = self.sequence.record(cx, copied).await?;
-        handover.kept = self.tables_to_keep(cx).await?;
+        handover.old_tables = self.tables_to_keep(cx).await?;
         handover.postpones_drop = self.should_postpone_drop(cx).await?;
         Ok(handover)
     }
@@ -135,7 +135,7 @@ impl ShadowTableDriver<'_> {
         if handover.postpones_drop {
             cx.hint("The replaced table is large. `schema purge` or the next run drops it.");
         } else {
-            self.record_old_tables(cx, handover.kept).await?;
+            self.record_old_tables(cx, handover.old_tables).await?;
         }
         // The record goes in any case. No step could repair a difference, and the run must be able to end.
         HANDOVER.delete(cx).await?;

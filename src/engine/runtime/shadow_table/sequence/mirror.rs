@@ -98,9 +98,9 @@ impl Sequence<'_> {
             drop_temporary(site, table, &table.table).await?;
             drop_claims(site, table).await?;
             // The log of unmirrorable writes stays if a kept table uses it: a run killed after its clean-up gets here too.
-            let kept = table.back.as_deref().unwrap_or(table);
-            if on_nodes(site, &kept.shadow()).await? == 0 {
-                drop_table(site, &kept.unfit()).await?;
+            let old = table.back.as_deref().unwrap_or(table);
+            if on_nodes(site, &old.shadow()).await? == 0 {
+                drop_table(site, &old.unfit()).await?;
             }
             relink(site, &table.table, &table.early, &[]).await?;
         }

@@ -47,8 +47,8 @@ pub(crate) struct Handover {
     /// Whether the RENAME has happened. Saved before the old tables are dropped, because they are the only other evidence of it.
     pub(crate) swapped: bool,
     /// The old tables that are kept after the swap.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) kept: Vec<OldTable>,
+    #[serde(rename = "kept", default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) old_tables: Vec<OldTable>,
     /// Whether a revert leaves the replaced tables to `schema purge`, so that it ends sooner.
     #[serde(default)]
     pub(crate) postpones_drop: bool,
@@ -83,7 +83,7 @@ impl Sequence<'_> {
                 collations.insert(database.clone(), database_collation(site.writer().await?, database).await?);
             }
         }
-        Ok(Handover { surroundings, tables, collations, swapped: false, kept: Vec::new(), postpones_drop: false })
+        Ok(Handover { surroundings, tables, collations, swapped: false, old_tables: Vec::new(), postpones_drop: false })
     }
 
     /// Just before the RENAME: proves that nothing has come that would stay behind with the old tables.

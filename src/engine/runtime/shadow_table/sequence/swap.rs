@@ -110,7 +110,7 @@ impl Sequence<'_> {
             drop_temporary(site, table, &original).await?;
             let mut named = keys_of(site, &original).await?;
             named.retain(|link| !link.has_temporary_name());
-            let renamed = Vec::from_iter(named.iter().map(|link| self.during(KeyStage::Kept, link)));
+            let renamed = Vec::from_iter(named.iter().map(|link| self.during(KeyStage::OldTable, link)));
             relink(site, &original, &named, &renamed).await?;
         } else if self.is_old_changed(site, handover, at).await? {
             drop_temporary(site, table, &original).await?;
