@@ -84,7 +84,7 @@ impl Reader {
     fn shell(&self, line: &str) -> Command {
         let line = self.own_values.iter().fold(line.to_owned(), |line, (example, own)| line.replace(example, own));
         let path = format!("{}/bin:{}", self.folder.path().display(), std::env::var("PATH").unwrap());
-        let mut command = Command::new("/usr/bin/setsid");
+        let mut command = crate::deadline::command("/usr/bin/setsid");
         command.args(["sh", "-ec", &line]).current_dir(self.folder.path());
         command.env("PATH", path).env_remove("SCHEMA_CONFIG");
         command

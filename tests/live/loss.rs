@@ -1,7 +1,7 @@
 //! Nothing that destroys data happens without a person's word, and what a server cuts is known.
 
 use std::io::{Read, Write};
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use galera_schema::ddl::model::Catalog;
 use galera_schema::ddl::{Fit, ServerProfile, fit};
@@ -129,7 +129,7 @@ async fn needs_a_word_without_a_terminal() -> Result<(), Error> {
 
 /// Runs a shell's command line on a terminal of its own, and answers its first question.
 fn on_terminal(command: &str, answer: &str, colour: bool) -> Ran {
-    let mut script = Command::new("script");
+    let mut script = crate::deadline::command("script");
     script.args(["-qefc", command, "/dev/null"]).env("TERM", "xterm").env_remove("NO_COLOR");
     if !colour {
         script.env("NO_COLOR", "1");

@@ -198,14 +198,14 @@ async fn no_write_misses_a_trigger() -> Result<(), Error> {
     };
     shop(&sandbox, &with("first", "")).await?;
     let (folder, config) = (Folder::of(&[("all.sql", &with("second", ", n INT"))]), sandbox.schema_toml());
-    let run = std::thread::spawn(move || {
+    let run = tokio::task::spawn_blocking(move || {
         crate::support::schema_with(&config, &["apply", "--database", "shop", "--to", folder.path()])
     });
     while !run.is_finished() {
         // The fence fails some of them.
         let _ = write(&sandbox, "INSERT INTO t VALUES ()").await;
     }
-    assert_says(&run.join().unwrap().expect_code(0), &["From statement 1 to statement 2"]);
+    assert_says(&run.await.unwrap().expect_code(0), &["From statement 1 to statement 2"]);
     let all_audited = "SELECT COUNT(*) > 0 AND COUNT(*) = COUNT(audit.id) FROM shop.t LEFT JOIN shop.audit USING (id)";
     assert_eq!(value(&sandbox, all_audited).await?, "1");
     Ok(())

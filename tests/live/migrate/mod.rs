@@ -96,7 +96,7 @@ fn follow_next(said: &str) -> Ran {
 fn next_command(said: &str) -> Command {
     let (_, next) = said.rsplit_once("Next: ").unwrap_or_else(|| panic!("there is no next command: {said}"));
     let path = format!("{}:/usr/bin:/bin", Path::new(BINARY).parent().unwrap().display());
-    let mut shell = Command::new("/usr/bin/setsid");
+    let mut shell = crate::deadline::command("/usr/bin/setsid");
     shell.args(["sh", "-c", next.trim()]).env("PATH", path).env("NO_COLOR", "1").current_dir(std::env::temp_dir());
     shell
 }

@@ -23,7 +23,7 @@ pub fn collect(sandbox: &Sandbox) {
     FOUND.with_borrow_mut(|found| found.extend(ErrorLogs::of(sandbox).new_incidents()));
 }
 
-/// Fails on what was collected and not planned. Forgets both, because the thread goes on to another test.
+/// Fails on what was collected and not planned.
 pub fn judge() -> Result<(), String> {
     let planned = PLANNED.take();
     let mut unplanned = String::new();

@@ -12,6 +12,8 @@ use super::{incidents, pool};
 
 /// A cluster that hangs must not hold up the tests after it.
 const LONGEST: Duration = Duration::from_secs(20 * 60);
+/// As much as a main thread has: some tests run the engine in their own process.
+const STACK_BYTES: usize = 8 << 20;
 
 /// What a test's body returns: nothing, or that it could not run on this machine.
 pub trait Ended {
@@ -51,7 +53,7 @@ where
     E: Debug,
 {
     let timed = name.to_owned();
-    Trial::ignorable_test(name, move || {
+    let run = move || {
         let _stopwatch = Stopwatch { test: timed, started: Instant::now() };
         let clusters = pool::UsedClusters;
         let test = async {
@@ -65,12 +67,22 @@ where
         // An incident explains whatever else went wrong.
         incidents::judge()?;
         ended.unwrap_or_else(|panic| resume_unwind(panic))
-    })
+    };
+    // A panic names its thread, and so its test.
+    let thread = std::thread::Builder::new().name(name.to_owned()).stack_size(STACK_BYTES);
+    Trial::ignorable_test(name, move || thread.spawn(run)?.join().unwrap_or_else(|panic| resume_unwind(panic)))
 }
 
 /// Runs a future to its end on a runtime of its own.
 fn block_on<T>(work: impl Future<Output = T>) -> T {
-    tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap().block_on(work)
+    let mut runtime = tokio::runtime::Builder::new_multi_thread();
+    runtime
+        .thread_name(std::thread::current().name().unwrap())
+        .worker_threads(2)
+        .enable_all()
+        .build()
+        .unwrap()
+        .block_on(work)
 }
 
 /// The file that gets a line for each test: its seconds, a tab, its name.
