@@ -73,6 +73,7 @@ mod sites;
 mod size_limits;
 mod soak;
 mod support;
+mod transcripts;
 mod triggers;
 mod twin;
 mod upgrade;
@@ -92,6 +93,7 @@ fn areas() -> Vec<Trial> {
     // One a line: areas are added side by side. Those with long tests come first, so that nobody waits for them at the end.
     let areas = [
         upgrade::tests(),
+        transcripts::tests(),
         oracle::tests(),
         uses::tests(),
         compat::tests(),

@@ -1,6 +1,8 @@
 //! Rolling upgrades of real servers: from one release to the next and back, under load, and with everything going wrong
 //! on the way.
 
+mod restart;
+
 use std::io::{BufRead, BufReader, Read, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -37,6 +39,7 @@ const SETTLE: Duration = Duration::from_secs(3);
 /// The tests of this area.
 pub fn tests() -> Vec<Trial> {
     vec![
+        trial("upgrade::a_restart_stops_at_a_failed_start_and_is_resumed", restart::stops_and_is_resumed),
         trial("upgrade::under_load_and_back", || with_two(under_load_and_back)),
         trial("upgrade::faults_leave_the_others_in_service", || with_two(faults_leave_the_others_in_service)),
         trial("upgrade::killed_at_every_step", || with_two(killed_at_every_step)),
@@ -51,9 +54,13 @@ pub struct Site {
 
 impl Site {
     pub async fn up(name: &str, extra_my_cnf: &str) -> Self {
-        let server_dir = servers::fetched(old()).unwrap();
-        let folder = server_dir.parent().unwrap().display().to_string();
-        let options = Options { server_dir: Some(server_dir), extra_my_cnf: extra_my_cnf.into(), ..Options::default() };
+        Self::of_server(name, Some(servers::fetched(old()).unwrap()), extra_my_cnf).await
+    }
+
+    /// Without a `server_dir` the nodes run the system's server, and can only be restarted.
+    async fn of_server(name: &str, server_dir: Option<PathBuf>, extra_my_cnf: &str) -> Self {
+        let folder = server_dir.as_deref().and_then(Path::parent).unwrap_or(Path::new("")).display().to_string();
+        let options = Options { server_dir, extra_my_cnf: extra_my_cnf.into(), ..Options::default() };
         let sandbox = Scoped::up(name, &options).await.unwrap();
         let site = Self { sandbox };
         let script = include_str!("upgrade/site.sh")

@@ -1,7 +1,7 @@
 //! Pins the method, the reasons and the SQL for thirty hard changes of a large shop. `fixtures/hard/snapshots` shows each
-//! trigger whole.
+//! trigger whole. Also pins the decisions for the referee's cases, as if their tables were as large.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::ddl::ServerProfile;
@@ -31,11 +31,47 @@ fn an_old_table_is_kept_current_by_these_triggers() {
     }
 }
 
+#[test]
+fn the_cases_of_the_referee_keep_their_plans_on_large_tables() {
+    let folder = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/rows")).unwrap();
+    let mut lines = Vec::new();
+    for file in BTreeSet::from_iter(folder.map(|entry| entry.unwrap().path())) {
+        if file.extension().is_none_or(|extension| extension != "sql") {
+            continue;
+        }
+        let case = std::fs::read_to_string(&file).unwrap();
+        let part = |name: &str| case.split("-- [").find_map(|part| part.strip_prefix(name)).unwrap_or_default();
+        let plan = planned("10.11.19", part("tables]"), part("migration]"), &Policy::default(), Rolling::Nodes(3));
+        lines.push(format!("\n{}", file.file_name().unwrap().display()));
+        lines.extend(plan.statements.iter().filter(|statement| !statement.idle).map(decision));
+    }
+    assert_lines("referee-cases", &lines);
+}
+
+/// A statement's method, cost, reasons and safeguards in one line, and its SQL if that is not the user's.
+fn decision(statement: &PlannedStatement) -> String {
+    let seconds = statement.estimate.total_seconds.map_or("?".to_owned(), |seconds| format!("{seconds:.2}"));
+    let mut line = format!("  {} {}, {seconds} s:", statement.index, statement.method().label());
+    line.extend(statement.reasons.iter().map(|reason| format!(" {}", reason.code)));
+    line.extend(
+        statement.watches.iter().map(|watch| format!(", {} triggers from {}", watch.triggers.len(), watch.from)),
+    );
+    line.extend(statement.verify_rows.iter().map(|table| format!(", compares {table}")));
+    if statement.source.written.is_some() {
+        line += &format!("\n      {}", statement.source.sql);
+    }
+    line
+}
+
 fn assert_plan(name: &str, version: &str, sql: &str, policy: &Policy) {
-    let plan = planned(version, sql, policy, Rolling::Nodes(3));
-    assert_eq!(planned(version, sql, policy, Rolling::Offline).passes, plan.passes, "{name} without a cluster");
+    let plan = planned(version, TABLES, sql, policy, Rolling::Nodes(3));
+    assert_eq!(planned(version, TABLES, sql, policy, Rolling::Offline).passes, plan.passes, "{name} without a cluster");
     let mut lines = vec![format!("-- passes {:?}", Vec::from_iter(plan.passes.iter().map(|pass| &pass.statements)))];
     lines.extend(plan.statements.iter().flat_map(described));
+    assert_lines(name, &lines);
+}
+
+fn assert_lines(name: &str, lines: &[String]) {
     insta::with_settings!({
         snapshot_path => "../../../fixtures/hard/snapshots", prepend_module_to_snapshot => false, omit_expression => true
     }, {
@@ -43,9 +79,9 @@ fn assert_plan(name: &str, version: &str, sql: &str, policy: &Policy) {
     });
 }
 
-fn planned(version: &str, sql: &str, policy: &Policy, rolling: Rolling) -> Plan {
+fn planned(version: &str, tables: &str, sql: &str, policy: &Policy, rolling: Rolling) -> Plan {
     let profile = ServerProfile::of(version.parse().unwrap());
-    let dump = format!("CREATE DATABASE app CHARACTER SET utf8mb4; USE app; {TABLES}");
+    let dump = format!("CREATE DATABASE app CHARACTER SET utf8mb4; USE app; {tables}");
     let mut catalog = Catalog::from_dump(&dump, profile.settings.clone());
     let mut sizes = BTreeMap::new();
     for table in catalog.tables() {

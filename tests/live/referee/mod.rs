@@ -26,7 +26,7 @@ use libtest_mimic::Trial;
 use self::case::Case;
 use self::judge::{Judge, Outcome};
 use self::recipe::{Method, Recipe};
-use crate::support::{trial, trial_within};
+use crate::support::{files, trial, trial_within};
 
 const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/rows");
 /// How many migrations are generated among the other live tests.
@@ -144,12 +144,4 @@ fn conclude(totals: &trial::Totals, must_run: usize) -> Result<(), String> {
 fn number(name: &str) -> Option<u64> {
     let name = format!("SCHEMA_REFEREE_{name}");
     std::env::var(&name).ok().map(|text| text.parse().unwrap_or_else(|_| panic!("{name} is no number")))
-}
-
-/// The files of a folder that end so, in order.
-fn files(folder: &Path, extension: &str) -> Vec<PathBuf> {
-    let all = std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
-    let mut files: Vec<PathBuf> = all.filter(|file| file.extension().is_some_and(|end| end == extension)).collect();
-    files.sort();
-    files
 }

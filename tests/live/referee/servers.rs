@@ -1,7 +1,6 @@
 //! The servers of a comparison: a cluster, and a plain server without Galera.
 
 use std::io::Write;
-use std::process::Stdio;
 use std::sync::Mutex;
 use std::time::Duration;
 
@@ -113,7 +112,7 @@ pub async fn mariadb(node: &Node, text: &str) -> Result<Ran, Trouble> {
     input.write_all(text.as_bytes())?;
     let mut command = Command::new("mariadb");
     command.args(["--default-character-set=utf8mb4", DATABASE]).env("MYSQL_HOME", node.client_home());
-    command.env_remove("MYSQL_PWD").stdin(input.reopen()?).stdout(Stdio::null()).kill_on_drop(true);
+    command.env_remove("MYSQL_PWD").stdin(input.reopen()?).kill_on_drop(true);
     Ok(command.output().await?.into())
 }
 

@@ -134,7 +134,7 @@ fn chosen(text: &str, dice: &mut Dice) -> String {
 
 pub fn read(folder: &Path) -> Vec<Shape> {
     let mut shapes: Vec<Shape> = Vec::new();
-    for file in super::files(folder, "txt") {
+    for file in crate::support::files(folder, "txt") {
         let text = std::fs::read_to_string(&file).unwrap();
         for line in text.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
             if let Some((role, name)) = line.strip_prefix('[').and_then(|head| head.strip_suffix(']')?.split_once(' '))

@@ -35,6 +35,14 @@ pub fn writes_golden_files() -> bool {
     std::env::var("SCHEMA_GOLDEN").is_ok_and(|value| value == "write")
 }
 
+/// The files of a folder that end so, in order.
+pub fn files(folder: &Path, extension: &str) -> Vec<PathBuf> {
+    let all = std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
+    let mut files: Vec<PathBuf> = all.filter(|file| file.extension().is_some_and(|end| end == extension)).collect();
+    files.sort();
+    files
+}
+
 /// The rows of a table whose size a benchmark sets with `SCHEMA_TEST_ROWS`.
 pub fn rows_or(usual: u64) -> u64 {
     std::env::var("SCHEMA_TEST_ROWS").map_or(usual, |rows| rows.parse().expect("SCHEMA_TEST_ROWS is a number"))

@@ -18,11 +18,12 @@ pub enum Tier {
 
 /// In these lists a name that ends in `*` stands for all that begin so.
 const QUICK: &[&str] = &[
+    "apply::a_blocker_*",
     "apply::a_node_that_ignored_the_statement_is_mended",
     "apply::a_value_that_does_not_fit_stops_the_roll",
     "apply::clients_that_stay_stop_the_roll",
     "apply::conversion_window",
-    "apply::ddl_that_fails_on_the_first_node",
+    "apply::ddl_that_fails_*",
     "apply::row_changes_keep_their_variables",
     "apply::rsu_roll_under_load",
     "apply::several_statements_in_one_roll",
@@ -61,6 +62,7 @@ const QUICK: &[&str] = &[
     "migrate::outside::files_that_applications_ship",
     "migrate::questions::a_dry_run_asks_all_and_changes_nothing",
     "migrate::questions::an_answer_holds_for_one_statement",
+    "migrate::refusals_*",
     "migrate::restart::a_repair_*",
     "migrate::restart::after_row_changes_and_an_implicit_index",
     "new_column::no_write_is_lost_*",
@@ -144,8 +146,10 @@ const QUICK: &[&str] = &[
     "sites::a_pool_that_stays_*",
     "sites::leftovers_are_named_and_purged",
     "soak::known::*",
+    "transcripts::*",
     "triggers::a_forgotten_name_is_no_obstacle",
     "twin::what_a_killed_plan_left_is_dropped",
+    "upgrade::a_restart_*",
     "verify::every_kind_of_difference_is_found_and_repaired",
     "verify_rows::a_stopped_comparison_goes_on_from_its_checkpoint",
     "verify_rows::an_index_that_lacks_rows_is_found",
