@@ -18,6 +18,7 @@ const MASKS: &[(&str, &str)] = &[
     (r"\S+@\S+ \(process", "[user] (process"),
     (r"(stands at|at row) \d+", "$1 [number]"),
     (r"\d+ write sets", "[number] write sets"),
+    (r"(pass-over|run-again)@\w+", "$1@[id]"),
     // The columns of a table are as wide as the values that were masked.
     (r"(\S) {2,}", "$1  "),
     (r"^─+$", "─"),
