@@ -2,12 +2,13 @@
 
 use galera_schema::sandbox::{Error, Sandbox};
 use libtest_mimic::Trial;
+use mysql_async::prelude::Queryable;
 use nix::sys::signal::Signal;
 use serde_json::Value;
 
 use crate::resume::{Running, quick_config};
 use crate::running::assert_equal;
-use crate::support::{database, schema, shared, trial, until};
+use crate::support::{all_caught_up, database, schema, shared, trial, until};
 
 pub fn tests() -> Vec<Trial> {
     vec![
@@ -17,6 +18,7 @@ pub fn tests() -> Vec<Trial> {
         trial("batches::tiny_tables_of_a_long_plan", tiny_tables_of_a_long_plan),
         trial("batches::a_failure_ends_one", a_failure_ends_one),
         trial("batches::a_filled_table_is_left_out", a_filled_table_is_left_out),
+        trial("batches::a_long_transaction_is_waited_for", a_long_transaction_is_waited_for),
     ]
 }
 
@@ -118,6 +120,23 @@ async fn a_filled_table_is_left_out() -> Result<(), Error> {
         assert!(run.until("run_finished", 1));
         assert_eq!((run.times_seen("verified"), run.end()), (comparisons, 0), "{rows} rows");
     }
+    Ok(())
+}
+
+async fn a_long_transaction_is_waited_for() -> Result<(), Error> {
+    let sandbox = shared().await;
+    database(&sandbox, "batch").await;
+    sandbox.nodes()[0].execute("CREATE TABLE batch.a (id INT PRIMARY KEY, n INT)").await?;
+    all_caught_up(&sandbox).await;
+    let mut client = sandbox.nodes()[1].connect().await?;
+    client.query_drop("BEGIN; INSERT INTO batch.a VALUES (1, 1); DO SLEEP(2)").await.unwrap();
+
+    let (config, changes) = (quick_config(&sandbox), "ALTER TABLE a ADD KEY (n);".repeat(25));
+    let mut run = Running::start(config.path(), &["apply", "--yes", "--database", "batch", "-e", &changes]);
+    assert!(run.until("waiting", 1));
+    assert_eq!(run.times_seen("toi_sent"), 0);
+    client.query_drop("COMMIT").await.unwrap();
+    assert_eq!(run.end(), 0);
     Ok(())
 }
 

@@ -1,6 +1,6 @@
 //! `schema verify --rows`: whether it is right under writes, and what it costs beside other ways to compare rows.
 //!
-//! `cargo bench --bench rows -- --help`. `SCHEMA_TEST_BINARY=FILE` measures another build. Figures are in `docs/benchmarks.md`.
+//! `cargo bench --bench rows -- --help`. `SCHEMA_TEST_BINARY=FILE` measures another build.
 
 // A benchmark says what is wrong by panicking; and it has no outside to hide from.
 #![allow(

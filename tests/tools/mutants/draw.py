@@ -82,13 +82,15 @@ class Suite:
 
 
 def end_with_children(process: subprocess.Popen[str]) -> None:
-    """A test program takes its servers down on SIGTERM. The commands that it has started carry its id."""
+    """Ends a test program, the commands that carry its id, and the sandboxes that it had no time to take down."""
     process.terminate()
     process.wait()
     for pid in filter(str.isdigit, os.listdir("/proc")):
         with suppress(OSError):
             if f"SCHEMA_TEST_OWNER={process.pid}".encode() in Path(f"/proc/{pid}/environ").read_bytes().split(b"\0"):
                 os.kill(int(pid), signal.SIGKILL)
+    for sandbox in Path(os.environ["TMPDIR"]).glob("schema-sandbox-*/*/"):
+        subprocess.run([CRATE / "target/debug/schema", "sandbox", "down", "--dir", sandbox], capture_output=True, check=False)
 
 
 def copy_sources() -> None:
