@@ -18,7 +18,7 @@ const CHANGE_COLUMNS: [&str; 7] = [
     "opaque",
 ];
 
-/// The speed of a row comparison that is throttled for clients; see `docs/benchmarks.md`.
+/// The speed of a row comparison that is throttled for clients, as `cargo bench --bench rows -- cost` measures it.
 const BYTES_A_SECOND: f64 = 10e6;
 const SECONDS_A_TABLE: f64 = 0.05;
 
