@@ -35,6 +35,7 @@ mod upgrade;
 pub mod usage;
 pub mod verify;
 mod wanted;
+pub mod wsrep_status;
 
 // Edges.
 pub mod balancer;

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 #[rustfmt::skip]
 const CORE: &[&str] = &[
     "ddl", "dml", "event", "failure", "groups", "lint", "migration", "ordering", "plan", "reason_code", "report",
-    "run", "server_error", "sql", "text", "upgrade", "usage", "verify", "wanted",
+    "run", "server_error", "sql", "text", "upgrade", "usage", "verify", "wanted", "wsrep_status",
 ];
 
 /// Each ignorant of the others. All of them may read `config`'s types, and speak through `wire`.
@@ -339,6 +339,17 @@ fn ddl_passes_through_the_doors() {
     let files = TOP.iter().flat_map(|room| code(room));
     let found: BTreeSet<String> = files.filter(|(_, text)| names(text, "execute_ddl")).map(|(file, _)| file).collect();
     assert_eq!(Vec::from_iter(found), senders);
+}
+
+/// A query for single Galera variables cannot tell that the server has garbled its answer.
+#[test]
+fn the_galera_status_has_one_query() {
+    for (file, text) in TOP.iter().chain(EDGES).flat_map(|room| code(room)) {
+        for literal in text.to_lowercase().split('"') {
+            let reads_status = literal.contains("status like") || literal.contains("status where");
+            assert!(!(reads_status && literal.contains("'wsrep")), "{file} should use wsrep_status::QUERY");
+        }
+    }
 }
 
 /// `cargo install --git` looks through the whole repository, and asks which package is meant where it finds two.

@@ -95,13 +95,11 @@ fn narrowed(scope: &Scope, comparison: &Comparison) -> Scope {
 /// Waits until every node has applied what the cluster had committed at this moment. A node that cannot be asked, or does
 /// not catch up in time, is left as it is; one that is not Synced may stand still for hours, and is given [`PATIENCE`] at most.
 pub async fn catch_up(connector: &Connector, patience: Duration) {
-    const SYNCED: &str = "SELECT VARIABLE_VALUE = '4' FROM information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME = \
-        'WSREP_LOCAL_STATE'";
     connector
         .on_every_node(async |node| {
             let Ok(mut session) = connector.observer(node).await else { return };
-            let synced = session.query(SYNCED).await.and_then(|rows| rows.scalar::<bool>());
-            let patience = if matches!(synced, Ok(Some(true))) { patience } else { patience.min(PATIENCE) };
+            let synced = session.wsrep_status().await.is_ok_and(|status| status.is_synced());
+            let patience = if synced { patience } else { patience.min(PATIENCE) };
             let caught_up = "SET SESSION wsrep_sync_wait = 1; SELECT 1";
             if let Err(error) = session.query_all_within(caught_up, patience).await {
                 tracing::debug!(node = %node.name, %error, "has not caught up");

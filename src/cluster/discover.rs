@@ -1,7 +1,5 @@
 //! The nodes of a cluster of which one is known.
 
-use std::collections::BTreeMap;
-
 use futures_util::future::{LocalBoxFuture, join_all};
 
 use super::{ClusterError, Connector, Session};
@@ -154,15 +152,9 @@ fn port_of(seed: &Address) -> u16 {
 
 /// Name and address of every member, as the node knows them.
 async fn members(session: &mut Session) -> Result<Vec<(String, String)>, ClusterError> {
-    let status = session
-        .query("SHOW GLOBAL STATUS WHERE Variable_name IN ('wsrep_incoming_addresses', 'wsrep_cluster_size')")
-        .await?;
-    let status: BTreeMap<String, String> =
-        status.iter().map(|row| Ok((row.get::<String>(0)?.to_lowercase(), row.get(1)?))).collect::<Result<_, _>>()?;
-    let incoming: Vec<String> = status
-        .get("wsrep_incoming_addresses")
-        .map(|list| list.split(',').map(|one| one.trim().to_owned()).filter(|one| !one.is_empty()).collect())
-        .unwrap_or_default();
+    let status = session.wsrep_status().await?;
+    let addresses = status.text("wsrep_incoming_addresses").split(',');
+    let incoming: Vec<String> = addresses.map(|one| one.trim().to_owned()).filter(|one| !one.is_empty()).collect();
     let table = "SELECT node_name, node_incoming_address FROM mysql.wsrep_cluster_members";
     let named = match session.query(table).await {
         Ok(rows) => rows.iter().map(|row| Ok((row.get(0)?, row.get(1)?))).collect::<Result<Vec<_>, _>>()?,

@@ -44,6 +44,13 @@ impl Rows {
         self.iter().map(|row| row.get(0)).collect()
     }
 
+    /// The rows of SHOW STATUS or SHOW VARIABLES: names in lower case, and their values.
+    pub(crate) fn pairs<C: FromIterator<(String, String)>>(&self) -> Result<C, ClusterError> {
+        self.iter()
+            .map(|row| Ok((row.get::<String>(0)?.to_lowercase(), row.get::<Option<String>>(1)?.unwrap_or_default())))
+            .collect()
+    }
+
     /// The first column of the first row, when there is a row.
     ///
     /// # Errors

@@ -29,5 +29,4 @@ pub(crate) use runtime::passing::{may_begin_or_pass, refuse_early};
 pub use runtime::recorder::{Recorder, now};
 pub use runtime::reporter::Listener;
 pub(crate) use runtime::reporter::{report_checks, report_end, report_refusal};
-pub use runtime::sampler::COUNTERS;
 pub use runtime::signals::Signals;

@@ -13,6 +13,7 @@ use super::files;
 use super::process::{self, Process, RunAs};
 use super::server::Server;
 use crate::server_error::LOCK_DEADLOCK;
+use crate::wsrep_status::{self, WsrepStatus};
 
 /// How long a node may take to answer after its start, state transfer included.
 const START_LIMIT: Duration = Duration::from_secs(90);
@@ -241,11 +242,32 @@ impl Node {
     /// # Errors
     /// The server cannot be reached or answers with an error.
     pub async fn status(&self, name: &str) -> std::result::Result<Option<String>, Error> {
+        if name.starts_with("wsrep_") {
+            return Ok(self.wsrep_status().await?.values.remove(name));
+        }
         let name = name.replace(|c: char| !c.is_ascii_alphanumeric() && c != '_', "");
         self.value(&format!(
             "select variable_value from information_schema.global_status where variable_name = '{name}'"
         ))
         .await
+    }
+
+    /// The node's Galera status, read again while it is garbled.
+    ///
+    /// # Errors
+    /// The server cannot be reached or answers with an error.
+    pub async fn wsrep_status(&self) -> std::result::Result<WsrepStatus, Error> {
+        let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
+        let (mut conn, mut retries) = (self.connect().await?, wsrep_status::RETRIES);
+        loop {
+            let rows = conn.query_map(wsrep_status::QUERY, |(name, value)| (text(name), text(value))).await;
+            let status = WsrepStatus::new(rows.map_err(|source| self.sql_error(source))?);
+            if retries == 0 || !status.is_garbled() {
+                let _ = conn.disconnect().await;
+                return Ok(status);
+            }
+            retries -= 1;
+        }
     }
 
     /// Waits until the node is Synced and ready.
@@ -258,11 +280,9 @@ impl Node {
             if !self.is_running() {
                 return Err(self.failure("ended before it was Synced.".into()));
             }
-            // The provider is Synced a moment before the server takes statements: until then it refuses them with error 1047.
-            let state = "select group_concat(variable_value order by variable_name) from \
-                         information_schema.global_status where variable_name in ('wsrep_local_state_comment', 'wsrep_ready')";
-            if let Ok(Ok(Some(state))) = tokio::time::timeout(Duration::from_secs(2), self.value(state)).await {
-                if state == "Synced,ON" {
+            if let Ok(Ok(status)) = tokio::time::timeout(Duration::from_secs(2), self.wsrep_status()).await {
+                let state = status.text("wsrep_local_state_comment");
+                if state == "Synced" && status.is_ready() {
                     return Ok(());
                 }
                 // Only a restart helps one that could not apply a write set.

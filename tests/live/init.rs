@@ -205,8 +205,8 @@ async fn read_only_writes_nothing() -> Result<(), Error> {
         let mut seen = Vec::new();
         for node in sandbox.nodes() {
             let sql = "select group_concat(variable_name, variable_value order by 1) from information_schema.global_status where \
-                       variable_name in ('wsrep_last_committed', 'com_create_db', 'com_create_table', 'com_drop_db', 'com_insert')";
-            seen.push(node.value(sql).await.unwrap());
+                       variable_name in ('com_create_db', 'com_create_table', 'com_drop_db', 'com_insert')";
+            seen.push((node.status("wsrep_last_committed").await.unwrap(), node.value(sql).await.unwrap()));
         }
         seen
     };

@@ -83,6 +83,7 @@ mod verify_rows;
 mod wanted;
 mod ways_back;
 mod workload;
+mod wsrep_status;
 
 use libtest_mimic::{Arguments, Trial};
 
@@ -149,6 +150,7 @@ fn areas() -> Vec<Trial> {
         verify::tests(),
         verify_rows::tests(),
         wanted::tests(),
+        wsrep_status::tests(),
         ways_back::tests(),
         batches::tests(),
         workload::tests(),

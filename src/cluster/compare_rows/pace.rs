@@ -6,6 +6,7 @@ use futures_util::future::join_all;
 use tokio::time::{Instant, sleep};
 
 use crate::cluster::{ClusterError, Rows, Session};
+use crate::wsrep_status;
 
 /// How often the nodes are looked at.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -17,8 +18,7 @@ const QUEUE: u64 = 20;
 const REST: u32 = 4;
 const LONGEST_REST: Duration = Duration::from_secs(5);
 
-const COUNTERS: &str = "SHOW GLOBAL STATUS LIKE 'Questions'; SHOW SESSION STATUS LIKE 'Questions'; \
-    SHOW GLOBAL STATUS LIKE 'wsrep_local_recv_queue'";
+const COUNTERS: &str = "SHOW GLOBAL STATUS LIKE 'Questions'; SHOW SESSION STATUS LIKE 'Questions'";
 
 /// Whether a comparison gives way to the application.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -85,6 +85,7 @@ impl Pace {
 /// The statements of other sessions so far, and the length of the apply queue.
 async fn counters(session: &mut Session) -> Result<(u64, u64), ClusterError> {
     let value = |rows: Rows| rows.first().and_then(|row| row.get::<u64>(1).ok()).unwrap_or(0);
-    let [all, own, queue] = session.query_sets(COUNTERS).await?.map(value);
-    Ok((all.saturating_sub(own), queue))
+    session.send_ahead(&[COUNTERS, wsrep_status::QUERY]).await?;
+    let [all, own] = session.query_sets(COUNTERS).await?.map(value);
+    Ok((all.saturating_sub(own), session.wsrep_status().await?.number("wsrep_local_recv_queue")))
 }

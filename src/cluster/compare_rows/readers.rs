@@ -15,8 +15,6 @@ const PREPARE: &str = "SET SESSION time_zone = '+00:00', sql_mode = 'ALLOW_INVAL
 /// A query that fails on a node that is cut off or cannot catch up.
 const CAUGHT_UP: &str = "SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1";
 
-const IDENTITY: &str = "SHOW GLOBAL STATUS LIKE 'wsrep_cluster_state_uuid'; SHOW GLOBAL STATUS LIKE 'wsrep_gcomm_uuid'";
-
 /// What one node said.
 pub(super) struct Answer {
     pub(super) rows: Rows,
@@ -54,8 +52,8 @@ async fn open(connector: &Connector, node: &Node) -> Result<Opened, ClusterError
         session.query(CAUGHT_UP).await?;
         round_trip = round_trip.min(began.elapsed());
     }
-    let value = |rows: Rows| rows.first().and_then(|row| row.get::<String>(1).ok()).unwrap_or_default();
-    let [cluster, member] = session.query_sets(IDENTITY).await?.map(value);
+    let status = session.wsrep_status().await?;
+    let [cluster, member] = ["wsrep_cluster_state_uuid", "wsrep_gcomm_uuid"].map(|name| status.text(name).to_owned());
     Ok(Opened { session, cluster, member, round_trip })
 }
 

@@ -7,9 +7,10 @@ use futures_util::future::LocalBoxFuture;
 
 use super::disks::{self, DISKS};
 use super::{activity, unseen};
-use crate::cluster::{ClusterError, Rows, Session};
+use crate::cluster::{ClusterError, Session};
 use crate::plan::facts::{Counters, NodeFacts, NodeState, Rates, Seen, Unseen};
 use crate::plan::{Grant, UTC_OFFSETS};
+use crate::wsrep_status::QUERY as STATUS;
 
 /// What SHOW GLOBAL VARIABLES is kept of, beside everything that begins with `wsrep_` or `innodb_`: settings that change
 /// which algorithm a statement takes, what comes out of it, or whether it is safe (measured on 10.11.19), and where the
@@ -77,8 +78,6 @@ const OPEN_LOOKS: usize = 8;
 /// The pause between two polls of [`OPEN_LOOKS`].
 const BETWEEN_OPEN_LOOKS: Duration = Duration::from_millis(3);
 
-const STATUS: &str = "SHOW GLOBAL STATUS LIKE 'wsrep\\_%'";
-
 const GRANTS: &str = "SHOW GRANTS";
 
 /// How far the server's time zone is from UTC, in winter and in summer.
@@ -88,19 +87,20 @@ const OFFSETS: &str = "SELECT CONCAT('UTC ', \
 
 /// Status and settings, in one round trip. Does not check activity, the disk or the account's privileges.
 pub(super) async fn glance(session: &mut Session) -> Result<NodeFacts, ClusterError> {
-    let (status, variables) = status_and_settings(session).await?;
+    session.send_ahead(&[STATUS, &settings_query()]).await?;
+    let (status, variables) = (status(session).await?, settings(session).await?);
     facts(session, &status, &variables)
 }
 
 fn settings_query() -> String {
-    format!("{STATUS}; SHOW GLOBAL VARIABLES; {OFFSETS}")
+    format!("SHOW GLOBAL VARIABLES; {OFFSETS}")
 }
 
-async fn status_and_settings(session: &mut Session) -> Result<(Variables, Variables), ClusterError> {
-    let [status, variables, offsets] = session.query_sets(&settings_query()).await?;
-    let mut variables = Variables::new(session.node(), &variables)?;
+async fn settings(session: &mut Session) -> Result<Variables, ClusterError> {
+    let [variables, offsets] = session.query_sets(&settings_query()).await?;
+    let mut variables = Variables { node: session.node().to_owned(), values: variables.pairs()? };
     variables.values.extend(offsets.scalar::<String>()?.map(|offsets| (UTC_OFFSETS.to_owned(), offsets)));
-    Ok((Variables::new(session.node(), &status)?, variables))
+    Ok(variables)
 }
 
 /// What status and settings say; everything else is unseen.
@@ -167,11 +167,11 @@ fn facts(session: &Session, status: &Variables, variables: &Variables) -> Result
 pub(super) fn observe(session: &mut Session, sample: Duration) -> LocalBoxFuture<'_, Result<NodeFacts, ClusterError>> {
     Box::pin(async move {
         let began = Instant::now();
-        let (settings, threads) = (settings_query(), activity::threads_query());
+        let (variables, threads) = (settings_query(), activity::threads_query());
         session
-            .send_ahead(&[&settings, &threads, activity::METADATA_LOCKS, activity::OPEN_TABLES, DISKS, GRANTS])
+            .send_ahead(&[STATUS, &variables, &threads, activity::METADATA_LOCKS, activity::OPEN_TABLES, DISKS, GRANTS])
             .await?;
-        let (first, variables) = status_and_settings(session).await?;
+        let (first, variables) = (status(session).await?, settings(session).await?);
         let threads = activity::threads(session).await?;
         let locks = activity::metadata_locks(session).await?;
         let open_before = activity::open_tables(session).await?;
@@ -234,8 +234,7 @@ pub(super) async fn watch(session: &mut Session, sample: Duration) -> Result<(Ra
 }
 
 async fn status(session: &mut Session) -> Result<Variables, ClusterError> {
-    let rows = session.query(STATUS).await?;
-    Variables::new(session.node(), &rows)
+    Ok(Variables { values: session.wsrep_status().await?.values, node: session.node().to_owned() })
 }
 
 fn counters(status: &Variables) -> Result<Counters, ClusterError> {
@@ -256,24 +255,16 @@ struct Variables {
 }
 
 impl Variables {
-    fn new(node: &str, rows: &Rows) -> Result<Self, ClusterError> {
-        let values = rows
-            .iter()
-            .map(|row| Ok((row.get::<String>(0)?.to_lowercase(), row.get::<Option<String>>(1)?.unwrap_or_default())))
-            .collect::<Result<_, ClusterError>>()?;
-        Ok(Self { node: node.to_owned(), values })
-    }
-
     fn get(&self, name: &str) -> Option<&str> {
         self.values.get(name).map(String::as_str)
     }
 
     fn text(&self, name: &str) -> Result<&str, ClusterError> {
-        self.get(name).ok_or_else(|| self.missing(name))
+        self.get(name).ok_or_else(|| self.unreadable(name))
     }
 
     fn number<T: std::str::FromStr>(&self, name: &str) -> Result<T, ClusterError> {
-        self.text(name)?.parse().map_err(|_| self.missing(name))
+        self.text(name)?.parse().map_err(|_| self.unreadable(name))
     }
 
     fn maybe<T: std::str::FromStr>(&self, name: &str) -> Option<T> {
@@ -284,12 +275,16 @@ impl Variables {
         match self.text(name)? {
             "ON" | "1" => Ok(true),
             "OFF" | "0" => Ok(false),
-            _ => Err(self.missing(name)),
+            _ => Err(self.unreadable(name)),
         }
     }
 
-    fn missing(&self, name: &str) -> ClusterError {
-        ClusterError::Shape { node: self.node.clone(), what: format!("{name} is missing or unreadable") }
+    fn unreadable(&self, name: &str) -> ClusterError {
+        let what = match self.get(name) {
+            Some(value) => format!("{name} is {value:?}"),
+            None => format!("{name} is missing"),
+        };
+        ClusterError::Shape { node: self.node.clone(), what }
     }
 }
 

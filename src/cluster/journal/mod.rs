@@ -228,19 +228,18 @@ impl Journal {
 
     /// A session, and whether the node has `read_only`. `None` where the node is not in service.
     async fn connect_to(&self, node: &Node) -> Result<Option<(Session, bool)>, ClusterError> {
-        const STATE: &str = "SELECT COUNT(*) = 2, CONCAT(@@GLOBAL.read_only) NOT IN ('0', 'OFF') FROM information_schema.GLOBAL_STATUS \
-            WHERE (VARIABLE_NAME = 'WSREP_READY' AND VARIABLE_VALUE = 'ON') OR (VARIABLE_NAME = 'WSREP_LOCAL_STATE' AND VARIABLE_VALUE = '4')";
+        const READ_ONLY: &str = "SELECT CONCAT(@@GLOBAL.read_only) NOT IN ('0', 'OFF')";
         let mut session = match self.connector.kept_for(node, PURPOSE).await {
             Some(session) => session,
             None => self.connector.session_with(node, &format!("; USE {OWN_DATABASE}; {SETTINGS}")).await?,
         };
-        let state = session.query(STATE).await?;
-        let state =
-            state.first().map(|row| Ok::<_, ClusterError>((row.get::<bool>(0)?, row.get::<bool>(1)?))).transpose()?;
-        let Some((true, read_only)) = state else {
+        session.send_ahead(&[crate::wsrep_status::QUERY, READ_ONLY]).await?;
+        let status = session.wsrep_status().await?;
+        if !status.is_synced() || !status.is_ready() {
             session.close().await;
             return Ok(None);
-        };
+        }
+        let read_only = session.query(READ_ONLY).await?.scalar()? == Some(true);
         if self.causal {
             // What was written through another node, the tables themselves included, may not be here yet.
             session.query_all("SET SESSION wsrep_sync_wait = 1; SELECT 1; SET SESSION wsrep_sync_wait = 0").await?;

@@ -19,6 +19,7 @@ use super::login::Login;
 use super::{ClusterError, Rows};
 use crate::server_error;
 use crate::sql::{ServerVersion, hex_text};
+use crate::wsrep_status::{self, WsrepStatus};
 
 /// The results of statements up to the first that failed, and its error.
 type UpToError = (Vec<Rows>, Option<ClusterError>);
@@ -146,6 +147,22 @@ impl Session {
     /// As [`Session::query_all`], within a time limit of its own.
     pub(crate) async fn query_all_within(&mut self, sql: &str, limit: Duration) -> Result<Vec<Rows>, ClusterError> {
         self.read(sql, None, limit).await
+    }
+
+    /// The node's Galera status, read again while it is garbled.
+    ///
+    /// # Errors
+    /// As [`Session::query`].
+    pub async fn wsrep_status(&mut self) -> Result<WsrepStatus, ClusterError> {
+        let mut retries = wsrep_status::RETRIES;
+        loop {
+            let status = WsrepStatus::new(self.query(wsrep_status::QUERY).await?.pairs()?);
+            if retries == 0 || !status.is_garbled() {
+                return Ok(status);
+            }
+            tracing::debug!(node = %self.node, "the status is garbled, and is read again");
+            retries -= 1;
+        }
     }
 
     /// Runs one statement that somebody else wrote. The server takes the text for one statement: where it reads quotes or comments in

@@ -176,7 +176,5 @@ impl Nodes {
 }
 
 async fn last_committed(session: &mut Session) -> Result<u64, ClusterError> {
-    let status = session.query("SHOW GLOBAL STATUS LIKE 'wsrep_last_committed'").await?;
-    // A node outside every cluster component reports -1, which is read as 0.
-    Ok(status.first().and_then(|row| row.get(1).ok()).unwrap_or_default())
+    Ok(session.wsrep_status().await?.number("wsrep_last_committed"))
 }

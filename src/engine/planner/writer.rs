@@ -113,9 +113,7 @@ async fn bypass(
 
 /// Whether clients of a node commit writes.
 async fn is_written(session: &mut Session) -> Result<bool, ClusterError> {
-    const COMMITS: &str =
-        "SELECT VARIABLE_VALUE FROM information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME = 'WSREP_REPLICATED'";
-    let before = session.query(COMMITS).await?.scalar::<String>()?;
+    let before = session.wsrep_status().await?.number("wsrep_replicated");
     sleep(SAMPLE).await;
-    Ok(session.query(COMMITS).await?.scalar::<String>()? != before)
+    Ok(session.wsrep_status().await?.number("wsrep_replicated") != before)
 }

@@ -7,6 +7,7 @@ use super::process_list::{EXECUTING, RunningStatement};
 use crate::cluster::{ClusterError, Connector, Node, Session, snapshot, snapshot_queries};
 use crate::plan::check::names;
 use crate::verify::SchemaSnapshot;
+use crate::wsrep_status;
 
 /// The Galera status and settings of a node, read in one round trip.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -24,33 +25,29 @@ pub(crate) struct Provider {
     pub(crate) osu_method: String,
 }
 
-const PROVIDER: &str = "SELECT @@GLOBAL.wsrep_desync, @@GLOBAL.slave_type_conversions, @@GLOBAL.wsrep_OSU_method; SELECT \
-    VARIABLE_NAME, VARIABLE_VALUE FROM information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME IN ('WSREP_LOCAL_STATE', \
-    'WSREP_DESYNC_COUNT', 'WSREP_LAST_COMMITTED', 'WSREP_LOCAL_RECV_QUEUE', 'WSREP_READY', 'WSREP_CLUSTER_STATUS', \
-    'WSREP_CLUSTER_SIZE', 'WSREP_CLUSTER_STATE_UUID')";
+const SETTINGS: &str = "SELECT @@GLOBAL.wsrep_desync, @@GLOBAL.slave_type_conversions, @@GLOBAL.wsrep_OSU_method";
 
 pub(crate) async fn provider(session: &mut Session) -> Result<Provider, ClusterError> {
-    let [variables, status] = &session.query_sets(PROVIDER).await?;
-    let mut values = BTreeMap::new();
-    for row in status.iter() {
-        values.insert(row.get::<String>(0)?.to_ascii_uppercase(), row.get::<String>(1)?);
-    }
-    let number = |name: &str| values.get(name).and_then(|value| value.parse().ok()).unwrap_or_default();
-    let word = |name: &str| values.get(name).cloned().unwrap_or_default();
+    session.send_ahead(&[SETTINGS, wsrep_status::QUERY]).await?;
+    read_provider(session).await
+}
+
+async fn read_provider(session: &mut Session) -> Result<Provider, ClusterError> {
+    let (variables, status) = (session.query(SETTINGS).await?, session.wsrep_status().await?);
     let row = variables.first();
     let variable = |column: usize| -> Result<String, ClusterError> {
         Ok(row.map(|row| row.get::<Option<String>>(column)).transpose()?.flatten().unwrap_or_default())
     };
     Ok(Provider {
-        state: number("WSREP_LOCAL_STATE"),
+        state: status.number("wsrep_local_state"),
         desync: matches!(variable(0)?.as_str(), "1" | "ON"),
-        desync_count: number("WSREP_DESYNC_COUNT"),
-        last_committed: number("WSREP_LAST_COMMITTED"),
-        recv_queue: number("WSREP_LOCAL_RECV_QUEUE"),
-        ready: word("WSREP_READY") == "ON",
-        primary: word("WSREP_CLUSTER_STATUS") == "Primary",
-        cluster_size: number("WSREP_CLUSTER_SIZE"),
-        cluster_uuid: word("WSREP_CLUSTER_STATE_UUID"),
+        desync_count: status.number("wsrep_desync_count"),
+        last_committed: status.number("wsrep_last_committed"),
+        recv_queue: status.number("wsrep_local_recv_queue"),
+        ready: status.is_ready(),
+        primary: status.text("wsrep_cluster_status") == "Primary",
+        cluster_size: status.number("wsrep_cluster_size"),
+        cluster_uuid: status.text("wsrep_cluster_state_uuid").to_owned(),
         conversions: variable(1)?,
         osu_method: variable(2)?,
     })
@@ -131,10 +128,10 @@ pub(crate) async fn read_node(
         *observer = Some(connector.observer(node).await?);
     }
     let Some(session) = observer else { return Err(ClusterError::Unusable { node: node.name.clone() }) };
-    let queries: Vec<String> =
-        [PROVIDER.to_owned(), busy_query()].into_iter().chain(snapshot_queries(&objects.scope)).collect();
+    let mut queries = vec![SETTINGS.to_owned(), wsrep_status::QUERY.to_owned(), busy_query()];
+    queries.extend(snapshot_queries(&objects.scope));
     session.send_ahead(&queries.iter().map(String::as_str).collect::<Vec<_>>()).await?;
-    let provider = provider(session).await?;
+    let provider = read_provider(session).await?;
     if !provider.primary {
         let text = format!("Node {} has lost the other nodes (wsrep_cluster_status).", node.name);
         return Err(ClusterError::Unsupported(text));

@@ -18,10 +18,6 @@ const RECONNECT_PAUSE: Duration = Duration::from_secs(5);
 /// How long the end of a run waits for the sessions to be closed politely.
 const FAREWELL: Duration = Duration::from_millis(500);
 
-/// The sampling query. `SESSION_STATUS` has the same Galera values as the global table, and spares summing over all sessions.
-pub const COUNTERS: &str = "SELECT VARIABLE_NAME, VARIABLE_VALUE FROM information_schema.SESSION_STATUS WHERE VARIABLE_NAME IN \
-    ('WSREP_REPLICATED', 'WSREP_LOCAL_RECV_QUEUE', 'WSREP_FLOW_CONTROL_PAUSED_NS')";
-
 /// The thread ids of the sampling sessions, so that a drain does not count them as clients.
 #[derive(Debug, Default)]
 struct Sessions {
@@ -169,18 +165,13 @@ async fn watch_node(
 }
 
 async fn counters(session: &mut Session) -> Result<Counters, ClusterError> {
-    let rows = session.query(COUNTERS).await?;
-    let mut counters = Counters { at: Instant::now(), writes: 0, queue: 0, paused: 0 };
-    for row in rows.iter() {
-        let (name, value): (String, String) = (row.get(0)?, row.get(1)?);
-        let value = value.parse::<f64>().unwrap_or(0.0) as u64;
-        match name.to_ascii_uppercase().as_str() {
-            "WSREP_REPLICATED" => counters.writes = value,
-            "WSREP_LOCAL_RECV_QUEUE" => counters.queue = value,
-            _ => counters.paused = value,
-        }
-    }
-    Ok(counters)
+    let status = session.wsrep_status().await?;
+    Ok(Counters {
+        at: Instant::now(),
+        writes: status.number("wsrep_replicated"),
+        queue: status.number("wsrep_local_recv_queue"),
+        paused: status.number("wsrep_flow_control_paused_ns"),
+    })
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::cluster::{ClusterError, Connector, Node, Rows, Session, quote_text};
+use crate::cluster::{ClusterError, Connector, Node, Session, quote_text};
 use crate::ddl::knowledge::newly_reserved;
 use crate::plan::facts::{NodeObservation, seen_node};
 use crate::sql::ServerVersion;
@@ -97,13 +97,9 @@ pub(super) struct Everything {
 pub(super) async fn everything(connector: &Connector, node: &Node) -> Result<Everything, ClusterError> {
     let read = async |session: &mut Session| {
         Ok(Everything {
-            variables: pairs(&session.query("SHOW GLOBAL VARIABLES").await?)?,
-            status: pairs(&session.query("SHOW GLOBAL STATUS").await?)?,
+            variables: session.query("SHOW GLOBAL VARIABLES").await?.pairs()?,
+            status: session.query("SHOW GLOBAL STATUS").await?.pairs()?,
         })
     };
     connector.observe(node, read).await
-}
-
-fn pairs(rows: &Rows) -> Result<BTreeMap<String, String>, ClusterError> {
-    rows.iter().map(|row| Ok((row.get::<String>(0)?.to_lowercase(), row.get::<String>(1)?))).collect()
 }

@@ -4,9 +4,9 @@ use std::fmt;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use galera_schema::engine::COUNTERS;
 use galera_schema::sandbox::Sandbox;
 use galera_schema::sandbox::workload::{Figures, Window};
+use galera_schema::wsrep_status;
 use mysql_async::prelude::Queryable;
 
 use crate::load::Loaded;
@@ -140,7 +140,7 @@ async fn sample(sandbox: &Sandbox) {
         }
         let started = tokio::time::Instant::now();
         for second in 1..=STRETCH.as_secs() {
-            conn.query_drop(COUNTERS).await.unwrap();
+            conn.query_drop(wsrep_status::QUERY).await.unwrap();
             if number == 0 && second % 2 == 0 {
                 let write = format!("REPLACE INTO app.track VALUES (1, REPEAT('{}', {RECORD}))", second % 10);
                 conn.query_drop(write).await.unwrap();

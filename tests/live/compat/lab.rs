@@ -290,10 +290,6 @@ pub async fn roll(node: &Node, sql: &str) -> Result<Result<(), String>, Error> {
     Ok(done)
 }
 
-/// Size of the cluster, last write set, state, readiness: in the order of their names.
-const STATE: &str = "SELECT variable_value FROM information_schema.global_status WHERE variable_name IN \
-     ('wsrep_cluster_size', 'wsrep_last_committed', 'wsrep_local_state', 'wsrep_ready') ORDER BY variable_name";
-
 /// Whether all nodes have applied everything and still belong together. `false` as soon as one was voted out.
 async fn settled(sandbox: &Sandbox) -> bool {
     let deadline = Instant::now() + PATIENCE;
@@ -301,16 +297,13 @@ async fn settled(sandbox: &Sandbox) -> bool {
     loop {
         let mut seen = Vec::new();
         for node in sandbox.nodes() {
-            let state: Vec<String> = match node.connect().await {
-                Ok(mut conn) => conn.query(STATE).await.unwrap_or_default(),
-                Err(_) => Vec::new(),
-            };
-            seen.push(state);
+            let Ok(status) = node.wsrep_status().await else { return false };
+            if status.number("wsrep_cluster_size") != 3 || !status.is_ready() {
+                return false;
+            }
+            seen.push((status.number("wsrep_last_committed"), status.is_synced()));
         }
-        if seen.iter().any(|state| state.len() != 4 || state[0] != "3" || state[3] != "ON") {
-            return false;
-        }
-        let same = seen.iter().all(|state| *state == seen[0] && state[2] == "4");
+        let same = seen.iter().all(|state| *state == (seen[0].0, true));
         calm = if same { calm + 1 } else { 0 };
         // Twice in a row, because a failed write set is counted before the vote on it ends.
         if calm == 2 {

@@ -161,6 +161,7 @@ const QUICK: &[&str] = &[
     "wanted::each_tenant_gets_its_own_migration",
     "wanted::pull_edit_and_apply",
     "wanted::what_is_ignored_stays",
+    "wsrep_status::a_garbled_answer_is_read_again",
 ];
 
 const LONG: &[&str] = &[
@@ -204,6 +205,7 @@ const SEARCH: &[&str] = &[
     "sites::a_physical_backup_*",
     "soak::clients_alone_do_no_harm",
     "soak::the_key_of_orders_*",
+    "wsrep_status::health_checks_garble_no_reading",
 ];
 
 const SCRIPT: &[&str] = &[

@@ -41,11 +41,10 @@ pub(crate) async fn last_used(nodes: &mut Nodes, reserved: Option<Reserved>) -> 
 
 /// Where a node's binary log stands in this program's domain, with the node's own `server_id`. `None` where it has no log.
 async fn position(session: &mut Session) -> Result<Option<Gtid>, ClusterError> {
-    const LOG: &str = "SELECT @@GLOBAL.gtid_binlog_pos, @@GLOBAL.server_id, VARIABLE_VALUE FROM information_schema.GLOBAL_STATUS \
-                       WHERE VARIABLE_NAME = 'WSREP_CLUSTER_STATE_UUID' AND @@GLOBAL.log_bin";
+    const LOG: &str = "SELECT @@GLOBAL.gtid_binlog_pos, @@GLOBAL.server_id FROM DUAL WHERE @@GLOBAL.log_bin";
     let rows = session.query(LOG).await?;
     let Some(row) = rows.first() else { return Ok(None) };
-    let domain = domain(&row.get::<String>(2)?);
+    let domain = domain(session.wsrep_status().await?.text("wsrep_cluster_state_uuid"));
     Ok(Some(Gtid { domain, server_id: row.get(1)?, number: number_in(&row.get::<String>(0)?, domain) }))
 }
 

@@ -72,12 +72,9 @@ async fn before_done(cx: &mut Context<'_>, ending: &mut Ending, signals: &mut Si
 /// If a node was voted out for failing to apply a row, compares the others' rows: that shows whether any can be its donor.
 async fn after_a_vote(cx: &mut Context<'_>, pass: usize, ending: &mut Ending, signals: &mut Signals) {
     let is_out = async |node: &Node| {
-        let state = async |session: &mut Session| {
-            let rows = session.query("SHOW GLOBAL STATUS LIKE 'wsrep_local_state_comment'").await?;
-            rows.first().map(|row| row.get::<String>(1)).transpose()
-        };
-        let said = timeout(PATIENCE, cx.nodes.connector.observe(node, state)).await;
-        matches!(said, Ok(Ok(Some(state))) if state.starts_with("Inconsistent"))
+        let status = async |session: &mut Session| session.wsrep_status().await;
+        let said = timeout(PATIENCE, cx.nodes.connector.observe(node, status)).await;
+        matches!(said, Ok(Ok(status)) if status.text("wsrep_local_state_comment").starts_with("Inconsistent"))
     };
     let votes = join_all(cx.nodes.all.iter().map(is_out)).await;
     let with = |out: bool| cx.nodes.all.iter().zip(&votes).filter(move |(_, vote)| **vote == out).map(|(node, _)| node);

@@ -1,15 +1,10 @@
 //! Reads from one node what the judgement of a hang rests on.
 
-use std::collections::BTreeMap;
-
 use crate::cluster::{ClusterError, Session};
 use crate::engine::runtime::node_state::changes_or;
 use crate::report::run::one_line;
 use crate::run::hang::{Ddl, NodeSample, Thread};
 use crate::sql::{Dialect, without_secrets};
-
-const STATUS: &str = "SHOW STATUS WHERE Variable_name IN \
-    ('wsrep_cluster_size', 'wsrep_cluster_status', 'wsrep_last_committed', 'wsrep_local_state_comment')";
 
 const TRANSACTIONS: &str = "SELECT own.trx_mysql_thread_id, own.trx_state = 'ROLLING BACK', holder.trx_mysql_thread_id \
     FROM information_schema.INNODB_TRX own \
@@ -19,20 +14,16 @@ const TRANSACTIONS: &str = "SELECT own.trx_mysql_thread_id, own.trx_state = 'ROL
 
 /// A sample without threads.
 pub(super) async fn status(session: &mut Session) -> Result<NodeSample, ClusterError> {
-    let mut values = BTreeMap::new();
-    for row in session.query(STATUS).await?.iter() {
-        values.insert(row.get::<String>(0)?, row.get::<String>(1)?);
-    }
-    let value = |name: &str| values.get(name).map_or("", String::as_str);
-    let state = match value("wsrep_cluster_status") {
-        "Primary" => value("wsrep_local_state_comment"),
+    let status = session.wsrep_status().await?;
+    let state = match status.text("wsrep_cluster_status") {
+        "Primary" => status.text("wsrep_local_state_comment"),
         other => other,
     };
     Ok(NodeSample {
         node: session.node().to_owned(),
         state: state.to_owned(),
-        members: value("wsrep_cluster_size").parse().unwrap_or_default(),
-        last_committed: value("wsrep_last_committed").parse().unwrap_or_default(),
+        members: status.text("wsrep_cluster_size").parse().unwrap_or_default(),
+        last_committed: status.number("wsrep_last_committed"),
         threads: Vec::new(),
     })
 }

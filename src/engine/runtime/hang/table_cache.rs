@@ -22,9 +22,8 @@ pub(super) struct TableCache {
 impl TableCache {
     /// Closes the node's unused tables if it has committed nothing since the last call, and DDL may wait for them.
     pub(super) async fn free_ddl(&mut self, session: &mut Session) -> Result<(), ClusterError> {
-        let status = session.query("SHOW GLOBAL STATUS LIKE 'wsrep_last_committed'").await?;
-        let now = status.first().and_then(|row| row.get(1).ok());
-        if std::mem::replace(&mut self.last_committed, now) != now {
+        let now = session.wsrep_status().await?.number("wsrep_last_committed");
+        if self.last_committed.replace(now) != Some(now) {
             return Ok(());
         }
         // `After create` stays where somebody else has aborted the client. DROP and the like keep a state while they work.

@@ -128,12 +128,11 @@ async fn wait_for_threads(nodes: &mut Nodes, looked: Instant, limit: u64) {
 /// Throttles between chunks: waits for long apply queues on other nodes and, every [`POLL_INTERVAL`], for nearly full redo logs.
 pub(super) async fn wait_for_room(nodes: &mut Nodes, looked: &mut Instant) {
     let (writer, looks_at_log) = (nodes.writer, looked.elapsed() > POLL_INTERVAL);
-    let waits = |queue: &[u64]| queue.first().is_some_and(|queue| *queue > QUEUE);
     // The counters are the checkpoint age and its maximum.
     let is_full = |log: &[u64]| matches!(log, [age, most, ..] if age * 100 > most * FULL);
     let wait = async |node: usize, observer: &mut Session| {
         if node != writer {
-            wait_while(observer, "wsrep_local_recv_queue", waits, LONGEST_WAIT).await;
+            wait_for_queue(observer).await?;
         }
         if looks_at_log {
             // Under load the redo log stays nearly full, so wait only briefly.
@@ -145,6 +144,15 @@ pub(super) async fn wait_for_room(nodes: &mut Nodes, looked: &mut Instant) {
     if looks_at_log {
         *looked = Instant::now();
     }
+}
+
+/// Waits up to [`LONGEST_WAIT`] while the node's apply queue is long.
+async fn wait_for_queue(observer: &mut Session) -> Result<(), ClusterError> {
+    let began = Instant::now();
+    while began.elapsed() < LONGEST_WAIT && observer.wsrep_status().await?.number("wsrep_local_recv_queue") > QUEUE {
+        sleep(Duration::from_millis(10)).await;
+    }
+    Ok(())
 }
 
 /// Waits up to `limit` while `is_so` holds for the node's status counters. A node that does not answer is not waited for.
