@@ -17,9 +17,12 @@ impl Values<'_> {
     /// The positions of the clustered key's and the ON UPDATE columns; empty without the latter. pt-osc's trigger compares them with
     /// the stored row, because after an UPDATE that changes nothing, NEW has a timestamp that was never stored.
     pub(crate) fn stamped_key(self) -> Vec<usize> {
-        let stamped = || self.before.columns.iter().filter(|column| column.on_update_now);
-        let key = self.key().map(|(_, column)| column).filter(|_| stamped().next().is_some());
-        key.chain(stamped()).filter_map(|column| self.before.column_index(column.id)).collect()
+        let stamped: Vec<_> = self.before.columns.iter().filter(|column| column.on_update_now).collect();
+        if stamped.is_empty() {
+            return Vec::new();
+        }
+        let key = self.key().map(|(_, column)| column);
+        key.chain(stamped).filter_map(|column| self.before.column_index(column.id)).collect()
     }
 
     /// How many leading key columns bound the chunks; `None` if all do. Trailing ENUMs are left out: the server does no range
