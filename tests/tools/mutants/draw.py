@@ -10,6 +10,7 @@ import sys
 from collections import defaultdict
 from contextlib import suppress
 from pathlib import Path
+from tempfile import TemporaryDirectory
 
 from plant import Fault, plant
 
@@ -135,4 +136,8 @@ def main(count: str, seed: str, tier: str = "quick") -> None:
 
 
 if __name__ == "__main__":
-    main(*sys.argv[1:])
+    # Every sandbox in this folder belongs to the draw. The servers' own user must reach it.
+    with TemporaryDirectory() as folder:
+        os.chmod(folder, 0o1777)
+        os.environ["TMPDIR"] = folder
+        main(*sys.argv[1:])
