@@ -211,13 +211,14 @@ impl Haproxy {
         let deadline = Instant::now() + limit;
         loop {
             let stat = self.ask("show stat").await.unwrap_or_default();
+            // Before its first check a server is `UP 1/2`, and may still go down.
             let missing = self.options.backends.iter().any(|backend| {
                 nodes.iter().any(|node| {
                     !stat.lines().any(|line| {
                         let fields: Vec<&str> = line.split(',').collect();
                         fields.first() == Some(&backend.as_str())
                             && fields.get(1) == Some(&node.name())
-                            && fields.get(17).is_some_and(|status| status.starts_with("UP"))
+                            && fields.get(17) == Some(&"UP")
                     })
                 })
             });
