@@ -102,3 +102,6 @@ pub use types::{
     Plan, PlannedStatement, Replay, ReplayedUpdate, ScratchResult, ServerChoice, SessionStep, Split, SplitStatement,
     StatementEffect, StatementSource, Sweep, Watch, Writer,
 };
+
+#[cfg(test)]
+mod tests;

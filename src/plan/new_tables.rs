@@ -135,6 +135,8 @@ mod tests {
             ("CREATE TABLE t (id INT PRIMARY KEY) ENGINE=MyISAM", false),
             ("CREATE TABLE t AS SELECT * FROM in_use", false),
             ("CREATE OR REPLACE TABLE t (id INT PRIMARY KEY)", false),
+            ("ALTER TABLE n ADD a INT", false),
+            ("ALTER TABLE n COMMENT 'not on the list'", false),
             ("ALTER TABLE in_use ADD b INT", false),
             ("ALTER TABLE maybe ADD b INT", false),
             ("ALTER TABLE n DROP a", false),

@@ -565,4 +565,31 @@ mod tests {
             assert_eq!(matches!(read(text), StatementRole::Change), allowed, "{text}");
         }
     }
+
+    #[test]
+    fn a_keyword_changes_a_query_only_in_its_place() {
+        let dialect = Dialect::new(ServerVersion::new(10, 11, 19));
+        for (sql, expected) in [
+            ("SELECT nextval, t.value, share, dumpfile INTO @a, @b, @c, @d FROM t", None),
+            ("SELECT s.nextval", Some("takes a number of a sequence")),
+            ("SELECT NEXT VALUE FOR s", Some("takes a number of a sequence")),
+            ("SELECT a FROM t FOR UPDATE", Some("locks rows")),
+            ("SELECT a FROM t FOR SYSTEM_TIME ALL", None),
+            ("SELECT a FROM t LOCK IN SHARE MODE", Some("locks rows")),
+            ("SELECT a INTO DUMPFILE 'f' FROM t", Some("writes a file")),
+            ("SELECT other.concat(1)", Some("calls `concat`")),
+        ] {
+            assert_eq!(beyond_reading(sql, dialect).as_deref(), expected, "{sql}");
+        }
+        for (sql, sets) in [
+            ("SELECT @a := 1", true),
+            ("SELECT 1 INTO @a", true),
+            ("SELECT @a >= 1", false),
+            ("SELECT 1 INTO a", false),
+        ] {
+            assert_eq!(sets_variables(sql, dialect), sets, "{sql}");
+        }
+        assert!(of_query("ANALYZE UPDATE t SET a = 1", dialect).is_some());
+        assert!(of_query("ANALYZE SELECT 1", dialect).is_none());
+    }
 }

@@ -336,3 +336,22 @@ pub(super) fn changed<'a>(columns: impl IntoIterator<Item = &'a String>) -> Stri
     };
     columns.into_iter().map(one).collect::<Vec<_>>().join(" OR ")
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::plan::tests::column;
+
+    #[test]
+    fn the_first_value_is_known_unless_the_server_computes_it() {
+        for (definition, expected) in [
+            ("INT", Some("NULL")),
+            ("INT NOT NULL", Some("0")),
+            ("CHAR(2) NOT NULL", Some("''")),
+            ("INT AUTO_INCREMENT PRIMARY KEY", None),
+            ("DATETIME DEFAULT NOW()", None),
+        ] {
+            assert_eq!(first_value(&column(definition)).as_deref(), expected, "{definition}");
+        }
+    }
+}

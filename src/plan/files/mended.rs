@@ -172,6 +172,11 @@ mod tests {
             (&["DROP TABLE a"][..], "-- new\n  DROP TABLE a;\nDROP TABLE b", "DROP TABLE b"),
             (&["DROP TABLE a"], "SET @n = 1; DROP TABLE a; UPDATE b SET n = @n", "SET @n = 1; UPDATE b SET n = @n"),
             (&["DROP TABLE a"], "SET @n = NOW(); DROP TABLE a; DROP TABLE b", "DROP TABLE b"),
+            (
+                &["UPDATE a SET n = @n"],
+                "SET @n = 1; UPDATE a SET n = @n; UPDATE b SET n = @n",
+                "SET @n = 1; UPDATE b SET n = @n",
+            ),
             (&["DELETE FROM a"], "DELETE FROM a;\nDELETE FROM a", "DELETE FROM a"),
             (&["CREATE USER u IDENTIFIED BY 'x'"], "CREATE USER u IDENTIFIED BY 'x'; DROP TABLE b", "DROP TABLE b"),
         ] {
@@ -195,6 +200,12 @@ mod tests {
                 "SET @n = (SELECT MAX(n) FROM a); INSERT INTO a VALUES (); UPDATE b SET n = @n",
                 "needs a value",
             ),
+            (
+                &["DELETE FROM a WHERE @n := id"],
+                "SET @n = 1; DELETE FROM a WHERE @n := id; UPDATE b SET n = @n",
+                "needs a value",
+            ),
+            (&["CALL p(@n)"], "SET @n = 1; CALL p(@n); UPDATE b SET n = @n", "needs a value"),
             (&["CALL p()"], "CALL p(); CALL p()", "may have run"),
         ] {
             assert!(goes_on(applied, file).unwrap_err().contains(expected), "{file}");

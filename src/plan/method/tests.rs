@@ -1,16 +1,11 @@
 //! Pins the method, the reasons and the SQL for thirty hard changes of a large shop. `fixtures/hard/snapshots` shows each
 //! trigger whole. Also pins the decisions for the referee's cases, as if their tables were as large.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::ddl::ServerProfile;
-use crate::ddl::model::Catalog;
-use crate::migration::{Direction, Text};
-use crate::plan::facts::{TableFacts, TableName};
-use crate::plan::{
-    Analyzer, Keeping, KeyStage, Plan, PlannedStatement, Policy, Rolling, ShadowTable, Situation, build,
-};
+use crate::plan::tests::planned;
+use crate::plan::{KeyStage, PlannedStatement, Policy, Rolling, ShadowTable};
 
 const TABLES: &str = include_str!("../../../fixtures/hard/tables.sql");
 const CHANGES: &str = include_str!("../../../fixtures/hard/changes.sql");
@@ -77,30 +72,6 @@ fn assert_lines(name: &str, lines: &[String]) {
     }, {
         insta::assert_snapshot!(name, lines.join("\n").replace("; ", ";\n    "));
     });
-}
-
-fn planned(version: &str, tables: &str, sql: &str, policy: &Policy, rolling: Rolling) -> Plan {
-    let profile = ServerProfile::of(version.parse().unwrap());
-    let dump = format!("CREATE DATABASE app CHARACTER SET utf8mb4; USE app; {tables}");
-    let mut catalog = Catalog::from_dump(&dump, profile.settings.clone());
-    let mut sizes = BTreeMap::new();
-    for table in catalog.tables() {
-        let children = catalog.tables().filter(|it| it.foreign_keys.iter().any(|key| key.parent_table == table.name));
-        let facts = TableFacts {
-            rows: Some(20_000_000),
-            data_bytes: Some(4_000_000_000),
-            index_bytes: Some(1_000_000_000),
-            referred_by: children.map(|child| TableName::new("app", &child.name)).collect(),
-            triggers: if table.name == "orders" { vec!["orders_audit".to_owned()] } else { Vec::new() },
-            ..TableFacts::default()
-        };
-        sizes.insert(TableName::new("app", &table.name), facts);
-    }
-    let situation = Situation { rolling, sizes: &sizes, ..Situation::new(version, policy, "galera_schema") };
-    let texts = [Text::new("-e", sql)];
-    let analyzer =
-        Analyzer { texts: &texts, way: Direction::Up, database: Some("app"), profile: &profile, programs: &[] };
-    build(analyzer.rewritten(&mut catalog, &situation, &Keeping::default()).unwrap().statements, &situation)
 }
 
 fn described(statement: &PlannedStatement) -> Vec<String> {

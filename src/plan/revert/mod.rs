@@ -207,10 +207,25 @@ mod tests {
                 "ALTER TABLE t ADD b INT; CREATE TRIGGER g BEFORE UPDATE ON t FOR EACH ROW SET NEW.a = 1; UPDATE t SET b = 1",
                 &[3],
             ),
+            (
+                "ALTER TABLE t ADD b INT; ALTER TABLE t RENAME COLUMN a TO b, RENAME COLUMN b TO a; UPDATE t SET b = 1",
+                &[3],
+            ),
+            ("CREATE TABLE u LIKE t; DELETE FROM u WHERE a", &[]),
+            (
+                "CREATE TABLE u LIKE t; ALTER TABLE t ADD FOREIGN KEY (a) REFERENCES u (id) ON DELETE CASCADE; DELETE FROM u WHERE a",
+                &[3],
+            ),
             ("ALTER TABLE t DROP a; DROP TABLE t", &[1, 2]),
             ("CREATE OR REPLACE VIEW v AS SELECT 1; DROP PROCEDURE p", &[1, 2]),
         ] {
             assert_eq!(Vec::from_iter(revert(sql).stays.iter().map(|(index, _)| *index)), expected, "{sql}");
         }
+    }
+
+    #[test]
+    fn a_zone_from_a_variable_comes_back_with_that_variable() {
+        let sql = revert("SET @z = '+02:00'; SET sql_mode = ''; SET time_zone = @z; ALTER TABLE t ADD b INT").sql;
+        assert_eq!(sql[..2], ["SET @z = '+02:00'", "SET time_zone = @z"]);
     }
 }

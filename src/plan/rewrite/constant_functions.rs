@@ -107,11 +107,14 @@ mod tests {
             "SELECT IF((VERSION() > '10'), 1, 0) INTO @a"
         );
         assert_eq!(tried("f() RETURNS INT BEGIN RETURN 1; END", "SET @a = `f`()").unwrap(), "SET @a = (1)");
+        assert_eq!(tried(constant, "SET @a = f(1)"), None);
         assert_eq!(tried(constant, "SET @a = other.f()"), None);
         assert_eq!(tried(constant, "SET @a = f(); DROP FUNCTION f"), None);
         for function in [
             "f() RETURNS INT RETURN (SELECT MAX(id) FROM t)",
             "f() RETURNS INT RETURN RAND()",
+            "f(n INT) RETURNS INT RETURN 1",
+            "f() RETURNS INT BEGIN IF 0 THEN RETURN 1; END IF; END",
             "f() RETURNS INT RETURN g()",
             "f() RETURNS INT RETURN @n := 1",
             "f() RETURNS INT BEGIN DELETE FROM t; RETURN 1; END",

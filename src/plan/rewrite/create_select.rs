@@ -85,3 +85,35 @@ pub(crate) fn filled_with_rows(sql: &str, dialect: Dialect) -> Option<bool> {
         !matches!(tokens(sql, dialect).as_slice(), [.., limit, rows] if limit.is_word(sql, "LIMIT") && rows.text(sql) == "0"),
     )
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::plan::tests::TableChange;
+
+    fn dialect() -> Dialect {
+        Dialect::new("10.11.19".parse().unwrap())
+    }
+
+    #[test]
+    fn only_a_plain_query_is_run_apart_from_its_create() {
+        for (sql, is_apart) in [
+            ("CREATE TABLE n SELECT * FROM t", true),
+            ("CREATE TABLE n SELECT * FROM t LIMIT 5", false),
+            ("CREATE TABLE n (x INT) SELECT * FROM t", false),
+            ("CREATE TABLE IF NOT EXISTS n SELECT * FROM t", false),
+        ] {
+            assert_eq!(filled_apart(&crate::ddl::parse(sql, dialect()), sql, dialect()).is_some(), is_apart, "{sql}");
+        }
+    }
+
+    #[test]
+    fn a_selected_float_must_have_a_default_of_six_digits() {
+        let table =
+            TableChange::new("a FLOAT DEFAULT 1.5, b FLOAT DEFAULT 1234567, c INT DEFAULT 1234567", "FORCE").before;
+        for (list, is_inexact) in [("a, c", false), ("b", true), ("*", true)] {
+            let sql = format!("CREATE TABLE n SELECT {list} FROM t");
+            assert_eq!(inherits_inexactly([&table].into_iter(), &sql, dialect()).is_some(), is_inexact, "{list}");
+        }
+    }
+}

@@ -292,3 +292,39 @@ fn narrower_charset<'a>(old: &ColumnType, new: &'a ColumnType) -> Option<&'a str
     (!same && is_name(charset) && charset != "binary" && !UNICODE.contains(&charset) && old.base.has_charset())
         .then_some(charset)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::plan::tests::data_type;
+
+    #[test]
+    fn trailing_blanks_do_not_count_where_the_server_trims_them() {
+        for (old, new, expected) in [
+            ("VARCHAR(9)", "VARCHAR(5)", "c"),
+            ("CHAR(9)", "CHAR(5)", "c"),
+            ("VARCHAR(9)", "CHAR(5)", "RTRIM(c)"),
+            ("TEXT", "VARCHAR(5)", "RTRIM(c)"),
+            ("VARCHAR(9) CHARSET latin1", "VARCHAR(5)", "RTRIM(c)"),
+            ("BLOB", "VARCHAR(5)", "RTRIM(CONVERT(c USING utf8mb4))"),
+        ] {
+            assert_eq!(counted(&data_type(old), &data_type(new), "c"), expected, "{old} to {new}");
+        }
+    }
+
+    #[test]
+    fn texts_and_numbers_are_checked_before_they_become_dates() {
+        for old in ["VARCHAR(20)", "BIGINT"] {
+            for new in ["DATE", "TIMESTAMP"] {
+                let (_, condition) = invalid(&data_type(old), &data_type(new), "c").unwrap();
+                assert!(condition.contains("CONCAT(CAST(c AS DATETIME)) IS NULL"), "{old} to {new}: {condition}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_text_grows_only_in_another_character_set() {
+        let bytes = |old| most_bytes(&data_type(old), &data_type("TEXT"));
+        assert_eq!(["TINYTEXT", "TINYBLOB", "TINYTEXT CHARSET latin1"].map(bytes), [255, 255, 1020].map(Some));
+    }
+}

@@ -125,3 +125,50 @@ fn counter_beyond(table: &TableName, old: &Column, new: &Column) -> Option<DataC
     let check = DataCheck { code: RowDefect::Counter, what, all, blind: None, as_written: false, shows_keys: true };
     (most < old.data_type.integer_range().1).then_some(check)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::plan::tests::{column, data_type};
+
+    #[test]
+    fn a_scan_is_spared_only_where_no_value_can_change_silently() {
+        for (from, to, strict, lenient) in [
+            ("INT", "BIGINT", true, true),
+            ("BIGINT", "INT", true, false),
+            ("ENUM('a')", "INT", true, false),
+            ("ENUM('a', 'b')", "ENUM('a')", false, false),
+            ("DECIMAL(9,2)", "INT", false, false),
+            ("DATETIME", "DATETIME(6)", true, true),
+            ("DATETIME(6)", "DATETIME", false, false),
+            ("VARCHAR(9)", "TEXT", true, true),
+            ("VARCHAR(9)", "CHAR(9)", false, false),
+            ("FLOAT", "TEXT", false, false),
+        ] {
+            let survives = [true, false].map(|strict| always_survives(&data_type(from), &data_type(to), strict));
+            assert_eq!(survives, [strict, lenient], "{from} to {to}");
+        }
+    }
+
+    #[test]
+    fn zeros_and_nulls_that_get_a_value_are_looked_for() {
+        for (old, new, expected) in [
+            ("INT PRIMARY KEY", "INT AUTO_INCREMENT PRIMARY KEY", "`c` = 0"),
+            ("INT AUTO_INCREMENT PRIMARY KEY", "BIGINT AUTO_INCREMENT PRIMARY KEY", ""),
+            ("TIMESTAMP NULL", "TIMESTAMP NOT NULL", "`c` IS NULL"),
+            ("TIMESTAMP NULL", "TIMESTAMP(6) NULL", ""),
+            ("INT", "INT NOT NULL", ""),
+        ] {
+            let conditions: String =
+                alterations(&column(old), &column(new), true).into_iter().map(|(_, condition)| condition).collect();
+            assert_eq!(conditions, expected, "{old} to {new}");
+        }
+    }
+
+    #[test]
+    fn only_a_counter_that_stays_must_fit_its_new_type() {
+        let (table, old) = (TableName::new("app", "t"), column("BIGINT AUTO_INCREMENT PRIMARY KEY"));
+        assert!(counter_beyond(&table, &old, &column("INT AUTO_INCREMENT PRIMARY KEY")).is_some());
+        assert!(counter_beyond(&table, &old, &column("INT PRIMARY KEY")).is_none());
+    }
+}

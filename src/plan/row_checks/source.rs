@@ -237,3 +237,38 @@ fn converted_to(expression: &str, charset: &str, collation: &str) -> String {
     let order = if charset == "binary" { String::new() } else { format!(" COLLATE {collation}") };
     format!("CONVERT({expression} USING {charset}){order}")
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::plan::tests::{column, data_type};
+
+    #[test]
+    fn distinct_values_can_collide_where_digits_or_a_collation_are_lost() {
+        for (old, new, stay_distinct) in [
+            ("CHAR(9)", "TEXT", true),
+            ("ENUM('a')", "ENUM('b', 'a')", true),
+            ("TIME", "TIME(6)", true),
+            ("VARCHAR(9)", "VARBINARY(40)", true),
+            ("VARBINARY(9)", "BLOB", true),
+            ("VARCHAR(9) COLLATE utf8mb4_bin", "VARCHAR(9)", false),
+            ("VARCHAR(9)", "ENUM('a')", false),
+            ("DATETIME(6)", "DATETIME", false),
+            ("DATETIME", "TIME", false),
+        ] {
+            assert_eq!(leaves_distinct(&column(old), &column(new)), stay_distinct, "{old} to {new}");
+        }
+    }
+
+    #[test]
+    fn no_expression_stands_for_a_conversion_that_depends_on_the_zone() {
+        for (old, new, is_known) in [
+            ("INT", "TEXT", true),
+            ("DATETIME", "DATE", true),
+            ("TIMESTAMP", "TEXT", false),
+            ("TIMESTAMP", "DATETIME", false),
+        ] {
+            assert_eq!(converted(&data_type(old), &data_type(new), "c").is_some(), is_known, "{old} to {new}");
+        }
+    }
+}

@@ -146,3 +146,47 @@ impl<'t> Values<'t> {
 pub(in crate::plan) fn is_moment(default: &ColumnDefault) -> bool {
     matches!(default, ColumnDefault::Literal(text) if text.contains(|char| matches!(char, '1'..='9')))
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::plan::tests::TableChange;
+
+    #[test]
+    fn a_proof_compares_a_stored_column_only_if_it_is_computed_as_before() {
+        let columns = "a INT, b INT, g INT AS (a) STORED, h INT AS (g) STORED, v INT AS (b) VIRTUAL";
+        for (clauses, expected) in [
+            ("MODIFY b BIGINT", "abgh"),
+            ("MODIFY a BIGINT", "ab"),
+            ("MODIFY g INT AS (a + 1) STORED", "ab"),
+            ("MODIFY h BIGINT AS (g) STORED", "abg"),
+        ] {
+            let change = TableChange::new(columns, clauses);
+            let compared: String = change.values().compared().map(|(old, _)| old.name.as_str()).collect();
+            assert_eq!(compared, expected, "{clauses}");
+        }
+    }
+
+    #[test]
+    fn a_counter_is_new_only_in_a_new_column() {
+        for (clauses, is_new) in
+            [("ADD n INT AUTO_INCREMENT UNIQUE", true), ("ADD n INT", false), ("MODIFY a INT AUTO_INCREMENT", false)]
+        {
+            assert_eq!(
+                TableChange::new("a INT PRIMARY KEY", clauses).values().new_counter().is_some(),
+                is_new,
+                "{clauses}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_fixed_default_depends_on_the_zone_only_in_a_timestamp() {
+        for (clauses, depends) in [
+            ("ADD n TIMESTAMP DEFAULT '2020-01-01 00:00:00'", true),
+            ("ADD n DATETIME DEFAULT '2020-01-01 00:00:00'", false),
+            ("ADD n TIMESTAMP NULL", false),
+        ] {
+            assert_eq!(TableChange::new("a INT", clauses).values().depend_on_zone(), depends, "{clauses}");
+        }
+    }
+}

@@ -140,3 +140,45 @@ fn compares_alike(old: &Column, new: &Column) -> bool {
         || (&old.base, &new.base) == (&BaseType::Date, &BaseType::DateTime);
     old == new || same_kind && new.decimals.unwrap_or(0) >= old.decimals.unwrap_or(0)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::plan::tests::{TableChange, column};
+
+    #[test]
+    fn a_key_finds_its_copy_only_within_one_kind_of_type() {
+        for (old, new, expected) in [
+            ("INT", "BIGINT", true),
+            ("INT", "VARCHAR(20)", false),
+            ("INT", "DOUBLE", false),
+            ("DECIMAL(9,2)", "INT", false),
+            ("BINARY(4)", "BINARY(8)", false),
+            ("VARBINARY(4)", "VARBINARY(8)", true),
+            ("CHAR(9)", "VARCHAR(20)", true),
+            ("CHAR(9) CHARSET latin1", "CHAR(9)", true),
+            ("CHAR(9)", "CHAR(9) CHARSET latin1", false),
+            ("CHAR(9)", "CHAR(9) COLLATE utf8mb4_bin", false),
+        ] {
+            assert_eq!(compares_alike(&column(old), &column(new)), expected, "{old} to {new}");
+        }
+    }
+
+    #[test]
+    fn newly_computed_columns_are_checked_for_cut_text_and_for_the_zone() {
+        let columns = "id INT PRIMARY KEY, at TIMESTAMP NULL, day DATE AS (DATE(at)) STORED, s CHAR(9) AS (id) STORED";
+        for (clauses, checks, objections) in [
+            ("ADD n INT AS (id) STORED", 0, 0),
+            ("ADD n CHAR(2) AS (id) STORED", 1, 0),
+            ("ADD n DATE AS (DATE(at)) STORED", 0, 1),
+            ("ADD n DATE AS (DATE(at)) VIRTUAL", 0, 0),
+        ] {
+            let change = TableChange::new(columns, clauses);
+            assert_eq!(
+                (change.values().cut("new").len(), change.values().objections().len()),
+                (checks, objections),
+                "{clauses}"
+            );
+        }
+    }
+}

@@ -500,4 +500,16 @@ mod tests {
         copy.table = "t".repeat(64);
         assert!(copy.triggers().iter().all(|name| name.len() == 64));
     }
+
+    #[test]
+    fn odd_names_history_and_a_missing_key_rule_the_tool_out() {
+        for (table, sql, why) in [
+            ("CREATE TABLE `a,b` (id INT PRIMARY KEY)", "ALTER TABLE `a,b` ADD n INT", "own notation"),
+            ("CREATE TABLE t (id INT PRIMARY KEY) WITH SYSTEM VERSIONING", "ALTER TABLE t FORCE", "history"),
+            ("CREATE TABLE t (id INT)", "ALTER TABLE t ADD PRIMARY KEY (id)", "there is none"),
+        ] {
+            let objections = copy_of(table, sql, &[]).unwrap_err();
+            assert!(objections.iter().any(|it| it.text.contains(why)), "{table}: {objections:?}");
+        }
+    }
 }

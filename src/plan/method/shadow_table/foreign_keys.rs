@@ -359,6 +359,7 @@ pub(super) fn parents_first(mut waiting: Vec<TableChange<'_>>) -> Result<Vec<Tab
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::plan::tests::TableChange;
 
     #[test]
     fn a_temporary_name_keeps_its_place_and_fits() {
@@ -381,6 +382,114 @@ mod tests {
             let mut mixed = names;
             mixed[at] = name;
             assert!(mixed.is_sorted() && name.chars().count() <= 64, "{mixed:?}");
+        }
+    }
+
+    /// A change of the foreign key `f`: `old` and `new` are what follows its FOREIGN KEY, or empty where there is none.
+    fn key_change(old: &str, clauses: &str, new: &str) -> TableChange {
+        let (mut columns, mut clauses) = (
+            "id INT PRIMARY KEY, a INT, b INT, bare INT, u INT UNIQUE, KEY (a), KEY (b)".to_owned(),
+            clauses.to_owned(),
+        );
+        if !old.is_empty() {
+            columns += &format!(", CONSTRAINT f FOREIGN KEY {old}");
+            clauses.insert_str(0, "DROP FOREIGN KEY f; ");
+        }
+        if !new.is_empty() {
+            clauses += &format!("; ADD CONSTRAINT f FOREIGN KEY {new}");
+        }
+        TableChange::new(&columns, &clauses)
+    }
+
+    fn table() -> TableName {
+        TableName::new("app", "t")
+    }
+
+    const RESTRICT: &str = "(a) REFERENCES p (id)";
+    const CASCADE: &str = "(a) REFERENCES p (id) ON DELETE CASCADE";
+    const OWN: &str = "(a) REFERENCES t (id)";
+    const OWN_CASCADE: &str = "(a) REFERENCES t (id) ON DELETE CASCADE";
+
+    #[test]
+    fn a_key_waits_for_the_backfill_only_where_the_original_enforces_it() {
+        for (old, clauses, new, waits) in [
+            (RESTRICT, "FORCE", RESTRICT, true),
+            (RESTRICT, "FORCE", CASCADE, false),
+            (CASCADE, "FORCE", RESTRICT, false),
+            (CASCADE, "FORCE", CASCADE, false),
+            (RESTRICT, "FORCE", "(b) REFERENCES p (id)", false),
+            (RESTRICT, "FORCE", "(a) REFERENCES q (id)", false),
+            (RESTRICT, "FORCE", "(a) REFERENCES p (code)", false),
+            ("", "FORCE", RESTRICT, false),
+            (OWN, "FORCE", OWN, true),
+            (OWN, "FORCE", "(a) REFERENCES t (u)", false),
+            (OWN_CASCADE, "FORCE", OWN_CASCADE, false),
+            (OWN_CASCADE, "MODIFY id BIGINT, MODIFY a BIGINT", OWN_CASCADE, true),
+        ] {
+            let links = of_shadow(&table(), key_change(old, clauses, new).values(), &[]).unwrap();
+            assert_eq!(links[0].after_backfill, waits, "{old}; {clauses}; {new}");
+        }
+    }
+
+    #[test]
+    fn a_cascade_in_only_one_table_is_refused() {
+        for new in ["", "(a) REFERENCES p (id) ON DELETE SET NULL", "(b) REFERENCES p (id) ON DELETE CASCADE"] {
+            let refusal = of_shadow(&table(), key_change(CASCADE, "FORCE", new).values(), &[]).unwrap_err();
+            assert!(refusal.contains("would cascade in only one"), "{new}: {refusal}");
+        }
+    }
+
+    #[test]
+    fn the_original_gets_a_new_cascade_if_it_has_the_column_and_an_index() {
+        for (clauses, new, keys) in [
+            ("FORCE", CASCADE, Some(1)),
+            ("FORCE", RESTRICT, Some(0)),
+            ("FORCE", "(bare) REFERENCES p (id) ON DELETE CASCADE", None),
+            ("ADD n INT", "(n) REFERENCES p (id) ON DELETE CASCADE", None),
+            ("FORCE", OWN_CASCADE, None),
+        ] {
+            assert_eq!(
+                early(&table(), key_change("", clauses, new).values()).ok().map(|links| links.len()),
+                keys,
+                "{new}"
+            );
+        }
+    }
+
+    #[test]
+    fn an_old_table_stays_in_step_if_its_keys_act_alike() {
+        let (moves, widen) = ("(a) REFERENCES t (id) ON UPDATE CASCADE", "MODIFY id BIGINT, MODIFY a BIGINT");
+        for (old, clauses, new, stays) in [
+            (CASCADE, "FORCE", CASCADE, true),
+            ("", "FORCE", RESTRICT, true),
+            ("", "FORCE", CASCADE, false),
+            (RESTRICT, "FORCE", "", false),
+            (CASCADE, "FORCE", RESTRICT, false),
+            (OWN, widen, OWN, true),
+            (moves, "FORCE", moves, true),
+            (moves, widen, moves, false),
+        ] {
+            assert_eq!(
+                stay_in_step(&table(), key_change(old, clauses, new).values(), &[]).is_ok(),
+                stays,
+                "{old}; {clauses}; {new}"
+            );
+        }
+        assert_eq!(stay_in_step(&table(), key_change(moves, widen, moves).values(), &[&table()]), Ok(()));
+    }
+
+    #[test]
+    fn old_orphans_may_stay_only_under_an_unchecked_key_that_restricts() {
+        for (key, checked, checks) in [(RESTRICT, true, 1), (RESTRICT, false, 0), (CASCADE, false, 1), (OWN, false, 1)]
+        {
+            assert_eq!(orphan_checks(&table(), key_change(key, "FORCE", key).values(), checked).len(), checks, "{key}");
+        }
+    }
+
+    #[test]
+    fn only_a_new_key_to_another_table_brings_an_implicit_index() {
+        for (new, count) in [("(bare) REFERENCES p (id)", 1), ("(bare) REFERENCES t (id)", 0), (RESTRICT, 0)] {
+            assert_eq!(with_implicit_index(&table(), key_change("", "FORCE", new).values()).len(), count, "{new}");
         }
     }
 }

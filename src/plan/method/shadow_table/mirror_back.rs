@@ -85,3 +85,25 @@ fn holds_more(old: &Column, live: &Column) -> bool {
     let has_other_members = !to.members.is_empty() && from.members.iter().any(|it| !to.members.contains(it));
     fit(from, to) == Fit::Cut || is_text(&from.base) && !keeps_text || has_other_members
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::plan::tests::column;
+
+    #[test]
+    fn the_old_column_holds_more_where_digits_or_a_spelling_were_lost() {
+        for (old, live, expected) in [
+            ("INT", "BIGINT", false),
+            ("CHAR(9)", "CHAR(20)", false),
+            ("VARCHAR(9)", "TEXT", false),
+            ("VARCHAR(9)", "BLOB", false),
+            ("VARCHAR(9)", "CHAR(9)", true),
+            ("VARCHAR(9)", "INT", true),
+            ("DATETIME(6)", "DATETIME", true),
+            ("ENUM('a', 'b')", "ENUM('a', 'B')", true),
+        ] {
+            assert_eq!(holds_more(&column(old), &column(live)), expected, "{old} to {live}");
+        }
+    }
+}

@@ -147,3 +147,68 @@ pub(super) fn comparable(old: &ColumnType, new: &ColumnType, value: &str) -> Opt
         _ => None,
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::plan::tests::{TableChange, data_type};
+
+    #[test]
+    fn rows_are_found_by_a_unique_key_or_else_by_an_index_and_a_new_counter() {
+        let counter = "ADD id INT AUTO_INCREMENT PRIMARY KEY";
+        for (columns, clauses, in_utc, found_by) in [
+            ("a INT NOT NULL UNIQUE", "FORCE", false, Some("a")),
+            ("a INT UNIQUE", "FORCE", false, None),
+            ("a TIMESTAMP PRIMARY KEY", "FORCE", true, Some("a")),
+            ("a TIMESTAMP PRIMARY KEY", "FORCE", false, None),
+            ("a INT, KEY (a)", counter, false, Some("a")),
+            ("a INT, g INT AS (a) STORED, KEY (g)", counter, false, None),
+        ] {
+            let change = TableChange::new(columns, clauses);
+            let key = RowKey::of(change.values(), in_utc).ok();
+            assert_eq!(key.map(|key| key.columns[0].0.name.as_str()), found_by, "{columns}");
+        }
+    }
+
+    #[test]
+    fn a_range_holds_the_same_rows_only_if_the_key_sorts_alike() {
+        for (clauses, sorts_alike) in [
+            ("MODIFY a DECIMAL(20,0)", true),
+            ("MODIFY b VARCHAR(20)", true),
+            ("MODIFY b VARCHAR(9) COLLATE utf8mb4_bin", false),
+            ("MODIFY a VARCHAR(20)", false),
+            ("MODIFY c DATETIME(6)", false),
+            ("DROP PRIMARY KEY, ADD PRIMARY KEY (b, a, c)", false),
+        ] {
+            let change = TableChange::new("a INT, b VARCHAR(9), c DATETIME, PRIMARY KEY (a, b, c)", clauses);
+            assert_eq!(RowKey::of(change.values(), false).unwrap().in_shadow().is_some(), sorts_alike, "{clauses}");
+        }
+    }
+
+    #[test]
+    fn a_cascading_update_moves_the_key() {
+        for (action, moves) in [("ON UPDATE CASCADE", true), ("ON DELETE CASCADE", false)] {
+            let change =
+                TableChange::new(&format!("a INT PRIMARY KEY, FOREIGN KEY (a) REFERENCES p (id) {action}"), "FORCE");
+            assert_eq!(RowKey::of(change.values(), false).unwrap().is_moved_by_cascades(&change.before), moves);
+        }
+    }
+
+    #[test]
+    fn an_old_value_is_cast_so_that_the_new_index_finds_it() {
+        let as_text = Some("CONVERT(c USING utf8mb4) COLLATE utf8mb4_general_ci");
+        for (old, new, value) in [
+            ("INT", "DECIMAL(12,2)", Some("c")),
+            ("DECIMAL(12,2)", "INT", None),
+            ("INT", "DOUBLE", None),
+            ("DATE", "VARCHAR(20)", None),
+            ("VARCHAR(9)", "INT", Some("CAST(c AS DECIMAL(20,0))")),
+            ("INT", "VARCHAR(20)", as_text),
+            ("ENUM('x')", "VARCHAR(20)", as_text),
+            ("BINARY(16)", "UUID", Some("CAST(c AS uuid)")),
+            ("INT", "INET4", None),
+        ] {
+            assert_eq!(comparable(&data_type(old), &data_type(new), "c").as_deref(), value, "{old} to {new}");
+        }
+    }
+}

@@ -1,0 +1,74 @@
+//! What the planner's unit tests share: columns, tables and plans, made from SQL.
+
+mod decisions;
+
+use std::collections::BTreeMap;
+
+use super::facts::{TableFacts, TableName};
+use super::{Analyzer, Keeping, Plan, Policy, Rolling, Situation, Values, build};
+use crate::ddl::model::{Catalog, Column, ColumnType, Settings, Table};
+use crate::ddl::{ServerProfile, parse};
+use crate::migration::{Direction, Text};
+
+/// The table `app.t` before and after an ALTER TABLE. Its foreign keys may refer to `p` and `q`.
+pub(super) struct TableChange {
+    pub(super) before: Table,
+    pub(super) after: Table,
+}
+
+impl TableChange {
+    pub(super) fn new(columns: &str, clauses: &str) -> Self {
+        let settings = Settings::of("10.11.19".parse().unwrap());
+        let dump = format!(
+            "CREATE DATABASE app CHARACTER SET utf8mb4; USE app; \
+             CREATE TABLE p (id INT PRIMARY KEY, code INT UNIQUE); CREATE TABLE q LIKE p; CREATE TABLE t ({columns})"
+        );
+        let (dialect, mut catalog) = (settings.dialect, Catalog::from_dump(&dump, settings));
+        let table = |catalog: &Catalog| Table::clone(catalog.table(Some("app"), "t").table().expect(columns));
+        let before = table(&catalog);
+        for clauses in clauses.split(';') {
+            let sql = format!("ALTER TABLE t {clauses}");
+            let problems = catalog.apply(&parse(&sql, dialect), &sql, Some("app")).problems;
+            assert!(problems.is_empty(), "{sql}: {problems:?}");
+        }
+        Self { before, after: table(&catalog) }
+    }
+
+    pub(super) fn values(&self) -> Values<'_> {
+        Values { before: &self.before, after: &self.after }
+    }
+}
+
+/// The column `c` with this definition.
+pub(super) fn column(definition: &str) -> Column {
+    TableChange::new(&format!("a INT, c {definition}"), "FORCE").before.column("c").unwrap().clone()
+}
+
+pub(super) fn data_type(definition: &str) -> ColumnType {
+    column(definition).data_type
+}
+
+/// The plan of a migration in the database `app`, as if each table had 20 million rows.
+pub(super) fn planned(version: &str, tables: &str, sql: &str, policy: &Policy, rolling: Rolling) -> Plan {
+    let profile = ServerProfile::of(version.parse().unwrap());
+    let dump = format!("CREATE DATABASE app CHARACTER SET utf8mb4; USE app; {tables}");
+    let mut catalog = Catalog::from_dump(&dump, profile.settings.clone());
+    let mut sizes = BTreeMap::new();
+    for table in catalog.tables() {
+        let children = catalog.tables().filter(|it| it.foreign_keys.iter().any(|key| key.parent_table == table.name));
+        let facts = TableFacts {
+            rows: Some(20_000_000),
+            data_bytes: Some(4_000_000_000),
+            index_bytes: Some(1_000_000_000),
+            referred_by: children.map(|child| TableName::new("app", &child.name)).collect(),
+            triggers: if table.name == "orders" { vec!["orders_audit".to_owned()] } else { Vec::new() },
+            ..TableFacts::default()
+        };
+        sizes.insert(TableName::new("app", &table.name), facts);
+    }
+    let situation = Situation { rolling, sizes: &sizes, ..Situation::new(version, policy, "galera_schema") };
+    let texts = [Text::new("-e", sql)];
+    let analyzer =
+        Analyzer { texts: &texts, way: Direction::Up, database: Some("app"), profile: &profile, programs: &[] };
+    build(analyzer.rewritten(&mut catalog, &situation, &Keeping::default()).unwrap().statements, &situation)
+}
