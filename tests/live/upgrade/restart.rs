@@ -35,8 +35,15 @@ pub async fn stops_and_is_resumed() -> Result<(), Error> {
     let first = of_kind(&events(&stopped), "step_started")[0]["node"].as_str().unwrap().to_owned();
     site.assert_serves_without(&first).await;
 
+    let status: Value = serde_json::from_str(&site.schema(&["upgrade", "status", "--format", "json"]).stdout).unwrap();
+    let steps =
+        status["nodes"].as_array().unwrap().iter().filter_map(|it| it["node"].as_str().zip(it["step"].as_str()));
+    assert_eq!(Vec::from_iter(steps), [(first.as_str(), "start")]);
+    let second = site.schema(&["upgrade", "run", "--restart"]).expect_code(3);
+    assert!(second.stderr.contains("schema upgrade resume"), "{}", second.stderr);
+
     std::fs::remove_file(site.file("broken_binary")).unwrap();
-    let resumed = site.schema(&["upgrade", "resume", "--format", "ndjson"]).expect_code(0);
+    let resumed = site.schema(&["upgrade", "resume", "--watch", "1s", "--format", "ndjson"]).expect_code(0);
     assert_ends(&resumed, "done");
     site.assert_all_on(&version).await;
     site.assert_slow_timers().await;
@@ -49,5 +56,7 @@ pub async fn stops_and_is_resumed() -> Result<(), Error> {
     assert!(of_kind(&events, "joined").iter().all(|event| event["transfer"] == "incremental"), "{}", resumed.stdout);
     assert_eq!(of_kind(&events, "timers_shortened").len(), 1);
     assert_eq!(resumed.stdout.matches("Changed: group_concat_max_len from `1048576` to `4321`.").count(), 2);
+    let watched = of_kind(&events, "watched")[0]["text"].as_str().unwrap();
+    assert!(watched.ends_with("the logs have no errors.") && !watched.starts_with("Watched for 0 s"), "{watched}");
     Ok(())
 }
