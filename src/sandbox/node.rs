@@ -258,9 +258,11 @@ impl Node {
     /// The server cannot be reached or answers with an error.
     pub async fn wsrep_status(&self) -> std::result::Result<WsrepStatus, Error> {
         let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
+        // A global `sql_select_limit` would cut the list.
+        let query = format!("SET STATEMENT sql_select_limit = {} FOR {}", u64::MAX, wsrep_status::QUERY);
         let (mut conn, mut retries) = (self.connect().await?, wsrep_status::RETRIES);
         loop {
-            let rows = conn.query_map(wsrep_status::QUERY, |(name, value)| (text(name), text(value))).await;
+            let rows = conn.query_map(&query, |(name, value)| (text(name), text(value))).await;
             let status = WsrepStatus::new(rows.map_err(|source| self.sql_error(source))?);
             if retries == 0 || !status.is_garbled() {
                 let _ = conn.disconnect().await;
