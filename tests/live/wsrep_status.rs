@@ -94,7 +94,7 @@ async fn health_checks_garble_no_reading() -> Result<(), Error> {
             garbled += u64::from(plain.iter().any(|row| !status.values.contains_key(&row.get::<String>(0).unwrap())));
             readings += 1;
         }
-        println!("{readings} readings were whole. Of as many plain queries, {garbled} were garbled.");
+        eprintln!("{readings} readings were whole. Of as many plain queries, {garbled} were garbled.");
     });
     tokio::join!(join_all(health_checks), join_all(readers));
     Ok(())

@@ -88,3 +88,31 @@ fn may_change(plan: &Plan, statement: &PlannedStatement, object: &Object) -> boo
             name.database.eq_ignore_ascii_case(&object.database) && name.table.eq_ignore_ascii_case(&object.name)
         })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::plan::tests::plan;
+
+    #[test]
+    fn a_plain_change_explains_only_its_own_table() {
+        let objects = [
+            ("app", ObjectKind::Table, "t"),
+            ("app", ObjectKind::Table, "u"),
+            ("other", ObjectKind::Table, "t"),
+            ("app", ObjectKind::Trigger, "g"),
+        ];
+        for (sql, expected) in [
+            ("ALTER TABLE t ADD n INT", [true, false, false, true]),
+            ("ALTER TABLE t RENAME COLUMN a TO n", [true; 4]),
+            ("ALTER TABLE t MODIFY a BIGINT", [true; 4]),
+            ("DROP TABLE t", [true; 4]),
+        ] {
+            let plan = plan(sql);
+            let is_changed = |(database, kind, name): (&str, _, &str)| {
+                may_change(&plan, &plan.statements[0], &Object { database: database.into(), kind, name: name.into() })
+            };
+            assert_eq!(objects.map(is_changed), expected, "{sql}");
+        }
+    }
+}

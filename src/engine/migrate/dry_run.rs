@@ -324,3 +324,18 @@ fn limits(missing: &[String], unseen: usize) -> Vec<String> {
     }
     limits
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::plan::tests::plan;
+
+    #[test]
+    fn many_written_rows_count_where_toi_would_work_on_them() {
+        for (clause, rows, counts) in [("FORCE", 5_000, true), ("FORCE", 500, false), ("ADD a INT", 5_000, false)] {
+            let plan = plan(&format!("CREATE TABLE n (id INT PRIMARY KEY); ALTER TABLE n {clause}"));
+            let written = BTreeMap::from([("n".to_owned(), rows)]);
+            assert_eq!(unweighed_rows(&plan.statements[1], &written), counts.then_some(rows), "{clause}");
+        }
+    }
+}

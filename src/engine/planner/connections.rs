@@ -87,3 +87,39 @@ pub(super) async fn rule_out(
     }
     ruled_out
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn renaming_away_takes_more_privileges_under_read_only_or_a_binary_log() {
+        const ALL: [&str; 9] = [
+            "ALTER",
+            "CREATE",
+            "DROP",
+            "INSERT",
+            "SELECT",
+            "SUPER",
+            "READ_ONLY ADMIN",
+            "BINLOG ADMIN",
+            "BINLOG REPLAY",
+        ];
+        let tables = BTreeSet::from([TableName::new("app", "t")]);
+        for (switch, needed) in [("OFF", &ALL[..6]), ("ON", &ALL[..])] {
+            let mut facts = crate::plan::facts::healthy("n1").facts.unwrap();
+            facts.grants.clear();
+            // Before 11.0, SUPER includes the privileges for the binary log.
+            facts.version = "11.8.9".parse().unwrap();
+            facts.globals.extend(["read_only", "log_bin"].map(|name| (name.to_owned(), switch.to_owned())));
+            for lacking in ALL.into_iter().chain(["nothing"]) {
+                facts.privileges = Ok(ALL.into_iter().filter(|it| *it != lacking).map(str::to_owned).collect());
+                assert_eq!(
+                    may_rename_away(&facts, &tables, &tables),
+                    !needed.contains(&lacking),
+                    "{switch}, {lacking}"
+                );
+            }
+        }
+    }
+}

@@ -362,4 +362,13 @@ mod tests {
         }
         assert_eq!(recorder.progress().notes.len(), 1);
     }
+
+    #[test]
+    fn news_and_the_end_are_written_at_once() {
+        let recorder = Recorder::default();
+        let notes = |last| recorder.due(last).and_then(|(_, chunk)| chunk).map(|chunk| chunk.notes.len());
+        assert!(matches!(recorder.due(false), Some((_, None))), "at first only the status is due");
+        recorder.event(&stamped("r", 0.0, Event::Waiting { text: "The copy pauses.".into() }));
+        assert_eq!([false, false, true].map(notes), [Some(1), None, Some(0)]);
+    }
 }

@@ -78,3 +78,29 @@ async fn replaced(
     let left: Vec<String> = left.iter().map(|row| row.get("Key_name")).collect::<Result<_, _>>()?;
     Ok(keys.iter().map(|key| key.name.clone()).filter(|name| !left.contains(name)).collect())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::plan::tests::TableChange;
+
+    #[test]
+    fn only_a_plain_index_may_stem_from_a_foreign_key() {
+        for (clauses, expected) in [
+            ("ADD KEY (a)", true),
+            ("ADD KEY (b)", false),
+            ("ADD UNIQUE (a)", false),
+            ("ADD KEY (a(3))", false),
+            ("ADD KEY (a DESC)", false),
+            ("ADD KEY (a), ENGINE=MyISAM", false),
+            ("ADD KEY (a) PARTITION BY HASH (b)", false),
+        ] {
+            let table = TableChange::new("a CHAR(9), b INT", clauses).after;
+            assert_eq!(
+                may_be_implicit(&table, &table.keys[0], &BTreeSet::from(["a".to_owned()])),
+                expected,
+                "{clauses}"
+            );
+        }
+    }
+}

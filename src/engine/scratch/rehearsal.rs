@@ -570,4 +570,20 @@ mod tests {
         assert_eq!(next(copy, "ALGORITHM=COPY is not supported. Try ALGORITHM=INPLACE"), None);
         assert_eq!(next(first, "That is not supported"), None);
     }
+
+    #[test]
+    fn what_reaches_beyond_a_scratch_database_is_not_rehearsed() {
+        let dialect = Dialect::new("10.11.19".parse().unwrap());
+        for (sql, expected) in [
+            ("CREATE TABLE t (a INT)", true),
+            ("ALTER TABLE t DATA DIRECTORY = '/d'", true),
+            ("CREATE TABLE t (a INT) DATA DIRECTORY = '/d'", false),
+            ("ALTER TABLE t ADD PARTITION (PARTITION p DATA DIRECTORY = '/d')", false),
+            ("CREATE TABLE t (a INT) ENGINE=CONNECT", false),
+            ("ALTER TABLE t DISCARD TABLESPACE", false),
+            ("CREATE USER u", false),
+        ] {
+            assert_eq!(is_rehearsed(crate::ddl::parse(sql, dialect).kind, sql, dialect), expected, "{sql}");
+        }
+    }
 }

@@ -275,3 +275,17 @@ fn log_summary(reading: &LogReading) -> String {
     let lines: Vec<String> = worst.iter().take(3).map(|bad| format!("{} ({})", bad.meaning, bad.line)).collect();
     if lines.is_empty() { String::new() } else { format!(" Its error log says: {}.", lines.join("; ")) }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_has_joined_when_it_is_ready_in_the_primary_component() {
+        let healthy = || crate::plan::facts::healthy("n1").facts.unwrap();
+        assert!(has_joined(&healthy()));
+        assert!(!has_joined(&NodeFacts { ready: false, ..healthy() }));
+        assert!(!has_joined(&NodeFacts { cluster_status: "non-Primary".into(), ..healthy() }));
+        assert!(!has_joined(&NodeFacts { state: NodeState::from_number(1), ..healthy() }));
+    }
+}

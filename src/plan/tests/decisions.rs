@@ -1,13 +1,7 @@
 //! Decisions that take a whole migration. Each table holds a case, and its nearest neighbours that are decided otherwise.
 
-use super::{TableChange, planned};
+use super::{TABLES, TableChange, plan, planned};
 use crate::plan::{LateIndexes, Method, Plan, PlannedStatement, Policy, Rolling, Strategy, VerifyRows};
-
-const TABLES: &str = "CREATE TABLE t (id INT PRIMARY KEY, a INT, b INT, s VARCHAR(9)); CREATE TABLE u LIKE t";
-
-fn plan(sql: &str) -> Plan {
-    planned("10.11.19", TABLES, sql, &Policy::default(), Rolling::Nodes(3))
-}
 
 fn last(sql: &str) -> PlannedStatement {
     plan(sql).statements.pop().unwrap()

@@ -1,4 +1,4 @@
-//! What the planner's unit tests share: columns, tables and plans, made from SQL.
+//! What the unit tests of planner and engine share: columns, tables and plans, made from SQL.
 
 mod decisions;
 
@@ -11,13 +11,13 @@ use crate::ddl::{ServerProfile, parse};
 use crate::migration::{Direction, Text};
 
 /// The table `app.t` before and after an ALTER TABLE. Its foreign keys may refer to `p` and `q`.
-pub(super) struct TableChange {
-    pub(super) before: Table,
-    pub(super) after: Table,
+pub(crate) struct TableChange {
+    pub(crate) before: Table,
+    pub(crate) after: Table,
 }
 
 impl TableChange {
-    pub(super) fn new(columns: &str, clauses: &str) -> Self {
+    pub(crate) fn new(columns: &str, clauses: &str) -> Self {
         let settings = Settings::of("10.11.19".parse().unwrap());
         let dump = format!(
             "CREATE DATABASE app CHARACTER SET utf8mb4; USE app; \
@@ -34,22 +34,29 @@ impl TableChange {
         Self { before, after: table(&catalog) }
     }
 
-    pub(super) fn values(&self) -> Values<'_> {
+    pub(crate) fn values(&self) -> Values<'_> {
         Values { before: &self.before, after: &self.after }
     }
 }
 
 /// The column `c` with this definition.
-pub(super) fn column(definition: &str) -> Column {
+pub(crate) fn column(definition: &str) -> Column {
     TableChange::new(&format!("a INT, c {definition}"), "FORCE").before.column("c").unwrap().clone()
 }
 
-pub(super) fn data_type(definition: &str) -> ColumnType {
+pub(crate) fn data_type(definition: &str) -> ColumnType {
     column(definition).data_type
 }
 
+const TABLES: &str = "CREATE TABLE t (id INT PRIMARY KEY, a INT, b INT, s VARCHAR(9)); CREATE TABLE u LIKE t";
+
+/// The plan of a migration of [`TABLES`], by the default policy.
+pub(crate) fn plan(sql: &str) -> Plan {
+    planned("10.11.19", TABLES, sql, &Policy::default(), Rolling::Nodes(3))
+}
+
 /// The plan of a migration in the database `app`, as if each table had 20 million rows.
-pub(super) fn planned(version: &str, tables: &str, sql: &str, policy: &Policy, rolling: Rolling) -> Plan {
+pub(crate) fn planned(version: &str, tables: &str, sql: &str, policy: &Policy, rolling: Rolling) -> Plan {
     let profile = ServerProfile::of(version.parse().unwrap());
     let dump = format!("CREATE DATABASE app CHARACTER SET utf8mb4; USE app; {tables}");
     let mut catalog = Catalog::from_dump(&dump, profile.settings.clone());
