@@ -162,4 +162,10 @@ mod tests {
             assert_eq!(may, expected, "{privilege} on {on}");
         }
     }
+
+    #[test]
+    fn privileges_on_columns_are_left_out() {
+        let grant = Grant::read("GRANT INSERT (`a`, `b`), ALTER ON `app`.`t` TO `u`@`%`").unwrap();
+        assert_eq!(Vec::from_iter(grant.privileges), ["ALTER"]);
+    }
 }

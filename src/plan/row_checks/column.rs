@@ -327,4 +327,10 @@ mod tests {
         let bytes = |old| most_bytes(&data_type(old), &data_type("TEXT"));
         assert_eq!(["TINYTEXT", "TINYBLOB", "TINYTEXT CHARSET latin1"].map(bytes), [255, 255, 1020].map(Some));
     }
+
+    #[test]
+    fn a_text_must_be_a_member_of_its_new_enum() {
+        let (what, _) = invalid(&data_type("VARCHAR(9)"), &data_type("ENUM('a')"), "c").unwrap();
+        assert_eq!(what, "that are no members of the ENUM");
+    }
 }

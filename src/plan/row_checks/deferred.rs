@@ -181,6 +181,7 @@ mod tests {
     fn rows_that_earlier_statements_may_write_are_asked_by_the_run() {
         for (before, expected) in [
             ("DELETE FROM other", (1, 0)),
+            ("CREATE TABLE n LIKE other; DELETE FROM n", (1, 0)),
             ("ALTER TABLE t ADD c INT", (1, 0)),
             ("DELETE FROM t", (0, 1)),
             ("DELETE FROM p", (0, 1)),
