@@ -24,7 +24,7 @@ pub fn tests() -> Vec<Trial> {
         trial("lease::one_of_two_that_have_seen_the_same_wins", one_of_two_that_have_seen_the_same_wins),
         trial("lease::lock_passes_on_exit_codes_and_signals", lock_passes_on_exit_codes_and_signals),
         trial("lease::a_frozen_holder_loses_it_and_ends_its_command", a_frozen_holder_loses_it_and_ends_its_command),
-        trial("lease::two_at_once_make_the_journal", two_at_once_make_the_journal),
+        trial("lease::many_at_once_make_the_journal", many_at_once_make_the_journal),
         trial("lease::a_killed_holder_is_followed_at_once", a_killed_holder_is_followed_at_once),
     ]
 }
@@ -234,16 +234,16 @@ async fn a_killed_holder_is_followed_at_once() -> Result<(), Error> {
     Ok(())
 }
 
-async fn two_at_once_make_the_journal() -> Result<(), Error> {
+async fn many_at_once_make_the_journal() -> Result<(), Error> {
     let sandbox = cluster().await;
-    for round in 0..12 {
+    for round in 0..4 {
         sandbox.nodes()[0].execute("drop database if exists galera_schema").await?;
-        let lock = || {
+        let lock = |_| {
             let mut command = program();
-            command.arg("--config").arg(sandbox.schema_toml()).args(["lock", "--wait", "30s", "--", "true"]);
+            command.arg("--config").arg(sandbox.schema_toml()).args(["lock", "--wait", "2m", "--", "true"]);
             command.stderr(Stdio::piped()).spawn().unwrap()
         };
-        for child in [lock(), lock()] {
+        for child in Vec::from_iter((0..16).map(lock)) {
             let output = child.wait_with_output().unwrap();
             assert!(output.status.success(), "round {round}: {}", String::from_utf8_lossy(&output.stderr));
         }

@@ -132,6 +132,12 @@ fn words(values: &[impl Display]) -> String {
     values.iter().map(word).collect::<Vec<_>>().join(", ")
 }
 
+/// Waits before a statement is sent again, twice as long each time, and six seconds in all. Processes that make the journal
+/// together abort each other with every CREATE TABLE, so tries without a pause would all fall into that burst.
+async fn back_off(tries_left: u32) {
+    tokio::time::sleep(Duration::from_millis(25 << (RETRIES - tries_left))).await;
+}
+
 /// The journal in the cluster, through one node at a time.
 ///
 /// A read fails if no node can be asked, and a write if no node takes it.
@@ -280,7 +286,7 @@ impl Journal {
                     match error.code() {
                         _ if tries == 0 => return Err(error),
                         // The tables are just being made by somebody else.
-                        Some(server_error::LOCK_DEADLOCK) => {}
+                        Some(server_error::LOCK_DEADLOCK) => back_off(tries).await,
                         _ if error.is_not_ready() => self.try_another_node(),
                         _ => return Err(error),
                     }

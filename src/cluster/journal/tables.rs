@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{Journal, RETRIES, is_conflict};
+use super::{Journal, RETRIES, back_off, is_conflict};
 use crate::cluster::ClusterError;
 
 /// The steps from version 1 to the present one, each a statement with `{db}` for the journal's database. A step is never edited
@@ -75,6 +75,7 @@ impl Journal {
                 if tries == 0 || !is_conflict(&error) {
                     return Err(error);
                 }
+                back_off(tries).await;
             }
         }
         Ok(())
