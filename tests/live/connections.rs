@@ -11,6 +11,7 @@ use libtest_mimic::Trial;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
+use crate::support::relay::listen;
 use crate::support::{measured, program, schema_with, shared, trial, until};
 
 /// The tests of this area.
@@ -190,33 +191,29 @@ async fn an_interrupted_session_is_never_used_again() -> Result<(), Error> {
 }
 
 /// Passes bytes on, each packet a while later.
-async fn slow_link(to: String, delay: Duration) -> String {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let address = listener.local_addr().unwrap().to_string();
-    tokio::spawn(async move {
-        while let Ok((client, _)) = listener.accept().await {
-            let server = TcpStream::connect(&to).await.unwrap();
-            let (client_in, client_out) = client.into_split();
-            let (server_in, server_out) = server.into_split();
-            for (mut from, mut to) in [(client_in, server_out), (server_in, client_out)] {
-                tokio::spawn(async move {
-                    let mut buffer = vec![0; 64 * 1024];
-                    while let Ok(count @ 1..) = from.read(&mut buffer).await {
-                        tokio::time::sleep(delay).await;
-                        if to.write_all(&buffer[..count]).await.is_err() {
-                            break;
-                        }
+async fn slow_link(port: u16, delay: Duration) -> String {
+    let serve = move |client: TcpStream| async move {
+        let server = TcpStream::connect(("127.0.0.1", port)).await.unwrap();
+        let (client_in, client_out) = client.into_split();
+        let (server_in, server_out) = server.into_split();
+        for (mut from, mut to) in [(client_in, server_out), (server_in, client_out)] {
+            tokio::spawn(async move {
+                let mut buffer = vec![0; 64 * 1024];
+                while let Ok(count @ 1..) = from.read(&mut buffer).await {
+                    tokio::time::sleep(delay).await;
+                    if to.write_all(&buffer[..count]).await.is_err() {
+                        break;
                     }
-                });
-            }
+                }
+            });
         }
-    });
-    address
+    };
+    listen(serve).await.to_string()
 }
 
 async fn a_slow_link_is_only_slow() -> Result<(), Error> {
     let sandbox = shared().await;
-    let link = slow_link(sandbox.nodes()[0].address(), Duration::from_millis(100)).await;
+    let link = slow_link(sandbox.nodes()[0].port(), Duration::from_millis(100)).await;
     let args = ConnectionArgs { nodes: vec![format!("n1={link}")], ..ConnectionArgs::default() };
     let settings = Settings::load(Some(&sandbox.schema_toml()), &args).unwrap();
     let connector = Connector::open(&settings).await.unwrap();

@@ -10,8 +10,9 @@ use galera_schema::sandbox::{Error, Options, Sandbox, Scoped};
 use galera_schema::wsrep_status::QUERY;
 use libtest_mimic::Trial;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 
+use crate::support::relay::listen;
 use crate::support::{shared, trial};
 
 pub fn tests() -> Vec<Trial> {
@@ -27,39 +28,33 @@ async fn connector(sandbox: &Sandbox, address: &str) -> Connector {
 }
 
 /// A relay that overwrites one variable's name as freed memory does, except in every `whole`th status of a session.
-async fn garbling_link(node: String, whole: usize) -> String {
+async fn garbling_link(port: u16, whole: usize) -> String {
     const NAME: &[u8] = b"flow_control_paused_ns";
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let address = listener.local_addr().unwrap().to_string();
-    tokio::spawn(async move {
-        while let Ok((client, _)) = listener.accept().await {
-            let (mut from_client, mut to_client) = client.into_split();
-            let (mut from_node, mut to_node) = TcpStream::connect(&node).await.unwrap().into_split();
-            tokio::spawn(async move { tokio::io::copy(&mut from_client, &mut to_node).await });
-            tokio::spawn(async move {
-                let mut readings = 0;
-                while let Ok(header) = from_node.read_u32_le().await {
-                    let mut packet = vec![0; (header & 0xff_ffff) as usize];
-                    from_node.read_exact(&mut packet).await?;
-                    if let Some(at) = packet.windows(NAME.len()).position(|bytes| bytes == NAME) {
-                        readings += 1;
-                        if readings % whole != 0 {
-                            packet[at..at + 6].copy_from_slice(b"~a???w");
-                        }
-                    }
-                    to_client.write_all(&[&header.to_le_bytes()[..], &packet].concat()).await?;
+    let serve = move |client: TcpStream| async move {
+        let (mut from_client, mut to_client) = client.into_split();
+        let (mut from_node, mut to_node) = TcpStream::connect(("127.0.0.1", port)).await.unwrap().into_split();
+        tokio::spawn(async move { tokio::io::copy(&mut from_client, &mut to_node).await });
+        let mut readings = 0;
+        while let Ok(header) = from_node.read_u32_le().await {
+            let mut packet = vec![0; (header & 0xff_ffff) as usize];
+            from_node.read_exact(&mut packet).await?;
+            if let Some(at) = packet.windows(NAME.len()).position(|bytes| bytes == NAME) {
+                readings += 1;
+                if readings % whole != 0 {
+                    packet[at..at + 6].copy_from_slice(b"~a???w");
                 }
-                std::io::Result::Ok(())
-            });
+            }
+            to_client.write_all(&[&header.to_le_bytes()[..], &packet].concat()).await?;
         }
-    });
-    address
+        std::io::Result::Ok(())
+    };
+    listen(serve).await.to_string()
 }
 
 async fn a_garbled_answer_is_read_again() -> Result<(), Error> {
     let sandbox = shared().await;
     let facts = async |whole| {
-        let link = garbling_link(sandbox.nodes()[0].address(), whole).await;
+        let link = garbling_link(sandbox.nodes()[0].port(), whole).await;
         observe_all(&connector(&sandbox, &link).await, Duration::ZERO).await.remove(0).facts
     };
     assert_eq!(facts(3).await.unwrap().cluster_size, 3);

@@ -6,10 +6,11 @@ use std::sync::{Arc, Mutex};
 use galera_schema::sandbox::{Node, Sandbox};
 use tempfile::NamedTempFile;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 use tokio::process::Command;
 use tokio::sync::Notify;
 
+use crate::support::relay::listen;
 use crate::support::{lock, program};
 
 /// How the statements begin that change a definition, or what the run knows about its swap.
@@ -78,14 +79,9 @@ impl Tripwire {
         let mut toml = toml.split_once("[policy]").unwrap().0.to_owned() + "[policy]\nsettle = \"0s\"\n";
         let wire = Arc::new(Wire::default());
         for (node, port) in sandbox.nodes().iter().map(Node::port).enumerate() {
-            let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-            toml = toml.replace(&format!("127.0.0.1:{port}\""), &format!("{}\"", listener.local_addr().unwrap()));
             let wire = Arc::clone(&wire);
-            tokio::spawn(async move {
-                while let Ok((client, _)) = listener.accept().await {
-                    tokio::spawn(relay(client, node, port, Arc::clone(&wire)));
-                }
-            });
+            let address = listen(move |client| relay(client, node, port, Arc::clone(&wire))).await;
+            toml = toml.replace(&format!("127.0.0.1:{port}\""), &format!("{address}\""));
         }
         let config = tempfile::Builder::new().suffix(".toml").tempfile().unwrap();
         std::fs::write(config.path(), toml).unwrap();

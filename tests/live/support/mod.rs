@@ -3,6 +3,7 @@
 pub mod error_logs;
 pub mod incidents;
 mod pool;
+pub mod relay;
 pub mod tiers;
 mod trial;
 
