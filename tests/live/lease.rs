@@ -15,7 +15,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
 use crate::running::{cluster, settings};
-use crate::support::{measured, program, schema, trial, until};
+use crate::support::{measured, program, schema, schema_with, trial, until};
 
 /// The tests of this area.
 pub fn tests() -> Vec<Trial> {
@@ -25,6 +25,7 @@ pub fn tests() -> Vec<Trial> {
         trial("lease::lock_passes_on_exit_codes_and_signals", lock_passes_on_exit_codes_and_signals),
         trial("lease::a_frozen_holder_loses_it_and_ends_its_command", a_frozen_holder_loses_it_and_ends_its_command),
         trial("lease::many_at_once_make_the_journal", many_at_once_make_the_journal),
+        trial("lease::the_journal_is_made_after_a_burst_of_aborts", made_after_a_burst_of_aborts),
         trial("lease::a_killed_holder_is_followed_at_once", a_killed_holder_is_followed_at_once),
     ]
 }
@@ -248,5 +249,21 @@ async fn many_at_once_make_the_journal() -> Result<(), Error> {
             assert!(output.status.success(), "round {round}: {}", String::from_utf8_lossy(&output.stderr));
         }
     }
+    Ok(())
+}
+
+/// Each rival's CREATE TABLE aborts the INSERT of the lease's row. A trigger stands in for half a second of them.
+async fn made_after_a_burst_of_aborts() -> Result<(), Error> {
+    const BURST: &str = "DELETE FROM lease; CREATE TRIGGER burst BEFORE INSERT ON lease FOR EACH ROW \
+        IF (@first := IFNULL(@first, @@timestamp)) + 0.5 > @@timestamp THEN \
+        SIGNAL SQLSTATE '40001' SET MYSQL_ERRNO = 1213; END IF";
+    let sandbox = cluster().await;
+    let node = &sandbox.nodes()[0];
+    let lock = || schema_with(&sandbox.schema_toml(), &["lock", "--", "true"]);
+    lock().expect_code(0);
+    node.execute_in("galera_schema", BURST).await?;
+    let ran = lock();
+    node.execute("DROP TRIGGER galera_schema.burst").await?;
+    ran.expect_code(0);
     Ok(())
 }

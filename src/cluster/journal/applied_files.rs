@@ -4,7 +4,6 @@
 //! exactly when it has run, wherever a process is killed.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use super::{Journal, word};
 use crate::cluster::{ClusterError, quote_text};
@@ -72,7 +71,7 @@ impl Journal {
             let create = format!(
                 "CREATE TABLE IF NOT EXISTS {table} ({COLUMNS}) ENGINE=InnoDB CHARSET=utf8mb4 COLLATE=utf8mb4_bin"
             );
-            self.session().await?.execute(&create, Some(Duration::from_secs(60))).await?;
+            self.execute_all(&[create]).await?;
             most = self.count(&limit).await?;
         }
         Ok(most.filter(|most| *most > 0))

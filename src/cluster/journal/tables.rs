@@ -67,7 +67,7 @@ impl Journal {
     }
 
     /// Runs statements that may be repeated, and that another process may be running at the same time.
-    async fn execute_all(&mut self, statements: &[String]) -> Result<(), ClusterError> {
+    pub(super) async fn execute_all(&mut self, statements: &[String]) -> Result<(), ClusterError> {
         for statement in statements {
             let mut tries = RETRIES;
             while let Err(error) = self.session().await?.execute(statement, Some(Duration::from_secs(60))).await {
