@@ -72,7 +72,7 @@ impl TableGraph {
         }
     }
 
-    pub(super) fn has_triggers(&self, table: &TableName) -> bool {
+    pub(crate) fn has_triggers(&self, table: &TableName) -> bool {
         self.programs.iter().flat_map(|program| &program.on).any(|(on, _)| self.server.fold(on.clone()) == *table)
     }
 

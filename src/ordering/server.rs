@@ -17,7 +17,7 @@ pub(crate) struct Server {
 
 impl Server {
     /// A name as this server compares it.
-    pub(super) fn fold(&self, mut name: TableName) -> TableName {
+    pub(crate) fn fold(&self, mut name: TableName) -> TableName {
         if self.ignores_databases {
             name.database.clear();
         }

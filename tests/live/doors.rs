@@ -14,7 +14,7 @@ use crate::resume::{Running, quick_config};
 use crate::running::{assert_all_home, assert_equal};
 use crate::sites::backup::{Copy, dump};
 use crate::sites::{Outcome, site};
-use crate::support::{Ran, caught_up, database, program, schema_with, shared, trial, until};
+use crate::support::{Ran, caught_up, database, program, schema_with, shared, trial};
 
 pub fn tests() -> Vec<Trial> {
     vec![
@@ -23,7 +23,6 @@ pub fn tests() -> Vec<Trial> {
         trial("doors::without_a_safe_spelling_the_run_asks", without_a_safe_spelling),
         trial("doors::a_lock_on_a_connected_table_is_waited_for", a_lock_on_a_connected_table),
         trial("doors::a_table_that_is_never_free", a_table_that_is_never_free),
-        trial("doors::a_drop_of_a_trigger_leaves_the_others", a_drop_of_a_trigger_leaves_the_others),
     ]
 }
 
@@ -66,7 +65,9 @@ struct Clients(Arc<AtomicBool>, Vec<JoinHandle<()>>);
 impl Clients {
     async fn start(sandbox: &Sandbox, database: &str) -> Self {
         let (stop, mut tasks) = (Arc::new(AtomicBool::new(false)), Vec::new());
-        for (id, node) in (1..).zip(sandbox.nodes()) {
+        // Neighbours in a unique index would abort each other, and a client that is aborted just after DDL can get
+        // error 1064 until the run has reloaded the triggers (`trigger_cache.rs`).
+        for (id, node) in (1..).step_by(50).zip(sandbox.nodes()) {
             caught_up(node).await;
             let (mut conn, stop) = (node.connect().await.unwrap(), stop.clone());
             let set = |n: u8| format!("UPDATE {database}.top SET n = {n} WHERE id = {id}");
@@ -251,38 +252,4 @@ async fn a_table_that_is_never_free() -> Outcome {
     }
     assert_all_home(&sandbox).await;
     Ok(())
-}
-
-async fn a_drop_of_a_trigger_leaves_the_others() -> Outcome {
-    let sandbox = shared().await;
-    let (first, node) = (&sandbox.nodes()[0], &sandbox.nodes()[1]);
-    database(&sandbox, "door_drop").await;
-    let tables = format!(
-        "CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY); CREATE TRIGGER a BEFORE INSERT ON t FOR EACH ROW DO 1; \
-         CREATE TRIGGER b BEFORE UPDATE ON t FOR EACH ROW DO {}1; CREATE TRIGGER c AFTER UPDATE ON t FOR EACH ROW DO 1",
-        "1, ".repeat(20_000)
-    );
-    node.execute_in("door_drop", &tables).await?;
-    // The run is held on the first node, after it has read the triggers of all.
-    caught_up(first).await;
-    let mut holder = first.connect().await?;
-    holder.query_drop("START TRANSACTION READ ONLY; SELECT 1 FROM door_drop.t LIMIT 0").await?;
-    let mut run = Running::start(&sandbox.schema_toml(), &["apply", "--yes", "-e", "DROP TRIGGER door_drop.a"]);
-    assert!(run.until("toi_sent", 1));
-    // A time limit interrupts the parsing of `b`, as an applier would.
-    until("the cache has a broken instance", async || {
-        node.execute("FLUSH LOCAL TABLES door_drop.t").await.unwrap();
-        let _ = node.execute("SET max_statement_time = 0.001; SELECT 1 FROM door_drop.t").await;
-        let written = node.execute("INSERT INTO door_drop.t VALUES ()").await;
-        written.is_err_and(|error| error.to_string().contains("Trigger 'b' has an error in its body"))
-    })
-    .await;
-    holder.disconnect().await?;
-    assert!(run.until("verified", 1) && run.until("run_finished", 1));
-    for node in sandbox.nodes() {
-        let left = "information_schema.triggers WHERE trigger_schema = 'door_drop'";
-        assert_eq!(count(node, left).await, "2");
-    }
-    node.execute("INSERT INTO door_drop.t VALUES ()").await?;
-    Ok(node.execute("DROP DATABASE door_drop").await?)
 }

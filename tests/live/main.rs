@@ -74,6 +74,7 @@ mod size_limits;
 mod soak;
 mod support;
 mod transcripts;
+mod trigger_cache;
 mod triggers;
 mod twin;
 mod upgrade;
@@ -95,6 +96,7 @@ fn areas() -> Vec<Trial> {
     let areas = [
         upgrade::tests(),
         transcripts::tests(),
+        trigger_cache::tests(),
         oracle::tests(),
         uses::tests(),
         compat::tests(),

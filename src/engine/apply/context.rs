@@ -6,6 +6,7 @@ use super::nodes::Nodes;
 use super::session::connection::SessionKeeper;
 use super::step::fence::Watcher;
 use super::step::gtid::Reserved;
+use super::step::trigger_cache::DueReloads;
 use super::tool_request::ToolRequest;
 use crate::cluster::facts::Snapshots;
 use crate::cluster::{ClusterError, Session, quote_name};
@@ -32,6 +33,7 @@ pub(crate) struct Context<'a> {
     pub(crate) nodes: Nodes,
     pub(crate) session: SessionKeeper,
     pub(crate) watcher: Watcher,
+    pub(crate) due_reloads: DueReloads,
     pub(crate) request: ToolRequest,
     pub(crate) pacer: Pacer,
     pub(crate) halt: Halt,
@@ -59,6 +61,7 @@ impl<'a> Context<'a> {
             nodes,
             session,
             watcher,
+            due_reloads: DueReloads::default(),
             request,
             pacer,
             halt,

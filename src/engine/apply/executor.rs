@@ -13,8 +13,11 @@ use super::method::{backfill, batch, copy, toi, without_default};
 use super::session;
 use super::step::survey::{self, Surveyor};
 use super::step::turn::{self, Turns};
-use super::step::{blockers, checkpoint, conversion_window, guards, preflight, stall_limit, write_watch};
+use super::step::{
+    blockers, checkpoint, conversion_window, guards, preflight, stall_limit, trigger_cache, write_watch,
+};
 use crate::engine::runtime::signals::Stop;
+use crate::plan::Batch;
 use crate::run::{Action, Answer, Direction, Extent, Goal, State};
 
 /// The context of a run, and the drivers that keep something from one action to the next.
@@ -56,7 +59,7 @@ impl<'a> Executor<'a> {
             {
                 return failure;
             }
-            match *action {
+            let answer = match *action {
                 Action::Survey => surveyor.survey(cx, turns, state).await,
                 Action::Compare { node } => survey::compare(cx, node).await,
                 Action::Pause { millis, ref why } => {
@@ -105,9 +108,24 @@ impl<'a> Executor<'a> {
                 Action::Swap => copy::swap(cx).await,
                 Action::Tidy => copy::tidy(cx).await,
                 Action::ChangeRows => backfill::run(cx).await,
-            }
+            };
+            Box::pin(reload_triggers(cx, state, action, &answer)).await;
+            answer
         })
     }
+}
+
+/// Reloads the triggers of the tables that an action has changed. In a roll, that is before the node gets its clients back.
+async fn reload_triggers(cx: &mut Context<'_>, state: &State, action: &Action, answer: &Answer) {
+    let all = 0..cx.nodes.len();
+    let (statements, nodes) = match (action, answer) {
+        (Action::Toi { .. } | Action::Unguard, Answer::Done) => (cx.statements(), all),
+        (Action::SendBatch { .. }, &Answer::PassesDone(sent)) => (Batch::of(cx.plan, state.pass, sent).statements, all),
+        (&Action::CatchUp { node }, Answer::Done) => (cx.statements(), node..node + 1),
+        _ => return,
+    };
+    cx.due_reloads.add_tables_of(&statements, nodes);
+    trigger_cache::after_ddl(cx).await;
 }
 
 /// Whether the pass is about to start: the run goes forward, and no node has any of its statements yet.

@@ -37,7 +37,7 @@ use context::Context;
 use door::discard;
 use executor::Executor;
 use nodes::Nodes;
-use step::{binlog, verify_rows, write_watch};
+use step::{binlog, trigger_cache, verify_rows, write_watch};
 use tool_request::ToolRequest;
 
 /// Opens the balancers and, if the plan drains nodes, checks them and sorts the plan's nodes into the best drain order. Changes
@@ -276,4 +276,5 @@ async fn wind_up(cx: &mut Context<'_>, ending: &mut Ending, goal: Goal) {
         ending.left.extend(write_watch::left(cx));
     }
     session::close(cx, ending.outcome.is_final()).await;
+    Box::pin(trigger_cache::at_end(cx)).await;
 }

@@ -39,8 +39,20 @@ pub(crate) async fn on_node(
     gtid: Option<Gtid>,
 ) -> Result<(), ClusterError> {
     nodes.door.forget();
-    let deadline = Instant::now() + nodes.patience;
+    on_node_within(nodes, node, before, sql, gtid, nodes.patience).await
+}
+
+/// As [`on_node`], but tries for `patience`, and leaves the graph of tables as it is.
+pub(crate) async fn on_node_within(
+    nodes: &mut Nodes,
+    node: usize,
+    before: &str,
+    sql: &str,
+    gtid: Option<Gtid>,
+    patience: Duration,
+) -> Result<(), ClusterError> {
     let table = table_of_trigger(nodes, node, sql).await?;
+    let deadline = Instant::now() + patience;
     let mut was_killed = false;
     let mut reloads = 0;
     while Instant::now() < deadline {
@@ -65,7 +77,7 @@ pub(crate) async fn on_node(
         }
     }
     let table = table.unwrap_or_else(|| "the table".to_owned());
-    Err(ClusterError::NeverFree { node: nodes.name(node), table, seconds: nodes.patience.as_secs() })
+    Err(ClusterError::NeverFree { node: nodes.name(node), table, seconds: patience.as_secs() })
 }
 
 async fn attempt(session: &mut Session, table: Option<&str>, sql: &str) -> Result<(), ClusterError> {

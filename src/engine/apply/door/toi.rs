@@ -220,6 +220,11 @@ impl ToiDoor {
         Ok(graph.connected(&request.parsed(graph)))
     }
 
+    /// False if the graph is at hand, and shows no trigger on the table.
+    pub(crate) fn may_have_triggers(&self, table: &TableName) -> bool {
+        self.graph.as_ref().is_none_or(|(graph, _)| graph.has_triggers(&graph.server.fold(table.clone())))
+    }
+
     /// Brings the graph up to date with a statement that was sent.
     pub(crate) fn follow(&mut self, request: Request<'_>, has_succeeded: bool) {
         match &mut self.graph {

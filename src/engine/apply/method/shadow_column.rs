@@ -13,6 +13,7 @@ use crate::cluster::ClusterError;
 use crate::engine::apply::context::{Context, answer, failed};
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::step::guards::{self, guard_triggers, is_among};
+use crate::engine::apply::step::trigger_cache;
 use crate::plan::{Execution, GUARD_PREFIX, PlannedStatement, RowWork, ShadowColumn, Sweep};
 use crate::run::{Answer, Direction, Fault, FaultKind};
 
@@ -87,6 +88,7 @@ impl<'a> ShadowColumnDriver<'a> {
         for node in 0..cx.nodes.len() {
             guards::add_missing(cx, node, &change.triggers, before).await?;
         }
+        trigger_cache::reload(cx, &change.table).await;
         for _ in 0..ROUNDS {
             // Wait until this node has applied what other nodes wrote before they had the triggers.
             cx.nodes.writer_observer().await?.query("SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1").await?;

@@ -5,6 +5,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use super::blockers::wait_until_clear;
+use super::trigger_cache;
 use super::triggers::{self, needs_toi};
 use crate::cluster::{ClusterError, Session, quote_name};
 use crate::engine::apply::context::{Context, answer, failed};
@@ -120,7 +121,7 @@ pub(crate) async fn guard(cx: &mut Context<'_>) -> Answer {
                 return answer(error);
             }
         }
-        triggers::reload(cx, &guards.table).await;
+        trigger_cache::reload(cx, &guards.table).await;
     }
     for node in 0..cx.nodes.len() {
         match guarded(cx, node).await {

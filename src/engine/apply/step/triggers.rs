@@ -59,12 +59,16 @@ pub(crate) async fn on_each_node(
     for node in 0..cx.nodes.len() {
         // Drop through `drop_trigger`, not as written: the server may have lost the file that names the trigger's table.
         let there = match dropped {
-            Some((database, name)) => table_of(&mut cx.nodes, node, database, name).await.map(|table| table.is_some()),
-            None => Ok(false),
+            Some((database, name)) => table_of(&mut cx.nodes, node, database, name).await,
+            None => Ok(None),
         };
         outcome = match (there, dropped) {
             (Err(error), _) => Err(error),
-            (Ok(true), Some((database, name))) => drop_trigger(&mut cx.nodes, node, database, name, gtid).await,
+            (Ok(Some(table)), Some((database, name))) => {
+                // The plan does not name the table of a dropped trigger.
+                cx.due_reloads.add(TableName::new(database, table), [node]);
+                drop_trigger(&mut cx.nodes, node, database, name, gtid).await
+            }
             _ => on_node(&mut cx.nodes, node, &before, &sql, gtid).await,
         };
         match &outcome {
@@ -180,23 +184,4 @@ async fn table_with_later_triggers(
     let Some(table) = table_of(nodes, node, database, trigger).await? else { return Ok(None) };
     let last: Option<String> = nodes.observer(node).await?.query_with(LAST, (database, &table)).await?.scalar()?;
     Ok((last.as_deref() != Some(trigger)).then(|| TableName::new(database, table)))
-}
-
-/// After a series of DDL on a table with triggers: replaces the instances of it that each node has cached.
-///
-/// A client that an applier aborts while it opens the table leaves one on which every write fails (docs/hangs.md). No
-/// applier aborts LOCK TABLES, and FLUSH opens all its instances again, so that clients find sound ones.
-pub(crate) async fn reload(cx: &mut Context<'_>, table: &TableName) {
-    const INSTANCES: usize = 8;
-    // The lock must not outlast a process that freezes after an error.
-    const SETUP: &str = "; SET SESSION wait_timeout = 1";
-    let name = table.quoted();
-    let spares: String = (1..INSTANCES).map(|number| format!(", {name} AS galera_schema_{number} WRITE")).collect();
-    let sql = format!("LOCK TABLES {name} WRITE{spares}; FLUSH LOCAL TABLES {name}; UNLOCK TABLES");
-    for node in 0..cx.nodes.len() {
-        // The run does not depend on it, and an account may lack LOCK TABLES or RELOAD.
-        if let Err(error) = on_node(&mut cx.nodes, node, SETUP, &sql, None).await {
-            tracing::info!("The triggers of {table} were not reloaded: {error}");
-        }
-    }
 }

@@ -1,7 +1,7 @@
 //! A watch is a set of triggers that record client writes to a table, or reject them while a fence is up. This module creates and
 //! removes watches, raises and lowers fences, and replays backfills on the recorded rows.
 
-use super::guards;
+use super::{guards, trigger_cache};
 use crate::cluster::ClusterError;
 use crate::engine::apply::context::{Context, answer, failed, failed_by};
 use crate::engine::apply::method::backfill::replay;
@@ -52,6 +52,9 @@ async fn try_begin(cx: &mut Context<'_>) -> Result<(), ClusterError> {
             }
         }
         cx.watcher.made.insert(watch.name.clone());
+        if !cx.watcher.fence.is_up() {
+            trigger_cache::reload(cx, &watch.table).await;
+        }
         // Before reading any row, wait for what other nodes wrote before they had the triggers.
         cx.nodes.writer_observer().await?.query("SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1").await?;
     }
@@ -169,6 +172,7 @@ async fn remove(cx: &mut Context<'_>, passed: usize) -> Result<(), ClusterError>
         for node in 0..cx.nodes.len() {
             guards::remove(cx, node, watch.triggers.iter()).await?;
         }
+        cx.due_reloads.add(watch.table.clone(), 0..cx.nodes.len());
         cx.watcher.made.remove(&watch.name);
         cx.watcher.removed.insert(format!("{} {until}", watch.name));
     }

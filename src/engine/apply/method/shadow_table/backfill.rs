@@ -9,7 +9,7 @@ use crate::engine::apply::method::value_proof::{found, not_begun};
 use crate::engine::apply::method::{backfill, old_snapshots};
 use crate::engine::apply::session::connection::NOT_KEPT;
 use crate::engine::apply::step::blockers::wait_until_clear;
-use crate::engine::apply::step::triggers::reload;
+use crate::engine::apply::step::trigger_cache::reload;
 use crate::engine::apply::step::{preflight, write_watch};
 use crate::engine::runtime::shadow_table::own_triggers::has_mirrors;
 use crate::engine::runtime::shadow_table::preflight::leftover;
