@@ -10,12 +10,10 @@ use super::door::discard;
 use super::method::rsu::Rsu;
 use super::method::shadow_table::keep_old::end_revertible_swaps;
 use super::method::{backfill, batch, copy, toi, without_default};
-use super::session;
 use super::step::survey::{self, Surveyor};
 use super::step::turn::{self, Turns};
-use super::step::{
-    blockers, checkpoint, conversion_window, guards, preflight, stall_limit, trigger_cache, write_watch,
-};
+use super::step::{blockers, checkpoint, conversion_window, guards, preflight, stall_limit, write_watch};
+use super::{session, trigger_cache};
 use crate::engine::runtime::signals::Stop;
 use crate::plan::Batch;
 use crate::run::{Action, Answer, Direction, Extent, Goal, State};

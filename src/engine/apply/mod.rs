@@ -11,6 +11,7 @@ pub(crate) mod resume;
 pub(crate) mod session;
 pub(crate) mod step;
 pub(crate) mod tool_request;
+mod trigger_cache;
 
 use futures_util::future::LocalBoxFuture;
 use serde_json::{Value, json};
@@ -37,7 +38,7 @@ use context::Context;
 use door::discard;
 use executor::Executor;
 use nodes::Nodes;
-use step::{binlog, trigger_cache, verify_rows, write_watch};
+use step::{binlog, verify_rows, write_watch};
 use tool_request::ToolRequest;
 
 /// Opens the balancers and, if the plan drains nodes, checks them and sorts the plan's nodes into the best drain order. Changes

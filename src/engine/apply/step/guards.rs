@@ -5,12 +5,12 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use super::blockers::wait_until_clear;
-use super::trigger_cache;
 use super::triggers::{self, needs_toi};
 use crate::cluster::{ClusterError, Session, quote_name};
 use crate::engine::apply::context::{Context, answer, failed};
 use crate::engine::apply::door::local::on_node;
 use crate::engine::apply::method::toi;
+use crate::engine::apply::trigger_cache;
 use crate::event::Event;
 use crate::plan::{GUARD_PREFIX, GuardObject, TableGuards};
 use crate::run::{Answer, Direction, Fault, FaultKind, State};

@@ -14,7 +14,6 @@ pub(crate) mod preflight;
 pub(crate) mod rejoin;
 pub(crate) mod stall_limit;
 pub(crate) mod survey;
-pub(crate) mod trigger_cache;
 pub(crate) mod triggers;
 pub(crate) mod turn;
 pub(crate) mod verify_indexes;

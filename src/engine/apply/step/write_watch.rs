@@ -1,10 +1,11 @@
 //! A watch is a set of triggers that record client writes to a table, or reject them while a fence is up. This module creates and
 //! removes watches, raises and lowers fences, and replays backfills on the recorded rows.
 
-use super::{guards, trigger_cache};
+use super::guards;
 use crate::cluster::ClusterError;
 use crate::engine::apply::context::{Context, answer, failed, failed_by};
 use crate::engine::apply::method::backfill::replay;
+use crate::engine::apply::trigger_cache;
 use crate::plan::{Method, Plan, WRITTEN_KEYS, Watch};
 use crate::run::{Answer, Fault, FaultKind};
 use crate::server_error;

@@ -4,17 +4,15 @@
 //! which every write fails (docs/hangs.md). A reload removes such instances, and leaves enough sound ones that clients
 //! seldom have to open their own.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
+pub(crate) mod due;
+
 use std::time::Duration;
 
 use crate::cluster::ClusterError;
-use crate::ddl::ast::Kind;
 use crate::engine::apply::context::Context;
 use crate::engine::apply::door::local::on_node_within;
 use crate::engine::apply::nodes::Nodes;
-use crate::ordering::locks_table;
-use crate::plan::{Method, PlannedStatement};
+use crate::plan::Method;
 use crate::sql::TableName;
 
 const INSTANCES: usize = 8;
@@ -22,24 +20,6 @@ const INSTANCES: usize = 8;
 const PATIENCE: Duration = Duration::from_secs(2);
 /// The same before another statement in TOI, which may bring back a trigger or a name that clients miss meanwhile.
 const BRIEF_PATIENCE: Duration = Duration::from_millis(20);
-
-/// The changed tables, each with the nodes on which it has not been reloaded since.
-#[derive(Default)]
-pub(crate) struct DueReloads(BTreeMap<TableName, BTreeSet<usize>>);
-
-impl DueReloads {
-    pub(crate) fn add(&mut self, table: TableName, nodes: impl IntoIterator<Item = usize>) {
-        self.0.entry(table).or_default().extend(nodes);
-    }
-
-    pub(crate) fn add_tables_of(&mut self, statements: &[&PlannedStatement], nodes: Range<usize>) {
-        let effects = statements.iter().map(|statement| &statement.effect);
-        let changes = effects.filter(|effect| locks_table(effect.kind) && effect.kind != Kind::CreateTable);
-        for table in changes.flat_map(|effect| &effect.names) {
-            self.add(table.clone(), nodes.clone());
-        }
-    }
-}
 
 /// Makes the reloads that are due, unless that would prolong a fence.
 pub(crate) async fn after_ddl(cx: &mut Context<'_>) {
