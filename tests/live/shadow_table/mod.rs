@@ -39,6 +39,7 @@ pub fn tests() -> Vec<Trial> {
         trial("shadow_table::the_advised_migration_widens_a_family", the_advised_migration_widens_a_family),
         trial("shadow_table::truncated_rows_do_not_come_back", truncated_rows_do_not_come_back),
         trial("shadow_table::a_row_written_after_the_plan_is_checked", a_row_written_after_the_plan_is_checked),
+        trial("shadow_table::a_row_mirrored_just_before_its_chunk", a_row_mirrored_just_before_its_chunk),
     ];
     [
         own,
@@ -360,5 +361,37 @@ async fn a_row_written_after_the_plan_is_checked() -> Result<(), String> {
     caught_up(&sandbox.nodes()[2]).await;
     schema(&sandbox, &change).expect_code(0);
     assert!(assert_equal(&sandbox, "st_late.t").await.contains("n int"));
+    Ok(())
+}
+
+/// A client without strict mode writes after the chunk has asked for the mirrored rows. The chunk's own mode rejects the value.
+async fn a_row_mirrored_just_before_its_chunk() -> Result<(), String> {
+    let sandbox = shared().await;
+    let (wire, node) = (Tripwire::before(&sandbox).await, &sandbox.nodes()[0]);
+    let change = apply("st_overtaken", "SET sql_mode = 'TRADITIONAL'; ALTER TABLE t MODIFY v BIGINT");
+    let write = "SET sql_mode = ''; UPDATE st_overtaken.t SET n = 0 WHERE id = 2";
+    let mut failed = Vec::new();
+    for columns in [
+        "n INT",
+        "n INT, r INT AS (id / n) VIRTUAL",
+        "n INT, r INT AS (id / n) STORED",
+        "n INT, CHECK (id / n < 9)",
+        "n DATE",
+    ] {
+        let table = format!(
+            "CREATE TABLE t (id INT PRIMARY KEY, v INT, {columns}); INSERT INTO t (id, n) SELECT seq, 20200101 FROM seq_1_to_3"
+        );
+        loaded(&sandbox, "st_overtaken", &table).await;
+        if wire.intrude(&change, (node, write), is_chunk).await != 0 {
+            failed.push(columns);
+            continue;
+        }
+        assert!(assert_equal(&sandbox, "st_overtaken.t").await.contains("v bigint"), "{columns}");
+        for node in sandbox.nodes() {
+            let values = node.value("SELECT GROUP_CONCAT(n + 0 ORDER BY id) FROM st_overtaken.t").await.unwrap();
+            assert_eq!(values.as_deref(), Some("20200101,0,20200101"), "{columns}");
+        }
+    }
+    assert_eq!(failed, [""; 0]);
     Ok(())
 }

@@ -158,7 +158,7 @@ const QUICK: &[&str] = &[
     "rows::a_refused_row_change_leaves_nothing",
     "rows::each_row_changes_once_*",
     "shadow_table::a_family_*",
-    "shadow_table::a_row_written_after_the_plan_is_checked",
+    "shadow_table::a_row_*",
     "shadow_table::keep_old::a_family_*",
     "shadow_table::large::errors_*",
     "shadow_table::large::the_proof_*",

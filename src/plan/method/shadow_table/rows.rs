@@ -134,7 +134,7 @@ impl RowCopy {
         if mirrored.is_empty() { range } else { format!("{range} AND {}", self.parts.none_of(Some(SOURCE), mirrored)) }
     }
 
-    /// Copies the rows that meet a condition. It fails with error 1062 if the shadow table has one of them.
+    /// Copies the rows that meet a condition. It fails if the shadow table has one of them.
     pub(crate) fn insert_all(&self, condition: &str) -> String {
         format!("{} WHERE {condition} {}", self.insert(), self.lock.1)
     }

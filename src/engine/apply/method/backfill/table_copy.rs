@@ -17,7 +17,6 @@ use crate::engine::apply::context::Context;
 use crate::engine::apply::session::connection::MigrationSession;
 use crate::event::{CopyPace, Event};
 use crate::plan::{PlannedStatement, ShadowTable};
-use crate::server_error;
 use crate::sql::without_secrets;
 
 /// The most mirrored rows in one chunk. From 1,000 values on, the server turns their list into a subquery.
@@ -180,7 +179,9 @@ impl<'a> Copier<'a> {
                 let node = self.session.node().to_owned();
                 return Err(ClusterError::Shape { node, what: "2 results were expected".to_owned() });
             }
-            Err(error) if error.code() == Some(server_error::DUP_ENTRY) => self.insert_missing(&wanted).await?,
+            // The mirror may have written the row since. That need not show as a duplicate: the server checks values first,
+            // and the mirror accepts some that strict mode rejects here.
+            Err(error) if error.is_about_row() => self.insert_missing(&wanted).await?,
             Err(error) => return Err(error.clone()),
         };
         // The time of a shortened chunk says nothing about the size that was asked for.
@@ -198,7 +199,7 @@ impl<'a> Copier<'a> {
     }
 
     /// The slow way, where the mirror has come first or no key would show that: locks the rows, and looks each one up
-    /// in the shadow table. A duplicate is then a real one.
+    /// in the shadow table. An error is then about a row that really needs copying.
     async fn insert_missing(&mut self, wanted: &str) -> Result<u64, ClusterError> {
         self.session.query("START TRANSACTION").await?;
         let mut inserted = 0;
