@@ -4,6 +4,7 @@ use galera_schema::sandbox::{Node, Sandbox};
 use libtest_mimic::Trial;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
+use nix::sys::signal::Signal;
 
 use crate::resume::{Running, quick_config};
 use crate::sites::Outcome;
@@ -14,6 +15,7 @@ pub fn tests() -> Vec<Trial> {
         trial("trigger_cache::a_drop_of_a_trigger_leaves_the_others", a_drop_of_a_trigger_leaves_the_others),
         trial("trigger_cache::a_broken_instance_does_not_outlast_the_run", a_broken_instance_does_not_outlast_the_run),
         trial("trigger_cache::clients_parse_no_trigger_after_a_change", clients_parse_no_trigger_after_a_change),
+        trial("trigger_cache::a_batch_that_is_counted_is_reloaded", a_batch_that_is_counted_is_reloaded),
     ]
 }
 
@@ -50,6 +52,20 @@ async fn break_instance(node: &Node, database: &str) {
 async fn trigger_count(node: &Node, database: &str) -> String {
     let sql = format!("SELECT COUNT(*) FROM information_schema.triggers WHERE trigger_schema = '{database}'");
     node.value(&sql).await.unwrap().unwrap()
+}
+
+/// Every node has six instances of the table in its cache, so a client that needs as many opens none.
+async fn assert_cached(sandbox: &Sandbox, table: &str, after: &str) -> Outcome {
+    for node in sandbox.nodes() {
+        let mut client = node.connect().await?;
+        client
+            .query_drop(format!("SELECT 1 FROM {table} a, {table} b, {table} c, {table} d, {table} e, {table} f"))
+            .await?;
+        let opened: Option<(String, u64)> = client.query_first("SHOW SESSION STATUS LIKE 'Opened_tables'").await?;
+        assert_eq!(opened.unwrap().1, 0, "on {} after {after}", node.name());
+        client.disconnect().await?;
+    }
+    Ok(())
 }
 
 async fn a_drop_of_a_trigger_leaves_the_others() -> Outcome {
@@ -108,13 +124,23 @@ async fn clients_parse_no_trigger_after_a_change() -> Outcome {
     ] {
         let apply = ["apply", "--yes", "--accept", "data-loss", "--database", "tc_warm", "--method", method, "-e", sql];
         schema_with(config.path(), &apply).expect_code(0);
-        for node in sandbox.nodes() {
-            let mut client = node.connect().await?;
-            client.query_drop("USE tc_warm; SELECT 1 FROM u a, u b, u c, u d, u e, u f").await?;
-            let opened: Option<(String, u64)> = client.query_first("SHOW SESSION STATUS LIKE 'Opened_tables'").await?;
-            assert_eq!(opened.unwrap().1, 0, "{sql} on {}", node.name());
-            client.disconnect().await?;
-        }
+        assert_cached(&sandbox, "tc_warm.u", sql).await?;
     }
     Ok(())
+}
+
+/// A run counts a batch's statements after a kill, but also when a node is slow to finish the last one.
+async fn a_batch_that_is_counted_is_reloaded() -> Outcome {
+    let sandbox = shared().await;
+    with_table(&sandbox, "tc_counted").await;
+    let config = quick_config(&sandbox);
+    let others: String = (0..25).map(|number| format!("CREATE TABLE u{number} (id INT PRIMARY KEY);")).collect();
+    let sql = format!("ALTER TABLE t ADD n INT; {others}");
+    let mut run = Running::in_step(config.path(), &["apply", "--yes", "--database", "tc_counted", "-e", &sql]);
+    assert!(run.until("toi_sent", 3));
+    assert_eq!(run.times_seen("verified"), 0, "the statements are no batch");
+    run.signal(Signal::SIGKILL);
+    run.end();
+    schema_with(config.path(), &["resume", "--yes"]).expect_code(0);
+    assert_cached(&sandbox, "tc_counted.t", "resume").await
 }

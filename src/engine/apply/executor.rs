@@ -118,7 +118,9 @@ async fn reload_triggers(cx: &mut Context<'_>, state: &State, action: &Action, a
     let all = 0..cx.nodes.len();
     let (statements, nodes) = match (action, answer) {
         (Action::Toi { .. } | Action::Unguard, Answer::Done) => (cx.statements(), all),
-        (Action::SendBatch { .. }, &Answer::PassesDone(sent)) => (Batch::of(cx.plan, state.pass, sent).statements, all),
+        (Action::SendBatch { .. } | Action::CountBatch { .. }, &Answer::PassesDone(sent)) => {
+            (Batch::of(cx.plan, state.pass, sent).statements, all)
+        }
         (&Action::CatchUp { node }, Answer::Done) => (cx.statements(), node..node + 1),
         _ => return,
     };
