@@ -68,8 +68,12 @@ async fn has_its_turn(node: &Node) -> bool {
 }
 
 async fn process_list(node: &Node) -> Option<String> {
-    let sql = "SELECT CONCAT_WS(' | ', id, user, time, state, LEFT(info, 400)) FROM information_schema.processlist \
-               WHERE id <> CONNECTION_ID() AND (command <> 'Sleep' OR user = 'system user') ORDER BY id";
+    // No state shows a wait for a row lock, and its holder may be idle.
+    let sql = "SELECT CONCAT_WS(' | ', id, user, time, state, LEFT(info, 400), CONCAT('trx ', trx_id, ' ', trx_state), \
+               CONCAT('blocked by trx ', blocking_trx_id)) FROM information_schema.processlist \
+               LEFT JOIN information_schema.innodb_trx ON trx_mysql_thread_id = id \
+               LEFT JOIN information_schema.innodb_lock_waits ON requesting_trx_id = trx_id \
+               WHERE id <> CONNECTION_ID() AND (command <> 'Sleep' OR user = 'system user' OR trx_id > 0) ORDER BY id";
     let threads: Vec<String> = node.connect().await.ok()?.query(sql).await.ok()?;
     Some(threads.join("\n"))
 }
