@@ -10,9 +10,9 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     container:
-      # The tests install Debian's MariaDB, and keep its data in memory.
+      # The tests install Debian's MariaDB, and keep its data in memory. Docker's own /dev/shm lets no script run from it.
       image: rust:1-bookworm
-      options: --init --shm-size=12g
+      options: --init --tmpfs /dev/shm:rw,exec,size=12g
     steps:
       - uses: actions/checkout@v4
       - run: .ci/run
