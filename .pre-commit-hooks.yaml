@@ -1,8 +1,8 @@
 - id: schema-lint
   name: schema lint
   description: Pre-flight lint of migration files for MariaDB Galera clusters.
-  entry: schema lint
-  language: rust
+  entry: tests/tools/pre-commit-lint
+  language: script
   types_or: [sql]
   require_serial: true
   verbose: true
