@@ -29,6 +29,11 @@ pub(super) fn read(path: &Path) -> Result<String> {
     std::fs::read_to_string(path).doing(|| format!("Cannot read {}", path.display()))
 }
 
+/// Replaces a text in a file, and keeps whatever else a person has changed there.
+pub(super) fn replace_in(path: &Path, old: &str, new: &str) -> Result<()> {
+    write(path, &read(path)?.replace(old, new))
+}
+
 /// Reads a record that [`write_json`] has written.
 pub(super) fn read_json<T: serde::de::DeserializeOwned>(path: &Path) -> Result<T> {
     serde_json::from_str(&read(path)?).map_err(std::io::Error::from).doing(|| format!("Cannot read {}", path.display()))

@@ -232,6 +232,39 @@ impl Haproxy {
         }
     }
 
+    /// Adds a server that the configuration file has already. A reload would forget which servers are drained, so it is left
+    /// to versions before 2.6, which cannot add one at run time.
+    pub(super) async fn add_server(&self, node: &Node) -> Result<()> {
+        if !self.is_running() {
+            return Ok(());
+        }
+        for backend in self.backends() {
+            let add = format!("add server {backend}/{} {}", self.server_line(node, false), self.server_defaults());
+            if !self.ask(&add).await?.contains("New server registered") {
+                return self.reload().await;
+            }
+            let server = format!("{backend}/{}", node.name());
+            self.ask(&format!("enable health {server}; enable server {server}")).await?;
+        }
+        Ok(())
+    }
+
+    /// Removes a server that the configuration file no longer has, likewise.
+    pub(super) async fn remove_server(&self, node: &Node) -> Result<()> {
+        if !self.is_running() {
+            return Ok(());
+        }
+        for backend in self.backends() {
+            let server = format!("{backend}/{}", node.name());
+            self.ask(&format!("disable server {server}; shutdown sessions server {server}")).await?;
+            let answer = self.ask(&format!("del server {server}")).await?;
+            if !answer.contains("Server deleted") && !answer.contains("No such server") {
+                return self.reload().await;
+            }
+        }
+        Ok(())
+    }
+
     async fn worker(&self) -> Result<String> {
         let info = self.ask("show info").await?;
         Ok(info.lines().find(|line| line.starts_with("Pid:")).unwrap_or_default().to_owned())
@@ -251,8 +284,8 @@ impl Haproxy {
 
     /// HAProxy itself is always the system's; only looking for it needs some server to be found as well.
     fn any_server_dir(&self) -> Option<PathBuf> {
-        let nodes = self.dir.parent()?.join("n1");
-        Node::read(&nodes).ok()?.server_dir
+        let mut folders = std::fs::read_dir(self.dir.parent()?).ok()?.flatten();
+        folders.find_map(|folder| Node::read(&folder.path()).ok())?.server_dir
     }
 
     fn failure(&self, what: &str) -> Error {
@@ -316,19 +349,27 @@ backend {backend}
             };
             text += &check;
             indented(&mut text, &self.options.extra_backend);
-            let down = if self.options.shutdown_sessions_when_down { " on-marked-down shutdown-sessions" } else { "" };
-            // A node's return waits for the first check of it.
-            let _ = writeln!(text, "    default-server inter 200ms fall 2 rise 1{down}");
+            let _ = writeln!(text, "    default-server {}", self.server_defaults());
             for (number, node) in nodes.iter().enumerate() {
-                let backup = if self.options.one_writer && number > 0 { " backup" } else { "" };
-                let at = match self.options.check {
-                    Check::Http => format!(" port {}", node.check_port()),
-                    _ => String::new(),
-                };
-                let _ = writeln!(text, "    server {} {} check{at}{backup}", node.name(), node.address());
+                let _ = writeln!(text, "    server {}", self.server_line(node, number == 0));
             }
         }
         text
+    }
+
+    fn server_defaults(&self) -> String {
+        let down = if self.options.shutdown_sessions_when_down { " on-marked-down shutdown-sessions" } else { "" };
+        // A node's return waits for the first check of it.
+        format!("inter 200ms fall 2 rise 1{down}")
+    }
+
+    fn server_line(&self, node: &Node, is_first: bool) -> String {
+        let backup = if self.options.one_writer && !is_first { " backup" } else { "" };
+        let at = match self.options.check {
+            Check::Http => format!(" port {}", node.check_port()),
+            _ => String::new(),
+        };
+        format!("{} {} check{at}{backup}", node.name(), node.address())
     }
 }
 

@@ -16,6 +16,7 @@ mod node;
 mod place;
 mod ports;
 mod process;
+mod resize;
 mod scoped;
 mod server;
 mod shape;

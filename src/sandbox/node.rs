@@ -49,6 +49,14 @@ pub(super) struct NodePorts {
     pub(super) check: u16,
 }
 
+impl NodePorts {
+    pub(super) const COUNT: usize = 5;
+
+    pub(super) fn from_reserved(ports: &[u16]) -> Self {
+        Self { sql: ports[0], group: ports[1], ist: ports[2], sst: ports[3], check: ports[4] }
+    }
+}
+
 /// What a node knows of the cluster that it belongs to.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Membership {
@@ -60,6 +68,9 @@ pub(super) struct Membership {
     pub(super) buffer_pool_mb: u32,
     /// Lines for `[mariadbd]` of every node, after the sandbox's own.
     pub(super) extra_my_cnf: String,
+    /// Settings for `wsrep_provider_options`, after the sandbox's own.
+    #[serde(default)]
+    pub(super) provider_options: Vec<String>,
     /// The file with the password of the account [`files::ADMIN`].
     pub(super) password_file: PathBuf,
 }
@@ -338,10 +349,29 @@ impl Node {
         Error::Sql { node: self.name.clone(), source }
     }
 
-    /// Writes `my.cnf` and the node's own record.
+    /// Makes the node's folders, and writes the option files and its record.
     pub(super) fn write_files(&self) -> Result<()> {
         let (server, _) = Server::find(self.server_dir.as_deref())?;
+        // The client's folder stays with the user who started the sandbox; the rest is the servers'.
+        files::make_dir(&self.client_home())?;
+        for dir in [&self.data_dir(), &self.tmp_dir(), &self.dir] {
+            files::make_dir(dir)?;
+            self.cluster.run_as.own(dir)?;
+        }
+        let client = files::client_cnf(files::ADMIN, files::read(&self.cluster.password_file)?.trim(), self.port());
+        files::write_secret(&self.client_home().join("my.cnf"), &client)?;
         files::write(&self.my_cnf(), &self.my_cnf_text(&server))?;
+        self.write_record()
+    }
+
+    /// Sets the group communication ports that the node calls at its next start.
+    pub(super) fn set_peers(&mut self, peers: &[u16]) -> Result<()> {
+        files::replace_in(&self.my_cnf(), &cluster_address(&self.cluster.peers), &cluster_address(peers))?;
+        self.cluster.peers = peers.to_vec();
+        self.write_record()
+    }
+
+    fn write_record(&self) -> Result<()> {
         files::write_json(&self.dir.join("node.json"), self, "the node's")
     }
 
@@ -351,8 +381,8 @@ impl Node {
 
     fn my_cnf_text(&self, server: &Server) -> String {
         let Self { name, ports, cluster, .. } = self;
-        let peers: Vec<String> = cluster.peers.iter().map(|port| format!("127.0.0.1:{port}")).collect();
-        let (peers, paths) = (peers.join(","), server.my_cnf_paths());
+        let provider_options = [&[QUICK_JOIN.to_owned()], cluster.provider_options.as_slice()].concat().join(";");
+        let (peers, paths) = (cluster_address(&cluster.peers), server.my_cnf_paths());
         let (data, socket, log) = (self.data_dir(), self.socket(), self.error_log());
         let (data, socket, log) = (data.display(), socket.display(), log.display());
         let tmp = self.tmp_dir();
@@ -385,17 +415,22 @@ innodb_doublewrite = OFF
 wsrep_on = ON
 wsrep_provider = {galera}
 wsrep_cluster_name = {cluster_name}
-wsrep_cluster_address = gcomm://{peers}
+wsrep_cluster_address = {peers}
 wsrep_node_name = {name}
 wsrep_node_address = 127.0.0.1:{group}
 wsrep_node_incoming_address = 127.0.0.1:{sql}
 wsrep_sst_method = rsync
 wsrep_sst_receive_address = 127.0.0.1:{sst}
 wsrep_slave_threads = 2
-wsrep_provider_options = base_host=127.0.0.1;base_port={group};gmcast.listen_addr=tcp://127.0.0.1:{group};ist.recv_addr=127.0.0.1:{ist};gcache.size=128M;{QUICK_JOIN}
+wsrep_provider_options = base_host=127.0.0.1;base_port={group};gmcast.listen_addr=tcp://127.0.0.1:{group};ist.recv_addr=127.0.0.1:{ist};gcache.size=128M;{provider_options}
 {extra}"
         )
     }
+}
+
+fn cluster_address(peers: &[u16]) -> String {
+    let peers: Vec<String> = peers.iter().map(|port| format!("127.0.0.1:{port}")).collect();
+    format!("gcomm://{}", peers.join(","))
 }
 
 /// Options for a connection to 127.0.0.1. The packet limits are given, so that the driver does not have to ask.

@@ -1,7 +1,7 @@
 //! The ways in which sites run a cluster. Without any, a sandbox has binary logs with one GTID order, and spreads its clients.
 
 /// What is different about a sandbox.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum, serde::Serialize, serde::Deserialize)]
 pub enum Shape {
     /// No node has a binary log.
     NoBinlog,

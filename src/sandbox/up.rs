@@ -33,6 +33,8 @@ pub struct Options {
     pub shapes: Vec<Shape>,
     /// Lines for the `[mariadbd]` section of every node.
     pub extra_my_cnf: String,
+    /// Settings for `wsrep_provider_options` of every node, such as `evs.suspect_timeout=PT3S`.
+    pub provider_options: Vec<String>,
     /// One entry for each HAProxy.
     pub haproxies: Vec<HaproxyOptions>,
 }
@@ -45,6 +47,7 @@ impl Default for Options {
             buffer_pool_mb: 128,
             shapes: Vec::new(),
             extra_my_cnf: String::new(),
+            provider_options: Vec::new(),
             haproxies: vec![HaproxyOptions::default()],
         }
     }
@@ -66,21 +69,28 @@ pub enum UpEvent {
 /// A sandbox on this machine.
 #[derive(Clone, Debug)]
 pub struct Sandbox {
-    record: Record,
+    pub(super) record: Record,
     dir: PathBuf,
-    nodes: Vec<Node>,
+    pub(super) nodes: Vec<Node>,
     haproxies: Vec<Haproxy>,
 }
 
 /// What `sandbox.json` holds.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-struct Record {
+pub(super) struct Record {
     name: String,
     id: String,
-    nodes: Vec<String>,
+    pub(super) nodes: Vec<String>,
     haproxies: Vec<String>,
     /// Whether the folder was made for the sandbox, and goes with it.
     made_dir: bool,
+    /// This and `extra_my_cnf` are those of [`Options`], for nodes that are added later.
+    #[serde(default)]
+    pub(super) shapes: Vec<Shape>,
+    #[serde(default)]
+    pub(super) extra_my_cnf: String,
+    #[serde(default)]
+    pub(super) removed_nodes: usize,
 }
 
 /// Takes a half-built sandbox down again when `up` fails or its future is dropped.
@@ -110,9 +120,7 @@ impl Sandbox {
         options: &Options,
         mut watch: impl FnMut(UpEvent),
     ) -> std::result::Result<Self, Error> {
-        if !(1..=9).contains(&options.nodes) {
-            return Err(Error::Usage("A sandbox has one to nine nodes.".into()));
-        }
+        check_size(options.nodes.into())?;
         let (server, _) = Server::find(options.server_dir.as_deref())?;
         let run_as = RunAs::choose()?;
         let made_dir = claim(&place.dir)?;
@@ -126,6 +134,9 @@ impl Sandbox {
             nodes: nodes.iter().map(|node| node.name.clone()).collect(),
             haproxies: haproxies.iter().map(|haproxy| haproxy.name.clone()).collect(),
             made_dir,
+            shapes: options.shapes.clone(),
+            extra_my_cnf: options.extra_my_cnf.clone(),
+            removed_nodes: 0,
         };
         let sandbox = Self { record, dir: place.dir.clone(), nodes, haproxies };
         sandbox.write_files()?;
@@ -256,12 +267,16 @@ impl Sandbox {
                 living.name()
             )));
         }
-        let node = self.node(name).ok_or_else(|| Error::Usage(format!("The sandbox has no node {name}.")))?;
+        let node = self.known_node(name)?;
         // The mark forbids to start a cluster from a node that did not stop last; a sandbox's data may be lost.
         let grastate = node.data_dir().join("grastate.dat");
         let text = files::read(&grastate)?.replace("safe_to_bootstrap: 0", "safe_to_bootstrap: 1");
         files::write(&grastate, &text)?;
         node.bootstrap().await
+    }
+
+    pub(super) fn known_node(&self, name: &str) -> Result<&Node> {
+        self.node(name).ok_or_else(|| Error::Usage(format!("The sandbox has no node {name}.")))
     }
 
     fn app_port(&self) -> u16 {
@@ -276,16 +291,7 @@ impl Sandbox {
         files::write_secret(&self.dir.join("app_password"), &format!("{app_password}\n"))?;
         files::write_secret(&self.app_cnf(), &files::client_cnf(files::APP, &app_password, self.app_port()))?;
         for node in &self.nodes {
-            // The client's folder stays with the user who started the sandbox; the rest is the servers'.
-            for dir in [&node.dir, &node.client_home(), &node.data_dir(), &node.tmp_dir()] {
-                files::make_dir(dir)?;
-            }
-            for dir in [&node.dir, &node.data_dir(), &node.tmp_dir()] {
-                run_as.own(dir)?;
-            }
             node.write_files()?;
-            let client = files::client_cnf(files::ADMIN, &password, node.port());
-            files::write_secret(&node.client_home().join("my.cnf"), &client)?;
         }
         for haproxy in &self.haproxies {
             files::make_dir(&haproxy.dir)?;
@@ -293,6 +299,10 @@ impl Sandbox {
             haproxy.write_files(&self.nodes)?;
         }
         files::write(&self.schema_toml(), &self.schema_toml_text())?;
+        self.write_record()
+    }
+
+    pub(super) fn write_record(&self) -> Result<()> {
         files::write_json(&self.dir.join("sandbox.json"), &self.record, "the sandbox's")
     }
 
@@ -318,11 +328,7 @@ impl Sandbox {
     }
 
     fn schema_toml_text(&self) -> String {
-        let nodes: Vec<String> = self
-            .nodes
-            .iter()
-            .map(|node| format!("    {{ name = \"{}\", address = \"{}\" }},\n", node.name, node.address()))
-            .collect();
+        let nodes: Vec<String> = self.nodes.iter().map(toml_entry).collect();
         let mut text = format!(
             "# Written by `schema sandbox up`; gone after `schema sandbox down`.
 [cluster]
@@ -355,6 +361,15 @@ min_serving = {serving}
         );
         text
     }
+}
+
+pub(super) fn check_size(nodes: usize) -> Result<()> {
+    if (1..=9).contains(&nodes) { Ok(()) } else { Err(Error::Usage("A sandbox has one to nine nodes.".into())) }
+}
+
+/// A node's line in `schema.toml`.
+pub(super) fn toml_entry(node: &Node) -> String {
+    format!("    {{ name = \"{}\", address = \"{}\" }},\n", node.name, node.address())
 }
 
 /// A TOML string.
@@ -393,18 +408,14 @@ fn claim(dir: &Path) -> Result<bool> {
 
 /// Decides on ports and folders.
 fn lay_out(place: &Place, options: &Options, id: &str, run_as: &RunAs) -> Result<(Vec<Node>, Vec<Haproxy>)> {
-    const PER_NODE: usize = 5;
     let mut balancers =
         if options.shapes.contains(&Shape::NoBalancer) { Vec::new() } else { options.haproxies.clone() };
     balancers.iter_mut().for_each(|haproxy| haproxy.one_writer |= shape::has_one_writer(&options.shapes));
-    let node_ports = usize::from(options.nodes) * PER_NODE;
+    let node_ports = usize::from(options.nodes) * NodePorts::COUNT;
     let haproxy_ports: usize = balancers.iter().map(|haproxy| haproxy.backends.len() + 1).sum();
     let all = ports::reserve(id, &place.dir, node_ports + haproxy_ports)?;
     let (for_nodes, mut for_haproxies) = all.split_at(node_ports);
-    let for_nodes: Vec<NodePorts> = for_nodes
-        .chunks_exact(PER_NODE)
-        .map(|p| NodePorts { sql: p[0], group: p[1], ist: p[2], sst: p[3], check: p[4] })
-        .collect();
+    let for_nodes: Vec<NodePorts> = for_nodes.chunks_exact(NodePorts::COUNT).map(NodePorts::from_reserved).collect();
     let cluster = Membership {
         id: id.into(),
         name: place.name.clone(),
@@ -412,6 +423,7 @@ fn lay_out(place: &Place, options: &Options, id: &str, run_as: &RunAs) -> Result
         run_as: run_as.clone(),
         buffer_pool_mb: options.buffer_pool_mb,
         extra_my_cnf: options.extra_my_cnf.clone(),
+        provider_options: options.provider_options.clone(),
         password_file: place.dir.join("password"),
     };
     let nodes = for_nodes

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use galera_schema::sandbox::{Error, Node, Options, Sandbox, Scoped};
 use libtest_mimic::Trial;
 
-use crate::support::{PATIENCE, Ran, database, measured, processes, program, shared, trial, until};
+use crate::support::{PATIENCE, Ran, database, measured, processes, program, schema, shared, trial, until};
 
 /// The tests of this area.
 pub fn tests() -> Vec<Trial> {
@@ -130,7 +130,15 @@ async fn command_line_life() -> Result<(), Error> {
     exec(&["n1", "--", "select nonsense from nowhere"]).expect_code(1);
     exec(&["n9", "--", "select 1"]).expect_code(2);
 
+    sandbox(&["down", "--remove-node", "n9"], &dir).expect_code(2);
+    sandbox(&["down", "--remove-node", "n1"], &dir).expect_code(0);
+    sandbox(&["down", "--remove-node", "n2"], &dir).expect_code(2);
+    sandbox(&["up", "--add-node"], &dir).expect_code(0);
+
     let opened = Sandbox::open(&dir)?;
+    opened.haproxy().unwrap().wait_up(opened.nodes(), PATIENCE).await?;
+    let status = schema(&opened, &["status"]).expect_code(0).stdout;
+    assert!(status.contains("n3") && !status.contains("n1"), "{status}");
     let pids: Vec<i32> = opened.nodes().iter().filter_map(Node::pid).collect();
     assert_eq!(pids.len(), 2);
     sandbox(&["down"], &dir).expect_code(0);

@@ -85,6 +85,9 @@ struct Up {
     /// Run it as some sites do; may be repeated.
     #[arg(long, value_enum, value_name = "SHAPE", value_delimiter = ',')]
     shape: Vec<Shape>,
+    /// Add a node to a sandbox that is up. It joins by a full state transfer, and then gets clients.
+    #[arg(long, conflicts_with_all = ["nodes", "server_dir", "buffer_pool", "shape"])]
+    add_node: bool,
 }
 
 /// Ends a sandbox's processes and removes everything about it.
@@ -96,6 +99,9 @@ struct Down {
     /// All sandboxes on this machine that this user may end.
     #[arg(long, conflicts_with_all = ["name", "dir"])]
     all: bool,
+    /// Remove only this node, also from HAProxy and `schema.toml`.
+    #[arg(long, value_name = "NODE", conflicts_with = "all")]
+    remove_node: Option<String>,
 }
 
 /// Shows a sandbox's processes, ports and files, or all sandboxes on this machine.
@@ -146,7 +152,9 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
         return Err(look_only("schema sandbox", "schema sandbox status", ON_THIS_MACHINE));
     }
     match args.action {
+        Action::Up(args) if args.add_node => crate::cli::block_on(add_node(args.which)),
         Action::Up(args) => crate::cli::block_on(up(args, global)),
+        Action::Down(Down { which, remove_node: Some(name), .. }) => crate::cli::block_on(remove_node(which, name)),
         Action::Down(args) => down(&args),
         Action::Status(args) => crate::cli::block_on(status(args)),
         Action::Exec(args) => crate::cli::block_on(exec(args)),
@@ -183,6 +191,20 @@ async fn up(args: Up, global: &Global) -> Result<ExitCode, Failure> {
         () = signals.next() => return Err(interrupted()),
     };
     progress("ready");
+    print(&describe(&sandbox).await)?;
+    Ok(ExitCode::Done)
+}
+
+async fn add_node(which: Which) -> Result<ExitCode, Failure> {
+    let mut sandbox = Sandbox::open(&which.place()?.dir)?;
+    sandbox.add_node().await?;
+    print(&describe(&sandbox).await)?;
+    Ok(ExitCode::Done)
+}
+
+async fn remove_node(which: Which, name: String) -> Result<ExitCode, Failure> {
+    let mut sandbox = Sandbox::open(&which.place()?.dir)?;
+    sandbox.remove_node(&name).await?;
     print(&describe(&sandbox).await)?;
     Ok(ExitCode::Done)
 }
