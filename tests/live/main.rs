@@ -46,6 +46,7 @@ mod long_runs;
 mod loss;
 mod lossless;
 mod mcp;
+mod members;
 mod migrate;
 mod new_column;
 mod oracle;
@@ -101,6 +102,7 @@ fn areas() -> Vec<Trial> {
         uses::tests(),
         compat::tests(),
         sites::tests(),
+        members::tests(),
         soak::tests(),
         releases::tests(),
         shadow_table::tests(),

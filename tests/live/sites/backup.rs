@@ -1,5 +1,6 @@
 //! Servers without Galera that live on a node's binary log: a restore from dump and log, and replicas.
 
+use std::path::Path;
 use std::process::Stdio;
 
 use galera_schema::sandbox::{Node, Sandbox, Scoped};
@@ -9,7 +10,7 @@ use tokio::process::Command;
 
 use crate::referee::servers::{start_without_galera, without_galera};
 use crate::referee::snapshot::Snapshot;
-use crate::support::{caught_up, until};
+use crate::support::{caught_up, other_server, until};
 
 /// A server that began with a dump of a node.
 pub struct Copy {
@@ -39,6 +40,57 @@ pub async fn dump_as_it_is(node: &Node) -> String {
     String::from_utf8(run("mariadb-dump", node, &arguments, b"").await).unwrap()
 }
 
+/// Makes a `mariadb-backup` of the node, and prepares it.
+pub async fn back_up_files(source: &Node, folder: &Path) {
+    // It reads only the files of its own series.
+    let program = other_server().unwrap_or_else(|| "/".into()).join("usr/bin/mariadb-backup").display().to_string();
+    let defaults = format!("--defaults-file={}", source.client_home().join("my.cnf").display());
+    let (data, target) =
+        (format!("--datadir={}", source.data_dir().display()), format!("--target-dir={}", folder.display()));
+    run(&program, source, &[&defaults, "--backup", "--galera-info", &data, &target], b"").await;
+    run(&program, source, &["--no-defaults", "--prepare", &target], b"").await;
+}
+
+/// The words in which such a backup notes its `binlog` or `galera` position. MariaDB 11 has renamed the files.
+pub fn backup_info(folder: &Path, about: &str) -> Vec<String> {
+    let read = |brand| std::fs::read_to_string(folder.join(format!("{brand}_{about}_info"))).ok();
+    let text = ["xtrabackup", "mariadb_backup"].into_iter().find_map(read).unwrap();
+    text.split_whitespace().map(ToOwned::to_owned).collect()
+}
+
+/// The file and the offset of the node's binary log, once it has applied what the cluster has committed.
+pub async fn end_of_log(node: &Node) -> (String, String) {
+    caught_up(node).await;
+    let now = first_row(node, "SHOW MASTER STATUS").await;
+    (now.get(0).unwrap(), now.get(1).unwrap())
+}
+
+/// The statements that make a server follow a node from a position.
+pub fn change_master(sandbox: &Sandbox, source: &Node, position: &str) -> String {
+    let password = std::fs::read_to_string(sandbox.password_file()).unwrap();
+    format!(
+        "STOP SLAVE; CHANGE MASTER TO MASTER_HOST = '127.0.0.1', MASTER_PORT = {}, MASTER_USER = 'schema', \
+         MASTER_PASSWORD = '{}', {position}; START SLAVE",
+        source.port(),
+        password.trim()
+    )
+}
+
+/// Fails with the error that has stopped a replica.
+pub async fn assert_replicates(replica: &Node) {
+    let status = first_row(replica, "SHOW SLAVE STATUS").await;
+    for column in ["Last_IO_Error", "Last_SQL_Error"] {
+        assert_eq!(status.get::<String, _>(column).unwrap(), "", "the replica has stopped");
+    }
+}
+
+async fn first_row(node: &Node, query: &str) -> Row {
+    let mut conn = node.connect().await.unwrap();
+    let row = conn.query_first(query).await.unwrap().unwrap();
+    conn.disconnect().await.unwrap();
+    row
+}
+
 fn between<'a>(text: &'a str, before: &str, after: char) -> &'a str {
     text.split_once(before).and_then(|(_, rest)| rest.split(after).next()).unwrap_or_else(|| panic!("no {before}"))
 }
@@ -62,15 +114,8 @@ impl Copy {
     pub async fn of_files(source: &Node) -> Self {
         let server = without_galera().await;
         let (node, folder) = (&server.nodes()[0], server.dir().join("backup"));
-        let (target, data) = (format!("--target-dir={}", folder.display()), node.data_dir());
-        let defaults = format!("--defaults-file={}", source.client_home().join("my.cnf").display());
-        let of_server = format!("--datadir={}", source.data_dir().display());
-        run("mariadb-backup", source, &[&defaults, "--backup", &of_server, &target], b"").await;
-        run("mariadb-backup", source, &["--no-defaults", "--prepare", &target], b"").await;
-        let position = ["xtrabackup_binlog_info", "mariadb_backup_binlog_info"]
-            .map(|name| std::fs::read_to_string(folder.join(name)));
-        let position = position.into_iter().flatten().next().unwrap();
-        let mut words = position.split_whitespace().map(ToOwned::to_owned);
+        back_up_files(source, &folder).await;
+        let (data, mut words) = (node.data_dir(), backup_info(&folder, "binlog").into_iter());
         node.stop().await.unwrap();
         let swap =
             r#"cp -a "$1"/mysql/global_priv.* "$0"/mysql; chown -R --reference="$1" "$0"; rm -r "$1"; mv "$0" "$1""#;
@@ -85,11 +130,7 @@ impl Copy {
 
     /// Replays what the node has logged since, with `mariadb-binlog`.
     pub async fn roll_forward(&mut self, source: &Node) {
-        let mut conn = source.connect().await.unwrap();
-        conn.query_drop("SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1").await.unwrap();
-        let now: Row = conn.query_first("SHOW MASTER STATUS").await.unwrap().unwrap();
-        let (file, end): (String, String) = (now.get(0).unwrap(), now.get(1).unwrap());
-        conn.disconnect().await.unwrap();
+        let (file, end) = end_of_log(source).await;
         assert_eq!(file, self.restored.0, "the log has gone on in another file");
         let (from, to) = (format!("--start-position={}", self.restored.1), format!("--stop-position={end}"));
         let log = source.data_dir().join(&file);
@@ -109,14 +150,7 @@ impl Copy {
     pub async fn follow(&self, sandbox: &Sandbox, source: &Node) {
         // A node refuses a replica that has got a write from another node before this one has applied it (error 1236).
         caught_up(source).await;
-        let password = std::fs::read_to_string(sandbox.password_file()).unwrap();
-        let sql = format!(
-            "STOP SLAVE; CHANGE MASTER TO MASTER_HOST = '127.0.0.1', MASTER_PORT = {}, MASTER_USER = 'schema', \
-             MASTER_PASSWORD = '{}', MASTER_USE_GTID = slave_pos; START SLAVE",
-            source.port(),
-            password.trim()
-        );
-        self.node().execute(&sql).await.unwrap();
+        self.node().execute(&change_master(sandbox, source, "MASTER_USE_GTID = slave_pos")).await.unwrap();
     }
 
     /// Waits until it has what the node has logged, a new write included. Fails with the error that stops it.
@@ -124,12 +158,7 @@ impl Copy {
         source.execute("UPDATE app.accounts SET balance = balance + 1 WHERE client = 0").await.unwrap();
         let position = source.value("SELECT @@gtid_binlog_pos").await.unwrap().unwrap();
         until("the replica has caught up", async || {
-            let mut conn = self.node().connect().await.unwrap();
-            let status: Row = conn.query_first("SHOW SLAVE STATUS").await.unwrap().unwrap();
-            conn.disconnect().await.unwrap();
-            for column in ["Last_IO_Error", "Last_SQL_Error"] {
-                assert_eq!(status.get::<String, _>(column).unwrap(), "", "following {}", source.name());
-            }
+            assert_replicates(self.node()).await;
             self.node().value(&format!("SELECT MASTER_GTID_WAIT('{position}', 0.2)")).await.unwrap().as_deref()
                 == Some("0")
         })

@@ -10,7 +10,7 @@ mod kinds;
 mod known;
 mod partitioned;
 mod round;
-mod shop;
+pub mod shop;
 mod totals;
 pub mod watch;
 

@@ -12,7 +12,7 @@ use crate::running::{assert_all_home, assert_equal, assert_same_rows};
 use crate::support::shared;
 
 const ROUNDS: usize = 5;
-const WIDEN: &str = "ALTER TABLE items DROP FOREIGN KEY items_order;
+pub const WIDEN: &str = "ALTER TABLE items DROP FOREIGN KEY items_order;
     ALTER TABLE orders MODIFY id BIGINT UNSIGNED NOT NULL AUTO_INCREMENT;
     ALTER TABLE items MODIFY order_id BIGINT UNSIGNED NOT NULL;
     ALTER TABLE items ADD CONSTRAINT items_order FOREIGN KEY (order_id) REFERENCES orders (id) ON DELETE CASCADE";

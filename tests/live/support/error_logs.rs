@@ -17,6 +17,8 @@ const BF_CONFLICT: &str = "BF-BF";
 const APPLY_FAILED: &str = "[ERROR] Slave SQL";
 /// ER_SLAVE_CONVERSION_FAILED, as an applier logs it.
 const CONVERSION_FAILED: &str = "error code: 1677";
+/// How the name of the table begins on which a node fails that has missed a step outside of replication.
+pub const BARRIER: &str = "sst_required";
 
 /// The error logs of a cluster's nodes.
 pub struct ErrorLogs(Vec<Log>);
@@ -33,6 +35,8 @@ struct Log {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Harm {
     VotedOut,
+    /// The node could not apply the row of a [`BARRIER`].
+    KeptOut,
     BfConflict,
 }
 
@@ -46,11 +50,22 @@ pub struct Incident {
 
 impl ErrorLogs {
     pub fn of(sandbox: &Sandbox) -> Self {
-        let mut logs = Vec::new();
+        let mut logs = Self(Vec::new());
+        logs.add_new_nodes(sandbox);
+        logs
+    }
+
+    pub fn add_new_nodes(&mut self, sandbox: &Sandbox) {
         for node in sandbox.nodes() {
-            logs.push(Log { node: node.name().to_owned(), path: node.error_log(), seen: 0, error: String::new() });
+            if self.0.iter().all(|log| log.node != node.name()) {
+                self.0.push(Log {
+                    node: node.name().to_owned(),
+                    path: node.error_log(),
+                    seen: 0,
+                    error: String::new(),
+                });
+            }
         }
-        Self(logs)
     }
 
     /// What has happened since the last call.
@@ -70,7 +85,7 @@ impl Log {
             let line = String::from_utf8_lossy(line).into_owned();
             if line.contains(APPLY_FAILED) {
                 self.error = line;
-            } else if let Some(harm) = harm(&line) {
+            } else if let Some(harm) = harm(&line, &self.error) {
                 incidents.push(Incident { node: self.node.clone(), harm, cause: self.error.clone(), line });
             }
         }
@@ -80,11 +95,12 @@ impl Log {
     }
 }
 
-fn harm(line: &str) -> Option<Harm> {
+fn harm(line: &str, cause: &str) -> Option<Harm> {
     if line.contains(BF_CONFLICT) {
         return Some(Harm::BfConflict);
     }
-    VOTED_OUT.iter().any(|words| line.contains(words)).then_some(Harm::VotedOut)
+    let harm = if cause.contains(BARRIER) { Harm::KeptOut } else { Harm::VotedOut };
+    VOTED_OUT.iter().any(|words| line.contains(words)).then_some(harm)
 }
 
 impl Incident {
@@ -99,6 +115,7 @@ impl fmt::Display for Incident {
         let Self { node, cause, line, .. } = self;
         match self.harm {
             Harm::VotedOut => write!(f, "{node} was voted out as inconsistent:\n{cause}{line}"),
+            Harm::KeptOut => write!(f, "{node} has failed at a barrier:\n{cause}{line}"),
             Harm::BfConflict => write!(f, "{node} had a BF-BF conflict:\n{line}"),
         }
     }

@@ -1,0 +1,141 @@
+//! A node misses a step outside of replication, and comes back.
+
+use galera_schema::sandbox::{Error, Node};
+use libtest_mimic::Trial;
+use nix::sys::signal::Signal;
+
+use super::rig::changes::{COPY, KEPT_COPY, LARGE_DROP, ROLL, TOI, TRIGGER};
+use super::rig::gate::creates_the_copy;
+use super::rig::nodes::{self, Backup, Joined};
+use super::rig::{Listed, Site};
+use crate::support::error_logs::Harm;
+use crate::support::{incidents, trial};
+
+pub fn tests() -> Vec<Trial> {
+    vec![
+        trial("members::absent::a_node_returns_before_the_swap", a_node_returns_before_the_swap),
+        trial(
+            "members::absent::a_node_that_resume_gave_up_returns_before_the_swap",
+            a_node_that_resume_gave_up_returns_before_the_swap,
+        ),
+        trial(
+            "members::absent::a_node_misses_a_copy_a_trigger_and_a_large_drop",
+            a_node_misses_a_copy_a_trigger_and_a_large_drop,
+        ),
+        trial("members::absent::a_node_misses_a_roll", a_node_misses_a_roll),
+        trial("members::absent::a_node_misses_a_swap_back_and_a_purge", a_node_misses_a_swap_back_and_a_purge),
+        trial("members::absent::a_node_that_misses_toi_needs_nothing", a_node_that_misses_toi_needs_nothing),
+        trial("members::absent::a_node_is_restored_from_an_older_backup", a_node_is_restored_from_an_older_backup),
+    ]
+}
+
+async fn assert_needs_gone_node(site: &Site, command: &[&str], node: &Node) {
+    let mut refused = site.start(command).await;
+    assert!(matches!(refused.end().await, 3 | 4), "it is not refused");
+    assert!(refused.has_said(&format!("--gone-node {}", node.name())) && refused.has_said("state transfer"));
+}
+
+async fn start_past_the_barrier(node: &Node) {
+    incidents::plan(Harm::KeptOut);
+    assert_eq!(nodes::start(node).await, Joined::AfterBarrier);
+}
+
+/// Runs a command while the last node is down, and starts that node.
+async fn run_without_the_last_node(site: &Site, command: &[&str]) -> Result<(), Error> {
+    let node = site.sandbox.nodes().last().unwrap();
+    node.stop().await?;
+    assert_needs_gone_node(site, command, node).await;
+    site.run(&[command, &["--gone-node", node.name()]].concat()).await;
+    start_past_the_barrier(node).await;
+    Ok(())
+}
+
+/// Only the balancer knows of the node.
+async fn a_node_returns_before_the_swap() -> Result<(), Error> {
+    let mut site = Site::up(3, COPY).await;
+    let n3 = site.node(2);
+    site.listed = Listed::First;
+    n3.stop().await?;
+    assert_needs_gone_node(&site, &COPY.apply(&[]), &n3).await;
+    let run = site.apply_until_held(&["--gone-node", "n3"]).await;
+    start_past_the_barrier(&n3).await;
+    site.all_serve().await;
+    assert_eq!(site.release(run).await, 0);
+    site.assert_done().await;
+    Ok(())
+}
+
+async fn a_node_that_resume_gave_up_returns_before_the_swap() -> Result<(), Error> {
+    let mut site = Site::up(3, COPY).await;
+    let (n3, mut step) = (site.node(2), site.gate.hold(creates_the_copy));
+    let mut run = site.start(&COPY.apply(&["--hold-before", "swap"])).await;
+    let held = run.reaches(&mut step).await.unwrap();
+    run.pass_output();
+    n3.stop().await?;
+    drop(held);
+    assert!(run.says("n3").await);
+    run.signal(Signal::SIGTERM);
+    assert_eq!(run.end().await, 6);
+    let mut run = site.start(&["resume", "--yes", "--gone-node", "n3"]).await;
+    assert!(run.holds().await);
+    start_past_the_barrier(&n3).await;
+    site.all_serve().await;
+    assert_eq!(site.release(run).await, 0);
+    site.assert_done().await;
+    Ok(())
+}
+
+async fn a_node_misses_a_copy_a_trigger_and_a_large_drop() -> Result<(), Error> {
+    let mut site = Site::empty(3, "").await;
+    for (change, listed) in [(COPY, Listed::First), (TRIGGER, Listed::All), (LARGE_DROP, Listed::Running)] {
+        site.load(change).await;
+        site.listed = listed;
+        run_without_the_last_node(&site, &change.apply(&[])).await?;
+        site.assert_done().await;
+    }
+    Ok(())
+}
+
+async fn a_node_misses_a_roll() -> Result<(), Error> {
+    let mut site = Site::up(4, ROLL).await;
+    site.listed = Listed::Running;
+    run_without_the_last_node(&site, &ROLL.apply(&[])).await?;
+    site.assert_done().await;
+    Ok(())
+}
+
+async fn a_node_misses_a_swap_back_and_a_purge() -> Result<(), Error> {
+    let mut site = Site::up(3, KEPT_COPY).await;
+    site.run(&KEPT_COPY.apply(&[])).await;
+    site.change = COPY;
+    run_without_the_last_node(&site, &["revert", "--yes"]).await?;
+    site.assert_undone().await;
+
+    site.load(KEPT_COPY).await;
+    site.run(&KEPT_COPY.apply(&[])).await;
+    run_without_the_last_node(&site, &["purge", "--yes", "app.orders"]).await?;
+    site.assert_done().await;
+    Ok(())
+}
+
+async fn a_node_that_misses_toi_needs_nothing() -> Result<(), Error> {
+    let mut site = Site::up(3, TOI).await;
+    site.listed = Listed::First;
+    site.node(2).stop().await?;
+    site.run(&TOI.apply(&[])).await;
+    assert_eq!(nodes::start(&site.node(2)).await, Joined::AtOnce);
+    site.assert_done().await;
+    Ok(())
+}
+
+async fn a_node_is_restored_from_an_older_backup() -> Result<(), Error> {
+    let mut site = Site::up(3, COPY).await;
+    let (n3, backup) = (site.node(2), Backup::of(&site.node(1)).await);
+    let run = site.run(&COPY.apply(&[])).await;
+    n3.stop().await?;
+    backup.restore(&n3).await;
+    start_past_the_barrier(&n3).await;
+    site.assert_done().await;
+    assert!(run.has_said("backup") && run.has_said("state transfer"), "no word of older backups");
+    Ok(())
+}

@@ -1,0 +1,25 @@
+//! Nodes come and go during a run: no write is lost, no node serves with another schema, and the run has a way out.
+
+mod absent;
+mod barrier;
+mod joining;
+mod main_job;
+mod recovery;
+pub mod rig;
+mod takeover;
+mod waiting;
+
+use libtest_mimic::Trial;
+
+pub fn tests() -> Vec<Trial> {
+    let areas = [
+        absent::tests(),
+        barrier::tests(),
+        joining::tests(),
+        main_job::tests(),
+        recovery::tests(),
+        takeover::tests(),
+        waiting::tests(),
+    ];
+    areas.into_iter().flatten().collect()
+}

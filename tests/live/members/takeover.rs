@@ -1,0 +1,50 @@
+//! The process of a run freezes or dies at its swap, and somebody else ends the run.
+
+use galera_schema::sandbox::Error;
+use libtest_mimic::Trial;
+use nix::sys::signal::Signal;
+
+use super::rig::Site;
+use super::rig::changes::COPY;
+use super::rig::gate::{after, is_swap};
+use crate::support::trial;
+
+pub fn tests() -> Vec<Trial> {
+    vec![
+        trial("members::takeover::a_late_swap_changes_nothing", a_late_swap_changes_nothing),
+        trial(
+            "members::takeover::forget_names_a_trigger_that_went_with_the_leftovers",
+            forget_names_a_trigger_that_went_with_the_leftovers,
+        ),
+    ]
+}
+
+async fn a_late_swap_changes_nothing() -> Result<(), Error> {
+    let mut site = Site::up(2, COPY).await;
+    let (mut first, swap) = site.apply_until(is_swap).await;
+    first.signal(Signal::SIGSTOP);
+    site.resume(&[]).await;
+    drop(swap);
+    first.signal(Signal::SIGCONT);
+    first.end().await;
+    site.assert_done().await;
+    Ok(())
+}
+
+/// After the swap the table's trigger is still on the old table, and a stand-in does its work.
+async fn forget_names_a_trigger_that_went_with_the_leftovers() -> Result<(), Error> {
+    const DROPS: &str = "SELECT GROUP_CONCAT(text SEPARATOR ';') FROM (SELECT CONCAT('DROP TRIGGER app.', trigger_name) text \
+        FROM information_schema.triggers WHERE trigger_name LIKE 'galera%' UNION ALL SELECT CONCAT('DROP TABLE app.', table_name) \
+        FROM information_schema.tables WHERE table_schema = 'app' AND table_name LIKE 'galera%') drops";
+    let mut site = Site::up(1, COPY).await;
+    site.stop_clients().await;
+    let (run, _never_sent) = site.apply_until(after(is_swap)).await;
+    run.kill().await;
+    let (node, forget) = (site.node(0), ["abort", "--forget", "--yes"]);
+    assert_ne!(site.start(&forget).await.end().await, 0);
+    node.execute(&node.value(DROPS).await?.unwrap()).await?;
+    let mut forgotten = site.start(&forget).await;
+    forgotten.end().await;
+    assert!(forgotten.has_said("audited"), "the lost trigger is not named");
+    Ok(())
+}
