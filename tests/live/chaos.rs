@@ -7,6 +7,7 @@
 //!
 //! `tests/chaos` runs as many as wanted; among the other live tests it is left out.
 
+mod members;
 mod replica;
 mod waits;
 
@@ -43,7 +44,13 @@ use crate::support::{Ran, incidents, program, schema_with, trial_within, until};
 /// Three clusters take turns with the seeds, because a round mostly waits.
 pub fn tests() -> Vec<Trial> {
     let name = |number| format!("chaos::random_faults_in_random_migrations_{number}");
-    (1..=3).map(|number| trial_within(&name(number), Duration::MAX, random_faults_in_random_migrations)).collect()
+    let faults = (1..=3).map(|number| trial_within(&name(number), Duration::MAX, random_faults_in_random_migrations));
+    faults.chain(members::tests()).collect()
+}
+
+/// The number in an environment variable.
+fn number(name: &str) -> Option<u64> {
+    std::env::var(name).ok()?.parse().ok()
 }
 
 /// The longest that one command may take, faults included.
@@ -198,7 +205,6 @@ struct Round<'a> {
 }
 
 async fn random_faults_in_random_migrations() -> Result<Completion, String> {
-    let number = |name: &str| std::env::var(name).ok().and_then(|value| value.parse::<u64>().ok());
     let Some(wanted) = number("SCHEMA_CHAOS_FAULTS") else { return Ok(Completion::ignored_with("see tests/chaos")) };
     // Each round judges the votes itself, because one is a known limit.
     incidents::plan(Harm::VotedOut);
@@ -218,7 +224,7 @@ async fn random_faults_in_random_migrations() -> Result<Completion, String> {
             // The other clusters may still be at work for minutes.
             eprintln!("chaos: seed {seed} FAILED\n{why}");
             FAILED.store(true, Ordering::Relaxed);
-            format!("Seed {seed} has failed, see above. Again: tests/chaos 1 {seed}")
+            format!("Seed {seed} has failed, see above. Again: tests/chaos --faults 1 {seed}")
         };
         let begun = Instant::now();
         let has_pools = shapes(seed).contains(&Shape::OneWriter);
