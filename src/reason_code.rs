@@ -72,6 +72,7 @@ reason_codes! {
     DefinerMustStay "definer-must-stay",
     HistogramsLost "histograms-lost",
     SnapshotIsolation "snapshot-isolation",
+    TimestampsOverwritten "timestamps-overwritten",
     NameMissing "name-missing",
     WritesFenced "writes-fenced",
 

@@ -59,3 +59,11 @@ pub(crate) fn shell_word_allowing(word: &str, also_plain: &str) -> String {
 pub(crate) fn char_boundary(text: &str, at: usize) -> usize {
     (0..=at.min(text.len())).rfind(|at| text.is_char_boundary(*at)).unwrap_or(0)
 }
+
+/// A list of any length in a few words: `a, b, c, d, e and 7 more`.
+pub(crate) fn first_few(names: &[String]) -> String {
+    match names.split_at(names.len().min(5)) {
+        (all, []) => all.join(", "),
+        (first, rest) => format!("{} and {} more", first.join(", "), rest.len()),
+    }
+}

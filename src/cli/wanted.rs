@@ -8,7 +8,7 @@ use crate::cluster::{Connector, Node};
 use crate::engine::commands::wanted::{Differ, Present};
 use crate::failure::Failure;
 use crate::sql::{Dialect, ServerVersion};
-use crate::wanted::{IGNORE_FILE, Ignored, Migration, Schema, drops_everything, read_files};
+use crate::wanted::{IGNORE_FILE, Ignored, Migration, Schema, drops_everything, read_files, refuse_emptied};
 
 /// What a wanted schema says nothing about.
 #[derive(Clone, Debug, Default, clap::Args)]
@@ -99,6 +99,9 @@ impl Folder {
             if !spared.is_empty() {
                 output::note(&format!("Left alone, because {writer} has written none: {spared}."));
             }
+        }
+        if !(may_drop_all && wanted.is_empty()) {
+            refuse_emptied(&self.files, &present.schema, &wanted)?;
         }
         differ.migration(present, &wanted).await
     }

@@ -5,8 +5,8 @@
 use super::Verb;
 use crate::ddl::ast::{Ident, ObjectName};
 use crate::sql::{
-    Cursor, Dialect, Function, Lexer, Token, TokenKind, closing, comma_separated, find_outside, find_word, text_of,
-    tokens, up_to, word_separated,
+    Cursor, Dialect, Function, Lexer, Token, TokenKind, abridged, closing, comma_separated, find_outside, find_word,
+    text_of, tokens, up_to, word_separated,
 };
 
 /// Words between the verb and the table.
@@ -58,6 +58,26 @@ impl Head {
 /// The token as an unquoted identifier; `None` if it is not a name.
 pub(crate) fn ident(token: Token, sql: &str, dialect: Dialect) -> Option<Ident> {
     token.is_name().then(|| Ident { value: token.unquoted(sql, dialect).into_owned(), span: token.span })
+}
+
+/// The columns, in lower case, that an UPDATE or an ON DUPLICATE KEY UPDATE sets. `None` for other statements.
+pub(crate) fn updated_columns(verb: Verb, sql: &str, dialect: Dialect) -> Option<Vec<String>> {
+    const UPSERT: [&str; 4] = ["ON", "DUPLICATE", "KEY", "UPDATE"];
+    let sql = &*abridged(sql, dialect);
+    let all = tokens(sql, dialect);
+    if verb == Verb::Update {
+        return Clauses::read(verb, sql, dialect, &all)?.assigned();
+    }
+    let at = Cursor::new(sql, dialect, &all).find_phrase(&UPSERT)?;
+    assigned(up_to(&all[at + UPSERT.len()..], sql, &["RETURNING"]), sql, dialect)
+}
+
+fn assigned(assignments: &[Token], sql: &str, dialect: Dialect) -> Option<Vec<String>> {
+    let name = |part: &[Token]| {
+        let equal = part.iter().position(|token| token.is_punct(b'='))?;
+        Some(ident(*part[..equal].last()?, sql, dialect)?.value.to_lowercase())
+    };
+    comma_separated(assignments).map(name).collect()
 }
 
 /// The clauses of a row change, as slices of tokens. An absent clause is empty.
@@ -139,11 +159,7 @@ impl<'t> Clauses<'t> {
 
     /// The columns, in lower case, to which an UPDATE gives values.
     pub(crate) fn assigned(&self) -> Option<Vec<String>> {
-        let name = |part: &[Token]| {
-            let equal = part.iter().position(|token| token.is_punct(b'='))?;
-            Some(ident(*part[..equal].last()?, self.text, self.dialect)?.value.to_lowercase())
-        };
-        comma_separated(self.assignments).map(name).collect()
+        assigned(self.assignments, self.text, self.dialect)
     }
 
     /// The columns that an UPDATE sets, with their values; `None` unless every value is a literal.

@@ -20,7 +20,7 @@ pub(crate) use chunkable::assigned_by_trigger;
 pub use chunks::{Chunks, KeyColumn, KeyKind, parts};
 pub(crate) use chunks::{key_kind, narrowed};
 pub use clauses::Head;
-pub(crate) use clauses::{Clauses, condition_place, ident, tables_in, without_limit, written_rows};
+pub(crate) use clauses::{Clauses, condition_place, ident, tables_in, updated_columns, without_limit, written_rows};
 pub use grouped_joins::GroupedJoin;
 pub(crate) use grouped_joins::grouped_joins;
 pub use parser::Name;

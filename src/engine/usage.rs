@@ -64,10 +64,7 @@ pub fn uses<'a>(
         }
         let mut wanted = vec![Wanted { thing: thing.clone(), through: None }];
         for program in &seen.all {
-            if !program.text.to_lowercase().contains(thing.needle()) {
-                continue;
-            }
-            let Some(how) = program.uses(&known).of(&thing) else { continue };
+            let Some(how) = program.use_of(&thing, &known) else { continue };
             let name = program.object.to_string();
             if program.object.kind == ObjectKind::View && how == Use::Names {
                 let view = lower(&TableName::new(&program.object.database, &program.object.name));

@@ -26,6 +26,8 @@ pub struct Context {
     pub graph: Option<OfflineGraph>,
     /// No plain client runs the files: `runs_through_schema` of the settings.
     pub runs_through_schema: bool,
+    /// The findings go into a plan, which says itself how long writes wait.
+    pub is_for_plan: bool,
     /// The `[policy]` under which `schema apply` would choose the methods.
     pub policy: Policy,
     /// There are other files, and it is unknown whether they run between the schema and this one.

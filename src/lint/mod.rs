@@ -9,6 +9,7 @@ mod cost;
 mod file;
 mod findings;
 mod history;
+pub(crate) mod in_plan;
 mod methods;
 mod row_queries;
 mod rule;

@@ -202,6 +202,11 @@ impl<'a> Migration<'a> {
     }
 }
 
+/// The offset at which a comment of plain SQL only seems to end, and what to say about it.
+pub(crate) fn false_end_of_comment(text: &str, dialect: Dialect) -> Option<(usize, &'static str)> {
+    lines::false_end(text, &[], dialect).map(|span| (span.start, FALSE_END))
+}
+
 const FALSE_END: &str = "This comment is followed by a lone CR (carriage return) or a Unicode line separator. A server ends a \
                          comment at LF only, and would pass over what follows. Save the file with LF or CRLF line ends.";
 

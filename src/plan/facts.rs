@@ -428,6 +428,15 @@ pub struct CopyFacts {
     pub leftovers: BTreeMap<TableName, Vec<String>>,
 }
 
+/// A definer of triggers, views, routines or events: one of this program's accounts, or one that does not exist.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Definer {
+    pub account: String,
+    pub missing: bool,
+    /// Each with its kind: `trigger app.audit`.
+    pub objects: Vec<String>,
+}
+
 /// An AUTO_INCREMENT column that has used three quarters of its values.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct ScarceIds {

@@ -85,6 +85,7 @@ pub(crate) use policy::ONE_TRANSACTION;
 pub use policy::{AfterDrainTimeout, Policy, Strategy, VerifyRows};
 pub use privileges::grants::Grant;
 pub(crate) use privileges::grants::like;
+pub(crate) use privileges::own_definer::name_definer;
 pub use privileges::{Level, Need, Right, When, needs};
 pub(crate) use quorum::stays_primary;
 pub(crate) use revert::{PARTIAL_REVERT, REVERT_TEXT, Revert, left_by};

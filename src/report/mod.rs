@@ -24,7 +24,8 @@ pub mod verify_rows;
 pub(crate) mod warnings;
 
 pub use fold::fold;
+pub(crate) use grid::Grid;
 pub(crate) use plan_markdown::markdown;
 pub use printable::{json, page};
 pub(crate) use printable::{one_line, printable};
-pub use style::{Style, table};
+pub use style::Style;

@@ -4,14 +4,15 @@ use std::collections::hash_map::Entry;
 use std::collections::{BTreeSet, HashMap};
 use std::fmt::Write;
 
-use super::fold::wrap;
+use super::fold::{columns, wrap};
+use super::grid::Grid;
 use super::style::count;
-use super::{Style, files, one_line, printable, table, warnings};
+use super::{Style, files, one_line, printable, warnings};
 use crate::ddl;
 use crate::groups::grouped;
 use crate::migration::{Evidence, Framework};
 use crate::plan::check::{Finding, Verdict};
-use crate::plan::{Costs, DATA_LOSS, Destroyed, Method, Pass, Plan, PlannedStatement, Revert};
+use crate::plan::{Costs, DATA_LOSS, Destroyed, LOCK_RELEASED, Method, Pass, Plan, PlannedStatement, Revert};
 use crate::reason_code::ReasonCode;
 use crate::sql::{Dialect, ServerVersion};
 use crate::text::seconds;
@@ -32,9 +33,9 @@ pub fn human(plan: &Plan, findings: &[Finding], detail: Detail, style: Style) ->
         return page;
     }
     let folded = files::fold_tenants(plan);
-    let mut overview = table(style, HEADINGS);
-    overview.add_rows(rows(&folded, detail));
-    let _ = writeln!(page, "\n{overview}\n");
+    let mut overview = Grid::new(HEADINGS).with_long_names(2);
+    rows(&folded, detail).into_iter().for_each(|row| overview.add_row(row));
+    let _ = writeln!(page, "\n{}", overview.render(style));
     page += &details(plan, &folded, findings, detail, style);
     if detail == Detail::Brief {
         page.push_str("More about each statement: add `-v`.\n");
@@ -106,8 +107,25 @@ pub(super) fn details(plan: &Plan, folded: &Plan, findings: &[Finding], detail: 
         }
     }
     checks(&mut page, findings, detail, style);
+    harms(&mut page, folded, style);
     end(&mut page, plan, detail);
     page
+}
+
+/// These come last, so that they are still on the screen when a long plan ends in its question.
+fn harms(page: &mut String, plan: &Plan, style: Style) {
+    for statement in &plan.statements {
+        for harm in warnings::harms(statement) {
+            let text = format!("Statement {}: {}", statement.index, harm.text);
+            let _ = writeln!(page, "{}", findings([&Finding::new(&harm.code, Verdict::Warned, text, "")], style));
+        }
+    }
+}
+
+/// The reasons that hold for a statement's method. The lock that its ALTER TABLE would take is not taken by a copy.
+pub(super) fn reasons(statement: &PlannedStatement) -> impl Iterator<Item = &ddl::Reason> {
+    let is_of_alter = |code: &str| code.starts_with("lock-") && code != LOCK_RELEASED;
+    statement.reasons.iter().filter(move |reason| !(statement.method().swaps() && is_of_alter(&reason.code)))
 }
 
 /// The reason that a statement was judged by the worst case, where it is refused for want of its table.
@@ -179,7 +197,13 @@ fn verdict(plan: &Plan, findings: &[Finding], style: Style) -> String {
         ))),
         many => style.bad(&format!("Refused: nothing will run, because of {} of {all} statements.", many.len())),
     };
-    format!("{page}{line}\n")
+    let _ = writeln!(page, "{line}");
+    let harms = files::fold_tenants(plan).statements.iter().flat_map(warnings::harms).count();
+    if harms > 0 {
+        let text = format!("It can harm the application: see {} below.", count(harms, "warning"));
+        let _ = writeln!(page, "{}", style.warn(&text));
+    }
+    page
 }
 
 /// The longest stall, its worst case, and how long all of it takes.
@@ -358,8 +382,8 @@ fn explained(page: &mut String, statement: &PlannedStatement, style: Style) {
             item(page, style, "instead", "", &instead);
         }
     }
-    // Those of losses have been said.
-    for reason in statement.reasons.iter().filter(|reason| reason.code != DATA_LOSS) {
+    // Losses and warnings have places of their own.
+    for reason in reasons(statement).filter(|reason| reason.code != DATA_LOSS && !warnings::is_harm(&reason.code)) {
         item(page, style, "why", &reason.code, &reason.text);
     }
     let mixes = match statement.method() {
@@ -442,12 +466,14 @@ pub fn findings<'a>(findings: impl IntoIterator<Item = &'a Finding>, style: Styl
         let label = match finding.verdict {
             Verdict::Failed => style.bad("failed"),
             Verdict::Unseen => style.bad("unseen"),
+            _ if warnings::is_harm(&finding.check) => style.bad("warning"),
             _ => style.warn("note"),
         };
         let text = printable(&format!("{} {} [{}]", finding.saw, finding.advice, finding.check)).into_owned();
-        let width = usize::from(style.width).saturating_sub(8).max(30);
+        let indent = (columns(&label) + 2).max(8);
+        let width = usize::from(style.width).saturating_sub(indent).max(30);
         for (at, line) in wrap(text.split_whitespace(), width).into_iter().enumerate() {
-            let _ = if at == 0 { writeln!(page, "{label}  {line}") } else { writeln!(page, "        {line}") };
+            let _ = if at == 0 { writeln!(page, "{label}  {line}") } else { writeln!(page, "{:indent$}{line}", "") };
         }
     }
     page

@@ -13,13 +13,13 @@ use super::printable;
 use crate::ddl::Kept;
 use crate::plan::RevertibleSwap;
 use crate::plan::check::{Finding, Verdict};
-use crate::plan::facts::ScarceIds;
 use crate::plan::facts::{
     Blocker, NodeFacts, NodeObservation, NodeState, Seen, nodes_by, on_nodes, seen_nodes, unseen_nodes,
 };
+use crate::plan::facts::{Definer, ScarceIds};
 use crate::run::OpenRun;
 use crate::run::hang::Hang;
-use crate::text::{shell_word, thousands};
+use crate::text::{first_few, shell_word, thousands};
 use crate::verify::Leftover;
 
 /// Everything that was seen at one moment.
@@ -40,6 +40,7 @@ pub struct Status {
     /// What runs have left, and no open run needs.
     pub leftovers: Vec<Leftover>,
     pub scarce_ids: Vec<ScarceIds>,
+    pub definers: Vec<Definer>,
     /// What every plan on this cluster would warn of.
     pub setup_notes: Vec<String>,
     /// When all that was seen.
@@ -330,7 +331,22 @@ pub fn human(status: &Status, style: Style) -> String {
         );
         let _ = writeln!(out, "{} {}", style.warn("!"), printable(&text));
     }
+    for definer in &status.definers {
+        let _ = writeln!(out, "{}", defined_by(definer, style));
+    }
     out
+}
+
+fn defined_by(Definer { account, missing, objects }: &Definer, style: Style) -> String {
+    let (mark, effect) = if *missing {
+        (
+            style.warn("!"),
+            "That account does not exist, so statements that use them fail with error 1449. Create it again.",
+        )
+    } else {
+        (style.dim("note:"), "Give them another definer before you drop that account.")
+    };
+    format!("{mark} {}", printable(&format!("These have the definer {account}: {}. {effect}", first_few(objects))))
 }
 
 /// A line on the old tables of a swap. Each write costs a second one until they are dropped, so useless ones are a warning.
@@ -416,6 +432,7 @@ pub fn json(status: &Status) -> Value {
         "old_tables": old_tables.collect::<Vec<_>>(),
         "leftovers": status.leftovers,
         "scarce_ids": status.scarce_ids,
+        "definers": status.definers,
         "contradictions": status.contradictions(),
     })
 }

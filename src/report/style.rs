@@ -1,7 +1,6 @@
-//! How wide a page is and whether it may be coloured, the one look that all tables have, and plurals.
+//! How wide a page is and whether it may be coloured, and plurals.
 
 use anstyle::{AnsiColor, Style as Ansi};
-use comfy_table::{ColumnConstraint, ContentArrangement, LineStyle, Table, TableStyle};
 
 /// What the reader's terminal can show. The command line finds out; nothing here asks the environment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,21 +43,6 @@ impl Style {
     fn paint(self, style: Ansi, text: &str) -> String {
         if self.colour { format!("{style}{text}{style:#}") } else { text.to_owned() }
     }
-}
-
-/// An empty table with this header, as wide as the page at most.
-pub fn table<'a>(style: Style, header: impl IntoIterator<Item = &'a str>) -> Table {
-    let mut table = Table::new();
-    table
-        .load_style(TableStyle::new().header_separator(LineStyle::none().fill('─').junction('─')))
-        .set_content_arrangement(ContentArrangement::Dynamic)
-        .set_width(style.width)
-        .set_header(header);
-    // What a row is called is never broken: it is there to be copied.
-    if let Some(first) = table.column_mut(0) {
-        first.set_constraint(ColumnConstraint::ContentWidth);
-    }
-    table
 }
 
 /// "1 statement", "3 statements".

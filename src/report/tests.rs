@@ -95,6 +95,7 @@ fn the_status_of_a_cluster() {
         leftovers: Vec::new(),
         setup_notes: Vec::new(),
         scarce_ids: Vec::new(),
+        definers: Vec::new(),
         at: "2026-11-30T09:00:00Z".parse().unwrap(),
     };
     insta::assert_snapshot!(status::human(&status, PAGE));
@@ -153,6 +154,7 @@ fn the_status_at_80_columns() {
         leftovers: Vec::new(),
         setup_notes: Vec::new(),
         scarce_ids: Vec::new(),
+        definers: Vec::new(),
         at: "2026-12-26T09:00:00Z".parse().unwrap(),
     };
     insta::assert_snapshot!(at_80_columns(|style| status::human(&status, style)));
@@ -176,8 +178,9 @@ fn the_history_and_a_stop_at_80_columns() {
         open: false,
         partly_applied: false,
         reverts: None,
+        reverted_by: Some("20261226-031500-91d0e7".into()),
         title: "ALTER TABLE shop.orders (2 statements), CREATE INDEX shop.orders, ALTER TABLE shop.customers".into(),
-        holder: String::new(),
+        holder: "ada@deploy (process 7)".into(),
         started: "2026-12-26 02:04:25.182077".into(),
         ended: None,
         statements: vec![statement],

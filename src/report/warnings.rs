@@ -2,6 +2,7 @@
 
 use super::files;
 use crate::ddl::Reason;
+use crate::lint::in_plan::CODE_PREFIX;
 use crate::plan::check::{Finding, Verdict};
 use crate::plan::{Plan, PlannedStatement};
 use crate::reason_code::ReasonCode;
@@ -24,6 +25,15 @@ const NOTICED_BY_CLIENTS: &[ReasonCode] = &[
     ReasonCode::SnapshotIsolation,
 ];
 
+/// What a statement does to the application for good, although it succeeds.
+pub(crate) fn harms(statement: &PlannedStatement) -> impl Iterator<Item = &Reason> {
+    statement.reasons.iter().filter(|reason| is_harm(&reason.code))
+}
+
+pub(super) fn is_harm(code: &str) -> bool {
+    code.starts_with(CODE_PREFIX) || code == ReasonCode::TimestampsOverwritten.as_str()
+}
+
 /// What clients can notice of a statement.
 pub(super) fn noticed(statement: &PlannedStatement) -> impl Iterator<Item = &Reason> {
     statement.reasons.iter().filter(|reason| reason.is_any(NOTICED_BY_CLIENTS))
@@ -32,7 +42,7 @@ pub(super) fn noticed(statement: &PlannedStatement) -> impl Iterator<Item = &Rea
 /// The notes on a plan's statements, each once.
 pub(crate) fn of_statements(plan: &Plan) -> Vec<Finding> {
     let mut warnings: Vec<Finding> = Vec::new();
-    for reason in files::fold_tenants(&plan.shown()).statements.iter().flat_map(noticed) {
+    for reason in files::fold_tenants(&plan.shown()).statements.iter().flat_map(|it| harms(it).chain(noticed(it))) {
         if warnings.iter().all(|known| known.saw != reason.text) {
             warnings.push(Finding::new(&reason.code, Verdict::Warned, reason.text.clone(), ""));
         }

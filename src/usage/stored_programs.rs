@@ -4,7 +4,7 @@ use std::collections::{BTreeSet, HashSet};
 use std::ops::Range;
 
 use super::normalize::words;
-use super::references::{Known, ProgramContext, Reading, Uses, lower, results, used};
+use super::references::{Known, ProgramContext, Reading, Thing, Use, Uses, lower, results, used};
 use crate::ddl::ast::{Kind, Statement};
 use crate::dml::Verb;
 use crate::sql::{self, Dialect, Parentheses, Span, TableName, Token, TokenKind, comma_separated, text_of, tokens};
@@ -95,6 +95,17 @@ impl Program {
     /// The columns of a view, in lower case; `None` when they are not known.
     pub fn columns(&self) -> Option<BTreeSet<String>> {
         (self.object.kind == ObjectKind::View).then(|| results(&self.text, self.dialect))?
+    }
+
+    /// How the program uses one thing. A text that cannot name it is not parsed.
+    pub(crate) fn use_of(&self, thing: &Thing, known: &Known) -> Option<Use> {
+        // A trigger calls its own table NEW and OLD.
+        match self.on.as_ref().map(|(table, _)| lower(table)) {
+            Some(own) if *thing == Thing::Table(own.clone()) => Some(Use::Names),
+            Some(own) if own.table == thing.needle() => self.uses(known).of(thing),
+            _ if self.text.to_lowercase().contains(thing.needle()) => self.uses(known).of(thing),
+            _ => None,
+        }
     }
 
     pub fn uses(&self, known: &Known) -> Uses {
@@ -197,13 +208,12 @@ fn conditions<'t>(text: &'t str, begin: usize, all: &[Token], statements: &[Span
 mod tests {
     use super::*;
     use crate::sql::ServerVersion;
-    use crate::usage::{Thing, Use};
 
-    fn uses(create: &str) -> Uses {
+    fn use_of(create: &str, thing: &Thing) -> Option<Use> {
         let dialect = Dialect::new(ServerVersion::new(10, 11, 19));
         let tree = crate::ddl::parse(create, dialect);
         let program = Program::made(&tree, create, Some("app"), dialect).unwrap_or_else(|| panic!("{create}"));
-        program.uses(&Known::default())
+        program.use_of(thing, &Known::default())
     }
 
     #[test]
@@ -250,7 +260,17 @@ mod tests {
             ("CREATE EVENT e ON SCHEDULE EVERY 1 DAY DO DELETE FROM t WHERE state = 1", Some(Use::Names)),
             ("CREATE EVENT e ON SCHEDULE EVERY 1 DAY DO DELETE FROM u WHERE state = 1", None),
         ] {
-            assert_eq!(uses(create).of(&Thing::column(&t, "state")), expected, "{create}\n{:?}", uses(create));
+            assert_eq!(use_of(create, &Thing::column(&t, "state")), expected, "{create}");
         }
+    }
+
+    #[test]
+    fn a_trigger_uses_its_table_without_naming_it() {
+        let create = "CREATE TRIGGER x AFTER INSERT ON Orders FOR EACH ROW INSERT INTO audit VALUES (NEW.note)";
+        let orders = TableName::new("app", "orders");
+        assert_eq!(use_of(create, &Thing::column(&orders, "note")), Some(Use::Names));
+        assert_eq!(use_of(create, &Thing::column(&orders, "total")), None);
+        assert_eq!(use_of(create, &Thing::Table(orders)), Some(Use::Names));
+        assert_eq!(use_of(create, &Thing::Table(TableName::new("other", "orders"))), None);
     }
 }

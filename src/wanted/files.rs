@@ -6,6 +6,7 @@ use super::{Declared, Place, Schema};
 use crate::ddl::ast::{Body, CreateSource, Kind};
 use crate::ddl::parse;
 use crate::failure::Failure;
+use crate::migration::false_end_of_comment;
 use crate::sql::{self, Content, Dialect, LineIndex, Piece, Source, Token, TokenKind, quote_text, tokens};
 use crate::verify::{Object, ObjectKind};
 
@@ -26,10 +27,14 @@ pub(crate) fn read_files(
     for (file, bytes) in files {
         let source = Source::new(bytes);
         reader.sql_mode = None;
+        let place_of =
+            |at| Place { file: file.clone(), line: LineIndex::new(source.text()).position(source.text(), at).line };
+        if let Some((at, why)) = false_end_of_comment(source.text(), dialect) {
+            return Err(bad(&place_of(at), why));
+        }
         for piece in sql::split(source.text(), &dialect).pieces() {
             if let Some((at, why)) = flaw(&piece, source.text()) {
-                let line = LineIndex::new(source.text()).position(source.text(), at).line;
-                return Err(bad(&Place { file: file.clone(), line }, why));
+                return Err(bad(&place_of(at), why));
             }
             let Content::Statement(statement) = piece.content else { continue };
             let place = Place { file: file.clone(), line: statement.position.line };
@@ -44,6 +49,32 @@ pub(crate) fn read_files(
         }
     }
     reader.end()
+}
+
+/// Refuses a drop that may come from a file which has lost its text, as a failed redirection leaves one.
+///
+/// # Errors
+/// An object of `present` is not `wanted`, and a file has no statement, or has that object's name and creates nothing (exit 2).
+pub(crate) fn refuse_emptied(files: &[(String, Vec<u8>)], present: &Schema, wanted: &Schema) -> Result<(), Failure> {
+    let dropped = Vec::from_iter(present.values().filter(|it| !wanted.contains_key(&it.object)));
+    let Some(first) = dropped.first() else { return Ok(()) };
+    for (file, bytes) in files {
+        let source = Source::new(bytes);
+        let words = tokens(source.text(), first.dialect);
+        if words.iter().any(|word| word.is_word(source.text(), "CREATE")) {
+            continue;
+        }
+        let lost = match dropped.iter().find(|it| file.rsplit('/').next() == Some(&file_name(it))) {
+            Some(namesake) => &namesake.object,
+            None if words.iter().all(|word| word.is_punct(b';')) => &first.object,
+            None => continue,
+        };
+        let (kind, name) = (lost.kind.word(), &lost.name);
+        let text =
+            format!("`{file}` has no CREATE statement, and the {kind} `{name}` would be dropped. Nothing was changed.");
+        return Err(Failure::usage(text).hint("Restore the file's text. If you mean the drop, delete the file."));
+    }
+    Ok(())
 }
 
 /// A mistake that would hide objects or a rename, with its offset in the file.

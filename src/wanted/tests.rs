@@ -48,6 +48,8 @@ fn bad_input_is_named_with_file_and_line() {
         ("CREATE TABLE u (a INT) /* Orders;\nCREATE TABLE v (a INT);", "does not end"),
         ("-- @renamed from=x\nCREATE TABLE u (a INT)", "1.sql:1: `@renamed` belongs"),
         ("CREATE TABLE u (\na INT, -- @renamed from=b\nb INT -- @renamed from=a\n)", "exchange their names"),
+        ("-- Orders\rCREATE TABLE u (a INT);\r", "1.sql:1: This comment is followed by a lone CR"),
+        ("CREATE TABLE u (\na INT, # key\rb INT,\nc INT)", "1.sql:2: This comment is followed by a lone CR"),
         ("INSERT INTO t VALUES (1)", "1.sql:1: `INSERT"),
         ("CREATE TABLE other.u (a INT)", "another database, `other`"),
         ("CREATE TABLE u AS SELECT 1", "does not say what the table is"),
@@ -76,5 +78,22 @@ fn a_folder_of_other_tables_would_drop_everything() {
         ("CREATE TABLE c ( -- @renamed from=a\ni INT)", false),
     ] {
         assert_eq!(drops_everything(&present, &read(&[wanted]).unwrap()), drops, "{wanted}");
+    }
+}
+
+#[test]
+fn a_file_that_lost_its_text_drops_nothing() {
+    let present = read(&["CREATE TABLE a (i INT); CREATE TABLE b (i INT)"]).unwrap();
+    let wanted = read(&["CREATE TABLE a (i INT)"]).unwrap();
+    for (name, text, is_refused) in [
+        ("db/b.sql", "", true),
+        ("db/tables.sql", " \n;", true),
+        ("db/tables.sql", "-- CREATE TABLE b (i INT)", true),
+        ("db/b.sql", "/*!40101 SET NAMES utf8 */;", true),
+        ("db/head.sql", "SET NAMES utf8;", false),
+    ] {
+        let files = [(name.to_owned(), text.into())];
+        assert_eq!(refuse_emptied(&files, &present, &wanted).is_err(), is_refused, "{name}: {text}");
+        assert!(refuse_emptied(&files, &present, &present).is_ok());
     }
 }

@@ -46,12 +46,10 @@ async fn answer(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     let question = printable(&open.question.to_string()).into_owned();
     let accepted = match Terminal::open() {
         _ if args.consent.yes || args.no => args.consent.yes,
-        Some(mut terminal) => {
-            let _paused = crate::cli::terminal::live_view::pause();
-            terminal.yes(&format!("{question}\nRun it?"))
-        }
+        Some(mut terminal) => terminal.yes(&format!("{question}\nRun it?")),
         None => {
-            output::print(&format!("{question}\nNext: schema answer {} --yes\n", open.question.id))?;
+            let answer = if open.question.risks_outage() { "--no" } else { "--yes" };
+            output::print(&format!("{question}\nNext: schema answer {} {answer}\n", open.question.id))?;
             return Ok(ExitCode::Done);
         }
     };

@@ -1,6 +1,5 @@
 //! `schema apply`.
 
-use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use crate::cli::Global;
@@ -8,6 +7,7 @@ use crate::cli::input::read_file;
 use crate::cli::metrics::MetricsArg;
 use crate::cli::pacing::{self, PacingArgs};
 use crate::cli::planning::RequestArgs;
+use crate::cli::refusal::with_ways_on;
 use crate::cli::terminal::consent::{Consent, Question, Terminal, this_command_with};
 use crate::cli::terminal::detach::{self, Detach};
 use crate::cli::terminal::run_view::{Ended, RunFormat, RunView};
@@ -126,7 +126,7 @@ async fn prepare_and_run(args: &Args, global: &Global, view: &mut RunView) -> Re
         engine::may_begin_or_pass(&connector, &mut settings).await?;
         args.request.lead_to(folder, request, &connector, &settings).await?;
         if request.texts.is_empty() {
-            return Ok(Ended::Idle("The schema is as the folder wants it.".into()));
+            return Ok(Ended::Idle("The schema matches the folder.".into()));
         }
     }
     connector.keep_sessions();
@@ -223,7 +223,7 @@ async fn only_record(
     }
     let page = report::plan::human(plan, &[], global.detail(), screen::of_stdout());
     if args.run.dry_run {
-        return if args.run.format == RunFormat::Human { output::print(&page) } else { Ok(()) }
+        return if args.run.format == RunFormat::Human { output::print_folded(&page) } else { Ok(()) }
             .map(|()| Ended::Idle(DRY_RUN.into()));
     }
     args.run.consent.get_for(&page, &connector.cluster_name().await, "Record this")?;
@@ -270,7 +270,12 @@ pub(super) async fn run_paced(
     if options.format == RunFormat::Ndjson {
         engine::report_checks(&planned.findings, view);
     } else if options.dry_run {
-        output::print(&report::plan::human(&plan.shown(), &planned.findings, global.detail(), screen::of_stdout()))?;
+        output::print_folded(&report::plan::human(
+            &plan.shown(),
+            &planned.findings,
+            global.detail(),
+            screen::of_stdout(),
+        ))?;
     }
     let mut warnings = planned.findings.clone();
     warnings.retain(|finding| files::CHECKS.contains(&finding.check.as_str()) || report::warnings::is_news(finding));
@@ -305,7 +310,8 @@ pub(super) async fn run_paced(
         warnings.extend(found);
     }
     // The question shows the whole plan, with these notes.
-    if !asks && plan.refused().next().is_none() {
+    let shows_question = asks && planner::failure(&planned.findings).is_none();
+    if !shows_question && plan.refused().next().is_none() {
         let mut notes = report::warnings::of_statements(&plan);
         notes.retain(|note| warnings.iter().all(|known| known.check != note.check));
         if options.format == RunFormat::Ndjson {
@@ -320,7 +326,9 @@ pub(super) async fn run_paced(
         return Err(failure);
     }
     let refused = refuse_what_is_refused(&plan);
-    refused.map_err(|failure| if options.accepts { failure.next(after_refusal(&plan)) } else { failure })?;
+    refused.map_err(
+        |failure| if options.accepts { with_ways_on(failure, &plan, std::env::args().skip(1)) } else { failure },
+    )?;
     if options.dry_run {
         engine::balancers(&mut plan, connector, settings).await?;
         return Ok(None);
@@ -364,7 +372,7 @@ fn read_plan(path: &std::path::Path) -> Result<SavedPlan, Failure> {
     })?;
     let edited = || save_anew(Failure::refused("The saved plan is incomplete or was edited. Nothing was changed."));
     let saved = saved.ok_or_else(edited)?;
-    refuse_what_is_refused(&saved.plan).map_err(|failure| failure.next(after_refusal(&saved.plan)))?;
+    refuse_what_is_refused(&saved.plan).map_err(save_anew)?;
     Ok(saved)
 }
 
@@ -391,16 +399,6 @@ fn refuse_another_plan(saved: &SavedPlan, today: &Plan) -> Result<(), Failure> {
     }
 }
 
-/// The next command after a refusal: the same with the codes that are open, where these are all that it takes.
-fn after_refusal(plan: &Plan) -> String {
-    if plan.refused().any(|statement| statement.open.is_empty()) {
-        let is_dry = std::env::args().any(|word| word == "--dry-run");
-        return this_command_with(if is_dry { "-v" } else { "--dry-run -v" });
-    }
-    let open: BTreeSet<&str> = plan.refused().flat_map(|statement| &statement.open).map(String::as_str).collect();
-    this_command_with(&format!("--accept {}", open.into_iter().collect::<Vec<_>>().join(",")))
-}
-
 pub(crate) fn refuse_what_is_refused(plan: &Plan) -> Result<(), Failure> {
     if plan.refused().next().is_none() {
         return Ok(());
@@ -412,6 +410,9 @@ pub(crate) fn refuse_what_is_refused(plan: &Plan) -> Result<(), Failure> {
         let place = format!("Statement {} ({}:{})", statement.index, statement.source.file, statement.source.line);
         let tenant = statement.source.tenant.as_ref().map_or(String::new(), |tenant| format!(" in {tenant}"));
         failure = failure.hint(format!("{place}{tenant}: {}", why.join(" ")));
+        for harm in report::warnings::harms(statement) {
+            failure = failure.hint(format!("Warning: {}", harm.text));
+        }
         for alternative in &statement.alternatives {
             failure = alternative.text.lines().fold(failure, Failure::hint);
         }

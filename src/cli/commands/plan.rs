@@ -17,10 +17,11 @@ use crate::engine::commands::calibrate::calibrate;
 use crate::engine::planner::{self, Planned, unreadable};
 use crate::engine::runtime::pacer;
 use crate::failure::{ExitCode, Failure};
+use crate::lint::in_plan::warn_in;
 use crate::ordering::OfflineGraph;
 use crate::plan::check::{Finding, Verdict};
 use crate::plan::facts::{TableFacts, TableName};
-use crate::plan::{Analyses, Analyzer, Keeping, Plan, Replacements, Situation, build, keep};
+use crate::plan::{Analyses, Analyzer, Keeping, Plan, Replacements, Situation, build, keep, name_definer};
 use crate::reason_code::ReasonCode;
 use crate::run::OpenRun;
 use crate::sql::ServerVersion;
@@ -88,7 +89,10 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
         Format::Human => {
             let style = screen::of_stdout();
             let first = run.as_ref().map_or_else(String::new, |run| report::run::open(run, style));
-            output::print(&format!("{first}{}", report::plan::human(&shown, &findings, global.detail(), style)))?;
+            output::print_folded(&format!(
+                "{first}{}",
+                report::plan::human(&shown, &findings, global.detail(), style)
+            ))?;
         }
         Format::Markdown => {
             if let Some(run) = &run {
@@ -192,7 +196,7 @@ fn offline(args: &Args, version: ServerVersion, global: &Global) -> Result<Plan,
     if let Some(time) = policy.keep_dropped {
         let written = analyzer.analyze(&mut catalog, &Replacements::new()).map_err(unreadable)?;
         kept = keep(&written.statements, &before, &BTreeMap::new(), Term::new(jiff::Timestamp::now(), time));
-        catalog = before;
+        catalog = before.clone();
     }
     let (version, home) = (format!("{version}-MariaDB"), Journal::default().database);
     let situation = Situation {
@@ -217,6 +221,8 @@ fn offline(args: &Args, version: ServerVersion, global: &Global) -> Result<Plan,
         }
     }
     let mut plan = build(analyses, &situation);
+    warn_in(&mut plan, &before);
+    name_definer(&mut plan, None);
     plan.take_summaries(files);
     Ok(plan)
 }

@@ -162,8 +162,9 @@ fn files_to_write<'s>(
         let new = if changed.contains(&declared.object) { present.get(&declared.object) } else { Some(declared) };
         files.entry(place.file.as_str().into()).or_default().extend(new);
     }
+    let filled = folder.files.iter().filter(|(_, bytes)| !bytes.trim_ascii().is_empty());
     // Some file systems take names that differ only in case for the same.
-    let mut taken = BTreeSet::from_iter(folder.files.iter().map(|(file, _)| file.to_lowercase()));
+    let mut taken = BTreeSet::from_iter(filled.map(|(file, _)| file.to_lowercase()));
     for declared in changed.iter().filter(|it| !in_files.contains_key(it)).filter_map(|it| present.get(it)) {
         let numbered = |number: u32| {
             if number == 1 {

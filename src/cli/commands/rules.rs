@@ -5,6 +5,7 @@ use std::fmt::Write as _;
 use crate::cli::Global;
 use crate::cli::terminal::output;
 use crate::failure::{ExitCode, Failure};
+use crate::lint::in_plan::CODE_PREFIX;
 use crate::lint::{RULES, Rule, find};
 
 /// The lint rules; with an ID, one rule's page.
@@ -19,7 +20,7 @@ pub(crate) struct Args {
 pub(crate) fn run(args: Args, _global: &Global) -> Result<ExitCode, Failure> {
     let text = match &args.id {
         None => list(),
-        Some(id) => match find(id) {
+        Some(id) => match find(id.trim_start_matches(CODE_PREFIX)) {
             Some(rule) => page(rule),
             None => {
                 return Err(Failure::usage(format!("No rule is called `{id}`.")).next("schema rules"));

@@ -12,6 +12,7 @@ use crate::cli::{Global, block_on};
 use crate::cluster::Connector;
 use crate::cluster::facts::{Tables, observe_all, tables};
 use crate::config::{ConnectionArgs, Settings};
+use crate::engine::commands::definers::definers;
 use crate::engine::commands::keep_dropped::kept;
 use crate::engine::commands::keep_old;
 use crate::engine::runtime::hang::find_hang;
@@ -111,13 +112,14 @@ async fn in_hang(hang: Hang, connector: &Connector, settings: &Settings, fleet: 
         revertible_swaps: Vec::new(),
         leftovers: Vec::new(),
         scarce_ids: Vec::new(),
+        definers: Vec::new(),
         setup_notes: Vec::new(),
         at: jiff::Timestamp::now(),
     }
 }
 
 async fn everything(connector: &Connector, settings: &Settings, fleet: &Fleet) -> Status {
-    let (nodes, balancers, run, kept, revertible_swaps, leftovers, scarce_ids, ()) = tokio::join!(
+    let (nodes, balancers, run, kept, revertible_swaps, leftovers, scarce_ids, definers, ()) = tokio::join!(
         observe_all(connector, SAMPLE),
         balancers(fleet),
         open_run(connector, settings),
@@ -125,12 +127,25 @@ async fn everything(connector: &Connector, settings: &Settings, fleet: &Fleet) -
         keep_old::judged(connector, settings, |_| true),
         leftovers(connector, settings),
         scarce_ids(connector),
+        definers(connector),
         clean(connector)
     );
     let (run, kept) = (run.map_err(Unseen::from), kept.map_err(Unseen::from));
     let setup_notes = setup_notes(&nodes, settings.changed_by_another, format!("{SCRATCH_PREFIX}0_0"));
     let at = jiff::Timestamp::now();
-    Status { hang: None, nodes, balancers, run, kept, revertible_swaps, leftovers, scarce_ids, setup_notes, at }
+    Status {
+        hang: None,
+        nodes,
+        balancers,
+        run,
+        kept,
+        revertible_swaps,
+        leftovers,
+        scarce_ids,
+        definers,
+        setup_notes,
+        at,
+    }
 }
 
 async fn balancers(fleet: &Fleet) -> Vec<BalancerStatus> {

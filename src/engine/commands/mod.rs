@@ -2,6 +2,7 @@
 
 pub(crate) mod balancer_check;
 pub mod calibrate;
+pub(crate) mod definers;
 pub mod keep_dropped;
 pub(crate) mod keep_old;
 pub(crate) mod leftovers;

@@ -139,7 +139,8 @@ impl Migration<'_> {
                 return Err(refusal::of_plan(&shown, sql, session.database.as_deref()));
             }
             if !self.is_accepted(&question, sink, signals).await {
-                return Err(refusal::unanswered(&question, self.terms.next([&question], &endpoint.seen())));
+                let retry = self.terms.next([&question], &endpoint.seen());
+                return Err(refusal::unanswered(&question, retry, sql, session.database.as_deref()));
             }
             // The cluster may have changed while the person thought, so the statement is planned anew.
             self.terms.accepted.extend(question.answers());

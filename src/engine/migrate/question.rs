@@ -3,7 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use crate::endpoint::{Seen, digest};
-use crate::plan::{DATA_LOSS, Override, Plan, PlannedStatement, Strategy, WRITE_STALL};
+use crate::ordering::CLUSTER_HANG;
+use crate::plan::{DATA_LOSS, Override, Plan, PlannedStatement, ROLL_UNSAFE, Strategy, TRIGGER_FAILS, WRITE_STALL};
 use crate::reason_code::ReasonCode;
 use crate::report::run::one_line;
 use crate::sql::{Dialect, without_secrets};
@@ -107,6 +108,11 @@ impl Question {
             Some((_, known)) => *known = format!("{known} {text}"),
             None => self.conditions.push((code.to_owned(), text)),
         }
+    }
+
+    /// Whether a yes can cause an outage that lasts until somebody repairs it. No next command gives such an answer.
+    pub(crate) fn risks_outage(&self) -> bool {
+        self.conditions.iter().any(|(code, _)| [TRIGGER_FAILS, CLUSTER_HANG, ROLL_UNSAFE].contains(&code.as_str()))
     }
 
     /// The `CODE@ID` values of `--accept` that answer this question.

@@ -168,17 +168,26 @@ pub(super) fn of_plan(shown: &Plan, sql: &str, database: Option<&str>) -> Client
     };
     let why = shown.refused().next().map(PlannedStatement::why).unwrap_or_default();
     let failure = Failure::refused(format!("This schema change is refused, and nothing was changed. {why}"));
-    let database = database.map_or_else(String::new, |name| format!(" --database {}", shell_word(name)));
-    let sql = without_comments(&without_secrets(sql));
-    ClientError::new(number, failure.next(format!("schema plan{database} -e {}", shell_word(&sql))))
+    ClientError::new(number, failure.next(plan_command(sql, database)))
 }
 
-/// The error for a statement whose conditions nobody has accepted. `next` is the command line that retries with `--accept`.
-pub(super) fn unanswered(question: &Question, next: String) -> ClientError {
+fn plan_command(sql: &str, database: Option<&str>) -> String {
+    let database = database.map_or_else(String::new, |name| format!(" --database {}", shell_word(name)));
+    format!("schema plan{database} -e {}", shell_word(&without_comments(&without_secrets(sql))))
+}
+
+/// The error for a statement whose conditions nobody has accepted. `retry` is the command line that retries with `--accept`.
+pub(super) fn unanswered(question: &Question, retry: String, sql: &str, database: Option<&str>) -> ClientError {
     let failure =
         Failure::refused(format!("This schema change needs your answer, and was not run: `{}`.", question.statement));
     let conditions = question.conditions.iter().map(|(code, text)| format!("{text} [{code}]"));
-    let failure = conditions.fold(failure, Failure::hint).next(next);
+    let failure = conditions.fold(failure, Failure::hint);
+    let failure = if question.risks_outage() {
+        let answers = Vec::from_iter(question.answers()).join(",");
+        failure.hint(format!("To take that risk, add `--accept {answers}`.")).next(plan_command(sql, database))
+    } else {
+        failure.next(retry)
+    };
     ClientError { kind: RefusalKind::NeedsConsent, ..ClientError::new(NOT_SO, failure) }
 }
 

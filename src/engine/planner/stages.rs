@@ -21,6 +21,7 @@ use crate::engine::runtime::shadow_table;
 use crate::engine::scratch::expand_calls::expand_calls;
 use crate::engine::scratch::swaps;
 use crate::failure::Failure;
+use crate::lint::in_plan::warn_in;
 use crate::migration::{Direction, FileSummary, Text};
 use crate::plan::check::{Finding, Stage, Verdict};
 use crate::plan::facts::{NodeFacts, TableFacts, TableName, seen_nodes};
@@ -29,8 +30,8 @@ use crate::plan::files::tenants;
 use crate::plan::setup_notes::NAME_ACCOUNT;
 use crate::plan::{
     Analysis, Analyzer, Keeping, NO_BALANCER, Named, Plan, PlannedStatement, RevertibleSwap, Situation, TableGuards,
-    UnqualifiedName, WantedWatch, accounts, add_round_trips, build, defer_row_checks, keep_what_runs, note_tiny_tables,
-    whole_up_to,
+    UnqualifiedName, WantedWatch, accounts, add_round_trips, build, defer_row_checks, keep_what_runs, name_definer,
+    note_tiny_tables, whole_up_to,
 };
 use crate::reason_code::{ReasonCode, RowDefect};
 
@@ -306,6 +307,8 @@ impl<'a> Planning<'a> {
         keep_what_runs(&mut plan, |wanted, accepted| {
             build(analyses.clone(), &Situation { wanted, accepted, ..situation })
         });
+        warn_in(&mut plan, &tables.before);
+        name_definer(&mut plan, account);
         note_tiny_tables(&mut plan, &tables.sizes, &tables.definitions);
         let farthest = seen_nodes(&self.cluster.nodes).map(|(_, facts)| facts.round_trip).max();
         add_round_trips(&mut plan, farthest.unwrap_or_default());

@@ -332,7 +332,7 @@ impl<'a> ParsedFile<'a> {
 
     /// How long every write of the cluster waits for the statement; `None` where that is short, or nothing is known.
     pub fn wait(&self, unit: &Unit<'_>) -> Option<Wait> {
-        if self.is_small(unit) {
+        if self.context.is_for_plan || self.is_small(unit) {
             return None;
         }
         let cost = self.cost(unit).filter(|cost| !cost.refused)?;

@@ -52,8 +52,9 @@ fn redefined<'u>(
     let (old, written) = operation.redefined()?;
     let (before, after) =
         (unit.before.as_ref()?.column(&old.value)?, unit.after.as_ref()?.column(&written.name.value)?);
-    // If nothing else changes, the removal is intended. If the column is dropped later, it does not matter.
-    let meant = before.data_type == after.data_type && same_name(&before.name, &after.name);
+    // If nothing else changes, the removal is probably intended, and only a plan still names it.
+    let meant =
+        !file.context.is_for_plan && before.data_type == after.data_type && same_name(&before.name, &after.name);
     let mut lost = lost(before, after, written);
     // Only one row can have the default of a column that is the primary key.
     let key = unit.before.as_ref()?.primary_key().map(|key| key.parts.as_slice());
@@ -72,7 +73,7 @@ impl Redefined<'_> {
             _ => self.lost.concat(),
         };
         let happens = match () {
-            () if self.lost.contains(&AUTO_INCREMENT) => "rows get no number any more",
+            () if self.lost.contains(&AUTO_INCREMENT) => "INSERTs that give it no value fail",
             () if self.lost.contains(&DEFAULT) && !self.after.nullable => "INSERTs that rely on it fail",
             () if self.lost.contains(&DEFAULT) => "new rows have NULL instead",
             () if self.lost.contains(&NOT_NULL) => "from then on it may be NULL",
@@ -139,7 +140,7 @@ mod tests {
             ("MODIFY a BIGINT", Some("NOT NULL and its DEFAULT: new rows have NULL instead")),
             ("MODIFY b BIGINT", Some("NOT NULL: from then on it may be NULL")),
             ("CHANGE b e BIGINT", Some("NOT NULL: from then on it may be NULL")),
-            ("MODIFY id BIGINT NOT NULL", Some("AUTO_INCREMENT: rows get no number any more")),
+            ("MODIFY id BIGINT NOT NULL", Some("AUTO_INCREMENT: INSERTs that give it no value fail")),
             ("MODIFY d DATETIME", Some("ON UPDATE: changed rows keep their old time")),
             ("MODIFY b BIGINT; ALTER TABLE t CHANGE b e BIGINT", Some("NOT NULL: from then on it may be NULL")),
             ("MODIFY b BIGINT; ALTER TABLE t DROP COLUMN b", None),

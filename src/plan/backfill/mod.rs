@@ -10,6 +10,7 @@ mod moved_columns;
 mod removals;
 mod safe_pairs;
 mod targets;
+pub(super) mod timestamps;
 mod transactions;
 pub(super) mod trigger_gaps;
 mod wanted_watches;

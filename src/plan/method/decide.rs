@@ -344,8 +344,14 @@ fn automatic(question: &Question, toi: Suitability, rsu: Suitability) -> Decisio
         if can_copy && let Some(why) = question.rather_copy {
             return Decision::new(Method::ShadowTable, vec![toi.reason, why.clone(), copied_beside()]);
         }
-        let guarded = rsu.guarded;
-        return Decision { guarded, ..Decision::new(Method::Rsu, vec![toi.reason, rsu.reason]) };
+        let mut reasons = vec![toi.reason, rsu.reason];
+        // The preflight will refuse this roll, and can only name what the roll lacks.
+        if let Some(Err(why)) = question.shadow_table
+            && question.rather_copy.is_some_and(|reason| reason.is(ReasonCode::CannotRoll))
+        {
+            reasons.push(Reason::new(ReasonCode::CannotRoll, format!("No shadow table can replace the roll. {why}")));
+        }
+        return Decision { guarded: rsu.guarded, ..Decision::new(Method::Rsu, reasons) };
     }
     let can_fill = question.shadow_column && question.policy.allows(Strategy::ShadowColumn);
     if can_copy && !(can_fill && question.prefers_shadow_column) {

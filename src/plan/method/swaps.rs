@@ -32,7 +32,9 @@ impl Analysis {
             _ => false,
         };
         let is_allowed = situation.wanted == Override::ShadowTable || situation.policy.allows(Strategy::ShadowTable);
-        let objection = if !is_allowed {
+        let objection = if !is_allowed && !situation.policy.forbid.contains(&Strategy::ShadowTable) {
+            Some("The policy has `pt-osc` in `forbid`, which forbids shadow tables too.".to_owned())
+        } else if !is_allowed {
             Some("The policy forbids it (forbid).".to_owned())
         } else if self.dependents.iter().any(|dependent| dependent.stops.is_some()) {
             Some("A trigger uses what the statement takes away.".to_owned())

@@ -427,5 +427,6 @@ pub(super) fn routine_word(kind: Kind) -> &'static str {
 
 mod definer;
 pub(crate) mod grants;
+pub(super) mod own_definer;
 #[cfg(test)]
 mod tests;

@@ -47,7 +47,7 @@ pub(super) async fn run(
         forecast = dry_run.end() => forecast?,
         () = signals.next() => return Err(stopped()),
     };
-    output::print(&printable(&page(&forecast, terms, &seen, code)))?;
+    output::print_folded(&printable(&page(&forecast, terms, &seen, code)))?;
     forecast.not_ready.map_or(Ok(()), Err)?;
     let is_refused = !(forecast.questions.is_empty() && forecast.doubts.is_empty() && forecast.refused.is_empty());
     Ok(if code == 0 && is_refused { ExitCode::Refused.number().into() } else { code })
@@ -85,7 +85,8 @@ fn page(forecast: &Forecast, terms: &Terms, seen: &Seen, code: i32) -> String {
     }
     page.push_str("This was a dry run: nothing was changed.\n");
     if code == 0 && forecast.refused.is_empty() {
-        page.push_str(&format!("Next: {}\n", terms.next(&forecast.questions, seen)));
+        let label = if forecast.questions.iter().any(|it| it.risks_outage()) { "To take these risks" } else { "Next" };
+        page.push_str(&format!("{label}: {}\n", terms.next(&forecast.questions, seen)));
     }
     page
 }

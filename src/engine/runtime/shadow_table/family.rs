@@ -23,7 +23,7 @@ pub(crate) async fn advise(connector: &Connector, node: &Node, plan: &mut Plan) 
     let file = Vec::from_iter(plan.statements.iter().filter(is_beside));
     if let Ok(Some(script)) = connector.observe(node, async |session| whole_file(session, &file).await).await {
         let text =
-            format!("Change both sides in one migration. The foreign keys stay in force while it runs:\n{script}");
+            format!("Change both sides in one migration. Its plan says whether any writes are blocked:\n{script}");
         plan.statements[first].alternatives.insert(0, Reason::new(ReasonCode::ChangeTogether, text));
     }
 }

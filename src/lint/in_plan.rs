@@ -1,0 +1,126 @@
+//! The findings that a plan shows too: what the server runs without complaint, and the application suffers from afterwards.
+
+use super::file::nested_statements::Texts;
+use super::{Context, Finding, History, ParsedFile, Sink, find};
+use crate::ddl::ast::Kind;
+use crate::ddl::model::Catalog;
+use crate::ddl::{Reason, parse};
+use crate::migration::{Framework, Migration, MigrationFile, Reading};
+use crate::plan::{Plan, StatementSource};
+use crate::sql::{Dialect, quote_name};
+
+/// With the id of a rule, this is the code of its finding among a plan's reasons.
+pub(crate) const CODE_PREFIX: &str = "lint:";
+
+/// The planner knows better than the other rules: it has the sizes, the rows and the methods.
+const RULES: [&str; 7] = [
+    "lost-attribute",
+    "not-null-without-default",
+    "rename-column",
+    "rename-table",
+    "column-order",
+    "missing-primary-key",
+    "non-innodb-engine",
+];
+
+/// Adds the findings to the reasons of the plan's statements. `before` is the schema before the first one.
+pub(crate) fn warn_in(plan: &mut Plan, before: &Catalog) {
+    let (script, starts) = script(plan, before.settings.dialect);
+    for finding in findings(&script, before) {
+        let reached = starts.partition_point(|(start, _)| *start <= finding.span.start);
+        let Some((_, at)) = starts[..reached].last() else { continue };
+        let text = format!("{} {}", finding.message, finding.help.unwrap_or_default());
+        plan.statements[*at].reasons.push(Reason::new(format!("{CODE_PREFIX}{}", finding.rule), text.trim_end()));
+    }
+}
+
+/// The plan as one file, so that a later statement can make up for an earlier one. With it comes each statement's offset there,
+/// and its position in the plan. The files themselves would not do: a saved plan has none, and they hide what a CALL runs.
+fn script(plan: &Plan, dialect: Dialect) -> (String, Vec<(usize, usize)>) {
+    let (mut script, mut starts) = (String::new(), Vec::new());
+    let mut last = None;
+    for (at, statement) in plan.statements.iter().enumerate() {
+        let StatementSource { file, line, sql, written, database, tenant, .. } = &statement.source;
+        let sql = match written {
+            // The steps of a rewrite are the program's own.
+            Some(written) if matters(parse(written, dialect).kind) => written,
+            _ if matters(statement.effect.kind) => sql,
+            _ => continue,
+        };
+        let this = (file, line, tenant, sql);
+        if last.replace(this) != Some(this) {
+            script.extend(database.iter().map(|name| format!("USE {};\n", quote_name(name))));
+            starts.push((script.len(), at));
+            script += &format!("{sql}\n;\n");
+        }
+    }
+    (script, starts)
+}
+
+/// A view can keep the old name of a table, and a SET decides how the rest is read.
+fn matters(kind: Kind) -> bool {
+    use Kind as K;
+    matches!(kind, K::CreateTable | K::AlterTable | K::RenameTable | K::DropTable)
+        || matches!(kind, K::CreateIndex | K::DropIndex | K::CreateView | K::Set)
+}
+
+fn findings(script: &str, before: &Catalog) -> Vec<Finding> {
+    let dialect = before.settings.dialect;
+    let context = Context {
+        version: Some(dialect.version),
+        schema: Some(before.clone()),
+        is_for_plan: true,
+        ..Context::default()
+    };
+    let reading = Reading { framework: Some(Framework::Plain), ..Reading::default() };
+    let migration = Migration::read(MigrationFile { reading: &reading, ..MigrationFile::new("-", script) }, dialect);
+    let (texts, mut history, mut sink) = (Texts::default(), History::new(&context), Sink::default());
+    let file = ParsedFile::read(&migration, &context, &texts, &mut |follow| follow(&mut history));
+    for rule in RULES.into_iter().filter_map(find) {
+        sink.begin(rule.id, rule.severity);
+        if let Some(check) = rule.check {
+            check(&file, &mut sink);
+        }
+    }
+    sink.into_findings().into_iter().filter(|finding| !finding.quiet).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ddl::model::Settings;
+    use crate::plan::tests::planned;
+    use crate::plan::{Policy, Rolling};
+
+    const TABLE: &str = "CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY, a INT NOT NULL DEFAULT 1, b INT)";
+
+    #[test]
+    fn what_breaks_an_application_is_said_once_at_its_statement() {
+        let before = Catalog::from_dump(&format!("USE app; {TABLE}"), Settings::of("10.11.19".parse().unwrap()));
+        for (sql, expected) in [
+            ("ALTER TABLE t MODIFY id BIGINT", "1 lint:lost-attribute"),
+            ("ALTER TABLE t MODIFY id INT COMMENT 'key'", "1 lint:lost-attribute"),
+            ("DELETE FROM t WHERE id = 1; ALTER TABLE app.t MODIFY a BIGINT", "2 lint:lost-attribute"),
+            ("ALTER TABLE t ADD c INT NOT NULL, ADD INDEX (c)", "1 lint:not-null-without-default"),
+            ("SET sql_mode = 'ANSI_QUOTES'; ALTER TABLE \"t\" RENAME COLUMN b TO c", "2 lint:rename-column"),
+            ("RENAME TABLE t TO u", "1 lint:rename-table"),
+            ("ALTER TABLE t MODIFY b INT FIRST", "1 lint:column-order"),
+            ("CREATE TABLE u (a INT)", "1 lint:missing-primary-key"),
+            ("CREATE TABLE u (a INT PRIMARY KEY) ENGINE=MyISAM", "1 lint:non-innodb-engine"),
+            ("ALTER TABLE t MODIFY id BIGINT AUTO_INCREMENT", ""),
+            ("RENAME TABLE t TO u; CREATE VIEW t AS SELECT * FROM u", ""),
+            ("CREATE TABLE u (a INT); ALTER TABLE u ADD id INT NOT NULL PRIMARY KEY", ""),
+        ] {
+            let mut plan = planned("10.11.19", TABLE, sql, &Policy::default(), Rolling::Nodes(3));
+            warn_in(&mut plan, &before);
+            let mut found = Vec::new();
+            for statement in &plan.statements {
+                for reason in statement.reasons.iter().filter(|it| it.code.starts_with(CODE_PREFIX)) {
+                    assert!(!reason.text.contains("rebuilt while"), "{}", reason.text);
+                    found.push(format!("{} {}", statement.index, reason.code));
+                }
+            }
+            assert_eq!(found.join(", "), expected, "{sql}");
+        }
+    }
+}
