@@ -31,5 +31,7 @@ mod real_proxysql;
 mod refusal_fixtures;
 mod refusals;
 mod rogue;
+mod screens;
 #[allow(dead_code, reason = "the live tests use the rest")]
 mod servers;
+mod terminal;

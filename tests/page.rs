@@ -404,9 +404,17 @@ fn stops_pauses_and_windows_are_drawn_as_what_they_are() {
         "title=\"paused: 14 s\"",
         "title=\"outside the window: 30 s\"",
         ">not measured</i></div>",
-        "Stood still <b>23 s stopped, 14 s paused, 30 s outside the window</b>",
+        "Idle time <b>23 s while stopped, 14 s while paused, 30 s while outside the window</b>",
     ] {
         assert!(html.contains(text), "{text}");
     }
     assert_eq!(html.matches("title=\"settling").count(), 1);
+}
+
+#[test]
+fn a_check_that_could_not_see_has_not_passed() {
+    let mut story = roll(false);
+    story.chunks[0].checks[1].verdict = galera_schema::plan::check::Verdict::Limited;
+    let html = page(&story);
+    assert!(html.contains("2 of 3 checks passed") && html.contains("unseen</span><span>How much disk"));
 }

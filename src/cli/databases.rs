@@ -10,7 +10,7 @@ use crate::failure::Failure;
 #[derive(Clone, Debug, clap::Args)]
 pub(super) struct DatabaseArgs {
     /// The database; for statements, the default one for unqualified names.
-    #[arg(long, value_name = "DB")]
+    #[arg(long, short = 'D', value_name = "DB")]
     pub(super) database: Option<String>,
     /// Each database that matches, such as 'shop_*'; may be repeated.
     #[arg(long, value_name = "GLOB", conflicts_with = "database", value_parser = glob)]

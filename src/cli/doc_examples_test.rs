@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use clap::error::ErrorKind;
 
+use super::accept_codes::CODES;
 use super::help;
 use crate::failure::ExitCode;
 
@@ -181,6 +182,10 @@ fn every_code_that_can_be_accepted_is_listed() {
         let (_, rest) = source.split_once(&format!("const {constant}: &str = \"")).expect(constant);
         let code = rest.split('"').next().unwrap();
         assert!(page.contains(&format!("`{code}`")), "docs/accept.md lacks `{code}`");
+        assert!(CODES.contains(&code), "accept_codes.rs lacks `{code}`");
+    }
+    for code in ["sides.condition(", "sides.guarded("].iter().flat_map(|it| literals_after(it, "src/ddl/compat")) {
+        assert!(CODES.contains(&code.as_str()), "accept_codes.rs lacks `{code}`");
     }
 }
 

@@ -3,10 +3,12 @@
 use clap::{Arg, Command, CommandFactory};
 
 use super::Cli;
+use super::terminal::screen;
 use crate::failure::ExitCode;
+use crate::report::fold;
 
 /// The commands by their use, the everyday ones first.
-const GROUPS: [(&str, &[&str]); 7] = [
+pub(super) const GROUPS: [(&str, &[&str]); 7] = [
     ("Change a schema", &["init", "plan", "apply", "status", "revert", "verify"]),
     ("Steer a run", &["pause", "throttle", "resume", "abort"]),
     ("Keep the schema in files", &["pull", "diff", "migrations", "lint", "rules"]),
@@ -19,23 +21,33 @@ const GROUPS: [(&str, &[&str]); 7] = [
 /// The options that `schema apply -h` explains. It only names the others.
 const EVERYDAY: [&str; 9] = ["files", "execute", "database", "to", "method", "accept", "dry_run", "yes", "format"];
 
-const WIDTH: usize = 100;
+/// The width of the help, as clap chooses it for its own parts.
+fn width() -> u16 {
+    screen::of_stdout().width.min(100)
+}
 
 /// The command line as it is parsed, and as the documentation is held against.
 pub(super) fn command() -> Command {
     let names = GROUPS.iter().flat_map(|(_, names)| *names).enumerate();
     let root = names.fold(Cli::command(), |root, (place, name)| {
-        root.mut_subcommand(name, |command| with_codes(command.display_order(place), name, codes(name)))
+        root.mut_subcommand(name, |command| {
+            with_codes(command.display_order(place).mut_args(in_any_case), name, codes(name))
+        })
     });
     root.mut_subcommand("apply", with_short_help)
         .after_help("`schema COMMAND --help` has examples and exit codes. `schema init` is the place to begin.")
+}
+
+/// A plan prints `TOI`, so `--method TOI` is what people type.
+fn in_any_case(option: Arg) -> Arg {
+    if option.get_id() == "method" { option.ignore_case(true) } else { option }
 }
 
 /// The command line with its commands under headings, which clap cannot do by itself.
 pub(super) fn with_groups(root: Command) -> Command {
     let line = |name: &&str| {
         let about = root.find_subcommand(name).and_then(Command::get_about).map(ToString::to_string);
-        format!("  {name:12} {}\n", about.unwrap_or_default())
+        fold(&format!("  {name:12} {}\n", about.unwrap_or_default()), width(), 15)
     };
     let group =
         |(title, names): &(&str, &[&str])| format!("{title}:\n{}\n", names.iter().map(line).collect::<String>());
@@ -47,6 +59,7 @@ pub(super) fn with_groups(root: Command) -> Command {
 
 fn with_short_help(command: Command) -> Command {
     let is_rare = |option: &Arg| !EVERYDAY.contains(&option.get_id().as_str());
+    let width = usize::from(width());
     // Switches, options with any value, and options with listed values stand on lines of their own.
     let mut lines: [Vec<String>; 3] = Default::default();
     for option in command.get_arguments().filter(|option| is_rare(option) && !option.is_hide_set()) {
@@ -57,7 +70,7 @@ fn with_short_help(command: Command) -> Command {
             Some(value) if !values.is_empty() => (2, format!("--{name} <{value}>  [possible values: {values}]")),
             _ => (1, format!("--{name} <..>")),
         };
-        match lines[kind].last_mut().filter(|line| kind < 2 && line.len() + text.len() + 2 < WIDTH) {
+        match lines[kind].last_mut().filter(|line| kind < 2 && line.len() + text.len() + 2 < width) {
             Some(line) => line.push_str(&format!(", {text}")),
             None => lines[kind].push(format!("  {text}")),
         }
@@ -110,7 +123,7 @@ mod tests {
         let help = with_groups(command()).render_long_help().to_string();
         for inner in command().get_subcommands().filter(|inner| !inner.is_hide_set()) {
             let line = help.lines().find(|line| line.starts_with(&format!("  {} ", inner.get_name())));
-            assert!(line.is_some_and(|line| line.len() <= WIDTH), "{}: {line:?}", inner.get_name());
+            assert!(line.is_some_and(|line| line.len() <= width().into()), "{}: {line:?}", inner.get_name());
         }
     }
 

@@ -1,5 +1,6 @@
 //! The command line: what was typed becomes settings, a command runs, and its outcome becomes an exit code.
 
+mod accept_codes;
 mod beside;
 mod child;
 mod commands;
@@ -7,11 +8,15 @@ mod databases;
 #[cfg(test)]
 mod doc_examples_test;
 mod folder;
+mod habits;
 mod help;
 mod input;
 mod metrics;
 mod pacing;
 mod planning;
+#[cfg(test)]
+mod reference_test;
+mod refusal;
 mod run_id;
 mod settings;
 mod terminal;
@@ -116,7 +121,10 @@ pub fn main() -> std::process::ExitCode {
     }
     let asks_for_help = std::env::args_os().nth(1).is_some_and(|word| word == "--help" || word == "help");
     let command = if asks_for_help { help::with_groups(help::command()) } else { help::command() };
-    let parsed = command.try_get_matches().and_then(|matches| Cli::from_arg_matches(&matches));
+    let parsed = habits::parse(command, std::env::args_os().collect()).and_then(|matches| {
+        accept_codes::warnings(&matches).iter().for_each(|warning| output::note(warning));
+        Cli::from_arg_matches(&matches)
+    });
     let mut cli = match parsed {
         Ok(cli) => cli,
         Err(error) => {
@@ -140,7 +148,7 @@ pub fn main() -> std::process::ExitCode {
             if !std::io::stderr().is_terminal() {
                 recorder.not_begun(&failure);
             }
-            output::note(&output::for_terminal(&std::io::stderr(), &format!("schema: {failure}"), 4));
+            output::note(&format!("schema: {failure}"));
             failure.code.into()
         }
     }

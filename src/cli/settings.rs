@@ -1,8 +1,9 @@
 //! Every command gets its settings here, and says by that whether it changes something.
 
 use super::Global;
+use super::terminal::live_view;
 use crate::cluster::Connector;
-use crate::config::{ConfigError, ConnectionArgs, Settings};
+use crate::config::{ConfigError, ConnectionArgs, PasswordSource, Settings};
 use crate::failure::Failure;
 use crate::plan::accounts::{AccountKind, Servers};
 use crate::sql::ServerVersion;
@@ -12,6 +13,10 @@ impl Global {
     pub(super) fn settings(&self, connection: &ConnectionArgs) -> Result<Settings, ConfigError> {
         let mut settings = Settings::load(self.config.as_deref(), connection)?;
         settings.read_only = self.read_only;
+        // A password command may ask too, as gpg does.
+        if matches!(settings.login.password, PasswordSource::Prompt | PasswordSource::Command(_)) {
+            live_view::wait_for_login();
+        }
         Ok(settings)
     }
 

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::str::FromStr;
 
 /// The port of a MariaDB server, when none is given.
-const DEFAULT_PORT: u16 = 3306;
+pub(super) const DEFAULT_PORT: u16 = 3306;
 
 /// Where a server listens: `10.0.0.1:3306`, `db1`, `[::1]:3306`, `::1`, `tcp:db1:3306` or `unix:/run/mysqld/mysqld.sock`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

@@ -360,6 +360,13 @@ pub enum ScanKind {
     Proof,
 }
 
+impl Event {
+    /// Whether the backfill of a shadow table begins.
+    pub(crate) fn begins_copy(&self) -> bool {
+        matches!(self, Self::RowsStarted { sql, .. } if sql.contains(crate::plan::SHADOW_TABLE_PREFIX))
+    }
+}
+
 impl ScanKind {
     /// What has happened to the rows that were read.
     pub(crate) fn done(self) -> &'static str {

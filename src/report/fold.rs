@@ -4,18 +4,25 @@ use unicode_width::UnicodeWidthChar;
 
 use super::printable::colour;
 
-/// The text with no line wider than the terminal, where its words allow that. `hang` is the column in which a line goes on.
+/// The text with no line wider than the terminal, where its words allow that. A line goes on in the column `hang`, or under its
+/// own indentation. Commands and SQL can still be pasted.
 pub fn fold(text: &str, width: u16, hang: usize) -> String {
     let width = usize::from(width).max(hang + 20);
     let mut folded = String::with_capacity(text.len() + 32);
     for line in text.split_inclusive('\n') {
+        if columns(line.trim_end()) <= width {
+            folded.push_str(line);
+            continue;
+        }
+        let hang = hang.max(line.len() - line.trim_start_matches(' ').len());
+        // A command with an explanation beside it is short, and only the explanation breaks.
+        let is_command = line.trim_start().starts_with("Next: schema ") && !line.contains("   (");
+        let continuation = if is_command { " \\" } else { "" };
         let mut used = 0;
-        for word in line.split_inclusive(' ') {
-            let long = columns(word.trim_end());
-            if used > hang && used + long > width {
+        for word in words(line, is_command || line.trim_end().ends_with(';')) {
+            if used > hang && used + columns(word.trim_end()) + continuation.len() > width && !word.trim().is_empty() {
                 folded.truncate(folded.trim_end_matches(' ').len());
-                folded.push('\n');
-                folded.push_str(&" ".repeat(hang));
+                folded += &format!("{continuation}\n{:hang$}", "");
                 used = hang;
             }
             folded.push_str(word);
@@ -23,6 +30,21 @@ pub fn fold(text: &str, width: u16, hang: usize) -> String {
         }
     }
     folded
+}
+
+/// The words of a line, each with its space. In code, a line break between quotes would change the value.
+fn words(line: &str, is_code: bool) -> impl Iterator<Item = &str> {
+    let (mut quote, mut is_escaped) = (None, false);
+    line.split_inclusive(move |char| {
+        match char {
+            _ if std::mem::take(&mut is_escaped) || !is_code => {}
+            '\\' => is_escaped = true,
+            _ if quote == Some(char) => quote = None,
+            '\'' | '"' | '`' => quote = quote.or(Some(char)),
+            _ => {}
+        }
+        char == ' ' && quote.is_none()
+    })
 }
 
 /// Joins `words` with spaces into lines of at most `width` columns. There is always a first line, and no word is cut.
@@ -61,5 +83,12 @@ mod tests {
         assert_eq!(fold(text, 80, 4), text);
         let long = "x".repeat(50);
         assert_eq!(fold(&long, 30, 4), long);
+    }
+
+    #[test]
+    fn commands_and_sql_can_still_be_pasted() {
+        let command = "Next: schema apply -e 'DROP TABLE t' --dry-run";
+        assert_eq!(fold(command, 30, 2), "Next: schema apply -e \\\n  'DROP TABLE t' --dry-run");
+        assert_eq!(fold("   ALTER TABLE t COMMENT 'a b c d';", 30, 2), "   ALTER TABLE t COMMENT\n   'a b c d';");
     }
 }

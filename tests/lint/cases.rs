@@ -47,7 +47,7 @@ fn report(case: &Path) -> String {
     fold_causes(&mut linted);
     name_others(&mut linted);
     assert!(!linted.is_empty(), "{}: no *.sql", case.display());
-    let text = anstream::adapter::strip_str(&human(&linted)).to_string();
+    let text = anstream::adapter::strip_str(&human(&linted, None)).to_string();
     text.lines().map(|line| format!("{}\n", line.trim_end())).collect()
 }
 

@@ -31,7 +31,7 @@ fn time(text: &str) -> Duration {
     let findings = findings("V1__x.sql", text, &Context::default());
     let (path, key) = ("V1__x.sql".to_owned(), "V1__x.sql".to_owned());
     let linted = [LintedFile { path, key, text: text.to_owned(), findings }];
-    assert!(!human(&linted).is_empty() && !json(&linted).is_empty());
+    assert!(!human(&linted, None).is_empty() && !json(&linted).is_empty());
     computed() - begin
 }
 

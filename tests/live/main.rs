@@ -67,6 +67,7 @@ mod resume;
 mod rows;
 mod running;
 mod sandbox;
+mod screens;
 #[path = "../servers.rs"]
 mod servers;
 mod shadow_table;
@@ -74,6 +75,8 @@ mod sites;
 mod size_limits;
 mod soak;
 mod support;
+#[path = "../terminal.rs"]
+mod terminal;
 mod transcripts;
 mod trigger_cache;
 mod triggers;
@@ -146,6 +149,7 @@ fn areas() -> Vec<Trial> {
         plan::tests(),
         reasons::tests(),
         recipes::tests(),
+        screens::tests(),
         recovery::tests(),
         rows::tests(),
         sandbox::tests(),

@@ -40,7 +40,7 @@ async fn answer(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     let Some(open) = open.filter(|open| args.id.as_ref().is_none_or(|id| *id == open.question.id)) else {
         return match args.id {
             Some(id) => Err(Failure::refused(format!("No question `{id}` is open.")).next("schema answer")),
-            None => output::print("No question is open.\n").map(|()| ExitCode::Done),
+            None => output::print_folded("No question is open.\n").map(|()| ExitCode::Done),
         };
     };
     let question = printable(&open.question.to_string()).into_owned();
@@ -48,12 +48,11 @@ async fn answer(args: Args, global: &Global) -> Result<ExitCode, Failure> {
         _ if args.consent.yes || args.no => args.consent.yes,
         Some(mut terminal) => terminal.yes(&format!("{question}\nRun it?")),
         None => {
-            let answer = if open.question.risks_outage() { "--no" } else { "--yes" };
-            output::print(&format!("{question}\nNext: schema answer {} {answer}\n", open.question.id))?;
+            output::print_folded(&format!("{question}\nNext: {}\n", open.question.answer_command()))?;
             return Ok(ExitCode::Done);
         }
     };
     open.answer(accepted).await?;
-    output::print(&format!("{}: {question}\n", if accepted { "Accepted" } else { "Refused" }))?;
+    output::print_folded(&format!("{}: {question}\n", if accepted { "Accepted" } else { "Refused" }))?;
     Ok(ExitCode::Done)
 }

@@ -57,13 +57,13 @@ struct Check {
 #[command(next_help_heading = "Connection")]
 struct Login {
     /// The database user.
-    #[arg(long, value_name = "NAME")]
+    #[arg(long, short, value_name = "NAME")]
     user: Option<String>,
     /// A file whose first line is the password.
     #[arg(long, value_name = "FILE", conflicts_with = "ask_pass")]
     password_file: Option<PathBuf>,
     /// Ask for the password.
-    #[arg(long)]
+    #[arg(long, short = 'p', alias = "password")]
     ask_pass: bool,
     /// A MariaDB option file; its [client] group is read.
     #[arg(long, value_name = "FILE")]
@@ -87,7 +87,7 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     let seen = block_on(test_drain(check.node.as_deref(), &check.gone.balancers, &settings, &agree, &mut view));
     view.clear();
     match (check.format, &seen?) {
-        (Format::Human, seen) => output::print(&page(seen))?,
+        (Format::Human, seen) => output::print_folded(&page(seen))?,
         (Format::Json, seen) => output::print_json(&DrainTestJson { v: 1, seen })?,
     }
     Ok(ExitCode::Done)

@@ -52,6 +52,7 @@ async fn history(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     if args.format == Format::Human && runs.iter().any(RunRow::is_open) {
         output::note_open(&open_run(&connector, &settings).await);
     }
+    let mut reverts = reverts(&runs);
     if let Some(id) = &args.run {
         let ids: Vec<&str> = runs.iter().map(|run| run.id.as_str()).collect();
         let whole = crate::cli::run_id::whole(&ids, id)?.to_owned();
@@ -59,7 +60,7 @@ async fn history(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     }
     let mut shown = Vec::new();
     for run in &runs {
-        shown.push(past_run(run, &results(&mut journal, run).await?));
+        shown.push(past_run(run, &results(&mut journal, run).await?, reverts.remove(&run.id)));
     }
     journal.close().await;
     match args.format {
@@ -70,8 +71,21 @@ async fn history(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     Ok(ExitCode::Done)
 }
 
+/// By the id of a run, the revert that has taken it back and was not reverted itself. `runs` has the newest first.
+fn reverts(runs: &[RunRow]) -> HashMap<String, String> {
+    let mut reverts = HashMap::new();
+    for run in runs.iter().filter(|run| run.state == RunState::Done) {
+        if let Some(reverted) = run.plan["reverts"].as_str()
+            && !reverts.contains_key(&run.id)
+        {
+            reverts.insert(reverted.to_owned(), run.id.clone());
+        }
+    }
+    reverts
+}
+
 /// Joins a run's plan with what has become of each statement.
-fn past_run(run: &RunRow, results: &[StatementResult]) -> PastRun {
+fn past_run(run: &RunRow, results: &[StatementResult], reverted_by: Option<String>) -> PastRun {
     let states: HashMap<usize, StatementState> = results.iter().map(|it| (it.index, it.state)).collect();
     let planned = Vec::<PastStatement>::deserialize(&run.plan["statements"]).ok();
     let predicted_seconds = planned.as_ref().and_then(|all| all.iter().map(|it| it.estimate.total_seconds).sum());
@@ -88,6 +102,7 @@ fn past_run(run: &RunRow, results: &[StatementResult]) -> PastRun {
         open: run.is_open(),
         partly_applied: run.state != RunState::Done && results.iter().any(|result| result.state.stays()),
         reverts: run.plan["reverts"].as_str().map(str::to_owned),
+        reverted_by,
         title: crate::engine::title_of(run),
         holder: run.holder.clone(),
         started: run.started.clone(),

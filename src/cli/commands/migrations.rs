@@ -57,7 +57,7 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     })?;
     match args.format {
         output::Format::Json => output::print_json(&json!({ "v": 1, "files": all }))?,
-        output::Format::Human => output::print(&printable(&page(&all)))?,
+        output::Format::Human => output::print_folded(&printable(&page(&all)))?,
     }
     Ok(ExitCode::Done)
 }

@@ -28,7 +28,7 @@ pub(crate) struct Args {
     /// The folder. It is made if it is missing.
     folder: PathBuf,
     /// The database.
-    #[arg(long, value_name = "DB")]
+    #[arg(long, short = 'D', value_name = "DB")]
     database: String,
     /// Only list the files that would change.
     #[arg(long)]

@@ -63,8 +63,8 @@ async fn list(args: &Args, global: &Global) -> Result<ExitCode, Failure> {
     let all = kept(&connector).await.map_err(unseen)?;
     match args.format {
         RunFormat::Ndjson => output::print_json(&report::keep_dropped::json(&all))?,
-        _ if all.is_empty() => output::print("Nothing that was dropped is kept.")?,
-        _ => output::print(&report::keep_dropped::human(&all, jiff::Timestamp::now(), screen::of_stdout()))?,
+        _ if all.is_empty() => output::print_folded("Nothing that was dropped is kept.")?,
+        _ => output::print_folded(&report::keep_dropped::human(&all, jiff::Timestamp::now(), screen::of_stdout()))?,
     }
     Ok(ExitCode::Done)
 }

@@ -159,7 +159,7 @@ async fn take_over(
             cluster: &cluster,
             destroys: left.destroys.clone(),
             accepted: left.accepted,
-            words: if way == Way::Back { "Undo this" } else { "Go on" },
+            words: if way == Way::Back { "Undo this" } else { "Continue" },
             option: "--yes",
         };
         consent.get(&question)?;
@@ -196,7 +196,7 @@ pub(super) async fn after_ctrl_c(
     view: &mut RunView,
     signals: &mut Signals,
 ) -> Result<Ending, Failure> {
-    const QUESTION: &str = "\nThe copy has stopped, and `schema resume` can go on with it. Drop it instead?";
+    const QUESTION: &str = "\nThe copy has stopped, and `schema resume` can go on with it.\nDrop it instead?";
     if !stopped.keeps_copy || !signals.is_ctrl_c() || consent.yes {
         return Ok(stopped);
     }

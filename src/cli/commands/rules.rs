@@ -27,7 +27,7 @@ pub(crate) fn run(args: Args, _global: &Global) -> Result<ExitCode, Failure> {
             }
         },
     };
-    output::print(&text)?;
+    output::print_folded(&text)?;
     Ok(ExitCode::Done)
 }
 

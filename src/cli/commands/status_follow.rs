@@ -36,7 +36,7 @@ const LAST_EVENTS_WITHIN: Duration = Duration::from_secs(3);
 pub(crate) async fn follow(connector: &Connector, settings: &Settings, quiet: bool) -> Result<Option<String>, Failure> {
     let mut hang = None;
     let Some(open) = look(connector, settings, &mut hang).await? else {
-        output::print("No run is open. There is nothing to follow.")?;
+        output::print_folded("No run is open. There is nothing to follow.")?;
         return Ok(None);
     };
     let progress =
@@ -83,7 +83,7 @@ pub(crate) async fn follow(connector: &Connector, settings: &Settings, quiet: bo
                     {
                         drop(live);
                         journal.close().await;
-                        output::print(&format!("{}\n  {}\n", left.what(), left.way_on()))?;
+                        output::print_folded(&format!("{}\n  {}\n", left.what(), left.way_on()))?;
                         return Ok(Some(open.run));
                     }
                 }
@@ -158,7 +158,7 @@ pub(crate) async fn exit_code(
     journal.close().await;
     let row = row.ok_or_else(|| Failure::usage("There is no run in the journal yet."))?;
     if run.is_none() {
-        output::print(&format!("Run {} ended: {}.", row.id, row.state.to_string().replace('_', " ")))?;
+        output::print_folded(&format!("Run {} ended: {}.", row.id, row.state.to_string().replace('_', " ")))?;
     }
     Ok(match row.state {
         RunState::Done => ExitCode::Done,

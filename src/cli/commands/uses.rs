@@ -25,7 +25,7 @@ pub(crate) struct Args {
     #[arg(value_name = "NAME")]
     name: String,
     /// The database, where the name has none.
-    #[arg(long, value_name = "DB")]
+    #[arg(long, short = 'D', value_name = "DB")]
     database: Option<String>,
     /// A slow log, a general log, a report of pt-query-digest or plain SQL, `-` for standard input; may be repeated.
     #[arg(long, value_name = "FILE")]
@@ -51,7 +51,7 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
         let answer = uses(&connector, &settings, &asked, &args.queries, &mut progress).await?;
         match args.format {
             Format::Json => output::print_json(&report::uses::json(&answer))?,
-            Format::Human => output::print(&report::uses::human(&answer, screen::of_stdout()))?,
+            Format::Human => output::print_folded(&report::uses::human(&answer, screen::of_stdout()))?,
         }
         Ok(ExitCode::Done)
     })

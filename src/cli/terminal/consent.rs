@@ -3,7 +3,7 @@
 use std::fs::File;
 use std::io::{BufRead, BufReader, Write};
 
-use super::screen;
+use super::{live_view, output, screen};
 use crate::failure::Failure;
 use crate::report::{Style, one_line, page, printable};
 use crate::sql::without_secrets;
@@ -13,7 +13,7 @@ use crate::text::shell_word;
 #[derive(Clone, Copy, Debug, Default, clap::Args)]
 pub(crate) struct Consent {
     /// Answer yes to the command's question, also where it destroys data.
-    #[arg(long)]
+    #[arg(long, short)]
     pub(crate) yes: bool,
 }
 
@@ -49,7 +49,6 @@ impl Consent {
         if self.yes {
             return Ok(());
         }
-        let _paused = super::live_view::pause();
         match Terminal::open() {
             Some(mut terminal) => {
                 if terminal.asks(question) {
@@ -70,7 +69,12 @@ impl Consent {
 
 /// The command line that was typed, with one more option.
 pub(crate) fn this_command_with(option: &str) -> String {
-    let words = std::env::args().skip(1).map(|word| shell_word(&without_secrets(&word)));
+    command_with(std::env::args().skip(1), option)
+}
+
+/// A command line with these arguments, and one more option.
+pub(crate) fn command_with(arguments: impl Iterator<Item = String>, option: &str) -> String {
+    let words = arguments.map(|word| shell_word(&without_secrets(&word)));
     let typed: Vec<String> = std::iter::once("schema".to_owned()).chain(words).collect();
     printable(&format!("{} {option}", typed.join(" "))).into_owned()
 }
@@ -99,7 +103,9 @@ impl Terminal {
 
     /// Puts a question that is answered with a line.
     pub(crate) fn line(&mut self, question: &str) -> String {
-        let mut answer = String::new();
+        // The live view would draw over the question.
+        let _paused = live_view::pause();
+        let (question, mut answer) = (output::for_terminal(&self.0, question, 4), String::new());
         let put = write!(self.0, "{question}").and_then(|()| self.0.flush());
         // What cannot be read is an empty answer, for which there is a default.
         let _ = put.and_then(|()| BufReader::new(&self.0).read_line(&mut answer));
@@ -108,9 +114,7 @@ impl Terminal {
 
     /// Puts a question that is answered with yes or no. Anything but yes is a no.
     pub(crate) fn yes(&mut self, question: &str) -> bool {
-        let mut answer = String::new();
-        let put = write!(self.0, "{} [y/N] ", page(question)).and_then(|()| self.0.flush());
-        let read = put.and_then(|()| BufReader::new(&self.0).read_line(&mut answer));
-        read.is_ok() && matches!(answer.trim().to_lowercase().as_str(), "y" | "yes")
+        let answer = self.line(&format!("{} [y/N] ", page(question)));
+        matches!(answer.to_lowercase().as_str(), "y" | "yes")
     }
 }

@@ -25,9 +25,11 @@ struct Painter {
     /// How many lines were drawn last.
     drawn: usize,
     turn: usize,
+    /// The command asks for a password before its first step.
+    asks_password: bool,
 }
 
-static PAINTER: Mutex<Painter> = Mutex::new(Painter { source: None, drawn: 0, turn: 0 });
+static PAINTER: Mutex<Painter> = Mutex::new(Painter { source: None, drawn: 0, turn: 0, asks_password: false });
 /// Which view is the last one: the thread of an earlier one ends.
 static VIEWS: AtomicUsize = AtomicUsize::new(0);
 
@@ -49,7 +51,8 @@ impl Painter {
     }
 
     fn draw(&mut self, progress: &RunProgress, now: f64) {
-        if self.source.is_none() {
+        self.asks_password &= progress.doing.is_empty();
+        if self.source.is_none() || self.asks_password {
             return;
         }
         let (width, height) = size();
@@ -133,6 +136,13 @@ impl Drop for Paused {
     fn drop(&mut self) {
         painter().source = self.0.take();
     }
+}
+
+/// Takes the picture away until the command reports its first step. By then it has logged in.
+pub(crate) fn wait_for_login() {
+    let mut painter = painter();
+    write(&painter.erase());
+    painter.asks_password = true;
 }
 
 /// Takes the picture away for a moment: something is about to be written that stays.

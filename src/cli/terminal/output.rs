@@ -38,10 +38,7 @@ pub(crate) fn print_exactly(text: &str) -> Result<(), Failure> {
 
 /// Prose as a terminal shows it: no word is cut in two. What a program may read keeps its lines.
 pub(crate) fn for_terminal(stream: &impl AsFd, text: &str, hang: usize) -> String {
-    match terminal_size::terminal_size_of(stream) {
-        Some((terminal_size::Width(width), _)) => report::fold(text, width, hang),
-        None => text.to_owned(),
-    }
+    super::screen::width(stream).map_or_else(|| text.to_owned(), |width| report::fold(text, width, hang))
 }
 
 /// Who may read a file that a command writes.
@@ -164,7 +161,7 @@ pub(crate) fn note_open(run: &Result<Option<OpenRun>, ClusterError>) {
 pub(crate) fn note(text: &str) {
     super::live_view::clear();
     // If stderr is gone, there is nowhere to report the error.
-    let _ = writeln!(anstream::stderr(), "{}", report::page(text));
+    let _ = writeln!(anstream::stderr(), "{}", for_terminal(&std::io::stderr(), &report::page(text), 4));
 }
 
 /// Takes the lines of the program's own log.

@@ -12,9 +12,9 @@ use crate::engine::runtime::signals::ignores_hangup;
 use crate::engine::{self, Listener, Recorder, now};
 use crate::event::{Event, EventSink, Seconds, Stamped, UpgradeEvent};
 use crate::failure::{ExitCode, Failure};
-use crate::report::run::{Line, answer, matters, ndjson, show};
+use crate::report::run::{COPY_PROVEN, Line, answer, matters, ndjson, show};
 use crate::report::{self, Style};
-use crate::run::{Ending, Standing};
+use crate::run::{Ending, Outcome, Standing};
 
 /// How long a log without a picture says nothing about something that merely goes on. Seconds.
 const QUIET: f64 = 10.0;
@@ -48,6 +48,8 @@ pub(crate) struct RunView {
     seconds: Option<Seconds>,
     /// The tables whose rows it has compared.
     rows_compared: Vec<String>,
+    /// It has filled a shadow table.
+    has_copied: bool,
     /// Which node holds which statement, where it has stopped half-way.
     standing: Option<Standing>,
     /// The terminal or pipe was closed.
@@ -80,6 +82,7 @@ impl RunView {
             printed,
             seconds,
             rows_compared,
+            has_copied: false,
             standing: None,
             is_closed: false,
         }
@@ -164,7 +167,7 @@ impl RunView {
     pub(crate) fn finish_idle(mut self, text: &str) -> Result<ExitCode, Failure> {
         self.clear();
         match self.format {
-            RunFormat::Human => output::print(text)?,
+            RunFormat::Human => output::print_folded(text)?,
             RunFormat::Ndjson => engine::report_end(ExitCode::Done, text, &mut self),
         }
         Ok(ExitCode::Done)
@@ -190,6 +193,9 @@ impl RunView {
                 self.standing.as_ref(),
                 super::screen::of_stdout(),
             ));
+            if self.has_copied && ending.outcome == Outcome::Done {
+                output::print_last_word(&format!("  {COPY_PROVEN}"));
+            }
         }
         ending.outcome.code()
     }
@@ -226,7 +232,7 @@ impl EventSink for RunView {
             }
             Event::Upgrade { event: UpgradeEvent::RunFinished { .. }, .. } => self.seconds = Some(Seconds::default()),
             Event::Standing(standing) => self.standing = Some(standing.clone()),
-            _ => {}
+            other => self.has_copied |= other.begins_copy(),
         }
         match self.format {
             RunFormat::Ndjson => self.write(std::io::stdout().lock(), &ndjson(event)),

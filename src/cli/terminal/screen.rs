@@ -8,11 +8,16 @@ use crate::report::Style;
 /// The page's width when stdout is no terminal, or does not report its own.
 const WIDTH: u16 = 100;
 
+/// The columns of the terminal that a stream leads to; `None` for a pipe or a file.
+pub(crate) fn width(stream: &impl AsFd) -> Option<u16> {
+    terminal_size::terminal_size_of(stream).map(|(terminal_size::Width(width), _)| width)
+}
+
 /// The look of what goes to stdout: its width, and colour unless NO_COLOR, TERM=dumb or a pipe forbid it.
 pub(crate) fn of_stdout() -> Style {
     let stdout = std::io::stdout();
     let width = if stdout.is_terminal() {
-        terminal_size::terminal_size_of(&stdout).map_or(WIDTH, |(terminal_size::Width(width), _)| width)
+        width(&stdout).unwrap_or(WIDTH)
     } else {
         std::env::var("COLUMNS").ok().and_then(|columns| columns.parse().ok()).unwrap_or(WIDTH)
     };
@@ -27,7 +32,7 @@ pub(crate) fn of_stderr() -> Style {
 
 /// The look of what goes to a terminal.
 pub(crate) fn of_terminal(stream: &(impl AsFd + anstream::stream::RawStream)) -> Style {
-    let width = terminal_size::terminal_size_of(stream).map_or(WIDTH, |(terminal_size::Width(width), _)| width);
+    let width = width(stream).unwrap_or(WIDTH);
     let colour = anstream::AutoStream::choice(stream) != anstream::ColorChoice::Never;
     Style { width, colour }
 }

@@ -90,6 +90,8 @@ pub(super) struct Glance {
     pub(super) busy: bool,
     /// Threads that wait for somebody's lock.
     pub(super) waiting: BTreeSet<u64>,
+    /// Without health checks and this program's sessions. At the first look, those may still be logging in.
+    pub(super) clients: u64,
 }
 
 /// Looks at the threads once more.
@@ -97,7 +99,10 @@ pub(super) async fn glance(session: &mut Session) -> Result<Glance, ClusterError
     let own = u64::from(session.thread_id());
     let threads = parse_threads(&session.query(THREADS).await?, own, &BTreeMap::new())?;
     let waiting = threads.iter().filter(|thread| thread.waits()).map(|thread| thread.id).collect();
-    Ok(Glance { busy: threads.iter().any(Thread::is_busy), waiting })
+    let counts =
+        |it: &&Thread| it.is_client() && it.command != "Connect" && it.database.as_deref() != Some(OWN_DATABASE);
+    let clients = threads.iter().filter(counts).count() as u64;
+    Ok(Glance { busy: threads.iter().any(Thread::is_busy), waiting, clients })
 }
 
 /// How locks show whose holders the server does not name, at one moment.
@@ -488,7 +493,7 @@ mod tests {
         let mut client = thread(7, "app", "Query", Some("insert into t values (1)"));
         client.state = applier.state.clone();
         let threads = Ok(vec![applier, client]);
-        let still = Glance { busy: true, waiting: [2, 7].into() };
+        let still = Glance { waiting: [2, 7].into(), ..busy() };
         let found = session_facts(&threads, &no_plugin(), open(&[]), &still);
         assert_eq!(found.blockers.unwrap()[0].who, "somebody");
         assert_eq!(found.activity.unwrap()[0].waits_for.as_deref(), Some("Waiting for table metadata lock"));

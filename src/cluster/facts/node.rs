@@ -212,7 +212,7 @@ pub(super) fn observe(session: &mut Session, sample: Duration) -> LocalBoxFuture
             lock_holders: sessions.lock_holders,
             in_use: sessions.in_use,
             activity: sessions.activity,
-            client_sessions: sessions.client_sessions,
+            client_sessions: sessions.client_sessions.map(|first| first.min(glance.clients)),
             idle: sessions.idle,
             follows: sessions.follows,
             disk_free: disk.map(|disk| disk.free),

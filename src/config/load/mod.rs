@@ -179,14 +179,13 @@ impl Source<'_> {
         args: &ConnectionArgs,
         options: &ClientOptions,
     ) -> Result<(Vec<Node>, Option<Address>), ConfigError> {
-        let typed = |error: super::NotAnAddress| ConfigError::typed(error.to_string());
         if !args.nodes.is_empty() {
             let nodes = args.nodes.iter().map(|text| typed_node(text)).collect::<Result<Vec<_>, _>>()?;
             distinct(&nodes).map_err(|(_, message)| ConfigError::typed(format!("--nodes: {message}")))?;
             return Ok((nodes, None));
         }
         if let Some(node) = &args.node {
-            return Ok((Vec::new(), Some(node.parse().map_err(typed)?)));
+            return Ok((Vec::new(), Some(args.with_port(node)?)));
         }
         let mut nodes = Vec::new();
         for node in &cluster.nodes {
@@ -198,6 +197,12 @@ impl Source<'_> {
         distinct(&nodes).map_err(|(at, message)| self.error(cluster.nodes[at].span(), message))?;
         if let (Some(node), false) = (&cluster.node, nodes.is_empty()) {
             return Err(self.error(node.span(), "`node` is for discovery; give either `nodes` or `node`"));
+        }
+        // The configured nodes stay where it is one of them, because the balancers know them by their names.
+        if let Some(address) = args.client_address(&nodes)?
+            && nodes.iter().all(|node| node.address != address)
+        {
+            return Ok((Vec::new(), Some(address)));
         }
         let seed = cluster.node.as_ref().map(|node| self.address(node, 3306)).transpose()?;
         Ok((nodes, seed.or_else(|| options.address.clone())))

@@ -88,7 +88,7 @@ impl Migration<'_> {
             tracing::warn!("The question could not be asked. {error}");
             return false;
         }
-        let next = format!("schema answer {} --yes", question.id);
+        let next = question.answer_command();
         let text = format!("A statement waits for an answer: {question}\nNext: {next}");
         let mut notice = message(News::Waiting, &command.progress, &text);
         notice["next"] = next.into();

@@ -115,6 +115,11 @@ impl Question {
         self.conditions.iter().any(|(code, _)| [TRIGGER_FAILS, CLUSTER_HANG, ROLL_UNSAFE].contains(&code.as_str()))
     }
 
+    /// The next command while the question waits.
+    pub(crate) fn answer_command(&self) -> String {
+        format!("schema answer {} {}", self.id, if self.risks_outage() { "--no" } else { "--yes" })
+    }
+
     /// The `CODE@ID` values of `--accept` that answer this question.
     pub(super) fn answers(&self) -> impl Iterator<Item = String> {
         self.conditions.iter().map(|(code, _)| format!("{code}@{}", self.id))
@@ -147,5 +152,14 @@ mod tests {
         assert_eq!(id("a", "DROP TABLE t"), id("a", "DROP /* at 12:00 on web1 */\n TABLE t"));
         assert_ne!(id("a", "DROP TABLE t"), id("b", "DROP TABLE t"));
         assert_ne!(id("a", "DROP TABLE t"), id("a", "DROP TABLE u"));
+    }
+
+    #[test]
+    fn no_next_command_agrees_to_an_outage() {
+        let mut question = Question { id: "1234".into(), statement: String::new(), conditions: Vec::new() };
+        question.add(DATA_LOSS, String::new());
+        assert_eq!(question.answer_command(), "schema answer 1234 --yes");
+        question.add(TRIGGER_FAILS, String::new());
+        assert_eq!(question.answer_command(), "schema answer 1234 --no");
     }
 }

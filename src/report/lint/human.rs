@@ -14,8 +14,9 @@ const MOST_LINES: usize = 4;
 const LONGEST_LINE: usize = 400;
 
 /// Everything, in the order of the files, with a count at the end. Styled; print it through `anstream`.
-pub fn human(files: &[LintedFile]) -> String {
-    let renderer = Renderer::styled().term_width(160);
+/// Lines of source are cut to the `width` of a terminal.
+pub fn human(files: &[LintedFile], width: Option<u16>) -> String {
+    let renderer = Renderer::styled().term_width(width.map_or(160, usize::from));
     let mut out = String::new();
     let all = placed(files);
     for at in &all {

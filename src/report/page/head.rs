@@ -24,9 +24,9 @@ impl Facts<'_> {
         plan.statements.iter().map(|statement| statement.estimate.total_seconds).sum()
     }
 
-    fn stood_still(&self) -> String {
+    fn idle_time(&self) -> String {
         let cause = |activity| if activity == Activity::Stopped { "stopped" } else { rests::look(activity).1 };
-        let parts = self.rested().map(|(activity, time)| format!("{} {}", seconds(time), cause(activity)));
+        let parts = self.rested().map(|(activity, time)| format!("{} while {}", seconds(time), cause(activity)));
         parts.collect::<Vec<_>>().join(", ")
     }
 
@@ -45,9 +45,9 @@ impl Facts<'_> {
             format!(" – {}", if same_day { words::time_of(ended) } else { words::date_and_time(ended) })
         });
         let facts = [
-            ("Ran by", story.holder.clone()),
+            ("Started by", story.holder.clone()),
             ("When", format!("{}{end} UTC", words::date_and_time(&story.started))),
-            ("Stood still", self.stood_still()),
+            ("Idle time", self.idle_time()),
             ("On", story.cluster.clone()),
             ("Run", story.run.clone()),
         ];

@@ -52,8 +52,8 @@ fn spans(notes: &[&Note], node: &String, end: f64) -> Vec<Span> {
     for note in notes.iter().copied().chain([&last]) {
         let next = match (note.stage, &note.node) {
             (Some(next), named) if named.as_ref().is_none_or(|named| named == node) => next,
-            // The next node goes only when this one has settled.
-            (Some(next), _) if next != Stage::Serving && stage == Stage::Settling => Stage::Serving,
+            // The next node goes only when this one has settled, or has filled its copy.
+            (Some(next), _) if next != Stage::Serving && stage.serves() => Stage::Serving,
             _ => continue,
         };
         if next != stage {

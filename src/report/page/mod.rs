@@ -81,7 +81,7 @@ struct Facts<'a> {
 
 pub fn page(story: &Story) -> String {
     let facts = Facts::of(story);
-    let word = verdict(story, &facts.summary);
+    let word = verdict(story, &facts.summary, facts.plan.as_ref());
     let mut html = format!(
         "<!doctype html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n<meta name=\"viewport\" \
          content=\"width=device-width, initial-scale=1\">\n<meta http-equiv=\"Content-Security-Policy\" content=\"default-src 'none'; \
@@ -314,7 +314,7 @@ impl<'a> Facts<'a> {
         let _ = writeln!(html, "<pre>{}</pre>", shown(sent.trim()));
         if !statement.reasons.is_empty() {
             html.push_str("<ul class=\"why\">");
-            for reason in &statement.reasons {
+            for reason in super::plan::reasons(statement) {
                 let _ = write!(html, "<li>{}</li>", prose(&reason.text));
             }
             html.push_str("</ul>\n");
@@ -390,7 +390,8 @@ impl<'a> Facts<'a> {
         let of_upgrade = self.upgrade.iter().flat_map(|plan| &plan.checks);
         let all = of_plan.chain(of_upgrade.map(|check| (check.verdict, check.text.clone())));
         let with_sign = |(verdict, text)| match verdict {
-            Verdict::Passed | Verdict::Limited => ("good", "ok", text),
+            Verdict::Passed => ("good", "ok", text),
+            Verdict::Limited => ("warn", "unseen", text),
             Verdict::Warned => ("warn", "note", text),
             Verdict::Failed => ("bad", "failed", text),
             Verdict::Unseen => ("bad", "unseen", text),

@@ -4,7 +4,7 @@ use jiff::civil::DateTime;
 
 use super::Story;
 use crate::plan::{Method, Plan};
-use crate::report::run::{compared, headline, next_step};
+use crate::report::run::{COPY_PROVEN, compared, headline, next_step};
 use crate::report::style::count;
 use crate::report::track::{Note, Stage, stage_of};
 use crate::run::{Outcome, Place, Record, RunKind, RunState, RunSummary};
@@ -25,7 +25,7 @@ pub(super) struct Headline {
 }
 
 /// Reads the ending off the story.
-pub(super) fn verdict(story: &Story, summary: &RunSummary) -> Headline {
+pub(super) fn verdict(story: &Story, summary: &RunSummary, plan: Option<&Plan>) -> Headline {
     let outcome = summary.outcome;
     let going_on =
         if story.kind == RunKind::BalancerCheck { "put the node back into service" } else { "go on where it stopped" };
@@ -56,10 +56,14 @@ pub(super) fn verdict(story: &Story, summary: &RunSummary) -> Headline {
     };
     // Earlier versions did not record which rows were compared.
     let rows = summary.rows_compared.as_ref();
-    let sentence = match rows.filter(|_| outcome == Some(Outcome::Done) && !sentence.is_empty()) {
+    let mut sentence = match rows.filter(|_| outcome == Some(Outcome::Done) && !sentence.is_empty()) {
         Some(rows) => format!("{sentence} {}", compared(rows)),
         None => sentence.to_owned(),
     };
+    let mut copies = plan.iter().flat_map(|plan| &plan.statements).flat_map(|statement| statement.shadow_tables());
+    if story.state == RunState::Done && copies.any(|table| !table.is_swap_back()) {
+        sentence = format!("{sentence} {COPY_PROVEN}");
+    }
     let why = summary.why();
     let why = if class.is_empty() && why.is_empty() && story.state == RunState::Running {
         "It has not ended yet. This page shows what was recorded so far.".to_owned()
@@ -77,9 +81,8 @@ pub(super) fn title(story: &Story, plan: Option<&Plan>) -> String {
     };
     let sent: Vec<_> = plan.statements.iter().filter(|statement| statement.touches_cluster()).collect();
     let mut objects: Vec<&str> = sent.iter().filter_map(|statement| statement.effect.object.as_deref()).collect();
+    objects.sort_unstable();
     objects.dedup();
-    let mut methods: Vec<&str> = sent.iter().map(|statement| method(statement.method())).collect();
-    methods.dedup();
     match (&sent[..], &objects[..]) {
         ([only], _) => {
             let kind = only.effect.kind.name().replace('_', " ").to_uppercase();

@@ -22,6 +22,8 @@ pub struct PastRun {
     pub partly_applied: bool,
     /// The id of the run that this one takes back.
     pub reverts: Option<String>,
+    /// The id of the finished run that has taken this one back.
+    pub reverted_by: Option<String>,
     pub title: String,
     pub holder: String,
     pub started: String,
@@ -58,12 +60,16 @@ pub fn history(runs: &[PastRun], style: Style) -> String {
     let mut overview = Grid::new(["run", "began (UTC)", "what", "outcome", "predicted", "took"]).with_prose(2);
     for run in runs {
         let kind = if run.reverts.is_some() { "revert".to_owned() } else { run.kind.to_string() };
-        // `rolled_back` would hide that earlier statements stay.
-        let outcome = if run.partly_applied && !run.open { "partly applied".to_owned() } else { run.state.to_string() };
+        let outcome = match run.reverted_by {
+            Some(_) => "reverted".to_owned(),
+            // `rolled_back` would hide that earlier statements stay.
+            None if run.partly_applied && !run.open => "partly applied".to_owned(),
+            None => run.state.to_string(),
+        };
         overview.add_row([
             run.run.clone(),
             run.started.chars().take(19).collect(),
-            format!("{kind}: {}", run.title),
+            format!("{kind}: {}, by {}", run.title, run.holder),
             outcome,
             seconds(run.predicted_seconds),
             seconds(run.took()),
@@ -71,6 +77,7 @@ pub fn history(runs: &[PastRun], style: Style) -> String {
     }
     let mut page = overview.render(style);
     if let [run] = runs {
+        page.extend(run.reverted_by.iter().map(|other| format!("  Reverted by run {other}.\n")));
         for statement in &run.statements {
             let _ = writeln!(page, "  {}", statement.line());
         }

@@ -187,6 +187,9 @@ pub(crate) fn next_step(outcome: Outcome) -> Option<(&'static str, &'static str)
     }
 }
 
+/// What a run with a shadow table has compared besides.
+pub(crate) const COPY_PROVEN: &str = "Before the swap, checksums proved that each copy held the rows of its table.";
+
 /// What a run that is done has compared between the nodes. `rows` are the tables whose rows it has.
 pub(crate) fn compared(rows: &[String]) -> String {
     match rows {

@@ -8,8 +8,8 @@ mod remaining;
 mod standing;
 
 pub use history::{NodeSeconds, PastRun, PastStatement, history};
+pub(crate) use human::{COPY_PROVEN, compared, hang, headline, matters, next_step, one_line, rows_so_far};
 pub use human::{Line, answer, show, words};
-pub(crate) use human::{compared, hang, headline, matters, next_step, one_line, rows_so_far};
 pub use ndjson::ndjson;
 pub use open::open;
 pub(crate) use remaining::remaining;

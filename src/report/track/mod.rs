@@ -31,7 +31,7 @@ pub enum Stage {
     Draining,
     /// The statement runs on the node.
     Changing,
-    /// A tool copies the table through the node, which serves meanwhile.
+    /// A table is copied through the node, which serves meanwhile.
     Copying,
     /// The node's server is down while it gets new binaries.
     Down,
@@ -222,6 +222,7 @@ fn place(event: &Event) -> (Option<&str>, Option<Stage>) {
     let (node, stage) = match event {
         Event::DrainStarted { node } => (node, Some(Stage::Draining)),
         Event::DdlStarted { node, copy: true, .. } => (node, Some(Stage::Copying)),
+        Event::RowsStarted { node, .. } if event.begins_copy() => (node, Some(Stage::Copying)),
         Event::DdlStarted { node, .. } => (node, Some(Stage::Changing)),
         // The copy is compared with the table before it takes its place.
         Event::DdlFinished { node, copy: true, error: None, .. } => (node, None),

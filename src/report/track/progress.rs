@@ -96,6 +96,9 @@ pub struct RunProgress {
     /// How long each node's statements took, for those whose turn comes later.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub took: Vec<(usize, f64)>,
+    /// The seconds that the present copy or scan still needs at its measured rate.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub step_left: Option<u64>,
 }
 
 impl RunProgress {
@@ -147,7 +150,14 @@ impl RunProgress {
             Stage::Changing if !row.measured => row.by_word(now).map(|(_, left)| left),
             _ => None,
         });
-        left(&self.segments, now, at_work)
+        let planned = left(&self.segments, now, at_work)?;
+        // A copy has several steps, so the rate of one can only show that the plan's time is too short.
+        let copying = self.nodes.iter().find(|row| row.stage == Stage::Copying);
+        let step = self.step_left.map(|seconds| seconds as f64).or_else(|| copying?.progress(now).1);
+        let Some(step) = step else { return Some(planned) };
+        let (later, _) = left(&self.segments, now, Some(0.0))?;
+        let delay = (step + later - planned.0).max(0.0);
+        Some((planned.0 + delay, planned.1 + delay))
     }
 
     /// Whether the application works with this node. A statement that runs everywhere at once takes none away.
@@ -185,9 +195,10 @@ impl RunProgress {
     }
 
     fn enter(&mut self, node: Option<&str>, stage: Stage, at: f64) {
-        // A settling node counts as settled once the next stage begins.
+        // A node has settled, or has filled its copy, once the next stage begins.
         for row in &mut self.nodes {
-            let other = row.stage == Stage::Settling && node != Some(&row.node);
+            let is_over = row.stage == Stage::Settling || row.stage == Stage::Copying && node.is_some();
+            let other = is_over && node != Some(&row.node);
             if other || node.is_none_or(|node| node == row.node) {
                 let stage = if other { Stage::Serving } else { stage };
                 if row.stage != stage {
@@ -227,6 +238,11 @@ impl RunProgress {
     /// Takes in what a run reports.
     pub fn event(&mut self, event: &Stamped, at: f64) {
         self.heard = at;
+        self.step_left = match &event.event {
+            Event::RowsProgress { pace: Some(pace), .. } | Event::ScanProgress { pace, .. } => Some(pace.seconds_left),
+            Event::Hint { .. } | Event::Waiting { .. } | Event::Paused { .. } | Event::Resumed { .. } => self.step_left,
+            _ => None,
+        };
         match &event.event {
             Event::RunStarted { command, title, nodes, .. } => {
                 self.run.clone_from(&event.run);
@@ -306,6 +322,7 @@ impl RunProgress {
                 self.doing = crate::report::run::rows_so_far(*rows, "copied", pace)
             }
             Event::ScanProgress { scan, rows, pace, .. } => {
+                self.segment_begins(at);
                 self.doing = crate::report::run::rows_so_far(*rows, scan.done(), pace)
             }
             Event::RowsProgress { rows, .. } => self.doing = format!("{rows} rows changed so far"),
@@ -362,6 +379,7 @@ impl RunProgress {
         self.end = Some(End { outcome: outcome.to_owned(), exit_code, text: text.to_owned() });
         self.doing.clear();
         self.needs_person = false;
+        self.nodes.iter_mut().filter(|row| row.stage == Stage::Copying).for_each(|row| row.stage = Stage::Serving);
         self.end_settling();
     }
 
@@ -511,5 +529,27 @@ mod tests {
         assert_eq!(second.nodes[1].progress(24.0), (Some(0.5), Some(5.0)));
         let text = serde_json::to_string(&second).unwrap();
         assert_eq!(serde_json::from_str::<RunProgress>(&text).unwrap(), second);
+    }
+
+    #[test]
+    fn a_run_has_no_less_time_left_than_its_copy() {
+        let mut progress = RunProgress::default();
+        progress
+            .begin(["n1".to_owned()], [0, 1].map(|pass| Segment { pass, planned: 20.0, ..Segment::default() }).into());
+        let mut tell = |at, event| {
+            let event = Stamped { v: 1, ts: String::new(), run: "r".into(), at, event };
+            note(&event, at).inspect(|note| progress.note(note));
+            progress.event(&event, at);
+            (progress.nodes[0].stage, progress.left(at).unwrap())
+        };
+        let copied = |rows, seconds| {
+            let pace = Some(crate::event::CopyPace::of(1_000, 0, rows, seconds));
+            Event::RowsProgress { statement: 1, rows, seconds, pace }
+        };
+        let sql = "INSERT INTO `galera_schema_shadow_1_a` SELECT ..".to_owned();
+        assert_eq!(tell(0.0, Event::RowsStarted { node: "n1".into(), statement: 1, sql }), (Stage::Copying, 40.0));
+        assert_eq!(tell(1.0, copied(100, 1.0)).1, 39.0);
+        assert_eq!(tell(100.0, copied(200, 100.0)).1, 400.0 + 20.0);
+        assert_eq!(tell(500.0, Event::ToiFinished { statement: 1, seconds: 0.1, error: None }), (Stage::Serving, 20.0));
     }
 }

@@ -1,8 +1,7 @@
 //! A copy meets Ctrl-C, or a disk that fills.
 
-use std::io::{Read, Write};
 use std::path::Path;
-use std::process::{ChildStdout, Command, Stdio};
+use std::process::Command;
 
 use galera_schema::sandbox::{Error, Options, Scoped};
 use libtest_mimic::{Completion, Trial};
@@ -12,7 +11,8 @@ use crate::folders::value;
 use crate::resume::Running;
 use crate::running::{assert_equal, assert_same_rows};
 use crate::servers;
-use crate::support::{BINARY, all_caught_up, database, schema, shared, trial};
+use crate::support::{all_caught_up, database, schema, shared, trial};
+use crate::terminal::Terminal;
 
 pub fn tests() -> Vec<Trial> {
     vec![
@@ -24,33 +24,18 @@ pub fn tests() -> Vec<Trial> {
 const TABLE: &str = "CREATE TABLE t (id INT PRIMARY KEY, n INT); INSERT INTO t SELECT seq, seq FROM seq_1_to_5000";
 const WIDEN: &str = "ALTER TABLE t MODIFY n BIGINT";
 
-fn read_until(screen: &mut ChildStdout, words: &str) {
-    let (mut shown, mut byte) = (Vec::new(), [0]);
-    while !shown.ends_with(words.as_bytes()) {
-        assert_eq!(screen.read(&mut byte).unwrap(), 1, "no `{words}` in {}", String::from_utf8_lossy(&shown));
-        shown.push(byte[0]);
-    }
-}
-
 async fn ctrl_c_asks_whether_to_drop_the_copy() -> Result<(), Error> {
     let sandbox = shared().await;
     loaded(&sandbox, "st_ctrl_c", TABLE).await;
-    let command = format!(
-        "exec {BINARY} --config {} apply --method shadow-table --hold-before swap --database st_ctrl_c -e '{WIDEN}'",
-        sandbox.schema_toml().display()
-    );
+    let command = ["apply", "--method", "shadow-table", "--hold-before", "swap", "-Dst_ctrl_c", "-e", WIDEN];
     let tables = "SELECT COUNT(*) FROM information_schema.tables WHERE table_schema = 'st_ctrl_c'";
-    for (answer, code, left) in [("y\n", 5, "1"), ("n\n", 6, "2")] {
-        let mut terminal = Command::new("script");
-        terminal.args(["-qefc", &command, "/dev/null"]).env("TERM", "dumb").env("NO_COLOR", "1");
-        let mut run = terminal.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-        let (mut keys, mut screen) = (run.stdin.take().unwrap(), run.stdout.take().unwrap());
-        for (words, typed) in [("[y/N] ", "y\n"), ("schema resume", "\x03"), ("Drop it instead? [y/N] ", answer)] {
-            read_until(&mut screen, words);
-            keys.write_all(typed.as_bytes()).unwrap();
-        }
-        screen.read_to_end(&mut Vec::new()).unwrap();
-        assert_eq!(run.wait().unwrap().code(), Some(code), "{answer}");
+    for (answer, code, left) in [("y", 5, "1"), ("n", 6, "2")] {
+        let mut terminal = Terminal::start(sandbox.dir(), &command);
+        terminal.answer("[y/N]", "y");
+        terminal.wait_for("schema resume");
+        terminal.press("\x03");
+        terminal.answer("Drop it instead? [y/N]", answer);
+        terminal.end(code);
         assert_eq!(value(&sandbox, tables).await?, left, "{answer}");
     }
     schema(&sandbox, &["abort", "--yes"]).expect_code(0);

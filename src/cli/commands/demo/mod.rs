@@ -122,7 +122,7 @@ async fn demo(args: &Args, global: &Global) -> Result<ExitCode, Failure> {
         drop(sandbox);
         progress.note("the sandbox is down and removed");
     }
-    output::print(&page)?;
+    output::print_folded(&page)?;
     if let (Some(file), Some(html)) = (&args.report, html) {
         output::save(file, html?.as_bytes(), output::Readers::All)?;
         progress.note(&format!("the page of the run is in {}", file.display()));
@@ -249,13 +249,18 @@ impl Measured {
 
     fn line_of(&self, lap: &Lap) -> SummaryRow {
         let statements = self.plan.statements.iter().filter(|statement| lap.statements.contains(&statement.index));
-        let (texts, reasons): (Vec<String>, Vec<String>) = statements
+        let (texts, mut reasons): (Vec<String>, Vec<String>) = statements
             .map(|statement| {
                 let text = statement.source.sql.split_whitespace().collect::<Vec<_>>().join(" ");
                 (text, statement.reasons.first().map(|reason| reason.text.clone()).unwrap_or_default())
             })
             .unzip();
-        let line = self.line(&texts.join("; "), How::Applied(lap.method), &reasons.join("; "), lap.window);
+        reasons.dedup();
+        let why = match lap.method {
+            Method::ShadowTable => "Copies are filled while clients write, and then swapped in.".to_owned(),
+            _ => reasons.join(" "),
+        };
+        let line = self.line(&texts.join("; "), How::Applied(lap.method), &why, lap.window);
         SummaryRow { during: lap.during(line.figures.gap), ..line }
     }
 }

@@ -2,10 +2,8 @@
 
 use std::time::Duration;
 
-use comfy_table::{CellAlignment, ColumnConstraint};
-
 use crate::plan::Method;
-use crate::report::{Style, table};
+use crate::report::{Grid, Style};
 use crate::sandbox::workload::Figures;
 use crate::text::thousands;
 
@@ -71,25 +69,13 @@ const WALL_LIMIT: f64 = 1.15;
 /// The table and the sentences below it.
 pub(super) fn print(summary: &Summary, style: Style) -> String {
     let mut page =
-        table(style, ["statement", "method", "wall time", "longest write gap", "p99 write", "retried", "failed"]);
-    for column in 2..=6 {
-        if let Some(column) = page.column_mut(column) {
-            column.set_cell_alignment(CellAlignment::Right);
-        }
-    }
-    // The texts of statements give way to the figures.
-    for column in 1..=6 {
-        if style.width >= 100
-            && let Some(column) = page.column_mut(column)
-        {
-            column.set_constraint(ColumnConstraint::ContentWidth);
-        }
-    }
+        Grid::new(["statement", "method", "wall time", "longest write gap", "p99 write", "retried", "failed"])
+            .with_prose(0);
     let idle = summary.idle.figures.longest_write_gap;
     for line in std::iter::once(&summary.idle).chain(&summary.applied).chain([&summary.plain]) {
         let gap = line.figures.longest_write_gap;
         page.add_row([
-            format!("{}\n{}", line.what, line.why),
+            format!("{}: {}", line.what, line.why),
             line.how.word().into(),
             format!("{:.1} s", line.wall.as_secs_f64()),
             milliseconds(gap),
@@ -98,7 +84,7 @@ pub(super) fn print(summary: &Summary, style: Style) -> String {
             format!("{} of {}", line.figures.failures(), thousands(line.figures.statements)),
         ]);
     }
-    let mut text = format!("{page}\n");
+    let mut text = page.render(style) + "\n";
     for line in std::iter::once(&summary.idle).chain(&summary.applied).chain([&summary.plain]) {
         for (error, count) in &line.figures.failed {
             text += &format!("  {}: {count} x {error}\n", line.what);
@@ -110,30 +96,32 @@ pub(super) fn print(summary: &Summary, style: Style) -> String {
     let statements: usize = rolls().map(|line| line.figures.statements).sum();
     let all: usize = summary.applied.iter().map(|line| line.figures.failures()).sum();
     let worst = rolls().max_by_key(|line| line.figures.longest_write_gap);
-    let during = worst.map_or("", |line| &line.during);
-    let worst = worst.map(|line| line.figures.longest_write_gap).unwrap_or_default();
-    let times = worst.as_secs_f64() / idle.as_secs_f64().max(1e-6);
     let mut add = |good: bool, sentence: String| {
         let mark = if good { style.good("ok") } else { style.bad("!!") };
         text += &format!("{mark}  {sentence}\n");
     };
-    add(
-        failures == 0,
-        format!("{failures} of the clients' {} statements failed during the rolls.", thousands(statements)),
-    );
+    if let Some(SummaryRow { figures, during, .. }) = worst {
+        let times = figures.longest_write_gap.as_secs_f64() / idle.as_secs_f64().max(1e-6);
+        add(
+            failures == 0,
+            format!("{failures} of the clients' {} statements failed during the rolls.", thousands(statements)),
+        );
+        add(
+            times <= GAP_LIMIT,
+            format!(
+                "During the rolls the longest time without a write of any client was {}, while {during}: {times:.1} times \
+                 that of the idle cluster (at most {GAP_LIMIT}). In plain TOI it was {}.",
+                milliseconds(figures.longest_write_gap),
+                milliseconds(summary.plain.figures.longest_write_gap)
+            ),
+        );
+    } else {
+        add(true, "The table is so small that no change needed a roll. More `--rows` show one.".into());
+    }
     if all > failures {
-        add(false, format!("{} failed during the other changes.", all - failures));
+        add(false, format!("{} of the clients' statements failed during changes that did not roll.", all - failures));
     }
     add(true, "Clients retry after error 1213, which comes from each other's writes and from DDL in TOI.".into());
-    add(
-        times <= GAP_LIMIT,
-        format!(
-            "During the rolls the longest time without a write of any client was {}, while {during}: {times:.1} times \
-             that of the idle cluster (at most {GAP_LIMIT}). In plain TOI it was {}.",
-            milliseconds(worst),
-            milliseconds(summary.plain.figures.longest_write_gap)
-        ),
-    );
     for (wall, parts) in &summary.rolls {
         let ratio = wall.as_secs_f64() / parts.as_secs_f64().max(1e-6);
         add(
@@ -220,5 +208,23 @@ mod tests {
         let bad = print(&summary, Style::plain(100));
         assert_eq!(bad.matches("!!").count(), 6, "{bad}");
         assert!(bad.contains("2 x connection lost"), "{bad}");
+    }
+
+    #[test]
+    fn a_demo_without_a_roll_at_80_columns() {
+        let copy = ["ALTER TABLE orders MODIFY customer BIGINT UNSIGNED NOT NULL"; 4].join("; ");
+        let summary = Summary {
+            idle: SummaryRow { how: How::Idle, ..line("Idle cluster", 10, 0) },
+            applied: vec![SummaryRow { how: How::Applied(Method::ShadowTable), ..line(&copy, 492, 0) }],
+            plain: SummaryRow { how: How::Plain, ..line("ALTER TABLE orders FORCE", 3_076, 0) },
+            rolls: Vec::new(),
+            acknowledged: 4_000,
+            lost: 0,
+            broken: Vec::new(),
+            left: Vec::new(),
+        };
+        let page = crate::report::fold(&print(&summary, Style::plain(80)), 80, 4);
+        assert!(page.lines().all(|line| line.chars().count() <= 80), "{page}");
+        insta::assert_snapshot!(page);
     }
 }

@@ -94,7 +94,7 @@ impl Logins<'_> {
                 let _ = session.execute(&format!("DROP USER {account}"), None).await;
                 return Err(failure);
             }
-            output::print(&format!("Created {account}; {} has its password.", path.display()))?;
+            output::print_folded(&format!("Created {account}; {} has its password.", path.display()))?;
         }
         session.execute(&duty.grant(&account, servers), None).await.map_err(refused)?;
         Ok(name)

@@ -28,6 +28,7 @@ use crate::plan::check::{Finding, Verdict};
 use crate::plan::facts::{NodeObservation, TableName, seen_nodes};
 use crate::report::{self, Style, printable};
 use crate::sql::ServerVersion;
+use crate::text::shell_word;
 use accounts::Logins;
 
 /// Finds the cluster and its balancers, writes `schema.toml`, and checks readiness.
@@ -260,10 +261,10 @@ async fn found(
     output::print(&write(&draft, at, read_only)?)?;
     let typed = folder.join(TYPED_LOGIN);
     if is_replaced && std::fs::remove_file(&typed).is_ok() {
-        output::print(&format!("Removed {}, which nothing uses any more.", typed.display()))?;
+        output::print_folded(&format!("Removed {}, which nothing uses any more.", typed.display()))?;
     }
     if created.is_none() {
-        output::print(&statements(servers, &args.account_host))?;
+        output::print_folded(&statements(servers, &args.account_host))?;
     }
     // From here on as every other command will see it.
     if created.is_some() {
@@ -349,7 +350,7 @@ async fn largest(connector: &Connector) -> Option<String> {
     };
     for node in connector.nodes() {
         if let Ok(table) = connector.observe(node, look).await {
-            return table.map(|table| table.to_string());
+            return table.map(|table| table.quoted());
         }
     }
     None
@@ -421,7 +422,7 @@ fn login(
     let user = settings.login.user.clone();
     if let (true, PasswordSource::Known(password)) = (at.typed && !read_only, &settings.login.password) {
         let file = accounts::write(folder, TYPED_LOGIN, &user, password.expose_secret())?;
-        output::print(&format!(
+        output::print_folded(&format!(
             "The password of {user} is stored in {}, which only you may read. `schema init --create-accounts` replaces it \
              with accounts of their own, and removes that file.",
             folder.join(&file).display()
@@ -522,6 +523,8 @@ fn answer(findings: &[Finding], table: &str, file: &Path, style: Style) -> Strin
         true => String::new(),
         false => format!(" --config {}", file.display()),
     };
+    // No application has a column of this name, so the example fits any table.
+    let example = format!("ALTER TABLE {table} ADD COLUMN schema_example INT");
     let _ = match findings.iter().any(|finding| finding.verdict == Verdict::Unseen && finding.advice.contains("GRANT "))
     {
         true => write!(
@@ -529,7 +532,7 @@ fn answer(findings: &[Finding], table: &str, file: &Path, style: Style) -> Strin
             "This account may not see enough. Let one that may create users make the two accounts.\n\
              Next: schema init{config} --user root --ask-pass --create-accounts"
         ),
-        false => write!(page, "Next: schema plan{config} -e 'ALTER TABLE {table} ADD COLUMN note TEXT'"),
+        false => write!(page, "Next: schema plan{config} -e {}", shell_word(&example)),
     };
     page
 }

@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use clap::ValueEnum;
 
 use crate::cli::Global;
-use crate::cli::terminal::output;
+use crate::cli::terminal::{output, screen};
 use crate::config::Offline;
 use crate::failure::{ExitCode, Failure};
 use crate::lint::{LintConfig, LintedFile, Settings, Severity, drop_needless, fold_causes, fold_repeated, name_others};
@@ -168,7 +168,7 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
             "Left out: {}. Files that `include` names below [lint] in schema.toml are read all the same.{tests}",
             files.join(", ")
         );
-        if args.format == Format::Human { output::print(&said)? } else { output::note(&said) }
+        if args.format == Format::Human { output::print_folded(&said)? } else { output::note(&said) }
     }
     let bad =
         |file: &LintedFile| file.findings.iter().any(|finding| fail_on.is_some_and(|least| finding.severity >= least));
@@ -197,7 +197,7 @@ fn links() -> report::Links {
 
 fn print(format: Format, fail_on: Option<Severity>, linted: &[LintedFile]) -> Result<(), Failure> {
     let text = match format {
-        Format::Human => report::human(linted),
+        Format::Human => report::human(linted, screen::width(&std::io::stdout())),
         Format::Json => report::json(linted),
         Format::Sarif => report::sarif(linted),
         Format::Github => report::github(linted),
@@ -206,7 +206,7 @@ fn print(format: Format, fail_on: Option<Severity>, linted: &[LintedFile]) -> Re
         Format::Markdown => report::markdown(linted, &links()),
     };
     match format {
-        Format::Human => output::print(&text)?,
+        Format::Human => output::print_folded(&text)?,
         Format::Github | Format::Junit | Format::Markdown => output::print_exactly(&text)?,
         Format::Json | Format::Sarif | Format::Gitlab => output::print_exactly(&crate::report::json(&text))?,
     }

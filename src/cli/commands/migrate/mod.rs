@@ -15,8 +15,8 @@ use address::EndpointAddress;
 use crate::cli::metrics::MetricsArg;
 use crate::cli::planning::{KeepArg, MethodArg};
 use crate::cli::terminal::consent::{Consent, Terminal};
+use crate::cli::terminal::output;
 use crate::cli::terminal::run_view::{RunFormat, RunView};
-use crate::cli::terminal::{live_view, output};
 use crate::cli::{Global, child};
 use crate::cluster::Connector;
 use crate::cluster::facts::glance_all;
@@ -119,7 +119,6 @@ impl Args {
 }
 
 fn ask_on_terminal(question: &Question) -> bool {
-    let _paused = live_view::pause();
     let text = printable(&format!("\nThe tool waits with this statement: {question}\nRun it?")).into_owned();
     Terminal::open().is_some_and(|mut terminal| terminal.yes(&text))
 }

@@ -42,7 +42,7 @@ pub(crate) struct Args {
     #[arg(value_name = "DATABASE[.TABLE]")]
     names: Vec<String>,
     /// Only this database; may be repeated.
-    #[arg(long, value_name = "DB")]
+    #[arg(long, short = 'D', value_name = "DB")]
     database: Vec<String>,
     /// Only this table, view or sequence, and the triggers on it; may be repeated. With one --database, it may be
     /// left out of the name.
