@@ -208,7 +208,7 @@ pub(crate) fn false_end_of_comment(text: &str, dialect: Dialect) -> Option<(usiz
 }
 
 const FALSE_END: &str = "This comment is followed by a lone CR (carriage return) or a Unicode line separator. A server ends a \
-                         comment at LF only, and would pass over what follows. Save the file with LF or CRLF line ends.";
+                         comment at LF only, and would skip what follows. Save the file with LF or CRLF line ends.";
 
 /// The direction that a file begins with, and whether it runs again and again. A name counts only as its framework reads it.
 fn by_name(file: MigrationFile<'_>, framework: Framework, evidence: Evidence) -> (Direction, bool) {

@@ -101,7 +101,7 @@ impl Status {
             for (name, facts) in self.seen() {
                 if facts.desync_count > 0 {
                     found.push(format!(
-                        "Node {name} is desynced ({} hold it so) and no run is open: a backup, a state transfer, or a leftover.",
+                        "Node {name} is desynced ({} hold it so) and no run is open: a backup, an SST or IST, or a leftover.",
                         facts.desync_count
                     ));
                 }

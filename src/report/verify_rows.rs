@@ -171,7 +171,7 @@ fn advice(table: &TableRows) -> Option<String> {
         false => "Decide which node has the right rows, and give each other one".to_owned(),
     };
     Some(format!(
-        "No statements are given: {why}. {nodes} a full state transfer: stop it, delete grastate.dat and ddl_recovery.log in \
+        "No statements are given: {why}. {nodes} a full state transfer (SST): stop it, delete grastate.dat and ddl_recovery.log in \
          its data folder, and start it with a right node as wsrep_sst_donor. Rows that only it has are lost, so dump them first."
     ))
 }

@@ -69,7 +69,7 @@ pub(crate) fn stray(char: char) -> Option<String> {
 pub(crate) fn open_comment(file: &str, start: usize, dialect: super::Dialect) -> Option<Mistake> {
     let last = super::Lexer::new(&file[start..], dialect).last()?;
     let (comment, at) = (last.text(&file[start..]), start + last.span.start as usize);
-    let why = "This comment does not end, so the rest of the file would be passed over. Close it with `*/`.";
+    let why = "This comment does not end, so the rest of the file would be skipped. Close it with `*/`.";
     (!comment.strip_prefix("/*")?.ends_with("*/")).then(|| Mistake { span: at..at + 2, why: why.to_owned() })
 }
 

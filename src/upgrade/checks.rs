@@ -291,11 +291,11 @@ fn transfer(subject: &Subject) -> Check {
     if !full.is_empty() {
         let window = shortest.map_or(String::new(), |seconds| format!("about {seconds:.0} s of writes"));
         let text = format!(
-            "FULL TRANSFER expected for {}: the others keep {window} (gcache.size), the node is expected to be away for {away:.0} s. Raise gcache.size, or upgrade when less is written.",
+            "SST (a full transfer) expected for {}: the others keep {window} (gcache.size), the node is expected to be away for {away:.0} s. Raise gcache.size, or upgrade when less is written.",
             full.join(", ")
         );
         return if crosses {
-            Check::fail(code, format!("{text} A full transfer between these versions does not work."))
+            Check::fail(code, format!("{text} An SST between these versions does not work."))
         } else {
             Check::warn(code, text)
         };
@@ -306,8 +306,8 @@ fn transfer(subject: &Subject) -> Check {
             code,
             verdict,
             format!(
-                "It is unknown whether {} will come back incrementally: gcache.size or the write rate could not be \
-                 read. Expect a full transfer.",
+                "It is unknown whether {} will come back by IST: gcache.size or the write rate could not be \
+                 read. Expect an SST.",
                 unknown.join(", ")
             ),
         );
@@ -318,7 +318,7 @@ fn transfer(subject: &Subject) -> Check {
     Check::pass(
         code,
         format!(
-            "Every node should come back incrementally: the others keep {window}, a node is expected to be away for {away:.0} s."
+            "Every node should come back by IST: the others keep {window}, a node is expected to be away for {away:.0} s."
         ),
     )
 }

@@ -50,7 +50,7 @@ const SERVERS: &[KnownBug] = &[
     KnownBug {
         id: "MDEV-35526", who: Who::After, when: When::StateTransferBy("mariabackup"),
         refuse: false,
-        what: "the mariabackup state transfer crashes the joining node, so every node must come back incrementally",
+        what: "the mariabackup SST crashes the joining node, so every node must come back by IST",
     },
     KnownBug {
         id: "MDEV-21002", who: Who::Either, when: When::Always, refuse: false,
@@ -62,7 +62,7 @@ const SERVERS: &[KnownBug] = &[
     },
     KnownBug {
         id: "MDEV-38579", who: Who::After, when: When::Always, refuse: false,
-        what: "an incremental transfer can end with a wrong position, and the node then needs a full one",
+        what: "an IST can end with a wrong position, and the node then needs an SST",
     },
     KnownBug {
         id: "MDEV-29293", who: Who::Either, when: When::Always,
@@ -71,7 +71,7 @@ const SERVERS: &[KnownBug] = &[
     },
     KnownBug {
         id: "MDEV-32115", who: Who::Either, when: When::StateTransferBy("rsync"), refuse: false,
-        what: "a full state transfer by rsync can corrupt tables with FULLTEXT indexes, so every node must come back incrementally",
+        what: "an SST by rsync can corrupt tables with FULLTEXT indexes, so every node must come back by IST",
     },
     KnownBug {
         id: "MDEV-29375", who: Who::After, when: When::FromGalera3, refuse: true,
@@ -86,8 +86,8 @@ const SERVERS: &[KnownBug] = &[
 /// Bugs of the provider library; `release` is the first sound one of Galera 4.
 #[rustfmt::skip]
 const PROVIDERS: &[(&str, u16, &str)] = &[
-    ("MDEV-31517", 25, "an error in a configuration file makes the node ask for a full transfer when it next starts; check the files before the start (`check_config`)"),
-    ("galera 26.4.27", 27, "an incremental transfer can arrive without all its write sets, and the node then needs a full one"),
+    ("MDEV-31517", 25, "an error in a configuration file makes the node ask for an SST when it next starts; check the files before the start (`check_config`)"),
+    ("galera 26.4.27", 27, "an IST can arrive without all its write sets, and the node then needs an SST"),
 ];
 
 /// A bug that this upgrade can meet.

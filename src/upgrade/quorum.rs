@@ -42,7 +42,7 @@ impl Votes {
     fn single_point(&self, away: Option<&str>) -> Option<(&str, u64)> {
         let all = self.all.saturating_sub(away.and_then(|away| self.of(away)).unwrap_or(0));
         let known: u64 = self.nodes.iter().map(|(_, weight)| weight).sum();
-        let arbitrators = ("the arbitrator", self.all.saturating_sub(known));
+        let arbitrators = ("the arbitrator (garbd)", self.all.saturating_sub(known));
         let nodes = self.nodes.iter().map(|(name, weight)| (name.as_str(), *weight));
         nodes
             .chain([arbitrators])

@@ -55,8 +55,8 @@ fn line(plan: &UpgradePlan, node: &NodePlan) -> String {
         None => "runs the target already",
         Some(Step::Join) => "runs the target; tables and settings are verified",
         Some(Step::Check) => match node.transfer {
-            TransferForecast::Incremental => "expected back by incremental transfer",
-            TransferForecast::Full => "expected back by FULL transfer",
+            TransferForecast::Incremental => "expected back by IST",
+            TransferForecast::Full => "expected back by SST (a full transfer)",
             TransferForecast::Unknown => "how it will come back is not known",
         },
         Some(_) => "was left half-way; installed again",

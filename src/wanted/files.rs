@@ -171,7 +171,7 @@ impl Reader {
         let Some(mut declared) = Declared::parse(text, dialect) else {
             let words = sql::first_words(text);
             return Err(bad(&place, format!("`{words}` creates no table, view, trigger, routine, event or sequence."))
-                .hint("A wanted schema holds only CREATE statements. For a folder of migrations, use `schema apply FOLDER`."));
+                .hint("A declarative schema holds only CREATE statements. For a folder of migrations, use `schema apply FOLDER`."));
         };
         match declared.database.take() {
             Some(database) if self.databases.is_empty() => self.databases.push(database),

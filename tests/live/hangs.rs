@@ -50,7 +50,7 @@ async fn apply_and_status_name_the_stuck_node() -> Result<(), Error> {
     let began = Instant::now();
     let page = schema(&sandbox, &["status"]).expect_code(4).stdout;
     measured(&[("reported", reported), ("status", began.elapsed())]);
-    assert_says(&page, &["Writes stand", &format!("Node n2 is stuck in `{INDEX}`"), "kill -9", "is in progress"]);
+    assert_says(&page, &["Writes are blocked", &format!("Node n2 is stuck in `{INDEX}`"), "kill -9", "is in progress"]);
     let status: Value = serde_json::from_str(&schema(&sandbox, &["status", "--format", "json"]).stdout).unwrap();
     assert_eq!(status["hang"], message["hang"]);
     assert_eq!(status["run"]["run"], message["run"]);

@@ -707,7 +707,7 @@ async fn a_full_transfer_is_announced() -> Result<(), Error> {
     let check =
         plan["checks"].as_array().unwrap().iter().find(|check| check["code"] == "incremental-transfer").unwrap();
     assert_eq!(check["finding"], "warning", "{check}");
-    assert!(check["text"].as_str().unwrap().starts_with("FULL TRANSFER expected for n1"), "{check}");
+    assert!(check["text"].as_str().unwrap().starts_with("SST (a full transfer) expected for n1"), "{check}");
 
     let mut run = Running::start(&site, &["run", "--to", new()]);
     assert!(run.wait_for(Running::is_step("n1", "install")));

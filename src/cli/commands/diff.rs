@@ -24,7 +24,7 @@ Examples:
   schema diff --databases 'shop_*' schema/
   schema diff old/ new/")]
 pub(crate) struct Args {
-    /// The wanted schema: a folder of CREATE statements, or a dump without data. With two, the first stands for the database, and no
+    /// The declarative schema: a folder of CREATE statements, or a dump without data. With two, the first stands for the database, and no
     /// cluster is needed.
     #[arg(value_name = "FOLDER", num_args = 1..=2, required = true)]
     folders: Vec<PathBuf>,

@@ -108,7 +108,7 @@ async fn in_hang(hang: Hang, connector: &Connector, settings: &Settings, fleet: 
         nodes,
         balancers,
         run: run.map_err(Unseen::from),
-        kept: Err(Unseen { why: "tables are not read while writes stand".to_owned(), grant: None }),
+        kept: Err(Unseen { why: "tables are not read while writes are blocked".to_owned(), grant: None }),
         revertible_swaps: Vec::new(),
         leftovers: Vec::new(),
         scarce_ids: Vec::new(),

@@ -147,12 +147,12 @@ pub(crate) const BUGS: &[Bug] = &[
         since: &[v(10, 5, 27), v(10, 6, 20), v(10, 11, 10), v(11, 4, 4)],
         ..bug(
             "MDEV-35526",
-            "The mariabackup state transfer crashes the joining node.",
+            "The mariabackup SST crashes the joining node.",
             &[v(10, 5, 28), v(10, 6, 21), v(10, 11, 11), v(11, 4, 5)],
         )
     },
     bug("MDEV-21002", "A node can bounce between Synced and Joining after it came back.", &[v(10, 4, 13), v(10, 5, 2)]),
-    Bug { since: &[v(11, 4, 4)], ..bug("MDEV-38579", "An incremental transfer can end with a wrong position.", &[]) },
+    Bug { since: &[v(11, 4, 4)], ..bug("MDEV-38579", "An IST can end with a wrong position.", &[]) },
     bug(
         "MDEV-29293",
         "A node can hang for good in commit order when a connection is killed while it commits.",
@@ -160,7 +160,7 @@ pub(crate) const BUGS: &[Bug] = &[
     ),
     bug(
         "MDEV-32115",
-        "A full state transfer by rsync can corrupt tables with FULLTEXT indexes.",
+        "An SST by rsync can corrupt tables with FULLTEXT indexes.",
         &[v(10, 11, 17), v(11, 4, 11), v(11, 8, 7)],
     ),
     bug(

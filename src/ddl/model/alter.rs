@@ -14,7 +14,7 @@ use crate::ddl::ast::{
 };
 
 /// What lets a clause pass where there is nothing to do.
-pub(crate) const PASSES: &str = "IF EXISTS passes over what does not exist.";
+pub(crate) const PASSES: &str = "IF EXISTS skips what does not exist.";
 /// The same for a clause that makes something.
 pub(super) const KEEPS: &str = "IF NOT EXISTS keeps what is there.";
 

@@ -127,7 +127,7 @@ pub(super) fn refusals(scene: &Scene<'_>) -> Vec<Refusal> {
             if scene.statement.kind == Kind::CreateDatabase && !def.or_replace && !def.if_not_exists =>
         {
             if let Some(name) = def.name.as_ref().filter(|name| scene.catalog.is_read(&name.value)) {
-                let text = format!("There is a database {} already. IF NOT EXISTS passes over that.", name.value);
+                let text = format!("There is a database {} already. IF NOT EXISTS skips that.", name.value);
                 found.push(Refusal::fit(name.span, text));
             }
         }
@@ -203,7 +203,7 @@ fn account(scene: &Scene<'_>, found: &mut Vec<Refusal>) {
             let text = if wanted {
                 format!("There is no {shown}. {PASSES}")
             } else {
-                format!("There is {shown} already. IF NOT EXISTS passes over that.")
+                format!("There is {shown} already. IF NOT EXISTS skips that.")
             };
             found.push(Refusal::fit(account.span, text));
         }

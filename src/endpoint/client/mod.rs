@@ -53,7 +53,7 @@ mod command {
 const FILE_BESIDE: &str = "LOAD DATA LOCAL stands in one command with a schema change or a large change of rows. Nothing was run. Send it alone.";
 const FOR_ONE_NODE: &str = "Only one node would run what stands in a comment /*!99997 .. */. Leave it out.";
 const CLIENT_GONE: &str = "The tool has closed its connection during a change, perhaps at a timeout of its own. The change is \
-    finished all the same, and the tool's next start passes over it.";
+    finished all the same, and the tool's next start skips it.";
 
 /// One client and its session with the node.
 struct Client {

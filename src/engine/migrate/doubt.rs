@@ -35,7 +35,7 @@ fn explained(doubt: Doubt) -> &'static str {
              such row changes."
         }
         Doubt::NeedsResult => {
-            "An earlier start has run this same statement. If it is passed over, the tool gets neither its rows nor its variables."
+            "An earlier start has run this same statement. If it is skipped, the tool gets neither its rows nor its variables."
         }
         Doubt::Unconfirmed => {
             "An earlier start has sent this same statement, and it is unknown whether it was committed. Look at the rows."

@@ -466,7 +466,7 @@ impl<'a> Migration<'a> {
         let is_first = error.kind == RefusalKind::NeedsConsent && self.earlier.is_empty() && !self.is_service();
         let avoid = "A later statement may ask too. `--dry-run` shows all questions at once, and `--wait-for-answer 30m` holds the \
                      tool until you have answered.";
-        let repair = endpoint.seen().repair_step.map(|step| format!("{step} What has run is passed over afterwards."));
+        let repair = endpoint.seen().repair_step.map(|step| format!("{step} What has run is skipped afterwards."));
         repair.into_iter().chain(is_first.then(|| avoid.to_owned())).fold(error.failure, Failure::hint)
     }
 

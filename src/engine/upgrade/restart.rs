@@ -198,10 +198,10 @@ impl Runner<'_> {
         let text = match (how, write_sets) {
             ("incremental", Some(0)) => "It had missed no write sets.".to_owned(),
             ("incremental", Some(number)) => {
-                format!("It came back by incremental transfer of {number} write sets in {seconds:.1} s.")
+                format!("It came back by IST of {number} write sets in {seconds:.1} s.")
             }
-            ("incremental", None) => format!("It came back by incremental transfer in {seconds:.1} s."),
-            ("full", _) => format!("It came back by FULL transfer in {seconds:.1} s."),
+            ("incremental", None) => format!("It came back by IST in {seconds:.1} s."),
+            ("full", _) => format!("It came back by SST (a full transfer) in {seconds:.1} s."),
             _ => format!("It came back in {seconds:.1} s; its log does not say how."),
         };
         self.joins.insert(name.to_owned(), how.to_owned());

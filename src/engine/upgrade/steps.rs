@@ -51,12 +51,12 @@ impl Runner<'_> {
             known => known,
         };
         let text = match expected {
-            TransferForecast::Incremental => "It should come back by incremental transfer.".to_owned(),
+            TransferForecast::Incremental => "It should come back by IST.".to_owned(),
             TransferForecast::Full => format!(
-                "FULL TRANSFER expected: the others keep about {:.0} s of writes, the node may be away for {away:.0} s.",
+                "SST (a full transfer) expected: the others keep about {:.0} s of writes, the node may be away for {away:.0} s.",
                 window.unwrap_or_default()
             ),
-            TransferForecast::Unknown => "It is unknown how it will come back. Expect a full transfer.".to_owned(),
+            TransferForecast::Unknown => "It is unknown how it will come back. Expect an SST.".to_owned(),
         };
         let kind = UpgradeEvent::TransferForecast { forecast: expected, window_seconds: window, away_seconds: away };
         self.report(kind, node, text);
@@ -67,7 +67,7 @@ impl Runner<'_> {
         let target = self.plan.target.version;
         if needs_what_fails(expected, from, target) {
             return Err(format!(
-                "{node} may need a full transfer to come back, and a full transfer between its version and {target} \
+                "{node} may need an SST to come back, and an SST between its version and {target} \
                  does not work. Raise gcache.size on the other nodes, or continue when there are fewer writes."
             ));
         }

@@ -15,7 +15,7 @@ const NO_ROLLBACK: &str =
 const ELSEWHERE: &str = "Another changeset undoes this one. Let Liquibase print the SQL (`liquibase rollback-sql`), \
                          and apply that.";
 const MALFORMED: &str = "This is no mark that Liquibase takes, so it is not clear which statements run. Correct it.";
-const BEFORE_FIRST: &str = "Statements stand before the first changeset, and Liquibase would pass over them. Begin the file with \
+const BEFORE_FIRST: &str = "Statements stand before the first changeset, and Liquibase would skip them. Begin the file with \
                             `--liquibase formatted sql`, or add `--framework plain`.";
 
 /// Whether a line is the one that begins a changelog.

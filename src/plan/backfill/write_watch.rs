@@ -224,7 +224,7 @@ impl WantedWatch {
             Purpose::Key => Outcome::Unwatched(Some(Reason::new(
                 ReasonCode::WritesFenced,
                 format!(
-                    "A row of {table} whose primary key a client changes meanwhile may be passed over, or changed twice. {why}"
+                    "A row of {table} whose primary key a client changes meanwhile may be skipped, or changed twice. {why}"
                 ),
             ))),
             Purpose::Source { for_good: true, what, .. } if long => Outcome::Refused(Reason::new(

@@ -45,7 +45,7 @@ impl Hang {
         if !locked.is_empty() {
             way_out.push(format!(
                 "On {locked}, end any session that holds LOCK TABLES, FLUSH TABLES or a backup lock, and try KILL on \
-                 the statement's thread. Then run FLUSH LOCAL TABLES there. Go on only if writes still stand."
+                 the statement's thread. Then run FLUSH LOCAL TABLES there. Go on only if writes are still blocked."
             ));
         }
         let nodes = names(stuck.iter());
@@ -67,13 +67,14 @@ impl Hang {
                  {survivor} only."
             ));
         }
-        way_out.push(format!("When writes go on, start MariaDB on {nodes}. A full state transfer follows."));
+        way_out.push(format!("When writes go on, start MariaDB on {nodes}. A full state transfer (SST) follows."));
         Self { stuck, way_out }
     }
 
     /// What has happened, then the way out: a line for each node and each step.
     pub fn text(&self) -> String {
-        let mut lines = vec!["Writes stand on the whole cluster, at the latest when flow control begins.".to_owned()];
+        let mut lines =
+            vec!["Writes are blocked on the whole cluster, at the latest when flow control begins.".to_owned()];
         for stuck in &self.stuck {
             lines.push(format!("  {}", stuck.text()));
         }

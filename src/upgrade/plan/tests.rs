@@ -359,7 +359,7 @@ fn a_full_transfer_is_announced_and_refused_where_it_cannot_work() {
     let busy = |case: &mut Case| case.all(|facts| facts.rates.received_bytes = 5e6);
     let plan = check(busy, "incremental-transfer", Verdict::Warned);
     assert!(plan.nodes.iter().all(|node| node.transfer == TransferForecast::Full));
-    assert!(crate::upgrade::human(&plan).contains("FULL TRANSFER expected for n1, n2, n3"));
+    assert!(crate::upgrade::human(&plan).contains("SST (a full transfer) expected for n1, n2, n3"));
     let over = |case: &mut Case| {
         busy(case);
         case.all(|facts| facts.version = crate::sql::ServerVersion::new(10, 6, 20));

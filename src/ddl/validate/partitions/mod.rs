@@ -411,7 +411,7 @@ impl MaintenanceCheck<'_, '_> {
                         "Partitions by HASH or KEY are not dropped by name. COALESCE PARTITION 1 makes them one fewer.";
                     return self.refuse(None, text);
                 }
-                let advice = "DROP PARTITION IF EXISTS passes over what does not exist.";
+                let advice = "DROP PARTITION IF EXISTS skips what does not exist.";
                 if !if_exists && !names.iter().all(|name| self.exists(name, advice)) {
                     return;
                 }
