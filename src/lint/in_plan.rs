@@ -4,7 +4,7 @@ use super::file::nested_statements::Texts;
 use super::{Context, Finding, History, ParsedFile, Sink, find};
 use crate::ddl::ast::Kind;
 use crate::ddl::model::Catalog;
-use crate::ddl::{Reason, parse};
+use crate::ddl::{KEPT_PREFIX, Reason, parse};
 use crate::migration::{Framework, Migration, MigrationFile, Reading};
 use crate::plan::{Plan, StatementSource};
 use crate::sql::{Dialect, quote_name};
@@ -75,6 +75,8 @@ fn findings(script: &str, before: &Catalog) -> Vec<Finding> {
     let reading = Reading { framework: Some(Framework::Plain), ..Reading::default() };
     let migration = Migration::read(MigrationFile { reading: &reading, ..MigrationFile::new("-", script) }, dialect);
     let (texts, mut history, mut sink) = (Texts::default(), History::new(&context), Sink::default());
+    // Refusing is the planner's job. It may offer a script in which a refused statement runs, with the same mistake.
+    history.doubt_all();
     let file = ParsedFile::read(&migration, &context, &texts, &mut |follow| follow(&mut history));
     for rule in RULES.into_iter().filter_map(find) {
         sink.begin(rule.id, rule.severity);
@@ -82,7 +84,11 @@ fn findings(script: &str, before: &Catalog) -> Vec<Finding> {
             check(&file, &mut sink);
         }
     }
-    sink.into_findings().into_iter().filter(|finding| !finding.quiet).collect()
+    // `restore` renames what no application knows.
+    sink.into_findings()
+        .into_iter()
+        .filter(|finding| !finding.quiet && !finding.message.contains(KEPT_PREFIX))
+        .collect()
 }
 
 #[cfg(test)]
@@ -92,11 +98,12 @@ mod tests {
     use crate::plan::tests::planned;
     use crate::plan::{Policy, Rolling};
 
-    const TABLE: &str = "CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY, a INT NOT NULL DEFAULT 1, b INT)";
+    const TABLES: &str = "CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY, a INT NOT NULL DEFAULT 1, b INT);
+                         CREATE TABLE child (id INT PRIMARY KEY, FOREIGN KEY (id) REFERENCES t (id))";
 
     #[test]
     fn what_breaks_an_application_is_said_once_at_its_statement() {
-        let before = Catalog::from_dump(&format!("USE app; {TABLE}"), Settings::of("10.11.19".parse().unwrap()));
+        let before = Catalog::from_dump(&format!("USE app; {TABLES}"), Settings::of("10.11.19".parse().unwrap()));
         for (sql, expected) in [
             ("ALTER TABLE t MODIFY id BIGINT", "1 lint:lost-attribute"),
             ("ALTER TABLE t MODIFY id INT COMMENT 'key'", "1 lint:lost-attribute"),
@@ -111,7 +118,7 @@ mod tests {
             ("RENAME TABLE t TO u; CREATE VIEW t AS SELECT * FROM u", ""),
             ("CREATE TABLE u (a INT); ALTER TABLE u ADD id INT NOT NULL PRIMARY KEY", ""),
         ] {
-            let mut plan = planned("10.11.19", TABLE, sql, &Policy::default(), Rolling::Nodes(3));
+            let mut plan = planned("10.11.19", TABLES, sql, &Policy::default(), Rolling::Nodes(3));
             warn_in(&mut plan, &before);
             let mut found = Vec::new();
             for statement in &plan.statements {

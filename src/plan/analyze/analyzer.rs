@@ -444,7 +444,7 @@ impl<'c> StatementAnalyzer<'c> {
         analysis.take_protection(protection);
         if let Some(change) = &change {
             analysis.take_rows(change, database);
-            analysis.notes.extend(backfill::timestamps::overwritten(analysis, change.verb, self.catalog));
+            analysis.notes.extend(backfill::timestamps::overwritten(analysis, change, self.catalog));
             let has_rows = |it: &Deletion| {
                 matches!(self.origins.at(Some(&it.table.database), &it.table.table, self.catalog), Rows::In(..))
             };

@@ -2,20 +2,21 @@
 
 use crate::ddl::Reason;
 use crate::ddl::model::Catalog;
-use crate::dml::{Verb, updated_columns};
+use crate::dml::{Change, updated_columns};
 use crate::plan::Analysis;
 use crate::reason_code::ReasonCode;
 
 /// A warning for each such column. `catalog` is the schema that the statement meets.
-pub(in crate::plan) fn overwritten(analysis: &Analysis, verb: Verb, catalog: &Catalog) -> Vec<Reason> {
+pub(in crate::plan) fn overwritten(analysis: &Analysis, change: &Change, catalog: &Catalog) -> Vec<Reason> {
     let mut warnings = Vec::new();
-    for name in &analysis.effect.names {
-        let Some(table) = catalog.table(Some(&name.database), &name.table).table() else { continue };
+    for (database, name) in &change.changed {
+        let database = database.as_deref().or(analysis.source.database.as_deref());
+        let Some(table) = catalog.table(database, name).table() else { continue };
         for column in table.columns.iter().filter(|column| column.on_update_now).map(|column| &column.name) {
-            let updated = updated_columns(verb, &analysis.source.sql, analysis.dialect);
+            let updated = updated_columns(change.verb, &analysis.source.sql, analysis.dialect);
             if updated.is_some_and(|updated| !updated.contains(&column.to_lowercase())) {
                 let text = format!(
-                    "`{column}` of {name} has ON UPDATE CURRENT_TIMESTAMP, so each changed row loses its time. To keep the \
+                    "`{column}` of `{name}` has ON UPDATE CURRENT_TIMESTAMP, so each changed row loses its time. To keep the \
                      times, also set `{column} = {column}`."
                 );
                 warnings.push(Reason::new(ReasonCode::TimestampsOverwritten, text));
@@ -49,7 +50,7 @@ mod tests {
         ] {
             let plan = planned("10.11.19", tables, sql, &Policy::default(), Rolling::Nodes(3));
             let why = plan.statements.last().unwrap().why();
-            assert_eq!(why.contains("`updated_at` of app.orders has ON UPDATE"), is_named, "{sql}: {why}");
+            assert_eq!(why.contains("`updated_at` of `orders` has ON UPDATE"), is_named, "{sql}: {why}");
         }
     }
 }
