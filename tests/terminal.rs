@@ -5,12 +5,14 @@ use std::io::{Read, Write};
 use std::path::Path;
 use std::process::Child;
 use std::sync::mpsc::{Receiver, channel};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use nix::pty::{Winsize, openpty};
 use regex::Regex;
 
 const COLUMNS: u16 = 80;
+/// A live view draws for ever, so a wait for words that never come needs an end.
+const PATIENCE: Duration = Duration::from_secs(180);
 
 pub struct Terminal {
     child: Child,
@@ -46,7 +48,9 @@ impl Terminal {
     }
 
     pub fn wait_for(&mut self, words: &str) {
+        let began = Instant::now();
         while !self.screen().contains(words) {
+            assert!(began.elapsed() < PATIENCE, "no `{words}` in\n{}", self.screen());
             let block = self.output.recv().unwrap_or_else(|_| panic!("no `{words}` in\n{}", self.screen()));
             self.written.extend(block);
         }

@@ -1,6 +1,9 @@
 //! Writes `docs/commands.md` from the definition of the command line, and keeps it current.
 
+use std::sync::LazyLock;
+
 use clap::{Arg, Args, Command};
+use regex::Regex;
 
 use super::help::{self, GROUPS};
 use crate::config::ConnectionArgs;
@@ -89,10 +92,11 @@ fn row(option: &Arg) -> String {
     format!("| {} |\n", cells.join(" | "))
 }
 
-/// Help as Markdown. Outside of code, `--` would become a dash, and the other signs markup.
+/// Help as Markdown. Options become code, and no sign outside of code becomes markup.
 fn prose(help: &str) -> String {
+    static OPTION: LazyLock<Regex> = LazyLock::new(|| Regex::new("--[a-z-]+").unwrap());
     let parts = help.split('`').enumerate().map(|(at, part)| match at % 2 {
-        0 => part.replace('*', "\\*").replace('<', "\\<").replace("--", "\\--"),
+        0 => OPTION.replace_all(part, "`$0`").replace('*', "\\*").replace('<', "\\<"),
         _ => part.to_owned(),
     });
     Vec::from_iter(parts).join("`")

@@ -4,6 +4,7 @@ use anstyle::{AnsiColor, Style as Ansi};
 use unicode_width::UnicodeWidthChar;
 
 use super::Style;
+use super::fold::wrap;
 use super::track::{Pulse, Row, RunProgress, Stage, Tone};
 use crate::text::seconds;
 
@@ -85,12 +86,11 @@ impl ScreenLine {
 pub(crate) fn draw(progress: &RunProgress, now: f64, turn: usize, screen: Screen) -> Vec<String> {
     let width = usize::from(screen.style.width);
     let line = || ScreenLine::new(screen);
-    let doing = line().add(CYAN, &spinner(turn, screen.unicode).to_string());
-    let doing = doing.add(PLAIN, " ").add(PLAIN, if progress.doing.is_empty() { "beginning" } else { &progress.doing });
-    if progress.began == 0.0 || progress.nodes.is_empty() {
-        return vec![doing.text];
-    }
     let room = usize::from(screen.height).saturating_sub(1);
+    let doing = doing(&progress.doing, turn, (room / 6).clamp(1, 4), screen);
+    if progress.began == 0.0 || progress.nodes.is_empty() {
+        return doing;
+    }
     let mut lines = vec![line().add(BOLD, &progress.command).add(PLAIN, "  ").add(PLAIN, &progress.title).text];
     lines.push(whole(progress, now, screen));
     if room >= progress.nodes.len() + 8 {
@@ -104,7 +104,7 @@ pub(crate) fn draw(progress: &RunProgress, now: f64, turn: usize, screen: Screen
         }
         lines.extend(pulse(progress, names, screen));
     }
-    let last = room.saturating_sub(lines.len() + 2).min(5);
+    let last = room.saturating_sub(lines.len() + doing.len() + 1).min(5);
     if last > 0 && !progress.notes.is_empty() {
         lines.push(String::new());
         let skip = progress.notes.len().saturating_sub(last);
@@ -119,10 +119,22 @@ pub(crate) fn draw(progress: &RunProgress, now: f64, turn: usize, screen: Screen
         }
     }
     if progress.end.is_none() {
-        lines.push(doing.text);
+        lines.extend(doing);
     }
     lines.truncate(room.max(1));
     lines
+}
+
+/// What the run does or waits for, on `most` lines at most. The end of such a text says what a person can do.
+fn doing(text: &str, turn: usize, most: usize, screen: Screen) -> Vec<String> {
+    let text = if text.is_empty() { "beginning" } else { text };
+    let mut parts = wrap(text.split_whitespace(), usize::from(screen.style.width).saturating_sub(3));
+    let last = parts.split_off(most.min(parts.len()) - 1).join(" ");
+    parts.push(last);
+    let signs = std::iter::once(spinner(turn, screen.unicode)).chain(std::iter::repeat(' '));
+    let line =
+        |(sign, part): (char, String)| ScreenLine::new(screen).add(CYAN, &format!("{sign} ")).add(PLAIN, &part).text;
+    signs.zip(parts).map(line).collect()
 }
 
 /// How much of the run is done, and when it is expected to end.

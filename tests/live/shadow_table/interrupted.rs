@@ -32,7 +32,7 @@ async fn ctrl_c_asks_whether_to_drop_the_copy() -> Result<(), Error> {
     for (answer, code, left) in [("y", 5, "1"), ("n", 6, "2")] {
         let mut terminal = Terminal::start(sandbox.dir(), &command);
         terminal.answer("[y/N]", "y");
-        terminal.wait_for("schema resume");
+        terminal.wait_for("resume`");
         terminal.press("\x03");
         terminal.answer("Drop it instead? [y/N]", answer);
         terminal.end(code);
