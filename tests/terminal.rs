@@ -52,7 +52,7 @@ impl Terminal {
         while !self.screen().contains(words) {
             assert!(began.elapsed() < PATIENCE, "no `{words}` in\n{}", self.screen());
             let block = self.output.recv().unwrap_or_else(|_| panic!("no `{words}` in\n{}", self.screen()));
-            self.written.extend(block);
+            self.written.extend(block.into_iter().chain(self.output.try_iter().flatten()));
         }
     }
 
