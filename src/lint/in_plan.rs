@@ -4,7 +4,7 @@ use super::file::nested_statements::Texts;
 use super::{Context, Finding, History, ParsedFile, Sink, find};
 use crate::ddl::ast::Kind;
 use crate::ddl::model::Catalog;
-use crate::ddl::{KEPT_PREFIX, Reason, parse};
+use crate::ddl::{Reason, parse};
 use crate::migration::{Framework, Migration, MigrationFile, Reading};
 use crate::plan::{Plan, StatementSource};
 use crate::sql::{Dialect, quote_name};
@@ -84,10 +84,10 @@ fn findings(script: &str, before: &Catalog) -> Vec<Finding> {
             check(&file, &mut sink);
         }
     }
-    // `restore` renames what no application knows.
+    // No application knows the names of kept objects, or of a table that is filled before it gets its own.
     sink.into_findings()
         .into_iter()
-        .filter(|finding| !finding.quiet && !finding.message.contains(KEPT_PREFIX))
+        .filter(|finding| !finding.quiet && !finding.message.contains("galera_schema_"))
         .collect()
 }
 

@@ -3,7 +3,7 @@
 use super::definer::definer;
 use super::has_definer;
 use crate::ddl::Reason;
-use crate::plan::{Plan, PlannedStatement};
+use crate::plan::{Method, Plan, PlannedStatement};
 use crate::reason_code::ReasonCode;
 use crate::sql::{Cursor, Dialect, tokens};
 use crate::text::first_few;
@@ -16,7 +16,7 @@ pub(crate) fn name_definer(plan: &mut Plan, account: Option<&str>) {
     let Some(first) = own.first_mut() else { return };
     let text = format!(
         "The account {} becomes the definer of {}. If that account is dropped, each statement that uses such an object fails \
-         with error 1449. A DEFINER clause names a lasting account.",
+         (1449). A DEFINER clause names a lasting account.",
         account.unwrap_or("that applies this"),
         first_few(&names)
     );
@@ -24,7 +24,7 @@ pub(crate) fn name_definer(plan: &mut Plan, account: Option<&str>) {
 }
 
 fn runs_as_its_creator(statement: &PlannedStatement, dialect: Dialect) -> bool {
-    if statement.idle || !has_definer(statement.effect.kind) {
+    if statement.idle || statement.method() == Method::Refuse || !has_definer(statement.effect.kind) {
         return false;
     }
     let tokens = tokens(&statement.source.sql, dialect);

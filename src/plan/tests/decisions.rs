@@ -1,7 +1,7 @@
 //! Decisions that take a whole migration. Each table holds a case, and its nearest neighbours that are decided otherwise.
 
-use super::{TABLES, TableChange, plan, planned};
-use crate::plan::{LateIndexes, Method, Plan, PlannedStatement, Policy, Rolling, Strategy, VerifyRows};
+use super::{TABLES, TableChange, plan, planned, planned_in};
+use crate::plan::{LateIndexes, Method, Plan, PlannedStatement, Policy, Rolling, Situation, Strategy, VerifyRows};
 
 fn last(sql: &str) -> PlannedStatement {
     plan(sql).statements.pop().unwrap()
@@ -197,4 +197,13 @@ fn other_sessions_replay_only_the_constant_variables_that_they_need() {
     ] {
         assert_eq!(last(&format!("{settings}; UPDATE t SET a = {value}")).source.session.len(), replayed, "{settings}");
     }
+}
+
+#[test]
+fn a_roll_without_a_balancer_says_what_forbids_the_copy() {
+    let policy = Policy { forbid: [Strategy::PtOsc].into(), ..Policy::default() };
+    let situation =
+        Situation { against_roll: Some("No load balancer is configured"), ..Situation::new("10.11.19", &policy, "") };
+    let plan = planned_in(situation, "CREATE TABLE t (id INT PRIMARY KEY, a INT)", "ALTER TABLE t ADD INDEX (a)");
+    assert!(plan.statements[0].why().contains("`pt-osc` in `forbid`, which forbids shadow tables too"));
 }

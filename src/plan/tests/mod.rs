@@ -57,7 +57,11 @@ pub(crate) fn plan(sql: &str) -> Plan {
 
 /// The plan of a migration in the database `app`, as if each table had 20 million rows.
 pub(crate) fn planned(version: &str, tables: &str, sql: &str, policy: &Policy, rolling: Rolling) -> Plan {
-    let profile = ServerProfile::of(version.parse().unwrap());
+    planned_in(Situation { rolling, ..Situation::new(version, policy, "galera_schema") }, tables, sql)
+}
+
+fn planned_in(situation: Situation<'_>, tables: &str, sql: &str) -> Plan {
+    let profile = ServerProfile::of(situation.server_version.parse().unwrap());
     let dump = format!("CREATE DATABASE app CHARACTER SET utf8mb4; USE app; {tables}");
     let mut catalog = Catalog::from_dump(&dump, profile.settings.clone());
     let mut sizes = BTreeMap::new();
@@ -73,7 +77,7 @@ pub(crate) fn planned(version: &str, tables: &str, sql: &str, policy: &Policy, r
         };
         sizes.insert(TableName::new("app", &table.name), facts);
     }
-    let situation = Situation { rolling, sizes: &sizes, ..Situation::new(version, policy, "galera_schema") };
+    let situation = Situation { sizes: &sizes, ..situation };
     let texts = [Text::new("-e", sql)];
     let analyzer =
         Analyzer { texts: &texts, way: Direction::Up, database: Some("app"), profile: &profile, programs: &[] };
