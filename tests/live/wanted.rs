@@ -64,7 +64,7 @@ async fn pull_edit_and_apply() -> Result<(), Error> {
     let folder = Folder::of(&[]);
     assert_eq!(in_shop(&sandbox, &["pull", folder.path()]).expect_code(0).stdout.lines().count(), 11);
     diff(&sandbox, &folder).expect_code(0);
-    assert_says(&apply(&sandbox, &folder, &[]).expect_code(0), &["matches the folder it"]);
+    assert_says(&apply(&sandbox, &folder, &[]).expect_code(0), &["matches the folder"]);
     in_shop(&sandbox, &["plan", "--to", folder.path()]).expect_code(0);
 
     sandbox.nodes()[0].execute_in("shop", "INSERT INTO customer () VALUES (); ALTER TABLE log COMMENT 'x'").await?;

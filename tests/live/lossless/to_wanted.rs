@@ -128,7 +128,7 @@ const CASES: &[Case] = &[
         present: "CREATE TABLE t (id INT KEY, a INT, KEY (a), CONSTRAINT t_ibfk_7 FOREIGN KEY (a) REFERENCES t (id));
                   INSERT INTO t VALUES (1, 1)",
         wanted: "CREATE TABLE t (id INT KEY, a INT, FOREIGN KEY (a) REFERENCES t (id))",
-        says: "matches the folder it",
+        says: "matches the folder",
         ..ONE_ROW
     },
     Case {
