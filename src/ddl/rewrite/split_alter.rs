@@ -61,9 +61,9 @@ pub fn split(
     let whole = Unsplit { statement, alter, text, applied, profile };
     let Some(mut best) = whole.parts(&groups) else { return Vec::new() };
     let mut groups = groups;
-    // Fewer statements are better, as long as they cost no more.
+    // Fewer statements are better, as long as they cost no more. The last two would join into the whole, which is judged already.
     let mut at = 0;
-    while at + 1 < groups.len() {
+    while groups.len() > 2 && at + 1 < groups.len() {
         let mut joined = groups.clone();
         let next = joined.remove(at + 1);
         joined[at].extend(next);
@@ -109,7 +109,7 @@ struct Unsplit<'a> {
 impl Unsplit<'_> {
     /// The groups as statements, judged in their order; `None` when one of them is doubtful, or the end is another.
     fn parts(&self, groups: &[Vec<&Clause>]) -> Option<Vec<SplitPart>> {
-        let before = self.applied.before.as_deref()?;
+        let before = self.applied.before.as_ref()?;
         let mut catalog = Catalog::of(before.clone(), self.profile.settings.clone());
         let head = self.text.get(..self.alter.clauses.first()?.span.start as usize)?;
         let mut parts = Vec::with_capacity(groups.len());

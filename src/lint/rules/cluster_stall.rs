@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use foldhash::HashSet;
 
-use crate::ddl::ast::{AlterTable, BaseType, Body, Clause, ColumnDef, Ident, LockWait, Operation};
+use crate::ddl::ast::{AlterTable, BaseType, Body, Clause, ColumnDef, Ident, KeyType, LockWait, Operation};
 use crate::ddl::model::{Applied, Column, same_name};
 use crate::ddl::{Algorithm, Moves, append_members, judge};
 use crate::lint::clauses::names_charset;
@@ -133,6 +133,11 @@ fn blame(file: &ParsedFile<'_>, unit: &Unit<'_>) -> Range<usize> {
         return unit.range(only.span);
     }
     let worst = alter.clauses.iter().find(|clause| {
+        // Judging a clause is slow, and a plain index alone never rebuilds a table in place.
+        let is_plain_index = matches!(&clause.operation, Operation::AddKey(key) if key.key_type == KeyType::Index);
+        if is_plain_index && whole.is_rebuild() && whole.algorithm == Algorithm::Inplace {
+            return false;
+        }
         let own = unit.clause_cost(clause);
         own.is_some_and(|own| own.moves == whole.moves && own.algorithm == whole.algorithm)
     });
