@@ -1,5 +1,8 @@
 //! A plan that `plan --out` has saved, and how the plan of today differs from it.
 
+use serde::Deserialize;
+use serde_json::Value;
+
 use super::seal::{FORMAT, seal_of};
 use super::{Basis, Plan, PlannedStatement};
 use crate::sql::without_secrets;
@@ -26,9 +29,11 @@ pub(crate) enum Difference {
 impl SavedPlan {
     /// Parses a saved plan. `None` where its hash is missing or wrong; an error where the file is no plan.
     pub(crate) fn read(file: &[u8]) -> Result<Option<Self>, serde_json::Error> {
-        let plan: Plan = serde_json::from_slice(file)?;
+        // From a `Value`, as the journal's plans are: each further source compiles the readers of all of a plan's types again.
+        let written: Value = serde_json::from_slice(file)?;
+        let plan = Plan::deserialize(&written)?;
         // Accept either hash: another release has other fields, and a tool may have reordered the keys of this release's file.
-        let seals = [serde_json::from_slice(file)?, serde_json::to_value(&plan)?].map(seal_of);
+        let seals = [written, serde_json::to_value(&plan)?].map(seal_of);
         let basis = plan.basis.clone().filter(|basis| seals.contains(&basis.hash));
         Ok(basis.map(|basis| Self { plan, basis }))
     }
