@@ -155,6 +155,8 @@ impl Round<'_> {
         self.set_up().await;
         let mut paused = None;
         if !self.reverts {
+            // The later steps are those of the swap and the clean-up, among which a run does not pause.
+            self.site.change.steps /= 4;
             let (mut run, step) = self.run_to_a_step().await;
             // The run hears of a pause with its next heartbeat.
             let pause = async {

@@ -79,7 +79,7 @@ impl<'a> Round<'a> {
     /// Runs the command up to a random step; without one if it ends before. If it is refused because a node is down, the
     /// operator does what the refusal advises.
     pub async fn run_to_a_step(&mut self) -> (Process, Option<Held>) {
-        let mut left = self.dice.up_to(self.change.steps);
+        let mut left = self.dice.up_to(self.site.change.steps);
         let mut step = self.site.gate.hold(move |_| {
             left -= 1;
             left == 0

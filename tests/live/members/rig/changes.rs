@@ -75,7 +75,7 @@ const SHADOW_COLUMN: Change = Change {
     ..TOI
 };
 
-const PT_OSC: Change = Change { name: "pt-osc", method: "pt-osc", policy: "", steps: 20, ..SHADOW_COLUMN };
+const PT_OSC: Change = Change { name: "pt-osc", method: "pt-osc", policy: "", steps: 8, ..SHADOW_COLUMN };
 
 const BACKFILL: Change = Change {
     name: "backfill",
@@ -83,7 +83,7 @@ const BACKFILL: Change = Change {
     // Up to 50,000 rows are changed without chunks.
     more_rows: Some("INSERT INTO accounts SELECT seq, 0 FROM seq_1000_to_51000"),
     shows_in: "app.accounts HAVING MIN(visits) = 1 AND MAX(visits) = 1",
-    steps: 20,
+    steps: 100,
     ..TOI
 };
 

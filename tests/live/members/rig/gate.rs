@@ -110,13 +110,12 @@ impl Gate {
 
 /// The statement without a leading comment and settings, if it is a step.
 fn step(mut sql: &str) -> Option<&str> {
+    // A chunk and the row of a barrier share one request with the start of their transaction.
+    sql = sql.split_once("START TRANSACTION; ").map_or(sql, |(_, rest)| rest);
     for (opening, closing) in [("/*", "*/"), ("SET STATEMENT", " FOR ")] {
         if sql.starts_with(opening) {
             sql = sql.split_once(closing)?.1.trim_start();
         }
-    }
-    if is_barrier_row(sql) {
-        return Some(sql);
     }
     let writes = ["CREATE", "ALTER", "DROP", "RENAME", "ANALYZE", "INSERT", "REPLACE", "UPDATE"];
     let has_any = |words: &[&str]| words.iter().any(|word| sql.contains(word));
@@ -127,7 +126,6 @@ fn step(mut sql: &str) -> Option<&str> {
     (is_about_the_swap || sql.contains(BARRIER) || !has_any(&["`galera_schema`", "galera_schema."])).then_some(sql)
 }
 
-/// It shares one request with its settings and its transaction.
 pub fn is_barrier_row(step: &str) -> bool {
     step.contains("INSERT INTO") && step.contains(BARRIER)
 }
