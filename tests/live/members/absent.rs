@@ -43,6 +43,8 @@ async fn start_past_the_barrier(node: &Node) {
 /// Runs a command while the last node is down, and starts that node.
 async fn run_without_the_last_node(site: &Site, command: &[&str]) -> Result<(), Error> {
     let node = site.sandbox.nodes().last().unwrap();
+    // A server of the balancer that has never had a client counts as a spare place.
+    site.all_serve().await;
     node.stop().await?;
     assert_needs_gone_node(site, command, node).await;
     site.run(&[command, &["--gone-node", node.name()]].concat()).await;

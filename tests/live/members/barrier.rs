@@ -4,13 +4,12 @@
 use galera_schema::sandbox::{Error, Node};
 use libtest_mimic::Trial;
 
-use super::rig::changes::{COPY, INDEX, TRIGGER};
-use super::rig::gate::is_barrier_row;
+use super::rig::changes::{COPY, Change, INDEX, TRIGGER};
+use super::rig::gate::{is_barrier_row, is_of_a_barrier, nth};
 use super::rig::nodes::{self, Backup, Joined};
 use super::rig::{Process, Site};
 use crate::referee::snapshot::Snapshot;
 use crate::sites::backup::{Copy, dump, dump_as_it_is};
-use crate::support::error_logs::BARRIER;
 use crate::support::trial;
 
 pub fn tests() -> Vec<Trial> {
@@ -22,18 +21,9 @@ pub fn tests() -> Vec<Trial> {
     ]
 }
 
-/// Takes the statement of a barrier with this number, from 0.
-fn barrier_step(number: usize) -> impl FnMut(&str) -> bool + Send {
-    let mut seen = 0;
-    move |step| {
-        seen += usize::from(step.contains(BARRIER));
-        seen > number
-    }
-}
-
 /// How many statements the barriers since the last call have taken.
 fn barrier_steps(site: &Site) -> usize {
-    let steps = site.gate.take_steps().iter().filter(|step| step.contains(BARRIER)).count();
+    let steps = site.gate.take_steps().iter().filter(|step| is_of_a_barrier(step)).count();
     assert!(steps > 0, "the run has set no barrier");
     steps
 }
@@ -76,9 +66,9 @@ async fn members_restart_and_join_afterwards() -> Result<(), Error> {
 async fn a_member_restarts_at_each_statement() -> Result<(), Error> {
     let mut site = Site::up(3, TRIGGER).await;
     site.run(&TRIGGER.apply(&[])).await;
-    for number in 0..barrier_steps(&site) {
+    for number in 1..=barrier_steps(&site) {
         site.load(TRIGGER).await;
-        let (run, step) = site.apply_until(barrier_step(number)).await;
+        let (run, step) = site.apply_until(nth(number, is_of_a_barrier)).await;
         eprintln!("n3 stops before: {}", step.sql);
         site.node(2).stop().await?;
         drop(step);
@@ -94,9 +84,9 @@ async fn a_member_restarts_at_each_statement() -> Result<(), Error> {
 async fn a_node_joins_at_each_statement() -> Result<(), Error> {
     let mut site = Site::up(2, TRIGGER).await;
     site.run(&TRIGGER.apply(&[])).await;
-    for number in 0..barrier_steps(&site) {
+    for number in 1..=barrier_steps(&site) {
         site.load(TRIGGER).await;
-        let (run, step) = site.apply_until(barrier_step(number)).await;
+        let (run, step) = site.apply_until(nth(number, is_of_a_barrier)).await;
         eprintln!("a node joins before: {}", step.sql);
         let node = site.add_node(Some("n2")).await;
         drop(step);
@@ -118,6 +108,8 @@ async fn no_replica_and_no_replay_stops() -> Result<(), Error> {
     let mut site = Site::empty(3, "").await;
     let second = site.second_site(2).await;
     site.load(COPY).await;
+    // `replicate_do_db` skips the DDL that creates the journal, so the dumps must have its tables.
+    site.run(&Change { sql: "ALTER TABLE orders COMMENT 'copied'", ..COPY }.apply(&[])).await;
     // The node that writes the barrier's row could log it in another way than those that apply it.
     let sources = [site.node(0), site.node(1)];
     let dumps = [dump(&sources[0]).await, dump(&sources[1]).await];

@@ -6,7 +6,7 @@ use galera_schema::sandbox::Error;
 use libtest_mimic::Trial;
 
 use super::rig::changes::{COPY, Change};
-use super::rig::gate::{ends_the_proof, is_chunk, is_swap};
+use super::rig::gate::{ends_the_proof, is_chunk, is_swap, nth};
 use super::rig::nodes::{self, Joined};
 use super::rig::{DRAIN_TIMEOUT, Process, Site};
 use crate::support::{measured, trial};
@@ -84,13 +84,13 @@ async fn a_silent_node_does_not_slow_a_copy() -> Result<(), Error> {
     let n3 = site.node(2);
     let (mut run, first_chunk) = site.apply_until(is_chunk).await;
     n3.pause()?;
-    let (logins, since) = (site.gate.logins(&n3), Instant::now());
-    let mut chunks = 0;
-    let mut later_chunk = site.gate.hold(move |step| {
-        chunks += usize::from(is_chunk(step));
-        chunks == CHUNKS
-    });
+    // The first timeout is how the run learns of the silence.
+    let mut next_chunk = site.gate.hold(nth(2, is_chunk));
     drop(first_chunk);
+    let held = run.reaches(&mut next_chunk).await;
+    let (logins, since) = (site.gate.logins(&n3), Instant::now());
+    let mut later_chunk = site.gate.hold(nth(CHUNKS, is_chunk));
+    drop(held);
     assert!(run.reaches(&mut later_chunk).await.is_some());
     measured(&[("chunks", since.elapsed())]);
     assert!(site.gate.logins(&n3) - logins < CHUNKS / 2, "the run asks n3 for each chunk");

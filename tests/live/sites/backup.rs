@@ -41,13 +41,13 @@ pub async fn dump_as_it_is(node: &Node) -> String {
 }
 
 /// Makes a `mariadb-backup` of the node, and prepares it.
-pub async fn back_up_files(source: &Node, folder: &Path) {
+pub async fn back_up_files(source: &Node, folder: &Path, options: &[&str]) {
     // It reads only the files of its own series.
     let program = other_server().unwrap_or_else(|| "/".into()).join("usr/bin/mariadb-backup").display().to_string();
     let defaults = format!("--defaults-file={}", source.client_home().join("my.cnf").display());
     let (data, target) =
         (format!("--datadir={}", source.data_dir().display()), format!("--target-dir={}", folder.display()));
-    run(&program, source, &[&defaults, "--backup", "--galera-info", &data, &target], b"").await;
+    run(&program, source, &[&[&defaults, "--backup", &data, &target], options].concat(), b"").await;
     run(&program, source, &["--no-defaults", "--prepare", &target], b"").await;
 }
 
@@ -114,7 +114,7 @@ impl Copy {
     pub async fn of_files(source: &Node) -> Self {
         let server = without_galera().await;
         let (node, folder) = (&server.nodes()[0], server.dir().join("backup"));
-        back_up_files(source, &folder).await;
+        back_up_files(source, &folder, &[]).await;
         let (data, mut words) = (node.data_dir(), backup_info(&folder, "binlog").into_iter());
         node.stop().await.unwrap();
         let swap =

@@ -4,7 +4,7 @@ use galera_schema::sandbox::workload::Dice;
 
 use super::events::Kind;
 use crate::members::rig::changes::{COPY, Change, KEPT_COPY};
-use crate::members::rig::gate::{Held, is_chunk};
+use crate::members::rig::gate::{Held, is_chunk, nth};
 use crate::members::rig::{Listed, Process, Site};
 use crate::support::PATIENCE;
 use crate::support::error_logs::{ErrorLogs, Harm};
@@ -79,11 +79,8 @@ impl<'a> Round<'a> {
     /// Runs the command up to a random step; without one if it ends before. If it is refused because a node is down, the
     /// operator does what the refusal advises.
     pub async fn run_to_a_step(&mut self) -> (Process, Option<Held>) {
-        let mut left = self.dice.up_to(self.site.change.steps);
-        let mut step = self.site.gate.hold(move |_| {
-            left -= 1;
-            left == 0
-        });
+        let number = self.dice.up_to(self.site.change.steps) as usize;
+        let mut step = self.site.gate.hold(nth(number, |_| true));
         let mut down = self.site.sandbox.nodes().iter().find(|node| !node.is_running()).cloned();
         loop {
             let mut run = self.start(&self.command()).await;

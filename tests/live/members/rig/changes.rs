@@ -9,8 +9,8 @@ pub struct Change {
     pub policy: &'static str,
     /// A statement that adds rows beforehand.
     pub more_rows: Option<&'static str>,
-    /// A table that gets the statistics of a large one.
-    pub large: Option<&'static str>,
+    /// A table that gets the statistics of a large one, with so many pages.
+    pub large: Option<(&'static str, u64)>,
     /// A FROM clause that gives a row once the change is made, and none before.
     pub shows_in: &'static str,
     /// About how many [steps](super::gate) a run takes on three nodes.
@@ -60,7 +60,7 @@ pub const COPY: Change = Change {
 };
 
 /// A roll builds the indexes of the copy, and the old table is dropped node by node.
-pub const LARGE_COPY: Change = Change { name: "late-indexes", large: Some("orders"), ..COPY };
+pub const LARGE_COPY: Change = Change { name: "late-indexes", large: Some(("orders", 20_000)), ..COPY };
 
 pub const KEPT_COPY: Change = Change { name: "keep-old", policy: "keep_old = '7d'", ..COPY };
 
@@ -98,7 +98,8 @@ pub const TRIGGER: Change = Change {
 pub const LARGE_DROP: Change = Change {
     name: "large-drop",
     sql: "DROP TABLE shelves",
-    large: Some("shelves"),
+    // A table that TOI deletes within `max_stall` is left to TOI while a node is away.
+    large: Some(("shelves", 50_000_000)),
     shows_in: "information_schema.tables WHERE table_schema = 'app' HAVING SUM(table_name = 'shelves') = 0",
     steps: 10,
     ..TOI

@@ -123,11 +123,15 @@ fn step(mut sql: &str) -> Option<&str> {
         return None;
     }
     let is_about_the_swap = sql.starts_with("REPLACE") && has_any(&[".proven_rows", ".handover"]);
-    (is_about_the_swap || sql.contains(BARRIER) || !has_any(&["`galera_schema`", "galera_schema."])).then_some(sql)
+    (is_about_the_swap || is_of_a_barrier(sql) || !has_any(&["`galera_schema`", "galera_schema."])).then_some(sql)
+}
+
+pub fn is_of_a_barrier(step: &str) -> bool {
+    step.contains(BARRIER)
 }
 
 pub fn is_barrier_row(step: &str) -> bool {
-    step.contains("INSERT INTO") && step.contains(BARRIER)
+    step.contains("INSERT INTO") && is_of_a_barrier(step)
 }
 
 pub fn creates_the_copy(step: &str) -> bool {
@@ -144,6 +148,15 @@ pub fn ends_the_proof(step: &str) -> bool {
 
 pub fn is_swap(step: &str) -> bool {
     step.starts_with("RENAME") && step.contains("`app`.`orders` TO `app`.`galera_schema_")
+}
+
+/// Takes the step of this kind with this number, from 1.
+pub fn nth(number: usize, is_kind: fn(&str) -> bool) -> impl FnMut(&str) -> bool + Send {
+    let mut seen = 0;
+    move |step| {
+        seen += usize::from(is_kind(step));
+        seen == number
+    }
 }
 
 /// Takes the step that follows the first one of this kind.

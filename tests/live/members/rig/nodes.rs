@@ -73,7 +73,7 @@ pub struct Backup(TempDir);
 impl Backup {
     pub async fn of(node: &Node) -> Self {
         let folder = tempfile::tempdir().unwrap();
-        back_up_files(node, folder.path()).await;
+        back_up_files(node, folder.path(), &["--galera-info"]).await;
         Self(folder)
     }
 

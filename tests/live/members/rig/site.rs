@@ -93,17 +93,17 @@ impl Site {
             self.node(0).execute_in("app", sql).await.unwrap();
         }
         all_caught_up(&self.sandbox).await;
-        if let Some(table) = change.large {
-            self.enlarge(table).await;
+        if let Some((table, pages)) = change.large {
+            self.enlarge(table, pages).await;
         }
         self.start_clients().await;
     }
 
-    async fn enlarge(&self, table: &str) {
+    async fn enlarge(&self, table: &str, pages: u64) {
         // A rename makes InnoDB read the statistics again.
         let sql = format!(
             "SET wsrep_on = OFF, sql_log_bin = 0; UPDATE mysql.innodb_table_stats SET n_rows = 4000000, \
-             clustered_index_size = 20000 WHERE table_name = '{table}'; RENAME TABLE {table} TO away, away TO {table}"
+             clustered_index_size = {pages} WHERE table_name = '{table}'; RENAME TABLE {table} TO away, away TO {table}"
         );
         for node in self.sandbox.nodes() {
             node.execute_in("app", &sql).await.unwrap();
