@@ -110,6 +110,7 @@ async fn no_replica_and_no_replay_stops() -> Result<(), Error> {
     site.load(COPY).await;
     // `replicate_do_db` skips the DDL that creates the journal, so the dumps must have its tables.
     site.run(&Change { sql: "ALTER TABLE orders COMMENT 'copied'", ..COPY }.apply(&[])).await;
+    site.gate.take_steps();
     // The node that writes the barrier's row could log it in another way than those that apply it.
     let sources = [site.node(0), site.node(1)];
     let dumps = [dump(&sources[0]).await, dump(&sources[1]).await];
