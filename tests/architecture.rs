@@ -331,6 +331,7 @@ fn the_map_names_what_is_there() {
 #[test]
 fn ddl_passes_through_the_doors() {
     let senders = [
+        "src/engine/apply/door/barrier.rs",
         "src/engine/apply/door/local.rs",
         "src/engine/apply/door/toi.rs",
         // RSU pauses the node's appliers.

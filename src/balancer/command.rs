@@ -126,7 +126,15 @@ impl Command {
             };
             nodes.push(NodeView::of(node, vec![place]));
         }
-        Ok(View { balancer: self.label.clone(), kind: "command", nodes, monitors: Vec::new(), last: Vec::new(), notes })
+        Ok(View {
+            balancer: self.label.clone(),
+            kind: "command",
+            nodes,
+            monitors: Vec::new(),
+            last: Vec::new(),
+            notes,
+            down: Vec::new(),
+        })
     }
 
     /// Runs the script's `action` and reads the node's state back.

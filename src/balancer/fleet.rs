@@ -89,6 +89,11 @@ impl Fleet {
         self.permit = Some(permit);
     }
 
+    /// Takes over the balancers of the same configuration, opened for other nodes.
+    pub(crate) fn replace_balancers(&mut self, reopened: Self) {
+        self.balancers = reopened.balancers;
+    }
+
     pub fn labels(&self) -> impl Iterator<Item = &str> {
         self.balancers.iter().map(|balancer| balancer.label())
     }

@@ -62,6 +62,17 @@ pub struct View {
     pub last: Vec<String>,
     /// What a person should know about the balancer as a whole, one sentence each.
     pub notes: Vec<String>,
+    /// The servers beside the nodes that get no sessions. They may be nodes that are away.
+    #[serde(skip)]
+    pub down: Vec<DownServer>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DownServer {
+    /// The balancer's name for it.
+    pub name: String,
+    /// The balancer knows that it has never answered a client.
+    pub is_unused: bool,
 }
 
 impl View {

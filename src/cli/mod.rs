@@ -9,6 +9,7 @@ mod databases;
 mod doc_examples_test;
 mod folder;
 mod habits;
+mod gone_nodes;
 mod help;
 mod input;
 mod metrics;

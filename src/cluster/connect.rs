@@ -9,7 +9,7 @@ use super::login::{Credentials, Login};
 use super::missing_grant::quoted_account;
 use super::session::pool::Pool;
 use super::{ClusterError, Session};
-use crate::config::{Node, Settings, Timeouts};
+use crate::config::{Address, Node, Settings, Timeouts};
 use crate::server_error;
 
 /// The default database of the sessions that only look or keep the journal. With the account, it tells them from clients in the
@@ -32,10 +32,21 @@ pub(crate) trait Progress: Debug + Send + Sync {
     fn waits_for(&self, text: String);
 }
 
+/// A node that a command goes without.
+#[derive(Clone, Debug)]
+pub(crate) struct AwayNode {
+    pub(crate) name: String,
+    /// Where the configuration has it.
+    pub(crate) address: Option<Address>,
+    /// The user has agreed that it will need an SST.
+    pub(crate) is_gone: bool,
+}
+
 /// The nodes of the cluster, and how to log in.
 #[derive(Clone, Debug)]
 pub struct Connector {
     pub(super) nodes: Vec<Node>,
+    away: Vec<AwayNode>,
     credentials: Credentials,
     timeouts: Timeouts,
     /// The servers refuse whatever would write, in every session.
@@ -55,7 +66,15 @@ impl Connector {
         let (user, origin) = (login.user.clone(), login.origin.clone());
         let credentials = Credentials { user, password, origin, tls: settings.tls.clone() };
         let (nodes, timeouts) = (settings.nodes.clone(), settings.timeouts);
-        Ok(Self { nodes, credentials, timeouts, read_only: settings.read_only, progress: None, pool: Pool::default() })
+        Ok(Self {
+            nodes,
+            away: Vec::new(),
+            credentials,
+            timeouts,
+            read_only: settings.read_only,
+            progress: None,
+            pool: Pool::default(),
+        })
     }
 
     /// This connector, reporting to `progress`.
@@ -99,6 +118,25 @@ impl Connector {
     /// The nodes, in the order of the configuration.
     pub fn nodes(&self) -> &[Node] {
         &self.nodes
+    }
+
+    pub(crate) fn away(&self) -> &[AwayNode] {
+        &self.away
+    }
+
+    /// Moves a node from [`Self::nodes`] to [`Self::away`]. It need not be configured.
+    pub(crate) fn leave_out(&mut self, name: &str, is_gone: bool) {
+        let address = self.nodes.extract_if(.., |node| node.name == name).next().map(|node| node.address);
+        match self.away.iter_mut().find(|node| node.name == name) {
+            Some(known) => known.is_gone |= is_gone,
+            None => self.away.push(AwayNode { name: name.to_owned(), address, is_gone }),
+        }
+    }
+
+    /// Adds a node that has joined the cluster.
+    pub(crate) fn take_in(&mut self, node: Node) {
+        self.away.retain(|away| away.name != node.name);
+        self.nodes.push(node);
     }
 
     /// The account that the program logs in with.

@@ -78,7 +78,7 @@ async fn nodes(connector: &Connector, seed: &Address) -> Result<Vec<Node>, Clust
 }
 
 /// The address that a member reports. Without `port` in its option file it says port 0, and is sought at the port of the seed.
-fn reported(text: &str, seed: &Address) -> Option<Address> {
+pub(super) fn reported(text: &str, seed: &Address) -> Option<Address> {
     Address::parse(text.strip_suffix(":0").unwrap_or(text), port_of(seed)).ok()
 }
 

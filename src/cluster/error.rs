@@ -74,6 +74,9 @@ pub enum ClusterError {
     /// A statement was not sent, because it could hang the cluster.
     #[error("{0}")]
     WouldHang(String),
+    /// Nothing was sent, because the members have changed or the lease is in doubt. The text says which.
+    #[error("{0}")]
+    NotNow(String),
     /// A statement outside of replication has found its table locked at every attempt.
     #[error(
         "On node {node}, {table} was in use at every attempt for {seconds} s, and waiting for its lock could cost the \
@@ -121,9 +124,9 @@ impl ClusterError {
         self.code() == Some(server_error::STATEMENT_TIMEOUT)
     }
 
-    /// Whether the node takes no statements now, because it has lost the cluster: it did nothing (ER_UNKNOWN_COM_ERROR).
+    /// Whether nothing was done, because the node has lost the cluster (ER_UNKNOWN_COM_ERROR) or the cluster is changing.
     pub(crate) fn is_not_ready(&self) -> bool {
-        self.code() == Some(server_error::UNKNOWN_COM_ERROR)
+        self.code() == Some(server_error::UNKNOWN_COM_ERROR) || matches!(self, Self::NotNow(_))
     }
 
     /// Whether the same request may succeed a little later, without anybody doing anything.
@@ -135,7 +138,7 @@ impl ClusterError {
         match self {
             Self::Connect { reason, .. } => !matches!(reason, ConnectReason::Denied | ConnectReason::Tls),
             Self::Server { code, .. } => LOCKS.contains(code) || KILLS.contains(code) || OF_NODE.contains(code),
-            Self::Interrupted { .. } | Self::Unusable { .. } => true,
+            Self::Interrupted { .. } | Self::Unusable { .. } | Self::NotNow(_) => true,
             _ => false,
         }
     }
@@ -165,6 +168,11 @@ impl ClusterError {
     pub(crate) fn is_read_only(&self) -> bool {
         self.code() == Some(server_error::OPTION_PREVENTS_STATEMENT)
             && self.server_message().is_some_and(|message| message.contains("read-only"))
+    }
+
+    /// Whether the account may not switch replication off, or may not write on a node with `read_only`. TOI needs neither.
+    pub(crate) fn needs_toi(&self) -> bool {
+        self.code() == Some(server_error::SPECIFIC_ACCESS_DENIED_ERROR) || self.is_read_only()
     }
 
     /// Whether a privilege is missing.

@@ -164,7 +164,9 @@ impl LeaseRow {
 
     /// Whether the holder waits at a checkpoint, and would come back after another run.
     pub(crate) fn may_be_passed(&self) -> bool {
-        self.waits.is_some() && !self.is_gone() && self.holder.as_ref().is_some_and(|holder| holder.comes_back)
+        self.waits.as_ref().is_some_and(|wait| wait.reason != Wait::FOR_NODE)
+            && !self.is_gone()
+            && self.holder.as_ref().is_some_and(|holder| holder.comes_back)
     }
 
     /// Describes the holder.

@@ -5,12 +5,12 @@ use std::path::{Path, PathBuf};
 
 use futures_util::future::LocalBoxFuture;
 
-use crate::balancer::Fleet;
 use crate::cluster::facts::{Tables, tables};
 use crate::cluster::{ClusterError, Connector, Session, programs, quote_text, snapshot};
 use crate::config::{Settings, decoded};
 use crate::ddl::ServerProfile;
 use crate::ddl::model::{Catalog, ColumnId};
+use crate::engine::runtime::away;
 use crate::failure::Failure;
 use crate::plan::facts::TableName;
 use crate::sql::Dialect;
@@ -252,7 +252,7 @@ pub(super) async fn digests(connector: &Connector, settings: &Settings, names: &
             Err(error) => all.blind.push(blind(source, &error, error.grant().unwrap_or_default())),
         }
     }
-    match Fleet::open(&settings.balancers, connector.nodes(), settings.policy.min_serving) {
+    match away::fleet(&settings.balancers, connector, settings.policy.min_serving) {
         Ok(fleet) => {
             for (source, seen) in fleet.queries(names).await {
                 match seen {

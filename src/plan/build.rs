@@ -69,6 +69,7 @@ pub fn build(mut analyses: Vec<Analysis>, situation: &Situation<'_>) -> Plan {
         check_timeout: None,
         writer: None,
         without: Vec::new(),
+        away: Vec::new(),
         rates: Some(situation.rates),
         basis: None,
         sent: None,

@@ -71,13 +71,15 @@ pub use method::passes::passes;
 pub use method::pt_osc::TableCopy;
 pub(crate) use method::pt_osc::{COPY_TOOL, table_copy};
 pub(crate) use method::rejected_writes::{is_among, rejected_on};
+pub use method::shadow_table::inflow::Inflow;
 pub use method::shadow_table::revertible_swap::{OldTable, RevertibleSwap, SwapBack, SwapId};
 pub use method::shadow_table::{
     AlterStep, KeyNames, KeyStage, Keyless, LateIndexes, Link, Mirror, RangeProof, RowCopy, ShadowLink, ShadowTable,
     with_row_variables,
 };
 pub(crate) use method::temporary_names::{
-    GUARD_PREFIX, OLD_TABLE_PREFIX, OWN_SESSION, SHADOW_TABLE_PREFIX, SWAP_BACK_MIRROR_PREFIX, SWAP_BACK_TABLE_PREFIX,
+    GUARD_PREFIX, OLD_TABLE_PREFIX, OWN_SESSION, SHADOW_TABLE_PREFIX, STAND_IN_PREFIX, SWAP_BACK_MIRROR_PREFIX,
+    SWAP_BACK_TABLE_PREFIX,
 };
 pub(crate) use new_tables::{NewTables, TINY_ROWS};
 pub(crate) use passing::obstacle_to_passing;

@@ -385,9 +385,12 @@ pub struct Plan {
     /// The node that takes the clients' writes, where that is one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub writer: Option<Writer>,
-    /// Nodes that were lost for good during the run, which finishes without them.
+    /// The nodes that `--gone-node` has given up.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub without: Vec<String>,
+    /// The other nodes that are known to be away. The run must leave them able to join by IST.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub away: Vec<String>,
     #[serde(default)]
     pub policy: Policy,
     /// What the user asked for with `--method`.
@@ -445,6 +448,14 @@ impl Plan {
     /// Whether a pass takes nodes out of rotation.
     pub(crate) fn rolls(&self) -> bool {
         self.passes.iter().any(|pass| pass.method == Method::Rsu) || self.rolls_indexes()
+    }
+
+    /// Whether any DDL runs on each node by itself, which IST does not bring to a node that is away.
+    pub(crate) fn runs_node_by_node(&self) -> bool {
+        self.statements.iter().filter(|it| it.touches_cluster() || !it.watches.is_empty()).any(|it| {
+            let has_triggers = it.effect.kind.is_of_trigger() || !it.watches.is_empty() || !it.ends_kept.is_empty();
+            has_triggers || it.method() == Method::Rsu || it.method().swaps() || it.drops_node_by_node()
+        })
     }
 
     /// Whether a roll builds the indexes of a shadow table.

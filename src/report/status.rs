@@ -365,8 +365,11 @@ fn revertible_swap(swap: &RevertibleSwap, obstacle: Option<&str>, style: Style) 
             format!("The old table of {names} can no longer be swapped back. {why} `schema purge {purge}` drops it.")
         }
         None => {
-            let text =
-                format!("The old table of {names} is kept until {until} UTC. `schema revert {run}` swaps it back.");
+            let way_back = match &swap.unseen {
+                Some(why) => format!("Whether it can be swapped back is unknown now. {why}"),
+                None => format!("`schema revert {run}` swaps it back."),
+            };
+            let text = format!("The old table of {names} is kept until {until} UTC. {way_back}");
             return printable(&text).into_owned();
         }
     };
@@ -416,7 +419,7 @@ pub fn json(status: &Status) -> Value {
         let tables: Vec<String> = swap.tables.iter().map(|old| old.back.table.to_string()).collect();
         json!({
             "run": swap.id.run, "tables": tables, "until": swap.until, "expired": swap.has_expired,
-            "obstacle": obstacle, "fault": swap.fault,
+            "obstacle": obstacle, "fault": swap.fault, "unseen": swap.unseen,
         })
     });
     json!({

@@ -174,6 +174,8 @@ pub struct Seen {
     pub primary: bool,
     /// The node sees all expected members in the primary component.
     pub complete: bool,
+    /// Why the members of the cluster are not just the nodes of the run, in a sentence.
+    pub unsettled: Option<String>,
     /// `wsrep_local_state` is 4.
     pub synced: bool,
     /// `wsrep_desync` is ON.
@@ -227,6 +229,12 @@ pub enum Answer {
         seen: Vec<Seen>,
         /// How long the survey took. A node that does not answer makes it slow.
         millis: u64,
+    },
+    /// A survey has found a new member, which is the last node of the run from now on.
+    Joined {
+        node: String,
+        /// Its `slave_type_conversions`.
+        conversions: Option<String>,
     },
     /// The fingerprint that [`Action::Compare`] read.
     Fingerprint(String),

@@ -201,12 +201,17 @@ impl Machine {
                 if state.now.unsure > 20 {
                     self.stick(format!("The outcome of the step `{}` is unknown.", action.name()));
                 } else {
-                    state.now.surveyed = false;
+                    // The survey may wait for long, so the look at lock holders is repeated too.
+                    (state.now.surveyed, state.now.cleared) = (false, false);
                 }
             }
             (Action::Survey, Answer::Survey { seen, millis }) => {
                 state.now.waited = state.now.waited.saturating_add(millis);
                 absorb(&self.plan, state, &seen);
+            }
+            (Action::Survey, Answer::Joined { node, conversions }) => {
+                self.plan.nodes.push(node);
+                state.join(conversions);
             }
             (Action::Pause { millis, .. }, _) => {
                 state.now.pause = None;
@@ -339,14 +344,17 @@ impl Machine {
 
     fn failed(&mut self, action: &Action, fault: Fault) {
         let state = &mut self.state;
-        if self.untouched && matches!(fault.kind, FaultKind::Refused | FaultKind::Unobservable) {
+        // These two have many parts, and only a look at the nodes shows that none has run.
+        let has_parts = matches!(action, Action::Copy | Action::Guard);
+        let is_unbegun = self.untouched && (fault.left_nothing || !has_parts);
+        if is_unbegun && matches!(fault.kind, FaultKind::Refused | FaultKind::Unobservable) {
             // The very first action was refused before it did anything.
             state.touched = false;
             if let Action::Drain { node } = action {
                 state.nodes[*node].place = Place::Serving;
                 state.nodes.iter_mut().for_each(|node| node.stands_in = false);
             }
-            if matches!(action, Action::Copy | Action::Guard) {
+            if has_parts {
                 state.method = MethodState::new(self.plan.method(state.pass));
             }
         }

@@ -76,7 +76,12 @@ impl Record {
             }
             MethodState::Rows(_) => MethodState::Rows(Rows { begun: sent, next: next_statement }),
         };
-        self.with(method)
+        let mut state = self.with(method);
+        // A new member is in the plan before it is in a record.
+        while state.nodes.len() < plan.nodes.len() {
+            state.join(None);
+        }
+        state
     }
 }
 

@@ -45,6 +45,17 @@ pub struct Node {
 }
 
 impl Node {
+    const UNTOUCHED: Self = Self {
+        place: Place::Serving,
+        desynced: false,
+        done: 0,
+        compared: true,
+        has_local_guards: false,
+        indexed: 0,
+        stands_in: false,
+        conversions: None,
+    };
+
     /// In rotation and not desynced: nothing of this run is left on it.
     pub(crate) fn in_service(&self) -> bool {
         self.place == Place::Serving && !self.desynced
@@ -102,7 +113,7 @@ pub struct Fault {
     /// The number and the SQL state of the server's error, where one is the cause.
     #[serde(skip)]
     pub error: Option<(u16, String)>,
-    /// A row change that could have run in chunks is known to have changed no row.
+    /// An action of many parts, such as a chunked row change or a copy, is known to have changed nothing.
     #[serde(skip)]
     pub left_nothing: bool,
     /// The number of the row change that has failed, where those before it in its transaction were committed.
@@ -227,20 +238,10 @@ pub struct Now {
 
 impl State {
     pub fn fresh(plan: &RunPlan) -> Self {
-        let node = Node {
-            place: Place::Serving,
-            desynced: false,
-            done: 0,
-            compared: true,
-            has_local_guards: false,
-            indexed: 0,
-            stands_in: false,
-            conversions: None,
-        };
         let mut state = Self {
             pass: 0,
             goal: Goal::Forward,
-            nodes: vec![node; plan.nodes.len()],
+            nodes: vec![Node::UNTOUCHED; plan.nodes.len()],
             chain: Vec::new(),
             in_flight: None,
             batch: None,
@@ -272,6 +273,14 @@ impl State {
             }
         }
         self
+    }
+
+    /// Adds a new member. It counts as far as the last of the others, until a survey has seen its schema.
+    pub fn join(&mut self, conversions: Option<String>) {
+        let done = self.nodes.iter().map(|node| node.done).min().unwrap_or(0);
+        let conversions = if self.method.window().is_there() { conversions } else { None };
+        self.nodes.push(Node { done, conversions, ..Node::UNTOUCHED });
+        (self.now.cleared, self.now.passed_preflight) = (false, None);
     }
 
     /// Removes a node that is gone for good, so that the run finishes without it.

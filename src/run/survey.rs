@@ -75,7 +75,7 @@ fn orphan(state: &mut State, text: String, patience: u64) {
 /// Stops the run for a problem that waiting has not solved.
 fn give_up(plan: &RunPlan, state: &mut State, seen: &[Seen], mut problem: Problem) {
     let mut missing = seen.iter().zip(&plan.nodes).filter(|(it, _)| it.unreachable.is_some() || !it.primary);
-    if let (Some((_, name)), None, true) = (missing.next(), missing.next(), state.touched && seen.len() > 2) {
+    if let (Some((_, name)), None, true) = (missing.next(), missing.next(), state.touched && seen.len() > 1) {
         problem.fault.text +=
             &format!(" If {name} does not come back, `schema resume --gone-node {name}` ends the run without it.");
     }

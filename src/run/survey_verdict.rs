@@ -52,7 +52,10 @@ pub(super) fn judge(plan: &RunPlan, state: &State, goal: Goal, seen: &[Seen]) ->
             return Err(problem(FaultKind::Failed, false, what.clone()));
         }
     }
-    Ok(())
+    match seen.iter().find_map(|it| it.unsettled.clone()) {
+        Some(why) if goal != Goal::Stop => Err(problem(FaultKind::Refused, true, why)),
+        _ => Ok(()),
+    }
 }
 
 /// Fails if the next step drains a node, and too few nodes would stay in service.
@@ -93,7 +96,7 @@ fn stranger(name: &str, it: &Seen) -> Result<(), Problem> {
     if it.desync {
         return Err(problem(
             FaultKind::Refused,
-            false,
+            true,
             format!("Node {name} has wsrep_desync=ON, and not by this run: a backup or another operator is active."),
         ));
     }

@@ -10,6 +10,9 @@ pub(crate) const SYSTEM_DATABASES: [&str; 4] = ["mysql", "sys", "information_sch
 /// moment.
 pub(crate) const SCRATCH_PREFIX: &str = "galera_schema_twin_";
 
+/// What the table of an IST barrier is called, before its number. A node that fails on it has this name in its log.
+pub(crate) const BARRIER_PREFIX: &str = "sst_required_node_missed_ddl_restart_it_";
+
 /// Which objects are looked at.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Scope {
@@ -54,7 +57,7 @@ impl Scope {
     /// Whether this object of a database is looked at; the database is.
     pub(crate) fn has_object(&self, database: &str, name: &str) -> bool {
         let full = format!("{database}.{name}");
-        !self.exclude.iter().any(|pattern| matches(pattern, &full))
+        !name.starts_with(BARRIER_PREFIX) && !self.exclude.iter().any(|pattern| matches(pattern, &full))
     }
 }
 

@@ -26,7 +26,9 @@ pub(super) use discover::{recognise, sockets};
 use socket::Socket;
 use tables::{Server, admin};
 
-use super::{Balancer, Error, NodeView, Pending, Place, SavedState, Standing, Traffic, Trouble, View, Watch};
+use super::{
+    Balancer, DownServer, Error, NodeView, Pending, Place, SavedState, Standing, Traffic, Trouble, View, Watch,
+};
 use crate::config::Address;
 
 #[derive(Clone, Debug)]
@@ -240,7 +242,23 @@ impl HaProxy {
             n => vec![format!("{n} old worker(s) of an earlier reload still run and may hold sessions.")],
         };
         notes.extend(self.backends.iter().filter_map(|backend| self.second_writers(backend, servers)));
-        Ok(View { balancer: self.label.clone(), kind: "haproxy", nodes, monitors: Vec::new(), last: Vec::new(), notes })
+        let is_down = |server: &&Server| {
+            let is_node = self.servers.keys().any(|node| self.is_place(node, server));
+            // A free place of a `server-template` has no address.
+            let is_other = self.backends.contains(&server.backend) && !is_node && !server.address.starts_with("-:");
+            is_other && !standing(server).is_usable()
+        };
+        let down = servers.iter().filter(is_down);
+        let down = down.map(|it| DownServer { name: it.name.clone(), is_unused: !it.has_answered }).collect();
+        Ok(View {
+            balancer: self.label.clone(),
+            kind: "haproxy",
+            nodes,
+            monitors: Vec::new(),
+            last: Vec::new(),
+            notes,
+            down,
+        })
     }
 
     /// Sends a command that changes something. Blank is success; every other answer is an error.

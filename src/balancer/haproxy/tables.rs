@@ -32,6 +32,8 @@ pub(super) struct Server {
     pub sessions: u64,
     /// Sessions that the server has received since the process started.
     pub begun: u64,
+    /// The server has sent something to a client since the process started.
+    pub has_answered: bool,
     /// Connections that failed, answers that failed, and connections that the server cut.
     pub errors: u64,
 }
@@ -100,6 +102,7 @@ pub(super) fn servers(state: &str, stat: &str) -> Option<Vec<Server>> {
         server.status = row.text("status")?.to_owned();
         server.sessions = row.number::<u64>("scur")? + row.counter("qcur");
         server.begun = row.counter("stot");
+        server.has_answered = row.counter("bout") > 0;
         server.backup = row.counter("bck") > 0;
         server.errors = row.counter("econ") + row.counter("eresp") + row.counter("srv_abrt");
     }

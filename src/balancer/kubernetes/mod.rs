@@ -106,6 +106,7 @@ impl Kubernetes {
             monitors: Vec::new(),
             last: self.primary(site).into_iter().collect(),
             notes: self.api.note().into_iter().collect(),
+            down: Vec::new(),
         }
     }
 

@@ -20,7 +20,9 @@ use ureq::tls::{RootCerts, TlsConfig};
 use self::master::Choice;
 use super::https::{agent, certificates};
 use super::password::Password;
-use super::{Balancer, Error, NodeView, Pending, Place, SavedState, Standing, Traffic, Trouble, View, Watch};
+use super::{
+    Balancer, DownServer, Error, NodeView, Pending, Place, SavedState, Standing, Traffic, Trouble, View, Watch,
+};
 use crate::plan::Failover;
 
 /// How long a change may take to show: the monitor takes it up at its next tick (2 s by default).
@@ -258,7 +260,9 @@ impl MaxScale {
         }
         monitors.sort();
         monitors.dedup();
-        Ok(View { balancer: self.label.clone(), kind: "maxscale", nodes, monitors, last, notes })
+        let down = servers.iter().filter(|it| it.is("Down") && self.servers.values().all(|name| *name != it.name));
+        let down = down.map(|it| DownServer { name: it.name.clone(), is_unused: false }).collect();
+        Ok(View { balancer: self.label.clone(), kind: "maxscale", nodes, monitors, last, notes, down })
     }
 
     async fn usable(&self) -> Result<View, Error> {

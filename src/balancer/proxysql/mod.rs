@@ -18,7 +18,9 @@ use self::admin::{Admin, AdminLogin, Record};
 use self::layout::{GaleraGroup, Given, Tables};
 use self::servers::{Server, ServerRow, carried, changes, quote};
 use super::password::Password;
-use super::{Balancer, Error, Kept, NodeView, Pending, Place, SavedState, Standing, Traffic, Trouble, View, Watch};
+use super::{
+    Balancer, DownServer, Error, Kept, NodeView, Pending, Place, SavedState, Standing, Traffic, Trouble, View, Watch,
+};
 use crate::plan::Failover;
 use crate::usage::Seen;
 
@@ -289,7 +291,12 @@ impl ProxySql {
         let monitor =
             "SELECT variable_value FROM runtime_global_variables WHERE variable_name='mysql-monitor_username'";
         let monitors = admin.value(monitor).await?.into_iter().collect();
+        let mut others = BTreeSet::from_iter(tables.runtime.iter().map(ServerRow::server));
+        others.retain(|server| self.servers.values().all(|(host, port)| (host.as_str(), *port) != *server));
+        others.retain(|server| tables.of(*server).all(|row| !tables.standing(row).is_usable()));
+        let down = others.iter().map(|(host, port)| DownServer { name: format!("{host}:{port}"), is_unused: false });
         Ok(View {
+            down: down.collect(),
             balancer: self.login.label.clone(),
             kind: "proxysql",
             nodes,

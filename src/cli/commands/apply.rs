@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use crate::cli::Global;
+use crate::cli::gone_nodes::GoneNodes;
 use crate::cli::input::read_file;
 use crate::cli::metrics::MetricsArg;
 use crate::cli::pacing::{self, PacingArgs};
@@ -71,6 +72,8 @@ pub(super) struct RunArgs {
     #[command(flatten)]
     pub(super) metrics: MetricsArg,
     #[command(flatten)]
+    pub(super) gone: GoneNodes,
+    #[command(flatten)]
     pub(super) connection: ConnectionArgs,
 }
 
@@ -130,6 +133,7 @@ async fn prepare_and_run(args: &Args, global: &Global, view: &mut RunView) -> Re
         }
     }
     connector.keep_sessions();
+    let connector = args.run.gone.members(connector, &settings).await?;
     let watch = view.hang_watch(&connector);
     let ended = watch.during(plan_and_run(wanted, args, &connector, &mut settings, global, view)).await;
     connector.close_kept_sessions().await;

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use clap::ValueEnum;
 
+use crate::cli::gone_nodes::GoneNodes;
 use crate::cli::pacing::PacingArgs;
 use crate::cli::planning::RequestArgs;
 use crate::cli::terminal::{output, screen};
@@ -60,6 +61,8 @@ pub(crate) struct Args {
     /// How to print it.
     #[arg(long, value_enum, default_value_t)]
     format: Format,
+    #[command(flatten)]
+    gone: GoneNodes,
     #[command(flatten)]
     connection: ConnectionArgs,
 }
@@ -150,7 +153,7 @@ async fn live(args: &Args, global: &Global) -> Result<(Planned, Option<OpenRun>)
     };
     args.request.adjust(&mut settings.policy);
     let (mut request, wanted_schema) = (args.request.request(false)?, args.request.wanted_schema()?);
-    let connector = Connector::open(&settings).await?;
+    let connector = args.gone.members(Connector::open(&settings).await?, &settings).await?;
     if let Some(folder) = &wanted_schema {
         args.request.lead_to(folder, &mut request, &connector, &settings).await?;
     }

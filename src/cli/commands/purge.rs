@@ -3,6 +3,7 @@
 use super::apply::{RunOptions, run_planned};
 use super::restore::{named, own_request, unseen};
 use crate::cli::Global;
+use crate::cli::gone_nodes::GoneNodes;
 use crate::cli::planning::MethodArg;
 use crate::cli::terminal::consent::Consent;
 use crate::cli::terminal::output;
@@ -51,6 +52,8 @@ pub(crate) struct Args {
     #[arg(long, value_enum, default_value_t)]
     format: RunFormat,
     #[command(flatten)]
+    gone: GoneNodes,
+    #[command(flatten)]
     connection: ConnectionArgs,
 }
 
@@ -67,7 +70,7 @@ async fn purge(args: &Args, global: &Global, view: &mut RunView) -> Result<Ended
         true => global.settings(&args.connection)?,
         false => global.settings_to_change("schema purge", "schema restore", &args.connection)?,
     };
-    let connector = global.connect(&settings).await?;
+    let connector = args.gone.members(global.connect(&settings).await?, &settings).await?;
     engine::may_begin(&connector, &settings).await?;
     if args.leftovers {
         return purge_leftovers(args, &connector, &mut settings, global, view).await;

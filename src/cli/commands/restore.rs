@@ -2,6 +2,7 @@
 
 use super::apply::{RunOptions, run_planned};
 use crate::cli::Global;
+use crate::cli::gone_nodes::GoneNodes;
 use crate::cli::terminal::consent::Consent;
 use crate::cli::terminal::run_view::{RunFormat, RunView};
 use crate::cli::terminal::{output, screen};
@@ -38,6 +39,8 @@ pub(crate) struct Args {
     /// What to print while it runs.
     #[arg(long, value_enum, default_value_t)]
     format: RunFormat,
+    #[command(flatten)]
+    gone: GoneNodes,
     #[command(flatten)]
     connection: ConnectionArgs,
 }
@@ -76,7 +79,7 @@ async fn restore(
     view: &mut RunView,
 ) -> Result<(Option<Ending>, Vec<String>), Failure> {
     let mut settings = global.settings_to_change("schema restore", "schema restore", &args.connection)?;
-    let connector = global.connect(&settings).await?;
+    let connector = args.gone.members(global.connect(&settings).await?, &settings).await?;
     engine::may_begin(&connector, &settings).await?;
     let all = kept(&connector).await.map_err(unseen)?;
     let one = named(name, &all)?;

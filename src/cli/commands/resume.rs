@@ -165,7 +165,10 @@ async fn take_over(
         consent.get(&question)?;
         agreed = Some(left.run);
     }
-    let stopped = if way == Way::Back { stop_waiting(agreed.as_deref(), &connector, &settings).await? } else { None };
+    // A run that waits is stopped for `--gone-node` only once the names have proved right.
+    let takes_over = way == Way::Back
+        || !gone.nodes.is_empty() && engine::remaining(way, gone, &connector, &settings).await?.is_some();
+    let stopped = if takes_over { stop_waiting(agreed.as_deref(), &connector, &settings).await? } else { None };
     if let Some((run, RunKind::Upgrade)) = &stopped {
         let text = format!(
             "Run {run} has stopped between two nodes. `schema upgrade run --rollback` takes back what it has upgraded."

@@ -66,7 +66,7 @@ async fn revert(args: &Args, global: &Global, view: &mut RunView) -> Result<Opti
     if !args.run.dry_run {
         global.recorder.announce("revert", &settings);
     }
-    let connector = global.connect(&settings).await?;
+    let connector = args.run.gone.members(global.connect(&settings).await?, &settings).await?;
     let passes = engine::may_begin_or_pass(&connector, &mut settings).await?;
     let mut journal = Journal::new(connector.clone(), &settings.journal.database);
     let mut runs = journal.history(u32::MAX).await?;
@@ -100,6 +100,7 @@ async fn plan(
             Some(why) => {
                 output::note(&crate::report::printable(&format!("The old table cannot be swapped back. {why}")))
             }
+            // If a node cannot be read, the preflight names it. The run looks again before it swaps.
             None => kept.push(swap),
         }
     }

@@ -1,5 +1,6 @@
 //! One connection to one node.
 
+mod ddl_guard;
 mod pipeline;
 pub(super) mod pool;
 
@@ -219,9 +220,9 @@ impl Session {
     }
 
     fn check_for_ddl(&self, sql: &str) -> Result<(), ClusterError> {
-        const VERBS: &[&str] = &["ALTER", "CREATE", "DROP", "OPTIMIZE", "RENAME", "REPAIR", "TRUNCATE"];
-        let verb = sql.split_whitespace().next().unwrap_or_default();
-        if self.refuses_ddl && VERBS.iter().any(|it| it.eq_ignore_ascii_case(verb)) {
+        if self.refuses_ddl
+            && let Some(verb) = ddl_guard::ddl_verb(sql)
+        {
             let text =
                 format!("A {verb} statement was not sent, because it was not ordered against writes. This is a bug.");
             return Err(ClusterError::Unsupported(text));

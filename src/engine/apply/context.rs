@@ -9,14 +9,14 @@ use super::step::gtid::Reserved;
 use super::tool_request::ToolRequest;
 use super::trigger_cache::due::DueReloads;
 use crate::cluster::facts::Snapshots;
-use crate::cluster::{ClusterError, Session, quote_name};
+use crate::cluster::{ClusterError, Session, View, quote_name};
 use crate::engine::runtime::active_run::ActiveRun;
 use crate::engine::runtime::pacer::Pacer;
 use crate::engine::runtime::signals::Halt;
 use crate::engine::scratch::session::AS_SENT;
 use crate::event::{Event, Seconds};
 use crate::ordering::CLUSTER_HANG;
-use crate::plan::{Plan, PlannedStatement};
+use crate::plan::{Inflow, Plan, PlannedStatement};
 use crate::run::{Answer, Direction, Fault, FaultKind, Measured};
 use crate::server_error;
 use crate::sql::TableName;
@@ -31,6 +31,12 @@ pub(crate) struct Context<'a> {
     /// The number of the pass that the present action belongs to.
     pub(crate) pass: usize,
     pub(crate) nodes: Nodes,
+    /// [`Plan::runs_node_by_node`], which is asked at every step.
+    pub(crate) runs_node_by_node: bool,
+    /// The members at the last survey.
+    pub(crate) view: Option<View>,
+    /// The signs of rows that fire no trigger, from before the pass's copy was last filled.
+    pub(crate) inflow: Inflow,
     pub(crate) session: SessionKeeper,
     pub(crate) watcher: Watcher,
     pub(crate) due_reloads: DueReloads,
@@ -53,12 +59,17 @@ pub(crate) struct Context<'a> {
 impl<'a> Context<'a> {
     pub(crate) fn new(run: ActiveRun<'a>, plan: &'a Plan, mut nodes: Nodes) -> Self {
         nodes.door.accepts_hang = plan.accepts(CLUSTER_HANG);
+        nodes.spares_absent = !plan.away.is_empty();
+        nodes.heartbeat = Some(run.writer.heartbeat());
         let (session, watcher, request, pacer, halt, seconds, last_ddl, measured) = Default::default();
         Self {
             run,
             plan,
             pass: 0,
             nodes,
+            runs_node_by_node: plan.runs_node_by_node(),
+            view: None,
+            inflow: Inflow::default(),
             session,
             watcher,
             due_reloads: DueReloads::default(),

@@ -151,7 +151,7 @@ async fn carry_out(
 fn verified(cx: &mut Context<'_>, state: &State, action: &Action, before: usize) {
     if state.pass > before {
         // The pass has advanced, so the survey found all its statements applied on every node.
-        let nodes = cx.plan.nodes.clone();
+        let nodes = cx.nodes.names();
         let passes = cx.plan.passes[before..state.pass].iter().filter(|pass| pass.method != Method::Rows);
         let statements = passes.map(|pass| pass.statements.len()).sum();
         if statements > 0 {

@@ -13,7 +13,7 @@ use super::method::{backfill, batch, copy, toi, without_default};
 use super::step::survey::{self, Surveyor};
 use super::step::turn::{self, Turns};
 use super::step::{blockers, checkpoint, conversion_window, guards, preflight, stall_limit, write_watch};
-use super::{session, trigger_cache};
+use super::{members, session, trigger_cache};
 use crate::engine::runtime::signals::Stop;
 use crate::plan::Batch;
 use crate::run::{Action, Answer, Direction, Extent, Goal, State};
@@ -32,12 +32,13 @@ impl<'a> Executor<'a> {
     }
 
     /// Executes one action of the state machine.
-    pub(crate) fn act<'f>(
-        &'f mut self,
-        state: &'f State,
-        action: &'f Action,
-        stop: &'f Stop,
-    ) -> LocalBoxFuture<'f, Answer> {
+    pub(crate) async fn act(&mut self, state: &State, action: &Action, stop: &Stop) -> Answer {
+        self.cx.nodes.must_go_on = state.nodes.iter().any(|node| !node.in_service());
+        let answer = self.dispatch(state, action, stop).await;
+        members::reconsidered(&mut self.cx, state, action, answer).await
+    }
+
+    fn dispatch<'f>(&'f mut self, state: &'f State, action: &'f Action, stop: &'f Stop) -> LocalBoxFuture<'f, Answer> {
         Box::pin(async move {
             let Self { cx, turns, rsu, surveyor } = self;
             cx.pass = state.pass;
@@ -58,7 +59,9 @@ impl<'a> Executor<'a> {
                 return failure;
             }
             let answer = match *action {
-                Action::Survey => surveyor.survey(cx, turns, state).await,
+                Action::Survey => {
+                    members::surveyed(cx, state, async |cx| Box::pin(surveyor.survey(cx, turns, state)).await).await
+                }
                 Action::Compare { node } => survey::compare(cx, node).await,
                 Action::Pause { millis, ref why } => {
                     cx.run.reporter.waiting(why);

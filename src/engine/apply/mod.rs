@@ -5,6 +5,7 @@ pub(crate) mod context;
 pub(crate) mod door;
 pub(crate) mod drive;
 pub(crate) mod executor;
+mod members;
 pub(crate) mod method;
 pub(crate) mod nodes;
 pub(crate) mod resume;
@@ -27,6 +28,7 @@ use crate::balancer::Fleet;
 use crate::cluster::Connector;
 use crate::cluster::journal::{Journal, NewRun, WITHIN};
 use crate::config::Settings;
+use crate::engine::runtime::away;
 use crate::event::Event;
 use crate::failure::{ExitCode, Failure};
 use crate::ordering::AWAITING_DROP;
@@ -44,7 +46,7 @@ use tool_request::ToolRequest;
 /// Opens the balancers and, if the plan drains nodes, checks them and sorts the plan's nodes into the best drain order. Changes
 /// nothing in the cluster. Fails if a balancer is unusable or a consent is missing.
 pub async fn balancers(plan: &mut Plan, connector: &Connector, settings: &Settings) -> Result<Fleet, Failure> {
-    let fleet = Fleet::open(&settings.balancers, connector.nodes(), plan.policy.min_serving)?;
+    let fleet = away::fleet(&settings.balancers, connector, plan.policy.min_serving)?;
     if usable(plan, &fleet, "`--accept no-balancer` confirms that you do this yourself.").await? {
         plan.nodes = fleet.order(&plan.nodes).await?;
     }
@@ -183,6 +185,7 @@ pub(super) fn go<'a>(
             ending.outcome = Outcome::Undone;
             ending.left = vec!["A part of its rows may have changed.".to_owned()];
         }
+        cx.nodes.must_go_on = false;
         wind_up(&mut cx, &mut ending, machine.state().goal).await;
         ending.outgrown = cx.outgrown && ending.outcome == Outcome::Refused;
         if ending.outcome.is_final()
@@ -191,9 +194,6 @@ pub(super) fn go<'a>(
         {
             ending.left.push(format!("The GTID positions of the nodes may differ until the next roll: {error}"));
         }
-        let left_out = if ending.outcome.is_final() { &plan.without[..] } else { &[] };
-        let back_too_early = resume::lost_members::back_too_early(left_out, &cx.nodes.connector).await;
-        ending.left.extend_from_slice(&back_too_early);
         let rows_compared = verify_rows::at_the_end(&mut cx, machine.state(), &mut ending, signals).await;
         cx.seconds.total += cx.seconds.verify_rows;
         add_last_look(&mut cx, &mut ending).await;
@@ -215,11 +215,6 @@ pub(super) fn go<'a>(
         if let Err(error) = cx.run.writer.finish_with(Some(body), ending.outcome.into(), &summary).await {
             // The lease times out by itself; the run stays open, and `resume` finds that nothing is left to do.
             ending.left.push(format!("The end of the run is not in the journal. {error}"));
-        }
-        if !back_too_early.is_empty() {
-            // The run is closed all the same, because nothing that it could still do would mend that node.
-            ending.outcome = Outcome::Unknown;
-            ending.text = format!("The run has ended on the other nodes. {}", ending.text).trim_end().to_owned();
         }
         if let Some(standing) = standing {
             cx.report(Event::Standing(standing));
@@ -275,6 +270,15 @@ async fn wind_up(cx: &mut Context<'_>, ending: &mut Ending, goal: Goal) {
         ending.left.push(format!("Triggers named `galera_schema_guard_w...` could not be removed: {error}"));
     } else if !ending.outcome.is_final() {
         ending.left.extend(write_watch::left(cx));
+    }
+    if ending.outcome.is_final()
+        && let Err(error) = cx.nodes.end_step().await
+    {
+        ending.outcome = Outcome::Resumable;
+        ending.left.push(format!("A node that has missed the run's last step could still join by IST. {error}"));
+    }
+    if cx.nodes.has_barred {
+        cx.hint(away::ONLY_BY_SST);
     }
     session::close(cx, ending.outcome.is_final()).await;
     Box::pin(trigger_cache::at_end(cx)).await;

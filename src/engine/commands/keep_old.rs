@@ -5,8 +5,10 @@ use serde_json::{Value, json};
 use crate::cluster::Connector;
 use crate::cluster::journal::NewRun;
 use crate::config::Settings;
+use crate::engine::apply::door::barrier::LocalChanges;
 use crate::engine::apply::method::shadow_table::keep_old::drop_old_tables;
 use crate::engine::apply::nodes::Nodes;
+use crate::engine::planner::{self, absent};
 use crate::engine::runtime::journal_writer::JournalWriter;
 pub(crate) use crate::engine::runtime::shadow_table::old_tables::revertible_swaps;
 use crate::engine::runtime::shadow_table::old_tables::{failing_writes, obstacle};
@@ -25,13 +27,20 @@ pub(crate) async fn judged(
     for swap in revertible_swaps(connector, settings).await.unwrap_or_default().into_iter().filter(is_wanted) {
         let obstacle = obstacle(connector, &swap).await;
         let fault = failing_writes(connector, &swap).await;
-        judged.push((RevertibleSwap { fault, ..swap }, obstacle));
+        let unseen = obstacle.as_ref().err().map(ToString::to_string);
+        judged.push((RevertibleSwap { fault, unseen, ..swap }, obstacle.ok().flatten()));
     }
     judged
 }
 
 /// Drops the old tables of these swaps under the lease. What a killed process leaves is dropped by the next one.
 pub(crate) async fn purge(swaps: &[RevertibleSwap], connector: &Connector, settings: &Settings) -> Result<(), Failure> {
+    let away = absent::known(connector, settings).await;
+    if !away.is_empty()
+        && let Some(refusal) = planner::failure(&[absent::needs_consent(&away)])
+    {
+        return Err(refusal);
+    }
     let names: Vec<String> = swaps.iter().map(RevertibleSwap::names).collect();
     let new = NewRun { kind: RunKind::Purge, title: format!("old tables of {}", names.join(", ")), plan: Value::Null };
     let mut writer = JournalWriter::begin(connector, settings, new).await?;
@@ -39,9 +48,12 @@ pub(crate) async fn purge(swaps: &[RevertibleSwap], connector: &Connector, setti
     // The journal's node accepts writes, also where the others have `read_only`.
     let writable = writer.thread().await.map(|(node, _)| node);
     let mut nodes = Nodes::new(connector.clone(), settings, &all, writable.as_deref())?;
+    nodes.heartbeat = Some(writer.heartbeat());
+    // An earlier attempt may have dropped the triggers.
+    nodes.changes = LocalChanges::Earlier;
     let mut dropped = Ok(());
     for swap in swaps {
-        dropped = dropped.and(drop_old_tables(&mut nodes, writer.database(), swap).await);
+        dropped = dropped.and(drop_old_tables(&mut nodes, None, writer.database(), swap).await);
     }
     nodes.leave().await;
     let (state, summary) = match &dropped {

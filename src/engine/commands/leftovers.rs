@@ -1,4 +1,4 @@
-//! Finds the triggers, shadow columns and helper tables that runs have left behind, and that no open run needs.
+//! Finds the triggers, foreign keys, shadow columns and helper tables that runs have left behind, and that no open run needs.
 
 use std::collections::BTreeSet;
 
@@ -7,9 +7,15 @@ use crate::cluster::{ClusterError, Connector, Session, quote_name, quote_text};
 use crate::config::Settings;
 use crate::ddl::SHADOW_COLUMN_PREFIX;
 use crate::engine::open_run;
+use crate::engine::runtime::shadow_table::surroundings::definition;
 use crate::plan::facts::TableName;
-use crate::plan::{GUARD_PREFIX, SHADOW_TABLE_PREFIX};
+use crate::plan::{GUARD_PREFIX, KeyNames, Link, SHADOW_TABLE_PREFIX, STAND_IN_PREFIX};
 use crate::verify::Leftover;
+
+/// The condition that the application's trigger is back beside the stand-in `t`. Until then, that may be its only copy.
+const IS_REPLACED: &str = "EXISTS (SELECT 1 FROM information_schema.triggers own WHERE (own.trigger_schema, \
+    own.event_object_table) = (t.trigger_schema, t.event_object_table) AND own.trigger_name <> t.trigger_name AND \
+    LOCATE(own.action_statement, t.action_statement) > 0)";
 
 /// The leftovers on all reachable nodes, in an order in which they can be dropped. Empty while a run is open, or may be.
 pub(crate) async fn leftovers(connector: &Connector, settings: &Settings) -> Vec<Leftover> {
@@ -27,6 +33,7 @@ pub(crate) async fn leftovers(connector: &Connector, settings: &Settings) -> Vec
     };
     let is_kept = |leftover: &&Leftover| {
         let (Leftover::Trigger { name, .. }
+        | Leftover::ForeignKey { name, .. }
         | Leftover::Column { name, .. }
         | Leftover::Table(TableName { table: name, .. })) = leftover;
         swaps.iter().flat_map(|swap| &swap.tables).any(|table| name.contains(&table.back.tag))
@@ -51,7 +58,7 @@ async fn on_node(session: &mut Session, journal: &str) -> Result<Vec<Leftover>, 
             tables.push(table);
         }
     }
-    let mut found = Vec::new();
+    let mut found = foreign_keys(session).await?;
     // pt-osc's triggers are recognised by the `_new` table that they write to, even after the swap has renamed it.
     let copies = tables.iter().map(|table| {
         quote_name(&table.table.strip_suffix("_old").map_or(table.table.clone(), |stem| format!("{stem}_new")))
@@ -59,8 +66,9 @@ async fn on_node(session: &mut Session, journal: &str) -> Result<Vec<Leftover>, 
     let copies: String =
         copies.map(|copy| format!(" OR LOCATE({}, action_statement) > 0", quote_text(&copy))).collect();
     let sql = format!(
-        "SELECT trigger_schema, trigger_name FROM information_schema.triggers WHERE {}{copies}",
-        begins("trigger_name", GUARD_PREFIX)
+        "SELECT trigger_schema, trigger_name FROM information_schema.triggers t WHERE {}{copies} OR {} AND {IS_REPLACED}",
+        begins("trigger_name", GUARD_PREFIX),
+        begins("trigger_name", STAND_IN_PREFIX)
     );
     for row in session.query(&sql).await?.iter() {
         found.push(Leftover::Trigger { database: row.get(0)?, name: row.get(1)? });
@@ -81,6 +89,35 @@ async fn on_node(session: &mut Session, journal: &str) -> Result<Vec<Leftover>, 
         }
     }
     found.extend(tables.into_iter().map(Leftover::Table));
+    Ok(found)
+}
+
+/// The foreign keys of the application's tables that have a temporary name.
+async fn foreign_keys(session: &mut Session) -> Result<Vec<Leftover>, ClusterError> {
+    const ANY: &str = "SELECT 1 FROM information_schema.innodb_sys_foreign WHERE LOCATE('galera_', id) > 0 LIMIT 1";
+    const TABLES: &str = "SELECT DISTINCT constraint_schema, table_name FROM information_schema.referential_constraints \
+                          WHERE LOCATE(?, constraint_name) > 0 AND LOCATE('galera_schema_', table_name) <> 1";
+    const MIRRORED: &str = "SELECT event_object_table FROM information_schema.triggers WHERE trigger_schema = ? AND \
+                            LOCATE(?, action_statement) > 0 LIMIT 1";
+    let (mut found, marker) = (Vec::new(), KeyNames::InOrder.marker());
+    // Ask InnoDB first, which answers at once: listing constraints opens every table.
+    if session.query(ANY).await.is_ok_and(|rows| rows.is_empty()) {
+        return Ok(found);
+    }
+    for row in session.query_with(TABLES, (marker,)).await?.iter() {
+        let table = TableName::new(row.get::<String>(0)?, row.get::<String>(1)?);
+        let keys = Link::all_of(&table, &*definition(session, &table).await?);
+        for mut key in keys.into_iter().filter(|key| key.name.contains(marker)) {
+            if key.parent.table.starts_with(SHADOW_TABLE_PREFIX) {
+                let mirrored =
+                    session.query_with(MIRRORED, (&key.parent.database, quote_name(&key.parent.table))).await?;
+                let Some(parent) = mirrored.scalar()? else { continue };
+                key.parent.table = parent;
+            }
+            let original = key.original().map(|original| original.clause());
+            found.push(Leftover::ForeignKey { table: table.clone(), name: key.name, original });
+        }
+    }
     Ok(found)
 }
 

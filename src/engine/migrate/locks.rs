@@ -106,6 +106,7 @@ impl TableLocks {
             std::mem::take(&mut self.fence).close().await;
         }
         let Ok(mut nodes) = all_nodes(connector, settings) else { return };
+        nodes.must_go_on = true;
         for trigger in ended.iter().flat_map(|watch| &watch.triggers) {
             for node in 0..nodes.len() {
                 if let Err(error) =

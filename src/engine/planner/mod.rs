@@ -3,6 +3,7 @@
 //!
 //! [`plan`] lists the stages, and `stages.rs` has a function for each.
 
+pub(crate) mod absent;
 mod basis;
 mod cascades;
 mod cluster_state;

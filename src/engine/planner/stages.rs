@@ -9,8 +9,8 @@ use super::programs::{dependents, old_texts};
 use super::rehearse::{Rehearsed, rehearse};
 use super::tables::KnownTables;
 use super::{
-    Choices, Request, basis, connections, guards, keep_dropped, preflight, recent_queries, row_checks, row_count,
-    syntax, tables, unreadable, unreplicated, writer,
+    Choices, Request, absent, basis, connections, guards, keep_dropped, preflight, recent_queries, row_checks,
+    row_count, syntax, tables, unreadable, unreplicated, writer,
 };
 use crate::cluster::{ClusterError, Connector, Node, Session, quote_name};
 use crate::config::Settings;
@@ -347,6 +347,7 @@ impl<'a> Planning<'a> {
     pub(super) async fn order_and_seal(&self, tables: &KnownTables, plan: &mut Plan) {
         let parts = basis::rests_on(plan, &self.server, &tables.definitions);
         writer::place(self.connector, self.settings, &self.cluster.nodes, plan).await;
+        Box::pin(absent::note(self.connector, self.settings, plan)).await;
         plan.seal(parts);
     }
 
@@ -357,6 +358,8 @@ impl<'a> Planning<'a> {
         let concerned = (tables.named.as_slice(), tables.sizes.clone());
         let mut findings =
             preflight::checked(self.choices.stage, connector, settings, plan, &self.cluster.nodes, concerned).await?;
+        // A node that is away explains other findings, such as that on quorum.
+        findings.splice(..0, absent::finding(plan));
         findings.extend_from_slice(&tables.findings);
         findings.extend(tenants::differences(plan, &tables.definitions));
         findings.extend(writer::findings(connector, settings, plan).await);

@@ -9,6 +9,7 @@ use super::platform;
 use crate::balancer::{Client, Fleet, Traffic, by_user_and_host};
 use crate::cluster::{ClusterError, Connector, Node, Session};
 use crate::config::Settings;
+use crate::engine::runtime::away;
 use crate::engine::runtime::pools::{staying, writing};
 use crate::engine::runtime::process_list::ProcessList;
 use crate::plan::check::Finding;
@@ -21,7 +22,7 @@ const PATIENCE: Duration = Duration::from_secs(2);
 const SAMPLE: Duration = Duration::from_millis(500);
 
 fn fleet(connector: &Connector, settings: &Settings) -> Option<Fleet> {
-    Fleet::open(&settings.balancers, connector.nodes(), settings.policy.min_serving).ok()
+    away::fleet(&settings.balancers, connector, settings.policy.min_serving).ok()
 }
 
 async fn traffic(fleet: Option<&Fleet>) -> Traffic {

@@ -396,6 +396,15 @@ impl JournalWriter {
 
     /// A callback that confirms by a heartbeat that the lease is still ours. If no node answers, it counts as held.
     pub(crate) fn permit(&self) -> Permit {
+        self.beating(|beat| !matches!(beat, Some(Err(WriteError::Lost(_)))))
+    }
+
+    /// Like [`Self::permit`], but true only if the heartbeat was written.
+    pub(crate) fn heartbeat(&self) -> Permit {
+        self.beating(|beat| matches!(beat, Some(Ok(()))))
+    }
+
+    fn beating(&self, is_held: fn(Option<Result<(), WriteError>>) -> bool) -> Permit {
         // Hold only a weak sender, so that the journal task ends when the writer is dropped.
         let (orders, lost) = (self.orders.downgrade(), self.lost.clone());
         Arc::new(move || {
@@ -403,7 +412,7 @@ impl JournalWriter {
             Box::pin(async move {
                 let (done, answer) = oneshot::channel();
                 let Some(orders) = orders.filter(|_| lost.borrow().is_none()) else { return false };
-                orders.send(Order::Beat { done }).await.is_ok() && !matches!(answer.await, Ok(Err(WriteError::Lost(_))))
+                orders.send(Order::Beat { done }).await.is_ok() && is_held(answer.await.ok())
             })
         })
     }

@@ -1,6 +1,7 @@
 //! What every kind of run stands on: lease and journal, events and notifications, signals, drains, and the state of nodes.
 
 pub(crate) mod active_run;
+pub(crate) mod away;
 pub(crate) mod control;
 pub(crate) mod drain;
 pub(crate) mod fingerprint;

@@ -41,7 +41,7 @@ fn inspect(nodes: &Nodes<'_>, notes: &mut Notes<'_>) {
             notes.fail(
                 name,
                 format!("The configuration names {configured} nodes, and node {name} is in a cluster of {members}."),
-                "Bring the missing node back, or take it out of the configuration.",
+                "Bring the missing node back.",
             );
             return;
         }

@@ -309,6 +309,7 @@ pub(crate) fn may_pass(finding: &Finding) -> bool {
         primary::CHECK.name,
         membership::CHECK.name,
         synced::CHECK.name,
+        desync::CHECK.name,
         flow_control::CHECK.name,
         blockers::CHECK.name,
     ];

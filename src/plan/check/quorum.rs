@@ -34,7 +34,7 @@ fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
                  stop."
             );
             let advice = "Add a node or an arbitrator (garbd), or lower pc.weight of that node.";
-            // Only warn once the user has given up a node in mid-run: the remaining nodes must still get back to one schema.
+            // Only warn once the user has given up a node: the remaining nodes must still get to one schema.
             if input.plan.without.is_empty() {
                 notes.fail(name, saw, advice);
             } else {

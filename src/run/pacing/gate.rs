@@ -30,10 +30,15 @@ pub struct Requests {
 /// Why a run is waiting, as it reports to other commands.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Wait {
-    /// `pause`, `hold` or `window`.
+    /// `pause`, `hold`, `window` or `node`.
     pub reason: String,
     /// Where the run waits and why, in a sentence.
     pub text: String,
+}
+
+impl Wait {
+    /// The reason of a copy that waits for a node. That can be in the middle of a step, so no other run may pass it.
+    pub(crate) const FOR_NODE: &str = "node";
 }
 
 /// Why a run does not pass a checkpoint.

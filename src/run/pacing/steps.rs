@@ -33,8 +33,8 @@ impl Step {
         Self { name, holds: Vec::new(), seconds: 0.0, in_chunks: true }
     }
 
-    /// The step after a checkpoint. `is_first`: no node holds anything of the pass.
-    pub(crate) fn of(plan: &Plan, pass: usize, before: Before, is_first: bool) -> Self {
+    /// The step after a checkpoint. `nodes` are those of the run now. `is_first`: no node holds anything of the pass.
+    pub(crate) fn of(plan: &Plan, nodes: &[String], pass: usize, before: Before, is_first: bool) -> Self {
         if let Some(last) = fenced_until(plan, pass) {
             return Self::fenced(plan, pass, last);
         }
@@ -45,13 +45,13 @@ impl Step {
         let holds = |own: Option<Hold>, loses: bool| own.into_iter().chain(loses.then_some(Hold::DataLoss)).collect();
         match before {
             Before::Node(node) if method.swaps() => Self {
-                name: format!("the indexes of {what} on {}", plan.nodes[node]),
+                name: format!("the indexes of {what} on {}", nodes[node]),
                 holds: vec![Hold::Node],
                 seconds: plan.turn_seconds(pass) * uncertainty(plan),
                 in_chunks: false,
             },
             Before::Node(node) => Self {
-                name: format!("{what} on {}", plan.nodes[node]),
+                name: format!("{what} on {}", nodes[node]),
                 holds: holds(Some(Hold::Node), destroys && is_first),
                 seconds: all / plan.nodes.len() as f64,
                 in_chunks: false,
@@ -86,7 +86,9 @@ impl Step {
                 method if method.swaps() => vec![Before::Statement, Before::Swap],
                 _ => vec![Before::Statement],
             };
-            steps.extend(places.into_iter().enumerate().map(|(at, before)| Self::of(plan, number, before, at == 0)));
+            steps.extend(
+                places.into_iter().enumerate().map(|(at, before)| Self::of(plan, &plan.nodes, number, before, at == 0)),
+            );
             number = fenced.unwrap_or(number) + 1;
         }
         steps

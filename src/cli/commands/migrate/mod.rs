@@ -12,6 +12,7 @@ use tokio::process::{Child, Command};
 
 use address::EndpointAddress;
 
+use crate::cli::gone_nodes::GoneNodes;
 use crate::cli::metrics::MetricsArg;
 use crate::cli::planning::{KeepArg, MethodArg};
 use crate::cli::terminal::consent::{Consent, Terminal};
@@ -83,6 +84,8 @@ pub(crate) struct Args {
     #[command(flatten)]
     metrics: MetricsArg,
     #[command(flatten)]
+    gone: GoneNodes,
+    #[command(flatten)]
     connection: ConnectionArgs,
 }
 
@@ -131,7 +134,7 @@ async fn migrate(args: Args, global: &Global) -> Result<i32, Failure> {
     if !args.dry_run {
         global.recorder.announce("migrate", &settings);
     }
-    let connector = global.connect(&settings).await?;
+    let connector = args.gone.members(global.connect(&settings).await?, &settings).await?;
     let mut signals = Signals::listen()?;
     if args.dry_run {
         return dry_run::run(&args, &args.terms(), &connector, &settings, &mut signals).await;

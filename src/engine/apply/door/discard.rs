@@ -19,6 +19,9 @@ const SMALL: u64 = 16 << 20;
 
 /// The statement as [`rename_away`] gives it, if it deletes large files.
 pub(crate) async fn if_large(nodes: &mut Nodes, request: Request<'_>) -> Result<Option<Ordered>, ClusterError> {
+    if nodes.spares_absent {
+        return Ok(None);
+    }
     let (door, observer) = nodes.toi_door().await?;
     let removed = door.removed_by(observer, request).await?;
     if removed.is_empty() {
@@ -65,6 +68,10 @@ pub(crate) async fn drop_on_each_node(nodes: &mut Nodes, reserved: Option<Reserv
             found.insert(TableName::new(row.get::<String>(0)?, row.get::<String>(1)?));
         }
     }
+    if found.is_empty() {
+        nodes.may_await_drop = false;
+        return Ok(());
+    }
     for table in found {
         let gtid = binlog::last_used(nodes, reserved).await?.map(|last| last.plus(1));
         let (enter, table) = (format!("; USE {}", quote_name(&table.database)), table.quoted());
@@ -74,6 +81,7 @@ pub(crate) async fn drop_on_each_node(nodes: &mut Nodes, reserved: Option<Reserv
             on_node(nodes, node, &enter, &format!("DROP TABLE IF EXISTS {table}"), gtid).await?;
         }
     }
+    nodes.end_step().await?;
     nodes.may_await_drop = false;
     Ok(())
 }

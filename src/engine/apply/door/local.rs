@@ -12,9 +12,7 @@ use crate::cluster::{ClusterError, Session};
 use crate::ddl::ast::{Kind, ObjectName};
 use crate::ddl::parse;
 use crate::engine::apply::nodes::Nodes;
-use crate::engine::apply::step::binlog;
-use crate::engine::apply::step::gtid::Gtid;
-use crate::engine::scratch::session::unreplicated;
+use crate::engine::apply::step::gtid::{Gtid, log_next};
 use crate::server_error;
 use crate::sql::{Dialect, quote_name};
 
@@ -26,8 +24,11 @@ const RELOADS: usize = 10;
 /// How long the statement itself may take. Deleting a file of a terabyte takes many minutes.
 const LIMIT: Duration = Duration::from_secs(3600);
 
+/// A no-op that still reaches the binary log. It brings the nodes' GTID positions level, and tests privileges.
+pub(crate) const NOTHING: &str = "DROP TRIGGER IF EXISTS galera_schema.no_change";
+
 /// Runs `sql` on one node, after the session setup `before` (`; USE ..; SET ..`). Without a `gtid` it stays out of the
-/// binary log.
+/// binary log. The statement is a part of a step on each node, which [`Nodes::end_step`] ends.
 ///
 /// # Errors
 /// [`ClusterError::NeverFree`] if no attempt gets the table's lock within the run's `drain_timeout`.
@@ -39,11 +40,13 @@ pub(crate) async fn on_node(
     gtid: Option<Gtid>,
 ) -> Result<(), ClusterError> {
     nodes.door.forget();
-    on_node_within(nodes, node, before, sql, gtid, nodes.patience).await
+    Box::pin(nodes.begin_step()).await?;
+    let needs_lease = !nodes.must_go_on;
+    Box::pin(send(nodes, node, LocalDdl { before, sql, gtid, needs_lease }, nodes.patience)).await
 }
 
-/// As [`on_node`], but tries for `patience`, and leaves the graph of tables as it is.
-pub(crate) async fn on_node_within(
+/// As [`on_node`], for a statement that changes no definition, and that a node may therefore miss.
+pub(crate) async fn without_effect(
     nodes: &mut Nodes,
     node: usize,
     before: &str,
@@ -51,15 +54,37 @@ pub(crate) async fn on_node_within(
     gtid: Option<Gtid>,
     patience: Duration,
 ) -> Result<(), ClusterError> {
+    Box::pin(send(nodes, node, LocalDdl { before, sql, gtid, needs_lease: false }, patience)).await
+}
+
+/// A session outside of replication, if the account may run DDL in it.
+pub(crate) async fn trial_session(nodes: &Nodes, node: usize) -> Result<Session, ClusterError> {
+    let mut session = nodes.unreplicated(node).await?;
+    session.execute_ddl(NOTHING, Some(nodes.patience)).await.map(|_| session)
+}
+
+struct LocalDdl<'a> {
+    before: &'a str,
+    sql: &'a str,
+    gtid: Option<Gtid>,
+    /// It must not arrive after another process has taken the run over.
+    needs_lease: bool,
+}
+
+async fn send(nodes: &mut Nodes, node: usize, ddl: LocalDdl<'_>, patience: Duration) -> Result<(), ClusterError> {
+    let LocalDdl { before, sql, gtid, needs_lease } = ddl;
     let table = table_of_trigger(nodes, node, sql).await?;
     let deadline = Instant::now() + patience;
     let mut was_killed = false;
     let mut reloads = 0;
     while Instant::now() < deadline {
-        let mut session = unreplicated(&nodes.connector, &nodes.all[node]).await?;
+        let mut session = nodes.unreplicated(node).await?;
         session.query_all(&format!("SELECT 1{before}; {NO_WAIT}")).await?;
         if let Some(gtid) = gtid {
-            binlog::log_next(&mut session, gtid).await?;
+            log_next(&mut session, gtid).await?;
+        }
+        if needs_lease {
+            nodes.tie_to_lease(&mut session).await?;
         }
         let mut outcome = attempt(&mut session, table.as_deref(), sql).await;
         while outcome.as_ref().is_err_and(is_locked) && Instant::now() < deadline {

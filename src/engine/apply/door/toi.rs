@@ -124,6 +124,10 @@ impl ToiDoor {
         Self { graph: None, home: home.to_owned(), accepts_hang: false }
     }
 
+    pub(crate) fn home(&self) -> &str {
+        &self.home
+    }
+
     /// The statement in a form that cannot hang the cluster, nor leave its nodes with different rows.
     ///
     /// # Errors

@@ -6,9 +6,9 @@ use super::pt_osc::PtOsc;
 use super::shadow_column::ShadowColumnDriver;
 use super::shadow_table::ShadowTableDriver;
 use crate::cluster::ClusterError;
-use crate::engine::apply::context::{Context, failed};
+use crate::engine::apply::context::{Context, answer, failed};
 use crate::engine::apply::session::connection::NOT_KEPT;
-use crate::run::Answer;
+use crate::run::{Answer, Fault, FaultKind};
 
 /// The driver for the pass's copy. There is none if the journal does not hold the statement.
 enum Driver<'a> {
@@ -25,32 +25,62 @@ fn driver<'a>(cx: &Context<'a>) -> Option<Driver<'a>> {
 /// Fills the shadow column or table copy, and verifies that it is complete.
 pub(crate) async fn fill(cx: &mut Context<'_>) -> Answer {
     cx.old_snapshots = None;
-    match driver(cx) {
+    cx.inflow = match cx.nodes.inflow().await {
+        Ok(inflow) => inflow,
+        Err(error) => return answer(error),
+    };
+    let mut filled = match driver(cx) {
         Some(Driver::Column(column)) => column.fill(cx).await,
         Some(Driver::Table(table)) => table.fill(cx).await,
         Some(Driver::Tool(tool)) => tool.fill(cx).await,
         None => Answer::Failed(failed(NOT_KEPT)),
+    };
+    if let Answer::Failed(fault) = &mut filled {
+        fault.left_nothing = fault.left_nothing || Box::pin(left(cx)).await == Ok(None);
     }
+    filled
 }
 
 /// Renews a proof that has lapsed, and waits for the readers that would see a part of the copy only.
 pub(crate) async fn before_swap(cx: &mut Context<'_>) -> Result<(), Answer> {
-    if let Some(Driver::Table(table)) = driver(cx) {
-        // An old table that is swapped back was always whole.
-        if table.is_swap_back() {
-            return Ok(());
-        }
-        match table.renew_proof(cx).await {
-            Answer::Done => {}
-            failure => return Err(failure),
-        }
+    let driver = driver(cx);
+    // An old table that is swapped back was always whole.
+    if matches!(&driver, Some(Driver::Table(table)) if table.is_swap_back()) {
+        return Ok(());
     }
+    let inflow = cx.nodes.inflow().await.map_err(answer)?;
+    if let Some(node) = &inflow.follower {
+        let text = format!(
+            "The copy was not swapped in. Node {node} replicates from another server, and those rows fire no trigger. \
+             Stop that replication, then run `schema resume`, which compares the rows again."
+        );
+        return Err(Answer::Failed(Fault::new(FaultKind::Refused, text)));
+    }
+    let renewed = match driver {
+        Some(Driver::Table(table)) => table.renew_proof(cx).await,
+        _ if !inflow.has_moved_since(&cx.inflow) => Answer::Done,
+        Some(Driver::Column(_)) => Box::pin(fill(cx)).await,
+        _ => Answer::Failed(Fault::of_copy("Rows may have come by replication, which pt-osc's triggers do not see.")),
+    };
+    if renewed != Answer::Done {
+        return Err(renewed);
+    }
+    cx.inflow = inflow;
     Box::pin(old_snapshots::before_swap(cx)).await.map_err(Answer::Failed)
 }
 
 /// Swaps the copy in on all nodes at once. Succeeds if the swap has already happened.
 pub(crate) async fn swap(cx: &mut Context<'_>) -> Answer {
-    match driver(cx) {
+    let driver = driver(cx);
+    // A shadow table has more to prepare, and looks just before its RENAME.
+    if !matches!(driver, Some(Driver::Table(_))) {
+        match cx.nodes.view().await.and(cx.nodes.inflow().await) {
+            Ok(inflow) if !inflow.has_moved_since(&cx.inflow) => {}
+            Ok(_) => return Answer::Unsure("Rows may have come by replication.".to_owned()),
+            Err(error) => return answer(error),
+        }
+    }
+    match driver {
         Some(Driver::Column(column)) => column.swap(cx).await,
         Some(Driver::Table(table)) => table.swap(cx).await,
         Some(Driver::Tool(tool)) => tool.swap(cx).await,

@@ -379,7 +379,7 @@ async fn log_dropped_triggers(cx: &mut Context<'_>, names: &Names) -> Result<(),
             gone.push((names.database.as_str(), trigger.as_str()));
         }
     }
-    binlog::log_dropped(cx, &gone).await
+    binlog::log_dropped(&mut cx.nodes, cx.gtids, &gone).await
 }
 
 /// Drops the copy's triggers on each node that has them. From a node that lacks one, because its disk was full, say, DROP TRIGGER

@@ -13,7 +13,7 @@ use crate::cluster::{ClusterError, Node, Outcome, Session, quote_name};
 use crate::engine::apply::context::{Context, failed, failed_by};
 use crate::engine::apply::session::connection::NOT_KEPT;
 use crate::engine::apply::step::turn::Turns;
-use crate::engine::apply::step::{binlog, guards};
+use crate::engine::apply::step::{binlog, gtid, guards};
 use crate::engine::runtime::node_state::{Provider, provider};
 use crate::engine::runtime::process_list::{EXECUTING, RunningStatement};
 use crate::engine::runtime::signals::Stop;
@@ -127,6 +127,11 @@ impl Rsu {
         let before = cx.nodes.provider(node).await?;
         let mut session = dedicated(cx, node, place, &before_it).await?;
         let gate = gate(cx, node, table.as_ref()).await?;
+        cx.nodes.tie_to_lease(&mut session).await?;
+        // A node that has ignored a statement in TOI gets only what IST would bring to any other.
+        if cx.runs_node_by_node || direction == Direction::Back {
+            cx.nodes.begin_step().await?;
+        }
         let gated = gate.is_some();
         let thread = session.thread_id();
         let at = cx.nodes.all[node].clone();
@@ -406,9 +411,9 @@ async fn dedicated(cx: &Context<'_>, node: usize, place: usize, before: &str) ->
         cx.hint(format!(
             "The change is not in the binary log of {node}. Take a new backup, and run it on replicas by hand."
         ));
-        binlog::leave_out(&mut session).await?;
+        gtid::leave_out(&mut session).await?;
     } else {
-        binlog::log_next(&mut session, gtids.of(place)).await?;
+        gtid::log_next(&mut session, gtids.of(place)).await?;
     }
     Ok(session)
 }

@@ -89,6 +89,7 @@ impl<'a> ShadowColumnDriver<'a> {
             guards::add_missing(cx, node, &change.triggers, before).await?;
         }
         trigger_cache::reload(cx, &change.table).await;
+        cx.nodes.end_step().await?;
         for _ in 0..ROUNDS {
             // Wait until this node has applied what other nodes wrote before they had the triggers.
             cx.nodes.writer_observer().await?.query("SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1").await?;

@@ -223,6 +223,7 @@ async fn execute(
         ClusterError::WouldHang(text) if !request.is_own => Answer::Failed(Fault::new(FaultKind::Refused, text)),
         error => Answer::Failed(error.into()),
     };
+    cx.nodes.end_step().await.map_err(not_sent)?;
     // The plan has allowed such a statement in TOI only because it deletes no file there.
     let must_rename = !request.is_own && cx.plan.statement(statement).is_some_and(PlannedStatement::drops_node_by_node);
     let renaming = match via {
@@ -368,6 +369,7 @@ async fn wait_for_all_nodes(cx: &mut Context<'_>, statement: usize, needed: Dura
 async fn session(cx: &Context<'_>, before: &str) -> Result<Session, ClusterError> {
     let mut session = cx.nodes.on_writer().await?;
     reaches_all(&mut session, before).await?;
+    cx.nodes.tie_to_lease(&mut session).await?;
     Ok(session)
 }
 

@@ -5,7 +5,6 @@ use super::toi;
 use crate::cluster::ClusterError;
 use crate::engine::apply::context::{Context, answer};
 use crate::engine::apply::door::local::on_node;
-use crate::engine::apply::step::triggers::needs_toi;
 use crate::plan::filled_with_rows;
 use crate::run::{Answer, Direction};
 use crate::sql::quote_name;
@@ -28,9 +27,9 @@ async fn try_everywhere(cx: &mut Context<'_>) -> Result<Answer, ClusterError> {
         return Ok(Answer::Done);
     };
     // While the table is empty, each other node can drop it and run the CREATE locally.
-    if !has_rows {
+    if !has_rows && !cx.nodes.spares_absent {
         match anew(cx, &format!("DROP TABLE {}", table.quoted()), &statement.execute, before).await {
-            Err(error) if needs_toi(&error) => {}
+            Err(error) if error.needs_toi() => {}
             done => return done.map(|()| Answer::Done),
         }
     }

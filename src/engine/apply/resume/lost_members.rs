@@ -1,8 +1,11 @@
-//! Nodes and balancers that went away for good while a run was open. Only a person can know that; the run then ends
-//! without them.
+//! Brings the nodes of a stopped run up to date. New members join it. That a node or a balancer is gone for good, only
+//! a person can know.
 
-use crate::cluster::Connector;
-use crate::engine::runtime::node_state::provider;
+use super::stored_run::StoredRun;
+use crate::balancer::FleetSaved;
+use crate::cluster::{Connector, Members, Presence};
+use crate::engine::apply::step::{conversion_window, gtid};
+use crate::engine::runtime::away;
 use crate::failure::Failure;
 
 /// Balancers and nodes that will not come back, by name.
@@ -12,38 +15,76 @@ pub struct LostMembers {
     pub nodes: Vec<String>,
 }
 
-/// Refuses (exit 3) if a node declared gone is still in the primary component: the run would leave it with another schema.
-pub(crate) async fn are_away(nodes: &[String], connector: &Connector) -> Result<(), Failure> {
-    for name in nodes {
-        if is_member(name, connector).await {
-            return Err(Failure::refused(format!(
-                "Node {name} is in the cluster, so the run cannot end without it. Nothing was changed."
-            ))
-            .next("schema resume"));
+/// Where a stopped run goes on.
+pub(super) struct Present {
+    /// It has just the nodes of the run.
+    pub(super) connector: Connector,
+    /// The saved balancer state of drained nodes that are gone.
+    pub(super) lost: Vec<FleetSaved>,
+    /// The cluster was restored from a backup, or is a promoted replica.
+    pub(super) is_other_cluster: bool,
+}
+
+/// Gives a stopped run the members of now. Changes nothing in the cluster.
+///
+/// # Errors
+/// One of `gone` is a member (exit 3), or a node of the run is unknown and not among them (exit 4).
+pub(super) async fn update(run: &mut StoredRun, gone: &[String], connector: &Connector) -> Result<Present, Failure> {
+    let mut connector = connector.clone();
+    let members = Members::read(&connector).await;
+    away::refuse_members(gone, |name| members.has(name))?;
+    for name in members.below(Presence::Synced) {
+        if !run.plan.nodes.iter().any(|node| node == name) {
+            connector.leave_out(name, true);
+        }
+    }
+    gone.iter().for_each(|name| connector.leave_out(name, true));
+    // While a node does not answer, a member without a name may be that very node.
+    if connector.nodes().iter().all(|node| members.has(&node.name)) {
+        members.newcomers(&connector).await.into_iter().for_each(|node| connector.take_in(node));
+    }
+    away::refuse_members(gone, |name| connector.node(name).is_ok())?;
+
+    let cluster = members.view.map(|view| view.cluster);
+    let planned_on = run.plan.basis.as_ref().and_then(|basis| basis.parts.get("cluster"));
+    let is_other_cluster = planned_on.zip(cluster.as_ref()).is_some_and(|(then, now)| then != now);
+    // Each cluster has a GTID domain of its own.
+    run.gtids.take_if(|gtids| cluster.is_some_and(|cluster| gtid::domain(&cluster) != gtids.after.domain));
+
+    let mut unknown = run.plan.nodes.clone();
+    unknown.retain(|name| connector.node(name).is_err() && !gone.contains(name));
+    // A node of another cluster could join this one only by SST anyway.
+    if !unknown.is_empty() && !is_other_cluster {
+        return Err(not_found(&unknown, gone));
+    }
+    let gone = [gone, &unknown].concat();
+    join_new(run, &gone, &mut connector).await?;
+    let lost = run.without(&gone)?;
+    for name in run.plan.without.iter().chain(&run.plan.away).filter(|name| !run.plan.nodes.contains(name)) {
+        connector.leave_out(name, true);
+    }
+    Ok(Present { connector, lost, is_other_cluster })
+}
+
+/// Adds the connector's other nodes to the run. They wait for a drained node's return, since a balancer may not know them.
+async fn join_new(run: &mut StoredRun, gone: &[String], connector: &mut Connector) -> Result<(), Failure> {
+    let is_in_turn = run.rotation.keys().any(|name| !gone.contains(name));
+    let mut new = connector.nodes().to_vec();
+    new.retain(|node| !run.plan.nodes.contains(&node.name));
+    for node in new {
+        if is_in_turn {
+            connector.leave_out(&node.name, true);
+        } else {
+            run.join(&node.name, connector.observe(&node, conversion_window::present).await?);
         }
     }
     Ok(())
 }
 
-/// Warns of nodes declared gone that rejoined before the run ended. Their state transfer copied the donor's half-done state.
-pub(crate) async fn back_too_early(nodes: &[String], connector: &Connector) -> Vec<String> {
-    let mut warnings = Vec::new();
-    for name in nodes {
-        if is_member(name, connector).await {
-            warnings.push(format!(
-                "Node {name} has joined again before the end of the run. It may hold the old schema, or triggers of the run. \
-                 Stop it, delete grastate.dat and ddl_recovery.log in its data folder, and start it again."
-            ));
-        }
-    }
-    warnings
-}
-
-async fn is_member(name: &str, connector: &Connector) -> bool {
-    // The node may already have been removed from the configuration.
-    let Ok(node) = connector.node(name) else { return false };
-    let Ok(mut session) = connector.observer(node).await else { return false };
-    let now = provider(&mut session).await;
-    session.close().await;
-    now.is_ok_and(|now| now.primary)
+fn not_found(unknown: &[String], gone: &[String]) -> Failure {
+    let text = format!("The run has node {}, which is neither configured nor a member.", unknown.join(", node "));
+    Failure::unobservable(format!("{text} Nothing was changed.")).hint(format!(
+        "Bring it back, or add `{}`. It can then join only by a full state transfer (SST).",
+        away::flags(&[gone, unknown].concat())
+    ))
 }

@@ -1,6 +1,6 @@
 //! Lists what `resume` or `abort` would do with a stopped run, so that a person can confirm it first.
 
-use super::lost_members::LostMembers;
+use super::lost_members::{self, LostMembers};
 use super::stored_run::StoredRun;
 use crate::cluster::Connector;
 use crate::config::Settings;
@@ -41,26 +41,27 @@ pub(crate) async fn remaining(
     connector: &Connector,
     settings: &Settings,
 ) -> Result<Option<Remaining>, Failure> {
-    let found = match if way == Way::Back { waiting(connector, settings).await? } else { None } {
-        // A waiting run of another kind is only stopped, so there are no statements to list.
-        Some(found) if found.run.kind != RunKind::Apply => {
-            return Ok(Some(Remaining { run: found.run.id, ..Remaining::default() }));
-        }
-        Some(found) => found,
-        None => {
-            // If the open run is alive or of another kind, report that first.
-            refuse_open(connector, settings, |open| open.kind == RunKind::Apply).await?;
-            let Some(found) = JournalWriter::find_run(connector, settings, RunKind::Apply).await? else {
-                return Ok(None);
-            };
-            found
-        }
-    };
+    let found =
+        match if way == Way::Back || !gone.nodes.is_empty() { waiting(connector, settings).await? } else { None } {
+            // A waiting run of another kind is only stopped, so there are no statements to list.
+            Some(found) if found.run.kind != RunKind::Apply && way == Way::Back => {
+                return Ok(Some(Remaining { run: found.run.id, ..Remaining::default() }));
+            }
+            Some(found) if found.run.kind == RunKind::Apply => found,
+            _ => {
+                // If the open run is alive or of another kind, report that first.
+                refuse_open(connector, settings, |open| open.kind == RunKind::Apply).await?;
+                let Some(found) = JournalWriter::find_run(connector, settings, RunKind::Apply).await? else {
+                    return Ok(None);
+                };
+                found
+            }
+        };
     if let Some(failure) = found.has_lost_its_steps() {
         return Err(failure);
     }
     let mut left = StoredRun::read(&found)?;
-    left.without(&gone.nodes)?;
+    lost_members::update(&mut left, &gone.nodes, connector).await?;
     let StoredRun { plan, state, .. } = left;
     let state = state.unwrap_or_else(|| State::fresh(&RunPlan::of(&plan)));
     let mut left = of(way, &plan, &state);
@@ -68,7 +69,7 @@ pub(crate) async fn remaining(
     Ok(Some(left))
 }
 
-/// The live run that is waiting at a checkpoint, if any. `abort` makes it stop there.
+/// The live run that is waiting at a checkpoint, if any. `abort` and `--gone-node` make it stop there.
 async fn waiting(connector: &Connector, settings: &Settings) -> Result<Option<FoundRun>, Failure> {
     let Ok(Some(mut control)) = Control::open(connector, settings).await else { return Ok(None) };
     let found = control.waiting().await?;

@@ -53,6 +53,15 @@ impl StoredRun {
         Ok(Self { plan, state: Some(state), rotation, gtids })
     }
 
+    /// Adds a new member, which has this `slave_type_conversions`.
+    pub(crate) fn join(&mut self, name: &str, conversions: Option<String>) {
+        self.plan.nodes.push(name.to_owned());
+        self.plan.without.retain(|gone| gone != name);
+        if let Some(state) = &mut self.state {
+            state.join(conversions);
+        }
+    }
+
     /// Removes lost nodes from the run. Returns the saved balancer state of those that the run had drained.
     ///
     /// # Errors

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::lost_members::{LostMembers, are_away};
+use super::lost_members::{self, LostMembers, Present};
 use super::remaining;
 use super::stored_run::StoredRun;
 use crate::balancer::{Fleet, FleetSaved};
@@ -10,6 +10,7 @@ use crate::cluster::Connector;
 use crate::cluster::journal::{Journal, RunRow};
 use crate::config::Settings;
 use crate::engine::apply::context::Context;
+use crate::engine::apply::door::barrier::LocalChanges;
 use crate::engine::apply::executor::Executor;
 use crate::engine::apply::method::copy;
 use crate::engine::apply::nodes::Nodes;
@@ -19,12 +20,14 @@ use crate::engine::apply::step::{guards, write_watch};
 use crate::engine::apply::{drive, go, session, usable};
 use crate::engine::planner::platform::other_pods;
 use crate::engine::runtime::active_run::ActiveRun;
+use crate::engine::runtime::away;
 use crate::engine::runtime::journal_writer::{FoundRun, JournalWriter};
 use crate::engine::runtime::open_run::refuse_open;
 use crate::engine::runtime::pacer::Pacer;
 use crate::engine::runtime::reporter::NoSink;
 use crate::engine::{Listener, Signals, Way};
 use crate::failure::{ExitCode, Failure, sentence};
+use crate::plan::Plan;
 use crate::plan::check::Finding;
 use crate::plan::files::planned::PlannedFiles;
 use crate::plan::files::progress::{Reached, records};
@@ -76,7 +79,7 @@ pub async fn take_over_as(
         Some(failure) => Err(failure),
         None => pick_up(&found, gone, connector, settings, true).await,
     };
-    let PickedUp { left, fleet, lost } = match picked_up {
+    let PickedUp { left, fleet, lost, ref connector } = match picked_up {
         Ok(picked_up) => picked_up,
         Err(failure) => return Err(writer.leave_open(&found.run, failure).await),
     };
@@ -88,8 +91,8 @@ pub async fn take_over_as(
         Ok(pacer) => pacer,
         Err(failure) => return Err(writer.leave_open(&found.run, failure).await),
     };
-    if !gone.nodes.is_empty()
-        && let Err(failure) = leave_out(&mut writer, &found.run, &left, &fleet, &lost).await
+    if found.run.plan["nodes"] != json!(left.plan.nodes)
+        && let Err(failure) = journal_nodes(&mut writer, &found.run, &left, &fleet, &lost).await
     {
         return Err(writer.leave_open(&found.run, failure).await);
     }
@@ -109,8 +112,7 @@ pub async fn take_over_as(
         // Keep the finished segments too: their measured times improve the estimate for the remaining nodes.
         parts.retain_mut(|segment| open(segment) || before.as_ref().is_some_and(|before| before.has_ended(segment)));
     }
-    let nodes = Nodes::new(connector.clone(), settings, &plan.nodes, plan.first_to_get_it())?;
-    let nodes = Nodes { may_await_drop: true, ..nodes };
+    let nodes = nodes_of(&plan, connector, settings)?;
     let mut run = ActiveRun::new(connector, fleet, writer, sink);
     run.record(plan.nodes.clone(), parts, &settings.notify).await;
     run.reporter.recorder.took(before.map(|before| before.took).unwrap_or_default());
@@ -125,8 +127,8 @@ pub async fn take_over_as(
     }
     for name in &gone.nodes {
         executor.cx.hint(format!(
-            "{name} has no part in this run any more. Start it only after the run has ended. First delete grastate.dat \
-             and ddl_recovery.log in its data folder: it then gets all data from another node. `schema verify` compares it afterwards."
+            "{name} has no part in this run any more. Before you start it, delete grastate.dat and ddl_recovery.log in its \
+             data folder: it then gets all data from another node (SST)."
         ));
     }
     let goal = match way {
@@ -138,6 +140,16 @@ pub async fn take_over_as(
     let state = state.taken_over(goal);
     let command = if way == Way::Forward { "resume" } else { "abort" };
     Ok(Some(go(executor, Machine::new(run_plan, state), command, left, signals).await))
+}
+
+/// The nodes of a run whose process may have ended in the middle of a step on each of them.
+fn nodes_of(plan: &Plan, connector: &Connector, settings: &Settings) -> Result<Nodes, Failure> {
+    let mut nodes = Nodes::new(connector.clone(), settings, &plan.nodes, plan.first_to_get_it())?;
+    nodes.may_await_drop = true;
+    if plan.runs_node_by_node() {
+        nodes.changes = LocalChanges::Earlier;
+    }
+    Ok(nodes)
 }
 
 /// Closes the open run that failed in a migration file, if any, so that the corrected file can run. Nothing needs undoing.
@@ -170,6 +182,8 @@ async fn stood(connector: &Connector, settings: &Settings, run: &str) -> Option<
 /// A stopped run that was read and checked, with its balancers.
 struct PickedUp {
     left: StoredRun,
+    /// It has just the nodes of the run.
+    connector: Connector,
     fleet: Fleet,
     /// The saved balancer state of drained nodes that are lost for good.
     lost: Vec<FleetSaved>,
@@ -186,19 +200,21 @@ async fn pick_up(
 ) -> Result<PickedUp, Failure> {
     let mut left = StoredRun::read(found)?;
     left.plan.policy.drain_as(&settings.policy);
-    let lost = left.without(&gone.nodes)?;
-    are_away(&gone.nodes, connector).await?;
-    for node in &left.plan.nodes {
-        connector.node(node)?;
-    }
+    let Present { connector, mut lost, is_other_cluster } =
+        Box::pin(lost_members::update(&mut left, &gone.nodes, connector)).await?;
     if !left.plan.files.all.is_empty() {
         // Without the table of applied files, the run could never be closed.
         let mut journal = Journal::new(connector.clone(), &settings.journal.database);
         journal.create_applied_files().await?;
         journal.close().await;
     }
-    let mut fleet = Fleet::open(&settings.balancers, connector.nodes(), left.plan.policy.min_serving)?;
+    let mut fleet = away::fleet(&settings.balancers, &connector, left.plan.policy.min_serving)?;
     fleet.give_up(&gone.balancers, &left.rotation.values().chain(&lost).collect::<Vec<_>>())?;
+    if is_other_cluster {
+        // The nodes that were drained stand behind the balancers of another site.
+        left.rotation.retain(|_, saved| fleet.is_that_of(saved).is_ok());
+        lost.retain(|saved| fleet.is_that_of(saved).is_ok());
+    }
     for saved in left.rotation.values().chain(&lost) {
         fleet.is_that_of(saved)?;
     }
@@ -210,12 +226,12 @@ async fn pick_up(
         )
         .await?;
     }
-    Ok(PickedUp { left, fleet, lost })
+    Ok(PickedUp { left, connector, fleet, lost })
 }
 
-/// Journals that the run goes on without its lost nodes. A lost node that was drained is put back in the balancers, whose health
+/// Journals that the run goes on with other nodes. A lost node that was drained is put back in the balancers, whose health
 /// checks keep it out until it serves again.
-async fn leave_out(
+async fn journal_nodes(
     writer: &mut JournalWriter,
     run: &RunRow,
     StoredRun { plan, state, rotation, gtids }: &StoredRun,
@@ -245,7 +261,7 @@ pub async fn forget(gone: &LostMembers, connector: &Connector, settings: &Settin
     let Some((writer, found)) = JournalWriter::take_over(connector, settings, RunKind::Apply).await? else {
         return Ok(None);
     };
-    let PickedUp { left, fleet, .. } = match pick_up(&found, gone, connector, settings, false).await {
+    let PickedUp { left, fleet, ref connector, .. } = match pick_up(&found, gone, connector, settings, false).await {
         Ok(picked_up) => picked_up,
         Err(failure) => return Err(writer.leave_open(&found.run, failure).await),
     };
@@ -253,10 +269,7 @@ pub async fn forget(gone: &LostMembers, connector: &Connector, settings: &Settin
     let state = left.state.unwrap_or_else(|| State::fresh(&RunPlan::of(&plan)));
     let (names, mut sink) = (&plan.nodes, NoSink);
     let run = ActiveRun::new(connector, fleet, writer, &mut sink);
-    let mut cx = Context {
-        pass: state.pass,
-        ..Context::new(run, &plan, Nodes::new(connector.clone(), settings, names, plan.first_to_get_it())?)
-    };
+    let mut cx = Context { pass: state.pass, ..Context::new(run, &plan, nodes_of(&plan, connector, settings)?) };
     let copy = if state.method.copy().is_there() {
         copy::left(&mut cx).await.unwrap_or_else(|error| Some(error.to_string()))
     } else {
@@ -279,7 +292,8 @@ pub async fn forget(gone: &LostMembers, connector: &Connector, settings: &Settin
     let mut wrong = copy.or(guards).or(wrong);
     if wrong.is_none() {
         // Remove the watch triggers: nobody would read the keys that they record.
-        wrong = write_watch::end(&mut cx, true).await.err().map(|error| error.to_string());
+        let ended = write_watch::end(&mut cx, true).await;
+        wrong = ended.and(cx.nodes.end_step().await).err().map(|error| error.to_string());
         session::close(&mut cx, wrong.is_none()).await;
     }
     cx.close_sessions().await;

@@ -1,13 +1,12 @@
 //! Logs a statement that runs node by node once in each node's binary log, under the same GTID on all of them.
 
-use super::gtid::{Gtid, Reserved, domain, number_in};
+use super::gtid::{Gtid, Reserved, position};
 use crate::cluster::{ClusterError, Session, quote_name};
 use crate::engine::apply::context::Context;
+use crate::engine::apply::door::local;
 use crate::engine::apply::nodes::Nodes;
-use crate::engine::scratch::session::unreplicated;
 use crate::plan::Plan;
 use crate::run::Direction;
-use crate::server_error;
 
 /// Reserves GTIDs for a pass, unless it has them. A rollback gets new ones, because a binary log cannot go back.
 pub(crate) async fn reserve(cx: &mut Context<'_>, pass: usize, direction: Direction) -> Result<(), ClusterError> {
@@ -39,42 +38,6 @@ pub(crate) async fn last_used(nodes: &mut Nodes, reserved: Option<Reserved>) -> 
     Ok(reserved.or(logs.into_iter().min_by_key(|log| log.server_id)).map(|gtid| Gtid { number, ..gtid }))
 }
 
-/// Where a node's binary log stands in this program's domain, with the node's own `server_id`. `None` where it has no log.
-async fn position(session: &mut Session) -> Result<Option<Gtid>, ClusterError> {
-    const LOG: &str = "SELECT @@GLOBAL.gtid_binlog_pos, @@GLOBAL.server_id FROM DUAL WHERE @@GLOBAL.log_bin";
-    let rows = session.query(LOG).await?;
-    let Some(row) = rows.first() else { return Ok(None) };
-    let domain = domain(session.wsrep_status().await?.text("wsrep_cluster_state_uuid"));
-    Ok(Some(Gtid { domain, server_id: row.get(1)?, number: number_in(&row.get::<String>(0)?, domain) }))
-}
-
-/// Makes the session log its next statement under this GTID. If the node already has the GTID, the statement is not logged.
-pub(crate) async fn log_next(session: &mut Session, gtid: Gtid) -> Result<(), ClusterError> {
-    let Some(now) = position(session).await? else { return Ok(()) };
-    if now.number >= gtid.number {
-        return leave_out(session).await;
-    }
-    if now.server_id != gtid.server_id {
-        match session.query(&format!("SET SESSION server_id = {}", gtid.server_id)).await {
-            // `wsrep_gtid_mode` forbids setting `server_id`. The plan has reported that.
-            Err(error) if error.code() == Some(server_error::WRONG_VALUE_FOR_VAR) => {}
-            set => drop(set?),
-        }
-    }
-    // A two-phase ALTER would take a second GTID. The domain is set first, because strict mode checks the number against it.
-    let Gtid { domain, number, .. } = gtid;
-    let sql = format!(
-        "SET SESSION sql_log_bin = 1, gtid_domain_id = {domain} /*M!100801 , binlog_alter_two_phase = OFF */; SET SESSION \
-         gtid_seq_no = {number}"
-    );
-    session.query_all(&sql).await.map(drop)
-}
-
-/// Turns the binary log off for the rest of the session.
-pub(crate) async fn leave_out(session: &mut Session) -> Result<(), ClusterError> {
-    session.query("SET SESSION sql_log_bin = 0").await.map(drop)
-}
-
 /// Whether a statement in RSU can be logged on this node. That takes a privilege, and `wsrep_mode` may forbid it.
 pub(crate) async fn takes_rsu(session: &mut Session) -> Result<bool, ClusterError> {
     // A server before 10.6 has no wsrep_mode.
@@ -91,10 +54,9 @@ const CHOOSE_GTID: &str = "SET SESSION gtid_domain_id = @@gtid_domain_id";
 
 /// Whether the account may run statements outside of replication on every node, and choose their GTIDs.
 pub(crate) async fn may_run_locally(nodes: &Nodes) -> Result<bool, ClusterError> {
-    for node in &nodes.all {
+    for node in 0..nodes.len() {
         let tried = async {
-            let mut session = unreplicated(&nodes.connector, node).await?;
-            session.query(NOTHING).await?;
+            let mut session = local::trial_session(nodes, node).await?;
             if position(&mut session).await?.is_some() {
                 session.query(CHOOSE_GTID).await?;
             }
@@ -109,30 +71,32 @@ pub(crate) async fn may_run_locally(nodes: &Nodes) -> Result<bool, ClusterError>
     Ok(true)
 }
 
-/// A no-op that still reaches the binary log. It brings the nodes' GTID positions level, and tests privileges.
-const NOTHING: &str = "DROP TRIGGER IF EXISTS galera_schema.no_change";
-
 /// Writes DROP TRIGGER for these triggers into every binary log. The real drops ran on each node, unlogged.
-pub(crate) async fn log_dropped(cx: &mut Context<'_>, triggers: &[(&str, &str)]) -> Result<(), ClusterError> {
+pub(crate) async fn log_dropped(
+    nodes: &mut Nodes,
+    reserved: Option<Reserved>,
+    triggers: &[(&str, &str)],
+) -> Result<(), ClusterError> {
     let drop = |(database, name): &(&str, &str)| {
         format!("DROP TRIGGER IF EXISTS {}.{}", quote_name(database), quote_name(name))
     };
-    log_everywhere(cx, &triggers.iter().map(drop).collect::<Vec<_>>()).await
+    log_everywhere(nodes, reserved, &triggers.iter().map(drop).collect::<Vec<_>>()).await
 }
 
-async fn log_everywhere(cx: &mut Context<'_>, statements: &[String]) -> Result<(), ClusterError> {
-    let Some(after) = last_used(&mut cx.nodes, cx.gtids).await? else { return Ok(()) };
+async fn log_everywhere(
+    nodes: &mut Nodes,
+    reserved: Option<Reserved>,
+    statements: &[String],
+) -> Result<(), ClusterError> {
+    let Some(after) = last_used(nodes, reserved).await? else { return Ok(()) };
     // Without the privileges triggers are made and dropped in TOI, which logs both.
-    if !may_run_locally(&cx.nodes).await? {
+    if !may_run_locally(nodes).await? {
         return Ok(());
     }
-    for node in &cx.nodes.all {
-        let mut session = unreplicated(&cx.nodes.connector, node).await?;
+    for node in 0..nodes.len() {
         for (place, sql) in statements.iter().enumerate() {
-            log_next(&mut session, after.plus(place + 1)).await?;
-            session.query(sql).await?;
+            local::without_effect(nodes, node, "", sql, Some(after.plus(place + 1)), nodes.patience).await?;
         }
-        session.close().await;
     }
     Ok(())
 }
@@ -143,14 +107,14 @@ async fn log_everywhere(cx: &mut Context<'_>, statements: &[String]) -> Result<(
 pub(crate) async fn close(cx: &mut Context<'_>) -> Result<(), ClusterError> {
     let triggers = own_triggers(cx.plan);
     if !triggers.is_empty() {
-        return log_dropped(cx, &triggers).await;
+        return log_dropped(&mut cx.nodes, cx.gtids, &triggers).await;
     }
     let mut numbers = Vec::new();
     for node in (0..cx.nodes.len()).filter(|_| cx.gtids.is_some()) {
         numbers.extend(position(cx.nodes.observer(node).await?).await?.map(|log| log.number));
     }
     numbers.dedup();
-    if numbers.len() > 1 { log_everywhere(cx, &[NOTHING.to_owned()]).await } else { Ok(()) }
+    if numbers.len() > 1 { log_everywhere(&mut cx.nodes, cx.gtids, &[local::NOTHING.to_owned()]).await } else { Ok(()) }
 }
 
 /// The triggers of guards, shadow columns, shadow tables and watches, by database and name.

@@ -12,7 +12,7 @@ pub(crate) async fn before_step(cx: &mut Context<'_>, state: &State, before: Bef
         // Read pause and stop requests now: the last heartbeat may be two seconds old, and this step may be long or final.
         cx.run.writer.look().await;
     }
-    let step = Step::of(cx.plan, cx.pass, before, state.all_hold(0));
+    let step = Step::of(cx.plan, &cx.nodes.names(), cx.pass, before, state.all_hold(0));
     let wait_reasons = WaitReasons {
         // A rollback ignores the window and holds, because it ends an unwanted state.
         schedule: state.goal == Goal::Forward,
@@ -24,6 +24,9 @@ pub(crate) async fn before_step(cx: &mut Context<'_>, state: &State, before: Bef
 
 /// The checkpoint between two chunks: throttles and pauses. `session` runs the chunks, and must be outside a transaction.
 pub(crate) async fn between_chunks(cx: &mut Context<'_>, session: Option<&mut Session>) {
+    for node in std::mem::take(&mut cx.nodes.newly_silent) {
+        cx.hint(format!("Node {} does not answer. The chunks go on without it.", cx.name(node)));
+    }
     if !cx.watcher.fence.is_up() {
         cx.pacer.rest(&cx.run).await;
     }
@@ -42,7 +45,7 @@ async fn pass(cx: &mut Context<'_>, step: &Step, wait_reasons: WaitReasons, mut 
     let Context { pacer, run, nodes, .. } = cx;
     let keep_alive = async || {
         // Errors are ignored: a lost session shows when it is next used.
-        nodes.on_all(async |_, observer| observer.query("DO 0").await).await;
+        nodes.on_answering(async |_, observer| observer.query("DO 0").await).await;
         if let Some(session) = &mut session {
             let _ = session.query("DO 0").await;
         }

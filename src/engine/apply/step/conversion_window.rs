@@ -2,7 +2,7 @@
 
 use futures_util::future::join_all;
 
-use crate::cluster::{ClusterError, quote_text};
+use crate::cluster::{ClusterError, Session, quote_text};
 use crate::engine::apply::context::{Context, failed};
 use crate::engine::apply::nodes::Nodes;
 use crate::event::Event;
@@ -18,6 +18,11 @@ pub(crate) fn same_conversions(one: &str, other: &str) -> bool {
     parts(one) == parts(other)
 }
 
+/// A node's `slave_type_conversions`.
+pub(crate) async fn present(session: &mut Session) -> Result<Option<String>, ClusterError> {
+    session.query("SELECT @@GLOBAL.slave_type_conversions").await?.scalar()
+}
+
 /// Sets `slave_type_conversions` on each node to its entry of `values`. Returns the errors of nodes skipped as unreachable.
 async fn set_conversions(nodes: &mut Nodes, values: Vec<String>) -> Result<Vec<String>, ClusterError> {
     let mut left_out = Vec::new();
@@ -30,7 +35,7 @@ async fn set_conversions(nodes: &mut Nodes, values: Vec<String>) -> Result<Vec<S
     let work = observers.filter_map(|(observer, value)| Some((observer.as_mut()?, value))).map(
         |(observer, value)| async move {
             observer.query_all(&format!("SET GLOBAL slave_type_conversions = {}", quote_text(value))).await?;
-            let now: Option<String> = observer.query("SELECT @@GLOBAL.slave_type_conversions").await?.scalar()?;
+            let now = present(observer).await?;
             if same_conversions(&now.unwrap_or_default(), value) {
                 Ok(())
             } else {

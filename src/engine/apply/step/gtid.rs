@@ -5,7 +5,9 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::cluster::{ClusterError, Session};
 use crate::run::Direction;
+use crate::server_error;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Gtid {
@@ -56,6 +58,42 @@ pub(crate) fn domain(cluster_uuid: &str) -> u32 {
 pub(crate) fn number_in(position: &str, domain: u32) -> u64 {
     let of_domain = position.split(',').find_map(|gtid| gtid.trim().strip_prefix(&format!("{domain}-")));
     of_domain.and_then(|rest| rest.split_once('-')?.1.parse().ok()).unwrap_or(0)
+}
+
+/// Where a node's binary log stands in this program's domain, with the node's own `server_id`. `None` where it has no log.
+pub(super) async fn position(session: &mut Session) -> Result<Option<Gtid>, ClusterError> {
+    const LOG: &str = "SELECT @@GLOBAL.gtid_binlog_pos, @@GLOBAL.server_id FROM DUAL WHERE @@GLOBAL.log_bin";
+    let rows = session.query(LOG).await?;
+    let Some(row) = rows.first() else { return Ok(None) };
+    let domain = domain(session.wsrep_status().await?.text("wsrep_cluster_state_uuid"));
+    Ok(Some(Gtid { domain, server_id: row.get(1)?, number: number_in(&row.get::<String>(0)?, domain) }))
+}
+
+/// Makes the session log its next statement under this GTID. If the node already has the GTID, the statement is not logged.
+pub(crate) async fn log_next(session: &mut Session, gtid: Gtid) -> Result<(), ClusterError> {
+    let Some(now) = position(session).await? else { return Ok(()) };
+    if now.number >= gtid.number {
+        return leave_out(session).await;
+    }
+    if now.server_id != gtid.server_id {
+        match session.query(&format!("SET SESSION server_id = {}", gtid.server_id)).await {
+            // `wsrep_gtid_mode` forbids setting `server_id`. The plan has reported that.
+            Err(error) if error.code() == Some(server_error::WRONG_VALUE_FOR_VAR) => {}
+            set => drop(set?),
+        }
+    }
+    // A two-phase ALTER would take a second GTID. The domain is set first, because strict mode checks the number against it.
+    let Gtid { domain, number, .. } = gtid;
+    let sql = format!(
+        "SET SESSION sql_log_bin = 1, gtid_domain_id = {domain} /*M!100801 , binlog_alter_two_phase = OFF */; SET SESSION \
+         gtid_seq_no = {number}"
+    );
+    session.query_all(&sql).await.map(drop)
+}
+
+/// Turns the binary log off for the rest of the session.
+pub(crate) async fn leave_out(session: &mut Session) -> Result<(), ClusterError> {
+    session.query("SET SESSION sql_log_bin = 0").await.map(drop)
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use super::blockers::wait_until_clear;
-use super::triggers::{self, needs_toi};
+use super::triggers;
 use crate::cluster::{ClusterError, Session, quote_name};
 use crate::engine::apply::context::{Context, answer, failed};
 use crate::engine::apply::door::local::on_node;
@@ -133,6 +133,9 @@ pub(crate) async fn guard(cx: &mut Context<'_>) -> Answer {
             Err(error) => return Answer::Unsure(error.to_string()),
         }
     }
+    if let Err(error) = cx.nodes.end_step().await {
+        return answer(error);
+    }
     if guards.iter().any(|(_, guards)| !guards.tables.is_empty())
         && let Err(answer) = outlive_transactions(cx).await
     {
@@ -152,7 +155,7 @@ pub(crate) async fn add_missing(
     let there = guard_triggers(cx.observer(node).await?).await?;
     for trigger in wanted.iter().filter(|trigger| !is_among(&there, trigger)) {
         match on_node(&mut cx.nodes, node, before, &trigger.create, None).await {
-            Err(error) if needs_toi(&error) => {
+            Err(error) if error.needs_toi() => {
                 everywhere_or(cx, trigger.create.clone(), before).await?;
             }
             done => done?,
@@ -222,6 +225,7 @@ async fn remove_guards(cx: &mut Context<'_>, guards: &[(usize, &TableGuards)]) -
         // Drop in reverse order: the triggers that reject rows go before those that let valid rows pass.
         remove(cx, node, ours.rev()).await?;
     }
+    cx.nodes.end_step().await?;
     for table in guards.iter().flat_map(|(_, guards)| &guards.tables) {
         let drop = format!("DROP TABLE IF EXISTS {}.{}", quote_name(&table.database), quote_name(&table.name));
         everywhere_or(cx, drop, "").await?;

@@ -72,8 +72,7 @@ async fn wait_until_node_may_leave(cx: &mut Context<'_>, node: usize, started: I
     let mut reported = String::new();
     loop {
         // No extra sampling time: the queries take long enough to reveal flow control, and a longer sample follows if they do.
-        let mut nodes = observe(&cx.nodes.connector, Duration::ZERO, Duration::ZERO).await;
-        nodes.retain(|node| !cx.plan.without.contains(&node.node));
+        let nodes = observe(&cx.nodes.connector, Duration::ZERO, Duration::ZERO).await;
         let scene = CheckInput {
             nodes: &nodes,
             plan: cx.plan,
@@ -92,6 +91,10 @@ async fn wait_until_node_may_leave(cx: &mut Context<'_>, node: usize, started: I
             }
         }
         let Some(worst) = bad.iter().map(|finding| finding.verdict).max() else { return Answer::Done };
+        // Only a survey takes a new member into the run.
+        if cx.view.is_some() && cx.view != cx.nodes.members().await.view {
+            return Answer::Unsure("A node has left or joined.".to_owned());
+        }
         let text = bad.iter().map(|finding| finding.saw.as_str()).collect::<Vec<_>>().join(" ");
         let lasting = bad.iter().any(|finding| !check::may_pass(finding));
         if lasting || started.elapsed() > cx.plan.policy.drain_timeout {

@@ -202,6 +202,7 @@ fn seen_of(
         unreachable: None,
         primary: it.primary && it.ready,
         complete: together && it.cluster_size >= size,
+        unsettled: None,
         synced: it.state == 4,
         desync: it.desync,
         serving: true,

@@ -16,16 +16,10 @@ use crate::engine::apply::nodes::Nodes;
 use crate::engine::runtime::shadow_table::own_triggers::EMPTIED;
 use crate::event::Event;
 use crate::run::Answer;
-use crate::server_error;
 use crate::sql::{TableName, quote_account, quote_name, with_definer, without_secrets};
 
 /// How often dropping a trigger is attempted on a node where it is still there.
 const ATTEMPTS: usize = 5;
-
-/// Whether the account may not switch replication off, or may not write on a node with `read_only`. TOI needs neither.
-pub(crate) fn needs_toi(error: &ClusterError) -> bool {
-    error.code() == Some(server_error::SPECIFIC_ACCESS_DENIED_ERROR) || error.is_read_only()
-}
 
 /// The definer of a trigger, and the session setup to run before its statement.
 struct Owner {
@@ -73,7 +67,7 @@ pub(crate) async fn on_each_node(
         };
         match &outcome {
             Ok(()) => has_changed = true,
-            Err(ClusterError::NeverFree { .. }) if cx.nodes.can_drain => {}
+            Err(ClusterError::NeverFree { .. }) if !cx.nodes.balancers.is_empty() => {}
             Err(_) => return Some(ended_everywhere(cx, statement, started, outcome, true)),
         }
     }
@@ -149,7 +143,7 @@ pub(crate) async fn drop_trigger(
     };
     match dropped.await {
         // Fall back to TOI. If another node has already dropped the trigger, this does nothing.
-        Err(error) if needs_toi(&error) => {
+        Err(error) if error.needs_toi() => {
             return nodes.send_in_toi_from(if error.is_read_only() { nodes.writer } else { node }, "", &drop).await;
         }
         done => done?,

@@ -52,6 +52,7 @@ async fn try_begin(cx: &mut Context<'_>) -> Result<(), ClusterError> {
                 made => made?,
             }
         }
+        cx.nodes.end_step().await?;
         cx.watcher.made.insert(watch.name.clone());
         if !cx.watcher.fence.is_up() {
             trigger_cache::reload(cx, &watch.table).await;
@@ -173,6 +174,7 @@ async fn remove(cx: &mut Context<'_>, passed: usize) -> Result<(), ClusterError>
         for node in 0..cx.nodes.len() {
             guards::remove(cx, node, watch.triggers.iter()).await?;
         }
+        cx.nodes.end_step().await?;
         cx.due_reloads.add(watch.table.clone(), 0..cx.nodes.len());
         cx.watcher.made.remove(&watch.name);
         cx.watcher.removed.insert(format!("{} {until}", watch.name));

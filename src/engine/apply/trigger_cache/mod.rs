@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use crate::cluster::ClusterError;
 use crate::engine::apply::context::Context;
-use crate::engine::apply::door::local::on_node_within;
+use crate::engine::apply::door::local::without_effect;
 use crate::engine::apply::nodes::Nodes;
 use crate::plan::Method;
 use crate::sql::TableName;
@@ -78,7 +78,7 @@ async fn reload_on(cx: &mut Context<'_>, table: &TableName, node: usize, patienc
     let spares: String = (1..INSTANCES).map(|number| format!(", {name} AS galera_schema_{number} WRITE")).collect();
     // No applier aborts LOCK TABLES, and FLUSH opens all the locked instances again.
     let sql = format!("LOCK TABLES {name} WRITE{spares}; FLUSH LOCAL TABLES {name}; UNLOCK TABLES");
-    match on_node_within(&mut cx.nodes, node, SETUP, &sql, None, patience).await {
+    match without_effect(&mut cx.nodes, node, SETUP, &sql, None, patience).await {
         Ok(()) => {}
         Err(ClusterError::NeverFree { .. }) => cx.due_reloads.add(table.clone(), [node]),
         // The run does not depend on it, and an account may lack LOCK TABLES or RELOAD.

@@ -2,13 +2,16 @@
 
 use super::definers::{self, Unfit};
 use super::own_triggers::{has_mirrors, listed};
-use crate::cluster::facts::table_ids;
+use crate::cluster::facts::{inflow, table_ids};
 use crate::cluster::{ClusterError, Connector, Session, quote_name, snapshot};
 use crate::config::Settings;
 use crate::plan::facts::TableName;
 use crate::plan::{OldTable, RevertibleSwap};
 use crate::text::thousands;
 use crate::verify::Scope;
+
+pub(crate) const PAST_THE_MIRROR: &str =
+    "Rows may have come by replication or from a binary log since, and those fire no trigger.";
 
 /// The swaps that keep their old tables, oldest first. `journal` is the quoted name of the journal's database.
 pub(crate) async fn read(session: &mut Session, journal: &str) -> Result<Vec<RevertibleSwap>, ClusterError> {
@@ -50,22 +53,29 @@ pub(crate) async fn revertible_swaps(
 }
 
 /// A sentence on why the old tables cannot be swapped back; `None` if they can.
-pub(crate) async fn obstacle(connector: &Connector, swap: &RevertibleSwap) -> Option<String> {
-    certain_obstacle(connector, swap).await.unwrap_or_else(|error| Some(error.to_string()))
-}
-
-/// Like [`obstacle`], but a node that cannot be read is an error. That is no reason to give an old table up.
-pub(crate) async fn certain_obstacle(
-    connector: &Connector,
-    swap: &RevertibleSwap,
-) -> Result<Option<String>, ClusterError> {
+///
+/// # Errors
+/// A node cannot be read. That is no reason to give an old table up.
+pub(crate) async fn obstacle(connector: &Connector, swap: &RevertibleSwap) -> Result<Option<String>, ClusterError> {
     let found = connector.observe_all(async |session| obstacle_on(session, swap).await).await;
-    found.into_iter().find_map(Result::transpose).transpose()
+    if let Some(why) = found.into_iter().find_map(Result::transpose) {
+        return why.map(Some);
+    }
+    for OldTable { back, ids, .. } in &swap.tables {
+        let now = connector.observe_all(async |session| table_ids(session, &back.table).await).await;
+        let now: Vec<Vec<u64>> = now.into_iter().collect::<Result<_, _>>()?;
+        // TRUNCATE gives new ids to every node. An SST gives one node those of its donor.
+        let has_its_own = connector.nodes().iter().zip(&now).any(|(node, now)| ids.get(&node.name) == Some(now));
+        if !has_its_own || !now.iter().all(|now| ids.values().any(|then| then == now)) {
+            return Ok(Some(format!("{} was truncated or rebuilt since, or restored.", back.table)));
+        }
+    }
+    Ok(None)
 }
 
 async fn obstacle_on(session: &mut Session, swap: &RevertibleSwap) -> Result<Option<String>, ClusterError> {
     session.query("SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1").await?;
-    for OldTable { back, ids, definition } in &swap.tables {
+    for OldTable { back, definition, inflow: at_swap, .. } in &swap.tables {
         let (table, node) = (&back.table, session.node().to_owned());
         let is_mirrored = has_mirrors(session, back).await?;
         let unfit = if exists(session, &back.unfit()).await? { back.unfit() } else { back.closed_log() };
@@ -75,10 +85,8 @@ async fn obstacle_on(session: &mut Session, swap: &RevertibleSwap) -> Result<Opt
         if fingerprint(session, table).await? != *definition {
             return Ok(Some(format!("Somebody has altered {table} since.")));
         }
-        if Some(&table_ids(session, table).await?) != ids.get(&node) {
-            return Ok(Some(format!(
-                "{table} was truncated or rebuilt since, or node {node} has had a state transfer."
-            )));
+        if inflow(session).await?.has_moved_since(at_swap) {
+            return Ok(Some(PAST_THE_MIRROR.to_owned()));
         }
         let count = session.query(&format!("SELECT COUNT(*) FROM {}", unfit.quoted())).await?.scalar::<u64>()?;
         if let Some(count @ 1..) = count {

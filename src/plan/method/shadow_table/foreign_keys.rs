@@ -113,6 +113,14 @@ impl Link {
         [KeyNames::Digests, KeyNames::InOrder].iter().any(|names| self.name.contains(names.marker()))
     }
 
+    /// The application's key for which this temporary one stands. `None` if a copy has only added it.
+    pub(crate) fn original(&self) -> Option<Self> {
+        let (name, stage) = self.name.rsplit_once(KeyNames::InOrder.marker())?;
+        let is_at = |it: KeyStage| stage.parse() == Ok(it as u8);
+        let on_delete = if is_at(KeyStage::Retired) { None } else { self.on_delete.clone() };
+        (!is_at(KeyStage::Early)).then(|| Self { name: name.to_owned(), on_delete, ..self.clone() })
+    }
+
     /// The key that replaces this RESTRICT key on the original table just before the swap, so that its stale rows cannot block the
     /// delete of a parent afterwards. `None`: the key is just dropped, because it has no ON UPDATE action that must last until the
     /// swap.

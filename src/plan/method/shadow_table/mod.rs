@@ -5,6 +5,7 @@
 //! decides whether the old table is kept for a swap back, and `mirror_back` writes the triggers that keep it current.
 
 mod foreign_keys;
+pub(in crate::plan) mod inflow;
 pub(in crate::plan) mod keep_old;
 mod keyless;
 mod late_indexes;

@@ -6,6 +6,7 @@ use std::ops::RangeInclusive;
 use serde::{Deserialize, Serialize};
 
 use super::ShadowTable;
+use super::inflow::Inflow;
 
 /// A swap whose old tables are kept, as the journal records it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -24,6 +25,9 @@ pub struct RevertibleSwap {
     /// Why all writes to the tables in use fail, where `status` has found that.
     #[serde(skip)]
     pub fault: Option<String>,
+    /// Why it is unknown now whether the old tables can be swapped back.
+    #[serde(skip)]
+    pub unseen: Option<String>,
 }
 
 /// Identifies a swap by its run's id and the number of its first statement.
@@ -41,6 +45,9 @@ pub struct OldTable {
     pub ids: BTreeMap<String, Vec<u64>>,
     /// The fingerprint of the definition that the run has left.
     pub definition: Option<String>,
+    /// The signs of rows that fire no trigger, at the swap.
+    #[serde(default)]
+    pub inflow: Inflow,
 }
 
 impl RevertibleSwap {

@@ -84,13 +84,13 @@ impl Throttle {
     /// Names a node whose disk is nearly full. One that cannot apply a chunk is voted out.
     async fn full_disk(&mut self, nodes: &mut Nodes) -> Option<String> {
         let database = self.fills.as_deref()?;
-        let disks = nodes.on_all(async |_, observer| disk_of(observer, database).await).await;
-        if disks.iter().all(|disk| matches!(disk, Ok(Err(_)))) {
+        let disks = nodes.on_answering(async |_, observer| disk_of(observer, database).await).await;
+        if disks.iter().filter(|(_, disk)| disk.is_err()).count() == nodes.len() {
             // No node shows its disks, and the plan has said so.
             self.fills = None;
         }
-        for (node, disk) in disks.into_iter().enumerate() {
-            let Ok(Ok(disk)) = disk else { continue };
+        for (node, disk) in disks {
+            let Ok(disk) = disk else { continue };
             let reserve = (disk.total / 20).clamp(DISK_RESERVE.0, DISK_RESERVE.1);
             if disk.free < reserve {
                 let (node, reserve) = (nodes.name(node), size(reserve));
@@ -121,7 +121,7 @@ async fn wait_for_threads(nodes: &mut Nodes, looked: Instant, limit: u64) {
         Ok(())
     };
     if looked.elapsed() > POLL_INTERVAL {
-        nodes.on_all(wait).await;
+        nodes.on_answering(wait).await;
     }
 }
 
@@ -140,7 +140,7 @@ pub(super) async fn wait_for_room(nodes: &mut Nodes, looked: &mut Instant) {
         }
         Ok(())
     };
-    nodes.on_all(wait).await;
+    nodes.on_answering(wait).await;
     if looks_at_log {
         *looked = Instant::now();
     }

@@ -90,9 +90,9 @@ impl ShadowTableDriver<'_> {
         if self.tables[0].key_names == KeyNames::Digests || COPIED.read(cx).await?.is_some() {
             return Ok(());
         }
-        leftover(cx.nodes.writer_observer().await?, self.tables)
-            .await?
-            .map_or(Ok(()), |why| Err(with_nothing_to_keep(refused(&why))))
+        let Some(why) = leftover(cx.nodes.writer_observer().await?, self.tables).await? else { return Ok(()) };
+        // What a look at the nodes would find belongs to another run.
+        Err(Fault { left_nothing: true, spoils_copy: true, ..refused(&why) }.into())
     }
 
     /// Checks for triggers, foreign keys and rows that would otherwise fail the change only after hours of copying.
@@ -101,7 +101,7 @@ impl ShadowTableDriver<'_> {
             return Err(failed(NOT_KEPT).into());
         }
         if let Some(why) = self.objection(cx).await? {
-            return Err(refused(&why));
+            return Err(refused(&why).into());
         }
         // Skip the row checks if an earlier backfill is still to be replayed: it may fix the rows that they would find.
         for table in if write_watch::ends_here(cx) { &[] } else { self.tables } {
@@ -176,6 +176,6 @@ fn with_nothing_to_keep(halt: Halt) -> Halt {
     }
 }
 
-fn refused(why: &str) -> Halt {
-    Fault::new(FaultKind::Refused, format!("The statement was not begun. {why}")).into()
+fn refused(why: &str) -> Fault {
+    Fault::new(FaultKind::Refused, format!("The statement was not begun. {why}"))
 }

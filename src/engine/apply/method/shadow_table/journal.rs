@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::cluster::ClusterError;
 use crate::engine::apply::context::Context;
 use crate::engine::runtime::shadow_table::sequence::record::{Handover, TableRecord};
-use crate::plan::ShadowTable;
+use crate::plan::{Inflow, ShadowTable};
 use crate::server_error;
 use crate::sql::hex_text;
 
@@ -24,10 +24,21 @@ pub(super) const PROVEN: Entry<Proven> = Entry::new("proven_rows");
 pub(super) struct Proven {
     /// A node, and InnoDB's ids of both tables there when the proof began.
     pub(super) ids: (String, Vec<u64>),
+    /// The signs of rows that fire no trigger, when the proof began. A proof of format 5 has none, and is repeated.
+    #[serde(default)]
+    pub(super) inflow: Option<Inflow>,
     /// The last key that is proven.
     pub(super) upto: Option<Vec<String>>,
     pub(super) rows: u64,
     pub(super) is_complete: bool,
+}
+
+impl Proven {
+    /// Whether the mirror can have seen every write since this proof began. `fresh` is one that would begin now.
+    pub(super) fn still_holds(&self, fresh: &Self) -> bool {
+        let inflows = self.inflow.as_ref().zip(fresh.inflow.as_ref());
+        self.ids == fresh.ids && inflows.is_some_and(|(then, now)| !now.has_moved_since(then))
+    }
 }
 
 /// A row in the table of this name.

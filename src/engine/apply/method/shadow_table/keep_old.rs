@@ -11,6 +11,8 @@ use crate::cluster::facts::{Tables, table_ids, tables};
 use crate::engine::apply::context::Context;
 use crate::engine::apply::door::discard;
 use crate::engine::apply::nodes::Nodes;
+use crate::engine::apply::step::binlog;
+use crate::engine::apply::step::gtid::Reserved;
 use crate::engine::apply::step::triggers::drop_trigger;
 use crate::engine::runtime::shadow_table::old_tables;
 use crate::engine::runtime::shadow_table::own_triggers::temporary;
@@ -36,7 +38,7 @@ impl ShadowTableDriver<'_> {
             for node in 0..cx.nodes.len() {
                 ids.insert(cx.name(node), table_ids(cx.observer(node).await?, &table.shadow()).await?);
             }
-            old_tables.push(OldTable { back: back.clone(), ids, definition: None });
+            old_tables.push(OldTable { back: back.clone(), ids, definition: None, inflow: cx.nodes.inflow().await? });
         }
         Ok(old_tables)
     }
@@ -56,7 +58,15 @@ impl ShadowTableDriver<'_> {
         }
         let id = SwapId { run: cx.run.id().to_owned(), statement: self.statement.index };
         let statements = cx.statements().iter().map(|statement| statement.index).collect();
-        let swap = RevertibleSwap { id, statements, tables, until: String::new(), has_expired: false, fault: None };
+        let swap = RevertibleSwap {
+            id,
+            statements,
+            tables,
+            until: String::new(),
+            has_expired: false,
+            fault: None,
+            unseen: None,
+        };
         let sql = format!(
             "REPLACE INTO {journal}.kept_swap VALUES ({}, {}, UTC_TIMESTAMP() + INTERVAL {} SECOND, {})",
             hex_text(&swap.id.run),
@@ -93,14 +103,24 @@ impl ShadowTableDriver<'_> {
             rename_table(cx, &table.unfit(), &table.closed_log()).await?;
         }
         let obstacle = match self.revertible_swap(cx).await? {
-            Some(swap) => old_tables::certain_obstacle(&cx.nodes.connector, &swap).await?,
+            Some(swap) => old_tables::obstacle(&cx.nodes.connector, &swap).await?,
             None => Some("Its record is gone.".to_owned()),
         };
-        let fault = |why| {
-            Fault::of_copy(format!("The old table cannot be swapped back. {why} The next revert copies the rows."))
-        };
-        obstacle.map_or(Ok(()), |why| Err(fault(why).into()))
+        obstacle.map_or(Ok(()), |why| Err(no_swap_back(&why)))
     }
+
+    /// Just before the RENAME of a swap back: verifies that no row has come past the mirror meanwhile.
+    pub(super) async fn check_inflow(&self, cx: &mut Context<'_>) -> Result<(), Halt> {
+        let (swap, now) = (self.revertible_swap(cx).await?, cx.nodes.inflow().await?);
+        match swap.iter().flat_map(|swap| &swap.tables).any(|old| now.has_moved_since(&old.inflow)) {
+            true => Err(no_swap_back(old_tables::PAST_THE_MIRROR)),
+            false => Ok(()),
+        }
+    }
+}
+
+fn no_swap_back(why: &str) -> Halt {
+    Fault::of_copy(format!("The old table cannot be swapped back. {why} The next revert copies the rows.")).into()
 }
 
 /// Before a pass: drops the old tables that have expired, or that its statements would leave stale.
@@ -112,16 +132,17 @@ pub(crate) async fn end_revertible_swaps(cx: &mut Context<'_>) -> Result<(), Clu
     let journal = cx.run.writer.database().to_owned();
     for swap in old_tables::read(cx.nodes.writer_observer().await?, &journal).await? {
         if ended.contains(&&swap.id) {
-            drop_old_tables(&mut cx.nodes, &journal, &swap).await?;
+            drop_old_tables(&mut cx.nodes, cx.gtids, &journal, &swap).await?;
             cx.hint(format!("The old table that run {} kept of {} is dropped.", swap.id.run, swap.names()));
         }
     }
     Ok(())
 }
 
-/// Drops the old tables of a swap with their triggers and their record. May be repeated.
+/// Drops the old tables of a swap with their triggers and their record. May be repeated. `reserved` are the run's GTIDs.
 pub(crate) async fn drop_old_tables(
     nodes: &mut Nodes,
+    reserved: Option<Reserved>,
     journal: &str,
     swap: &RevertibleSwap,
 ) -> Result<(), ClusterError> {
@@ -132,7 +153,11 @@ pub(crate) async fn drop_old_tables(
                 drop_trigger(nodes, node, &back.table.database, &name, None).await?;
             }
         }
+        // A backup has the triggers, although they were never logged.
+        let mirrors = back.rows.mirrors.iter().map(|mirror| (back.table.database.as_str(), mirror.trigger.as_str()));
+        binlog::log_dropped(nodes, reserved, &Vec::from_iter(mirrors)).await?;
     }
+    nodes.end_step().await?;
     for OldTable { back, .. } in swap.tables.iter().rev() {
         for table in [back.shadow(), back.unfit(), back.closed_log()] {
             if old_tables::exists(nodes.writer_observer().await?, &table).await? {

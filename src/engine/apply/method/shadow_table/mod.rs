@@ -17,6 +17,7 @@ use tokio::time::{Instant, sleep};
 use self::journal::HANDOVER;
 use crate::cluster::ClusterError;
 use crate::engine::apply::context::{Context, answer, failed_by};
+use crate::engine::apply::members;
 use crate::engine::apply::step::blockers::wait_until_clear;
 use crate::engine::runtime::shadow_table::old_tables::exists;
 use crate::engine::runtime::shadow_table::own_triggers::temporary;
@@ -59,7 +60,8 @@ async fn patiently<'a>(cx: &mut Context<'a>, step: impl AsyncFn(&mut Context<'a>
         // Clients cannot write while a fence is up.
         let may_wait = pause < cx.nodes.patience && !cx.watcher.fence.is_up();
         match answer {
-            Answer::Failed(fault) if fault.is_passing && may_wait => {
+            // A survey waits for nodes that come and go.
+            Answer::Failed(fault) if fault.is_passing && may_wait && members::disturbance(cx).await.is_none() => {
                 cx.run.reporter.waiting(&format!("The step is repeated. {}", fault.text));
             }
             answer => return answer,
@@ -139,7 +141,7 @@ impl<'a> ShadowTableDriver<'a> {
         against_moving(observer, self.tables, Some(&definer)).await
     }
 
-    /// Names a node that still has temporary tables or triggers of this change; `None` if no node has.
+    /// Names a temporary table, trigger or foreign key of this change, or a trigger that it has lost. `None` if there is none.
     pub(super) async fn left(&self, cx: &mut Context<'_>) -> Result<Option<String>, ClusterError> {
         // After a swap back, the name of the draft may be that of `awaiting_purge()`. That is no leftover.
         let is_recorded = self.revertible_swap(cx).await?.is_some();
@@ -156,10 +158,14 @@ impl<'a> ShadowTableDriver<'a> {
                 }
                 if is_left {
                     let (node, tag) = (cx.name(node), &table.tag);
-                    return Ok(Some(format!("node {node} still has tables or triggers with `{tag}` in their names")));
+                    return Ok(Some(format!(
+                        "node {node} still has tables or triggers with `{tag}` in their names. They may hold the table's own \
+                         triggers and foreign keys, so let `schema resume` or `schema abort` remove them"
+                    )));
                 }
             }
         }
-        Ok(None)
+        let handover = HANDOVER.read(cx).await?;
+        self.sequence.out_of_place(cx, handover.as_ref()).await
     }
 }

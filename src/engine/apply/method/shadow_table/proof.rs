@@ -1,7 +1,7 @@
 //! Proves that a shadow table holds the rows of its table, one key range at a time.
 //!
-//! The mirror commits with each write, so a range that was equal once stays equal. Only TRUNCATE and partition
-//! maintenance pass it by, and those give a table new ids.
+//! The mirror commits with each write, so a range that was equal once stays equal. TRUNCATE and partition
+//! maintenance pass it by, and give a table new ids. So do rows from another server, which leave an `Inflow`.
 
 use super::ShadowTableDriver;
 use super::journal::{PROVEN, Proven};
@@ -22,11 +22,11 @@ use crate::run::{Fault, FaultKind};
 const REPAIRS: usize = 2;
 
 impl ShadowTableDriver<'_> {
-    /// Goes on with the proof of a table, or begins it again if the table's ids have changed.
+    /// Goes on with the proof of a table, or begins it again if a write may have passed the mirror by.
     pub(super) async fn prove(&self, cx: &mut Context<'_>, table: &ShadowTable) -> Result<(), Halt> {
         let fresh = unproven(cx, table).await?;
         let mut proven = match PROVEN.of(table).read(cx).await? {
-            Some(known) if known.ids == fresh.ids => known,
+            Some(known) if known.still_holds(&fresh) => known,
             _ => fresh.clone(),
         };
         let mut repairs = 0;
@@ -47,12 +47,15 @@ impl ShadowTableDriver<'_> {
         Ok(())
     }
 
-    /// Just before the RENAME: refuses a table that was truncated since its proof.
+    /// Just before the RENAME: refuses a table whose proof has lapsed.
     pub(super) async fn check_proofs(&self, cx: &mut Context<'_>) -> Result<(), Halt> {
         for table in self.tables {
             let now = unproven(cx, table).await?;
-            if !PROVEN.of(table).read(cx).await?.is_some_and(|proven| proven.is_complete && proven.ids == now.ids) {
-                let text = format!("The tables were not swapped. {} was truncated or rebuilt just now.", table.table);
+            if !PROVEN.of(table).read(cx).await?.is_some_and(|proven| proven.is_complete && proven.still_holds(&now)) {
+                let text = format!(
+                    "The tables were not swapped. {} was truncated or rebuilt just now, or has got rows by replication.",
+                    table.table
+                );
                 return Err(Fault::new(FaultKind::Refused, text).into());
             }
         }
@@ -122,10 +125,11 @@ impl ShadowTableDriver<'_> {
 
 /// A proof that has not begun, for both tables as they are now.
 async fn unproven(cx: &mut Context<'_>, table: &ShadowTable) -> Result<Proven, ClusterError> {
+    let inflow = Some(cx.nodes.inflow().await?);
     let observer = cx.nodes.writer_observer().await?;
     observer.query("SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1").await?;
     let ids = [table_ids(observer, &table.table).await?, table_ids(observer, &table.shadow()).await?].concat();
-    Ok(Proven { ids: (observer.node().to_owned(), ids), upto: None, rows: 0, is_complete: false })
+    Ok(Proven { ids: (observer.node().to_owned(), ids), inflow, upto: None, rows: 0, is_complete: false })
 }
 
 /// Reads the answer to [`RangeProof::query`]: the rows of an equal range, or how it differs.

@@ -7,7 +7,6 @@ use crate::engine::apply::door::local::on_node;
 use crate::engine::apply::step::binlog;
 use crate::engine::runtime::shadow_table::sequence::enter;
 use crate::engine::runtime::shadow_table::surroundings::definition;
-use crate::engine::scratch::session::unreplicated;
 use crate::plan::ShadowTable;
 use crate::sql::hex_text;
 
@@ -21,7 +20,7 @@ pub(super) async fn carry_over(cx: &mut Context<'_>, table: &ShadowTable) -> Res
     let gtid = binlog::next_free(cx).await?;
     for node in 0..cx.nodes.len() {
         on_node(&mut cx.nodes, node, &enter(&shadow), &analyze, gtid).await?;
-        let mut session = unreplicated(&cx.nodes.connector, &cx.nodes.all[node]).await?;
+        let mut session = cx.nodes.unreplicated(node).await?;
         let copied = session.query_all(&copies).await;
         session.close().await;
         match copied {

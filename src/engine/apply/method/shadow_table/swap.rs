@@ -92,7 +92,11 @@ impl ShadowTableDriver<'_> {
             write_watch::catch_up(cx, true).await.map_err(Halt::Answer)?;
         }
         self.sequence.prove_prepared(cx, handover).await?;
-        if !self.is_swap_back() {
+        cx.nodes.end_step().await?;
+        cx.nodes.view().await?;
+        if self.is_swap_back() {
+            self.check_inflow(cx).await?;
+        } else {
             self.check_proofs(cx).await?;
         }
         site::open_tables(cx).await;
@@ -130,6 +134,7 @@ impl ShadowTableDriver<'_> {
                 reload(cx, &table.table).await;
             }
         }
+        cx.nodes.end_step().await?;
         let difference = self.sequence.difference(cx, &handover).await?;
         self.forget_copy(cx).await?;
         if handover.postpones_drop {
@@ -148,6 +153,7 @@ impl ShadowTableDriver<'_> {
     pub(super) async fn undo(&self, cx: &mut Context<'_>) -> Result<(), Halt> {
         self.take_back(cx).await?;
         self.sequence.discard(cx).await?;
+        cx.nodes.end_step().await?;
         self.record_old_tables(cx, Vec::new()).await?;
         Ok(self.forget_copy(cx).await?)
     }
@@ -155,6 +161,7 @@ impl ShadowTableDriver<'_> {
     async fn take_back(&self, cx: &mut Context<'_>) -> Result<(), Halt> {
         let Some(handover) = HANDOVER.read(cx).await? else { return Ok(()) };
         self.sequence.take_back(cx, &handover).await?;
+        cx.nodes.end_step().await?;
         Ok(HANDOVER.delete(cx).await?)
     }
 

@@ -127,6 +127,40 @@ impl Sequence<'_> {
             || !of_application(site.writer().await?, &old, &self.tables[at].tag).await?.is_empty())
     }
 
+    /// Names a trigger or foreign key of the application that a swap has moved, and that is not back in its place.
+    pub(crate) async fn out_of_place(
+        &self,
+        site: &mut impl Site,
+        handover: Option<&Handover>,
+    ) -> Result<Option<String>, ClusterError> {
+        let surroundings = handover.map(|handover| &handover.surroundings);
+        for (table, own) in self.tables.iter().zip(surroundings.into_iter().flat_map(|it| &it.triggers)) {
+            for node in 0..site.node_count() {
+                let session = site.node(node).await?;
+                let there = of_application(session, &table.table, &table.tag).await?;
+                if let Some(lost) = own.iter().find(|own| there.iter().all(|(it, _)| it.name != own.name)) {
+                    let (table, name, node) = (&table.table, &lost.name, session.node());
+                    return Ok(Some(format!("{table} lacks its trigger `{name}` on node {node}. Create it again")));
+                }
+            }
+        }
+        let incoming = surroundings.map_or(&[][..], |it| &it.children);
+        for table in self.tables.iter().map(|it| &it.table).chain(incoming.iter().map(|link| &link.child)) {
+            if !exists(site.writer().await?, table).await? {
+                continue;
+            }
+            let keys = keys_of(site, table).await?;
+            let is_lost = |link: &&Link| link.child == *table && keys.iter().all(|key| key.name != link.name);
+            if let Some(lost) = incoming.iter().find(is_lost) {
+                return Ok(Some(format!("a foreign key is missing: ALTER TABLE {} {}", table.quoted(), lost.clause())));
+            }
+            if let Some(key) = keys.iter().find(|key| key.has_temporary_name()) {
+                return Ok(Some(format!("{table} still has the temporary foreign key `{}`", key.name)));
+            }
+        }
+        Ok(None)
+    }
+
     /// At the end: a sentence on what differs from the record with the planned change; `None` if nothing does.
     pub(crate) async fn difference(
         &self,

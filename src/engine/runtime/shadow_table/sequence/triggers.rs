@@ -11,6 +11,8 @@
 //! | the drop of it  | is free              | the trigger under its own name, on the new table |
 //!
 //! An original table that is kept goes on getting writes after the swap, so its triggers are tied to that name too.
+//!
+//! All of that is in the binary log, so the triggers also fire on a replica that is promoted half-way. Mirrors are not.
 
 use std::collections::BTreeMap;
 
@@ -19,8 +21,9 @@ use crate::cluster::{ClusterError, Session, quote_name};
 use crate::engine::runtime::shadow_table::own_triggers::{
     EMPTIED, OwnTrigger, Source, database_collation, listed, temporary,
 };
-use crate::plan::ShadowTable;
+use crate::groups::grouped;
 use crate::plan::facts::TableName;
+use crate::plan::{STAND_IN_PREFIX, ShadowTable};
 use crate::sql::quote_account;
 
 /// Makes the mirror triggers of `table` on the table `on`, on every node.
@@ -47,10 +50,19 @@ pub(super) async fn make_mirrors(
 
 /// Drops the mirror triggers and stand-ins that stand on `on`, on every node.
 pub(super) async fn drop_temporary(site: &mut impl Site, table: &ShadowTable, on: &TableName) -> Result<(), Halt> {
+    let mut found = Vec::new();
     for node in 0..site.node_count() {
-        for name in temporary(site.node(node).await?, table, on).await? {
-            site.drop_trigger(node, &on.database, &name, None).await?;
+        found.extend(temporary(site.node(node).await?, table, on).await?.into_iter().map(|name| (name, node)));
+    }
+    let (stand_ins, mirrors): (Vec<_>, Vec<_>) = found.into_iter().partition(|it| it.0.starts_with(STAND_IN_PREFIX));
+    for (name, _) in grouped(stand_ins) {
+        let gtid = site.next_gtid().await?;
+        for node in 0..site.node_count() {
+            site.drop_trigger(node, &on.database, &name, gtid).await?;
         }
+    }
+    for (name, node) in mirrors {
+        site.drop_trigger(node, &on.database, &name, None).await?;
     }
     Ok(())
 }
@@ -58,15 +70,28 @@ pub(super) async fn drop_temporary(site: &mut impl Site, table: &ShadowTable, on
 /// Before the swap: gives the shadow table a stand-in for each trigger. They fire from the swap on.
 pub(super) async fn make_stand_ins(site: &mut impl Site, table: &ShadowTable, own: &[OwnTrigger]) -> Result<(), Halt> {
     for (at, trigger) in own.iter().enumerate() {
-        for node in 0..site.node_count() {
-            let session = site.node(node).await?;
-            let source = Source::read(session, &table.table.database, &trigger.name).await?;
-            let source = source.ok_or_else(|| changed(session, &trigger.name))?;
-            let head = source.text.head_as(&stand_in(table, at), &table.shadow());
-            let sql = create(&head, None, &Switch::While.around(table, &source.text.body));
-            set_collation(site, &table.table.database, &source.database_collation).await?;
-            site.on_node(node, &source.setup, &sql, None).await?;
-        }
+        make_stand_in(site, table, &table.shadow(), at, trigger).await?;
+    }
+    Ok(())
+}
+
+/// Makes the stand-in `number` on the table `on` of every node, from the trigger itself.
+async fn make_stand_in(
+    site: &mut impl Site,
+    table: &ShadowTable,
+    on: &TableName,
+    number: usize,
+    trigger: &OwnTrigger,
+) -> Result<(), Halt> {
+    let gtid = site.next_gtid().await?;
+    for node in 0..site.node_count() {
+        let session = site.node(node).await?;
+        let source = Source::read(session, &table.table.database, &trigger.name).await?;
+        let source = source.ok_or_else(|| changed(session, &trigger.name))?;
+        let body = Switch::Unless.inside(table, source.text.body.trim()).unwrap_or(&source.text.body);
+        let sql = create(&source.text.head_as(&stand_in(table, number), on), None, &Switch::While.around(table, body));
+        set_collation(site, &table.table.database, &source.database_collation).await?;
+        site.on_node(node, &source.setup, &sql, gtid).await?;
     }
     Ok(())
 }
@@ -75,21 +100,37 @@ pub(super) async fn make_stand_ins(site: &mut impl Site, table: &ShadowTable, ow
 pub(super) async fn move_names(site: &mut impl Site, table: &ShadowTable, own: &[OwnTrigger]) -> Result<(), Halt> {
     let database = &table.table.database;
     for (at, trigger) in own.iter().enumerate() {
+        // A promoted replica may have skipped the stand-in, or a person has dropped it.
+        if nodes_with(site, &table.table, &stand_in(table, at)).await? < site.node_count() {
+            make_stand_in(site, table, &table.table, at, trigger).await?;
+        }
+        if nodes_with(site, &table.retired(), &trigger.name).await? > 0 {
+            let gtid = site.next_gtid().await?;
+            for node in 0..site.node_count() {
+                site.drop_trigger(node, database, &trigger.name, gtid).await?;
+            }
+        }
         let gtid = site.next_gtid().await?;
         for node in 0..site.node_count() {
             let session = site.node(node).await?;
             let source = of_stand_in(session, table, &table.table, at).await?;
             let source = source.ok_or_else(|| changed(session, &stand_in(table, at)))?;
-            if has_trigger(session, &table.retired(), &trigger.name).await? {
-                site.drop_trigger(node, database, &trigger.name, gtid).await?;
-            }
             let head = source.text.head_as(&trigger.name, &table.table);
             let sql = create(&head, None, &Switch::Unless.around(table, &source.text.body));
             set_collation(site, database, &source.database_collation).await?;
-            site.on_node(node, &source.setup, &sql, None).await?;
+            site.on_node(node, &source.setup, &sql, gtid).await?;
         }
     }
     Ok(())
+}
+
+/// How many nodes have this trigger on this table.
+async fn nodes_with(site: &mut impl Site, table: &TableName, trigger: &str) -> Result<usize, ClusterError> {
+    let mut count = 0;
+    for node in 0..site.node_count() {
+        count += usize::from(has_trigger(site.node(node).await?, table, trigger).await?);
+    }
+    Ok(count)
 }
 
 /// Which body [`rewrite`] gives to the application's triggers.
@@ -99,7 +140,7 @@ pub(super) enum Text {
     UntilSwap,
     /// The original body, restored when a prepared swap is undone.
     AsBefore,
-    /// The original body, on the new table. Only this form goes to the binary log, and so to replicas.
+    /// The original body, on the new table.
     Final,
 }
 
@@ -114,7 +155,7 @@ pub(super) async fn rewrite(
     // Backwards, so that each can be put before the next one.
     for (at, trigger) in own.iter().enumerate().rev() {
         let next = own.get(at + 1).filter(|next| next.moment == trigger.moment);
-        let gtid = if text == Text::Final { site.next_gtid().await? } else { None };
+        let gtid = site.next_gtid().await?;
         for node in 0..site.node_count() {
             let Some(source) = of_stand_in(site.node(node).await?, table, &with_stand_ins, at).await? else { continue };
             let head = trigger.head.clone().unwrap_or_else(|| source.text.head_as(&trigger.name, &table.table));
@@ -166,7 +207,7 @@ fn create(head: &str, next: Option<&OwnTrigger>, body: &str) -> String {
 }
 
 fn stand_in(table: &ShadowTable, number: usize) -> String {
-    format!("galera_schema_trigger_{}_{number}", table.tag)
+    format!("{STAND_IN_PREFIX}{}_{number}", table.tag)
 }
 
 async fn has_trigger(session: &mut Session, table: &TableName, name: &str) -> Result<bool, ClusterError> {

@@ -1,13 +1,23 @@
 //! The nodes of a run, by their numbers in the plan, and the sessions with them.
 
+mod silent;
+mod steps;
+
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use tokio::task::JoinHandle;
 
+use super::door::barrier::LocalChanges;
 use super::door::toi::{Ordered, Request, ToiDoor};
+use crate::balancer::Permit;
+use crate::cluster::facts::inflow;
 use crate::cluster::{ClusterError, Connector, Node, Session};
-use crate::config::Settings;
+use crate::config::{BalancerSettings, Settings};
 use crate::engine::runtime::node_state::{Provider, provider};
+use crate::engine::scratch::session::unreplicated;
+use crate::plan::Inflow;
 use crate::server_error;
 
 /// A short `drain_timeout` is no reason to leave triggers half-made.
@@ -23,10 +33,22 @@ pub(crate) struct Nodes {
     pub(crate) door: ToiDoor,
     /// How long DDL on one node is tried while its table is in use.
     pub(crate) patience: Duration,
-    /// A load balancer is configured.
-    pub(crate) can_drain: bool,
+    pub(crate) balancers: Vec<BalancerSettings>,
     /// A node may have tables that were renamed away, and not yet dropped.
     pub(crate) may_await_drop: bool,
+    pub(crate) changes: LocalChanges,
+    /// This process has written an IST barrier.
+    pub(crate) has_barred: bool,
+    /// A node is away that the user has not given up. What can run in TOI must do so, or that node would need an SST.
+    pub(crate) spares_absent: bool,
+    /// The present work must not fail for another node, as while one is drained. Members and barrier come afterwards.
+    pub(crate) must_go_on: bool,
+    /// Renews the lease.
+    pub(crate) heartbeat: Option<Permit>,
+    /// The nodes that have stopped answering, and are not yet reported.
+    pub(crate) newly_silent: Vec<usize>,
+    /// The logins to such nodes.
+    logins: BTreeMap<usize, JoinHandle<Result<Session, ClusterError>>>,
 }
 
 impl Nodes {
@@ -49,9 +71,23 @@ impl Nodes {
             observers,
             door,
             patience,
-            can_drain: !settings.balancers.is_empty(),
+            balancers: settings.balancers.clone(),
             may_await_drop: false,
+            changes: LocalChanges::None,
+            has_barred: false,
+            spares_absent: false,
+            must_go_on: false,
+            heartbeat: None,
+            newly_silent: Vec::new(),
+            logins: BTreeMap::new(),
         })
+    }
+
+    /// Adds a new member as the last node.
+    pub(crate) fn take_in(&mut self, node: Node) {
+        self.connector.take_in(node.clone());
+        self.all.push(node);
+        self.observers.push(None);
     }
 
     /// The door for DDL in TOI, with the writer's monitoring session that it needs.
@@ -79,8 +115,10 @@ impl Nodes {
         setup: &str,
         ordered: &Ordered,
     ) -> Result<(), ClusterError> {
+        self.end_step().await?;
         let mut session = self.session(node).await?;
         session.query_all(&format!("SET SESSION wsrep_OSU_method = 'TOI'{setup}")).await?;
+        self.tie_to_lease(&mut session).await?;
         let outcome = ordered.send(&mut session).await.map(drop);
         session.close().await;
         self.door.follow(Request::own(ordered.written()), outcome.is_ok());
@@ -115,6 +153,15 @@ impl Nodes {
         self.all[node].name.clone()
     }
 
+    pub(crate) fn names(&self) -> Vec<String> {
+        self.all.iter().map(|node| node.name.clone()).collect()
+    }
+
+    /// A session whose statements stay on its node.
+    pub(crate) async fn unreplicated(&self, node: usize) -> Result<Session, ClusterError> {
+        Ok(unreplicated(&self.connector, &self.all[node]).await?.refusing_ddl())
+    }
+
     pub(crate) async fn session(&self, node: usize) -> Result<Session, ClusterError> {
         Ok(self.connector.session(&self.all[node]).await?.refusing_ddl())
     }
@@ -131,6 +178,11 @@ impl Nodes {
 
     pub(crate) async fn provider(&mut self, node: usize) -> Result<Provider, ClusterError> {
         provider(self.observer(node).await?).await
+    }
+
+    /// The signs of rows that have come past the triggers, on all nodes.
+    pub(crate) async fn inflow(&mut self) -> Result<Inflow, ClusterError> {
+        self.on_all(async |_, observer| inflow(observer).await).await.into_iter().collect()
     }
 
     pub(crate) async fn last_committed(&mut self, node: usize) -> Result<u64, ClusterError> {

@@ -1,0 +1,91 @@
+//! What makes DDL on each node safe while nodes come and go, and while this process may freeze.
+//!
+//! A *step* is the DDL that the nodes get one by one, up to the next barrier. The doors begin it, and end it before any
+//! statement in TOI. So no statement for all nodes can reach a node that lacks a step before it.
+
+use futures_util::future::LocalBoxFuture;
+
+use super::Nodes;
+use crate::cluster::lease::{BEAT, DEAD_AFTER};
+use crate::cluster::{ClusterError, Members, Presence, Seat, Session, View};
+use crate::engine::apply::door::barrier::{Barrier, LocalChanges};
+
+impl Nodes {
+    pub(crate) async fn members(&mut self) -> Members {
+        let seats = self.on_all(async |_, observer| Seat::read(observer).await).await;
+        Members::of(&self.all, seats)
+    }
+
+    /// The present view, if its members are just the nodes of the run.
+    pub(crate) async fn view(&mut self) -> Result<View, ClusterError> {
+        let members = self.members().await;
+        match (members.obstacle(Presence::Desynced), members.view) {
+            (None, Some(view)) => Ok(view),
+            (why, _) => Err(ClusterError::NotNow(why.unwrap_or_default())),
+        }
+    }
+
+    /// Before DDL on one node: reads the members, unless a step is under way.
+    pub(crate) async fn begin_step(&mut self) -> Result<(), ClusterError> {
+        match self.changes {
+            LocalChanges::Step(_) => {}
+            _ if self.must_go_on => self.changes = LocalChanges::Earlier,
+            _ => self.changes = LocalChanges::Step(self.view().await?),
+        }
+        Ok(())
+    }
+
+    /// After DDL on each node: bars every other node from joining by IST.
+    ///
+    /// # Errors
+    /// [`ClusterError::NotNow`] if the members have changed since the step began. The step must then be repeated.
+    pub(crate) fn end_step(&mut self) -> LocalBoxFuture<'_, Result<(), ClusterError>> {
+        Box::pin(async move {
+            if self.must_go_on || !self.owes_barrier() {
+                return Ok(());
+            }
+            let view = match std::mem::replace(&mut self.changes, LocalChanges::Earlier) {
+                LocalChanges::Step(view) => view,
+                _ => self.view().await?,
+            };
+            match Barrier::prepare(&self.connector, &self.all, self.door.home()).await {
+                // Such an account has made its triggers in TOI.
+                Err(error) if error.needs_toi() => {}
+                barrier => self.raise(barrier?, &view).await?,
+            }
+            self.changes = LocalChanges::None;
+            Ok(())
+        })
+    }
+
+    async fn raise(&mut self, barrier: Barrier, view: &View) -> Result<(), ClusterError> {
+        let mut session = self.on_writer().await?;
+        self.tie_to_lease(&mut session).await?;
+        // Whoever joins after this look either gets the table by SST, or lacks the step.
+        if self.view().await? != *view {
+            return Err(ClusterError::NotNow("A node has left or joined during a step on each node.".to_owned()));
+        }
+        barrier.write(&mut session).await?;
+        session.close().await;
+        barrier.remove().await;
+        self.has_barred = true;
+        Ok(())
+    }
+
+    pub(crate) fn owes_barrier(&self) -> bool {
+        !matches!(self.changes, LocalChanges::None)
+    }
+
+    /// Makes sure that a session's next statement cannot arrive after another process has taken the run over.
+    ///
+    /// That takes [`DEAD_AFTER`] without a heartbeat. This one comes after the server has been told to end the session
+    /// sooner, so it does not matter for how long this process freezes or is cut off afterwards.
+    pub(crate) async fn tie_to_lease(&self, session: &mut Session) -> Result<(), ClusterError> {
+        let Some(heartbeat) = &self.heartbeat else { return Ok(()) };
+        session.query(&format!("SET SESSION wait_timeout = {}", (DEAD_AFTER - BEAT).as_secs())).await?;
+        if heartbeat().await {
+            return Ok(());
+        }
+        Err(ClusterError::NotNow("A statement was not sent, because the run's lease could not be renewed.".to_owned()))
+    }
+}
