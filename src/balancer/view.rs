@@ -71,7 +71,7 @@ pub struct View {
 pub struct DownServer {
     /// The balancer's name for it.
     pub name: String,
-    /// The balancer knows that it has never answered a client.
+    /// The balancer knows that it has never answered a client, and it is no standby.
     pub is_unused: bool,
 }
 

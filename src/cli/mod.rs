@@ -8,8 +8,8 @@ mod databases;
 #[cfg(test)]
 mod doc_examples_test;
 mod folder;
-mod habits;
 mod gone_nodes;
+mod habits;
 mod help;
 mod input;
 mod metrics;

@@ -236,6 +236,8 @@ pub enum Answer {
         /// Its `slave_type_conversions`.
         conversions: Option<String>,
     },
+    /// The copy had missed writes and is removed, so it must be filled again.
+    CopyStale,
     /// The fingerprint that [`Action::Compare`] read.
     Fingerprint(String),
     Begun(Begun),

@@ -213,6 +213,11 @@ impl Machine {
                 self.plan.nodes.push(node);
                 state.join(conversions);
             }
+            (Action::Copy | Action::Clear, Answer::CopyStale) => {
+                // The state is that of a copy which is about to begin.
+                state.method.steps().intend(&Action::Copy);
+                (state.now.surveyed, state.now.cleared) = (false, false);
+            }
             (Action::Pause { millis, .. }, _) => {
                 state.now.pause = None;
                 state.now.waited = state.now.waited.saturating_add(*millis);

@@ -249,7 +249,8 @@ impl HaProxy {
             is_other && !standing(server).is_usable()
         };
         let down = servers.iter().filter(is_down);
-        let down = down.map(|it| DownServer { name: it.name.clone(), is_unused: !it.has_answered }).collect();
+        let down =
+            down.map(|it| DownServer { name: it.name.clone(), is_unused: !it.has_answered && !it.backup }).collect();
         Ok(View {
             balancer: self.label.clone(),
             kind: "haproxy",

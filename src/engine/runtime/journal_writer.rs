@@ -51,6 +51,12 @@ pub struct JournalWriter {
     look: Arc<Notify>,
 }
 
+/// Two ways to renew the lease. They differ where no node takes the write.
+pub(crate) struct Heartbeat {
+    pub(crate) is_written: Permit,
+    pub(crate) is_not_lost: Permit,
+}
+
 enum Order {
     Begin {
         run: String,
@@ -399,9 +405,8 @@ impl JournalWriter {
         self.beating(|beat| !matches!(beat, Some(Err(WriteError::Lost(_)))))
     }
 
-    /// Like [`Self::permit`], but true only if the heartbeat was written.
-    pub(crate) fn heartbeat(&self) -> Permit {
-        self.beating(|beat| matches!(beat, Some(Ok(()))))
+    pub(crate) fn heartbeat(&self) -> Heartbeat {
+        Heartbeat { is_written: self.beating(|beat| matches!(beat, Some(Ok(())))), is_not_lost: self.permit() }
     }
 
     fn beating(&self, is_held: fn(Option<Result<(), WriteError>>) -> bool) -> Permit {

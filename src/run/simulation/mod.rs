@@ -261,6 +261,7 @@ impl Cluster {
     fn survey(&self) -> Answer {
         let complete = self.nodes.iter().all(|node| !node.down);
         let seen = |node: &SimNode| Seen {
+            unsettled: None,
             unreachable: None,
             primary: true,
             complete,

@@ -41,8 +41,7 @@ pub(crate) async fn on_node(
 ) -> Result<(), ClusterError> {
     nodes.door.forget();
     Box::pin(nodes.begin_step()).await?;
-    let needs_lease = !nodes.must_go_on;
-    Box::pin(send(nodes, node, LocalDdl { before, sql, gtid, needs_lease }, nodes.patience)).await
+    Box::pin(send(nodes, node, LocalDdl { before, sql, gtid, needs_lease: true }, nodes.patience)).await
 }
 
 /// As [`on_node`], for a statement that changes no definition, and that a node may therefore miss.

@@ -5,10 +5,11 @@ use super::old_snapshots;
 use super::pt_osc::PtOsc;
 use super::shadow_column::ShadowColumnDriver;
 use super::shadow_table::ShadowTableDriver;
+use super::value_proof::refuse_follower;
 use crate::cluster::ClusterError;
 use crate::engine::apply::context::{Context, answer, failed};
 use crate::engine::apply::session::connection::NOT_KEPT;
-use crate::run::{Answer, Fault, FaultKind};
+use crate::run::{Answer, Fault};
 
 /// The driver for the pass's copy. There is none if the journal does not hold the statement.
 enum Driver<'a> {
@@ -49,13 +50,7 @@ pub(crate) async fn before_swap(cx: &mut Context<'_>) -> Result<(), Answer> {
         return Ok(());
     }
     let inflow = cx.nodes.inflow().await.map_err(answer)?;
-    if let Some(node) = &inflow.follower {
-        let text = format!(
-            "The copy was not swapped in. Node {node} replicates from another server, and those rows fire no trigger. \
-             Stop that replication, then run `schema resume`, which compares the rows again."
-        );
-        return Err(Answer::Failed(Fault::new(FaultKind::Refused, text)));
-    }
+    refuse_follower(&inflow).map_err(Answer::Failed)?;
     let renewed = match driver {
         Some(Driver::Table(table)) => table.renew_proof(cx).await,
         _ if !inflow.has_moved_since(&cx.inflow) => Answer::Done,

@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::cluster::{ClusterError, Rows, Session};
 use crate::engine::apply::context::Context;
 use crate::engine::planner::samples;
-use crate::plan::LateCheck;
+use crate::plan::{Inflow, LateCheck};
 use crate::run::{Fault, FaultKind};
 use crate::server_error;
 
@@ -124,4 +124,14 @@ pub(super) async fn reader(cx: &Context<'_>, before: &str) -> Result<Session, Cl
         ))
         .await?;
     Ok(session)
+}
+
+/// Refuses to go on while rows keep coming past the triggers: no proof would last.
+pub(super) fn refuse_follower(inflow: &Inflow) -> Result<(), Fault> {
+    let Some(node) = &inflow.follower else { return Ok(()) };
+    let text = format!(
+        "The copy was not swapped in. Node {node} replicates from another server, and those rows fire no trigger. Stop \
+         that replication, then run `schema resume`, which compares the rows again."
+    );
+    Err(Fault::new(FaultKind::Refused, text))
 }

@@ -11,10 +11,10 @@ use tokio::task::JoinHandle;
 
 use super::door::barrier::LocalChanges;
 use super::door::toi::{Ordered, Request, ToiDoor};
-use crate::balancer::Permit;
 use crate::cluster::facts::inflow;
 use crate::cluster::{ClusterError, Connector, Node, Session};
 use crate::config::{BalancerSettings, Settings};
+use crate::engine::runtime::journal_writer::Heartbeat;
 use crate::engine::runtime::node_state::{Provider, provider};
 use crate::engine::scratch::session::unreplicated;
 use crate::plan::Inflow;
@@ -44,7 +44,7 @@ pub(crate) struct Nodes {
     /// The present work must not fail for another node, as while one is drained. Members and barrier come afterwards.
     pub(crate) must_go_on: bool,
     /// Renews the lease.
-    pub(crate) heartbeat: Option<Permit>,
+    pub(crate) heartbeat: Option<Heartbeat>,
     /// The nodes that have stopped answering, and are not yet reported.
     pub(crate) newly_silent: Vec<usize>,
     /// The logins to such nodes.

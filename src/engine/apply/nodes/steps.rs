@@ -83,7 +83,9 @@ impl Nodes {
     pub(crate) async fn tie_to_lease(&self, session: &mut Session) -> Result<(), ClusterError> {
         let Some(heartbeat) = &self.heartbeat else { return Ok(()) };
         session.query(&format!("SET SESSION wait_timeout = {}", (DEAD_AFTER - BEAT).as_secs())).await?;
-        if heartbeat().await {
+        // A drained node must get back into rotation also if the journal cannot be written.
+        let renew = if self.must_go_on { &heartbeat.is_not_lost } else { &heartbeat.is_written };
+        if renew().await {
             return Ok(());
         }
         Err(ClusterError::NotNow("A statement was not sent, because the run's lease could not be renewed.".to_owned()))

@@ -165,7 +165,7 @@ pub(crate) async fn close_mended(
         Some(Ending { outcome: Outcome::RolledBack, .. }) => Ok(()),
         ending => {
             let why = ending.map_or_else(|| "Somebody else has ended it.".to_owned(), |ending| ending.text);
-            let text = format!("Run {run} could not be closed, so the mended file was not begun. {why}");
+            let text = format!("Run {run} could not be closed, so the corrected file was not begun. {why}");
             Err(Failure::refused(text).next("schema status"))
         }
     }

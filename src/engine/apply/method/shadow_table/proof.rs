@@ -11,11 +11,11 @@ use crate::cluster::{ClusterError, Rows};
 use crate::engine::apply::context::Context;
 use crate::engine::apply::method::backfill::table_copy::Copier;
 use crate::engine::apply::method::old_snapshots;
-use crate::engine::apply::method::value_proof::{Mismatch, compare_copy, rows_in_the_way};
+use crate::engine::apply::method::value_proof::{Mismatch, compare_copy, refuse_follower, rows_in_the_way};
 use crate::engine::runtime::shadow_table::sequence::Halt;
 use crate::event::ScanKind;
 use crate::plan::{RangeProof, ShadowTable};
-use crate::run::{Fault, FaultKind};
+use crate::run::{Answer, Fault, FaultKind};
 
 /// How often rows that a copy lacks are copied again. A cascade fires no trigger, and can move a row into a range that
 /// is copied already.
@@ -25,10 +25,32 @@ impl ShadowTableDriver<'_> {
     /// Goes on with the proof of a table, or begins it again if a write may have passed the mirror by.
     pub(super) async fn prove(&self, cx: &mut Context<'_>, table: &ShadowTable) -> Result<(), Halt> {
         let fresh = unproven(cx, table).await?;
-        let mut proven = match PROVEN.of(table).read(cx).await? {
-            Some(known) if known.still_holds(&fresh) => known,
-            _ => fresh.clone(),
-        };
+        let known = PROVEN.of(table).read(cx).await?;
+        let before = known.as_ref().and_then(|known| known.inflow.clone()).unwrap_or_else(|| cx.inflow.clone());
+        let proven = known.filter(|known| known.still_holds(&fresh)).unwrap_or_else(|| fresh.clone());
+        let outcome = self.prove_from(cx, table, proven, fresh).await;
+        if !matches!(&outcome, Err(Halt::Answer(Answer::Failed(fault))) if fault.spoils_copy) {
+            return outcome;
+        }
+        let now = cx.nodes.inflow().await?;
+        if !now.has_moved_since(&before) {
+            return outcome;
+        }
+        refuse_follower(&now)?;
+        // Stale rows cannot be replaced one by one: they may hold the unique values of others, and have children.
+        cx.hint(format!("Rows of {} have come by replication, past the mirror. The copy begins again.", table.table));
+        Box::pin(self.undo(cx)).await?;
+        cx.gtids = None;
+        Err(Halt::Answer(Answer::CopyStale))
+    }
+
+    async fn prove_from(
+        &self,
+        cx: &mut Context<'_>,
+        table: &ShadowTable,
+        mut proven: Proven,
+        fresh: Proven,
+    ) -> Result<(), Halt> {
         let mut repairs = 0;
         while !proven.is_complete {
             if let Some(proof) = &table.rows.proof {
