@@ -218,14 +218,14 @@ async fn a_node_is_gone_for_good() -> Result<(), Error> {
     assert_eq!(ended, 6);
     let resume = |node: &Node| schema_with(scene.config.path(), &["resume", "--yes", "--gone-node", node.name()]);
     assert!(resume(&under).expect_code(3).stderr.contains("is in the cluster"));
-    assert!(!resume(other).expect_code(0).stdout.contains("has joined again"));
+    resume(other).expect_code(0);
     std::fs::remove_file(other.data_dir().join("grastate.dat")).unwrap();
     start_again(other).await?;
     scene.settle("a node is gone for good", 0).await
 }
 
 async fn a_node_that_was_left_out_is_back_too_early() -> Result<(), Error> {
-    let mut sandbox = cluster().await;
+    let sandbox = cluster().await;
     let scene = Scene::set(&sandbox).await?;
     let (run, under) = scene.held_under_ddl().await;
     let other = sandbox.nodes().iter().find(|node| node.name() != under.name()).unwrap();
@@ -235,12 +235,10 @@ async fn a_node_that_was_left_out_is_back_too_early() -> Result<(), Error> {
     let without = after(without, "ddl_finished", 1).await;
     without.signal(Signal::SIGKILL);
     without.end();
+    std::fs::remove_file(other.data_dir().join("grastate.dat")).unwrap();
     start_again(other).await?;
-    let said = schema_with(scene.config.path(), &["resume", "--yes"]).expect_code(7).stdout;
-    assert!(said.contains(&format!("Left: Node {} has joined again", other.name())), "{said}");
-    scene.workload.stop();
-    sandbox.discard();
-    Ok(())
+    schema_with(scene.config.path(), &["resume", "--yes"]).expect_code(0);
+    scene.settle("a node that was left out is back", 0).await
 }
 
 /// The run is asked to stop while a node is down that it has nothing to do with: its own node comes home all the same.

@@ -84,6 +84,7 @@ pub fn plan(sandbox: &Sandbox, method: Method, steps: &[Step<'_>]) -> Plan {
         check_timeout: None,
         writer: None,
         without: Vec::new(),
+        away: Vec::new(),
         rates: None,
         basis: None,
         sent: None,

@@ -29,6 +29,7 @@ pub(super) async fn surveyed<'a>(
     survey: impl AsyncFnOnce(&mut Context<'a>) -> Answer,
 ) -> Answer {
     if !matter(cx) || state.goal == Goal::Stop {
+        cx.view = None;
         return survey(cx).await;
     }
     let began = Instant::now();

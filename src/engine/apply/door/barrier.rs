@@ -11,9 +11,9 @@ use std::time::Duration;
 use futures_util::future::{join_all, try_join_all};
 
 use crate::cluster::{ClusterError, Connector, Node, Session, View, quote_name};
-use crate::engine::scratch::session::unreplicated;
 use crate::verify::BARRIER_PREFIX;
 
+const UNREPLICATED: &str = "SET SESSION lock_wait_timeout = 1, wsrep_on = OFF; SELECT @@GLOBAL.log_bin";
 const LIMIT: Option<Duration> = Some(Duration::from_secs(60));
 
 /// What a run has done on each node since its last barrier.
@@ -42,7 +42,11 @@ impl Barrier {
         let table = format!("{}.{BARRIER_PREFIX}{}", quote_name(home), jiff::Timestamp::now().as_millisecond());
         let create = format!("CREATE TABLE {table} (id INT PRIMARY KEY) ENGINE=InnoDB STATS_PERSISTENT=0");
         let on_node = async |node: &Node| {
-            let mut session = unreplicated(connector, node).await?;
+            let mut session = connector.session(node).await?;
+            // An account that may roll need not have BINLOG ADMIN where there is no binary log.
+            if session.query(UNREPLICATED).await?.scalar()? == Some(true) {
+                session.query("SET SESSION sql_log_bin = 0").await?;
+            }
             session.execute_ddl(&create, LIMIT).await.map(|_| session)
         };
         let sessions = try_join_all(nodes.iter().map(on_node)).await?;
