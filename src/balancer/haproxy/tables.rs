@@ -209,6 +209,7 @@ mod tests {
             servers,
             [
                 Server {
+                    has_answered: false,
                     backend: "galera".into(),
                     name: "n1".into(),
                     id: 1,

@@ -32,6 +32,7 @@ fn rolling_plan() -> Plan {
         check_timeout: None,
         writer: None,
         without: Vec::new(),
+        away: Vec::new(),
         rates: None,
         basis: None,
         sent: None,

@@ -16,6 +16,7 @@ pub fn tests() -> Vec<Trial> {
             "members::takeover::forget_names_a_trigger_that_went_with_the_leftovers",
             forget_names_a_trigger_that_went_with_the_leftovers,
         ),
+        trial("members::takeover::purge_gives_a_child_its_parent_back", purge_gives_a_child_its_parent_back),
     ]
 }
 
@@ -46,5 +47,23 @@ async fn forget_names_a_trigger_that_went_with_the_leftovers() -> Result<(), Err
     let mut forgotten = site.start(&forget).await;
     forgotten.end().await;
     assert!(forgotten.has_said("audited"), "the lost trigger is not named");
+    Ok(())
+}
+
+/// Just before the swap the child's foreign key points at the shadow table. A dump of `app` alone has no journal to say so.
+async fn purge_gives_a_child_its_parent_back() -> Result<(), Error> {
+    const KEYS: &str = "SELECT GROUP_CONCAT(constraint_name, ' ', referenced_table_name, ' ', delete_rule ORDER BY 1) \
+        FROM information_schema.referential_constraints WHERE constraint_schema = 'app'";
+    let mut site = Site::up(1, COPY).await;
+    site.stop_clients().await;
+    let node = site.node(0);
+    let before = node.value(KEYS).await?;
+    let (run, _never_sent) = site.apply_until(is_swap).await;
+    run.kill().await;
+    node.execute("DROP DATABASE galera_schema").await?;
+    assert_ne!(node.value(KEYS).await?, before);
+    site.run(&["purge", "--leftovers", "--yes"]).await;
+    assert_eq!(node.value(KEYS).await?, before);
+    site.assert_no_leftovers().await;
     Ok(())
 }
