@@ -663,10 +663,14 @@ async fn a_node_that_is_down() -> Result<(), Error> {
     database(&sandbox, "plan_checks").await;
     sandbox.nodes()[0].execute("CREATE TABLE plan_checks.t (id INT PRIMARY KEY)").await?;
     sandbox.nodes()[2].stop().await?;
+    let copy =
+        schema(&sandbox, &["apply", "--yes", "--method", "shadow-table", "-e", "ALTER TABLE plan_checks.t FORCE"]);
     let ran = schema(&sandbox, &["apply", "--yes", "-e", CHEAP]);
     sandbox.nodes()[2].start().await?;
-    let ran = ran.expect_code(4);
-    assert!(ran.stderr.contains("n3"), "{}", ran.stderr);
+    let copy = copy.expect_code(4);
+    assert!(copy.stderr.contains("--gone-node n3"), "{}", copy.stderr);
+    let ran = ran.expect_code(0);
+    assert!(ran.stderr.contains("Out of the cluster: n3"), "{}", ran.stderr);
     Ok(())
 }
 
