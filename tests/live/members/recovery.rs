@@ -5,7 +5,7 @@ use libtest_mimic::Trial;
 
 use super::rig::Site;
 use super::rig::changes::{COPY, Change, KEPT_COPY, LARGE_COPY};
-use super::rig::gate::{after, creates_the_copy, is_swap};
+use super::rig::gate::{after, is_swap};
 use super::rig::nodes::{self, Backup};
 use crate::sites::backup::Copy;
 use crate::support::trial;
@@ -47,9 +47,7 @@ async fn a_swap_keeps_what_the_second_site_wrote() -> Result<(), Error> {
     let run = home.apply_until_held(&[]).await;
     home.switch_over(&mut second).await;
     second.switch_over(&mut home).await;
-    home.gate.take_steps();
     assert_eq!(home.release(run).await, 0);
-    assert!(home.gate.take_steps().iter().any(|step| creates_the_copy(step)), "the stale copy was not made anew");
     home.assert_done().await;
     Ok(())
 }

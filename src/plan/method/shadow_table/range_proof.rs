@@ -3,7 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::ShadowTable;
-use crate::dml::KeyColumn;
+use crate::dml::{Chunks, KeyColumn};
+use crate::sql::quote_name;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RangeProof {
@@ -32,6 +33,24 @@ impl RangeProof {
             None => "NULL".to_owned(),
         };
         format!("SELECT {count}, {} FROM {} WHERE {range}", self.sums, self.from)
+    }
+
+    /// The query for the shadow table's `key` of each row in a range that is equal in both tables.
+    pub(crate) fn equal_keys(
+        &self,
+        table: &ShadowTable,
+        key: &Chunks,
+        after: Option<&[String]>,
+        end: Option<&[String]>,
+    ) -> String {
+        let parts = &table.rows.parts;
+        let range = parts.open_range(parts.shown.as_deref(), after, end);
+        let literals = key.literals_of(&format!("{}.", quote_name(&key.table.table)));
+        // Each sum of a single equal row is 1.
+        format!(
+            "SELECT {literals} FROM {} WHERE {range} GROUP BY {literals} HAVING LEAST({}) = 1",
+            self.from, self.sums
+        )
     }
 
     /// Whether the ranges can miss a row, so that both tables must also be counted in one snapshot.

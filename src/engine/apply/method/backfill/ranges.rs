@@ -54,11 +54,11 @@ impl<'a> Ranges<'a> {
     }
 }
 
-fn select_keys(parts: &Chunks) -> String {
+pub(crate) fn select_keys(parts: &Chunks) -> String {
     format!("SELECT {} FROM {}", parts.literals(), parts.table.quoted())
 }
 
-pub(super) fn keys_in(rows: &Rows) -> Result<Vec<Key>, ClusterError> {
+pub(crate) fn keys_in(rows: &Rows) -> Result<Vec<Key>, ClusterError> {
     rows.iter().map(|row| (0..row.width()).map(|column| row.get(column)).collect()).collect()
 }
 

@@ -7,6 +7,7 @@ pub(crate) mod keep_old;
 mod proof;
 mod scan;
 mod site;
+mod stale_rows;
 mod statistics;
 mod swap;
 

@@ -29,7 +29,7 @@ impl ShadowTableDriver<'_> {
         let before = known.as_ref().and_then(|known| known.inflow.clone()).unwrap_or_else(|| cx.inflow.clone());
         let proven = known.filter(|known| known.still_holds(&fresh)).unwrap_or_else(|| fresh.clone());
         let outcome = self.prove_from(cx, table, proven, fresh).await;
-        if !matches!(&outcome, Err(Halt::Answer(Answer::Failed(fault))) if fault.spoils_copy) {
+        if !spoils_copy(&outcome) {
             return outcome;
         }
         let now = cx.nodes.inflow().await?;
@@ -37,8 +37,17 @@ impl ShadowTableDriver<'_> {
             return outcome;
         }
         refuse_follower(&now)?;
-        // Stale rows cannot be replaced one by one: they may hold the unique values of others, and have children.
-        cx.hint(format!("Rows of {} have come by replication, past the mirror. The copy begins again.", table.table));
+        cx.hint(format!("Rows of {} have come by replication, past the mirror. They are copied again.", table.table));
+        // Deleting rows ends a proof, also if this process dies meanwhile. The old signs tell the next one why rows differ.
+        let fresh = unproven(cx, table).await?;
+        PROVEN.of(table).save(cx, &Proven { inflow: Some(before), ..fresh.clone() }).await?;
+        if Box::pin(self.delete_stale_rows(cx, table)).await? {
+            let outcome = self.prove_from(cx, table, fresh.clone(), fresh).await;
+            if !spoils_copy(&outcome) {
+                return outcome;
+            }
+        }
+        cx.hint("They cannot be replaced one by one, so the copy begins again.");
         Box::pin(self.undo(cx)).await?;
         cx.gtids = None;
         Err(Halt::Answer(Answer::CopyStale))
@@ -143,6 +152,10 @@ impl ShadowTableDriver<'_> {
         copied.map_err(|error| super::not_copied(table, error))?;
         Ok(old_snapshots::note(cx).await?)
     }
+}
+
+fn spoils_copy(outcome: &Result<(), Halt>) -> bool {
+    matches!(outcome, Err(Halt::Answer(Answer::Failed(fault))) if fault.spoils_copy)
 }
 
 /// A proof that has not begun, for both tables as they are now.
