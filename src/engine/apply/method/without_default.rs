@@ -29,7 +29,7 @@ async fn try_everywhere(cx: &mut Context<'_>) -> Result<Answer, ClusterError> {
     // While the table is empty, each other node can drop it and run the CREATE locally.
     if !has_rows && !cx.nodes.spares_absent {
         match anew(cx, &format!("DROP TABLE {}", table.quoted()), &statement.execute, before).await {
-            Err(error) if error.needs_toi() => {}
+            Err(error) if error.needs_toi() => cx.nodes.falls_back_to_toi = true,
             done => return done.map(|()| Answer::Done),
         }
     }

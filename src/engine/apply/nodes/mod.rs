@@ -37,6 +37,8 @@ pub(crate) struct Nodes {
     /// A node may have tables that were renamed away, and not yet dropped.
     pub(crate) may_await_drop: bool,
     pub(crate) changes: LocalChanges,
+    /// The account may not run DDL on each node, so its triggers come and go in TOI. They need no barrier.
+    pub(crate) falls_back_to_toi: bool,
     /// This process has written an IST barrier.
     pub(crate) has_barred: bool,
     /// A node is away that the user has not given up. What can run in TOI must do so, or that node would need an SST.
@@ -74,6 +76,7 @@ impl Nodes {
             balancers: settings.balancers.clone(),
             may_await_drop: false,
             changes: LocalChanges::None,
+            falls_back_to_toi: false,
             has_barred: false,
             spares_absent: false,
             must_go_on: false,
@@ -221,6 +224,7 @@ impl Nodes {
 
     /// Closes the monitoring sessions.
     pub(crate) async fn leave(&mut self) {
+        std::mem::take(&mut self.logins).values().for_each(JoinHandle::abort);
         for session in self.observers.iter_mut().filter_map(Option::take) {
             session.close().await;
         }

@@ -49,8 +49,7 @@ impl Nodes {
                 _ => self.view().await?,
             };
             match Barrier::prepare(&self.connector, &self.all, self.door.home()).await {
-                // Such an account has made its triggers in TOI.
-                Err(error) if error.needs_toi() => {}
+                Err(error) if error.needs_toi() && self.falls_back_to_toi => {}
                 barrier => self.raise(barrier?, &view).await?,
             }
             self.changes = LocalChanges::None;

@@ -27,10 +27,10 @@ use crate::engine::runtime::pacer::Pacer;
 use crate::engine::runtime::reporter::NoSink;
 use crate::engine::{Listener, Signals, Way};
 use crate::failure::{ExitCode, Failure, sentence};
-use crate::plan::Plan;
 use crate::plan::check::Finding;
 use crate::plan::files::planned::PlannedFiles;
 use crate::plan::files::progress::{Reached, records};
+use crate::plan::{Method, Plan};
 use crate::report::track::{RunProgress, Segment, segments};
 use crate::run::{Answer, Ending, Goal, Machine, Outcome, RunKind, RunPlan, RunSummary, Seen, State};
 
@@ -148,6 +148,9 @@ fn nodes_of(plan: &Plan, connector: &Connector, settings: &Settings) -> Result<N
     nodes.may_await_drop = true;
     if plan.runs_node_by_node() {
         nodes.changes = LocalChanges::Earlier;
+        // Only these methods refuse an account that may not run DDL on each node.
+        nodes.falls_back_to_toi =
+            !plan.passes.iter().any(|pass| matches!(pass.method, Method::Rsu | Method::ShadowTable));
     }
     Ok(nodes)
 }

@@ -156,6 +156,7 @@ pub(crate) async fn add_missing(
     for trigger in wanted.iter().filter(|trigger| !is_among(&there, trigger)) {
         match on_node(&mut cx.nodes, node, before, &trigger.create, None).await {
             Err(error) if error.needs_toi() => {
+                cx.nodes.falls_back_to_toi = true;
                 everywhere_or(cx, trigger.create.clone(), before).await?;
             }
             done => done?,

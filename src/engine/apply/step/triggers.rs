@@ -144,6 +144,7 @@ pub(crate) async fn drop_trigger(
     match dropped.await {
         // Fall back to TOI. If another node has already dropped the trigger, this does nothing.
         Err(error) if error.needs_toi() => {
+            nodes.falls_back_to_toi = true;
             return nodes.send_in_toi_from(if error.is_read_only() { nodes.writer } else { node }, "", &drop).await;
         }
         done => done?,
