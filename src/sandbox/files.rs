@@ -90,8 +90,8 @@ pub(super) fn accounts(admin_password: &str, app_password: &str) -> String {
          delete from global_priv where user in ('', 'root') and host <> 'localhost';\n\
          delete from proxies_priv where host <> 'localhost';\n\
          flush privileges;\n\
-         create user {ADMIN}@'%' identified by '{admin_password}';\n\
-         grant all privileges on *.* to {ADMIN}@'%' with grant option;\n\
+         create user `{ADMIN}`@'%' identified by '{admin_password}';\n\
+         grant all privileges on *.* to `{ADMIN}`@'%' with grant option;\n\
          create user {APP}@'%' identified by '{app_password}';\n\
          grant select, insert, update, delete, create, drop, alter, index, references, create view, show view, trigger, \
          create routine, alter routine, execute, event, lock tables, create temporary tables on *.* to {APP}@'%';\n\
