@@ -3,7 +3,7 @@
 use super::graph::TableGraph;
 use super::statement::Ddl;
 use crate::ddl::ast::{AlterTable, Body, Kind, Operation, PartitionOp};
-use crate::ddl::model::same_name;
+use crate::ddl::model::{Settings, same_name};
 use crate::sql::TableName;
 use crate::usage::{Program, lower};
 use crate::verify::ObjectKind;
@@ -84,10 +84,11 @@ impl TableGraph {
             return;
         }
         self.tables.insert(to.clone());
+        let keeps_names = Settings::of(self.server.dialect.version).names_foreign_keys_by_table();
         for key in &mut self.foreign_keys {
             if key.child == *from {
                 key.child = to.clone();
-                if let Some(number) = key.name.strip_prefix(&format!("{}_ibfk_", from.table)) {
+                if !keeps_names && let Some(number) = key.name.strip_prefix(&format!("{}_ibfk_", from.table)) {
                     key.name = format!("{}_ibfk_{number}", to.table);
                 }
             }

@@ -76,6 +76,10 @@ impl TableGraph {
         self.programs.iter().flat_map(|program| &program.on).any(|(on, _)| self.server.fold(on.clone()) == *table)
     }
 
+    pub(crate) fn is_child(&self, table: &TableName) -> bool {
+        self.foreign_keys.iter().any(|key| key.child == *table)
+    }
+
     pub(super) fn parents(&self, of: &Tables) -> Tables {
         self.foreign_keys.iter().filter(|key| of.contains(&key.child)).map(|key| key.parent.clone()).collect()
     }

@@ -8,8 +8,9 @@ use crate::usage::lower;
 
 /// ALTER and TRUNCATE TABLE get keys for the table's parents (MDEV-21577).
 const ALTER_HAS_PARENTS: [ServerVersion; 2] = [ServerVersion::new(10, 4, 18), ServerVersion::new(10, 5, 9)];
-/// DROP TABLE gets them too (MDEV-35018).
-const DROP_HAS_PARENTS: [ServerVersion; 4] = [
+/// DROP TABLE gets them too, and ALTER TABLE no longer forgets the tables of its subqueries (MDEV-35018).
+pub(super) const KEEPS_TABLE_LIST: [ServerVersion; 5] = [
+    ServerVersion::new(10, 5, 28),
     ServerVersion::new(10, 6, 21),
     ServerVersion::new(10, 11, 11),
     ServerVersion::new(11, 4, 5),
@@ -113,7 +114,7 @@ impl TableGraph {
         let is_of_partitions = ddl.tree.operations().iter().any(|clause| matches!(clause, Operation::Partition(_)));
         let has_parents = match ddl.tree.kind {
             Kind::AlterTable | Kind::TruncateTable => !is_of_partitions && version.has_fix(&ALTER_HAS_PARENTS),
-            Kind::DropTable => version.has_fix(&DROP_HAS_PARENTS),
+            Kind::DropTable => version.has_fix(&KEEPS_TABLE_LIST),
             _ => false,
         };
         if !has_parents {

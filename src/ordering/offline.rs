@@ -49,7 +49,13 @@ pub struct OfflineGraph(TableGraph);
 
 impl OfflineGraph {
     pub(crate) fn of_dump(dump: &str, dialect: Dialect) -> Self {
-        let server = Server { dialect, folds_names: false, reads_galera_comments: false, ignores_databases: true };
+        let server = Server {
+            dialect,
+            folds_names: false,
+            reads_galera_comments: false,
+            votes_on_ddl: false,
+            ignores_databases: true,
+        };
         let mut graph = Self(TableGraph::new(server, Vec::new(), Vec::new(), Vec::new()));
         for statement in split(dump, &dialect).statements() {
             let tree = parse(statement.text, statement.dialect);
@@ -66,10 +72,10 @@ impl OfflineGraph {
         if tree.kind.class() != Class::Ddl && !super::locks::can_hang(tree.kind) {
             return None;
         }
-        let (server, database) = (self.0.server, String::new());
+        let server = self.0.server;
         let ddl = match sql.contains("/*") {
             true => Ddl::new(sql, dialect, None, server),
-            false => Ddl { sql: sql.to_owned(), tree: tree.clone(), dialect, database, server },
+            false => Ddl::parsed(sql.to_owned(), tree.clone(), dialect, server),
         };
         let hazard = self.hazard(&ddl, sql);
         self.0.follow(&ddl);

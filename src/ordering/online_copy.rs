@@ -27,7 +27,7 @@ impl Ddl {
         if self.server.dialect.version < COPIES_ONLINE {
             return None;
         }
-        let respelled = |sql: String| Self::new(&sql, self.dialect, Some(&self.database), self.server).locked_copy();
+        let respelled = |sql: String| self.instead(&sql).locked_copy();
         let alter = match &self.tree.body {
             Body::AlterTable(alter) => alter,
             Body::CreateIndex(index) => return respelled(add_index(self, index)?),

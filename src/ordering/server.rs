@@ -11,6 +11,8 @@ pub(crate) struct Server {
     pub(crate) folds_names: bool,
     /// The node that gets a statement from its client runs what stands in `/*!99997 .. */`.
     pub(crate) reads_galera_comments: bool,
+    /// `wsrep_ignore_apply_errors` lets the nodes compare the errors of DDL, and vote out one that differs.
+    pub(crate) votes_on_ddl: bool,
     /// Offline, all tables count as those of one database without a name.
     pub(crate) ignores_databases: bool,
 }

@@ -7,6 +7,7 @@ use crate::ddl::parse;
 use crate::sql::{Dialect, Lexer, TableName, TokenKind, spliced};
 
 pub(crate) struct Ddl {
+    pub(super) written: String,
     /// The statement without the marks of executable comments, inside which no further one could be added.
     pub(super) sql: String,
     pub(super) tree: Statement,
@@ -14,13 +15,37 @@ pub(crate) struct Ddl {
     /// The default database.
     pub(super) database: String,
     pub(super) server: Server,
+    /// For TRUNCATE: the clauses that restore the FLOAT defaults which LIKE rounds. `None` if they could not be read.
+    pub(crate) rounded_defaults: Option<Vec<String>>,
 }
 
 impl Ddl {
     pub(crate) fn new(sql: &str, dialect: Dialect, database: Option<&str>, server: Server) -> Self {
         let marks = Lexer::new(sql, dialect).filter(|token| token.kind == TokenKind::CommentMark);
-        let sql = spliced(sql, marks.map(|mark| (mark.span.range(), " ")));
-        Self { tree: parse(&sql, dialect), sql, dialect, database: database.unwrap_or_default().to_owned(), server }
+        let bare = spliced(sql, marks.map(|mark| (mark.span.range(), " ")));
+        let (tree, database) = (parse(&bare, dialect), database.unwrap_or_default().to_owned());
+        Self { written: sql.to_owned(), database, ..Self::parsed(bare, tree, dialect, server) }
+    }
+
+    /// A statement without executable comments, and without a default database.
+    pub(super) fn parsed(sql: String, tree: Statement, dialect: Dialect, server: Server) -> Self {
+        let (written, database) = (sql.clone(), String::new());
+        Self { written, sql, tree, dialect, database, server, rounded_defaults: Some(Vec::new()) }
+    }
+
+    /// Another statement for the same session.
+    pub(super) fn instead(&self, sql: &str) -> Self {
+        Self::new(sql, self.dialect, Some(&self.database), self.server)
+    }
+
+    /// The table of a TRUNCATE.
+    pub(crate) fn truncated(&self) -> Option<TableName> {
+        let Body::TruncateTable { table, .. } = &self.tree.body else { return None };
+        Some(self.name(table))
+    }
+
+    pub(super) fn is_serial(&self, column: &ColumnDef) -> bool {
+        column.data_type.span.of(&self.sql).eq_ignore_ascii_case("SERIAL")
     }
 
     pub(super) fn name(&self, name: &ObjectName) -> TableName {

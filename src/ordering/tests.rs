@@ -21,6 +21,7 @@ fn graph_on(version: &str, folds_names: bool, more: &[&str]) -> TableGraph {
         dialect: Dialect::new(version.parse().unwrap()),
         folds_names,
         reads_galera_comments: true,
+        votes_on_ddl: false,
         ignores_databases: false,
     };
     let mut graph = TableGraph::new(server, Vec::new(), Vec::new(), Vec::new());

@@ -23,7 +23,8 @@ const VISIBLE_KEYS: &str = "SELECT constraint_name, delete_rule IN ('CASCADE', '
 pub(crate) async fn table_graph(session: &mut Session) -> Result<TableGraph, ClusterError> {
     let programs = programs(session, Dialect::new(session.version()?)).await?.all;
     let names = format!(
-        "SELECT @@GLOBAL.sql_mode, @@lower_case_table_names > 0, 0 /*!99997 + 1 */; \
+        "SELECT @@GLOBAL.sql_mode, @@lower_case_table_names > 0, 0 /*M! /*!99997 + 1 */ /*M! */, \
+         @@wsrep_ignore_apply_errors & 4 = 0; \
          SELECT table_schema, table_name FROM information_schema.tables WHERE table_schema NOT IN ({})",
         SYSTEM_DATABASES.map(quote_text).join(", ")
     );
@@ -52,7 +53,13 @@ fn server(session: &Session, settings: &Rows) -> Result<Server, ClusterError> {
     let missing = || ClusterError::Shape { node: session.node().to_owned(), what: "a row was expected".to_owned() };
     let row = settings.first().ok_or_else(missing)?;
     let dialect = Dialect::new(session.version()?).with_sql_mode(&row.get::<String>(0)?);
-    Ok(Server { dialect, folds_names: row.get(1)?, reads_galera_comments: row.get(2)?, ignores_databases: false })
+    Ok(Server {
+        dialect,
+        folds_names: row.get(1)?,
+        reads_galera_comments: row.get(2)?,
+        votes_on_ddl: row.get(3)?,
+        ignores_databases: false,
+    })
 }
 
 /// One of these tables that is being written, on any node. A recent write may be the migration's own, so this waits

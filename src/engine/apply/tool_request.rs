@@ -67,6 +67,11 @@ impl ClientSession {
         if ordered.needs_utf8() && value(3) != Some("1") {
             return Err(NotDone::not_utf8());
         }
+        for probe in ordered.privilege_probes() {
+            if let Some(error) = backend.ask(&probe).await.map_err(broken)?.error {
+                return Err(NotDone::WrongSession(error.message));
+            }
+        }
         // The settings that are 0 for this statement, with their values.
         let mut suspended = Vec::new();
         // A time limit would end the statement on one node only.

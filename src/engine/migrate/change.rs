@@ -18,7 +18,7 @@ use crate::engine::apply::apply_for;
 use crate::engine::apply::door::toi;
 use crate::engine::apply::tool_request::{ClientSession, ToolRequest};
 use crate::engine::planner::{self, Carried, Planned, Request};
-use crate::engine::runtime::replicas::filters;
+use crate::engine::runtime::replicas::findings::on_readers;
 use crate::engine::runtime::reporter::{Listener, report_without_run};
 use crate::event::Event;
 use crate::failure::Failure;
@@ -236,7 +236,7 @@ impl Migration<'_> {
             }
         }
         let mut planned = planner::plan(self.connector, self.settings, &request).await?;
-        planned.findings.extend(filters::findings(&planned.plan, &[], self.connector).await);
+        planned.findings.extend(on_readers(&planned.plan, &[], self.connector).await);
         self.carried = planned.plan.rates.filter(|_| is_brief(&planned.plan)).map(|rates| Carried { rates });
         // Force TOI only as the last resort: a roll may have become possible since the stall was accepted.
         let may_stall = request.wanted == Override::Auto && self.terms.for_one(id).any(|code| code == WRITE_STALL);

@@ -71,7 +71,7 @@ pub(super) async fn rule_out(
     for (planned, analysis) in plan.statements.iter().zip(analyses) {
         let connections = &mut analysis.methods.connections;
         let exposed = match planned.method() {
-            Method::Toi => &connections.unordered,
+            Method::Toi | Method::ShadowColumn => &connections.unordered,
             // That tool makes its triggers in TOI, and names no other table.
             Method::PtOsc => &connections.tables,
             _ => continue,

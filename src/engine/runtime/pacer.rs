@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep};
 
 use super::active_run::ActiveRun;
 use super::journal_writer::JournalError;
-use super::replicas::filters;
+use super::replicas::findings::on_readers;
 use super::replicas::lag::Replicas;
 use super::signals::Hangup;
 use crate::cluster::Connector;
@@ -261,7 +261,7 @@ pub(crate) fn is_open(pacing: &Pacing) -> bool {
 
 /// The pacing [`findings`] for a schema change, and those on the replicas that its copies wait for.
 pub(crate) async fn findings_of(plan: &Plan, pacing: &Pacing, connector: &Connector) -> Result<Vec<Finding>, Failure> {
-    let mut found = filters::findings(plan, &pacing.replicas, connector).await;
+    let mut found = on_readers(plan, &pacing.replicas, connector).await;
     if *pacing != Pacing::default() && !plan.passes.is_empty() {
         found.extend(findings(pacing, &Step::all(plan), connector).await?);
     }

@@ -5,13 +5,16 @@ use std::collections::BTreeSet;
 
 use super::local::on_node;
 use super::toi::{Ordered, Request};
+use crate::cluster::ClusterError;
 use crate::cluster::facts::{Tables, tables};
-use crate::cluster::{ClusterError, quote_name};
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::step::binlog;
 use crate::engine::apply::step::gtid::Reserved;
+use crate::engine::runtime::replicas::filters::against_renaming;
+use crate::engine::runtime::replicas::has_readers;
 use crate::engine::runtime::shadow_table::old_tables::exists;
-use crate::ordering::AWAITING_DROP;
+use crate::engine::runtime::shadow_table::sequence::enter;
+use crate::ordering::{AWAITING_DROP, DISCARDED, Form};
 use crate::sql::TableName;
 
 /// Files of up to so many bytes are deleted in about the time that a RENAME takes.
@@ -29,7 +32,26 @@ pub(crate) async fn if_large(nodes: &mut Nodes, request: Request<'_>) -> Result<
     }
     let seen = tables(observer, Tables::Named(&removed)).await?;
     let bytes: u64 = seen.tables.values().filter_map(|facts| facts.file_bytes.max(facts.bytes())).sum();
-    if bytes > SMALL { rename_away(nodes, request).await } else { Ok(None) }
+    // The plan has allowed the migration's own statement, which is all that a reader of the log is sure to understand.
+    if bytes <= SMALL || !request.is_own && has_readers(&nodes.connector).await {
+        return Ok(None);
+    }
+    rename_away(nodes, request).await
+}
+
+/// Gives up the swap that stands for a TRUNCATE, if it could stop a replica. `named` are the addresses of `--replica`.
+pub(crate) async fn sparing_replicas(
+    nodes: &mut Nodes,
+    named: &[String],
+    request: Request<'_>,
+    ordered: Ordered,
+) -> Result<Ordered, ClusterError> {
+    let Some(Form::Steps { .. }) = ordered.form() else { return Ok(ordered) };
+    let (door, observer) = nodes.toi_door().await?;
+    let Some(table) = door.truncated_by(observer, request).await? else { return Ok(ordered) };
+    let Some(why) = against_renaming(&nodes.connector, named, &table).await else { return Ok(ordered) };
+    let (door, observer) = nodes.toi_door().await?;
+    door.as_written(observer, ordered, &why).await
 }
 
 /// The part of a DROP or TRUNCATE TABLE that runs in TOI, after which [`drop_on_each_node`] must follow. `None` if the
@@ -59,8 +81,8 @@ pub(crate) async fn drop_on_each_node(nodes: &mut Nodes, reserved: Option<Reserv
     }
     let query = format!(
         "SET STATEMENT wsrep_sync_wait = 1 FOR SELECT table_schema, table_name FROM information_schema.tables WHERE \
-         LEFT(table_name, {}) = '{AWAITING_DROP}'",
-        AWAITING_DROP.len()
+         LEFT(table_name, {}) = '{DISCARDED}'",
+        DISCARDED.len()
     );
     let mut found = BTreeSet::new();
     for rows in nodes.on_all(async |_, observer| observer.query(&query).await).await {
@@ -72,9 +94,17 @@ pub(crate) async fn drop_on_each_node(nodes: &mut Nodes, reserved: Option<Reserv
         nodes.may_await_drop = false;
         return Ok(());
     }
+    nodes.door.forget();
     for table in found {
+        let (door, observer) = nodes.toi_door().await?;
+        // A node has died in the middle of a DROP. A foreign key must go from all nodes at once.
+        if !table.table.starts_with(AWAITING_DROP) || door.graph(observer).await?.is_child(&table) {
+            let sql = format!("DROP TABLE IF EXISTS {}", table.quoted());
+            Box::pin(nodes.send_in_toi_from(nodes.writer, &enter(&table), &sql)).await?;
+            continue;
+        }
         let gtid = binlog::last_used(nodes, reserved).await?.map(|last| last.plus(1));
-        let (enter, table) = (format!("; USE {}", quote_name(&table.database)), table.quoted());
+        let (enter, table) = (enter(&table), table.quoted());
         for node in 0..nodes.len() {
             // InnoDB deletes a file that it has not opened under latches for which all sessions wait.
             let _ = nodes.observer(node).await?.query(&format!("SELECT 1 FROM {table} LIMIT 1")).await;

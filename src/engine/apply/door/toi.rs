@@ -8,7 +8,9 @@ use tokio::time::Instant;
 use crate::cluster::facts::{being_written, table_graph};
 use crate::cluster::{ClusterError, Outcome, Session, quote_name};
 use crate::ddl::ast::Kind;
+use crate::ddl::model::Column;
 use crate::ddl::parse;
+use crate::engine::runtime::shadow_table::surroundings::exact_definition;
 use crate::ordering::{Ddl, Form, Spelling, TableGraph, Trial, can_hang, hang_warning};
 use crate::plan::StatementSource;
 use crate::sql::{Dialect, TableName, dialect_after};
@@ -69,6 +71,14 @@ impl Ordered {
 
     pub(crate) fn names_tables(&self) -> bool {
         self.spelling.as_ref().is_some_and(|spelling| !spelling.named.is_empty())
+    }
+
+    /// Queries that the sending session must be allowed. Otherwise the statement would fail on its node alone.
+    pub(crate) fn privilege_probes(&self) -> Vec<String> {
+        let tables =
+            self.spelling.iter().filter(|it| it.is_checked_late).flat_map(|it| &it.named).map(TableName::quoted);
+        // Privileges on columns allow the second, but are not enough.
+        tables.flat_map(|it| [format!("SHOW CREATE TABLE {it}"), format!("SELECT * FROM {it} LIMIT 0")]).collect()
     }
 
     /// Whether names were added that only a session in UTF-8 reads rightly.
@@ -158,6 +168,7 @@ impl ToiDoor {
         if ordered.unordered.is_empty() {
             return Ok(ordered);
         }
+        note_rounded_defaults(observer, &mut ddl).await?;
         let Some(spelling) = graph.spelling(&ddl, &ordered.unordered, request.is_own) else {
             return self.as_written(observer, ordered, "").await;
         };
@@ -181,6 +192,15 @@ impl ToiDoor {
         Ok(graph.removed_by(&request.parsed(graph)).into_iter().collect())
     }
 
+    /// The table of a TRUNCATE.
+    pub(super) async fn truncated_by(
+        &mut self,
+        observer: &mut Session,
+        request: Request<'_>,
+    ) -> Result<Option<TableName>, ClusterError> {
+        Ok(request.parsed(self.graph(observer).await?).truncated())
+    }
+
     /// A DROP or TRUNCATE in a form that only renames its tables away. `None` if there is none.
     pub(super) async fn rename_away(
         &mut self,
@@ -189,7 +209,8 @@ impl ToiDoor {
     ) -> Result<Option<Ordered>, ClusterError> {
         self.forget();
         let graph = self.graph(observer).await?;
-        let (ddl, stamp) = (request.parsed(graph), jiff::Timestamp::now().as_millisecond().unsigned_abs());
+        let (mut ddl, stamp) = (request.parsed(graph), jiff::Timestamp::now().as_millisecond().unsigned_abs());
+        note_rounded_defaults(observer, &mut ddl).await?;
         let Some(spelling) = graph.renaming_away(&ddl, stamp) else { return Ok(None) };
         let unordered = graph.locks(&ddl).unordered;
         if self.rehearse(observer, &spelling.trials).await?.is_err() {
@@ -275,4 +296,14 @@ impl ToiDoor {
         }
         Ok(Ok(()))
     }
+}
+
+async fn note_rounded_defaults(observer: &mut Session, ddl: &mut Ddl) -> Result<(), ClusterError> {
+    let Some(table) = ddl.truncated() else { return Ok(()) };
+    ddl.rounded_defaults = match Box::pin(exact_definition(observer, &table)).await {
+        Ok(exact) => Some(exact.columns.iter().filter_map(Column::restated_default).collect()),
+        Err(error) if error.is_passing() => return Err(error),
+        Err(_) => None,
+    };
+    Ok(())
 }

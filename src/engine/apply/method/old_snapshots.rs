@@ -38,7 +38,7 @@ pub(crate) async fn before_swap(cx: &mut Context<'_>) -> Result<(), Fault> {
         Some(noted) => noted,
         None => on_nodes(cx).await.map_err(unseen)?,
     };
-    let (reached, _) = reach(&cx.nodes.connector, cx.pacer.named_replicas()).await;
+    let reached = reach(&cx.nodes.connector, cx.pacer.named_replicas()).await.reached;
     let mut replicas = Vec::from_iter(reached.into_iter().filter(|it| !it.stays_behind()).map(|it| (it, None)));
     let left = wait(cx, &mut snapshots, &mut replicas, WAITS).await;
     cx.old_snapshots = Some(snapshots);

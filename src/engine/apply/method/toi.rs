@@ -237,7 +237,9 @@ async fn execute(
         None if must_rename => return Err(would_stall(statement, "The table or the account does not allow it.")),
         None => {
             let (door, observer) = cx.nodes.toi_door().await.map_err(not_sent)?;
-            door.order(observer, request).await.map_err(not_sent)?
+            let ordered = door.order(observer, request).await.map_err(not_sent)?;
+            let sparing = discard::sparing_replicas(&mut cx.nodes, cx.pacer.named_replicas(), request, ordered);
+            Box::pin(sparing).await.map_err(not_sent)?
         }
     };
     // A replica with `replicate_do_db` goes by the default database.
@@ -272,6 +274,7 @@ async fn execute(
             }
         };
         cx.nodes.door.follow(request, outcome.is_ok());
+        cx.nodes.may_await_drop |= outcome.is_err() && matches!(ordered.form(), Some(Form::Steps { .. }));
         if let Via::Client(client) = &via
             && is_delegated
         {

@@ -1,51 +1,37 @@
-//! What a plan with a copy says about replicas: those that it cannot see, and those whose filters it would break.
+//! Whether a replica's filters treat a table and this program's tables beside it alike. If not, a RENAME between them fails there.
 
-use super::reach;
+use super::{Replica, reach};
 use crate::cluster::{Connector, Row};
-use crate::plan::check::{Finding, Verdict};
+use crate::ordering::{AWAITING_DROP, DISCARDED};
 use crate::plan::facts::TableName;
-use crate::plan::{Plan, ShadowTable, like};
+use crate::plan::like;
 
-const CHECK: &str = "replicas";
+pub(super) const NAME_IT: &str =
+    "Name it with `--replica HOST:PORT`. The account needs PROCESS and SLAVE MONITOR there.";
 
-/// `named` are the addresses of `--replica`.
-pub(crate) async fn findings(plan: &Plan, named: &[String], connector: &Connector) -> Vec<Finding> {
-    const UNPROTECTED: &str = "A dump that begins there during the copy can lack rows.";
-    if !plan.passes.iter().any(|pass| pass.method.swaps()) {
-        return Vec::new();
+impl Replica {
+    /// How to make its filters treat the `temporary` tables as they treat `table`; `None` if they do.
+    pub(super) fn remedy(&self, table: &TableName, temporary: &[TableName]) -> Option<String> {
+        self.status.iter().find_map(|source| Filters::of(&source).remedy(table, temporary))
     }
-    let (reached, unseen) = Box::pin(reach(connector, named)).await;
-    let mut found = Vec::new();
-    for why in unseen {
-        let saw = format!("{why} {UNPROTECTED} A filter by table there can stop its replication.");
-        let advice = "Name it with `--replica HOST:PORT`. The account needs PROCESS and SLAVE MONITOR there.";
-        found.push(Finding::new(CHECK, Verdict::Warned, saw, advice));
-    }
-    for replica in reached {
-        let name = &replica.server.name;
-        if replica.stays_behind() {
-            let saw =
-                format!("The replica {name} is stopped or delayed, so the swap does not wait for it. {UNPROTECTED}");
-            found.push(Finding::new(CHECK, Verdict::Warned, saw, ""));
-        }
-        for filters in replica.status.iter().map(|source| Filters::of(&source)) {
-            for table in plan.statements.iter().flat_map(|statement| statement.shadow_tables()) {
-                if let Some(advice) = filters.remedy(&table.table, &temporary_tables(table)) {
-                    let saw = format!(
-                        "The replica {name} filters {} and its shadow table differently, so its replication would stop.",
-                        table.table
-                    );
-                    found.push(Finding::new(CHECK, Verdict::Failed, saw, advice));
-                }
-            }
-        }
-        replica.session.close().await;
-    }
-    found
 }
 
-fn temporary_tables(table: &ShadowTable) -> [TableName; 4] {
-    [table.draft(), table.shadow(), table.old(), table.retired()]
+/// Names like those to which a DROP or TRUNCATE renames this table.
+pub(super) fn discarded_beside(table: &TableName) -> [TableName; 2] {
+    [DISCARDED, AWAITING_DROP].map(|prefix| TableName::new(&table.database, format!("{prefix}1")))
+}
+
+/// Sentences on a replica that may stop if this table is swapped with an empty one.
+pub(crate) async fn against_renaming(connector: &Connector, named: &[String], table: &TableName) -> Option<String> {
+    let audience = Box::pin(reach(connector, named)).await;
+    let filtering = audience.reached.iter().find_map(|replica| {
+        let remedy = replica.remedy(table, &discarded_beside(table))?;
+        Some(format!("It would stop the replica {}. {remedy}", replica.server.name))
+    });
+    let unseen =
+        audience.unseen.first().map(|why| format!("It would stop a replica that filters by table. {why} {NAME_IT}"));
+    audience.close().await;
+    filtering.or(unseen)
 }
 
 /// A replica's filters by table, each a list with commas.

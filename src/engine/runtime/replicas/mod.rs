@@ -1,6 +1,7 @@
 //! Finds the asynchronous replicas of the cluster, and logs in there as on the nodes.
 
 pub(crate) mod filters;
+pub(crate) mod findings;
 pub(crate) mod lag;
 
 use std::collections::BTreeSet;
@@ -14,6 +15,8 @@ pub(crate) struct Replica {
     pub(crate) server: Node,
     pub(crate) session: Session,
     server_id: u64,
+    /// It is a Galera node, and so runs what stands in `/*!99997 .. */`.
+    has_galera: bool,
     /// Its SHOW ALL SLAVES STATUS when it was found.
     status: Rows,
     /// The file and position at which its node's binary log stood then. `None` if it reads from another server.
@@ -24,9 +27,12 @@ impl Replica {
     async fn open(connector: &Connector, address: String) -> Result<Self, ClusterError> {
         let server = at_address(address)?;
         let mut session = connector.session(&server).await?;
-        let id = session.query("SELECT @@server_id, COUNT(*) FROM information_schema.innodb_trx").await?.scalar()?;
+        const IDENTITY: &str =
+            "SELECT @@server_id, COUNT(*) FROM information_schema.innodb_trx; SELECT 0 /*!99997 + 1 */";
+        let [id, has_galera] = session.query_sets(IDENTITY).await?;
+        let (server_id, has_galera) = (id.scalar()?.unwrap_or(0), has_galera.scalar()? == Some(true));
         let status = session.query(STATUS).await?;
-        Ok(Self { server, session, server_id: id.unwrap_or(0), status, source_position: None })
+        Ok(Self { server, session, server_id, has_galera, status, source_position: None })
     }
 
     /// Whether it has applied all that its source had when it was found.
@@ -53,8 +59,33 @@ impl Replica {
     }
 }
 
-/// The replicas in `named`, and those that read from a node. Also returns a sentence on each that cannot be seen.
-pub(crate) async fn reach(connector: &Connector, named: &[String]) -> (Vec<Replica>, Vec<String>) {
+/// All that reads the binary logs of the cluster.
+pub(crate) struct Audience {
+    pub(crate) reached: Vec<Replica>,
+    /// A sentence on each replica that cannot be seen.
+    unseen: Vec<String>,
+    /// The nodes whose log is read by a Galera node, or by a replica that may be one.
+    feeding_galera: BTreeSet<String>,
+    /// The nodes whose log is read by another program than a server, as for change data capture.
+    feeding_programs: Vec<String>,
+}
+
+impl Audience {
+    async fn close(self) {
+        for replica in self.reached {
+            replica.session.close().await;
+        }
+    }
+}
+
+/// Whether anything reads a node's binary log now.
+pub(crate) async fn has_readers(connector: &Connector) -> bool {
+    connector.observe_all(readers).await.iter().any(|readers| matches!(readers, Ok(Some(_))))
+}
+
+/// Finds the replicas in `named`, and all that reads from a node.
+pub(crate) async fn reach(connector: &Connector, named: &[String]) -> Audience {
+    let (mut feeding_galera, mut feeding_programs) = (BTreeSet::new(), Vec::new());
     let mut reached: Vec<Replica> = Vec::new();
     let mut unseen = Vec::new();
     for address in BTreeSet::from_iter(named) {
@@ -66,18 +97,26 @@ pub(crate) async fn reach(connector: &Connector, named: &[String]) -> (Vec<Repli
     for (node, readers) in connector.nodes().iter().zip(connector.observe_all(readers).await) {
         // The preflight names a node that does not answer.
         let Ok(Some(Readers { accounts, registered, position })) = readers else { continue };
+        let (count, accounts) = (accounts.len(), accounts.join(", "));
         let registered = registered.unwrap_or_else(|error| {
             if named.is_empty() {
                 unseen.push(format!("The replicas of node {} ({accounts}) cannot be seen. {error}", node.name));
             }
             Vec::new()
         });
+        if count > registered.iter().filter(|(_, address)| !address.ends_with(":0")).count() {
+            feeding_programs.push(node.name.clone());
+        }
         for (id, address) in registered {
             if reached.iter().all(|replica| replica.server_id != id) && !address.ends_with(":0") {
                 // A replica reports its own address, at which this host may find another server.
                 reached.extend(Replica::open(connector, address.clone()).await.ok().filter(|it| it.server_id == id));
             }
-            match reached.iter_mut().find(|replica| replica.server_id == id) {
+            let replica = reached.iter_mut().find(|replica| replica.server_id == id);
+            if replica.as_ref().is_none_or(|it| it.has_galera) {
+                feeding_galera.insert(node.name.clone());
+            }
+            match replica {
                 Some(replica) => replica.source_position = Some(position.clone()),
                 None => {
                     unseen.push(format!("The replica {address} (server_id {id}) of node {} cannot be seen.", node.name))
@@ -85,22 +124,25 @@ pub(crate) async fn reach(connector: &Connector, named: &[String]) -> (Vec<Repli
             }
         }
     }
-    (reached, unseen)
+    Audience { reached, unseen, feeding_galera, feeding_programs }
 }
 
 /// Who reads a node's binary log, and where that stands.
 struct Readers {
-    accounts: String,
+    accounts: Vec<String>,
     registered: Result<Vec<(u64, String)>, ClusterError>,
     position: (String, u64),
 }
 
 async fn readers(session: &mut Session) -> Result<Option<Readers>, ClusterError> {
-    const ACCOUNTS: &str = "SELECT GROUP_CONCAT(user, '@', host SEPARATOR ', ') FROM information_schema.processlist \
+    const ACCOUNTS: &str = "SELECT CONCAT(user, '@', host) FROM information_schema.processlist \
         WHERE command LIKE 'Binlog Dump%'";
     const POSITION: &str = "SET STATEMENT wsrep_sync_wait = 1 FOR SELECT variable_value FROM \
         information_schema.global_status WHERE variable_name LIKE 'BINLOG_SNAPSHOT%' ORDER BY variable_name";
-    let Some(accounts) = session.query(ACCOUNTS).await?.scalar::<Option<String>>()?.flatten() else { return Ok(None) };
+    let accounts: Vec<String> = session.query(ACCOUNTS).await?.column()?;
+    if accounts.is_empty() {
+        return Ok(None);
+    }
     let values: Vec<String> = session.query(POSITION).await?.column()?;
     let [file, offset] = values.try_into().unwrap_or([String::new(), String::new()]);
     Ok(Some(Readers { accounts, registered: registered(session).await, position: (file, offset.parse().unwrap_or(0)) }))

@@ -6,6 +6,7 @@ use super::triggers::{drop_temporary, make_mirrors};
 use super::{Halt, Sequence, Site, drop_table, enter, on_nodes};
 use crate::cluster::ClusterError;
 use crate::engine::runtime::shadow_table::surroundings::{definition, show_create};
+use crate::ordering::for_servers;
 use crate::plan::facts::TableName;
 use crate::plan::{Keyless, ShadowTable, shape};
 use crate::run::Fault;
@@ -123,7 +124,8 @@ async fn switch_mirror(
     to: &TableName,
 ) -> Result<(), Halt> {
     let [from, to, absent, live] = [from, to, &table.absent(), &table.table].map(TableName::quoted);
-    site.everywhere(&enter(&table.table), &format!("RENAME TABLE IF EXISTS {from} TO {to}, {absent} TO {live}")).await
+    let [if_exists, skipped] = ["IF EXISTS", &format!(", {absent} TO {live}")].map(for_servers);
+    site.everywhere(&enter(&table.table), &format!("RENAME TABLE {if_exists} {from} TO {to} {skipped}")).await
 }
 
 /// Checks that the table `made` has the columns and keys that the plan expects.

@@ -1,0 +1,135 @@
+//! What a plan says about the readers of the binary log, where they get something else than the migration's statements.
+
+use super::filters::{NAME_IT, discarded_beside};
+use super::{Audience, reach};
+use crate::cluster::Connector;
+use crate::ddl::ast::Kind;
+use crate::plan::check::{Finding, Verdict};
+use crate::plan::{Plan, PlannedStatement, WRITE_STALL};
+use crate::reason_code::ReasonCode;
+
+const CHECK: &str = "replicas";
+
+/// `named` are the addresses of `--replica`.
+pub(crate) async fn on_readers(plan: &Plan, named: &[String], connector: &Connector) -> Vec<Finding> {
+    let swaps = plan.passes.iter().any(|pass| pass.method.swaps());
+    if !swaps && !plan.statements.iter().any(|it| is_connected(it) || it.drops_node_by_node()) {
+        return Vec::new();
+    }
+    let audience = Box::pin(reach(connector, named)).await;
+    let mut found = if swaps { audience.on_copies(plan) } else { Vec::new() };
+    for statement in &plan.statements {
+        if statement.drops_node_by_node() {
+            found.extend(audience.on_large_drop(statement));
+        }
+        if statement.effect.kind == Kind::TruncateTable && (statement.drops_node_by_node() || is_connected(statement)) {
+            found.extend(audience.on_hidden_truncate(statement));
+        }
+    }
+    if swaps || plan.statements.iter().any(is_connected) {
+        found.extend(audience.on_named_tables(plan));
+    }
+    audience.close().await;
+    found
+}
+
+fn is_connected(statement: &PlannedStatement) -> bool {
+    statement.reasons.iter().any(|reason| reason.is(ReasonCode::ConnectedTables))
+}
+
+impl Audience {
+    fn on_copies(&self, plan: &Plan) -> Vec<Finding> {
+        const UNPROTECTED: &str = "A dump that begins there during the copy can lack rows.";
+        let mut found = Vec::new();
+        for why in &self.unseen {
+            let saw = format!("{why} {UNPROTECTED} A filter by table there can stop its replication.");
+            found.push(Finding::new(CHECK, Verdict::Warned, saw, NAME_IT));
+        }
+        for replica in &self.reached {
+            let name = &replica.server.name;
+            if replica.stays_behind() {
+                let saw = format!(
+                    "The replica {name} is stopped or delayed, so the swap does not wait for it. {UNPROTECTED}"
+                );
+                found.push(Finding::new(CHECK, Verdict::Warned, saw, ""));
+            }
+            for table in plan.statements.iter().flat_map(|statement| statement.shadow_tables()) {
+                if let Some(advice) =
+                    replica.remedy(&table.table, &[table.draft(), table.shadow(), table.old(), table.retired()])
+                {
+                    let saw = format!(
+                        "The replica {name} filters {} and its shadow table differently, so its replication would stop.",
+                        table.table
+                    );
+                    found.push(Finding::new(CHECK, Verdict::Failed, saw, advice));
+                }
+            }
+        }
+        if let Some(reader) = self.program() {
+            let saw = format!("{reader} It will get each copied row as a new one.");
+            let advice =
+                "Let it exclude the rows of tables named `galera_schema_%`, but not their DDL (docs/log-readers.md).";
+            found.push(Finding::new(CHECK, Verdict::Warned, saw, advice));
+        }
+        found
+    }
+
+    fn on_large_drop(&self, statement: &PlannedStatement) -> Vec<Finding> {
+        let as_written = format!("Or send the statement as written: `--method toi --accept {WRITE_STALL}`.");
+        let (if_unseen, harm) = match statement.effect.kind {
+            Kind::TruncateTable => (Verdict::Unseen, "would stop"),
+            _ => (Verdict::Warned, "would keep the table"),
+        };
+        let renames = format!("Statement {} renames its table away", statement.index);
+        let mut found = Vec::new();
+        for why in &self.unseen {
+            let saw = format!("{why} {renames}, so a replica that filters by table {harm}.");
+            found.push(Finding::new(CHECK, if_unseen, saw, format!("{NAME_IT} {as_written}")));
+        }
+        for replica in &self.reached {
+            if let Some(remedy) =
+                statement.effect.tables.iter().find_map(|it| replica.remedy(it, &discarded_beside(it)))
+            {
+                let saw = format!(
+                    "{renames}. The replica {} filters both names differently, and {harm}.",
+                    replica.server.name
+                );
+                found.push(Finding::new(CHECK, Verdict::Failed, saw, format!("{remedy} {as_written}")));
+            }
+        }
+        found
+    }
+
+    fn on_hidden_truncate(&self, statement: &PlannedStatement) -> Option<Finding> {
+        let saw = format!(
+            "{} For statement {} it may get a RENAME of an empty table, and no TRUNCATE event.",
+            self.program()?,
+            statement.index
+        );
+        Some(Finding::new(CHECK, Verdict::Warned, saw, "Empty the table for its consumers too, or write DELETE."))
+    }
+
+    fn on_named_tables(&self, plan: &Plan) -> Option<Finding> {
+        let first = plan.first_to_get_it().filter(|node| self.feeding_galera.contains(*node))?;
+        let saw = format!(
+            "The binary log of node {first} names connected tables in a comment, which its replica reads if that is a Galera \
+             node. It then stops, or skips the statement, if it lacks or ignores one of them."
+        );
+        let others = Vec::from_iter(plan.nodes.iter().map(String::as_str).filter(|node| *node != first));
+        let advice = match others[..] {
+            [] => String::new(),
+            _ => format!(
+                "Let such a replica follow {}: no server reads that comment in their logs.",
+                others.join(" or ")
+            ),
+        };
+        Some(Finding::new(CHECK, Verdict::Warned, saw, advice))
+    }
+
+    /// A sentence on the readers that are no servers.
+    fn program(&self) -> Option<String> {
+        let nodes = self.feeding_programs.join(" and ");
+        (!nodes.is_empty())
+            .then(|| format!("A program reads the binary log of {nodes}, perhaps for change data capture."))
+    }
+}

@@ -1,0 +1,152 @@
+//! DROP and TRUNCATE TABLE take no further names. So a RENAME, which does, first moves the table out of the appliers' way.
+
+use super::comments::for_servers;
+use super::conditions::{alters_instantly, table_has};
+use super::form::{Form, Spelling, joined};
+use super::rename::RENAME_IF_EXISTS;
+use crate::ddl::ast::{Body, Kind};
+use crate::ordering::graph::{TableGraph, Tables};
+use crate::ordering::statement::Ddl;
+use crate::sql::{TableName, quote_name};
+
+/// What the name of a table begins with between its RENAME and its DROP. `verify` reports one that is left.
+pub(crate) const DISCARDED: &str = "galera_schema_shadow_discarded_";
+/// The same for a table that each node drops by itself.
+pub(crate) const AWAITING_DROP: &str = "galera_schema_shadow_discarded_at_";
+/// The settings under which a server takes any definition that it has once stored. DROP and TRUNCATE check none.
+const LENIENT: &str = "sql_mode = ALLOW_INVALID_DATES, innodb_strict_mode = 0, check_constraint_checks = 0, \
+                       foreign_key_checks = 0, sql_notes = 0";
+
+/// What becomes of a table that has been renamed away.
+#[derive(Clone, Copy)]
+pub(super) enum Disposal {
+    InToi,
+    /// It is left for each node to drop. The number goes into its name, so that no node can have that one already.
+    OnEachNode(u64),
+}
+
+impl TableGraph {
+    /// The spelling of a DROP or TRUNCATE TABLE that deletes no file, but leaves the rows in tables named
+    /// [`AWAITING_DROP`]. `stamp` must be a new number each time.
+    pub(crate) fn renaming_away(&self, ddl: &Ddl, stamp: u64) -> Option<Spelling> {
+        let disposal = Disposal::OnEachNode(stamp);
+        match (&ddl.tree.body, ddl.tree.kind) {
+            _ if self.removed_by(ddl).is_empty() || self.server.dialect.version < RENAME_IF_EXISTS => None,
+            (Body::TruncateTable { table, .. }, _) => self.truncate(ddl, &ddl.name(table), disposal),
+            (Body::Drop(drop), Kind::DropTable) => self.drop_table(ddl, drop.if_exists, disposal),
+            _ => None,
+        }
+    }
+
+    /// The tables whose files a DROP or TRUNCATE TABLE deletes.
+    pub(crate) fn removed_by(&self, ddl: &Ddl) -> Tables {
+        match ddl.tree.kind {
+            Kind::DropTable | Kind::TruncateTable => &self.own_tables(ddl) & &self.tables,
+            _ => Tables::new(),
+        }
+    }
+
+    /// Swaps an empty copy in. LIKE copies neither foreign keys nor triggers, so the table must have none.
+    pub(super) fn truncate(&self, ddl: &Ddl, table: &TableName, disposal: Disposal) -> Option<Spelling> {
+        if self.has_triggers(table) || self.foreign_keys.iter().any(|key| key.child == *table || key.parent == *table) {
+            return None;
+        }
+        let mut then = self.clone();
+        let empty = then.spare_name(table, Disposal::InToi);
+        then.tables.insert(empty.clone());
+        let [name, empty, full] = [table, &empty, &then.spare_name(table, disposal)].map(TableName::quoted);
+        let is_copied_whole =
+            "engine = 'InnoDB' AND table_type = 'BASE TABLE' AND create_options NOT LIKE '%DIRECTORY%'";
+        let lenient = |sql: String| Spelling::plain(sql.clone()).under(&ddl.instead(&sql), LENIENT);
+        let mut parts = vec![
+            on_error(&format!("BEGIN DROP TABLE IF EXISTS {empty}; RESIGNAL; END")),
+            lenient(format!("CREATE TABLE {empty} LIKE {name}")).provided(table_has(table, is_copied_whole)),
+        ];
+        if let defaults @ [_, ..] = ddl.rounded_defaults.as_deref()? {
+            parts.push(lenient(format!("ALTER TABLE {empty} {}", defaults.join(", "))));
+        }
+        let swap = ddl.instead(&format!("RENAME TABLE {name} TO {full}, {empty} TO {name}"));
+        parts.push(then.single(&swap, &then.locks(&swap).unordered, true)?);
+        if let Disposal::InToi = disposal {
+            parts.push(Spelling::plain(format!("DROP TABLE {full}")));
+        }
+        Some(Spelling::steps(parts, None))
+    }
+
+    /// Renames the tables away from the triggers that write to them, and drops their foreign keys. Then no applier
+    /// opens them any more.
+    pub(super) fn drop_table(&self, ddl: &Ddl, if_exists: bool, disposal: Disposal) -> Option<Spelling> {
+        let named = self.own_tables(ddl);
+        let dropped = &named & &self.tables;
+        // The foreign key of a child that stays would follow the RENAME.
+        if !self.children(&dropped).is_subset(&dropped) || dropped != named && !if_exists {
+            return None;
+        }
+        let (mut then, mut pairs, mut discarded) = (self.clone(), Vec::new(), Tables::new());
+        for table in &dropped {
+            let spare = then.spare_name(table, disposal);
+            then.rename(table, &spare);
+            pairs.push(format!("{} TO {}", table.quoted(), spare.quoted()));
+            discarded.insert(spare);
+        }
+        let rename = Ddl::new(&format!("RENAME TABLE {}", pairs.join(", ")), ddl.dialect, None, self.server);
+        let unordered = &self.locks(ddl).unordered | &self.locks(&rename).unordered;
+        // DROP TABLE leaves a view alone.
+        let are_tables = dropped.iter().map(|table| table_has(table, "table_type <> 'VIEW'"));
+        let mut parts = vec![are_tables.fold(self.single(&rename, &unordered, true)?, Spelling::provided)];
+        for table in discarded.iter().filter(|table| then.is_child(table)) {
+            parts.push(then.drop_foreign_keys(ddl, table, &discarded)?);
+        }
+        if let Disposal::OnEachNode(_) = disposal {
+            let with_keys = dropped.iter().filter(|table| self.is_child(table));
+            return Some(with_keys.map(alters_instantly).fold(Spelling::steps(parts, None), Spelling::provided));
+        }
+        let drop = |tables: &Tables| Spelling::plain(format!("DROP TABLE IF EXISTS {}", joined(tables, |it| it, ", ")));
+        if self.contenders_by_cascade(&dropped).is_empty() {
+            // A replica that filters by table may have run the RENAME for the old names, or skipped it for the new ones.
+            parts.extend([drop(&(&discarded | &dropped)), drop(&dropped)]);
+        } else {
+            // Appliers go on locking the old names for a trigger.
+            parts.push(drop(&discarded));
+        }
+        Some(Spelling::steps(parts, None))
+    }
+
+    /// Frees the parents of one of the tables `discarded`.
+    fn drop_foreign_keys(&self, ddl: &Ddl, table: &TableName, discarded: &Tables) -> Option<Spelling> {
+        let lenient = |sql: String, spelled: &dyn Fn(String) -> String| {
+            let step = ddl.instead(&sql);
+            let spelling = self.with_keys(&step, &(&self.locks(&step).unordered - discarded), true)?;
+            Some(Spelling { form: Form::Statement(spelled(spelling.sql())), ..spelling }.under(&step, LENIENT))
+        };
+        let keys = self.foreign_keys.iter().filter(|key| key.child == *table);
+        let clauses = Vec::from_iter(keys.map(|key| format!("DROP FOREIGN KEY {}", quote_name(&key.name))));
+        // A replica that ignores the table has skipped the RENAME.
+        let if_exists = |sql: String| sql.replacen("TABLE", &format!("TABLE {}", for_servers("IF EXISTS")), 1);
+        let alter = lenient(format!("ALTER TABLE {} {}", table.quoted(), clauses.join(", ")), &if_exists)?;
+        // This does not read the old definition, but deletes the file in TOI, and stops Debezium's MySQL connector.
+        let replace = format!("CREATE OR REPLACE TABLE {} (id INT AUTO_INCREMENT PRIMARY KEY)", table.quoted());
+        Some(Spelling::steps(vec![on_error(&lenient(replace, &|sql| sql)?.as_step()), alter], None))
+    }
+
+    /// A free name in the database of `beside`.
+    fn spare_name(&self, beside: &TableName, disposal: Disposal) -> TableName {
+        let prefix = match disposal {
+            Disposal::InToi => DISCARDED.to_owned(),
+            Disposal::OnEachNode(stamp) => format!("{AWAITING_DROP}{stamp}_"),
+        };
+        let mut number = 1;
+        loop {
+            let name = TableName::new(&beside.database, format!("{prefix}{number}"));
+            if !self.tables.contains(&name) {
+                return name;
+            }
+            number += 1;
+        }
+    }
+}
+
+/// The first step of a block, which runs `step` if a later one fails.
+fn on_error(step: &str) -> Spelling {
+    Spelling::plain(format!("DECLARE EXIT HANDLER FOR SQLEXCEPTION {step}"))
+}
