@@ -23,6 +23,8 @@
 //! | `args` | more arguments of the command |
 //! | `through` | `migrate`, in the place of `apply` |
 //! | `zones` | the time zones of the three nodes; the plain server has the first |
+//! | `global` | `name = value`: a global variable of all servers |
+//! | `replica` | `name = value`: the filter of a replica of the first node, which must end with that node's tables |
 //! | `ignore` | columns that differ by nature, as `table.column`: they are compared between the nodes only |
 //! | `unless told` | the code of a reason: if the plan gives it, only the nodes are compared |
 //! | `client starts`, `client stops` | kinds of events; left out: the start and the end of the run |
@@ -32,7 +34,7 @@
 
 use std::fmt;
 
-const SETTINGS: [&str; 15] = [
+const SETTINGS: [&str; 17] = [
     "expect",
     "methods used",
     "refusal says",
@@ -41,6 +43,8 @@ const SETTINGS: [&str; 15] = [
     "args",
     "through",
     "zones",
+    "global",
+    "replica",
     "ignore",
     "unless told",
     "client starts",

@@ -6,6 +6,7 @@ use std::time::Duration;
 use futures_util::future::try_join_all;
 
 use super::case::Case;
+use super::replica;
 use super::run::{Run, abort, false_advice, plan, run};
 use super::servers::{DATABASE, Servers, Trouble, load};
 use super::snapshot::Snapshot;
@@ -98,6 +99,10 @@ impl Judge {
         self.cases += 1;
         let forget = self.cases.is_multiple_of(JOURNAL_KEPT_FOR);
         let servers = self.servers().await;
+        let mut defaults = Vec::new();
+        for assignment in case.all("global") {
+            defaults.push(servers.set_global(assignment).await.unwrap());
+        }
         let mut verdict = match tokio::time::timeout(LONGEST, play(servers, case, forget)).await {
             Ok(Ok(verdict)) => verdict,
             Ok(Err(trouble)) => match servers.lost().await.as_slice() {
@@ -106,6 +111,9 @@ impl Judge {
             },
             Err(_) => Verdict::spoilt(Outcome::Different, format!("hangs: no end after {} s", LONGEST.as_secs())),
         };
+        for assignment in defaults {
+            verdict.spoilt |= servers.set_global(&assignment).await.is_err();
+        }
         if case.get("zones").is_some() {
             // A cluster that is spoilt may not answer, and the plain server serves on.
             verdict.spoilt |= servers.plain().execute("SET GLOBAL time_zone = DEFAULT").await.is_err();
@@ -129,13 +137,16 @@ async fn play(servers: &Servers, case: &Case, forget: bool) -> Result<Verdict, T
     }
     load(&nodes[0], &case.tables).await?;
     let before = snapshots().await?;
+    replica::start(servers, case).await?;
     let run = run(&servers.cluster, case).await?;
+    let on_replica = replica::finish(servers, case).await?;
 
     let lost = servers.lost().await;
     let methods = run.methods(&servers.cluster).await;
     let mut verdict = if lost.is_empty() {
         let after = snapshots().await;
         match after {
+            Ok(_) if !on_replica.is_empty() => Ok(Verdict::new(Outcome::Different, on_replica.join("; "))),
             Ok(after) => compare(servers, case, &run, &before, &after).await,
             Err(trouble) => Err(trouble),
         }

@@ -9,6 +9,8 @@ mod client;
 mod judge;
 mod planted;
 mod recipe;
+mod replica;
+mod respelled;
 mod run;
 pub mod servers;
 pub mod shapes;
@@ -35,6 +37,8 @@ const QUICK: u64 = 120;
 const MUST_RUN: usize = 85;
 /// The same for those that vary the surroundings of a shadow table.
 const MUST_RUN_AS_COPY: usize = 90;
+/// The same for respelled statements, of which a fifth are drawn to fail.
+const MUST_RUN_RESPELLED: usize = 70;
 
 pub fn tests() -> Vec<Trial> {
     let mut tests = vec![
@@ -91,7 +95,7 @@ fn generated(first: u64, count: u64) -> trial::Trial {
         folder: Path::new(env!("CARGO_TARGET_TMPDIR")).join("referee"),
         shapes: shapes::read(&Path::new(FIXTURES).join("shapes")),
         forced: None,
-        varies_surroundings: false,
+        generator: None,
     }
 }
 
@@ -104,24 +108,29 @@ async fn quick_trial() -> Result<(), String> {
 }
 
 async fn surroundings_stay() -> Result<(), String> {
-    conclude(&trial::Trial { varies_surroundings: true, ..generated(1, 6) }.run().await, MUST_RUN_AS_COPY)
+    conclude(&trial::Trial { generator: Some(surroundings::case), ..generated(1, 6) }.run().await, MUST_RUN_AS_COPY)
 }
 
 async fn long_trial(count: u64) -> Result<(), String> {
     let usual = generated(number("SEED").unwrap_or(1), count);
+    let (generator, must_run): (Option<trial::Generator>, _) = match (number("SURROUNDINGS"), number("RESPELLED")) {
+        (Some(_), _) => (Some(surroundings::case), MUST_RUN_AS_COPY),
+        (_, Some(_)) => (Some(respelled::case), MUST_RUN_RESPELLED),
+        _ => (None, MUST_RUN),
+    };
     let trial = trial::Trial {
         clusters: number("CLUSTERS").unwrap_or(4),
         limit: number("SECONDS").map_or(usual.limit, Duration::from_secs),
         shrinking: number("SHRINK").unwrap_or(usual.shrinking),
         folder: std::env::var_os("SCHEMA_REFEREE_OUT").map_or(usual.folder.clone(), Into::into),
         forced: std::env::var("SCHEMA_REFEREE_METHOD").ok().map(|name| Method::forced(&name)),
-        varies_surroundings: number("SURROUNDINGS").is_some(),
+        generator,
         ..usual
     };
     if number("SHOW").is_some() {
         for seed in trial.seeds {
-            let case = if trial.varies_surroundings {
-                surroundings::case(seed)
+            let case = if let Some(generator) = generator {
+                generator(seed)
             } else {
                 Recipe::draw(seed, &trial.shapes, trial.forced).case()
             };
@@ -129,7 +138,7 @@ async fn long_trial(count: u64) -> Result<(), String> {
         }
         return Ok(());
     }
-    conclude(&trial.run().await, if trial.varies_surroundings { MUST_RUN_AS_COPY } else { MUST_RUN })
+    conclude(&trial.run().await, must_run)
 }
 
 fn conclude(totals: &trial::Totals, must_run: usize) -> Result<(), String> {

@@ -197,8 +197,9 @@ impl Run {
             ("pt-osc", "\"copy\":true"),
             ("rows", "\"rows_started\""),
         ];
+        let events = self.events.replace("galera_schema_shadow_discarded", "");
         let mut methods: BTreeSet<_> =
-            signs.into_iter().filter(|(_, sign)| self.events.contains(sign)).map(|(method, _)| method).collect();
+            signs.into_iter().filter(|(_, sign)| events.contains(sign)).map(|(method, _)| method).collect();
         // No event tells parts from the whole, but the plan in the journal does.
         if methods.contains("rows")
             && let Some(id) = self.last_event()["run"].as_str()

@@ -57,6 +57,15 @@ impl Servers {
         Ok(())
     }
 
+    /// Sets a global variable on all servers, and returns the assignment that undoes that.
+    pub async fn set_global(&self, assignment: &str) -> Result<String, Trouble> {
+        let (name, _) = assignment.split_once(" = ").ok_or("a global has no value")?;
+        for node in [self.plain()].into_iter().chain(self.cluster.nodes()) {
+            node.execute(&format!("SET GLOBAL {assignment}")).await?;
+        }
+        Ok(format!("{name} = DEFAULT"))
+    }
+
     /// The nodes that are no longer part of the cluster.
     pub async fn lost(&self) -> Vec<&str> {
         let mut lost = Vec::new();

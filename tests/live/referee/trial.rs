@@ -12,7 +12,6 @@ use super::judge::{Judge, Outcome, Verdict};
 use super::recipe::{Method, Recipe};
 use super::shapes::Shape;
 use super::shrink::shrink;
-use super::surroundings;
 use crate::support::{UsedClusters, incidents, lock};
 
 const OUTCOMES: [(Outcome, &str); 7] = [
@@ -29,6 +28,9 @@ pub fn word(outcome: Outcome) -> &'static str {
     OUTCOMES.iter().find(|(one, _)| *one == outcome).unwrap().1
 }
 
+/// Makes the case of a seed.
+pub type Generator = fn(u64) -> Case;
+
 pub struct Trial {
     pub seeds: Range<u64>,
     pub clusters: u64,
@@ -40,8 +42,8 @@ pub struct Trial {
     pub folder: PathBuf,
     pub shapes: Vec<Shape>,
     pub forced: Option<&'static Method>,
-    /// The migrations come from [`surroundings`], and not from the shapes.
-    pub varies_surroundings: bool,
+    /// Where the migrations come from, if not from the shapes.
+    pub generator: Option<Generator>,
 }
 
 /// How many migrations have ended how, by a heading such as `kind parts`.
@@ -92,8 +94,8 @@ impl Trial {
 
     async fn one(&self, judge: &mut Judge, seed: u64, totals: &Mutex<Totals>) {
         let begun = Instant::now();
-        let (case, verdict, mut headings) = if self.varies_surroundings {
-            let case = surroundings::case(seed);
+        let (case, verdict, mut headings) = if let Some(generator) = self.generator {
+            let case = generator(seed);
             let verdict = judge.judge(&case).await;
             (case, verdict, Vec::new())
         } else {

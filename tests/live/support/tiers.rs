@@ -197,6 +197,8 @@ const LONG: &[&str] = &[
     "conversion::the_list_holds_on_a_server",
     "copy::a_loaded_table_*",
     "copy::killed_interrupted_and_cleared_away",
+    "doors::keys::10_5_29",
+    "doors::keys::11_8_10",
     "members::absent::a_node_is_restored_*",
     "members::absent::a_node_misses_*",
     "members::absent::a_node_that_*",

@@ -10,7 +10,7 @@ use crate::cluster::facts::{Tables, tables};
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::step::binlog;
 use crate::engine::apply::step::gtid::Reserved;
-use crate::engine::runtime::replicas::filters::against_renaming;
+use crate::engine::runtime::replicas::filters::{Filtering, against_renaming};
 use crate::engine::runtime::replicas::has_readers;
 use crate::engine::runtime::shadow_table::old_tables::exists;
 use crate::engine::runtime::shadow_table::sequence::enter;
@@ -49,9 +49,13 @@ pub(crate) async fn sparing_replicas(
     let Some(Form::Steps { .. }) = ordered.form() else { return Ok(ordered) };
     let (door, observer) = nodes.toi_door().await?;
     let Some(table) = door.truncated_by(observer, request).await? else { return Ok(ordered) };
-    let Some(why) = against_renaming(&nodes.connector, named, &table).await else { return Ok(ordered) };
+    let Some(filtering) = against_renaming(&nodes.connector, named, &table).await else { return Ok(ordered) };
     let (door, observer) = nodes.toi_door().await?;
-    door.as_written(observer, ordered, &why).await
+    match filtering {
+        Filtering::Seen(why) => door.as_written(observer, ordered, &why).await,
+        // Most replicas have no filter, and a hang is worse than a stopped one. The plan has warned.
+        Filtering::Possible => Ok(door.as_written(observer, ordered.clone(), "").await.unwrap_or(ordered)),
+    }
 }
 
 /// The part of a DROP or TRUNCATE TABLE that runs in TOI, after which [`drop_on_each_node`] must follow. `None` if the

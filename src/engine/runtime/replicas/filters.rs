@@ -6,9 +6,6 @@ use crate::ordering::{AWAITING_DROP, DISCARDED};
 use crate::plan::facts::TableName;
 use crate::plan::like;
 
-pub(super) const NAME_IT: &str =
-    "Name it with `--replica HOST:PORT`. The account needs PROCESS and SLAVE MONITOR there.";
-
 impl Replica {
     /// How to make its filters treat the `temporary` tables as they treat `table`; `None` if they do.
     pub(super) fn remedy(&self, table: &TableName, temporary: &[TableName]) -> Option<String> {
@@ -21,17 +18,23 @@ pub(super) fn discarded_beside(table: &TableName) -> [TableName; 2] {
     [DISCARDED, AWAITING_DROP].map(|prefix| TableName::new(&table.database, format!("{prefix}1")))
 }
 
-/// Sentences on a replica that may stop if this table is swapped with an empty one.
-pub(crate) async fn against_renaming(connector: &Connector, named: &[String], table: &TableName) -> Option<String> {
+/// Why a table should not be swapped with an empty one.
+pub(crate) enum Filtering {
+    /// A replica would stop, as these sentences say.
+    Seen(String),
+    /// A replica's filters are unknown.
+    Possible,
+}
+
+pub(crate) async fn against_renaming(connector: &Connector, named: &[String], table: &TableName) -> Option<Filtering> {
     let audience = Box::pin(reach(connector, named)).await;
     let filtering = audience.reached.iter().find_map(|replica| {
         let remedy = replica.remedy(table, &discarded_beside(table))?;
         Some(format!("It would stop the replica {}. {remedy}", replica.server.name))
     });
-    let unseen =
-        audience.unseen.first().map(|why| format!("It would stop a replica that filters by table. {why} {NAME_IT}"));
+    let unseen = audience.unseen.first().map(|_| Filtering::Possible);
     audience.close().await;
-    filtering.or(unseen)
+    filtering.map(Filtering::Seen).or(unseen)
 }
 
 /// A replica's filters by table, each a list with commas.

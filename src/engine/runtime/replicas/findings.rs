@@ -1,6 +1,6 @@
 //! What a plan says about the readers of the binary log, where they get something else than the migration's statements.
 
-use super::filters::{NAME_IT, discarded_beside};
+use super::filters::discarded_beside;
 use super::{Audience, reach};
 use crate::cluster::Connector;
 use crate::ddl::ast::Kind;
@@ -9,6 +9,7 @@ use crate::plan::{Plan, PlannedStatement, WRITE_STALL};
 use crate::reason_code::ReasonCode;
 
 const CHECK: &str = "replicas";
+const NAME_IT: &str = "Name it with `--replica HOST:PORT`. The account needs PROCESS and SLAVE MONITOR there.";
 
 /// `named` are the addresses of `--replica`.
 pub(crate) async fn on_readers(plan: &Plan, named: &[String], connector: &Connector) -> Vec<Finding> {
@@ -19,10 +20,20 @@ pub(crate) async fn on_readers(plan: &Plan, named: &[String], connector: &Connec
     let audience = Box::pin(reach(connector, named)).await;
     let mut found = if swaps { audience.on_copies(plan) } else { Vec::new() };
     for statement in &plan.statements {
+        let is_swap =
+            statement.effect.kind == Kind::TruncateTable && (statement.drops_node_by_node() || is_connected(statement));
         if statement.drops_node_by_node() {
             found.extend(audience.on_large_drop(statement));
+        } else if is_swap {
+            found.extend(audience.unseen.iter().map(|why| {
+                let saw = format!(
+                    "{why} If it filters by table, statement {} stops it, unless the connected tables are idle.",
+                    statement.index
+                );
+                Finding::new(CHECK, Verdict::Warned, saw, NAME_IT)
+            }));
         }
-        if statement.effect.kind == Kind::TruncateTable && (statement.drops_node_by_node() || is_connected(statement)) {
+        if is_swap {
             found.extend(audience.on_hidden_truncate(statement));
         }
     }

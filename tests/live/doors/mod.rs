@@ -1,5 +1,8 @@
 //! The doors for DDL: a safe spelling does what the written statement does, and a statement without one asks first.
 
+mod keys;
+mod log_readers;
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -17,13 +20,16 @@ use crate::sites::{Outcome, site};
 use crate::support::{Ran, caught_up, database, program, schema_with, shared, trial};
 
 pub fn tests() -> Vec<Trial> {
-    vec![
+    let mut tests = vec![
         trial("doors::nodes_replicas_and_a_recovery_end_as_a_plain_server", end_as_a_plain_server),
         trial("doors::a_client_of_migrate_gets_the_written_statements_answers", answers_of_the_written_statement),
         trial("doors::without_a_safe_spelling_the_run_asks", without_a_safe_spelling),
         trial("doors::a_lock_on_a_connected_table_is_waited_for", a_lock_on_a_connected_table),
         trial("doors::a_table_that_is_never_free", a_table_that_is_never_free),
-    ]
+    ];
+    tests.extend(keys::tests());
+    tests.extend(log_readers::tests());
+    tests
 }
 
 const TABLES: &str = "SET NAMES utf8mb4;
@@ -55,7 +61,7 @@ const RESPELLED: &[&str] = &[
     "ALTER TABLE mid RENAME TO `mitte ü`",
     "TRUNCATE log",
     "CREATE OR REPLACE TABLE log (id INT NOT NULL AUTO_INCREMENT PRIMARY KEY, n BIGINT)",
-    "CREATE TABLE twig (id INT PRIMARY KEY, n INT NOT NULL DEFAULT -1, FOREIGN KEY (id) REFERENCES `mitte ü` (id))",
+    "CREATE TABLE twig (id INT PRIMARY KEY, n CHAR(9) NOT NULL DEFAULT '*/5', FOREIGN KEY (id) REFERENCES `mitte ü` (id))",
     "DROP TABLE IF EXISTS `лист`, missing, twig",
 ];
 
@@ -136,6 +142,8 @@ async fn end_as_a_plain_server() -> Outcome {
         }
     }
     clients.stop().await;
+    apply(&sandbox, "app", "ALTER TABLE top MODIFY n BIGINT", &["--method", "shadow-table"]).expect_code(0);
+    log_readers::assert_parsers_see_no_addition(&sandbox).await;
     replica.catch_up(&nodes[0]).await;
     replica.assert_equal(&nodes[0], "the replica").await;
     recovery.roll_forward(&nodes[0]).await;
@@ -181,7 +189,7 @@ async fn without_a_safe_spelling() -> Outcome {
     node.execute("ALTER TABLE door_asks.`лист` ADD SYSTEM VERSIONING").await?;
     let clients = Clients::start(&sandbox, "door_asks").await;
     // The plan knows of the first. The second shows only when its spelling is rehearsed.
-    for sql in ["ALTER TABLE log TRUNCATE PARTITION a", "ALTER TABLE `лист` COMMENT 'changed'"] {
+    for sql in ["ALTER TABLE log TRUNCATE PARTITION a", "ALTER TABLE `лист` ADD INDEX (n)"] {
         let ran = apply(&sandbox, "door_asks", sql, &[]).expect_code(3);
         let said = ran.stdout + &ran.stderr;
         assert!(said.contains("--accept cluster-hang"), "{said}");
