@@ -32,6 +32,8 @@ pub(crate) async fn find(
         return Ok(Vec::new());
     }
     let mut session = on_trial(connector, node).await?;
+    // Today's `sql_mode` may refuse the definition of an old table.
+    session.query("SET SESSION sql_mode = ''").await?;
     let mut scratch = ScratchDatabase::new(&mut session, &catalog.settings).await?;
     let mut found = Vec::new();
     let mut ask = async || {

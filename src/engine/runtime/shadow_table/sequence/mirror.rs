@@ -28,7 +28,9 @@ impl Sequence<'_> {
         let draft = table.draft();
         let setup = enter(&draft);
         drop_table(site, &draft).await?;
-        site.everywhere(&setup, &format!("CREATE TABLE {} LIKE {}", draft.quoted(), table.table.quoted())).await?;
+        // Today's `sql_mode` may refuse the old definition, such as the zero date that the change is to remove.
+        let lenient = format!("{setup}; SET SESSION sql_mode = ''");
+        site.everywhere(&lenient, &format!("CREATE TABLE {} LIKE {}", draft.quoted(), table.table.quoted())).await?;
         for alter in &table.alters {
             site.everywhere(&format!("{setup}{}", self.migration_setup), alter).await?;
         }
