@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use super::{Address, BalancerSettings, Login};
+use crate::lint::LintConfig;
 use crate::plan::Policy;
 use crate::run::pacing::Pacing;
 
@@ -29,6 +30,7 @@ pub struct Settings {
     pub balancers: Vec<BalancerSettings>,
     pub upgrade: Upgrade,
     pub journal: Journal,
+    pub lint: LintConfig,
     /// `--read-only`: nothing is written anywhere, and the servers see to it.
     pub read_only: bool,
     /// `[notify] command`: a command for `sh -c` that gets the state of a run; empty where there is none.

@@ -1,7 +1,7 @@
 //! The findings that a plan shows too: what the server runs without complaint, and the application suffers from afterwards.
 
 use super::file::nested_statements::Texts;
-use super::{Context, Finding, History, ParsedFile, Sink, find};
+use super::{Context, Finding, History, Level, LintConfig, ParsedFile, Sink, find};
 use crate::ddl::ast::Kind;
 use crate::ddl::model::Catalog;
 use crate::ddl::{Reason, parse};
@@ -24,9 +24,13 @@ const RULES: [&str; 7] = [
 ];
 
 /// Adds the findings to the reasons of the plan's statements. `before` is the schema before the first one.
-pub(crate) fn warn_in(plan: &mut Plan, before: &Catalog) {
+pub(crate) fn warn_in(plan: &mut Plan, before: &Catalog, config: &LintConfig) {
     let (script, starts) = script(plan, before.settings.dialect);
     for finding in findings(&script, before) {
+        let level = config.rules.get(finding.rule).or_else(|| config.rules.get("all"));
+        if matches!(level, Some(Level::Off | Level::Info)) {
+            continue;
+        }
         let reached = starts.partition_point(|(start, _)| *start <= finding.span.start);
         let Some((_, at)) = starts[..reached].last() else { continue };
         let text = format!("{} {}", finding.message, finding.help.unwrap_or_default());
@@ -119,7 +123,7 @@ mod tests {
             ("CREATE TABLE u (a INT); ALTER TABLE u ADD id INT NOT NULL PRIMARY KEY", ""),
         ] {
             let mut plan = planned("10.11.19", TABLES, sql, &Policy::default(), Rolling::Nodes(3));
-            warn_in(&mut plan, &before);
+            warn_in(&mut plan, &before, &LintConfig::default());
             let mut found = Vec::new();
             for statement in &plan.statements {
                 for reason in statement.reasons.iter().filter(|it| it.code.starts_with(CODE_PREFIX)) {

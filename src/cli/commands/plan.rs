@@ -179,7 +179,7 @@ async fn live(args: &Args, global: &Global) -> Result<(Planned, Option<OpenRun>)
 
 /// Without a cluster: what the version, the dump and the text show.
 fn offline(args: &Args, version: ServerVersion, global: &Global) -> Result<Plan, Failure> {
-    let mut policy = Offline::load(global.config.as_deref())?.policy;
+    let Offline { mut policy, lint, .. } = Offline::load(global.config.as_deref())?;
     args.request.adjust(&mut policy);
     let texts = args.request.texts()?;
     let profile = ServerProfile::of(version);
@@ -224,7 +224,7 @@ fn offline(args: &Args, version: ServerVersion, global: &Global) -> Result<Plan,
         }
     }
     let mut plan = build(analyses, &situation);
-    warn_in(&mut plan, &before);
+    warn_in(&mut plan, &before, &lint);
     name_definer(&mut plan, None);
     plan.take_summaries(files);
     Ok(plan)

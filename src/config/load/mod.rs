@@ -148,6 +148,7 @@ impl Source<'_> {
                 .collect::<Result<_, _>>()?,
             upgrade: self.upgrade(file.upgrade)?,
             journal: self.journal(&file.journal)?,
+            lint: file.lint,
             read_only: false,
             notify: file.notify.command.unwrap_or_default(),
         })

@@ -307,7 +307,7 @@ impl<'a> Planning<'a> {
         keep_what_runs(&mut plan, |wanted, accepted| {
             build(analyses.clone(), &Situation { wanted, accepted, ..situation })
         });
-        warn_in(&mut plan, &tables.before);
+        warn_in(&mut plan, &tables.before, &self.settings.lint);
         name_definer(&mut plan, account);
         note_tiny_tables(&mut plan, &tables.sizes, &tables.definitions);
         let farthest = seen_nodes(&self.cluster.nodes).map(|(_, facts)| facts.round_trip).max();
