@@ -34,6 +34,12 @@ pub fn tests() -> Vec<Trial> {
         trial("plan::a_saved_plan_goes_stale", a_saved_plan_goes_stale),
         trial("plan::a_saved_plan_looks_again_at_sizes_rows_and_policy", a_saved_plan_looks_again),
         trial("plan::a_roll_without_a_balancer", a_roll_without_a_balancer),
+        trial("plan::no_row_is_locked", no_row_is_locked),
+        trial("plan::warnings_follow_the_lint_rules", warnings_follow_the_lint_rules),
+        trial(
+            "plan::a_zero_date_that_the_mode_forbids_is_copied_away",
+            a_zero_date_that_the_mode_forbids_is_copied_away,
+        ),
         trial("plan::nothing_real_is_touched", nothing_real_is_touched),
         trial("plan::conditions_are_still_followed", conditions_are_still_followed),
         trial("plan::no_text_runs_before_it_is_asked_for", no_text_runs_before_it_is_asked_for),
@@ -923,5 +929,74 @@ async fn a_change_on_its_way_is_no_difference() -> Result<(), Error> {
     release.await.unwrap().unwrap();
     let same = plan["checks"].as_array().into_iter().flatten().find(|check| check["check"] == "same-definition");
     assert_eq!(same.unwrap()["verdict"], "passed", "{plan}");
+    Ok(())
+}
+
+/// A client holds a row on each node, so a plan that wanted a lock on it would wait.
+async fn no_row_is_locked() -> Result<(), Error> {
+    let sandbox = shared().await;
+    database(&sandbox, "plan_locks").await;
+    let made = "CREATE TABLE t (id INT PRIMARY KEY); INSERT INTO t VALUES (1); CREATE VIEW v AS SELECT id FROM t;
+        CREATE PROCEDURE p(given INT) BEGIN
+            DECLARE a, b INT DEFAULT (SELECT id FROM t);
+            SET a := a + given, b = (SELECT id + a FROM v);
+            IF b = 3 AND EXISTS (SELECT 1 FROM t) THEN ALTER TABLE t ADD called INT; END IF;
+        END";
+    sandbox.nodes()[0].execute_in("plan_locks", made).await?;
+    let mut holders = Vec::new();
+    for node in sandbox.nodes() {
+        caught_up(node).await;
+        let mut holder = node.connect().await?;
+        holder.query_drop("BEGIN; SELECT * FROM plan_locks.t FOR UPDATE").await.unwrap();
+        holders.push((node, holder, node.status("Innodb_row_lock_waits").await?));
+    }
+    let sql =
+        "SET tx_isolation = 'SERIALIZABLE', @a = 1; /*!40101 SET @a = 5, @b = (SELECT id + @a FROM plan_locks.t) */;
+        DO @c := (SELECT id FROM t); SELECT id INTO @d FROM t; CALL p((SELECT id FROM t));
+        EXECUTE IMMEDIATE CONCAT('ALTER TABLE t ADD c', @a, @b, @c, @d, ' INT');
+        CREATE TABLE u (PRIMARY KEY (id)) SELECT id FROM plan_locks.t";
+    let (ran, _) = planned(&sandbox, sql, &["--database", "plan_locks"]);
+    for (node, holder, waits) in holders {
+        holder.disconnect().await.unwrap();
+        assert_eq!(node.status("Innodb_row_lock_waits").await?, waits);
+    }
+    assert!(ran.stdout.contains("ADD called") && ran.stdout.contains("ADD c5211"), "{}{}", ran.stdout, ran.stderr);
+    Ok(())
+}
+
+async fn warnings_follow_the_lint_rules() -> Result<(), Error> {
+    let sandbox = shared().await;
+    database(&sandbox, "plan_lint").await;
+    let config = sandbox.schema_toml().with_file_name("lint-rules.toml");
+    let text = std::fs::read_to_string(sandbox.schema_toml()).unwrap();
+    for (rules, warns) in [("missing-primary-key = 'off'", false), ("all = 'off'\nmissing-primary-key = 'error'", true)]
+    {
+        std::fs::write(&config, format!("{text}\n[lint.rules]\n{rules}")).unwrap();
+        for offline in [&[][..], &["--server-version", "10.11"]] {
+            let ran = schema_with(&config, &[&["plan", "-e", "CREATE TABLE plan_lint.t (a INT)"], offline].concat());
+            assert_eq!(ran.expect_code(0).stdout.contains("lint:missing-primary-key"), warns, "{rules} {offline:?}");
+        }
+    }
+    Ok(())
+}
+
+async fn a_zero_date_that_the_mode_forbids_is_copied_away() -> Result<(), Error> {
+    let sandbox = shared().await;
+    database(&sandbox, "plan_zero").await;
+    let made = "CREATE TABLE t (id INT PRIMARY KEY, at DATE NOT NULL DEFAULT '0000-00-00');
+        CREATE TABLE child LIKE t; ALTER TABLE child ADD FOREIGN KEY (id) REFERENCES t (id);
+        INSERT INTO t VALUES (1, 20200101)";
+    sandbox.nodes()[0].execute_in("plan_zero", made).await?;
+    let mode = sandbox.nodes()[0].value("SELECT @@GLOBAL.sql_mode").await?.unwrap();
+    for node in sandbox.nodes() {
+        node.execute(&format!("SET GLOBAL sql_mode = '{mode},NO_ZERO_DATE'")).await?;
+    }
+    let sql = "ALTER TABLE plan_zero.t MODIFY at DATETIME NULL";
+    let ran = schema(&sandbox, &["apply", "--yes", "--method", "shadow-table", "-e", sql]);
+    for node in sandbox.nodes() {
+        node.execute(&format!("SET GLOBAL sql_mode = '{mode}'")).await?;
+    }
+    ran.expect_code(0);
+    assert_eq!(sandbox.nodes()[2].value("SELECT at FROM plan_zero.t").await?.unwrap(), "2020-01-01 00:00:00");
     Ok(())
 }

@@ -3,6 +3,7 @@
 pub(crate) mod database;
 pub(crate) mod expand_calls;
 pub(crate) mod implicit_keys;
+mod lock_free;
 pub(crate) mod rehearsal;
 pub(crate) mod session;
 pub(crate) mod swaps;

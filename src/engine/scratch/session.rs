@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::cluster::{ClusterError, Connector, Node, Rows, Session, quote_text};
+use super::lock_free;
+use crate::cluster::{ClusterError, Connector, Node, Session, quote_text};
 use crate::plan::beyond_reading;
 use crate::sql::{Cursor, Dialect, UNSAFE_CHARSETS, tokens};
 use crate::verify::SYSTEM_DATABASES;
@@ -45,15 +46,34 @@ pub(crate) async fn evaluate(
     sql: &str,
     dialect: Dialect,
     database: Option<&str>,
-) -> Result<Result<Rows, String>, ClusterError> {
-    match beyond_reading_here(session, sql, dialect, database).await? {
-        Some(does) => Ok(Err(does)),
-        None => Ok(Ok(session.one(sql, 2 * LIMIT).await?)),
+) -> Result<Result<(), String>, ClusterError> {
+    let statements = match only_reading(session, sql, dialect, database, false).await? {
+        Ok(statements) => statements,
+        Err(does) => return Ok(Err(does)),
+    };
+    for statement in statements {
+        session.one(&statement, 2 * LIMIT).await?;
     }
+    Ok(Ok(()))
+}
+
+/// The statements by which a plan evaluates migration SQL on real tables: they change nothing, and lock no row. The
+/// inner `Err` names the side effect that forbids it. `in_block`: they will stand in BEGIN .. END.
+pub(super) async fn only_reading(
+    session: &mut Session,
+    sql: &str,
+    dialect: Dialect,
+    database: Option<&str>,
+    in_block: bool,
+) -> Result<Result<Vec<String>, String>, ClusterError> {
+    Ok(match beyond_reading_here(session, sql, dialect, database).await? {
+        Some(does) => Err(does),
+        None => lock_free::statements(sql, dialect, in_block).ok_or_else(|| "locks rows".to_owned()),
+    })
 }
 
 /// Describes the SQL's possible side effects, following the server's views and stored functions. `None` if it only reads.
-pub(crate) async fn beyond_reading_here(
+async fn beyond_reading_here(
     session: &mut Session,
     sql: &str,
     dialect: Dialect,

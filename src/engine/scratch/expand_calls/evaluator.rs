@@ -7,11 +7,11 @@ use std::collections::BTreeSet;
 
 use super::NotFollowed;
 use super::frame::Frame;
-use crate::cluster::{ClusterError, Rows, Session, quote_name};
+use crate::cluster::{ClusterError, Session, quote_name};
 use crate::ddl::ast::{Body, Kind, ObjectName, Operation, Statement};
 use crate::dml::SessionUse;
 use crate::engine::scratch::database::ScratchDatabase;
-use crate::engine::scratch::session::{LIMIT, beyond_reading_here, still_on_trial};
+use crate::engine::scratch::session::{LIMIT, only_reading, still_on_trial};
 use crate::plan::facts::TableName;
 use crate::sql::{Token, quote_text, replaced, tokens};
 
@@ -85,24 +85,34 @@ impl Scratch {
     }
 
     /// Runs a statement that only reads and sets variables, with the variables of its program.
-    pub(super) async fn ask(&mut self, sql: &str, frame: &Frame) -> Result<Rows, NotFollowed> {
+    pub(super) async fn ask(&mut self, sql: &str, frame: &Frame) -> Result<(), NotFollowed> {
         let sql = self.as_changed(sql, &tokens(sql, frame.dialect)).await?;
         let home = frame.database.as_ref().map_or_else(String::new, |name| format!("USE {}; ", quote_name(name)));
-        self.session.query_all(&format!("{home}START TRANSACTION READ ONLY")).await?;
-        let answer = match beyond_reading_here(&mut self.session, &sql, frame.dialect, frame.database.as_deref()).await
-        {
-            Ok(None) => self.session.one(&frame.alone(&sql, true), 2 * LIMIT).await.map_err(NotFollowed::from),
-            Ok(Some(does)) => {
-                Err(NotFollowed::unclear(&format!("To know it, a text would have to be evaluated that {does}.")))
-            }
-            Err(error) => Err(error.into()),
-        };
+        // Under SERIALIZABLE, even a SELECT in a transaction locks rows.
+        let begin = format!("{home}SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; START TRANSACTION READ ONLY");
+        self.session.query_all(&begin).await?;
+        let answer = self.evaluate(&sql, frame).await;
         if self.session.is_usable() {
             self.session.query("ROLLBACK").await?;
             // The statement may have changed session settings, so make sure again that nothing replicates.
             still_on_trial(&mut self.session).await?;
         }
         answer
+    }
+
+    async fn evaluate(&mut self, sql: &str, frame: &Frame) -> Result<(), NotFollowed> {
+        let in_block = frame.needs_block(sql);
+        let mut statements =
+            only_reading(&mut self.session, sql, frame.dialect, frame.database.as_deref(), in_block).await?.map_err(
+                |does| NotFollowed::unclear(&format!("To know it, a text would have to be evaluated that {does}.")),
+            )?;
+        if in_block {
+            statements = vec![frame.block(&statements.join("; "), true, frame.passes_errors)];
+        }
+        for statement in statements {
+            self.session.one(&statement, 2 * LIMIT).await?;
+        }
+        Ok(())
     }
 
     /// Rewrites `information_schema` references to views that show the tables as the migration has left them so far.

@@ -81,9 +81,14 @@ impl Frame {
         })
     }
 
+    /// Whether a statement needs its program's handler or local variables.
+    pub(super) fn needs_block(&self, sql: &str) -> bool {
+        self.passes_errors || !self.named(sql).is_empty()
+    }
+
     /// Makes a statement runnable outside its program, wrapping it in a block if needed. With `assigns`, it may set variables.
     pub(super) fn alone(&self, sql: &str, assigns: bool) -> String {
-        match self.passes_errors || !self.named(sql).is_empty() {
+        match self.needs_block(sql) {
             true => self.block(sql, assigns, self.passes_errors),
             false => sql.to_owned(),
         }

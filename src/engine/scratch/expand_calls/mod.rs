@@ -449,7 +449,7 @@ impl CallExpander {
             match self.scratch.ask(sql, frame).await {
                 // The statement may refer to an object that the migration has yet to create.
                 Err(NotFollowed::Unclear(_)) => certainty = Certainty::Unknown,
-                asked => drop(asked?),
+                asked => asked?,
             }
         }
         for name in uses.sets {
