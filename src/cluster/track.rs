@@ -22,7 +22,7 @@ impl Journal {
             "CREATE TABLE IF NOT EXISTS {table} (run varchar(40) NOT NULL, seq bigint unsigned NOT NULL, at datetime(6) NOT NULL, \
              body longtext NOT NULL, PRIMARY KEY (run, seq)) ENGINE=InnoDB CHARSET=utf8mb4 COLLATE=utf8mb4_bin"
         );
-        self.session().await?.execute(&sql, Some(std::time::Duration::from_secs(60))).await.map(drop)
+        self.execute_all(&[sql]).await
     }
 
     /// Says how a run stands, and adds a part to its record.

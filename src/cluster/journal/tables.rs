@@ -67,10 +67,10 @@ impl Journal {
     }
 
     /// Runs statements that may be repeated, and that another process may be running at the same time.
-    pub(super) async fn execute_all(&mut self, statements: &[String]) -> Result<(), ClusterError> {
+    pub(in crate::cluster) async fn execute_all(&mut self, statements: &[String]) -> Result<(), ClusterError> {
         for statement in statements {
             let mut tries = RETRIES;
-            while let Err(error) = self.session().await?.execute(statement, Some(Duration::from_secs(60))).await {
+            while let Err(error) = self.execute_at_home(statement).await {
                 tries -= 1;
                 if tries == 0 || !is_conflict(&error) {
                     return Err(error);
@@ -79,6 +79,16 @@ impl Journal {
             }
         }
         Ok(())
+    }
+
+    /// A replica with `replicate_do_db` takes DDL by its default database, and would get rows for a table that it lacks.
+    async fn execute_at_home(&mut self, statement: &str) -> Result<(), ClusterError> {
+        let enter = format!("USE {}", self.database);
+        let session = self.session().await?;
+        if !statement.starts_with("CREATE DATABASE") {
+            session.query(&enter).await?;
+        }
+        session.execute(statement, Some(Duration::from_secs(60))).await.map(drop)
     }
 }
 

@@ -113,13 +113,19 @@ impl<'a> Context<'a> {
         self.nodes.observer(node).await
     }
 
+    /// Sends DDL for the journal's database from there: a replica with `replicate_do_db` goes by the default database.
+    pub(crate) async fn change_journal(&mut self, sql: &str) -> Result<(), ClusterError> {
+        let enter = format!("; USE {}", self.run.writer.database());
+        self.nodes.send_in_toi_from(self.nodes.writer, &enter, sql).await
+    }
+
     /// Creates a helper table in the journal's database if it is missing, and returns its quoted name.
     pub(crate) async fn own_table(&mut self, name: &str, columns: &str) -> Result<String, ClusterError> {
         let table = format!("{}.{name}", self.run.writer.database());
         match self.nodes.writer_observer().await?.query(&format!("SELECT 1 FROM {table} LIMIT 0")).await {
             Err(error) if error.code() == Some(server_error::NO_SUCH_TABLE) => {
                 let create = format!("CREATE TABLE IF NOT EXISTS {table} ({columns}) ENGINE=InnoDB");
-                self.nodes.send_in_toi(&create).await?;
+                self.change_journal(&create).await?;
                 // Wait until every node has the table: a trigger on another node may write to it at once.
                 for node in self.nodes.others() {
                     self.observer(node).await?.query("SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1").await?;

@@ -4,7 +4,7 @@
 use galera_schema::sandbox::{Error, Node};
 use libtest_mimic::Trial;
 
-use super::rig::changes::{COPY, Change, INDEX, TRIGGER};
+use super::rig::changes::{COPY, INDEX, TRIGGER};
 use super::rig::gate::{is_barrier_row, is_of_a_barrier, nth};
 use super::rig::nodes::{self, Backup, Joined};
 use super::rig::{Process, Site};
@@ -108,9 +108,6 @@ async fn no_replica_and_no_replay_stops() -> Result<(), Error> {
     let mut site = Site::empty(3, "").await;
     let second = site.second_site(2).await;
     site.load(COPY).await;
-    // `replicate_do_db` skips the DDL that creates the journal, so the dumps must have its tables.
-    site.run(&Change { sql: "ALTER TABLE orders COMMENT 'copied'", ..COPY }.apply(&[])).await;
-    site.gate.take_steps();
     // The node that writes the barrier's row could log it in another way than those that apply it.
     let sources = [site.node(0), site.node(1)];
     let dumps = [dump(&sources[0]).await, dump(&sources[1]).await];

@@ -190,7 +190,7 @@ pub(crate) async fn end(cx: &mut Context<'_>, for_good: bool) -> Result<(), Clus
     }
     remove(cx, usize::MAX).await?;
     if all(cx.plan).any(|(_, watch)| watch.records) {
-        cx.nodes.send_in_toi(&format!("DROP TABLE IF EXISTS {}.{WRITTEN_KEYS}", cx.run.writer.database())).await?;
+        cx.change_journal(&format!("DROP TABLE IF EXISTS {}.{WRITTEN_KEYS}", cx.run.writer.database())).await?;
     }
     Ok(())
 }
