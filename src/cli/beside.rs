@@ -23,7 +23,7 @@ pub(super) fn reading(path: &Path) -> Result<Reading, Failure> {
         bytes => bytes.ok().flatten().map(|bytes| String::from_utf8_lossy(&bytes).into_owned()),
     };
     let undoes_neighbour = undone_by(&path.to_string_lossy()).iter().any(|up| Path::new(up).is_file());
-    Ok(Reading { script_config, undoes_neighbour, ..Reading::default() })
+    Ok(Reading { script_config, undoes_neighbour, is_script: true, ..Reading::default() })
 }
 
 /// The text that `--schema` names.

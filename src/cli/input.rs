@@ -51,12 +51,12 @@ impl InputArgs {
         let slashed: Vec<String> = names.iter().map(|name| name.replace(std::path::MAIN_SEPARATOR, "/")).collect();
         for at in in_order(&slashed.iter().map(String::as_str).collect::<Vec<_>>()) {
             inputs.push(match names[at].as_str() {
-                "-" => Text::new("-", read_stdin()?),
+                "-" => script("-", read_stdin()?),
                 _ => read_migration(&self.files[at], name_of(&slashed[at], false))?,
             });
         }
         for sql in &self.execute {
-            inputs.push(Text::new("-e", sql.clone()));
+            inputs.push(script("-e", sql.clone().into_bytes()));
         }
         Ok(inputs)
     }
@@ -84,6 +84,13 @@ fn read_migration(path: &Path, name: &str) -> Result<Text, Failure> {
         reading: beside::reading(path)?,
         ..Text::new(path.display().to_string(), bytes)
     })
+}
+
+/// SQL that a person gives without a file.
+fn script(name: &str, bytes: Vec<u8>) -> Text {
+    let mut text = Text::new(name, bytes);
+    text.reading.is_script = true;
+    text
 }
 
 fn read_stdin() -> Result<Vec<u8>, Failure> {

@@ -85,8 +85,13 @@ pub struct MigrationFile<'a> {
 impl<'a> MigrationFile<'a> {
     /// A file of which nothing else is known.
     pub fn new(path: &'a str, text: &'a str) -> Self {
-        static NOTHING: Reading =
-            Reading { framework: None, values: BTreeMap::new(), script_config: None, undoes_neighbour: false };
+        static NOTHING: Reading = Reading {
+            framework: None,
+            values: BTreeMap::new(),
+            script_config: None,
+            undoes_neighbour: false,
+            is_script: false,
+        };
         Self { path, text, invalid: &[], reading: &NOTHING }
     }
 }

@@ -4,6 +4,7 @@ use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
+use super::framework::layout::BREAKPOINT;
 use super::{Direction, Evidence, Framework, Migration, MigrationFile, Unreadable};
 use crate::sql::{self, ClientCommand, Content, Dialect, LineIndex, Piece, spliced};
 
@@ -64,9 +65,14 @@ impl MigrationFile<'_> {
         self,
         wanted: Direction,
         dialect: Dialect,
-        visit: impl FnMut(&sql::Statement<'_>) -> Result<(), Unreadable>,
+        mut visit: impl FnMut(&sql::Statement<'_>) -> Result<(), Unreadable>,
     ) -> Result<FileSummary, Unreadable> {
         let written = Migration::read(self, dialect);
+        let drops_returns = self.reading.is_script && self.text.contains('\r') && written.drops_carriage_returns();
+        let visit = |statement: &sql::Statement<'_>| match drops_returns {
+            true => visit(&sql::Statement { text: &statement.text.replace("\r\n", "\n"), ..statement.clone() }),
+            false => visit(statement),
+        };
         if let Some(obstacle) = written.template_tag().or_else(|| written.missing_value(wanted)) {
             return Err(written.unreadable(obstacle));
         }
@@ -200,6 +206,15 @@ impl Migration<'_> {
                 sql::mistake(statement, code).map(|mistake| Obstacle::new(mistake.span, Cause::Mistyped, mistake.why))
             }
         }
+    }
+
+    fn drops_carriage_returns(&self) -> bool {
+        // The files of Prisma and Drizzle are plain SQL, but a driver sends them.
+        let (folder, name) = self.path.rsplit_once('/').unwrap_or_default();
+        let is_numbered =
+            folder.rsplit('/').next().is_some_and(|it| it.starts_with(|first: char| first.is_ascii_digit()));
+        let is_for_driver = is_numbered && name == "migration.sql" || self.text.contains(BREAKPOINT);
+        self.framework.0.drops_carriage_returns() && !is_for_driver
     }
 
     fn template_tag(&self) -> Option<Obstacle> {

@@ -266,3 +266,21 @@ fn the_settings_of_a_flyway_script_count() {
         assert!(found == expected || expected.contains(".conf") && found.starts_with(expected), "{settings}: {found}");
     }
 }
+
+#[test]
+fn a_literal_has_the_line_ends_that_its_runner_sends() {
+    let script = Reading { is_script: true, ..Reading::default() };
+    let (written, by_line) = ("DO 'a\r\nb\rc'", "DO 'a\nb\rc'");
+    for (path, head, expected) in [
+        ("m.sql", "", by_line),
+        ("db/migration.sql", "", by_line),
+        ("m.sql", "-- +goose Up\r\n", by_line),
+        ("m.sql", "-- migrate:up\r\n", written),
+        ("m.sql", "--> statement-breakpoint\r\n", written),
+        ("V1__m.sql", "", written),
+        ("0_init/migration.sql", "", written),
+    ] {
+        assert_eq!(up_with(path, &format!("{head}{written};\r\n"), &script), expected, "{path} {head}");
+    }
+    assert_eq!(up_with("statement", written, &Reading::default()), written);
+}

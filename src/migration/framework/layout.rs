@@ -121,7 +121,7 @@ impl Rollback {
 }
 
 /// What ends a part in Drizzle's files. It stands after a delimiter, on the same line.
-const BREAKPOINT: &str = "--> statement-breakpoint";
+pub(crate) const BREAKPOINT: &str = "--> statement-breakpoint";
 
 /// The text with what only a framework understands blanked out, so that the rest reads as SQL. A delimiter stands in the
 /// place of lines at which a framework begins something new.

@@ -62,6 +62,23 @@ const NAMES: &[(Framework, &str, &[&str])] = &[
 ];
 
 impl Framework {
+    /// Whether its runner sends CR LF as LF, also inside a literal. Sqitch and people run the `mariadb` client, which does.
+    pub(super) fn drops_carriage_returns(self) -> bool {
+        match self {
+            Self::Plain
+            | Self::Comments
+            | Self::Sqitch
+            | Self::Liquibase
+            | Self::Goose
+            | Self::SqlMigrate
+            | Self::MyBatis
+            | Self::Play => true,
+            Self::Flyway | Self::Dbmate | Self::Micrate | Self::GolangMigrate | Self::Diesel | Self::Postgrator => {
+                false
+            }
+        }
+    }
+
     /// Its name in a sentence.
     pub fn title(self) -> &'static str {
         NAMES.iter().find(|(framework, ..)| *framework == self).map_or("", |(_, title, _)| title)
@@ -123,6 +140,8 @@ pub struct Reading {
     pub script_config: Option<String>,
     /// It is called `x_down.sql` or the like, and `x_up.sql` or `x.sql` stands beside it.
     pub undoes_neighbour: bool,
+    /// A person gave it, so its line ends are read as its usual runner would. SQL from a program keeps every byte.
+    pub is_script: bool,
 }
 
 /// Decides whose file this is. `lines` are the comment lines of `text`.
