@@ -14,7 +14,7 @@ pub fn alternatives(
 ) -> Vec<Reason> {
     let alter = match &statement.body {
         Body::AlterTable(alter) => alter,
-        Body::TruncateTable { .. } => return vec![later()],
+        Body::TruncateTable { .. } => return vec![delete_instead(), later()],
         Body::Drop(_) if statement.kind == Kind::DropTable => return vec![later()],
         _ => return Vec::new(),
     };
@@ -67,6 +67,12 @@ pub(crate) fn why_not_online(analysis: &Analysis, situation: &Situation<'_>) -> 
         found.extend(why.map(|why| Reason::new("no-table-copy", format!("A table copy will not do. {why}"))));
     }
     found
+}
+
+fn delete_instead() -> Reason {
+    let text = "DELETE FROM empties the table without a stall, a large one in chunks. Unlike TRUNCATE it fires triggers \
+                and cascades, and keeps the AUTO_INCREMENT counter.";
+    Reason::new("delete-instead", text)
 }
 
 /// The advice to rename a table now and drop it later. Deleting its files stalls just as long then, but at a quiet hour.

@@ -7,6 +7,7 @@ pub(crate) mod deterministic;
 mod filled_aside;
 mod for_a_copy;
 pub(crate) mod keep_dropped;
+mod optimize;
 pub(crate) mod split_alter;
 
 use std::collections::BTreeMap;
@@ -32,6 +33,9 @@ impl Analyzer<'_> {
             (analyses, *catalog) = split;
         }
         if let Some(copied) = self.for_a_copy(&analyses, &before, situation, kept)? {
+            (analyses, *catalog) = copied;
+        }
+        if let Some(copied) = self.optimize_by_copy(&analyses.statements, &before, situation)? {
             (analyses, *catalog) = copied;
         }
         let mut instead = defaults_first::instead(&analyses.statements, situation);
