@@ -110,9 +110,11 @@ impl Question {
         }
     }
 
-    /// Whether a yes can cause an outage that lasts until somebody repairs it. No next command gives such an answer.
+    /// Whether a yes can cause an outage. No next command gives such an answer.
     pub(crate) fn risks_outage(&self) -> bool {
-        self.conditions.iter().any(|(code, _)| [TRIGGER_FAILS, CLUSTER_HANG, ROLL_UNSAFE].contains(&code.as_str()))
+        self.conditions
+            .iter()
+            .any(|(code, _)| [TRIGGER_FAILS, CLUSTER_HANG, ROLL_UNSAFE, WRITE_STALL].contains(&code.as_str()))
     }
 
     /// The next command while the question waits.

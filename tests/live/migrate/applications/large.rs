@@ -99,17 +99,13 @@ async fn upgrades(application: Application) -> Result<(), Trouble> {
 
     let dry_run = through(&config(cluster, MAX_STALL), &["--dry-run"], &application.script("upgrade"));
     let forecast = ran(logged_in(dry_run, &first.opts()?));
-    assert!(
-        matches!(forecast.code, 0 | 3) && forecast.stdout.contains("Next: "),
-        "{}\n{}",
-        forecast.stdout,
-        forecast.stderr
-    );
+    let advice = forecast.stdout.replace("To take these risks: ", "Next: ");
+    assert!(matches!(forecast.code, 0 | 3) && advice.contains("Next: "), "{}\n{}", forecast.stdout, forecast.stderr);
     let profile = Profile { database: "clients".to_owned(), ..Profile::default() };
     workload::prepare(cluster, &profile.database, profile.clients).await?;
     let clients = Workload::start(cluster.app_opts()?, profile)?;
     let began = Instant::now();
-    let said = ran(logged_in(next_command(&forecast.stdout), &first.opts()?));
+    let said = ran(logged_in(next_command(&advice), &first.opts()?));
     let (through_us, figures) = (began.elapsed(), clients.figures(Window { to: clients.now(), ..Window::default() }));
     clients.stop();
     let said = said.expect_code(0).stderr;
@@ -119,7 +115,7 @@ async fn upgrades(application: Application) -> Result<(), Trouble> {
         application.name,
         said.matches("; nodes n").count(),
         said.matches("RSU proven").count() / cluster.nodes().len(),
-        forecast.stdout.rsplit("Next: ").next().unwrap().matches('@').count(),
+        advice.rsplit("Next: ").next().unwrap().matches('@').count(),
         figures.failed,
     );
     assert_all_home(cluster).await;
