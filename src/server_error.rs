@@ -11,6 +11,7 @@ pub(crate) const UNKNOWN_COM_ERROR: u16 = 1047;
 pub(crate) const BAD_NULL_ERROR: u16 = 1048;
 pub(crate) const BAD_DB_ERROR: u16 = 1049;
 pub(crate) const TABLE_EXISTS_ERROR: u16 = 1050;
+pub(crate) const BAD_TABLE_ERROR: u16 = 1051;
 pub(crate) const SERVER_SHUTDOWN: u16 = 1053;
 pub(crate) const BAD_FIELD_ERROR: u16 = 1054;
 pub(crate) const DUP_ENTRY: u16 = 1062;

@@ -207,7 +207,7 @@ impl Reply {
     }
 
     /// An OK with a count of changed rows and an insert id.
-    fn changed(rows: u64, id: u64) -> Self {
+    pub(crate) fn changed(rows: u64, id: u64) -> Self {
         let mut payload = vec![0];
         for number in [rows, id] {
             payload.push(0xFE);

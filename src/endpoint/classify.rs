@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::ddl::ast::{Body, Class, Kind, ObjectName};
+use crate::ddl::ast::{Body, Class, Kind, ObjectName, Statement};
 use crate::dml::{self, Name, Verb};
 use crate::sql::{self, Dialect, Function, ProgramStatement, TokenKind};
 use crate::wire::Message;
@@ -60,16 +60,11 @@ pub(super) fn classify(text: &str, dialect: Dialect) -> Intent {
         // The client's own account: the endpoint's is another one.
         _ if tree.body == Body::OwnAccount => Intent::Other,
         Kind::CreateTable | Kind::CreateView | Kind::CreateSequence => Intent::Change(Vec::new()),
-        Kind::DropTable => match tree.body {
-            Body::Drop(drop) => Intent::Change(drop.names),
-            _ => Intent::Change(Vec::new()),
-        },
-        Kind::OptimizeTable | Kind::AnalyzeTable | Kind::RepairTable => match tree.body {
-            Body::Maintenance(work) if work.local => Intent::Other,
-            Body::Maintenance(work) => Intent::Change(work.tables),
-            _ => Intent::Change(Vec::new()),
-        },
-        Kind::AlterTable | Kind::TruncateTable | Kind::RenameTable | Kind::CreateIndex | Kind::DropIndex => {
+        _ if matches!(&tree.body, Body::Maintenance(work) if work.local) => Intent::Other,
+        Kind::DropTable | Kind::RenameTable | Kind::OptimizeTable | Kind::AnalyzeTable | Kind::RepairTable => {
+            Intent::Change(listed_tables(&tree))
+        }
+        Kind::AlterTable | Kind::TruncateTable | Kind::CreateIndex | Kind::DropIndex => {
             Intent::Change(tree.objects.into_iter().take(1).collect())
         }
         kind if kind.class() == Class::Ddl => Intent::Change(Vec::new()),
@@ -95,6 +90,24 @@ pub(super) fn classify(text: &str, dialect: Dialect) -> Intent {
         Kind::Call => Intent::Call,
         kind if kind.class() == Class::Dml => bulk(text, dialect).map_or(Intent::Rows, Intent::Bulk),
         _ => Intent::Other,
+    }
+}
+
+/// The existing tables of a statement that takes a list of them.
+pub(super) fn listed_tables(tree: &Statement) -> Vec<ObjectName> {
+    match &tree.body {
+        Body::Drop(drop) if tree.kind == Kind::DropTable => drop.names.clone(),
+        Body::Maintenance(work) => work.tables.clone(),
+        Body::RenameTable { renames, .. } => {
+            let mut tables = Vec::new();
+            for (at, pair) in renames.iter().enumerate() {
+                if renames[..at].iter().all(|earlier| earlier.to.qualified(None) != pair.from.qualified(None)) {
+                    tables.push(pair.from.clone());
+                }
+            }
+            tables
+        }
+        _ => Vec::new(),
     }
 }
 

@@ -109,6 +109,8 @@ pub struct Lock {
 
 /// A change that a client waits for.
 pub struct Change {
+    /// Why only the client's own session can run it, and what to do about that.
+    pub(crate) needs_own_session: Option<&'static str>,
     /// The statement changes rows, and could run in chunks.
     pub of_rows: bool,
     /// The row changes of the open transaction, which the change commits.

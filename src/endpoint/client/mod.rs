@@ -1,6 +1,7 @@
 //! One client, from its login to its end.
 
 mod pump;
+mod session_bound;
 mod writes;
 
 use std::io;
@@ -11,6 +12,7 @@ use tokio::sync::{Mutex, oneshot};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use pump::pump;
+use session_bound::Freed;
 use writes::Writes;
 
 use super::backend::{BackendConnection, Reply};
@@ -427,7 +429,15 @@ impl Client {
         }
         let (reply, answer) = oneshot::channel();
         let (sql, backend) = (text.to_owned(), Arc::clone(&self.backend));
-        let change = Change { of_rows: true, writes: Vec::new(), sql, dialect: self.dialect, backend, reply };
+        let change = Change {
+            of_rows: true,
+            writes: Vec::new(),
+            sql,
+            needs_own_session: None,
+            dialect: self.dialect,
+            backend,
+            reply,
+        };
         self.shared.requests.send(Request::Inspect(change)).ok()?;
         answer.await.ok().filter(|reply| reply.error.is_some())
     }
@@ -596,13 +606,13 @@ impl Client {
     async fn change_in(&mut self, database: Option<String>, text: &str, number: &mut u8) -> io::Result<Reply> {
         let now = if database.is_some() { self.value("DATABASE()").await? } else { None };
         let Some((then, now)) = database.zip(now).filter(|(then, now)| then != now) else {
-            return self.change(text, false, number).await;
+            return self.change_schema(text, number).await;
         };
         let entered = self.backend.lock().await.ask(&format!("USE {}", quote_name(&then))).await?;
         if entered.error.is_some() {
             return Ok(entered);
         }
-        let reply = self.change(text, false, number).await?;
+        let reply = self.change_schema(text, number).await?;
         self.backend.lock().await.ask(&format!("USE {}", quote_name(&now))).await?;
         Ok(reply)
     }
@@ -617,17 +627,18 @@ impl Client {
             self.backend.lock().await.ask("UNLOCK TABLES").await?;
         }
         self.writes.by_engine = true;
+        let Freed { sql, charset, needs_own_session } = self.freed(text).await?;
         let change = Change {
             of_rows,
             writes: if of_rows { Vec::new() } else { self.take_writes() },
-            sql: text.to_owned(),
+            sql,
+            needs_own_session,
             dialect: self.dialect,
             backend: Arc::clone(&self.backend),
             reply,
         };
-        if self.shared.requests.send(Request::Change(change)).is_err() {
-            return Ok(closing());
-        }
+        // A request that cannot be sent is dropped, which ends the wait below.
+        let _ = self.shared.requests.send(Request::Change(change));
         let (mut next, mut is_there) = (Instant::now() + STILL_AT_IT, true);
         loop {
             tokio::select! {
@@ -639,6 +650,9 @@ impl Client {
                 }
                 answer = &mut answer => {
                     let mut backend = self.backend.lock().await;
+                    if let Some(charset) = &charset {
+                        backend.ask(&format!("SET SESSION character_set_client = {charset}")).await?;
+                    }
                     if let Some(locks) = &self.locks {
                         lock_again(&mut backend, locks, self.dialect).await?;
                     }

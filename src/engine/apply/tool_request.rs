@@ -99,8 +99,8 @@ impl ClientSession {
         outcome
     }
 
-    /// Keeps the reply for a statement that another session has sent in the client's place.
-    pub(crate) async fn pass_on(&self, ordered: &Ordered, outcome: &Result<(), ClusterError>) {
+    /// Keeps the reply for a statement that another session has sent in the client's place. It has copied `rows`.
+    pub(crate) async fn pass_on(&self, ordered: &Ordered, outcome: &Result<(), ClusterError>, rows: u64) {
         match (outcome, ordered.form()) {
             (Err(ClusterError::Server { code, sqlstate, message, .. }), _) => {
                 self.answer.set(Reply::refusal(*code, sqlstate, message));
@@ -110,6 +110,7 @@ impl ClientSession {
                     self.answer.set(reply);
                 }
             }
+            (Ok(()), Some(Form::Statement(_))) => self.answer.set(Reply::changed(rows, 0)),
             _ => {}
         }
     }

@@ -8,7 +8,7 @@ use super::record::Entry;
 use super::refusal::{self, ClientError, ErrorSource, RefusalKind};
 use super::resent::Resent;
 use super::shortcut::Shortcut;
-use super::tool_session::{ClientAccount, ToolSession, gone, triggers_ask_who, values_of};
+use super::tool_session::{ClientAccount, ToolSession, gone, optimized, triggers_ask_who, values_of};
 use super::{unreplicated_names, without_run};
 use crate::ddl::ast::Kind;
 use crate::endpoint::replay::{Answer, Stop, Verdict};
@@ -23,6 +23,7 @@ use crate::engine::runtime::reporter::{Listener, report_without_run};
 use crate::event::Event;
 use crate::failure::Failure;
 use crate::migration::Text;
+use crate::ordering::CLUSTER_HANG;
 use crate::plan::check::Finding;
 use crate::plan::{
     LOCK_RELEASED, Method, NO_BALANCER, NewTables, Override, Plan, PlannedStatement, ROWS_UNCHECKED, WRITE_STALL,
@@ -116,6 +117,9 @@ impl Migration<'_> {
                     }
                     Some(ErrorSource::Nobody(number)) => return Err(refusal::as_a_server(rejected, number)),
                     None => {}
+                }
+                if let Some(why) = change.needs_own_session {
+                    return Err(refusal::in_another_session(why));
                 }
             }
             if let Some(repetition) =
@@ -339,11 +343,27 @@ impl Migration<'_> {
         let mut client = ClientSession::new(&endpoint.node().name, change.backend.clone());
         // Check the client's privileges for what our account will run. For the rest, the server checks the client's own session.
         let by_the_run = !at_once || plan.statements.iter().any(|statement| statement.effect.kind.is_of_trigger());
+        if by_the_run && let Some(why) = change.needs_own_session {
+            return Err(refusal::in_another_session(why));
+        }
         if by_the_run && !change.of_rows {
             ClientAccount::read(&mut *change.backend.lock().await).await?.may(&plan)?;
         }
-        if at_once && plan.statements.iter().flat_map(|it| &it.reasons).any(|it| it.is(ReasonCode::ConnectedTables)) {
-            client.is_entitled = ClientAccount::read(&mut *change.backend.lock().await).await?.may(&plan).is_ok();
+        // Why the run's account may not send a statement in the client's place.
+        let mut objection = None;
+        let is_respelled = |it: &PlannedStatement| {
+            it.drops_node_by_node() || it.reasons.iter().any(|reason| reason.is(ReasonCode::ConnectedTables))
+        };
+        if at_once && plan.statements.iter().any(is_respelled) {
+            let denial = ClientAccount::read(&mut *change.backend.lock().await).await?.may(&plan).err();
+            objection = denial.or(change.needs_own_session.map(refusal::in_another_session));
+            client.is_entitled = objection.is_none();
+        }
+        let mut rebuilt = Vec::new();
+        if crate::ddl::parse(&change.sql, change.dialect).kind == Kind::OptimizeTable
+            && (!at_once || plan.statements.iter().any(|it| it.source.written.is_some()))
+        {
+            rebuilt.extend(plan.statements.iter().flat_map(|it| it.effect.names.clone()));
         }
         if !at_once && !change.of_rows {
             let asker = change.backend.lock().await.thread();
@@ -354,6 +374,15 @@ impl Migration<'_> {
         endpoint.open_doors();
         let ending = ended?;
         match client.answer() {
+            _ if ending.outcome == Outcome::Done && !rebuilt.is_empty() => {
+                Ok(optimized(&mut *change.backend.lock().await, &rebuilt).await?)
+            }
+            None if ending.outcome.is_final()
+                && ending.outcome != Outcome::Done
+                && ending.text.contains(CLUSTER_HANG) =>
+            {
+                Err(objection.unwrap_or_else(|| refusal::of_run(ending, change.of_rows)))
+            }
             answer if ending.outcome == Outcome::Done => Ok(answer.unwrap_or_else(Reply::done)),
             Some(answer) if answer.error.is_some() && ending.outcome.is_final() => Ok(answer),
             _ => Err(refusal::of_run(ending, change.of_rows)),
@@ -399,7 +428,10 @@ impl Migration<'_> {
 /// if the commit fails, or if the statement does not parse; the transaction then stays open.
 pub(super) async fn begin(change: &Change) -> Result<Result<ToolSession, Reply>, Failure> {
     let mut backend = change.backend.lock().await;
-    let session = ToolSession::read(&mut backend, if change.of_rows { "DO 0" } else { &change.sql }).await?;
+    let mut session = ToolSession::read(&mut backend, if change.of_rows { "DO 0" } else { &change.sql }).await?;
+    if let Ok(session) = &mut session {
+        session.add_collation(&mut backend, change).await?;
+    }
     if session.is_ok() && backend.is_in_transaction() {
         let committed = backend.ask("COMMIT").await.map_err(gone)?;
         if committed.error.is_some() {

@@ -171,6 +171,12 @@ pub(super) fn of_plan(shown: &Plan, sql: &str, database: Option<&str>) -> Client
     ClientError::new(number, failure.next(plan_command(sql, database)))
 }
 
+/// The error for a statement that would do something else in the session of a rehearsal or a run.
+pub(super) fn in_another_session(why: &str) -> ClientError {
+    let text = format!("Another session cannot try or run this schema change. Nothing was changed. {why}");
+    ClientError::new(NOT_SO, Failure::refused(text))
+}
+
 fn plan_command(sql: &str, database: Option<&str>) -> String {
     let database = database.map_or_else(String::new, |name| format!(" --database {}", shell_word(name)));
     format!("schema plan{database} -e {}", shell_word(&without_comments(&without_secrets(sql))))

@@ -3,11 +3,13 @@
 use super::refusal::{ClientError, NEEDS_TRUST, NOT_ALLOWED};
 use crate::cluster::{Connector, Session, quote_name};
 use crate::config::Node;
-use crate::endpoint::{BackendConnection, Reply, Texts};
+use crate::ddl::ast::{Body, CreateSource};
+use crate::ddl::parse;
+use crate::endpoint::{BackendConnection, Change, Reply, Texts};
 use crate::engine::apply::session::saved_values::{NAMES, SavedValues};
 use crate::failure::Failure;
 use crate::plan::{Grant, Plan, Right, When};
-use crate::sql::tokens;
+use crate::sql::{TableName, hex_text, tokens};
 
 /// Settings of a session that decide what a statement does.
 const SETTINGS: &[&str] = &[
@@ -52,6 +54,28 @@ impl ToolSession {
             let settings = answers.pop().unwrap_or_default().iter().filter_map(|row| setting(row)).collect();
             Self { database: answers.into_iter().flatten().flatten().flatten().next(), settings }
         }))
+    }
+
+    /// Adds `collation_connection` where it decides which bytes a schema change stores: the server converts literals
+    /// to it, and CREATE TABLE .. SELECT gives it to their columns.
+    pub(super) async fn add_collation(
+        &mut self,
+        backend: &mut BackendConnection,
+        change: &Change,
+    ) -> Result<(), Failure> {
+        let tree = parse(&change.sql, change.dialect);
+        let matters = match &tree.body {
+            Body::CreateTable(create) if matches!(create.source, Some(CreateSource::Query(_))) => "TRUE",
+            Body::CreateTable(_) | Body::AlterTable(_) if !change.sql.is_ascii() => {
+                "@@character_set_connection NOT LIKE 'utf8%'"
+            }
+            _ => return Ok(()),
+        };
+        let sql = format!("SELECT QUOTE(@@collation_connection) FROM DUAL WHERE {matters}");
+        if let Some(collation) = backend.values(&sql).await.map_err(gone)?.into_iter().flatten().flatten().next() {
+            self.settings.push(("collation_connection".to_owned(), collation));
+        }
+        Ok(())
     }
 
     /// The SET statements that give a session with the settings of `before` those of this one.
@@ -109,6 +133,20 @@ pub(super) async fn triggers_ask_who(connector: &Connector, node: &Node, plan: &
         Ok(false)
     };
     Ok(connector.observe(node, look).await?)
+}
+
+/// The rows with which the server answers OPTIMIZE TABLE, for a plan that has rebuilt the tables in another way.
+pub(super) async fn optimized(backend: &mut BackendConnection, tables: &[TableName]) -> Result<Reply, Failure> {
+    const NOTE: &str = "Table does not support optimize, doing recreate + analyze instead";
+    let rows = tables.iter().map(|name| {
+        let [whole, database, table] = [&name.to_string(), &name.database, &name.table].map(|text| hex_text(text));
+        format!(
+            "SELECT {whole} AS `Table`, 'optimize' AS Op, 'note' AS Msg_type, '{NOTE}' AS Msg_text FROM \
+             information_schema.tables WHERE table_schema = {database} AND table_name = {table} AND engine = 'InnoDB' \
+             UNION ALL SELECT {whole}, 'optimize', 'status', 'OK'"
+        )
+    });
+    backend.ask(&Vec::from_iter(rows).join(" UNION ALL ")).await.map_err(gone)
 }
 
 pub(super) fn gone(error: std::io::Error) -> Failure {

@@ -3,6 +3,7 @@
 
 mod applications;
 mod frameworks;
+mod other_session;
 mod outside;
 mod questions;
 mod restart;
@@ -23,6 +24,7 @@ use crate::support::{BINARY, PATIENCE, Ran, all_caught_up, database, program, sc
 pub fn tests() -> Vec<Trial> {
     let mut tests = applications::tests();
     tests.extend([frameworks::tests(), outside::tests(), questions::tests(), restart::tests()].into_iter().flatten());
+    tests.extend(other_session::tests());
     tests.extend([
         trial("migrate::a_session_keeps_what_it_has", a_session_keeps_what_it_has),
         trial("migrate::refusals_are_errors_that_a_server_could_give", refusals_are_errors_that_a_server_could_give),

@@ -278,7 +278,8 @@ async fn execute(
         if let Via::Client(client) = &via
             && is_delegated
         {
-            client.pass_on(&ordered, &outcome).await;
+            let rows = cx.session.open.as_ref().map_or(0, |open| open.row_count.unsigned_abs());
+            client.pass_on(&ordered, &outcome, rows).await;
         }
         return Ok((started, outcome));
     }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::ddl::ast::{AlterTable, Body, Operation, Statement};
 use crate::ddl::model::{Applied, Key, Table, same_name};
-use crate::ddl::{ServerProfile, key_definition};
+use crate::ddl::{ServerProfile, key_definition, parse};
 use crate::plan::facts::TableName;
 use crate::plan::method::copy::session::{objections as session_objections, time_zone};
 use crate::plan::method::copy::values::Values;
@@ -45,6 +45,12 @@ impl AlterStep {
         };
         let (before, after) = applied.before.clone().zip(applied.after.clone())?;
         let table = TableName::new(before.database.as_deref().unwrap_or_default(), &before.name);
+        // The empty copy is altered under the migration's `collation_connection`, so its literals get the same bytes.
+        let sets_collation = |sql: &str| {
+            let Body::Set(assignments) = parse(sql, profile.settings.dialect).body else { return false };
+            assignments.iter().all(|it| it.name == "collation_connection")
+        };
+        let session = &Vec::from_iter(session.iter().filter(|sql| !sets_collation(sql)).cloned());
         let objection = against_tables(&before, &after)
             .or_else(|| alter?.ignore.then_some("IGNORE drops rows that violate a key."))
             .or_else(|| alter?.operations().find_map(against_clause))
