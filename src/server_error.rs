@@ -54,6 +54,7 @@ pub(crate) const BINLOG_CREATE_ROUTINE_NEED_SUPER: u16 = 1419;
 pub(crate) const ROW_IS_REFERENCED_2: u16 = 1451;
 pub(crate) const NO_REFERENCED_ROW_2: u16 = 1452;
 pub(crate) const MAX_PREPARED_STMT_COUNT_REACHED: u16 = 1461;
+pub(crate) const ILLEGAL_HA_CREATE_OPTION: u16 = 1478;
 pub(crate) const NO_PARTITION_FOR_GIVEN_VALUE: u16 = 1526;
 pub(crate) const ALTER_OPERATION_NOT_SUPPORTED: u16 = 1845;
 pub(crate) const ALTER_OPERATION_NOT_SUPPORTED_REASON: u16 = 1846;

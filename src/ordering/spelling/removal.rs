@@ -2,7 +2,7 @@
 
 use super::comments::for_servers;
 use super::conditions::{alters_instantly, table_has};
-use super::form::{Form, Spelling, joined};
+use super::form::{Form, Spelling, joined, replaced_default};
 use super::rename::RENAME_IF_EXISTS;
 use crate::ddl::ast::{Body, Kind};
 use crate::ordering::graph::{TableGraph, Tables};
@@ -13,9 +13,10 @@ use crate::sql::{TableName, quote_name};
 pub(crate) const DISCARDED: &str = "galera_schema_shadow_discarded_";
 /// The same for a table that each node drops by itself.
 pub(crate) const AWAITING_DROP: &str = "galera_schema_shadow_discarded_at_";
-/// The settings under which a server takes any definition that it has once stored. DROP and TRUNCATE check none.
-const LENIENT: &str = "sql_mode = ALLOW_INVALID_DATES, innodb_strict_mode = 0, check_constraint_checks = 0, \
-                       foreign_key_checks = 0, sql_notes = 0";
+/// The settings under which a server takes an old definition, which DROP and TRUNCATE do not check. `innodb_strict_mode`
+/// must stay: a replica ignores SET STATEMENT, and gets only those settings that the binary log has for each statement.
+const LENIENT: &str =
+    "sql_mode = ALLOW_INVALID_DATES, check_constraint_checks = 0, foreign_key_checks = 0, sql_notes = 0";
 
 /// What becomes of a table that has been renamed away.
 #[derive(Clone, Copy)]
@@ -114,19 +115,29 @@ impl TableGraph {
 
     /// Frees the parents of one of the tables `discarded`.
     fn drop_foreign_keys(&self, ddl: &Ddl, table: &TableName, discarded: &Tables) -> Option<Spelling> {
-        let lenient = |sql: String, spelled: &dyn Fn(String) -> String| {
-            let step = ddl.instead(&sql);
-            let spelling = self.with_keys(&step, &(&self.locks(&step).unordered - discarded), true)?;
-            Some(Spelling { form: Form::Statement(spelled(spelling.sql())), ..spelling }.under(&step, LENIENT))
-        };
         let keys = self.foreign_keys.iter().filter(|key| key.child == *table);
         let clauses = Vec::from_iter(keys.map(|key| format!("DROP FOREIGN KEY {}", quote_name(&key.name))));
+        let step = ddl.instead(&format!("ALTER TABLE {} {}", table.quoted(), clauses.join(", ")));
+        let locks = self.locks(&step);
+        let mut alter = self.with_keys(&step, &(&locks.unordered - discarded), true)?;
         // A replica that ignores the table has skipped the RENAME.
-        let if_exists = |sql: String| sql.replacen("TABLE", &format!("TABLE {}", for_servers("IF EXISTS")), 1);
-        let alter = lenient(format!("ALTER TABLE {} {}", table.quoted(), clauses.join(", ")), &if_exists)?;
-        // This does not read the old definition, but deletes the file in TOI, and stops Debezium's MySQL connector.
-        let replace = format!("CREATE OR REPLACE TABLE {} (id INT AUTO_INCREMENT PRIMARY KEY)", table.quoted());
-        Some(Spelling::steps(vec![on_error(&lenient(replace, &|sql| sql)?.as_step()), alter], None))
+        alter.form = Form::Statement(alter.sql().replacen("TABLE", &format!("TABLE {}", for_servers("IF EXISTS")), 1));
+        let replace = self.replace_by_stub(table, &(&locks.connected - discarded));
+        Some(Spelling::steps(
+            vec![on_error(&replace.under(&step, LENIENT).as_step()), alter.under(&step, LENIENT)],
+            None,
+        ))
+    }
+
+    /// Removes a table whose definition no ALTER TABLE takes. That deletes its file in TOI.
+    fn replace_by_stub(&self, table: &TableName, connected: &Tables) -> Spelling {
+        let head = for_servers(&format!("CREATE OR REPLACE TABLE {} (id INT PRIMARY KEY", table.quoted()));
+        let names = if connected.is_empty() {
+            " ".to_owned()
+        } else {
+            self.server.for_first_node(&replaced_default(connected))
+        };
+        Spelling::plain(format!("{head}{names}{}", for_servers("DEFAULT 0)")))
     }
 
     /// A free name in the database of `beside`.

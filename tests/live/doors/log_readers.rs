@@ -34,7 +34,11 @@ pub async fn assert_parsers_see_no_addition(sandbox: &Sandbox) {
         let statements = events.iter().filter(|event| event.get::<String, _>("Event_type").unwrap() == "Query");
         let logged = Vec::from_iter(statements.map(|event| event.get::<String, _>("Info").unwrap()));
         for form in REJECTED {
-            let seen = logged.iter().find(|sql| without_comments(sql).contains(form));
+            // Both skip ANALYZE unread.
+            let seen = logged
+                .iter()
+                .filter(|sql| !sql.contains("ANALYZE TABLE"))
+                .find(|sql| without_comments(sql).contains(form));
             assert_eq!(seen, None, "on {}", node.name());
         }
         assert!(logged.iter().any(|sql| sql.contains("99997")));

@@ -14,9 +14,7 @@ pub async fn start(servers: &Servers, case: &Case) -> Result<(), Trouble> {
     let (source, replica) = (&servers.cluster.nodes()[0], servers.plain());
     load(replica, &case.tables).await?;
     // The program logs in with the cluster's password, to see the filter.
-    let logins = [replica.opts()?, source.opts()?]
-        .map(|login| format!("mysql_native_password USING PASSWORD('{}')", login.pass().unwrap()));
-    replica.execute(&format!("ALTER USER CURRENT_USER IDENTIFIED VIA {}", logins.join(" OR "))).await?;
+    servers.set_plain_password(source.opts()?.pass().unwrap()).await?;
     let (file, offset) = end_of_log(source).await;
     let position = format!("MASTER_LOG_FILE = '{file}', MASTER_LOG_POS = {offset}, MASTER_USE_GTID = no");
     // It does not have the journal.

@@ -57,6 +57,15 @@ impl Servers {
         Ok(())
     }
 
+    pub async fn set_plain_password(&self, password: &str) -> Result<(), Trouble> {
+        let (node, old) = (self.plain(), self.plain().opts()?);
+        node.execute(&format!("SET PASSWORD = PASSWORD('{password}')")).await?;
+        for file in [self.plain.as_ref().unwrap().password_file(), node.client_home().join("my.cnf")] {
+            std::fs::write(&file, std::fs::read_to_string(&file)?.replace(old.pass().unwrap(), password))?;
+        }
+        Ok(())
+    }
+
     /// Sets a global variable on all servers, and returns the assignment that undoes that.
     pub async fn set_global(&self, assignment: &str) -> Result<String, Trouble> {
         let (name, _) = assignment.split_once(" = ").ok_or("a global has no value")?;

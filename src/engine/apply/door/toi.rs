@@ -13,10 +13,14 @@ use crate::ddl::parse;
 use crate::engine::runtime::shadow_table::surroundings::exact_definition;
 use crate::ordering::{Ddl, Form, Spelling, TableGraph, Trial, can_hang, hang_warning};
 use crate::plan::StatementSource;
+use crate::server_error;
 use crate::sql::{Dialect, TableName, dialect_after};
 
 /// How long the graph is used without being read again. Others may change the schema while a step lasts.
 const FRESH: Duration = Duration::from_secs(5);
+/// The errors with which the first of several steps rejects an old table. The written statement may well take it.
+const DEFINITION_REJECTED: [u16; 3] =
+    [server_error::CANT_CREATE_TABLE, server_error::TOO_BIG_ROWSIZE, server_error::ILLEGAL_HA_CREATE_OPTION];
 
 /// A statement that asks to be sent.
 #[derive(Clone, Copy)]
@@ -92,7 +96,9 @@ impl Ordered {
 
     /// What an error of this statement means. The server checks privileges before it replicates anything.
     pub(crate) fn failure(&self, error: ClusterError) -> NotDone {
-        if self.spelling.is_some() && error.is_denied() {
+        let is_too_old = error.code().is_some_and(|code| DEFINITION_REJECTED.contains(&code));
+        if self.spelling.is_some() && error.is_denied() || is_too_old && matches!(self.form(), Some(Form::Steps { .. }))
+        {
             NotDone::WrongSession(error.to_string())
         } else {
             NotDone::Failed(error)
