@@ -25,6 +25,7 @@ pub mod lint;
 pub mod migration;
 mod ordering;
 pub mod plan;
+pub mod quirk;
 pub mod reason_code;
 pub mod report;
 pub mod run;

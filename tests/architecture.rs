@@ -10,8 +10,8 @@ use std::path::{Path, PathBuf};
 /// Plain data and functions: no files, network, clock, environment or printing.
 #[rustfmt::skip]
 const CORE: &[&str] = &[
-    "ddl", "dml", "event", "failure", "groups", "lint", "migration", "ordering", "plan", "reason_code", "report",
-    "run", "server_error", "sql", "text", "upgrade", "usage", "verify", "wanted", "wsrep_status",
+    "ddl", "dml", "event", "failure", "groups", "lint", "migration", "ordering", "plan", "quirk", "reason_code",
+    "report", "run", "server_error", "sql", "text", "upgrade", "usage", "verify", "wanted", "wsrep_status",
 ];
 
 /// Each ignorant of the others. All of them may read `config`'s types, and speak through `wire`.

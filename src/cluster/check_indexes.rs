@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use super::{ClusterError, Connector, Node, Session, quote_text};
-use crate::sql::{ServerVersion, TableName};
+use crate::quirk::Quirk;
+use crate::sql::TableName;
 use crate::verify::indexes::{CorruptIndex, Index, IndexCheck, query};
 
 /// Bytes a second that a node reads at the least.
@@ -93,8 +94,7 @@ async fn compare(
 /// The table's secondary B-tree indexes that a query may use, and its size in bytes. Other engines have no snapshots.
 async fn describe(session: &mut Session, table: &TableName) -> Result<(Vec<Index>, u64), ClusterError> {
     let it = format!("TABLE_SCHEMA = {} AND TABLE_NAME = {}", quote_text(&table.database), quote_text(&table.table));
-    // Servers before 10.6 have no ignored indexes.
-    let ignored = if session.version()? >= ServerVersion::new(10, 6, 0) { "IGNORED" } else { "'NO'" };
+    let ignored = if Quirk::IgnoredIndexes.is_in(session.version()?) { "IGNORED" } else { "'NO'" };
     let sql = format!(
         "SET STATEMENT wsrep_sync_wait = 1 FOR SELECT DATA_LENGTH + INDEX_LENGTH FROM information_schema.TABLES \
          WHERE {it} AND ENGINE = 'InnoDB'; \

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use super::ast::Statement;
 use super::model::{Settings, engine_name};
+use crate::quirk::Quirk;
 use crate::sql::ServerVersion;
 
 /// `innodb_instant_alter_column_allowed`, from MDEV-20590 on.
@@ -163,7 +164,7 @@ impl ServerProfile {
 
     /// What stands for an ALGORITHM that is not written: `alter_algorithm`, which counts before 11.5 (MDEV-33655).
     pub(crate) fn default_algorithm(&self) -> Option<&str> {
-        self.alter_algorithm.as_deref().filter(|_| self.version < ServerVersion::new(11, 5, 0))
+        self.alter_algorithm.as_deref().filter(|_| Quirk::HeedsAlterAlgorithm.is_in(self.version))
     }
 
     /// Whether values that do not fit are errors.

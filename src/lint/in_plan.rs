@@ -1,19 +1,24 @@
 //! The findings that a plan shows too: what the server runs without complaint, and the application suffers from afterwards.
 
+use foldhash::HashSet;
+
 use super::file::nested_statements::Texts;
 use super::{Context, Finding, History, Level, LintConfig, ParsedFile, Sink, find};
 use crate::ddl::ast::Kind;
 use crate::ddl::model::Catalog;
 use crate::ddl::{Reason, parse};
 use crate::migration::{Framework, Migration, MigrationFile, Reading};
-use crate::plan::{Plan, StatementSource};
+use crate::plan::{Method, Plan, StatementSource};
 use crate::sql::{Dialect, quote_name};
 
 /// With the id of a rule, this is the code of its finding among a plan's reasons.
 pub(crate) const CODE_PREFIX: &str = "lint:";
 
+const SERVER_BUG: &str = "known-server-bug";
+
 /// The planner knows better than the other rules: it has the sizes, the rows and the methods.
-const RULES: [&str; 7] = [
+const RULES: [&str; 8] = [
+    SERVER_BUG,
     "lost-attribute",
     "not-null-without-default",
     "rename-column",
@@ -26,6 +31,7 @@ const RULES: [&str; 7] = [
 /// Adds the findings to the reasons of the plan's statements. `before` is the schema before the first one.
 pub(crate) fn warn_in(plan: &mut Plan, before: &Catalog, config: &LintConfig) {
     let (script, starts) = script(plan, before.settings.dialect);
+    let mut named_bugs = HashSet::default();
     for finding in findings(&script, before) {
         let level = config.rules.get(finding.rule).or_else(|| config.rules.get("all"));
         if matches!(level, Some(Level::Off | Level::Info)) {
@@ -33,9 +39,20 @@ pub(crate) fn warn_in(plan: &mut Plan, before: &Catalog, config: &LintConfig) {
         }
         let reached = starts.partition_point(|(start, _)| *start <= finding.span.start);
         let Some((_, at)) = starts[..reached].last() else { continue };
+        if finding.rule == SERVER_BUG {
+            let is_avoided = finding.message.contains(" in TOI ") && plan.statements[*at].method() != Method::Toi;
+            if is_avoided || !named_bugs.insert(finding.message.clone()) {
+                continue;
+            }
+        }
         let text = format!("{} {}", finding.message, finding.help.unwrap_or_default());
         plan.statements[*at].reasons.push(Reason::new(format!("{CODE_PREFIX}{}", finding.rule), text.trim_end()));
     }
+}
+
+/// A warning of a server bug that the planner has found itself.
+pub(crate) fn server_bug(text: String) -> Reason {
+    Reason::new(format!("{CODE_PREFIX}{SERVER_BUG}"), text)
 }
 
 /// The plan as one file, so that a later statement can make up for an earlier one. With it comes each statement's offset there,
@@ -66,6 +83,7 @@ fn matters(kind: Kind) -> bool {
     use Kind as K;
     matches!(kind, K::CreateTable | K::AlterTable | K::RenameTable | K::DropTable)
         || matches!(kind, K::CreateIndex | K::DropIndex | K::CreateView | K::Set)
+        || matches!(kind, K::CreateSequence | K::AlterSequence | K::DropSequence)
 }
 
 fn findings(script: &str, before: &Catalog) -> Vec<Finding> {
@@ -74,6 +92,7 @@ fn findings(script: &str, before: &Catalog) -> Vec<Finding> {
         version: Some(dialect.version),
         schema: Some(before.clone()),
         is_for_plan: true,
+        runs_through_schema: true,
         ..Context::default()
     };
     let reading = Reading { framework: Some(Framework::Plain), ..Reading::default() };

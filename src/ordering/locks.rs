@@ -3,21 +3,9 @@
 use super::graph::{TableGraph, Tables};
 use super::statement::Ddl;
 use crate::ddl::ast::{Body, Kind, Operation, PartitionOp};
-use crate::sql::{ServerVersion, TableName};
+use crate::quirk::Quirk;
+use crate::sql::TableName;
 use crate::usage::lower;
-
-/// ALTER and TRUNCATE TABLE get keys for the table's parents (MDEV-21577).
-const ALTER_HAS_PARENTS: [ServerVersion; 2] = [ServerVersion::new(10, 4, 18), ServerVersion::new(10, 5, 9)];
-/// DROP TABLE gets them too, and ALTER TABLE no longer forgets the tables of its subqueries (MDEV-35018).
-pub(super) const KEEPS_TABLE_LIST: [ServerVersion; 5] = [
-    ServerVersion::new(10, 5, 28),
-    ServerVersion::new(10, 6, 21),
-    ServerVersion::new(10, 11, 11),
-    ServerVersion::new(11, 4, 5),
-    ServerVersion::new(11, 8, 2),
-];
-/// All three get keys for the children (MDEV-34784). Only series on which that was seen are listed.
-const HAS_CHILDREN: [ServerVersion; 2] = [ServerVersion::new(10, 11, 19), ServerVersion::new(11, 8, 9)];
 
 /// Whether a statement of this kind can take a lock on a table that conflicts with an applier's.
 pub(crate) fn locks_table(kind: Kind) -> bool {
@@ -113,8 +101,8 @@ impl TableGraph {
         let version = self.server.dialect.version;
         let is_of_partitions = ddl.tree.operations().iter().any(|clause| matches!(clause, Operation::Partition(_)));
         let has_parents = match ddl.tree.kind {
-            Kind::AlterTable | Kind::TruncateTable => !is_of_partitions && version.has_fix(&ALTER_HAS_PARENTS),
-            Kind::DropTable => version.has_fix(&KEEPS_TABLE_LIST),
+            Kind::AlterTable | Kind::TruncateTable => !is_of_partitions && Quirk::AlterHasParentKeys.is_in(version),
+            Kind::DropTable => !Quirk::LosesTableList.is_in(version),
             _ => false,
         };
         if !has_parents {
@@ -122,7 +110,7 @@ impl TableGraph {
         }
         let opened = own & &self.tables;
         let mut keyed = self.parents(&opened);
-        if HAS_CHILDREN.iter().any(|fix| fix.series() == version.series() && version >= *fix) {
+        if Quirk::DdlHasChildKeys.is_in(version) {
             keyed.extend(self.children(&opened));
         }
         keyed

@@ -23,7 +23,6 @@ mod trigger_targets;
 pub(crate) use graph::{ForeignKey, TableGraph};
 pub(crate) use locks::{can_hang, locks_table};
 pub(crate) use offline::{Hazard, OfflineGraph};
-pub(crate) use online_copy::COPIES_ONLINE;
 pub(crate) use server::Server;
 pub(crate) use spelling::{AWAITING_DROP, DISCARDED, Form, Spelling, Trial, for_servers};
 pub(crate) use statement::Ddl;

@@ -9,10 +9,7 @@ use super::spelling::table_has;
 use super::statement::Ddl;
 use crate::ddl::ast::{AlterTable, Body, Operation, PartitionMethod};
 use crate::ddl::{Lock, with_lock};
-use crate::sql::ServerVersion;
-
-/// The first server that copies a table while it is being written.
-pub(crate) const COPIES_ONLINE: ServerVersion = ServerVersion::new(11, 2, 0);
+use crate::quirk::Quirk;
 
 /// What to send for a statement that may copy its table online.
 pub(crate) struct LockedCopy {
@@ -24,7 +21,7 @@ pub(crate) struct LockedCopy {
 impl Ddl {
     /// `None` if the statement cannot copy its table online.
     pub(crate) fn locked_copy(&self) -> Option<LockedCopy> {
-        if self.server.dialect.version < COPIES_ONLINE {
+        if !Quirk::CopiesOnline.is_in(self.server.dialect.version) {
             return None;
         }
         let respelled = |sql: String| self.instead(&sql).locked_copy();

@@ -4,6 +4,7 @@
 use sha1::{Digest, Sha1};
 
 use super::facts::{NodeFacts, NodeObservation};
+use crate::quirk::Quirk;
 use crate::sql::{ServerVersion, quote_text};
 
 /// What an account is for.
@@ -70,7 +71,7 @@ impl AccountKind {
             // Seeing triggers needs TRIGGER. That is harmless without SUPER, unless `log_bin_trust_function_creators` is ON.
             Self::Look if servers.trusts_creators => READ_ONLY_PRIVILEGES.to_vec(),
             Self::Look => [READ_ONLY_PRIVILEGES, &["TRIGGER"]].concat(),
-            Self::Change if servers.oldest < ServerVersion::new(10, 5, 2) => CHANGE.to_vec(),
+            Self::Change if !Quirk::SplitsSuper.is_in(servers.oldest) => CHANGE.to_vec(),
             Self::Change => [CHANGE, ONCE_SUPER].concat(),
         }
     }

@@ -67,6 +67,7 @@ pub fn build(mut analyses: Vec<Analysis>, situation: &Situation<'_>) -> Plan {
         wanted: situation.wanted,
         accepted: situation.accepted.to_vec(),
         check_timeout: None,
+        pauses_purge: false,
         writer: None,
         without: Vec::new(),
         away: Vec::new(),

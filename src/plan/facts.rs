@@ -166,6 +166,9 @@ pub struct NodeFacts {
     /// The node is an asynchronous replica of a server outside the cluster.
     #[serde(default)]
     pub follows: bool,
+    /// DDL in TOI can stop this node's purge: it has MDEV-41450, and a table with an indexed virtual column.
+    #[serde(default)]
+    pub purge_can_stop: bool,
     /// The visible backups and lock holders, for which TOI would wait without limit.
     pub blockers: Seen<Vec<Blocker>>,
     /// Whether [`NodeFacts::blockers`] names every holder of a lock; else why the server does not show them (the
@@ -498,6 +501,7 @@ pub fn healthy(name: &str) -> NodeObservation {
         provider_options: BTreeMap::new(),
         replicas: Ok(Vec::new()),
         follows: false,
+        purge_can_stop: false,
         blockers: Ok(Vec::new()),
         lock_holders: Ok(()),
         in_use: Vec::new(),

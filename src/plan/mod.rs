@@ -10,6 +10,7 @@ mod estimate;
 mod execution;
 pub mod facts;
 pub mod files;
+pub mod known_problems;
 mod method;
 mod new_tables;
 mod passing;

@@ -402,6 +402,9 @@ pub struct Plan {
     /// The time limit for the row checks of one statement. `None` for an offline plan, which makes none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub check_timeout: Option<Duration>,
+    /// DDL in TOI could stop a node's purge for good, so the run pauses purge meanwhile.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub pauses_purge: bool,
     /// How fast the servers are taken to be.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rates: Option<Rates>,

@@ -17,8 +17,9 @@ use crate::plan::facts::{
     Blocker, NodeFacts, NodeObservation, NodeState, Seen, nodes_by, on_nodes, seen_nodes, unseen_nodes,
 };
 use crate::plan::facts::{Definer, ScarceIds};
+use crate::plan::known_problems::KnownProblem;
 use crate::run::OpenRun;
-use crate::run::hang::Hang;
+use crate::run::hang::{Hang, stopped_purge};
 use crate::text::{first_few, shell_word, thousands};
 use crate::verify::Leftover;
 
@@ -43,6 +44,9 @@ pub struct Status {
     pub definers: Vec<Definer>,
     /// What every plan on this cluster would warn of.
     pub setup_notes: Vec<String>,
+    pub known_problems: Vec<KnownProblem>,
+    /// The nodes whose purge has stopped.
+    pub stopped_purge: Vec<String>,
     /// When all that was seen.
     pub at: Timestamp,
 }
@@ -73,12 +77,13 @@ pub struct NodeInBalancer {
 }
 
 impl Status {
-    /// Whether everything configured was seen.
+    /// Whether everything configured was seen, and no node is stuck.
     pub(crate) fn is_complete(&self) -> bool {
         self.nodes.iter().all(|node| node.facts.is_ok())
             && self.balancers.iter().all(|balancer| balancer.error.is_none())
             && self.run.is_ok()
             && self.hang.is_none()
+            && self.stopped_purge.is_empty()
     }
 
     fn is_stuck(&self, node: &str) -> bool {
@@ -91,7 +96,7 @@ impl Status {
 
     /// What does not fit together, one sentence each, worst first.
     pub fn contradictions(&self) -> Vec<String> {
-        let mut found = Vec::new();
+        let mut found = Vec::from_iter(self.stopped_purge.iter().map(|node| stopped_purge(node)));
         self.among_nodes(&mut found);
         for balancer in &self.balancers {
             self.beside_balancer(balancer, &mut found);
@@ -289,6 +294,14 @@ pub fn human(status: &Status, style: Style) -> String {
             let _ = writeln!(out, "{} {note}", style.dim("note:"));
         }
     }
+    if !status.known_problems.is_empty() {
+        let names = status.known_problems.iter().map(KnownProblem::name).collect::<Vec<_>>().join(", ");
+        let _ = writeln!(
+            out,
+            "{} Known problems of these servers: {names}. See docs/server-versions.md.",
+            style.dim("note:")
+        );
+    }
     for note in &status.setup_notes {
         let _ = writeln!(out, "{} {note}", style.dim("note:"));
     }
@@ -436,6 +449,8 @@ pub fn json(status: &Status) -> Value {
         "leftovers": status.leftovers,
         "scarce_ids": status.scarce_ids,
         "definers": status.definers,
+        "known_problems": status.known_problems,
+        "stopped_purge": status.stopped_purge,
         "contradictions": status.contradictions(),
     })
 }

@@ -4,11 +4,8 @@ use serde::Serialize;
 
 use super::ProviderVersion;
 use crate::ddl::knowledge::bug_of;
+use crate::quirk::Quirk;
 use crate::sql::ServerVersion;
-
-const fn v(major: u16, minor: u16, patch: u16) -> ServerVersion {
-    ServerVersion::new(major, minor, patch)
-}
 
 /// Which node must run an affected version for the problem to occur.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -121,7 +118,7 @@ pub(super) fn hazards(
         let applies = match known.when {
             When::Always => true,
             When::StateTransferBy(method) => sst_method.starts_with(method),
-            When::FromGalera3 => from < v(10, 4, 0),
+            When::FromGalera3 => !Quirk::Galera4.is_in(from),
         };
         applies && !affected(known).is_empty()
     });
@@ -142,12 +139,12 @@ pub(super) fn hazards(
         }));
     }
     // The manual's page on this step points to the report without saying more, so no release is known to be free of it.
-    if (v(10, 6, 0)..v(10, 7, 0)).contains(&from) && to >= v(10, 11, 0) {
+    if Quirk::RiskyStepFromSeries.is_in(from) && to.series() > from.series() {
         let text = "MariaDB's manual warns of it for a rolling upgrade from 10.6; read jira.mariadb.org/browse/MDEV-33263 first";
         found.push(Hazard { id: "MDEV-33263".to_owned(), refuse: false, text: text.to_owned() });
     }
     // From the manual's page "Upgrading from MariaDB 11.8 to MariaDB 12.3". Only the step into that series loses the setting.
-    if from < v(12, 3, 0) && (v(12, 3, 0)..v(12, 3, 3)).contains(&to) {
+    if from < Quirk::ForgetsReplicaGtid.since() && Quirk::ForgetsReplicaGtid.is_in(to) {
         let text = "a node that is an asynchronous replica loses its `master_use_gtid`; set it again with CHANGE MASTER \
                     (fixed in 12.3.3)";
         found.push(Hazard { id: "MDEV-39788".to_owned(), refuse: false, text: text.to_owned() });

@@ -4,21 +4,19 @@ use super::check_names::{Check, Subject};
 use super::series::{Jump, jump, path};
 use super::surroundings::Inventory;
 use crate::ddl::knowledge::reserved_since;
+use crate::quirk::Quirk;
 use crate::reason_code::UNTESTED_VERSION;
 use crate::sql::ServerVersion;
-
-/// From here on a current row ends in 2106, not in 2038, and that end is a part of its key (MDEV-32188).
-const LONGER_TIMESTAMP: ServerVersion = ServerVersion::new(11, 5, 0);
 
 /// Defaults that clients notice: the variable, the first version with the new default, the old one, and what changes.
 #[rustfmt::skip]
 const DEFAULTS: &[(&str, ServerVersion, &str, &str)] = &[
-    ("explicit_defaults_for_timestamp", ServerVersion::new(10, 10, 0), "OFF", "ON, so new TIMESTAMP columns get no automatic value"),
-    ("histogram_type", ServerVersion::new(11, 0, 0), "DOUBLE_PREC_HB", "JSON_HB, with a new cost model: query plans may change"),
-    ("have_ssl", ServerVersion::new(11, 4, 0), "DISABLED", "YES, with a certificate that the server makes itself"),
-    ("collation_server", ServerVersion::new(11, 5, 0), "utf8mb4_general_ci", "utf8mb4_uca1400_ai_ci, also for new tables that name only a character set"),
-    ("character_set_server", ServerVersion::new(11, 6, 0), "latin1", "utf8mb4"),
-    ("innodb_snapshot_isolation", ServerVersion::new(11, 6, 2), "OFF", "ON, so a transaction that changes a row which has changed since its snapshot fails with error 1020"),
+    ("explicit_defaults_for_timestamp", Quirk::ExplicitTimestamps.since(), "OFF", "ON, so new TIMESTAMP columns get no automatic value"),
+    ("histogram_type", Quirk::JsonHistograms.since(), "DOUBLE_PREC_HB", "JSON_HB, with a new cost model: query plans may change"),
+    ("have_ssl", Quirk::TlsByDefault.since(), "DISABLED", "YES, with a certificate that the server makes itself"),
+    ("collation_server", Quirk::Uca1400ByDefault.since(), "utf8mb4_general_ci", "utf8mb4_uca1400_ai_ci, also for new tables that name only a character set"),
+    ("character_set_server", Quirk::Utf8mb4ByDefault.since(), "latin1", "utf8mb4"),
+    ("innodb_snapshot_isolation", Quirk::SnapshotIsolation.since(), "OFF", "ON, so a transaction that changes a row which has changed since its snapshot fails with error 1020"),
 ];
 
 /// None where the nodes stay in their series, or go back.
@@ -63,8 +61,7 @@ fn step(from: ServerVersion, to: ServerVersion) -> Check {
 /// From the manual's page "Upgrading from MariaDB 11.8 to MariaDB 12.3". It is unknown whether they stop a start, so this only
 /// warns. It does so whatever the nodes have configured, because clients use these variables too.
 fn removed_variables(from: ServerVersion, to: ServerVersion) -> Option<Check> {
-    const REMOVED_IN: ServerVersion = ServerVersion::new(12, 0, 0);
-    if from >= REMOVED_IN || to < REMOVED_IN {
+    if !Quirk::LacksOldVariables.comes_between(from, to) {
         return None;
     }
     let text = "MariaDB 12.0 has removed `big_tables`, `large_page_size` and `storage_engine`. A node may not start with them. \
@@ -74,7 +71,7 @@ fn removed_variables(from: ServerVersion, to: ServerVersion) -> Option<Check> {
 
 fn versioned(held: &Inventory, from: ServerVersion, to: ServerVersion) -> Check {
     const CODE: &str = "versioned-tables";
-    if held.versioned_tables.is_empty() || from >= LONGER_TIMESTAMP || to < LONGER_TIMESTAMP {
+    if held.versioned_tables.is_empty() || !Quirk::LongerTimestamp.comes_between(from, to) {
         return Check::pass(CODE, "No system-versioned table is stored in another way.");
     }
     let text = format!(

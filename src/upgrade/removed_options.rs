@@ -1,5 +1,6 @@
 //! The server options that a later version does not start with.
 
+use crate::quirk::Quirk;
 use crate::sql::ServerVersion;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,12 +21,12 @@ const LEAVE_OUT: &str = "leave it out";
 /// ("was removed. It does nothing now").
 #[rustfmt::skip]
 const REMOVED: &[RemovedOption] = &[
-    RemovedOption { name: "wsrep_strict_ddl", removed_in: ServerVersion::new(10, 7, 0), advice: "write wsrep_mode=STRICT_REPLICATION" },
-    RemovedOption { name: "wsrep_replicate_myisam", removed_in: ServerVersion::new(10, 7, 0), advice: "write wsrep_mode=REPLICATE_MYISAM" },
-    RemovedOption { name: "innodb_change_buffer_max_size", removed_in: ServerVersion::new(11, 0, 0), advice: LEAVE_OUT },
-    RemovedOption { name: "debug_no_thread_alarm", removed_in: ServerVersion::new(11, 0, 0), advice: LEAVE_OUT },
-    RemovedOption { name: "max_tmp_tables", removed_in: ServerVersion::new(11, 0, 0), advice: LEAVE_OUT },
-    RemovedOption { name: "old_alter_table", removed_in: ServerVersion::new(11, 0, 0), advice: LEAVE_OUT },
+    RemovedOption { name: "wsrep_strict_ddl", removed_in: Quirk::RefusesOldWsrepOptions.since(), advice: "write wsrep_mode=STRICT_REPLICATION" },
+    RemovedOption { name: "wsrep_replicate_myisam", removed_in: Quirk::RefusesOldWsrepOptions.since(), advice: "write wsrep_mode=REPLICATE_MYISAM" },
+    RemovedOption { name: "innodb_change_buffer_max_size", removed_in: Quirk::RefusesOldOptions.since(), advice: LEAVE_OUT },
+    RemovedOption { name: "debug_no_thread_alarm", removed_in: Quirk::RefusesOldOptions.since(), advice: LEAVE_OUT },
+    RemovedOption { name: "max_tmp_tables", removed_in: Quirk::RefusesOldOptions.since(), advice: LEAVE_OUT },
+    RemovedOption { name: "old_alter_table", removed_in: Quirk::RefusesOldOptions.since(), advice: LEAVE_OUT },
 ];
 
 /// The options among `configured` (names of variables that a file or the command line sets) that the step from one

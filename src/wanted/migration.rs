@@ -7,6 +7,7 @@ use super::tables::{ForeignKeys, TableSteps, table_steps};
 use super::triggers::Triggers;
 use super::{Declared, Schema, differing, renames};
 use crate::failure::Failure;
+use crate::sql::ServerVersion;
 use crate::verify::ObjectKind;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -17,11 +18,16 @@ pub(crate) struct Migration {
 }
 
 impl Migration {
-    /// Both schemas are as one server has printed them.
+    /// Both schemas are as one server of that `version` has printed them.
     ///
     /// # Errors
     /// A table whose definition is not understood.
-    pub(crate) fn between(present: &Schema, wanted: &Schema, foreign_keys: ForeignKeys) -> Result<Self, Failure> {
+    pub(crate) fn between(
+        present: &Schema,
+        wanted: &Schema,
+        foreign_keys: ForeignKeys,
+        version: ServerVersion,
+    ) -> Result<Self, Failure> {
         use ObjectKind as K;
         let changed = differing(present, wanted);
         let of_kind =
@@ -33,7 +39,7 @@ impl Migration {
         let (later, early): (Vec<_>, Vec<_>) =
             routines.partition(|it| present.contains_key(&it.object) || it.object.kind == K::PackageBody);
 
-        let TableSteps { steps: of_tables, mut notes } = table_steps(present, wanted, foreign_keys)?;
+        let TableSteps { steps: of_tables, mut notes } = table_steps(present, wanted, foreign_keys, version)?;
         let mut steps = Vec::from_iter(gone.iter().filter(|it| it.kind > K::Table).map(|it| Step::drop(it)));
         steps.extend(of_kind(K::Sequence).into_iter().chain(early).map(create));
         steps.extend(of_tables);

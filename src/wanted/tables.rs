@@ -13,7 +13,7 @@ use super::{Declared, Schema};
 use crate::ddl::TableDiff;
 use crate::ddl::model::ForeignKey;
 use crate::failure::Failure;
-use crate::sql::quote_name;
+use crate::sql::{ServerVersion, quote_name};
 use crate::verify::{Object, ObjectKind};
 
 /// Which unchanged foreign keys are dropped and added again.
@@ -43,10 +43,15 @@ pub(super) struct TableSteps {
     pub(super) notes: Vec<String>,
 }
 
-pub(super) fn table_steps(present: &Schema, wanted: &Schema, foreign_keys: ForeignKeys) -> Result<TableSteps, Failure> {
+pub(super) fn table_steps(
+    present: &Schema,
+    wanted: &Schema,
+    foreign_keys: ForeignKeys,
+    version: ServerVersion,
+) -> Result<TableSteps, Failure> {
     let renamed = renames::of_tables(present, wanted)?;
     let mut tables = Tables {
-        entries: entries(present, wanted, &BTreeMap::from_iter(renamed.clone()))?,
+        entries: entries(present, wanted, &BTreeMap::from_iter(renamed.clone()), version)?,
         found: TableSteps::default(),
     };
     for (old, new) in &renamed {
@@ -69,6 +74,7 @@ fn entries<'s>(
     present: &'s Schema,
     wanted: &'s Schema,
     renamed: &BTreeMap<String, String>,
+    version: ServerVersion,
 ) -> Result<BTreeMap<String, Entry<'s>>, Failure> {
     let of_tables = |schema: &'s Schema| schema.values().filter(|it| it.object.kind == ObjectKind::Table);
     let mut pairs: BTreeMap<String, (Option<&Declared>, Option<&Declared>)> = BTreeMap::new();
@@ -80,7 +86,7 @@ fn entries<'s>(
     let mut entries = BTreeMap::new();
     for (name, (present, wanted)) in pairs {
         let Some((before, after)) = present.or(wanted).zip(wanted.or(present)) else { continue };
-        let diff = TableDiff::read(&before.sql, &after.sql, &renames::of_columns(before, after)?);
+        let diff = TableDiff::read(&before.sql, &after.sql, &renames::of_columns(before, after)?, version);
         let not_understood = || {
             Failure::refused(format!("The definition of the table `{name}` is not understood. Nothing was changed."))
         };

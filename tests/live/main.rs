@@ -85,6 +85,7 @@ mod upgrade;
 mod uses;
 mod verify;
 mod verify_rows;
+mod versions;
 mod wanted;
 mod ways_back;
 mod workload;
@@ -157,6 +158,7 @@ fn areas() -> Vec<Trial> {
         twin::tests(),
         verify::tests(),
         verify_rows::tests(),
+        versions::tests(),
         wanted::tests(),
         wsrep_status::tests(),
         ways_back::tests(),

@@ -82,6 +82,7 @@ pub fn plan(sandbox: &Sandbox, method: Method, steps: &[Step<'_>]) -> Plan {
         wanted: galera_schema::plan::Override::Auto,
         accepted: Vec::new(),
         check_timeout: None,
+        pauses_purge: false,
         writer: None,
         without: Vec::new(),
         away: Vec::new(),

@@ -10,7 +10,7 @@ use crate::cli::terminal::output::Format;
 use crate::cli::terminal::{output, screen};
 use crate::cli::{Global, block_on};
 use crate::cluster::Connector;
-use crate::cluster::facts::{Tables, observe_all, tables};
+use crate::cluster::facts::{Tables, observe_all, observe_all_within, purge, tables};
 use crate::config::{ConnectionArgs, Settings};
 use crate::engine::commands::definers::definers;
 use crate::engine::commands::keep_dropped::kept;
@@ -21,20 +21,22 @@ use crate::engine::scratch::database::clean;
 use crate::engine::{leftovers, open_run, scarce_ids};
 use crate::failure::{ExitCode, Failure};
 use crate::lint::{TableSize, TableStats};
-use crate::plan::facts::Unseen;
+use crate::plan::facts::{NodeObservation, Unseen, seen_node, seen_nodes};
+use crate::plan::known_problems::known_problems;
 use crate::plan::setup_notes::setup_notes;
 use crate::report;
 use crate::report::status::{BalancerStatus, NodeInBalancer, Status};
-use crate::run::hang::Hang;
 use crate::verify::SCRATCH_PREFIX;
 
 /// Over which time rates are taken.
 const SAMPLE: Duration = Duration::from_millis(500);
+/// How long the whole status may take before a node is suspected of holding it up. A hang is found sooner.
+const USUAL: Duration = Duration::from_secs(5);
 
 /// Cluster, nodes, balancers, and the run in progress.
 ///
 /// Shows what each balancer says beside what the cluster says, and names what does not fit together. Ends with 4 when
-/// a node, a balancer or the journal could not be seen, and when DDL hangs.
+/// a node, a balancer or the journal could not be seen, and when a node is stuck or its purge has stopped.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -91,24 +93,60 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
 /// Looks at everything that is configured.
 pub(crate) async fn observed(connector: &Connector, settings: &Settings) -> Result<Status, Failure> {
     let fleet = Fleet::open(&settings.balancers, connector.nodes(), settings.policy.min_serving)?;
+    let limit = settings.timeouts.connect + SAMPLE;
     let no_hang = async { find_hang(connector).await.map_or(Ok(()), Err) };
-    let everything = async { Ok(everything(connector, settings, &fleet).await) };
-    match tokio::try_join!(no_hang, everything) {
+    let status = async {
+        tokio::select! {
+            status = Box::pin(everything(connector, settings, &fleet)) => Ok(status),
+            nodes = Box::pin(held_up(connector, limit)) => Ok(without_tables(nodes, connector, settings, &fleet).await),
+        }
+    };
+    match tokio::try_join!(no_hang, status) {
         Ok(((), status)) => Ok(status),
-        Err(hang) => Ok(in_hang(hang, connector, settings, &fleet).await),
+        Err(hang) => {
+            let (nodes, _) = observe_all_within(connector, SAMPLE, limit).await;
+            Ok(Status { hang: Some(hang), ..without_tables(nodes, connector, settings, &fleet).await })
+        }
     }
 }
 
-/// Leaves out the application's tables, because reading them would wait for the stuck statement.
-async fn in_hang(hang: Hang, connector: &Connector, settings: &Settings, fleet: &Fleet) -> Status {
-    let (nodes, balancers, run) =
-        tokio::join!(observe_all(connector, SAMPLE), balancers(fleet), open_run_in_hang(connector, settings));
+/// Returns only if a node is silent or has left the cluster. One that is stuck in its abort still takes logins, and
+/// then lets each query run into its timeout.
+async fn held_up(connector: &Connector, limit: Duration) -> Vec<NodeObservation> {
+    tokio::time::sleep(USUAL).await;
+    let (nodes, silent) = observe_all_within(connector, SAMPLE, limit).await;
+    if silent.is_empty() && seen_nodes(&nodes).all(|(_, facts)| facts.cluster_status == "Primary") {
+        std::future::pending::<()>().await;
+    }
+    nodes
+}
+
+/// Leaves out the application's tables, because reading them would wait for the stuck node.
+async fn without_tables(
+    nodes: Vec<NodeObservation>,
+    connector: &Connector,
+    settings: &Settings,
+    fleet: &Fleet,
+) -> Status {
+    let mut answering = connector.clone();
+    for node in nodes.iter().filter(|it| !it.facts.as_ref().is_ok_and(|facts| facts.cluster_status == "Primary")) {
+        answering.leave_out(&node.node, false);
+    }
+    let run = async {
+        if answering.nodes().is_empty() {
+            return Err(Unseen { why: "no node of the primary component answers".to_owned(), grant: None });
+        }
+        Box::pin(open_run_in_hang(&answering, settings)).await.map_err(Unseen::from)
+    };
+    let (balancers, run) = tokio::join!(balancers(fleet), run);
     Status {
-        hang: Some(hang),
+        hang: None,
+        known_problems: known_problems(&nodes),
+        stopped_purge: Vec::new(),
         nodes,
         balancers,
-        run: run.map_err(Unseen::from),
-        kept: Err(Unseen { why: "tables are not read while writes are blocked".to_owned(), grant: None }),
+        run,
+        kept: Err(Unseen { why: "tables are not read while a node is stuck".to_owned(), grant: None }),
         revertible_swaps: Vec::new(),
         leftovers: Vec::new(),
         scarce_ids: Vec::new(),
@@ -135,6 +173,8 @@ async fn everything(connector: &Connector, settings: &Settings, fleet: &Fleet) -
     let at = jiff::Timestamp::now();
     Status {
         hang: None,
+        known_problems: known_problems(&nodes),
+        stopped_purge: stopped_purge(connector, &nodes).await,
         nodes,
         balancers,
         run,
@@ -146,6 +186,15 @@ async fn everything(connector: &Connector, settings: &Settings, fleet: &Fleet) -
         setup_notes,
         at,
     }
+}
+
+/// The names of the nodes whose purge has stopped.
+async fn stopped_purge(connector: &Connector, nodes: &[NodeObservation]) -> Vec<String> {
+    let stopped = connector.on_every_node(async |node| {
+        let can_stop = seen_node(nodes, &node.name)?.purge_can_stop;
+        (can_stop && connector.observe(node, purge::has_stopped).await.ok()?).then(|| node.name.clone())
+    });
+    stopped.await.into_iter().flatten().collect()
 }
 
 async fn balancers(fleet: &Fleet) -> Vec<BalancerStatus> {

@@ -6,6 +6,7 @@ mod disks;
 mod filename;
 mod inflow;
 mod node;
+pub(crate) mod purge;
 mod snapshots;
 mod tables;
 
@@ -28,6 +29,26 @@ use crate::plan::facts::{NodeFacts, NodeObservation, Unseen};
 pub async fn observe_all(connector: &Connector, sample: Duration) -> Vec<NodeObservation> {
     let seen = connector.observe_all(async |session| node::observe(session, sample).await).await;
     connector.nodes().iter().zip(seen).map(|(node, facts)| observation(node, facts)).collect()
+}
+
+/// Like [`observe_all`], but gives each node only so long. Also returns the names of those that were too slow.
+pub(crate) async fn observe_all_within(
+    connector: &Connector,
+    sample: Duration,
+    limit: Duration,
+) -> (Vec<NodeObservation>, Vec<String>) {
+    let look = async |session: &mut Session| node::observe(session, sample).await;
+    let seen =
+        connector.on_every_node(async |node| tokio::time::timeout(limit, connector.observe(node, &look)).await).await;
+    let (mut nodes, mut silent) = (Vec::new(), Vec::new());
+    for (node, answer) in connector.nodes().iter().zip(seen) {
+        let facts = answer.unwrap_or_else(|_| {
+            silent.push(node.name.clone());
+            Err(ClusterError::Unsupported(format!("it does not reply within {} s", limit.as_secs_f64())))
+        });
+        nodes.push(observation(node, facts));
+    }
+    (nodes, silent)
 }
 
 /// Looks at the status and the settings of all nodes, and at nothing else, in the nodes' order. There are no rates.

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use futures_util::future::LocalBoxFuture;
 
 use super::disks::{self, DISKS};
-use super::{activity, unseen};
+use super::{activity, purge, unseen};
 use crate::cluster::{ClusterError, Session};
 use crate::plan::facts::{Counters, NodeFacts, NodeState, Rates, Seen, Unseen};
 use crate::plan::{Grant, UTC_OFFSETS};
@@ -149,6 +149,7 @@ fn facts(session: &Session, status: &Variables, variables: &Variables) -> Result
         provider_options: options,
         replicas: Err(not_checked()),
         follows: false,
+        purge_can_stop: false,
         blockers: Err(not_checked()),
         lock_holders: Err(not_checked()),
         in_use: Vec::new(),
@@ -169,7 +170,16 @@ pub(super) fn observe(session: &mut Session, sample: Duration) -> LocalBoxFuture
         let began = Instant::now();
         let (variables, threads) = (settings_query(), activity::threads_query());
         session
-            .send_ahead(&[STATUS, &variables, &threads, activity::METADATA_LOCKS, activity::OPEN_TABLES, DISKS, GRANTS])
+            .send_ahead(&[
+                STATUS,
+                &variables,
+                &threads,
+                activity::METADATA_LOCKS,
+                activity::OPEN_TABLES,
+                DISKS,
+                GRANTS,
+                purge::VIRTUAL_INDEXES,
+            ])
             .await?;
         let (first, variables) = (status(session).await?, settings(session).await?);
         let threads = activity::threads(session).await?;
@@ -177,6 +187,7 @@ pub(super) fn observe(session: &mut Session, sample: Duration) -> LocalBoxFuture
         let open_before = activity::open_tables(session).await?;
         let disk = disks::holding(session, variables.get("datadir").unwrap_or_default()).await?;
         let (privileges, grants) = privileges(session).await?;
+        let purge_can_stop = purge::can_stop(session).await?;
         tokio::time::sleep(sample.saturating_sub(began.elapsed())).await;
         session.send_ahead(&[STATUS, activity::THREADS, activity::OPEN_TABLES]).await?;
         let last = status(session).await?;
@@ -215,6 +226,7 @@ pub(super) fn observe(session: &mut Session, sample: Duration) -> LocalBoxFuture
             client_sessions: sessions.client_sessions.map(|first| first.min(glance.clients)),
             idle: sessions.idle,
             follows: sessions.follows,
+            purge_can_stop,
             disk_free: disk.map(|disk| disk.free),
             privileges,
             grants,

@@ -10,8 +10,8 @@ use crate::ddl::knowledge::{Fact, Known};
 use crate::ddl::model::{Applied, Key, Table};
 use crate::ddl::profile::ServerProfile;
 use crate::ddl::{Algorithm, Lock, Loss, Reason, losses};
+use crate::quirk::Quirk;
 use crate::reason_code::ReasonCode;
-use crate::sql::ServerVersion;
 
 /// What the server will do with a statement.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -166,7 +166,7 @@ fn altered(
     let gets_expensive = if known.holds(Fact::OnlyRenameOrKeys) {
         known.holds(Fact::SwitchesKeys)
     } else {
-        profile.version >= ServerVersion::new(11, 2, 0)
+        Quirk::CopiesOnline.is_in(profile.version)
     };
     if decision.certain
         && weaker
@@ -290,7 +290,7 @@ fn too_long(before: &Table, after: &Table, algorithm: Algorithm) -> Option<Strin
 fn ignores_algorithm(known: Known, written: &str, profile: &ServerProfile) -> bool {
     let copies =
         [Fact::OrdersRows, Fact::SwitchesKeys, Fact::ChangesEngine, Fact::ChangesPartitioning, Fact::Temporary];
-    let unheeded = profile.version < ServerVersion::new(11, 2, 0) && copies.iter().any(|fact| known.holds(*fact));
+    let unheeded = Quirk::IgnoresAlgorithm.is_in(profile.version) && copies.iter().any(|fact| known.holds(*fact));
     written != "INPLACE" && (unheeded || copies_by_default(profile))
 }
 

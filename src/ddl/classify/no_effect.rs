@@ -4,8 +4,8 @@ use crate::ddl::Reason;
 use crate::ddl::ast::{Body, KeyDef, Operation, Statement};
 use crate::ddl::model::Table;
 use crate::ddl::profile::ServerProfile;
+use crate::quirk::Quirk;
 use crate::reason_code::ReasonCode;
-use crate::sql::ServerVersion;
 
 /// Says so of WAIT, ONLINE and DESC where they do nothing, and of a format that the table has. `before` is the table, where it
 /// is known.
@@ -46,17 +46,17 @@ pub(crate) fn without_effect(statement: &Statement, before: Option<&Table>, prof
         _ => Vec::new(),
     };
     let descends = keys.iter().any(|key| key.parts.iter().any(|part| part.descending));
-    if descends && profile.version < DESCENDING {
+    if descends && !Quirk::DescendingIndexes.is_in(profile.version) {
         reasons.push(Reason::new(
             "desc-ignored",
-            format!("Before {DESCENDING} a key has no order of its own: the server reads DESC, and ignores it."),
+            format!(
+                "Before {} a key has no order of its own: the server reads DESC, and ignores it.",
+                Quirk::DescendingIndexes.since()
+            ),
         ));
     }
     reasons
 }
-
-/// Since then keys descend (MDEV-13756).
-const DESCENDING: ServerVersion = ServerVersion::new(10, 8, 1);
 
 fn added_key(operation: &Operation) -> Option<&KeyDef> {
     match operation {

@@ -8,15 +8,9 @@ use crate::ddl::Flow::{Conditional, Differs, Lost, Ok};
 use crate::ddl::ast::{BaseType, GeneratedKind};
 use crate::ddl::model::{Column, ColumnType, Table};
 use crate::ddl::profile::ServerProfile;
+use crate::quirk::Quirk;
 use crate::reason_code;
-use crate::sql::ServerVersion;
 use crate::sql::quote_name as quote;
-
-/// Before this version appliers took a stored generated column's value from the event: seen on 10.11.19.
-const APPLIERS_TAKE: ServerVersion = ServerVersion::new(11, 0, 0);
-
-/// From this version on they compute it: seen on 11.8.6. What the series between do is not known.
-const APPLIERS_COMPUTE: ServerVersion = ServerVersion::new(11, 8, 0);
 
 /// What each limit asks for: rows from unchanged nodes, rows from changed ones, the condition's code and text.
 /// `{name}`, `{old}` and `{new}` stand for the column and its types.
@@ -136,11 +130,13 @@ fn generated(sides: &mut Sides, old: &Column, new: &Column, profile: &ServerProf
                 );
             }
         }
-        (Some(from), None) if from.kind == GeneratedKind::Stored && profile.version < APPLIERS_TAKE => {
+        (Some(from), None)
+            if from.kind == GeneratedKind::Stored && Quirk::AppliersTakeStored.is_in(profile.version) =>
+        {
             sides.flows(Ok, Conditional);
             unused(sides, new);
         }
-        (None, Some(to)) if to.kind == GeneratedKind::Stored && profile.version >= APPLIERS_COMPUTE => {
+        (None, Some(to)) if to.kind == GeneratedKind::Stored && Quirk::AppliersComputeStored.is_in(profile.version) => {
             sides.flows(Conditional, Ok);
             unused(sides, new);
         }

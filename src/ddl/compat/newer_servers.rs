@@ -3,11 +3,8 @@
 use super::sides::Sides;
 use crate::ddl::Flow;
 use crate::ddl::profile::ServerProfile;
+use crate::quirk::Quirk;
 use crate::reason_code::{RENAMED_COLUMN_UNUSED, UNTESTED_VERSION};
-use crate::sql::ServerVersion;
-
-/// From here on, with `binlog_row_metadata=FULL`, an applier finds the columns of a row by name, not by position.
-const COLUMNS_BY_NAME: ServerVersion = ServerVersion::new(12, 3, 0);
 
 /// A roll under conditions rests on how rows cross between two definitions, and that was only seen on older servers.
 pub(super) fn judge(sides: &mut Sides, profile: &ServerProfile) {
@@ -15,7 +12,7 @@ pub(super) fn judge(sides: &mut Sides, profile: &ServerProfile) {
         return;
     }
     let renames = sides.conditions.iter().any(|condition| condition.code == RENAMED_COLUMN_UNUSED);
-    if renames && profile.full_row_metadata && profile.version >= COLUMNS_BY_NAME {
+    if renames && profile.full_row_metadata && Quirk::AppliersMatchNames.is_in(profile.version) {
         let text = "With binlog_row_metadata=FULL this server finds columns by name, so the values of a renamed one would not arrive.";
         return sides.never(Flow::Lost, Flow::Lost, "columns-by-name", text);
     }

@@ -7,7 +7,8 @@ use super::repair::{printing_settings, read};
 use crate::ddl::ast::KeyType;
 use crate::ddl::model::{Catalog, Column, ForeignKey, Key, Table, Visibility};
 use crate::ddl::parse;
-use crate::sql::quote_name;
+use crate::quirk::Quirk;
+use crate::sql::{ServerVersion, quote_name};
 
 /// A table as it is and as it is wanted. The caller takes the foreign keys out that it drops or adds by other statements.
 pub(crate) struct TableDiff {
@@ -22,7 +23,12 @@ pub(crate) struct TableDiff {
 
 impl TableDiff {
     /// Reads two texts of SHOW CREATE TABLE. `renamed` has old and new names of columns. The table has its wanted name already.
-    pub(crate) fn read(present: &str, wanted: &str, renamed: &[(String, String)]) -> Option<Self> {
+    pub(crate) fn read(
+        present: &str,
+        wanted: &str,
+        renamed: &[(String, String)],
+        version: ServerVersion,
+    ) -> Option<Self> {
         let settings = printing_settings();
         let ((mut present, had_partitions), (wanted, partitions)) =
             (read(present, &settings)?, read(wanted, &settings)?);
@@ -45,7 +51,9 @@ impl TableDiff {
             (std::mem::take(&mut present.foreign_keys), std::mem::take(&mut wanted.foreign_keys));
         // RENAME TABLE renames the foreign keys whose names the server has chosen.
         for key in &mut present_keys {
-            if let Some(number) = key.name.strip_prefix(&format!("{}_ibfk_", present.name)) {
+            if !Quirk::ForeignKeyNamesByTable.is_in(version)
+                && let Some(number) = key.name.strip_prefix(&format!("{}_ibfk_", present.name))
+            {
                 key.name = format!("{}_ibfk_{number}", wanted.name);
             }
         }

@@ -11,11 +11,9 @@ use crate::ddl::ast::GeneratedKind;
 use crate::ddl::model::{Column, ColumnDefault, Table, Visibility};
 use crate::ddl::profile::ServerProfile;
 use crate::ddl::time_zone::is_computed_in_zone;
+use crate::quirk::Quirk;
 use crate::reason_code::{self, ReasonCode};
-use crate::sql::{Function, ServerVersion};
-
-/// From this version on appliers fill in the default of a long column: seen on 11.8.6, and not on 10.11.19.
-const LONG_DEFAULTS_FILLED: ServerVersion = ServerVersion::new(11, 8, 0);
+use crate::sql::Function;
 
 /// Holds two forms of a table against each other.
 pub(super) fn compare(sides: &mut Sides, before: &Table, after: &Table, profile: &ServerProfile) {
@@ -168,9 +166,8 @@ fn added(sides: &mut Sides, before: &Table, new: &Column, profile: &ServerProfil
                 format!("Each node would compute `{}` for itself, and differently.", new.name),
             );
         }
-        // Seen on 10.11.19, and no longer on 11.8.6.
         let compares_computed =
-            profile.version < ServerVersion::new(11, 8, 0) && generated.kind != GeneratedKind::Stored;
+            Quirk::AppliersCompareVirtual.is_in(profile.version) && generated.kind != GeneratedKind::Stored;
         if compares_computed && before.clustered_key().is_none() {
             sides.never(
                 Lost,
@@ -212,7 +209,7 @@ fn added(sides: &mut Sides, before: &Table, new: &Column, profile: &ServerProfil
     }
     let long = new.data_type.base.is_text_or_blob() || new.data_type.base.is_geometry();
     if long
-        && profile.version < LONG_DEFAULTS_FILLED
+        && !Quirk::AppliersFillLongDefaults.is_in(profile.version)
         && matches!(new.default, ColumnDefault::Literal(_) | ColumnDefault::Expression { .. })
     {
         sides.never(

@@ -1,5 +1,6 @@
 //! Faults of released servers that a schema change can run into, with the releases that no longer have them.
 
+use crate::quirk::Releases;
 use crate::sql::ServerVersion;
 
 #[derive(Clone, Copy, Debug)]
@@ -15,6 +16,15 @@ pub struct Bug {
 }
 
 impl Bug {
+    /// The releases that have it, in words.
+    pub fn releases(&self) -> String {
+        match (self.since, self.fixed_in) {
+            ([], fixed) => Releases::Before(fixed).to_string(),
+            (since, []) => Releases::Only(since).to_string(),
+            (since, fixed) => Releases::Between(since, fixed).to_string(),
+        }
+    }
+
     /// Whether a server of this version has it. A version without its last number stands for all releases of its series,
     /// and has what all of them have.
     pub(crate) fn is_in(&self, version: ServerVersion) -> bool {
@@ -37,7 +47,7 @@ const fn bug(id: &'static str, text: &'static str, fixed_in: &'static [ServerVer
 
 /// The table: every fault that this program knows, for schema changes and upgrades alike. Source of each row: the release
 /// notes of the versions named, and the issue.
-pub(crate) const BUGS: &[Bug] = &[
+pub const BUGS: &[Bug] = &[
     bug(
         "MDEV-21189",
         "DROP PARTITION in RSU with sql_log_bin=0 hangs the node.",

@@ -3,13 +3,11 @@
 use crate::ddl::ast::{
     BaseType, Body, Class, ColumnDef, KeyDef, KeyOption, KeyType, Operation, PartitionOp, Statement,
 };
+use crate::quirk::Quirk;
 use crate::sql::{Dialect, Lexer, ServerVersion, Span, Token, TokenKind, tokens};
 
 /// What servers before this have is not looked at.
 const OLDEST: ServerVersion = ServerVersion::new(10, 6, 0);
-
-/// MySQL's collations are known since 11.4.5 (MDEV-20912); those for single languages with accents and case are not.
-const MYSQL_COLLATIONS: ServerVersion = ServerVersion::new(11, 4, 5);
 
 /// Something that came with a version.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -43,14 +41,15 @@ pub(crate) fn features(statement: &Statement, text: &str, dialect: Dialect) -> V
         Body::AlterTable(alter) => {
             for clause in &alter.clauses {
                 let span = clause.span;
-                let v = ServerVersion::new;
                 match &clause.operation {
                     Operation::AddColumn { column, .. }
                     | Operation::ModifyColumn { column, .. }
                     | Operation::ChangeColumn { column, .. } => of_column(column, &mut add),
-                    Operation::RenameColumn { .. } => add(span, "RENAME COLUMN", Some(v(10, 5, 2))),
-                    Operation::RenameKey { .. } => add(span, "RENAME INDEX", Some(v(10, 5, 2))),
-                    Operation::AlterKey { .. } => add(span, "ALTER INDEX .. IGNORED", Some(v(10, 6, 0))),
+                    Operation::RenameColumn { .. } => add(span, "RENAME COLUMN", Some(Quirk::RenameClauses.since())),
+                    Operation::RenameKey { .. } => add(span, "RENAME INDEX", Some(Quirk::RenameClauses.since())),
+                    Operation::AlterKey { .. } => {
+                        add(span, "ALTER INDEX .. IGNORED", Some(Quirk::IgnoredIndexes.since()))
+                    }
                     Operation::AddKey(key) => of_key(key, &mut add),
                     Operation::Option(option) if option.name == "collate" => {
                         of_collation(option.span, &option.value, &mut add);
@@ -60,13 +59,13 @@ pub(crate) fn features(statement: &Statement, text: &str, dialect: Dialect) -> V
                     }
                     Operation::Partition(op) => {
                         if let PartitionOp::ConvertToTable { .. } | PartitionOp::ConvertFromTable { .. } = &**op {
-                            add(span, "CONVERT PARTITION", Some(v(10, 7, 1)));
+                            add(span, "CONVERT PARTITION", Some(Quirk::ConvertPartition.since()));
                         }
                         // MDEV-22164; 10.11.19 refuses it.
                         if let PartitionOp::Exchange { validation: false, .. }
                         | PartitionOp::ConvertFromTable { validation: false, .. } = &**op
                         {
-                            add(span, "WITHOUT VALIDATION", Some(v(11, 4, 0)));
+                            add(span, "WITHOUT VALIDATION", Some(Quirk::WithoutValidation.since()));
                         }
                     }
                     _ => {}
@@ -90,10 +89,10 @@ pub(crate) fn features(statement: &Statement, text: &str, dialect: Dialect) -> V
 
 fn of_column(column: &ColumnDef, add: &mut impl FnMut(Span, &str, Option<ServerVersion>)) {
     let (name, since) = match column.data_type.name {
-        BaseType::Uuid => ("type UUID", ServerVersion::new(10, 7, 0)),
-        BaseType::Inet4 => ("type INET4", ServerVersion::new(10, 10, 0)),
-        BaseType::Vector => ("type VECTOR", ServerVersion::new(11, 7, 1)),
-        BaseType::XmlType => ("type XMLTYPE", ServerVersion::new(12, 3, 0)),
+        BaseType::Uuid => ("type UUID", Quirk::UuidType.since()),
+        BaseType::Inet4 => ("type INET4", Quirk::Inet4Type.since()),
+        BaseType::Vector => ("type VECTOR", Quirk::VectorType.since()),
+        BaseType::XmlType => ("type XMLTYPE", Quirk::XmlType.since()),
         _ => ("", OLDEST),
     };
     if since > OLDEST {
@@ -107,15 +106,15 @@ fn of_column(column: &ColumnDef, add: &mut impl FnMut(Span, &str, Option<ServerV
 fn of_collation(span: Span, name: &str, add: &mut impl FnMut(Span, &str, Option<ServerVersion>)) {
     let lower = name.to_ascii_lowercase();
     if lower.contains("_0900_") {
-        add(span, &format!("collation {lower}"), Some(MYSQL_COLLATIONS));
+        add(span, &format!("collation {lower}"), Some(Quirk::MysqlCollations.since()));
     } else if lower.contains("uca1400") {
-        add(span, &format!("collation {lower}"), Some(ServerVersion::new(10, 10, 1)));
+        add(span, &format!("collation {lower}"), Some(Quirk::Uca1400Collations.since()));
     }
 }
 
 fn of_key(key: &KeyDef, add: &mut impl FnMut(Span, &str, Option<ServerVersion>)) {
     if key.key_type == KeyType::Vector {
-        add(key.span, "VECTOR index", Some(ServerVersion::new(11, 7, 1)));
+        add(key.span, "VECTOR index", Some(Quirk::VectorType.since()));
     }
     for option in &key.options {
         match option {
@@ -146,7 +145,7 @@ fn alias_of_delete(text: &str, dialect: Dialect) -> Option<Feature> {
         Feature {
             span: alias.span,
             name: "alias in DELETE FROM".to_owned(),
-            since: Some(ServerVersion::new(11, 6, 0)),
+            since: Some(Quirk::DeleteAlias.since()),
             instead: Some(format!("DELETE {short} FROM {table} AS {short} ..")),
         }
     })

@@ -1,5 +1,6 @@
 //! Reserved words.
 
+use crate::quirk::Quirk;
 use crate::sql::ServerVersion;
 
 /// Words that cannot name a column without quotes, found by trying all words of `information_schema.KEYWORDS` on
@@ -33,14 +34,13 @@ const RESERVED: &[&str] = &[
     "zerofill",
 ];
 
-/// Words that only some of the maintained series reserve, and since when. OFFSET and ROW_NUMBER: MariaDB's list of
-/// reserved words; the others: 11.8.6 refuses them and 10.11.19 does not.
+/// Words that only some of the maintained series reserve, and since when.
 const SINCE: &[(&str, ServerVersion)] = &[
-    ("offset", ServerVersion::new(10, 6, 0)),
-    ("row_number", ServerVersion::new(10, 7, 0)),
-    ("sql_after_gtids", ServerVersion::new(11, 8, 0)),
-    ("sql_before_gtids", ServerVersion::new(11, 8, 0)),
-    ("vector", ServerVersion::new(11, 7, 0)),
+    ("offset", Quirk::ReservesOffset.since()),
+    ("row_number", Quirk::ReservesRowNumber.since()),
+    ("sql_after_gtids", Quirk::ReservesGtidWords.since()),
+    ("sql_before_gtids", Quirk::ReservesGtidWords.since()),
+    ("vector", Quirk::ReservesVector.since()),
 ];
 
 /// The words that some supported versions take for names, and later ones do not.

@@ -425,7 +425,9 @@ impl Catalog {
         // Foreign keys that InnoDB named after the table follow its name.
         let prefix = format!("{}_ibfk_", before.name);
         for key in &mut table.foreign_keys {
-            if let Some(number) = key.name.strip_prefix(&prefix) {
+            if !self.settings.names_foreign_keys_by_table()
+                && let Some(number) = key.name.strip_prefix(&prefix)
+            {
                 key.name = format!("{}_ibfk_{number}", to.name.value);
             }
         }

@@ -1,5 +1,6 @@
 //! What a server fills in where a definition is silent.
 
+use crate::quirk::Quirk;
 use crate::sql::{Dialect, ServerVersion};
 
 /// The server variables that decide what a definition means.
@@ -28,7 +29,7 @@ pub struct Settings {
 impl Settings {
     /// From 12.1 on the name of a foreign key is unique within its table only, and one that the server gives is a number (MDEV-28933).
     pub(crate) fn names_foreign_keys_by_table(&self) -> bool {
-        self.dialect.version >= ServerVersion::new(12, 1, 0)
+        Quirk::ForeignKeyNamesByTable.is_in(self.dialect.version)
     }
 
     /// The name of a database or a table as the server keeps it.
@@ -37,13 +38,9 @@ impl Settings {
     }
 
     /// The defaults of an unconfigured server of this version, on Linux.
-    ///
-    /// Sources: explicit_defaults_for_timestamp is ON since 10.10 (MDEV-28632); the server's character set is utf8mb4
-    /// since 11.6 (MDEV-19123), latin1 before; character_set_collations holds uca1400_ai_ci for the Unicode sets
-    /// since 11.5 (MDEV-25829).
     pub fn of(version: ServerVersion) -> Self {
-        let unicode = version >= ServerVersion::new(11, 6, 0);
-        let uca1400 = version >= ServerVersion::new(11, 5, 0);
+        let unicode = Quirk::Utf8mb4ByDefault.is_in(version);
+        let uca1400 = Quirk::Uca1400ByDefault.is_in(version);
         let (charset, collation) =
             if unicode { ("utf8mb4", "utf8mb4_uca1400_ai_ci") } else { ("latin1", "latin1_swedish_ci") };
         let charset_collations = ["utf8mb3", "utf8mb4", "ucs2", "utf16", "utf32"]
@@ -58,7 +55,7 @@ impl Settings {
             collation: Some(collation.to_owned()),
             charset_assumed: true,
             row_format: "DYNAMIC".to_owned(),
-            explicit_defaults_for_timestamp: version >= ServerVersion::new(10, 10, 0),
+            explicit_defaults_for_timestamp: Quirk::ExplicitTimestamps.is_in(version),
             charset_collations,
         }
     }

@@ -4,7 +4,8 @@ use crate::ddl::ast::{
     CheckDef, ForeignKeyDef, Ident, IndexType, KeyDef, KeyOption, KeyPart, KeyType, References, ReferentialAction,
     TableOption,
 };
-use crate::sql::{Cursor, ServerVersion};
+use crate::quirk::Quirk;
+use crate::sql::Cursor;
 
 /// What stands in the parentheses of CREATE TABLE, or after ADD, and is no column.
 pub(super) enum Element {
@@ -17,14 +18,11 @@ pub(super) enum Element {
 
 const INDEX: &[&str] = &["INDEX", "KEY"];
 
-/// From here on VECTOR begins a key, and is a column's name in quotes only; before, it was a name like any other.
-const VECTOR_IS_RESERVED: ServerVersion = ServerVersion::new(11, 7, 0);
-
 impl Cursor<'_> {
     /// Whether a key, a constraint or a period begins here, and no column.
     pub(super) fn is_element(&self) -> bool {
         self.is_any(&["INDEX", "KEY", "UNIQUE", "PRIMARY", "FULLTEXT", "SPATIAL", "FOREIGN", "CONSTRAINT", "CHECK"])
-            || self.is("VECTOR") && (self.dialect.version >= VECTOR_IS_RESERVED || self.is_any_at(1, INDEX))
+            || self.is("VECTOR") && (Quirk::ReservesVector.is_in(self.dialect.version) || self.is_any_at(1, INDEX))
             || self.are(&["PERIOD", "FOR"])
     }
 

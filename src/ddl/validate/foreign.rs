@@ -8,7 +8,7 @@ use crate::ddl::ast::{
 use crate::ddl::classify::{TypeChange, compare};
 use crate::ddl::model::{Applied, Column, ColumnId, ColumnType, ForeignKey, Key, Lookup, Table, same_name};
 use crate::ddl::{Algorithm, Refusal, judge};
-use crate::sql::ServerVersion;
+use crate::quirk::Quirk;
 
 /// A foreign key of another table, or of the same one, that refers to a table.
 struct Child<'a> {
@@ -467,8 +467,8 @@ impl ChangedTable<'_> {
             let redundant = self.before.options.row_format.as_deref() == Some("REDUNDANT");
             let refused = match compare(self.before, old, new, redundant) {
                 TypeChange::Same => false,
-                TypeChange::InEngine => self.scene.profile.version.has_fix(KEEPS_TYPES),
-                TypeChange::Stored => checked || self.scene.profile.version.has_fix(KEEPS_TYPES),
+                TypeChange::InEngine => Quirk::ForeignKeysKeepTypes.is_in(self.scene.profile.version),
+                TypeChange::Stored => checked || Quirk::ForeignKeysKeepTypes.is_in(self.scene.profile.version),
             };
             if refused {
                 return Some(format!(
@@ -492,15 +492,3 @@ impl ChangedTable<'_> {
             .then(|| format!("The foreign key {label} needs the key `{}`. First: {way}", had.name))
     }
 }
-
-/// From here on a column of a foreign key keeps its type even where only its definition would change (MDEV-31086).
-const KEEPS_TYPES: &[ServerVersion] = &[
-    ServerVersion::new(10, 4, 31),
-    ServerVersion::new(10, 5, 22),
-    ServerVersion::new(10, 6, 15),
-    ServerVersion::new(10, 9, 8),
-    ServerVersion::new(10, 10, 6),
-    ServerVersion::new(10, 11, 5),
-    ServerVersion::new(11, 0, 3),
-    ServerVersion::new(11, 1, 2),
-];

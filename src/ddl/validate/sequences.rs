@@ -3,19 +3,9 @@
 use super::Scene;
 use crate::ddl::Refusal;
 use crate::ddl::ast::{Kind, SequenceDef};
+use crate::quirk::Quirk;
 use crate::reason_code::ReasonCode;
-use crate::sql::{ServerVersion, Span};
-
-/// Since then Galera refuses sequences that cache values and count by themselves (MDEV-30388).
-const CHECKED: &[ServerVersion] = &[
-    ServerVersion::new(10, 4, 30),
-    ServerVersion::new(10, 5, 21),
-    ServerVersion::new(10, 6, 14),
-    ServerVersion::new(10, 9, 7),
-    ServerVersion::new(10, 10, 5),
-    ServerVersion::new(10, 11, 4),
-    ServerVersion::new(11, 0, 2),
-];
+use crate::sql::Span;
 
 /// The option by which nodes would give out the same values; `None` where they do not. For ALTER SEQUENCE only what it
 /// names counts: the server looks at the defaults of all that it does not name, and not at the sequence (measured).
@@ -29,7 +19,7 @@ pub(crate) fn shared_cache(sequence: &SequenceDef) -> Option<Option<Span>> {
 pub(super) fn refusals(scene: &Scene<'_>, sequence: &SequenceDef, found: &mut Vec<Refusal>) {
     let version = scene.profile.version;
     // A series without its last number stands for what is in use.
-    let checked = version.has_fix(CHECKED) || version.patch == 0 && version >= ServerVersion::new(10, 4, 0);
+    let checked = Quirk::ChecksSequences.is_in(version) || version.patch == 0 && Quirk::Galera4.is_in(version);
     if let Some(span) = shared_cache(sequence).filter(|_| checked && !sequence.temporary) {
         let what = if scene.statement.kind == Kind::AlterSequence { "ALTER SEQUENCE" } else { "a sequence" };
         let text = format!(

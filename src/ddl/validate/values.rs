@@ -6,6 +6,7 @@ use std::net::Ipv6Addr;
 use crate::ddl::ServerProfile;
 use crate::ddl::ast::BaseType;
 use crate::ddl::model::ColumnType;
+use crate::quirk::Quirk;
 use crate::sql::{ServerVersion, TokenKind, tokens, unquote};
 
 /// What a literal says.
@@ -180,7 +181,7 @@ fn members_misfit(literal: &Literal, data_type: &ColumnType, names: fn(&str) -> 
 
 /// The last year of TIMESTAMP, one more than it is sure to end in. MDEV-32188 has made it longer.
 fn last_timestamp(version: ServerVersion) -> u32 {
-    if version >= ServerVersion::new(11, 5, 0) { 2107 } else { 2039 }
+    if Quirk::LongerTimestamp.is_in(version) { 2107 } else { 2039 }
 }
 
 /// Whether a day is none: too many months or days, or a zero that `sql_mode` forbids.

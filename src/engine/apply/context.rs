@@ -136,6 +136,14 @@ impl<'a> Context<'a> {
         Ok(table)
     }
 
+    /// Pauses purge during `send`, where the cluster needs that. `send` waits until all nodes have its DDL.
+    pub(crate) async fn without_purge(&mut self, send: impl AsyncFnOnce(&mut Self) -> Answer) -> Answer {
+        let paused = Box::pin(self.nodes.purge.begin(&self.nodes.connector, &self.nodes.all)).await;
+        let answer = Box::pin(send(self)).await;
+        paused.end().await;
+        answer
+    }
+
     pub(crate) fn statements(&self) -> Vec<&'a PlannedStatement> {
         self.plan.statements_of(self.pass)
     }

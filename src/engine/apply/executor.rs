@@ -35,6 +35,9 @@ impl<'a> Executor<'a> {
     pub(crate) async fn act(&mut self, state: &State, action: &Action, stop: &Stop) -> Answer {
         self.cx.nodes.must_go_on = state.nodes.iter().any(|node| !node.in_service());
         let answer = self.dispatch(state, action, stop).await;
+        for problem in std::mem::take(&mut self.cx.nodes.purge.problems) {
+            self.cx.hint(problem);
+        }
         members::reconsidered(&mut self.cx, state, action, answer).await
     }
 
@@ -58,6 +61,7 @@ impl<'a> Executor<'a> {
             {
                 return failure;
             }
+            Box::pin(prepare_purge_pause(cx, action)).await;
             let answer = match *action {
                 Action::Survey => {
                     members::surveyed(cx, state, async |cx| Box::pin(surveyor.survey(cx, turns, state)).await).await
@@ -96,14 +100,14 @@ impl<'a> Executor<'a> {
                 Action::Kill { node } => rsu.kill(cx, node).await,
                 Action::Clear => clear(cx, state).await,
                 Action::Toi { direction } => {
-                    let answer = match toi::run(cx, direction).await {
+                    let answer = match cx.without_purge(async |cx| toi::run(cx, direction).await).await {
                         Answer::Done if direction == Direction::Forward => without_default::everywhere(cx).await,
                         other => other,
                     };
                     write_watch::lower(cx).await;
                     answer
                 }
-                Action::SendBatch { passes } => batch::send(cx, passes, stop).await,
+                Action::SendBatch { passes } => cx.without_purge(async |cx| batch::send(cx, passes, stop).await).await,
                 Action::CountBatch { passes } => batch::count(cx, passes).await,
                 Action::Copy => copy::fill(cx).await,
                 Action::Swap => copy::swap(cx).await,
@@ -113,6 +117,19 @@ impl<'a> Executor<'a> {
             Box::pin(reload_triggers(cx, state, action, &answer)).await;
             answer
         })
+    }
+}
+
+/// Creates the table by which purge is paused, before the first action that leads to DDL in TOI.
+async fn prepare_purge_pause(cx: &mut Context<'_>, action: &Action) {
+    use Action as A;
+    let leads_to_toi =
+        matches!(action, A::Clear | A::Toi { .. } | A::SendBatch { .. } | A::Copy | A::Swap | A::Tidy | A::Unguard);
+    if cx.plan.pauses_purge && leads_to_toi && !cx.nodes.purge.is_enabled() {
+        match cx.own_table("purge_pause", "id INT PRIMARY KEY").await {
+            Ok(table) => cx.nodes.purge.enable(&cx.nodes.connector, table).await,
+            Err(error) => cx.nodes.purge.has_failed("the nodes", &error),
+        }
     }
 }
 

@@ -5,10 +5,13 @@ use std::collections::BTreeSet;
 use crate::cluster::facts::{being_written, table_graph};
 use crate::cluster::{Connector, Node};
 use crate::ddl::Reason;
+use crate::ddl::ast::Kind;
+use crate::lint::in_plan::server_bug;
 use crate::ordering::{CLUSTER_HANG, Ddl, TableGraph, hang_warning};
 use crate::plan::check::may;
 use crate::plan::facts::{NodeFacts, NodeObservation, TableName, seen_nodes};
 use crate::plan::{Analysis, Hang, Level, Method, Named, Plan, SWAP_BACK_TABLE_PREFIX};
+use crate::quirk::Quirk;
 
 /// Reads the graph from the first node that answers, if a statement needs it. An error is left to the run, which reads
 /// the same.
@@ -46,6 +49,29 @@ pub(super) fn annotate(mut graph: TableGraph, nodes: &[NodeObservation], analyse
             }
         }
         graph.follow(&ddl);
+    }
+}
+
+/// Says at the first statement concerned that the server is too old for the clause that names connected tables.
+pub(super) fn name_old_server(plan: &mut Plan, analyses: &[Analysis]) {
+    let (quirk, version) = (Quirk::LosesTableList, plan.dialect().version);
+    if !quirk.is_in(version) {
+        return;
+    }
+    for (planned, analysis) in plan.statements.iter_mut().zip(analyses) {
+        let alters = matches!(
+            analysis.effect.kind,
+            Kind::AlterTable | Kind::CreateIndex | Kind::DropIndex | Kind::OptimizeTable
+        );
+        if alters && planned.method() != Method::ShadowTable && !analysis.methods.connections.unordered.is_empty() {
+            planned.reasons.push(server_bug(format!(
+                "MariaDB {version} has {}: the clause that names connected tables has no effect. So TOI is safe for \
+                 this statement only while nobody writes to them. That concerns releases {}.",
+                quirk.entry().source,
+                quirk.entry().releases
+            )));
+            return;
+        }
     }
 }
 

@@ -308,6 +308,8 @@ impl<'a> Planning<'a> {
             build(analyses.clone(), &Situation { wanted, accepted, ..situation })
         });
         warn_in(&mut plan, &tables.before, &self.settings.lint);
+        connections::name_old_server(&mut plan, &analyses);
+        plan.pauses_purge = seen_nodes(nodes).any(|(_, facts)| facts.purge_can_stop);
         name_definer(&mut plan, account);
         note_tiny_tables(&mut plan, &tables.sizes, &tables.definitions);
         let farthest = seen_nodes(&self.cluster.nodes).map(|(_, facts)| facts.round_trip).max();

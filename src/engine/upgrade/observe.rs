@@ -6,12 +6,10 @@ use std::time::Duration;
 use crate::cluster::{ClusterError, Connector, Node, Session, quote_text};
 use crate::ddl::knowledge::newly_reserved;
 use crate::plan::facts::{NodeObservation, seen_node};
+use crate::quirk::Quirk;
 use crate::sql::ServerVersion;
 use crate::upgrade::Inventory;
 use crate::verify::SYSTEM_DATABASES;
-
-/// From this version on, each compression algorithm except zlib is a plugin, in a package of its own.
-const COMPRESSION_IS_PLUGGED_IN: ServerVersion = ServerVersion::new(10, 7, 0);
 
 /// Computes each node's rates from its counters and those of an `earlier` observation, taken `apart` ago.
 pub(super) fn rate(nodes: &mut [NodeObservation], earlier: &[NodeObservation], apart: Duration) {
@@ -57,7 +55,7 @@ pub(super) async fn needed_files(
         information_schema.innodb_sys_tablespaces WHERE IF(flag & 16, flag >> 5 & 7 = number, flag & 65536 AND EXISTS (SELECT 1 FROM \
         information_schema.global_status WHERE variable_name = UPPER(CONCAT('innodb_have_', known.name)) AND variable_value = 'ON')))";
     let mut files = plugins(connector, node).await?;
-    for sql in [OF_GALERA].into_iter().chain((to >= COMPRESSION_IS_PLUGGED_IN).then_some(OF_COMPRESSION)) {
+    for sql in [OF_GALERA].into_iter().chain(Quirk::CompressionPlugins.is_in(to).then_some(OF_COMPRESSION)) {
         let rows = connector.observe(node, async |session| session.query(sql).await).await?;
         files.extend(rows.iter().map(|row| row.get(0)).collect::<Result<Vec<String>, _>>()?);
     }

@@ -7,7 +7,7 @@ use crate::ddl::knowledge::known_bugs;
 use crate::ddl::model::{BaseType, Table};
 use crate::ddl::{Algorithm, Lock, with_lock};
 use crate::lint::{Edit, Group, ParsedFile, Rule, Severity, Sink, Unit};
-use crate::ordering::COPIES_ONLINE;
+use crate::quirk::Quirk;
 use crate::sql::ServerVersion;
 
 pub(super) const RULE: Rule = Rule::new("known-server-bug", Group::Migration, Severity::Warning)
@@ -28,8 +28,8 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
     let mut reported = HashSet::default();
     for unit in &file.units {
         for bug in &bugs {
-            // The way out is another release: once for a file is enough.
-            if !meets(bug.id, file, unit) || !reported.insert((bug.id, unit.direction)) {
+            // The way out is another release: once for a file is enough. A plan chooses the statement by its method.
+            if !meets(bug.id, file, unit) || !(file.context.is_for_plan || reported.insert((bug.id, unit.direction))) {
                 continue;
             }
             let fixed: Vec<String> = bug.fixed_in.iter().map(ToString::to_string).collect();
@@ -68,7 +68,7 @@ fn hangs(file: &ParsedFile<'_>, sink: &mut Sink) {
 
 /// A copy of a partitioned table under LOCK=NONE keeps writes that were rolled back (docs/hangs.md).
 fn online_copies(file: &ParsedFile<'_>, sink: &mut Sink) {
-    if file.context.version.is_none_or(|version| version < COPIES_ONLINE) {
+    if file.context.version.is_none_or(|version| !Quirk::CopiesOnline.is_in(version)) {
         return;
     }
     for (unit, alter) in file.alters() {
@@ -101,7 +101,8 @@ fn meets(bug: &str, file: &ParsedFile<'_>, unit: &Unit<'_>) -> bool {
         }
         "MDEV-32282" => kind == Kind::Flush,
         "MDEV-33064" => file.cost(unit).is_some_and(|cost| {
-            matches!(cost.algorithm, Algorithm::Nocopy | Algorithm::Inplace) && kind == Kind::AlterTable
+            matches!(cost.algorithm, Algorithm::Nocopy | Algorithm::Inplace)
+                && matches!(kind, Kind::AlterTable | Kind::CreateIndex | Kind::DropIndex)
         }),
         "MDEV-33214" => {
             let adds_text = |op: &Operation| matches!(op, Operation::AddColumn { column, .. } if column.data_type.name == BaseType::VarChar);

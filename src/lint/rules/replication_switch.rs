@@ -3,7 +3,7 @@
 use super::cluster_stall::may_take_long;
 use crate::ddl::ast::{Assignment, Body, Scope};
 use crate::lint::{Group, ParsedFile, Rule, Severity, Sink, Unit};
-use crate::sql::ServerVersion;
+use crate::quirk::Quirk;
 
 pub(super) const RULE: Rule = Rule::new("replication-switch", Group::Galera, Severity::Error)
     .on_the_way_down()
@@ -70,9 +70,8 @@ fn judge(file: &ParsedFile<'_>, unit: &Unit<'_>, assignment: &Assignment, change
             "A schema change that lasts longer is stopped on this node and goes on on the others: the schemas differ from then \
              on, and nothing reports it.",
         ),
-        // Up to 11.4 (MDEV-33655).
         "alter_algorithm" | "old_alter_table"
-            if changes && value != "default" && file.context.version_or_usual() < ServerVersion::new(11, 5, 0) =>
+            if changes && value != "default" && Quirk::HeedsAlterAlgorithm.is_in(file.context.version_or_usual()) =>
         {
             (
                 Severity::Warning,

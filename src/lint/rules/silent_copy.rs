@@ -2,7 +2,7 @@
 
 use crate::ddl::ast::Operation;
 use crate::lint::{Group, ParsedFile, Rule, Severity, Sink};
-use crate::sql::ServerVersion;
+use crate::quirk::Quirk;
 
 pub(super) const RULE: Rule = Rule::new("silent-copy", Group::Stall, Severity::Error)
     .needs_context()
@@ -35,8 +35,7 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
         };
         let table = unit.quoted(&alter.table);
         let guarded = alter.algorithm.as_deref().is_some_and(|algorithm| !matches!(algorithm, "COPY" | "DEFAULT"));
-        // Measured: 10.11.19 accepts and copies, 11.8.6 refuses. Where the line lies in between was not looked at.
-        let refuses = file.context.version.is_some_and(|version| version >= ServerVersion::new(11, 8, 0));
+        let refuses = file.context.version.is_some_and(|version| Quirk::RefusesHiddenCopy.is_in(version));
         let message = match (guarded, refuses) {
             (true, true) => {
                 format!("{what} needs a copy of {table}, so the server refuses this ALGORITHM.")

@@ -5,6 +5,7 @@ use crate::ddl::ast::{Body, KeyDef, Operation};
 use crate::ddl::knowledge::{Feature, features};
 use crate::lint::context::OLDEST;
 use crate::lint::{Group, ParsedFile, Rule, Severity, Sink, Unit};
+use crate::quirk::Quirk;
 use crate::sql::ServerVersion;
 
 pub(super) const RULE: Rule = Rule::new("version-gated-feature", Group::Migration, Severity::Error)
@@ -14,9 +15,6 @@ pub(super) const RULE: Rule = Rule::new("version-gated-feature", Group::Migratio
 
 /// The first stable release of a series has at most this number.
 const STABLE: u16 = 4;
-
-/// The first version that keeps an index in the order that DESC asks for.
-const DESCENDING: ServerVersion = ServerVersion::new(10, 8, 0);
 
 fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
     for unit in &file.units {
@@ -54,10 +52,11 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
                 _ => {}
             }
         }
-        let old = file.context.version.is_some_and(|version| version.series() < DESCENDING.series());
+        let descending = ServerVersion { patch: 0, ..Quirk::DescendingIndexes.since() };
+        let old = file.context.version.is_some_and(|version| version.series() < descending.series());
         if let Some(part) = keys(unit).flat_map(|key| &key.parts).find(|part| part.descending).filter(|_| old) {
             // No server fails on it.
-            sink.report(unit.range(part.span), format!("DESC has no effect in an index before MariaDB {DESCENDING}."))
+            sink.report(unit.range(part.span), format!("DESC has no effect in an index before MariaDB {descending}."))
                 .severity(Severity::Info);
         }
     }

@@ -4,8 +4,8 @@ use super::conditions::{can_open, has_foreign_key, table_has};
 use super::form::{ABSENT, Spelling, Trial, inserted, joined, replaced_default};
 use crate::ddl::ast::{AlterTable, Operation};
 use crate::ordering::graph::{TableGraph, Tables};
-use crate::ordering::locks::KEEPS_TABLE_LIST;
 use crate::ordering::statement::Ddl;
+use crate::quirk::Quirk;
 use crate::sql::{TableName, quote_name};
 
 impl TableGraph {
@@ -21,7 +21,7 @@ impl TableGraph {
                 return Some(self.by_foreign_key(ddl, alter, key, unordered)?.provided(has_foreign_key(&table, key)));
             }
         }
-        self.server.dialect.version.has_fix(&KEEPS_TABLE_LIST).then(|| self.by_column(ddl, alter, unordered))?
+        (!Quirk::LosesTableList.is_in(self.server.dialect.version)).then(|| self.by_column(ddl, alter, unordered))?
     }
 
     /// Repeats the name of one of the table's foreign keys under IF NOT EXISTS. That gives keys on every server, and

@@ -3,10 +3,10 @@
 use super::comments::for_servers;
 use super::conditions::{alters_instantly, table_has};
 use super::form::{Form, Spelling, joined, replaced_default};
-use super::rename::RENAME_IF_EXISTS;
 use crate::ddl::ast::{Body, Kind};
 use crate::ordering::graph::{TableGraph, Tables};
 use crate::ordering::statement::Ddl;
+use crate::quirk::Quirk;
 use crate::sql::{TableName, quote_name};
 
 /// What the name of a table begins with between its RENAME and its DROP. `verify` reports one that is left.
@@ -32,7 +32,7 @@ impl TableGraph {
     pub(crate) fn renaming_away(&self, ddl: &Ddl, stamp: u64) -> Option<Spelling> {
         let disposal = Disposal::OnEachNode(stamp);
         match (&ddl.tree.body, ddl.tree.kind) {
-            _ if self.removed_by(ddl).is_empty() || self.server.dialect.version < RENAME_IF_EXISTS => None,
+            _ if self.removed_by(ddl).is_empty() || !Quirk::RenameIfExists.is_in(self.server.dialect.version) => None,
             (Body::TruncateTable { table, .. }, _) => self.truncate(ddl, &ddl.name(table), disposal),
             (Body::Drop(drop), Kind::DropTable) => self.drop_table(ddl, drop.if_exists, disposal),
             _ => None,

@@ -5,9 +5,8 @@ use super::form::{ABSENT, Spelling, inserted, joined};
 use crate::ddl::ast::Rename;
 use crate::ordering::graph::{TableGraph, Tables};
 use crate::ordering::statement::Ddl;
-use crate::sql::{ServerVersion, TableName};
-
-pub(super) const RENAME_IF_EXISTS: ServerVersion = ServerVersion::new(10, 5, 2);
+use crate::quirk::Quirk;
+use crate::sql::TableName;
 
 impl TableGraph {
     pub(super) fn rename_table(
@@ -26,7 +25,7 @@ impl TableGraph {
             }
             tables.insert(ddl.name(to));
         }
-        if self.server.dialect.version < RENAME_IF_EXISTS {
+        if !Quirk::RenameIfExists.is_in(self.server.dialect.version) {
             return None;
         }
         let own = self.own_tables(ddl);

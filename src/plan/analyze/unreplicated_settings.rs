@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 use crate::ddl::ast::{Assignment, Body, CreateSource, Kind, Scope, Statement};
 use crate::ddl::{Reason, ServerProfile};
-use crate::sql::ServerVersion;
+use crate::quirk::Quirk;
 
 /// Session settings that TOI does not replicate, each with advice on how to get the same effect on all nodes. `SET STATEMENT` is
 /// replicated with the text, but sets `old_mode` too late for names of character sets (seen on 10.11.19).
@@ -126,8 +126,7 @@ fn same(name: &str, value: &str, global: &ServerProfile) -> bool {
     match name {
         "default_storage_engine" | "storage_engine" => global.settings.engine.eq_ignore_ascii_case(value),
         "time_zone" => global.is_in_zone(value),
-        // The server ignores these since 11.5 (MDEV-33655).
-        "alter_algorithm" | "old_alter_table" if global.version >= ServerVersion::new(11, 5, 0) => true,
+        "alter_algorithm" | "old_alter_table" if !Quirk::HeedsAlterAlgorithm.is_in(global.version) => true,
         _ => probe.set(name, value) && probe == *global,
     }
 }

@@ -9,7 +9,7 @@ use crate::plan::accounts::is_read_only;
 use crate::plan::facts::{NodeFacts, TableName};
 use crate::plan::privileges::routine_word;
 use crate::plan::{AfterDrainTimeout, Level, Method, Need, PlannedStatement, TableCopy, When};
-use crate::sql::ServerVersion;
+use crate::quirk::Quirk;
 
 pub(super) const CHECK: Check = Check {
     name: "privileges",
@@ -95,7 +95,7 @@ impl<'a> MissingGrants<'a> {
         if may(facts, privilege, on) {
             return;
         }
-        let former = ONCE_SUPER.contains(&privilege) && facts.version < ServerVersion::new(10, 5, 2);
+        let former = ONCE_SUPER.contains(&privilege) && !Quirk::SplitsSuper.is_in(facts.version);
         let lack = self.missing.entry((on.clone(), &facts.account)).or_default();
         add(&mut lack.privileges, if former { "SUPER" } else { privilege });
         add(&mut lack.nodes, node);
@@ -158,8 +158,8 @@ fn add<'a>(list: &mut Vec<&'a str>, item: &'a str) {
 /// Whether the account has a privilege on a node of this version.
 pub(crate) fn may(facts: &NodeFacts, privilege: &str, on: &Level) -> bool {
     let was_super = match privilege {
-        READ_ONLY_ADMIN => facts.version < ServerVersion::new(10, 11, 0),
-        _ => facts.version < ServerVersion::new(11, 0, 0) && ONCE_SUPER.contains(&privilege),
+        READ_ONLY_ADMIN => Quirk::SuperWritesReadOnly.is_in(facts.version),
+        _ => Quirk::SuperIncludesParts.is_in(facts.version) && ONCE_SUPER.contains(&privilege),
     };
     was_super && facts.may("SUPER") == Some(true) || facts.may_on(privilege, on)
 }

@@ -30,6 +30,7 @@ fn rolling_plan() -> Plan {
         wanted: Override::Auto,
         accepted: Vec::new(),
         check_timeout: None,
+        pauses_purge: false,
         writer: None,
         without: Vec::new(),
         away: Vec::new(),

@@ -1,6 +1,8 @@
 //! Checks that all nodes run the same server, provider and protocol. A mixed cluster is in the middle of an upgrade.
+//! Also warns where DDL in TOI can stop the purge of this version.
 
-use super::{ALWAYS, Check, CheckInput, Inspect, Notes};
+use super::{ALWAYS, Check, CheckInput, Inspect, Notes, Stage, Verdict, may};
+use crate::plan::Level;
 
 pub(super) const CHECK: Check = Check {
     name: "versions",
@@ -27,5 +29,18 @@ fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
                 );
             }
         }
+    }
+    if input.plan.pauses_purge && input.isolates() && notes.stage != Stage::BeforeNode {
+        let saw = format!(
+            "MariaDB {} has MDEV-41450, and a table has an indexed virtual column. So DDL in TOI can stop a node's \
+             purge, and fill its memory.",
+            reference.version
+        );
+        let advice = if ["RELOAD", "LOCK TABLES"].iter().all(|it| may(reference, it, &Level::Everything)) {
+            "The run prevents that by pausing purge during its statements."
+        } else {
+            "The run can prevent that only with RELOAD, and LOCK TABLES on the journal's database."
+        };
+        notes.add(Verdict::Warned, None, saw, advice);
     }
 }

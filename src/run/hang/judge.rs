@@ -2,6 +2,7 @@
 //!
 //! The states of threads are those of 10.11.19. `tests.rs` has the process lists of real hangs.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::{Cause, Hang, StuckNode};
@@ -13,6 +14,8 @@ const STUCK_FOR: Duration = Duration::from_secs(3);
 /// An applier shows this in a conflict of metadata locks. A client also shows it while it awaits its turn, and all
 /// through a statement that sets no state of its own (`wsrep_handle_mdl_conflict` and `wsrep_TOI_begin`).
 const IN_ISOLATION: &str = "Waiting to execute in isolation";
+
+const AWAITS_COMMIT: &str = "Waiting for certification";
 
 /// DDL shows this from when it has aborted a client until it sets its next state.
 pub(crate) const AFTER_ABORT: &str = "Waiting for TOI DDL";
@@ -96,13 +99,15 @@ impl Round {
             return None;
         }
         let is_behind = self.nodes.iter().any(|other| other.last_committed > node.last_committed);
-        let (thread, cause) = match node.deadlocked_ddl() {
-            Some(thread) => (thread, Cause::Deadlock),
-            None => (node.locked_ddl(is_behind)?, Cause::Lock),
+        let (thread, cause) = match (node.deadlocked_ddl(), node.applier_in_row_wait()) {
+            (Some(thread), _) => (thread, Cause::Deadlock),
+            (None, Some(applier)) => (applier, Cause::RowLock),
+            (None, None) => (node.locked_ddl(is_behind)?, Cause::Lock),
         };
-        let statement = thread.ddl.as_ref()?.text.clone();
+        let statement = thread.ddl.as_ref().map_or(&thread.state, |ddl| &ddl.text).clone();
+        let holders = if cause == Cause::RowLock { node.clients_blocking(thread) } else { Vec::new() };
         let last_committed = node.last_committed;
-        Some(StuckNode { node: node.node.clone(), thread: thread.id, statement, cause, last_committed })
+        Some(StuckNode { node: node.node.clone(), thread: thread.id, statement, cause, holders, last_committed })
     }
 }
 
@@ -126,6 +131,22 @@ impl NodeSample {
             }
         }
         None
+    }
+
+    /// An applier aborts the holders of a row once, when it begins to wait (`lock0lock.cc`). One that it misses stays.
+    fn applier_in_row_wait(&self) -> Option<&Thread> {
+        let waiting = self.appliers().filter(|it| it.ddl.is_none() && !self.clients_blocking(it).is_empty());
+        waiting.min_by_key(|applier| applier.id)
+    }
+
+    /// The transactions of clients that a thread waits for, and that are not being rolled back. Idle ones are not in
+    /// `threads`.
+    fn clients_blocking(&self, waiting: &Thread) -> Vec<u64> {
+        let mut holders: BTreeSet<u64> = waiting.blocked_by.iter().copied().collect();
+        for other in self.threads.iter().filter(|it| it.is_applier || it.rolls_back || it.ddl.is_some()) {
+            holders.remove(&other.id);
+        }
+        holders.into_iter().collect()
     }
 
     /// DDL that holds up the node's commits, and waits for a lock that nobody is about to release.
@@ -156,9 +177,22 @@ impl NodeSample {
 }
 
 impl Thread {
+    /// Gives the thread of a server with `Quirk::LacksWaitStates` the state that later ones show at that point.
+    pub(crate) fn translate_old_state(&mut self) {
+        match self.state.as_str() {
+            "committing" if self.is_applier => AWAITS_COMMIT.clone_into(&mut self.state),
+            "acquiring total order isolation" => IN_ISOLATION.clone_into(&mut self.state),
+            _ => {}
+        }
+    }
+
+    pub(crate) fn applies_rows(&self) -> bool {
+        self.state.contains("_rows_log_event")
+    }
+
     /// Whether it has applied a write set, and awaits its turn to commit.
     fn awaits_commit(&self) -> bool {
-        self.state == "Waiting for certification"
+        self.state == AWAITS_COMMIT
     }
 
     fn waits_for_lock(&self) -> bool {
@@ -172,7 +206,7 @@ impl Thread {
 
     /// Whether it applies a large write set, or rolls a large transaction back. Both end by themselves.
     fn works_on_rows(&self) -> bool {
-        self.rolls_back || (self.state.contains("_rows_log_event") && !self.waits_for_lock())
+        self.rolls_back || (self.applies_rows() && !self.waits_for_lock())
     }
 
     fn may_work_on_ddl(&self) -> bool {

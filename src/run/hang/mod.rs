@@ -1,4 +1,4 @@
-//! DDL that waits for a lock on some node, and so stops the writes of the whole cluster (docs/hangs.md).
+//! DDL or an applier that waits for a lock on some node, and so stops the writes of the whole cluster (docs/hangs.md).
 
 mod judge;
 #[cfg(test)]
@@ -21,9 +21,12 @@ pub struct StuckNode {
     pub node: String,
     /// The statement's thread in the node's process list.
     pub thread: u64,
-    /// The beginning of the statement, without secrets.
+    /// The beginning of the statement, without secrets. For a write set, the state of its applier.
     pub statement: String,
     pub cause: Cause,
+    /// The threads that hold the row, for [`Cause::RowLock`].
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub holders: Vec<u64>,
     /// The `wsrep_last_committed` at which the node has stopped.
     pub last_committed: u64,
 }
@@ -35,12 +38,32 @@ pub enum Cause {
     Deadlock,
     /// The holder of the lock is unknown. It may be a client or an applier.
     Lock,
+    /// An applier waits for a row of a client, which the server has not aborted.
+    RowLock,
 }
 
 impl Hang {
     /// `survivor` is the most advanced node that is not stuck. `members` is the size of the cluster.
     fn new(stuck: Vec<StuckNode>, survivor: Option<&str>, members: usize) -> Self {
         let mut way_out = Vec::new();
+        let waiting = names(stuck.iter().filter(|node| node.cause == Cause::RowLock));
+        if !waiting.is_empty() {
+            way_out.extend([
+                format!(
+                    "On {waiting}, find the holder in the process list. If it is not committing, end it with KILL. \
+                     If it is, KILL does not help: raise GLOBAL wsrep_slave_threads by more than \
+                     wsrep_local_recv_queue, and set it back afterwards."
+                ),
+                format!(
+                    "Otherwise wait, and do not kill mariadbd on {waiting}. The applier tries again after \
+                     innodb_lock_wait_timeout, by default 50 s."
+                ),
+            ]);
+        }
+        let in_ddl: Vec<&StuckNode> = stuck.iter().filter(|node| node.cause != Cause::RowLock).collect();
+        if in_ddl.is_empty() {
+            return Self { stuck, way_out };
+        }
         let locked = names(stuck.iter().filter(|node| node.cause == Cause::Lock));
         if !locked.is_empty() {
             way_out.push(format!(
@@ -48,7 +71,7 @@ impl Hang {
                  the statement's thread. Then run FLUSH LOCAL TABLES there. Go on only if writes are still blocked."
             ));
         }
-        let nodes = names(stuck.iter());
+        let nodes = names(in_ddl.iter().copied());
         let Some(survivor) = survivor else {
             way_out.extend([
                 format!("No other node is seen Synced, so delete no file. On {nodes}, end mariadbd with `kill -9`."),
@@ -61,7 +84,7 @@ impl Hang {
         };
         // The files go first, because systemd restarts a killed server by itself.
         way_out.push(format!("On {nodes}, {DISCARD_STATE}. Then end mariadbd there with `kill -9`."));
-        if stuck.len() * 2 >= members {
+        if in_ddl.len() * 2 >= members {
             way_out.push(format!(
                 "When {survivor} reports non-Primary, run `SET GLOBAL wsrep_provider_options = 'pc.bootstrap=YES'` on \
                  {survivor} only."
@@ -96,9 +119,24 @@ impl StuckNode {
         let why = match cause {
             Cause::Deadlock => "The statement and an applier thread wait for each other, by a server bug.",
             Cause::Lock => "The statement waits for a lock.",
+            Cause::RowLock => {
+                let holders = self.holders.iter().map(|id| format!("thread {id}")).collect::<Vec<_>>().join(", ");
+                return format!(
+                    "Node {node} is stuck: an applier (thread {thread}) waits for a row lock of {holders}. \
+                     Its state is: {statement}."
+                );
+            }
         };
         format!("Node {node} is stuck in `{statement}` (thread {thread}). {why}")
     }
+}
+
+/// The news that a node's purge runs in a circle.
+pub(crate) fn stopped_purge(node: &str) -> String {
+    format!(
+        "Purge has stopped on node {node}, most likely by the server bug MDEV-41450. If mariadbd keeps growing there, \
+         restart it now, before memory runs out. Use `kill -9` if the shutdown hangs."
+    )
 }
 
 /// A server that was killed in DDL would otherwise undo that DDL on the files of its donor (seen on 10.11.19).

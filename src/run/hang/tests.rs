@@ -126,3 +126,22 @@ fn an_alter_that_waits_for_the_table_cache_is_stuck_and_a_slow_drop_is_not() {
         assert_eq!(judge(&rounds(1, &[thread(2, AFTER_ABORT, "DROP TABLE t"), idle])), Judgement::Clear);
     }
 }
+
+#[test]
+fn an_applier_is_stuck_only_on_the_row_of_a_client_that_stays() {
+    let waiting = || Thread { blocked_by: vec![12], ..applier(2, "Update_rows_log_event::find_row(25)", "") };
+    let found = hang(&rounds(1, &[waiting(), client(12, "Commit", "")]));
+    assert_eq!((found.stuck[0].cause, found.stuck[0].holders.clone()), (Cause::RowLock, vec![12]));
+    assert!(!found.text().contains("kill -9"));
+    for holder in [applier(12, "Commit", ""), Thread { rolls_back: true, ..client(12, "Rollback", "") }] {
+        assert_eq!(judge(&rounds(1, &[waiting(), holder])), Judgement::Clear);
+    }
+}
+
+#[test]
+fn a_deadlock_is_found_by_the_states_of_old_servers() {
+    let mut threads = deadlock();
+    threads[1] = applier(8, "committing", "");
+    threads.iter_mut().for_each(Thread::translate_old_state);
+    assert_eq!(hang(&rounds(1, &threads)).stuck[0].cause, Cause::Deadlock);
+}

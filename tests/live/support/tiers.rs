@@ -190,6 +190,8 @@ const QUICK: &[&str] = &[
     "wanted::what_is_ignored_stays",
     "wanted::without_a_cluster_or_the_right_to_write",
     "wsrep_status::a_garbled_answer_is_read_again",
+    "versions::answers_*",
+    "versions::the_page_*",
 ];
 
 const LONG: &[&str] = &[
@@ -230,6 +232,8 @@ const LONG: &[&str] = &[
     "upgrade::a_full_transfer_is_announced",
     "upgrade::faults_*",
     "upgrade::killed_at_every_step",
+    "versions::a_stopped_*",
+    "versions::status_does_not_*",
 ];
 
 const SEARCH: &[&str] = &[

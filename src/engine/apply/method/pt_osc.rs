@@ -113,7 +113,10 @@ impl<'a> PtOsc<'a> {
             Ok(_) => {}
         }
         // ANALYZE first: without statistics, the server would choose wrong indexes for the new table.
-        toi::send(cx, statement, names.swap(), &format!("; ANALYZE TABLE {}", names.full(&names.new))).await
+        cx.without_purge(async |cx| {
+            toi::send(cx, statement, names.swap(), &format!("; ANALYZE TABLE {}", names.full(&names.new))).await
+        })
+        .await
     }
 
     /// Whether the table was swapped on a node, for a survey.

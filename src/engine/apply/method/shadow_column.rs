@@ -65,7 +65,10 @@ impl<'a> ShadowColumnDriver<'a> {
                 return Ok(Answer::Failed(not_begun(&text)));
             }
             backfill::forget_mark(cx, statement.index).await?;
-            match toi::send_quietly(cx, statement.index, change.add.clone(), before).await {
+            match cx
+                .without_purge(async |cx| toi::send_quietly(cx, statement.index, change.add.clone(), before).await)
+                .await
+            {
                 Answer::Done => {}
                 other => return Ok(other),
             }
@@ -123,7 +126,7 @@ impl<'a> ShadowColumnDriver<'a> {
             Ok(_) => return Answer::Failed(apart(change)),
             Err(error) => return answer(error),
         }
-        toi::send(cx, statement.index, change.swap.clone(), before).await
+        cx.without_purge(async |cx| toi::send(cx, statement.index, change.swap.clone(), before).await).await
     }
 
     /// Whether the columns were swapped on a node, and the old one is not yet dropped.
@@ -170,7 +173,10 @@ impl<'a> ShadowColumnDriver<'a> {
             for node in 0..cx.nodes.len() {
                 guards::remove(cx, node, change.triggers.iter()).await?;
             }
-            match toi::send_quietly(cx, statement.index, change.drop.clone(), before).await {
+            match cx
+                .without_purge(async |cx| toi::send_quietly(cx, statement.index, change.drop.clone(), before).await)
+                .await
+            {
                 Answer::Done => {}
                 other => return Ok(other),
             }

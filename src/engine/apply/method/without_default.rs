@@ -36,7 +36,7 @@ async fn try_everywhere(cx: &mut Context<'_>) -> Result<Answer, ClusterError> {
     let clause = |name: String| format!("ALTER COLUMN {} SET DEFAULT NULL", quote_name(&name));
     let clauses = columns.iter().map(|row| row.get(0).map(clause)).collect::<Result<Vec<String>, _>>()?;
     let sql = format!("ALTER TABLE {} {}", table.quoted(), clauses.join(", "));
-    Ok(toi::send_quietly(cx, statement.index, sql, before).await)
+    Ok(cx.without_purge(async |cx| toi::send_quietly(cx, statement.index, sql, before).await).await)
 }
 
 async fn anew(cx: &mut Context<'_>, drop: &str, create: &str, before: &str) -> Result<(), ClusterError> {

@@ -1,5 +1,6 @@
 //! The nodes of a run, by their numbers in the plan, and the sessions with them.
 
+mod purge_pause;
 mod silent;
 mod steps;
 
@@ -9,6 +10,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use tokio::task::JoinHandle;
 
+use self::purge_pause::PurgePause;
 use super::door::barrier::LocalChanges;
 use super::door::toi::{Ordered, Request, ToiDoor};
 use crate::cluster::facts::inflow;
@@ -31,6 +33,7 @@ pub(crate) struct Nodes {
     /// One monitoring session for each node, opened on demand.
     pub(crate) observers: Vec<Option<Session>>,
     pub(crate) door: ToiDoor,
+    pub(crate) purge: PurgePause,
     /// How long DDL on one node is tried while its table is in use.
     pub(crate) patience: Duration,
     pub(crate) balancers: Vec<BalancerSettings>,
@@ -72,6 +75,7 @@ impl Nodes {
             writer,
             observers,
             door,
+            purge: PurgePause::default(),
             patience,
             balancers: settings.balancers.clone(),
             may_await_drop: false,
@@ -119,10 +123,19 @@ impl Nodes {
         ordered: &Ordered,
     ) -> Result<(), ClusterError> {
         self.end_step().await?;
+        let paused = Box::pin(self.purge.begin(&self.connector, &self.all)).await;
         let mut session = self.session(node).await?;
         session.query_all(&format!("SET SESSION wsrep_OSU_method = 'TOI'{setup}")).await?;
         self.tie_to_lease(&mut session).await?;
         let outcome = ordered.send(&mut session).await.map(drop);
+        if paused.holds_a_node() {
+            // The pause must last until the other nodes have applied the statement.
+            Box::pin(
+                self.on_all(async |_, observer| observer.query("SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1").await),
+            )
+            .await;
+        }
+        paused.end().await;
         session.close().await;
         self.door.follow(Request::own(ordered.written()), outcome.is_ok());
         outcome

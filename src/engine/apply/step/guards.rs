@@ -236,7 +236,7 @@ async fn remove_guards(cx: &mut Context<'_>, guards: &[(usize, &TableGuards)]) -
 
 /// Runs helper DDL in TOI after the session setup `before`. An unknown outcome becomes `ClusterError::Interrupted`.
 async fn everywhere_or(cx: &mut Context<'_>, sql: String, before: &str) -> Result<(), ClusterError> {
-    match toi::send_quietly(cx, 0, sql, before).await {
+    match cx.without_purge(async |cx| toi::send_quietly(cx, 0, sql, before).await).await {
         Answer::Unsure(why) => Err(ClusterError::Interrupted { node: cx.name(cx.nodes.writer), why }),
         Answer::Failed(fault) => Err(ClusterError::Unsupported(fault.text)),
         _ => Ok(()),

@@ -90,9 +90,10 @@ impl<'a> Differ<'a> {
     /// The server refuses a file (exit 2), or no migration is found that it takes (exit 3).
     pub(crate) async fn migration(&mut self, present: &Present, sources: &Schema) -> Result<Migration, Failure> {
         let Some(loaded) = self.load(present, sources).await? else { return Ok(Migration::default()) };
-        let first = Migration::between(&loaded.present, &loaded.wanted, ForeignKeys::OfRetypedColumns)?;
+        let version = self.scratch().await?.dialect.version;
+        let first = Migration::between(&loaded.present, &loaded.wanted, ForeignKeys::OfRetypedColumns, version)?;
         let Err(failure) = self.prove(&first, &loaded.wanted, sources).await else { return Ok(first) };
-        let second = Migration::between(&loaded.present, &loaded.wanted, ForeignKeys::OfChangedColumns)?;
+        let second = Migration::between(&loaded.present, &loaded.wanted, ForeignKeys::OfChangedColumns, version)?;
         if second == first {
             return Err(failure);
         }

@@ -21,7 +21,7 @@ const LIMIT: Duration = Duration::from_secs(120);
 pub(super) struct Scratch {
     session: Session,
     name: String,
-    dialect: Dialect,
+    pub(super) dialect: Dialect,
     /// The session's `sql_mode`; `None` is the server's.
     sql_mode: Option<String>,
     /// Stops the server when it is dropped.

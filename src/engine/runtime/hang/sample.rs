@@ -2,6 +2,7 @@
 
 use crate::cluster::{ClusterError, Session};
 use crate::engine::runtime::node_state::changes_or;
+use crate::quirk::Quirk;
 use crate::report::run::one_line;
 use crate::run::hang::{Ddl, NodeSample, Thread};
 use crate::sql::{Dialect, without_secrets};
@@ -42,8 +43,11 @@ pub(super) async fn threads(session: &mut Session) -> Result<Vec<Thread>, Cluste
         let ddl = row.get::<Option<String>>(3)?.map(|sql| ddl(&sql, dialect));
         threads.push(Thread { id: row.get(0)?, is_applier: row.get(1)?, state: row.get(2)?, ddl, ..Thread::default() });
     }
+    if Quirk::LacksWaitStates.is_in(dialect.version) {
+        threads.iter_mut().for_each(Thread::translate_old_state);
+    }
     // Each reading keeps the server from renewing its list of transactions for a moment, and drains need that list.
-    if threads.iter().any(|thread| thread.ddl.is_some()) {
+    if threads.iter().any(|thread| thread.ddl.is_some() || thread.applies_rows()) {
         add_transactions(session, &mut threads).await?;
     }
     Ok(threads)

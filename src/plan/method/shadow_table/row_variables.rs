@@ -8,10 +8,7 @@
 use std::collections::BTreeMap;
 
 use crate::ddl::model::{BaseType, Column, Table};
-use crate::sql::{Dialect, ServerVersion, quote_name, spliced, tokens};
-
-/// The first server that parses the statements of a trigger again.
-pub(super) const NEEDED_FROM: ServerVersion = ServerVersion::new(11, 2, 0);
+use crate::sql::{Dialect, quote_name, spliced, tokens};
 
 /// The statements `body` of an AFTER trigger on `table`, with a variable in the place of each field.
 pub fn with_row_variables(body: &str, table: &Table, dialect: Dialect) -> String {

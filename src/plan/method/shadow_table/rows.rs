@@ -5,13 +5,14 @@ use serde::{Deserialize, Serialize};
 use super::keyless::Keyless;
 use super::range_proof::RangeProof;
 use super::row_sql::{RowSql, SOURCE};
-use super::row_variables::{NEEDED_FROM, with_row_variables};
+use super::row_variables::with_row_variables;
 use super::{AlterStep, CLAIMS, UNFIT, shadow_name};
 use crate::ddl::model::BaseType;
 use crate::dml::{Chunks, narrowed};
 use crate::plan::facts::TableName;
 use crate::plan::method::temporary_names::SWAP_BACK_TAG;
 use crate::plan::{GUARD_PREFIX, LateCheck, Values};
+use crate::quirk::Quirk;
 use crate::sql::quote_name;
 
 /// How the rows of a table reach its shadow table.
@@ -86,7 +87,7 @@ impl RowCopy {
             }
             (false, None) => sql.mirrors(values, &is_untouched, &in_zone),
         };
-        if step.dialect.version >= NEEDED_FROM {
+        if Quirk::ReparsesTriggers.is_in(step.dialect.version) {
             mirrors = mirrors.map(|body| with_row_variables(&body, values.before, step.dialect));
         }
         Ok(Self {

@@ -26,7 +26,7 @@ impl Site for Context<'_> {
 
     async fn everywhere(&mut self, setup: &str, sql: &str) -> Result<(), Halt> {
         Box::pin(open_tables(self)).await;
-        done(Box::pin(toi::send_quietly(self, self.first_index(), sql.to_owned(), setup)).await)
+        done(self.without_purge(async |cx| toi::send_quietly(cx, cx.first_index(), sql.to_owned(), setup).await).await)
     }
 
     async fn on_node(&mut self, node: usize, setup: &str, sql: &str, gtid: Option<Gtid>) -> Result<(), Halt> {

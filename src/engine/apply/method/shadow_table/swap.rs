@@ -100,7 +100,12 @@ impl ShadowTableDriver<'_> {
             self.check_proofs(cx).await?;
         }
         site::open_tables(cx).await;
-        done(toi::send(cx, self.statement.index, self.sequence.rename(), &enter(&self.tables[0].table)).await)
+        done(
+            cx.without_purge(async |cx| {
+                toi::send(cx, self.statement.index, self.sequence.rename(), &enter(&self.tables[0].table)).await
+            })
+            .await,
+        )
     }
 
     pub(super) async fn finish_or_undo(&self, cx: &mut Context<'_>) -> Result<(), Halt> {
