@@ -285,7 +285,8 @@ async fn compare(
 }
 
 fn lines_before_refusal(case: &Case, run: &Run) -> Option<String> {
-    let is_refusal = |line: &&str| ["is refused", "needs your answer"].iter().any(|words| line.contains(words));
+    let is_refusal =
+        |line: &&str| ["is refused", "needs your answer", "was not sent"].iter().any(|words| line.contains(words));
     let line = run.said.lines().filter(|line| line.starts_with("ERROR ")).find(is_refusal)?;
     let number: usize = line.split_once(" at line ")?.1.split(':').next()?.parse().ok()?;
     Some(case.migration.split_inclusive('\n').take(number.saturating_sub(1)).collect())
