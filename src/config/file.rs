@@ -124,6 +124,7 @@ pub(super) struct Balancer {
 #[serde(deny_unknown_fields)]
 pub(super) struct Policy {
     pub(super) max_stall: Option<Text>,
+    pub(super) quiet_wait: Option<Text>,
     pub(super) drain_timeout: Option<Text>,
     pub(super) close_unused: Option<Text>,
     pub(super) move_pools: Option<bool>,

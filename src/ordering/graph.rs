@@ -113,6 +113,13 @@ impl TableGraph {
         self.trigger_targets.get_or_init(|| trigger_targets(&self.programs, &self.programs, &self.server))
     }
 
+    /// These tables, and those that the server opens for writing along with them.
+    pub(super) fn written_with(&self, tables: Tables) -> Tables {
+        let by_trigger = self.trigger_targets().written.iter().map(|(table, target)| (table, target));
+        let by_cascade = self.foreign_keys.iter().filter(|key| key.cascades).map(|key| (&key.parent, &key.child));
+        reachable(tables, by_trigger.chain(by_cascade))
+    }
+
     /// The tables whose write sets make an applier open one of `tables` for writing.
     ///
     /// A write set lists every table that its statement had locked for writing, along triggers and cascades. It has

@@ -8,6 +8,7 @@
 //! to add the others.
 
 mod follow;
+mod footprint;
 mod graph;
 mod index_statements;
 mod locks;
@@ -20,6 +21,7 @@ mod statement;
 mod tests;
 mod trigger_targets;
 
+pub(crate) use footprint::Footprint;
 pub(crate) use graph::{ForeignKey, TableGraph};
 pub(crate) use locks::{can_hang, locks_table};
 pub(crate) use offline::{Hazard, OfflineGraph};

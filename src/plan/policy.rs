@@ -81,6 +81,10 @@ impl Strategy {
 pub struct Policy {
     /// The longest cluster-wide write stall that TOI may cost.
     pub max_stall: Duration,
+    /// How long a statement in TOI waits for a moment in which no transaction has its tables open. It decides no method, so
+    /// plans do not store it.
+    #[serde(skip, default = "default_quiet_wait")]
+    pub quiet_wait: Duration,
     /// How long a node's sessions may take to leave.
     pub drain_timeout: Duration,
     /// A drain closes connections that have been idle for this long. `None`: it closes none before `drain_timeout`.
@@ -166,10 +170,15 @@ impl Policy {
     }
 }
 
+const fn default_quiet_wait() -> Duration {
+    Duration::from_secs(5)
+}
+
 impl Default for Policy {
     fn default() -> Self {
         Self {
             max_stall: Duration::from_secs(1),
+            quiet_wait: default_quiet_wait(),
             drain_timeout: Duration::from_secs(60),
             // Pools test a connection before its next use only when it was idle for some time: HikariCP after 0.5 s, Rails
             // after 2 s.

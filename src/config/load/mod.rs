@@ -369,6 +369,7 @@ impl Source<'_> {
         let unless_zero = |time: Duration| (!time.is_zero()).then_some(time);
         Ok(Policy {
             max_stall: self.duration("max_stall", policy.max_stall.as_ref(), default.max_stall)?,
+            quiet_wait: self.duration("quiet_wait", policy.quiet_wait.as_ref(), default.quiet_wait)?,
             drain_timeout: self.duration("drain_timeout", policy.drain_timeout.as_ref(), default.drain_timeout)?,
             close_unused: match &policy.close_unused {
                 Some(word) if word.get_ref() == "never" => None,

@@ -51,6 +51,31 @@ impl ClientSession {
         ClusterError::Interrupted { node: self.node.clone(), why: error.to_string() }
     }
 
+    /// Gets the session ready for a statement. Returns the server's words if the client lacks a privilege without which that
+    /// would fail on its node alone.
+    pub(crate) async fn get_ready(&self, ordered: &Ordered) -> Result<Option<String>, ClusterError> {
+        let mut backend = self.backend.lock().await;
+        for probe in ordered.privilege_probes() {
+            if let Some(error) = backend.ask(&probe).await.map_err(|error| self.broken(&error))?.error {
+                return Ok(Some(error.message));
+            }
+        }
+        // The statement would end the transaction too, but until then its tables would never be free.
+        if backend.is_in_transaction() || !ordered.privilege_probes().is_empty() {
+            let reply = backend.ask("COMMIT AND NO CHAIN NO RELEASE").await.map_err(|error| self.broken(&error))?;
+            if let Some(ServerError { code, state, message }) = reply.error {
+                return Err(ClusterError::Server {
+                    node: self.node.clone(),
+                    code,
+                    sqlstate: state,
+                    message,
+                    grant: None,
+                });
+            }
+        }
+        Ok(None)
+    }
+
     /// Executes a TOI statement in the client's session, and keeps the server's reply for the client.
     pub(crate) async fn execute(&self, ordered: &Ordered) -> Result<(), NotDone> {
         const STATE: &str = "SELECT @@SESSION.wsrep_on AND @@SESSION.wsrep_OSU_method = 'TOI', \
@@ -66,11 +91,6 @@ impl ClientSession {
         }
         if ordered.needs_utf8() && value(3) != Some("1") {
             return Err(NotDone::not_utf8());
-        }
-        for probe in ordered.privilege_probes() {
-            if let Some(error) = backend.ask(&probe).await.map_err(broken)?.error {
-                return Err(NotDone::WrongSession(error.message));
-            }
         }
         // The settings that are 0 for this statement, with their values.
         let mut suspended = Vec::new();

@@ -2,6 +2,7 @@
 
 mod keys;
 mod log_readers;
+mod quiet;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -29,6 +30,7 @@ pub fn tests() -> Vec<Trial> {
     ];
     tests.extend(keys::tests());
     tests.extend(log_readers::tests());
+    tests.extend(quiet::tests());
     tests
 }
 

@@ -201,6 +201,7 @@ const LONG: &[&str] = &[
     "copy::killed_interrupted_and_cleared_away",
     "doors::keys::10_5_29",
     "doors::keys::11_8_10",
+    "doors::quiet::soak",
     "members::absent::a_node_is_restored_*",
     "members::absent::a_node_misses_*",
     "members::absent::a_node_that_*",
@@ -242,6 +243,8 @@ const SEARCH: &[&str] = &[
     "balancer::maxscale_*",
     "balancer::proxysql_*",
     "compat::pairs_*",
+    // A quiet moment ends by the clock, so an overloaded machine can cost it an error.
+    "doors::quiet::everyday_*",
     "migrate::applications::*",
     "migrate::frameworks::*",
     "oracle::newest_servers::*",

@@ -7,4 +7,5 @@
 pub(crate) mod barrier;
 pub(crate) mod discard;
 pub(crate) mod local;
+pub(crate) mod quiet;
 pub(crate) mod toi;

@@ -11,7 +11,7 @@ use crate::ddl::ast::Kind;
 use crate::ddl::model::Column;
 use crate::ddl::parse;
 use crate::engine::runtime::shadow_table::surroundings::exact_definition;
-use crate::ordering::{Ddl, Form, Spelling, TableGraph, Trial, can_hang, hang_warning};
+use crate::ordering::{Ddl, Footprint, Form, Spelling, TableGraph, Trial, can_hang, hang_warning};
 use crate::plan::StatementSource;
 use crate::server_error;
 use crate::sql::{Dialect, TableName, dialect_after};
@@ -249,6 +249,16 @@ impl ToiDoor {
     ) -> Result<BTreeSet<TableName>, ClusterError> {
         let graph = self.graph(observer).await?;
         Ok(graph.connected(&request.parsed(graph)))
+    }
+
+    pub(crate) async fn footprint(
+        &mut self,
+        observer: &mut Session,
+        request: Request<'_>,
+        ordered: &Ordered,
+    ) -> Result<Option<Footprint>, ClusterError> {
+        let graph = self.graph(observer).await?;
+        Ok(graph.footprint(&request.parsed(graph), ordered.spelling.as_ref()))
     }
 
     /// False if the graph is at hand, and shows no trigger on the table.

@@ -7,8 +7,10 @@ use tokio::time::{Instant, sleep};
 use crate::cluster::{ClusterError, Session};
 use crate::engine::apply::context::{Context, failed};
 use crate::engine::apply::door::discard;
+use crate::engine::apply::door::quiet::Moment;
 use crate::engine::apply::door::toi::{NotDone, Ordered, Request};
 use crate::engine::apply::session::connection::{MigrationSession, NOT_KEPT};
+use crate::engine::apply::step::blockers::wait_until_clear;
 use crate::engine::apply::step::triggers;
 use crate::engine::apply::tool_request::ClientSession;
 use crate::engine::runtime::node_state::{changes_or, provider};
@@ -258,13 +260,19 @@ async fn execute(
                 via.clone()
             }
         };
-        let sender = Sender::open(cx, &sender).await.map_err(not_sent)?;
+        if let Via::Client(client) = &sender
+            && let Some(why) = client.get_ready(&ordered).await.map_err(not_sent)?
+        {
+            why_not = why;
+            continue;
+        }
+        let (sender, moment) = Box::pin(in_a_quiet_moment(cx, statement, request, &ordered, &sender)).await?;
         let sql = without_secrets(&ordered.sql()).into_owned();
         if reported && announced.replace(sql.clone()).as_ref() != Some(&sql) {
             cx.report(Event::ToiSent { node: sender.node().to_owned(), statement, sql });
         }
         let (started, is_delegated) = (Instant::now(), !matches!(sender, Sender::Client(_)));
-        let watched = watch(cx, statement, sender, ordered.clone()).await;
+        let watched = Box::pin(moment.spend(watch(cx, statement, sender, ordered.clone()))).await;
         let outcome = match watched.inspect_err(|_| cx.nodes.door.forget())? {
             Ok(()) => Ok(()),
             Err(NotDone::Failed(error)) => Err(error),
@@ -283,6 +291,43 @@ async fn execute(
         }
         return Ok((started, outcome));
     }
+}
+
+/// Opens the statement's session, and keeps clients off its tables if that can be done.
+async fn in_a_quiet_moment(
+    cx: &mut Context<'_>,
+    statement: usize,
+    request: Request<'_>,
+    ordered: &Ordered,
+    via: &Via<'_>,
+) -> Result<(Sender, Moment), Answer> {
+    let not_sent = |error: ClusterError| Answer::Failed(error.into());
+    let mut sender = Sender::open(cx, via).await.map_err(not_sent)?;
+    // Writes are being rejected, and each moment of a search would add to them.
+    if cx.watcher.fence.is_up() {
+        return Ok((sender, Moment::default()));
+    }
+    let tied = if let Sender::Run(session) = &mut sender { Some(session) } else { None };
+    let why = match cx.nodes.quiet_moment(request, ordered, tied).await {
+        Ok(moment) => return Ok((sender, moment)),
+        Err(why) => why,
+    };
+    cx.hint(format!(
+        "Statement {statement} has no quiet moment, so open transactions on its tables get error 1213. {why}"
+    ));
+    // A backup or LOCK TABLES may have begun during the search.
+    match wait_until_clear(cx).await {
+        Answer::Failed(fault) if request.is_own => {
+            return Err(Answer::Failed(Fault { kind: FaultKind::Failed, ..fault }));
+        }
+        Answer::Done => {}
+        other => return Err(other),
+    }
+    if let Sender::Run(expired) = sender {
+        expired.close().await;
+        sender = Sender::open(cx, via).await.map_err(not_sent)?;
+    }
+    Ok((sender, Moment::default()))
 }
 
 fn would_stall(statement: usize, why: &str) -> Answer {

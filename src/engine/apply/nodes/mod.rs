@@ -1,6 +1,7 @@
 //! The nodes of a run, by their numbers in the plan, and the sessions with them.
 
 mod purge_pause;
+mod quiet;
 mod silent;
 mod steps;
 
@@ -12,6 +13,7 @@ use tokio::task::JoinHandle;
 
 use self::purge_pause::PurgePause;
 use super::door::barrier::LocalChanges;
+use super::door::quiet::clients::Clients;
 use super::door::toi::{Ordered, Request, ToiDoor};
 use crate::cluster::facts::inflow;
 use crate::cluster::{ClusterError, Connector, Node, Session};
@@ -34,6 +36,10 @@ pub(crate) struct Nodes {
     pub(crate) observers: Vec<Option<Session>>,
     pub(crate) door: ToiDoor,
     pub(crate) purge: PurgePause,
+    pub(crate) clients: Clients,
+    /// How long a statement in TOI waits for a quiet moment.
+    quiet_wait: Duration,
+    max_stall: Duration,
     /// How long DDL on one node is tried while its table is in use.
     pub(crate) patience: Duration,
     pub(crate) balancers: Vec<BalancerSettings>,
@@ -76,6 +82,9 @@ impl Nodes {
             observers,
             door,
             purge: PurgePause::default(),
+            clients: Clients::default(),
+            quiet_wait: settings.policy.quiet_wait,
+            max_stall: settings.policy.max_stall,
             patience,
             balancers: settings.balancers.clone(),
             may_await_drop: false,
@@ -127,7 +136,8 @@ impl Nodes {
         let mut session = self.session(node).await?;
         session.query_all(&format!("SET SESSION wsrep_OSU_method = 'TOI'{setup}")).await?;
         self.tie_to_lease(&mut session).await?;
-        let outcome = ordered.send(&mut session).await.map(drop);
+        let moment = self.quiet_moment(Request::own(ordered.written()), ordered, Some(&mut session)).await;
+        let outcome = Box::pin(moment.unwrap_or_default().spend(ordered.send(&mut session))).await.map(drop);
         if paused.holds_a_node() {
             // The pause must last until the other nodes have applied the statement.
             Box::pin(
@@ -175,11 +185,16 @@ impl Nodes {
 
     /// A session whose statements stay on its node.
     pub(crate) async fn unreplicated(&self, node: usize) -> Result<Session, ClusterError> {
-        Ok(unreplicated(&self.connector, &self.all[node]).await?.refusing_ddl())
+        Ok(self.adopt(unreplicated(&self.connector, &self.all[node]).await?))
     }
 
     pub(crate) async fn session(&self, node: usize) -> Result<Session, ClusterError> {
-        Ok(self.connector.session(&self.all[node]).await?.refusing_ddl())
+        Ok(self.adopt(self.connector.session(&self.all[node]).await?))
+    }
+
+    fn adopt(&self, session: Session) -> Session {
+        self.clients.disregard(session.node(), session.thread_id().into());
+        session.refusing_ddl()
     }
 
     /// The monitoring session of a node. It is reopened if it has broken.

@@ -1,0 +1,215 @@
+//! The locks of a quiet moment on one node.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use futures_util::future::{join_all, try_join_all};
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep};
+
+use super::relay::{QueuedRelay, Relay, release};
+use crate::cluster::{ClusterError, Connector, Node, Session};
+use crate::engine::runtime::node_state::changes_or;
+use crate::ordering::Footprint;
+use crate::server_error;
+use crate::sql::TableName;
+
+const POLL: Duration = Duration::from_millis(1);
+/// The bounds of the time for which the locks wait for the statement to arrive. Within them it is half of `max_stall`.
+const ARRIVAL: (Duration, Duration) = (Duration::from_millis(200), Duration::from_millis(500));
+/// The round trips from the first lock to the statement's start.
+const ROUND_TRIPS: u32 = 6;
+/// The bounds of the seconds after which the server ends a lock. Within them it is `max_stall`.
+const LOCK_SECONDS: (u64, u64) = (1, 3);
+/// The process list shows a thread as waiting until it has woken up. So a wait counts only after this time: the first
+/// where the statement is known to need the next lock, and the second where it is not.
+const STILL_WAITS: (Duration, Duration) = (Duration::from_millis(5), Duration::from_millis(100));
+/// How long after the answer the statement may still arrive on another node.
+const LATEST: Duration = Duration::from_millis(50);
+/// Each takes a connection.
+const MOST_RELAYS: usize = 16;
+
+pub(super) struct Hold {
+    watcher: Session,
+    /// Keeps all clients off the tables that the statement locks, and off those that the server locks with them.
+    write: Option<Locker>,
+    /// Keeps writers off the other tables.
+    read: Option<Locker>,
+    /// In the order in which the statement takes its locks, which is that of their names.
+    relays: Vec<Relay>,
+    queued: VecDeque<QueuedRelay>,
+    /// For how many of the relays the statement will wait.
+    needed: usize,
+    arrival: Duration,
+    seconds: u64,
+}
+
+/// A session that locks its tables at once, or not at all.
+struct Locker {
+    session: Session,
+    lock: String,
+    has_tried: bool,
+}
+
+/// What the process list shows.
+#[derive(Default)]
+struct Look {
+    has_statement: bool,
+    statement_waits: bool,
+    applier_waits: bool,
+    waiting: Vec<u32>,
+}
+
+impl Hold {
+    pub(super) async fn open(
+        connector: &Connector,
+        node: &Node,
+        footprint: &Footprint,
+        max_stall: Duration,
+    ) -> Result<Self, ClusterError> {
+        let Footprint { exclusive, upgrades, dependent, opened, keyed } = footprint;
+        let seconds = max_stall.as_secs().clamp(LOCK_SECONDS.0, LOCK_SECONDS.1);
+        let arrival = (max_stall / 2).clamp(ARRIVAL.0, ARRIVAL.1);
+        let locker = async |tables: Vec<&TableName>, mode: &str| -> Result<_, ClusterError> {
+            if tables.is_empty() {
+                return Ok(None);
+            }
+            let list = Vec::from_iter(tables.iter().map(|table| format!("{} {mode}", table.quoted()))).join(", ");
+            let lock = format!(
+                "SET SESSION autocommit = 1, lock_wait_timeout = 0, wait_timeout = {seconds}; LOCK TABLES {list}"
+            );
+            Ok(Some(Locker { session: connector.observer(node).await?, lock, has_tried: false }))
+        };
+        let relayed =
+            exclusive.iter().map(|table| (table, !upgrades)).chain(dependent.iter().map(|table| (table, true)));
+        let (mut watcher, write, read, relays) = tokio::try_join!(
+            connector.observer(node),
+            locker(exclusive.iter().chain(dependent).chain(opened).collect(), "WRITE"),
+            locker(keyed.iter().collect(), "READ"),
+            try_join_all(
+                relayed.take(MOST_RELAYS).map(|(table, keeps)| Relay::open(connector, node, table, keeps, seconds))
+            ),
+        )?;
+        // A login takes long on a busy node, so one round trip says little.
+        for _ in 0..3 {
+            if watcher.round_trip() < arrival / ROUND_TRIPS {
+                let needed = if *upgrades { 0 } else { exclusive.len() };
+                return Ok(Self { watcher, write, read, relays, queued: VecDeque::new(), needed, arrival, seconds });
+            }
+            watcher.query("SELECT 1").await?;
+        }
+        Err(ClusterError::Unsupported(format!("Node {} is too far away to hold its clients briefly.", node.name)))
+    }
+
+    pub(super) async fn try_lock(&mut self) -> Result<bool, ClusterError> {
+        for locker in self.write.iter_mut().chain(&mut self.read) {
+            locker.has_tried = true;
+            match locker.session.query_all(&locker.lock).await {
+                Err(error) if error.code() == Some(server_error::LOCK_WAIT_TIMEOUT) => return Ok(false),
+                locked => drop(locked?),
+            }
+        }
+        Ok(true)
+    }
+
+    pub(super) async fn unlock(&mut self) -> Result<(), ClusterError> {
+        for locker in self.write.iter_mut().chain(&mut self.read) {
+            if std::mem::take(&mut locker.has_tried) {
+                locker.session.query_all("UNLOCK TABLES; SET SESSION wait_timeout = DEFAULT").await?;
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) async fn last_committed(&mut self) -> Result<u64, ClusterError> {
+        Ok(self.watcher.wsrep_status().await?.number("wsrep_last_committed"))
+    }
+
+    /// Gives way to the statement, and frees the tables when it has ended here. `answered` is when its own node answered.
+    pub(super) async fn escort(mut self, answered: watch::Receiver<Option<Instant>>) {
+        if let Err(error) = self.give_way(&answered).await {
+            tracing::info!("The quiet moment has ended early: {error}");
+        }
+        self.close().await;
+    }
+
+    async fn give_way(&mut self, answered: &watch::Receiver<Option<Instant>>) -> Result<(), ClusterError> {
+        let (began, mut is_handed_over, mut was_seen) = (Instant::now(), false, false);
+        let mut waits_since = None;
+        while began.elapsed() < if self.write.is_some() { self.arrival } else { Duration::from_secs(self.seconds) } {
+            let (answered, asked) = (*answered.borrow(), Instant::now());
+            let look = self.look().await?;
+            was_seen |= look.has_statement;
+            if !look.has_statement && answered.is_some_and(|at| was_seen || at.elapsed() > LATEST) {
+                return Ok(());
+            }
+            if !look.statement_waits {
+                waits_since = None;
+                // The statement cannot begin before an earlier write set is applied.
+                if look.applier_waits && !is_handed_over {
+                    break;
+                }
+            } else if self.write.is_some() {
+                if !self.hand_over(began + self.arrival).await? {
+                    break;
+                }
+                is_handed_over = true;
+            } else {
+                let waited = asked - *waits_since.get_or_insert(asked);
+                if self.needed > 0 && waited > STILL_WAITS.0 {
+                    (self.needed, waits_since) = (self.needed - 1, None);
+                    if let Some(relay) = self.queued.pop_front() {
+                        relay.release(&mut self.watcher).await;
+                    }
+                } else if waited > STILL_WAITS.1 {
+                    break;
+                }
+            }
+            sleep(POLL + began.elapsed() / 50).await;
+        }
+        tracing::info!("The quiet moment on {} has ended before its statement.", self.watcher.node());
+        Ok(())
+    }
+
+    /// Queues the relays behind the waiting statement, and lets that in. False if they are not queued by the `deadline`.
+    async fn hand_over(&mut self, deadline: Instant) -> Result<bool, ClusterError> {
+        let holder = self.write.as_ref().map_or(0, |locker| locker.session.thread_id());
+        self.queued.extend(self.relays.drain(..).map(|relay| relay.queue_behind(holder)));
+        while Instant::now() < deadline {
+            sleep(POLL).await;
+            let waiting = self.look().await?.waiting;
+            if self.queued.iter().all(|relay| waiting.contains(&relay.thread) || relay.has_answered()) {
+                join_all(self.write.take().map(|locker| release(locker.session))).await;
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    async fn look(&mut self) -> Result<Look, ClusterError> {
+        let sql = format!(
+            "SELECT id, user = 'system user', IFNULL({}, 0) AS is_ddl, IFNULL(state, '') REGEXP \
+             '^Waiting for (table|.*metadata lock)' AS waits FROM information_schema.processlist HAVING is_ddl OR waits",
+            changes_or(&["analyze"])
+        );
+        let mut look = Look::default();
+        for row in self.watcher.query(&sql).await?.iter() {
+            let (is_applier, is_ddl, waits): (bool, bool, bool) = (row.get(1)?, row.get(2)?, row.get(3)?);
+            look.has_statement |= is_ddl;
+            look.statement_waits |= is_ddl && waits;
+            look.applier_waits |= is_applier && !is_ddl;
+            look.waiting.extend(u32::try_from(row.get::<u64>(0)?));
+        }
+        Ok(look)
+    }
+
+    pub(super) async fn close(mut self) {
+        // No relay may be on its way to a table that is open again.
+        for relay in self.queued {
+            relay.release(&mut self.watcher).await;
+        }
+        join_all(self.write.into_iter().chain(self.read).map(|locker| release(locker.session))).await;
+        join_all(self.relays.into_iter().map(Relay::close)).await;
+        self.watcher.close().await;
+    }
+}

@@ -1,0 +1,62 @@
+//! The tables on which a statement in TOI makes transactions fail, by how clients can be kept off them meanwhile.
+
+use super::graph::{TableGraph, Tables};
+use super::spelling::{Form, Spelling};
+use super::statement::Ddl;
+use crate::ddl::ast::{Body, CreateSource, Kind};
+
+/// Each table exists, and is in one of the sets.
+#[derive(Debug, Default)]
+pub(crate) struct Footprint {
+    /// The statement locks these exclusively, and aborts their readers too.
+    pub(crate) exclusive: Tables,
+    /// It first takes a weaker lock on them, beside which clients can enter.
+    pub(crate) upgrades: bool,
+    /// Their writers fail certification. LOCK TABLES .. WRITE on `exclusive` opens these for writing too, for triggers and
+    /// cascades, so no other session can lock them for reading.
+    pub(crate) dependent: Tables,
+    /// The same, but the statement opens these itself.
+    pub(crate) opened: Tables,
+    /// The other tables whose writers fail certification.
+    pub(crate) keyed: Tables,
+}
+
+impl TableGraph {
+    /// `None` if the statement can fail no client, or none could be kept away from it.
+    pub(crate) fn footprint(&self, ddl: &Ddl, spelling: Option<&Spelling>) -> Option<Footprint> {
+        let (kind, named) = (ddl.tree.kind, spelling.map(|it| it.named.clone()).unwrap_or_default());
+        let has_steps = spelling.is_some_and(|it| matches!(it.form, Form::Steps { .. }));
+        // The first step of a swap reads the table, and so would let its clients in.
+        if kind == Kind::TruncateTable && has_steps {
+            return None;
+        }
+        let own = self.own_tables(ddl);
+        let mut keys = &own | &named;
+        keys.extend(ddl.new_foreign_keys().into_iter().map(|key| key.parent));
+        match &ddl.tree.body {
+            Body::CreateTable(create) => {
+                if let Some(CreateSource::Like(source)) = &create.source {
+                    keys.insert(ddl.name(source));
+                }
+            }
+            _ if kind == Kind::AnalyzeTable => keys.extend(ddl.tree.objects.iter().map(|name| ddl.name(name))),
+            _ => {}
+        }
+        // A write to a child has a key for its parent.
+        let all = &(&(&self.writers(keys.clone()) | &self.children(&keys)) | &self.locks(ddl).connected) & &self.tables;
+        if all.iter().all(|table| table.table.starts_with("galera_schema_")) {
+            return None;
+        }
+        let renames = matches!(kind, Kind::RenameTable | Kind::DropTable);
+        let exclusive = &(if renames { &own | &named } else { own }) & &self.tables;
+        let implied = &(&self.written_with(exclusive.clone()) & &all) - &exclusive;
+        let opened = if spelling.is_some_and(|it| it.is_checked_late) { Tables::new() } else { &implied & &named };
+        Some(Footprint {
+            upgrades: !renames && !matches!(kind, Kind::TruncateTable | Kind::CreateTable | Kind::DropDatabase),
+            keyed: &(&all - &implied) - &exclusive,
+            dependent: &implied - &opened,
+            opened,
+            exclusive,
+        })
+    }
+}

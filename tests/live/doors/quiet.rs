@@ -1,0 +1,162 @@
+//! The quiet moment: clients that never retry get no error, and nothing that happens to the program hangs the cluster.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
+
+use galera_schema::sandbox::{Node, Sandbox};
+use libtest_mimic::Trial;
+use mysql_async::prelude::Queryable;
+use nix::sys::signal::Signal;
+use tokio::task::JoinHandle;
+use tokio::time::sleep;
+
+use super::apply;
+use crate::referee::shapes::Dice;
+use crate::resume::{Running, quick_config};
+use crate::sites::Outcome;
+use crate::support::{all_caught_up, database, schema, schema_with, shared, trial, until};
+
+pub fn tests() -> Vec<Trial> {
+    vec![
+        trial("doors::quiet::everyday_changes_fail_no_request", everyday_changes),
+        trial("doors::quiet::a_table_that_is_never_free_is_changed_anyway", never_free),
+        trial("doors::quiet::a_killed_or_frozen_run_holds_nobody", || soak(20)),
+        trial("doors::quiet::soak", || soak(600)),
+    ]
+}
+
+const TABLES: &str = "CREATE TABLE customer (id INT PRIMARY KEY, n INT);
+    CREATE TABLE orders (id INT PRIMARY KEY, n INT, FOREIGN KEY (id) REFERENCES customer (id));
+    CREATE TABLE item (id INT PRIMARY KEY, n INT, FOREIGN KEY (id) REFERENCES orders (id) ON DELETE CASCADE);
+    CREATE TABLE audit (id INT AUTO_INCREMENT PRIMARY KEY, n INT);
+    INSERT INTO customer SELECT seq, 0 FROM seq_1_to_200;
+    INSERT INTO orders SELECT * FROM customer;
+    INSERT INTO item SELECT * FROM customer;
+    CREATE TRIGGER audited AFTER UPDATE ON orders FOR EACH ROW INSERT INTO audit (n) VALUES (NEW.id)";
+
+async fn load(sandbox: &Sandbox, name: &str) {
+    database(sandbox, name).await;
+    sandbox.nodes()[0].execute_in(name, TABLES).await.unwrap();
+    all_caught_up(sandbox).await;
+}
+
+/// Clients that read a row of their own and then write it, in one transaction. They never retry.
+#[derive(Default)]
+struct Application {
+    stop: Arc<AtomicBool>,
+    commits: Arc<AtomicU64>,
+    clients: Vec<JoinHandle<Vec<String>>>,
+}
+
+impl Application {
+    /// One client for each table, which pauses for up to so many milliseconds between its transactions.
+    async fn connect(&mut self, node: &Node, database: &str, pause: usize) {
+        for table in ["customer", "orders", "item"] {
+            let (stop, commits, id) = (self.stop.clone(), self.commits.clone(), 10 * self.clients.len() + 1);
+            let mut conn = node.connect().await.unwrap();
+            conn.query_drop(format!("USE {database}")).await.unwrap();
+            let transaction = format!(
+                "BEGIN; SELECT n INTO @n FROM {table} WHERE id = {id}; DO SLEEP(0.02); \
+                 UPDATE {table} SET n = @n + 1 WHERE id = {id}; COMMIT"
+            );
+            self.clients.push(tokio::spawn(async move {
+                let (mut errors, mut dice) = (Vec::new(), Dice(id as u64));
+                while !stop.load(Ordering::Relaxed) {
+                    match conn.query_drop(&transaction).await {
+                        Ok(()) => drop(commits.fetch_add(1, Ordering::Relaxed)),
+                        Err(error) => errors.push(format!("{table}: {error}")),
+                    }
+                    sleep(Duration::from_millis(dice.below(pause) as u64)).await;
+                }
+                errors
+            }));
+        }
+    }
+
+    async fn goes_on(&self) {
+        let wanted = self.commits.load(Ordering::Relaxed) + 2 * self.clients.len() as u64;
+        until("the clients commit", async || self.commits.load(Ordering::Relaxed) > wanted).await;
+    }
+
+    async fn errors(self) -> Vec<String> {
+        self.stop.store(true, Ordering::Relaxed);
+        futures_util::future::try_join_all(self.clients).await.unwrap().concat()
+    }
+}
+
+async fn everyday_changes() -> Outcome {
+    const CHANGES: [(&str, &str); 10] = [
+        ("toi", "ALTER TABLE orders ADD note VARCHAR(20)"),
+        ("toi", "ALTER TABLE customer ADD phone VARCHAR(20)"),
+        ("toi", "CREATE INDEX by_n ON orders (n)"),
+        ("toi", "ALTER TABLE item MODIFY n BIGINT"),
+        ("toi", "CREATE TABLE coupon (id INT PRIMARY KEY, n INT, FOREIGN KEY (id) REFERENCES customer (id))"),
+        ("toi", "ALTER TABLE coupon ADD FOREIGN KEY (n) REFERENCES orders (id)"),
+        ("toi", "RENAME TABLE coupon TO voucher"),
+        ("toi", "DROP TABLE voucher"),
+        ("shadow-table", "ALTER TABLE orders MODIFY n BIGINT"),
+        ("toi", "ALTER TABLE orders DROP note"),
+    ];
+    let sandbox = shared().await;
+    load(&sandbox, "quiet_shop").await;
+    let mut failed = Vec::new();
+    for (method, sql) in CHANGES {
+        let mut application = Application::default();
+        application.connect(&sandbox.nodes()[0], "quiet_shop", 80).await;
+        apply(&sandbox, "quiet_shop", sql, &["--method", method]).expect_code(0);
+        application.goes_on().await;
+        failed.extend(application.errors().await.iter().map(|error| format!("{sql}: {error}")));
+    }
+    assert!(failed.is_empty(), "{}", failed.join("\n"));
+    Ok(())
+}
+
+async fn never_free() -> Outcome {
+    let sandbox = shared().await;
+    load(&sandbox, "quiet_never").await;
+    let config = quick_config(&sandbox);
+    let usual = std::fs::read_to_string(&config)?;
+    for (column, wait, is_said) in [("a", "300ms", true), ("b", "0s", false)] {
+        // It reads no row, so it is no old transaction, for which the run would wait beforehand.
+        let mut holder = sandbox.nodes()[1].connect().await?;
+        holder.query_drop("USE quiet_never; BEGIN; SELECT 1 FROM item LIMIT 0").await?;
+        std::fs::write(&config, format!("{usual}quiet_wait = '{wait}'\n"))?;
+        let sql = format!("ALTER TABLE quiet_never.item ADD {column} INT");
+        let ran = schema_with(config.path(), &["apply", "--yes", "--format", "ndjson", "-e", &sql]).expect_code(0);
+        assert_eq!(ran.stdout.contains("has no quiet moment"), is_said, "{}", ran.stdout);
+    }
+    Ok(())
+}
+
+/// One writer, and stray ones on the other nodes. Each run of ten changes is killed or frozen while it holds locks.
+async fn soak(changes: usize) -> Outcome {
+    const MIGRATION: &str = "ALTER TABLE orders ADD x INT; CREATE INDEX by_x ON orders (x); ALTER TABLE customer ADD x INT;
+        CREATE TABLE coupon (id INT PRIMARY KEY, n INT, FOREIGN KEY (id) REFERENCES item (id)); ALTER TABLE audit ADD x INT;
+        ALTER TABLE orders DROP x; RENAME TABLE coupon TO voucher; ALTER TABLE customer DROP x; DROP TABLE voucher;
+        ALTER TABLE audit DROP x";
+    let sandbox = shared().await;
+    load(&sandbox, "quiet_soak").await;
+    let (mut application, mut dice) = (Application::default(), Dice(1));
+    for (node, pause) in sandbox.nodes().iter().zip([200, 1000, 1000]) {
+        application.connect(node, "quiet_soak", pause).await;
+    }
+    for round in 0..changes / 10 {
+        let arguments = ["apply", "--yes", "--method", "toi", "--database", "quiet_soak", "-e", MIGRATION];
+        let mut run = Running::start(&sandbox.schema_toml(), &arguments);
+        let is_killed = round % 2 == 1;
+        // The event comes when the locks are held. `resume` would ask before it repeats the RENAME.
+        assert!(run.until("toi_sent", 1 + dice.below(if is_killed { 5 } else { 10 })));
+        sleep(Duration::from_millis(dice.below(8) as u64)).await;
+        run.signal(if is_killed { Signal::SIGKILL } else { Signal::SIGSTOP });
+        application.goes_on().await;
+        run.signal(Signal::SIGCONT);
+        if run.end() != 0 {
+            schema(&sandbox, &["resume", "--yes"]).expect_code(0);
+        }
+    }
+    let errors = application.errors().await;
+    eprintln!("{} requests have failed in {changes} changes", errors.len());
+    schema(&sandbox, &["verify", "--rows", "quiet_soak"]).expect_code(0);
+    Ok(())
+}
