@@ -5,13 +5,15 @@ use super::spelling::{Form, Spelling};
 use super::statement::Ddl;
 use crate::ddl::ast::{Body, CreateSource, Kind};
 
-/// Each table exists, and is in one of the sets.
+/// All its tables exist.
 #[derive(Debug, Default)]
 pub(crate) struct Footprint {
     /// The statement locks these exclusively, and aborts their readers too.
     pub(crate) exclusive: Tables,
     /// It first takes a weaker lock on them, beside which clients can enter.
     pub(crate) upgrades: bool,
+    /// Those of them for which its later steps have keys, and take no lock.
+    pub(crate) keyed_later: Tables,
     /// Their writers fail certification. LOCK TABLES .. WRITE on `exclusive` opens these for writing too, for triggers and
     /// cascades, so no other session can lock them for reading.
     pub(crate) dependent: Tables,
@@ -42,8 +44,8 @@ impl TableGraph {
             _ if kind == Kind::AnalyzeTable => keys.extend(ddl.tree.objects.iter().map(|name| ddl.name(name))),
             _ => {}
         }
-        // A write to a child has a key for its parent.
-        let all = &(&(&self.writers(keys.clone()) | &self.children(&keys)) | &self.locks(ddl).connected) & &self.tables;
+        // A write has keys for the parents and the children of its table too.
+        let all = &(&(&self.contenders(&keys) | &self.children(&keys)) | &self.locks(ddl).connected) & &self.tables;
         if all.iter().all(|table| table.table.starts_with("galera_schema_")) {
             return None;
         }
@@ -55,6 +57,7 @@ impl TableGraph {
             upgrades: !renames && !matches!(kind, Kind::TruncateTable | Kind::CreateTable | Kind::DropDatabase),
             keyed: &(&all - &implied) - &exclusive,
             dependent: &implied - &opened,
+            keyed_later: if renames && has_steps { &named & &exclusive } else { Tables::new() },
             opened,
             exclusive,
         })

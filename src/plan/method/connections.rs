@@ -66,8 +66,8 @@ impl Connections {
             names.push(format!("and {} more", self.tables.len() - LISTED));
         }
         let text = format!(
-            "Foreign keys or triggers connect its table with {}. A transaction that is open on one of these may fail with \
-             error 1213, and must be retried.",
+            "Foreign keys or triggers connect its table with {}. If the run finds no quiet moment, a transaction that is \
+             open on one of these may fail with error 1213, and must be retried.",
             names.join(", ")
         );
         Some(Reason::new(ReasonCode::ConnectedTables, text))

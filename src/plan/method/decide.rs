@@ -169,7 +169,7 @@ fn toi_verdict(question: &Question) -> Suitability {
     // about as short as TOI can be.
     if question.metadata_only && (worst <= limit || stall <= SHORT * question.shortest) {
         let text = "TOI runs it on all nodes at the same point of the replication order. Writes wait for a moment. \
-                    Transactions and SELECTs that use the table at that moment fail with error 1213 and must be retried; \
+                    Without a quiet moment, transactions and SELECTs on the table fail with error 1213 and must be retried; \
                     the server retries single writes itself, unless wsrep_retry_autocommit is 0.";
         return Suitability::yes(Reason::new("toi-brief", text));
     }

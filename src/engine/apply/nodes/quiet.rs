@@ -34,7 +34,8 @@ impl Nodes {
                 return Ok(Moment::default());
             };
             let nodes = Vec::from_iter(self.clients.on.iter().map(|node| &self.all[*node]));
-            let mut moment = Moment::prepare(&self.connector, &nodes, &footprint, self.max_stall).await?;
+            let mut moment =
+                Moment::prepare(&self.connector, &nodes, &footprint, self.door.home(), self.max_stall).await?;
             if let Err(why) = self.seize(&mut moment, tied).await {
                 moment.close().await;
                 return Err(why);

@@ -7,7 +7,7 @@ use futures_util::future::{join_all, try_join_all};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
-use super::relay::{QueuedRelay, Relay, release};
+use super::relay::{Gate, QueuedRelay, Relay};
 use crate::cluster::{ClusterError, Connector, Node, Session};
 use crate::engine::runtime::node_state::changes_or;
 use crate::ordering::Footprint;
@@ -30,13 +30,17 @@ const LATEST: Duration = Duration::from_millis(50);
 const MOST_RELAYS: usize = 16;
 
 pub(super) struct Hold {
+    /// Reads the process list, and keeps the gate shut.
     watcher: Session,
+    gate: Gate,
     /// Keeps all clients off the tables that the statement locks, and off those that the server locks with them.
     write: Option<Locker>,
     /// Keeps writers off the other tables.
     read: Option<Locker>,
     /// In the order in which the statement takes its locks, which is that of their names.
     relays: Vec<Relay>,
+    /// These queue behind the others, and get their tables after the first step of the statement.
+    second_relays: Vec<Relay>,
     queued: VecDeque<QueuedRelay>,
     /// For how many of the relays the statement will wait.
     needed: usize,
@@ -65,36 +69,45 @@ impl Hold {
         connector: &Connector,
         node: &Node,
         footprint: &Footprint,
+        home: &str,
         max_stall: Duration,
     ) -> Result<Self, ClusterError> {
-        let Footprint { exclusive, upgrades, dependent, opened, keyed } = footprint;
+        let Footprint { exclusive, upgrades, keyed_later, dependent, opened, keyed } = footprint;
         let seconds = max_stall.as_secs().clamp(LOCK_SECONDS.0, LOCK_SECONDS.1);
         let arrival = (max_stall / 2).clamp(ARRIVAL.0, ARRIVAL.1);
+        let gate = Gate::new(home, seconds);
         let locker = async |tables: Vec<&TableName>, mode: &str| -> Result<_, ClusterError> {
             if tables.is_empty() {
                 return Ok(None);
             }
             let list = Vec::from_iter(tables.iter().map(|table| format!("{} {mode}", table.quoted()))).join(", ");
-            let lock = format!(
-                "SET SESSION autocommit = 1, lock_wait_timeout = 0, wait_timeout = {seconds}; LOCK TABLES {list}"
-            );
+            let lock = gate.lock_now(&list);
             Ok(Some(Locker { session: connector.observer(node).await?, lock, has_tried: false }))
         };
-        let relayed =
-            exclusive.iter().map(|table| (table, !upgrades)).chain(dependent.iter().map(|table| (table, true)));
-        let (mut watcher, write, read, relays) = tokio::try_join!(
+        let relay = |table| Relay::open(connector, node, table, &gate);
+        let (mut watcher, write, read, relays, second_relays) = tokio::try_join!(
             connector.observer(node),
             locker(exclusive.iter().chain(dependent).chain(opened).collect(), "WRITE"),
             locker(keyed.iter().collect(), "READ"),
-            try_join_all(
-                relayed.take(MOST_RELAYS).map(|(table, keeps)| Relay::open(connector, node, table, keeps, seconds))
-            ),
+            try_join_all(exclusive.iter().chain(dependent).take(MOST_RELAYS).map(relay)),
+            try_join_all(keyed_later.iter().take(MOST_RELAYS.saturating_sub(exclusive.len())).map(relay)),
         )?;
         // A login takes long on a busy node, so one round trip says little.
         for _ in 0..3 {
             if watcher.round_trip() < arrival / ROUND_TRIPS {
                 let needed = if *upgrades { 0 } else { exclusive.len() };
-                return Ok(Self { watcher, write, read, relays, queued: VecDeque::new(), needed, arrival, seconds });
+                return Ok(Self {
+                    watcher,
+                    gate,
+                    write,
+                    read,
+                    relays,
+                    second_relays,
+                    queued: VecDeque::new(),
+                    needed,
+                    arrival,
+                    seconds,
+                });
             }
             watcher.query("SELECT 1").await?;
         }
@@ -136,6 +149,9 @@ impl Hold {
     async fn give_way(&mut self, answered: &watch::Receiver<Option<Instant>>) -> Result<(), ClusterError> {
         let (began, mut is_handed_over, mut was_seen) = (Instant::now(), false, false);
         let mut waits_since = None;
+        if !self.relays.is_empty() {
+            self.watcher.query_all(&self.gate.shut()).await?;
+        }
         while began.elapsed() < if self.write.is_some() { self.arrival } else { Duration::from_secs(self.seconds) } {
             let (answered, asked) = (*answered.borrow(), Instant::now());
             let look = self.look().await?;
@@ -174,16 +190,20 @@ impl Hold {
     /// Queues the relays behind the waiting statement, and lets that in. False if they are not queued by the `deadline`.
     async fn hand_over(&mut self, deadline: Instant) -> Result<bool, ClusterError> {
         let holder = self.write.as_ref().map_or(0, |locker| locker.session.thread_id());
-        self.queued.extend(self.relays.drain(..).map(|relay| relay.queue_behind(holder)));
-        while Instant::now() < deadline {
-            sleep(POLL).await;
-            let waiting = self.look().await?.waiting;
-            if self.queued.iter().all(|relay| waiting.contains(&relay.thread) || relay.has_answered()) {
-                join_all(self.write.take().map(|locker| release(locker.session))).await;
-                return Ok(true);
+        for relays in [std::mem::take(&mut self.relays), std::mem::take(&mut self.second_relays)] {
+            let mut are_queued = relays.is_empty();
+            self.queued.extend(relays.into_iter().map(|relay| relay.queue_behind(holder)));
+            while !are_queued {
+                if Instant::now() > deadline {
+                    return Ok(false);
+                }
+                sleep(POLL).await;
+                let waiting = self.look().await?.waiting;
+                are_queued = self.queued.iter().all(|relay| waiting.contains(&relay.thread) || relay.has_answered());
             }
         }
-        Ok(false)
+        join_all(self.write.take().map(|locker| release(locker.session))).await;
+        Ok(true)
     }
 
     async fn look(&mut self) -> Result<Look, ClusterError> {
@@ -204,12 +224,19 @@ impl Hold {
     }
 
     pub(super) async fn close(mut self) {
+        let _ = self.watcher.query("UNLOCK TABLES").await;
         // No relay may be on its way to a table that is open again.
         for relay in self.queued {
             relay.release(&mut self.watcher).await;
         }
         join_all(self.write.into_iter().chain(self.read).map(|locker| release(locker.session))).await;
-        join_all(self.relays.into_iter().map(Relay::close)).await;
+        join_all(self.relays.into_iter().chain(self.second_relays).map(Relay::close)).await;
         self.watcher.close().await;
     }
+}
+
+/// Ends a session, and returns once its tables are free.
+async fn release(mut session: Session) {
+    let _ = session.query("UNLOCK TABLES").await;
+    session.close().await;
 }

@@ -28,14 +28,15 @@ const LEVEL_WITHIN: Duration = Duration::from_millis(30);
 pub(crate) struct Moment(Vec<Hold>);
 
 impl Moment {
-    /// Logs in, and locks nothing yet.
+    /// Logs in, and locks nothing yet. `home` is the journal's database.
     pub(crate) async fn prepare(
         connector: &Connector,
         nodes: &[&Node],
         footprint: &Footprint,
+        home: &str,
         max_stall: Duration,
     ) -> Result<Self, ClusterError> {
-        try_join_all(nodes.iter().map(|node| Hold::open(connector, node, footprint, max_stall))).await.map(Self)
+        try_join_all(nodes.iter().map(|node| Hold::open(connector, node, footprint, home, max_stall))).await.map(Self)
     }
 
     /// Tries to lock the tables on all these nodes at once. False if that has not succeeded by the `deadline`.

@@ -2,6 +2,9 @@
 //!
 //! That one can only release all at once, and the waiting clients would then enter beside the statement. But the server
 //! lets no client pass a waiting LOCK TABLES .. WRITE, while DDL does pass it.
+//!
+//! A relay's LOCK TABLES never succeeds. With its table locked it waits for the [`Gate`], and then fails on a table that
+//! does not exist. So it never gets to lock what triggers and foreign keys use, which could deadlock.
 
 use std::time::Duration;
 
@@ -9,10 +12,41 @@ use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
 use crate::cluster::{ClusterError, Connector, Node, Session};
-use crate::sql::TableName;
+use crate::sql::{TableName, quote_name};
 
 /// How often, and at which interval, a relay is told to stop waiting. After that its own timeout does it.
 const KILLS: (usize, Duration) = (50, Duration::from_millis(10));
+
+/// A table of the journal that no run writes. Relays keep their tables for as long as a session has this one locked.
+pub(super) struct Gate {
+    /// The journal's database, quoted.
+    home: String,
+    /// The server ends each lock and each wait after this time.
+    seconds: u64,
+}
+
+impl Gate {
+    pub(super) fn new(home: &str, seconds: u64) -> Self {
+        Self { home: quote_name(home), seconds }
+    }
+
+    /// Locks a list of tables at once, or not at all.
+    pub(super) fn lock_now(&self, list: &str) -> String {
+        format!(
+            "SET SESSION autocommit = 1, lock_wait_timeout = 0, wait_timeout = {}; LOCK TABLES {list}",
+            self.seconds
+        )
+    }
+
+    pub(super) fn shut(&self) -> String {
+        self.lock_now(&format!("{}.version WRITE", self.home))
+    }
+
+    fn hold(&self, table: &TableName) -> String {
+        let Self { home, seconds } = self;
+        format!("LOCK TABLES {home}.version READ, {home}.absent READ, {} WRITE WAIT {seconds}", table.quoted())
+    }
+}
 
 pub(super) struct Relay {
     session: Session,
@@ -21,30 +55,17 @@ pub(super) struct Relay {
 
 pub(super) struct QueuedRelay {
     pub(super) thread: u32,
-    task: JoinHandle<Session>,
+    task: JoinHandle<()>,
 }
 
 impl Relay {
-    /// Unless it `keeps` the table, it only waits for it. The server ends its wait and its lock after so many `seconds`.
     pub(super) async fn open(
         connector: &Connector,
         node: &Node,
         table: &TableName,
-        keeps: bool,
-        seconds: u64,
+        gate: &Gate,
     ) -> Result<Self, ClusterError> {
-        let mut session = connector.observer(node).await?;
-        // After a deadlock the server would let it queue again, behind clients. Not so a session that has another lock.
-        let setup = format!(
-            "SET SESSION autocommit = 1, lock_wait_timeout = {seconds}; \
-             DO GET_LOCK(CONCAT('galera_schema_relay_', CONNECTION_ID()), 0)"
-        );
-        session.query_all(&setup).await?;
-        let unlock = if keeps { "" } else { "; UNLOCK TABLES" };
-        Ok(Self {
-            session,
-            lock: format!("SET SESSION wait_timeout = {seconds}; LOCK TABLES {} WRITE{unlock}", table.quoted()),
-        })
+        Ok(Self { session: connector.observer(node).await?, lock: gate.hold(table) })
     }
 
     /// Queues behind the session `holder`, unless that has ended or is about to. To wait for a table that is in use could
@@ -57,9 +78,8 @@ impl Relay {
         );
         let thread = session.thread_id();
         let task = tokio::spawn(async move {
-            // Without its lock the table's clients may get error 1213, and no more.
             let _ = session.execute(&sql, None).await;
-            session
+            session.close().await;
         });
         QueuedRelay { thread, task }
     }
@@ -80,19 +100,10 @@ impl QueuedRelay {
             if !self.has_answered() {
                 let _ = watcher.query(&format!("KILL QUERY {}", self.thread)).await;
             }
-            if let Ok(ended) = timeout(KILLS.1, &mut self.task).await {
-                if let Ok(session) = ended {
-                    release(session).await;
-                }
+            if timeout(KILLS.1, &mut self.task).await.is_ok() {
                 return;
             }
         }
         self.task.abort();
     }
-}
-
-/// Ends a session, and returns once its tables are free.
-pub(super) async fn release(mut session: Session) {
-    let _ = session.query("UNLOCK TABLES").await;
-    session.close().await;
 }
