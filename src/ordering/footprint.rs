@@ -4,6 +4,7 @@ use super::graph::{TableGraph, Tables};
 use super::spelling::{Form, Spelling};
 use super::statement::Ddl;
 use crate::ddl::ast::{Body, CreateSource, Kind};
+use crate::quirk::Quirk;
 
 /// All its tables exist.
 #[derive(Debug, Default)]
@@ -19,6 +20,9 @@ pub(crate) struct Footprint {
     pub(crate) dependent: Tables,
     /// The same, but the statement opens these itself.
     pub(crate) opened: Tables,
+    /// Those of all the above whose triggers use a changed table, on a server that would parse them again as they run. The
+    /// clients that have waited come at once and abort each other, and an abort at that moment crashes the node.
+    pub(crate) stale_triggers: Tables,
     /// The other tables whose writers fail certification.
     pub(crate) keyed: Tables,
 }
@@ -49,9 +53,11 @@ impl TableGraph {
         if all.iter().all(|table| table.table.starts_with("galera_schema_")) {
             return None;
         }
+        let reparses = Quirk::ReparsesTriggers.is_in(self.server.dialect.version);
+        let stale_triggers = if reparses { &self.trigger_users(&own) & &all } else { Tables::new() };
         let renames = matches!(kind, Kind::RenameTable | Kind::DropTable);
         let exclusive = &(if renames { &own | &named } else { own }) & &self.tables;
-        let implied = &(&self.written_with(exclusive.clone()) & &all) - &exclusive;
+        let implied = &(&self.written_with(&exclusive | &stale_triggers) & &all) - &exclusive;
         let opened = if spelling.is_some_and(|it| it.is_checked_late) { Tables::new() } else { &implied & &named };
         Some(Footprint {
             upgrades: !renames && !matches!(kind, Kind::TruncateTable | Kind::CreateTable | Kind::DropDatabase),
@@ -59,6 +65,7 @@ impl TableGraph {
             dependent: &implied - &opened,
             keyed_later: if renames && has_steps { &named & &exclusive } else { Tables::new() },
             opened,
+            stale_triggers,
             exclusive,
         })
     }

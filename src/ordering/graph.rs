@@ -102,15 +102,25 @@ impl TableGraph {
         if !self.foreign_keys.iter().any(|key| key.cascades) {
             return Tables::new();
         }
-        let (targets, names) = (self.trigger_targets(), Tables::from_iter(names.iter().map(lower)));
-        let users = targets.used.iter().filter(|(_, name)| names.contains(name)).map(|(table, _)| table.clone());
-        let firing = reachable(users.collect(), targets.written.iter().map(|(table, target)| (target, table)));
+        let written = self.trigger_targets().written.iter();
+        let firing = reachable(self.trigger_users(names), written.map(|(table, target)| (target, table)));
         let cascades = self.foreign_keys.iter().filter(|key| key.cascades && firing.contains(&key.child));
         self.writers(cascades.map(|key| key.parent.clone()).collect())
     }
 
     fn trigger_targets(&self) -> &TriggerTargets {
         self.trigger_targets.get_or_init(|| trigger_targets(&self.programs, &self.programs, &self.server))
+    }
+
+    /// The tables whose triggers read or write one of `tables`.
+    pub(super) fn trigger_users(&self, tables: &Tables) -> Tables {
+        let names = Tables::from_iter(tables.iter().map(lower));
+        self.trigger_targets()
+            .used
+            .iter()
+            .filter(|(_, name)| names.contains(name))
+            .map(|(table, _)| table.clone())
+            .collect()
     }
 
     /// These tables, and those that the server opens for writing along with them.

@@ -35,6 +35,8 @@ pub(super) struct Hold {
     gate: Gate,
     /// Keeps all clients off the tables that the statement locks, and off those that the server locks with them.
     write: Option<Locker>,
+    /// The quoted tables of that session whose cached instances must go.
+    stale: Vec<String>,
     /// Keeps writers off the other tables.
     read: Option<Locker>,
     /// In the order in which the statement takes its locks, which is that of their names.
@@ -72,7 +74,7 @@ impl Hold {
         home: &str,
         max_stall: Duration,
     ) -> Result<Self, ClusterError> {
-        let Footprint { exclusive, upgrades, keyed_later, dependent, opened, keyed } = footprint;
+        let Footprint { exclusive, upgrades, keyed_later, dependent, opened, stale_triggers, keyed } = footprint;
         let seconds = max_stall.as_secs().clamp(LOCK_SECONDS.0, LOCK_SECONDS.1);
         let arrival = (max_stall / 2).clamp(ARRIVAL.0, ARRIVAL.1);
         let gate = Gate::new(home, seconds);
@@ -100,6 +102,7 @@ impl Hold {
                     watcher,
                     gate,
                     write,
+                    stale: stale_triggers.iter().map(TableName::quoted).collect(),
                     read,
                     relays,
                     second_relays,
@@ -130,6 +133,16 @@ impl Hold {
             if std::mem::take(&mut locker.has_tried) {
                 locker.session.query_all("UNLOCK TABLES; SET SESSION wait_timeout = DEFAULT").await?;
             }
+        }
+        Ok(())
+    }
+
+    /// Closes the instances whose triggers have run. A trigger that has not yet run is never parsed again.
+    pub(super) async fn flush_stale(&mut self) -> Result<(), ClusterError> {
+        if let (Some(locker), [_, ..]) = (&mut self.write, &self.stale[..]) {
+            // Only purge and statistics can hold a table beside that session, and no applier.
+            let flush = format!("SET SESSION lock_wait_timeout = 1; FLUSH LOCAL TABLES {}", self.stale.join(", "));
+            locker.session.query_all(&flush).await?;
         }
         Ok(())
     }

@@ -44,6 +44,7 @@ impl Moment {
         loop {
             let locked = try_join_all(self.0.iter_mut().map(Hold::try_lock)).await?;
             if !locked.contains(&false) && self.are_level().await? {
+                try_join_all(self.0.iter_mut().map(Hold::flush_stale)).await?;
                 return Ok(true);
             }
             try_join_all(self.0.iter_mut().map(Hold::unlock)).await?;
