@@ -215,6 +215,7 @@ fn roll(fails: bool) -> Story {
         }),
         chunks: vec![Chunk {
             by: String::new(),
+            sent: Vec::new(),
             notes,
             checks: serde_json::from_value(checks).expect("findings"),
             from,

@@ -8,6 +8,7 @@ use futures_util::future::{BoxFuture, join_all};
 use super::login::{Credentials, Login};
 use super::missing_grant::quoted_account;
 use super::session::pool::Pool;
+use super::sql_log::SqlLog;
 use super::{ClusterError, Session};
 use crate::config::{Address, Node, Settings, Timeouts};
 use crate::server_error;
@@ -53,6 +54,7 @@ pub struct Connector {
     read_only: bool,
     progress: Option<Arc<dyn Progress>>,
     pool: Pool,
+    pub(crate) sql_log: SqlLog,
 }
 
 impl Connector {
@@ -74,6 +76,7 @@ impl Connector {
             read_only: settings.read_only,
             progress: None,
             pool: Pool::default(),
+            sql_log: SqlLog::default(),
         })
     }
 
@@ -176,7 +179,7 @@ impl Connector {
     ) -> BoxFuture<'a, Result<Session, ClusterError>> {
         Box::pin(async move {
             let login = Login { node: node.clone(), credentials: self.credentials.clone(), timeouts: self.timeouts };
-            let mut session = Session::new(login.open().await?, login);
+            let mut session = Session::new(login.open().await?, login, self.sql_log.clone());
             session.missing_plugins = self.pool.missing_plugins();
             // One round trip; an unknown wsrep_sync_wait shows a server without Galera.
             let prepared = session.query_all_within(&format!("{PREPARE}{more}"), self.timeouts.connect).await;

@@ -23,6 +23,7 @@ mod programs;
 mod rows;
 mod session;
 mod snapshot;
+mod sql_log;
 mod track;
 mod writers;
 
@@ -44,6 +45,7 @@ pub use session::{Outcome, Session};
 pub(crate) use snapshot::without_missing_tables;
 pub use snapshot::{snapshot, snapshot_all};
 pub(crate) use snapshot::{snapshot_of, snapshot_queries};
+pub(crate) use sql_log::SqlLog;
 pub(crate) use writers::only_reads;
 
 pub use crate::config::Node;

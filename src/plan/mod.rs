@@ -23,6 +23,7 @@ mod rewrite;
 pub(crate) mod roll_order;
 mod row_checks;
 mod saved;
+pub(crate) mod script;
 mod seal;
 pub(crate) mod setup_notes;
 mod situation;
@@ -99,6 +100,8 @@ pub(crate) use row_checks::deferred::defer_row_checks;
 pub(crate) use row_checks::forbids_duplicates;
 pub use row_checks::{DataCheck, LateCheck, Parent, RowsMet, data_checks};
 pub(crate) use saved::{Difference, REPLANNED, SavedPlan};
+pub use script::line::{Route, ScriptLine};
+pub use script::sent::SentSql;
 pub use seal::FORMAT;
 pub use situation::Situation;
 pub use types::{

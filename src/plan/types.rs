@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::facts::TableName;
 use super::files::planned::PlannedFiles;
+use super::script::line::ScriptLine;
 use super::{
     ConversionWindow, Execution, GuardObject, LateCheck, LateIndexes, Method, Need, Policy, Rates, RowWork,
     ShadowColumn, ShadowTable, StallModel, SwapId, TableCopy, TableGuards,
@@ -167,6 +168,12 @@ pub struct ScratchResult {
     /// A tiny table's definition hash before the run. A resumed run needs it to find how many statements of a batch have run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub finds_tiny: Option<String>,
+    /// For people: what the rehearsal of the statement's shadow tables has sent. It may hold secrets.
+    #[serde(skip)]
+    pub swap: Vec<ScriptLine>,
+    /// For people: the form in which TOI sends the statement, if that is another than `execute`.
+    #[serde(skip)]
+    pub spelling: Option<String>,
 }
 
 /// How a run finds out whether a statement took effect, and whether it may be sent again.

@@ -12,6 +12,7 @@ pub mod plan;
 mod plan_markdown;
 mod printable;
 pub mod run;
+pub(crate) mod script;
 pub mod status;
 mod style;
 #[cfg(test)]

@@ -413,8 +413,11 @@ fn explained(page: &mut String, statement: &PlannedStatement, style: Style) {
         };
         item(page, style, "rollback", "", &text);
     }
-    if statement.execute != statement.source.sql && statement.method() != Method::Refuse {
-        item(page, style, "sends", "", statement.execute.trim());
+    let sent = statement.rehearsal.spelling.as_ref().unwrap_or(&statement.execute);
+    if matches!(statement.method(), Method::ShadowColumn | Method::ShadowTable) {
+        item(page, style, "sends", "", "Several statements. `schema plan --format sql` prints them.");
+    } else if *sent != statement.source.sql && !matches!(statement.method(), Method::Refuse | Method::PtOsc) {
+        item(page, style, "sends", "", sent.trim());
     }
     page.push('\n');
 }

@@ -68,6 +68,7 @@ mod rows;
 mod running;
 mod sandbox;
 mod screens;
+mod script;
 #[path = "../servers.rs"]
 mod servers;
 mod shadow_table;
@@ -163,6 +164,7 @@ fn areas() -> Vec<Trial> {
         wsrep_status::tests(),
         ways_back::tests(),
         batches::tests(),
+        script::tests(),
         workload::tests(),
     ];
     areas.into_iter().flatten().collect()

@@ -21,7 +21,7 @@ pub fn tests() -> Vec<Trial> {
 }
 
 /// A configuration that leaves no other way.
-fn config(sandbox: &Sandbox) -> tempfile::NamedTempFile {
+pub fn config(sandbox: &Sandbox) -> tempfile::NamedTempFile {
     let toml = std::fs::read_to_string(sandbox.schema_toml()).unwrap();
     let (before, _) = toml.split_once("[policy]").unwrap();
     let file = tempfile::Builder::new().suffix(".toml").tempfile().unwrap();

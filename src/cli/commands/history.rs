@@ -6,7 +6,6 @@ use serde::Deserialize;
 use serde_json::json;
 
 use crate::cli::Global;
-use crate::cli::terminal::output::Format;
 use crate::cli::terminal::{output, screen};
 use crate::cluster::Connector;
 use crate::cluster::journal::{Journal, RunRow};
@@ -16,6 +15,7 @@ use crate::engine::runtime::past_runs::results;
 use crate::failure::{ExitCode, Failure};
 use crate::report;
 use crate::report::run::{NodeSeconds, PastRun, PastStatement};
+use crate::report::track::Chunk;
 use crate::run::{RunState, RunSummary, StatementResult, StatementState};
 
 /// Past runs, from the cluster's own journal, newest first.
@@ -39,6 +39,17 @@ pub(crate) struct Args {
     connection: ConnectionArgs,
 }
 
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
+enum Format {
+    /// For a person.
+    #[default]
+    Human,
+    /// For a program.
+    Json,
+    /// The statements that were sent, with node, time and result.
+    Sql,
+}
+
 pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     crate::cli::block_on(history(args, global))
 }
@@ -58,13 +69,20 @@ async fn history(args: Args, global: &Global) -> Result<ExitCode, Failure> {
         let whole = crate::cli::run_id::whole(&ids, id)?.to_owned();
         runs.retain(|run| run.id == whole);
     }
-    let mut shown = Vec::new();
+    let (mut shown, mut scripts) = (Vec::new(), Vec::new());
     for run in &runs {
+        if args.format == Format::Sql {
+            let parts = journal.track(&run.id, 0).await?.into_iter();
+            let chunks: Vec<Chunk> = parts.filter_map(|(_, part)| serde_json::from_value(part).ok()).collect();
+            scripts.push(report::script::sent(&run.id, &chunks));
+            continue;
+        }
         shown.push(past_run(run, &results(&mut journal, run).await?, reverts.remove(&run.id)));
     }
     journal.close().await;
     match args.format {
         Format::Json => output::print_json(&json!({ "v": 1, "runs": shown }))?,
+        Format::Sql => output::print(&scripts.join("\n"))?,
         Format::Human if runs.is_empty() => output::print("No run yet.")?,
         Format::Human => output::print_folded(&report::run::history(&shown, screen::of_stdout()))?,
     }

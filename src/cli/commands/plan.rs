@@ -11,6 +11,7 @@ use crate::cli::planning::RequestArgs;
 use crate::cli::terminal::{output, screen};
 use crate::cli::{Global, beside};
 use crate::cluster::Connector;
+use crate::cluster::facts::table_graph;
 use crate::config::{ConnectionArgs, Journal, Offline};
 use crate::ddl::model::Catalog;
 use crate::ddl::{Reason, ServerProfile, Term, parse};
@@ -19,9 +20,10 @@ use crate::engine::planner::{self, Planned, unreadable};
 use crate::engine::runtime::pacer;
 use crate::failure::{ExitCode, Failure};
 use crate::lint::in_plan::warn_in;
-use crate::ordering::OfflineGraph;
+use crate::ordering::{OfflineGraph, TableGraph};
 use crate::plan::check::{Finding, Verdict};
 use crate::plan::facts::{TableFacts, TableName};
+use crate::plan::script::passes::script;
 use crate::plan::{Analyses, Analyzer, Keeping, Plan, Replacements, Situation, build, keep, name_definer};
 use crate::reason_code::ReasonCode;
 use crate::run::OpenRun;
@@ -76,17 +78,20 @@ enum Format {
     Json,
     /// A comment for a pull request.
     Markdown,
+    /// The statements that a run will send, in order.
+    Sql,
 }
 
 pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
-    let (plan, findings, run) = match args.server_version {
-        Some(version) => (offline(&args, version, global)?, Vec::new(), None),
+    let (plan, findings, run, graph) = match args.server_version {
+        Some(version) => (offline(&args, version, global)?, Vec::new(), None, None),
         None => {
-            let (planned, run) = crate::cli::block_on(live(&args, global))?;
-            (planned.plan, planned.findings, run)
+            let (planned, run, graph) = crate::cli::block_on(live(&args, global))?;
+            (planned.plan, planned.findings, run, graph)
         }
     };
     let to_save = args.out.as_ref().map(|path| (plan.clone(), path));
+    let lines = if args.format == Format::Sql { script(&plan, graph) } else { Vec::new() };
     let shown = plan.into_shown();
     match args.format {
         Format::Human => {
@@ -103,6 +108,7 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
             }
             output::print(&report::markdown(&shown, &findings, global.detail()))?;
         }
+        Format::Sql => output::print(&report::script::planned(&shown, &lines))?,
         Format::Json => {
             output::print_json(&PlanJson { plan: &shown, checks: &findings, run: run.as_ref().map(OpenRun::json) })?;
         }
@@ -145,8 +151,8 @@ fn save(plan: &Plan, path: &Path) -> Result<(), Failure> {
     output::save(path, &text, output::Readers::Owner)
 }
 
-/// The plan, and the run that is open.
-async fn live(args: &Args, global: &Global) -> Result<(Planned, Option<OpenRun>), Failure> {
+/// The plan, the run that is open, and for a script the connections between tables.
+async fn live(args: &Args, global: &Global) -> Result<(Planned, Option<OpenRun>, Option<TableGraph>), Failure> {
     let mut settings = match args.calibrate {
         true => global.settings_to_change("schema plan --calibrate", "schema plan", &args.connection)?,
         false => global.settings(&args.connection)?,
@@ -174,7 +180,11 @@ async fn live(args: &Args, global: &Global) -> Result<(Planned, Option<OpenRun>)
             finding.advice = run.comes_first();
         }
     }
-    Ok((planned, run))
+    let mut graph = None;
+    if let (Format::Sql, Some(node)) = (args.format, planned.plan.first_to_get_it()) {
+        graph = Some(connector.observe(connector.node(node)?, table_graph).await?);
+    }
+    Ok((planned, run, graph))
 }
 
 /// Without a cluster: what the version, the dump and the text show.

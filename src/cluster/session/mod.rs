@@ -17,7 +17,9 @@ use pool::WayBack;
 
 use super::error::server_error;
 use super::login::Login;
+use super::sql_log::SqlLog;
 use super::{ClusterError, Rows};
+use crate::plan::script::line::{Route, database_after};
 use crate::server_error;
 use crate::sql::{ServerVersion, hex_text};
 use crate::wsrep_status::{self, WsrepStatus};
@@ -59,10 +61,13 @@ pub struct Session {
     round_trip: Duration,
     /// DDL passes only through [`Session::execute_ddl`].
     refuses_ddl: bool,
+    log: SqlLog,
+    /// The default database that a query has last chosen, for the log.
+    database: Option<String>,
 }
 
 impl Session {
-    pub(super) fn new(conn: Conn, login: Login) -> Self {
+    pub(super) fn new(conn: Conn, login: Login, log: SqlLog) -> Self {
         let (node, thread_id) = (Arc::from(login.node.name.as_str()), conn.id());
         Self {
             node,
@@ -77,6 +82,8 @@ impl Session {
             way_back: None,
             round_trip: Duration::MAX,
             refuses_ddl: false,
+            log,
+            database: None,
         }
     }
 
@@ -211,7 +218,7 @@ impl Session {
     /// As [`Session::query`].
     pub async fn execute(&mut self, sql: &str, limit: Option<Duration>) -> Result<Outcome, ClusterError> {
         self.check_for_ddl(sql)?;
-        self.execute_ddl(sql, limit).await
+        self.execute_ddl(None, sql, limit).await
     }
 
     /// Makes this session refuse DDL, so that none reaches a node past the code that makes it safe.
@@ -231,24 +238,32 @@ impl Session {
     }
 
     /// As [`Session::execute`], also where the session refuses DDL. `tests/architecture.rs` lists who may call this.
+    /// With a `route`, the statement goes into the run's record. Only the journal's own DDL has none.
     pub(crate) fn execute_ddl<'a>(
         &'a mut self,
+        route: Option<Route>,
         sql: &'a str,
         limit: Option<Duration>,
     ) -> BoxFuture<'a, Result<Outcome, ClusterError>> {
         Box::pin(async move {
             self.pipeline.clear();
             self.way_back = None;
-            self.run(limit, async |conn| {
-                let result = conn.query_iter(sql).await?;
-                result.drop_result().await?;
-                Ok(Outcome {
-                    affected_rows: conn.affected_rows(),
-                    warnings: conn.get_warnings(),
-                    info: conn.info().into_owned(),
+            let begun = route.map(|route| self.log.begin(&self.node, route, self.database.clone(), sql));
+            let outcome = self
+                .run(limit, async |conn| {
+                    let result = conn.query_iter(sql).await?;
+                    result.drop_result().await?;
+                    Ok(Outcome {
+                        affected_rows: conn.affected_rows(),
+                        warnings: conn.get_warnings(),
+                        info: conn.info().into_owned(),
+                    })
                 })
-            })
-            .await
+                .await;
+            if let Some(begun) = begun {
+                self.log.end(begun, outcome.as_ref().err());
+            }
+            outcome
         })
     }
 
@@ -283,30 +298,43 @@ impl Session {
     ) -> BoxFuture<'a, Result<Vec<Rows>, ClusterError>> {
         Box::pin(async move {
             self.check_for_ddl(sql)?;
+            if self.refuses_ddl
+                && let Some(database) = database_after(sql)
+            {
+                self.database = Some(database);
+            }
             if let Some(answer) = self.pipeline.take(sql) {
                 return answer;
             }
             self.way_back.take_if(|_| !is_read_only(sql));
             let (node, mut retries) = (Arc::clone(&self.node), self.retries);
-            self.run(Some(limit), async |conn| {
-                loop {
-                    let mut sets = Vec::new();
-                    let read = match &values {
-                        None => read_sets(conn.query_iter(sql).await, &node, &mut sets).await,
-                        Some(values) => read_sets(conn.exec_iter(sql, values.clone()).await, &node, &mut sets).await,
-                    };
-                    match read.map(|()| sets) {
-                        Err(mysql_async::Error::Server(error))
-                            if error.code == server_error::LOCK_DEADLOCK && retries > 0 =>
-                        {
-                            retries -= 1;
-                            tokio::time::sleep(Duration::from_millis(20)).await;
+            let begun = sql.starts_with("SET GLOBAL ").then(|| self.log.begin(&self.node, Route::Local, None, sql));
+            let outcome = self
+                .run(Some(limit), async |conn| {
+                    loop {
+                        let mut sets = Vec::new();
+                        let read = match &values {
+                            None => read_sets(conn.query_iter(sql).await, &node, &mut sets).await,
+                            Some(values) => {
+                                read_sets(conn.exec_iter(sql, values.clone()).await, &node, &mut sets).await
+                            }
+                        };
+                        match read.map(|()| sets) {
+                            Err(mysql_async::Error::Server(error))
+                                if error.code == server_error::LOCK_DEADLOCK && retries > 0 =>
+                            {
+                                retries -= 1;
+                                tokio::time::sleep(Duration::from_millis(20)).await;
+                            }
+                            sets => return sets,
                         }
-                        sets => return sets,
                     }
-                }
-            })
-            .await
+                })
+                .await;
+            if let Some(begun) = begun {
+                self.log.end(begun, outcome.as_ref().err());
+            }
+            outcome
         })
     }
 

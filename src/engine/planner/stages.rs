@@ -27,6 +27,7 @@ use crate::plan::check::{Finding, Stage, Verdict};
 use crate::plan::facts::{NodeFacts, TableFacts, TableName, seen_nodes};
 use crate::plan::files::planned::PlannedFiles;
 use crate::plan::files::tenants;
+use crate::plan::script::spellings::note_spellings;
 use crate::plan::setup_notes::NAME_ACCOUNT;
 use crate::plan::{
     Analysis, Analyzer, Keeping, NO_BALANCER, Named, Plan, PlannedStatement, RevertibleSwap, Situation, TableGuards,
@@ -290,7 +291,7 @@ impl<'a> Planning<'a> {
             .await
                 || row_checks::rule_out_copies(connector, self.quietest, &plan, &mut analyses, &self.choices).await
                 || connections::rule_out(connector, self.quietest, may_roll, &plan, &mut analyses).await
-                || self.rehearse_swaps(tables, &plan, &mut analyses).await;
+                || self.rehearse_swaps(tables, &mut plan, &mut analyses).await;
             // pt-osc is slow to start, so look for it only if a statement could use it.
             let copies =
                 |one: &PlannedStatement| one.alternatives.iter().any(|other| other.is(ReasonCode::InstallCopyTool));
@@ -311,6 +312,12 @@ impl<'a> Planning<'a> {
         connections::name_old_server(&mut plan, &analyses);
         plan.pauses_purge = seen_nodes(nodes).any(|(_, facts)| facts.purge_can_stop);
         name_definer(&mut plan, account);
+        let is_connected = analyses.iter().any(|it| !it.methods.connections.tables.is_empty());
+        if let Some(graph) = &tables.graph
+            && (is_connected || plan.statements.iter().any(PlannedStatement::drops_node_by_node))
+        {
+            note_spellings(&mut plan, graph.clone());
+        }
         note_tiny_tables(&mut plan, &tables.sizes, &tables.definitions);
         let farthest = seen_nodes(&self.cluster.nodes).map(|(_, facts)| facts.round_trip).max();
         add_round_trips(&mut plan, farthest.unwrap_or_default());
@@ -318,7 +325,7 @@ impl<'a> Planning<'a> {
     }
 
     /// Rules out a shadow table whose steps fail on empty copies. Returns whether the plan must be built again.
-    async fn rehearse_swaps(&self, tables: &KnownTables, plan: &Plan, analyses: &mut [Analysis]) -> bool {
+    async fn rehearse_swaps(&self, tables: &KnownTables, plan: &mut Plan, analyses: &mut [Analysis]) -> bool {
         if self.settings.read_only {
             return false;
         }

@@ -39,6 +39,7 @@ impl<'a> ActiveRun<'a> {
     pub(crate) async fn record(&mut self, nodes: Vec<String>, segments: Vec<Segment>, notify: &str) {
         let recorder = &self.reporter.recorder;
         recorder.begin(nodes, segments, notify);
+        recorder.keep_sql(&self.connector.sql_log);
         self.sampler = Some(Sampler::start(&self.connector, recorder));
         self.writer.record(recorder.clone()).await;
     }

@@ -2,17 +2,19 @@
 //!
 //! Recording never delays or fails a run. What cannot be sampled or written is simply missing from the record.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use super::notify::{News, message, send};
-use crate::cluster::Progress;
 use crate::cluster::journal::Journal;
 use crate::cluster::lease::Holder;
+use crate::cluster::{Progress, SqlLog};
 use crate::config::Settings;
 use crate::event::{EVENT_VERSION, Event, Stamped, UpgradeEvent};
 use crate::failure::Failure;
 use crate::plan::check::Finding;
+use crate::plan::{Route, SentSql};
 use crate::report::track::{Chunk, Meter, Note, Reading, RunProgress, Segment, note};
 use crate::run::Outcome;
 use crate::run::hang::Hang;
@@ -39,6 +41,9 @@ struct Inner {
     by: String,
     notes: Vec<Note>,
     checks: Vec<Finding>,
+    sql_log: SqlLog,
+    /// The row changes that have begun and not ended, by the numbers of their statements.
+    row_changes: BTreeMap<usize, SentSql>,
     /// When the journal write now in progress began. Its duration measures commit latency.
     committing: Option<Instant>,
     written: Option<Instant>,
@@ -81,6 +86,16 @@ impl Inner {
         if !self.part || news == News::Waiting {
             self.announced = None;
             send(&self.notify, &message(news, &self.progress, text));
+        }
+    }
+
+    fn log_row_change(&mut self, event: &Event) {
+        if let Event::RowsStarted { node, statement, sql } = event {
+            self.row_changes.insert(*statement, self.sql_log.begin(node, Route::Rows, None, sql));
+        } else if let Event::RowsFinished { statement, .. } = event
+            && let Some(begun) = self.row_changes.remove(statement)
+        {
+            self.sql_log.end(begun, None);
         }
     }
 
@@ -198,6 +213,12 @@ impl Recorder {
         inner.progress.begin(nodes, segments);
     }
 
+    /// Adds to the record what this log gets from now on.
+    pub(crate) fn keep_sql(&self, log: &SqlLog) {
+        log.take();
+        self.inner().sql_log = log.clone();
+    }
+
     /// Marks the run as nested in another one, which sends the start and end notifications.
     pub(crate) fn is_part(&self) {
         self.inner().part = true;
@@ -220,6 +241,7 @@ impl Recorder {
                 inner.notes.push(note);
             }
         }
+        inner.log_row_change(&event.event);
         inner.progress.event(event, at);
         match &event.event {
             Event::RunStarted { title, .. } => inner.notify(News::Started, title),
@@ -292,7 +314,8 @@ impl Recorder {
         let since = |at: Option<Instant>| at.map_or(Duration::MAX, |at| at.elapsed());
         let length = Duration::try_from_secs_f64(now() - inner.progress.began).unwrap_or_default();
         let pause = (length / 600).clamp(SAY, SAY_SELDOM);
-        let news = !inner.notes.is_empty() || !inner.checks.is_empty();
+        let sent = inner.sql_log.take();
+        let news = !sent.is_empty() || !inner.notes.is_empty() || !inner.checks.is_empty();
         let points = inner.meter.waiting();
         let full = points >= POINTS || (points > 0 && since(inner.kept) > KEEP);
         if !(last || news || full || since(inner.written) > pause) {
@@ -304,7 +327,7 @@ impl Recorder {
             inner.kept = Some(Instant::now());
             let (from, nodes, points) = inner.meter.take(last);
             let (notes, checks) = (std::mem::take(&mut inner.notes), std::mem::take(&mut inner.checks));
-            Chunk { by: std::mem::take(&mut inner.by), notes, checks, from, nodes, points }
+            Chunk { by: std::mem::take(&mut inner.by), notes, checks, sent, from, nodes, points }
         });
         Some((inner.progress.clone(), chunk))
     }
@@ -313,11 +336,18 @@ impl Recorder {
     pub(crate) async fn write(&self, journal: &mut Journal, run: &str, number: &mut u64, last: bool) {
         let Some((progress, chunk)) = self.due(last) else { return };
         let now = serde_json::to_string(&progress).unwrap_or_default();
-        let body = chunk.and_then(|chunk| serde_json::to_string(&chunk).ok());
+        let body = chunk.as_ref().and_then(|chunk| serde_json::to_string(chunk).ok());
         let part = body.as_deref().map(|body| (*number, body));
         match self.timed(journal.write_track(run, &now, part)).await {
             Ok(()) => *number += u64::from(part.is_some()),
-            Err(error) => tracing::debug!("A part of the run's record was not saved: {error}"),
+            Err(error) => {
+                tracing::debug!("A part of the run's record was not saved: {error}");
+                if let Some(chunk) = chunk
+                    && error.is_passing()
+                {
+                    self.inner().sql_log.put_back(chunk.sent);
+                }
+            }
         }
     }
 }

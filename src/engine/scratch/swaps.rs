@@ -8,22 +8,26 @@ use super::rehearsal::{OF_THE_NODE, Rehearsal};
 use super::session::{LIMIT, on_trial};
 use crate::cluster::{ClusterError, Connector, Node, Session, quote_name};
 use crate::ddl::model::Settings;
+use crate::engine::runtime::shadow_table::own_triggers::table_with_later_triggers;
 use crate::engine::runtime::shadow_table::sequence::{Halt, Sequence, Site, enter};
 use crate::failure::sentence;
 use crate::plan::facts::{TableFacts, TableName};
+use crate::plan::script::line::{EACH_CHUNK, Route, ScriptLine, any_key};
+use crate::plan::script::passes::{desync, emptied};
 use crate::plan::{Analysis, Method, Plan, ShadowTable};
 use crate::run::Answer;
 use crate::server_error;
 use crate::sql::{Dialect, hex_text};
 
 /// Finds the first swap that fails. Returns the place of its first statement in `analyses`, and a sentence on why.
+/// The swaps before it get their scripts.
 ///
 /// # Errors
 /// When the account may not rehearse, or the node does not answer.
 pub(crate) async fn first_failure(
     connector: &Connector,
     node: &Node,
-    plan: &Plan,
+    plan: &mut Plan,
     analyses: &[Analysis],
     tables: &BTreeMap<TableName, TableFacts>,
     settings: &Settings,
@@ -31,7 +35,12 @@ pub(crate) async fn first_failure(
     let is_copy = |at: &usize| plan.statements[*at].shadow_tables().iter().any(|table| !table.is_swap_back());
     let firsts: Vec<usize> = (0..plan.statements.len()).filter(is_copy).collect();
     let Some(last) = firsts.last() else { return Ok(None) };
-    let mut site = Copies { sender: on_trial(connector, node).await?, observer: connector.observer(node).await? };
+    let mut site = Copies {
+        sender: on_trial(connector, node).await?,
+        observer: connector.observer(node).await?,
+        script: Vec::new(),
+        why: "",
+    };
     let mut session = on_trial(connector, node).await?;
     let mut rehearsal = Rehearsal::new(&mut session, settings).await?;
     let found = async {
@@ -55,6 +64,12 @@ pub(crate) async fn first_failure(
             if let Some(why) = Box::pin(play(&sequence, &mut site)).await.or_else(objection)? {
                 return Ok(Some((first, rehearsal.scratch.real(&why))));
             }
+            let real = |line: ScriptLine| ScriptLine {
+                setup: rehearsal.scratch.real(&line.setup.replace(&sequence.migration_setup, "")),
+                sql: rehearsal.scratch.real(&line.sql),
+                ..line
+            };
+            plan.statements[first].rehearsal.swap = site.script.drain(..).map(real).collect();
             next = end_of_swap(plan, first);
         }
         Ok(None)
@@ -114,22 +129,46 @@ async fn settings_of(session: &mut Session) -> Result<String, ClusterError> {
 /// Runs the steps in the order of a run. Returns what they have changed besides the plan.
 async fn play(sequence: &Sequence<'_>, site: &mut Copies) -> Result<Option<String>, Halt> {
     let copied = sequence.record_tables(site).await?;
+    site.why = "Gives the table its new cascades first.";
     sequence.link_early(site).await?;
     for table in sequence.tables {
+        site.why = "Makes the empty shadow table.";
         sequence.make_draft(site, table).await?;
+        site.why = "Mirrors the writes of clients into it.";
         sequence.start_mirror(site, table).await?;
+        site.note_backfill(&sequence.row_setup(table), table);
+        site.why = "Adds a foreign key to the table itself.";
         for link in table.late_links_to_itself() {
             sequence.link_to_itself(site, table, link).await?;
+            site.script.extend(
+                link.missed_cascades(&table.shadow()).map(|sql| ScriptLine::new(Route::Rows, site.why, "", &sql)),
+            );
         }
-        if let Some(late) = &table.late_indexes {
-            site.everywhere(&sequence.migration_setup, &late.build(&table.shadow())).await?;
+    }
+    let builds =
+        Vec::from_iter(sequence.tables.iter().filter_map(|it| Some(it.late_indexes.as_ref()?.build(&it.shadow()))));
+    if !builds.is_empty() {
+        site.why = "Builds the indexes of the shadow table.";
+        site.script.push(desync(true));
+        for sql in &builds {
+            site.send(Route::Rsu, &sequence.migration_setup, sql).await?;
         }
+        site.script.push(desync(false));
+    }
+    for table in sequence.tables {
+        // The counter of an empty copy says nothing about that of the run.
+        let known = site.script.len();
         sequence.raise_counter(site, table).await?;
+        site.script.truncate(known);
+        site.note_counter_and_statistics(table);
     }
     let handover = sequence.record(site, copied).await?;
+    site.why = "Moves triggers and foreign keys to the shadow table.";
     sequence.prepare(site, &handover).await?;
     sequence.prove_prepared(site, &handover).await?;
+    site.why = "The swap.";
     site.everywhere(&enter(&sequence.tables[0].table), &sequence.rename()).await?;
+    site.why = "Restores the names of triggers and foreign keys, and cleans up.";
     sequence.finish(site, &handover).await?;
     Ok(sequence.difference(site, &handover).await?)
 }
@@ -159,6 +198,39 @@ fn objection(halt: Halt) -> Result<Option<String>, ClusterError> {
 struct Copies {
     sender: Session,
     observer: Session,
+    /// What was sent, and what a run sends besides.
+    script: Vec<ScriptLine>,
+    /// What the present step is for.
+    why: &'static str,
+}
+
+impl Copies {
+    async fn send(&mut self, route: Route, setup: &str, sql: &str) -> Result<(), Halt> {
+        // A run takes a new session for each statement.
+        self.sender.query("SET NAMES utf8mb4, sql_mode = DEFAULT, time_zone = DEFAULT, foreign_key_checks = 1").await?;
+        self.sender.query_all(&format!("DO 0{setup}")).await?;
+        self.sender.execute(sql, Some(LIMIT)).await?;
+        self.script.push(ScriptLine::new(route, self.why, setup, sql));
+        Ok(())
+    }
+
+    fn note_backfill(&mut self, setup: &str, table: &ShadowTable) {
+        let (rows, bound) = (&table.rows, any_key(&table.rows.parts));
+        let range = rows.rows_to_copy(Some(&bound), &bound, &[]);
+        let chunk = if rows.keyless.is_some() { rows.insert_missing(&range) } else { vec![rows.insert_all(&range)] };
+        let why = "Copies the rows. Then checksums prove that both tables are equal.";
+        self.script.extend(chunk.iter().map(|sql| ScriptLine::new(Route::Rows, why, setup, sql).later(EACH_CHUNK)));
+    }
+
+    fn note_counter_and_statistics(&mut self, table: &ShadowTable) {
+        if table.keeps_counter {
+            let sql = format!("ALTER TABLE {} AUTO_INCREMENT = ?", table.shadow().quoted());
+            let line = ScriptLine::new(Route::Local, "Carries the counter over.", "", &sql);
+            self.script.push(line.later("The table's counter, if it is ahead."));
+        }
+        let why = "Gives the shadow table statistics. Those in `mysql`.`*_stats` are copied too.";
+        self.script.push(ScriptLine::new(Route::Local, why, "", &table.analyze()));
+    }
 }
 
 impl Site for Copies {
@@ -177,19 +249,19 @@ impl Site for Copies {
     }
 
     async fn everywhere(&mut self, setup: &str, sql: &str) -> Result<(), Halt> {
-        // A run takes a new session for each statement.
-        self.sender.query("SET NAMES utf8mb4, sql_mode = DEFAULT, time_zone = DEFAULT, foreign_key_checks = 1").await?;
-        self.sender.query_all(&format!("DO 0{setup}")).await?;
-        self.sender.execute(sql, Some(LIMIT)).await?;
-        Ok(())
+        self.send(Route::Toi, setup, sql).await
     }
 
     async fn on_node(&mut self, _: usize, setup: &str, sql: &str, _: Option<Infallible>) -> Result<(), Halt> {
-        self.everywhere(setup, sql).await
+        self.send(Route::Local, setup, sql).await
     }
 
     async fn drop_trigger(&mut self, _: usize, database: &str, name: &str, _: Option<Infallible>) -> Result<(), Halt> {
-        self.everywhere("", &format!("DROP TRIGGER {}.{}", quote_name(database), quote_name(name))).await
+        let trigger = format!("{}.{}", quote_name(database), quote_name(name));
+        if let Some(table) = table_with_later_triggers(&mut self.observer, database, name).await? {
+            self.script.push(ScriptLine::new(Route::Local, self.why, "", &emptied(&trigger, &table.quoted())));
+        }
+        self.send(Route::Local, "", &format!("DROP TRIGGER IF EXISTS {trigger}")).await
     }
 
     async fn next_gtid(&mut self) -> Result<Option<Infallible>, ClusterError> {

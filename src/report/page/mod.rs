@@ -10,6 +10,7 @@ use std::fmt::Write;
 
 use serde_json::Value;
 
+use super::script;
 use super::style::count;
 use super::track::{Activity, Chunk, Note, Point, Stage, Tone};
 use crate::plan::check::Verdict;
@@ -98,6 +99,7 @@ pub fn page(story: &Story) -> String {
     facts.upgraded(&mut html);
     facts.checks(&mut html);
     facts.log(&mut html);
+    facts.sent(&mut html);
     let _ = write!(
         html,
         "<footer>Run {} · written {} by schema {} from the cluster’s own journal</footer>\n</main>\n</body>\n</html>\n",
@@ -416,6 +418,21 @@ impl<'a> Facts<'a> {
             );
         }
         html.push_str("</ul>\n</section>\n");
+    }
+
+    fn sent(&self, html: &mut String) {
+        let all = script::recorded(&self.story.chunks);
+        if all.is_empty() {
+            return;
+        }
+        html.push_str("<section id=\"sent\">\n<h2>The SQL that was sent</h2>\n<details>\n");
+        let _ = writeln!(html, "<summary>{}</summary>", count(all.len(), "statement"));
+        for sent in all {
+            let database = sent.database.as_ref().map_or_else(String::new, |name| format!(", in {name}"));
+            let (about, sql) = (escaped(&(script::circumstances(sent) + &database)), escaped(sent.sql.trim()));
+            let _ = writeln!(html, "<p class=\"lead\">{about}</p>\n<pre>{sql}</pre>");
+        }
+        html.push_str("</details>\n</section>\n");
     }
 
     fn log(&self, html: &mut String) {

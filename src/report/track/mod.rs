@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::Style;
 use super::run::{Line, words};
 use crate::event::{Event, Stamped, UpgradeEvent};
+use crate::plan::SentSql;
 use crate::plan::check::Finding;
 use crate::upgrade::Step;
 
@@ -171,6 +172,9 @@ pub struct Chunk {
     /// What the checks before the run have found.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub checks: Vec<Finding>,
+    /// The statements that were sent, or answered, since the last part.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub sent: Vec<SentSql>,
     /// The second from which the points count.
     #[serde(default)]
     pub from: u64,

@@ -47,7 +47,7 @@ impl Barrier {
             if session.query(UNREPLICATED).await?.scalar()? == Some(true) {
                 session.query("SET SESSION sql_log_bin = 0").await?;
             }
-            session.execute_ddl(&create, LIMIT).await.map(|_| session)
+            session.execute_ddl(None, &create, LIMIT).await.map(|_| session)
         };
         let sessions = try_join_all(nodes.iter().map(on_node)).await?;
         Ok(Self { home: home.to_owned(), table, sessions })
@@ -81,7 +81,7 @@ async fn drop_tables(session: &mut Session, home: &str) -> Result<(), ClusterErr
     let [tables, _] =
         session.query_sets(&format!("SHOW TABLES FROM {home} LIKE '{BARRIER_PREFIX}%'; {CATCH_UP}")).await?;
     for name in tables.column::<String, Vec<_>>()? {
-        session.execute_ddl(&format!("DROP TABLE IF EXISTS {home}.{} NOWAIT", quote_name(&name)), LIMIT).await?;
+        session.execute_ddl(None, &format!("DROP TABLE IF EXISTS {home}.{} NOWAIT", quote_name(&name)), LIMIT).await?;
     }
     Ok(())
 }

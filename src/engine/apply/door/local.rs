@@ -13,6 +13,8 @@ use crate::ddl::ast::{Kind, ObjectName};
 use crate::ddl::parse;
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::step::gtid::{Gtid, log_next};
+use crate::engine::runtime::shadow_table::own_triggers;
+use crate::plan::Route;
 use crate::server_error;
 use crate::sql::{Dialect, quote_name};
 
@@ -59,7 +61,7 @@ pub(crate) async fn without_effect(
 /// A session outside of replication, if the account may run DDL in it.
 pub(crate) async fn trial_session(nodes: &Nodes, node: usize) -> Result<Session, ClusterError> {
     let mut session = nodes.unreplicated(node).await?;
-    session.execute_ddl(NOTHING, Some(nodes.patience)).await.map(|_| session)
+    session.execute_ddl(None, NOTHING, Some(nodes.patience)).await.map(|_| session)
 }
 
 struct LocalDdl<'a> {
@@ -111,7 +113,7 @@ async fn attempt(session: &mut Session, table: Option<&str>, sql: &str) -> Resul
     if let Some(table) = table {
         session.query(&spare_instances(table)).await?;
     }
-    session.execute_ddl(sql, Some(LIMIT)).await.map(drop)
+    session.execute_ddl((sql != NOTHING).then_some(Route::Local), sql, Some(LIMIT)).await.map(drop)
 }
 
 /// A query that leaves instances of this quoted table in the server's cache.
@@ -157,7 +159,5 @@ pub(crate) async fn table_of(
     database: &str,
     trigger: &str,
 ) -> Result<Option<String>, ClusterError> {
-    const TABLE: &str = "SELECT event_object_table FROM information_schema.triggers WHERE trigger_schema = ? AND \
-                         BINARY trigger_name = ? LIMIT 1";
-    nodes.observer(node).await?.query_with(TABLE, (database, trigger)).await?.scalar()
+    own_triggers::table_of(nodes.observer(node).await?, database, trigger).await
 }

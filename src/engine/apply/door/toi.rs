@@ -12,7 +12,7 @@ use crate::ddl::model::Column;
 use crate::ddl::parse;
 use crate::engine::runtime::shadow_table::surroundings::exact_definition;
 use crate::ordering::{Ddl, Footprint, Form, Spelling, TableGraph, Trial, can_hang, hang_warning};
-use crate::plan::StatementSource;
+use crate::plan::{Route, StatementSource};
 use crate::server_error;
 use crate::sql::{Dialect, TableName, dialect_after};
 
@@ -91,7 +91,7 @@ impl Ordered {
     }
 
     pub(crate) async fn send(&self, session: &mut Session) -> Result<Outcome, ClusterError> {
-        session.execute_ddl(&self.sql(), None).await
+        session.execute_ddl(Some(Route::Toi), &self.sql(), None).await
     }
 
     /// What an error of this statement means. The server checks privileges before it replicates anything.

@@ -18,6 +18,7 @@ use crate::engine::runtime::node_state::{Provider, provider};
 use crate::engine::runtime::process_list::{EXECUTING, RunningStatement};
 use crate::engine::runtime::signals::Stop;
 use crate::event::Event;
+use crate::plan::Route;
 use crate::plan::facts::TableName;
 use crate::plan::{AfterDrainTimeout, NOT_IN_BINLOG};
 use crate::run::{Answer, Begun, Direction};
@@ -137,7 +138,7 @@ impl Rsu {
         let at = cx.nodes.all[node].clone();
         let text = sql.clone();
         let work = tokio::spawn(async move {
-            let outcome = session.execute_ddl(&text, None).await;
+            let outcome = session.execute_ddl(Some(Route::Rsu), &text, None).await;
             (session, outcome)
         });
         self.ddl = Some(RunningDdl { node: at, thread, statement: index, direction, sql, work, gate });

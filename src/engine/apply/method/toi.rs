@@ -16,7 +16,7 @@ use crate::engine::apply::tool_request::ClientSession;
 use crate::engine::runtime::node_state::{changes_or, provider};
 use crate::event::Event;
 use crate::ordering::Form;
-use crate::plan::{PlannedStatement, WRITE_STALL};
+use crate::plan::{PlannedStatement, Route, WRITE_STALL};
 use crate::run::{Answer, Direction, Fault, FaultKind};
 use crate::server_error;
 use crate::sql::{quote_name, without_secrets};
@@ -356,6 +356,11 @@ async fn watch(
     sender: Sender,
     ordered: Ordered,
 ) -> Result<Result<(), NotDone>, Answer> {
+    // A tool's session does not write to the log by itself.
+    let begun = matches!(sender, Sender::Client(_)).then(|| {
+        let database = cx.statement(0).and_then(|it| it.source.database.clone());
+        cx.nodes.connector.sql_log.begin(sender.node(), Route::Toi, database, &ordered.sql())
+    });
     let mut work = tokio::spawn(async move { sender.execute(&ordered).await });
     let mut next = Instant::now() + PROGRESS;
     let mut in_service = Instant::now();
@@ -383,6 +388,13 @@ async fn watch(
         }
     };
     let (outcome, open) = outcome.map_err(|error| Answer::Unsure(error.to_string()))?;
+    if let Some(begun) = begun {
+        let error = outcome.as_ref().err().map(|not_done| match not_done {
+            NotDone::Failed(error) => error.clone(),
+            NotDone::WrongSession(why) => ClusterError::Unsupported(why.clone()),
+        });
+        cx.nodes.connector.sql_log.end(begun, error.as_ref());
+    }
     if let Some(open) = open {
         open.put_back(cx);
     }

@@ -13,8 +13,9 @@ use crate::ddl::parse;
 use crate::engine::apply::context::{Context, failed_by};
 use crate::engine::apply::door::local::{on_node, table_of};
 use crate::engine::apply::nodes::Nodes;
-use crate::engine::runtime::shadow_table::own_triggers::EMPTIED;
+use crate::engine::runtime::shadow_table::own_triggers::table_with_later_triggers;
 use crate::event::Event;
+use crate::plan::script::passes::emptied;
 use crate::run::Answer;
 use crate::sql::{TableName, quote_account, quote_name, with_definer, without_secrets};
 
@@ -132,9 +133,9 @@ pub(crate) async fn drop_trigger(
 ) -> Result<(), ClusterError> {
     let name = format!("{}.{}", quote_name(database), quote_name(trigger));
     let drop = format!("DROP TRIGGER IF EXISTS {name}");
-    let create = |on: &str| format!("CREATE OR REPLACE TRIGGER {name} AFTER DELETE ON {on} FOR EACH ROW {EMPTIED}");
+    let create = |on: &str| emptied(&name, on);
     let dropped = async {
-        if let Some(table) = table_with_later_triggers(nodes, node, database, trigger).await? {
+        if let Some(table) = table_with_later_triggers(nodes.observer(node).await?, database, trigger).await? {
             on_node(nodes, node, "", &create(&table.quoted()), None).await?;
         }
         // A replica with `replicate_do_db` goes by the default database.
@@ -164,19 +165,4 @@ pub(crate) async fn drop_trigger(
     }
     let why = format!("The trigger {name} is still there after it was dropped.");
     Err(ClusterError::Interrupted { node: nodes.name(node), why })
-}
-
-/// The table of a trigger, unless the server loads that trigger last of all on the table.
-async fn table_with_later_triggers(
-    nodes: &mut Nodes,
-    node: usize,
-    database: &str,
-    trigger: &str,
-) -> Result<Option<TableName>, ClusterError> {
-    const LAST: &str = "SELECT trigger_name FROM information_schema.triggers WHERE event_object_schema = ? AND \
-        event_object_table = ? ORDER BY FIELD(event_manipulation, 'DELETE', 'UPDATE', 'INSERT'), action_timing, \
-        action_order DESC LIMIT 1";
-    let Some(table) = table_of(nodes, node, database, trigger).await? else { return Ok(None) };
-    let last: Option<String> = nodes.observer(node).await?.query_with(LAST, (database, &table)).await?.scalar()?;
-    Ok((last.as_deref() != Some(trigger)).then(|| TableName::new(database, table)))
 }

@@ -6,11 +6,9 @@ use sha2::{Digest, Sha256};
 use crate::cluster::{ClusterError, Session, quote_name, quote_text};
 use crate::ddl::rewrite::safe_conversions::is_name;
 use crate::plan::facts::TableName;
+pub(crate) use crate::plan::script::passes::EMPTIED;
 use crate::plan::{GUARD_PREFIX, ShadowTable};
 use crate::sql::{Dialect, Token, tokens};
-
-/// The body that a trigger may get just before it is dropped. After a kill, such a trigger counts as gone.
-pub(crate) const EMPTIED: &str = "BEGIN END";
 
 /// One of the application's triggers. Its body is read from the servers when it is needed, and never saved: it may hold a secret.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -56,6 +54,31 @@ pub(crate) async fn temporary(
 ) -> Result<Vec<String>, ClusterError> {
     let names = listed(session, on).await?.into_iter().rev().map(|(trigger, _)| trigger.name);
     Ok(names.filter(|name| name.contains(&table.tag)).collect())
+}
+
+/// The table of a trigger. `None` where the trigger is not.
+pub(crate) async fn table_of(
+    session: &mut Session,
+    database: &str,
+    trigger: &str,
+) -> Result<Option<String>, ClusterError> {
+    const TABLE: &str = "SELECT event_object_table FROM information_schema.triggers WHERE trigger_schema = ? AND \
+                         BINARY trigger_name = ? LIMIT 1";
+    session.query_with(TABLE, (database, trigger)).await?.scalar()
+}
+
+/// The table of a trigger, unless the server loads that trigger last of all on the table.
+pub(crate) async fn table_with_later_triggers(
+    session: &mut Session,
+    database: &str,
+    trigger: &str,
+) -> Result<Option<TableName>, ClusterError> {
+    const LAST: &str = "SELECT trigger_name FROM information_schema.triggers WHERE event_object_schema = ? AND \
+        event_object_table = ? ORDER BY FIELD(event_manipulation, 'DELETE', 'UPDATE', 'INSERT'), action_timing, \
+        action_order DESC LIMIT 1";
+    let Some(table) = table_of(session, database, trigger).await? else { return Ok(None) };
+    let last: Option<String> = session.query_with(LAST, (database, &table)).await?.scalar()?;
+    Ok((last.as_deref() != Some(trigger)).then(|| TableName::new(database, table)))
 }
 
 /// The collation that a new trigger in this database would get.

@@ -187,6 +187,11 @@ impl ShadowTable {
         self.rows.keyless.is_some().then(|| shadow_name(&self.table, &self.tag, CLAIMS))
     }
 
+    /// The statement that has InnoDB sample the shadow table. With another `use_stat_tables` it may read every row.
+    pub(crate) fn analyze(&self) -> String {
+        format!("SET STATEMENT use_stat_tables = NEVER FOR ANALYZE TABLE {}", self.shadow().quoted())
+    }
+
     /// A name that no table has.
     pub(crate) fn absent(&self) -> TableName {
         shadow_name(&self.table, &self.tag, "_absent")

@@ -15,8 +15,7 @@ pub(super) async fn carry_over(cx: &mut Context<'_>, table: &ShadowTable) -> Res
     let shadow = table.shadow();
     let observer = cx.nodes.writer_observer().await?;
     let copies = copies(table, &*definition(observer, &table.table).await?, &*definition(observer, &shadow).await?);
-    // With another `use_stat_tables`, ANALYZE may read every row.
-    let analyze = format!("SET STATEMENT use_stat_tables = NEVER FOR ANALYZE TABLE {}", shadow.quoted());
+    let analyze = table.analyze();
     let gtid = binlog::next_free(cx).await?;
     for node in 0..cx.nodes.len() {
         on_node(&mut cx.nodes, node, &enter(&shadow), &analyze, gtid).await?;

@@ -1,0 +1,278 @@
+//! Lists the statements that a plan will send, pass by pass.
+
+use super::line::{EACH_CHUNK, Route, ScriptLine, any_key, database_after};
+use super::spellings::spelled;
+use crate::ddl::ast::Kind;
+use crate::ddl::parse;
+use crate::dml::Chunks;
+use crate::ordering::{AWAITING_DROP, Ddl, TableGraph, can_hang};
+use crate::plan::{
+    Execution, GUARD_PREFIX, GuardObject, Method, Plan, PlannedStatement, SWAP_BACK_TABLE_PREFIX, ShadowColumn,
+    filled_with_rows,
+};
+use crate::sql::{Dialect, TableName, dialect_after, quote_account, quote_name, quote_text};
+
+/// The script of a plan that still has its secrets. Without a `graph`, no statement names its connected tables.
+pub(crate) fn script(plan: &Plan, graph: Option<TableGraph>) -> Vec<ScriptLine> {
+    let mut script = Script { plan, graph, dialect: plan.dialect(), lines: Vec::new(), reached: 0 };
+    for pass in 0..plan.passes.len() {
+        script.pass(&plan.statements_of(pass));
+    }
+    script.reach(usize::MAX);
+    if script.lines.iter().any(|line| line.route == Route::Local && line.sql.contains(GUARD_PREFIX)) {
+        let why = "Removes the temporary triggers from a backup that is restored later.";
+        let line = ScriptLine::new(Route::Local, why, "", &format!("DROP TRIGGER IF EXISTS ?.`{GUARD_PREFIX}?`"));
+        script.lines.push(line.later("Once for each, where a node has a binary log."));
+    }
+    script.lines
+}
+
+/// The statements around a node's turn in a roll.
+pub(crate) fn desync(is_on: bool) -> ScriptLine {
+    let (why, word) = match is_on {
+        true => ("A node's turn begins: it is drained.", "ON"),
+        false => ("The node has caught up, and goes back into rotation. Then the next one has its turn.", "OFF"),
+    };
+    ScriptLine::new(Route::Local, why, "", &format!("SET GLOBAL wsrep_desync = {word}"))
+}
+
+/// The statement that makes a trigger an empty one, and the last of its table. Both names are quoted.
+pub(crate) fn emptied(trigger: &str, table: &str) -> String {
+    format!("CREATE OR REPLACE TRIGGER {trigger} AFTER DELETE ON {table} FOR EACH ROW {EMPTIED}")
+}
+
+/// The body that a trigger may get just before it is dropped. After a kill, such a trigger counts as gone.
+pub(crate) const EMPTIED: &str = "BEGIN END";
+
+struct Script<'a> {
+    plan: &'a Plan,
+    /// As the lines so far leave it.
+    graph: Option<TableGraph>,
+    dialect: Dialect,
+    lines: Vec<ScriptLine>,
+    /// For how many of the plan's statements the steps of the session are listed.
+    reached: usize,
+}
+
+impl Script<'_> {
+    fn pass(&mut self, statements: &[&PlannedStatement]) {
+        let (Some(first), Some(last)) = (statements.first(), statements.last()) else { return };
+        if statements.iter().any(|it| !it.ends_kept.is_empty()) {
+            self.unknown(Route::Toi, first, "The drop of an old table that an earlier run keeps, and of its triggers.");
+            if let Some(graph) = &mut self.graph {
+                graph.remove_tables(|table| table.table.starts_with(SWAP_BACK_TABLE_PREFIX));
+            }
+        }
+        let plan = self.plan;
+        let passed = plan.statements[..self.reached].last().map_or(0, |it| it.index);
+        for watch in plan.statements[self.reached..].iter().flat_map(|it| &it.watches) {
+            if watch.from > passed && watch.from <= last.index {
+                self.create(Route::Local, "Records or rejects the writes of clients meanwhile.", "", &watch.triggers);
+            }
+        }
+        let ending = || statements.iter().flat_map(|it| &it.watches);
+        for update in ending().filter_map(|watch| watch.replay.as_ref()).flat_map(|replay| &replay.updates) {
+            let sql = update.parts.statement_on(&update.sql, &[any_key(&update.parts)]);
+            let line =
+                ScriptLine::new(Route::Rows, "Repeats a backfill on the rows that clients have written.", "", &sql);
+            self.lines.push(line.later("Their keys, if there are any."));
+        }
+        if first.method() == Method::Rsu {
+            self.roll(statements);
+        } else {
+            for statement in statements {
+                self.statement(statement);
+            }
+        }
+        self.drop_triggers("Ends the watch on the writes of clients.", ending().flat_map(|watch| &watch.triggers));
+    }
+
+    /// Lists what the migration's session runs up to the statement of this number.
+    fn reach(&mut self, index: usize) {
+        while let Some(statement) = self.plan.statements.get(self.reached).filter(|it| it.index <= index) {
+            for step in &statement.source.steps {
+                let setup = enter(step.database.as_deref());
+                self.lines.push(ScriptLine::new(Route::Session, &origin(statement), &setup, &step.sql));
+            }
+            self.reached += 1;
+        }
+    }
+
+    fn statement(&mut self, statement: &PlannedStatement) {
+        self.reach(statement.index);
+        self.dialect = dialect_after(&statement.source.session, self.plan.dialect());
+        let line = |route| ScriptLine::new(route, &origin(statement), &setup(statement), &statement.execute);
+        match &statement.execution {
+            Execution::Toi { .. } => self.everywhere(statement, line(Route::Toi)),
+            Execution::Rsu { .. } => self.add(line(Route::Rsu)),
+            Execution::Rows { rows } => self.lines.push(match &rows.parts {
+                Some(parts) => chunk(line(Route::Rows), parts).later(
+                    "The bounds of each chunk. One chunk is shown. Few rows are changed at once, without bounds.",
+                ),
+                None => line(Route::Rows),
+            }),
+            Execution::ShadowColumn { shadow_column } => self.shadow_column(statement, shadow_column),
+            Execution::ShadowTable { shadow_tables } if !shadow_tables.is_empty() => self.shadow_table(statement),
+            Execution::PtOsc { .. } => {
+                self.unknown(Route::Toi, statement, "What pt-online-schema-change sends, and the swap of its copy.");
+            }
+            Execution::ShadowTable { .. } | Execution::Refuse => {}
+        }
+    }
+
+    fn everywhere(&mut self, statement: &PlannedStatement, line: ScriptLine) {
+        match (statement.effect.kind, statement.effect.names.first()) {
+            (Kind::DropTrigger, Some(trigger)) => self.drop_trigger(&line.why, trigger, "?"),
+            (Kind::CreateTrigger, _) => {
+                let line = ScriptLine { route: Route::Local, ..line };
+                self.add(line.later("Unless it names a DEFINER, the run adds its own account."));
+            }
+            _ if statement.drops_node_by_node() => {
+                let sql = format!("DROP TABLE IF EXISTS ?.`{AWAITING_DROP}?`");
+                let drop = ScriptLine::new(Route::Local, "Deletes the files without a stall.", "", &sql);
+                self.add_spelled(line.later("The number in the name to which the table is renamed."), false, true);
+                self.lines.push(drop.later("That name."));
+            }
+            (Kind::CreateTable, _) if filled_with_rows(&statement.source.sql, self.dialect).is_some() => {
+                let line = line.later("Whether more statements must give its columns the same defaults on all nodes.");
+                self.add_spelled(line, false, false);
+            }
+            _ => self.add_spelled(line, false, false),
+        }
+    }
+
+    fn roll(&mut self, statements: &[&PlannedStatement]) {
+        const GUARDS: &str = "Rejects the writes that only one of the two schemas can hold.";
+        const UNGUARDS: &str = "Removes the guards.";
+        let conversions = |why: &str, value: &str| {
+            ScriptLine::new(Route::Local, why, "", &format!("SET GLOBAL slave_type_conversions = {value}"))
+        };
+        let window = statements.iter().find_map(|it| it.conversion_window());
+        let guards = Vec::from_iter(statements.iter().filter_map(|it| Some((setup(it), it.guards()?))));
+        self.lines
+            .extend(window.map(|it| conversions("Lets rows cross between the schemas.", &quote_text(&it.setting))));
+        for (setup, guards) in &guards {
+            self.create(Route::Toi, "A table for the guards.", setup, &guards.tables);
+            self.create(Route::Local, GUARDS, setup, &guards.triggers);
+        }
+        if self.plan.writer.as_ref().is_some_and(|writer| writer.read_only_standby.is_some()) {
+            let line =
+                ScriptLine::new(Route::Local, "Lets the standby take the writes.", "", "SET GLOBAL read_only = ?");
+            self.lines.push(line.later("Only before and after the writer's turn."));
+        }
+        self.lines.push(desync(true));
+        for statement in statements {
+            self.statement(statement);
+        }
+        for (setup, guards) in &guards {
+            for trigger in &guards.local {
+                let line = ScriptLine::new(Route::Local, GUARDS, setup, &trigger.create);
+                self.add(line.later("Which node is the last. That one needs none."));
+            }
+        }
+        self.lines.push(desync(false));
+        if window.is_some() {
+            self.lines.push(conversions("Restores the setting.", "?").later("The value that the node had."));
+        }
+        self.drop_triggers(UNGUARDS, guards.iter().flat_map(|(_, it)| it.triggers.iter().chain(&it.local)).rev());
+        for table in guards.iter().flat_map(|(_, it)| &it.tables) {
+            let sql = format!("DROP TABLE IF EXISTS {}", TableName::new(&table.database, &table.name).quoted());
+            self.add(ScriptLine::new(Route::Toi, UNGUARDS, "", &sql));
+        }
+    }
+
+    fn shadow_column(&mut self, statement: &PlannedStatement, change: &ShadowColumn) {
+        let setup = setup(statement);
+        let line = |route, why: &str, sql: &str| ScriptLine::new(route, why, &setup, sql);
+        self.add(line(Route::Toi, &format!("{} Adds the shadow column.", origin(statement)), &change.add));
+        self.lines.push(chunk(line(Route::Rows, "Fills it.", &change.fill), &change.parts));
+        self.create(Route::Local, "Keeps both columns equal.", &setup, &change.triggers);
+        self.lines
+            .push(chunk(line(Route::Rows, "Fills what clients have written since.", &change.fill), &change.parts));
+        self.add(line(Route::Toi, "The swap.", &change.swap));
+        self.drop_triggers("Removes the triggers.", change.triggers.iter());
+        self.add(line(Route::Toi, "Drops the old column.", &change.drop));
+    }
+
+    fn shadow_table(&mut self, statement: &PlannedStatement) {
+        if statement.rehearsal.swap.is_empty() {
+            let what = "All statements of its shadow table. They come from a rehearsal on empty copies, and this plan \
+                        has had none.";
+            self.unknown(Route::Toi, statement, what);
+        }
+        let mirror = format!("CREATE OR REPLACE TRIGGER `{GUARD_PREFIX}");
+        for mut line in statement.rehearsal.swap.iter().cloned() {
+            // The rehearsal makes the mirrors with its own account.
+            if let Some(definer) = &self.plan.policy.definer
+                && line.sql.starts_with(&mirror)
+            {
+                line.sql = line.sql.replacen("TRIGGER", &format!("DEFINER = {} TRIGGER", quote_account(definer)), 1);
+            }
+            self.add(ScriptLine { why: format!("Statement {}. {}", statement.index, line.why), ..line });
+        }
+    }
+
+    fn create(&mut self, route: Route, why: &str, setup: &str, objects: &[GuardObject]) {
+        for object in objects {
+            self.add(ScriptLine::new(route, why, setup, &object.create));
+        }
+    }
+
+    fn drop_triggers<'t>(&mut self, why: &str, triggers: impl Iterator<Item = &'t GuardObject>) {
+        for trigger in triggers {
+            let tree = parse(&trigger.create, self.dialect);
+            let table = tree.objects.get(1).map(|it| TableName::new(&trigger.database, &it.name.value).quoted());
+            self.drop_trigger(why, &TableName::new(&trigger.database, &trigger.name), table.as_deref().unwrap_or("?"));
+        }
+    }
+
+    fn drop_trigger(&mut self, why: &str, trigger: &TableName, table: &str) {
+        let line = |sql: &str| ScriptLine::new(Route::Local, why, "", sql);
+        let name = trigger.quoted();
+        self.lines.push(line(&emptied(&name, table)).later("It is skipped if this is the last trigger of its table."));
+        self.add(line(&format!("DROP TRIGGER IF EXISTS {name}")));
+    }
+
+    fn unknown(&mut self, route: Route, statement: &PlannedStatement, what: &'static str) {
+        self.lines.push(ScriptLine::new(route, &origin(statement), "", "").later(what));
+    }
+
+    /// Adds a statement that this program has written, or one that does not run in TOI.
+    fn add(&mut self, line: ScriptLine) {
+        self.add_spelled(line, true, false);
+    }
+
+    fn add_spelled(&mut self, mut line: ScriptLine, is_own: bool, renames_away: bool) {
+        if let Some(graph) = &mut self.graph {
+            let ddl = Ddl::new(&line.sql, self.dialect, database_after(&line.setup).as_deref(), graph.server);
+            let kind = parse(&line.sql, self.dialect).kind;
+            if line.route == Route::Toi && can_hang(kind) {
+                line.sql = spelled(graph, &ddl, is_own, renames_away).unwrap_or(line.sql);
+                if matches!(kind, Kind::DropTable | Kind::TruncateTable) {
+                    line.later.get_or_insert("A table of over 16 MB may be renamed away, and dropped on each node.");
+                } else if ddl.locked_copy().is_some() {
+                    line.later.get_or_insert("A partitioned table gets a LOCK clause.");
+                }
+            }
+            graph.follow(&ddl);
+        }
+        self.lines.push(line);
+    }
+}
+
+fn chunk(line: ScriptLine, parts: &Chunks) -> ScriptLine {
+    let bound = any_key(parts);
+    ScriptLine { sql: parts.statement(&line.sql, Some(&bound), &bound), ..line }.later(EACH_CHUNK)
+}
+
+fn origin(statement: &PlannedStatement) -> String {
+    format!("Statement {}, {}:{}.", statement.index, statement.source.file, statement.source.line)
+}
+
+fn setup(statement: &PlannedStatement) -> String {
+    enter(statement.source.database.as_deref())
+}
+
+fn enter(database: Option<&str>) -> String {
+    database.map_or_else(String::new, |name| format!("; USE {}", quote_name(name)))
+}

@@ -1,0 +1,31 @@
+//! Foresees the form in which the run will send a statement in TOI.
+
+use crate::ordering::{Ddl, TableGraph, can_hang};
+use crate::plan::{Method, Plan};
+use crate::sql::{dialect_after, without_secrets};
+
+/// The spelling that names the connected tables. `None` where the statement is sent as it is.
+pub(super) fn spelled(graph: &TableGraph, ddl: &Ddl, is_own: bool, renames_away: bool) -> Option<String> {
+    if renames_away {
+        return graph.renaming_away(ddl, 0).map(|spelling| spelling.sql());
+    }
+    let unordered = graph.locks(ddl).unordered;
+    if unordered.is_empty() {
+        return None;
+    }
+    graph.spelling(ddl, &unordered, is_own).map(|spelling| spelling.sql())
+}
+
+/// Gives the plan's statements in TOI their spellings, for the line `sends`.
+pub(crate) fn note_spellings(plan: &mut Plan, mut graph: TableGraph) {
+    for statement in plan.statements.iter_mut().filter(|it| it.touches_cluster() && it.method() != Method::Rows) {
+        let (source, kind) = (&statement.source, statement.effect.kind);
+        let dialect = dialect_after(&source.session, graph.server.dialect);
+        let ddl = Ddl::new(&statement.execute, dialect, source.database.as_deref(), graph.server);
+        if statement.method() == Method::Toi && can_hang(kind) && !kind.is_of_trigger() {
+            let spelling = spelled(&graph, &ddl, false, statement.drops_node_by_node());
+            statement.rehearsal.spelling = spelling.map(|sql| without_secrets(&sql).into_owned());
+        }
+        graph.follow(&ddl);
+    }
+}

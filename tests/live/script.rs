@@ -1,0 +1,168 @@
+//! The script that a plan prints, the one that its run records, and the nodes' general logs have the same statements.
+
+use std::path::Path;
+
+use galera_schema::sandbox::{Error, Sandbox};
+use libtest_mimic::Trial;
+use mysql_async::prelude::Queryable;
+use nix::sys::signal::Signal;
+use regex::Regex;
+
+use crate::resume::{Running, quick_config};
+use crate::support::{all_caught_up, database, schema, schema_with, shared, trial};
+
+pub fn tests() -> Vec<Trial> {
+    vec![
+        trial("script::toi", toi),
+        trial("script::rsu", rsu),
+        trial("script::shadow_column", shadow_column),
+        trial("script::shadow_table", shadow_table),
+        trial("script::objects_of_a_stopped_copy", objects_of_a_stopped_copy),
+    ]
+}
+
+const TABLES: &str = "USE script; CREATE TABLE orders (id INT AUTO_INCREMENT PRIMARY KEY, total INT, note VARCHAR(20)); \
+    CREATE TABLE audit (id INT AUTO_INCREMENT PRIMARY KEY, what VARCHAR(20)); \
+    CREATE TABLE item (id INT PRIMARY KEY, o INT, CONSTRAINT item_order FOREIGN KEY (o) REFERENCES orders (id)); \
+    CREATE TABLE alone (id INT PRIMARY KEY, a INT); INSERT INTO alone VALUES (1, 1); \
+    INSERT INTO orders SELECT seq, 1, 'x' FROM seq_1_to_50; \
+    CREATE TRIGGER orders_audit AFTER INSERT ON orders FOR EACH ROW INSERT INTO audit (what) VALUES ('hunter2')";
+const COPY: &str = "ALTER TABLE orders MODIFY total BIGINT";
+
+async fn tables(sandbox: &Sandbox) -> Result<(), Error> {
+    database(sandbox, "script").await;
+    sandbox.nodes()[0].execute(TABLES).await?;
+    all_caught_up(sandbox).await;
+    Ok(())
+}
+
+/// Whether a statement is DDL or sets a global, and is not for the journal, a rehearsal or this test.
+fn counts(sql: &str) -> bool {
+    let verbs = ["ALTER", "CREATE", "DROP", "RENAME", "TRUNCATE", "BEGIN NOT ATOMIC", "/*M!", "SET GLOBAL"];
+    let others = ["galera_schema_twin_", "no_change", "general_log", "TEMPORARY"];
+    let first_name = sql.split('`').nth(1);
+    (verbs.iter().any(|verb| sql.starts_with(verb)) || sql.contains("FOR ANALYZE"))
+        && !others.iter().any(|word| sql.contains(word))
+        && first_name != Some("galera_schema")
+}
+
+/// The statements of a script that count, each after its comments.
+fn statements(script: &str) -> Vec<(String, String)> {
+    let mut all = Vec::new();
+    for block in script.split("\n\n").skip(1) {
+        let lines = block.lines().filter(|line| !["USE ", "DELIMITER ", "$$"].iter().any(|it| line.starts_with(it)));
+        let (comments, sql): (Vec<_>, Vec<_>) = lines.partition(|line| line.starts_with("-- "));
+        all.push((comments.join("\n"), sql.join("\n").trim_end_matches(';').trim().to_owned()));
+    }
+    all.retain(|(_, sql)| counts(sql));
+    all
+}
+
+/// Runs a migration, compares the three on each node, and returns the recorded script.
+async fn compare(sandbox: &Sandbox, config: &Path, method: &str, sql: &str) -> Result<String, Error> {
+    const LOG: &str =
+        "SELECT argument FROM mysql.general_log WHERE command_type = 'Query' AND user_host LIKE 'schema%'";
+    let request = ["--database", "script", "--method", method, "--accept", "data-loss", "-e", sql];
+    let printed = schema_with(config, &[&["plan", "--format", "sql"], &request[..]].concat()).expect_code(0).stdout;
+    for node in sandbox.nodes() {
+        node.execute("SET wsrep_on = 0, sql_log_bin = 0; TRUNCATE mysql.general_log").await?;
+        node.execute("SET GLOBAL log_output = 'TABLE', general_log = 1").await?;
+    }
+    schema_with(config, &[&["apply", "--yes"], &request[..]].concat()).expect_code(0);
+    let recorded = schema(sandbox, &["history", "-n", "1", "--format", "sql"]).expect_code(0).stdout;
+    assert!(!printed.contains("hunter2") && !recorded.contains("hunter2"));
+    for node in sandbox.nodes() {
+        let (name, mut conn) = (node.name(), node.connect().await?);
+        conn.query_drop("SET GLOBAL general_log = 0, log_output = DEFAULT").await.unwrap();
+        let rehearsals = "SELECT thread_id FROM mysql.general_log WHERE argument LIKE '%USE `galera_schema_twin_%'";
+        let logged: Vec<String> = conn.query(format!("{LOG} AND thread_id NOT IN ({rehearsals})")).await.unwrap();
+        conn.disconnect().await.unwrap();
+        let mut logged =
+            Vec::from_iter(logged.iter().map(|it| it.trim().replace("hunter2", "***")).filter(|it| counts(it)));
+        let here = statements(&recorded).into_iter().filter(|(about, _)| about.starts_with(&format!("-- {name},")));
+        let mut sent = Vec::from_iter(here.map(|(_, sql)| sql));
+        // Retries.
+        logged.dedup();
+        sent.dedup();
+        assert_eq!(sent, logged, "the record of {name}");
+
+        let mut sent = sent.iter().peekable();
+        for (about, sql) in statements(&printed) {
+            if about.contains("(TOI)") && !about.contains(&format!("from {name}.")) {
+                continue;
+            }
+            if about.contains("Known later") {
+                let pattern = Regex::new(&format!("^{}$", regex::escape(&sql).replace(r"\?", ".*"))).unwrap();
+                while sent.next_if(|it| pattern.is_match(it)).is_some() {}
+            } else {
+                assert_eq!(sent.next(), Some(&sql), "on {name}, of\n{printed}");
+            }
+        }
+        assert_eq!(sent.next(), None, "on {name}, after\n{printed}");
+    }
+    Ok(recorded)
+}
+
+async fn toi() -> Result<(), Error> {
+    const INDEX: &str = "CREATE INDEX by_total ON orders (total)";
+    let sandbox = shared().await;
+    tables(&sandbox).await?;
+    let plan = schema(&sandbox, &["plan", "-v", "--database", "script", "-e", INDEX]).expect_code(0).stdout;
+    let sql = format!("{INDEX}; ALTER TABLE item ADD n INT; DROP TRIGGER orders_audit; RENAME TABLE audit TO audit2");
+    let recorded = compare(&sandbox, &sandbox.schema_toml(), "auto", &sql).await?;
+    let unfolded = |text: &str| text.replace([' ', '\n'], "");
+    assert!(unfolded(&plan).contains(&unfolded(&statements(&recorded)[0].1)), "{plan}\n{recorded}");
+    assert!(recorded.contains(" s, ok\nUSE `script`;"), "{recorded}");
+    Ok(())
+}
+
+async fn rsu() -> Result<(), Error> {
+    let sandbox = shared().await;
+    tables(&sandbox).await?;
+    let recorded = compare(&sandbox, &sandbox.schema_toml(), "rsu", "ALTER TABLE alone MODIFY a BIGINT").await?;
+    assert!(recorded.contains("slave_type_conversions") && recorded.contains("-- n3, RSU, "), "{recorded}");
+    Ok(())
+}
+
+async fn shadow_column() -> Result<(), Error> {
+    let sandbox = shared().await;
+    tables(&sandbox).await?;
+    let config = crate::new_column::config(&sandbox);
+    let recorded = compare(&sandbox, config.path(), "auto", "ALTER TABLE alone MODIFY a VARCHAR(20)").await?;
+    assert!(recorded.contains("ADD COLUMN `galera_schema_new_1`"), "{recorded}");
+    Ok(())
+}
+
+async fn shadow_table() -> Result<(), Error> {
+    let sandbox = shared().await;
+    tables(&sandbox).await?;
+    let recorded = compare(&sandbox, &sandbox.schema_toml(), "shadow-table", COPY).await?;
+    for text in [recorded, schema(&sandbox, &["report"]).expect_code(0).stdout] {
+        assert!(text.contains("TRIGGER orders_audit") && text.contains("ALTER TABLE `script`.`item`"), "{text}");
+    }
+    Ok(())
+}
+
+async fn objects_of_a_stopped_copy() -> Result<(), Error> {
+    let sandbox = shared().await;
+    tables(&sandbox).await?;
+    let config = quick_config(&sandbox);
+    let apply =
+        ["apply", "--yes", "--database", "script", "--method", "shadow-table", "--hold-before", "swap", "-e", COPY];
+    let mut run = Running::start(config.path(), &apply);
+    assert!(run.until("paused", 1));
+    run.signal(Signal::SIGINT);
+    assert_eq!(run.end(), 6);
+    let status = schema(&sandbox, &["status", "-v"]).stdout;
+    schema(&sandbox, &["abort", "--yes"]).expect_code(0);
+    assert!(status.contains("table script.galera_schema_shadow_1_"), "{status}");
+    assert_eq!(
+        status.matches("of script.orders, on n1, n2, n3\n    Do not drop it: it mirrors").count(),
+        3,
+        "{status}"
+    );
+    // The record has the statements of both processes.
+    let recorded = schema(&sandbox, &["history", "-n", "1", "--format", "sql"]).expect_code(0).stdout;
+    assert!(recorded.contains("LIKE `script`.`orders`") && recorded.contains("DROP TRIGGER"), "{recorded}");
+    Ok(())
+}
