@@ -14,7 +14,7 @@ use crate::cluster::facts::{Tables, observe_all, observe_all_within, purge, tabl
 use crate::config::{ConnectionArgs, Settings};
 use crate::engine::commands::definers::definers;
 use crate::engine::commands::keep_dropped::kept;
-use crate::engine::commands::keep_old;
+use crate::engine::commands::{keep_old, run_objects};
 use crate::engine::runtime::hang::find_hang;
 use crate::engine::runtime::open_run::open_run_in_hang;
 use crate::engine::scratch::database::clean;
@@ -72,6 +72,11 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
         match args.format {
             Format::Json => output::print_json(&report::status::json(&status))?,
             Format::Human => output::print_folded(&report::status::human(&status, screen::of_stdout()))?,
+        }
+        let has_stopped = matches!(&status.run, Ok(Some(run)) if !run.lease_held);
+        // Tables are not read while a node is stuck.
+        if args.format == Format::Human && global.verbose > 0 && has_stopped && status.kept.is_ok() {
+            output::print_folded(&Box::pin(run_objects::described(&connector, &settings)).await?)?;
         }
         if let Some(file) = &args.export_stats {
             let stats = stats(&connector).await?;

@@ -7,5 +7,6 @@ pub mod keep_dropped;
 pub(crate) mod keep_old;
 pub(crate) mod leftovers;
 pub(crate) mod revert;
+pub(crate) mod run_objects;
 pub(crate) mod scarce_ids;
 pub(crate) mod wanted;
