@@ -21,6 +21,7 @@ pub fn tests() -> Vec<Trial> {
         trial("checks::of_what_the_account_may_do", of_what_the_account_may_do),
         trial("checks::of_a_cluster_that_is_paused", of_a_cluster_that_is_paused),
         trial("checks::of_locks_that_do_not_show", of_locks_that_do_not_show),
+        trial("checks::of_holders_and_bystanders", of_holders_and_bystanders),
         trial("checks::of_a_node_that_cannot_be_spared_any_more", of_a_node_that_cannot_be_spared_any_more),
         trial(
             "checks::of_another_version_a_full_disk_and_a_node_cut_off",
@@ -270,6 +271,39 @@ async fn of_locks_that_do_not_show() -> Result<(), Error> {
     schema_with(config.path(), &["resume"]).expect_code(0);
     schema_with(config.path(), &["apply", "-e", CHEAP]).expect_code(0);
     Ok(())
+}
+
+async fn of_holders_and_bystanders() -> Result<(), Error> {
+    const TABLES: &str = "CREATE TABLE job (id INT PRIMARY KEY);
+        CREATE TABLE child (id INT PRIMARY KEY, t INT, FOREIGN KEY (t) REFERENCES t (id))";
+    let sandbox = shared().await;
+    let node = &sandbox.nodes()[0];
+    let apply = |then: &str, sql: &str| {
+        let config = with_policies(&sandbox, [("drain_timeout", "1s".into()), ("after_drain_timeout", then.into())]);
+        schema_with(config.path(), &["apply", "--yes", "-e", sql])
+    };
+    for has_plugin in [false, true] {
+        prepared(&sandbox).await;
+        node.execute_in("checks", TABLES).await?;
+        if has_plugin {
+            node.execute("INSTALL SONAME 'metadata_lock_info'").await?;
+        }
+        let (mut bystander, mut holder) = (node.connect().await?, node.connect().await?);
+        bystander.query_drop("BEGIN; INSERT INTO checks.job VALUES (1)").await.unwrap();
+        holder.query_drop("BEGIN; INSERT INTO checks.child VALUES (1, NULL)").await.unwrap();
+        let old = "SELECT COUNT(*) FROM information_schema.processlist WHERE time > 1 AND id =";
+        let old = format!("{old} {}", holder.id());
+        until("both are old", async || node.value(&old).await.unwrap().as_deref() == Some("1")).await;
+
+        apply("stop", "CREATE TABLE checks.fresh (id INT PRIMARY KEY)").expect_code(0);
+        let refused = apply("stop", CHEAP).expect_code(3);
+        assert!(refused.stderr.contains(&format!("(thread {})", holder.id())), "{}", refused.stderr);
+        apply("close-all", CHEAP).expect_code(0);
+        holder.query_drop("COMMIT").await.unwrap_err();
+        apply("stop", "ALTER TABLE checks.t ADD m INT").expect_code(0);
+        bystander.query_drop("COMMIT").await.unwrap();
+    }
+    node.execute("UNINSTALL SONAME 'metadata_lock_info'").await
 }
 
 /// What the plan saw when it began need not hold before a later node.

@@ -13,7 +13,7 @@ use crate::verify::{Definition, Object, ObjectKind, SchemaSnapshot, Scope};
 pub(crate) struct Objects {
     /// `db.table` of every statement, without repetition.
     pub(crate) tables: Vec<TableName>,
-    /// The tables that the statements lock or name besides their own. Only LOCK TABLES on these can hold them up.
+    /// The tables that the statements lock or name besides their own.
     pub(crate) connected: Vec<TableName>,
     /// The objects whose definitions go into the fingerprint.
     pub(crate) scope: Scope,

@@ -2,16 +2,16 @@
 //!
 //! Without `metadata_lock_info`, LOCK TABLES has two signs: the table is in use in every sample, and other sessions wait for a
 //! lock. After fifty such samples in a second, the table counts as busy if active statements named it in most of them, and else
-//! as locked.
+//! as locked. An old transaction is a suspect there until each table was free for a moment.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use super::in_use::{DOUBT, InUse, Table, is};
+use super::in_use::{DOUBT, InUse, Table, is, remove_free};
 use crate::cluster::facts::{signs_of_locks, signs_query};
-use crate::cluster::{ClusterError, Session};
+use crate::cluster::{ClusterError, Rows, Session};
 use crate::engine::apply::context::Context;
 use crate::engine::apply::door::toi::Request;
 use crate::engine::apply::nodes::Nodes;
@@ -24,106 +24,165 @@ use crate::plan::check::names;
 use crate::plan::{AfterDrainTimeout, Method, PlannedStatement, SHADOW_TABLE_PREFIX, ShadowTable};
 use crate::run::{Answer, Fault, FaultKind};
 use crate::server_error;
+use crate::sql::{Dialect, TableName, tokens};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-const LOCKS: &str = "SELECT l.THREAD_ID, l.LOCK_MODE, l.LOCK_TYPE, l.TABLE_SCHEMA, l.TABLE_NAME, p.USER, p.COMMAND FROM \
+const LOCKS: &str = "SELECT l.THREAD_ID, l.LOCK_MODE, l.LOCK_TYPE, l.TABLE_SCHEMA, l.TABLE_NAME, p.USER, p.TIME FROM \
     information_schema.METADATA_LOCK_INFO l LEFT JOIN information_schema.PROCESSLIST p ON p.ID = l.THREAD_ID WHERE l.THREAD_ID <> \
     CONNECTION_ID()";
 const LONG_TRANSACTIONS: &str = "SELECT trx_mysql_thread_id, p.USER, TIMESTAMPDIFF(SECOND, trx_started, NOW()) AS seconds FROM \
     information_schema.INNODB_TRX JOIN information_schema.PROCESSLIST p ON p.ID = trx_mysql_thread_id WHERE trx_started < NOW() - \
     INTERVAL 1 SECOND AND p.USER <> 'system user'";
 
-/// A session that would block the TOI statement.
+/// The modes of a backup's lock, after `MDL_BACKUP_`. Ordinary statements and commits hold the other modes.
+const BACKUP_MODES: [&str; 7] = ["FTWRL1", "FTWRL2", "START", "FLUSH", "WAIT_FLUSH", "WAIT_DDL", "WAIT_COMMIT"];
+/// The modes in which queries and row changes hold a table. TOI aborts such a holder, and waits for any other.
+const ORDINARY_MODES: [&str; 3] = ["MDL_SHARED", "MDL_SHARED_READ", "MDL_SHARED_WRITE"];
+const INSTALL_PLUGIN: &str = "INSTALL SONAME 'metadata_lock_info' shows who holds a table.";
+
+/// A session that would block the TOI statement, or lose much work by it.
 struct Blocker {
     /// The node, the session and its lock, as text for a message.
     text: String,
-    /// The session's thread id; `None` if the lock holder is unknown.
+    /// The session's thread id; `None` if it is unknown, or must not be closed.
     thread: Option<u64>,
-    /// The session is only suspected: it has a long transaction, on unknown tables.
-    suspected: bool,
+    evidence: Evidence,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Evidence {
+    /// The statement would wait for the session.
+    Blocks,
+    /// An old transaction holds one of the tables.
+    OldHolder,
+    /// A transaction of this age is open, on unknown tables.
+    Suspect(Duration),
+}
+
+impl Blocker {
+    fn is_suspect(&self) -> bool {
+        matches!(self.evidence, Evidence::Suspect(_))
+    }
 }
 
 /// The blockers found in one sample of a node.
 #[derive(Default)]
 struct Blocking {
     blockers: Vec<Blocker>,
-    /// Without `metadata_lock_info`: the statement's tables that are in use right now, perhaps by LOCK TABLES.
+    /// The statement's tables that are in use right now, perhaps by LOCK TABLES.
     in_use: BTreeSet<Table>,
     /// The texts of running statements, which may explain why a table is in use.
     at_work: Vec<String>,
+    has_plugin: bool,
 }
 
-/// Sessions that would hold a statement up: running backups and DDL, and holders of locks on the tables or on everything.
-///
-/// `metadata_lock_info` is a plugin; where it is loaded it names every holder. Otherwise long transactions count as
-/// holders, since it is unknown which tables they have touched, and so does whoever others wait for.
+fn locked_tables(objects: &Objects) -> impl Iterator<Item = &TableName> {
+    objects.tables.iter().chain(&objects.connected)
+}
+
+/// Samples one node: running backups and DDL, holders of locks, and sessions that wait for a lock.
 async fn find_blockers(session: &mut Session, objects: &Objects) -> Result<Blocking, ClusterError> {
-    let node = session.node().to_owned();
-    let mut found = Vec::new();
+    let (node, dialect) = (session.node().to_owned(), Dialect::new(session.version()?));
+    let concerned = |text: &str| locked_tables(objects).any(|table| names(text, &table.table));
+    let mut blockers = Vec::new();
     let running = RunningStatement::query(&format!("{EXECUTING} AND {}", changes_or(&["lock", "flush", "backup"])));
     session.send_ahead(&[&running, LOCKS, LONG_TRANSACTIONS, &signs_query()]).await?;
     for statement in RunningStatement::read(session, &running).await? {
-        let text = format!("{node}: {}", statement.describe());
-        found.push(Blocker { text, thread: Some(statement.thread), suspected: false });
-    }
-    let rows = match session.query(LOCKS).await {
-        Ok(rows) => rows,
-        // Unknown table: the plugin is not loaded.
-        Err(error) if matches!(error.code(), Some(server_error::UNKNOWN_TABLE | server_error::NO_SUCH_TABLE)) => {
-            return by_signs(session, objects, found).await;
+        let (sql, words) = (&statement.sql, tokens(&statement.sql, dialect));
+        let has = |word: &str, within: usize| words.iter().take(within).any(|token| token.is_word(sql, word));
+        if has("TEMPORARY", 4) || has("LOCK", 1) && !concerned(sql) {
+            continue;
         }
+        // The statement would queue behind DDL on any table, but that is no reason to end somebody's change.
+        let thread = (concerned(sql) || has("FLUSH", 1) || has("BACKUP", 1)).then_some(statement.thread);
+        let text = format!("{node}: {}", statement.describe());
+        blockers.push(Blocker { text, thread, evidence: Evidence::Blocks });
+    }
+    let locks = match session.query(LOCKS).await {
+        Ok(rows) => Some(rows),
+        // Unknown table: the plugin is not loaded.
+        Err(error) if matches!(error.code(), Some(server_error::UNKNOWN_TABLE | server_error::NO_SUCH_TABLE)) => None,
         Err(error) => return Err(error),
     };
-    for row in rows.iter() {
-        let (mode, kind): (String, String) = (row.get("LOCK_MODE")?, row.get("LOCK_TYPE")?);
-        let schema = row.get::<Option<String>>("TABLE_SCHEMA")?.unwrap_or_default();
-        let table = row.get::<Option<String>>("TABLE_NAME")?.unwrap_or_default();
-        let global = ["global", "backup"].iter().any(|word| kind.to_lowercase().contains(word));
-        let backup =
-            mode.contains("BACKUP") && !mode.contains("DML") && !mode.contains("DDL") || mode.contains("FTWRL");
-        let ours = objects.tables.iter().any(|one| one.database == schema && one.table == table);
-        if (global && (backup || mode == "MDL_SHARED")) || (ours && row.get::<Option<String>>("USER")?.is_some()) {
-            let user = row.get::<Option<String>>("USER")?.unwrap_or_default();
-            let what = if ours { format!("{mode} on {schema}.{table}") } else { format!("{kind} ({mode})") };
-            let thread = row.get("THREAD_ID")?;
-            let text = format!("{node}: {user} (thread {thread}) holds {what}");
-            found.push(Blocker { text, thread: Some(thread), suspected: false });
-        }
+    let mut old = Vec::new();
+    for row in session.query(LONG_TRANSACTIONS).await?.iter() {
+        let (thread, user, seconds): (u64, String, u64) = (row.get(0)?, row.get("USER")?, row.get("seconds")?);
+        let text =
+            format!("{node}: {user} (thread {thread}) is in a transaction for {seconds} s, and may hold a table");
+        old.push(Blocker { text, thread: Some(thread), evidence: Evidence::Suspect(Duration::from_secs(seconds)) });
     }
-    if objects.connected.is_empty() {
-        return Ok(Blocking { blockers: found, ..Blocking::default() });
-    }
-    // The plugin shows LOCK TABLES .. READ like the lock of any SELECT, of which a busy table always has some.
+    blockers.extend(match &locks {
+        Some(locks) => holders(&node, locks, &old, objects)?,
+        None => old,
+    });
+    // The plugin may show LOCK TABLES .. READ like the lock of any SELECT, so the signs count with it too.
     let mut signs = signs_of_locks(session).await?;
-    signs.in_use.retain(|one| objects.connected.iter().any(|table| is(table, one)));
-    Ok(Blocking { blockers: found, in_use: signs.in_use, at_work: signs.at_work })
+    for one in signs.waiting.iter().filter(|one| one.statement.as_deref().is_none_or(concerned)) {
+        let text = format!("{node}: {} waits for a lock that somebody holds ({})", one.who, one.state);
+        blockers.push(Blocker { text, thread: None, evidence: Evidence::Blocks });
+    }
+    signs.in_use.retain(|one| locked_tables(objects).any(|table| is(table, one)));
+    Ok(Blocking { blockers, in_use: signs.in_use, at_work: signs.at_work, has_plugin: locks.is_some() })
 }
 
-/// Infers blockers from long transactions and lock waits, on a server without the `metadata_lock_info` plugin.
-async fn by_signs(session: &mut Session, objects: &Objects, mut found: Vec<Blocker>) -> Result<Blocking, ClusterError> {
-    let node = session.node().to_owned();
-    let rows = session.query(LONG_TRANSACTIONS).await?;
-    for row in rows.iter() {
-        let thread = row.get(0)?;
-        let (user, seconds): (String, i64) = (row.get("USER")?, row.get("seconds")?);
-        let text = format!("{node}: {user} (thread {thread}) is in a transaction for {seconds} s");
-        found.push(Blocker { text, thread: Some(thread), suspected: true });
+/// The blockers among the rows of [`LOCKS`]. `old` are the sessions with an old transaction.
+fn holders(node: &str, locks: &Rows, old: &[Blocker], objects: &Objects) -> Result<Vec<Blocker>, ClusterError> {
+    let mut found = Vec::new();
+    for row in locks.iter() {
+        let text = |column: &str| row.get::<Option<String>>(column).map(Option::unwrap_or_default);
+        let (mode, kind, user) = (text("LOCK_MODE")?, text("LOCK_TYPE")?, text("USER")?);
+        let (table, thread) = (TableName::new(text("TABLE_SCHEMA")?, text("TABLE_NAME")?), row.get("THREAD_ID")?);
+        // InnoDB lists no transaction for a session that has read none of its rows.
+        let is_old = old.iter().any(|one| one.thread == Some(thread)) || row.get::<Option<i64>>("TIME")? > Some(1);
+        let (what, evidence) = if mode.strip_prefix("MDL_BACKUP_").is_some_and(|it| BACKUP_MODES.contains(&it)) {
+            (format!("{kind} ({mode})"), Evidence::Blocks)
+        } else if user.is_empty() || !locked_tables(objects).any(|one| *one == table) {
+            continue;
+        } else if !ORDINARY_MODES.contains(&mode.as_str()) {
+            (format!("{mode} on {table}"), Evidence::Blocks)
+        } else if is_old && user != "system user" {
+            (format!("{table} in an old transaction"), Evidence::OldHolder)
+        } else {
+            continue;
+        };
+        let text = format!("{node}: {user} (thread {thread}) holds {what}");
+        found.push(Blocker { text, thread: Some(thread), evidence });
     }
-    let mut signs = signs_of_locks(session).await?;
-    let concerned = |text: &str| objects.tables.iter().chain(&objects.connected).any(|table| names(text, &table.table));
-    for one in signs.waiting.iter().filter(|one| one.statement.as_ref().is_none_or(|text| concerned(text))) {
-        let text = format!("{node}: {} waits for a lock that somebody holds ({})", one.who, one.state);
-        found.push(Blocker { text, thread: None, suspected: false });
+    Ok(found)
+}
+
+/// What the tables have shown about old transactions on nodes without the plugin.
+struct Suspicion {
+    since: Instant,
+    /// By node: the tables that were not yet seen free.
+    held: BTreeMap<usize, Vec<TableName>>,
+}
+
+impl Suspicion {
+    /// Keeps the suspects on nodes where a table is still held. Transactions that began after the suspicion do not
+    /// count: a table that is never free would wait for ever on overlapping jobs elsewhere.
+    async fn narrow(&mut self, nodes: &Nodes, objects: &Objects, suspects: &mut Vec<(usize, Blocker)>) {
+        suspects.retain(|(_, one)| matches!(one.evidence, Evidence::Suspect(age) if age > self.since.elapsed()));
+        for node in BTreeSet::from_iter(suspects.iter().map(|(node, _)| *node)) {
+            let held = self.held.entry(node).or_insert_with(|| locked_tables(objects).cloned().collect());
+            if !held.is_empty()
+                && let Ok(mut session) = nodes.session(node).await
+            {
+                if let Err(error) = remove_free(&mut session, held).await {
+                    tracing::info!("Whether the tables are free is unknown: {error}");
+                }
+                session.close().await;
+            }
+            suspects.retain(|(at, _)| *at != node || !held.is_empty());
+        }
     }
-    signs.in_use.retain(|one| objects.tables.iter().chain(&objects.connected).any(|table| is(table, one)));
-    Ok(Blocking { blockers: found, in_use: signs.in_use, at_work: signs.at_work })
 }
 
 /// Whether nothing would hold up a statement now. If its tables `are_new`, no long transaction can have used them.
 pub(crate) async fn is_clear(session: &mut Session, objects: &Objects, are_new: bool) -> Result<bool, ClusterError> {
     let found = find_blockers(session, objects).await?;
-    Ok(found.in_use.is_empty() && found.blockers.iter().all(|blocker| are_new && blocker.suspected))
+    Ok(found.in_use.is_empty() && found.blockers.iter().all(|blocker| are_new && blocker.is_suspect()))
 }
 
 /// Samples the blockers of all nodes concurrently.
@@ -160,6 +219,7 @@ pub(crate) async fn wait_until_clear(cx: &mut Context<'_>) -> Answer {
     let (mut reported, mut closed) = (false, false);
     let mut watched: Vec<InUse> = Vec::new();
     let mut since = Instant::now();
+    let mut suspicion = None;
     loop {
         if watched.is_empty() {
             watched.resize_with(cx.nodes.len(), InUse::default);
@@ -171,6 +231,7 @@ pub(crate) async fn wait_until_clear(cx: &mut Context<'_>) -> Answer {
         };
         let mut found = Vec::new();
         let mut doubtful = Vec::new();
+        let has_plugin = looks.iter().all(|look| look.has_plugin);
         for (node, look) in looks.into_iter().enumerate() {
             watched[node].note_use(&look.in_use, &look.at_work);
             // Ignore the migration tool's second session, which may hold a transaction on its lock table. It waits for this
@@ -178,13 +239,24 @@ pub(crate) async fn wait_until_clear(cx: &mut Context<'_>) -> Answer {
             let name = cx.name(node);
             let waits_itself = |blocker: &Blocker| {
                 let is = |(at, thread): &(String, u64)| *at == name && blocker.thread == Some(*thread);
-                blocker.suspected && cx.request.aside.iter().any(is)
+                blocker.evidence != Evidence::Blocks && cx.request.aside.iter().any(is)
             };
             let blockers = look.blockers.into_iter().filter(|blocker| !waits_itself(blocker));
             found.extend(blockers.map(|blocker| (node, blocker)));
             for ((database, table), named) in watched[node].tables() {
                 doubtful.push((node, format!("{}: {database}.{table}", cx.name(node)), named));
             }
+        }
+        if closed {
+            // A suspect may be a bystander, so it is never closed. The statement itself aborts the real holders.
+            found.retain(|(_, blocker)| !blocker.is_suspect());
+        }
+        if found.iter().any(|(_, blocker)| !blocker.is_suspect()) {
+            found.retain(|(_, blocker)| !blocker.is_suspect());
+            suspicion = None;
+        } else if !found.is_empty() {
+            let suspicion = suspicion.get_or_insert_with(|| Suspicion { since: Instant::now(), held: BTreeMap::new() });
+            Box::pin(suspicion.narrow(&cx.nodes, &objects, &mut found)).await;
         }
         if !found.is_empty() {
             // Another lock holder may follow this blocker, so the sampling of tables in use starts over.
@@ -195,7 +267,7 @@ pub(crate) async fn wait_until_clear(cx: &mut Context<'_>) -> Answer {
                 continue;
             }
             let (named, locked): (Vec<_>, Vec<_>) = doubtful.into_iter().partition(|(_, _, named)| *named);
-            for (_, table, _) in named.into_iter().filter(|_| locked.is_empty()) {
+            for (_, table, _) in named.into_iter().filter(|_| locked.is_empty() && !has_plugin) {
                 cx.hint(format!(
                     "{table} was in use at every check. Running statements name it, which explains that. LOCK \
                      TABLES READ would look the same; INSTALL SONAME 'metadata_lock_info' shows the difference."
@@ -204,9 +276,9 @@ pub(crate) async fn wait_until_clear(cx: &mut Context<'_>) -> Answer {
             let in_use = |table: String| {
                 let text = format!(
                     "{table} is in use all the time, and no running statement names it. The likely cause is LOCK \
-                     TABLES; INSTALL SONAME 'metadata_lock_info' shows by whom"
+                     TABLES"
                 );
-                Blocker { text, thread: None, suspected: false }
+                Blocker { text, thread: None, evidence: Evidence::Blocks }
             };
             found.extend(locked.into_iter().map(|(node, table, _)| (node, in_use(table))));
         }
@@ -217,9 +289,9 @@ pub(crate) async fn wait_until_clear(cx: &mut Context<'_>) -> Answer {
         if started.elapsed() > cx.plan.policy.drain_timeout {
             if cx.plan.policy.after_drain_timeout == AfterDrainTimeout::CloseAll && !closed {
                 closed = true;
-                cx.hint(format!("Closing the sessions that would block the statement (close-all): {who}."));
-                for (node, blocker) in &found {
+                for (node, blocker) in found.iter().filter(|(_, blocker)| !blocker.is_suspect()) {
                     let Some(thread) = blocker.thread else { continue };
+                    cx.hint(format!("Closing a session that would block the statement (close-all): {}.", blocker.text));
                     if let Err(error) = cx.nodes.close_session(*node, thread).await {
                         return Answer::Failed(error.into());
                     }
@@ -228,14 +300,18 @@ pub(crate) async fn wait_until_clear(cx: &mut Context<'_>) -> Answer {
                 started = Instant::now();
                 continue;
             }
-            return Answer::Failed(Fault::new(
-                FaultKind::Refused,
-                format!(
-                    "The statement was not sent: after {} s sessions still hold locks that it needs, and once sent \
-                     it cannot be stopped. Sessions: {who}.",
-                    cx.plan.policy.drain_timeout.as_secs(),
-                ),
-            ));
+            let seconds = cx.plan.policy.drain_timeout.as_secs();
+            let why = if found.iter().all(|(_, blocker)| blocker.is_suspect()) {
+                "its tables were not seen free (that needs the LOCK TABLES privilege), and it may abort old transactions"
+            } else {
+                "sessions still hold locks that it needs, and once sent it cannot be stopped"
+            };
+            let advice = if has_plugin { "" } else { INSTALL_PLUGIN };
+            let text = format!(
+                "The statement was not sent: after {seconds} s {why}. Sessions: {who}. Let them end, or raise \
+                 `drain_timeout`. {advice}"
+            );
+            return Answer::Failed(Fault::new(FaultKind::Refused, text.trim_end()));
         }
         if !reported {
             reported = true;
