@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Balancer, Error, Hazards, Kept, Pending, SavedState, Traffic, Trouble, View, Watch};
+use super::{Balancer, Client, Error, Hazards, Kept, Pending, SavedState, Traffic, Trouble, View, Watch};
 
 /// How long a balancer that was asked to take a node back may need to see that it is healthy: a few health checks.
 const BACK_WITHIN: Duration = Duration::from_secs(60);
@@ -243,6 +243,15 @@ impl Fleet {
             each.push(balancer.traffic().await?.unwrap_or_default());
         }
         Ok(each.into_iter().reduce(Traffic::and).unwrap_or_default())
+    }
+
+    /// [`Balancer::attached`] of all balancers.
+    pub async fn attached(&self, node: &str) -> Result<Vec<Client>, Error> {
+        let mut all = Vec::new();
+        for balancer in &self.balancers {
+            all.extend(balancer.attached(node).await?);
+        }
+        Ok(all)
     }
 
     /// As [`Fleet::traffic`], in the middle of a run: a balancer that is being restarted is asked again for a while.

@@ -84,6 +84,11 @@ pub trait Balancer: Send + Sync {
         Box::pin(async { Ok(None) })
     }
 
+    /// The sessions that hold a connection to `node` now, where the balancer shares its connections among them.
+    fn attached<'a>(&'a self, _node: &'a str) -> Pending<'a, Vec<Client>> {
+        Box::pin(async { Ok(Vec::new()) })
+    }
+
     /// The queries that it has seen and that hold one of these names, in lower case; `None` when it keeps none.
     fn queries<'a>(&'a self, _names: &'a [String]) -> Pending<'a, Option<Kept>> {
         Box::pin(async { Ok(None) })

@@ -131,6 +131,7 @@ impl RequestArgs {
             carried: None,
             swaps_back: Vec::new(),
             keeps_values: false,
+            aside: Vec::new(),
             once: self.once(&texts)?,
             texts,
             tenants: self.databases.tenants(),

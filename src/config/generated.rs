@@ -24,7 +24,7 @@ pub struct Draft {
     pub balancers: Vec<DraftBalancer>,
     /// `min_serving`, where the default would not do.
     pub min_serving: Option<usize>,
-    /// `move_pools`, where pools were seen.
+    /// `move_pools`, where the earlier file has it.
     pub move_pools: bool,
 }
 

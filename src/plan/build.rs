@@ -20,7 +20,6 @@ use super::{
 };
 use crate::ddl::ast::Kind;
 use crate::ddl::{Lost, Moves, Reason};
-use crate::ordering::CLUSTER_HANG;
 use crate::reason_code::ReasonCode;
 use crate::text::seconds;
 
@@ -576,8 +575,7 @@ fn verdict(analysis: &Analysis, size: Size, situation: &Situation<'_>) -> Decisi
         let text = "TOI only renames the table away. Each node then deletes its files by itself, while writes go on.";
         return note(ReasonCode::DroppedNodeByNode.as_str(), text);
     }
-    let roll = || decide(&Question { wanted: Override::Rsu, ..question });
-    analysis.methods.connections.without_hang(decision, situation.wanted, situation.accepts(CLUSTER_HANG), roll)
+    analysis.methods.connections.without_hang(decision, situation, |wanted| decide(&Question { wanted, ..question }))
 }
 
 fn may_drop_node_by_node(analysis: &Analysis, situation: &Situation<'_>) -> bool {

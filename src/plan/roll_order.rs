@@ -2,7 +2,7 @@
 
 use super::check::{Finding, NO_BALANCER, Verdict};
 use super::facts::{NodeObservation, seen_node, seen_nodes};
-use super::{AfterDrainTimeout, Plan, Writer};
+use super::{AfterDrainTimeout, Override, Plan, Writer};
 
 /// How a load balancer chooses the one node that takes writes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -38,36 +38,52 @@ pub(crate) fn roll_order(nodes: &[NodeObservation], writer: Option<&Writer>) -> 
 }
 
 /// The advice for pooled connections that do not leave a drained node.
-pub(crate) const MOVE_POOLS: &str =
-    "Set move_pools = true under [policy]: a drain then closes each connection between two transactions.";
+pub(crate) const MOVE_POOLS: &str = "For a roll, let the pool renew its connections within `drain_timeout` (HikariCP: \
+    maxLifetime=45000). Or set move_pools = true under [policy], which closes each between two transactions; requests then \
+    fail unless the pool tests before every use (HikariCP: -Dcom.zaxxer.hikari.aliveBypassWindowMs=0).";
 
-/// The finding that says how RSU moves the single writer's clients. `busy` names its connections that are in use and stay.
-pub(crate) fn moves(plan: &Plan, busy: Option<&str>) -> Option<Finding> {
-    let (node, policy) = (&plan.writer.as_ref().filter(|writer| writer.pinned)?.node, &plan.policy);
-    let finding = |verdict, saw: String, advice| Finding {
-        node: Some(node.clone()),
-        ..Finding::new("writer", verdict, saw, advice)
+/// The advice for sessions that ProxySQL keeps on a drained node.
+pub(crate) const UNPIN_SESSIONS: &str = "By default ProxySQL pins a session that reads @@ variables, as Connector/J does: \
+    add a query rule with match_digest='@@', multiplex=2. It also pins one that keeps inserting ids: set \
+    mysql-auto_increment_delay_multiplex=0, but only if LAST_INSERT_ID() is never used outside the INSERT's transaction. \
+    User variables, temporary tables and GET_LOCK pin too.";
+
+/// The check for clients that bypass the balancers.
+pub(crate) const BYPASS: &str = "bypass";
+
+/// The finding that says how RSU moves the single writer's clients.
+pub(crate) fn moves(plan: &Plan) -> Option<Finding> {
+    let node = &plan.writer.as_ref().filter(|writer| writer.pinned)?.node;
+    let pace = if plan.policy.move_pools { " Each move takes about a second." } else { "" };
+    let saw = format!(
+        "Node {node} is the only writer. Its clients move to a standby during its turn, and back after it.{pace}"
+    );
+    Some(Finding { node: Some(node.clone()), ..Finding::new("writer", Verdict::Passed, saw, "") })
+}
+
+/// The finding for connections that stay on these nodes. `is_proven`: they were watched for all of `drain_timeout`.
+pub(crate) fn stay(plan: &Plan, nodes: &[&str], (count, who): (usize, &str), is_proven: bool, advice: &str) -> Finding {
+    let seconds = plan.policy.drain_timeout.as_secs();
+    let writer = plan.writer.as_ref().map(|writer| &writer.node).filter(|node| nodes == [node.as_str()]);
+    let (check, place) = match writer {
+        Some(node) => ("writer", format!("the writer {node}")),
+        None => ("pools", nodes.join(", ")),
     };
-    let moves =
-        format!("Node {node} is the only writer. Its clients move to a standby during its turn, and back after it.");
-    let seconds = policy.drain_timeout.as_secs();
-    Some(match busy.filter(|_| !policy.move_pools) {
-        None if policy.move_pools => finding(Verdict::Passed, format!("{moves} Each move takes about a second."), ""),
-        None => finding(Verdict::Passed, moves, ""),
-        Some(busy) => {
-            let then = match policy.after_drain_timeout {
-                AfterDrainTimeout::Stop => {
-                    format!(" If they stay for {seconds} s, the run is refused before it begins.")
-                }
-                _ => String::new(),
-            };
-            let saw = format!(
-                "{moves} These connections are in use, and may belong to a pool: {busy}. Until they have left, two nodes \
-                 take writes and transactions fail with error 1213.{then}"
-            );
-            finding(Verdict::Warned, saw, MOVE_POOLS)
-        }
-    })
+    let is_forced = plan.wanted == Override::Rsu;
+    let (verdict, saw) = if is_proven {
+        let saw = format!("{count} connection(s) have stayed on {place} for {seconds} s (drain_timeout): {who}.");
+        (Verdict::Failed, format!("{saw} A roll would stop there."))
+    } else {
+        let then = match plan.policy.after_drain_timeout {
+            AfterDrainTimeout::Stop if is_forced => "the run is refused before it begins",
+            AfterDrainTimeout::Stop => "`apply` takes a shadow table instead, or else refuses",
+            _ => "a drain closes them. Until then, transactions on two nodes can conflict (error 1213)",
+        };
+        let saw = format!("{count} connection(s) on {place} are in use, and may belong to a pool: {who}.");
+        (Verdict::Warned, format!("{saw} If they stay for {seconds} s, {then}."))
+    };
+    let other_method = if is_forced { " `--method shadow-table` needs no drain." } else { "" };
+    Finding { node: writer.cloned(), ..Finding::new(check, verdict, saw, format!("{advice}{other_method}")) }
 }
 
 /// The finding for clients that bypass every configured balancer. `write`: they are active, and the node has no other clients.
@@ -79,7 +95,7 @@ pub(crate) fn bypass(plan: &Plan, node: &str, (count, who): (u64, &str), write: 
     );
     let advice = "Add their balancer as a [[balancer]], or name the users in [policy] ignore_users. If you move them yourself, \
                   add --accept no-balancer.";
-    Finding { node: Some(node.to_owned()), ..Finding::new("bypass", verdict, saw, advice) }
+    Finding { node: Some(node.to_owned()), ..Finding::new(BYPASS, verdict, saw, advice) }
 }
 
 #[cfg(test)]

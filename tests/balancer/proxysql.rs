@@ -41,6 +41,15 @@ fn changes(server: &Server) -> Vec<String> {
 }
 
 #[tokio::test]
+async fn attached_sessions_are_listed_without_a_drain() {
+    let server = Server::start(MEMORY, None);
+    server.state().sessions = vec![("shop".into(), 46061), ("jobs".into(), 46062)];
+    let attached = of(&server).attached("n2").await.unwrap();
+    assert_eq!(Vec::from_iter(attached.iter().map(|one| (one.id, one.user.as_str()))), [(1, "jobs")]);
+    assert!(changes(&server).is_empty());
+}
+
+#[tokio::test]
 async fn a_plain_host_group_goes_the_measured_way() {
     let server = Server::start(MEMORY, None);
     let before = tables(&server);

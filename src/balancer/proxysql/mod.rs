@@ -19,9 +19,11 @@ use self::layout::{GaleraGroup, Given, Tables};
 use self::servers::{Server, ServerRow, carried, changes, quote};
 use super::password::Password;
 use super::{
-    Balancer, DownServer, Error, Kept, NodeView, Pending, Place, SavedState, Standing, Traffic, Trouble, View, Watch,
+    Balancer, Client, DownServer, Error, Kept, NodeView, Pending, Place, SavedState, Standing, Traffic, Trouble, View,
+    Watch,
 };
 use crate::plan::Failover;
+use crate::plan::roll_order::UNPIN_SESSIONS;
 use crate::usage::Seen;
 
 /// How often a change is tried where somebody else changes the same tables, and the pause in between.
@@ -397,19 +399,14 @@ impl ProxySql {
             notes.push("It has been restarted since the drain began and has read its configuration from disk.".into());
         }
         if used > 0 {
-            let sql = format!(
-                "SELECT SessionID, user FROM stats_mysql_processlist WHERE srv_host={} AND srv_port={}",
-                quote(&found.host),
-                found.port
-            );
             let mut users: BTreeMap<String, usize> = BTreeMap::new();
-            for mut row in admin.rows(&sql).await? {
-                *users.entry(row.remove("user").flatten().unwrap_or_default()).or_default() += 1;
+            for session in attached(&mut admin, found.server()).await? {
+                *users.entry(session.user).or_default() += 1;
             }
             let users: Vec<String> = users.into_iter().map(|(user, n)| format!("{user} ({n})")).collect();
             if !users.is_empty() {
                 notes.push(format!(
-                    "Sessions are attached to the node: {}. Ones that stay are pinned (user variables, temporary tables, GET_LOCK, ...).",
+                    "Sessions are attached to the node: {}. Ones that stay are pinned. {UNPIN_SESSIONS}",
                     users.join(", ")
                 ));
             }
@@ -474,6 +471,28 @@ impl ProxySql {
         };
         Ok((!enough).then(|| format!("{}:{} is {}", found.host, found.port, described(now.of(found.server())))))
     }
+}
+
+/// The sessions that hold a connection to a server. One that is not pinned gives it back after each transaction.
+async fn attached(admin: &mut Admin, (host, port): Server<'_>) -> Result<Vec<Client>, Error> {
+    let sql = format!(
+        "SELECT SessionID, user, cli_host, command, time_ms FROM stats_mysql_processlist WHERE srv_host={} AND \
+         srv_port={port}",
+        quote(host)
+    );
+    let client = |row: &Record| {
+        let text = |column: &str| row.get(column).cloned().flatten().unwrap_or_default();
+        Client {
+            id: text("SessionID").parse().unwrap_or_default(),
+            user: text("user"),
+            host: text("cli_host"),
+            command: text("command"),
+            query_id: 0,
+            since: Duration::from_millis(text("time_ms").parse().unwrap_or_default()),
+            bystander: false,
+        }
+    };
+    Ok(admin.rows(&sql).await?.iter().map(client).collect())
 }
 
 /// A row of `stats_mysql_connection_pool`.
@@ -545,6 +564,15 @@ impl Balancer for ProxySql {
             let active = writers.pop().filter(|_| writers.is_empty());
             let failover = active.map(|active| Failover { active, ranking: Vec::new() });
             Ok(Some(Traffic { connections: Some(connections), failover, moves_sessions: true }))
+        })
+    }
+
+    fn attached<'a>(&'a self, node: &'a str) -> Pending<'a, Vec<Client>> {
+        Box::pin(async move {
+            let mut admin = self.connect().await?;
+            let sessions = attached(&mut admin, self.server(node)?).await?;
+            admin.close().await;
+            Ok(sessions)
         })
     }
 

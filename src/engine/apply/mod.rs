@@ -22,7 +22,6 @@ use super::runtime::hang::last_look;
 use super::runtime::journal_writer::JournalWriter;
 use super::runtime::open_run::refuse_open;
 use super::runtime::pacer::Pacer;
-use super::runtime::pools;
 use super::{Listener, Signals};
 use crate::balancer::Fleet;
 use crate::cluster::Connector;
@@ -30,7 +29,7 @@ use crate::cluster::journal::{Journal, NewRun, WITHIN};
 use crate::config::Settings;
 use crate::engine::runtime::away;
 use crate::event::Event;
-use crate::failure::{ExitCode, Failure};
+use crate::failure::Failure;
 use crate::ordering::AWAITING_DROP;
 use crate::plan::{Method, NO_BALANCER, Plan};
 use crate::report::track::segments;
@@ -122,14 +121,6 @@ async fn begin(
         connector.close_kept_sessions().await;
     }
     let fleet = balancers(&mut plan, connector, settings).await?;
-    let mut aside = request.aside.clone();
-    if let Some(around) = &around {
-        aside.extend(around.thread().await);
-    }
-    tokio::select! {
-        leave = pools::will_leave_the_writer(&plan, connector, &fleet, &aside) => leave?,
-        () = signals.next() => return Err(Failure::new(ExitCode::Undone, format!("{} Nothing was changed.", signals.cause()))),
-    }
     let run_plan = RunPlan::of(&plan);
     let mut new = NewRun {
         kind: RunKind::Apply,

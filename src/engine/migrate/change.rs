@@ -104,7 +104,7 @@ impl Migration<'_> {
         }
         let (id, mut in_doubt) = (statement_id(home, sql, change.dialect), resent.in_doubt());
         let Planned { plan, findings, profile, .. } = loop {
-            let planned = self.plan(&session, sql, &id).await?;
+            let planned = self.plan(endpoint, &session, sql, &id).await?;
             if let Some(rejected) = refusal::rejected_by_server(&planned.plan) {
                 if resent.verdict != Verdict::New {
                     return Ok(done_before(&resent, sink));
@@ -220,11 +220,29 @@ impl Migration<'_> {
         }
     }
 
+    /// The node and thread id of the tool's sessions, and of those that hold its locks and the lease.
+    pub(super) async fn own_sessions(&self, endpoint: &Endpoint) -> Vec<(String, u64)> {
+        let waiting = endpoint.sessions().into_iter().map(|thread| (endpoint.node().name.clone(), thread));
+        let mut all = Vec::from_iter(waiting.chain(self.locks.threads()));
+        if let Some(command) = &self.command {
+            all.extend(command.writer.thread().await);
+        }
+        all
+    }
+
     /// Plans one statement with the consents given for it. Tries a quick plan first, which suffices if the method is TOI.
-    async fn plan(&mut self, session: &ToolSession, sql: &str, id: &str) -> Result<Planned, Failure> {
+    async fn plan(
+        &mut self,
+        endpoint: &Endpoint,
+        session: &ToolSession,
+        sql: &str,
+        id: &str,
+    ) -> Result<Planned, Failure> {
         let accepted = self.terms.for_all().chain(self.terms.for_one(id)).map(ToOwned::to_owned).collect();
         let texts = vec![Text::new("statement", session.script(sql))];
-        let request = Request { accepted, wanted: self.terms.wanted, ..Request::new(texts, session.database.clone()) };
+        let aside = self.own_sessions(endpoint).await;
+        let request =
+            Request { accepted, aside, wanted: self.terms.wanted, ..Request::new(texts, session.database.clone()) };
         self.connector.keep_sessions();
         if let Some(carried) = self.carried.take() {
             // Do not accept unchecked rows in the quick plan: slow row checks are left to the full plan.
@@ -272,7 +290,7 @@ impl Migration<'_> {
             let mut backend = change.backend.lock().await;
             (ClientAccount::read(&mut backend).await?, values_of(&mut backend).await.map_err(gone)?)
         };
-        let planned = self.plan(&session, sql, &statement_id(session.home(), sql, change.dialect)).await?;
+        let planned = self.plan(endpoint, &session, sql, &statement_id(session.home(), sql, change.dialect)).await?;
         let only_rows = planned.plan.passes.iter().all(|pass| pass.method == Method::Rows);
         if planned.plan.passes.is_empty()
             || !only_rows
@@ -301,7 +319,8 @@ impl Migration<'_> {
         session: &ToolSession,
         endpoint: &Endpoint,
     ) -> Result<Reply, ClientError> {
-        let planned = self.plan(session, &change.sql, &statement_id(session.home(), &change.sql, change.dialect)).await;
+        let planned =
+            self.plan(endpoint, session, &change.sql, &statement_id(session.home(), &change.sql, change.dialect)).await;
         if let Ok(planned) = &planned {
             without_run::check_written(self.connector, self.settings, endpoint, &planned.plan).await?;
         }
@@ -322,7 +341,10 @@ impl Migration<'_> {
     /// Refuses a CALL or a block whose DDL could hang the cluster. The client's transaction stays open.
     pub(super) async fn inspect(&mut self, change: &Change, endpoint: &Endpoint) -> Result<(), Failure> {
         let Ok(session) = ToolSession::read(&mut *change.backend.lock().await, "DO 0").await? else { return Ok(()) };
-        match self.plan(&session, &change.sql, &statement_id(session.home(), &change.sql, change.dialect)).await {
+        match self
+            .plan(endpoint, &session, &change.sql, &statement_id(session.home(), &change.sql, change.dialect))
+            .await
+        {
             Ok(planned) => without_run::check_written(self.connector, self.settings, endpoint, &planned.plan).await,
             // The server has a better error for what cannot be planned.
             Err(_) => Ok(()),
@@ -398,8 +420,7 @@ impl Migration<'_> {
         sink: &mut dyn Listener,
         signals: &mut Signals,
     ) -> Result<Ending, Failure> {
-        let waiting = endpoint.sessions().into_iter().map(|thread| (endpoint.node().name.clone(), thread));
-        let request = ToolRequest { aside: waiting.chain(self.locks.threads()).collect(), ..request };
+        let request = ToolRequest { aside: self.own_sessions(endpoint).await, ..request };
         let keeps_engine = |one: &PlannedStatement| {
             let has = |word: &str| one.execute.to_ascii_uppercase().contains(word);
             matches!(one.effect.kind, Kind::AlterTable | Kind::CreateIndex | Kind::DropIndex)

@@ -80,6 +80,7 @@ impl Migration<'_> {
         let request = Request {
             wanted,
             accepted: dropped.accepted.clone(),
+            aside: self.own_sessions(endpoint).await,
             ..Request::new(vec![Text::new("statement", sql)], database)
         };
         let planned = planner::plan(self.connector, self.settings, &request).await?;

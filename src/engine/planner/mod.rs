@@ -51,7 +51,7 @@ use crate::ddl::ServerProfile;
 use crate::ddl::model::Catalog;
 use crate::failure::Failure;
 use crate::migration::{Direction, FileSummary, Text, Unreadable};
-use crate::plan::check::{Finding, Stage, would_never_catch_up};
+use crate::plan::check::{Finding, Stage, Verdict, would_never_catch_up};
 use crate::plan::files::planned::PlannedFiles;
 use crate::plan::{Analyzer, Method, Named, Override, Plan, Rates, SwapBack, named_in_plan, reanalyze};
 use crate::sql::{Dialect, ServerVersion};
@@ -84,6 +84,8 @@ pub struct Request {
     pub swaps_back: Vec<SwapBack>,
     /// For a revert: a value that a conversion would alter refuses the statement.
     pub keeps_values: bool,
+    /// The node and thread id of sessions that are no clients: those of `schema migrate` and of its tool.
+    pub aside: Vec<(String, u64)>,
 }
 
 /// Whether files that have run in a database are left out.
@@ -134,6 +136,7 @@ impl Request {
             carried: None,
             swaps_back: Vec::new(),
             keeps_values: false,
+            aside: Vec::new(),
         }
     }
 
@@ -167,6 +170,7 @@ struct Choices<'a> {
     carried: Option<Carried>,
     swaps_back: &'a [SwapBack],
     keeps_values: bool,
+    aside: &'a [(String, u64)],
 }
 
 /// Plans on a live cluster. Reads only.
@@ -185,7 +189,16 @@ pub fn plan<'a>(
         let planning = Planning::observe(
             connector,
             settings,
-            Choices { wanted, accepted, check_timeout, stage, carried, swaps_back, keeps_values },
+            Choices {
+                wanted,
+                accepted,
+                check_timeout,
+                stage,
+                carried,
+                swaps_back,
+                keeps_values,
+                aside: &request.aside,
+            },
         )
         .await?;
         let database = request.database.as_deref().map(|name| planning.profile.settings.fold(name));
@@ -255,6 +268,7 @@ pub(crate) fn recheck<'a>(
             carried: None,
             swaps_back: &[],
             keeps_values: false,
+            aside: &[],
         };
         let planning = Planning::observe(connector, settings, choices).await?;
 
@@ -297,21 +311,34 @@ fn decide<'a>(
         planning.check_nodes(&tables, &mut analyses, &mut obstacles).await?;
         let losses_alone =
             analyses.iter().map(|analysis| (analysis.index, analysis.judgement.destroys.clone())).collect();
+        let mut staying: Option<Finding> = None;
         loop {
             let mut plan = planning.choose_methods(&tables, analyses.clone(), &obstacles, can_drain).await;
             plan.take_files(files.clone());
             plan.take_summaries(read_as.clone());
             planning.keep_old_texts(&mut plan).await;
             planning.order_and_seal(&tables, &mut plan).await;
-            let findings = planning.preflight(&tables, &plan).await?;
+            let mut findings = planning.preflight(&tables, &plan).await?;
             if obstacles.against_roll.is_none() && findings.iter().any(would_never_catch_up) {
                 (obstacles.against_roll, can_drain) = (Some("A node might never catch up after its turn"), false);
                 continue;
             }
-            if !plan.rolls_indexes() || planning.suits_index_roll(&plan, &findings).await {
-                return Ok(Planned { plan, findings, losses_alone, profile: planning.profile.clone() });
+            if plan.rolls_indexes() && !planning.suits_index_roll(&plan, &findings).await {
+                can_drain = false;
+                continue;
             }
-            can_drain = false;
+            if plan.rolls() && staying.is_none() {
+                staying = planning.staying_clients(&plan, &findings).await;
+                if staying.as_ref().is_some_and(|finding| finding.verdict == Verdict::Failed) {
+                    (obstacles.against_roll, can_drain) = (Some("Clients would not leave a drained node"), false);
+                    continue;
+                }
+            }
+            if let Some(finding) = staying.filter(|finding| !findings.contains(finding)) {
+                let verdict = if plan.rolls() { finding.verdict } else { Verdict::Warned };
+                findings.push(Finding { verdict, ..finding });
+            }
+            return Ok(Planned { plan, findings, losses_alone, profile: planning.profile.clone() });
         }
     })
 }

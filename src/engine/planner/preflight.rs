@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::cluster_state::{rolling, unseen};
+use super::writer;
 use crate::cluster::{ClusterError, Connector, Session, facts};
 use crate::config::Settings;
 use crate::engine::runtime::pt_osc;
@@ -33,6 +34,12 @@ pub(super) async fn checked(
     if check::long_turn(plan).is_some() {
         connector.waits_for("watching how much is written");
         facts::watch_all(connector, nodes.to_mut(), WRITES).await;
+    }
+    if plan.rolls() && seen_nodes(&nodes).any(|(_, facts)| !facts.idle.is_empty()) {
+        let monitors = writer::monitors(connector, settings).await;
+        for facts in nodes.to_mut().iter_mut().filter_map(|node| node.facts.as_mut().ok()) {
+            facts.idle.retain(|one| !monitors.contains(&one.user));
+        }
     }
     let balancers = settings.balancers.len();
     let input = CheckInput { nodes: &nodes, plan, balancers, tables, leaving: None, copying: copying.as_ref() };

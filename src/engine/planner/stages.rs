@@ -27,6 +27,7 @@ use crate::plan::check::{Finding, Stage, Verdict};
 use crate::plan::facts::{NodeFacts, TableFacts, TableName, seen_nodes};
 use crate::plan::files::planned::PlannedFiles;
 use crate::plan::files::tenants;
+use crate::plan::roll_order::BYPASS;
 use crate::plan::script::spellings::note_spellings;
 use crate::plan::setup_notes::NAME_ACCOUNT;
 use crate::plan::{
@@ -378,6 +379,17 @@ impl<'a> Planning<'a> {
             findings.push(Finding { brief, ..Finding::new("privileges", Verdict::Warned, saw, NAME_ACCOUNT) });
         }
         Ok(findings)
+    }
+
+    /// The finding for clients that a drain would not move. Nobody is watched for long where the plan cannot run anyway.
+    pub(super) async fn staying_clients(&self, plan: &Plan, findings: &[Finding]) -> Option<Finding> {
+        let failed = Vec::from_iter(findings.iter().filter(|finding| finding.verdict >= Verdict::Failed));
+        if !failed.is_empty() {
+            return failed.into_iter().find(|finding| finding.check == BYPASS).cloned();
+        }
+        let Choices { stage, carried, aside, .. } = self.choices;
+        let to_run = stage == Stage::BeforeRun && carried.is_none() && plan.refused().next().is_none();
+        Box::pin(writer::staying_clients(self.connector, self.settings, plan, to_run, aside)).await
     }
 
     /// Whether the roll that builds a plan's indexes can run as things are. It only saves time, so it is never the

@@ -14,7 +14,7 @@ use crate::engine::runtime::pools::{staying, writing};
 use crate::engine::runtime::process_list::ProcessList;
 use crate::plan::check::Finding;
 use crate::plan::facts::NodeObservation;
-use crate::plan::{Method, Plan, Writer, roll_order};
+use crate::plan::{AfterDrainTimeout, Method, NO_BALANCER, Override, Plan, Writer, roll_order};
 
 /// The timeout for the balancers. It can be short: only a roll needs them, and it asks again.
 const PATIENCE: Duration = Duration::from_secs(2);
@@ -60,7 +60,58 @@ pub(super) async fn findings(connector: &Connector, settings: &Settings, plan: &
     let Some(fleet) = fleet(connector, settings).filter(|_| plan.rolls()) else { return Vec::new() };
     let mut found = platform::findings(connector, settings, &fleet).await;
     found.extend(of_clients(connector, &fleet, plan).await);
+    found.extend(roll_order::moves(plan));
     found
+}
+
+/// The users of the balancers' health checks; none if a balancer does not answer.
+pub(super) async fn monitors(connector: &Connector, settings: &Settings) -> Vec<String> {
+    let Some(fleet) = fleet(connector, settings) else { return Vec::new() };
+    timeout(PATIENCE, fleet.monitors()).await.ok().and_then(Result::ok).unwrap_or_default()
+}
+
+/// The finding for clients that would not leave a drained node. A plan that is `to_run` watches them until they have
+/// left, for up to `drain_timeout`; any other takes a short look. `aside` lists sessions that are no clients.
+pub(super) async fn staying_clients(
+    connector: &Connector,
+    settings: &Settings,
+    plan: &Plan,
+    to_run: bool,
+    aside: &[(String, u64)],
+) -> Option<Finding> {
+    let (fleet, policy) = (fleet(connector, settings)?, &plan.policy);
+    // Without a balancer, a person moves the clients when a node's turn comes.
+    if policy.move_pools || fleet.consent().is_some() {
+        return None;
+    }
+    // The run reports a balancer that does not answer.
+    let monitors = timeout(PATIENCE, fleet.monitors()).await.ok()?.ok()?;
+    let moves_sessions = traffic(Some(&fleet)).await.moves_sessions;
+    let only_waits = policy.after_drain_timeout == AfterDrainTimeout::Stop;
+    let is_proof = to_run && only_waits;
+    let time = if is_proof { policy.drain_timeout } else { SAMPLE };
+    // Where the user has chosen the roll, its first drain finds a pool that is on all nodes. The writer's comes last.
+    let watches_all = only_waits && plan.wanted != Override::Rsu && !plan.accepts(NO_BALANCER);
+    connector.waits_for("watching whether the clients renew their connections");
+    let on_node = async |node: &Node| {
+        if moves_sessions {
+            return staying(async || fleet.attached(&node.name).await, policy, time).await.unwrap_or_default();
+        }
+        if !watches_all && plan.writer.as_ref().is_none_or(|writer| writer.node != node.name) {
+            return Vec::new();
+        }
+        let look = async |session: &mut Session| {
+            let ours = aside.iter().filter(|(at, _)| *at == node.name).map(|(_, thread)| *thread).collect();
+            let mut list = ProcessList::new(session, ours, monitors.clone(), &policy.ignore_users);
+            staying(async || writing(&mut list).await, policy, time).await
+        };
+        connector.observe(node, look).await.unwrap_or_default()
+    };
+    let each = join_all(connector.nodes().iter().map(on_node)).await;
+    let nodes = connector.nodes().iter().zip(&each).filter(|(_, clients)| !clients.is_empty());
+    let (nodes, all) = (Vec::from_iter(nodes.map(|(node, _)| node.name.as_str())), each.concat());
+    let advice = if moves_sessions { roll_order::UNPIN_SESSIONS } else { roll_order::MOVE_POOLS };
+    (!all.is_empty()).then(|| roll_order::stay(plan, &nodes, (all.len(), &by_user_and_host(&all)), is_proof, advice))
 }
 
 async fn of_clients(connector: &Connector, fleet: &Fleet, plan: &Plan) -> Vec<Finding> {
@@ -72,14 +123,7 @@ async fn of_clients(connector: &Connector, fleet: &Fleet, plan: &Plan) -> Vec<Fi
             let mut others = monitors.clone();
             // Sessions of our own account are no clients, such as the one that holds the lease of `schema migrate`.
             others.extend(session.account().split('\'').nth(1).map(ToOwned::to_owned));
-            let mut found = Vec::from_iter(bypass(session, fleet, plan, others).await?);
-            if plan.writer.as_ref().is_some_and(|writer| writer.node == node.name && writer.pinned) {
-                let mut list = ProcessList::new(session, Vec::new(), monitors.clone(), &plan.policy.ignore_users);
-                let time = if plan.policy.move_pools { Duration::ZERO } else { SAMPLE };
-                let busy = staying(&mut list, &plan.policy, time).await?;
-                found.extend(roll_order::moves(plan, (!busy.is_empty()).then(|| by_user_and_host(&busy)).as_deref()));
-            }
-            Ok(found)
+            bypass(session, fleet, plan, others).await
         };
         connector.observe(node, look).await.unwrap_or_default()
     };

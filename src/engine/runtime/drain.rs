@@ -24,8 +24,8 @@ const READY_WITHIN: Duration = Duration::from_secs(15);
 pub(crate) async fn drain(run: &ActiveRun<'_>, saved: &FleetSaved) -> Result<(), Error> {
     run.connector.close_kept_sessions().await;
     run.writer.avoid(Some(&saved.node)).await;
-    run.reporter.report(Event::DrainStarted { node: saved.node.clone() });
     run.fleet.drain(saved).await?;
+    run.reporter.report(Event::DrainStarted { node: saved.node.clone() });
     if saved.drains_by_desync() {
         let unset =
             |error: ClusterError| Error::new(Trouble::Unreachable, format!("node {}", saved.node), error.to_string());

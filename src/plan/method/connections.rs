@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use super::decide::Decision;
+use super::decide::{Decision, copied_beside};
 use crate::ddl::Reason;
 use crate::ordering::CLUSTER_HANG;
-use crate::plan::{Method, Override};
+use crate::plan::{Method, Override, Situation};
 use crate::reason_code::ReasonCode;
 use crate::sql::TableName;
 
@@ -33,24 +33,35 @@ pub(crate) struct Hang {
 }
 
 impl Connections {
-    /// Replaces a decision that could hang the cluster: by a `roll` if that needs no consent, or else by a refusal.
+    /// Replaces a decision that could hang the cluster: by a roll if that needs no consent, by a shadow table if the
+    /// cluster cannot make that roll, or else by a refusal. `decide` gives the decision under a `--method`.
     pub(crate) fn without_hang(
         &self,
         mut decision: Decision,
-        wanted: Override,
-        is_accepted: bool,
-        roll: impl FnOnce() -> Decision,
+        situation: &Situation<'_>,
+        decide: impl Fn(Override) -> Decision,
     ) -> Decision {
         let Some(hang) = self.hang.as_ref().filter(|hang| hang.method == decision.method) else { return decision };
-        if is_accepted {
+        if situation.accepts(CLUSTER_HANG) {
             decision.reasons.push(hang.reason.clone());
             return decision;
         }
-        if hang.may_roll && wanted == Override::Auto {
-            let roll = roll();
+        if hang.may_roll && situation.wanted == Override::Auto {
+            const COULD_HANG: &str = "In TOI it could hang the cluster, because clients write to a connected table.";
+            let roll = decide(Override::Rsu);
             if roll.method == Method::Rsu && !roll.guarded {
-                let text = "In TOI it could hang the cluster, because clients write to a connected table. So it rolls.";
-                return Decision { reasons: vec![Reason::new("roll-avoids-hang", text)], ..roll };
+                let Some(why) = situation.against_roll else {
+                    let reason = Reason::new("roll-avoids-hang", format!("{COULD_HANG} So it rolls."));
+                    return Decision { reasons: vec![reason], ..roll };
+                };
+                let copy = decide(Override::ShadowTable);
+                if copy.method == Method::ShadowTable {
+                    let text = format!("{COULD_HANG} {why}, so the table is copied.");
+                    return Decision {
+                        reasons: vec![Reason::new(ReasonCode::CannotRoll, text), copied_beside()],
+                        ..copy
+                    };
+                }
             }
         }
         Decision { open: vec![CLUSTER_HANG.to_owned()], ..Decision::new(Method::Refuse, vec![hang.reason.clone()]) }

@@ -206,10 +206,15 @@ async fn without_a_safe_spelling() -> Outcome {
         assert!(called.stderr.contains("--accept cluster-hang"), "{sql}: {}", called.stderr);
     }
     assert_eq!(count(node, "door_asks.log").await, "2");
-    let plan = ["plan", "--format", "json", "-e", "ALTER TABLE door_asks.log REBUILD PARTITION a"];
+    let rebuild = "ALTER TABLE door_asks.log REBUILD PARTITION a";
+    let plan = ["plan", "--format", "json", "-e", rebuild];
     let plan: serde_json::Value = serde_json::from_str(&schema_with(&sandbox.schema_toml(), &plan).stdout)?;
     assert_eq!(plan["statements"][0]["method"], "RSU");
     assert_eq!(plan["statements"][0]["decided_by"][0], "roll-avoids-hang");
+    // These clients bypass the balancer, so that roll would stop at its first node.
+    let hasty = crate::checks::with_policies(&sandbox, [("drain_timeout", "1s".into())]);
+    let asked = schema_with(hasty.path(), &["apply", "--yes", "-e", rebuild]).expect_code(3);
+    assert!((asked.stdout + &asked.stderr).contains("--accept cluster-hang"));
     let accepted = ["--dry-run", "--accept", "cluster-hang"];
     apply(&sandbox, "door_asks", "ALTER TABLE log TRUNCATE PARTITION a", &accepted).expect_code(0);
     clients.stop().await;

@@ -22,7 +22,7 @@ pub fn tests() -> Vec<Trial> {
     ]
 }
 
-/// The configuration that `schema init` writes while the pool works.
+/// The configuration that `schema init` writes while the pool works, with the setting that it names.
 async fn initialised(sandbox: &Sandbox) -> std::path::PathBuf {
     let (file, password) = (sandbox.dir().join("init.toml"), sandbox.password_file());
     let _ = std::fs::remove_file(&file);
@@ -30,7 +30,10 @@ async fn initialised(sandbox: &Sandbox) -> std::path::PathBuf {
         (sandbox.nodes()[1].address(), format!("unix:{}", sandbox.haproxy().unwrap().socket().display()));
     let login = ["--user", "schema", "--password-file", password.to_str().unwrap()];
     let ran = schema(&file, &[&["init", "--node", &node, "--balancer", &socket][..], &login].concat()).await;
-    says(&ran.expect_code(0), "move_pools = true is proposed");
+    says(&ran.expect_code(0), "set move_pools = true");
+    let mut written: toml::Table = std::fs::read_to_string(&file).unwrap().parse().unwrap();
+    written.extend("policy.move_pools = true".parse::<toml::Table>().unwrap());
+    std::fs::write(&file, written.to_string()).unwrap();
     file
 }
 
@@ -90,6 +93,13 @@ async fn a_pool_that_stays() -> Outcome {
     says(&refused, "8 connection(s) have stayed on the writer n1");
     says(&refused, "move_pools = true");
     assert_eq!(sandbox.nodes()[1].value("SHOW INDEX FROM app.orders WHERE key_name = 'placed'").await?, None);
+
+    // Without `--method`, the table is copied.
+    let hasty = config(&sandbox, "drain_timeout = '2s'\nmax_stall = '1ms'");
+    let copied =
+        schema(&hasty, &["apply", "--yes", "-e", "CREATE INDEX kind ON app.kinds (kind)"]).await.expect_code(0);
+    says(&copied, "Clients would not leave a drained node, so the table is copied");
+    says(&copied, "maxLifetime");
 
     // A client that stays in a transaction stops the roll at the writer.
     let mut stays = sandbox.nodes()[0].connect().await?;

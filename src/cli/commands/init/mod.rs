@@ -26,6 +26,7 @@ use crate::failure::{ExitCode, Failure};
 use crate::plan::accounts::{AccountKind, Servers, account, create_user};
 use crate::plan::check::{Finding, Verdict};
 use crate::plan::facts::{NodeObservation, TableName, seen_nodes};
+use crate::plan::roll_order::{MOVE_POOLS, UNPIN_SESSIONS};
 use crate::report::{self, Style, printable};
 use crate::sql::ServerVersion;
 use crate::text::shell_word;
@@ -241,11 +242,15 @@ async fn found(
     // ProxySQL and MaxScale move their connections themselves.
     if let Some(pooled) = pooled.filter(|_| balancers.iter().all(|one| matches!(one.kind, "haproxy" | "kubernetes"))) {
         output::print_folded(&format!(
-            "Found connections that are in use and stay: {}. They would not leave a node that is drained, so \
-             move_pools = true is proposed.",
+            "Found connections that are in use and stay: {}. If they do not leave a drained node, a large change \
+             takes a shadow table. {MOVE_POOLS}",
             printable(&pooled)
         ))?;
-        draft.move_pools = true;
+    }
+    if balancers.iter().any(|one| one.kind == "proxysql") {
+        output::print_folded(&format!(
+            "With pinned sessions a large change takes a shadow table, not a roll. {UNPIN_SESSIONS}"
+        ))?;
     }
     let mut obstacles: Vec<Finding> = balancers.iter().filter_map(strangers).collect();
     draft.balancers = balancers.into_iter().map(drafted).collect();
