@@ -54,6 +54,11 @@ impl WsrepStatus {
         self.text(name).parse().unwrap_or(0)
     }
 
+    /// How many of the node's transactions have lost against DDL or another node's write since it started.
+    pub(crate) fn aborted(&self) -> u64 {
+        self.number("wsrep_local_bf_aborts") + self.number("wsrep_local_cert_failures")
+    }
+
     pub fn is_synced(&self) -> bool {
         self.number("wsrep_local_state") == 4
     }

@@ -14,6 +14,14 @@ use crate::verify::rows::RowVerdict;
 
 pub(crate) const EVENT_VERSION: u32 = 1;
 
+/// The transactions that the nodes aborted during a run, whatever the cause.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+pub struct Aborts {
+    pub transactions: u64,
+    /// The average from the start of each server to that of the run.
+    pub usual_per_hour: u64,
+}
+
 /// One thing that happened. Times in seconds.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
@@ -282,6 +290,8 @@ pub enum Event {
         /// The tables whose rows were compared, and are the same on all nodes.
         #[serde(skip_serializing_if = "Vec::is_empty")]
         rows_compared: Vec<String>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        aborted: Option<Aborts>,
         /// What has become of each statement, where the run has not applied them all.
         #[serde(skip_serializing_if = "Vec::is_empty")]
         statements: Vec<crate::run::StatementResult>,

@@ -298,7 +298,8 @@ async fn of_holders_and_bystanders() -> Result<(), Error> {
         apply("stop", "CREATE TABLE checks.fresh (id INT PRIMARY KEY)").expect_code(0);
         let refused = apply("stop", CHEAP).expect_code(3);
         assert!(refused.stderr.contains(&format!("(thread {})", holder.id())), "{}", refused.stderr);
-        apply("close-all", CHEAP).expect_code(0);
+        let closed = apply("close-all", CHEAP).expect_code(0);
+        assert!(has_plugin || closed.stderr.contains("The nodes aborted 1 transaction(s)"), "{}", closed.stderr);
         holder.query_drop("COMMIT").await.unwrap_err();
         apply("stop", "ALTER TABLE checks.t ADD m INT").expect_code(0);
         bystander.query_drop("COMMIT").await.unwrap();

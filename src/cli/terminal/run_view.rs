@@ -10,7 +10,7 @@ use crate::cluster::Connector;
 use crate::engine::runtime::hang::HangWatch;
 use crate::engine::runtime::signals::ignores_hangup;
 use crate::engine::{self, Listener, Recorder, now};
-use crate::event::{Event, EventSink, Seconds, Stamped, UpgradeEvent};
+use crate::event::{Aborts, Event, EventSink, Seconds, Stamped, UpgradeEvent};
 use crate::failure::{ExitCode, Failure};
 use crate::report::run::{COPY_PROVEN, Line, answer, matters, ndjson, show};
 use crate::report::{self, Style};
@@ -48,6 +48,7 @@ pub(crate) struct RunView {
     seconds: Option<Seconds>,
     /// The tables whose rows it has compared.
     rows_compared: Vec<String>,
+    aborted: Option<Aborts>,
     /// It has filled a shadow table.
     has_copied: bool,
     /// Which node holds which statement, where it has stopped half-way.
@@ -82,6 +83,7 @@ impl RunView {
             printed,
             seconds,
             rows_compared,
+            aborted: None,
             has_copied: false,
             standing: None,
             is_closed: false,
@@ -186,6 +188,13 @@ impl RunView {
     pub(crate) fn finish(mut self, ending: &Ending) -> ExitCode {
         self.clear();
         if self.format == RunFormat::Human {
+            if !self.quiet
+                && let Some(Aborts { transactions, usual_per_hour }) = self.aborted
+            {
+                output::note(&format!(
+                    "The nodes aborted {transactions} transaction(s) meanwhile; usually {usual_per_hour} an hour."
+                ));
+            }
             output::print_last_word(&answer(
                 ending,
                 self.seconds.as_ref(),
@@ -226,7 +235,8 @@ impl Listener for RunView {
 impl EventSink for RunView {
     fn event(&mut self, event: &Stamped) {
         match &event.event {
-            Event::RunFinished { seconds, rows_compared, .. } => {
+            Event::RunFinished { seconds, rows_compared, aborted, .. } => {
+                self.aborted = *aborted;
                 self.seconds = Some(seconds.clone());
                 self.rows_compared.clone_from(rows_compared);
             }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::aborts::AbortCounter;
 use super::nodes::Nodes;
 use super::session::connection::SessionKeeper;
 use super::step::fence::Watcher;
@@ -46,6 +47,7 @@ pub(crate) struct Context<'a> {
     /// The GTIDs reserved for statements that run node by node. They are saved in the journal.
     pub(crate) gtids: Option<Reserved>,
     pub(crate) seconds: Seconds,
+    pub(crate) aborts: AbortCounter,
     /// The duration of the last DDL statement that ran on a single node.
     pub(crate) last_ddl: Duration,
     /// The duration of each statement on each node, for the estimates of later plans.
@@ -77,6 +79,7 @@ impl<'a> Context<'a> {
             pacer,
             halt,
             gtids: None,
+            aborts: AbortCounter::default(),
             seconds,
             last_ddl,
             measured,

@@ -1,5 +1,6 @@
 //! Runs a plan, from its beginning to its end.
 
+mod aborts;
 pub(crate) mod applied_files;
 pub(crate) mod context;
 pub(crate) mod door;
@@ -28,7 +29,7 @@ use crate::cluster::Connector;
 use crate::cluster::journal::{Journal, NewRun, WITHIN};
 use crate::config::Settings;
 use crate::engine::runtime::away;
-use crate::event::Event;
+use crate::event::{Aborts, Event};
 use crate::failure::Failure;
 use crate::ordering::AWAITING_DROP;
 use crate::plan::{Method, NO_BALANCER, Plan};
@@ -188,7 +189,7 @@ pub(super) fn go<'a>(
         }
         let rows_compared = verify_rows::at_the_end(&mut cx, machine.state(), &mut ending, signals).await;
         cx.seconds.total += cx.seconds.verify_rows;
-        add_last_look(&mut cx, &mut ending).await;
+        let aborted = add_last_look(&mut cx, &mut ending).await;
         let standing = (!ending.outcome.is_final()).then(|| Standing::of(machine.plan(), machine.state()));
         let summary = json!({
             "standing": standing,
@@ -218,6 +219,7 @@ pub(super) fn go<'a>(
             left: ending.left.clone(),
             seconds: cx.seconds.clone(),
             rows_compared,
+            aborted,
             statements: if ending.outcome == Outcome::Done { Vec::new() } else { ending.statements.clone() },
         };
         cx.report(finished);
@@ -226,19 +228,22 @@ pub(super) fn go<'a>(
     })
 }
 
-/// Adds to the run's last words which nodes are out of service. A refusal has named its reason already.
-async fn add_last_look(cx: &mut Context<'_>, ending: &mut Ending) {
+/// Adds to the run's last words which nodes are out of service, and returns what the nodes have aborted. A refusal has
+/// named its reason already.
+async fn add_last_look(cx: &mut Context<'_>, ending: &mut Ending) -> Option<Aborts> {
     if matches!(ending.outcome, Outcome::Refused | Outcome::Unobservable) {
-        return;
+        return None;
     }
     // Where sessions are kept, the look then needs no login.
     cx.nodes.leave().await;
     let recorder = &cx.run.reporter.recorder;
-    if let Some(problems) = last_look(&cx.nodes.connector, &cx.nodes.all, recorder).await {
+    let look = last_look(&cx.nodes.connector, &cx.nodes.all, recorder).await;
+    if let Some(problems) = look.problems {
         recorder.lacks_node();
         ending.lacks_node = true;
         ending.text = format!("{} {problems}", ending.text).trim_start().to_owned();
     }
+    cx.aborts.until(&look.counters)
 }
 
 /// Runs the migration's trailing SETs and queries, then cleans up watch triggers and its session. On failure the run stays open.

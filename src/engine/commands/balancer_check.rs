@@ -136,6 +136,7 @@ pub(crate) async fn test_drain(
         left: Vec::new(),
         seconds: Seconds::default(),
         rows_compared: Vec::new(),
+        aborted: None,
         statements: Vec::new(),
     });
     run.stop_sampling().await;

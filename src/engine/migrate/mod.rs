@@ -454,7 +454,7 @@ impl<'a> Migration<'a> {
             true => self.earlier.extend(command.plans.iter().cloned()),
             false => self.earlier.clear(),
         }
-        let problems = last_look(self.connector, self.connector.nodes(), &sink.recorder()).await;
+        let problems = last_look(self.connector, self.connector.nodes(), &sink.recorder()).await.problems;
         ended.notes.extend(problems.clone());
         ended.notes.extend(self.end(exit_code, summary, problems).await);
         sink.recorder().end_enclosing();

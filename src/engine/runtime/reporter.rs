@@ -114,6 +114,7 @@ pub(crate) fn report_end(code: ExitCode, text: &str, sink: &mut dyn EventSink) {
             left: Vec::new(),
             seconds,
             rows_compared: Vec::new(),
+            aborted: None,
             statements: Vec::new(),
         },
         sink,

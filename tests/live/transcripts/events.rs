@@ -15,7 +15,9 @@ pub fn listed(output: &str) -> String {
         match event["kind"].as_str() {
             Some(kind) if kind.ends_with("_progress") || TIMED_KINDS.contains(&kind) => {}
             Some("check") if event["ok"] == true => {}
-            Some("run_finished") => text += &format!("run_finished: {}\n", inline(&event, "v ts run at kind seconds")),
+            Some("run_finished") => {
+                text += &format!("run_finished: {}\n", inline(&event, "v ts run at kind seconds aborted"))
+            }
             Some(kind) => text += &format!("{kind}: {}\n", inline(&event["text"], "")),
             None => text += &format!("{line}\n"),
         }

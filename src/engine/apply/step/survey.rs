@@ -160,7 +160,13 @@ async fn look_at_copy(cx: &mut Context<'_>, state: &State, node: usize, seen: &m
 pub(crate) async fn look_at_nodes(cx: &mut Context<'_>, objects: &Objects) -> Vec<Result<Look, ClusterError>> {
     let connector = &cx.nodes.connector;
     let nodes = cx.nodes.observers.iter_mut().zip(&cx.nodes.all);
-    join_all(nodes.map(|(observer, node)| read_node(observer, connector, node, objects))).await
+    let looks = join_all(nodes.map(|(observer, node)| read_node(observer, connector, node, objects))).await;
+    for (node, look) in cx.nodes.all.iter().zip(&looks) {
+        if let Ok(look) = look {
+            cx.aborts.note(&node.name, look.provider.aborted);
+        }
+    }
+    looks
 }
 
 /// Waits briefly for nodes that lag behind the most advanced one, and describes those that still do. Call it after reading the

@@ -6,6 +6,6 @@ mod sample;
 mod table_cache;
 mod watch;
 
-pub(crate) use last_look::last_look;
+pub(crate) use last_look::{NodeCounters, last_look};
 pub(crate) use probe::find_hang;
 pub(crate) use watch::HangWatch;

@@ -6,6 +6,7 @@ use crate::quirk::Quirk;
 use crate::report::run::one_line;
 use crate::run::hang::{Ddl, NodeSample, Thread};
 use crate::sql::{Dialect, without_secrets};
+use crate::wsrep_status::WsrepStatus;
 
 const TRANSACTIONS: &str = "SELECT own.trx_mysql_thread_id, own.trx_state = 'ROLLING BACK', holder.trx_mysql_thread_id \
     FROM information_schema.INNODB_TRX own \
@@ -16,17 +17,21 @@ const TRANSACTIONS: &str = "SELECT own.trx_mysql_thread_id, own.trx_state = 'ROL
 /// A sample without threads.
 pub(super) async fn status(session: &mut Session) -> Result<NodeSample, ClusterError> {
     let status = session.wsrep_status().await?;
+    Ok(of_status(session.node(), &status))
+}
+
+pub(super) fn of_status(node: &str, status: &WsrepStatus) -> NodeSample {
     let state = match status.text("wsrep_cluster_status") {
         "Primary" => status.text("wsrep_local_state_comment"),
         other => other,
     };
-    Ok(NodeSample {
-        node: session.node().to_owned(),
+    NodeSample {
+        node: node.to_owned(),
         state: state.to_owned(),
         members: status.text("wsrep_cluster_size").parse().unwrap_or_default(),
         last_committed: status.number("wsrep_last_committed"),
         threads: Vec::new(),
-    })
+    }
 }
 
 /// The threads that are not idle. An applier has the command `Sleep` also while it works.
