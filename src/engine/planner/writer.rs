@@ -92,6 +92,8 @@ pub(super) async fn staying_clients(
     let time = if is_proof { policy.drain_timeout } else { SAMPLE };
     // Where the user has chosen the roll, its first drain finds a pool that is on all nodes. The writer's comes last.
     let watches_all = only_waits && plan.wanted != Override::Rsu && !plan.accepts(NO_BALANCER);
+    // The kept session of a rehearsal would count as a client.
+    connector.close_kept_sessions().await;
     connector.waits_for("watching whether the clients renew their connections");
     let on_node = async |node: &Node| {
         if moves_sessions {
