@@ -13,12 +13,12 @@ const SLOWEST: u64 = 2 << 20;
 /// ER_INDEX_CORRUPT: InnoDB has marked the index, as CHECK TABLE does.
 const MARKED_CORRUPT: u16 = 1712;
 
-/// Checks the indexes of `table` whose columns `wanted` accepts, and adds the result to `check`.
+/// Checks the indexes of `table` that `wanted` accepts, and adds the result to `check`.
 pub(crate) async fn check_indexes(
     connector: &Connector,
     nodes: &[Node],
     table: &TableName,
-    wanted: &dyn Fn(&[String]) -> bool,
+    wanted: &dyn Fn(&Index) -> bool,
     check: &mut IndexCheck,
 ) {
     for node in nodes {
@@ -37,11 +37,11 @@ pub(crate) async fn check_indexes(
 async fn on_node(
     session: &mut Session,
     table: &TableName,
-    wanted: &dyn Fn(&[String]) -> bool,
+    wanted: &dyn Fn(&Index) -> bool,
     check: &mut IndexCheck,
 ) -> Result<(), ClusterError> {
     let (mut indexes, bytes) = describe(session, table).await?;
-    indexes.retain(|index| wanted(&index.columns));
+    indexes.retain(wanted);
     if indexes.is_empty() {
         return Ok(());
     }

@@ -186,6 +186,9 @@ pub struct NodeFacts {
     pub idle: Vec<Idle>,
     /// Free space under the data directory, in bytes.
     pub disk_free: Seen<u64>,
+    /// Free space where InnoDB sorts, in bytes, if that can be seen.
+    #[serde(skip)]
+    pub tmpdir_free: Option<u64>,
     /// The tool's own account, as `'user'@'host'`.
     pub account: String,
     /// The account's privileges on `*.*`, in upper case, with those of its active roles. `ALL PRIVILEGES` stands for all of them.
@@ -509,6 +512,7 @@ pub fn healthy(name: &str) -> NodeObservation {
         client_sessions: Ok(0),
         idle: Vec::new(),
         disk_free: Ok(1 << 40),
+        tmpdir_free: None,
         account: "'schema'@'%'".to_owned(),
         privileges: Ok(["PROCESS".to_owned(), "SUPER".to_owned()].into()),
         grants: vec![Grant::read("GRANT ALTER ON `app`.* TO `schema`@`%`").unwrap()],

@@ -27,6 +27,7 @@ pub(crate) mod script;
 mod seal;
 pub(crate) mod setup_notes;
 mod situation;
+mod steps;
 mod title;
 mod types;
 mod verify_rows;
@@ -104,6 +105,7 @@ pub use script::line::{Route, ScriptLine};
 pub use script::sent::SentSql;
 pub use seal::FORMAT;
 pub use situation::Situation;
+pub(crate) use steps::{NewIndexes, PassStep};
 pub use types::{
     Basis, Cascade, Deletion, Dependent, Destroyed, Estimate, Idempotence, Keeps, LeftTable, OldText, Override, Pass,
     Plan, PlannedStatement, Replay, ReplayedUpdate, ScratchResult, ServerChoice, SessionStep, Split, SplitStatement,

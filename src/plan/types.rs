@@ -9,8 +9,8 @@ use super::facts::TableName;
 use super::files::planned::PlannedFiles;
 use super::script::line::ScriptLine;
 use super::{
-    ConversionWindow, Execution, GuardObject, LateCheck, LateIndexes, Method, Need, Policy, Rates, RowWork,
-    ShadowColumn, ShadowTable, StallModel, SwapId, TableCopy, TableGuards,
+    ConversionWindow, Execution, GuardObject, LateCheck, Method, Need, Policy, Rates, RowWork, ShadowColumn,
+    ShadowTable, StallModel, SwapId, TableCopy, TableGuards,
 };
 use crate::ddl::ast::{ClauseSummary, Kind};
 use crate::ddl::{self, Algorithm, Compatibility, Condition, Lock, Loss, Reason};
@@ -453,45 +453,6 @@ impl Plan {
     pub(crate) fn first_to_get_it(&self) -> Option<&str> {
         let writer = self.writer.as_ref().map(|writer| &writer.node).filter(|node| self.nodes.contains(node));
         writer.or(self.nodes.first()).map(String::as_str)
-    }
-
-    /// Whether a pass takes nodes out of rotation.
-    pub(crate) fn rolls(&self) -> bool {
-        self.passes.iter().any(|pass| pass.method == Method::Rsu) || self.rolls_indexes()
-    }
-
-    /// Whether any DDL runs on each node by itself, which IST does not bring to a node that is away.
-    pub(crate) fn runs_node_by_node(&self) -> bool {
-        self.statements.iter().filter(|it| it.touches_cluster() || !it.watches.is_empty()).any(|it| {
-            let has_triggers = it.effect.kind.is_of_trigger() || !it.watches.is_empty() || !it.ends_kept.is_empty();
-            has_triggers || it.method() == Method::Rsu || it.method().swaps() || it.drops_node_by_node()
-        })
-    }
-
-    /// Whether a roll builds the indexes of a shadow table.
-    pub(crate) fn rolls_indexes(&self) -> bool {
-        self.statements.iter().flat_map(|one| one.shadow_tables()).any(|table| table.late_indexes.is_some())
-    }
-
-    /// The tables that a pass swaps.
-    pub(crate) fn shadow_tables_of(&self, pass: usize) -> &[ShadowTable] {
-        let swap = self.passes.get(pass).filter(|pass| pass.method == Method::ShadowTable);
-        let first = swap.and_then(|pass| self.statement(*pass.statements.first()?));
-        first.map_or(&[], PlannedStatement::shadow_tables)
-    }
-
-    /// The shadow tables of a pass whose indexes a roll builds, in the order of a node's turn.
-    pub(crate) fn index_builds(&self, pass: usize) -> Vec<(&ShadowTable, &LateIndexes)> {
-        self.shadow_tables_of(pass).iter().filter_map(|table| Some((table, table.late_indexes.as_ref()?))).collect()
-    }
-
-    /// The estimated seconds that a node spends in RSU in its turn of a pass.
-    pub(crate) fn turn_seconds(&self, pass: usize) -> f64 {
-        let rolled = match self.passes[pass].method {
-            Method::Rsu => self.statements_of(pass),
-            _ => self.index_builds(pass).iter().filter_map(|(table, _)| self.statement(table.statement)).collect(),
-        };
-        rolled.iter().filter_map(|one| one.estimate.node_seconds).sum()
     }
 
     /// Stores the files' summaries, and counts the statements that belong to the other direction.

@@ -157,6 +157,7 @@ fn facts(session: &Session, status: &Variables, variables: &Variables) -> Result
         client_sessions: Err(not_checked()),
         idle: Vec::new(),
         disk_free: Err(not_checked()),
+        tmpdir_free: None,
         account: session.account().to_owned(),
         privileges: Err(not_checked()),
         grants: Vec::new(),
@@ -185,7 +186,8 @@ pub(super) fn observe(session: &mut Session, sample: Duration) -> LocalBoxFuture
         let threads = activity::threads(session).await?;
         let locks = activity::metadata_locks(session).await?;
         let open_before = activity::open_tables(session).await?;
-        let disk = disks::holding(session, variables.get("datadir").unwrap_or_default()).await?;
+        let disks = disks::Disks::read(session).await?;
+        let sorts_in = variables.get("innodb_tmpdir").filter(|it| !it.is_empty()).or(variables.get("tmpdir"));
         let (privileges, grants) = privileges(session).await?;
         let purge_can_stop = purge::can_stop(session).await?;
         tokio::time::sleep(sample.saturating_sub(began.elapsed())).await;
@@ -227,7 +229,8 @@ pub(super) fn observe(session: &mut Session, sample: Duration) -> LocalBoxFuture
             idle: sessions.idle,
             follows: sessions.follows,
             purge_can_stop,
-            disk_free: disk.map(|disk| disk.free),
+            disk_free: disks.holding(variables.get("datadir").unwrap_or_default()).map(|disk| disk.free),
+            tmpdir_free: sorts_in.and_then(|folders| disks.least_free(folders)),
             privileges,
             grants,
             ..seen

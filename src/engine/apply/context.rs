@@ -21,6 +21,7 @@ use crate::plan::{Inflow, Plan, PlannedStatement};
 use crate::run::{Answer, Direction, Fault, FaultKind, Measured};
 use crate::server_error;
 use crate::sql::TableName;
+use crate::verify::indexes::IndexCheck;
 
 /// The interval for polling a node while the run waits for it.
 pub(crate) const POLL: Duration = Duration::from_millis(10);
@@ -56,6 +57,8 @@ pub(crate) struct Context<'a> {
     pub(crate) outgrown: bool,
     /// For each node, the snapshots that were open when the pass's copy had got its last chunk.
     pub(crate) old_snapshots: Option<Vec<Snapshots>>,
+    /// What was found in the rolled indexes of the pass's copy.
+    pub(crate) copy_indexes: Option<IndexCheck>,
 }
 
 impl<'a> Context<'a> {
@@ -85,6 +88,7 @@ impl<'a> Context<'a> {
             measured,
             outgrown: false,
             old_snapshots: None,
+            copy_indexes: None,
         }
     }
 

@@ -12,11 +12,13 @@ use super::method::shadow_table::keep_old::end_revertible_swaps;
 use super::method::{backfill, batch, copy, toi, without_default};
 use super::step::survey::{self, Surveyor};
 use super::step::turn::{self, Turns};
-use super::step::{blockers, checkpoint, conversion_window, guards, preflight, stall_limit, write_watch};
+use super::step::{
+    blockers, checkpoint, conversion_window, guards, preflight, stall_limit, verify_indexes, write_watch,
+};
 use super::{members, session, trigger_cache};
 use crate::engine::runtime::signals::Stop;
 use crate::plan::Batch;
-use crate::run::{Action, Answer, Direction, Extent, Goal, State};
+use crate::run::{Action, Answer, Before, Direction, Extent, Goal, State};
 
 /// The context of a run, and the drivers that keep something from one action to the next.
 pub(crate) struct Executor<'a> {
@@ -76,6 +78,10 @@ impl<'a> Executor<'a> {
                     write_watch::lower_ended(cx).await;
                     // The end of the run repeats this, and reports an error.
                     let _ = discard::drop_on_each_node(&mut cx.nodes, cx.gtids).await;
+                    if before == Before::Swap {
+                        // A swap that was held should follow its release at once.
+                        Box::pin(verify_indexes::read_copy(cx)).await;
+                    }
                     checkpoint::before_step(cx, state, before).await
                 }
                 Action::Preflight { node } => preflight::preflight(cx, node).await,

@@ -1,7 +1,6 @@
 //! Checks free disk space: a rebuild or copy writes the table once more, and the receive queue of a node in RSU spills to disk.
 
 use super::{AHEAD, Check, CheckInput, Finding, Inspect, Notes, Verdict};
-use crate::ddl::Algorithm;
 use crate::plan::Plan;
 use crate::plan::setup_notes::CHECK_DISK;
 use crate::text::size;
@@ -18,25 +17,10 @@ const LITTLE: u64 = 100_000_000;
 
 /// The free disk space, in bytes, that the plan may need on a node.
 pub(super) fn needed(plan: &Plan) -> u64 {
-    // The largest statement counts: its old copy is gone before the next one begins. Temporary files for sorting
+    // The largest step counts: its old copy is gone before the next one begins. Temporary files for sorting
     // indexes may take as much again.
-    let of_swap = |pass: usize| plan.statements_of(pass).iter().filter_map(|it| it.estimate.bytes).sum::<u64>();
-    // Tables that are swapped together are all there twice.
-    let swaps = plan.passes.iter().enumerate().filter(|(_, pass)| pass.method.swaps()).map(|(pass, _)| of_swap(pass));
-    let largest = plan
-        .statements
-        .iter()
-        .filter(|statement| {
-            let rebuilds = statement.algorithm.is_some_and(|algorithm| algorithm > Algorithm::Instant);
-            rebuilds || statement.method().swaps()
-        })
-        .filter_map(|statement| statement.estimate.bytes)
-        .chain(swaps)
-        .max()
-        .unwrap_or(0);
-    // With `keep_old`, the old tables of all swaps are there in the end.
-    let keeps = |pass: &usize| plan.shadow_tables_of(*pass).iter().any(|table| table.back.is_some());
-    let kept: u64 = (0..plan.passes.len()).filter(keeps).map(of_swap).sum();
+    let largest = plan.needs().map(|needs| needs.data_bytes).max().unwrap_or(0);
+    let kept: u64 = plan.needs().map(|needs| needs.kept_bytes).sum();
     largest.saturating_add(largest.max(kept))
 }
 
@@ -45,6 +29,7 @@ fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
     if needed == 0 {
         return;
     }
+    inspect_tmpdir(input, notes);
     let mut hidden: Vec<&str> = Vec::new();
     for (name, facts) in input.seen() {
         match &facts.disk_free {
@@ -59,9 +44,28 @@ fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
     }
     if !hidden.is_empty() {
         let verdict = if needed < LITTLE { Verdict::Limited } else { Verdict::Warned };
-        let need = format!("The plan may need {}.", size(needed));
+        let need = match input.plan.needs().filter(|it| it.only_saves_time).map(|it| it.sort_bytes).max() {
+            Some(sorted) => format!("The plan may need {}, up to {} of it under `tmpdir`.", size(needed), size(sorted)),
+            None => format!("The plan may need {}.", size(needed)),
+        };
         let saw = format!("How much disk is free on {} could not be seen. {need}", hidden.join(", "));
         let brief = Some(format!("Free disk space is unknown. {need}"));
         notes.findings.push(Finding { brief, ..Finding::new(CHECK.name, verdict, saw, CHECK_DISK) });
+    }
+}
+
+/// The size of a sort is only an upper bound, so it refuses no statement.
+fn inspect_tmpdir(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
+    for (name, facts) in input.seen() {
+        let Some(free) = facts.tmpdir_free else { continue };
+        let too_large = input.plan.needs().filter(|needs| needs.sort_bytes > free);
+        let Some((can_go, bytes)) = too_large.map(|it| (it.only_saves_time, it.sort_bytes)).max() else { continue };
+        let (free, needed) = (size(free), size(bytes));
+        notes.add(
+            if can_go { Verdict::Failed } else { Verdict::Warned },
+            Some(name),
+            format!("Node {name} has {free} free under `tmpdir`, and sorting the new indexes may need {needed}."),
+            "Name a folder on a larger disk with SET GLOBAL innodb_tmpdir.",
+        );
     }
 }

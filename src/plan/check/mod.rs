@@ -41,7 +41,7 @@ pub(crate) use quorum::QUORUM;
 use serde::{Deserialize, Serialize};
 
 use super::facts::{CopyFacts, NodeFacts, NodeObservation, TableName, Unseen, seen_nodes};
-use super::{Method, Plan, TableCopy};
+use super::{Plan, TableCopy};
 use crate::groups::grouped;
 
 /// When a check runs.
@@ -139,16 +139,12 @@ impl<'a> CheckInput<'a> {
 
     /// Whether any node will be taken out of service for RSU.
     fn rolls(&self) -> bool {
-        self.leaving.is_some()
-            || self.plan.rolls_indexes()
-            || self.plan.statements.iter().any(|statement| statement.method() == Method::Rsu)
+        self.leaving.is_some() || self.plan.needs().any(|needs| needs.drains)
     }
 
     /// Whether any DDL runs in TOI, including the steps of a shadow column or of pt-osc.
     fn isolates(&self) -> bool {
-        self.plan.statements.iter().any(|statement| {
-            (statement.method() == Method::Toi || statement.method().swaps()) && statement.touches_cluster()
-        })
+        self.plan.needs().any(|needs| needs.isolates)
     }
 
     /// The table copies that pt-online-schema-change is to make.

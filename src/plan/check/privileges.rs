@@ -188,8 +188,7 @@ fn of_the_run(input: &CheckInput<'_>, facts: &NodeFacts) -> Vec<(&'static str, &
             rights.push(("BINLOG ADMIN", " A roll chooses what goes into the node's binary log."));
         }
     }
-    let rolled = |statement: &&PlannedStatement| statement.method() == Method::Rsu;
-    if input.plan.statements.iter().filter(rolled).any(|statement| statement.conversion_window().is_some()) {
+    if input.plan.needs().any(|needs| needs.window.is_some()) {
         rights.push(("REPLICATION SLAVE ADMIN", " The roll switches slave_type_conversions."));
     }
     let closes = match input.plan.policy.after_drain_timeout {

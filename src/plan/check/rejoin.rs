@@ -2,7 +2,6 @@
 //! can set it again, fails with error 1677, and is voted out (measured on 10.11.19). Only its option file prevents that.
 
 use super::{AHEAD, Check, CheckInput, Inspect, Notes, Verdict};
-use crate::plan::Method;
 
 pub(super) const CHECK: Check = Check {
     name: "rejoin",
@@ -12,12 +11,12 @@ pub(super) const CHECK: Check = Check {
 };
 
 fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
-    let rolled = input.plan.statements.iter().filter(|statement| statement.method() == Method::Rsu);
     let is_set = |setting: &str| {
         let has = |there: &str| setting.split(',').all(|word| there.split(',').any(|one| one == word));
         input.seen().all(|(_, facts)| facts.global("slave_type_conversions").is_some_and(has))
     };
-    let mut windows = rolled.filter_map(|statement| Some((statement.index, &statement.conversion_window()?.setting)));
+    let mut windows =
+        input.plan.needs().filter_map(|needs| needs.window).map(|(index, window)| (index, &window.setting));
     if let Some((index, setting)) = windows.find(|(_, setting)| !is_set(setting)) {
         notes.add(
             Verdict::Warned,

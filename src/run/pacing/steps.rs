@@ -1,7 +1,7 @@
 //! The work between two checkpoints: what it is, how long it may take, and which holds stand before it.
 
 use super::Hold;
-use crate::plan::{Method, Plan, PlannedStatement};
+use crate::plan::{Method, PassStep, Plan, PlannedStatement};
 use crate::run::action::Before;
 
 /// Work that cannot wait once it has begun.
@@ -74,18 +74,9 @@ impl Step {
     /// All steps of a plan, in order.
     pub(crate) fn all(plan: &Plan) -> Vec<Self> {
         let (mut steps, mut number) = (Vec::new(), 0);
-        while let Some(pass) = plan.passes.get(number) {
+        while number < plan.passes.len() {
             let fenced = fenced_until(plan, number);
-            let places = match pass.method {
-                _ if fenced.is_some() => vec![Before::Statement],
-                Method::Rsu => (0..plan.nodes.len()).map(Before::Node).collect(),
-                _ if !plan.index_builds(number).is_empty() => {
-                    let turns = (0..plan.nodes.len()).map(Before::Node);
-                    [Before::Statement].into_iter().chain(turns).chain([Before::Swap]).collect()
-                }
-                method if method.swaps() => vec![Before::Statement, Before::Swap],
-                _ => vec![Before::Statement],
-            };
+            let places = if fenced.is_some() { vec![Before::Statement] } else { checkpoints(plan, number) };
             steps.extend(
                 places.into_iter().enumerate().map(|(at, before)| Self::of(plan, &plan.nodes, number, before, at == 0)),
             );
@@ -99,11 +90,27 @@ impl Step {
     fn fenced(plan: &Plan, first: usize, last: usize) -> Self {
         let statements: Vec<_> = (first..=last).flat_map(|pass| plan.statements_of(pass)).collect();
         let mut holds = Vec::new();
-        holds.extend(statements.iter().any(|one| one.method().swaps()).then_some(Hold::Swap));
+        let swaps = (first..=last).flat_map(|pass| plan.steps_of(pass)).any(|step| matches!(step, PassStep::Swap));
+        holds.extend(swaps.then_some(Hold::Swap));
         holds.extend(statements.iter().any(|one| !one.destroys.is_empty()).then_some(Hold::DataLoss));
-        holds.extend(statements.iter().any(|one| one.method() == Method::Rsu).then_some(Hold::Node));
+        holds.extend((first..=last).flat_map(|pass| plan.needs_of(pass)).any(|it| it.drains).then_some(Hold::Node));
         Self { name: numbers(&statements), holds, seconds: worst(plan, &statements), in_chunks: false }
     }
+}
+
+/// Where a run can wait in a pass. Steps that roll share one turn of each node.
+fn checkpoints(plan: &Plan, pass: usize) -> Vec<Before> {
+    let mut of_steps: Vec<Vec<Before>> = Vec::new();
+    for step in plan.steps_of(pass) {
+        of_steps.push(match step {
+            PassStep::Toi(_) | PassStep::ChangeRows | PassStep::Fill { .. } => vec![Before::Statement],
+            PassStep::Roll(_) | PassStep::RollIndexes { .. } => (0..plan.nodes.len()).map(Before::Node).collect(),
+            PassStep::Swap => vec![Before::Swap],
+            PassStep::EachNode | PassStep::Refused(_) => continue,
+        });
+    }
+    of_steps.dedup();
+    of_steps.concat()
 }
 
 /// The last pass for which writes are fenced without a break from this pass on. `None` where this pass has no such fence.

@@ -9,6 +9,7 @@ use super::value_proof::refuse_follower;
 use crate::cluster::ClusterError;
 use crate::engine::apply::context::{Context, answer, failed};
 use crate::engine::apply::session::connection::NOT_KEPT;
+use crate::engine::apply::step::verify_indexes;
 use crate::run::{Answer, Fault};
 
 /// The driver for the pass's copy. There is none if the journal does not hold the statement.
@@ -26,6 +27,7 @@ fn driver<'a>(cx: &Context<'a>) -> Option<Driver<'a>> {
 /// Fills the shadow column or table copy, and verifies that it is complete.
 pub(crate) async fn fill(cx: &mut Context<'_>) -> Answer {
     cx.old_snapshots = None;
+    cx.copy_indexes = None;
     cx.inflow = match cx.nodes.inflow().await {
         Ok(inflow) => inflow,
         Err(error) => return answer(error),
@@ -42,13 +44,14 @@ pub(crate) async fn fill(cx: &mut Context<'_>) -> Answer {
     filled
 }
 
-/// Renews a proof that has lapsed, and waits for the readers that would see a part of the copy only.
+/// Checks rolled indexes, renews a proof that has lapsed, and waits for readers that would see a part of the copy only.
 pub(crate) async fn before_swap(cx: &mut Context<'_>) -> Result<(), Answer> {
     let driver = driver(cx);
     // An old table that is swapped back was always whole.
     if matches!(&driver, Some(Driver::Table(table)) if table.is_swap_back()) {
         return Ok(());
     }
+    Box::pin(verify_indexes::before_swap(cx)).await.map_err(Answer::Failed)?;
     let inflow = cx.nodes.inflow().await.map_err(answer)?;
     refuse_follower(&inflow).map_err(Answer::Failed)?;
     let renewed = match driver {

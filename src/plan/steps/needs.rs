@@ -1,0 +1,92 @@
+//! What a step needs of the cluster, and what must be verified after it.
+
+use super::PassStep;
+use crate::ddl::Algorithm;
+use crate::ddl::ast::ClauseSummary;
+use crate::plan::facts::TableName;
+use crate::plan::{ConversionWindow, PlannedStatement};
+
+#[derive(Debug, Default)]
+pub(crate) struct StepNeeds<'p> {
+    /// It takes each node out of rotation in turn.
+    pub(crate) drains: bool,
+    /// The estimated time of a node in RSU.
+    pub(crate) turn_seconds: f64,
+    /// It sends DDL in TOI.
+    pub(crate) isolates: bool,
+    /// It sends DDL that Galera does not replicate.
+    pub(crate) local_ddl: bool,
+    /// The plan can do without it, so a failed check drops the step and refuses nothing.
+    pub(crate) only_saves_time: bool,
+    /// The number of its statement, and the `slave_type_conversions` that all nodes need meanwhile.
+    pub(crate) window: Option<(usize, &'p ConversionWindow)>,
+    /// What it writes once more under the data directory.
+    pub(crate) data_bytes: u64,
+    /// The part of that which stays after the pass.
+    pub(crate) kept_bytes: u64,
+    /// What it may write under `tmpdir` to sort new indexes. The table's size stands for that.
+    pub(crate) sort_bytes: u64,
+    /// The indexes that each node builds by itself. They are read against their table.
+    pub(crate) new_indexes: Option<(TableName, NewIndexes<'p>)>,
+}
+
+#[derive(Debug)]
+pub(crate) enum NewIndexes<'p> {
+    /// Those of a table in use, by their columns in lower case: the server may have chosen their names.
+    InUse(Vec<Vec<String>>),
+    /// Those of a copy, by name. They are read before its swap.
+    OfCopy(&'p [String]),
+}
+
+impl<'p> PassStep<'p> {
+    pub(super) fn needs(self) -> StepNeeds<'p> {
+        let nothing = StepNeeds::default();
+        match self {
+            Self::Toi(statement) => StepNeeds { isolates: true, ..disk_for(statement) },
+            Self::Roll(statement) => StepNeeds {
+                drains: true,
+                turn_seconds: statement.estimate.node_seconds.unwrap_or(0.0),
+                local_ddl: true,
+                window: statement.conversion_window().map(|window| (statement.index, window)),
+                new_indexes: new_indexes(statement),
+                ..disk_for(statement)
+            },
+            Self::EachNode => StepNeeds { local_ddl: true, ..nothing },
+            Self::ChangeRows => nothing,
+            Self::Fill { bytes, keeps_old } => {
+                let kept_bytes = if keeps_old { bytes } else { 0 };
+                StepNeeds { isolates: true, data_bytes: bytes, kept_bytes, ..nothing }
+            }
+            Self::RollIndexes { table, late, bytes, seconds } => StepNeeds {
+                drains: true,
+                turn_seconds: seconds,
+                local_ddl: true,
+                only_saves_time: true,
+                sort_bytes: bytes,
+                new_indexes: Some((table.shadow(), NewIndexes::OfCopy(&late.names))),
+                ..nothing
+            },
+            Self::Swap => StepNeeds { isolates: true, ..nothing },
+            Self::Refused(statement) => disk_for(statement),
+        }
+    }
+}
+
+/// The disk space with which the server runs a statement as it is written.
+fn disk_for(statement: &PlannedStatement) -> StepNeeds<'_> {
+    let data_bytes =
+        if statement.algorithm > Some(Algorithm::Instant) { statement.estimate.bytes.unwrap_or(0) } else { 0 };
+    let sorts = statement.algorithm < Some(Algorithm::Copy) && statement.effect.operations.iter().any(adds_index);
+    StepNeeds { data_bytes, sort_bytes: if sorts { data_bytes } else { 0 }, ..StepNeeds::default() }
+}
+
+fn adds_index(clause: &ClauseSummary) -> bool {
+    ["add_index", "add_unique"].contains(&clause.op.as_str())
+}
+
+fn new_indexes(statement: &PlannedStatement) -> Option<(TableName, NewIndexes<'_>)> {
+    let table = statement.effect.tables.first()?;
+    let added = statement.effect.operations.iter().filter(|clause| adds_index(clause));
+    let columns: Vec<Vec<String>> = added.map(|clause| clause.columns().map(str::to_lowercase).collect()).collect();
+    (!columns.is_empty()).then(|| (table.clone(), NewIndexes::InUse(columns)))
+}
