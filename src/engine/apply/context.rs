@@ -1,5 +1,6 @@
 //! What every driver of a schema change works with: the plan, the sessions with the nodes, and the run.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::aborts::AbortCounter;
@@ -13,6 +14,7 @@ use crate::cluster::facts::Snapshots;
 use crate::cluster::{ClusterError, Session, View, quote_name};
 use crate::engine::runtime::active_run::ActiveRun;
 use crate::engine::runtime::pacer::Pacer;
+use crate::engine::runtime::replicas::LogPosition;
 use crate::engine::runtime::signals::Halt;
 use crate::engine::scratch::session::AS_SENT;
 use crate::event::{Event, Seconds};
@@ -57,6 +59,8 @@ pub(crate) struct Context<'a> {
     pub(crate) outgrown: bool,
     /// For each node, the snapshots that were open when the pass's copy had got its last chunk.
     pub(crate) old_snapshots: Option<Vec<Snapshots>>,
+    /// Where the nodes' binary logs stood then, if a roll was still to come.
+    pub(crate) last_chunk_at: BTreeMap<String, LogPosition>,
     /// What was found in the rolled indexes of the pass's copy.
     pub(crate) copy_indexes: Option<IndexCheck>,
 }
@@ -88,6 +92,7 @@ impl<'a> Context<'a> {
             measured,
             outgrown: false,
             old_snapshots: None,
+            last_chunk_at: BTreeMap::new(),
             copy_indexes: None,
         }
     }

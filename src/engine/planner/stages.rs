@@ -393,9 +393,14 @@ impl<'a> Planning<'a> {
     }
 
     /// Whether the roll that builds a plan's indexes can run as things are. It only saves time, so it is never the
-    /// reason for a refusal, nor for moving the clients of a single writer.
+    /// reason for a refusal, nor for moving the clients of a single writer, nor for a replica's long lag.
     pub(super) async fn suits_index_roll(&self, plan: &Plan, findings: &[Finding]) -> bool {
+        let has_replicas =
+            seen_nodes(&self.cluster.nodes).any(|(_, it)| it.replicas.as_ref().is_ok_and(|all| !all.is_empty()));
+        let lag: f64 = plan.needs().filter(|needs| needs.only_saves_time).map(|needs| needs.turn_seconds).sum();
+        let limit = self.settings.pacing.max_replica_lag.filter(|limit| !limit.is_zero()).unwrap_or(Duration::MAX);
         findings.iter().all(|finding| finding.verdict < Verdict::Failed)
+            && (!has_replicas || lag <= limit.min(plan.policy.drain_timeout).as_secs_f64())
             && !plan.writer.as_ref().is_some_and(|writer| writer.pinned)
             && writer::balancers_work(self.connector, self.settings).await
     }

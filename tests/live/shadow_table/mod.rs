@@ -6,6 +6,7 @@ mod interrupted;
 mod keep_old;
 mod keyless;
 mod large;
+mod late_indexes;
 mod readers;
 mod shop;
 mod surroundings;
@@ -49,6 +50,7 @@ pub fn tests() -> Vec<Trial> {
         keep_old::tests(),
         keyless::tests(),
         large::tests(),
+        late_indexes::tests(),
         readers::tests(),
         surroundings::tests(),
     ]

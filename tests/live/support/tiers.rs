@@ -254,6 +254,7 @@ const SEARCH: &[&str] = &[
     "shadow_table::faults::an_error_*",
     "shadow_table::keep_old::aborted_*",
     "shadow_table::keep_old::resumed_*",
+    "shadow_table::late_indexes::a_replica_*",
     "shadow_table::resumed_*",
     "sites::a_physical_backup_*",
     "soak::clients_alone_do_no_harm",

@@ -27,6 +27,7 @@ fn driver<'a>(cx: &Context<'a>) -> Option<Driver<'a>> {
 /// Fills the shadow column or table copy, and verifies that it is complete.
 pub(crate) async fn fill(cx: &mut Context<'_>) -> Answer {
     cx.old_snapshots = None;
+    cx.last_chunk_at.clear();
     cx.copy_indexes = None;
     cx.inflow = match cx.nodes.inflow().await {
         Ok(inflow) => inflow,

@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep};
 use crate::cluster::ClusterError;
 use crate::cluster::facts::Snapshots;
 use crate::engine::apply::context::Context;
-use crate::engine::runtime::replicas::{Replica, reach};
+use crate::engine::runtime::replicas::{Replica, log_positions, reach};
 use crate::run::{Fault, FaultKind};
 
 /// A shorter wait is that for the application's ordinary transactions.
@@ -17,6 +17,10 @@ const WORTH_REPORTING: Duration = Duration::from_millis(1500);
 /// After the last chunk: notes the open snapshots, so that the swap need not wait for later ones.
 pub(super) async fn note(cx: &mut Context<'_>) -> Result<(), ClusterError> {
     cx.old_snapshots = Some(on_nodes(cx).await?);
+    // A replica repeats the roll's statement after its node, and the swap need not wait for that.
+    if cx.plan.needs_of(cx.pass).any(|needs| needs.drains) {
+        cx.last_chunk_at = Box::pin(log_positions(&cx.nodes.connector)).await;
+    }
     Ok(())
 }
 
@@ -80,12 +84,12 @@ async fn wait(
             left.extend(snapshots.remaining(cx.observer(node).await?, &ignored).await?);
         }
         for (replica, snapshots) in &mut *replicas {
-            if snapshots.is_none() && replica.has_caught_up().await? {
+            if snapshots.is_none() && replica.has_caught_up(&cx.last_chunk_at).await? {
                 *snapshots = Some(Snapshots::open_now(cx.nodes.connector.session(&replica.server).await?).await?);
             }
             match snapshots {
                 Some(snapshots) => left.extend(snapshots.remaining(&mut replica.session, &[]).await?),
-                None => left.push(format!("the replica {} has not applied the last chunk", replica.server.name)),
+                None => left.push(format!("the replica {} has not caught up", replica.server.name)),
             }
         }
         if left.is_empty() {

@@ -4,11 +4,14 @@ pub(crate) mod filters;
 pub(crate) mod findings;
 pub(crate) mod lag;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::cluster::{ClusterError, Connector, Node, Rows, Session};
 
 const STATUS: &str = "SHOW ALL SLAVES STATUS";
+
+/// A file of a binary log, and an offset in it.
+pub(crate) type LogPosition = (String, u64);
 
 /// A replica on which the account can see the replication and the transactions.
 pub(crate) struct Replica {
@@ -19,8 +22,8 @@ pub(crate) struct Replica {
     has_galera: bool,
     /// Its SHOW ALL SLAVES STATUS when it was found.
     status: Rows,
-    /// The file and position at which its node's binary log stood then. `None` if it reads from another server.
-    source_position: Option<(String, u64)>,
+    /// Its node, and where that node's binary log stood then. `None` if it reads from another server.
+    source_position: Option<(String, LogPosition)>,
 }
 
 impl Replica {
@@ -35,15 +38,18 @@ impl Replica {
         Ok(Self { server, session, server_id, has_galera, status, source_position: None })
     }
 
-    /// Whether it has applied all that its source had when it was found.
-    pub(crate) async fn has_caught_up(&mut self) -> Result<bool, ClusterError> {
+    /// Whether it has applied all that its source had at its `earlier` position, or else when it was found.
+    pub(crate) async fn has_caught_up(
+        &mut self,
+        earlier: &BTreeMap<String, LogPosition>,
+    ) -> Result<bool, ClusterError> {
         let has_one_source = self.status.iter().count() == 1;
         for (then, now) in self.status.iter().zip(self.session.query(STATUS).await?.iter()) {
             let wanted = match &self.source_position {
-                Some(position) if has_one_source => position.clone(),
+                Some((node, position)) if has_one_source => earlier.get(node).unwrap_or(position).clone(),
                 _ => (then.get("Master_Log_File")?, then.get("Read_Master_Log_Pos")?),
             };
-            let applied: (String, u64) = (now.get("Relay_Master_Log_File")?, now.get("Exec_Master_Log_Pos")?);
+            let applied: LogPosition = (now.get("Relay_Master_Log_File")?, now.get("Exec_Master_Log_Pos")?);
             if applied < wanted {
                 return Ok(false);
             }
@@ -83,6 +89,12 @@ pub(crate) async fn has_readers(connector: &Connector) -> bool {
     connector.observe_all(readers).await.iter().any(|readers| matches!(readers, Ok(Some(_))))
 }
 
+/// Where the binary log stands on each node that has readers.
+pub(crate) async fn log_positions(connector: &Connector) -> BTreeMap<String, LogPosition> {
+    let all = connector.nodes().iter().zip(connector.observe_all(readers).await);
+    all.filter_map(|(node, readers)| Some((node.name.clone(), readers.ok()??.position))).collect()
+}
+
 /// Finds the replicas in `named`, and all that reads from a node.
 pub(crate) async fn reach(connector: &Connector, named: &[String]) -> Audience {
     let (mut feeding_galera, mut feeding_programs) = (BTreeSet::new(), Vec::new());
@@ -117,7 +129,7 @@ pub(crate) async fn reach(connector: &Connector, named: &[String]) -> Audience {
                 feeding_galera.insert(node.name.clone());
             }
             match replica {
-                Some(replica) => replica.source_position = Some(position.clone()),
+                Some(replica) => replica.source_position = Some((node.name.clone(), position.clone())),
                 None => {
                     unseen.push(format!("The replica {address} (server_id {id}) of node {} cannot be seen.", node.name))
                 }
@@ -131,7 +143,7 @@ pub(crate) async fn reach(connector: &Connector, named: &[String]) -> Audience {
 struct Readers {
     accounts: Vec<String>,
     registered: Result<Vec<(u64, String)>, ClusterError>,
-    position: (String, u64),
+    position: LogPosition,
 }
 
 async fn readers(session: &mut Session) -> Result<Option<Readers>, ClusterError> {

@@ -1,0 +1,91 @@
+//! What the roll within a copy needs: room to sort, a check of its indexes, and patience with replicas.
+
+use galera_schema::sandbox::{Error, Sandbox};
+use libtest_mimic::Trial;
+use mysql_async::prelude::Queryable;
+
+use super::{apply, loaded, schema_under};
+use crate::folders::{assert_says, value};
+use crate::resume::{Running, quick_config};
+use crate::sites::backup::{Copy, dump};
+use crate::support::{shared, trial};
+
+pub fn tests() -> Vec<Trial> {
+    let named = |name: &str| format!("shadow_table::late_indexes::{name}");
+    vec![
+        trial(&named("are_read_before_the_swap"), are_read_before_the_swap),
+        trial(&named("need_room_in_tmpdir"), need_room_in_tmpdir),
+        trial(&named("a_replica_may_still_build_them"), a_replica_may_still_build_them),
+    ]
+}
+
+const WIDEN: &str = "ALTER TABLE t MODIFY a BIGINT";
+
+/// A small table whose statistics claim so many pages.
+async fn seemingly_large(sandbox: &Sandbox, pages: u64) -> Result<(), Error> {
+    const TABLE: &str = "CREATE TABLE t (id INT PRIMARY KEY, a INT, b INT, KEY (a), KEY (b)) STATS_AUTO_RECALC = 0;
+        INSERT INTO t SELECT seq, seq, seq FROM seq_1_to_50";
+    loaded(sandbox, "st_last", TABLE).await;
+    let claim = format!(
+        "SET wsrep_on = OFF, sql_log_bin = 0; UPDATE mysql.innodb_table_stats SET n_rows = 2000000, \
+         clustered_index_size = {pages} WHERE database_name = 'st_last'; RENAME TABLE t TO reloaded, reloaded TO t"
+    );
+    for node in sandbox.nodes() {
+        node.execute_in("st_last", &claim).await?;
+    }
+    Ok(())
+}
+
+fn dry_run() -> Vec<&'static str> {
+    [&apply("st_last", WIDEN)[..], &["--dry-run", "-v"]].concat()
+}
+
+async fn are_read_before_the_swap() -> Result<(), Error> {
+    let sandbox = shared().await;
+    seemingly_large(&sandbox, 5_000).await?;
+    let change = [&apply("st_last", WIDEN)[..], &["--yes", "--format", "ndjson"]].concat();
+    let events = schema_under(&sandbox, "settle = '0s'", &change).expect_code(0).stdout;
+    let mut before_swap = events.lines().take_while(|line| !line.contains("\"toi_sent\""));
+    assert!(before_swap.any(|line| line.contains("indexes_checked") && line.contains("\"read\":6")), "{events}");
+    Ok(())
+}
+
+async fn need_room_in_tmpdir() -> Result<(), Error> {
+    let sandbox = shared().await;
+    seemingly_large(&sandbox, 1 << 31).await?;
+    let node = &sandbox.nodes()[0];
+    node.execute("INSTALL SONAME 'disks'").await?;
+    let seen = schema_under(&sandbox, "", &["plan", "-v", "-e", "ALTER TABLE st_last.t ADD KEY (a, b)"]);
+    node.execute("UNINSTALL SONAME 'disks'; DROP DATABASE st_last").await?;
+    assert_says(&seen, &["free under `tmpdir`"]);
+    Ok(())
+}
+
+async fn a_replica_may_still_build_them() -> Result<(), Error> {
+    const ACCOUNTS: &str = "CREATE TABLE accounts (client INT KEY, balance INT); INSERT INTO accounts VALUES (0, 0)";
+    const FORGET_IT: &str = "FOR it IN (SELECT id FROM information_schema.processlist WHERE command = 'Binlog Dump') DO KILL it.id; END FOR";
+    let sandbox = shared().await;
+    let source = &sandbox.nodes()[2];
+    loaded(&sandbox, "app", ACCOUNTS).await;
+    let replica = Copy::of(&dump(source).await, 102).await;
+    replica.follow(&sandbox, source).await;
+    replica.take_password_of(&sandbox).await;
+    seemingly_large(&sandbox, 5_000).await?;
+    let impatient = schema_under(&sandbox, "settle = '0s'\ndrain_timeout = '1s'", &dry_run()).expect_code(0).stdout;
+
+    let config = quick_config(&sandbox);
+    let mut run = Running::start(config.path(), &apply("st_last", WIDEN));
+    assert!(run.until("drain_started", 1));
+    // This lock holds the replica in its build. Under READ COMMITTED it is no snapshot for which the swap must wait.
+    let shadow = value(&sandbox, "SHOW TABLES FROM st_last LIKE 'galera%'").await?;
+    let mut holder = replica.node().connect().await?;
+    for sql in ["SET TRANSACTION ISOLATION LEVEL READ COMMITTED", "BEGIN", &format!("SELECT 1 FROM st_last.{shadow}")] {
+        holder.query_drop(sql).await.unwrap();
+    }
+    assert_eq!(run.end(), 0);
+    holder.disconnect().await.unwrap();
+    replica.catch_up(source).await;
+    assert_eq!(replica.node().value("SELECT SUM(b) FROM st_last.t FORCE INDEX (b)").await?.as_deref(), Some("1275"));
+    assert!(!impatient.contains("indexes-last"), "{impatient}");
+    source.execute(FORGET_IT).await
+}
