@@ -10,13 +10,11 @@ use tokio::time::{Instant, sleep};
 use super::chunk_size::ChunkSize;
 use super::marks::{Mark, Marks};
 use super::objections::triggers;
-use super::ranges::{Key, Ranges, last_key};
+use super::ranges::{Ranges, keys_in, last_key};
 use super::throttle::{OtherWriters, wait_for_room};
-use super::{
-    Count, PROGRESS, REPLICATES, Retries, begin, commit, is_too_large, lock, locking_a_chunk, looks_back,
-    report_started,
-};
-use crate::cluster::{ClusterError, Outcome, Session};
+use super::walk::KeyWalk;
+use super::{Count, PROGRESS, REPLICATES, Retries, begin, commit, lock, locking_a_chunk, looks_back, report_started};
+use crate::cluster::{ClusterError, Outcome};
 use crate::dml::Chunks;
 use crate::engine::apply::context::Context;
 use crate::engine::apply::session::connection::MigrationSession;
@@ -60,38 +58,27 @@ pub(super) async fn run(
     }
     let ranges = Ranges::of(&mut open.session, parts).await?;
     let locking = locking_a_chunk(cx, statement, parts);
-    let mut divided = Divided {
-        statement,
-        parts,
-        marks,
-        locking,
-        row_count: open.row_count,
-        ranges,
-        pace,
-        last: mark.last,
-        next_end: None,
-    };
-    let (mut upto, mut done, mut count) =
-        (mark.upto, mark.done, Count { changed: mark.changed, matched: mark.changed });
+    let walk = KeyWalk::new(ranges, pace, mark.upto, mark.last);
+    let mut divided = Divided { statement, parts, marks, locking, row_count: open.row_count, walk };
+    let (mut done, mut count) = (mark.done, Count { changed: mark.changed, matched: mark.changed });
     let (started, mut reported, mut looked) = (Instant::now(), Instant::now(), Instant::now());
     let (mut retries, mut others) = (Retries::default(), OtherWriters::default());
     while !done {
-        cx.request.is_half_way = upto.is_some();
-        let rest = match divided.next_chunk(cx, open, upto.as_deref(), count).await {
+        cx.request.is_half_way = divided.walk.after().is_some();
+        let rest = match divided.next_chunk(cx, open, count).await {
             Ok(chunk) => {
-                (count, done, retries) = (chunk.total, chunk.end == divided.last, Retries::default());
-                upto = Some(chunk.end);
+                (count, done, retries) = (chunk.total, divided.walk.is_done(), Retries::default());
                 chunk.rest
             }
             Err(error) if retries.allow(&error) => {
                 open.session.query("ROLLBACK").await?;
-                divided.pace.shrink_after_conflict();
+                divided.walk.size.shrink_after_conflict();
                 retries.back_off().await;
                 continue;
             }
-            Err(error) if is_too_large(&error) && divided.pace.size() > 1 => {
+            Err(error) if divided.walk.can_shrink_for(&error) => {
                 open.session.query("ROLLBACK").await?;
-                divided.pace.too_large();
+                divided.walk.size.too_large();
                 continue;
             }
             Err(error) => return Err(error),
@@ -137,17 +124,11 @@ struct Divided<'a> {
     locking: Option<String>,
     /// `ROW_COUNT()` before the statement.
     row_count: i64,
-    ranges: Ranges<'a>,
-    pace: ChunkSize,
-    /// The key at which the last chunk ends.
-    last: Key,
-    /// Where the next chunk ends, if the one before it has found that out.
-    next_end: Option<Key>,
+    walk: KeyWalk<'a>,
 }
 
 /// A chunk that has committed.
 struct Committed {
-    end: Key,
     /// With the rows of all earlier chunks.
     total: Count,
     /// How long to pause after it.
@@ -155,55 +136,48 @@ struct Committed {
 }
 
 impl Divided<'_> {
-    /// Commits the chunk after the key `from`, together with its progress mark. `before` counts the rows of earlier chunks.
+    /// Commits the next chunk together with its progress mark. `before` counts the rows of earlier chunks.
     async fn next_chunk(
         &mut self,
         cx: &mut Context<'_>,
         open: &mut MigrationSession,
-        from: Option<&[String]>,
         before: Count,
     ) -> Result<Committed, ClusterError> {
-        let end = match self.next_end.take() {
-            Some(end) => end,
-            None => self.end_after(&mut open.session, from).await?,
-        };
-        let is_last = end == self.last;
+        let end = self.walk.next_end(&mut open.session).await?;
+        let is_last = self.walk.ends_at(&end);
         // Later chunks must not overwrite LAST_INSERT_ID(), which belongs to the statement's first row.
         let keeps_id = before.changed > 0 && is_saved(cx);
-        let (outcome, work) = self.change_rows(open, from, &end, keeps_id).await?;
-        let (rest, mut total) = (self.pace.took(work), before);
+        let (outcome, work) = self.change_rows(open, &end, keeps_id).await?;
+        let (rest, mut total) = (self.walk.size.took(work), before);
         total.add(&outcome);
         if keeps_id {
             open.session.query("SET SESSION last_insert_id = @galera_schema_id").await?;
         }
+        let from = self.walk.after();
         let advance = self.marks.advance_sql(from, Some(&end), outcome.affected_rows, is_last);
-        let find_next = self.ranges.end_query(Some(&end), Some(&self.last), self.pace.size());
+        let find_next = self.walk.look_ahead(&end);
         open.session.send_ahead(&[&advance, &find_next, REPLICATES]).await?;
         self.marks.advance(&mut open.session, from, Some(&end), outcome.affected_rows, is_last).await?;
-        let next_end = self.end_after(&mut open.session, Some(&end)).await?;
+        let next_end = keys_in(&open.session.query(&find_next).await?)?.pop();
         open.row_count = if is_last { i64::try_from(total.changed).unwrap_or(i64::MAX) } else { self.row_count };
         if is_last || before.changed == 0 && total.changed > 0 {
             open.save(cx).await?;
         }
         commit(&mut open.session).await?;
-        self.next_end = Some(next_end);
-        Ok(Committed { end, total, rest })
-    }
-
-    async fn end_after(&self, session: &mut Session, from: Option<&[String]>) -> Result<Key, ClusterError> {
-        let end = self.ranges.end(session, from, Some(&self.last), self.pace.size()).await?;
-        Ok(end.unwrap_or_else(|| self.last.clone()))
+        self.walk.take_ahead(next_end);
+        self.walk.pass(end);
+        Ok(Committed { total, rest })
     }
 
     /// Begins a transaction, and runs the statement on one range of keys. Returns also its time without the network.
     async fn change_rows(
         &self,
         open: &mut MigrationSession,
-        from: Option<&[String]>,
         end: &[String],
         saves_id: bool,
     ) -> Result<(Outcome, Duration), ClusterError> {
         let Self { statement, parts, .. } = self;
+        let from = self.walk.after();
         let start =
             if saves_id { "START TRANSACTION; SET @galera_schema_id = LAST_INSERT_ID()" } else { "START TRANSACTION" };
         let (start, chunk) = (begin(statement, true, start), parts.statement(&statement.execute, from, end));

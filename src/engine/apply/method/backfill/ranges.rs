@@ -9,6 +9,7 @@ pub(crate) type Key = Vec<String>;
 /// The most bytes of long values in a range. A chunk is one write set, and commits wait while a node applies it.
 const BYTES: u64 = 4 << 20;
 
+#[derive(Clone)]
 pub(crate) struct Ranges<'a> {
     parts: &'a Chunks,
     /// The SQL for the bytes of a row's long values. Empty if no column can hold any.

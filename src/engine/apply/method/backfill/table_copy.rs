@@ -10,7 +10,8 @@ use super::chunk_size::ChunkSize;
 use super::marks::Marks;
 use super::ranges::{Key, Ranges, estimated_rows, keys, keys_in, last_key};
 use super::throttle::Throttle;
-use super::{LIMIT, PROGRESS, Retries, is_lock_conflict, is_too_large};
+use super::walk::KeyWalk;
+use super::{LIMIT, PROGRESS, Retries, is_lock_conflict};
 use crate::cluster::{ClusterError, Session};
 use crate::dml::Chunks;
 use crate::engine::apply::context::Context;
@@ -28,17 +29,7 @@ pub(crate) struct Copier<'a> {
     shadow_key: Option<Chunks>,
     session: Session,
     ranges: Ranges<'a>,
-    size: ChunkSize,
     throttle: Throttle,
-    /// Where the next chunk ends, if the last one has found that out.
-    next_end: Option<Key>,
-}
-
-/// A chunk that has committed.
-struct Copied {
-    end: Key,
-    /// With those that the mirror had written.
-    rows: u64,
 }
 
 impl<'a> Copier<'a> {
@@ -59,10 +50,8 @@ impl<'a> Copier<'a> {
             table,
             shadow_key: table.shadow_key(),
             ranges: Ranges::of(&mut session, &table.rows.parts).await?,
-            size: ChunkSize::for_copy(session.round_trip(), cx.plan.policy.max_stall),
             throttle: Throttle::new(&mut cx.nodes).await?.writing_to(&table.table.database),
             session,
-            next_end: None,
         })
     }
 
@@ -85,19 +74,19 @@ impl<'a> Copier<'a> {
         self.session.query(&format!("SET SESSION timestamp = {}", mark.began)).await?;
         let expected = estimated_rows(&mut self.session, parts).await?;
         let (started, mut marked) = (Instant::now(), Instant::now());
-        let (mut upto, mut rows, rows_before) = (mark.upto.clone(), mark.changed, mark.changed);
+        let (mut rows, rows_before) = (mark.changed, mark.changed);
+        let mut walk = self.walk(cx, mark.upto.clone(), mark.last.clone());
         loop {
-            let chunk = self.next_chunk(cx, upto.as_deref(), &mark.last).await?;
-            let is_done = chunk.end == mark.last;
-            (upto, rows) = (Some(chunk.end), rows + chunk.rows);
+            rows += self.next_chunk(cx, &mut walk).await?;
+            let is_done = walk.is_done();
             if is_done || marked.elapsed() > PROGRESS {
                 let more = rows - mark.changed;
-                marks.advance(&mut self.session, mark.upto.as_deref(), upto.as_deref(), more, is_done).await?;
+                marks.advance(&mut self.session, mark.upto.as_deref(), walk.after(), more, is_done).await?;
                 if is_done {
                     self.session.close().await;
                     return Ok(());
                 }
-                (mark.upto, mark.changed, marked) = (upto.clone(), rows, Instant::now());
+                (mark.upto, mark.changed, marked) = (walk.after().map(Key::from), rows, Instant::now());
                 let seconds = started.elapsed().as_secs_f64();
                 let pace = Some(CopyPace::of(expected, rows_before, rows, seconds));
                 cx.report(Event::RowsProgress { statement, rows, seconds, pace });
@@ -110,32 +99,35 @@ impl<'a> Copier<'a> {
     pub(crate) async fn copy_range(
         mut self,
         cx: &mut Context<'_>,
-        mut upto: Option<Key>,
+        after: Option<Key>,
         mut last: Option<Key>,
     ) -> Result<(), ClusterError> {
         if last.is_none() {
             last = last_key(&mut self.session, &self.table.rows.parts).await?;
         }
-        while let Some(last) = last.as_ref().filter(|last| upto.as_ref() != Some(last)) {
-            upto = Some(self.next_chunk(cx, upto.as_deref(), last).await?.end);
-            self.throttle.wait(cx, &mut self.session).await;
+        if let Some(last) = last {
+            let mut walk = self.walk(cx, after, last);
+            while !walk.is_done() {
+                self.next_chunk(cx, &mut walk).await?;
+                self.throttle.wait(cx, &mut self.session).await;
+            }
         }
         self.session.close().await;
         Ok(())
     }
 
-    /// Commits the next chunk, however often clients get in its way.
-    async fn next_chunk(
-        &mut self,
-        cx: &mut Context<'_>,
-        after: Option<&[String]>,
-        last: &[String],
-    ) -> Result<Copied, ClusterError> {
+    fn walk(&self, cx: &Context<'_>, after: Option<Key>, last: Key) -> KeyWalk<'a> {
+        let size = ChunkSize::for_copy(self.session.round_trip(), cx.plan.policy.max_stall);
+        KeyWalk::new(self.ranges.clone(), size, after, last)
+    }
+
+    /// Commits the next chunk, however often clients get in its way. Returns its rows, with those that were mirrored.
+    async fn next_chunk(&mut self, cx: &mut Context<'_>, walk: &mut KeyWalk<'_>) -> Result<u64, ClusterError> {
         let mut retries = Retries::default();
         loop {
-            match self.attempt(after, last).await {
-                Err(error) if is_lock_conflict(&error) => self.size.shrink_after_conflict(),
-                Err(error) if is_too_large(&error) && self.size.size() > 1 => self.size.too_large(),
+            match self.attempt(walk).await {
+                Err(error) if is_lock_conflict(&error) => walk.size.shrink_after_conflict(),
+                Err(error) if walk.can_shrink_for(&error) => walk.size.too_large(),
                 outcome => return outcome,
             }
             self.session.query("ROLLBACK").await?;
@@ -147,19 +139,16 @@ impl<'a> Copier<'a> {
         }
     }
 
-    async fn attempt(&mut self, after: Option<&[String]>, last: &[String]) -> Result<Copied, ClusterError> {
+    async fn attempt(&mut self, walk: &mut KeyWalk<'_>) -> Result<u64, ClusterError> {
         let copy = &self.table.rows;
-        let mut end = match self.next_end.take() {
-            Some(end) => end,
-            None => {
-                self.ranges.end(&mut self.session, after, Some(last), self.size.size()).await?.unwrap_or(last.into())
-            }
-        };
+        let mut end = walk.next_end(&mut self.session).await?;
+        let after = walk.after();
         if copy.keyless.is_some() {
             let began = Instant::now();
             let rows = self.insert_missing(&copy.rows_to_copy(after, &end, &[])).await?;
-            sleep(self.size.took(began.elapsed())).await;
-            return Ok(Copied { end, rows });
+            sleep(walk.size.took(began.elapsed())).await;
+            walk.pass(end);
+            return Ok(rows);
         }
         let mirrored = self.mirrored(after, &end).await?;
         let is_cut_short = mirrored.len() == MOST_MIRRORED;
@@ -167,12 +156,12 @@ impl<'a> Copier<'a> {
             end.clone_from(&mirrored[MOST_MIRRORED - 1]);
         }
         let wanted = copy.rows_to_copy(after, &end, &mirrored);
-        let find_next = self.ranges.end_query(Some(&end), Some(last), self.size.size());
+        let find_next = walk.look_ahead(&end);
         let sql = format!("{}; SELECT ROW_COUNT() LIMIT 1; {find_next}", copy.insert_all(&wanted));
         let began = Instant::now();
         let inserted = match self.session.query_all_within(&sql, LIMIT).await.as_deref() {
             Ok([count, next]) => {
-                self.next_end = Some(keys_in(next)?.pop().unwrap_or(last.into()));
+                walk.take_ahead(keys_in(next)?.pop());
                 count.scalar()?.unwrap_or(0)
             }
             Ok(_) => {
@@ -186,9 +175,10 @@ impl<'a> Copier<'a> {
         };
         // The time of a shortened chunk says nothing about the size that was asked for.
         if !is_cut_short {
-            sleep(self.size.took(began.elapsed().saturating_sub(self.session.round_trip()))).await;
+            sleep(walk.size.took(began.elapsed().saturating_sub(self.session.round_trip()))).await;
         }
-        Ok(Copied { end, rows: inserted + mirrored.len() as u64 })
+        walk.pass(end);
+        Ok(inserted + mirrored.len() as u64)
     }
 
     /// The first keys of a range that the shadow table has already. None are known where it sorts them otherwise.

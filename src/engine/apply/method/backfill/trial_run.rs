@@ -5,6 +5,7 @@
 
 use super::chunk_size::ChunkSize;
 use super::ranges::{Ranges, last_key};
+use super::walk::KeyWalk;
 use super::{begin, looks_back};
 use crate::cluster::ClusterError;
 use crate::dml::{Verb, change};
@@ -31,26 +32,25 @@ pub(super) async fn run(
     }
     let ranges = Ranges::of(&mut open.session, parts).await?;
     let Some(last) = last_key(&mut open.session, parts).await? else { return Ok(()) };
-    let (mut upto, mut pace, row_count) =
-        (None::<Vec<String>>, ChunkSize::for_trial(open.session.round_trip()), open.row_count);
+    let mut walk = KeyWalk::new(ranges, ChunkSize::for_trial(open.session.round_trip()), None, last);
+    let row_count = open.row_count;
     let start = begin(statement, true, "START TRANSACTION");
-    while upto.as_ref() != Some(&last) {
+    while !walk.is_done() {
         cx.run
             .reporter
             .waiting(&format!("Statement {} is tried on every row before the first one changes.", statement.index));
-        let end = ranges.end(&mut open.session, upto.as_deref(), Some(&last), pace.size()).await?;
-        let end = end.unwrap_or_else(|| last.clone());
-        let sql = format!("{start}; {}", parts.statement(&statement.execute, upto.as_deref(), &end));
+        let end = walk.next_end(&mut open.session).await?;
+        let sql = format!("{start}; {}", parts.statement(&statement.execute, walk.after(), &end));
         let began = std::time::Instant::now();
         let tried = open.execute_narrowed(&statement.execute, &sql, looks_back(statement)).await;
-        pace.took(began.elapsed().saturating_sub(open.session.round_trip()));
+        walk.size.took(began.elapsed().saturating_sub(open.session.round_trip()));
         open.row_count = row_count;
         // ROLLBACK itself fails if a client's write has already aborted the transaction.
         server_only(open.session.query("ROLLBACK").await)?;
         match tried {
             Err(error) if error.code().is_none_or(|code| OF_ONE_ROW.contains(&code)) => return Err(error),
-            Err(error) if super::is_too_large(&error) && pace.size() > 1 => pace.too_large(),
-            _ => upto = Some(end),
+            Err(error) if walk.can_shrink_for(&error) => walk.size.too_large(),
+            _ => walk.pass(end),
         }
         between_chunks(cx, Some(&mut open.session)).await;
     }
