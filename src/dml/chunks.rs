@@ -48,11 +48,21 @@ pub struct KeyColumn {
     /// Only the index of a table without a unique key can hold NULL. It sorts first.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub nullable: bool,
+    /// The index has the column as DESC. Chunks follow the index, or each would have to sort the rest of the table.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub descending: bool,
 }
 
 impl KeyColumn {
     /// The condition that the column sorts before or after `bound`, as `sign` says.
     fn compare(&self, name: &str, sign: &str, bound: &str) -> String {
+        let sign = match (self.descending, sign) {
+            (true, "<") => ">",
+            (true, "<=") => ">=",
+            (true, ">") => "<",
+            (true, ">=") => "<=",
+            _ => sign,
+        };
         match (sign, bound) {
             ("<", "NULL") => "FALSE".to_owned(),
             ("<=" | "=", "NULL") => format!("{name} IS NULL"),
@@ -117,7 +127,7 @@ pub fn parts(change: &Change, sql: &str, dialect: Dialect, name: TableName, tabl
             }
         };
         counted |= column.auto_increment;
-        key.push(KeyColumn { name: column.name.clone(), kind, nullable: false });
+        key.push(KeyColumn { name: column.name.clone(), kind, nullable: false, descending: part.descending });
     }
     let is_own_parent = table.foreign_keys.iter().any(|key| key.cascades() && key.parent_table == table.name);
     if change.verb == Verb::Delete && is_own_parent {
@@ -275,8 +285,18 @@ impl Chunks {
     }
 
     /// The key's columns, for ORDER BY.
-    pub fn order(&self, direction: &str) -> String {
-        self.key.iter().map(|column| format!("{} {direction}", quote_name(&column.name))).collect::<Vec<_>>().join(", ")
+    pub(crate) fn order(&self) -> String {
+        self.ordered(["ASC", "DESC"])
+    }
+
+    pub(crate) fn reverse_order(&self) -> String {
+        self.ordered(["DESC", "ASC"])
+    }
+
+    /// `words` are those for an ascending and for a descending column.
+    fn ordered(&self, words: [&str; 2]) -> String {
+        let part = |it: &KeyColumn| format!("{} {}", quote_name(&it.name), words[usize::from(it.descending)]);
+        Vec::from_iter(self.key.iter().map(part)).join(", ")
     }
 }
 

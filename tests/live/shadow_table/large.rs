@@ -19,6 +19,9 @@ pub fn tests() -> Vec<Trial> {
     vec![
         trial(&named("errors_are_retried_or_keep_the_copy"), errors_are_retried_or_keep_the_copy),
         trial(&named("the_proof_repairs_or_refuses_a_range"), the_proof_repairs_or_refuses_a_range),
+        trial(&named("an_odd_value_keeps_the_copy"), an_odd_value_keeps_the_copy),
+        trial(&named("chunks_follow_a_descending_key"), chunks_follow_a_descending_key),
+        trial(&named("a_slow_journal_shrinks_no_range"), a_slow_journal_shrinks_no_range),
         trial(&named("sigterm_keeps_the_work"), sigterm_keeps_the_work),
         trial(&named("a_roll_builds_the_indexes"), a_roll_builds_the_indexes),
         trial(&named("no_file_is_deleted_in_toi"), no_file_is_deleted_in_toi),
@@ -91,6 +94,55 @@ async fn the_proof_repairs_or_refuses_a_range() -> Result<(), Error> {
     assert_eq!(wire.intrude(&change, (node, "TRUNCATE st_ranges.t"), is_analyze).await, 6);
     schema(&sandbox, &["resume", "--yes"]).expect_code(5);
     assert_eq!(on_all(&sandbox, "SELECT COUNT(*) FROM st_ranges.t").await?, "0");
+    Ok(())
+}
+
+async fn an_odd_value_keeps_the_copy() -> Result<(), Error> {
+    let sandbox = shared().await;
+    let (wire, node) = (Tripwire::before(&sandbox).await, &sandbox.nodes()[0]);
+    loaded(&sandbox, "st_odd", &numbers(9).replace("n INT", "n VARCHAR(9)")).await;
+    let write = "UPDATE st_odd.t SET n = '1.5' WHERE id = 2";
+    assert_eq!(wire.intrude(&apply("st_odd", WIDEN), (node, write), is_chunk).await, 6);
+    node.execute("UPDATE st_odd.t SET n = '101' WHERE id = 2").await?;
+    let end = wire.run(&["resume"], is_chunk).await;
+    assert!(matches!(end, End::Exit(0)), "no row is copied again: {end:?}");
+    assert_eq!(on_all(&sandbox, "SELECT MAX(n) FROM st_odd.t").await?, "101");
+    Ok(())
+}
+
+async fn chunks_follow_a_descending_key() -> Result<(), Error> {
+    const SORTED: &str =
+        "SELECT variable_value FROM information_schema.global_status WHERE variable_name = 'SORT_ROWS'";
+    let sandbox = shared().await;
+    let sorted = async || value(&sandbox, SORTED).await.unwrap().parse::<u64>().unwrap();
+    for key in ["a, b DESC", "a DESC, b"] {
+        let rows = "INSERT INTO t SELECT seq % 7, seq, 0 FROM seq_1_to_20000";
+        loaded(&sandbox, "st_desc", &format!("CREATE TABLE t (a INT, b INT, n INT, PRIMARY KEY ({key})); {rows}"))
+            .await;
+        let before = sorted().await;
+        schema(&sandbox, &[&apply("st_desc", WIDEN)[..], &["--yes"]].concat()).expect_code(0);
+        schema(&sandbox, &["apply", "--yes", "-e", "UPDATE st_desc.t SET n = n + 1"]).expect_code(0);
+        assert_eq!(on_all(&sandbox, "SELECT SUM(n = 1) FROM st_desc.t").await?, "20000");
+        let sorted = sorted().await - before;
+        assert!(sorted < 10_000, "{key}: {sorted} rows were sorted");
+    }
+    Ok(())
+}
+
+/// Each save of the proof takes as long as from afar.
+async fn a_slow_journal_shrinks_no_range() -> Result<(), Error> {
+    let sandbox = shared().await;
+    loaded(&sandbox, "st_far", &numbers(20_000)).await;
+    let mut saves = 0;
+    let at_tenth_save = move |step: &Step| {
+        if step.sql.starts_with("REPLACE INTO `galera_schema`.proven_rows") {
+            saves += 1;
+            std::thread::sleep(std::time::Duration::from_millis(300));
+        }
+        saves == 10
+    };
+    let end = Tripwire::before(&sandbox).await.run(&apply("st_far", WIDEN), at_tenth_save).await;
+    assert!(matches!(end, End::Exit(0)), "{end:?}");
     Ok(())
 }
 

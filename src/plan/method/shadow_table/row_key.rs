@@ -73,13 +73,18 @@ impl<'t> RowKey<'t> {
         let new_index = after.keys.iter().find(has_them)?;
         let index = before.keys.iter().find(has_them)?;
         let (mut columns, mut chunks_by) = (Vec::new(), Vec::new());
-        for id in leading(index)? {
-            let (old, new) = before.column_by_id(id).zip(after.column_by_id(id))?;
+        for part in &index.parts[..ids.len()] {
+            let (old, new) = before.column_by_id(part.column).zip(after.column_by_id(part.column))?;
             comparable(&old.data_type, &new.data_type, "c")?;
             // The backfill prints a TIMESTAMP in UTC, which has no hour that comes twice.
             let is_timestamp = old.data_type.base == BaseType::Timestamp;
             let kind = if is_timestamp && in_utc { KeyKind::Quoted } else { key_kind(&old.data_type)? };
-            chunks_by.push(KeyColumn { name: old.name.clone(), kind, nullable: old.nullable });
+            chunks_by.push(KeyColumn {
+                name: old.name.clone(),
+                kind,
+                nullable: old.nullable,
+                descending: part.descending,
+            });
             columns.push((old, new));
         }
         Some(Self { index, new_index, columns, chunks_by, counter: None })

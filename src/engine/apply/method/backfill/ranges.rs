@@ -14,6 +14,7 @@ pub(crate) struct Ranges<'a> {
     parts: &'a Chunks,
     /// The SQL for the bytes of a row's long values. Empty if no column can hold any.
     long_values: String,
+    most_bytes: u64,
 }
 
 impl<'a> Ranges<'a> {
@@ -24,7 +25,12 @@ impl<'a> Ranges<'a> {
         let names: Vec<String> =
             session.query_with(LONG_COLUMNS, (&parts.table.database, &parts.table.table)).await?.column()?;
         let lengths = Vec::from_iter(names.iter().map(|name| format!("IFNULL(OCTET_LENGTH({}), 0)", quote_name(name))));
-        Ok(Self { parts, long_values: lengths.join(" + ") })
+        Ok(Self { parts, long_values: lengths.join(" + "), most_bytes: BYTES })
+    }
+
+    /// Ranges that are only read make no write set, and may be larger.
+    pub(crate) fn for_reading(self) -> Self {
+        Self { most_bytes: 32 * BYTES, ..self }
     }
 
     /// The key at which the next range of `size` rows ends; `None` if fewer are left up to `last`.
@@ -40,7 +46,7 @@ impl<'a> Ranges<'a> {
 
     /// The SQL behind [`Self::end`], which can share a round trip with a chunk.
     pub(super) fn end_query(&self, after: Option<&[String]>, last: Option<&[String]>, size: u64) -> String {
-        let (range, order) = (self.parts.open_range(None, after, last), self.parts.order("ASC"));
+        let (range, order) = (self.parts.open_range(None, after, last), self.parts.order());
         let rows = format!("{} WHERE {range}", select_keys(self.parts));
         if self.long_values.is_empty() {
             return format!("{rows} ORDER BY {order} LIMIT 1 OFFSET {}", size - 1);
@@ -48,9 +54,10 @@ impl<'a> Ranges<'a> {
         // A running sum lets the scan stop at the limit. Each row counts for at least its share, which limits the rows too.
         format!(
             "SET @galera_schema_bytes = 0; {rows} AND (@galera_schema_bytes := @galera_schema_bytes + GREATEST({}, {})) \
-             >= {BYTES} ORDER BY {order} LIMIT 1",
-            BYTES.div_ceil(size),
-            self.long_values
+             >= {} ORDER BY {order} LIMIT 1",
+            self.most_bytes.div_ceil(size),
+            self.long_values,
+            self.most_bytes
         )
     }
 }
@@ -69,7 +76,7 @@ pub(super) async fn keys(session: &mut Session, parts: &Chunks, rest: &str) -> R
 }
 
 pub(super) async fn last_key(session: &mut Session, parts: &Chunks) -> Result<Option<Key>, ClusterError> {
-    Ok(keys(session, parts, &format!("ORDER BY {} LIMIT 1", parts.order("DESC"))).await?.pop())
+    Ok(keys(session, parts, &format!("ORDER BY {} LIMIT 1", parts.reverse_order())).await?.pop())
 }
 
 /// The table's rows by the server's statistics.

@@ -184,7 +184,7 @@ impl<'a> Copier<'a> {
     /// The first keys of a range that the shadow table has already. None are known where it sorts them otherwise.
     async fn mirrored(&mut self, after: Option<&[String]>, end: &[String]) -> Result<Vec<Key>, ClusterError> {
         let Some(key) = &self.shadow_key else { return Ok(Vec::new()) };
-        let rest = format!("WHERE {} ORDER BY {} LIMIT {MOST_MIRRORED}", key.range(None, after, end), key.order("ASC"));
+        let rest = format!("WHERE {} ORDER BY {} LIMIT {MOST_MIRRORED}", key.range(None, after, end), key.order());
         keys(&mut self.session, key, &rest).await
     }
 

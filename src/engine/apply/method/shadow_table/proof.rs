@@ -3,12 +3,15 @@
 //! The mirror commits with each write, so a range that was equal once stays equal. TRUNCATE and partition
 //! maintenance pass it by, and give a table new ids. So do rows from another server, which leave an `Inflow`.
 
+use tokio::time::Instant;
+
 use super::ShadowTableDriver;
 use super::journal::{PROVEN, Proven};
 use super::scan::Scan;
 use crate::cluster::facts::table_ids;
 use crate::cluster::{ClusterError, Rows};
 use crate::engine::apply::context::Context;
+use crate::engine::apply::method::backfill::PROGRESS;
 use crate::engine::apply::method::backfill::table_copy::Copier;
 use crate::engine::apply::method::old_snapshots;
 use crate::engine::apply::method::value_proof::{Mismatch, compare_copy, refuse_follower, rows_in_the_way};
@@ -20,6 +23,9 @@ use crate::run::{Answer, Fault, FaultKind};
 /// How often rows that a copy lacks are copied again. A cascade fires no trigger, and can move a row into a range that
 /// is copied already.
 const REPAIRS: usize = 2;
+
+/// The round trips between two saves of a proof. A save takes about ten.
+const SAVE_TRIPS: u32 = 100;
 
 impl ShadowTableDriver<'_> {
     /// Goes on with the proof of a table, or begins it again if a write may have passed the mirror by.
@@ -102,24 +108,33 @@ impl ShadowTableDriver<'_> {
     ) -> Result<(), Halt> {
         let setup = self.sequence.row_setup(table);
         let mut scan = Scan::open(cx, table, &setup, ScanKind::Proof, (proven.upto.clone(), proven.rows)).await?;
-        let mut repairs = 0;
+        let (mut repairs, mut save_at) = (0, Instant::now());
         loop {
             if let Some(found) = scan.find(&table.rows.irregular).await? {
-                return Err(Fault::of_copy(found).into());
+                return Err(fix_and_resume(&found));
             }
             let sql = proof.query(table, scan.after.as_deref(), scan.end.as_deref());
             match compared(&scan.ask(&sql).await?, &table.rows.compared)? {
                 Ok(_) if scan.end.is_none() => break,
                 Ok(rows) => {
                     (proven.upto, proven.rows, repairs) = (scan.end.clone(), scan.rows + rows, 0);
-                    PROVEN.of(table).save(cx, proven).await?;
+                    if Instant::now() >= save_at {
+                        PROVEN.of(table).save(cx, proven).await?;
+                        save_at = Instant::now() + PROGRESS.max(SAVE_TRIPS * scan.round_trip());
+                    }
                     scan.advance(cx, rows).await?;
                 }
                 Err(mismatch) if mismatch.lacks_rows() && repairs < REPAIRS => {
                     self.repair(cx, table, Some(&scan)).await?;
                     repairs += 1;
                 }
-                Err(mismatch) => return Err(mismatch.after(scan.rows).fault().into()),
+                Err(mismatch) => {
+                    // A client may have written such a value since the check above.
+                    return Err(match scan.find(&table.rows.irregular).await? {
+                        Some(found) => fix_and_resume(&found),
+                        None => mismatch.after(scan.rows).fault().into(),
+                    });
+                }
             }
         }
         scan.close().await;
@@ -139,7 +154,7 @@ impl ShadowTableDriver<'_> {
                 Ok(compare_copy(cx, &setup, &sql, &[""; 0]).await?)
             }
             None => match rows_in_the_way(cx, &setup, &rows.irregular).await? {
-                Some(found) => Err(Fault::of_copy(found).into()),
+                Some(found) => Err(fix_and_resume(&found)),
                 None => Ok(compare_copy(cx, &setup, &rows.checksums, &rows.compared).await?),
             },
         }
@@ -152,6 +167,11 @@ impl ShadowTableDriver<'_> {
         copied.map_err(|error| super::not_copied(table, error))?;
         Ok(old_snapshots::note(cx).await?)
     }
+}
+
+/// Stops for rows that clients have written during the copy. The copy stays, because the mirror repeats their repair.
+fn fix_and_resume(found: &str) -> Halt {
+    Fault::new(FaultKind::Failed, format!("The copy was not swapped in. Fix these rows first. {found}")).into()
 }
 
 fn spoils_copy(outcome: &Result<(), Halt>) -> bool {

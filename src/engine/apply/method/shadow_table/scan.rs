@@ -18,8 +18,10 @@ use crate::sql::Dialect;
 
 /// How long the queries of one range should take.
 const RANGE_TIME: Duration = Duration::from_millis(200);
+/// From afar they take as long as so many round trips, which is more than a range spends on the network.
+const RANGE_TRIPS: u32 = 15;
 const FIRST_ROWS: u64 = 2_000;
-const ROWS: (u64, u64) = (1_000, 200_000);
+const ROWS: (u64, u64) = (1_000, 1_000_000);
 
 pub(super) struct Scan<'a> {
     /// The present range has the keys after this one.
@@ -34,7 +36,8 @@ pub(super) struct Scan<'a> {
     ranges: Ranges<'a>,
     throttle: Throttle,
     size: u64,
-    range_began: Instant,
+    /// The server's time for the queries of the present range.
+    worked: Duration,
     progress: Progress,
 }
 
@@ -59,7 +62,7 @@ impl<'a> Scan<'a> {
     ) -> Result<Self, ClusterError> {
         let (parts, now) = (&table.rows.parts, Instant::now());
         let mut session = reader(cx, setup).await?;
-        let ranges = Ranges::of(&mut session, parts).await?;
+        let ranges = Ranges::of(&mut session, parts).await?.for_reading();
         let expected = estimated_rows(&mut session, parts).await?;
         Ok(Self {
             end: ranges.end(&mut session, after.as_deref(), None, FIRST_ROWS).await?,
@@ -71,7 +74,7 @@ impl<'a> Scan<'a> {
             ranges,
             throttle: Throttle::new(&mut cx.nodes).await?,
             size: FIRST_ROWS,
-            range_began: now,
+            worked: Duration::ZERO,
             progress: Progress {
                 statement: table.statement,
                 kind,
@@ -84,7 +87,14 @@ impl<'a> Scan<'a> {
     }
 
     pub(super) async fn ask(&mut self, sql: &str) -> Result<Rows, ClusterError> {
-        self.session.ask(sql, PROVE_WITHIN).await
+        let began = Instant::now();
+        let rows = self.session.ask(sql, PROVE_WITHIN).await;
+        self.worked += began.elapsed().saturating_sub(self.round_trip());
+        rows
+    }
+
+    pub(super) fn round_trip(&self) -> Duration {
+        self.session.round_trip()
     }
 
     /// The rows of the present range.
@@ -110,7 +120,8 @@ impl<'a> Scan<'a> {
 
     /// Goes on to the next range, after one of so many `rows`. There must be one.
     pub(super) async fn advance(&mut self, cx: &mut Context<'_>, rows: u64) -> Result<(), ClusterError> {
-        let growth = RANGE_TIME.div_duration_f64(self.range_began.elapsed()).clamp(0.5, 2.0);
+        let wanted = RANGE_TIME.max(RANGE_TRIPS * self.round_trip());
+        let growth = wanted.div_duration_f64(std::mem::take(&mut self.worked)).clamp(0.5, 4.0);
         self.size = ((self.size as f64 * growth) as u64).clamp(ROWS.0, ROWS.1);
         (self.after, self.rows) = (self.end.take(), self.rows + rows);
         let Progress { statement, kind, expected, before, started, reported } = self.progress;
@@ -121,8 +132,6 @@ impl<'a> Scan<'a> {
         }
         self.throttle.wait(cx, &mut self.session).await;
         self.end = self.ranges.end(&mut self.session, self.after.as_deref(), None, self.size).await?;
-        // Round trips take as long for a small range as for a large one.
-        self.range_began = Instant::now() + 2 * self.session.round_trip();
         Ok(())
     }
 
