@@ -9,7 +9,7 @@ use crate::cluster::{ClusterError, Connector, Rows, Session};
 use crate::config::Node;
 use crate::ddl::Reason;
 use crate::engine::scratch::session;
-use crate::plan::{Analysis, DataCheck, Plan, ROWS_UNCHECKED, Values, beyond_reading};
+use crate::plan::{Analysis, DataCheck, Keyless, Plan, ROWS_UNCHECKED, Values, beyond_reading};
 use crate::reason_code::ReasonCode;
 
 /// The reason code for values that fit only one of the two schemas. It rules out a roll, but no other method.
@@ -109,6 +109,9 @@ pub(super) async fn rule_out_copies(
     analyses: &mut [Analysis],
     wish: &Choices<'_>,
 ) -> bool {
+    if Box::pin(count_ties(connector, node, plan, analyses)).await {
+        return true;
+    }
     let mut ruled_out = false;
     for (planned, analysis) in plan.statements.iter().zip(analyses) {
         let checks =
@@ -142,6 +145,34 @@ pub(super) async fn rule_out_copies(
         }
     }
     ruled_out
+}
+
+/// Looks at the index that each copy without a unique key would follow. Returns whether another one may be better.
+async fn count_ties(connector: &Connector, node: &Node, plan: &Plan, analyses: &mut [Analysis]) -> bool {
+    let mut has_many = false;
+    for table in plan.statements.iter().flat_map(|it| it.shadow_tables()).filter(|it| it.rows.keyless.is_some()) {
+        let key = Vec::from_iter(table.rows.parts.key.iter().map(|column| column.name.clone()));
+        let steps = analyses.iter_mut().filter_map(|it| it.methods.alter_step.as_mut()?.as_mut().ok());
+        let steps = Vec::from_iter(steps.filter(|step| step.table == table.table && !step.ties.contains_key(&key)));
+        if steps.is_empty() {
+            continue;
+        }
+        // Without any answer the index stays, and the run checks it.
+        let mut most: u64 = 0;
+        for sql in Keyless::most_ties(&table.rows.parts) {
+            if let Ok(count) =
+                connector.observe(node, async |session| session.ask(&sql, GLANCE).await?.scalar::<u64>()).await
+            {
+                most = count.unwrap_or(0);
+                break;
+            }
+        }
+        has_many |= most > 0;
+        for step in steps {
+            step.ties.insert(key.clone(), most);
+        }
+    }
+    has_many
 }
 
 /// Runs one row check until the deadline `end`. With `settings`, the migration's SETs are applied first.

@@ -9,7 +9,9 @@ use crate::ddl::Reason;
 use crate::plan::backfill::key_gaps::{KeyGap, key_gaps};
 use crate::plan::facts::TableName;
 use crate::plan::method::decide::copied_beside;
-use crate::plan::{Analysis, Decision, Estimate, Execution, Method, Override, PlannedStatement, Situation, Strategy};
+use crate::plan::{
+    Amount, Analysis, Decision, Estimate, Execution, Method, Override, PlannedStatement, Situation, Strategy,
+};
 use crate::reason_code::ReasonCode;
 
 /// Accepting this code lets a dropped foreign key stay off while a table is rolled or copied.
@@ -18,12 +20,22 @@ const FOREIGN_KEY_GAP: &str = "foreign-key-gap";
 const UNIQUE_KEY_GAP: &str = "unique-key-gap";
 
 impl Analysis {
+    /// A sentence on why a copy would overflow the statement's new AUTO_INCREMENT column.
+    pub(in crate::plan) fn lacks_ids(&self, situation: &Situation<'_>) -> Option<String> {
+        let step = self.methods.alter_step.as_ref()?.as_ref().ok()?;
+        let amount = Amount::of(situation.sizes.get(&step.table)?)?;
+        step.lacks_ids(amount.rows as u64, situation.rolling.nodes())
+    }
+
     /// The statement as a shadow table would run it, or a sentence on why none can. `None` where that method is out of the question:
     /// the statement is no valid ALTER TABLE, or its table has no rows to copy or is not known.
     pub(crate) fn alter_step(&self, situation: &Situation<'_>) -> Option<Result<&AlterStep, String>> {
         let step = self.methods.alter_step.as_ref()?;
         if self.data.empty || !self.is_valid_change() || situation.obstacles.contains_key(&self.index) {
             return None;
+        }
+        if let Some(why) = self.lacks_ids(situation) {
+            return Some(Err(why));
         }
         // One node computes each row, so values that would differ between nodes are no obstacle. A definition that would differ is.
         let is_about_rows = |reason: &&Reason| match ReasonCode::parse(&reason.code) {

@@ -53,8 +53,13 @@ impl Analyzer<'_> {
             rewritten = Some(analyze(replacing(so_far, instead))?);
         }
         Ok(rewritten.filter(|(all, _)| {
-            all.statements.iter().all(Analysis::fits)
-                && build(all.statements.clone(), situation).refused().count() < planned.refused().count()
+            if !all.statements.iter().all(Analysis::fits) {
+                return false;
+            }
+            let (refused, before) =
+                (build(all.statements.clone(), situation).refused().count(), planned.refused().count());
+            // Of two refusals, that for a small counter says what to do.
+            refused < before || before > 0 && all.statements.iter().any(|it| it.lacks_ids(situation).is_some())
         }))
     }
 }

@@ -11,11 +11,15 @@ use mysql_async::prelude::Queryable;
 
 use super::tripwire::{End, Tripwire};
 use super::{apply, is_swap, loaded};
-use crate::folders::value;
+use crate::folders::{assert_says, value};
 use crate::support::{caught_up, schema, shared, trial};
 
 pub fn tests() -> Vec<Trial> {
-    vec![trial("shadow_table::keyless::equal_rows_stay_as_many", equal_rows_stay_as_many)]
+    vec![
+        trial("shadow_table::keyless::equal_rows_stay_as_many", equal_rows_stay_as_many),
+        trial("shadow_table::keyless::the_rows_choose_the_index", the_rows_choose_the_index),
+        trial("shadow_table::keyless::the_ids_must_suffice", the_ids_must_suffice),
+    ]
 }
 
 /// `twin` gets the same writes as `heap`, and `turn` puts those of one `k` into one order.
@@ -86,5 +90,25 @@ async fn equal_rows_stay_as_many() -> Result<(), Error> {
     assert_eq!(value(&sandbox, &rows("heap")).await?, value(&sandbox, &rows("twin")).await?);
     assert_eq!(value(&sandbox, OTHER_TABLES).await?, "0");
     schema(&sandbox, &["verify", "--rows", "--database", "st_keyless"]).expect_code(0);
+    Ok(())
+}
+
+async fn the_rows_choose_the_index() -> Result<(), Error> {
+    const TABLE: &str = "CREATE TABLE t (deleted_at DATETIME, request BIGINT, KEY (deleted_at), KEY (request));
+        INSERT INTO t SELECT NULL, seq FROM seq_1_to_6000";
+    let sandbox = shared().await;
+    loaded(&sandbox, "st_ties", TABLE).await;
+    let change = apply("st_ties", "ALTER TABLE t ADD id INT AUTO_INCREMENT PRIMARY KEY");
+    schema(&sandbox, &[&change[..], &["--yes"]].concat()).expect_code(0);
+    assert_eq!(value(&sandbox, "SELECT COUNT(id) FROM st_ties.t").await?, "6000");
+    Ok(())
+}
+
+async fn the_ids_must_suffice() -> Result<(), Error> {
+    const TABLE: &str = "CREATE TABLE t (k INT, KEY (k)); INSERT INTO t SELECT seq FROM seq_1_to_100";
+    let sandbox = shared().await;
+    loaded(&sandbox, "st_ids", TABLE).await;
+    let change = apply("st_ids", "ALTER TABLE t ADD id TINYINT AUTO_INCREMENT PRIMARY KEY");
+    assert_says(&schema(&sandbox, &[&change[..], &["--yes"]].concat()).expect_code(3), &["Use BIGINT"]);
     Ok(())
 }

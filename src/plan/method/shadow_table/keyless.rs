@@ -20,6 +20,8 @@ use crate::sql::quote_name;
 
 /// The most rows with one value of the index. They are copied in one chunk, and each mirrored UPDATE reads them all.
 const MOST_TIES: u64 = 5_000;
+/// With no more than these, no better index is looked for.
+const FEW_TIES: u64 = 100;
 
 const DIGEST: &str = "galera_schema_digest";
 /// The variable that holds the new key of a shadow table's row.
@@ -119,6 +121,16 @@ impl Keyless {
             ),
             shows_keys: true,
         }
+    }
+
+    /// The queries for the most rows that share a value of the index: in all of it, and in its beginning.
+    pub(crate) fn most_ties(parts: &Chunks) -> [String; 2] {
+        let key = Vec::from_iter(parts.key.iter().map(|column| quote_name(&column.name))).join(", ");
+        let table = parts.table.quoted();
+        let sample = format!("(SELECT {key} FROM {table} ORDER BY {} LIMIT {}) AS s", parts.order(), 20 * MOST_TIES);
+        [table, sample].map(|rows| {
+            format!("SELECT COUNT(*) FROM {rows} GROUP BY {key} HAVING COUNT(*) > {FEW_TIES} ORDER BY 1 DESC LIMIT 1")
+        })
     }
 
     /// The statements of the triggers after INSERT, UPDATE and DELETE. `counter` is the new AUTO_INCREMENT column.

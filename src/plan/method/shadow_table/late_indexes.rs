@@ -43,9 +43,8 @@ impl LateIndexes {
                 needed.extend(key.link.columns.first());
             }
         }
-        let mut key_columns = table.rows.parts.key.iter().filter_map(|it| values.before.column(&it.name));
-        let in_utc = key_columns.any(|column| column.data_type.base == BaseType::Timestamp);
-        let row_key = RowKey::of(values, in_utc).ok()?.new_index;
+        let key_columns = table.rows.parts.key.iter().filter_map(|it| values.before.column(&it.name));
+        let row_key = RowKey::by(&Vec::from_iter(key_columns.map(|column| column.id)), values, true)?.new_index;
         let can_wait = |key: &Key| {
             let columns = Vec::from_iter(key.parts.iter().filter_map(|part| after.column_by_id(part.column)));
             let is_needed = columns.first().is_none_or(|first| needed.iter().any(|it| same_name(it, &first.name)));

@@ -1,10 +1,16 @@
 //! The key by which the mirror, the backfill and the proof find a row in both tables.
 
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
 use crate::ddl::ast::ReferentialAction;
 use crate::ddl::model::{BaseType, Column, ColumnId, ColumnType, ForeignKey, Key, Table};
 use crate::ddl::rewrite::safe_conversions::{is_name, is_text};
 use crate::dml::{KeyColumn, KeyKind, key_kind};
 use crate::plan::Values;
+
+/// For the columns of each index that was looked at: the most rows that share a value. 0 stands for a few.
+pub(crate) type Ties = BTreeMap<Vec<String>, u64>;
 
 /// The columns that identify a row in both tables.
 pub(super) struct RowKey<'t> {
@@ -20,7 +26,7 @@ pub(super) struct RowKey<'t> {
 
 impl<'t> RowKey<'t> {
     /// `in_utc`: the rows may be converted in UTC.
-    pub(super) fn of(values: Values<'t>, in_utc: bool) -> Result<Self, String> {
+    pub(super) fn of(values: Values<'t>, in_utc: bool, ties: &Ties) -> Result<Self, String> {
         let Values { before, after } = values;
         let is_kept = |id: &ColumnId| {
             let both = [before, after].map(|table| table.column_by_id(*id));
@@ -37,13 +43,13 @@ impl<'t> RowKey<'t> {
         let found = unique_in(before).chain(unique_in(after)).find_map(|ids| Self::by(&ids, values, in_utc));
         match (found, values.new_counter()) {
             (Some(key), _) if is_certified => Ok(key),
-            (_, Some(counter)) if after.clustered_key().is_some() => Self::not_unique(values, counter, in_utc),
+            (_, Some(counter)) if after.clustered_key().is_some() => Self::not_unique(values, counter, in_utc, ties),
             _ => Err("No unique key of NOT NULL columns finds a row in both the old and the new table.".to_owned()),
         }
     }
 
-    /// The columns of the ordinary index that is likely to tell rows apart best.
-    fn not_unique(values: Values<'t>, counter: &'t Column, in_utc: bool) -> Result<Self, String> {
+    /// The columns of the ordinary index that tells rows apart best: by its `ties`, or else by its types.
+    fn not_unique(values: Values<'t>, counter: &'t Column, in_utc: bool, ties: &Ties) -> Result<Self, String> {
         if let Some((old, _)) = values.changed().find(|(old, new)| old != new) {
             let name = &old.name;
             return Err(format!("The table gets its first unique key. Change `{name}` in a later migration."));
@@ -55,13 +61,19 @@ impl<'t> RowKey<'t> {
             keys.extend((1..=ids.len()).filter_map(|length| Self::by(&ids[..length], values, in_utc)));
         }
         keys.retain(|key| key.in_shadow().is_some() && key.columns.iter().all(|(old, _)| old.generated.is_none()));
-        let best = keys.into_iter().max_by_key(|key| key.columns.iter().map(|(old, _)| variety(old)).sum::<u32>());
+        let best = keys.into_iter().max_by_key(|key| {
+            let names = Vec::from_iter(key.chunks_by.iter().map(|column| column.name.clone()));
+            (
+                Reverse(ties.get(&names).copied().unwrap_or(0)),
+                key.columns.iter().map(|(old, _)| variety(old)).sum::<u32>(),
+            )
+        });
         let best = best.ok_or("The table has no index by which a row can be found. Add an ordinary one first.")?;
         Ok(Self { counter: Some(counter), ..best })
     }
 
     /// The key of these columns, if both tables have an index on them, and chunks can follow it.
-    fn by(ids: &[ColumnId], values: Values<'t>, in_utc: bool) -> Option<Self> {
+    pub(super) fn by(ids: &[ColumnId], values: Values<'t>, in_utc: bool) -> Option<Self> {
         let Values { before, after } = values;
         let leading = |key: &Key| {
             let parts = key.parts.get(..ids.len())?;
@@ -170,7 +182,7 @@ mod tests {
             ("a INT, g INT AS (a) STORED, KEY (g)", counter, false, None),
         ] {
             let change = TableChange::new(columns, clauses);
-            let key = RowKey::of(change.values(), in_utc).ok();
+            let key = RowKey::of(change.values(), in_utc, &Ties::new()).ok();
             assert_eq!(key.map(|key| key.columns[0].0.name.as_str()), found_by, "{columns}");
         }
     }
@@ -186,7 +198,11 @@ mod tests {
             ("DROP PRIMARY KEY, ADD PRIMARY KEY (b, a, c)", false),
         ] {
             let change = TableChange::new("a INT, b VARCHAR(9), c DATETIME, PRIMARY KEY (a, b, c)", clauses);
-            assert_eq!(RowKey::of(change.values(), false).unwrap().in_shadow().is_some(), sorts_alike, "{clauses}");
+            assert_eq!(
+                RowKey::of(change.values(), false, &Ties::new()).unwrap().in_shadow().is_some(),
+                sorts_alike,
+                "{clauses}"
+            );
         }
     }
 
@@ -195,7 +211,10 @@ mod tests {
         for (action, moves) in [("ON UPDATE CASCADE", true), ("ON DELETE CASCADE", false)] {
             let change =
                 TableChange::new(&format!("a INT PRIMARY KEY, FOREIGN KEY (a) REFERENCES p (id) {action}"), "FORCE");
-            assert_eq!(RowKey::of(change.values(), false).unwrap().is_moved_by_cascades(&change.before), moves);
+            assert_eq!(
+                RowKey::of(change.values(), false, &Ties::new()).unwrap().is_moved_by_cascades(&change.before),
+                moves
+            );
         }
     }
 

@@ -1,7 +1,7 @@
 //! The statements that write one row of a table into its shadow table, and the mirror triggers that are made of them.
 
 use super::range_proof::RangeProof;
-use super::row_key::{RowKey, comparable};
+use super::row_key::{RowKey, Ties, comparable};
 use crate::ddl::is_computed_in_zone;
 use crate::ddl::model::{BaseType, Column, ColumnDefault, Table};
 use crate::ddl::rewrite::safe_conversions::{conversion, is_bytes, is_text, stored};
@@ -73,8 +73,12 @@ pub(super) struct RowSql<'t> {
 
 impl<'t> RowSql<'t> {
     /// `in_utc`: the rows may be converted in UTC. The error is a sentence on why they cannot be copied.
-    pub(super) fn of(shadow: &TableName, values: Values<'t>, in_utc: bool) -> Result<Self, String> {
-        Ok(Self { shadow: quote_name(&shadow.table), targets: targets(values)?, key: RowKey::of(values, in_utc)? })
+    pub(super) fn of(shadow: &TableName, values: Values<'t>, in_utc: bool, ties: &Ties) -> Result<Self, String> {
+        Ok(Self {
+            shadow: quote_name(&shadow.table),
+            targets: targets(values)?,
+            key: RowKey::of(values, in_utc, ties)?,
+        })
     }
 
     fn insert(&self, verb: &str) -> String {

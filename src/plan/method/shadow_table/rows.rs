@@ -65,7 +65,7 @@ impl RowCopy {
     /// `step` has the migration's time zone. The error is a sentence on why the rows cannot be copied.
     pub(super) fn of(table: &TableName, tag: &str, values: Values<'_>, step: &AlterStep) -> Result<Self, String> {
         let shadow = shadow_name(table, tag, "");
-        let sql = RowSql::of(&shadow, values, step.is_in_utc || !values.depend_on_zone())?;
+        let sql = RowSql::of(&shadow, values, step.is_in_utc || !values.depend_on_zone(), &step.ties)?;
         let from = format!("{} AS {SOURCE} FORCE INDEX ({})", table.quoted(), quote_name(&sql.key.index.name));
         let head = format!("{} FROM {from} WHERE ", sql.insert_selected());
         let backfill = format!("{head}NOT EXISTS (SELECT 1 FROM {} WHERE {})", sql.shadow, sql.same_row(SOURCE));

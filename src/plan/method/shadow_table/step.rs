@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use super::row_key::Ties;
 use crate::ddl::ast::{AlterTable, Body, Operation, Statement};
 use crate::ddl::model::{Applied, Key, Table, same_name};
 use crate::ddl::{ServerProfile, key_definition, parse};
@@ -9,6 +10,7 @@ use crate::plan::facts::TableName;
 use crate::plan::method::copy::session::{objections as session_objections, time_zone};
 use crate::plan::method::copy::values::Values;
 use crate::sql::{Dialect, quote_name};
+use crate::text::thousands;
 
 /// An ALTER TABLE whose clauses can be applied to an empty copy of its table.
 #[derive(Clone, Debug)]
@@ -26,6 +28,8 @@ pub struct AlterStep {
     pub(super) checks_foreign_keys: bool,
     /// The statement has `AUTO_INCREMENT = n`.
     pub(super) sets_counter: bool,
+    /// What the planner has found in the indexes of a table without a unique key.
+    pub(crate) ties: Ties,
 }
 
 impl AlterStep {
@@ -69,11 +73,34 @@ impl AlterStep {
         let clauses = alter.map_or_else(|| index_clauses(values), |alter| clauses(alter, text, values));
         let is_in_utc = profile.is_in_zone(&zone) && profile.is_in_zone("+00:00");
         let (checks_foreign_keys, dialect) = (profile.foreign_key_checks, profile.settings.dialect);
-        Some(Ok(Self { table, before, after, clauses, zone, is_in_utc, dialect, checks_foreign_keys, sets_counter }))
+        Some(Ok(Self {
+            table,
+            before,
+            after,
+            clauses,
+            zone,
+            is_in_utc,
+            dialect,
+            checks_foreign_keys,
+            sets_counter,
+            ties: Ties::new(),
+        }))
     }
 
     pub(in crate::plan) fn values(&self) -> Values<'_> {
         Values { before: &self.before, after: &self.after }
+    }
+
+    /// A sentence on why a new AUTO_INCREMENT column is too small for the numbers that a copy of so many rows draws.
+    pub(in crate::plan) fn lacks_ids(&self, rows: u64, nodes: usize) -> Option<String> {
+        let counter = self.values().new_counter().filter(|it| it.data_type.base.is_integer())?;
+        // Galera counts in steps of the cluster's size, and INSERT .. SELECT reserves up to twice what it uses.
+        let highest = rows.saturating_mul(2 * nodes as u64);
+        let (name, data_type) = (&counter.name, &counter.data_type);
+        (i128::from(highest) > data_type.integer_range().1).then(|| {
+            let highest = thousands(highest);
+            format!("A copy leaves gaps, so `{name}` could reach {highest}, too much for {data_type}. Use BIGINT.")
+        })
     }
 
     /// This ALTER TABLE for the empty copy `table`; `None` if it changes only foreign keys.
