@@ -579,6 +579,12 @@ pub struct OldText {
     /// Its CREATE OR REPLACE; `None` if it did not exist.
     pub sql: Option<String>,
     pub sql_mode: Option<String>,
+    /// An event's time zone, unless it is that of the servers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub time_zone: Option<String>,
+    /// The collation of its literals, unless it is that of this program's sessions.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub collation: Option<String>,
 }
 
 /// A column or a table that a statement drops and that is kept.

@@ -29,6 +29,7 @@ use crate::cluster::Connector;
 use crate::cluster::journal::{Journal, NewRun, WITHIN};
 use crate::config::Settings;
 use crate::engine::runtime::away;
+use crate::engine::runtime::past_runs::{PROGRAMS_LEFT, program_digests};
 use crate::event::{Aborts, Event};
 use crate::failure::Failure;
 use crate::ordering::AWAITING_DROP;
@@ -189,9 +190,10 @@ pub(super) fn go<'a>(
         }
         let rows_compared = verify_rows::at_the_end(&mut cx, machine.state(), &mut ending, signals).await;
         cx.seconds.total += cx.seconds.verify_rows;
+        let programs = Box::pin(programs_left(&mut cx)).await;
         let aborted = add_last_look(&mut cx, &mut ending).await;
         let standing = (!ending.outcome.is_final()).then(|| Standing::of(machine.plan(), machine.state()));
-        let summary = json!({
+        let mut summary = json!({
             "standing": standing,
             "command": command,
             "outcome": ending.outcome,
@@ -203,6 +205,9 @@ pub(super) fn go<'a>(
             "measured": cx.measured,
             "rows_compared": rows_compared,
         });
+        if let Some(programs) = programs {
+            summary[PROGRAMS_LEFT] = programs;
+        }
         let body = drive::body(machine.state(), &turns.out, cx.gtids);
         cx.run.writer.record_at_the_end(applied_files::at_the_end(plan, machine.state(), ending.outcome));
         if let Err(error) = cx.run.writer.finish_with(Some(body), ending.outcome.into(), &summary).await {
@@ -226,6 +231,16 @@ pub(super) fn go<'a>(
         cx.close_sessions().await;
         ending
     })
+}
+
+/// What `revert` needs to see that somebody has changed one of the run's stored programs since.
+async fn programs_left(cx: &mut Context<'_>) -> Option<Value> {
+    let plan = cx.plan;
+    if plan.statements.iter().all(|it| it.old_texts.is_none()) {
+        return None;
+    }
+    let digests = program_digests(cx.nodes.writer_observer().await.ok()?, plan).await.ok()?;
+    Some(json!(digests))
 }
 
 /// Adds to the run's last words which nodes are out of service, and returns what the nodes have aborted. A refusal has

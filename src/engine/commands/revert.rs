@@ -6,12 +6,12 @@ use crate::cluster::journal::{Journal, RunRow, WITHIN};
 use crate::cluster::{Connector, snapshot};
 use crate::engine::migrate::choose_node;
 use crate::engine::runtime::open_run::plan_of;
-use crate::engine::runtime::past_runs::results;
+use crate::engine::runtime::past_runs::{PROGRAMS_LEFT, program_digests, program_name, results};
 use crate::failure::Failure;
 use crate::plan::facts::TableName;
 use crate::plan::files::planned::PlannedFile;
 use crate::plan::{Plan, PlannedStatement, Revert, RevertibleSwap, SwapBack, left_by};
-use crate::run::{RunState, StatementState};
+use crate::run::{RunKind, RunState, StatementState};
 use crate::verify::Scope;
 
 /// The statements and file records that revert a run.
@@ -32,14 +32,15 @@ pub(crate) struct Past<'r> {
 
 impl<'r> Past<'r> {
     async fn of(journal: &mut Journal, row: &'r RunRow) -> Result<Option<Self>, Failure> {
-        let results = results(journal, row).await?.into_iter().filter(|result| result.state.stays());
-        let stays: Vec<_> = results.map(|result| (result.index, result.state == StatementState::Applied)).collect();
-        if stays.is_empty() {
+        if row.kind != RunKind::Apply {
             return Ok(None);
         }
-        let unreadable =
-            || Failure::refused(format!("The plan of run {} cannot be read. Nothing was changed.", row.id));
-        Ok(Some(Self { row, plan: plan_of(row).ok_or_else(unreadable)?, stays }))
+        let Some(plan) = plan_of(row) else {
+            return Err(Failure::refused(format!("The plan of run {} cannot be read. Nothing was changed.", row.id)));
+        };
+        let results = results(journal, row).await?.into_iter().filter(|result| result.state.stays());
+        let stays: Vec<_> = results.map(|result| (result.index, result.state == StatementState::Applied)).collect();
+        Ok((!stays.is_empty()).then_some(Self { row, plan, stays }))
     }
 
     fn statements(&self) -> Vec<&PlannedStatement> {
@@ -76,8 +77,29 @@ pub(crate) async fn revertible<'r>(
 }
 
 impl Past<'_> {
-    /// A sentence for each table that is no longer as the run has left it.
+    /// A sentence for each table and stored program that is no longer as the run has left it.
     pub(crate) async fn changed_since(&self, connector: &Connector) -> Result<Vec<String>, Failure> {
+        Ok([self.changed_tables(connector).await?, self.changed_programs(connector).await?].concat())
+    }
+
+    async fn changed_programs(&self, connector: &Connector) -> Result<Vec<String>, Failure> {
+        let Some(left) = self.row.summary.get(PROGRAMS_LEFT) else { return Ok(Vec::new()) };
+        let node = choose_node(connector, None).await?;
+        let mut now = connector.observe(&node, async |session| program_digests(session, &self.plan).await).await?;
+        let mut changed = Vec::new();
+        for statement in self.statements() {
+            for text in statement.old_texts.iter().flatten() {
+                let (index, name) = (statement.index, program_name(&text.object));
+                // Nothing is lost of one that is gone.
+                if now.remove(&name).flatten().is_some_and(|digest| left[&name] != digest) {
+                    changed.push(format!("Statement {index}: {name} was altered since. A revert overwrites that."));
+                }
+            }
+        }
+        Ok(changed)
+    }
+
+    async fn changed_tables(&self, connector: &Connector) -> Result<Vec<String>, Failure> {
         let left = left_by(&self.statements());
         if left.is_empty() {
             return Ok(Vec::new());

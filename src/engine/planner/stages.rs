@@ -52,7 +52,7 @@ pub(super) struct Planning<'a> {
     quietest: &'a Node,
     /// The planning account, if it is read-only and no account for changes is configured.
     read_only_account: Option<String>,
-    revertible_swaps: Vec<RevertibleSwap>,
+    revertible_swaps: Result<Vec<RevertibleSwap>, ClusterError>,
 }
 
 /// The reasons found on the cluster against statements or methods. [`Situation`] explains each field.
@@ -85,9 +85,7 @@ impl<'a> Planning<'a> {
         let read_only_account = read_only.filter(|_| !settings.changed_by_another);
         let journal = quote_name(&settings.journal.database);
         let revertible_swaps =
-            connector.observe(quietest, async |session| shadow_table::old_tables::read(session, &journal).await);
-        // The preflight names a node that does not answer.
-        let revertible_swaps = revertible_swaps.await.unwrap_or_default();
+            connector.observe(quietest, async |session| shadow_table::old_tables::read(session, &journal).await).await;
         Ok(Self {
             connector,
             settings,
@@ -156,7 +154,7 @@ impl<'a> Planning<'a> {
             accepted: self.choices.accepted,
             sizes,
             memory: memory(&self.cluster.nodes),
-            revertible_swaps: &self.revertible_swaps,
+            revertible_swaps: self.revertible_swaps.as_deref().unwrap_or_default(),
             swaps_back: self.choices.swaps_back,
             ..Situation::new(&self.server.version_text, &self.settings.policy, &self.settings.journal.database)
         }
@@ -349,7 +347,7 @@ impl<'a> Planning<'a> {
     /// Keeps the texts of the stored programs that the plan drops or replaces. The steps of a tool are never reverted.
     pub(super) async fn keep_old_texts(&self, plan: &mut Plan) {
         if self.choices.carried.is_none() {
-            Box::pin(old_texts::keep(self.connector, self.quietest, plan)).await;
+            Box::pin(old_texts::keep(self.connector, self.quietest, &self.profile, plan)).await;
         }
     }
 
@@ -373,6 +371,13 @@ impl<'a> Planning<'a> {
         findings.extend_from_slice(&tables.findings);
         findings.extend(tenants::differences(plan, &tables.definitions));
         findings.extend(writer::findings(connector, settings, plan).await);
+        // A node that is not ready explains this error, and has a finding of its own.
+        if let Err(error) = &self.revertible_swaps
+            && findings.iter().all(|it| it.verdict < Verdict::Failed)
+        {
+            let saw = format!("It is unknown which old tables are kept for a swap back. {error}");
+            findings.push(Finding::new("kept-tables", Verdict::Unseen, saw, ""));
+        }
         if let Some(account) = &self.read_only_account {
             let saw = format!("{account} is read-only. Running this plan needs an account that may change the schema.");
             let brief = Some("This account is read-only, and cannot run the plan. See `schema status`.".into());

@@ -1,12 +1,16 @@
 //! Reads from the journal what a run has applied, also where an earlier version wrote it.
 
+use std::collections::BTreeMap;
+
 use super::open_run::{plan_of, recorded};
-use crate::cluster::ClusterError;
 use crate::cluster::journal::{Journal, RunRow};
+use crate::cluster::{ClusterError, Session, snapshot_of};
 use crate::plan::Plan;
 use crate::plan::files::planned::PlannedFile;
 use crate::plan::files::progress::records;
 use crate::run::{RunState, StatementResult, StatementState};
+use crate::verify::{Definition, Object};
+use crate::wanted::Declared;
 
 /// The state of each statement of a schema change. Empty for runs of other kinds, and where the journal has no step.
 pub(crate) async fn results(journal: &mut Journal, run: &RunRow) -> Result<Vec<StatementResult>, ClusterError> {
@@ -47,4 +51,29 @@ pub(crate) async fn unfinished(journal: &mut Journal, run: &RunRow) -> Result<Op
         let next = state.results(&run_plan).into_iter().find(|result| !result.state.stays())?.index;
         Some(Unfinished { records: records(&plan, state.reached()), plan, next })
     }))
+}
+
+/// The field of a run's summary that holds the [`program_digests`] at its end.
+pub(crate) const PROGRAMS_LEFT: &str = "programs_left";
+
+/// A digest of each view, trigger, routine and event that a revert of the plan would replace, by [`program_name`].
+/// It is `None` for one that does not exist.
+pub(crate) async fn program_digests(
+    session: &mut Session,
+    plan: &Plan,
+) -> Result<BTreeMap<String, Option<String>>, ClusterError> {
+    let texts = plan.statements.iter().flat_map(|it| it.old_texts.iter().flatten());
+    let objects = Vec::from_iter(texts.map(|text| text.object.clone()));
+    let now = snapshot_of(session, &objects).await?;
+    let digest = |object: &Object| {
+        let Definition::Known { sql, .. } = now.objects.get(object)? else { return None };
+        // A later run and its revert spell the head of a CREATE otherwise. Only one node knows an event's status.
+        let sql = Declared::parse(sql, plan.dialect()).map_or_else(|| sql.clone(), |it| it.on_trial());
+        Definition::Known { context: Vec::new(), sql }.fingerprint()
+    };
+    Ok(objects.iter().map(|object| (program_name(object), digest(object))).collect())
+}
+
+pub(crate) fn program_name(object: &Object) -> String {
+    format!("{} {object}", object.kind.word())
 }

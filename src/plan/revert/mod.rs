@@ -5,7 +5,7 @@ mod row_changes;
 
 use std::ops::RangeInclusive;
 
-use old_texts::Restorations;
+use old_texts::{Restorations, in_other_zone};
 use row_changes::is_dropped_anyway;
 
 use super::files::planned::{FileState, PlannedFile};
@@ -48,6 +48,9 @@ impl Revert {
                 }
             } else if let Some(texts) = &statement.old_texts {
                 restorations.add(texts, dialect);
+                for why in texts.iter().filter_map(in_other_zone) {
+                    revert.cannot_undo(statement, &why);
+                }
             } else if let Some(rollback) = &statement.rollback {
                 if let Some(sql) = &rollback.sql {
                     revert.enter_zone(time_zone(statement, dialect));
@@ -61,11 +64,19 @@ impl Revert {
             } else if statement.effect.kind.class() == Class::Ddl {
                 revert.cannot_undo(statement, "No inverse of it is known.");
             }
-            revert.sql.extend(restorations.take_due(earlier));
+            revert.restore(restorations.take_due(earlier));
         }
-        revert.sql.extend(restorations.take_rest());
+        revert.restore(restorations.take_rest().collect());
         revert.stays.reverse();
         revert
+    }
+
+    /// An event would keep the time zone of the inverse before it.
+    fn restore(&mut self, programs: Vec<String>) {
+        if !programs.is_empty() {
+            self.enter_zone(Vec::new());
+            self.sql.extend(programs);
+        }
     }
 
     fn cannot_undo(&mut self, statement: &PlannedStatement, why: &str) {

@@ -11,7 +11,7 @@ pub(super) struct Restorations<'p>(Vec<(&'p OldText, BTreeSet<String>)>);
 
 impl<'p> Restorations<'p> {
     pub(super) fn add(&mut self, texts: &'p [OldText], dialect: Dialect) {
-        for text in texts {
+        for text in texts.iter().filter(|text| text.time_zone.is_none()) {
             let sql = text.sql.as_deref().unwrap_or_default();
             let mut names =
                 BTreeSet::from_iter(tokens(sql, dialect).iter().map(|it| it.unquoted(sql, dialect).to_lowercase()));
@@ -41,15 +41,30 @@ impl<'p> Restorations<'p> {
     }
 }
 
-fn statements(OldText { object, sql, sql_mode }: &OldText) -> Vec<String> {
+/// Why an event does not come back, if it had another time zone than the servers.
+pub(super) fn in_other_zone(text: &OldText) -> Option<String> {
+    let (zone, sql) = text.time_zone.as_ref().zip(text.sql.as_ref())?;
+    Some(format!(
+        "The event {} had time_zone '{zone}', which TOI does not carry to the other nodes. Create it again, with its \
+         times in the zone of the servers: {sql}",
+        text.object
+    ))
+}
+
+fn statements(OldText { object, sql, sql_mode, collation, .. }: &OldText) -> Vec<String> {
     let Some(sql) = sql.clone() else {
         return vec![format!("DROP {} IF EXISTS {}", object.kind.sql(), object.quoted())];
     };
-    let enter = format!("USE {}", quote_name(&object.database));
-    match sql_mode {
-        Some(mode) => {
-            vec![enter, format!("SET sql_mode = {}", quote_text(mode)), sql, "SET sql_mode = DEFAULT".to_owned()]
+    let (mut before, mut after) = (vec![format!("USE {}", quote_name(&object.database))], Vec::new());
+    for (name, value, reset) in [
+        ("sql_mode", sql_mode, "SET sql_mode = DEFAULT"),
+        // DEFAULT alone would give the servers' character set, which may be latin1.
+        ("collation_connection", collation, "SET collation_connection = DEFAULT, NAMES utf8mb4"),
+    ] {
+        if let Some(value) = value {
+            before.push(format!("SET {name} = {}", quote_text(value)));
+            after.push(reset.to_owned());
         }
-        None => vec![enter, sql],
     }
+    [before, vec![sql], after].concat()
 }

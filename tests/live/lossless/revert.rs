@@ -8,7 +8,13 @@ use crate::folders::{assert_says, in_shop};
 use crate::support::{schema, shared, trial};
 
 pub fn tests() -> Vec<Trial> {
-    CASES.iter().map(|case| trial(&format!("lossless::revert::{}", case.name), move || play(case))).collect()
+    let cases = CASES.iter().map(|case| trial(&format!("lossless::revert::{}", case.name), move || play(case)));
+    cases
+        .chain([
+            trial("lossless::revert::a_damaged_plan_is_not_skipped", a_damaged_plan_is_not_skipped),
+            trial("lossless::revert::a_damaged_kept_swap_stops_changes", a_damaged_kept_swap_stops_changes),
+        ])
+        .collect()
 }
 
 struct Case {
@@ -127,6 +133,31 @@ const CASES: &[Case] = &[
         then: ("INSERT INTO t (id) VALUES (1); SELECT n FROM shop.t", "1"),
         ..USUAL
     },
+    Case {
+        name: "program_gets_no_other_time_zone",
+        tables: "SET time_zone = '+09:00'; CREATE EVENT e ON SCHEDULE EVERY 1 DAY STARTS '2036-01-01 03:00' DO DO 0",
+        change: "DROP EVENT e",
+        refused: Some("had time_zone '+09:00'"),
+        then: ("SELECT COUNT(*) FROM mysql.event WHERE db = 'shop'", "0"),
+        ..USUAL
+    },
+    Case {
+        name: "program_keeps_its_collation",
+        tables: "SET collation_connection = latin1_bin; CREATE VIEW v AS SELECT 'ä' AS a;
+                 SET NAMES utf8mb4; CREATE VIEW w AS SELECT 'ä' AS b",
+        change: "DROP VIEW w; DROP VIEW v",
+        then: ("SELECT CONCAT_WS(' ', COLLATION(a), HEX(a), HEX(b)) FROM shop.v, shop.w", "latin1_bin E4 C3A4"),
+        ..USUAL
+    },
+    Case {
+        name: "program_fixed_since_is_not_overwritten",
+        tables: "CREATE FUNCTION f() RETURNS INT DETERMINISTIC RETURN 1",
+        change: "CREATE OR REPLACE FUNCTION f() RETURNS INT DETERMINISTIC RETURN 2",
+        later: "CREATE OR REPLACE FUNCTION f() RETURNS INT DETERMINISTIC RETURN 3",
+        refused: Some("function shop.f was altered since"),
+        then: ("SELECT shop.f()", "3"),
+        ..USUAL
+    },
 ];
 
 async fn play(case: &Case) -> Result<(), Error> {
@@ -144,5 +175,32 @@ async fn play(case: &Case) -> Result<(), Error> {
     if case.keeps_old && case.refused.is_some() {
         schema(&sandbox, &["purge", "shop.t", "--yes"]).expect_code(0);
     }
+    Ok(())
+}
+
+async fn a_damaged_plan_is_not_skipped() -> Result<(), Error> {
+    let sandbox = shared().await;
+    shop(&sandbox, "DO 0").await?;
+    for sql in ["CREATE TABLE a (id INT KEY)", "CREATE TABLE b (id INT KEY)"] {
+        in_shop(&sandbox, &["apply", "--yes", "-e", sql]).expect_code(0);
+    }
+    let respell = |words: &str| {
+        format!("UPDATE galera_schema.run SET plan = REPLACE(plan, {words}) ORDER BY started DESC LIMIT 1")
+    };
+    write(&sandbox, &respell("'TOI', 'UNHEARD'")).await?;
+    let reverted = schema(&sandbox, &["revert", "--yes"]);
+    write(&sandbox, &respell("'UNHEARD', 'TOI'")).await?;
+    assert_says(&reverted.expect_code(3), &["cannot be read"]);
+    Ok(())
+}
+
+async fn a_damaged_kept_swap_stops_changes() -> Result<(), Error> {
+    let sandbox = shared().await;
+    shop(&sandbox, "DO 0").await?;
+    in_shop(&sandbox, &["apply", "--yes", "-e", "CREATE TABLE a (id INT KEY)"]).expect_code(0);
+    write(&sandbox, "INSERT INTO galera_schema.kept_swap VALUES ('damaged', 1, NOW() + INTERVAL 1 DAY, '[')").await?;
+    let altered = in_shop(&sandbox, &["apply", "--yes", "-e", "ALTER TABLE a ADD n INT"]);
+    write(&sandbox, "DELETE FROM galera_schema.kept_swap WHERE run = 'damaged'").await?;
+    assert_says(&altered.expect_code(4), &["kept_swap is damaged"]);
     Ok(())
 }

@@ -3,15 +3,20 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::cluster::{ClusterError, Connector, Node, Session, disabled_events, snapshot_of};
-use crate::ddl::Reason;
 use crate::ddl::ast::Kind;
+use crate::ddl::{Reason, ServerProfile};
 use crate::plan::{GUARD_PREFIX, OldText, Plan, PlannedStatement};
 use crate::reason_code::ReasonCode;
 use crate::sql::{Dialect, without_secrets};
 use crate::verify::{Definition, Object, ObjectKind, SchemaSnapshot};
 use crate::wanted::Declared;
 
-pub(in crate::engine::planner) async fn keep(connector: &Connector, node: &Node, plan: &mut Plan) {
+pub(in crate::engine::planner) async fn keep(
+    connector: &Connector,
+    node: &Node,
+    profile: &ServerProfile,
+    plan: &mut Plan,
+) {
     let objects = Vec::from_iter(BTreeSet::from_iter(plan.statements.iter().flat_map(changed_by)));
     if objects.is_empty() {
         return;
@@ -32,10 +37,14 @@ pub(in crate::engine::planner) async fn keep(connector: &Connector, node: &Node,
         for object in &objects {
             let existed = today.definitions.objects.contains_key(object);
             match changed.insert(object.clone(), drops.then_some(at)) {
-                None if existed => texts.push(today.text_of(object, &changed, dialect)),
-                None | Some(Some(_)) if !drops => {
-                    texts.push(Some(OldText { object: object.clone(), sql: None, sql_mode: None }))
-                }
+                None if existed => texts.push(today.text_of(object, &changed, dialect, profile)),
+                None | Some(Some(_)) if !drops => texts.push(Some(OldText {
+                    object: object.clone(),
+                    sql: None,
+                    sql_mode: None,
+                    time_zone: None,
+                    collation: None,
+                })),
                 // The inverse of an earlier statement covers this one.
                 _ => {}
             }
@@ -73,6 +82,8 @@ struct Today {
     /// Triggers in the order in which they fire, each with its table and moment.
     triggers: Vec<(Object, String)>,
     disabled: Vec<Object>,
+    /// The collation with which a migration begins.
+    collation: Option<String>,
 }
 
 impl Today {
@@ -88,16 +99,26 @@ impl Today {
             }
         }
         triggers.retain(|(trigger, _)| !trigger.name.starts_with(GUARD_PREFIX));
-        Ok(Self { definitions, triggers, disabled: Vec::new() })
+        let collation = session.query("SELECT @@collation_connection").await?.scalar()?;
+        Ok(Self { definitions, triggers, disabled: Vec::new(), collation })
     }
 
     /// `None` for a text that is hidden, or holds a secret.
-    fn text_of(&self, object: &Object, changed: &BTreeMap<Object, Option<usize>>, dialect: Dialect) -> Option<OldText> {
+    fn text_of(
+        &self,
+        object: &Object,
+        changed: &BTreeMap<Object, Option<usize>>,
+        dialect: Dialect,
+        profile: &ServerProfile,
+    ) -> Option<OldText> {
         let Definition::Known { context, sql } = self.definitions.objects.get(object)? else { return None };
         if without_secrets(sql) != sql.as_str() {
             return None;
         }
-        let sql_mode = context.iter().find(|(name, _)| name == "sql_mode").map(|(_, mode)| mode.clone());
+        let setting = |wanted: &str| context.iter().find(|(name, _)| name == wanted).map(|(_, value)| value.clone());
+        let sql_mode = setting("sql_mode");
+        let time_zone = setting("time_zone").filter(|zone| !profile.is_in_zone(zone));
+        let collation = setting("collation_connection").filter(|own| Some(own) != self.collation.as_ref());
         let mut declared = Declared::parse(sql, dialect.with_sql_mode(sql_mode.as_deref().unwrap_or_default()))?;
         declared.is_disabled = self.disabled.contains(object);
         let mut later = self.triggers.iter().skip_while(|(trigger, _)| trigger != object);
@@ -107,6 +128,6 @@ impl Today {
             declared.set_order("PRECEDES", &next.name);
         }
         let sql = Some(declared.statement().replacen("CREATE", "CREATE OR REPLACE", 1));
-        Some(OldText { object: object.clone(), sql, sql_mode })
+        Some(OldText { object: object.clone(), sql, sql_mode, time_zone, collation })
     }
 }
