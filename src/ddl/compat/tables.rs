@@ -58,7 +58,8 @@ pub(super) fn compare(sides: &mut Sides, before: &Table, after: &Table, profile:
 /// Generated columns that only one form of the table has, and that its appliers get wrong.
 fn computed_on_one_side(sides: &mut Sides, before: &Table, after: &Table) {
     for (table, other, is_new) in [(after, before, true), (before, after, false)] {
-        for column in table.columns.iter().filter(|column| other.column_by_id(column.id).is_none()) {
+        for column in table.columns.apart_from(&other.columns).filter(|column| other.column_by_id(column.id).is_none())
+        {
             let Some(generated) = column.generated.as_ref().filter(|_| column.visibility != Visibility::System) else {
                 continue;
             };
@@ -91,7 +92,7 @@ fn in_order(sides: &mut Sides, before: &Table, after: &Table, profile: &ServerPr
             "The hidden column of a unique key over long text comes after the others, so its position changes.",
         );
     }
-    for (old, new) in before.columns.iter().zip(&after.columns) {
+    for (old, new) in before.columns.iter().zip(&after.columns).skip(before.columns.shared_with(&after.columns)) {
         if old.id == new.id {
             columns::compare(sides, old, new, profile);
             continue;

@@ -109,6 +109,9 @@ pub(crate) fn depends_on_zone(old: &ColumnType, new: &ColumnType) -> bool {
 /// bytes that are no text do not survive being read as text (10.11.19).
 pub(crate) fn may_be_misprinted(column: &Column) -> bool {
     let data_type = &column.data_type;
+    if data_type.members.is_empty() && !matches!(column.default, ColumnDefault::Literal(_)) {
+        return false;
+    }
     let four_bytes = matches!(data_type.charset.as_deref(), Some("utf8mb4" | "utf16" | "utf16le" | "utf32"));
     let default = match &column.default {
         ColumnDefault::Literal(text) if !data_type.base.is_text_or_blob() => text.as_str(),

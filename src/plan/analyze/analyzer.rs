@@ -542,7 +542,7 @@ fn parsed_texts(applied: &Applied) -> Vec<String> {
     let Some((before, after)) = applied.before.as_deref().zip(applied.after.as_deref()) else { return Vec::new() };
     let keeps_spelling = |column: &Column| is_text(&column.data_type.base) || is_bytes(&column.data_type.base);
     let parsed =
-        Values { before, after }.pairs().filter(|(old, new)| is_text(&old.data_type.base) && !keeps_spelling(new));
+        Values { before, after }.changed().filter(|(old, new)| is_text(&old.data_type.base) && !keeps_spelling(new));
     parsed.map(|(old, _)| old.name.clone()).collect()
 }
 

@@ -371,7 +371,7 @@ impl RowHistory {
         let Some(before) = &applied.before else { return self.unfilled.add_table(index, table) };
         // Added columns are not tracked across a rename of their table.
         let is_new = |column: &&Column| before.column_by_id(column.id).is_none() && after.name == before.name;
-        for column in after.columns.iter().filter(is_new).filter(|column| !column.on_update_now) {
+        for column in after.columns.apart_from(&before.columns).filter(is_new).filter(|column| !column.on_update_now) {
             self.unfilled.add_column(index, &table, column);
             if !self.is_theirs(&table, Some(&column.name)) {
                 self.added.insert((table.clone(), column.name.to_lowercase()), column.clone());

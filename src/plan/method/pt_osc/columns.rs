@@ -58,7 +58,7 @@ impl Values<'_> {
         }
         for old in self.before.columns.iter() {
             let name = &old.name;
-            if name.contains(['`', '\n']) {
+            if name.bytes().any(|byte| matches!(byte, b'`' | b'\n')) {
                 found.push(format!("The tool cannot read the name of column {}.", quote(name)));
             }
             if may_be_misprinted(old) && self.after.column_by_id(old.id).is_some_and(may_be_misprinted) {
