@@ -74,6 +74,9 @@ async fn a_replica_may_still_build_them() -> Result<(), Error> {
     let impatient = schema_under(&sandbox, "settle = '0s'\ndrain_timeout = '1s'", &dry_run()).expect_code(0).stdout;
 
     let config = quick_config(&sandbox);
+    // The estimated build must fit into `drain_timeout`.
+    let patient = std::fs::read_to_string(config.path()).unwrap().replace("\"10s\"", "\"40s\"");
+    std::fs::write(config.path(), patient).unwrap();
     let mut run = Running::start(config.path(), &apply("st_last", WIDEN));
     assert!(run.until("drain_started", 1));
     // This lock holds the replica in its build. Under READ COMMITTED it is no snapshot for which the swap must wait.
