@@ -133,7 +133,7 @@ async fn begin(
     let pacer = Pacer::new(pacing)?;
     let sender = request.client.as_ref().map(|client| client.node()).or(plan.first_to_get_it());
     let (nodes, is_part) = (Nodes::new(connector.clone(), settings, &plan.nodes, sender)?, around.is_some());
-    aside.iter().for_each(|(node, thread)| nodes.clients.disregard(node, *thread));
+    request.aside.iter().for_each(|(node, thread)| nodes.clients.disregard(node, *thread));
     let writer = match around {
         Some(around) => {
             new.plan[WITHIN] = around.run().into();
