@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::{Journal, RETRIES, back_off, is_conflict};
-use crate::cluster::ClusterError;
+use crate::cluster::{ClusterError, OWN_DATABASE};
 
 /// The steps from version 1 to the present one, each a statement with `{db}` for the journal's database. A step is never edited
 /// once it is released. It may be run twice, and it only adds, so that earlier releases can still use the journal.
@@ -88,7 +88,10 @@ impl Journal {
         if !statement.starts_with("CREATE DATABASE") {
             session.query(&enter).await?;
         }
-        session.execute(statement, Some(Duration::from_secs(60))).await.map(drop)
+        let outcome = session.execute(statement, Some(Duration::from_secs(60))).await;
+        // By its default database, a run knows that the session is no client.
+        let left = session.query(&format!("USE {OWN_DATABASE}")).await;
+        outcome.and(left).map(drop)
     }
 }
 
