@@ -20,6 +20,7 @@ use super::{
 };
 use crate::ddl::ast::Kind;
 use crate::ddl::{Lost, Moves, Reason};
+use crate::ordering::CLUSTER_HANG;
 use crate::reason_code::ReasonCode;
 use crate::text::seconds;
 
@@ -575,7 +576,8 @@ fn verdict(analysis: &Analysis, size: Size, situation: &Situation<'_>) -> Decisi
         let text = "TOI only renames the table away. Each node then deletes its files by itself, while writes go on.";
         return note(ReasonCode::DroppedNodeByNode.as_str(), text);
     }
-    analysis.methods.connections.without_hang(decision, situation, |wanted| decide(&Question { wanted, ..question }))
+    let (is_accepted, under) = (situation.accepts(CLUSTER_HANG), |wanted| decide(&Question { wanted, ..question }));
+    analysis.methods.connections.without_hang(decision, situation.wanted, is_accepted, situation.against_roll, under)
 }
 
 fn may_drop_node_by_node(analysis: &Analysis, situation: &Situation<'_>) -> bool {

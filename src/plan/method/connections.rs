@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::decide::{Decision, copied_beside};
 use crate::ddl::Reason;
 use crate::ordering::CLUSTER_HANG;
-use crate::plan::{Method, Override, Situation};
+use crate::plan::{Method, Override};
 use crate::reason_code::ReasonCode;
 use crate::sql::TableName;
 
@@ -38,19 +38,21 @@ impl Connections {
     pub(crate) fn without_hang(
         &self,
         mut decision: Decision,
-        situation: &Situation<'_>,
+        wanted: Override,
+        is_accepted: bool,
+        against_roll: Option<&str>,
         decide: impl Fn(Override) -> Decision,
     ) -> Decision {
         let Some(hang) = self.hang.as_ref().filter(|hang| hang.method == decision.method) else { return decision };
-        if situation.accepts(CLUSTER_HANG) {
+        if is_accepted {
             decision.reasons.push(hang.reason.clone());
             return decision;
         }
-        if hang.may_roll && situation.wanted == Override::Auto {
+        if hang.may_roll && wanted == Override::Auto {
             const COULD_HANG: &str = "In TOI it could hang the cluster, because clients write to a connected table.";
             let roll = decide(Override::Rsu);
             if roll.method == Method::Rsu && !roll.guarded {
-                let Some(why) = situation.against_roll else {
+                let Some(why) = against_roll else {
                     let reason = Reason::new("roll-avoids-hang", format!("{COULD_HANG} So it rolls."));
                     return Decision { reasons: vec![reason], ..roll };
                 };
