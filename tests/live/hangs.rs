@@ -37,7 +37,7 @@ async fn apply_and_status_name_the_stuck_node() -> Result<(), Error> {
         Running::start(&config, &["apply", "--yes", "--hold-before", "data-loss", "-e", "DROP TABLE app.other"]);
     assert!(run.until("paused", 1));
 
-    let locks = hold_up_the_index(n1, &[n2]).await?;
+    let locks = hold_up_the_index(&sandbox, &[n2]).await?;
     let began = Instant::now();
     assert!(run.until("hang", 1));
     let reported = began.elapsed();
@@ -74,7 +74,7 @@ async fn migrate_names_two_stuck_nodes() -> Result<(), Error> {
     let migrate = migrate.stdin(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     let started = notified(&sandbox, "started").await;
 
-    release(hold_up_the_index(n1, &[n2, n3]).await?).await;
+    release(hold_up_the_index(&sandbox, &[n2, n3]).await?).await;
     let message = notified(&sandbox, "'pc.bootstrap=YES'` on n1 only").await;
     assert_eq!(message["run"], started["run"]);
     assert_says(&schema(&sandbox, &["status"]).expect_code(4).stdout, &["(migrate) is in progress"]);
@@ -133,7 +133,8 @@ async fn notified(sandbox: &Sandbox, words: &str) -> Value {
 
 /// Sets the server's deadlock up without a race. LOCK TABLES holds a plain client's CREATE INDEX up on these nodes,
 /// until another applier has locked the child. They deadlock when the returned sessions end.
-async fn hold_up_the_index(writer: &Node, nodes: &[&Node]) -> Result<Vec<Conn>, Error> {
+async fn hold_up_the_index(sandbox: &Sandbox, nodes: &[&Node]) -> Result<Vec<Conn>, Error> {
+    let writer = &sandbox.nodes()[0];
     let mut locks = Vec::new();
     for node in nodes {
         caught_up(node).await;
@@ -143,7 +144,12 @@ async fn hold_up_the_index(writer: &Node, nodes: &[&Node]) -> Result<Vec<Conn>, 
         lock.query_drop("lock tables app.parent read").await.unwrap();
         locks.push(lock);
     }
-    writer.execute_in("app", &format!("{INDEX}; update child set n = 1")).await?;
+    writer.execute_in("app", INDEX).await?;
+    // Any other node could run into the same deadlock by chance.
+    for other in sandbox.nodes().iter().filter(|other| nodes.iter().all(|node| node.name() != other.name())) {
+        caught_up(other).await;
+    }
+    writer.execute_in("app", "update child set n = 1").await?;
     for node in nodes {
         until("an applier has changed the child", || has_changed_child(node)).await;
     }
