@@ -17,7 +17,7 @@ use crate::ddl::{self, Algorithm, Compatibility, Condition, Lock, Loss, Reason};
 use crate::dml::Chunks;
 use crate::migration::FileSummary;
 use crate::reason_code::ReasonCode;
-use crate::sql::{Dialect, ServerVersion};
+use crate::sql::{Dialect, ServerVersion, SessionSetup};
 use crate::verify::Object;
 
 /// What a statement is expected to cost. Seconds and bytes; `None` where nothing is known.
@@ -124,6 +124,13 @@ pub struct StatementSource {
     /// The tenant database that the statement's file is applied to, with a folder or `--databases`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tenant: Option<String>,
+}
+
+impl StatementSource {
+    /// The default database and the settings under which the statement is written.
+    pub(crate) fn setup(&self) -> SessionSetup {
+        SessionSetup::in_database(self.database.as_deref()).with_written(&self.session)
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

@@ -6,7 +6,7 @@ use super::printable::{one_line, printable};
 use super::track::Chunk;
 use crate::plan::script::sent::redacted;
 use crate::plan::{Plan, Route, ScriptLine, SentSql};
-use crate::sql::quote_name;
+use crate::sql::{SessionSetup, quote_name};
 
 /// A client that ran the script of a copy would swap an empty table in, and one with a secret would set `***`.
 /// `quit` is for one that ignores errors.
@@ -38,7 +38,7 @@ pub(crate) fn planned(plan: &Plan, lines: &[ScriptLine]) -> String {
         page.push_str(NOT_TO_RUN);
     }
     let writer = plan.first_to_get_it().unwrap_or("one node");
-    let mut setup = "";
+    let mut setup = SessionSetup::NONE;
     for line in lines {
         let place = match line.route {
             Route::Toi => format!("All nodes at once (TOI), from {writer}"),
@@ -52,9 +52,9 @@ pub(crate) fn planned(plan: &Plan, lines: &[ScriptLine]) -> String {
         if let Some(what) = line.later {
             comment(&mut page, &format!("Known later: {what}"));
         }
-        if !line.setup.is_empty() && line.setup != setup {
+        if ![SessionSetup::NONE, setup].contains(&&line.setup) {
             setup = &line.setup;
-            let _ = writeln!(page, "{};", printable(setup.trim_start_matches("; ")));
+            let _ = writeln!(page, "{};", printable(&setup.statements().join("; ")));
         }
         statement(&mut page, &redacted(&line.sql));
     }

@@ -11,18 +11,17 @@ use super::step::gtid::Reserved;
 use super::tool_request::ToolRequest;
 use super::trigger_cache::due::DueReloads;
 use crate::cluster::facts::Snapshots;
-use crate::cluster::{ClusterError, Session, View, quote_name};
+use crate::cluster::{ClusterError, Session, View};
 use crate::engine::runtime::active_run::ActiveRun;
 use crate::engine::runtime::pacer::Pacer;
 use crate::engine::runtime::replicas::LogPosition;
 use crate::engine::runtime::signals::Halt;
-use crate::engine::scratch::session::AS_SENT;
 use crate::event::{Event, Seconds};
 use crate::ordering::CLUSTER_HANG;
 use crate::plan::{Inflow, Plan, PlannedStatement};
 use crate::run::{Answer, Direction, Fault, FaultKind, Measured};
 use crate::server_error;
-use crate::sql::TableName;
+use crate::sql::{SessionSetup, TableName};
 use crate::verify::indexes::IndexCheck;
 
 /// The interval for polling a node while the run waits for it.
@@ -127,7 +126,7 @@ impl<'a> Context<'a> {
 
     /// Sends DDL for the journal's database from there: a replica with `replicate_do_db` goes by the default database.
     pub(crate) async fn change_journal(&mut self, sql: &str) -> Result<(), ClusterError> {
-        let enter = format!("; USE {}", self.run.writer.database());
+        let enter = SessionSetup::in_database(self.nodes.door.home());
         self.nodes.send_in_toi_from(self.nodes.writer, &enter, sql).await
     }
 
@@ -170,34 +169,23 @@ impl<'a> Context<'a> {
         self.statement(0).map_or(0, |statement| statement.index)
     }
 
-    /// Returns a statement's index in the plan, the SQL to send in this direction, and its session setup (`; USE db; SET ...`).
-    pub(crate) fn text(&self, place: usize, direction: Direction) -> Option<(usize, String, String)> {
+    /// Returns a statement's index in the plan, the SQL to send in this direction, and its session setup.
+    pub(crate) fn text(&self, place: usize, direction: Direction) -> Option<(usize, String, SessionSetup)> {
         let statement = self.statement(place)?;
         let sql = match direction {
             Direction::Forward => statement.execute.clone(),
             Direction::Back => statement.rollback.as_ref()?.sql.clone()?,
         };
-        if sql.is_empty() {
-            return None;
-        }
-        let mut before = String::new();
-        if let Some(database) = &statement.source.database {
-            before.push_str(&format!("; USE {}", quote_name(database)));
-        }
-        for set in &statement.source.session {
-            // The SET may end in a line comment, so the next statement starts on a new line.
-            before.push_str(&format!("\n; {}\n; {AS_SENT}", set.trim().trim_end_matches(';')));
-        }
-        Some((statement.index, sql, before))
+        (!sql.is_empty()).then(|| (statement.index, sql, statement.source.setup()))
     }
 
     /// Like [`Self::text`], for a node's turn in a roll. In a copy, that builds the indexes of a shadow table.
-    pub(crate) fn rolled_text(&self, place: usize, direction: Direction) -> Option<(usize, String, String)> {
+    pub(crate) fn rolled_text(&self, place: usize, direction: Direction) -> Option<(usize, String, SessionSetup)> {
         let Some(&(table, late)) = self.plan.index_builds(self.pass).get(place) else {
             return self.text(place, direction);
         };
         let settings = self.text(0, Direction::Forward).map(|(.., setup)| setup).unwrap_or_default();
-        let setup = format!("{settings}; USE {}", quote_name(&table.table.database));
+        let setup = settings.and(&SessionSetup::in_database(&*table.table.database));
         Some((table.statement, late.build(&table.shadow()), setup))
     }
 

@@ -9,7 +9,7 @@ use crate::engine::apply::door::local::on_node;
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::step::fence::Fence;
 use crate::engine::apply::step::triggers;
-use crate::engine::apply::step::write_watch::PLAIN_MODE;
+use crate::engine::apply::step::write_watch::plain_mode;
 use crate::plan::Strategy;
 use crate::plan::Watch;
 use crate::plan::facts::TableName;
@@ -79,7 +79,7 @@ impl TableLocks {
             self.fence.raise(nodes, &watch).await?;
             for node in (0..nodes.len()).filter(|_| !is_fenced) {
                 for trigger in &watch.triggers {
-                    match on_node(nodes, node, PLAIN_MODE, &trigger.create, None).await {
+                    match on_node(nodes, node, &plain_mode(), &trigger.create, None).await {
                         // A read-only node needs no fence.
                         Err(error) if error.is_read_only() => {}
                         made => made?,

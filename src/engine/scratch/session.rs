@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::lock_free;
 use crate::cluster::{ClusterError, Connector, Node, Session, quote_text};
 use crate::plan::beyond_reading;
-use crate::sql::{Cursor, Dialect, UNSAFE_CHARSETS, tokens};
+use crate::sql::{AS_SENT, Cursor, Dialect, UNSAFE_CHARSETS, tokens};
 use crate::verify::SYSTEM_DATABASES;
 
 /// How long one statement may take; on empty tables it takes milliseconds.
@@ -25,9 +25,6 @@ pub(crate) async fn on_trial(connector: &Connector, node: &Node) -> Result<Sessi
     still_on_trial(&mut session).await?;
     Ok(session)
 }
-
-/// Resets the session to UTF-8 after a migration's SETs, because SQL is sent in UTF-8 whatever the file's encoding.
-pub(crate) const AS_SENT: &str = "SET SESSION character_set_client = utf8mb4, SESSION character_set_results = utf8mb4";
 
 /// Restores the safety settings of a trial session, after a SET of the migration may have changed them.
 pub(crate) async fn still_on_trial(session: &mut Session) -> Result<(), ClusterError> {

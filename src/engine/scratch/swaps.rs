@@ -17,7 +17,7 @@ use crate::plan::script::passes::{desync, emptied};
 use crate::plan::{Analysis, Method, Plan, ShadowTable};
 use crate::run::Answer;
 use crate::server_error;
-use crate::sql::{Dialect, hex_text};
+use crate::sql::{Dialect, SessionSetup, hex_text};
 
 /// Finds the first swap that fails. Returns the place of its first statement in `analyses`, and a sentence on why.
 /// The swaps before it get their scripts.
@@ -65,7 +65,7 @@ pub(crate) async fn first_failure(
                 return Ok(Some((first, rehearsal.scratch.real(&why))));
             }
             let real = |line: ScriptLine| ScriptLine {
-                setup: rehearsal.scratch.real(&line.setup.replace(&sequence.migration_setup, "")),
+                setup: line.setup.without(&sequence.migration_setup).renamed(|text| rehearsal.scratch.real(text)),
                 sql: rehearsal.scratch.real(&line.sql),
                 ..line
             };
@@ -117,11 +117,11 @@ fn on_copies(rehearsal: &Rehearsal, tables: &[ShadowTable], dialect: Dialect) ->
 }
 
 /// The setup that gives another session those settings of this one which a shadow table lets a migration change.
-async fn settings_of(session: &mut Session) -> Result<String, ClusterError> {
-    let mut setup = String::new();
+async fn settings_of(session: &mut Session) -> Result<SessionSetup, ClusterError> {
+    let mut setup = SessionSetup::default();
     for name in ["sql_mode", "time_zone", "collation_connection"] {
         let value: String = session.query(&format!("SELECT @@{name}")).await?.scalar()?.unwrap_or_default();
-        setup += &format!("; SET SESSION {name} = {}", hex_text(&value));
+        setup = setup.set(&format!("{name} = {}", hex_text(&value)));
     }
     Ok(setup)
 }
@@ -140,9 +140,8 @@ async fn play(sequence: &Sequence<'_>, site: &mut Copies) -> Result<Option<Strin
         site.why = "Adds a foreign key to the table itself.";
         for link in table.late_links_to_itself() {
             sequence.link_to_itself(site, table, link).await?;
-            site.script.extend(
-                link.missed_cascades(&table.shadow()).map(|sql| ScriptLine::new(Route::Rows, site.why, "", &sql)),
-            );
+            site.script
+                .extend(link.missed_cascades(&table.shadow()).map(|sql| ScriptLine::new(Route::Rows, site.why, &sql)));
         }
     }
     let builds =
@@ -205,31 +204,32 @@ struct Copies {
 }
 
 impl Copies {
-    async fn send(&mut self, route: Route, setup: &str, sql: &str) -> Result<(), Halt> {
+    async fn send(&mut self, route: Route, setup: &SessionSetup, sql: &str) -> Result<(), Halt> {
         // A run takes a new session for each statement.
         self.sender.query("SET NAMES utf8mb4, sql_mode = DEFAULT, time_zone = DEFAULT, foreign_key_checks = 1").await?;
         self.sender.query_all(&format!("DO 0{setup}")).await?;
         self.sender.execute(sql, Some(LIMIT)).await?;
-        self.script.push(ScriptLine::new(route, self.why, setup, sql));
+        self.script.push(ScriptLine::new(route, self.why, sql).under(setup));
         Ok(())
     }
 
-    fn note_backfill(&mut self, setup: &str, table: &ShadowTable) {
+    fn note_backfill(&mut self, setup: &SessionSetup, table: &ShadowTable) {
         let (rows, bound) = (&table.rows, any_key(&table.rows.parts));
         let range = rows.rows_to_copy(Some(&bound), &bound, &[]);
         let chunk = if rows.keyless.is_some() { rows.insert_missing(&range) } else { vec![rows.insert_all(&range)] };
         let why = "Copies the rows. Then checksums prove that both tables are equal.";
-        self.script.extend(chunk.iter().map(|sql| ScriptLine::new(Route::Rows, why, setup, sql).later(EACH_CHUNK)));
+        self.script
+            .extend(chunk.iter().map(|sql| ScriptLine::new(Route::Rows, why, sql).under(setup).later(EACH_CHUNK)));
     }
 
     fn note_counter_and_statistics(&mut self, table: &ShadowTable) {
         if table.keeps_counter {
             let sql = format!("ALTER TABLE {} AUTO_INCREMENT = ?", table.shadow().quoted());
-            let line = ScriptLine::new(Route::Local, "Carries the counter over.", "", &sql);
+            let line = ScriptLine::new(Route::Local, "Carries the counter over.", &sql);
             self.script.push(line.later("The table's counter, if it is ahead."));
         }
         let why = "Gives the shadow table statistics. Those in `mysql`.`*_stats` are copied too.";
-        self.script.push(ScriptLine::new(Route::Local, why, "", &table.analyze()));
+        self.script.push(ScriptLine::new(Route::Local, why, &table.analyze()));
     }
 }
 
@@ -248,20 +248,20 @@ impl Site for Copies {
         Ok(&mut self.observer)
     }
 
-    async fn everywhere(&mut self, setup: &str, sql: &str) -> Result<(), Halt> {
+    async fn everywhere(&mut self, setup: &SessionSetup, sql: &str) -> Result<(), Halt> {
         self.send(Route::Toi, setup, sql).await
     }
 
-    async fn on_node(&mut self, _: usize, setup: &str, sql: &str, _: Option<Infallible>) -> Result<(), Halt> {
+    async fn on_node(&mut self, _: usize, setup: &SessionSetup, sql: &str, _: Option<Infallible>) -> Result<(), Halt> {
         self.send(Route::Local, setup, sql).await
     }
 
     async fn drop_trigger(&mut self, _: usize, database: &str, name: &str, _: Option<Infallible>) -> Result<(), Halt> {
         let trigger = format!("{}.{}", quote_name(database), quote_name(name));
         if let Some(table) = table_with_later_triggers(&mut self.observer, database, name).await? {
-            self.script.push(ScriptLine::new(Route::Local, self.why, "", &emptied(&trigger, &table.quoted())));
+            self.script.push(ScriptLine::new(Route::Local, self.why, &emptied(&trigger, &table.quoted())));
         }
-        self.send(Route::Local, "", &format!("DROP TRIGGER IF EXISTS {trigger}")).await
+        self.send(Route::Local, SessionSetup::NONE, &format!("DROP TRIGGER IF EXISTS {trigger}")).await
     }
 
     async fn next_gtid(&mut self) -> Result<Option<Infallible>, ClusterError> {

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::dml::Chunks;
-use crate::sql::{Dialect, ServerVersion, tokens};
+use crate::sql::{Dialect, ServerVersion, SessionSetup, tokens};
 
 /// How a statement reaches the nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -24,8 +24,8 @@ pub struct ScriptLine {
     pub(crate) route: Route,
     /// A sentence on what the statement is for.
     pub(crate) why: String,
-    /// The session setup, `; USE ..; SET ..`, without the migration's own settings.
-    pub(crate) setup: String,
+    /// Without the migration's own settings.
+    pub(crate) setup: SessionSetup,
     /// Empty where only `later` can be said.
     pub(crate) sql: String,
     /// Sentences on what only the run will know. In `sql`, that is `?`.
@@ -33,8 +33,12 @@ pub struct ScriptLine {
 }
 
 impl ScriptLine {
-    pub(crate) fn new(route: Route, why: &str, setup: &str, sql: &str) -> Self {
-        Self { route, why: why.to_owned(), setup: setup.to_owned(), sql: sql.to_owned(), later: None }
+    pub(crate) fn new(route: Route, why: &str, sql: &str) -> Self {
+        Self { route, why: why.to_owned(), setup: SessionSetup::default(), sql: sql.to_owned(), later: None }
+    }
+
+    pub(crate) fn under(self, setup: &SessionSetup) -> Self {
+        Self { setup: setup.clone(), ..self }
     }
 
     pub(crate) fn later(self, what: &'static str) -> Self {
@@ -49,14 +53,14 @@ pub(crate) fn any_key(parts: &Chunks) -> Vec<String> {
     vec!["?".to_owned(); parts.key.len()]
 }
 
-/// The default database that a session setup of this program's leaves, if it names one.
-pub(crate) fn database_after(setup: &str) -> Option<String> {
-    if !setup.contains("USE `") {
+/// The default database that a request of this program's leaves, if it names one.
+pub(crate) fn database_after(sql: &str) -> Option<String> {
+    if !sql.contains("USE `") {
         return None;
     }
     let dialect = Dialect::new(ServerVersion::new(10, 11, 0));
-    tokens(setup, dialect).rsplit(|token| token.is_punct(b';')).find_map(|statement| match statement {
-        [verb, name] if verb.is_word(setup, "USE") => Some(String::from(&*name.unquoted(setup, dialect))),
+    tokens(sql, dialect).rsplit(|token| token.is_punct(b';')).find_map(|statement| match statement {
+        [verb, name] if verb.is_word(sql, "USE") => Some(String::from(&*name.unquoted(sql, dialect))),
         _ => None,
     })
 }

@@ -1,6 +1,6 @@
 //! Lists the statements that a plan will send, pass by pass.
 
-use super::line::{EACH_CHUNK, Route, ScriptLine, any_key, database_after};
+use super::line::{EACH_CHUNK, Route, ScriptLine, any_key};
 use super::spellings::spelled;
 use crate::ddl::ast::Kind;
 use crate::ddl::parse;
@@ -10,7 +10,7 @@ use crate::plan::{
     Execution, GUARD_PREFIX, GuardObject, Method, Plan, PlannedStatement, SWAP_BACK_TABLE_PREFIX, ShadowColumn,
     filled_with_rows,
 };
-use crate::sql::{Dialect, TableName, dialect_after, quote_account, quote_name, quote_text};
+use crate::sql::{Dialect, SessionSetup, TableName, dialect_after, quote_account, quote_text};
 
 /// The script of a plan that still has its secrets. Without a `graph`, no statement names its connected tables.
 pub(crate) fn script(plan: &Plan, graph: Option<TableGraph>) -> Vec<ScriptLine> {
@@ -21,7 +21,7 @@ pub(crate) fn script(plan: &Plan, graph: Option<TableGraph>) -> Vec<ScriptLine> 
     script.reach(usize::MAX);
     if script.lines.iter().any(|line| line.route == Route::Local && line.sql.contains(GUARD_PREFIX)) {
         let why = "Removes the temporary triggers from a backup that is restored later.";
-        let line = ScriptLine::new(Route::Local, why, "", &format!("DROP TRIGGER IF EXISTS ?.`{GUARD_PREFIX}?`"));
+        let line = ScriptLine::new(Route::Local, why, &format!("DROP TRIGGER IF EXISTS ?.`{GUARD_PREFIX}?`"));
         script.lines.push(line.later("Once for each, where a node has a binary log."));
     }
     script.lines
@@ -33,7 +33,7 @@ pub(crate) fn desync(is_on: bool) -> ScriptLine {
         true => ("A node's turn begins: it is drained.", "ON"),
         false => ("The node has caught up, and goes back into rotation. Then the next one has its turn.", "OFF"),
     };
-    ScriptLine::new(Route::Local, why, "", &format!("SET GLOBAL wsrep_desync = {word}"))
+    ScriptLine::new(Route::Local, why, &format!("SET GLOBAL wsrep_desync = {word}"))
 }
 
 /// The statement that makes a trigger an empty one, and the last of its table. Both names are quoted.
@@ -67,14 +67,18 @@ impl Script<'_> {
         let passed = plan.statements[..self.reached].last().map_or(0, |it| it.index);
         for watch in plan.statements[self.reached..].iter().flat_map(|it| &it.watches) {
             if watch.from > passed && watch.from <= last.index {
-                self.create(Route::Local, "Records or rejects the writes of clients meanwhile.", "", &watch.triggers);
+                self.create(
+                    Route::Local,
+                    "Records or rejects the writes of clients meanwhile.",
+                    SessionSetup::NONE,
+                    &watch.triggers,
+                );
             }
         }
         let ending = || statements.iter().flat_map(|it| &it.watches);
         for update in ending().filter_map(|watch| watch.replay.as_ref()).flat_map(|replay| &replay.updates) {
             let sql = update.parts.statement_on(&update.sql, &[any_key(&update.parts)]);
-            let line =
-                ScriptLine::new(Route::Rows, "Repeats a backfill on the rows that clients have written.", "", &sql);
+            let line = ScriptLine::new(Route::Rows, "Repeats a backfill on the rows that clients have written.", &sql);
             self.lines.push(line.later("Their keys, if there are any."));
         }
         if first.method() == Method::Rsu {
@@ -91,8 +95,8 @@ impl Script<'_> {
     fn reach(&mut self, index: usize) {
         while let Some(statement) = self.plan.statements.get(self.reached).filter(|it| it.index <= index) {
             for step in &statement.source.steps {
-                let setup = enter(step.database.as_deref());
-                self.lines.push(ScriptLine::new(Route::Session, &origin(statement), &setup, &step.sql));
+                let setup = SessionSetup::in_database(step.database.as_deref());
+                self.lines.push(ScriptLine::new(Route::Session, &origin(statement), &step.sql).under(&setup));
             }
             self.reached += 1;
         }
@@ -101,7 +105,7 @@ impl Script<'_> {
     fn statement(&mut self, statement: &PlannedStatement) {
         self.reach(statement.index);
         self.dialect = dialect_after(&statement.source.session, self.plan.dialect());
-        let line = |route| ScriptLine::new(route, &origin(statement), &setup(statement), &statement.execute);
+        let line = |route| ScriptLine::new(route, &origin(statement), &statement.execute).under(&setup(statement));
         match &statement.execution {
             Execution::Toi { .. } => self.everywhere(statement, line(Route::Toi)),
             Execution::Rsu { .. } => self.add(line(Route::Rsu)),
@@ -129,7 +133,7 @@ impl Script<'_> {
             }
             _ if statement.drops_node_by_node() => {
                 let sql = format!("DROP TABLE IF EXISTS ?.`{AWAITING_DROP}?`");
-                let drop = ScriptLine::new(Route::Local, "Deletes the files without a stall.", "", &sql);
+                let drop = ScriptLine::new(Route::Local, "Deletes the files without a stall.", &sql);
                 self.add_spelled(line.later("The number in the name to which the table is renamed."), false, true);
                 self.lines.push(drop.later("That name."));
             }
@@ -145,7 +149,7 @@ impl Script<'_> {
         const GUARDS: &str = "Rejects the writes that only one of the two schemas can hold.";
         const UNGUARDS: &str = "Removes the guards.";
         let conversions = |why: &str, value: &str| {
-            ScriptLine::new(Route::Local, why, "", &format!("SET GLOBAL slave_type_conversions = {value}"))
+            ScriptLine::new(Route::Local, why, &format!("SET GLOBAL slave_type_conversions = {value}"))
         };
         let window = statements.iter().find_map(|it| it.conversion_window());
         let guards = Vec::from_iter(statements.iter().filter_map(|it| Some((setup(it), it.guards()?))));
@@ -156,8 +160,7 @@ impl Script<'_> {
             self.create(Route::Local, GUARDS, setup, &guards.triggers);
         }
         if self.plan.writer.as_ref().is_some_and(|writer| writer.read_only_standby.is_some()) {
-            let line =
-                ScriptLine::new(Route::Local, "Lets the standby take the writes.", "", "SET GLOBAL read_only = ?");
+            let line = ScriptLine::new(Route::Local, "Lets the standby take the writes.", "SET GLOBAL read_only = ?");
             self.lines.push(line.later("Only before and after the writer's turn."));
         }
         self.lines.push(desync(true));
@@ -166,7 +169,7 @@ impl Script<'_> {
         }
         for (setup, guards) in &guards {
             for trigger in &guards.local {
-                let line = ScriptLine::new(Route::Local, GUARDS, setup, &trigger.create);
+                let line = ScriptLine::new(Route::Local, GUARDS, &trigger.create).under(setup);
                 self.add(line.later("Which node is the last. That one needs none."));
             }
         }
@@ -177,13 +180,13 @@ impl Script<'_> {
         self.drop_triggers(UNGUARDS, guards.iter().flat_map(|(_, it)| it.triggers.iter().chain(&it.local)).rev());
         for table in guards.iter().flat_map(|(_, it)| &it.tables) {
             let sql = format!("DROP TABLE IF EXISTS {}", TableName::new(&table.database, &table.name).quoted());
-            self.add(ScriptLine::new(Route::Toi, UNGUARDS, "", &sql));
+            self.add(ScriptLine::new(Route::Toi, UNGUARDS, &sql));
         }
     }
 
     fn shadow_column(&mut self, statement: &PlannedStatement, change: &ShadowColumn) {
         let setup = setup(statement);
-        let line = |route, why: &str, sql: &str| ScriptLine::new(route, why, &setup, sql);
+        let line = |route, why: &str, sql: &str| ScriptLine::new(route, why, sql).under(&setup);
         self.add(line(Route::Toi, &format!("{} Adds the shadow column.", origin(statement)), &change.add));
         self.lines.push(chunk(line(Route::Rows, "Fills it.", &change.fill), &change.parts));
         self.create(Route::Local, "Keeps both columns equal.", &setup, &change.triggers);
@@ -212,9 +215,9 @@ impl Script<'_> {
         }
     }
 
-    fn create(&mut self, route: Route, why: &str, setup: &str, objects: &[GuardObject]) {
+    fn create(&mut self, route: Route, why: &str, setup: &SessionSetup, objects: &[GuardObject]) {
         for object in objects {
-            self.add(ScriptLine::new(route, why, setup, &object.create));
+            self.add(ScriptLine::new(route, why, &object.create).under(setup));
         }
     }
 
@@ -227,14 +230,14 @@ impl Script<'_> {
     }
 
     fn drop_trigger(&mut self, why: &str, trigger: &TableName, table: &str) {
-        let line = |sql: &str| ScriptLine::new(Route::Local, why, "", sql);
+        let line = |sql: &str| ScriptLine::new(Route::Local, why, sql);
         let name = trigger.quoted();
         self.lines.push(line(&emptied(&name, table)).later("It is skipped if this is the last trigger of its table."));
         self.add(line(&format!("DROP TRIGGER IF EXISTS {name}")));
     }
 
     fn unknown(&mut self, route: Route, statement: &PlannedStatement, what: &'static str) {
-        self.lines.push(ScriptLine::new(route, &origin(statement), "", "").later(what));
+        self.lines.push(ScriptLine::new(route, &origin(statement), "").later(what));
     }
 
     /// Adds a statement that this program has written, or one that does not run in TOI.
@@ -244,7 +247,7 @@ impl Script<'_> {
 
     fn add_spelled(&mut self, mut line: ScriptLine, is_own: bool, renames_away: bool) {
         if let Some(graph) = &mut self.graph {
-            let ddl = Ddl::new(&line.sql, self.dialect, database_after(&line.setup).as_deref(), graph.server);
+            let ddl = Ddl::new(&line.sql, self.dialect, line.setup.database(), graph.server);
             let kind = parse(&line.sql, self.dialect).kind;
             if line.route == Route::Toi && can_hang(kind) {
                 line.sql = spelled(graph, &ddl, is_own, renames_away).unwrap_or(line.sql);
@@ -269,10 +272,6 @@ fn origin(statement: &PlannedStatement) -> String {
     format!("Statement {}, {}:{}.", statement.index, statement.source.file, statement.source.line)
 }
 
-fn setup(statement: &PlannedStatement) -> String {
-    enter(statement.source.database.as_deref())
-}
-
-fn enter(database: Option<&str>) -> String {
-    database.map_or_else(String::new, |name| format!("; USE {}", quote_name(name)))
+fn setup(statement: &PlannedStatement) -> SessionSetup {
+    SessionSetup::in_database(statement.source.database.as_deref())
 }

@@ -15,7 +15,7 @@ use crate::engine::runtime::replicas::has_readers;
 use crate::engine::runtime::shadow_table::old_tables::exists;
 use crate::engine::runtime::shadow_table::sequence::enter;
 use crate::ordering::{AWAITING_DROP, DISCARDED, Form};
-use crate::sql::TableName;
+use crate::sql::{SessionSetup, TableName};
 
 /// Files of up to so many bytes are deleted in about the time that a RENAME takes.
 const SMALL: u64 = 16 << 20;
@@ -121,7 +121,7 @@ pub(crate) async fn drop_on_each_node(nodes: &mut Nodes, reserved: Option<Reserv
 }
 
 /// Drops a table of this program's own between two passes, after the session `setup`.
-pub(crate) async fn drop_table(nodes: &mut Nodes, setup: &str, table: &TableName) -> Result<(), ClusterError> {
+pub(crate) async fn drop_table(nodes: &mut Nodes, setup: &SessionSetup, table: &TableName) -> Result<(), ClusterError> {
     let sql = format!("DROP TABLE IF EXISTS {}", table.quoted());
     let Some(ordered) = if_large(nodes, Request::own(&sql)).await? else {
         return nodes.send_in_toi_from(nodes.writer, setup, &sql).await;

@@ -16,7 +16,7 @@ use crate::engine::apply::step::gtid::{Gtid, log_next};
 use crate::engine::runtime::shadow_table::own_triggers;
 use crate::plan::Route;
 use crate::server_error;
-use crate::sql::{Dialect, quote_name};
+use crate::sql::{Dialect, SessionSetup, quote_name};
 
 const NO_WAIT: &str = "SET SESSION lock_wait_timeout = 0, innodb_lock_wait_timeout = 0, max_statement_time = 0";
 /// The pause between two attempts. A failed one holds nobody up, and a busy table is free for moments only.
@@ -29,7 +29,7 @@ const LIMIT: Duration = Duration::from_secs(3600);
 /// A no-op that still reaches the binary log. It brings the nodes' GTID positions level, and tests privileges.
 pub(crate) const NOTHING: &str = "DROP TRIGGER IF EXISTS galera_schema.no_change";
 
-/// Runs `sql` on one node, after the session setup `before` (`; USE ..; SET ..`). Without a `gtid` it stays out of the
+/// Runs `sql` on one node, after the session setup `before`. Without a `gtid` it stays out of the
 /// binary log. The statement is a part of a step on each node, which [`Nodes::end_step`] ends.
 ///
 /// # Errors
@@ -37,7 +37,7 @@ pub(crate) const NOTHING: &str = "DROP TRIGGER IF EXISTS galera_schema.no_change
 pub(crate) async fn on_node(
     nodes: &mut Nodes,
     node: usize,
-    before: &str,
+    before: &SessionSetup,
     sql: &str,
     gtid: Option<Gtid>,
 ) -> Result<(), ClusterError> {
@@ -50,7 +50,7 @@ pub(crate) async fn on_node(
 pub(crate) async fn without_effect(
     nodes: &mut Nodes,
     node: usize,
-    before: &str,
+    before: &SessionSetup,
     sql: &str,
     gtid: Option<Gtid>,
     patience: Duration,
@@ -65,7 +65,7 @@ pub(crate) async fn trial_session(nodes: &Nodes, node: usize) -> Result<Session,
 }
 
 struct LocalDdl<'a> {
-    before: &'a str,
+    before: &'a SessionSetup,
     sql: &'a str,
     gtid: Option<Gtid>,
     /// It must not arrive after another process has taken the run over.

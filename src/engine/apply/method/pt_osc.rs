@@ -25,7 +25,7 @@ use crate::event::Event;
 use crate::plan::{COPY_TOOL, TableCopy, Values, against_mode};
 use crate::run::{Answer, Direction, Fault, FaultKind};
 use crate::server_error;
-use crate::sql::without_secrets;
+use crate::sql::{SessionSetup, without_secrets};
 use crate::text::shell_word;
 
 /// The interval for polling the sessions and leftovers of pt-osc.
@@ -114,7 +114,13 @@ impl<'a> PtOsc<'a> {
         }
         // ANALYZE first: without statistics, the server would choose wrong indexes for the new table.
         cx.without_purge(async |cx| {
-            toi::send(cx, statement, names.swap(), &format!("; ANALYZE TABLE {}", names.full(&names.new))).await
+            toi::send(
+                cx,
+                statement,
+                names.swap(),
+                &SessionSetup::NONE.then(format!("ANALYZE TABLE {}", names.full(&names.new))),
+            )
+            .await
         })
         .await
     }
@@ -189,8 +195,8 @@ impl Source {
     }
 
     /// The session setup for row checks: the migration's `sql_mode`.
-    fn session(&self) -> String {
-        format!("; SET SESSION sql_mode = '{}'", self.sql_mode)
+    fn session(&self) -> SessionSetup {
+        SessionSetup::NONE.set(&format!("sql_mode = '{}'", self.sql_mode))
     }
 
     /// The session variables under which pt-osc copies rows, so that it stores what the migration's ALTER TABLE would.

@@ -23,7 +23,7 @@ use crate::plan::facts::TableName;
 use crate::plan::{AfterDrainTimeout, NOT_IN_BINLOG};
 use crate::run::{Answer, Begun, Direction};
 use crate::server_error;
-use crate::sql::without_secrets;
+use crate::sql::{SessionSetup, without_secrets};
 
 /// How long the DDL waits for a lock in RSU, in seconds. While it waits, the provider is paused.
 const LOCK_WAIT_SECONDS: u64 = 5;
@@ -390,8 +390,13 @@ fn is_guarded(cx: &Context<'_>) -> bool {
     cx.statements().iter().any(|statement| statement.guards().is_some())
 }
 
-/// Opens the RSU session for the statement at `place`, with short lock timeouts and its GTID. `before` is its `; USE ..; SET ..`.
-async fn dedicated(cx: &Context<'_>, node: usize, place: usize, before: &str) -> Result<Session, ClusterError> {
+/// Opens the RSU session for the statement at `place`, with short lock timeouts and its GTID.
+async fn dedicated(
+    cx: &Context<'_>,
+    node: usize,
+    place: usize,
+    before: &SessionSetup,
+) -> Result<Session, ClusterError> {
     let mut session = cx.nodes.session(node).await?;
     session
         .query_all(&format!(

@@ -16,6 +16,7 @@ use crate::engine::apply::step::guards::{self, guard_triggers, is_among};
 use crate::engine::apply::trigger_cache;
 use crate::plan::{Execution, GUARD_PREFIX, PlannedStatement, RowWork, ShadowColumn, Sweep};
 use crate::run::{Answer, Direction, Fault, FaultKind};
+use crate::sql::SessionSetup;
 
 /// The interval for polling the process list for statements on the hidden column.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -37,7 +38,7 @@ pub(crate) struct ShadowColumnDriver<'a> {
     statement: &'a PlannedStatement,
     change: &'a ShadowColumn,
     /// The session setup (`USE`, `SET`) that is sent before each statement.
-    before: String,
+    before: SessionSetup,
 }
 
 impl<'a> ShadowColumnDriver<'a> {

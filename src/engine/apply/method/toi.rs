@@ -19,7 +19,7 @@ use crate::ordering::Form;
 use crate::plan::{PlannedStatement, Route, WRITE_STALL};
 use crate::run::{Answer, Direction, Fault, FaultKind};
 use crate::server_error;
-use crate::sql::{quote_name, without_secrets};
+use crate::sql::{SessionSetup, without_secrets};
 
 const PROGRESS: Duration = Duration::from_millis(500);
 /// The longest interval for polling whether a node has finished the statement. The first polls come sooner.
@@ -98,13 +98,13 @@ pub(super) async fn send_in_batch(cx: &mut Context<'_>, statement: &PlannedState
     triggers::ended_everywhere(cx, statement.index, started, outcome, true)
 }
 
-/// Sends SQL in TOI, and waits until every node has finished it. `before` is session setup (`; USE ..; SET ..`), or empty.
-pub(crate) async fn send(cx: &mut Context<'_>, statement: usize, sql: String, before: &str) -> Answer {
+/// Sends SQL in TOI, and waits until every node has finished it.
+pub(crate) async fn send(cx: &mut Context<'_>, statement: usize, sql: String, before: &SessionSetup) -> Answer {
     deliver(cx, statement, in_migration(cx, &sql), Via::Run(before), true).await
 }
 
 /// Like [`send`] but without events, for a statement that only prepares or cleans up.
-pub(crate) async fn send_quietly(cx: &mut Context<'_>, statement: usize, sql: String, before: &str) -> Answer {
+pub(crate) async fn send_quietly(cx: &mut Context<'_>, statement: usize, sql: String, before: &SessionSetup) -> Answer {
     deliver(cx, statement, in_migration(cx, &sql), Via::Run(before), false).await
 }
 
@@ -117,7 +117,7 @@ fn in_migration<'r, 'p: 'r>(cx: &Context<'p>, sql: &'r str) -> Request<'r> {
 #[derive(Clone)]
 enum Via<'a> {
     /// A new one, with this setup.
-    Run(&'a str),
+    Run(&'a SessionSetup),
     Migration,
     /// The migration's, for a later statement of a batch.
     Batch(&'a PlannedStatement),
@@ -186,12 +186,13 @@ impl Sender {
 /// The session of the migration, ready for the statement of the pass.
 async fn of_migration(cx: &mut Context<'_>) -> Result<Sender, ClusterError> {
     let statement = cx.statement(0);
-    let mut open = MigrationSession::take_for(cx, statement, &[SAVE_LIMITS, &reaches_all_query("")]).await?;
+    let mut open =
+        MigrationSession::take_for(cx, statement, &[SAVE_LIMITS, &reaches_all_query(SessionSetup::NONE)]).await?;
     if let Some(statement) = statement {
         open.reach(cx, statement).await?;
     }
     open.session.query(SAVE_LIMITS).await?;
-    reaches_all(&mut open.session, "").await?;
+    reaches_all(&mut open.session, SessionSetup::NONE).await?;
     Ok(Sender::Migration(open))
 }
 
@@ -244,9 +245,7 @@ async fn execute(
             Box::pin(sparing).await.map_err(not_sent)?
         }
     };
-    // A replica with `replicate_do_db` goes by the default database.
-    let database = request.source.and_then(|source| source.database.as_deref());
-    let enter = database.map_or_else(String::new, |name| format!("; USE {}", quote_name(name)));
+    let enter = SessionSetup::in_database(request.source.and_then(|source| source.database.as_deref()));
     let mut senders = senders_of(&ordered, &via, &enter).into_iter();
     let mut announced = None;
     let mut why_not = "It takes several statements, and the client's privileges for them are unknown.".to_owned();
@@ -339,7 +338,7 @@ fn would_stall(statement: usize, why: &str) -> Answer {
 }
 
 /// The sessions that may send a statement, in the order in which they are tried. `enter` is its USE.
-fn senders_of<'a>(ordered: &Ordered, via: &Via<'a>, enter: &'a str) -> Vec<Via<'a>> {
+fn senders_of<'a>(ordered: &Ordered, via: &Via<'a>, enter: &'a SessionSetup) -> Vec<Via<'a>> {
     match (ordered.form(), via) {
         (Some(Form::Steps { .. }), Via::Client(client)) if !client.is_entitled => Vec::new(),
         (Some(Form::Steps { .. }), Via::Migration | Via::Batch(_) | Via::Client(_)) => vec![Via::Run(enter)],
@@ -427,14 +426,14 @@ async fn wait_for_all_nodes(cx: &mut Context<'_>, statement: usize, needed: Dura
     Ok(())
 }
 
-async fn session(cx: &Context<'_>, before: &str) -> Result<Session, ClusterError> {
+async fn session(cx: &Context<'_>, before: &SessionSetup) -> Result<Session, ClusterError> {
     let mut session = cx.nodes.on_writer().await?;
     reaches_all(&mut session, before).await?;
     cx.nodes.tie_to_lease(&mut session).await?;
     Ok(session)
 }
 
-fn reaches_all_query(before: &str) -> String {
+fn reaches_all_query(before: &SessionSetup) -> String {
     // No `max_statement_time`: it would end the statement on one node only. The SELECT comes last, to catch a migration that has
     // switched replication or TOI off.
     format!(
@@ -443,8 +442,8 @@ fn reaches_all_query(before: &str) -> String {
     )
 }
 
-/// Sets a session to TOI and runs the setup `before` (`; USE ..; SET ..`). Fails if its DDL would then not replicate.
-async fn reaches_all(session: &mut Session, before: &str) -> Result<(), ClusterError> {
+/// Sets a session to TOI and runs the setup `before`. Fails if its DDL would then not replicate.
+async fn reaches_all(session: &mut Session, before: &SessionSetup) -> Result<(), ClusterError> {
     let sets = session.query_all(&reaches_all_query(before)).await?;
     let reaches_all: Option<bool> = sets.last().map(crate::cluster::Rows::scalar).transpose()?.flatten();
     if reaches_all != Some(true) {

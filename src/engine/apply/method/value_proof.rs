@@ -8,6 +8,7 @@ use crate::engine::planner::samples;
 use crate::plan::{Inflow, LateCheck};
 use crate::run::{Fault, FaultKind};
 use crate::server_error;
+use crate::sql::SessionSetup;
 
 /// The timeout of a full-table check query. It is all but unlimited, because hours of copying depend on the answer.
 pub(super) const PROVE_WITHIN: Duration = Duration::from_secs(24 * 3600);
@@ -21,7 +22,7 @@ pub(super) fn not_begun(found: &str) -> Fault {
 /// Runs row checks, and describes the rows found by the first one that finds any. `before` sets up the session.
 pub(super) async fn rows_in_the_way(
     cx: &Context<'_>,
-    before: &str,
+    before: &SessionSetup,
     checks: impl IntoIterator<Item = &LateCheck>,
 ) -> Result<Option<String>, ClusterError> {
     for check in checks {
@@ -78,7 +79,7 @@ impl Mismatch {
 /// `Values::checksums`, and `before` its session setup.
 pub(super) async fn compare_copy(
     cx: &Context<'_>,
-    before: &str,
+    before: &SessionSetup,
     checksums: &str,
     columns: &[impl AsRef<str>],
 ) -> Result<Option<Mismatch>, ClusterError> {
@@ -99,7 +100,7 @@ pub(super) async fn compare_copy(
 }
 
 /// Runs a full-table query on the writer, in a snapshot with all of the cluster's commits. `before` is the session setup.
-pub(super) async fn ask_all_rows(cx: &Context<'_>, before: &str, sql: &str) -> Result<Rows, ClusterError> {
+pub(super) async fn ask_all_rows(cx: &Context<'_>, before: &SessionSetup, sql: &str) -> Result<Rows, ClusterError> {
     /// The query is retried, because any TOI DDL on one of its tables aborts it.
     const TRIES: u32 = 3;
     let mut session = reader(cx, before).await?;
@@ -115,7 +116,7 @@ pub(super) async fn ask_all_rows(cx: &Context<'_>, before: &str, sql: &str) -> R
 }
 
 /// A session on the writer in which each query has a snapshot of its own, with all of the cluster's commits.
-pub(super) async fn reader(cx: &Context<'_>, before: &str) -> Result<Session, ClusterError> {
+pub(super) async fn reader(cx: &Context<'_>, before: &SessionSetup) -> Result<Session, ClusterError> {
     let mut session = cx.nodes.on_writer().await?;
     session
         .query_all(&format!(

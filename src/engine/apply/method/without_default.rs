@@ -7,7 +7,7 @@ use crate::engine::apply::context::{Context, answer};
 use crate::engine::apply::door::local::on_node;
 use crate::plan::filled_with_rows;
 use crate::run::{Answer, Direction};
-use crate::sql::quote_name;
+use crate::sql::{SessionSetup, quote_name};
 
 /// After CREATE TABLE .. SELECT, gives nullable columns without a default the same definition on all nodes.
 pub(crate) async fn everywhere(cx: &mut Context<'_>) -> Answer {
@@ -39,9 +39,9 @@ async fn try_everywhere(cx: &mut Context<'_>) -> Result<Answer, ClusterError> {
     Ok(cx.without_purge(async |cx| toi::send_quietly(cx, statement.index, sql, before).await).await)
 }
 
-async fn anew(cx: &mut Context<'_>, drop: &str, create: &str, before: &str) -> Result<(), ClusterError> {
+async fn anew(cx: &mut Context<'_>, drop: &str, create: &str, before: &SessionSetup) -> Result<(), ClusterError> {
     for node in cx.nodes.others() {
-        on_node(&mut cx.nodes, node, "", drop, None).await?;
+        on_node(&mut cx.nodes, node, SessionSetup::NONE, drop, None).await?;
         on_node(&mut cx.nodes, node, before, create, None).await?;
     }
     Ok(())

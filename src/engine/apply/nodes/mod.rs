@@ -23,6 +23,7 @@ use crate::engine::runtime::node_state::{Provider, provider};
 use crate::engine::scratch::session::unreplicated;
 use crate::plan::Inflow;
 use crate::server_error;
+use crate::sql::SessionSetup;
 
 /// A short `drain_timeout` is no reason to leave triggers half-made.
 const LEAST_PATIENCE: Duration = Duration::from_secs(10);
@@ -115,11 +116,16 @@ impl Nodes {
 
     /// Sends brief DDL of this program's own in TOI, and does not wait for the other nodes.
     pub(crate) async fn send_in_toi(&mut self, sql: &str) -> Result<(), ClusterError> {
-        self.send_in_toi_from(self.writer, "", sql).await
+        self.send_in_toi_from(self.writer, SessionSetup::NONE, sql).await
     }
 
-    /// The same from any node, after the session `setup` (`; USE ..`).
-    pub(crate) async fn send_in_toi_from(&mut self, node: usize, setup: &str, sql: &str) -> Result<(), ClusterError> {
+    /// The same from any node, after the session `setup`.
+    pub(crate) async fn send_in_toi_from(
+        &mut self,
+        node: usize,
+        setup: &SessionSetup,
+        sql: &str,
+    ) -> Result<(), ClusterError> {
         let (door, observer) = self.toi_door().await?;
         let ordered = door.order(observer, Request::own(sql)).await?;
         self.send_ordered(node, setup, &ordered).await
@@ -128,7 +134,7 @@ impl Nodes {
     pub(crate) async fn send_ordered(
         &mut self,
         node: usize,
-        setup: &str,
+        setup: &SessionSetup,
         ordered: &Ordered,
     ) -> Result<(), ClusterError> {
         self.end_step().await?;

@@ -6,10 +6,9 @@ use super::saved_values::{NAMES, SavedValues};
 use crate::cluster::{ClusterError, Outcome, Rows, Session, quote_name};
 use crate::dml::with_row_count;
 use crate::engine::apply::door::toi::{NotDone, Ordered};
-use crate::engine::scratch::session::AS_SENT;
 use crate::plan::{Plan, PlannedStatement, SessionStep};
 use crate::server_error;
-use crate::sql::Dialect;
+use crate::sql::{AS_SENT, Dialect};
 
 /// The error for a statement whose SQL was left out of the journal.
 pub(crate) const NOT_KEPT: &str = "The text of this statement is not in the journal, because it may contain a secret. Nothing was \

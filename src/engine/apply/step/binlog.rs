@@ -7,6 +7,7 @@ use crate::engine::apply::door::local;
 use crate::engine::apply::nodes::Nodes;
 use crate::plan::Plan;
 use crate::run::Direction;
+use crate::sql::SessionSetup;
 
 /// Reserves GTIDs for a pass, unless it has them. A rollback gets new ones, because a binary log cannot go back.
 pub(crate) async fn reserve(cx: &mut Context<'_>, pass: usize, direction: Direction) -> Result<(), ClusterError> {
@@ -95,7 +96,8 @@ async fn log_everywhere(
     }
     for node in 0..nodes.len() {
         for (place, sql) in statements.iter().enumerate() {
-            local::without_effect(nodes, node, "", sql, Some(after.plus(place + 1)), nodes.patience).await?;
+            local::without_effect(nodes, node, SessionSetup::NONE, sql, Some(after.plus(place + 1)), nodes.patience)
+                .await?;
         }
     }
     Ok(())

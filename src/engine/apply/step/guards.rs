@@ -14,13 +14,15 @@ use crate::engine::apply::trigger_cache;
 use crate::event::Event;
 use crate::plan::{GUARD_PREFIX, GuardObject, TableGuards};
 use crate::run::{Answer, Direction, Fault, FaultKind, State};
+use crate::sql::SessionSetup;
 
 /// The interval for polling transactions that began before the guards existed.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Triggers keep the `sql_mode` of their creation. With the modes removed here, DATE() and CAST() return NULL for a date without
 /// a day, which the column may hold (seen on 10.11.19).
-const ANY_DATE: &str = "\n; SET SESSION sql_mode = REPLACE(REPLACE(REPLACE(@@sql_mode, 'TRADITIONAL', ''), 'NO_ZERO_DATE', ''), 'NO_ZERO_IN_DATE', '')";
+const ANY_DATE: &str =
+    "sql_mode = REPLACE(REPLACE(REPLACE(@@sql_mode, 'TRADITIONAL', ''), 'NO_ZERO_DATE', ''), 'NO_ZERO_IN_DATE', '')";
 
 /// The database and name of every guard trigger on a node, from any run.
 pub(crate) async fn guard_triggers(session: &mut Session) -> Result<Vec<(String, String)>, ClusterError> {
@@ -54,8 +56,8 @@ pub(crate) async fn guarded(cx: &mut Context<'_>, node: usize) -> Result<(bool, 
 pub(crate) async fn add_local_guards(cx: &mut Context<'_>, node: usize, state: &State) -> Answer {
     let done = state.nodes[node].done;
     for (place, guards) in guards_of(cx).into_iter().filter(|(place, _)| *place < done) {
-        let before = cx.text(place, Direction::Forward).map_or(String::new(), |(_, _, before)| before);
-        let before = before + ANY_DATE;
+        let before = cx.text(place, Direction::Forward).map(|(.., before)| before).unwrap_or_default();
+        let before = before.set(ANY_DATE);
         for trigger in &guards.local {
             if let Err(error) = on_node(&mut cx.nodes, node, &before, &trigger.create, None).await {
                 return answer(error);
@@ -115,7 +117,7 @@ pub(crate) async fn guard(cx: &mut Context<'_>) -> Answer {
                 other => return other,
             }
         }
-        let before = before + ANY_DATE;
+        let before = before.set(ANY_DATE);
         for node in 0..cx.nodes.len() {
             if let Err(error) = add_missing(cx, node, &guards.triggers, &before).await {
                 return answer(error);
@@ -150,7 +152,7 @@ pub(crate) async fn add_missing(
     cx: &mut Context<'_>,
     node: usize,
     wanted: &[GuardObject],
-    before: &str,
+    before: &SessionSetup,
 ) -> Result<(), ClusterError> {
     let there = guard_triggers(cx.observer(node).await?).await?;
     for trigger in wanted.iter().filter(|trigger| !is_among(&there, trigger)) {
@@ -229,13 +231,13 @@ async fn remove_guards(cx: &mut Context<'_>, guards: &[(usize, &TableGuards)]) -
     cx.nodes.end_step().await?;
     for table in guards.iter().flat_map(|(_, guards)| &guards.tables) {
         let drop = format!("DROP TABLE IF EXISTS {}.{}", quote_name(&table.database), quote_name(&table.name));
-        everywhere_or(cx, drop, "").await?;
+        everywhere_or(cx, drop, SessionSetup::NONE).await?;
     }
     Ok(())
 }
 
 /// Runs helper DDL in TOI after the session setup `before`. An unknown outcome becomes `ClusterError::Interrupted`.
-async fn everywhere_or(cx: &mut Context<'_>, sql: String, before: &str) -> Result<(), ClusterError> {
+async fn everywhere_or(cx: &mut Context<'_>, sql: String, before: &SessionSetup) -> Result<(), ClusterError> {
     match cx.without_purge(async |cx| toi::send_quietly(cx, 0, sql, before).await).await {
         Answer::Unsure(why) => Err(ClusterError::Interrupted { node: cx.name(cx.nodes.writer), why }),
         Answer::Failed(fault) => Err(ClusterError::Unsupported(fault.text)),

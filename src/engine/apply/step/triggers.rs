@@ -17,7 +17,7 @@ use crate::engine::runtime::shadow_table::own_triggers::table_with_later_trigger
 use crate::event::Event;
 use crate::plan::script::passes::emptied;
 use crate::run::Answer;
-use crate::sql::{TableName, quote_account, quote_name, with_definer, without_secrets};
+use crate::sql::{SessionSetup, TableName, quote_account, quote_name, with_definer, without_secrets};
 
 /// How often dropping a trigger is attempted on a node where it is still there.
 const ATTEMPTS: usize = 5;
@@ -25,7 +25,7 @@ const ATTEMPTS: usize = 5;
 /// The definer of a trigger, and the session setup to run before its statement.
 struct Owner {
     account: String,
-    before: String,
+    before: SessionSetup,
 }
 
 /// Runs a migration's CREATE or DROP TRIGGER on each node in turn, unreplicated. Returns `None`, with nothing done, if the
@@ -34,7 +34,7 @@ pub(crate) async fn on_each_node(
     cx: &mut Context<'_>,
     statement: usize,
     sql: &str,
-    before: &str,
+    before: &SessionSetup,
     database: Option<&str>,
 ) -> Option<Answer> {
     let owner = match owner(cx).await {
@@ -46,7 +46,7 @@ pub(crate) async fn on_each_node(
     let dropped = tree.objects.first().filter(|_| tree.kind == Kind::DropTrigger);
     let dropped = dropped.and_then(|name| Some((name.database_or(database)?, name.name.value.as_str())));
     let sql = with_definer(sql, dialect, &owner.account);
-    let before = format!("{}{before}", owner.before);
+    let before = owner.before.and(before);
     cx.report(Event::ToiSent { node: cx.name(cx.nodes.writer), statement, sql: without_secrets(&sql).into_owned() });
     let started = Instant::now();
     let (mut outcome, gtid) = (Ok(()), cx.gtids.map(|gtids| gtids.of(0)));
@@ -107,9 +107,11 @@ async fn owner(cx: &Context<'_>) -> Result<Option<Owner>, ClusterError> {
     let account: Option<String> = session.query("SELECT CURRENT_USER()").await?.scalar()?;
     session.close().await;
     let (account, before) = match &cx.request.client {
-        None => (account, String::new()),
+        None => (account, SessionSetup::default()),
         Some(client) => match client.identity().await? {
-            Some((account, collation)) => (Some(account), format!("; SET collation_connection = {collation}")),
+            Some((account, collation)) => {
+                (Some(account), SessionSetup::NONE.set(&format!("collation_connection = {collation}")))
+            }
             None => return Ok(None),
         },
     };
@@ -136,17 +138,18 @@ pub(crate) async fn drop_trigger(
     let create = |on: &str| emptied(&name, on);
     let dropped = async {
         if let Some(table) = table_with_later_triggers(nodes.observer(node).await?, database, trigger).await? {
-            on_node(nodes, node, "", &create(&table.quoted()), None).await?;
+            on_node(nodes, node, SessionSetup::NONE, &create(&table.quoted()), None).await?;
         }
-        // A replica with `replicate_do_db` goes by the default database.
-        let setup = if gtid.is_some() { format!("; USE {}", quote_name(database)) } else { String::new() };
+        let setup = SessionSetup::in_database(gtid.and(Some(database)));
         on_node(nodes, node, &setup, &drop, gtid).await
     };
     match dropped.await {
         // Fall back to TOI. If another node has already dropped the trigger, this does nothing.
         Err(error) if error.needs_toi() => {
             nodes.falls_back_to_toi = true;
-            return nodes.send_in_toi_from(if error.is_read_only() { nodes.writer } else { node }, "", &drop).await;
+            return nodes
+                .send_in_toi_from(if error.is_read_only() { nodes.writer } else { node }, SessionSetup::NONE, &drop)
+                .await;
         }
         done => done?,
     }
@@ -160,7 +163,7 @@ pub(crate) async fn drop_trigger(
             drop.clone(),
             format!("DROP TABLE IF EXISTS {name}"),
         ] {
-            on_node(nodes, node, "", &sql, None).await?;
+            on_node(nodes, node, SessionSetup::NONE, &sql, None).await?;
         }
     }
     let why = format!("The trigger {name} is still there after it was dropped.");

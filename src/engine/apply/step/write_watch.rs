@@ -9,11 +9,14 @@ use crate::engine::apply::trigger_cache;
 use crate::plan::{Method, Plan, WRITTEN_KEYS, Watch};
 use crate::run::{Answer, Fault, FaultKind};
 use crate::server_error;
+use crate::sql::SessionSetup;
 
 const WRITTEN_COLUMNS: &str =
     "id bigint unsigned NOT NULL AUTO_INCREMENT PRIMARY KEY, watch varchar(64) NOT NULL, row_key mediumblob NOT NULL";
 /// Watch triggers are created with an empty `sql_mode`, because their literals are as SHOW CREATE TABLE prints them.
-pub(crate) const PLAIN_MODE: &str = "; SET SESSION sql_mode = ''";
+pub(crate) fn plain_mode() -> SessionSetup {
+    SessionSetup::NONE.set("sql_mode = ''")
+}
 
 /// Every watch, with the statement at which it ends.
 fn all(plan: &Plan) -> impl Iterator<Item = (usize, &Watch)> {
@@ -47,7 +50,7 @@ async fn try_begin(cx: &mut Context<'_>) -> Result<(), ClusterError> {
             cx.own_table(WRITTEN_KEYS, WRITTEN_COLUMNS).await?;
         }
         for node in 0..cx.nodes.len() {
-            match guards::add_missing(cx, node, &watch.triggers, PLAIN_MODE).await {
+            match guards::add_missing(cx, node, &watch.triggers, &plain_mode()).await {
                 Err(error) if !watch.records && error.code().is_some_and(|code| NO_TABLE.contains(&code)) => {}
                 made => made?,
             }

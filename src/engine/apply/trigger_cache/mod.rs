@@ -13,7 +13,7 @@ use crate::engine::apply::context::Context;
 use crate::engine::apply::door::local::without_effect;
 use crate::engine::apply::nodes::Nodes;
 use crate::plan::Method;
-use crate::sql::TableName;
+use crate::sql::{SessionSetup, TableName};
 
 const INSTANCES: usize = 8;
 /// How long a reload is tried on a node while the table is in use.
@@ -73,12 +73,12 @@ async fn has_triggers(nodes: &mut Nodes, node: usize, table: &TableName) -> Resu
 /// Reloads a table on one node. If it is in use for all of `patience`, the reload stays due.
 async fn reload_on(cx: &mut Context<'_>, table: &TableName, node: usize, patience: Duration) {
     // The lock must not outlast a process that freezes after an error.
-    const SETUP: &str = "; SET SESSION wait_timeout = 1";
+    let setup = SessionSetup::NONE.set("wait_timeout = 1");
     let name = table.quoted();
     let spares: String = (1..INSTANCES).map(|number| format!(", {name} AS galera_schema_{number} WRITE")).collect();
     // No applier aborts LOCK TABLES, and FLUSH opens all the locked instances again.
     let sql = format!("LOCK TABLES {name} WRITE{spares}; FLUSH LOCAL TABLES {name}; UNLOCK TABLES");
-    match without_effect(&mut cx.nodes, node, SETUP, &sql, None, patience).await {
+    match without_effect(&mut cx.nodes, node, &setup, &sql, None, patience).await {
         Ok(()) => {}
         Err(ClusterError::NeverFree { .. }) => cx.due_reloads.add(table.clone(), [node]),
         // The run does not depend on it, and an account may lack LOCK TABLES or RELOAD.

@@ -8,7 +8,7 @@ use crate::ddl::rewrite::safe_conversions::is_name;
 use crate::plan::facts::TableName;
 pub(crate) use crate::plan::script::passes::EMPTIED;
 use crate::plan::{GUARD_PREFIX, ShadowTable};
-use crate::sql::{Dialect, Token, tokens};
+use crate::sql::{Dialect, SessionSetup, Token, tokens};
 
 /// One of the application's triggers. Its body is read from the servers when it is needed, and never saved: it may hold a secret.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -128,7 +128,7 @@ pub(super) async fn own(
 /// All that SHOW CREATE TRIGGER says about a trigger.
 pub(crate) struct Source {
     /// The session setup with the trigger's database, `sql_mode` and character set.
-    pub(crate) setup: String,
+    pub(crate) setup: SessionSetup,
     /// The database's collation when the trigger was made. Its variables have that one.
     pub(crate) database_collation: String,
     is_utf8: bool,
@@ -139,8 +139,8 @@ impl Source {
     /// Reads a trigger's definition. `None` if it cannot be recreated safely: Oracle mode, or bytes that are not UTF-8.
     pub(crate) async fn read(session: &mut Session, database: &str, name: &str) -> Result<Option<Self>, ClusterError> {
         // Converted to another character set, an emoji from a client in utf8mb3 would become `????`.
-        let (database, name) = (quote_name(database), quote_name(name));
-        let show = format!("SET STATEMENT character_set_results = binary FOR SHOW CREATE TRIGGER {database}.{name}");
+        let name = TableName::new(database, name).quoted();
+        let show = format!("SET STATEMENT character_set_results = binary FOR SHOW CREATE TRIGGER {name}");
         let rows = session.query(&show).await?;
         let Some(row) = rows.first() else { return Ok(None) };
         let Ok(create) = String::from_utf8(row.get(2)?) else { return Ok(None) };
@@ -149,16 +149,16 @@ impl Source {
         if dialect.oracle || !is_name(&charset) || !is_name(&collation) {
             return Ok(None);
         }
-        let setup = format!(
-            "; USE {database}; SET SESSION sql_mode = {}, character_set_client = {charset}, collation_connection = {collation}",
-            quote_text(&mode)
-        );
+        let mode = quote_text(&mode);
+        let settings =
+            format!("sql_mode = {mode}, character_set_client = {charset}, collation_connection = {collation}");
+        let setup = SessionSetup::in_database(database).set(&settings);
         let Some(text) = TriggerText::of(&create, dialect) else { return Ok(None) };
         Ok(Some(Self { setup, database_collation: row.get(5)?, is_utf8: charset.starts_with("utf8"), text }))
     }
 
     fn digest(&self) -> String {
-        let parts = [&self.setup, &self.database_collation, &self.text.head, self.text.body.trim()];
+        let parts = [&self.setup.to_string(), &self.database_collation, &self.text.head, self.text.body.trim()];
         hex::encode(Sha256::digest(parts.join("\n")))
     }
 }

@@ -14,7 +14,7 @@ use crate::engine::apply::method::backfill::throttle::Throttle;
 use crate::engine::apply::method::value_proof::{PROVE_WITHIN, found, reader};
 use crate::event::{CopyPace, Event, ScanKind};
 use crate::plan::{LateCheck, ShadowTable};
-use crate::sql::Dialect;
+use crate::sql::{Dialect, SessionSetup};
 
 /// How long the queries of one range should take.
 const RANGE_TIME: Duration = Duration::from_millis(200);
@@ -56,7 +56,7 @@ impl<'a> Scan<'a> {
     pub(super) async fn open(
         cx: &mut Context<'_>,
         table: &'a ShadowTable,
-        setup: &str,
+        setup: &SessionSetup,
         kind: ScanKind,
         (after, rows): (Option<Key>, u64),
     ) -> Result<Self, ClusterError> {

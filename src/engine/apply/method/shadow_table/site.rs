@@ -8,6 +8,7 @@ use crate::engine::apply::method::toi;
 use crate::engine::apply::step::gtid::Gtid;
 use crate::engine::apply::step::{binlog, triggers};
 use crate::engine::runtime::shadow_table::sequence::{Halt, Site};
+use crate::sql::SessionSetup;
 
 impl Site for Context<'_> {
     type Gtid = Gtid;
@@ -24,12 +25,12 @@ impl Site for Context<'_> {
         self.nodes.writer_observer().await
     }
 
-    async fn everywhere(&mut self, setup: &str, sql: &str) -> Result<(), Halt> {
+    async fn everywhere(&mut self, setup: &SessionSetup, sql: &str) -> Result<(), Halt> {
         Box::pin(open_tables(self)).await;
         done(self.without_purge(async |cx| toi::send_quietly(cx, cx.first_index(), sql.to_owned(), setup).await).await)
     }
 
-    async fn on_node(&mut self, node: usize, setup: &str, sql: &str, gtid: Option<Gtid>) -> Result<(), Halt> {
+    async fn on_node(&mut self, node: usize, setup: &SessionSetup, sql: &str, gtid: Option<Gtid>) -> Result<(), Halt> {
         Ok(Box::pin(local::on_node(&mut self.nodes, node, setup, sql, gtid)).await?)
     }
 

@@ -119,7 +119,7 @@ pub(super) async fn keys_of(site: &mut impl Site, table: &TableName) -> Result<V
 /// Changes foreign keys without validating rows: the old and the new parent hold the same keys.
 async fn alter_unchecked(site: &mut impl Site, table: &TableName, clauses: &str) -> Result<(), Halt> {
     // Today's `sql_mode` may refuse a default of an old table, and ALTER TABLE checks them all.
-    let setup = format!("{}; SET SESSION foreign_key_checks = 0, sql_mode = ''", enter(table));
+    let setup = enter(table).set("foreign_key_checks = 0, sql_mode = ''");
     let sql = exact_alter(site.writer().await?, table, clauses).await?;
     site.everywhere(&setup, &sql).await
 }

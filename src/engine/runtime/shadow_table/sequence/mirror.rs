@@ -29,10 +29,10 @@ impl Sequence<'_> {
         let setup = enter(&draft);
         drop_table(site, &draft).await?;
         // Today's `sql_mode` may refuse the old definition, such as the zero date that the change is to remove.
-        let lenient = format!("{setup}; SET SESSION sql_mode = ''");
+        let lenient = setup.set("sql_mode = ''");
         site.everywhere(&lenient, &format!("CREATE TABLE {} LIKE {}", draft.quoted(), table.table.quoted())).await?;
         for alter in &table.alters {
-            site.everywhere(&format!("{setup}{}", self.migration_setup), alter).await?;
+            site.everywhere(&setup.and(&self.migration_setup), alter).await?;
         }
         self.link_draft(site, table).await?;
         let first = show_create(site.writer().await?, &draft).await?;
@@ -51,7 +51,7 @@ impl Sequence<'_> {
         check_shape(site, table, &draft).await?;
         if let Some(late) = &table.late_indexes {
             let sql = format!("ALTER TABLE {} {}", draft.quoted(), late.drop_clauses());
-            site.everywhere(&format!("{setup}{}", self.migration_setup), &sql).await?;
+            site.everywhere(&setup.and(&self.migration_setup), &sql).await?;
         }
         Ok(())
     }

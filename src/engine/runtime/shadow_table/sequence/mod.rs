@@ -14,12 +14,13 @@ mod triggers;
 
 use self::record::Handover;
 use super::old_tables::exists;
-use crate::cluster::{ClusterError, Session, quote_name};
+use crate::cluster::{ClusterError, Session};
 use crate::plan::facts::TableName;
 use crate::plan::{KeyStage, Link, ShadowTable};
 use crate::run::{Answer, Fault, FaultKind};
+use crate::sql::SessionSetup;
 
-/// Where a sequence runs: on the nodes of a run, or in scratch databases. A `setup` is `; USE ..; SET ..`.
+/// Where a sequence runs: on the nodes of a run, or in scratch databases.
 pub(crate) trait Site {
     /// The place of one statement in the binary logs of all nodes.
     type Gtid: Copy;
@@ -30,9 +31,15 @@ pub(crate) trait Site {
     /// The monitoring session of the node to which statements for all nodes are sent.
     async fn writer(&mut self) -> Result<&mut Session, ClusterError>;
     /// Runs DDL on all nodes at once.
-    async fn everywhere(&mut self, setup: &str, sql: &str) -> Result<(), Halt>;
+    async fn everywhere(&mut self, setup: &SessionSetup, sql: &str) -> Result<(), Halt>;
     /// Runs DDL on one node. Without a `gtid` replicas do not get it.
-    async fn on_node(&mut self, node: usize, setup: &str, sql: &str, gtid: Option<Self::Gtid>) -> Result<(), Halt>;
+    async fn on_node(
+        &mut self,
+        node: usize,
+        setup: &SessionSetup,
+        sql: &str,
+        gtid: Option<Self::Gtid>,
+    ) -> Result<(), Halt>;
     async fn drop_trigger(
         &mut self,
         node: usize,
@@ -73,15 +80,15 @@ pub(crate) struct Sequence<'a> {
     /// The tables that one RENAME swaps, with foreign key parents before their children.
     pub(crate) tables: &'a [ShadowTable],
     /// The setup that gives a session the migration's settings.
-    pub(crate) migration_setup: String,
+    pub(crate) migration_setup: SessionSetup,
     /// The policy's definer for mirror triggers.
     pub(crate) definer: Option<&'a str>,
 }
 
 impl Sequence<'_> {
     /// The setup under which the rows of `table` are mirrored and compared.
-    pub(crate) fn row_setup(&self, table: &ShadowTable) -> String {
-        format!("{}{}; {}", self.migration_setup, enter(&table.table), table.rows.settings)
+    pub(crate) fn row_setup(&self, table: &ShadowTable) -> SessionSetup {
+        self.migration_setup.and(&enter(&table.table)).then(table.rows.settings.clone())
     }
 
     /// A foreign key under its temporary name.
@@ -111,9 +118,9 @@ impl Sequence<'_> {
     }
 }
 
-/// The setup for a statement on this table. A replica with `replicate_do_db` goes by the default database.
-pub(crate) fn enter(table: &TableName) -> String {
-    format!("; USE {}", quote_name(&table.database))
+/// The setup for a statement on this table.
+pub(crate) fn enter(table: &TableName) -> SessionSetup {
+    SessionSetup::in_database(&*table.database)
 }
 
 /// How many nodes have a table.

@@ -5,7 +5,7 @@ use crate::cluster::{ClusterError, Session};
 use crate::ddl::model::Column;
 use crate::engine::runtime::shadow_table::surroundings::exact_definition;
 use crate::plan::facts::TableName;
-use crate::sql::hex_text;
+use crate::sql::{SessionSetup, hex_text};
 
 /// An ALTER TABLE with these clauses, and with those that keep it from rounding FLOAT defaults to six digits.
 pub(super) async fn exact_alter(
@@ -49,7 +49,7 @@ impl IndexStatistics {
 
     pub(super) async fn restore(self, site: &mut impl Site) -> Result<(), Halt> {
         for (node, sql) in self.0 {
-            match site.on_node(node, "", &sql, None).await {
+            match site.on_node(node, SessionSetup::NONE, &sql, None).await {
                 Err(Halt::Error(error)) if error.is_denied() => {}
                 restored => restored?,
             }

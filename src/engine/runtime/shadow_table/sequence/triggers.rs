@@ -24,7 +24,7 @@ use crate::engine::runtime::shadow_table::own_triggers::{
 use crate::groups::grouped;
 use crate::plan::facts::TableName;
 use crate::plan::{STAND_IN_PREFIX, ShadowTable};
-use crate::sql::quote_account;
+use crate::sql::{SessionSetup, quote_account};
 
 /// Makes the mirror triggers of `table` on the table `on`, on every node.
 pub(super) async fn make_mirrors(
@@ -177,7 +177,7 @@ async fn set_collation(site: &mut impl Site, database: &str, wanted: &str) -> Re
     if present == wanted {
         return Ok(());
     }
-    let setup = format!("; USE {}", quote_name(database));
+    let setup = SessionSetup::in_database(database);
     let alter = |collation: &str| format!("ALTER DATABASE {} COLLATE {}", quote_name(database), quote_name(collation));
     // LOCK TABLES on any table of the database would hold the statement up, and in TOI all writes with it.
     for node in 0..site.node_count() {
