@@ -46,5 +46,6 @@ pub mod config;
 mod endpoint;
 pub mod engine;
 mod host;
+mod retry;
 pub mod sandbox;
 mod wire;

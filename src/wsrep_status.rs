@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 pub const QUERY: &str = "SHOW SESSION STATUS LIKE 'wsrep%'";
 
 /// How often a garbled status is read again. What looks odd every time is no accident, and is taken as it is.
-pub(crate) const RETRIES: usize = 5;
+pub(crate) const RETRIES: u32 = 5;
 
 /// The numbers that decisions rest on. A loaded provider lists them in every state.
 const NUMBERS: &[&str] = &[

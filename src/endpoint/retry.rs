@@ -1,12 +1,10 @@
 //! A statement of the tool that loses against clients on other nodes is run again, in the tool's own session.
 
 use std::io;
-use std::time::Duration;
-
-use tokio::time::sleep;
 
 use super::backend::{BackendConnection, Reply};
 use super::response::{AUTOCOMMIT, IN_TRANSACTION};
+use crate::retry::{Backoff, retry};
 use crate::server_error;
 
 /// ER_LOCK_DEADLOCK, and ER_CHECKREAD of `innodb_snapshot_isolation`.
@@ -33,15 +31,7 @@ impl BackendConnection {
     /// When the connection breaks.
     pub(crate) async fn until_committed(&mut self, sql: &str) -> io::Result<Reply> {
         self.ask("SET SESSION autocommit = 0").await?;
-        let mut attempt = 1;
-        let mut reply = loop {
-            let reply = self.as_one_transaction(sql).await?;
-            if !reply.has_lost() || attempt == TRIES {
-                break reply;
-            }
-            sleep(Duration::from_millis(20) * attempt).await;
-            attempt += 1;
-        };
+        let mut reply = retry!(TRIES, Backoff::Growing(20), self.as_one_transaction(sql).await?, it if it.has_lost());
         self.ask("SET SESSION autocommit = 1").await?;
         reply.remove_status(IN_TRANSACTION);
         reply.add_status(AUTOCOMMIT);

@@ -12,6 +12,7 @@ use super::error::{Error, Result, log_tail};
 use super::files;
 use super::process::{self, Process, RunAs};
 use super::server::Server;
+use crate::retry::{Backoff, retry};
 use crate::server_error::LOCK_DEADLOCK;
 use crate::wsrep_status::{self, WsrepStatus};
 
@@ -237,13 +238,9 @@ impl Node {
     /// The server cannot be reached or answers with an error.
     pub async fn value(&self, sql: &str) -> std::result::Result<Option<String>, Error> {
         let mut conn = self.connect().await?;
-        let mut retries = 5;
-        let row: Option<mysql_async::Row> = loop {
-            match conn.query_first(sql).await {
-                Err(mysql_async::Error::Server(error)) if error.code == LOCK_DEADLOCK && retries > 0 => retries -= 1,
-                row => break row.map_err(|source| self.sql_error(source))?,
-            }
-        };
+        let is_aborted = |error: &_| matches!(error, mysql_async::Error::Server(it) if it.code == LOCK_DEADLOCK);
+        let row = retry!(6, Backoff::Steady(0), conn.query_first(sql).await, Err(error) if is_aborted(error));
+        let row: Option<mysql_async::Row> = row.map_err(|source| self.sql_error(source))?;
         let _ = conn.disconnect().await;
         Ok(row.and_then(|mut row| row.take::<Option<String>, _>(0)).flatten())
     }
@@ -271,16 +268,15 @@ impl Node {
         let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
         // A global `sql_select_limit` would cut the list.
         let query = format!("SET STATEMENT sql_select_limit = {} FOR {}", u64::MAX, wsrep_status::QUERY);
-        let (mut conn, mut retries) = (self.connect().await?, wsrep_status::RETRIES);
-        loop {
-            let rows = conn.query_map(&query, |(name, value)| (text(name), text(value))).await;
-            let status = WsrepStatus::new(rows.map_err(|source| self.sql_error(source))?);
-            if retries == 0 || !status.is_garbled() {
-                let _ = conn.disconnect().await;
-                return Ok(status);
-            }
-            retries -= 1;
-        }
+        let mut conn = self.connect().await?;
+        let status = retry!(
+            1 + wsrep_status::RETRIES,
+            Backoff::Steady(0),
+            conn.query_map(&query, |(name, value)| (text(name), text(value))).await.map(WsrepStatus::new),
+            Ok(status) if status.is_garbled()
+        );
+        let _ = conn.disconnect().await;
+        status.map_err(|source| self.sql_error(source))
     }
 
     /// Waits until the node is Synced and ready.

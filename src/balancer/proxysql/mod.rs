@@ -24,11 +24,12 @@ use super::{
 };
 use crate::plan::Failover;
 use crate::plan::roll_order::UNPIN_SESSIONS;
+use crate::retry::{Backoff, retry};
 use crate::usage::Seen;
 
 /// How often a change is tried where somebody else changes the same tables, and the pause in between.
-const ATTEMPTS: usize = 5;
-const BETWEEN: Duration = Duration::from_millis(200);
+const ATTEMPTS: u32 = 5;
+const BETWEEN: Backoff = Backoff::Steady(200);
 
 /// What is done with a server.
 #[derive(Clone, Copy)]
@@ -210,18 +211,15 @@ impl ProxySql {
     /// Drains a server or returns it. Tries again where somebody else, or a peer, changed the tables at the same moment.
     async fn change(&self, found: &BeforeDrain, change: Direction) -> Result<(), Error> {
         let mut admin = self.connect().await?;
-        let mut attempt = 1;
-        let result = loop {
-            let result = match change {
+        let result = retry!(
+            ATTEMPTS,
+            BETWEEN,
+            match change {
                 Direction::Drain => self.set_drain_by(&mut admin, found).await,
                 Direction::Return => self.put_back_by(&mut admin, found).await,
-            };
-            if attempt == ATTEMPTS || !matches!(&result, Err(error) if error.trouble == Trouble::NotObeyed) {
-                break result;
-            }
-            attempt += 1;
-            tokio::time::sleep(BETWEEN).await;
-        };
+            },
+            Err(error) if error.trouble == Trouble::NotObeyed
+        );
         admin.close().await;
         result
     }

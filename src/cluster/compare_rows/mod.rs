@@ -11,12 +11,13 @@ mod suspects;
 
 use super::{ClusterError, Connector, Node};
 use crate::plan::is_unreplicated;
+use crate::retry::{Backoff, retry};
 use crate::verify::rows::{Key, Position, RowComparison, Shape, TableRows};
 pub(crate) use pace::Speed;
 use readers::Readers;
 
 /// How often a table is begun again because its definition changed meanwhile.
-const ATTEMPTS: usize = 3;
+const ATTEMPTS: u32 = 3;
 
 /// The comparison of one table.
 struct Scan<'a> {
@@ -84,15 +85,11 @@ async fn with_attempts(
 ) -> Result<bool, ClusterError> {
     /// ER_TABLE_DEF_CHANGED: the table was rebuilt after the query's snapshot.
     const REBUILT: u16 = 1412;
-    for _ in 1..ATTEMPTS {
-        match table(readers, comparison, number, progress).await {
-            Err(error) if error.names_nothing() || error.code() == Some(REBUILT) => {}
-            // DDL may be on its way to a node.
-            Err(ClusterError::Unsupported(_)) => {}
-            done => return done,
-        }
-    }
-    table(readers, comparison, number, progress).await
+    // DDL may be on its way to a node.
+    let is_changing = |it: &ClusterError| {
+        it.names_nothing() || it.code() == Some(REBUILT) || matches!(it, ClusterError::Unsupported(_))
+    };
+    retry!(ATTEMPTS, Backoff::Steady(0), table(readers, comparison, number, progress).await, Err(it) if is_changing(it))
 }
 
 async fn table(

@@ -27,6 +27,7 @@ pub(crate) use requests::Heard;
 use super::connect::OWN_DATABASE;
 use super::lease::{Holder, LeaseRow};
 use super::{ClusterError, Connector, Node, Rows, Session, quote_name, quote_text};
+use crate::retry::{Backoff, retry};
 use crate::run::{RunKind, RunState};
 use crate::server_error;
 
@@ -132,11 +133,9 @@ fn words(values: &[impl Display]) -> String {
     values.iter().map(word).collect::<Vec<_>>().join(", ")
 }
 
-/// Waits before a statement is sent again, twice as long each time, and six seconds in all. Processes that make the journal
-/// together abort each other with every CREATE TABLE, so tries without a pause would all fall into that burst.
-async fn back_off(tries_left: u32) {
-    tokio::time::sleep(Duration::from_millis(25 << (RETRIES - tries_left))).await;
-}
+/// Six seconds in all. Processes that make the journal together abort each other with every CREATE TABLE, so tries
+/// without a pause would all fall into that burst.
+const PAST_A_BURST: Backoff = Backoff::Doubling(50);
 
 /// The journal in the cluster, through one node at a time.
 ///
@@ -272,27 +271,27 @@ impl Journal {
     pub(super) async fn read(&mut self, sql: &str) -> Result<Rows, ClusterError> {
         let wait = u8::from(self.causal);
         let sql = format!("SET SESSION wsrep_sync_wait = {wait}; {sql}; SET SESSION wsrep_sync_wait = 0");
-        let mut tries = RETRIES;
-        loop {
-            let session = self.session().await?;
-            match session.query_all(&sql).await {
-                Ok(sets) => return Ok(sets.into_iter().next().unwrap_or_default()),
-                Err(error) => {
-                    // What follows an error is not run.
-                    if session.is_usable() {
-                        session.query_all("SET SESSION wsrep_sync_wait = 0").await?;
-                    }
-                    tries -= 1;
-                    match error.code() {
-                        _ if tries == 0 => return Err(error),
-                        // The tables are just being made by somebody else.
-                        Some(server_error::LOCK_DEADLOCK) => back_off(tries).await,
-                        _ if error.is_not_ready() => self.try_another_node(),
-                        _ => return Err(error),
-                    }
-                }
-            }
+        let sets = retry!(
+            RETRIES,
+            PAST_A_BURST,
+            retry!(RETRIES, Backoff::Steady(0), self.read_once(&sql).await?, Err(error) if error.is_not_ready()),
+            Err(error) if error.code() == Some(server_error::LOCK_DEADLOCK)
+        );
+        Ok(sets?.into_iter().next().unwrap_or_default())
+    }
+
+    /// The inner error is that of the query.
+    async fn read_once(&mut self, sql: &str) -> Result<Result<Vec<Rows>, ClusterError>, ClusterError> {
+        let session = self.session().await?;
+        let sets = session.query_all(sql).await;
+        // What follows an error is not run.
+        if sets.is_err() && session.is_usable() {
+            session.query_all("SET SESSION wsrep_sync_wait = 0").await?;
         }
+        if sets.as_ref().is_err_and(ClusterError::is_not_ready) {
+            self.try_another_node();
+        }
+        Ok(sets)
     }
 
     /// Whether the tables are there.

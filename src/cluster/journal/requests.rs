@@ -3,9 +3,10 @@
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
-use super::{Journal, LAGGING, RETRIES, WriteError, is_conflict};
+use super::{Journal, RETRIES, WriteError, is_conflict};
 use crate::cluster::lease::LeaseRow;
 use crate::cluster::{ClusterError, quote_text};
+use crate::retry::{Backoff, retry};
 use crate::run::pacing::{Requests, Wait};
 
 /// The requests as the holder has read them last, with the beat of that moment.
@@ -51,14 +52,8 @@ impl Journal {
     /// Sets some fields of the [`Requests`] to the holder of this token. Gives the lease as it is afterwards.
     pub(crate) async fn request(&mut self, token: u64, fields: &Value) -> Result<LeaseRow, ClusterError> {
         let sql = format!("{}; {}", self.patch(token, &json!({ "requests": fields })), LeaseRow::query(&self.database));
-        for _ in 1..RETRIES {
-            match self.transaction(&sql).await {
-                // The holder's beat came at the same moment, through another node.
-                Err(error) if is_conflict(&error) => tokio::time::sleep(LAGGING).await,
-                done => return done,
-            }
-        }
-        self.transaction(&sql).await
+        // The holder's beat may come at the same moment, through another node.
+        retry!(RETRIES, Backoff::Steady(50), self.transaction(&sql).await, Err(error) if is_conflict(error))
     }
 
     fn patch(&self, token: u64, patch: &Value) -> String {

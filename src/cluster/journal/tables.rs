@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use super::{Journal, RETRIES, back_off, is_conflict};
+use super::{Journal, PAST_A_BURST, RETRIES, is_conflict};
 use crate::cluster::{ClusterError, OWN_DATABASE};
+use crate::retry::retry;
 
 /// The steps from version 1 to the present one, each a statement with `{db}` for the journal's database. A step is never edited
 /// once it is released. It may be run twice, and it only adds, so that earlier releases can still use the journal.
@@ -69,14 +70,7 @@ impl Journal {
     /// Runs statements that may be repeated, and that another process may be running at the same time.
     pub(in crate::cluster) async fn execute_all(&mut self, statements: &[String]) -> Result<(), ClusterError> {
         for statement in statements {
-            let mut tries = RETRIES;
-            while let Err(error) = self.execute_at_home(statement).await {
-                tries -= 1;
-                if tries == 0 || !is_conflict(&error) {
-                    return Err(error);
-                }
-                back_off(tries).await;
-            }
+            retry!(RETRIES, PAST_A_BURST, self.execute_at_home(statement).await, Err(error) if is_conflict(error))?;
         }
         Ok(())
     }

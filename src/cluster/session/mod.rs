@@ -20,6 +20,7 @@ use super::login::Login;
 use super::sql_log::SqlLog;
 use super::{ClusterError, Rows};
 use crate::plan::script::line::{Route, database_after};
+use crate::retry::{Backoff, retry};
 use crate::server_error;
 use crate::sql::{ServerVersion, hex_text};
 use crate::wsrep_status::{self, WsrepStatus};
@@ -51,7 +52,7 @@ pub struct Session {
     version: String,
     account: String,
     /// How often a query is sent again after DDL in TOI has ended it. Only an observer does so: it changes no rows.
-    pub(super) retries: usize,
+    pub(super) retries: u32,
     pub(super) login: Arc<Login>,
     pipeline: Pipeline,
     pub(super) missing_plugins: MissingPlugins,
@@ -162,15 +163,12 @@ impl Session {
     /// # Errors
     /// As [`Session::query`].
     pub async fn wsrep_status(&mut self) -> Result<WsrepStatus, ClusterError> {
-        let mut retries = wsrep_status::RETRIES;
-        loop {
-            let status = WsrepStatus::new(self.query(wsrep_status::QUERY).await?.pairs()?);
-            if retries == 0 || !status.is_garbled() {
-                return Ok(status);
-            }
-            tracing::debug!(node = %self.node, "the status is garbled, and is read again");
-            retries -= 1;
-        }
+        Ok(retry!(
+            1 + wsrep_status::RETRIES,
+            Backoff::Steady(0),
+            WsrepStatus::new(self.query(wsrep_status::QUERY).await?.pairs()?),
+            status if status.is_garbled()
+        ))
     }
 
     /// Runs one statement that somebody else wrote. The server takes the text for one statement: where it reads quotes or comments in
@@ -307,28 +305,23 @@ impl Session {
                 return answer;
             }
             self.way_back.take_if(|_| !is_read_only(sql));
-            let (node, mut retries) = (Arc::clone(&self.node), self.retries);
+            let (node, retries) = (Arc::clone(&self.node), self.retries);
             let begun = sql.starts_with("SET GLOBAL ").then(|| self.log.begin(&self.node, Route::Local, None, sql));
             let outcome = self
                 .run(Some(limit), async |conn| {
-                    loop {
-                        let mut sets = Vec::new();
-                        let read = match &values {
-                            None => read_sets(conn.query_iter(sql).await, &node, &mut sets).await,
-                            Some(values) => {
-                                read_sets(conn.exec_iter(sql, values.clone()).await, &node, &mut sets).await
-                            }
-                        };
-                        match read.map(|()| sets) {
-                            Err(mysql_async::Error::Server(error))
-                                if error.code == server_error::LOCK_DEADLOCK && retries > 0 =>
-                            {
-                                retries -= 1;
-                                tokio::time::sleep(Duration::from_millis(20)).await;
-                            }
-                            sets => return sets,
-                        }
-                    }
+                    retry!(
+                        1 + retries,
+                        Backoff::Steady(20),
+                        {
+                            let mut sets = Vec::new();
+                            let read = match values.clone() {
+                                None => read_sets(conn.query_iter(sql).await, &node, &mut sets).await,
+                                Some(values) => read_sets(conn.exec_iter(sql, values).await, &node, &mut sets).await,
+                            };
+                            read.map(|()| sets)
+                        },
+                        Err(mysql_async::Error::Server(error)) if error.code == server_error::LOCK_DEADLOCK
+                    )
                 })
                 .await;
             if let Some(begun) = begun {

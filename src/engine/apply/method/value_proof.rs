@@ -6,6 +6,7 @@ use crate::cluster::{ClusterError, Rows, Session};
 use crate::engine::apply::context::Context;
 use crate::engine::planner::samples;
 use crate::plan::{Inflow, LateCheck};
+use crate::retry::{Backoff, retry};
 use crate::run::{Fault, FaultKind};
 use crate::server_error;
 use crate::sql::SessionSetup;
@@ -104,13 +105,8 @@ pub(super) async fn ask_all_rows(cx: &Context<'_>, before: &SessionSetup, sql: &
     /// The query is retried, because any TOI DDL on one of its tables aborts it.
     const TRIES: u32 = 3;
     let mut session = reader(cx, before).await?;
-    let mut tries = 1;
-    let rows = loop {
-        match session.ask(sql, PROVE_WITHIN).await {
-            Err(error) if error.code() == Some(server_error::LOCK_DEADLOCK) && tries < TRIES => tries += 1,
-            answer => break answer?,
-        }
-    };
+    let is_aborted = |error: &ClusterError| error.code() == Some(server_error::LOCK_DEADLOCK);
+    let rows = retry!(TRIES, Backoff::Steady(0), session.ask(sql, PROVE_WITHIN).await, Err(it) if is_aborted(it))?;
     session.close().await;
     Ok(rows)
 }

@@ -157,6 +157,7 @@ impl Source {
         Ok(Some(Self { setup, database_collation: row.get(5)?, is_utf8: charset.starts_with("utf8"), text }))
     }
 
+    /// Stopped runs have this in their journal, so its parts must keep their text.
     fn digest(&self) -> String {
         let parts = [&self.setup.to_string(), &self.database_collation, &self.text.head, self.text.body.trim()];
         hex::encode(Sha256::digest(parts.join("\n")))

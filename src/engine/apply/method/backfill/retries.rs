@@ -1,16 +1,10 @@
 //! Retries for a backfill transaction that fails on a lock or certification conflict with a client.
 
-use std::hash::{BuildHasher, RandomState};
-use std::time::Duration;
-
-use tokio::time::sleep;
-
 use crate::cluster::ClusterError;
+use crate::retry::Backoff;
 use crate::server_error;
 
 const MAX_RETRIES: u32 = 20;
-/// The mean backoff grows by this with each retry.
-const STEP: Duration = Duration::from_millis(10);
 
 /// Whether the error is a conflict with a client: failed certification, `innodb_snapshot_isolation`, or a lock wait timeout.
 pub(in crate::engine) fn is_lock_conflict(error: &ClusterError) -> bool {
@@ -43,10 +37,9 @@ impl Retries {
         self.0 >= MAX_RETRIES / 4
     }
 
-    /// Counts a repetition and waits before it. The wait has jitter: a client with a fixed rhythm would win each time.
+    /// Counts a repetition and waits before it.
     pub(super) async fn back_off(&mut self) {
         self.0 += 1;
-        let percent = 50 + RandomState::new().hash_one(self.0) % 101;
-        sleep((STEP * self.0.min(MAX_RETRIES)).mul_f64(percent as f64 / 100.0)).await;
+        Backoff::Growing(10).pause(self.0.min(MAX_RETRIES)).await;
     }
 }
