@@ -105,7 +105,7 @@ pub use script::line::{Route, ScriptLine};
 pub use script::sent::SentSql;
 pub use seal::FORMAT;
 pub use situation::Situation;
-pub(crate) use steps::{NewIndexes, PassStep};
+pub(crate) use steps::{CopyStage, CopyStep, NewIndexes, PassStep};
 pub use types::{
     Basis, Cascade, Deletion, Dependent, Destroyed, Estimate, Idempotence, Keeps, LeftTable, OldText, Override, Pass,
     Plan, PlannedStatement, Replay, ReplayedUpdate, ScratchResult, ServerChoice, SessionStep, Split, SplitStatement,

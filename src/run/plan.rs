@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::ddl::Verdict;
 use crate::ddl::ast::Kind;
-use crate::plan::{Method, Plan, PlannedStatement, batch_lengths};
+use crate::plan::{Method, PassStep, Plan, PlannedStatement, batch_lengths};
 
 /// A statement as the machine sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -71,7 +71,7 @@ impl RunPlan {
             .zip(batch_lengths(plan))
             .enumerate()
             .map(|(number, (pass, batch))| {
-                let statements = plan.statements_of(number);
+                let (statements, steps) = (plan.statements_of(number), plan.steps_of(number));
                 RunPass {
                     method: pass.method,
                     batch,
@@ -80,13 +80,9 @@ impl RunPlan {
                         .iter()
                         .map(|statement| RunStatement::of(statement, &plan.accepted))
                         .collect(),
-                    window: pass.method == Method::Rsu
-                        && statements.iter().any(|statement| statement.conversion_window().is_some()),
-                    guards: statements.iter().any(|statement| statement.guards().is_some()),
-                    needs_local_guards: statements
-                        .iter()
-                        .filter_map(|one| one.guards())
-                        .any(|guards| !guards.local.is_empty()),
+                    window: steps.iter().any(|step| matches!(step, PassStep::OpenWindow(_))),
+                    guards: steps.iter().any(|step| matches!(step, PassStep::Guard(..))),
+                    needs_local_guards: steps.iter().any(|step| matches!(step, PassStep::GuardLocally(..))),
                 }
             })
             .collect();

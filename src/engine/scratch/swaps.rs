@@ -14,7 +14,7 @@ use crate::failure::sentence;
 use crate::plan::facts::{TableFacts, TableName};
 use crate::plan::script::line::{EACH_CHUNK, Route, ScriptLine, any_key};
 use crate::plan::script::passes::{desync, emptied};
-use crate::plan::{Analysis, Method, Plan, ShadowTable};
+use crate::plan::{Analysis, CopyStage, CopyStep, Method, Plan, ShadowTable};
 use crate::run::Answer;
 use crate::server_error;
 use crate::sql::{Dialect, SessionSetup, hex_text};
@@ -129,37 +129,13 @@ async fn settings_of(session: &mut Session) -> Result<SessionSetup, ClusterError
 /// Runs the steps in the order of a run. Returns what they have changed besides the plan.
 async fn play(sequence: &Sequence<'_>, site: &mut Copies) -> Result<Option<String>, Halt> {
     let copied = sequence.record_tables(site).await?;
-    site.why = "Gives the table its new cascades first.";
-    sequence.link_early(site).await?;
-    for table in sequence.tables {
-        site.why = "Makes the empty shadow table.";
-        sequence.make_draft(site, table).await?;
-        site.why = "Mirrors the writes of clients into it.";
-        sequence.start_mirror(site, table).await?;
-        site.note_backfill(&sequence.row_setup(table), table);
-        site.why = "Adds a foreign key to the table itself.";
-        for link in table.late_links_to_itself() {
-            sequence.link_to_itself(site, table, link).await?;
-            site.script
-                .extend(link.missed_cascades(&table.shadow()).map(|sql| ScriptLine::new(Route::Rows, site.why, &sql)));
+    for steps in CopyStep::all(sequence.tables).chunk_by(|one, next| one.stage() == next.stage()) {
+        let rolls = steps[0].stage() == CopyStage::Roll;
+        site.script.extend(rolls.then(|| desync(true)));
+        for step in steps {
+            site.rehearse(sequence, *step).await?;
         }
-    }
-    let builds =
-        Vec::from_iter(sequence.tables.iter().filter_map(|it| Some(it.late_indexes.as_ref()?.build(&it.shadow()))));
-    if !builds.is_empty() {
-        site.why = "Builds the indexes of the shadow table.";
-        site.script.push(desync(true));
-        for sql in &builds {
-            site.send(Route::Rsu, &sequence.migration_setup, sql).await?;
-        }
-        site.script.push(desync(false));
-    }
-    for table in sequence.tables {
-        // The counter of an empty copy says nothing about that of the run.
-        let known = site.script.len();
-        sequence.raise_counter(site, table).await?;
-        site.script.truncate(known);
-        site.note_counter_and_statistics(table);
+        site.script.extend(rolls.then(|| desync(false)));
     }
     let handover = sequence.record(site, copied).await?;
     site.why = "Moves triggers and foreign keys to the shadow table.";
@@ -222,14 +198,47 @@ impl Copies {
             .extend(chunk.iter().map(|sql| ScriptLine::new(Route::Rows, why, sql).under(setup).later(EACH_CHUNK)));
     }
 
-    fn note_counter_and_statistics(&mut self, table: &ShadowTable) {
-        if table.keeps_counter {
-            let sql = format!("ALTER TABLE {} AUTO_INCREMENT = ?", table.shadow().quoted());
-            let line = ScriptLine::new(Route::Local, "Carries the counter over.", &sql);
-            self.script.push(line.later("The table's counter, if it is ahead."));
+    /// Runs the DDL of a step, and notes what a run sends besides.
+    async fn rehearse(&mut self, sequence: &Sequence<'_>, step: CopyStep<'_>) -> Result<(), Halt> {
+        match step {
+            CopyStep::Begin => {
+                self.why = "Gives the table its new cascades first.";
+                sequence.link_early(self).await?;
+            }
+            CopyStep::Mirror(table) => {
+                self.why = "Makes the empty shadow table.";
+                sequence.make_draft(self, table).await?;
+                self.why = "Mirrors the writes of clients into it.";
+                sequence.start_mirror(self, table).await?;
+            }
+            CopyStep::Backfill(table) => self.note_backfill(&sequence.row_setup(table), table),
+            CopyStep::LinkToItself(table, link) => {
+                self.why = "Adds a foreign key to the table itself.";
+                sequence.link_to_itself(self, table, link).await?;
+                let missed = link.missed_cascades(&table.shadow());
+                self.script.extend(missed.map(|sql| ScriptLine::new(Route::Rows, self.why, &sql)));
+            }
+            CopyStep::BuildIndexes(table, late) => {
+                self.why = "Builds the indexes of the shadow table.";
+                self.send(Route::Rsu, &sequence.migration_setup, &late.build(&table.shadow())).await?;
+            }
+            CopyStep::CarryCounter(table) => {
+                // The counter of an empty copy says nothing about that of the run.
+                let known = self.script.len();
+                sequence.raise_counter(self, table).await?;
+                self.script.truncate(known);
+                let sql = format!("ALTER TABLE {} AUTO_INCREMENT = ?", table.shadow().quoted());
+                let line = ScriptLine::new(Route::Local, "Carries the counter over.", &sql);
+                self.script.extend(table.keeps_counter.then(|| line.later("The table's counter, if it is ahead.")));
+            }
+            CopyStep::CarryStatistics(table) => {
+                let why = "Gives the shadow table statistics. Those in `mysql`.`*_stats` are copied too.";
+                self.script.push(ScriptLine::new(Route::Local, why, &table.analyze()));
+            }
+            // A proof only reads, and a swap back is not rehearsed.
+            CopyStep::Prove(_) | CopyStep::LinkKept | CopyStep::ProveKept => {}
         }
-        let why = "Gives the shadow table statistics. Those in `mysql`.`*_stats` are copied too.";
-        self.script.push(ScriptLine::new(Route::Local, why, &table.analyze()));
+        Ok(())
     }
 }
 

@@ -7,8 +7,7 @@ use crate::ddl::parse;
 use crate::dml::Chunks;
 use crate::ordering::{AWAITING_DROP, Ddl, TableGraph, can_hang};
 use crate::plan::{
-    Execution, GUARD_PREFIX, GuardObject, Method, Plan, PlannedStatement, SWAP_BACK_TABLE_PREFIX, ShadowColumn,
-    filled_with_rows,
+    GUARD_PREFIX, GuardObject, PassStep, Plan, PlannedStatement, SWAP_BACK_TABLE_PREFIX, ShadowColumn, filled_with_rows,
 };
 use crate::sql::{Dialect, SessionSetup, TableName, dialect_after, quote_account, quote_text};
 
@@ -16,7 +15,7 @@ use crate::sql::{Dialect, SessionSetup, TableName, dialect_after, quote_account,
 pub(crate) fn script(plan: &Plan, graph: Option<TableGraph>) -> Vec<ScriptLine> {
     let mut script = Script { plan, graph, dialect: plan.dialect(), lines: Vec::new(), reached: 0 };
     for pass in 0..plan.passes.len() {
-        script.pass(&plan.statements_of(pass));
+        script.pass(pass);
     }
     script.reach(usize::MAX);
     if script.lines.iter().any(|line| line.route == Route::Local && line.sql.contains(GUARD_PREFIX)) {
@@ -55,13 +54,11 @@ struct Script<'a> {
 }
 
 impl Script<'_> {
-    fn pass(&mut self, statements: &[&PlannedStatement]) {
-        let (Some(first), Some(last)) = (statements.first(), statements.last()) else { return };
-        if statements.iter().any(|it| !it.ends_kept.is_empty()) {
-            self.unknown(Route::Toi, first, "The drop of an old table that an earlier run keeps, and of its triggers.");
-            if let Some(graph) = &mut self.graph {
-                graph.remove_tables(|table| table.table.starts_with(SWAP_BACK_TABLE_PREFIX));
-            }
+    fn pass(&mut self, pass: usize) {
+        let (statements, mut steps) = (self.plan.statements_of(pass), self.plan.steps_of(pass).into_iter().peekable());
+        let Some(last) = statements.last() else { return };
+        if let Some(step) = steps.next_if(|step| matches!(step, PassStep::DropKept)) {
+            self.step(step, &statements);
         }
         let plan = self.plan;
         let passed = plan.statements[..self.reached].last().map_or(0, |it| it.index);
@@ -81,13 +78,7 @@ impl Script<'_> {
             let line = ScriptLine::new(Route::Rows, "Repeats a backfill on the rows that clients have written.", &sql);
             self.lines.push(line.later("Their keys, if there are any."));
         }
-        if first.method() == Method::Rsu {
-            self.roll(statements);
-        } else {
-            for statement in statements {
-                self.statement(statement);
-            }
-        }
+        steps.for_each(|step| self.step(step, &statements));
         self.drop_triggers("Ends the watch on the writes of clients.", ending().flat_map(|watch| &watch.triggers));
     }
 
@@ -102,29 +93,74 @@ impl Script<'_> {
         }
     }
 
-    fn statement(&mut self, statement: &PlannedStatement) {
+    /// The line for a statement of the migration, after those of its session.
+    fn enter(&mut self, statement: &PlannedStatement, route: Route) -> ScriptLine {
         self.reach(statement.index);
         self.dialect = dialect_after(&statement.source.session, self.plan.dialect());
-        let line = |route| ScriptLine::new(route, &origin(statement), &statement.execute).under(&setup(statement));
-        match &statement.execution {
-            Execution::Toi { .. } => self.everywhere(statement, line(Route::Toi)),
-            Execution::Rsu { .. } => self.add(line(Route::Rsu)),
-            Execution::Rows { rows } => self.lines.push(match &rows.parts {
-                Some(parts) => chunk(line(Route::Rows), parts).later(
-                    "The bounds of each chunk. One chunk is shown. Few rows are changed at once, without bounds.",
-                ),
-                None => line(Route::Rows),
-            }),
-            Execution::ShadowColumn { shadow_column } => self.shadow_column(statement, shadow_column),
-            Execution::ShadowTable { shadow_tables } if !shadow_tables.is_empty() => self.shadow_table(statement),
-            Execution::PtOsc { .. } => {
-                self.unknown(Route::Toi, statement, "What pt-online-schema-change sends, and the swap of its copy.");
+        ScriptLine::new(route, &origin(statement), &statement.execute).under(&setup(statement))
+    }
+
+    fn step(&mut self, step: PassStep<'_>, pass: &[&PlannedStatement]) {
+        const GUARDS: &str = "Rejects the writes that only one of the two schemas can hold.";
+        const IN_CHUNKS: &str =
+            "The bounds of each chunk. One chunk is shown. Few rows are changed at once, without bounds.";
+        match step {
+            PassStep::DropKept => {
+                self.unknown(pass[0], "The drop of an old table that an earlier run keeps, and of its triggers.");
+                if let Some(graph) = &mut self.graph {
+                    graph.remove_tables(|table| table.table.starts_with(SWAP_BACK_TABLE_PREFIX));
+                }
             }
-            Execution::ShadowTable { .. } | Execution::Refuse => {}
+            PassStep::Toi(statement) => self.everywhere(statement),
+            PassStep::OpenWindow(window) => {
+                self.lines.push(conversions("Lets rows cross between the schemas.", &quote_text(&window.setting)));
+            }
+            PassStep::Guard(statement, guards) => {
+                self.create(Route::Toi, "A table for the guards.", &setup(statement), &guards.tables);
+                self.create(Route::Local, GUARDS, &setup(statement), &guards.triggers);
+            }
+            PassStep::Drain => self.drain(),
+            PassStep::Roll(statement) => {
+                let line = self.enter(statement, Route::Rsu);
+                self.add(line);
+            }
+            PassStep::GuardLocally(statement, guards) => {
+                for trigger in &guards.local {
+                    let line = ScriptLine::new(Route::Local, GUARDS, &trigger.create).under(&setup(statement));
+                    self.add(line.later("Which node is the last. That one needs none."));
+                }
+            }
+            PassStep::Readmit => self.lines.push(desync(false)),
+            PassStep::CloseWindow => {
+                self.lines.push(conversions("Restores the setting.", "?").later("The value that the node had."));
+            }
+            PassStep::Unguard => self.unguard(pass),
+            PassStep::ChangeRows(statement) => {
+                let line = self.enter(statement, Route::Rows);
+                self.lines.push(match statement.rows().and_then(|rows| rows.parts.as_ref()) {
+                    Some(parts) => chunk(line, parts).later(IN_CHUNKS),
+                    None => line,
+                });
+            }
+            PassStep::Fill => pass.iter().for_each(|statement| self.copy(statement)),
+            // The rehearsal has followed the steps of a shadow table, and `copy` has listed what it sent.
+            PassStep::Copy(_) | PassStep::Swap | PassStep::CleanUp | PassStep::Refused(_) => {}
         }
     }
 
-    fn everywhere(&mut self, statement: &PlannedStatement, line: ScriptLine) {
+    fn copy(&mut self, statement: &PlannedStatement) {
+        self.enter(statement, Route::Toi);
+        if let Some(change) = statement.shadow_column() {
+            self.shadow_column(statement, change);
+        } else if statement.copy().is_some() {
+            self.unknown(statement, "What pt-online-schema-change sends, and the swap of its copy.");
+        } else if !statement.shadow_tables().is_empty() {
+            self.shadow_table(statement);
+        }
+    }
+
+    fn everywhere(&mut self, statement: &PlannedStatement) {
+        let line = self.enter(statement, Route::Toi);
         match (statement.effect.kind, statement.effect.names.first()) {
             (Kind::DropTrigger, Some(trigger)) => self.drop_trigger(&line.why, trigger, "?"),
             (Kind::CreateTrigger, _) => {
@@ -145,40 +181,19 @@ impl Script<'_> {
         }
     }
 
-    fn roll(&mut self, statements: &[&PlannedStatement]) {
-        const GUARDS: &str = "Rejects the writes that only one of the two schemas can hold.";
-        const UNGUARDS: &str = "Removes the guards.";
-        let conversions = |why: &str, value: &str| {
-            ScriptLine::new(Route::Local, why, &format!("SET GLOBAL slave_type_conversions = {value}"))
-        };
-        let window = statements.iter().find_map(|it| it.conversion_window());
-        let guards = Vec::from_iter(statements.iter().filter_map(|it| Some((setup(it), it.guards()?))));
-        self.lines
-            .extend(window.map(|it| conversions("Lets rows cross between the schemas.", &quote_text(&it.setting))));
-        for (setup, guards) in &guards {
-            self.create(Route::Toi, "A table for the guards.", setup, &guards.tables);
-            self.create(Route::Local, GUARDS, setup, &guards.triggers);
-        }
+    fn drain(&mut self) {
         if self.plan.writer.as_ref().is_some_and(|writer| writer.read_only_standby.is_some()) {
             let line = ScriptLine::new(Route::Local, "Lets the standby take the writes.", "SET GLOBAL read_only = ?");
             self.lines.push(line.later("Only before and after the writer's turn."));
         }
         self.lines.push(desync(true));
-        for statement in statements {
-            self.statement(statement);
-        }
-        for (setup, guards) in &guards {
-            for trigger in &guards.local {
-                let line = ScriptLine::new(Route::Local, GUARDS, &trigger.create).under(setup);
-                self.add(line.later("Which node is the last. That one needs none."));
-            }
-        }
-        self.lines.push(desync(false));
-        if window.is_some() {
-            self.lines.push(conversions("Restores the setting.", "?").later("The value that the node had."));
-        }
-        self.drop_triggers(UNGUARDS, guards.iter().flat_map(|(_, it)| it.triggers.iter().chain(&it.local)).rev());
-        for table in guards.iter().flat_map(|(_, it)| &it.tables) {
+    }
+
+    fn unguard(&mut self, pass: &[&PlannedStatement]) {
+        const UNGUARDS: &str = "Removes the guards.";
+        let guards = || pass.iter().filter_map(|it| it.guards());
+        self.drop_triggers(UNGUARDS, guards().flat_map(|it| it.triggers.iter().chain(&it.local)).rev());
+        for table in guards().flat_map(|it| &it.tables) {
             let sql = format!("DROP TABLE IF EXISTS {}", TableName::new(&table.database, &table.name).quoted());
             self.add(ScriptLine::new(Route::Toi, UNGUARDS, &sql));
         }
@@ -201,7 +216,7 @@ impl Script<'_> {
         if statement.rehearsal.swap.is_empty() {
             let what = "All statements of its shadow table. They come from a rehearsal on empty copies, and this plan \
                         has had none.";
-            self.unknown(Route::Toi, statement, what);
+            self.unknown(statement, what);
         }
         let mirror = format!("CREATE OR REPLACE TRIGGER `{GUARD_PREFIX}");
         for mut line in statement.rehearsal.swap.iter().cloned() {
@@ -236,8 +251,8 @@ impl Script<'_> {
         self.add(line(&format!("DROP TRIGGER IF EXISTS {name}")));
     }
 
-    fn unknown(&mut self, route: Route, statement: &PlannedStatement, what: &'static str) {
-        self.lines.push(ScriptLine::new(route, &origin(statement), "").later(what));
+    fn unknown(&mut self, statement: &PlannedStatement, what: &'static str) {
+        self.lines.push(ScriptLine::new(Route::Toi, &origin(statement), "").later(what));
     }
 
     /// Adds a statement that this program has written, or one that does not run in TOI.
@@ -261,6 +276,10 @@ impl Script<'_> {
         }
         self.lines.push(line);
     }
+}
+
+fn conversions(why: &str, value: &str) -> ScriptLine {
+    ScriptLine::new(Route::Local, why, &format!("SET GLOBAL slave_type_conversions = {value}"))
 }
 
 fn chunk(line: ScriptLine, parts: &Chunks) -> ScriptLine {

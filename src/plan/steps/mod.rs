@@ -1,37 +1,40 @@
 //! The steps of a pass. Methods borrow each other's steps: a copy can roll, and TOI can drop a table on each node. So
-//! checks, holds and verification ask what the steps need, and not for the method.
+//! checks, estimates, holds and verification ask what the steps need, and not for the method. The state machine takes the
+//! shape of a pass from them, and the printed script its order.
 //!
 //! The list is derived from the plan, and never stored.
 
 mod needs;
+mod shadow_table;
 
 pub(crate) use needs::{NewIndexes, StepNeeds};
+pub(crate) use shadow_table::{CopyStage, CopyStep};
 
-use super::{LateIndexes, Method, Plan, PlannedStatement, ShadowTable};
+use super::{ConversionWindow, LateIndexes, Method, Plan, PlannedStatement, ShadowTable, TableGuards};
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum PassStep<'p> {
+    /// Old tables that an earlier run keeps are dropped, because the pass would leave them stale.
+    DropKept,
     /// The statement runs on all nodes at once.
     Toi(&'p PlannedStatement),
-    /// The statement runs on one node after the other, each out of rotation.
+    OpenWindow(&'p ConversionWindow),
+    Guard(&'p PlannedStatement, &'p TableGuards),
+    /// The steps from here to [`Self::Readmit`] are a node's turn, which the nodes take one after the other.
+    Drain,
     Roll(&'p PlannedStatement),
-    /// Brief DDL runs on each node in rotation: that of triggers, and the drop of a table that was renamed away.
-    EachNode,
-    ChangeRows,
-    /// A copy of tables or columns is created, and filled along a key.
-    Fill {
-        bytes: u64,
-        keeps_old: bool,
-    },
-    /// One node after the other builds the indexes of a filled shadow table.
-    RollIndexes {
-        table: &'p ShadowTable,
-        late: &'p LateIndexes,
-        bytes: u64,
-        seconds: f64,
-    },
+    /// The guards that name what only a changed node has.
+    GuardLocally(&'p PlannedStatement, &'p TableGuards),
+    Readmit,
+    CloseWindow,
+    Unguard,
+    ChangeRows(&'p PlannedStatement),
+    /// A copy of tables or columns is begun. For shadow tables, [`Self::Copy`] follows.
+    Fill,
+    Copy(CopyStep<'p>),
     /// The copy takes the original's place on all nodes at once.
     Swap,
+    CleanUp,
     /// The statement has no method, but would need its disk space with any.
     Refused(&'p PlannedStatement),
 }
@@ -39,37 +42,36 @@ pub(crate) enum PassStep<'p> {
 /// The steps of statements that run together, in order.
 fn steps_for<'p>(statements: &[&'p PlannedStatement]) -> Vec<PassStep<'p>> {
     let Some(first) = statements.first() else { return Vec::new() };
-    let mut steps = Vec::new();
-    if statements.iter().any(|it| it.effect.kind.is_of_trigger() || !it.ends_kept.is_empty()) {
-        steps.push(PassStep::EachNode);
-    }
-    let each = statements.iter().copied();
+    let each = || statements.iter().copied();
+    let mut steps = Vec::from_iter(each().any(|it| !it.ends_kept.is_empty()).then_some(PassStep::DropKept));
     match first.method() {
-        Method::Toi => steps.extend(each.map(PassStep::Toi)),
-        Method::Rsu => steps.extend(each.map(PassStep::Roll)),
-        Method::Refuse => steps.extend(each.map(PassStep::Refused)),
-        Method::Rows => steps.push(PassStep::ChangeRows),
-        Method::ShadowColumn | Method::ShadowTable | Method::PtOsc => {
-            let bytes = each.filter_map(|it| it.estimate.bytes).sum();
-            let keeps_old = first.shadow_tables().iter().any(|table| table.back.is_some());
-            steps.extend([PassStep::EachNode, PassStep::Fill { bytes, keeps_old }]);
-            steps.extend(first.shadow_tables().iter().filter_map(|table| index_roll(table, statements)));
-            steps.extend([PassStep::Swap, PassStep::EachNode]);
+        Method::Toi => steps.extend(each().map(PassStep::Toi)),
+        Method::Rsu => {
+            let window = each().find_map(PlannedStatement::conversion_window);
+            let guarded = || each().filter_map(|it| Some((it, it.guards()?)));
+            steps.extend(window.map(PassStep::OpenWindow));
+            steps.extend(guarded().map(|(it, guards)| PassStep::Guard(it, guards)));
+            steps.push(PassStep::Drain);
+            steps.extend(each().map(PassStep::Roll));
+            let local = guarded().filter(|(_, guards)| !guards.local.is_empty());
+            steps.extend(local.map(|(it, guards)| PassStep::GuardLocally(it, guards)));
+            steps.push(PassStep::Readmit);
+            steps.extend(window.and(Some(PassStep::CloseWindow)));
+            steps.extend(guarded().next().and(Some(PassStep::Unguard)));
         }
-    }
-    if statements.iter().any(|it| it.drops_node_by_node()) {
-        steps.push(PassStep::EachNode);
+        Method::Refuse => steps.extend(each().map(PassStep::Refused)),
+        Method::Rows => steps.extend(each().map(PassStep::ChangeRows)),
+        Method::ShadowColumn | Method::ShadowTable | Method::PtOsc => {
+            steps.push(PassStep::Fill);
+            steps.extend(CopyStep::all(first.shadow_tables()).into_iter().map(PassStep::Copy));
+            steps.extend([PassStep::Swap, PassStep::CleanUp]);
+        }
     }
     steps
 }
 
-fn index_roll<'p>(table: &'p ShadowTable, statements: &[&PlannedStatement]) -> Option<PassStep<'p>> {
-    let late = table.late_indexes.as_ref()?;
-    let own = statements.iter().filter(|it| it.table().as_ref() == Some(&table.table));
-    let bytes = own.filter_map(|it| it.estimate.bytes).max().unwrap_or(0);
-    let last = statements.iter().find(|it| it.index == table.statement);
-    let seconds = last.and_then(|it| it.estimate.node_seconds).unwrap_or(0.0);
-    Some(PassStep::RollIndexes { table, late, bytes, seconds })
+fn needs_for(statements: Vec<&PlannedStatement>) -> impl Iterator<Item = StepNeeds<'_>> {
+    steps_for(&statements).into_iter().map(move |step| step.needs(&statements))
 }
 
 impl Plan {
@@ -78,14 +80,14 @@ impl Plan {
     }
 
     pub(crate) fn needs_of(&self, pass: usize) -> impl Iterator<Item = StepNeeds<'_>> {
-        self.steps_of(pass).into_iter().map(PassStep::needs)
+        needs_for(self.statements_of(pass))
     }
 
     /// What each step of the plan needs. A refused plan has no passes, so there each statement counts by itself.
     pub(crate) fn needs(&self) -> impl Iterator<Item = StepNeeds<'_>> {
         let alone = if self.passes.is_empty() { &self.statements[..] } else { &[] };
-        let alone = alone.iter().filter(|it| it.touches_cluster()).flat_map(|it| steps_for(&[it]));
-        (0..self.passes.len()).flat_map(|pass| self.steps_of(pass)).chain(alone).map(PassStep::needs)
+        let alone = alone.iter().filter(|it| it.touches_cluster()).flat_map(|it| needs_for(vec![it]));
+        (0..self.passes.len()).flat_map(|pass| self.needs_of(pass)).chain(alone)
     }
 
     /// Whether a pass takes nodes out of rotation.
@@ -107,7 +109,7 @@ impl Plan {
     /// The shadow tables of a pass whose indexes a roll builds, in the order of a node's turn.
     pub(crate) fn index_builds(&self, pass: usize) -> Vec<(&ShadowTable, &LateIndexes)> {
         let builds = self.steps_of(pass).into_iter().filter_map(|step| match step {
-            PassStep::RollIndexes { table, late, .. } => Some((table, late)),
+            PassStep::Copy(CopyStep::BuildIndexes(table, late)) => Some((table, late)),
             _ => None,
         });
         builds.collect()

@@ -1,6 +1,6 @@
 //! What a step needs of the cluster, and what must be verified after it.
 
-use super::PassStep;
+use super::{CopyStep, PassStep};
 use crate::ddl::Algorithm;
 use crate::ddl::ast::ClauseSummary;
 use crate::plan::facts::TableName;
@@ -39,35 +39,61 @@ pub(crate) enum NewIndexes<'p> {
 }
 
 impl<'p> PassStep<'p> {
-    pub(super) fn needs(self) -> StepNeeds<'p> {
+    /// `pass` are the statements that run together.
+    pub(super) fn needs(self, pass: &[&PlannedStatement]) -> StepNeeds<'p> {
         let nothing = StepNeeds::default();
         match self {
-            Self::Toi(statement) => StepNeeds { isolates: true, ..disk_for(statement) },
+            Self::Toi(statement) => {
+                let local_ddl = statement.effect.kind.is_of_trigger() || statement.drops_node_by_node();
+                StepNeeds { isolates: true, local_ddl, ..disk_for(statement) }
+            }
+            Self::Drain => StepNeeds { drains: true, ..nothing },
             Self::Roll(statement) => StepNeeds {
-                drains: true,
                 turn_seconds: statement.estimate.node_seconds.unwrap_or(0.0),
                 local_ddl: true,
                 window: statement.conversion_window().map(|window| (statement.index, window)),
                 new_indexes: new_indexes(statement),
                 ..disk_for(statement)
             },
-            Self::EachNode => StepNeeds { local_ddl: true, ..nothing },
-            Self::ChangeRows => nothing,
-            Self::Fill { bytes, keeps_old } => {
-                let kept_bytes = if keeps_old { bytes } else { 0 };
-                StepNeeds { isolates: true, data_bytes: bytes, kept_bytes, ..nothing }
+            Self::DropKept | Self::Guard(..) | Self::GuardLocally(..) | Self::Unguard => {
+                StepNeeds { local_ddl: true, ..nothing }
             }
-            Self::RollIndexes { table, late, bytes, seconds } => StepNeeds {
-                drains: true,
-                turn_seconds: seconds,
-                local_ddl: true,
-                only_saves_time: true,
-                sort_bytes: bytes,
-                new_indexes: Some((table.shadow(), NewIndexes::OfCopy(&late.names))),
-                ..nothing
-            },
-            Self::Swap => StepNeeds { isolates: true, ..nothing },
+            Self::OpenWindow(_) | Self::CloseWindow | Self::Readmit | Self::ChangeRows(_) => nothing,
+            Self::Fill => {
+                let data_bytes = pass.iter().filter_map(|it| it.estimate.bytes).sum();
+                let keeps_old = pass.iter().flat_map(|it| it.shadow_tables()).any(|table| table.back.is_some());
+                StepNeeds { isolates: true, data_bytes, kept_bytes: if keeps_old { data_bytes } else { 0 }, ..nothing }
+            }
+            Self::Copy(step) => step.needs(pass),
+            Self::Swap | Self::CleanUp => StepNeeds { isolates: true, local_ddl: true, ..nothing },
             Self::Refused(statement) => disk_for(statement),
+        }
+    }
+}
+
+impl<'p> CopyStep<'p> {
+    fn needs(self, pass: &[&PlannedStatement]) -> StepNeeds<'p> {
+        let nothing = StepNeeds::default();
+        match self {
+            Self::Begin | Self::LinkToItself(..) | Self::LinkKept | Self::ProveKept => {
+                StepNeeds { isolates: true, ..nothing }
+            }
+            Self::Mirror(_) => StepNeeds { isolates: true, local_ddl: true, ..nothing },
+            Self::Backfill(_) | Self::Prove(_) => nothing,
+            Self::BuildIndexes(table, late) => {
+                let own = pass.iter().filter(|it| it.table().as_ref() == Some(&table.table));
+                let last = pass.iter().find(|it| it.index == table.statement);
+                StepNeeds {
+                    drains: true,
+                    turn_seconds: last.and_then(|it| it.estimate.node_seconds).unwrap_or(0.0),
+                    local_ddl: true,
+                    only_saves_time: true,
+                    sort_bytes: own.filter_map(|it| it.estimate.bytes).max().unwrap_or(0),
+                    new_indexes: Some((table.shadow(), NewIndexes::OfCopy(&late.names))),
+                    ..nothing
+                }
+            }
+            Self::CarryCounter(_) | Self::CarryStatistics(_) => StepNeeds { local_ddl: true, ..nothing },
         }
     }
 }

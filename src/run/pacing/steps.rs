@@ -101,12 +101,12 @@ impl Step {
 /// Where a run can wait in a pass. Steps that roll share one turn of each node.
 fn checkpoints(plan: &Plan, pass: usize) -> Vec<Before> {
     let mut of_steps: Vec<Vec<Before>> = Vec::new();
-    for step in plan.steps_of(pass) {
+    for (step, needs) in plan.steps_of(pass).into_iter().zip(plan.needs_of(pass)) {
         of_steps.push(match step {
-            PassStep::Toi(_) | PassStep::ChangeRows | PassStep::Fill { .. } => vec![Before::Statement],
-            PassStep::Roll(_) | PassStep::RollIndexes { .. } => (0..plan.nodes.len()).map(Before::Node).collect(),
+            _ if needs.drains => (0..plan.nodes.len()).map(Before::Node).collect(),
+            PassStep::Toi(_) | PassStep::ChangeRows(_) | PassStep::Fill => vec![Before::Statement],
             PassStep::Swap => vec![Before::Swap],
-            PassStep::EachNode | PassStep::Refused(_) => continue,
+            _ => continue,
         });
     }
     of_steps.dedup();

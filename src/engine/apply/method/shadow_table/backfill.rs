@@ -15,15 +15,18 @@ use crate::engine::runtime::shadow_table::own_triggers::has_mirrors;
 use crate::engine::runtime::shadow_table::preflight::leftover;
 use crate::engine::runtime::shadow_table::sequence::{Halt, on_nodes};
 use crate::event::ScanKind;
-use crate::plan::{KeyNames, ShadowTable};
+use crate::plan::{CopyStage, KeyNames, Link, ShadowTable};
 use crate::run::{Answer, Fault, FaultKind};
 
 impl ShadowTableDriver<'_> {
     pub(super) async fn fill_all(&self, cx: &mut Context<'_>) -> Result<(), Halt> {
         self.outlive_statements(cx).await?;
-        if self.is_swap_back() {
-            return self.sequence.link_shadows(cx).await;
-        }
+        let mirrored = if self.is_swap_back() { 0 } else { self.count_mirrors(cx).await? };
+        Box::pin(self.follow(cx, CopyStage::Fill, &self.tables[..mirrored])).await
+    }
+
+    /// How many tables an earlier attempt has mirrored. A copy that lacks a part of its mirror is removed.
+    async fn count_mirrors(&self, cx: &mut Context<'_>) -> Result<usize, Halt> {
         self.refuse_leftovers(cx).await?;
         let mut mirrored = 0;
         for table in self.tables {
@@ -39,35 +42,24 @@ impl ShadowTableDriver<'_> {
                 }
             }
         }
-        if mirrored == 0 {
-            self.begin(cx).await.map_err(with_nothing_to_keep)?;
-            mirrored = 1;
-        }
-        for (at, table) in self.tables.iter().enumerate() {
-            if at >= mirrored {
-                self.start_mirror(cx, table).await?;
-            }
-            if write_watch::ends_here(cx) {
-                // The mirror now rejects rows that violate the new definition. Replay the earlier backfill to fix those before it.
-                write_watch::catch_up(cx, false).await.map_err(Halt::Answer)?;
-                preflight::late_checks(cx).await.map_err(Halt::Answer)?;
-            }
-            let copied = Copier::open(cx, self.statement, table).await?.copy_all(cx).await;
-            copied.map_err(|error| not_copied(table, error))?;
-            self.link_to_itself(cx, table).await?;
-            old_snapshots::note(cx).await?;
-            self.prove(cx, table).await?;
-        }
-        Ok(())
+        Ok(mirrored)
     }
 
-    /// All that comes before the first row is copied.
-    async fn begin(&self, cx: &mut Context<'_>) -> Result<(), Halt> {
+    pub(super) async fn backfill(&self, cx: &mut Context<'_>, table: &ShadowTable) -> Result<(), Halt> {
+        if write_watch::ends_here(cx) {
+            // The mirror now rejects rows that violate the new definition. Replay the earlier backfill to fix those before it.
+            write_watch::catch_up(cx, false).await.map_err(Halt::Answer)?;
+            preflight::late_checks(cx).await.map_err(Halt::Answer)?;
+        }
+        let copied = Copier::open(cx, self.statement, table).await?.copy_all(cx).await;
+        copied.map_err(|error| not_copied(table, error))
+    }
+
+    pub(super) async fn begin(&self, cx: &mut Context<'_>) -> Result<(), Halt> {
         self.preflight(cx).await?;
         let records = self.sequence.record_tables(cx).await?;
         COPIED.save(cx, &records).await?;
-        self.sequence.link_early(cx).await?;
-        self.start_mirror(cx, &self.tables[0]).await
+        self.sequence.link_early(cx).await
     }
 
     /// Whether every node has the shadow table and the triggers that write to it.
@@ -139,7 +131,7 @@ impl ShadowTableDriver<'_> {
         }
     }
 
-    async fn start_mirror(&self, cx: &mut Context<'_>, table: &ShadowTable) -> Result<(), Halt> {
+    pub(super) async fn start_mirror(&self, cx: &mut Context<'_>, table: &ShadowTable) -> Result<(), Halt> {
         backfill::forget_mark(cx, table.statement).await?;
         self.sequence.make_draft(cx, table).await?;
         old_snapshots::before_mirror(cx).await?;
@@ -152,27 +144,21 @@ impl ShadowTableDriver<'_> {
         Ok(())
     }
 
-    /// Adds the self-referencing foreign keys that need a full shadow table, and applies the cascades that it missed without them.
-    async fn link_to_itself(&self, cx: &mut Context<'_>, table: &ShadowTable) -> Result<(), Halt> {
-        let shadow = table.shadow();
-        for link in table.late_links_to_itself() {
-            self.sequence.link_to_itself(cx, table, link).await?;
-            if let Some(sql) = link.missed_cascades(&shadow) {
-                let mut session = cx.nodes.on_writer().await?;
-                let done = backfill::tried(&mut session, &sql).await;
-                session.close().await;
-                done?;
-            }
+    /// Adds a self-referencing foreign key, and applies the cascades that the shadow table has missed without it.
+    pub(super) async fn link_to_itself(
+        &self,
+        cx: &mut Context<'_>,
+        table: &ShadowTable,
+        link: &Link,
+    ) -> Result<(), Halt> {
+        self.sequence.link_to_itself(cx, table, link).await?;
+        if let Some(sql) = link.missed_cascades(&table.shadow()) {
+            let mut session = cx.nodes.on_writer().await?;
+            let done = backfill::tried(&mut session, &sql).await;
+            session.close().await;
+            done?;
         }
         Ok(())
-    }
-}
-
-/// Makes a failure clean up after itself, because no row has been copied yet.
-fn with_nothing_to_keep(halt: Halt) -> Halt {
-    match super::answered(Err(halt)) {
-        Answer::Failed(fault) => Fault { spoils_copy: true, ..fault }.into(),
-        other => Halt::Answer(other),
     }
 }
 

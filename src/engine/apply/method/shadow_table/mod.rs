@@ -9,6 +9,7 @@ mod scan;
 mod site;
 mod stale_rows;
 mod statistics;
+mod steps;
 mod swap;
 
 use std::time::Duration;

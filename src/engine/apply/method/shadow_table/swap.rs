@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use super::journal::{COPIED, HANDOVER, PROVEN};
-use super::{ShadowTableDriver, done, site, statistics};
+use super::{ShadowTableDriver, done, site};
 use crate::cluster::ClusterError;
 use crate::engine::apply::context::Context;
 use crate::engine::apply::method::backfill::forget_mark;
@@ -14,6 +14,7 @@ use crate::engine::apply::step::write_watch;
 use crate::engine::apply::trigger_cache::reload;
 use crate::engine::runtime::shadow_table::sequence::record::Handover;
 use crate::engine::runtime::shadow_table::sequence::{Halt, enter, on_nodes};
+use crate::plan::CopyStage;
 use crate::run::{Answer, Fault, FaultKind};
 
 /// For how long the look at lock holders that precedes the swap is relied on.
@@ -68,13 +69,7 @@ impl ShadowTableDriver<'_> {
         if let Some(why) = self.objection(cx).await? {
             return Err(Fault::new(FaultKind::Refused, why).into());
         }
-        if self.is_swap_back() {
-            self.prove_old_tables(cx).await?;
-        }
-        for table in self.tables {
-            self.sequence.raise_counter(cx, table).await?;
-            statistics::carry_over(cx, table).await?;
-        }
+        Box::pin(self.follow(cx, CopyStage::BeforeSwap, &[])).await?;
         if cleared.elapsed() > STAYS_CLEAR {
             done(wait_until_clear(cx).await)?;
         }
