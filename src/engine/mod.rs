@@ -15,6 +15,7 @@ pub mod usage;
 
 pub(crate) use apply::applied_files::{earlier_attempt, record_files};
 pub(crate) use apply::may_begin;
+pub(crate) use apply::resume::by_hand::by_hand;
 pub use apply::resume::lost_members::LostMembers;
 pub(crate) use apply::resume::remaining::remaining;
 pub use apply::resume::remaining::{Remaining, Way};

@@ -76,6 +76,10 @@ impl TableGraph {
         self.programs.iter().flat_map(|program| &program.on).any(|(on, _)| self.server.fold(on.clone()) == *table)
     }
 
+    pub(crate) fn has_table(&self, table: &TableName) -> bool {
+        self.tables.contains(&self.server.fold(table.clone()))
+    }
+
     pub(crate) fn is_child(&self, table: &TableName) -> bool {
         self.foreign_keys.iter().any(|key| key.child == *table)
     }

@@ -1,5 +1,6 @@
 //! Findings, plans, events and verdicts become bytes. Nothing here prints; the command line does.
 
+pub(crate) mod by_hand;
 pub(crate) mod files;
 mod fold;
 mod grid;

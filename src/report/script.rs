@@ -106,7 +106,7 @@ pub(crate) fn circumstances(sent: &SentSql) -> String {
     format!("{}, {route}, {at:.3}, {result}{attempts}", sent.node)
 }
 
-fn comment(page: &mut String, text: &str) {
+pub(super) fn comment(page: &mut String, text: &str) {
     let _ = writeln!(page, "-- {}", one_line(text));
 }
 

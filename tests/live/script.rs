@@ -17,6 +17,7 @@ pub fn tests() -> Vec<Trial> {
         trial("script::rsu", rsu),
         trial("script::shadow_column", shadow_column),
         trial("script::shadow_table", shadow_table),
+        trial("script::the_hard_changes", the_hard_changes),
         trial("script::objects_of_a_stopped_copy", objects_of_a_stopped_copy),
     ]
 }
@@ -62,7 +63,8 @@ fn statements(script: &str) -> Vec<(String, String)> {
 async fn compare(sandbox: &Sandbox, config: &Path, method: &str, sql: &str) -> Result<String, Error> {
     const LOG: &str =
         "SELECT argument FROM mysql.general_log WHERE command_type = 'Query' AND user_host LIKE 'schema%'";
-    let request = ["--database", "script", "--method", method, "--accept", "data-loss", "-e", sql];
+    let accepted = if method == "toi" { "write-stall" } else { "data-loss" };
+    let request = ["--database", "script", "--method", method, "--accept", accepted, "-e", sql];
     let printed = schema_with(config, &[&["plan", "--format", "sql"], &request[..]].concat()).expect_code(0).stdout;
     for node in sandbox.nodes() {
         node.execute("SET wsrep_on = 0, sql_log_bin = 0; TRUNCATE mysql.general_log").await?;
@@ -139,6 +141,40 @@ async fn shadow_table() -> Result<(), Error> {
     let recorded = compare(&sandbox, &sandbox.schema_toml(), "shadow-table", COPY).await?;
     for text in [recorded, schema(&sandbox, &["report"]).expect_code(0).stdout] {
         assert!(text.contains("TRIGGER orders_audit") && text.contains("ALTER TABLE `script`.`item`"), "{text}");
+    }
+    Ok(())
+}
+
+/// The statistics say that the tables are large, so each change gets the method that it would get then.
+async fn the_hard_changes() -> Result<(), Error> {
+    const ROWS: &str = "INSERT INTO customer VALUES (1, 'a', 'b', UUID(), '1', DEFAULT); \
+        INSERT INTO product VALUES (1, 'S', 't', 'b', 1); INSERT INTO orders (id, customer_id, total) VALUES (1, 1, 1); \
+        INSERT INTO item VALUES (1, 1, 'S', 1); INSERT INTO audit VALUES (1, 1, 'new', DEFAULT); \
+        INSERT INTO reading VALUES (1, 1, 1)";
+    let sandbox = shared().await;
+    let config = quick_config(&sandbox);
+    let changes = Vec::from_iter(include_str!("../../fixtures/hard/changes.sql").split("\n\n"));
+    assert_eq!(changes.len(), 30);
+    for change in changes {
+        let (name, sql) = change.split_once('\n').unwrap();
+        database(&sandbox, "script").await;
+        let tables = include_str!("../../fixtures/hard/tables.sql");
+        sandbox.nodes()[0].execute_in("script", &format!("{tables}{ROWS}")).await?;
+        let mut enlarge = "SET wsrep_on = 0, sql_log_bin = 0; UPDATE mysql.innodb_table_stats SET n_rows = 5000000, \
+            clustered_index_size = 30000 WHERE database_name = 'script'"
+            .to_owned();
+        for table in ["customer", "product", "orders", "item", "audit", "reading"] {
+            sandbox.nodes()[0].execute(&format!("ALTER TABLE script.{table} STATS_AUTO_RECALC = 0")).await?;
+            enlarge += &format!("; RENAME TABLE {table} TO away, away TO {table}");
+        }
+        all_caught_up(&sandbox).await;
+        for node in sandbox.nodes() {
+            node.execute_in("script", &enlarge).await?;
+        }
+        // No method adds system versioning without blocking writes.
+        let method = if name.contains("system-versioning") { "toi" } else { "auto" };
+        eprintln!("{name}");
+        compare(&sandbox, config.path(), method, sql).await?;
     }
     Ok(())
 }

@@ -18,7 +18,7 @@ use crate::engine::commands::{keep_old, run_objects};
 use crate::engine::runtime::hang::find_hang;
 use crate::engine::runtime::open_run::open_run_in_hang;
 use crate::engine::scratch::database::clean;
-use crate::engine::{leftovers, open_run, scarce_ids};
+use crate::engine::{by_hand, leftovers, open_run, scarce_ids};
 use crate::failure::{ExitCode, Failure};
 use crate::lint::{TableSize, TableStats};
 use crate::plan::facts::{NodeObservation, Unseen, seen_node, seen_nodes};
@@ -77,6 +77,10 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
         // Tables are not read while a node is stuck.
         if args.format == Format::Human && global.verbose > 0 && has_stopped && status.kept.is_ok() {
             output::print_folded(&Box::pin(run_objects::described(&connector, &settings)).await?)?;
+            match Box::pin(by_hand(&connector, &settings)).await {
+                Ok(repairs) => repairs.iter().try_for_each(|it| output::print(&report::by_hand::human(it)))?,
+                Err(why) => output::print_folded(&format!("\nIt cannot be ended by hand now. {}", why.message))?,
+            }
         }
         if let Some(file) = &args.export_stats {
             let stats = stats(&connector).await?;

@@ -172,11 +172,7 @@ impl<'a> Context<'a> {
     /// Returns a statement's index in the plan, the SQL to send in this direction, and its session setup.
     pub(crate) fn text(&self, place: usize, direction: Direction) -> Option<(usize, String, SessionSetup)> {
         let statement = self.statement(place)?;
-        let sql = match direction {
-            Direction::Forward => statement.execute.clone(),
-            Direction::Back => statement.rollback.as_ref()?.sql.clone()?,
-        };
-        (!sql.is_empty()).then(|| (statement.index, sql, statement.source.setup()))
+        Some((statement.index, sql_of(statement, direction)?.to_owned(), statement.source.setup()))
     }
 
     /// Like [`Self::text`], for a node's turn in a roll. In a copy, that builds the indexes of a shadow table.
@@ -224,4 +220,13 @@ pub(crate) fn answer(error: ClusterError) -> Answer {
         true => Answer::Unsure(error.to_string()),
         false => Answer::Failed(error.into()),
     }
+}
+
+/// `None` for a statement without an inverse, and for one that the journal has not kept because of a secret.
+pub(crate) fn sql_of(statement: &PlannedStatement, direction: Direction) -> Option<&str> {
+    let sql = match direction {
+        Direction::Forward => &statement.execute,
+        Direction::Back => statement.rollback.as_ref()?.sql.as_ref()?,
+    };
+    (!sql.is_empty()).then_some(sql)
 }

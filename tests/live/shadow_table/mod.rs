@@ -1,6 +1,7 @@
 //! Tables that are changed through a shadow table, with their triggers and foreign keys, while clients write on all nodes.
 
 mod benchmark;
+mod by_hand;
 mod faults;
 mod interrupted;
 mod keep_old;
@@ -45,6 +46,7 @@ pub fn tests() -> Vec<Trial> {
     [
         own,
         benchmark::tests(),
+        by_hand::tests(),
         faults::tests(),
         interrupted::tests(),
         keep_old::tests(),

@@ -18,7 +18,7 @@ use crate::ordering::{AWAITING_DROP, DISCARDED, Form};
 use crate::sql::{SessionSetup, TableName};
 
 /// Files of up to so many bytes are deleted in about the time that a RENAME takes.
-const SMALL: u64 = 16 << 20;
+pub(crate) const SMALL: u64 = 16 << 20;
 
 /// The statement as [`rename_away`] gives it, if it deletes large files.
 pub(crate) async fn if_large(nodes: &mut Nodes, request: Request<'_>) -> Result<Option<Ordered>, ClusterError> {
@@ -83,17 +83,7 @@ pub(crate) async fn drop_on_each_node(nodes: &mut Nodes, reserved: Option<Reserv
     if !nodes.may_await_drop {
         return Ok(());
     }
-    let query = format!(
-        "SET STATEMENT wsrep_sync_wait = 1 FOR SELECT table_schema, table_name FROM information_schema.tables WHERE \
-         LEFT(table_name, {}) = '{DISCARDED}'",
-        DISCARDED.len()
-    );
-    let mut found = BTreeSet::new();
-    for rows in nodes.on_all(async |_, observer| observer.query(&query).await).await {
-        for row in rows?.iter() {
-            found.insert(TableName::new(row.get::<String>(0)?, row.get::<String>(1)?));
-        }
-    }
+    let found = discarded(nodes).await?;
     if found.is_empty() {
         nodes.may_await_drop = false;
         return Ok(());
@@ -128,4 +118,20 @@ pub(crate) async fn drop_table(nodes: &mut Nodes, setup: &SessionSetup, table: &
     };
     nodes.send_ordered(nodes.writer, setup, &ordered).await?;
     drop_on_each_node(nodes, None).await
+}
+
+/// The tables that were renamed away, and that some node still has.
+pub(crate) async fn discarded(nodes: &mut Nodes) -> Result<BTreeSet<TableName>, ClusterError> {
+    let query = format!(
+        "SET STATEMENT wsrep_sync_wait = 1 FOR SELECT table_schema, table_name FROM information_schema.tables WHERE \
+         LEFT(table_name, {}) = '{DISCARDED}'",
+        DISCARDED.len()
+    );
+    let mut found = BTreeSet::new();
+    for rows in nodes.on_all(async |_, observer| observer.query(&query).await).await {
+        for row in rows?.iter() {
+            found.insert(TableName::new(row.get::<String>(0)?, row.get::<String>(1)?));
+        }
+    }
+    Ok(found)
 }

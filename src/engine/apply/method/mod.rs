@@ -6,7 +6,7 @@ pub(super) mod copy;
 mod old_snapshots;
 pub(super) mod pt_osc;
 pub(super) mod rsu;
-mod shadow_column;
+pub(super) mod shadow_column;
 pub(in crate::engine) mod shadow_table;
 pub(super) mod toi;
 pub(super) mod value_proof;

@@ -25,7 +25,7 @@ const ROUNDS: usize = 5;
 
 /// How far the shadow column change has come on one node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Stage {
+pub(crate) enum Stage {
     /// There is no hidden column: it was not added yet, or was dropped.
     Alone,
     /// Before the swap: the hidden column is the new one.
@@ -186,7 +186,7 @@ impl<'a> ShadowColumnDriver<'a> {
     }
 }
 
-async fn stages(nodes: &mut Nodes, change: &ShadowColumn) -> Result<Vec<Stage>, ClusterError> {
+pub(crate) async fn stages(nodes: &mut Nodes, change: &ShadowColumn) -> Result<Vec<Stage>, ClusterError> {
     let mut stages = Vec::new();
     for node in 0..nodes.len() {
         stages.push(stage(nodes, node, change).await?);

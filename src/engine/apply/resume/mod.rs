@@ -1,5 +1,6 @@
 //! Taking over a run that stopped: `resume` and `abort`.
 
+pub(crate) mod by_hand;
 pub(crate) mod lost_members;
 pub(crate) mod remaining;
 pub(crate) mod stored_run;

@@ -61,7 +61,7 @@ pub(crate) fn number_in(position: &str, domain: u32) -> u64 {
 }
 
 /// Where a node's binary log stands in this program's domain, with the node's own `server_id`. `None` where it has no log.
-pub(super) async fn position(session: &mut Session) -> Result<Option<Gtid>, ClusterError> {
+pub(crate) async fn position(session: &mut Session) -> Result<Option<Gtid>, ClusterError> {
     const LOG: &str = "SELECT @@GLOBAL.gtid_binlog_pos, @@GLOBAL.server_id FROM DUAL WHERE @@GLOBAL.log_bin";
     let rows = session.query(LOG).await?;
     let Some(row) = rows.first() else { return Ok(None) };

@@ -21,7 +21,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Triggers keep the `sql_mode` of their creation. With the modes removed here, DATE() and CAST() return NULL for a date without
 /// a day, which the column may hold (seen on 10.11.19).
-const ANY_DATE: &str =
+pub(crate) const ANY_DATE: &str =
     "sql_mode = REPLACE(REPLACE(REPLACE(@@sql_mode, 'TRADITIONAL', ''), 'NO_ZERO_DATE', ''), 'NO_ZERO_IN_DATE', '')";
 
 /// The database and name of every guard trigger on a node, from any run.

@@ -82,7 +82,7 @@ pub(crate) async fn table_with_later_triggers(
 }
 
 /// The collation that a new trigger in this database would get.
-pub(super) async fn database_collation(session: &mut Session, database: &str) -> Result<String, ClusterError> {
+pub(crate) async fn database_collation(session: &mut Session, database: &str) -> Result<String, ClusterError> {
     const COLLATION: &str = "SELECT default_collation_name FROM information_schema.schemata WHERE schema_name = ?";
     Ok(session.query_with(COLLATION, (database,)).await?.scalar()?.unwrap_or_default())
 }

@@ -13,7 +13,7 @@ use crate::engine::apply::step::{preflight, write_watch};
 use crate::engine::apply::trigger_cache::reload;
 use crate::engine::runtime::shadow_table::own_triggers::has_mirrors;
 use crate::engine::runtime::shadow_table::preflight::leftover;
-use crate::engine::runtime::shadow_table::sequence::{Halt, on_nodes};
+use crate::engine::runtime::shadow_table::sequence::{Halt, Site};
 use crate::event::ScanKind;
 use crate::plan::{CopyStage, KeyNames, Link, ShadowTable};
 use crate::run::{Answer, Fault, FaultKind};
@@ -30,7 +30,7 @@ impl ShadowTableDriver<'_> {
         self.refuse_leftovers(cx).await?;
         let mut mirrored = 0;
         for table in self.tables {
-            match on_nodes(cx, &table.shadow()).await? {
+            match cx.nodes_having(&table.shadow()).await? {
                 0 => break,
                 _ if self.is_mirrored(cx, table).await? => mirrored += 1,
                 _ => {
@@ -70,7 +70,7 @@ impl ShadowTableDriver<'_> {
             }
         }
         for written in table.claims().into_iter().chain([table.shadow()]) {
-            if on_nodes(cx, &written).await? < cx.nodes.len() {
+            if cx.nodes_having(&written).await? < cx.nodes.len() {
                 return Ok(false);
             }
         }

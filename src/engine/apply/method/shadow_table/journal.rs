@@ -5,7 +5,7 @@ use std::marker::PhantomData;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::cluster::ClusterError;
+use crate::cluster::{ClusterError, Session};
 use crate::engine::apply::context::Context;
 use crate::engine::runtime::shadow_table::sequence::record::{Handover, TableRecord};
 use crate::plan::{Inflow, ShadowTable};
@@ -15,7 +15,7 @@ use crate::sql::hex_text;
 /// The tables as they were before their copy. It also shows that the shadow tables are this run's own.
 pub(super) const COPIED: Entry<Vec<TableRecord>> = Entry::new("copied_tables");
 /// There from the preparation of a swap to the end of its clean-up.
-pub(super) const HANDOVER: Entry<Handover> = Entry::new("handover");
+pub(crate) const HANDOVER: Entry<Handover> = Entry::new("handover");
 /// One row for each table, from the start of its proof to the clean-up.
 pub(super) const PROVEN: Entry<Proven> = Entry::new("proven_rows");
 
@@ -42,7 +42,7 @@ impl Proven {
 }
 
 /// A row in the table of this name.
-pub(super) struct Entry<T> {
+pub(crate) struct Entry<T> {
     table: &'static str,
     /// The number of the row's statement, unless that is the first of the present pass.
     statement: Option<usize>,
@@ -59,12 +59,20 @@ impl<T: Serialize + DeserializeOwned> Entry<T> {
     }
 
     pub(super) async fn read(&self, cx: &mut Context<'_>) -> Result<Option<T>, ClusterError> {
-        let table = format!("{}.{}", cx.run.writer.database(), self.table);
-        let sql = format!(
-            "SET STATEMENT wsrep_sync_wait = 1 FOR SELECT body FROM {table} WHERE (run, unit) = ({})",
-            self.key(cx)
-        );
-        let body: Option<String> = match cx.nodes.writer_observer().await?.query(&sql).await {
+        let key = self.key(cx);
+        self.read_row(cx.nodes.writer_observer().await?, cx.run.writer.database(), &key).await
+    }
+
+    /// The same outside of a run. `journal` is the quoted database, and `key` the row's run and statement.
+    pub(crate) async fn read_row(
+        &self,
+        session: &mut Session,
+        journal: &str,
+        key: &str,
+    ) -> Result<Option<T>, ClusterError> {
+        let table = format!("{journal}.{}", self.table);
+        let sql = format!("SET STATEMENT wsrep_sync_wait = 1 FOR SELECT body FROM {table} WHERE (run, unit) = ({key})");
+        let body: Option<String> = match session.query(&sql).await {
             Err(error) if error.code() == Some(server_error::NO_SUCH_TABLE) => None,
             rows => rows?.scalar()?,
         };

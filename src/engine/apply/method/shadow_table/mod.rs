@@ -2,7 +2,7 @@
 //! and the journal.
 
 mod backfill;
-mod journal;
+pub(crate) mod journal;
 pub(crate) mod keep_old;
 mod proof;
 mod scan;

@@ -13,7 +13,7 @@ use crate::engine::apply::step::blockers::wait_until_clear;
 use crate::engine::apply::step::write_watch;
 use crate::engine::apply::trigger_cache::reload;
 use crate::engine::runtime::shadow_table::sequence::record::Handover;
-use crate::engine::runtime::shadow_table::sequence::{Halt, enter, on_nodes};
+use crate::engine::runtime::shadow_table::sequence::{Halt, Site, enter};
 use crate::plan::CopyStage;
 use crate::run::{Answer, Fault, FaultKind};
 
@@ -44,7 +44,7 @@ impl ShadowTableDriver<'_> {
 
     async fn take_back_unless_swapped(&self, cx: &mut Context<'_>) -> Result<(), Halt> {
         self.outlive_statements(cx).await?;
-        if on_nodes(cx, &self.tables[0].old()).await? == 0 { self.take_back(cx).await } else { Ok(()) }
+        if cx.nodes_having(&self.tables[0].old()).await? == 0 { self.take_back(cx).await } else { Ok(()) }
     }
 
     pub(super) async fn check_mirrors(&self, cx: &mut Context<'_>) -> Result<(), Halt> {
@@ -105,7 +105,7 @@ impl ShadowTableDriver<'_> {
 
     pub(super) async fn finish_or_undo(&self, cx: &mut Context<'_>) -> Result<(), Halt> {
         self.outlive_statements(cx).await?;
-        let swapped = on_nodes(cx, &self.tables[0].old()).await?;
+        let swapped = cx.nodes_having(&self.tables[0].old()).await?;
         match HANDOVER.read(cx).await? {
             Some(handover) if handover.swapped || swapped == cx.nodes.len() => self.finish(cx, handover).await,
             _ if swapped == 0 => self.undo(cx).await,
@@ -121,7 +121,7 @@ impl ShadowTableDriver<'_> {
     async fn finish(&self, cx: &mut Context<'_>, mut handover: Handover) -> Result<(), Halt> {
         for table in self.tables {
             // The swap says IF EXISTS, so it passes over a shadow table that somebody has dropped at the last moment.
-            if on_nodes(cx, &table.table).await? < cx.nodes.len() {
+            if cx.nodes_having(&table.table).await? < cx.nodes.len() {
                 let text = format!("A node lacks {} after the swap. Its rows are in {}.", table.table, table.retired());
                 return Err(Fault::new(FaultKind::Unknown, text).into());
             }

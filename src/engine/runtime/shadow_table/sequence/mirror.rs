@@ -3,7 +3,7 @@
 use super::foreign_keys::{relink, stop_restricting};
 use super::side_effects::exact_alter;
 use super::triggers::{drop_temporary, make_mirrors};
-use super::{Halt, Sequence, Site, drop_table, enter, on_nodes};
+use super::{Halt, Sequence, Site, drop_table, enter};
 use crate::cluster::ClusterError;
 use crate::engine::runtime::shadow_table::surroundings::{definition, show_create};
 use crate::ordering::for_servers;
@@ -90,7 +90,7 @@ impl Sequence<'_> {
     pub(crate) async fn discard(&self, site: &mut impl Site) -> Result<(), Halt> {
         for table in self.tables.iter().rev() {
             drop_table(site, &table.draft()).await?;
-            if on_nodes(site, &table.shadow()).await? > 0 {
+            if site.nodes_having(&table.shadow()).await? > 0 {
                 // A rollback must end also where the server cannot change these keys.
                 let _ = stop_restricting(site, table).await;
                 switch_mirror(site, table, &table.shadow(), &table.draft()).await?;
@@ -102,7 +102,7 @@ impl Sequence<'_> {
             drop_claims(site, table).await?;
             // The log of unmirrorable writes stays if a kept table uses it: a run killed after its clean-up gets here too.
             let old = table.back.as_deref().unwrap_or(table);
-            if on_nodes(site, &old.shadow()).await? == 0 {
+            if site.nodes_having(&old.shadow()).await? == 0 {
                 drop_table(site, &old.unfit()).await?;
             }
             relink(site, &table.table, &table.early, &[]).await?;

@@ -14,13 +14,14 @@ mod triggers;
 
 use self::record::Handover;
 use super::old_tables::exists;
+use super::own_triggers::database_collation;
 use crate::cluster::{ClusterError, Session};
 use crate::plan::facts::TableName;
 use crate::plan::{KeyStage, Link, ShadowTable};
 use crate::run::{Answer, Fault, FaultKind};
 use crate::sql::SessionSetup;
 
-/// Where a sequence runs: on the nodes of a run, or in scratch databases.
+/// Where a sequence runs: on the nodes of a run, in scratch databases, or on paper, for a repair by hand.
 pub(crate) trait Site {
     /// The place of one statement in the binary logs of all nodes.
     type Gtid: Copy;
@@ -48,6 +49,21 @@ pub(crate) trait Site {
         gtid: Option<Self::Gtid>,
     ) -> Result<(), Halt>;
     async fn next_gtid(&mut self) -> Result<Option<Self::Gtid>, ClusterError>;
+
+    /// How many nodes have a table. This and the collation are all that the clean-up and the rollback read again after
+    /// they have changed it, so a site that sends nothing must keep just these two up to date.
+    async fn nodes_having(&mut self, table: &TableName) -> Result<usize, ClusterError> {
+        let mut count = 0;
+        for node in 0..self.node_count() {
+            count += usize::from(exists(self.node(node).await?, table).await?);
+        }
+        Ok(count)
+    }
+
+    /// The collation of a database that is about to get the one `_wanted`.
+    async fn collation_before(&mut self, database: &str, _wanted: &str) -> Result<String, ClusterError> {
+        database_collation(self.writer().await?, database).await
+    }
 }
 
 /// Why a step has not ended.
@@ -123,18 +139,9 @@ pub(crate) fn enter(table: &TableName) -> SessionSetup {
     SessionSetup::in_database(&*table.database)
 }
 
-/// How many nodes have a table.
-pub(crate) async fn on_nodes(site: &mut impl Site, table: &TableName) -> Result<usize, ClusterError> {
-    let mut count = 0;
-    for node in 0..site.node_count() {
-        count += usize::from(exists(site.node(node).await?, table).await?);
-    }
-    Ok(count)
-}
-
 /// Drops a table if any node has it.
-async fn drop_table(site: &mut impl Site, table: &TableName) -> Result<(), Halt> {
-    if on_nodes(site, table).await? == 0 {
+pub(crate) async fn drop_table(site: &mut impl Site, table: &TableName) -> Result<(), Halt> {
+    if site.nodes_having(table).await? == 0 {
         return Ok(());
     }
     site.everywhere(&enter(table), &format!("DROP TABLE IF EXISTS {}", table.quoted())).await
@@ -142,7 +149,7 @@ async fn drop_table(site: &mut impl Site, table: &TableName) -> Result<(), Halt>
 
 /// Renames a table if any node has it.
 pub(crate) async fn rename_table(site: &mut impl Site, from: &TableName, to: &TableName) -> Result<(), Halt> {
-    if on_nodes(site, from).await? == 0 {
+    if site.nodes_having(from).await? == 0 {
         return Ok(());
     }
     site.everywhere(&enter(from), &format!("RENAME TABLE {} TO {}", from.quoted(), to.quoted())).await

@@ -122,9 +122,11 @@ impl Sequence<'_> {
         let old = self.tables[at].retired();
         let all_old: Vec<TableName> = self.tables.iter().map(ShadowTable::retired).collect();
         let children = incoming_keys(site.writer().await?, &all_old).await?;
+        let triggers = of_application(site.writer().await?, &old, &self.tables[at].tag).await?;
+        let is_recorded = |name: &String| handover.surroundings.triggers[at].iter().any(|it| it.name == *name);
         Ok(digest(site, &old).await? != record.digest
             || !children.is_ok_and(|keys| keys.iter().all(|link| link.parent != old))
-            || !of_application(site.writer().await?, &old, &self.tables[at].tag).await?.is_empty())
+            || !triggers.iter().all(|(trigger, _)| is_recorded(&trigger.name)))
     }
 
     /// Names a trigger or foreign key of the application that a swap has moved, and that is not back in its place.

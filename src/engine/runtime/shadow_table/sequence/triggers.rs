@@ -18,9 +18,7 @@ use std::collections::BTreeMap;
 
 use super::{Halt, Sequence, Site};
 use crate::cluster::{ClusterError, Session, quote_name};
-use crate::engine::runtime::shadow_table::own_triggers::{
-    EMPTIED, OwnTrigger, Source, database_collation, listed, temporary,
-};
+use crate::engine::runtime::shadow_table::own_triggers::{EMPTIED, OwnTrigger, Source, listed, temporary};
 use crate::groups::grouped;
 use crate::plan::facts::TableName;
 use crate::plan::{STAND_IN_PREFIX, ShadowTable};
@@ -173,7 +171,7 @@ pub(super) async fn rewrite(
 /// Gives a database this default collation, unless it has it. A new trigger takes its collation from there, and no
 /// clause or setting names another one. `mariadb-dump` restores triggers in the same way.
 async fn set_collation(site: &mut impl Site, database: &str, wanted: &str) -> Result<(), Halt> {
-    let present = database_collation(site.writer().await?, database).await?;
+    let present = site.collation_before(database, wanted).await?;
     if present == wanted {
         return Ok(());
     }

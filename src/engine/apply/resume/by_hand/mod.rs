@@ -1,0 +1,101 @@
+//! Writes down the statements that end the pass of a stopped run by hand. It only reads from the nodes.
+//!
+//! They are made for the state of this moment, so after an error a new list has just what is left.
+
+mod copy;
+mod paper;
+mod roll;
+
+use self::paper::Paper;
+use super::stored_run::StoredRun;
+use crate::cluster::journal::Journal;
+use crate::cluster::{ClusterError, Connector};
+use crate::config::Settings;
+use crate::engine::apply::nodes::Nodes;
+use crate::engine::runtime::journal_writer::FoundRun;
+use crate::engine::runtime::shadow_table::sequence::Halt;
+use crate::failure::Failure;
+use crate::plan::{Method, Plan};
+use crate::report::by_hand::Repair;
+use crate::run::{Answer, Direction, RunKind, State};
+use crate::sql::quote_text;
+
+/// The ways to end the open schema change. A roll has two. A copy has one: back before its swap, and forward after it.
+///
+/// # Errors
+/// When a node cannot be seen, or is not in a state that the run has left.
+pub(crate) async fn by_hand(connector: &Connector, settings: &Settings) -> Result<Vec<Repair>, Failure> {
+    let mut journal = Journal::new(connector.clone(), &settings.journal.database);
+    let Some(run) = journal.open_run(Some(RunKind::Apply)).await? else { return Ok(Vec::new()) };
+    let found = FoundRun { last: journal.last_entry(&run.id).await?, run };
+    journal.close().await;
+    let StoredRun { plan, state: Some(state), gtids, .. } = StoredRun::read(&found)? else { return Ok(Vec::new()) };
+    let mut nodes = Nodes::new(connector.clone(), settings, &plan.nodes, plan.first_to_get_it())?;
+    let listed = async { repairs(Paper::new(&mut nodes, gtids).await?, &found.run.id, &plan, &state).await };
+    let listed = Box::pin(listed).await;
+    nodes.leave().await;
+    listed.map_err(|halt| match halt {
+        Halt::Error(error) => error.into(),
+        Halt::Answer(Answer::Failed(fault)) => Failure::refused(fault.text),
+        Halt::Answer(_) => Failure::refused("The state of the run is unknown."),
+    })
+}
+
+async fn repairs(mut paper: Paper<'_>, run: &str, plan: &Plan, state: &State) -> Result<Vec<Repair>, Halt> {
+    let statements = plan.statements_of(state.pass);
+    let Some(first) = statements.first() else { return Ok(Vec::new()) };
+    let mut repairs = Vec::new();
+    if first.method() == Method::Rsu {
+        let roll = roll::Stopped::read(&mut paper, &statements, state).await?;
+        for direction in roll.ways() {
+            roll.end(&mut paper, direction).await?;
+            repairs.push(close(&mut paper, plan, state, direction).await?);
+        }
+    } else if first.method().swaps() {
+        let direction = copy::end(&mut paper, run, &statements, state).await?;
+        repairs.push(close(&mut paper, plan, state, direction).await?);
+    } else {
+        let what = if first.rows().is_some() { "changes rows" } else { "runs on all nodes at once" };
+        return Err(unlisted(format!(
+            "Statement {} {what}, and only the run can tell how far it has come.",
+            first.index
+        )));
+    }
+    Ok(repairs)
+}
+
+/// Removes what any pass may have set up around its statements.
+async fn close(paper: &mut Paper<'_>, plan: &Plan, state: &State, direction: Direction) -> Result<Repair, Halt> {
+    let nodes = || state.nodes.iter().enumerate();
+    paper.why = "End the desync. Put the node back into rotation once its apply queue is empty.";
+    for (node, _) in nodes().filter(|(_, it)| !it.in_service()) {
+        paper.plain(node, "SET GLOBAL wsrep_desync = OFF");
+    }
+    paper.why = "Once its clients are back on the writer, make the standby read-only again.";
+    let standby = plan.writer.as_ref().and_then(|writer| writer.read_only_standby.as_ref());
+    for (node, _) in nodes().filter(|(node, it)| it.stands_in && standby == Some(&plan.nodes[*node])) {
+        paper.plain(node, "SET GLOBAL read_only = ON");
+    }
+    paper.why = "Close the conversion window.";
+    if state.method.window().is_there() {
+        for (node, value) in nodes().filter_map(|(node, it)| Some((node, it.conversions.as_ref()?))) {
+            paper.plain(node, &format!("SET GLOBAL slave_type_conversions = {}", quote_text(value)));
+        }
+    }
+    paper.why = "Remove the guards.";
+    let statements = plan.statements_of(state.pass);
+    let guards = || statements.iter().filter_map(|it| it.guards());
+    paper.drop_triggers(guards().flat_map(|it| it.triggers.iter().chain(&it.local)).rev()).await?;
+    for table in guards().flat_map(|it| &it.tables) {
+        paper.drop_table(&table.database, &table.name).await?;
+    }
+    // The statements that `resume` has yet to run need their watches.
+    if direction == Direction::Back {
+        paper.drop_triggers(plan.statements.iter().flat_map(|it| &it.watches).flat_map(|it| &it.triggers)).await?;
+    }
+    Ok(paper.tear_off(direction))
+}
+
+fn unlisted(why: String) -> Halt {
+    ClusterError::Unsupported(why).into()
+}

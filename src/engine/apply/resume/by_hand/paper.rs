@@ -1,0 +1,235 @@
+//! A site that writes statements down in their safe forms, and sends none.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+
+use super::unlisted;
+use crate::cluster::facts::table_graph;
+use crate::cluster::{ClusterError, Session};
+use crate::ddl::parse;
+use crate::engine::apply::door::local::table_of;
+use crate::engine::apply::nodes::Nodes;
+use crate::engine::apply::step::binlog::last_used;
+use crate::engine::apply::step::gtid::{Gtid, Reserved, position};
+use crate::engine::runtime::node_state::changes_or;
+use crate::engine::runtime::shadow_table::own_triggers::database_collation;
+use crate::engine::runtime::shadow_table::sequence::{Halt, Site, drop_table, enter};
+use crate::ordering::{AWAITING_DROP, Ddl, TableGraph};
+use crate::plan::script::passes::emptied;
+use crate::plan::{GuardObject, Route, ScriptLine};
+use crate::report::by_hand::Repair;
+use crate::run::Direction;
+use crate::sql::{SessionSetup, TableName};
+
+/// How long DDL that the stopped process has left running is waited for.
+const BRIEF_DDL: Duration = Duration::from_secs(3);
+
+pub(super) struct Paper<'n> {
+    pub(super) nodes: &'n mut Nodes,
+    reserved: Option<Reserved>,
+    /// The heading of the next statements.
+    pub(super) why: &'static str,
+    /// Deleting a table's files in TOI would block writes.
+    pub(super) has_large_tables: bool,
+    lines: Vec<(String, ScriptLine)>,
+    present: Foreseen,
+    then: Foreseen,
+}
+
+/// What the written statements will have changed.
+#[derive(Clone)]
+struct Foreseen {
+    graph: TableGraph,
+    collations: BTreeMap<String, String>,
+    /// By node and name, the table of a trigger that was made, or `None` for one that was dropped.
+    triggers: BTreeMap<(usize, TableName), Option<String>>,
+    last_gtid: Option<Gtid>,
+}
+
+impl<'n> Paper<'n> {
+    pub(super) async fn new(nodes: &'n mut Nodes, reserved: Option<Reserved>) -> Result<Self, Halt> {
+        // A node that is away would miss the statements for each node.
+        nodes.view().await?;
+        let running = format!(
+            "SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1 FROM information_schema.PROCESSLIST WHERE {} AND \
+             ID <> CONNECTION_ID()",
+            changes_or(&[])
+        );
+        let deadline = Instant::now() + BRIEF_DDL;
+        for node in [nodes.writer].into_iter().chain(nodes.others()) {
+            while !nodes.observer(node).await?.query(&running).await?.is_empty() {
+                if Instant::now() > deadline {
+                    return Err(unlisted(format!("DDL is still running on node {}.", nodes.name(node))));
+                }
+                sleep(Duration::from_millis(50)).await;
+            }
+        }
+        let graph = table_graph(nodes.writer_observer().await?).await?;
+        let then = Foreseen {
+            graph,
+            collations: BTreeMap::new(),
+            triggers: BTreeMap::new(),
+            last_gtid: last_used(nodes, reserved).await?,
+        };
+        Ok(Self { nodes, reserved, why: "", has_large_tables: false, lines: Vec::new(), present: then.clone(), then })
+    }
+
+    /// Takes what is written, and begins again from the present state.
+    pub(super) fn tear_off(&mut self, direction: Direction) -> Repair {
+        self.then = self.present.clone();
+        Repair { direction, lines: std::mem::take(&mut self.lines) }
+    }
+
+    pub(super) fn write(&mut self, node: usize, route: Route, setup: &SessionSetup, sql: &str) {
+        self.lines.push((self.nodes.name(node), ScriptLine::new(route, self.why, sql).under(setup)));
+    }
+
+    /// A statement for one node that is no DDL.
+    pub(super) fn plain(&mut self, node: usize, sql: &str) {
+        self.write(node, Route::Session, SessionSetup::NONE, sql);
+    }
+
+    /// DDL for one node. With a `gtid` that the node lacks, it goes into the binary log as the run would put it there.
+    pub(super) async fn write_logged(
+        &mut self,
+        (node, route): (usize, Route),
+        setup: &SessionSetup,
+        sql: &str,
+        gtid: Option<Gtid>,
+    ) -> Result<(), Halt> {
+        let session = self.nodes.observer(node).await?;
+        let setup = match (position(session).await?, gtid) {
+            (None, _) => setup.clone(),
+            (Some(now), Some(Gtid { domain, server_id, number })) if now.number < number => {
+                // `wsrep_gtid_mode` forbids setting `server_id`.
+                let is_fixed = session.query("SELECT @@wsrep_gtid_mode").await?.scalar()? == Some(true);
+                let server = if is_fixed { String::new() } else { format!(", server_id = {server_id}") };
+                setup
+                    .set(&format!("sql_log_bin = 1, gtid_domain_id = {domain}{server}"))
+                    .set(&format!("gtid_seq_no = {number}"))
+            }
+            _ => setup.set("sql_log_bin = 0"),
+        };
+        self.write(node, route, &setup, sql);
+        Ok(())
+    }
+
+    pub(super) async fn drop_triggers(&mut self, triggers: impl Iterator<Item = &GuardObject>) -> Result<(), Halt> {
+        for trigger in triggers {
+            for node in 0..self.node_count() {
+                self.drop_trigger(node, &trigger.database, &trigger.name, None).await?;
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) async fn drop_table(&mut self, database: &str, name: &str) -> Result<(), Halt> {
+        drop_table(self, &TableName::new(database, name)).await
+    }
+
+    /// Drops a table that nothing is connected with any more.
+    pub(super) async fn drop_on_each_node(&mut self, table: &TableName) -> Result<(), Halt> {
+        let gtid = self.next_gtid().await?;
+        for node in 0..self.node_count() {
+            self.on_node(node, &enter(table), &format!("DROP TABLE IF EXISTS {}", table.quoted()), gtid).await?;
+        }
+        Ok(())
+    }
+
+    /// The GTIDs for the `count` statements of a roll: those of the nodes that have had their turn, if any.
+    pub(super) fn reserve(&mut self, pass: usize, count: usize, direction: Direction) -> Option<Reserved> {
+        self.reserved.filter(|it| (it.pass, it.direction) == (pass, direction)).or_else(|| {
+            let new = Reserved { pass, direction, after: self.then.last_gtid?, count };
+            self.then.last_gtid = Some(new.last());
+            Some(new)
+        })
+    }
+
+    pub(super) fn is_child(&self, table: &TableName) -> bool {
+        self.then.graph.is_child(table)
+    }
+
+    fn parsed(&self, setup: &SessionSetup, sql: &str) -> Ddl {
+        let server = self.then.graph.server;
+        Ddl::new(sql, server.dialect, setup.database(), server)
+    }
+}
+
+impl Site for Paper<'_> {
+    type Gtid = Gtid;
+
+    fn node_count(&self) -> usize {
+        self.nodes.len()
+    }
+
+    async fn node(&mut self, node: usize) -> Result<&mut Session, ClusterError> {
+        self.nodes.observer(node).await
+    }
+
+    async fn writer(&mut self) -> Result<&mut Session, ClusterError> {
+        self.nodes.writer_observer().await
+    }
+
+    async fn everywhere(&mut self, setup: &SessionSetup, sql: &str) -> Result<(), Halt> {
+        let (ddl, graph) = (self.parsed(setup, sql), &self.then.graph);
+        let stamp = jiff::Timestamp::now().as_microsecond().unsigned_abs();
+        let renaming = if self.has_large_tables { graph.renaming_away(&ddl, stamp) } else { None };
+        let awaits_drop = renaming.as_ref().and_then(|_| graph.removed_by(&ddl).pop_first());
+        let unordered = graph.locks(&ddl).unordered;
+        let safe = match renaming {
+            None if unordered.is_empty() => Some(sql.to_owned()),
+            renaming => renaming.or_else(|| graph.spelling(&ddl, &unordered, true)).map(|it| it.sql()),
+        };
+        let safe = safe.ok_or_else(|| unlisted(format!("This has no form that cannot hang the cluster: {sql}")))?;
+        self.then.graph.follow(&ddl);
+        self.write(self.nodes.writer, Route::Toi, setup, &safe);
+        let Some(table) = awaits_drop else { return Ok(()) };
+        self.drop_on_each_node(&TableName::new(table.database, format!("{AWAITING_DROP}{stamp}_1"))).await
+    }
+
+    async fn on_node(&mut self, node: usize, setup: &SessionSetup, sql: &str, gtid: Option<Gtid>) -> Result<(), Halt> {
+        let ddl = self.parsed(setup, sql);
+        self.then.graph.follow(&ddl);
+        let tree = parse(sql, self.then.graph.server.dialect);
+        if let (true, [trigger, on @ ..]) = (tree.kind.is_of_trigger(), &tree.objects[..]) {
+            let name = TableName::new(trigger.database_or(setup.database()).unwrap_or_default(), &trigger.name.value);
+            self.then.triggers.insert((node, name), on.first().map(|table| table.name.value.clone()));
+        }
+        self.write_logged((node, Route::Local), setup, sql, gtid).await
+    }
+
+    async fn drop_trigger(&mut self, node: usize, database: &str, name: &str, gtid: Option<Gtid>) -> Result<(), Halt> {
+        let (trigger, setup) = (TableName::new(database, name).quoted(), SessionSetup::in_database(database));
+        let table = match self.then.triggers.get(&(node, TableName::new(database, name))) {
+            Some(foreseen) => foreseen.clone(),
+            None => table_of(self.nodes, node, database, name).await?,
+        };
+        match table {
+            // As in a run: the server could otherwise lose the table's later triggers.
+            Some(table) => {
+                self.on_node(node, &setup, &emptied(&trigger, &TableName::new(database, table).quoted()), None).await?
+            }
+            None if gtid.is_none() => return Ok(()),
+            None => {}
+        }
+        self.on_node(node, &setup, &format!("DROP TRIGGER IF EXISTS {trigger}"), gtid).await
+    }
+
+    async fn next_gtid(&mut self) -> Result<Option<Gtid>, ClusterError> {
+        self.then.last_gtid = self.then.last_gtid.map(|last| last.plus(1));
+        Ok(self.then.last_gtid)
+    }
+
+    async fn nodes_having(&mut self, table: &TableName) -> Result<usize, ClusterError> {
+        Ok(if self.then.graph.has_table(table) { self.node_count() } else { 0 })
+    }
+
+    async fn collation_before(&mut self, database: &str, wanted: &str) -> Result<String, ClusterError> {
+        match self.then.collations.insert(database.to_owned(), wanted.to_owned()) {
+            Some(foreseen) => Ok(foreseen),
+            None => database_collation(self.writer().await?, database).await,
+        }
+    }
+}
