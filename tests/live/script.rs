@@ -159,7 +159,7 @@ async fn the_hard_changes() -> Result<(), Error> {
         let (name, sql) = change.split_once('\n').unwrap();
         database(&sandbox, "script").await;
         let tables = include_str!("../../fixtures/hard/tables.sql");
-        sandbox.nodes()[0].execute_in("script", &format!("{tables}{ROWS}")).await?;
+        sandbox.nodes()[0].execute_in("script", tables).await?;
         let mut enlarge = "SET wsrep_on = 0, sql_log_bin = 0; UPDATE mysql.innodb_table_stats SET n_rows = 5000000, \
             clustered_index_size = 30000 WHERE database_name = 'script'"
             .to_owned();
@@ -167,6 +167,7 @@ async fn the_hard_changes() -> Result<(), Error> {
             sandbox.nodes()[0].execute(&format!("ALTER TABLE script.{table} STATS_AUTO_RECALC = 0")).await?;
             enlarge += &format!("; RENAME TABLE {table} TO away, away TO {table}");
         }
+        sandbox.nodes()[0].execute_in("script", ROWS).await?;
         all_caught_up(&sandbox).await;
         for node in sandbox.nodes() {
             node.execute_in("script", &enlarge).await?;

@@ -155,6 +155,7 @@ async fn the_other_methods() -> Result<(), String> {
     for (config, method, change, event, way) in [
         (&any, "rsu", ROLLED, "ddl_finished", "finish"),
         (&any, "rsu", ROLLED, "ddl_finished", "undo"),
+        (&any, "rsu", "ALTER TABLE t ADD INDEX (n); ALTER TABLE t ADD INDEX (n, id)", "ddl_finished", "finish"),
         (&columns, "auto", "ALTER TABLE t MODIFY n VARCHAR(20)", "paused", "undo"),
         (&any, "pt-osc", CHANGE, "paused", "undo"),
     ] {

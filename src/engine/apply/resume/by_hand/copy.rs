@@ -11,9 +11,9 @@ use crate::engine::runtime::fingerprint::{fingerprint, objects};
 use crate::engine::runtime::pt_osc::leftovers::{Names, traces};
 use crate::engine::runtime::shadow_table::old_tables::exists;
 use crate::engine::runtime::shadow_table::sequence::{Halt, Sequence, Site, enter};
-use crate::plan::{PlannedStatement, Route, ShadowColumn};
+use crate::plan::{PlannedStatement, ShadowColumn};
 use crate::run::{Direction, State};
-use crate::sql::{SessionSetup, quote_name, quote_text};
+use crate::sql::quote_text;
 
 /// Writes the statements down, and says which schema they leave.
 pub(super) async fn end(
@@ -50,7 +50,7 @@ pub(super) async fn end(
 async fn shadow_tables(paper: &mut Paper<'_>, run: &str, first: &PlannedStatement) -> Result<Option<bool>, Halt> {
     let sequence = Sequence { tables: first.shadow_tables(), migration_setup: first.source.setup(), definer: None };
     let Some(table) = sequence.tables.first() else { return Ok(None) };
-    let (journal, key) = (quote_name(paper.nodes.door.home()), format!("{}, {}", quote_text(run), first.index));
+    let (journal, key) = (paper.journal(), format!("{}, {}", quote_text(run), first.index));
     let handover = HANDOVER.read_row(paper.writer().await?, &journal, &key).await?;
     let has_old = paper.nodes_having(&table.old()).await? > 0;
     for node in 0..paper.node_count() {
@@ -60,20 +60,17 @@ async fn shadow_tables(paper: &mut Paper<'_>, run: &str, first: &PlannedStatemen
             return Err(unlisted(format!("Node {} does not have {} as the run left it.", session.node(), table.table)));
         }
     }
-    let in_journal = |paper: &mut Paper<'_>, change: String| {
-        let sql = format!("{change} WHERE (run, unit) = ({key})");
-        paper.write(paper.nodes.writer, Route::Rows, SessionSetup::NONE, &sql);
-    };
+    let own_row = format!("WHERE (run, unit) = ({key})");
     if let Some(handover) = &handover {
         if handover.swapped || has_old {
             paper.why = "Give triggers and foreign keys their names back, and remove the old table.";
             let swapped = "JSON_SET(CONVERT(body USING utf8mb4), '$.swapped', TRUE)";
-            in_journal(paper, format!("UPDATE {journal}.handover SET body = {swapped}"));
+            paper.in_journal(&format!("UPDATE {journal}.handover SET body = {swapped} {own_row}"));
             return sequence.finish(paper, handover).await.map(|()| Some(true));
         }
         paper.why = "Return foreign keys and triggers to the table.";
         sequence.take_back(paper, handover).await?;
-        in_journal(paper, format!("DELETE FROM {journal}.handover"));
+        paper.in_journal(&format!("DELETE FROM {journal}.handover {own_row}"));
     }
     let has_shadow = paper.nodes_having(&table.shadow()).await? > 0;
     paper.why = "Remove the shadow table and its mirror.";

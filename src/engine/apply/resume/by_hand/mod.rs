@@ -46,7 +46,7 @@ async fn repairs(mut paper: Paper<'_>, run: &str, plan: &Plan, state: &State) ->
     let Some(first) = statements.first() else { return Ok(Vec::new()) };
     let mut repairs = Vec::new();
     if first.method() == Method::Rsu {
-        let roll = roll::Stopped::read(&mut paper, &statements, state).await?;
+        let roll = roll::Stopped::read(&mut paper, run, &statements, state).await?;
         for direction in roll.ways() {
             roll.end(&mut paper, direction).await?;
             repairs.push(close(&mut paper, plan, state, direction).await?);

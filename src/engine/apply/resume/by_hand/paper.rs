@@ -21,7 +21,7 @@ use crate::plan::script::passes::emptied;
 use crate::plan::{GuardObject, Route, ScriptLine};
 use crate::report::by_hand::Repair;
 use crate::run::Direction;
-use crate::sql::{SessionSetup, TableName};
+use crate::sql::{SessionSetup, TableName, quote_name};
 
 /// How long DDL that the stopped process has left running is waited for.
 const BRIEF_DDL: Duration = Duration::from_secs(3);
@@ -82,8 +82,17 @@ impl<'n> Paper<'n> {
         Repair { direction, lines: std::mem::take(&mut self.lines) }
     }
 
-    pub(super) fn write(&mut self, node: usize, route: Route, setup: &SessionSetup, sql: &str) {
+    fn write(&mut self, node: usize, route: Route, setup: &SessionSetup, sql: &str) {
         self.lines.push((self.nodes.name(node), ScriptLine::new(route, self.why, sql).under(setup)));
+    }
+
+    /// The journal's database, quoted.
+    pub(super) fn journal(&self) -> String {
+        quote_name(self.nodes.door.home())
+    }
+
+    pub(super) fn in_journal(&mut self, sql: &str) {
+        self.write(self.nodes.writer, Route::Rows, SessionSetup::NONE, sql);
     }
 
     /// A statement for one node that is no DDL.

@@ -10,7 +10,11 @@ use crate::plan::{PlannedStatement, Route};
 use crate::run::{Direction, State};
 use crate::sql::quote_text;
 
+const TURN: &str = "Only one node may be out of rotation. Drain it, and send this once its clients have left. Put it back \
+                    after its last step, once its apply queue is empty.";
+
 pub(super) struct Stopped<'p> {
+    run: &'p str,
     pass: &'p [&'p PlannedStatement],
     state: &'p State,
     /// Each node with the number of statements that it has. One that is out of rotation already comes first.
@@ -21,23 +25,28 @@ impl<'p> Stopped<'p> {
     /// The definitions on the nodes win over the journal, which cannot know whether its last statement has run.
     pub(super) async fn read(
         paper: &mut Paper<'_>,
+        run: &'p str,
         pass: &'p [&'p PlannedStatement],
         state: &'p State,
     ) -> Result<Self, Halt> {
-        let (mut chain, mut done) = (state.chain.clone(), Vec::new());
+        let (mut chain, mut schemas, mut done) = (state.chain.clone(), Vec::new(), Vec::new());
         for (node, it) in state.nodes.iter().enumerate() {
             let schema = Some(fingerprint(paper.node(node).await?, &objects(pass)).await?);
-            if let Some(sent) = state.in_flight.as_ref().filter(|sent| sent.node == node)
-                && !chain.contains(&schema)
+            let was_sent = state.in_flight.as_ref().is_some_and(|sent| sent.node == node);
+            if !chain.contains(&schema)
+                && let Some(unseen @ None) = chain.get_mut(it.done + usize::from(was_sent))
             {
-                chain[sent.statement + usize::from(sent.direction == Direction::Forward)].clone_from(&schema);
+                unseen.clone_from(&schema);
             }
+            schemas.push(schema);
+        }
+        for (node, (it, schema)) in state.nodes.iter().zip(schemas).enumerate() {
             let held = [it.done].into_iter().chain(0..chain.len()).find(|held| chain[*held] == schema);
             let unknown = || format!("Node {} has a definition that the run does not know.", paper.nodes.name(node));
             done.push((node, held.ok_or_else(|| unlisted(unknown()))?));
         }
         done.sort_by_key(|(node, _)| state.nodes[*node].in_service());
-        Ok(Self { pass, state, done })
+        Ok(Self { run, pass, state, done })
     }
 
     pub(super) fn ways(&self) -> Vec<Direction> {
@@ -57,6 +66,9 @@ impl<'p> Stopped<'p> {
             Direction::Forward => Vec::from_iter(held..self.pass.len()),
             Direction::Back => Vec::from_iter((0..held).rev()),
         };
+        for &(node, held) in self.done.iter().filter(|(node, held)| self.state.nodes[*node].done != *held) {
+            self.record(paper, node, held);
+        }
         if self.done.iter().all(|(_, held)| due(*held).is_empty()) {
             return Ok(());
         }
@@ -67,14 +79,13 @@ impl<'p> Stopped<'p> {
             }
         }
         let gtids = paper.reserve(self.state.pass, self.pass.len(), direction);
-        paper.why = "One node at a time: take it out of rotation, wait until its clients have left, and send this. \
-                     Put it back once its apply queue is empty.";
         let local_guards = || self.pass.iter().filter_map(|it| Some((it.source.setup(), &it.guards()?.local)));
         for &(node, held) in &self.done {
             let is_away = !self.state.nodes[node].in_service();
             if due(held).is_empty() && !is_away {
                 continue;
             }
+            paper.why = TURN;
             if !is_forward {
                 for trigger in local_guards().flat_map(|(_, triggers)| triggers) {
                     paper.drop_trigger(node, &trigger.database, &trigger.name, None).await?;
@@ -85,6 +96,8 @@ impl<'p> Stopped<'p> {
                 paper
                     .write_logged((node, Route::Rsu), &setup, sql.unwrap_or_default(), gtids.map(|it| it.of(place)))
                     .await?;
+                self.record(paper, node, place + usize::from(is_forward));
+                paper.why = TURN;
             }
             if is_forward {
                 for (setup, triggers) in local_guards() {
@@ -98,5 +111,19 @@ impl<'p> Stopped<'p> {
             }
         }
         Ok(())
+    }
+
+    /// `resume` takes a definition that the run has never seen for somebody else's DDL, and would send the statement again.
+    fn record(&self, paper: &mut Paper<'_>, node: usize, held: usize) {
+        if self.state.chain[held].is_some() {
+            return;
+        }
+        paper.why = "Tell the journal how far the node has come.";
+        paper.in_journal(&format!(
+            "UPDATE {}.journal SET body = JSON_SET(body, '$.state.flight', NULL, '$.state.nodes[{node}].done', {held}, \
+             '$.state.nodes[{node}].compared', FALSE) WHERE run = {} ORDER BY seq DESC LIMIT 1",
+            paper.journal(),
+            quote_text(self.run)
+        ));
     }
 }
