@@ -76,6 +76,12 @@ impl TableGraph {
         self.programs.iter().flat_map(|program| &program.on).any(|(on, _)| self.server.fold(on.clone()) == *table)
     }
 
+    /// Lets the tables of this name exist, where triggers write to them.
+    pub(crate) fn assume_trigger_target(&mut self, name: &str) {
+        let targets = self.written_with(self.tables.clone());
+        self.tables.extend(targets.into_iter().filter(|it| it.table == name));
+    }
+
     pub(crate) fn has_table(&self, table: &TableName) -> bool {
         self.tables.contains(&self.server.fold(table.clone()))
     }

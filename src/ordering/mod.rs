@@ -41,3 +41,6 @@ pub(crate) fn hang_warning(written: &TableName) -> String {
          by foreign keys or triggers. Pause these writes, or take the risk: --accept {CLUSTER_HANG}."
     )
 }
+
+/// Files of up to this size are deleted in about the time that a RENAME takes.
+pub(crate) const SMALL_FILE_BYTES: u64 = 16 << 20;

@@ -13,13 +13,22 @@ use crate::run::Direction;
 pub(crate) struct Repair {
     pub(crate) direction: Direction,
     /// Each statement with the node to which it is sent.
-    pub(crate) lines: Vec<(String, ScriptLine)>,
+    pub(crate) lines: Vec<(String, RepairLine)>,
+}
+
+#[derive(Debug, PartialEq)]
+pub(crate) struct RepairLine {
+    pub(crate) statement: ScriptLine,
+    /// A query that opens the table before each attempt, so that no applier ends the parsing of its triggers half-way.
+    pub(crate) opening: Option<String>,
 }
 
 /// DDL on one node must never wait for a lock: an applier behind it can lose a deadlock, and with it its node.
+/// An attempt that gets error 1064 from half-parsed triggers has removed them from the table cache.
 const WHEN_FREE: &str = "\
 SET @when_free = 'BEGIN NOT ATOMIC tries: BEGIN FOR i IN 1..60000 DO
-  BEGIN DECLARE EXIT HANDLER FOR 1205 DO SLEEP(0.001); EXECUTE IMMEDIATE @sql; LEAVE tries; END;
+  BEGIN DECLARE EXIT HANDLER FOR 1205, 1064 DO SLEEP(0.001);
+  EXECUTE IMMEDIATE @open; EXECUTE IMMEDIATE @sql; LEAVE tries; END;
 END FOR; EXECUTE IMMEDIATE @sql; END; END';
 ";
 
@@ -33,8 +42,10 @@ pub(crate) fn human(repair: &Repair) -> String {
          -- Save each step in a file, and send it with `mariadb < FILE`, in this order.\n\
          -- After an error, stop. `schema status -v` then lists what is left.\n"
     );
-    let is_replicated = |line: &ScriptLine| matches!(line.route, Route::Toi | Route::Rows);
-    let runs = repair.lines.chunk_by(|(_, a), (_, b)| (is_replicated(a), &a.why) == (is_replicated(b), &b.why));
+    let is_replicated = |line: &RepairLine| matches!(line.statement.route, Route::Toi | Route::Rows);
+    let runs = repair
+        .lines
+        .chunk_by(|(_, a), (_, b)| (is_replicated(a), &a.statement.why) == (is_replicated(b), &b.statement.why));
     let mut number = 0;
     for lines in runs {
         let by_node = grouped(lines.iter().map(|(node, line)| (node.as_str(), line)));
@@ -43,7 +54,7 @@ pub(crate) fn human(repair: &Repair) -> String {
             let reach = if is_replicated(statements[0]) { "Galera replicates it" } else { "It is not replicated" };
             text.push('\n');
             comment(&mut text, &format!("Step {number}, on {}. {reach}.", nodes.join(", ")));
-            comment(&mut text, &statements[0].why);
+            comment(&mut text, &statements[0].statement.why);
             text += &step(&statements);
         }
     }
@@ -51,12 +62,17 @@ pub(crate) fn human(repair: &Repair) -> String {
     text
 }
 
-fn step(lines: &[&ScriptLine]) -> String {
+fn step(lines: &[&RepairLine]) -> String {
     let mut text = "SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1 INTO @caught_up;\n".to_owned();
-    if lines.iter().any(|line| line.route == Route::Local) {
+    if lines.iter().any(|line| line.statement.route == Route::Local) {
         text += WHEN_FREE;
     }
-    for line in lines {
+    let mut opened = None;
+    for RepairLine { statement: line, opening } in lines {
+        if line.route == Route::Local && opened.replace(opening) != Some(opening) {
+            let query = opening.as_deref().unwrap_or("0");
+            let _ = writeln!(text, "SET @open = {};", literal(&format!("DO ({query})")));
+        }
         let (route, run) = match line.route {
             Route::Session | Route::Rows => {
                 let _ = writeln!(text, "{};", line.sql);

@@ -12,14 +12,18 @@ use crate::resume::{Running, quick_config};
 use crate::support::{all_caught_up, database, schema, schema_with, shared, trial};
 
 pub fn tests() -> Vec<Trial> {
-    vec![
+    let mut tests = vec![
         trial("script::toi", toi),
         trial("script::rsu", rsu),
         trial("script::shadow_column", shadow_column),
         trial("script::shadow_table", shadow_table),
-        trial("script::the_hard_changes", the_hard_changes),
         trial("script::objects_of_a_stopped_copy", objects_of_a_stopped_copy),
-    ]
+    ];
+    for change in include_str!("../../fixtures/hard/changes.sql").split("\n\n") {
+        let (name, sql) = change.trim_start_matches("-- ").split_once('\n').unwrap();
+        tests.push(trial(&format!("script::hard::{name}"), move || hard_change(sql)));
+    }
+    tests
 }
 
 const TABLES: &str = "USE script; CREATE TABLE orders (id INT AUTO_INCREMENT PRIMARY KEY, total INT, note VARCHAR(20)); \
@@ -95,6 +99,11 @@ async fn compare(sandbox: &Sandbox, config: &Path, method: &str, sql: &str) -> R
             }
             if about.contains("Known later") {
                 let pattern = Regex::new(&format!("^{}$", regex::escape(&sql).replace(r"\?", ".*"))).unwrap();
+                if about.contains("dropped at once") {
+                    sent.next_if(|it| {
+                        it.strip_prefix("DROP TABLE IF EXISTS ").is_some_and(|table| sql.contains(table))
+                    });
+                }
                 while sent.next_if(|it| pattern.is_match(it)).is_some() {}
             } else {
                 assert_eq!(sent.next(), Some(&sql), "on {name}, of\n{printed}");
@@ -146,38 +155,31 @@ async fn shadow_table() -> Result<(), Error> {
 }
 
 /// The statistics say that the tables are large, so each change gets the method that it would get then.
-async fn the_hard_changes() -> Result<(), Error> {
+async fn hard_change(sql: &str) -> Result<(), Error> {
     const ROWS: &str = "INSERT INTO customer VALUES (1, 'a', 'b', UUID(), '1', DEFAULT); \
         INSERT INTO product VALUES (1, 'S', 't', 'b', 1); INSERT INTO orders (id, customer_id, total) VALUES (1, 1, 1); \
         INSERT INTO item VALUES (1, 1, 'S', 1); INSERT INTO audit VALUES (1, 1, 'new', DEFAULT); \
         INSERT INTO reading VALUES (1, 1, 1)";
     let sandbox = shared().await;
     let config = quick_config(&sandbox);
-    let changes = Vec::from_iter(include_str!("../../fixtures/hard/changes.sql").split("\n\n"));
-    assert_eq!(changes.len(), 30);
-    for change in changes {
-        let (name, sql) = change.split_once('\n').unwrap();
-        database(&sandbox, "script").await;
-        let tables = include_str!("../../fixtures/hard/tables.sql");
-        sandbox.nodes()[0].execute_in("script", tables).await?;
-        let mut enlarge = "SET wsrep_on = 0, sql_log_bin = 0; UPDATE mysql.innodb_table_stats SET n_rows = 5000000, \
+    database(&sandbox, "script").await;
+    let tables = include_str!("../../fixtures/hard/tables.sql");
+    sandbox.nodes()[0].execute_in("script", tables).await?;
+    let mut enlarge = "SET wsrep_on = 0, sql_log_bin = 0; UPDATE mysql.innodb_table_stats SET n_rows = 5000000, \
             clustered_index_size = 30000 WHERE database_name = 'script'"
-            .to_owned();
-        for table in ["customer", "product", "orders", "item", "audit", "reading"] {
-            sandbox.nodes()[0].execute(&format!("ALTER TABLE script.{table} STATS_AUTO_RECALC = 0")).await?;
-            enlarge += &format!("; RENAME TABLE {table} TO away, away TO {table}");
-        }
-        sandbox.nodes()[0].execute_in("script", ROWS).await?;
-        all_caught_up(&sandbox).await;
-        for node in sandbox.nodes() {
-            node.execute_in("script", &enlarge).await?;
-        }
-        // No method adds system versioning without blocking writes.
-        let method = if name.contains("system-versioning") { "toi" } else { "auto" };
-        eprintln!("{name}");
-        compare(&sandbox, config.path(), method, sql).await?;
+        .to_owned();
+    for table in ["customer", "product", "orders", "item", "audit", "reading"] {
+        sandbox.nodes()[0].execute(&format!("ALTER TABLE script.{table} STATS_AUTO_RECALC = 0")).await?;
+        enlarge += &format!("; RENAME TABLE {table} TO away, away TO {table}");
     }
-    Ok(())
+    sandbox.nodes()[0].execute_in("script", ROWS).await?;
+    all_caught_up(&sandbox).await;
+    for node in sandbox.nodes() {
+        node.execute_in("script", &enlarge).await?;
+    }
+    // No method adds system versioning without blocking writes.
+    let method = if sql.contains("SYSTEM VERSIONING") { "toi" } else { "auto" };
+    compare(&sandbox, config.path(), method, sql).await.map(drop)
 }
 
 async fn objects_of_a_stopped_copy() -> Result<(), Error> {

@@ -5,9 +5,10 @@ use super::spellings::spelled;
 use crate::ddl::ast::Kind;
 use crate::ddl::parse;
 use crate::dml::Chunks;
-use crate::ordering::{AWAITING_DROP, Ddl, TableGraph, can_hang};
+use crate::ordering::{AWAITING_DROP, Ddl, SMALL_FILE_BYTES, TableGraph, can_hang};
 use crate::plan::{
-    GUARD_PREFIX, GuardObject, PassStep, Plan, PlannedStatement, SWAP_BACK_TABLE_PREFIX, ShadowColumn, filled_with_rows,
+    GUARD_PREFIX, GuardObject, PassStep, Plan, PlannedStatement, SWAP_BACK_TABLE_PREFIX, ShadowColumn, WRITTEN_KEYS,
+    filled_with_rows,
 };
 use crate::sql::{Dialect, SessionSetup, TableName, dialect_after, quote_account, quote_text};
 
@@ -70,6 +71,9 @@ impl Script<'_> {
                     SessionSetup::NONE,
                     &watch.triggers,
                 );
+                if let Some(graph) = &mut self.graph {
+                    graph.assume_trigger_target(WRITTEN_KEYS);
+                }
             }
         }
         let ending = || statements.iter().flat_map(|it| &it.watches);
@@ -167,18 +171,21 @@ impl Script<'_> {
                 let line = ScriptLine { route: Route::Local, ..line };
                 self.add(line.later("Unless it names a DEFINER, the run adds its own account."));
             }
-            _ if statement.drops_node_by_node() => {
-                let sql = format!("DROP TABLE IF EXISTS ?.`{AWAITING_DROP}?`");
-                let drop = ScriptLine::new(Route::Local, "Deletes the files without a stall.", &sql);
-                self.add_spelled(line.later("The number in the name to which the table is renamed."), false, true);
-                self.lines.push(drop.later("That name."));
-            }
+            _ if statement.drops_node_by_node() => self.drop_node_by_node(line, false),
             (Kind::CreateTable, _) if filled_with_rows(&statement.source.sql, self.dialect).is_some() => {
                 let line = line.later("Whether more statements must give its columns the same defaults on all nodes.");
                 self.add_spelled(line, false, false);
             }
             _ => self.add_spelled(line, false, false),
         }
+    }
+
+    fn drop_node_by_node(&mut self, line: ScriptLine, is_own: bool) {
+        let sql = format!("DROP TABLE IF EXISTS ?.`{AWAITING_DROP}?`");
+        let drop = ScriptLine::new(Route::Local, "Deletes the files without a stall.", &sql);
+        let later = "The number in the table's new name. With under 16 MB by then, it may be dropped at once.";
+        self.add_spelled(line.later(later), is_own, true);
+        self.lines.push(drop.later("That name."));
     }
 
     fn drain(&mut self) {
@@ -219,6 +226,10 @@ impl Script<'_> {
             self.unknown(statement, what);
         }
         let mirror = format!("CREATE OR REPLACE TRIGGER `{GUARD_PREFIX}");
+        let large = self.plan.statements.iter().filter(|it| it.estimate.bytes > Some(SMALL_FILE_BYTES));
+        let large = Vec::from_iter(large.filter_map(PlannedStatement::table));
+        let copied = statement.shadow_tables().iter().filter(|it| large.contains(&it.table));
+        let large_drops = Vec::from_iter(copied.map(|it| format!("DROP TABLE IF EXISTS {}", it.old().quoted())));
         for mut line in statement.rehearsal.swap.iter().cloned() {
             // The rehearsal makes the mirrors with its own account.
             if let Some(definer) = &self.plan.policy.definer
@@ -226,7 +237,12 @@ impl Script<'_> {
             {
                 line.sql = line.sql.replacen("TRIGGER", &format!("DEFINER = {} TRIGGER", quote_account(definer)), 1);
             }
-            self.add(ScriptLine { why: format!("Statement {}. {}", statement.index, line.why), ..line });
+            line.why = format!("Statement {}. {}", statement.index, line.why);
+            if large_drops.contains(&line.sql) {
+                self.drop_node_by_node(line, true);
+            } else {
+                self.add(line);
+            }
         }
     }
 

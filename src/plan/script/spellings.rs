@@ -1,13 +1,16 @@
 //! Foresees the form in which the run will send a statement in TOI.
 
-use crate::ordering::{Ddl, TableGraph, can_hang};
-use crate::plan::{Method, Plan};
+use std::borrow::Cow;
+
+use crate::ordering::{AWAITING_DROP, Ddl, TableGraph, can_hang};
+use crate::plan::{Method, Plan, WRITTEN_KEYS};
 use crate::sql::{dialect_after, without_secrets};
 
 /// The spelling that names the connected tables. `None` where the statement is sent as it is.
 pub(super) fn spelled(graph: &TableGraph, ddl: &Ddl, is_own: bool, renames_away: bool) -> Option<String> {
     if renames_away {
-        return graph.renaming_away(ddl, 0).map(|spelling| spelling.sql());
+        let sql = graph.renaming_away(ddl, 0)?.sql();
+        return Some(sql.replace(&format!("{AWAITING_DROP}0"), &format!("{AWAITING_DROP}?")));
     }
     let unordered = graph.locks(ddl).unordered;
     if unordered.is_empty() {
@@ -18,12 +21,19 @@ pub(super) fn spelled(graph: &TableGraph, ddl: &Ddl, is_own: bool, renames_away:
 
 /// Gives the plan's statements in TOI their spellings, for the line `sends`.
 pub(crate) fn note_spellings(plan: &mut Plan, mut graph: TableGraph) {
+    let watches = plan.statements.iter().flat_map(|last| last.watches.iter().map(|it| (it.from..=last.index, it)));
+    let watches = Vec::from_iter(watches.map(|(during, watch)| (during, watch.triggers.clone())));
     for statement in plan.statements.iter_mut().filter(|it| it.touches_cluster() && it.method() != Method::Rows) {
         let (source, kind) = (&statement.source, statement.effect.kind);
         let dialect = dialect_after(&source.session, graph.server.dialect);
         let ddl = Ddl::new(&statement.execute, dialect, source.database.as_deref(), graph.server);
         if statement.method() == Method::Toi && can_hang(kind) && !kind.is_of_trigger() {
-            let spelling = spelled(&graph, &ddl, false, statement.drops_node_by_node());
+            let mut watched = Cow::Borrowed(&graph);
+            for trigger in watches.iter().filter(|(during, _)| during.contains(&statement.index)).flat_map(|it| &it.1) {
+                watched.to_mut().follow(&Ddl::new(&trigger.create, dialect, None, graph.server));
+                watched.to_mut().assume_trigger_target(WRITTEN_KEYS);
+            }
+            let spelling = spelled(&watched, &ddl, false, statement.drops_node_by_node());
             statement.rehearsal.spelling = spelling.map(|sql| without_secrets(&sql).into_owned());
         }
         graph.follow(&ddl);

@@ -226,7 +226,7 @@ const LONG: &[&str] = &[
     "resume::globals_of_the_server_change_nothing",
     "rows::a_join_fills_a_large_table_in_parts",
     "rows::clients_that_write_meanwhile_lose_nothing",
-    "script::the_hard_changes",
+    "script::hard::*",
     "shadow_table::by_hand::a_large_*",
     "shadow_table::by_hand::after_a_kill_*",
     "shadow_table::late_indexes::a_replica_*",

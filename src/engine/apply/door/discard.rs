@@ -14,11 +14,8 @@ use crate::engine::runtime::replicas::filters::{Filtering, against_renaming};
 use crate::engine::runtime::replicas::has_readers;
 use crate::engine::runtime::shadow_table::old_tables::exists;
 use crate::engine::runtime::shadow_table::sequence::enter;
-use crate::ordering::{AWAITING_DROP, DISCARDED, Form};
+use crate::ordering::{AWAITING_DROP, DISCARDED, Form, SMALL_FILE_BYTES};
 use crate::sql::{SessionSetup, TableName};
-
-/// Files of up to so many bytes are deleted in about the time that a RENAME takes.
-pub(crate) const SMALL: u64 = 16 << 20;
 
 /// The statement as [`rename_away`] gives it, if it deletes large files.
 pub(crate) async fn if_large(nodes: &mut Nodes, request: Request<'_>) -> Result<Option<Ordered>, ClusterError> {
@@ -33,7 +30,7 @@ pub(crate) async fn if_large(nodes: &mut Nodes, request: Request<'_>) -> Result<
     let seen = tables(observer, Tables::Named(&removed)).await?;
     let bytes: u64 = seen.tables.values().filter_map(|facts| facts.file_bytes.max(facts.bytes())).sum();
     // The plan has allowed the migration's own statement, which is all that a reader of the log is sure to understand.
-    if bytes <= SMALL || !request.is_own && has_readers(&nodes.connector).await {
+    if bytes <= SMALL_FILE_BYTES || !request.is_own && has_readers(&nodes.connector).await {
         return Ok(None);
     }
     rename_away(nodes, request).await

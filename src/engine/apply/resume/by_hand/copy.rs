@@ -4,13 +4,14 @@ use std::collections::BTreeSet;
 
 use super::paper::Paper;
 use super::unlisted;
-use crate::engine::apply::door::discard::{SMALL, discarded};
+use crate::engine::apply::door::discard::discarded;
 use crate::engine::apply::method::shadow_column::{Stage, stages};
 use crate::engine::apply::method::shadow_table::journal::HANDOVER;
 use crate::engine::runtime::fingerprint::{fingerprint, objects};
 use crate::engine::runtime::pt_osc::leftovers::{Names, traces};
 use crate::engine::runtime::shadow_table::old_tables::exists;
 use crate::engine::runtime::shadow_table::sequence::{Halt, Sequence, Site, enter};
+use crate::ordering::SMALL_FILE_BYTES;
 use crate::plan::{PlannedStatement, ShadowColumn};
 use crate::run::{Direction, State};
 use crate::sql::quote_text;
@@ -22,7 +23,7 @@ pub(super) async fn end(
     pass: &[&PlannedStatement],
     state: &State,
 ) -> Result<Direction, Halt> {
-    paper.has_large_tables = pass.iter().any(|it| it.estimate.bytes > Some(SMALL));
+    paper.has_large_tables = pass.iter().any(|it| it.estimate.bytes > Some(SMALL_FILE_BYTES));
     paper.why = "Finish the drop of a table.";
     for table in discarded(paper.nodes).await? {
         if paper.is_child(&table) {

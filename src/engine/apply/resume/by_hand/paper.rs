@@ -9,7 +9,7 @@ use super::unlisted;
 use crate::cluster::facts::table_graph;
 use crate::cluster::{ClusterError, Session};
 use crate::ddl::parse;
-use crate::engine::apply::door::local::table_of;
+use crate::engine::apply::door::local::{spare_instances, table_of};
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::step::binlog::last_used;
 use crate::engine::apply::step::gtid::{Gtid, Reserved, position};
@@ -19,7 +19,7 @@ use crate::engine::runtime::shadow_table::sequence::{Halt, Site, drop_table, ent
 use crate::ordering::{AWAITING_DROP, Ddl, TableGraph};
 use crate::plan::script::passes::emptied;
 use crate::plan::{GuardObject, Route, ScriptLine};
-use crate::report::by_hand::Repair;
+use crate::report::by_hand::{Repair, RepairLine};
 use crate::run::Direction;
 use crate::sql::{SessionSetup, TableName, quote_name};
 
@@ -33,7 +33,7 @@ pub(super) struct Paper<'n> {
     pub(super) why: &'static str,
     /// Deleting a table's files in TOI would block writes.
     pub(super) has_large_tables: bool,
-    lines: Vec<(String, ScriptLine)>,
+    lines: Vec<(String, RepairLine)>,
     present: Foreseen,
     then: Foreseen,
 }
@@ -83,7 +83,18 @@ impl<'n> Paper<'n> {
     }
 
     fn write(&mut self, node: usize, route: Route, setup: &SessionSetup, sql: &str) {
-        self.lines.push((self.nodes.name(node), ScriptLine::new(route, self.why, sql).under(setup)));
+        let opening = self.follow_trigger(node, setup, sql).map(|table| spare_instances(&table.quoted()));
+        let statement = ScriptLine::new(route, self.why, sql).under(setup);
+        self.lines.push((self.nodes.name(node), RepairLine { statement, opening }));
+    }
+
+    /// Notes a CREATE or DROP TRIGGER, and returns its table.
+    fn follow_trigger(&mut self, node: usize, setup: &SessionSetup, sql: &str) -> Option<TableName> {
+        let tree = parse(sql, self.then.graph.server.dialect);
+        let (true, [trigger, on @ ..]) = (tree.kind.is_of_trigger(), &tree.objects[..]) else { return None };
+        let (database, table) = (trigger.database_or(setup.database())?, on.first().map(|it| it.name.value.clone()));
+        let before = self.then.triggers.insert((node, TableName::new(database, &trigger.name.value)), table.clone());
+        Some(TableName::new(database, table.or(before.flatten())?))
     }
 
     /// The journal's database, quoted.
@@ -201,11 +212,6 @@ impl Site for Paper<'_> {
     async fn on_node(&mut self, node: usize, setup: &SessionSetup, sql: &str, gtid: Option<Gtid>) -> Result<(), Halt> {
         let ddl = self.parsed(setup, sql);
         self.then.graph.follow(&ddl);
-        let tree = parse(sql, self.then.graph.server.dialect);
-        if let (true, [trigger, on @ ..]) = (tree.kind.is_of_trigger(), &tree.objects[..]) {
-            let name = TableName::new(trigger.database_or(setup.database()).unwrap_or_default(), &trigger.name.value);
-            self.then.triggers.insert((node, name), on.first().map(|table| table.name.value.clone()));
-        }
         self.write_logged((node, Route::Local), setup, sql, gtid).await
     }
 
@@ -218,7 +224,7 @@ impl Site for Paper<'_> {
         match table {
             // As in a run: the server could otherwise lose the table's later triggers.
             Some(table) => {
-                self.on_node(node, &setup, &emptied(&trigger, &TableName::new(database, table).quoted()), None).await?
+                self.on_node(node, &setup, &emptied(&trigger, &TableName::new(database, table).quoted()), None).await?;
             }
             None if gtid.is_none() => return Ok(()),
             None => {}
