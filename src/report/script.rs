@@ -32,6 +32,7 @@ pub(crate) fn planned(plan: &Plan, lines: &[ScriptLine]) -> String {
         comment(&mut page, "Made without a cluster. The run may add clauses that name connected tables.");
     } else {
         comment(&mut page, &format!("Nodes, in the order of a roll: {}.", plan.nodes.join(", ")));
+        comment(&mut page, "If DDL waits for a node's table cache: SET GLOBAL table_open_cache, to the same value.");
     }
     let is_whole = |line: &ScriptLine| !line.sql.is_empty() && redacted(&line.sql) == line.sql;
     if !lines.iter().all(|line| matches!(line.route, Route::Toi | Route::Session) && is_whole(line)) {

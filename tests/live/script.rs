@@ -92,7 +92,8 @@ async fn compare(sandbox: &Sandbox, config: &Path, method: &str, sql: &str) -> R
         sent.dedup();
         assert_eq!(sent, logged, "the record of {name}");
 
-        let mut sent = sent.iter().peekable();
+        // The script's head names this one, which can come at any moment.
+        let mut sent = sent.iter().filter(|it| !it.starts_with("SET GLOBAL table_open_cache")).peekable();
         for (about, sql) in statements(&printed) {
             if about.contains("(TOI)") && !about.contains(&format!("from {name}.")) {
                 continue;

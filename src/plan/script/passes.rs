@@ -10,7 +10,7 @@ use crate::plan::{
     GUARD_PREFIX, GuardObject, PassStep, Plan, PlannedStatement, SWAP_BACK_TABLE_PREFIX, ShadowColumn, WRITTEN_KEYS,
     filled_with_rows,
 };
-use crate::sql::{Dialect, SessionSetup, TableName, dialect_after, quote_account, quote_text};
+use crate::sql::{Dialect, SessionSetup, TableName, dialect_after, quote_account, quote_name, quote_text};
 
 /// The script of a plan that still has its secrets. Without a `graph`, no statement names its connected tables.
 pub(crate) fn script(plan: &Plan, graph: Option<TableGraph>) -> Vec<ScriptLine> {
@@ -83,7 +83,12 @@ impl Script<'_> {
             self.lines.push(line.later("Their keys, if there are any."));
         }
         steps.for_each(|step| self.step(step, &statements));
-        self.drop_triggers("Ends the watch on the writes of clients.", ending().flat_map(|watch| &watch.triggers));
+        // An old table takes its triggers along when it is dropped.
+        let is_gone = |table: &TableName| {
+            statements.iter().flat_map(|it| it.shadow_tables()).any(|it| it.table == *table && it.back.is_none())
+        };
+        let left = ending().filter(|watch| !is_gone(&watch.table)).flat_map(|watch| &watch.triggers);
+        self.drop_triggers("Ends the watch on the writes of clients.", left);
     }
 
     /// Lists what the migration's session runs up to the statement of this number.
@@ -231,11 +236,8 @@ impl Script<'_> {
         let copied = statement.shadow_tables().iter().filter(|it| large.contains(&it.table));
         let large_drops = Vec::from_iter(copied.map(|it| format!("DROP TABLE IF EXISTS {}", it.old().quoted())));
         for mut line in statement.rehearsal.swap.iter().cloned() {
-            // The rehearsal makes the mirrors with its own account.
-            if let Some(definer) = &self.plan.policy.definer
-                && line.sql.starts_with(&mirror)
-            {
-                line.sql = line.sql.replacen("TRIGGER", &format!("DEFINER = {} TRIGGER", quote_account(definer)), 1);
+            if line.sql.starts_with(&mirror) {
+                line.sql = self.as_in_run(line.sql, statement.index);
             }
             line.why = format!("Statement {}. {}", statement.index, line.why);
             if large_drops.contains(&line.sql) {
@@ -243,6 +245,23 @@ impl Script<'_> {
             } else {
                 self.add(line);
             }
+        }
+    }
+
+    /// A rehearsal makes a `mirror` trigger with its own account, and on a table that has no watch to precede.
+    fn as_in_run(&self, mut mirror: String, index: usize) -> String {
+        let ending_later = self.plan.statements.iter().filter(|it| it.index >= index).flat_map(|it| &it.watches);
+        for watch in ending_later.filter(|it| it.from <= index) {
+            for event in ["AFTER INSERT ON", "AFTER UPDATE ON", "AFTER DELETE ON"] {
+                let Some(first) = watch.triggers.iter().find(|it| it.create.contains(event)) else { continue };
+                let head = format!("{event} {} FOR EACH ROW", quote_name(&watch.table.table));
+                let ordered = format!("{head}/**/PRECEDES {} ", quote_name(&first.name));
+                mirror = mirror.replacen(&format!("{head} "), &ordered, 1);
+            }
+        }
+        match &self.plan.policy.definer {
+            Some(definer) => mirror.replacen("TRIGGER", &format!("DEFINER = {} TRIGGER", quote_account(definer)), 1),
+            None => mirror,
         }
     }
 
