@@ -100,10 +100,9 @@ async fn compare(sandbox: &Sandbox, config: &Path, method: &str, sql: &str) -> R
             }
             if about.contains("Known later") {
                 let pattern = Regex::new(&format!("^{}$", regex::escape(&sql).replace(r"\?", ".*"))).unwrap();
+                // Dropping a foreign key renews the statistics that a test has invented.
                 if about.contains("dropped at once") {
-                    sent.next_if(|it| {
-                        it.strip_prefix("DROP TABLE IF EXISTS ").is_some_and(|table| sql.contains(table))
-                    });
+                    sent.next_if(|it| it.contains("DROP TABLE IF EXISTS `script`.`galera_schema_old_"));
                 }
                 while sent.next_if(|it| pattern.is_match(it)).is_some() {}
             } else {

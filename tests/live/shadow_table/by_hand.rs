@@ -35,15 +35,23 @@ const CHANGE: &str = "ALTER TABLE t MODIFY n BIGINT";
 
 /// Sends the steps of the first way whose heading begins with `way`. Returns whether it leaves the new schema.
 async fn repair(sandbox: &Sandbox, way: &str) -> bool {
-    'list: for _ in 0..20 {
+    repair_in_parts(sandbox, way, [usize::MAX; 20].into_iter()).await
+}
+
+/// The same for a person who stops after so many statements each time, and asks for the rest.
+async fn repair_in_parts(sandbox: &Sandbox, way: &str, parts: impl Iterator<Item = usize>) -> bool {
+    'list: for mut left in parts {
         let status = schema(sandbox, &["status", "-v"]).stdout;
         let script =
             status.split("\n-- To ").skip(1).find(|it| it.starts_with(way)).unwrap_or_else(|| panic!("{status}"));
         for step in script.split("\n-- Step ").skip(1) {
             let (heading, sql) = step.split_once('\n').unwrap();
-            let mut file = tempfile::NamedTempFile::new().unwrap();
-            file.write_all(sql.as_bytes()).unwrap();
             for node in sandbox.nodes().iter().filter(|node| heading.contains(node.name())) {
+                let statements = Vec::from_iter(sql.match_indices("\nSET @sql = ").map(|(at, _)| at));
+                let end = statements.get(left).copied();
+                left = left.saturating_sub(statements.len());
+                let mut file = tempfile::NamedTempFile::new().unwrap();
+                file.write_all(&sql.as_bytes()[..end.unwrap_or(sql.len())]).unwrap();
                 let mut client = Command::new("mariadb");
                 client.env("MYSQL_HOME", node.client_home()).env_remove("MYSQL_PWD").stdin(file.reopen().unwrap());
                 let ran = Ran::from(client.output().await.unwrap());
@@ -51,7 +59,10 @@ async fn repair(sandbox: &Sandbox, way: &str) -> bool {
                 if ["ERROR 1213", "ERROR 1317"].iter().any(|it| ran.stderr.contains(it)) {
                     continue 'list;
                 }
-                assert_eq!(ran.code, 0, "step {heading} {}\n{script}", ran.stderr);
+                assert_eq!(ran.code, 0, "{script}\nstep {heading} {}", ran.stderr);
+                if end.is_some() {
+                    continue 'list;
+                }
             }
         }
         all_caught_up(sandbox).await;
@@ -113,11 +124,11 @@ async fn around_the_swap_under_writes() -> Result<(), String> {
     let sandbox = shared().await;
     let (wire, shop) = (Tripwire::before(&sandbox).await, Shop::open(&sandbox, DATABASE).await);
     assert!(matches!(wire.hold_back(&apply(DATABASE, WIDEN), |step| is_swap(&step.sql)).await, End::Killed(_)));
-    repair(&sandbox, "undo").await;
+    repair_in_parts(&sandbox, "undo", (1..150).step_by(3)).await;
     shop.serve_a_round().await;
     wire.finish(&["abort", "--forget"]).await;
     assert!(matches!(wire.run(&apply(DATABASE, WIDEN), |step| is_swap(&step.sql)).await, End::Killed(_)));
-    repair(&sandbox, "finish").await;
+    repair_in_parts(&sandbox, "finish", (1..150).step_by(3)).await;
     shop.close(WIDEN).await;
     wire.finish(&["abort", "--forget"]).await;
     Ok(())

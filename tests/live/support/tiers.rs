@@ -227,7 +227,7 @@ const LONG: &[&str] = &[
     "rows::a_join_fills_a_large_table_in_parts",
     "rows::clients_that_write_meanwhile_lose_nothing",
     "script::hard::*",
-    "shadow_table::by_hand::a_large_*",
+    "shadow_table::by_hand::around_*",
     "shadow_table::by_hand::after_a_kill_*",
     "shadow_table::late_indexes::a_replica_*",
     "shadow_table::updates_of_connected_*",
