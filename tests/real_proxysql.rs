@@ -57,7 +57,7 @@ impl ProxySql {
     pub async fn run(&mut self) {
         let log = std::fs::File::options().create(true).append(true).open(self.dir.join("output")).unwrap();
         let mut command = Command::new(&self.program);
-        command.arg("-f").arg("-c").arg(self.dir.join("proxysql.cnf")).arg("-D").arg(&self.dir);
+        command.args(["-f", "--no-version-check", "-c"]).arg(self.dir.join("proxysql.cnf")).arg("-D").arg(&self.dir);
         command.current_dir(&self.dir).stdin(Stdio::null()).stdout(log.try_clone().unwrap()).stderr(log);
         self.child = Some(command.spawn().unwrap());
         for _ in 0..300 {

@@ -44,7 +44,7 @@ pub(crate) const MOVE_POOLS: &str = "For a roll, let the pool renew its connecti
 
 /// The advice for sessions that ProxySQL keeps on a drained node.
 pub(crate) const UNPIN_SESSIONS: &str = "By default ProxySQL pins a session that reads @@ variables, as Connector/J does: \
-    add a query rule with match_digest='@@', multiplex=2. It also pins one that keeps inserting ids: set \
+    add a query rule with match_digest='^SELECT (@@[^@]+)+$', multiplex=2. It also pins one that keeps inserting ids: set \
     mysql-auto_increment_delay_multiplex=0, but only if LAST_INSERT_ID() is never used outside the INSERT's transaction. \
     User variables, temporary tables and GET_LOCK pin too.";
 

@@ -91,6 +91,14 @@ impl Tables {
         self.groups.iter().filter(move |group| self.of(server).any(|row| group.has(row.hostgroup)))
     }
 
+    /// The other servers of the host groups of these `nodes` that take no sessions. ProxySQL may serve further clusters.
+    pub(super) fn down_beside<'a>(&'a self, nodes: &[Server<'a>]) -> BTreeSet<Server<'a>> {
+        let home = |row: &ServerRow| self.group(row.hostgroup).map_or(row.hostgroup, |group| group.writer);
+        let homes = BTreeSet::from_iter(nodes.iter().flat_map(|node| self.of(*node)).map(home));
+        let beside = self.runtime.iter().filter(|row| homes.contains(&home(row))).map(ServerRow::server);
+        beside.filter(|it| !nodes.contains(it) && self.of(*it).all(|row| !self.standing(row).is_usable())).collect()
+    }
+
     /// Whether a monitor decides which servers are in the host group.
     fn is_laid_out(&self, hostgroup: u32) -> bool {
         self.group(hostgroup).is_some() || self.moved.contains(&hostgroup)

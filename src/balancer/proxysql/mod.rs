@@ -291,9 +291,8 @@ impl ProxySql {
         let monitor =
             "SELECT variable_value FROM runtime_global_variables WHERE variable_name='mysql-monitor_username'";
         let monitors = admin.value(monitor).await?.into_iter().collect();
-        let mut others = BTreeSet::from_iter(tables.runtime.iter().map(ServerRow::server));
-        others.retain(|server| self.servers.values().all(|(host, port)| (host.as_str(), *port) != *server));
-        others.retain(|server| tables.of(*server).all(|row| !tables.standing(row).is_usable()));
+        let others =
+            tables.down_beside(&Vec::from_iter(self.servers.values().map(|(host, port)| (host.as_str(), *port))));
         let down = others.iter().map(|(host, port)| DownServer { name: format!("{host}:{port}"), is_unused: false });
         Ok(View {
             down: down.collect(),

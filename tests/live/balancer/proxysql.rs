@@ -9,11 +9,12 @@ use std::time::Duration;
 use galera_schema::sandbox::workload::{Profile, Window, Workload, fill, prepare};
 use galera_schema::sandbox::{Options, Sandbox, Scoped};
 use libtest_mimic::Trial;
-use mysql_async::OptsBuilder;
+use mysql_async::prelude::Queryable;
+use mysql_async::{Conn, OptsBuilder};
 
 use crate::real_proxysql::ProxySql;
 use crate::servers::balancer;
-use crate::support::{Ran, program, trial, until};
+use crate::support::{Ran, program, schema_with, trial, until};
 
 type Outcome = Result<(), galera_schema::sandbox::Error>;
 
@@ -25,6 +26,8 @@ pub fn tests() -> Vec<Trial> {
         trial("balancer::proxysql_with_readers_by_hand", || in_layouts(&BY_HAND)),
         trial("balancer::proxysql_with_a_peer", with_a_peer),
         trial("balancer::proxysql_that_restarts", that_restarts),
+        trial("balancer::proxysql_with_pinned_sessions", with_pinned_sessions),
+        trial("balancer::proxysql_knows_a_node_that_is_away", knows_a_node_that_is_away),
     ];
     tests.map(|test| test.with_ignored_flag(balancer("ProxySQL").is_none())).into()
 }
@@ -279,6 +282,73 @@ async fn that_restarts() -> Outcome {
             settled(&proxies[0], &before, layout.name).await;
         }
         workload.stop();
+    }
+    Ok(())
+}
+
+/// Each pin is seen before the first change, and what the refusal advises lets the roll end.
+async fn with_pinned_sessions() -> Outcome {
+    const RULE: &str = "'^SELECT (@@[^@]+)+$'";
+    const DELAY: &str = "mysql-auto_increment_delay_multiplex=0";
+    let (sandbox, proxies, config) = cluster(1).await;
+    sandbox.nodes()[0].execute("CREATE DATABASE d; CREATE TABLE d.t (id SERIAL PRIMARY KEY, n INT)").await?;
+    ONE_WRITER[1].apply(&proxies, &sandbox).await;
+    std::fs::write(
+        &config,
+        std::fs::read_to_string(&config).unwrap().replace("\"30s\"", "\"4s\"") + "max_stall = '1ms'\n",
+    )
+    .unwrap();
+    // Without these values the driver itself would read variables.
+    let opts = OptsBuilder::from_opts(sandbox.app_opts()?).tcp_port(proxies[0].port).prefer_socket(Some(false));
+    let opts = opts.max_allowed_packet(Some(1 << 20)).wait_timeout(Some(60));
+    let beside = async |request: &'static str, method: &str| {
+        let mut conn = Conn::new(opts.clone()).await.unwrap();
+        conn.query_drop(request).await.unwrap();
+        let client = tokio::spawn(async move {
+            while conn.query_drop(request).await.is_ok() {
+                tokio::time::sleep(Duration::from_millis(100)).await;
+            }
+        });
+        let ran = schema_with(&config, &["apply", "--yes", "--method", method, "-e", "ALTER TABLE d.t FORCE"]);
+        assert!(!client.is_finished(), "`{request}` has failed");
+        client.abort();
+        ran
+    };
+    let rule = format!("INSERT INTO mysql_query_rules (active, match_digest, multiplex) VALUES (1, {RULE}, 2)");
+    for (request, advice, remedy) in [
+        ("INSERT INTO d.t (n) VALUES (1)", DELAY, [format!("SET {DELAY}"), "LOAD MYSQL VARIABLES TO RUNTIME".into()]),
+        ("SELECT @@max_allowed_packet, @@time_zone", RULE, [rule, "LOAD MYSQL QUERY RULES TO RUNTIME".into()]),
+    ] {
+        let Ran { stdout, stderr, .. } = beside(request, "rsu").await.expect_code(3);
+        assert!(stdout.contains(advice) || stderr.contains(advice), "{stdout}{stderr}");
+        proxies[0].run_all(&remedy).await;
+        beside(request, "rsu").await.expect_code(0);
+    }
+    // The rule must not take a session away from its user variables.
+    let Ran { stdout, stderr, .. } = beside("SELECT @@sql_mode INTO @saved", "auto").await.expect_code(0);
+    assert!(format!("{stdout}{stderr}").contains("so the table is copied"), "{stdout}{stderr}");
+    Ok(())
+}
+
+async fn knows_a_node_that_is_away() -> Outcome {
+    let (sandbox, proxies, config) = cluster(1).await;
+    sandbox.nodes()[0].execute("CREATE DATABASE d; CREATE TABLE d.t (id INT PRIMARY KEY)").await?;
+    ONE_WRITER[0].apply(&proxies, &sandbox).await;
+    // The ports are taken, and nothing listens on them.
+    let sockets = [tokio::net::TcpSocket::new_v4().unwrap(), tokio::net::TcpSocket::new_v4().unwrap()];
+    for (socket, (hostgroup, status, is_away)) in
+        sockets.iter().zip([(77, "OFFLINE_SOFT", false), (10, "ONLINE", true)])
+    {
+        socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        let port = socket.local_addr().unwrap().port();
+        let add = format!(
+            "INSERT INTO mysql_servers (hostgroup_id,hostname,port,status) VALUES ({hostgroup},'127.0.0.1',{port},'{status}')"
+        );
+        proxies[0].run_all(&[add, "LOAD MYSQL SERVERS TO RUNTIME".into()]).await;
+        tokio::time::sleep(Duration::from_secs(5)).await;
+        let plan = ["plan", "--format", "json", "--method", "shadow-table", "-e", "ALTER TABLE d.t FORCE"];
+        let said = schema_with(&config, &plan).stdout;
+        assert_eq!(said.contains(&format!("--gone-node 127.0.0.1:{port}")), is_away, "{said}");
     }
     Ok(())
 }
