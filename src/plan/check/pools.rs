@@ -1,4 +1,4 @@
-//! Warns of idle pool connections that a drain would close, or would wait for in vain.
+//! Warns of pool connections that a drain would close, or would wait for in vain.
 
 use std::collections::BTreeMap;
 
@@ -14,14 +14,21 @@ pub(super) const CHECK: Check = Check {
 
 fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
     let policy = &input.plan.policy;
+    if !input.rolls() {
+        return;
+    }
+    if policy.move_pools {
+        let saw = "Each drain closes connections that are in use, between two of their transactions (move_pools).";
+        let advice = "The next request on each fails, unless the pool tests before every use. HikariCP needs \
+                      -Dcom.zaxxer.hikari.aliveBypassWindowMs=0 for that. `--method shadow-table` closes none.";
+        notes.add(Verdict::Warned, None, saw, advice);
+        return;
+    }
     let stays = match (policy.close_unused, policy.after_drain_timeout) {
         (Some(unused), _) => unused,
         (None, AfterDrainTimeout::Stop) => policy.drain_timeout,
         (None, _) => return,
     };
-    if !input.rolls() || policy.move_pools {
-        return;
-    }
     let seconds = stays.as_secs().max(1);
     let mut pools: BTreeMap<String, usize> = BTreeMap::new();
     for (_, facts) in input.seen() {

@@ -94,6 +94,9 @@ async fn a_pool_that_stays() -> Outcome {
     says(&refused, "move_pools = true");
     assert_eq!(sandbox.nodes()[1].value("SHOW INDEX FROM app.orders WHERE key_name = 'placed'").await?, None);
 
+    let moves = config(&sandbox, "move_pools = true");
+    says(&schema(&moves, &[&["plan"], &ROLL[2..]].concat()).await.expect_code(0), "aliveBypassWindowMs=0");
+
     // Without `--method`, the table is copied.
     let hasty = config(&sandbox, "drain_timeout = '2s'\nmax_stall = '1ms'");
     let copied =
