@@ -184,17 +184,22 @@ impl RunView {
         done
     }
 
+    /// Prints what the nodes have aborted during the runs since the last call.
+    pub(crate) fn report_aborts(&mut self) {
+        if let Some(Aborts { transactions, usual_per_hour }) = self.aborted.take()
+            && !self.quiet
+        {
+            output::note(&format!(
+                "The nodes aborted {transactions} transaction(s) meanwhile; usually {usual_per_hour} an hour."
+            ));
+        }
+    }
+
     /// Prints how a schema change ended, and returns the exit code.
     pub(crate) fn finish(mut self, ending: &Ending) -> ExitCode {
         self.clear();
         if self.format == RunFormat::Human {
-            if !self.quiet
-                && let Some(Aborts { transactions, usual_per_hour }) = self.aborted
-            {
-                output::note(&format!(
-                    "The nodes aborted {transactions} transaction(s) meanwhile; usually {usual_per_hour} an hour."
-                ));
-            }
+            self.report_aborts();
             output::print_last_word(&answer(
                 ending,
                 self.seconds.as_ref(),
@@ -236,7 +241,10 @@ impl EventSink for RunView {
     fn event(&mut self, event: &Stamped) {
         match &event.event {
             Event::RunFinished { seconds, rows_compared, aborted, .. } => {
-                self.aborted = *aborted;
+                // `migrate` has a run for each statement. Only the first knows the usual rate without them.
+                if let Some(more) = *aborted {
+                    self.aborted.get_or_insert(Aborts { transactions: 0, ..more }).transactions += more.transactions;
+                }
                 self.seconds = Some(seconds.clone());
                 self.rows_compared.clone_from(rows_compared);
             }

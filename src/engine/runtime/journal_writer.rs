@@ -170,7 +170,9 @@ impl JournalWriter {
     ) -> Result<Self, Failure> {
         let mut journal = Journal::new(connector.clone(), &settings.journal.database);
         let is_change = new.kind == RunKind::Apply;
-        let created = if is_change { journal.create_latest().await } else { journal.create().await };
+        // The runs of `migrate` do not begin here, and their quiet moments need the table `version`.
+        let needs_latest = is_change || new.kind == RunKind::Migrate;
+        let created = if needs_latest { journal.create_latest().await } else { journal.create().await };
         created.map_err(|error| unusable(&error, settings))?;
         let run = new_id();
         loop {

@@ -184,7 +184,10 @@ async fn serve(
                 }
                 break i32::from(ExitCode::Refused.number());
             }
-            () = migration.is_idle() => report(migration.release(0, &endpoint, &mut view, &mut signals).await),
+            () = migration.is_idle() => {
+                view.report_aborts();
+                report(migration.release(0, &endpoint, &mut view, &mut signals).await);
+            }
             status = ended(&mut child) => break child::exit_code(status)?,
             () = signals.next(), if child.is_none() => break 0,
         }
@@ -197,6 +200,7 @@ async fn serve(
     };
     let mut ended = migration.release(code, &endpoint, &mut view, &mut signals).await;
     view.clear();
+    view.report_aborts();
     if child.is_some() && code == 0 && !seen.any_client && bypass.is_none() {
         ended.notes.push(NO_CLIENT.to_owned());
     }
