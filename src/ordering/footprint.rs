@@ -25,6 +25,8 @@ pub(crate) struct Footprint {
     pub(crate) stale_triggers: Tables,
     /// The other tables whose writers fail certification.
     pub(crate) keyed: Tables,
+    /// The same, by a key that the server adds for a parent or a child. A much-used parent makes them many.
+    pub(crate) distant: Tables,
 }
 
 impl TableGraph {
@@ -49,7 +51,9 @@ impl TableGraph {
             _ => {}
         }
         // A write has keys for the parents and the children of its table too.
-        let all = &(&(&self.contenders(&keys) | &self.children(&keys)) | &self.locks(ddl).connected) & &self.tables;
+        let failing = |keys: &Tables| &(&self.contenders(keys) | &self.children(keys)) & &self.tables;
+        let near = &failing(&keys) | &(&self.locks(ddl).connected & &self.tables);
+        let all = &near | &failing(&self.keyed_by_server(ddl, &own));
         if all.iter().all(|table| table.table.starts_with("galera_schema_")) {
             return None;
         }
@@ -59,9 +63,11 @@ impl TableGraph {
         let exclusive = &(if renames { &own | &named } else { own }) & &self.tables;
         let implied = &(&self.written_with(&exclusive | &stale_triggers) & &all) - &exclusive;
         let opened = if spelling.is_some_and(|it| it.is_checked_late) { Tables::new() } else { &implied & &named };
+        let others = &(&all - &implied) - &exclusive;
         Some(Footprint {
             upgrades: !renames && !matches!(kind, Kind::TruncateTable | Kind::CreateTable | Kind::DropDatabase),
-            keyed: &(&all - &implied) - &exclusive,
+            keyed: &others & &near,
+            distant: &others - &near,
             dependent: &implied - &opened,
             keyed_later: if renames && has_steps { &named & &exclusive } else { Tables::new() },
             opened,

@@ -97,7 +97,7 @@ impl TableGraph {
     }
 
     /// The parents and children for which the server adds a key.
-    fn keyed_by_server(&self, ddl: &Ddl, own: &Tables) -> Tables {
+    pub(super) fn keyed_by_server(&self, ddl: &Ddl, own: &Tables) -> Tables {
         let version = self.server.dialect.version;
         let is_of_partitions = ddl.tree.operations().iter().any(|clause| matches!(clause, Operation::Partition(_)));
         let has_parents = match ddl.tree.kind {

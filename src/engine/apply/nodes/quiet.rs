@@ -46,7 +46,7 @@ impl Nodes {
 
     async fn seize(&mut self, moment: &mut Moment, mut tied: Option<&mut Session>) -> Result<(), ClusterError> {
         let (wait, began) = (self.quiet_wait, Instant::now());
-        while !moment.seize((began + wait).min(Instant::now() + BEAT)).await? {
+        while !moment.seize((began + wait).min(Instant::now() + BEAT), began + wait / 2).await? {
             if let Some(session) = &mut tied {
                 self.tie_to_lease(session).await?;
             }
@@ -60,7 +60,7 @@ impl Nodes {
         Ok(())
     }
 
-    async fn has_clients(&mut self) -> bool {
+    pub(crate) async fn has_clients(&mut self) -> bool {
         if self.clients.is_due() {
             let seen = self.on_all(async |_, observer| clients::sessions(observer).await).await;
             for (node, sessions) in seen.into_iter().enumerate() {

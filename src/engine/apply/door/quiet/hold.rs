@@ -26,6 +26,9 @@ const LOCK_SECONDS: (u64, u64) = (1, 3);
 const STILL_WAITS: (Duration, Duration) = (Duration::from_millis(5), Duration::from_millis(100));
 /// How long after the answer the statement may still arrive on another node.
 const LATEST: Duration = Duration::from_millis(50);
+/// The state of a statement that waits for its place in the cluster's order. A statement or an applier that waits for a
+/// table gets it too, as soon as a third thread, such as purge, lets go of that table (seen on 10.11.19).
+const IN_ISOLATION: &str = "Waiting to execute in isolation";
 /// Each takes a connection.
 const MOST_RELAYS: usize = 16;
 
@@ -39,6 +42,8 @@ pub(super) struct Hold {
     stale: Vec<String>,
     /// Keeps writers off the other tables.
     read: Option<Locker>,
+    /// The same for the distant tables, until the search gives them up.
+    distant: Option<Locker>,
     /// In the order in which the statement takes its locks, which is that of their names.
     relays: Vec<Relay>,
     /// These queue behind the others, and get their tables after the first step of the statement.
@@ -57,11 +62,23 @@ struct Locker {
     has_tried: bool,
 }
 
+impl Locker {
+    async fn try_lock(&mut self) -> Result<bool, ClusterError> {
+        self.has_tried = true;
+        match self.session.query_all(&self.lock).await {
+            Err(error) if error.code() == Some(server_error::LOCK_WAIT_TIMEOUT) => Ok(false),
+            locked => locked.map(|_| true),
+        }
+    }
+}
+
 /// What the process list shows.
 #[derive(Default)]
 struct Look {
     has_statement: bool,
     statement_waits: bool,
+    /// It was sent to this node, and waits either for a lock or for its place in the order.
+    statement_may_wait: bool,
     applier_waits: bool,
     waiting: Vec<u32>,
 }
@@ -74,7 +91,8 @@ impl Hold {
         home: &str,
         max_stall: Duration,
     ) -> Result<Self, ClusterError> {
-        let Footprint { exclusive, upgrades, keyed_later, dependent, opened, stale_triggers, keyed } = footprint;
+        let Footprint { exclusive, upgrades, keyed_later, dependent, opened, stale_triggers, keyed, distant } =
+            footprint;
         let seconds = max_stall.as_secs().clamp(LOCK_SECONDS.0, LOCK_SECONDS.1);
         let arrival = (max_stall / 2).clamp(ARRIVAL.0, ARRIVAL.1);
         let gate = Gate::new(home, seconds);
@@ -87,10 +105,11 @@ impl Hold {
             Ok(Some(Locker { session: connector.observer(node).await?, lock, has_tried: false }))
         };
         let relay = |table| Relay::open(connector, node, table, &gate);
-        let (mut watcher, write, read, relays, second_relays) = tokio::try_join!(
+        let (mut watcher, write, read, distant, relays, second_relays) = tokio::try_join!(
             connector.observer(node),
             locker(exclusive.iter().chain(dependent).chain(opened).collect(), "WRITE"),
             locker(keyed.iter().collect(), "READ"),
+            locker(distant.iter().collect(), "READ"),
             try_join_all(exclusive.iter().chain(dependent).take(MOST_RELAYS).map(relay)),
             try_join_all(keyed_later.iter().take(MOST_RELAYS.saturating_sub(exclusive.len())).map(relay)),
         )?;
@@ -104,6 +123,7 @@ impl Hold {
                     write,
                     stale: stale_triggers.iter().map(TableName::quoted).collect(),
                     read,
+                    distant,
                     relays,
                     second_relays,
                     queued: VecDeque::new(),
@@ -117,19 +137,27 @@ impl Hold {
         Err(ClusterError::Unsupported(format!("Node {} is too far away to hold its clients briefly.", node.name)))
     }
 
+    pub(super) async fn give_up_distant(&mut self) {
+        join_all(self.distant.take().map(|locker| release(locker.session))).await;
+    }
+
     pub(super) async fn try_lock(&mut self) -> Result<bool, ClusterError> {
         for locker in self.write.iter_mut().chain(&mut self.read) {
-            locker.has_tried = true;
-            match locker.session.query_all(&locker.lock).await {
-                Err(error) if error.code() == Some(server_error::LOCK_WAIT_TIMEOUT) => return Ok(false),
-                locked => drop(locked?),
+            if !locker.try_lock().await? {
+                return Ok(false);
             }
+        }
+        let Some(distant) = &mut self.distant else { return Ok(true) };
+        match distant.try_lock().await {
+            // They may be in a database on which the account has no privilege.
+            Err(error) if error.is_denied() => self.give_up_distant().await,
+            locked => return locked,
         }
         Ok(true)
     }
 
     pub(super) async fn unlock(&mut self) -> Result<(), ClusterError> {
-        for locker in self.write.iter_mut().chain(&mut self.read) {
+        for locker in self.write.iter_mut().chain(&mut self.read).chain(&mut self.distant) {
             if std::mem::take(&mut locker.has_tried) {
                 locker.session.query_all("UNLOCK TABLES; SET SESSION wait_timeout = DEFAULT").await?;
             }
@@ -161,7 +189,7 @@ impl Hold {
 
     async fn give_way(&mut self, answered: &watch::Receiver<Option<Instant>>) -> Result<(), ClusterError> {
         let (began, mut is_handed_over, mut was_seen) = (Instant::now(), false, false);
-        let mut waits_since = None;
+        let (mut waits_since, mut unclear_since) = (None, None::<Instant>);
         if !self.relays.is_empty() {
             self.watcher.query_all(&self.gate.shut()).await?;
         }
@@ -172,7 +200,10 @@ impl Hold {
             if !look.has_statement && answered.is_some_and(|at| was_seen || at.elapsed() > LATEST) {
                 return Ok(());
             }
-            if !look.statement_waits {
+            unclear_since = look.statement_may_wait.then(|| unclear_since.unwrap_or(asked));
+            // Ordering seldom takes that long, and the rest of the time is enough to hand over.
+            let is_overdue = unclear_since.is_some_and(|since| asked - since > self.arrival / 3);
+            if !look.statement_waits && !is_overdue {
                 waits_since = None;
                 // The statement cannot begin before an earlier write set is applied.
                 if look.applier_waits && !is_handed_over {
@@ -222,16 +253,22 @@ impl Hold {
     async fn look(&mut self) -> Result<Look, ClusterError> {
         let sql = format!(
             "SELECT id, user = 'system user', IFNULL({}, 0) AS is_ddl, IFNULL(state, '') REGEXP \
-             '^Waiting for (table|.*metadata lock)' AS waits FROM information_schema.processlist HAVING is_ddl OR waits",
+             '^Waiting for (table|.*metadata lock)' AS waits, state <=> '{IN_ISOLATION}' AS is_isolated FROM \
+             information_schema.processlist HAVING is_ddl OR waits OR is_isolated",
             changes_or(&["analyze"])
         );
         let mut look = Look::default();
         for row in self.watcher.query(&sql).await?.iter() {
             let (is_applier, is_ddl, waits): (bool, bool, bool) = (row.get(1)?, row.get(2)?, row.get(3)?);
+            let is_isolated: bool = row.get(4)?;
             look.has_statement |= is_ddl;
-            look.statement_waits |= is_ddl && waits;
+            // What an applier runs has its place already.
+            look.statement_waits |= is_ddl && (waits || is_isolated && is_applier);
+            look.statement_may_wait |= is_ddl && is_isolated;
             look.applier_waits |= is_applier && !is_ddl;
-            look.waiting.extend(u32::try_from(row.get::<u64>(0)?));
+            if waits {
+                look.waiting.extend(u32::try_from(row.get::<u64>(0)?));
+            }
         }
         Ok(look)
     }
@@ -242,7 +279,8 @@ impl Hold {
         for relay in self.queued {
             relay.release(&mut self.watcher).await;
         }
-        join_all(self.write.into_iter().chain(self.read).map(|locker| release(locker.session))).await;
+        join_all([self.write, self.read, self.distant].into_iter().flatten().map(|locker| release(locker.session)))
+            .await;
         join_all(self.relays.into_iter().chain(self.second_relays).map(Relay::close)).await;
         self.watcher.close().await;
     }

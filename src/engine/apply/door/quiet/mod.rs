@@ -40,8 +40,13 @@ impl Moment {
     }
 
     /// Tries to lock the tables on all these nodes at once. False if that has not succeeded by the `deadline`.
-    pub(crate) async fn seize(&mut self, deadline: Instant) -> Result<bool, ClusterError> {
+    ///
+    /// The distant tables count only up to `distant_until`: their writers must not cost the other clients the moment.
+    pub(crate) async fn seize(&mut self, deadline: Instant, distant_until: Instant) -> Result<bool, ClusterError> {
         loop {
+            if Instant::now() > distant_until {
+                join_all(self.0.iter_mut().map(Hold::give_up_distant)).await;
+            }
             let locked = try_join_all(self.0.iter_mut().map(Hold::try_lock)).await?;
             if !locked.contains(&false) && self.are_level().await? {
                 try_join_all(self.0.iter_mut().map(Hold::flush_stale)).await?;
