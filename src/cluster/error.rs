@@ -79,8 +79,8 @@ pub enum ClusterError {
     NotNow(String),
     /// A statement outside of replication has found its table locked at every attempt.
     #[error(
-        "On node {node}, {table} was in use at every attempt for {seconds} s, and waiting for its lock could cost the \
-         cluster that node. End long transactions on the table, or move the node's clients to another one for a moment."
+        "On node {node}, {table} was in use at every attempt for {seconds} s, and waiting for its lock could stall the \
+         cluster or cost it that node. End long transactions on the table, or move the node's clients away for a moment."
     )]
     NeverFree { node: String, table: String, seconds: u64 },
     /// The cluster cannot be worked with: no nodes known, another product, discovery without result.

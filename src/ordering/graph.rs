@@ -90,6 +90,13 @@ impl TableGraph {
         self.foreign_keys.iter().any(|key| key.child == *table)
     }
 
+    /// Whether an applier may lock the table for reading, and then for writing: it has a foreign key at either end, or the
+    /// trigger of another table uses it.
+    pub(crate) fn is_read_by_appliers(&self, table: &TableName) -> bool {
+        let own = Tables::from([self.server.fold(table.clone())]);
+        !(self.parents(&own).is_empty() && self.children(&own).is_empty() && self.trigger_users(&own).is_subset(&own))
+    }
+
     pub(super) fn parents(&self, of: &Tables) -> Tables {
         self.foreign_keys.iter().filter(|key| of.contains(&key.child)).map(|key| key.parent.clone()).collect()
     }

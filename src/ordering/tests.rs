@@ -203,3 +203,11 @@ fn spellings() {
     let shown = |sql: &str| format!("{sql}\n    {}\n", sent(&graph, sql).unwrap_or("(no safe spelling)".to_owned()));
     insta::assert_snapshot!(statements.map(shown).join("\n"));
 }
+
+#[test]
+fn appliers_read_only_what_a_foreign_key_or_the_trigger_of_another_table_leads_to() {
+    let graph = graph_on("10.11.19", false, &[]);
+    let is_read = |database: &str, table: &str| graph.is_read_by_appliers(&crate::sql::TableName::new(database, table));
+    assert!(is_read("d", "top") && is_read("d", "leaf") && is_read("e", "prüfung"));
+    assert!(!is_read("d", "alone") && !is_read("d", "account"));
+}

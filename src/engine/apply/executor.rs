@@ -13,7 +13,7 @@ use super::method::{backfill, batch, copy, toi, without_default};
 use super::step::survey::{self, Surveyor};
 use super::step::turn::{self, Turns};
 use super::step::{
-    blockers, checkpoint, conversion_window, guards, preflight, stall_limit, verify_indexes, write_watch,
+    blockers, checkpoint, conversion_window, guards, preflight, stall_limit, triggers, verify_indexes, write_watch,
 };
 use super::{members, session, trigger_cache};
 use crate::engine::runtime::signals::Stop;
@@ -189,6 +189,12 @@ async fn clear(cx: &mut Context<'_>, state: &State) -> Answer {
     let cleared = blockers::wait_until_clear(cx).await;
     if cleared != Answer::Done || !begins(state) {
         return cleared;
+    }
+    if !state.method.copy().is_there()
+        && !state.method.guards().is_there()
+        && let Err(refusal) = Box::pin(triggers::check_tables_get_free(cx)).await
+    {
+        return refusal;
     }
     if let Err(refusal) = stall_limit::check(cx).await {
         return refusal;

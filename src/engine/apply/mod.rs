@@ -294,4 +294,9 @@ async fn wind_up(cx: &mut Context<'_>, ending: &mut Ending, goal: Goal) {
     }
     session::close(cx, ending.outcome.is_final()).await;
     Box::pin(trigger_cache::at_end(cx)).await;
+    for table in &cx.nodes.busy_tables {
+        cx.hint(format!(
+            "{table} was never free, so trigger DDL has waited for it. Its clients may have got error 1213."
+        ));
+    }
 }

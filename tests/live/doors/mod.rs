@@ -248,9 +248,9 @@ async fn a_table_that_is_never_free() -> Outcome {
     // It reads no row, so InnoDB knows no transaction for which a run would wait beforehand.
     let mut holder = sandbox.nodes()[1].connect().await?;
     caught_up(&sandbox.nodes()[1]).await;
-    holder.query_drop("START TRANSACTION READ ONLY; SELECT 1 FROM door_busy.top LIMIT 0").await?;
+    holder.query_drop("USE door_busy; START TRANSACTION READ ONLY; SELECT 1 FROM top LIMIT 0").await?;
     let ran = apply(&sandbox, "door_busy", "ALTER TABLE top FORCE", &["--method", "shadow-table"]);
-    assert!(ran.code == 5 && ran.stdout.contains("in use at every attempt"), "{}", ran.stdout);
+    assert!(ran.code == 3 && ran.stdout.contains("in use at every attempt"), "{}", ran.stdout);
     for node in sandbox.nodes() {
         assert_eq!(count(node, triggers).await, "1");
         assert_eq!(count(node, "information_schema.tables WHERE table_schema = 'door_busy'").await, "4");

@@ -1,13 +1,14 @@
-//! The door for DDL on one node, outside of replication. It never waits for a lock.
+//! The door for DDL on one node, outside of replication.
 //!
 //! Appliers queue behind a session that waits for an exclusive lock. One that already holds a weaker lock on the table
 //! closes a cycle, loses the deadlock, and gets its node voted out. So a statement here takes its lock at once or not
-//! at all, and is tried many times.
+//! at all, and is tried many times. `busy_table` has the one exception.
 
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
+use super::busy_table::{TriggerTable, Waits};
 use crate::cluster::{ClusterError, Session};
 use crate::ddl::ast::{Kind, ObjectName};
 use crate::ddl::parse;
@@ -16,7 +17,7 @@ use crate::engine::apply::step::gtid::{Gtid, log_next};
 use crate::engine::runtime::shadow_table::own_triggers;
 use crate::plan::Route;
 use crate::server_error;
-use crate::sql::{Dialect, SessionSetup, quote_name};
+use crate::sql::{Dialect, SessionSetup};
 
 const NO_WAIT: &str = "SET SESSION lock_wait_timeout = 0, innodb_lock_wait_timeout = 0, max_statement_time = 0";
 /// The pause between two attempts. A failed one holds nobody up, and a busy table is free for moments only.
@@ -74,7 +75,9 @@ struct LocalDdl<'a> {
 
 async fn send(nodes: &mut Nodes, node: usize, ddl: LocalDdl<'_>, patience: Duration) -> Result<(), ClusterError> {
     let LocalDdl { before, sql, gtid, needs_lease } = ddl;
-    let table = table_of_trigger(nodes, node, sql).await?;
+    let target = table_of_trigger(nodes, node, sql).await?;
+    let table = target.as_ref().map(TriggerTable::quoted);
+    let mut waits = Waits::new(nodes);
     let deadline = Instant::now() + patience;
     let mut was_killed = false;
     let mut reloads = 0;
@@ -84,11 +87,12 @@ async fn send(nodes: &mut Nodes, node: usize, ddl: LocalDdl<'_>, patience: Durat
         if let Some(gtid) = gtid {
             log_next(&mut session, gtid).await?;
         }
+        let may_wait = Box::pin(waits.allow(nodes, node, &mut session, target.as_ref())).await?;
         if needs_lease {
             nodes.tie_to_lease(&mut session).await?;
         }
         let mut outcome = attempt(&mut session, table.as_deref(), sql).await;
-        while outcome.as_ref().is_err_and(is_locked) && Instant::now() < deadline {
+        while outcome.as_ref().is_err_and(is_locked) && !may_wait && !waits.is_due() && Instant::now() < deadline {
             sleep(PAUSE).await;
             outcome = attempt(&mut session, table.as_deref(), sql).await;
         }
@@ -125,9 +129,12 @@ fn is_locked(error: &ClusterError) -> bool {
     error.code() == Some(server_error::LOCK_WAIT_TIMEOUT)
 }
 
-/// Whether an applier has ended the attempt, because it needed the table.
+/// Whether an applier has ended the attempt, because it needed the table, or the server has ended its wait.
 fn is_killed(error: &ClusterError) -> bool {
-    matches!(error.code(), Some(server_error::LOCK_DEADLOCK | server_error::QUERY_INTERRUPTED))
+    matches!(
+        error.code(),
+        Some(server_error::LOCK_DEADLOCK | server_error::QUERY_INTERRUPTED | server_error::STATEMENT_TIMEOUT)
+    )
 }
 
 /// Whether the attempt has met an instance of the table whose triggers count as broken. It has then closed that one.
@@ -136,8 +143,8 @@ fn has_met_broken_triggers(error: &ClusterError) -> bool {
         && error.server_message().is_some_and(|message| message.contains("has an error in its body"))
 }
 
-/// The quoted table of a CREATE or DROP TRIGGER. `None` for other SQL.
-async fn table_of_trigger(nodes: &mut Nodes, node: usize, sql: &str) -> Result<Option<String>, ClusterError> {
+/// The table of a CREATE or DROP TRIGGER. `None` for other SQL.
+async fn table_of_trigger(nodes: &mut Nodes, node: usize, sql: &str) -> Result<Option<TriggerTable>, ClusterError> {
     let tree = parse(sql, Dialect::new(nodes.observer(node).await?.version()?));
     let (database, table) = match (tree.kind, &tree.objects[..]) {
         (Kind::CreateTrigger, [trigger, table, ..]) => {
@@ -148,8 +155,7 @@ async fn table_of_trigger(nodes: &mut Nodes, node: usize, sql: &str) -> Result<O
         }
         _ => return Ok(None),
     };
-    let database = database.map_or_else(String::new, |name| quote_name(name) + ".");
-    Ok(table.map(|table| database + &quote_name(&table)))
+    Ok(table.map(|name| TriggerTable { database: database.map(str::to_owned), name }))
 }
 
 /// The table of a trigger on one node. `None` where the trigger is not.

@@ -5,6 +5,7 @@
 //! `barrier`, which keeps out the nodes that have missed it.
 
 pub(crate) mod barrier;
+pub(crate) mod busy_table;
 pub(crate) mod discard;
 pub(crate) mod local;
 pub(crate) mod quiet;

@@ -5,7 +5,7 @@ mod quiet;
 mod silent;
 mod steps;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -23,7 +23,7 @@ use crate::engine::runtime::node_state::{Provider, provider};
 use crate::engine::scratch::session::unreplicated;
 use crate::plan::Inflow;
 use crate::server_error;
-use crate::sql::SessionSetup;
+use crate::sql::{SessionSetup, TableName};
 
 /// A short `drain_timeout` is no reason to leave triggers half-made.
 const LEAST_PATIENCE: Duration = Duration::from_secs(10);
@@ -39,8 +39,10 @@ pub(crate) struct Nodes {
     pub(crate) purge: PurgePause,
     pub(crate) clients: Clients,
     /// How long a statement in TOI waits for a quiet moment.
-    quiet_wait: Duration,
-    max_stall: Duration,
+    pub(crate) quiet_wait: Duration,
+    pub(crate) max_stall: Duration,
+    /// The tables for which trigger DDL has had to wait.
+    pub(crate) busy_tables: BTreeSet<TableName>,
     /// How long DDL on one node is tried while its table is in use.
     pub(crate) patience: Duration,
     pub(crate) balancers: Vec<BalancerSettings>,
@@ -86,6 +88,7 @@ impl Nodes {
             clients: Clients::default(),
             quiet_wait: settings.policy.quiet_wait,
             max_stall: settings.policy.max_stall,
+            busy_tables: BTreeSet::new(),
             patience,
             balancers: settings.balancers.clone(),
             may_await_drop: false,

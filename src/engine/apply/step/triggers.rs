@@ -7,6 +7,7 @@ use tokio::time::Instant;
 
 use super::binlog;
 use super::gtid::Gtid;
+use super::in_use::remove_free;
 use crate::cluster::ClusterError;
 use crate::ddl::ast::Kind;
 use crate::ddl::parse;
@@ -16,7 +17,7 @@ use crate::engine::apply::nodes::Nodes;
 use crate::engine::runtime::shadow_table::own_triggers::table_with_later_triggers;
 use crate::event::Event;
 use crate::plan::script::passes::emptied;
-use crate::run::Answer;
+use crate::run::{Answer, Fault, FaultKind};
 use crate::sql::{SessionSetup, TableName, quote_account, quote_name, with_definer, without_secrets};
 
 /// How often dropping a trigger is attempted on a node where it is still there.
@@ -75,6 +76,49 @@ pub(crate) async fn on_each_node(
     // The survey finds a node on which the table was never free, and that node gets its turn as in a roll.
     let outcome = if has_changed { Ok(()) } else { outcome };
     Some(ended_everywhere(cx, statement, started, outcome, true))
+}
+
+/// Refuses a copy or a guarded roll before its first change, if its triggers would find no moment on some node.
+pub(crate) async fn check_tables_get_free(cx: &mut Context<'_>) -> Result<(), Answer> {
+    let mut tables = Vec::new();
+    for statement in cx.statements() {
+        tables.extend(statement.shadow_tables().iter().map(|it| it.table.clone()));
+        tables.extend(statement.guards().map(|it| it.table.clone()));
+    }
+    match wait_until_free(&mut cx.nodes, tables).await {
+        Err(error @ ClusterError::NeverFree { .. }) => {
+            Err(Answer::Failed(Fault::new(FaultKind::Refused, format!("The change needs triggers. {error}"))))
+        }
+        // The account may lack LOCK TABLES. The triggers themselves then find out.
+        _ => Ok(()),
+    }
+}
+
+/// Waits until each table was free for a moment on each node with clients, unless trigger DDL may wait for it.
+async fn wait_until_free(nodes: &mut Nodes, mut tables: Vec<TableName>) -> Result<(), ClusterError> {
+    if tables.is_empty() {
+        return Ok(());
+    }
+    let (door, observer) = nodes.toi_door().await?;
+    let graph = door.graph(observer).await?;
+    tables.retain(|table| graph.is_read_by_appliers(table));
+    if tables.is_empty() || !nodes.has_clients().await || !binlog::may_run_locally(nodes).await? {
+        return Ok(());
+    }
+    for &node in &nodes.clients.on {
+        let (mut held, deadline) = (tables.clone(), Instant::now() + nodes.patience);
+        while let Some(table) = held.first() {
+            if Instant::now() > deadline {
+                let seconds = nodes.patience.as_secs();
+                return Err(ClusterError::NeverFree { node: nodes.name(node), table: table.quoted(), seconds });
+            }
+            let mut session = nodes.session(node).await?;
+            let searched = remove_free(&mut session, &mut held).await;
+            session.close().await;
+            searched?;
+        }
+    }
+    Ok(())
 }
 
 /// Turns the outcome of a cluster-wide statement into an answer and records its time. With `reported`, also emits an event.

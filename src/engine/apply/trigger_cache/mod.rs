@@ -44,8 +44,9 @@ pub(crate) async fn at_end(cx: &mut Context<'_>) {
 
 /// Reloads, on all nodes, a table that has got triggers from this run.
 pub(crate) async fn reload(cx: &mut Context<'_>, table: &TableName) {
+    let patience = if cx.nodes.busy_tables.contains(table) { PATIENCE } else { cx.nodes.patience };
     for node in 0..cx.nodes.len() {
-        reload_on(cx, table, node, cx.nodes.patience).await;
+        reload_on(cx, table, node, patience).await;
     }
 }
 
