@@ -24,6 +24,7 @@ public class Requests {
             statement.executeUpdate("UPDATE sbtest1 SET k = k + 1 WHERE id = " + row);
             connection.commit();
         } catch (SQLException error) {
+            System.err.println(error.getMessage());
             failed.incrementAndGet();
         }
         longest.accumulateAndGet((System.nanoTime() - began) / 1_000_000, Math::max);

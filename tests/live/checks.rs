@@ -2,6 +2,8 @@
 //! name with what to do about it, and gone again afterwards.
 
 use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use galera_schema::sandbox::{Error, Node, Options, Sandbox, Scoped};
 use libtest_mimic::Trial;
@@ -302,7 +304,25 @@ async fn of_holders_and_bystanders() -> Result<(), Error> {
         assert!(has_plugin || closed.stderr.contains("The nodes aborted 1 transaction(s)"), "{}", closed.stderr);
         holder.query_drop("COMMIT").await.unwrap_err();
         apply("stop", "ALTER TABLE checks.t ADD m INT").expect_code(0);
+        // Young transactions overlap, so that the table is never free.
+        let mut readers = tokio::task::JoinSet::new();
+        let stop = Arc::new(AtomicBool::new(false));
+        for _ in 0..4 {
+            let (mut conn, stop) = (node.connect().await?, stop.clone());
+            let read = "BEGIN; DO (SELECT MIN(id) FROM checks.t); DO SLEEP(0.05 + RAND() / 10)";
+            conn.query_drop(read).await.unwrap();
+            readers.spawn(async move {
+                while !stop.load(Ordering::Relaxed) {
+                    let _ = conn.query_drop(read).await;
+                }
+            });
+        }
         bystander.query_drop("COMMIT").await.unwrap();
+        let config = with_policies(&sandbox, [("drain_timeout", "3s".into()), ("quiet_wait", "100ms".into())]);
+        let ran = schema_with(config.path(), &["apply", "--yes", "-e", "ALTER TABLE checks.t DROP m"]);
+        stop.store(true, Ordering::Relaxed);
+        readers.join_all().await;
+        ran.expect_code(0);
     }
     node.execute("UNINSTALL SONAME 'metadata_lock_info'").await
 }

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use galera_schema::sandbox::{Node, Sandbox};
-use libtest_mimic::Trial;
+use galera_schema::sandbox::{Error, Node, Options, Sandbox, Scoped, Shape};
+use libtest_mimic::{Completion, Trial};
 use mysql_async::prelude::Queryable;
 use nix::sys::signal::Signal;
 use tokio::task::JoinHandle;
@@ -14,13 +14,19 @@ use tokio::time::sleep;
 use super::apply;
 use crate::referee::shapes::Dice;
 use crate::resume::{Running, quick_config};
+use crate::servers;
 use crate::sites::Outcome;
-use crate::support::{all_caught_up, database, schema, schema_with, shared, trial, until};
+use crate::support::{Ran, all_caught_up, database, schema, schema_with, shared, trial, until};
 
 pub fn tests() -> Vec<Trial> {
     vec![
-        trial("doors::quiet::everyday_changes_fail_no_request", everyday_changes),
+        trial("doors::quiet::everyday_changes_fail_no_request", || everyday_changes("quiet_shop", false)),
+        trial("doors::quiet::everyday_changes_under_migrate", || everyday_changes("quiet_tool", true)),
+        trial("doors::quiet::everyday_changes_beside_monitoring", beside_monitoring),
+        trial("doors::quiet::migrate_locks_and_flushes_triggers_on_11_8", locks_and_flushes),
+        trial("doors::quiet::a_table_that_is_never_free_is_copied", never_free_is_copied),
         trial("doors::quiet::a_table_that_is_never_free_is_changed_anyway", never_free),
+        trial("doors::quiet::a_grandparent_is_awaited_and_then_given_up", grandparent),
         trial("doors::quiet::a_killed_or_frozen_run_holds_nobody", || soak(20)),
         trial("doors::quiet::soak", || soak(600)),
     ]
@@ -85,7 +91,14 @@ impl Application {
     }
 }
 
-async fn everyday_changes() -> Outcome {
+/// Sends `sql` with the mariadb client through `schema migrate`.
+fn migrate(sandbox: &Sandbox, database: &str, sql: &str, method: &str) -> Ran {
+    let login = format!("--defaults-file={}", sandbox.app_cnf().display());
+    let client = ["/usr/bin/mariadb", &login, "-h{host}", "-P{port}", database, "-e", sql];
+    schema_with(quick_config(sandbox).path(), &[&["migrate", "--yes", "--method", method, "--"], &client[..]].concat())
+}
+
+async fn everyday_changes(name: &str, by_tool: bool) -> Outcome {
     const CHANGES: [(&str, &str); 10] = [
         ("toi", "ALTER TABLE orders ADD note VARCHAR(20)"),
         ("toi", "ALTER TABLE customer ADD phone VARCHAR(20)"),
@@ -99,16 +112,131 @@ async fn everyday_changes() -> Outcome {
         ("toi", "ALTER TABLE orders DROP note"),
     ];
     let sandbox = shared().await;
-    load(&sandbox, "quiet_shop").await;
+    load(&sandbox, name).await;
     let mut failed = Vec::new();
     for (method, sql) in CHANGES {
         let mut application = Application::default();
-        application.connect(&sandbox.nodes()[0], "quiet_shop", 80).await;
-        apply(&sandbox, "quiet_shop", sql, &["--method", method]).expect_code(0);
+        application.connect(&sandbox.nodes()[0], name, 80).await;
+        let ran = if by_tool {
+            migrate(&sandbox, name, sql, method)
+        } else {
+            apply(&sandbox, name, sql, &["--method", method])
+        };
+        ran.expect_code(0);
         application.goes_on().await;
         failed.extend(application.errors().await.iter().map(|error| format!("{sql}: {error}")));
     }
     assert!(failed.is_empty(), "{}", failed.join("\n"));
+    Ok(())
+}
+
+/// Whoever reads a table's definition changes the state that the process list shows for a statement that waits for it.
+async fn beside_monitoring() -> Outcome {
+    let sandbox = shared().await;
+    load(&sandbox, "quiet_watched").await;
+    let mut application = Application::default();
+    for node in &sandbox.nodes()[..2] {
+        application.connect(node, "quiet_watched", 200).await;
+        let (mut conn, stop) = (node.connect().await?, application.stop.clone());
+        tokio::spawn(async move {
+            while !stop.load(Ordering::Relaxed) {
+                // No lock keeps this statement out, so DDL may abort it.
+                let _ = conn.query_drop("SHOW CREATE TABLE quiet_watched.item").await;
+                sleep(Duration::from_millis(1)).await;
+            }
+        });
+    }
+    for column in 0..6 {
+        apply(&sandbox, "quiet_watched", &format!("ALTER TABLE item ADD c{column} INT"), &[]).expect_code(0);
+    }
+    assert_eq!(application.errors().await, [""; 0]);
+    Ok(())
+}
+
+/// The crash that the flush prevents takes a race, so this reads what the node was sent.
+async fn locks_and_flushes() -> Result<Completion, Error> {
+    let Some(server) = servers::fetched(servers::NEXT_SERIES) else {
+        return Ok(Completion::ignored_with("Debian's archive lacks the release"));
+    };
+    let options = Options { nodes: 1, shapes: vec![Shape::NoBalancer], server_dir: Some(server), ..Options::default() };
+    let sandbox = Scoped::up("flush", &options).await?;
+    load(&sandbox, "app").await;
+    let mut client = sandbox.nodes()[0].connect().await?;
+    client.query_drop("USE app; SET GLOBAL log_output = 'TABLE', GLOBAL general_log = ON").await.unwrap();
+    let said = migrate(&sandbox, "app", "ALTER TABLE audit ADD x INT; ALTER TABLE audit ADD y INT", "toi")
+        .expect_code(0)
+        .stderr;
+    assert_eq!(said.matches("The nodes aborted 0 transaction(s)").count(), 1, "{said}");
+    let sent: Vec<String> = client.query("SELECT argument FROM mysql.general_log").await.unwrap();
+    let mut rest = sent.iter();
+    for step in ["LOCK TABLES `app`.`audit` WRITE", "FLUSH LOCAL TABLES `app`.`orders`", "ALTER TABLE audit ADD x"] {
+        assert!(rest.any(|sql| sql.contains(step)), "`{step}` is missing, or comes too early");
+    }
+    // No `apply` has made this journal. A relay is sent only if its gate is there.
+    client.query_drop("SELECT 1 FROM galera_schema.version").await.unwrap();
+    Ok(Completion::Completed)
+}
+
+/// The server gives ALTER TABLE a key for the table's parent, and a write to that one's parent has the same key.
+async fn grandparent() -> Outcome {
+    let sandbox = shared().await;
+    load(&sandbox, "quiet_far").await;
+    let mut writer = sandbox.nodes()[0].connect().await?;
+    let config = quick_config(&sandbox);
+    let usual = std::fs::read_to_string(&config)?;
+    let write = "USE quiet_far; BEGIN; UPDATE customer SET n = n + 1 WHERE id = 1";
+
+    std::fs::write(&config, format!("{usual}quiet_wait = '60s'\n"))?;
+    writer.query_drop(write).await?;
+    let mut run = Running::start(config.path(), &["apply", "--yes", "-e", "ALTER TABLE quiet_far.item ADD a INT"]);
+    assert!(run.until("run_started", 1));
+    sleep(Duration::from_secs(1)).await;
+    writer.query_drop("COMMIT").await?;
+    assert!(run.until("run_finished", 1));
+
+    std::fs::write(&config, format!("{usual}quiet_wait = '4s'\n"))?;
+    writer.query_drop(write).await?;
+    let ran = schema_with(config.path(), &["apply", "--yes", "-e", "ALTER TABLE quiet_far.item ADD b INT"]);
+    assert!(ran.code == 0 && !ran.stderr.contains("has no quiet moment"), "{}", ran.stderr);
+    Ok(())
+}
+
+async fn never_free_is_copied() -> Outcome {
+    let sandbox = shared().await;
+    database(&sandbox, "quiet_busy").await;
+    let writer = &sandbox.nodes()[0];
+    writer
+        .execute_in("quiet_busy", "CREATE TABLE t (PRIMARY KEY (id)) SELECT seq AS id, 0 AS n FROM seq_1_to_200")
+        .await?;
+    let stop = Arc::new(AtomicBool::new(false));
+    let mut clients = Vec::new();
+    for id in (10..70).step_by(10) {
+        let (mut conn, stop) = (writer.connect().await?, stop.clone());
+        conn.query_drop("USE quiet_busy").await?;
+        let transaction = format!(
+            "BEGIN; SELECT n INTO @n FROM t WHERE id = {id}; DO SLEEP(0.1 + RAND() / 10); \
+             UPDATE t SET n = @n + 1 WHERE id = {id}; COMMIT"
+        );
+        clients.push(tokio::spawn(async move {
+            let mut commits = 0;
+            while !stop.load(Ordering::Relaxed) {
+                commits += u64::from(conn.query_drop(&transaction).await.is_ok());
+            }
+            commits
+        }));
+    }
+    let config = quick_config(&sandbox);
+    std::fs::write(&config, std::fs::read_to_string(&config)? + "quiet_wait = '0s'\n")?;
+    let sql = "ALTER TABLE quiet_busy.t MODIFY n BIGINT";
+    let ran =
+        schema_with(config.path(), &["apply", "--yes", "--format", "ndjson", "--method", "shadow-table", "-e", sql]);
+    stop.store(true, Ordering::Relaxed);
+    let commits: u64 = futures_util::future::try_join_all(clients).await?.iter().sum();
+    assert!(ran.code == 0 && ran.stdout.contains("trigger DDL has waited"), "{}", ran.stdout);
+    all_caught_up(&sandbox).await;
+    for node in sandbox.nodes() {
+        assert_eq!(node.value("SELECT SUM(n) FROM quiet_busy.t").await?, Some(commits.to_string()));
+    }
     Ok(())
 }
 
