@@ -1,4 +1,4 @@
-//! Sizes the chunks of a backfill, and the pause that leaves the cluster to the clients after each chunk.
+//! Sizes the chunks of a walk along a key, and the pause that leaves the cluster to the clients after each chunk.
 
 use std::time::Duration;
 
@@ -16,6 +16,8 @@ const COPY_PART: (Duration, Duration) = (Duration::from_millis(25), Duration::fr
 const COPY_REST: Duration = Duration::from_millis(5);
 /// The longest pause after a chunk. Below this limit, the pause is twice the chunk's duration.
 const REST: Duration = Duration::from_millis(60);
+/// How long the queries of a scan's range should take. From afar it is so many round trips, if that is longer.
+const SCAN_PART: (Duration, u32) = (Duration::from_millis(200), 15);
 /// The chunk size is adjusted by the median time of this many chunks, because a single one may be slow by chance.
 const SAMPLE: usize = 5;
 
@@ -71,7 +73,7 @@ impl ChunkSize {
         Self { size: (FIRST as f64 * part.div_duration_f64(PART)) as u64, part, ..Self::new() }
     }
 
-    /// The chunks of a trial run reach no other node, and hold up only writes to their own rows. So they can be longer.
+    /// The chunks of a trial run or a sweep send few rows to other nodes or none, so they can be longer.
     pub(crate) fn for_trial(round_trip: Duration) -> Self {
         Self { part: FAR_PART, ..Self::at_distance(round_trip) }
     }
@@ -82,6 +84,22 @@ impl ChunkSize {
             longest_rest: COPY_REST,
             ..Self::at_distance(round_trip)
         }
+    }
+
+    /// A scan locks nothing, and makes no write set.
+    pub(crate) fn for_scan(round_trip: Duration) -> Self {
+        let part = SCAN_PART.0.max(SCAN_PART.1 * round_trip);
+        Self { size: 2_000, part, least: 1_000, most: 1_000_000, ..Self::new() }
+    }
+
+    /// Like [`Self::took`], for a chunk that changes few rows or none. Its time varies little, so one sample will do.
+    pub(crate) fn read_in(&mut self, time: Duration) {
+        let growth = self.part.div_duration_f64(time).clamp(0.5, 4.0);
+        self.size = ((self.size as f64 * growth) as u64).max(self.least).min(self.most);
+    }
+
+    pub(crate) fn shrink_to(&mut self, rows: u64) {
+        self.size = self.size.min(rows);
     }
 
     pub(crate) fn size(&self) -> u64 {

@@ -11,7 +11,7 @@ use super::chunk_size::ChunkSize;
 use super::marks::{Mark, Marks};
 use super::objections::triggers;
 use super::ranges::{Ranges, keys_in, last_key};
-use super::throttle::{OtherWriters, wait_for_room};
+use super::throttle::{OtherWriters, Throttle};
 use super::walk::KeyWalk;
 use super::{Count, PROGRESS, REPLICATES, Retries, begin, commit, lock, locking_a_chunk, looks_back, report_started};
 use crate::cluster::{ClusterError, Outcome};
@@ -19,7 +19,6 @@ use crate::dml::Chunks;
 use crate::engine::apply::context::Context;
 use crate::engine::apply::session::connection::MigrationSession;
 use crate::engine::apply::session::is_saved;
-use crate::engine::apply::step::checkpoint::between_chunks;
 use crate::event::Event;
 use crate::plan::PlannedStatement;
 
@@ -61,7 +60,7 @@ pub(super) async fn run(
     let walk = KeyWalk::new(ranges, pace, mark.upto, mark.last);
     let mut divided = Divided { statement, parts, marks, locking, row_count: open.row_count, walk };
     let (mut done, mut count) = (mark.done, Count { changed: mark.changed, matched: mark.changed });
-    let (started, mut reported, mut looked) = (Instant::now(), Instant::now(), Instant::now());
+    let (started, mut reported, mut throttle) = (Instant::now(), Instant::now(), Throttle::new());
     let (mut retries, mut others) = (Retries::default(), OtherWriters::default());
     while !done {
         cx.request.is_half_way = divided.walk.after().is_some();
@@ -93,9 +92,9 @@ pub(super) async fn run(
         if !rest.is_zero() && others.are_active(cx.nodes.last_committed(cx.nodes.writer).await.ok(), Instant::now()) {
             sleep(rest).await;
         }
-        wait_for_room(&mut cx.nodes, &mut looked).await;
-        if !done {
-            between_chunks(cx, Some(&mut open.session)).await;
+        match done {
+            true => throttle.wait_for_nodes(cx).await,
+            false => throttle.wait(cx, &mut open.session).await,
         }
     }
     open.session.query("SET SESSION timestamp = DEFAULT").await?;

@@ -15,7 +15,7 @@ mod sweep;
 pub(super) mod table_copy;
 pub(super) mod throttle;
 mod trial_run;
-mod walk;
+pub(super) mod walk;
 
 use std::time::Duration;
 

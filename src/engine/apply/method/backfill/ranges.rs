@@ -33,18 +33,7 @@ impl<'a> Ranges<'a> {
         Self { most_bytes: 32 * BYTES, ..self }
     }
 
-    /// The key at which the next range of `size` rows ends; `None` if fewer are left up to `last`.
-    pub(crate) async fn end(
-        &self,
-        session: &mut Session,
-        after: Option<&[String]>,
-        last: Option<&[String]>,
-        size: u64,
-    ) -> Result<Option<Key>, ClusterError> {
-        Ok(keys_in(&session.query(&self.end_query(after, last, size)).await?)?.pop())
-    }
-
-    /// The SQL behind [`Self::end`], which can share a round trip with a chunk.
+    /// The query for the key at which the next range of `size` rows ends. It finds none if fewer are left up to `last`.
     pub(super) fn end_query(&self, after: Option<&[String]>, last: Option<&[String]>, size: u64) -> String {
         let (range, order) = (self.parts.open_range(None, after, last), self.parts.order());
         let rows = format!("{} WHERE {range}", select_keys(self.parts));

@@ -1,9 +1,7 @@
 //! Repeats a backfill on just the rows that clients wrote since it ran. Triggers (`write_watch`) have recorded their keys.
 
-use tokio::time::Instant;
-
 use super::ranges::keys;
-use super::throttle::wait_for_room;
+use super::throttle::Throttle;
 use super::{Retries, begin, commit, is_lock_conflict, is_too_large};
 use crate::cluster::ClusterError;
 use crate::engine::apply::context::Context;
@@ -28,7 +26,7 @@ pub(crate) async fn written(cx: &mut Context<'_>, watch: &Watch) -> Result<u64, 
         return Err(ClusterError::Unsupported(NOT_KEPT.to_owned()));
     }
     let mut open = MigrationSession::beside(cx, statement).await?;
-    let (mut done, mut retries, mut looked) = (0, Retries::default(), Instant::now());
+    let (mut done, mut retries, mut throttle) = (0, Retries::default(), Throttle::new());
     let ended = loop {
         // Halve the batch on each retry: a large one may conflict with clients every time.
         let size = (BATCH >> retries.count().min(6)).max(1);
@@ -41,7 +39,7 @@ pub(crate) async fn written(cx: &mut Context<'_>, watch: &Watch) -> Result<u64, 
             }
             Err(error) => break Err(error),
         }
-        wait_for_room(&mut cx.nodes, &mut looked).await;
+        throttle.wait_for_nodes(cx).await;
     };
     open.session.close().await;
     ended

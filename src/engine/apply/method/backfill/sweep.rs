@@ -1,25 +1,19 @@
 //! A sweep is a whole-table UPDATE that changes only the rows that are still out of date. It brings a shadow column up to date.
 
-use std::time::Duration;
-
 use tokio::time::{Instant, sleep};
 
-use super::chunk_size::rest;
+use super::chunk_size::{ChunkSize, rest};
 use super::ranges::{Ranges, last_key};
-use super::throttle::wait_for_room;
+use super::throttle::Throttle;
+use super::walk::KeyWalk;
 use super::{FEW as FEW_ROWS, Retries, is_too_large};
 use crate::cluster::{ClusterError, Session};
 use crate::dml::Chunks;
 use crate::engine::apply::context::Context;
 use crate::engine::apply::session::connection::MigrationSession;
-use crate::engine::apply::step::checkpoint::between_chunks;
 use crate::engine::planner::looks_at_few;
 use crate::plan::{PlannedStatement, Sweep};
 
-/// The first, minimum and maximum number of rows in a chunk of a sweep, where few of them change.
-const ASKED: [u64; 3] = [500, 50, 20_000];
-/// The target time for a chunk of a sweep, which briefly locks each row that it reads.
-const ASKED_FOR: Duration = Duration::from_millis(20);
 /// The most rows that a chunk of a sweep may change. Rows that clients have added meanwhile are adjacent: 7,000 of them in one
 /// write set stopped all writes for 86 ms (10.11.19).
 const CHANGED: u64 = 250;
@@ -63,47 +57,39 @@ pub(crate) async fn until_few(
 
 /// Runs the UPDATE once over the table in chunks, including rows appended meanwhile. Chunks grow while few of their rows change.
 async fn over_all(cx: &mut Context<'_>, session: &mut Session, sql: &str, parts: &Chunks) -> Result<u64, ClusterError> {
-    let (mut upto, mut changed, mut size, mut retries) = (None::<Vec<String>>, 0, ASKED[0], Retries::default());
-    let mut looked = Instant::now();
-    let ranges = Ranges::of(session, parts).await?;
+    let (mut changed, mut retries, mut throttle) = (0, Retries::default(), Throttle::new());
+    let size = ChunkSize::for_trial(session.round_trip());
+    let mut walk = KeyWalk::new(Ranges::of(session, parts).await?, size, None, Vec::new());
     while let Some(last) = last_key(session, parts).await? {
         let mut count = 0;
-        while upto.as_ref() != Some(&last) {
-            let end = ranges.end(session, upto.as_deref(), Some(&last), size).await?.unwrap_or_else(|| last.clone());
+        walk.last = last;
+        while !walk.is_done() {
+            let end = walk.next_end(session).await?;
             let began = Instant::now();
-            let sql = parts.statement(sql, upto.as_deref(), &end);
-            let rows = match few(session, &sql, size).await {
-                Ok(Some(rows)) => rows,
-                Ok(None) => {
-                    size = CHANGED;
-                    continue;
+            match few(session, &parts.statement(sql, walk.after(), &end), walk.size.size()).await {
+                Ok(Some(rows)) => {
+                    match rows * 2 > CHANGED {
+                        true => walk.size.shrink_to(CHANGED),
+                        false => walk.size.read_in(began.elapsed().saturating_sub(3 * session.round_trip())),
+                    }
+                    walk.pass(end);
+                    (changed, count, retries) = (changed + rows, count + 1, Retries::default());
+                    if rows > 0 {
+                        sleep(rest(began.elapsed())).await;
+                    }
+                    throttle.wait(cx, session).await;
                 }
+                Ok(None) => walk.size.shrink_to(CHANGED),
                 Err(error) if retries.allow(&error) => {
-                    size = (size / 2).max(ASKED[1]);
+                    walk.size.shrink_after_conflict();
                     retries.back_off().await;
-                    continue;
                 }
-                Err(error) if is_too_large(&error) && size > 1 => {
+                Err(error) if walk.can_shrink_for(&error) => {
                     session.query("ROLLBACK").await?;
-                    size /= 2;
-                    continue;
+                    walk.size.too_large();
                 }
                 Err(error) => return Err(error),
-            };
-            let took = began.elapsed();
-            size = if rows * 2 > CHANGED {
-                CHANGED
-            } else if took > ASKED_FOR {
-                (size / 2).max(ASKED[1])
-            } else {
-                (size * 2).min(ASKED[2])
-            };
-            (changed, count, retries, upto) = (changed + rows, count + 1, Retries::default(), Some(end));
-            if rows > 0 {
-                sleep(rest(took)).await;
             }
-            wait_for_room(&mut cx.nodes, &mut looked).await;
-            between_chunks(cx, Some(session)).await;
         }
         // This pass needed only one chunk, so hardly any rows were appended meanwhile.
         if count <= 1 {

@@ -50,7 +50,7 @@ impl<'a> Copier<'a> {
             table,
             shadow_key: table.shadow_key(),
             ranges: Ranges::of(&mut session, &table.rows.parts).await?,
-            throttle: Throttle::new(&mut cx.nodes).await?.writing_to(&table.table.database),
+            throttle: Throttle::new().writing_to(&table.table.database),
             session,
         })
     }

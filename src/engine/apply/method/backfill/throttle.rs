@@ -1,15 +1,16 @@
-//! Throttles a backfill: between two chunks it waits until the nodes can take the next one.
+//! Throttles every walk along a key: between two chunks it waits until the nodes can take the next one.
 
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
 use crate::cluster::facts::disk_of;
-use crate::cluster::{ClusterError, Session};
+use crate::cluster::{ClusterError, Rows, Session};
 use crate::engine::apply::context::Context;
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::step::checkpoint::between_chunks;
 use crate::text::size;
+use crate::wsrep_status;
 
 /// The next chunk waits while another node's apply queue is longer than this.
 const QUEUE: u64 = 20;
@@ -18,10 +19,12 @@ const QUEUE: u64 = 20;
 const FULL: u64 = 97;
 /// The interval for checking redo log usage and `Threads_running` between chunks.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// The longest wait for one node's apply queue.
+/// The longest wait for one node's apply queue or threads.
 const LONGEST_WAIT: Duration = Duration::from_secs(5);
 
-/// A table copy waits while a node has more running threads than this, and than twice the number at the start.
+/// With WHERE in the place of LIKE, the server would compute all its status variables.
+const LOAD: &str = "SHOW GLOBAL STATUS LIKE 'Threads_running'; SHOW GLOBAL STATUS LIKE 'Innodb_checkpoint%'";
+/// A walk waits while a node has more running threads than this, and than twice the number at the start.
 const THREADS: u64 = 25;
 
 /// A copy leaves a twentieth of each disk free, within these bounds in bytes. Some chunks may wait to be applied.
@@ -50,17 +53,18 @@ impl OtherWriters {
     }
 }
 
-/// All that a copy or a scan of a whole table waits for between two chunks.
+/// All that a walk waits for between two chunks.
 pub(crate) struct Throttle {
-    most_threads: u64,
+    /// Set at the first look at the nodes' load.
+    most_threads: Option<u64>,
     looked: Instant,
     /// The database whose disk the work fills.
     fills: Option<String>,
 }
 
 impl Throttle {
-    pub(crate) async fn new(nodes: &mut Nodes) -> Result<Self, ClusterError> {
-        Ok(Self { most_threads: thread_limit(nodes).await?, looked: Instant::now(), fills: None })
+    pub(crate) fn new() -> Self {
+        Self { most_threads: None, looked: Instant::now(), fills: None }
     }
 
     pub(super) fn writing_to(self, database: &str) -> Self {
@@ -69,7 +73,6 @@ impl Throttle {
 
     /// `session` does the work, and must be outside a transaction.
     pub(crate) async fn wait(&mut self, cx: &mut Context<'_>, session: &mut Session) {
-        wait_for_threads(&mut cx.nodes, self.looked, self.most_threads).await;
         while let Some(why) = self.full_disk(&mut cx.nodes).await {
             cx.run.reporter.waiting(&why);
             sleep(DISK_INTERVAL).await;
@@ -77,8 +80,29 @@ impl Throttle {
             let _ = session.query("DO 0").await;
             between_chunks(cx, Some(session)).await;
         }
-        wait_for_room(&mut cx.nodes, &mut self.looked).await;
+        self.wait_for_nodes(cx).await;
         between_chunks(cx, Some(session)).await;
+    }
+
+    /// Waits for long apply queues and, every [`POLL_INTERVAL`], for the nodes' load. The run cannot pause here.
+    pub(super) async fn wait_for_nodes(&mut self, cx: &mut Context<'_>) {
+        let (writer, looks_at_load) = (cx.nodes.writer, self.looked.elapsed() > POLL_INTERVAL);
+        // Clients cannot write while a fence is up, so waiting would not help them.
+        let most_threads = if cx.watcher.fence.is_up() { None } else { self.most_threads };
+        let wait = async |node: usize, observer: &mut Session| {
+            if looks_at_load {
+                observer.send_ahead(&[wsrep_status::QUERY, LOAD]).await?;
+            }
+            if node != writer {
+                wait_for_queue(observer).await?;
+            }
+            if looks_at_load { wait_for_load(observer, most_threads.unwrap_or(u64::MAX)).await } else { Ok(0) }
+        };
+        let threads = cx.nodes.on_answering(wait).await;
+        if looks_at_load {
+            self.most_threads.get_or_insert(threads.iter().map(|(_, running)| 2 * running).fold(THREADS, u64::max));
+            self.looked = Instant::now();
+        }
     }
 
     /// Names a node whose disk is nearly full. One that cannot apply a chunk is voted out.
@@ -103,49 +127,6 @@ impl Throttle {
     }
 }
 
-/// The number of running threads above which a table copy waits, from the load that the nodes have now.
-async fn thread_limit(nodes: &mut Nodes) -> Result<u64, ClusterError> {
-    let mut limit = THREADS;
-    for node in 0..nodes.len() {
-        let rows = nodes.observer(node).await?.query("SHOW GLOBAL STATUS LIKE 'Threads_running'").await?;
-        limit = limit.max(2 * rows.first().map_or(Ok(0), |row| row.get::<u64>(1))?);
-    }
-    Ok(limit)
-}
-
-/// Waits for nodes with `Threads_running` above `limit`, unless the last check (`looked`) was within [`POLL_INTERVAL`].
-async fn wait_for_threads(nodes: &mut Nodes, looked: Instant, limit: u64) {
-    let is_busy = |running: &[u64]| running.first().is_some_and(|running| *running > limit);
-    let wait = async |_: usize, observer: &mut Session| {
-        wait_while(observer, "Threads_running", is_busy, LONGEST_WAIT).await;
-        Ok(())
-    };
-    if looked.elapsed() > POLL_INTERVAL {
-        nodes.on_answering(wait).await;
-    }
-}
-
-/// Throttles between chunks: waits for long apply queues on other nodes and, every [`POLL_INTERVAL`], for nearly full redo logs.
-pub(super) async fn wait_for_room(nodes: &mut Nodes, looked: &mut Instant) {
-    let (writer, looks_at_log) = (nodes.writer, looked.elapsed() > POLL_INTERVAL);
-    // The counters are the checkpoint age and its maximum.
-    let is_full = |log: &[u64]| matches!(log, [age, most, ..] if age * 100 > most * FULL);
-    let wait = async |node: usize, observer: &mut Session| {
-        if node != writer {
-            wait_for_queue(observer).await?;
-        }
-        if looks_at_log {
-            // Under load the redo log stays nearly full, so wait only briefly.
-            wait_while(observer, "Innodb_checkpoint%", is_full, POLL_INTERVAL / 2).await;
-        }
-        Ok(())
-    };
-    nodes.on_answering(wait).await;
-    if looks_at_log {
-        *looked = Instant::now();
-    }
-}
-
 /// Waits up to [`LONGEST_WAIT`] while the node's apply queue is long.
 async fn wait_for_queue(observer: &mut Session) -> Result<(), ClusterError> {
     let began = Instant::now();
@@ -155,15 +136,20 @@ async fn wait_for_queue(observer: &mut Session) -> Result<(), ClusterError> {
     Ok(())
 }
 
-/// Waits up to `limit` while `is_so` holds for the node's status counters. A node that does not answer is not waited for.
-async fn wait_while(observer: &mut Session, counters: &str, is_so: impl Fn(&[u64]) -> bool, limit: Duration) {
+/// Waits while the node runs too many threads, or its redo log is nearly full. Returns `Threads_running`.
+async fn wait_for_load(observer: &mut Session, most_threads: u64) -> Result<u64, ClusterError> {
     let began = Instant::now();
-    while began.elapsed() < limit {
-        // Use LIKE: with WHERE the server would compute all its status variables.
-        let Ok(status) = observer.query(&format!("SHOW GLOBAL STATUS LIKE '{counters}'")).await else { return };
-        let values: Vec<u64> = status.iter().filter_map(|row| row.get(1).ok()).collect();
-        if !is_so(&values) {
-            return;
+    loop {
+        let sets = observer.query_all(LOAD).await?;
+        let values: Vec<u64> = sets.iter().flat_map(Rows::iter).filter_map(|row| row.get(1).ok()).collect();
+        let patience = match values[..] {
+            [threads, ..] if threads > most_threads => LONGEST_WAIT,
+            // Under load the redo log stays nearly full, so wait only briefly.
+            [_, age, most_age, ..] if age * 100 > most_age * FULL => POLL_INTERVAL / 2,
+            _ => Duration::ZERO,
+        };
+        if began.elapsed() >= patience {
+            return Ok(values.first().copied().unwrap_or(0));
         }
         sleep(Duration::from_millis(10)).await;
     }

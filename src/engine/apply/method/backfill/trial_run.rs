@@ -5,13 +5,13 @@
 
 use super::chunk_size::ChunkSize;
 use super::ranges::{Ranges, last_key};
+use super::throttle::Throttle;
 use super::walk::KeyWalk;
 use super::{begin, looks_back};
 use crate::cluster::ClusterError;
 use crate::dml::{Verb, change};
 use crate::engine::apply::context::Context;
 use crate::engine::apply::session::connection::MigrationSession;
-use crate::engine::apply::step::checkpoint::between_chunks;
 use crate::engine::scratch::database::server_only;
 use crate::plan::PlannedStatement;
 use crate::sql::tokens;
@@ -33,7 +33,7 @@ pub(super) async fn run(
     let ranges = Ranges::of(&mut open.session, parts).await?;
     let Some(last) = last_key(&mut open.session, parts).await? else { return Ok(()) };
     let mut walk = KeyWalk::new(ranges, ChunkSize::for_trial(open.session.round_trip()), None, last);
-    let row_count = open.row_count;
+    let (row_count, mut throttle) = (open.row_count, Throttle::new());
     let start = begin(statement, true, "START TRANSACTION");
     while !walk.is_done() {
         cx.run
@@ -52,7 +52,7 @@ pub(super) async fn run(
             Err(error) if walk.can_shrink_for(&error) => walk.size.too_large(),
             _ => walk.pass(end),
         }
-        between_chunks(cx, Some(&mut open.session)).await;
+        throttle.wait(cx, &mut open.session).await;
     }
     Ok(())
 }

@@ -122,7 +122,7 @@ impl ShadowTableDriver<'_> {
                     return Err(not_begun(&found(&ties, &rows)).into());
                 }
             }
-            if scan.end.is_none() {
+            if scan.end().is_none() {
                 scan.close().await;
                 return Ok(());
             }

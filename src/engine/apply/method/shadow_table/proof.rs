@@ -113,11 +113,11 @@ impl ShadowTableDriver<'_> {
             if let Some(found) = scan.find(&table.rows.irregular).await? {
                 return Err(fix_and_resume(&found));
             }
-            let sql = proof.query(table, scan.after.as_deref(), scan.end.as_deref());
+            let sql = proof.query(table, scan.after(), scan.end());
             match compared(&scan.ask(&sql).await?, &table.rows.compared)? {
-                Ok(_) if scan.end.is_none() => break,
+                Ok(_) if scan.end().is_none() => break,
                 Ok(rows) => {
-                    (proven.upto, proven.rows, repairs) = (scan.end.clone(), scan.rows + rows, 0);
+                    (proven.upto, proven.rows, repairs) = (scan.end().map(Vec::from), scan.rows + rows, 0);
                     if Instant::now() >= save_at {
                         PROVEN.of(table).save(cx, proven).await?;
                         save_at = Instant::now() + PROGRESS.max(SAVE_TRIPS * scan.round_trip());
@@ -162,7 +162,7 @@ impl ShadowTableDriver<'_> {
 
     /// Copies the rows that the shadow table lacks in the present range of a scan, or anywhere.
     async fn repair(&self, cx: &mut Context<'_>, table: &ShadowTable, scan: Option<&Scan<'_>>) -> Result<(), Halt> {
-        let (after, end) = scan.map_or((None, None), |scan| (scan.after.clone(), scan.end.clone()));
+        let (after, end) = scan.map_or((None, None), |scan| (scan.after().map(Vec::from), scan.end().map(Vec::from)));
         let copied = Copier::open(cx, self.statement, table).await?.copy_range(cx, after, end).await;
         copied.map_err(|error| super::not_copied(table, error))?;
         Ok(old_snapshots::note(cx).await?)

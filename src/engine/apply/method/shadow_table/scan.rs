@@ -9,33 +9,24 @@ use crate::cluster::{ClusterError, Rows, Session};
 use crate::dml::Chunks;
 use crate::engine::apply::context::Context;
 use crate::engine::apply::method::backfill::PROGRESS;
+use crate::engine::apply::method::backfill::chunk_size::ChunkSize;
 use crate::engine::apply::method::backfill::ranges::{Key, Ranges, estimated_rows};
 use crate::engine::apply::method::backfill::throttle::Throttle;
+use crate::engine::apply::method::backfill::walk::{KeyWalk, bound};
 use crate::engine::apply::method::value_proof::{PROVE_WITHIN, found, reader};
 use crate::event::{CopyPace, Event, ScanKind};
 use crate::plan::{LateCheck, ShadowTable};
 use crate::sql::{Dialect, SessionSetup};
 
-/// How long the queries of one range should take.
-const RANGE_TIME: Duration = Duration::from_millis(200);
-/// From afar they take as long as so many round trips, which is more than a range spends on the network.
-const RANGE_TRIPS: u32 = 15;
-const FIRST_ROWS: u64 = 2_000;
-const ROWS: (u64, u64) = (1_000, 1_000_000);
-
 pub(super) struct Scan<'a> {
-    /// The present range has the keys after this one.
-    pub(super) after: Option<Key>,
-    /// Its last key. The last range has none, so that no row lies beyond it.
-    pub(super) end: Option<Key>,
+    walk: KeyWalk<'a>,
+    end: Key,
     /// The rows before the present range.
     pub(super) rows: u64,
     parts: &'a Chunks,
     dialect: Dialect,
     session: Session,
-    ranges: Ranges<'a>,
     throttle: Throttle,
-    size: u64,
     /// The server's time for the queries of the present range.
     worked: Duration,
     progress: Progress,
@@ -64,16 +55,15 @@ impl<'a> Scan<'a> {
         let mut session = reader(cx, setup).await?;
         let ranges = Ranges::of(&mut session, parts).await?.for_reading();
         let expected = estimated_rows(&mut session, parts).await?;
+        let mut walk = KeyWalk::new(ranges, ChunkSize::for_scan(session.round_trip()), after, Key::new());
         Ok(Self {
-            end: ranges.end(&mut session, after.as_deref(), None, FIRST_ROWS).await?,
-            after,
+            end: walk.next_end(&mut session).await?,
+            walk,
             rows,
             parts,
             dialect: cx.plan.dialect(),
             session,
-            ranges,
-            throttle: Throttle::new(&mut cx.nodes).await?,
-            size: FIRST_ROWS,
+            throttle: Throttle::new(),
             worked: Duration::ZERO,
             progress: Progress {
                 statement: table.statement,
@@ -84,6 +74,16 @@ impl<'a> Scan<'a> {
                 reported: now,
             },
         })
+    }
+
+    /// The present range has the keys after this one.
+    pub(super) fn after(&self) -> Option<&[String]> {
+        self.walk.after()
+    }
+
+    /// Its last key. The last range has none, so that no row lies beyond it.
+    pub(super) fn end(&self) -> Option<&[String]> {
+        bound(&self.end)
     }
 
     pub(super) async fn ask(&mut self, sql: &str) -> Result<Rows, ClusterError> {
@@ -115,15 +115,14 @@ impl<'a> Scan<'a> {
     }
 
     pub(super) fn range(&self) -> String {
-        self.parts.open_range(None, self.after.as_deref(), self.end.as_deref())
+        self.parts.open_range(None, self.after(), self.end())
     }
 
     /// Goes on to the next range, after one of so many `rows`. There must be one.
     pub(super) async fn advance(&mut self, cx: &mut Context<'_>, rows: u64) -> Result<(), ClusterError> {
-        let wanted = RANGE_TIME.max(RANGE_TRIPS * self.round_trip());
-        let growth = wanted.div_duration_f64(std::mem::take(&mut self.worked)).clamp(0.5, 4.0);
-        self.size = ((self.size as f64 * growth) as u64).clamp(ROWS.0, ROWS.1);
-        (self.after, self.rows) = (self.end.take(), self.rows + rows);
+        self.walk.size.read_in(std::mem::take(&mut self.worked));
+        self.walk.pass(self.end.clone());
+        self.rows += rows;
         let Progress { statement, kind, expected, before, started, reported } = self.progress;
         if reported.elapsed() > PROGRESS {
             self.progress.reported = Instant::now();
@@ -131,7 +130,7 @@ impl<'a> Scan<'a> {
             cx.report(Event::ScanProgress { statement, scan: kind, rows: self.rows, pace });
         }
         self.throttle.wait(cx, &mut self.session).await;
-        self.end = self.ranges.end(&mut self.session, self.after.as_deref(), None, self.size).await?;
+        self.end = self.walk.next_end(&mut self.session).await?;
         Ok(())
     }
 

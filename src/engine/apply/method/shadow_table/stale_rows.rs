@@ -43,7 +43,7 @@ impl ShadowTableDriver<'_> {
                 tried(&mut writer, &format!("DELETE FROM {} WHERE {}", key.table.quoted(), key.one_of(None, batch)))
                     .await?;
             }
-            if scan.end.is_none() {
+            if scan.end().is_none() {
                 break;
             }
             let rows = scan.count().await?;
@@ -62,7 +62,7 @@ async fn stale_keys(
     proof: &RangeProof,
     key: &Chunks,
 ) -> Result<Vec<Key>, ClusterError> {
-    let (after, end) = (scan.after.as_deref(), scan.end.as_deref());
+    let (after, end) = (scan.after(), scan.end());
     let all = format!("{} WHERE {}", select_keys(key), key.open_range(None, after, end));
     let equal = proof.equal_keys(table, key, after, end);
     let mut keys = keys_in(&scan.ask(&all).await?)?;
