@@ -55,9 +55,12 @@ impl Side {
     }
 }
 
+fn value(row: &str, column: &Column) -> String {
+    stored(&column.data_type, &format!("{row}.{}", quote_name(&column.name)))
+}
+
 fn digest<'c>(row: &str, columns: impl Iterator<Item = &'c Column>) -> String {
-    let value = |column: &Column| stored(&column.data_type, &format!("{row}.{}", quote_name(&column.name)));
-    let digests = Vec::from_iter(columns.map(|column| format!("IFNULL(SHA2({}, 256), '-')", value(column))));
+    let digests = Vec::from_iter(columns.map(|column| format!("IFNULL(SHA2({}, 256), '-')", value(row, column))));
     format!("UNHEX(SHA2(CONCAT({}), 256))", digests.join(", "))
 }
 
@@ -145,9 +148,14 @@ impl Keyless {
                 "INSERT INTO {claims} VALUES ({DIGEST}_{row}); DELETE FROM {claims} WHERE {DIGEST} = {DIGEST}_{row};"
             )
         };
-        let equal_to = |row: &str, Side { from, digest }: &Side| {
-            let key = Vec::from_iter(sql.key.columns.iter().map(|(column, _)| same_value(column, row)));
-            format!("FROM {from} WHERE {} AND {digest} = {DIGEST}_{row}", key.join(" AND "))
+        // Each tied row is compared for each changed one. Bytes are cheaper than digests, and stop at a difference.
+        let equal_to = |row: &str, side: &Side| {
+            let key = sql.key.columns.iter().map(|(column, _)| same_value(column, row));
+            let bytes = values.copied().map(|(old, new)| {
+                let column = if side == shadow { new } else { old };
+                format!("CAST({} AS BINARY) <=> CAST({} AS BINARY)", value(SOURCE, column), value(row, old))
+            });
+            format!("FROM {} WHERE {}", side.from, Vec::from_iter(key.chain(bytes)).join(" AND "))
         };
         let count = |row: &str, side: &Side| format!("(SELECT COUNT(*) {} LOCK IN SHARE MODE)", equal_to(row, side));
         let find = format!("SET {ID} = (SELECT {counter} {} LIMIT 1 FOR UPDATE);", equal_to("OLD", shadow));
