@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use crate::plan::{Method, Plan, RowWork, batch_lengths};
+use crate::plan::{CopyStep, PassStep, Plan, PlannedStatement, batch_lengths};
 
 /// Round trips of a run, counted on 10.11.19 with 60 ms to each node (`tests/bench/overhead`): to begin and end it, for a
 /// statement in TOI, for a node's turn in a roll, for a transaction of row changes, and for a chunk.
 const RUN: f64 = 10.0;
 const TOI: f64 = 8.0;
 const TURN: f64 = 60.0;
-const TRANSACTION: f64 = 20.0;
+const TRANSACTION: f64 = 14.0;
 const CHUNK: f64 = 8.0;
 /// A shadow table's chunk takes two, one for its commit, and one to look at the apply queues.
 const COPY_CHUNK: f64 = 4.0;
@@ -20,27 +20,32 @@ const LEAST: Duration = Duration::from_millis(2);
 
 /// Adds the time that the run waits for answers to each statement's total.
 pub(crate) fn add_round_trips(plan: &mut Plan, round_trip: Duration) {
-    let turns = TURN * plan.nodes.len() as f64;
-    let mut once = RUN;
-    let mut batch_end = 0;
-    for (number, (pass, batch)) in plan.passes.iter().zip(batch_lengths(plan)).enumerate() {
-        let follows_in_batch = number < batch_end;
-        batch_end = batch_end.max(number + batch);
-        let first = plan.statements.iter_mut().find(|statement| pass.statements.first() == Some(&statement.index));
-        let Some(statement) = first else { continue };
-        let chunks = CHUNK * statement.estimate.rows.unwrap_or(0) as f64 / CHUNK_ROWS;
-        let is_whole = |rows: &RowWork| rows.parts.is_none() || statement.estimate.rows <= rows.whole_up_to;
-        let (fixed, chunks) = match pass.method {
-            Method::Toi if follows_in_batch => (1.0, 0.0),
-            Method::Toi => (TOI, 0.0),
-            Method::Rsu => (turns, 0.0),
-            Method::Rows if statement.rows().is_none_or(is_whole) => (TRANSACTION, 0.0),
-            Method::ShadowTable => (TRANSACTION, chunks * COPY_CHUNK / CHUNK),
-            Method::Rows | Method::ShadowColumn | Method::PtOsc | Method::Refuse => (TRANSACTION, chunks),
-        };
+    let (mut once, mut batch_end) = (RUN, 0);
+    for (pass, batch) in batch_lengths(plan).into_iter().enumerate() {
+        let Some(&first) = plan.statements_of(pass).first() else { continue };
+        let (index, steps) = (first.index, plan.steps_of(pass).into_iter().map(|step| of_step(step, first, plan)));
+        let (fixed, each_chunk) = steps.fold((0.0, 0.0), |sum, step| (sum.0 + step.0, sum.1 + step.1));
+        let fixed = if pass < batch_end { 1.0 } else { fixed };
+        let chunks = each_chunk * first.estimate.rows.unwrap_or(0) as f64 / CHUNK_ROWS;
+        batch_end = batch_end.max(pass + batch);
+        let Some(statement) = plan.statements.iter_mut().find(|it| it.index == index) else { continue };
         // The backfill rate was measured with nearby nodes, so it already includes `LEAST` for each round trip of a chunk.
         let waited = (std::mem::take(&mut once) + fixed) * round_trip.max(LEAST).as_secs_f64()
             + chunks * round_trip.saturating_sub(LEAST).as_secs_f64();
         statement.estimate.total_seconds = statement.estimate.total_seconds.map(|total| total + waited);
+    }
+}
+
+/// The round trips of a step: once, and for each chunk. `first` is the first statement of its pass.
+fn of_step(step: PassStep<'_>, first: &PlannedStatement, plan: &Plan) -> (f64, f64) {
+    let has_chunks = first.rows().is_some_and(|rows| rows.parts.is_some() && first.estimate.rows > rows.whole_up_to);
+    match step {
+        PassStep::Toi(_) | PassStep::Swap | PassStep::CleanUp => (TOI, 0.0),
+        PassStep::Drain | PassStep::Copy(CopyStep::BuildIndexes(..)) => (TURN * plan.nodes.len() as f64, 0.0),
+        PassStep::ChangeRows(it) if it.index == first.index => (TRANSACTION, if has_chunks { CHUNK } else { 0.0 }),
+        PassStep::Fill if first.shadow_tables().is_empty() => (TRANSACTION, CHUNK),
+        PassStep::Copy(CopyStep::Backfill(_)) => (TRANSACTION, COPY_CHUNK),
+        PassStep::Copy(_) => (TRANSACTION, 0.0),
+        _ => (0.0, 0.0),
     }
 }
