@@ -1,6 +1,6 @@
 //! Which TOI statements are sent as a batch: one after the other, with one journal entry and one comparison of the nodes for all.
 //!
-//! They create tables, or add to tables that are new or tiny. Each leaves a definition that its table has not had before, so
+//! They create tables, or change tables that are new or tiny. Each leaves a definition that its table has not had before, so
 //! after a kill the definitions show how many have run.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::facts::{TableFacts, TableName};
 use super::new_tables::{TINY_ROWS, only_creates_or_adds};
 use super::{Method, Plan, PlannedStatement};
-use crate::ddl::ast::Kind;
+use crate::ddl::ast::{Body, Kind, Operation, Statement};
 use crate::ddl::parse;
 use crate::verify::Definition;
 
@@ -74,7 +74,12 @@ pub(crate) fn batch_lengths(plan: &Plan) -> Vec<usize> {
             _ if statement.method() == Method::Rows => first = None,
             _ if statement.touches_cluster() => {
                 first = None;
-                tiny_tables.retain(|table| !statement.effect.tables.contains(table));
+                // A later batch can begin from the definition that TOI has left.
+                let is_known = |table: &TableName| {
+                    pass_of.contains_key(&statement.index) && left(statement).any(|(known, _)| known == table)
+                };
+                tiny_tables.retain(|table| !statement.effect.tables.contains(table) || is_known(table));
+                definitions.extend(left(statement));
             }
             _ => {}
         }
@@ -92,10 +97,16 @@ fn harmless_change<'p>(
     let is_tiny = statement.effect.kind == Kind::CreateTable || tiny_tables.contains(table);
     let has_tiny_parents =
         statement.effect.parents.iter().all(|parent| parent == table || tiny_tables.contains(parent));
-    let is_one_step =
-        statement.late_checks.is_empty() && statement.ends_kept.is_empty() && !statement.execute.is_empty();
-    (is_tiny && has_tiny_parents && is_one_step && only_creates_or_adds(&parse(&statement.source.sql, plan.dialect())))
-        .then_some((table, &left.definition))
+    if !is_tiny || !has_tiny_parents || !statement.ends_kept.is_empty() || statement.execute.is_empty() {
+        return None;
+    }
+    let tree = parse(&statement.source.sql, plan.dialect());
+    (only_creates_or_adds(&tree) || only_drops_keys(&tree)).then_some((table, &left.definition))
+}
+
+fn only_drops_keys(tree: &Statement) -> bool {
+    let drops_key = |it: &Operation| matches!(it, Operation::DropKey { .. } | Operation::DropForeignKey { .. });
+    tree.kind == Kind::DropIndex || matches!(&tree.body, Body::AlterTable(alter) if alter.operations().all(drops_key))
 }
 
 /// The statements of one batch.
@@ -175,6 +186,7 @@ mod tests {
     #[test]
     fn only_harmless_changes_of_new_tables_share_a_batch() {
         for (third, lengths) in [
+            (("ALTER TABLE n DROP KEY k", "n", "n3"), [4, 0, 0, 0]),
             (("CREATE INDEX i ON n (a)", "n", "n3"), [4, 0, 0, 0]),
             (("CREATE TABLE c (id INT PRIMARY KEY REFERENCES n (id))", "c", "c1"), [4, 0, 0, 0]),
             (("CREATE TABLE c (id INT PRIMARY KEY REFERENCES o (id))", "c", "c1"), [2, 0, 0, 0]),
@@ -187,6 +199,13 @@ mod tests {
         ] {
             assert_eq!(batch_lengths(&plan(&[CREATE, ADD, third, OTHER])), lengths, "{}", third.0);
         }
+    }
+
+    #[test]
+    fn a_new_table_joins_again_after_a_statement_that_went_alone() {
+        let alone = |leaves| ("ALTER TABLE n DROP a", "n", leaves);
+        assert_eq!(batch_lengths(&plan(&[CREATE, alone("n0"), ADD, OTHER])), [0, 0, 2, 0]);
+        assert_eq!(batch_lengths(&plan(&[CREATE, alone("n2"), ADD, OTHER])), [0; 4]);
     }
 
     #[test]

@@ -17,6 +17,7 @@ pub fn tests() -> Vec<Trial> {
         trial("batches::frozen_and_taken_over", frozen_and_taken_over),
         trial("batches::tiny_tables_of_a_long_plan", tiny_tables_of_a_long_plan),
         trial("batches::a_failure_ends_one", a_failure_ends_one),
+        trial("batches::rows_are_checked_within_one", rows_are_checked_within_one),
         trial("batches::a_filled_table_is_left_out", a_filled_table_is_left_out),
         trial("batches::a_long_transaction_is_waited_for", a_long_transaction_is_waited_for),
     ]
@@ -158,5 +159,19 @@ async fn tiny_tables_of_a_long_plan() -> Result<(), Error> {
         schema(&sandbox, &["resume", "--yes"]).expect_code(0);
         assert_eq!(definitions(&sandbox).await, expected, "killed at statement {statements}");
     }
+    Ok(())
+}
+
+async fn rows_are_checked_within_one() -> Result<(), Error> {
+    const SQL: &str = "CREATE TABLE a (id INT PRIMARY KEY, n INT); INSERT INTO a VALUES (1, 1), (2, 1); \
+        ALTER TABLE a ADD b INT; ALTER TABLE a ADD UNIQUE (id, n); ALTER TABLE a ADD UNIQUE (n)";
+    let sandbox = shared().await;
+    database(&sandbox, "batch").await;
+    let config = quick_config(&sandbox);
+    let mut run = Running::start(config.path(), &["apply", "--yes", "--database", "batch", "-e", SQL]);
+    assert!(run.until("run_finished", 1));
+    assert!(run.last_event().contains("Statement 5 was not sent"), "{}", run.last_event());
+    assert_eq!((run.times_seen("toi_sent"), run.times_seen("verified"), run.end()), (3, 2, 6));
+    schema(&sandbox, &["abort", "--yes"]).expect_code(0);
     Ok(())
 }

@@ -11,6 +11,7 @@ use super::toi;
 use crate::cluster::{ClusterError, Session, snapshot};
 use crate::engine::apply::context::{Context, POLL};
 use crate::engine::apply::step::blockers::{is_clear, locked_by};
+use crate::engine::apply::step::preflight::late_checks;
 use crate::engine::apply::step::survey::{look_at_nodes, wait_for_appliers};
 use crate::engine::runtime::fingerprint::objects;
 use crate::engine::runtime::signals::Stop;
@@ -30,6 +31,11 @@ pub(crate) async fn send(cx: &mut Context<'_>, length: usize, stop: &Stop) -> An
     }
     let (mut sent, mut checked) = (0, None::<Instant>);
     while sent < length && !stop.is_asked.get() {
+        cx.pass = first_pass + sent;
+        // The rows were checked for the first statement before the batch began.
+        if sent > 0 && Box::pin(late_checks(cx)).await.is_err() {
+            break;
+        }
         if checked.is_none_or(|at| at.elapsed() > CHECK_INTERVAL) {
             // No journal entry stands between two statements, so a process that was frozen must ask whether the run is still its own.
             let holds_lease = sent == 0 || cx.run.writer.permit()().await;
@@ -38,7 +44,6 @@ pub(crate) async fn send(cx: &mut Context<'_>, length: usize, stop: &Stop) -> An
             }
             checked = Some(Instant::now());
         }
-        cx.pass = first_pass + sent;
         match toi::send_in_batch(cx, batch.statements[sent], sent == 0).await {
             Answer::Done => sent += 1,
             Answer::Failed(_) => break,
