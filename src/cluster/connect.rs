@@ -97,6 +97,16 @@ impl Connector {
         self.pool.open();
     }
 
+    /// Opens the observers with which a plan reads its tables at the same time, if the first node has let one in.
+    pub(crate) async fn log_in_ahead(&self) {
+        const FURTHER: usize = 3;
+        let Some(node) = self.nodes.first() else { return };
+        let Some(first) = self.kept_for(node, OBSERVER).await else { return };
+        for session in join_all((0..FURTHER).map(|_| self.observer(node))).await.into_iter().flatten().chain([first]) {
+            session.close().await;
+        }
+    }
+
     /// Ends the sessions that are kept, and keeps no more.
     pub(crate) async fn close_kept_sessions(&self) {
         self.pool.close().await;

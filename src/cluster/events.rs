@@ -4,6 +4,8 @@ use super::{ClusterError, Connector, Session, quote_text};
 use crate::sql::quote_account;
 use crate::verify::{Definition, Object, ObjectKind};
 
+pub(super) const LIST: &str = "SELECT db, name FROM mysql.event";
+
 /// Every event by database and name. `mysql.event` shows all of them to whoever may read it; `information_schema.events` only
 /// those of databases on which the account has EVENT.
 pub(super) async fn list(session: &mut Session) -> Result<Vec<Object>, ClusterError> {
@@ -17,7 +19,7 @@ pub(crate) async fn disabled_events(connector: &Connector) -> Vec<Object> {
 }
 
 async fn matching(session: &mut Session, filter: &str) -> Result<Vec<Object>, ClusterError> {
-    let rows = match session.query(&format!("SELECT db, name FROM mysql.event{filter}")).await {
+    let rows = match session.query(&format!("{LIST}{filter}")).await {
         Err(ClusterError::Server { .. }) => {
             session.query(&format!("SELECT event_schema, event_name FROM information_schema.events{filter}")).await?
         }

@@ -68,7 +68,7 @@ pub(crate) async fn snapshot_of(session: &mut Session, objects: &[Object]) -> Re
 /// The queries that [`snapshot`] begins with, for a caller that sends them ahead. Those that may fail come last.
 pub(crate) fn snapshot_queries(scope: &Scope) -> Vec<String> {
     if scope.tables.is_empty() {
-        return vec![list_queries(scope)];
+        return vec![list_queries(scope), events::LIST.to_owned(), triggers_query(scope)];
     }
     let tables =
         scope.tables.iter().take(CHUNK).map(|name| Object::new(ObjectKind::Table, &name.database, &name.table));

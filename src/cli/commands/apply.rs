@@ -14,6 +14,7 @@ use crate::cli::terminal::detach::{self, Detach};
 use crate::cli::terminal::run_view::{Ended, RunFormat, RunView};
 use crate::cli::terminal::{output, screen};
 use crate::cluster::Connector;
+use crate::cluster::journal::Journal;
 use crate::config::{ConnectionArgs, Settings};
 use crate::engine::planner::{self, Planned};
 use crate::engine::runtime::pacer;
@@ -133,7 +134,8 @@ async fn prepare_and_run(args: &Args, global: &Global, view: &mut RunView) -> Re
         }
     }
     connector.keep_sessions();
-    let connector = args.run.gone.members(connector, &settings).await?;
+    let members = args.run.gone.members(connector.clone(), &settings);
+    let connector = tokio::join!(members, Journal::log_in_ahead(&connector)).0?;
     let watch = view.hang_watch(&connector);
     let ended = watch.during(plan_and_run(wanted, args, &connector, &mut settings, global, view)).await;
     connector.close_kept_sessions().await;
@@ -148,7 +150,7 @@ async fn plan_and_run(
     global: &Global,
     view: &mut RunView,
 ) -> Result<Ended, Failure> {
-    let way_is_free = engine::may_begin_or_pass(connector, settings).await;
+    let (way_is_free, ()) = tokio::join!(engine::may_begin_or_pass(connector, settings), connector.log_in_ahead());
     let (passes, settings) = (matches!(way_is_free, Ok(true)), &*settings);
     let resumed = match way_is_free {
         Ok(_) => None,

@@ -65,7 +65,7 @@ impl Journal {
     /// When a privilege is missing or no node can be asked.
     pub(crate) async fn create_applied_files(&mut self) -> Result<Option<u64>, ClusterError> {
         let table = format!("{}.{TABLE}", self.database);
-        let limit = format!("SELECT @@GLOBAL.wsrep_max_ws_rows WHERE NOT EXISTS (SELECT 1 FROM {table} WHERE 0)");
+        let limit = self.most_rows_query();
         let mut most = self.count(&limit).await?;
         if most.is_none() {
             let create = format!(
@@ -75,6 +75,10 @@ impl Journal {
             most = self.count(&limit).await?;
         }
         Ok(most.filter(|most| *most > 0))
+    }
+
+    pub(super) fn most_rows_query(&self) -> String {
+        format!("SELECT @@GLOBAL.wsrep_max_ws_rows WHERE NOT EXISTS (SELECT 1 FROM {}.{TABLE} WHERE 0)", self.database)
     }
 
     /// A file among `files` that was recorded after `token`, and the run that recorded it.

@@ -4,6 +4,7 @@
 //! the state that the step finds. Every write is one transaction that moves the lease's beat and does nothing at all
 //! when the token is no longer the holder's.
 
+mod ahead;
 mod applied_files;
 mod nested_runs;
 mod passing;
@@ -133,6 +134,12 @@ fn words(values: &[impl Display]) -> String {
     values.iter().map(word).collect::<Vec<_>>().join(", ")
 }
 
+/// The filter of [`Journal::open_run`].
+fn open_runs(kind: Option<RunKind>) -> String {
+    let any = if kind.is_none() { format!("AND kind NOT IN ({})", words(&RunKind::HARMLESS)) } else { String::new() };
+    format!("AND state IN ({}) {any}", words(&RunState::OPEN))
+}
+
 /// Six seconds in all. Processes that make the journal together abort each other with every CREATE TABLE, so tries
 /// without a pause would all fall into that burst.
 const PAST_A_BURST: Backoff = Backoff::Doubling(50);
@@ -200,9 +207,14 @@ impl Journal {
 
     /// A session with a node that is part of the primary component.
     pub(super) fn session(&mut self) -> BoxFuture<'_, Result<&mut Session, ClusterError>> {
+        self.connected(self.causal)
+    }
+
+    /// With `catches_up`, a new session waits for the cluster's writes. A read does that by itself.
+    fn connected(&mut self, catches_up: bool) -> BoxFuture<'_, Result<&mut Session, ClusterError>> {
         Box::pin(async move {
             if !self.session.as_ref().is_some_and(Session::is_usable) {
-                self.session = Some(self.connect().await?);
+                self.session = Some(self.connect(catches_up).await?);
             }
             self.session
                 .as_mut()
@@ -210,12 +222,12 @@ impl Journal {
         })
     }
 
-    async fn connect(&self) -> Result<Session, ClusterError> {
+    async fn connect(&self, catches_up: bool) -> Result<Session, ClusterError> {
         let (mut last, mut standby) = (None, None);
         let mut nodes: Vec<_> = self.connector.nodes().iter().collect();
         nodes.sort_by_key(|node| self.unfit.as_ref() == Some(&node.name));
         for node in nodes.into_iter().filter(|node| self.avoid.as_deref() != Some(&node.name)) {
-            match self.connect_to(node).await {
+            match self.connect_to(node, catches_up).await {
                 // It does for reading, and for an account that may write there.
                 Ok(Some((session, true))) => drop(standby.get_or_insert(session)),
                 Ok(Some((session, false))) => return Ok(session),
@@ -232,11 +244,11 @@ impl Journal {
     }
 
     /// A session, and whether the node has `read_only`. `None` where the node is not in service.
-    async fn connect_to(&self, node: &Node) -> Result<Option<(Session, bool)>, ClusterError> {
+    async fn connect_to(&self, node: &Node, catches_up: bool) -> Result<Option<(Session, bool)>, ClusterError> {
         const READ_ONLY: &str = "SELECT CONCAT(@@GLOBAL.read_only) NOT IN ('0', 'OFF')";
         let mut session = match self.connector.kept_for(node, PURPOSE).await {
             Some(session) => session,
-            None => self.connector.session_with(node, &format!("; USE {OWN_DATABASE}; {SETTINGS}")).await?,
+            None => log_in(&self.connector, node).await?,
         };
         session.send_ahead(&[crate::wsrep_status::QUERY, READ_ONLY]).await?;
         let status = session.wsrep_status().await?;
@@ -245,7 +257,7 @@ impl Journal {
             return Ok(None);
         }
         let read_only = session.query(READ_ONLY).await?.scalar()? == Some(true);
-        if self.causal {
+        if catches_up {
             // What was written through another node, the tables themselves included, may not be here yet.
             session.query_all("SET SESSION wsrep_sync_wait = 1; SELECT 1; SET SESSION wsrep_sync_wait = 0").await?;
         }
@@ -269,8 +281,7 @@ impl Journal {
 
     /// The rows of one query, as of the last write in the cluster.
     pub(super) async fn read(&mut self, sql: &str) -> Result<Rows, ClusterError> {
-        let wait = u8::from(self.causal);
-        let sql = format!("SET SESSION wsrep_sync_wait = {wait}; {sql}; SET SESSION wsrep_sync_wait = 0");
+        let sql = self.reading(sql);
         let sets = retry!(
             RETRIES,
             PAST_A_BURST,
@@ -280,9 +291,13 @@ impl Journal {
         Ok(sets?.into_iter().next().unwrap_or_default())
     }
 
+    fn reading(&self, sql: &str) -> String {
+        format!("SET SESSION wsrep_sync_wait = {}; {sql}; SET SESSION wsrep_sync_wait = 0", u8::from(self.causal))
+    }
+
     /// The inner error is that of the query.
     async fn read_once(&mut self, sql: &str) -> Result<Result<Vec<Rows>, ClusterError>, ClusterError> {
-        let session = self.session().await?;
+        let session = self.connected(false).await?;
         let sets = session.query_all(sql).await;
         // What follows an error is not run.
         if sets.is_err() && session.is_usable() {
@@ -296,8 +311,11 @@ impl Journal {
 
     /// Whether the tables are there.
     pub async fn exists(&mut self) -> Result<bool, ClusterError> {
-        let sql = format!("SELECT COUNT(*) FROM {}.lease", self.database);
-        Ok(self.count(&sql).await?.is_some())
+        Ok(self.count(&self.exists_query()).await?.is_some())
+    }
+
+    fn exists_query(&self) -> String {
+        format!("SELECT COUNT(*) FROM {}.lease", self.database)
     }
 
     /// The number that a query gives; `None` when its table is missing.
@@ -543,10 +561,7 @@ impl Journal {
     /// The newest run that is not over, of that kind or of any that somebody has to finish: a calibration that was
     /// killed has changed nothing.
     pub(crate) async fn open_run(&mut self, kind: Option<RunKind>) -> Result<Option<RunRow>, ClusterError> {
-        let any =
-            if kind.is_none() { format!("AND kind NOT IN ({})", words(&RunKind::HARMLESS)) } else { String::new() };
-        let runs = self.runs(1, &format!("AND state IN ({}) {any}", words(&RunState::OPEN)), kind).await?;
-        Ok(runs.into_iter().next())
+        Ok(self.runs(1, &open_runs(kind), kind).await?.into_iter().next())
     }
 
     /// The run of that id.
@@ -560,14 +575,17 @@ impl Journal {
         if self.exists().await? { self.runs(limit, "", None).await } else { Ok(Vec::new()) }
     }
 
-    async fn runs(&mut self, limit: u32, filter: &str, kind: Option<RunKind>) -> Result<Vec<RunRow>, ClusterError> {
+    fn runs_query(&self, limit: u32, filter: &str, kind: Option<RunKind>) -> String {
         let kind = kind.map_or(String::new(), |kind| format!("AND kind = {}", word(kind)));
-        let sql = format!(
+        format!(
             "SELECT id, kind, state, title, plan, summary, holder, started, ended FROM {}.run WHERE 1 {filter} {kind} ORDER BY \
              started DESC LIMIT {limit}",
             self.database
-        );
-        let rows = self.read(&sql).await?;
+        )
+    }
+
+    async fn runs(&mut self, limit: u32, filter: &str, kind: Option<RunKind>) -> Result<Vec<RunRow>, ClusterError> {
+        let rows = self.read(&self.runs_query(limit, filter, kind)).await?;
         let json = |text: Option<String>| text.and_then(|text| serde_json::from_str(&text).ok()).unwrap_or(Value::Null);
         rows.iter()
             .map(|row| {
@@ -608,6 +626,10 @@ impl Journal {
             self.connector.keep_for(PURPOSE, session).await;
         }
     }
+}
+
+async fn log_in(connector: &Connector, node: &Node) -> Result<Session, ClusterError> {
+    connector.session_with(node, &format!("; USE {OWN_DATABASE}; {SETTINGS}")).await
 }
 
 /// Certification let another transaction win, or the server broke off a wait for a lock.

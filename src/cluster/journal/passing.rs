@@ -40,10 +40,14 @@ impl Journal {
 
     /// The row in which the process of `run` keeps its heartbeat: the second one while the run is passed, and else the lease.
     pub(crate) async fn lease_of(&mut self, run: &str) -> Result<LeaseRow, ClusterError> {
-        let (db, run) = (self.database.clone(), quote_text(run));
+        LeaseRow::of(&self.read(&self.lease_query(run)).await?, &self.database)
+    }
+
+    pub(super) fn lease_query(&self, run: &str) -> String {
+        let (db, run) = (&self.database, quote_text(run));
         let passed =
             format!("name = 'passed' AND run = {run} AND token = (SELECT token FROM {db}.run WHERE id = {run})");
-        LeaseRow::of(&self.read(&format!("{} OR {passed} ORDER BY name DESC", LeaseRow::query(&db))).await?, &db)
+        format!("{} OR {passed} ORDER BY name DESC", LeaseRow::query(db))
     }
 
     /// Reads the lease, and waits if a passed run is about to take it back.

@@ -39,8 +39,7 @@ impl Journal {
 
     async fn upgrade(&mut self) -> Result<(), ClusterError> {
         let db = self.database.clone();
-        let version = format!("SELECT IFNULL(MAX(number), 1) FROM {db}.version, {}", self.whole_journal());
-        let found = self.count(&version).await?.unwrap_or(1);
+        let found = self.count(&self.version_query()).await?.unwrap_or(1);
         if found == 1 {
             self.create().await?;
         }
@@ -56,6 +55,10 @@ impl Journal {
             .await?;
         }
         Ok(())
+    }
+
+    pub(super) fn version_query(&self) -> String {
+        format!("SELECT IFNULL(MAX(number), 1) FROM {}.version, {}", self.database, self.whole_journal())
     }
 
     /// A FROM clause that gives one row if all of version 1 is there, and fails if a table is missing.

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use super::cascades;
-use crate::cluster::{Connector, Node, Session, quote_name};
+use crate::cluster::{Connector, Node, Rows, Session, quote_name};
 use crate::dml::{without_limit, written_rows};
 use crate::engine::scratch::session;
 use crate::plan::facts::{TableFacts, TableName};
 use crate::plan::{Analysis, Deletion, ONE_TRANSACTION, StatementRole, beyond_reading};
-use crate::sql::Dialect;
+use crate::sql::{Dialect, hex_text};
 
 /// Whether EXPLAIN expects a row change to examine at most `most` rows. EXPLAIN evaluates functions, also those in views, so the
 /// answer is false without asking if one could have side effects.
@@ -28,21 +28,18 @@ pub(crate) async fn looks_at_few(session: &mut Session, sql: &str, tables: &[Tab
 async fn only_reads(session: &mut Session, sql: &str, tables: &[TableName]) -> bool {
     /// A longer statement is a dump's INSERT, and is not examined.
     const LONGEST: usize = 1_000_000;
-    const VIEW: &str =
-        "SELECT 1 FROM information_schema.tables WHERE table_schema = ? AND table_name = ? AND table_type LIKE '%VIEW'";
-    let mode = session.query("SELECT @@SESSION.sql_mode").await.and_then(|rows| rows.scalar::<String>());
-    let (Ok(Some(mode)), Ok(version)) = (mode, session.version()) else { return false };
+    let views = tables.iter().map(|name| {
+        let (database, table) = (hex_text(&name.database), hex_text(&name.table));
+        format!(
+            "; SELECT 1 FROM information_schema.tables WHERE table_schema = {database} AND table_name = {table} AND \
+             table_type LIKE '%VIEW'"
+        )
+    });
+    let sets = session.query_all(&format!("{}{}", session::SQL_MODE, String::from_iter(views))).await;
+    let (Ok([mode, views @ ..]), Ok(version)) = (sets.as_deref(), session.version()) else { return false };
+    let Ok(Some(mode)) = mode.scalar::<String>() else { return false };
     let dialect = Dialect::new(version).with_sql_mode(&mode);
-    if sql.len() > LONGEST || beyond_reading(sql, dialect).is_some() {
-        return false;
-    }
-    for table in tables {
-        match session.query_with(VIEW, (&table.database, &table.table)).await {
-            Ok(rows) if rows.is_empty() => {}
-            _ => return false,
-        }
-    }
-    true
+    sql.len() <= LONGEST && beyond_reading(sql, dialect).is_none() && views.iter().all(Rows::is_empty)
 }
 
 /// Whether a statement writes so few rows that one transaction will do, however many it reads.

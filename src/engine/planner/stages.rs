@@ -1,5 +1,6 @@
 //! The stages of planning on a live cluster, in the order in which they run.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -169,6 +170,7 @@ impl<'a> Planning<'a> {
     }
 
     /// Runs the statements on empty copies of their tables. They are analyzed `anew` where that corrects a definition.
+    /// Meanwhile the rows of row changes are counted.
     pub(super) async fn rehearse(
         &self,
         tables: &KnownTables,
@@ -177,26 +179,40 @@ impl<'a> Planning<'a> {
     ) -> Result<Rehearsed, Failure> {
         let Self { connector, quietest, settings, .. } = *self;
         let seen = (&tables.before, &tables.sizes);
-        let mut rehearsed = rehearse(connector, quietest, settings.read_only, seen, analyses, &anew).await?;
+        let (most, limit) = (whole_up_to(&settings.policy), self.choices.check_timeout);
+        let (mut counted, is_corrected) = (analyses.clone(), Cell::new(false));
+        let anew = |catalog: &mut Catalog| {
+            is_corrected.set(true);
+            anew(catalog)
+        };
+        let (rehearsed, ()) = tokio::join!(
+            rehearse(connector, quietest, settings.read_only, seen, analyses, &anew),
+            Box::pin(row_count::count_rows(connector, quietest, &tables.sizes, &mut counted, most, limit))
+        );
+        let mut rehearsed = rehearsed?;
         // Without a rehearsal, only the children's definitions show what their foreign keys forbid.
         if rehearsed.finding.is_some()
             && let Some(mut catalog) = tables.with_children(connector, quietest).await
         {
             rehearsed.analyses = anew(&mut catalog)?;
         }
+        if is_corrected.get() {
+            row_count::count_rows(connector, quietest, &tables.sizes, &mut rehearsed.analyses, most, limit).await;
+        } else {
+            for (analysis, Analysis { backfill, .. }) in rehearsed.analyses.iter_mut().zip(counted) {
+                (analysis.backfill.few, analysis.backfill.deletes) = (backfill.few, backfill.deletes);
+            }
+        }
         Ok(rehearsed)
     }
 
-    /// Counts the rows of row changes, and looks for rows on which a schema change would fail. `refused` is what the server
-    /// has refused without any row.
+    /// Looks for rows on which a schema change would fail. `refused` is what the server has refused without any row.
     pub(super) async fn query_rows(
         &self,
         tables: &KnownTables,
         analyses: &mut [Analysis],
         refused: BTreeMap<usize, Reason>,
     ) -> Obstacles {
-        let (most, limit) = (whole_up_to(&self.settings.policy), self.choices.check_timeout);
-        row_count::count_rows(self.connector, self.quietest, &tables.sizes, analyses, most, limit).await;
         defer_row_checks(analyses, &tables.sizes);
         let mut obstacles = Obstacles::default();
         let situation = self.situation(&tables.sizes);

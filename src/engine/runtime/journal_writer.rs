@@ -172,6 +172,9 @@ impl JournalWriter {
         let is_change = new.kind == RunKind::Apply;
         // The runs of `migrate` do not begin here, and their quiet moments need the table `version`.
         let needs_latest = is_change || new.kind == RunKind::Migrate;
+        if is_change {
+            journal.ahead_of_change().await.map_err(|error| unusable(&error, settings))?;
+        }
         let created = if needs_latest { journal.create_latest().await } else { journal.create().await };
         created.map_err(|error| unusable(&error, settings))?;
         let run = new_id();

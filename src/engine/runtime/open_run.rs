@@ -131,6 +131,9 @@ pub(crate) async fn left(journal: &mut Journal, run: RunRow) -> Result<Failure, 
 }
 
 async fn found(journal: &mut Journal, rivals: bool) -> Result<Option<(RunRow, LeaseRow)>, ClusterError> {
+    if rivals {
+        journal.ahead_of_search().await?;
+    }
     if !journal.exists().await? {
         return Ok(None);
     }

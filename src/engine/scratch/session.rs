@@ -21,20 +21,23 @@ pub(crate) async fn unreplicated(connector: &Connector, node: &Node) -> Result<S
 
 /// Opens an unreplicated session for trying SQL out, with a statement timeout in the server.
 pub(crate) async fn on_trial(connector: &Connector, node: &Node) -> Result<Session, ClusterError> {
-    let mut session = unreplicated(connector, node).await?;
-    still_on_trial(&mut session).await?;
+    let mut session = connector.session(node).await?;
+    session.query_all(&format!("SET SESSION lock_wait_timeout = 1; {}", trial_settings())).await?;
     Ok(session)
 }
 
 /// Restores the safety settings of a trial session, after a SET of the migration may have changed them.
 pub(crate) async fn still_on_trial(session: &mut Session) -> Result<(), ClusterError> {
+    session.query_all(&trial_settings()).await.map(drop)
+}
+
+fn trial_settings() -> String {
     let engines = ENGINES.iter().map(|engine| quote_text(engine)).collect::<Vec<_>>().join(", ");
-    let sql = format!(
+    format!(
         "{AS_SENT}; COMMIT; {ALONE}; SET SESSION max_statement_time = {}; SET SESSION default_storage_engine = \
          IF(@@default_storage_engine IN ({engines}), @@default_storage_engine, 'InnoDB')",
         LIMIT.as_secs()
-    );
-    session.query_all(&sql).await.map(drop)
+    )
 }
 
 /// Evaluates migration SQL if it only reads. Otherwise the inner `Err` names the side effect, which a view or function may hide.

@@ -33,7 +33,7 @@ pub(crate) struct MigrationSession {
     pub(crate) row_count: i64,
     /// The `character_set_client` that the migration has set, unless it is utf8mb4.
     pub(crate) charset: Option<String>,
-    /// A deferred SET that restores the migration's timeouts after TOI. It is sent on the next use, to save a round trip.
+    /// A deferred SET that restores the timeouts or autocommit. It is sent on the next use, to save a round trip.
     pub(crate) owes: Option<&'static str>,
 }
 

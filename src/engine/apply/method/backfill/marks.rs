@@ -66,9 +66,20 @@ impl Marks {
 
     /// Inserts the progress mark. For a chunked statement, `last` is the table's current highest key.
     pub(super) async fn begin(&self, session: &mut Session, last: Option<&[String]>) -> Result<(), ClusterError> {
+        self.begin_after("", session, last).await
+    }
+
+    /// The same in one request with the statements `before`, each of which ends with a semicolon.
+    pub(super) async fn begin_after(
+        &self,
+        before: &str,
+        session: &mut Session,
+        last: Option<&[String]>,
+    ) -> Result<(), ClusterError> {
         let (Self { table, run, unit }, last) = (self, json(last));
         let sql = format!(
-            "INSERT INTO {table} (run, unit, done, last, began, changed) VALUES ({run}, {unit}, 0, {last}, UNIX_TIMESTAMP(NOW(6)), 0)"
+            "{before}INSERT INTO {table} (run, unit, done, last, began, changed) \
+             VALUES ({run}, {unit}, 0, {last}, UNIX_TIMESTAMP(NOW(6)), 0)"
         );
         match session.query(&sql).await {
             Err(error) if error.code() == Some(server_error::DUP_ENTRY) => Err(moved(session)),

@@ -222,9 +222,10 @@ async fn transaction(
     open.reach(cx, first).await?;
     let is_alone = statements.len() == 1;
     // Autocommit is off because a handler may swallow the error that ended the transaction. What follows must not commit then.
-    open.session.query_all(&begin(first, is_alone, "SET SESSION autocommit = 0")).await?;
-    if mark.is_none() {
-        marks.begin(&mut open.session, None).await?;
+    let start = begin(first, is_alone, "SET SESSION autocommit = 0");
+    match mark {
+        None => marks.begin_after(&format!("{start}; "), &mut open.session, None).await?,
+        Some(_) => drop(open.session.query_all(&start).await?),
     }
     let (upto, mut count) = (mark.and_then(|mark| mark.upto), Count::default());
     for statement in &statements {
@@ -261,10 +262,11 @@ async fn transaction(
             Err(error) => return Err(error),
         }
     }
+    open.session.send_ahead(&[&marks.advance_sql(upto.as_deref(), None, count.changed, true), REPLICATES]).await?;
     marks.advance(&mut open.session, upto.as_deref(), None, count.changed, true).await?;
     open.save(cx).await?;
     commit(&mut open.session).await?;
-    open.session.query("SET SESSION autocommit = 1").await?;
+    open.owes = Some("SET SESSION autocommit = 1");
     Ok(count)
 }
 
