@@ -6,15 +6,16 @@ use crate::report::one_line;
 
 #[rustfmt::skip]
 pub(super) const CODES: &[&str] = &[
-    "ascii-only", "backup", "cluster-hang", "constraints-renamed", "conversion-window", "copied-meanwhile",
-    "copy-may-drop-rows", "data-loss", "disk-space", "drop-all", "dropped-column-unused", "edited-file",
-    "foreign-key-gap", "generated-column-unused", "host-is-the-nodes", "known-bad-versions", "large-write-set",
-    "lock-released", "lost-commands", "new-column-unused", "new-member-unused", "new-partition-unused", "no-balancer",
-    "no-duplicates", "no-nulls", "no-orphans", "no-zeros", "not-in-binlog", "osu-method", "out-of-order",
-    "package-revision", "packages-offer-it", "parents-unchanged", "partial-revert", "partly-applied", "pass-over",
-    "quorum", "read-only-lifted", "removed-member-unused", "removed-options", "renamed-column-unused",
-    "renumbered-file", "replanned", "roll-unsafe", "rows-in-partitions", "rows-satisfy-check", "rows-unchecked",
-    "run-again", "single-writer", "slow-catch-up", "start-over", "trigger-fails", "unique-key-gap", "unsupported-step",
+    "ascii-only", "backup", "balancer-on-host", "can-start", "cluster-hang", "constraints-renamed", "conversion-window",
+    "copied-meanwhile", "copy-may-drop-rows", "data-loss", "disk-space", "drop-all", "dropped-column-unused",
+    "edited-file", "error-log", "foreign-key-gap", "generated-column-unused", "host-is-the-nodes", "known-bad-versions",
+    "large-write-set", "lock-released", "lost-commands", "new-column-unused", "new-member-unused",
+    "new-partition-unused", "no-balancer", "no-duplicates", "no-nulls", "no-orphans", "no-zeros", "not-in-binlog",
+    "osu-method", "out-of-order", "package-revision", "packages-offer-it", "parents-unchanged", "partial-revert",
+    "partly-applied", "pass-over", "protocol", "provider", "quorum", "read-only-changes", "read-only-lifted",
+    "removed-member-unused", "removed-options", "renamed-column-unused", "renumbered-file", "replanned", "roll-unsafe",
+    "rows-in-partitions", "rows-satisfy-check", "rows-unchecked", "run-again", "schema-differs", "settings-change",
+    "single-writer", "slow-catch-up", "start-over", "trigger-fails", "unique-key-gap", "unsupported-step",
     "untested-version", "values-change", "values-fit-new-type", "values-fit-old-type", "values-in-both-ranges",
     "versioned-tables", "write-stall", "writes-rejected",
 ];

@@ -109,6 +109,18 @@ impl Members {
         self.nodes.iter().any(|(name, presence)| name == node && *presence >= Presence::Joining)
     }
 
+    /// Whether the node shares the view of most nodes with another one, where there is another.
+    pub(crate) fn others_count(&self, node: &str) -> bool {
+        self.has(node)
+            && (self.nodes.len() == 1 || self.nodes.iter().any(|(other, _)| other != node && self.has(other)))
+    }
+
+    /// Whether the node is in one primary component, and the others are in another.
+    pub(crate) fn is_apart(&self, node: &str) -> bool {
+        let away = self.below(Presence::Apart);
+        !self.others_count(node) && !away.contains(&node) && self.nodes.len() > away.len() + 1
+    }
+
     /// Whether every member has answered, so that the nodes which have not are certainly out of the cluster.
     pub(crate) fn are_all_named(&self) -> bool {
         self.view.is_some() && self.unnamed.is_empty()
@@ -209,6 +221,11 @@ mod tests {
     fn a_node_that_is_a_cluster_of_its_own_is_no_member() {
         let seen = members(&[Some((9, "a", 0, 4)), Some((8, "b,c", 0, 4)), Some((8, "b,c", 1, 4))]);
         assert!(!seen.has("n1") && seen.has("n2") && seen.lack_a_node());
+        assert!(seen.is_apart("n1") && !seen.is_apart("n2") && seen.others_count("n2"));
+        let beside_an_arbitrator = members(&[Some((9, "a", 0, 4)), Some((8, "b,", 0, 4))]);
+        assert!(beside_an_arbitrator.is_apart("n1"));
+        let last = members(&[Some((9, "a", 0, 4)), None, None]);
+        assert!(!last.is_apart("n1") && !last.is_apart("n2") && !last.others_count("n1"));
     }
 
     #[test]

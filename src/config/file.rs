@@ -153,6 +153,7 @@ pub(super) struct Upgrade {
     pub(super) install: Option<String>,
     pub(super) configure: Option<String>,
     pub(super) check_config: Option<String>,
+    pub(super) reboot: Option<String>,
     pub(super) offered: Option<String>,
     pub(super) log: Option<String>,
     pub(super) backup: Option<String>,

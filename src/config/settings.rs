@@ -111,6 +111,8 @@ pub struct Upgrade {
     pub configure: String,
     /// Fails when the new binaries would not accept the configuration; may be empty.
     pub check_config: String,
+    /// Reboots the host, with `--reboot`; `None` for the host's service manager.
+    pub reboot: Option<String>,
     /// Prints the version that the packages offer; may be empty.
     pub offered: String,
     /// Prints the end of the server's error log; when empty, the server's own `log_error` or the journal is read.
@@ -148,6 +150,7 @@ impl Default for Upgrade {
             install: None,
             configure: String::new(),
             check_config: String::new(),
+            reboot: None,
             offered: String::new(),
             log: String::new(),
             backup: String::new(),

@@ -42,6 +42,9 @@ pub enum UpgradeEvent {
         seconds: f64,
     },
     Configured,
+    Rebooted {
+        seconds: f64,
+    },
     ServerStarted {
         seconds: f64,
     },

@@ -37,6 +37,12 @@ pub(super) fn all(subject: &Subject) -> Vec<Check> {
         disk(subject),
         backup(subject),
     ];
+    checks.extend(super::settings::checks::all(subject));
+    checks.extend(packages::lists(subject));
+    checks.extend(packages::provider(subject));
+    checks.extend(super::way_back::protocol(subject));
+    checks.extend(super::way_back::warning(subject));
+    checks.extend(super::reboot::checks(subject));
     checks.extend(next_series::checks(subject));
     checks
 }
@@ -76,12 +82,12 @@ fn members(subject: &Subject) -> Check {
     };
     let arbitrators = node.arbitrators();
     if arbitrators > 0 {
-        return Check::warn(
-            code,
-            format!(
-                "{arbitrators} arbitrator (garbd) is a member. Its provider counts for the group protocol: upgrade it with the nodes."
-            ),
-        );
+        let names = String::from_iter(subject.around.arbitrators.iter().map(|name| format!(" `{name}`")));
+        let rest = match &subject.target.provider {
+            Some(provider) => format!("is left behind. Bring its package to {provider} and restart it, after this run"),
+            None => "is a member. Its provider counts for the group protocol: upgrade it with the nodes".to_owned(),
+        };
+        return Check::warn(code, format!("{arbitrators} arbitrator (garbd{names}) {rest}."));
     }
     Check::pass(code, format!("The cluster has {} members, all of them configured.", node.cluster_size))
 }
@@ -153,6 +159,10 @@ fn provider(subject: &Subject) -> Check {
 /// Whether the provider that a rollback brings back could still join.
 fn provider_back(subject: &Subject, protocol: Option<u16>, listed: &str) -> Check {
     let code = "provider";
+    if !subject.around.has_own_install {
+        let fate = subject.target.provider.as_ref().map_or("stays".to_owned(), |it| format!("goes back to {it}"));
+        return Check::pass(code, format!("Provider {listed}. It {fate}."));
+    }
     for (name, node) in subject.pending() {
         let earlier = subject.around.earlier_provider.get(name).copied();
         match way_back(earlier, ProviderVersion::read(&node.provider_version)) {
@@ -162,10 +172,10 @@ fn provider_back(subject: &Subject, protocol: Option<u16>, listed: &str) -> Chec
                 return Check::fail(
                     code,
                     format!(
-                        "No rollback for {name}: the group speaks protocol {}, and the provider that it had knows protocols up to {earlier}. Keep the provider's package at its present version and roll back the server alone.",
+                        "No rollback for {name}: the group speaks protocol {}, and the provider that it had knows protocols up to {earlier}. Accept this if your `install` leaves the provider as it is.",
                         protocol.unwrap_or(later)
                     ),
-                );
+                ).acceptable();
             }
             WayBack::Unknown => {
                 return Check::warn(
@@ -185,7 +195,7 @@ fn known_bad(subject: &Subject) -> Check {
     let mut found = Vec::new();
     for (_, node) in subject.pending() {
         let method = node.global("wsrep_sst_method").unwrap_or_default();
-        let provider = ProviderVersion::read(&node.provider_version);
+        let provider = ProviderVersion::read(subject.target.provider.as_ref().unwrap_or(&node.provider_version));
         for hazard in known_bugs::hazards(node.version, subject.target.version, provider, method) {
             if !found.contains(&hazard) {
                 found.push(hazard);
@@ -197,7 +207,13 @@ fn known_bad(subject: &Subject) -> Check {
     }
     let text: Vec<String> = found.iter().map(|hazard| format!("{}: {}", hazard.id, hazard.text)).collect();
     let verdict = if found.iter().any(|hazard| hazard.refuse) { Verdict::Failed } else { Verdict::Warned };
-    Check::new(code, verdict, format!("{}.", text.join("; "))).acceptable()
+    let is_of_provider = found.iter().any(|hazard| hazard.text.contains("fixed in provider"));
+    let remedy = match subject.target.provider {
+        _ if !is_of_provider || subject.direction == Direction::Back => "",
+        Some(_) => " The hosts are offered no newer provider.",
+        None => " `--provider` upgrades the provider too.",
+    };
+    Check::new(code, verdict, format!("{}.{remedy}", text.join("; "))).acceptable()
 }
 
 fn removed_options(subject: &Subject) -> Check {

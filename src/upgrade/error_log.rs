@@ -61,7 +61,8 @@ pub(crate) struct LogReading {
 /// Lines with a name. The first that matches wins.
 #[rustfmt::skip]
 const BAD: &[(&str, Severity, &str, &str)] = &[
-    ("max supported by this node", Severity::Stop, "group-protocol", "the group speaks a protocol that this provider does not know: an older provider cannot come back"),
+    ("max supported by this node", Severity::Stop, "group-protocol", "the group speaks a protocol that this server or its provider does not know: only a newer one can join"),
+    ("not be safe to bootstrap", Severity::Stop, "bootstrap", "the node tried to found a cluster of its own. Do not force that: list the other nodes in its wsrep_cluster_address"),
     ("Upgrade after a crash", Severity::Stop, "redo-after-crash", "the old server was not shut down cleanly; start it \
                                                                    again with the old binaries and stop it with \
                                                                    innodb_fast_shutdown 0 or 1"),
@@ -80,7 +81,7 @@ const BAD: &[(&str, Severity, &str, &str)] = &[
     ("Failed to end RSU", Severity::Stop, "rsu-not-ended", "the server must be restarted"),
     ("RSU begin failed", Severity::Stop, "rsu-not-begun", "a statement ran outside of RSU on this node only"),
     ("RSU failed due to pending transactions", Severity::Stop, "rsu-not-begun", "a statement ran outside of RSU on this node only"),
-    ("Ignoring error '", Severity::Stop, "ddl-ignored", "a schema change failed on this node and was ignored: its schema may differ"),
+    ("Ignoring error '", Severity::Warning, "ddl-ignored", "a schema change failed on this node, and perhaps on all; the schemas are compared next"),
     ("apply failed", Severity::Stop, "apply-failed", "a write set could not be applied on this node"),
     ("BF lock wait long", Severity::Warning, "lock-wait", "an applier waits long for a lock"),
     ("is marked as crashed", Severity::Stop, "table-crashed", "a table is damaged"),
@@ -192,6 +193,8 @@ fn judge(line: &str) -> Option<BadLine> {
     if is_loose || ORDINARY.iter().any(|ordinary| line.contains(ordinary)) {
         return None;
     }
+    // The server's advice to force a bootstrap would split a cluster that is running.
+    let line = line.split("To force cluster bootstrap").next().unwrap_or(line);
     let bad = |severity, name: &str, meaning: &str| BadLine {
         severity,
         name: name.to_owned(),
@@ -265,6 +268,13 @@ mod tests {
         let cut: String = INCREMENTAL.lines().take(90).map(|line| format!("{line}\n")).collect();
         assert_eq!(read(&cut).join, None);
         assert_eq!(read(""), LogReading::default());
+    }
+
+    #[test]
+    fn the_advice_to_bootstrap_is_not_passed_on() {
+        let line = "[ERROR] WSREP: It may not be safe to bootstrap the cluster from this node. To force cluster bootstrap \
+                    with this node, edit the grastate.dat file manually and set safe_to_bootstrap to 1 .";
+        assert!(judge(line).unwrap().line.ends_with("from this node."));
     }
 
     #[test]

@@ -1,10 +1,10 @@
 //! What the packages offer, and which of them a node already has.
 
-use super::Target;
 use super::check_names::{Check, Subject};
 use super::target::Runs;
+use super::{ProviderVersion, Surroundings, Target};
 use crate::plan::check::Verdict;
-use crate::plan::facts::NodeFacts;
+use crate::plan::facts::{NodeFacts, NodeObservation, seen_nodes};
 
 /// The name by which somebody has a revision installed that no server shows.
 pub(super) const REVISION: &str = "package-revision";
@@ -34,8 +34,12 @@ pub(super) fn revision(subject: &Subject) -> Check {
 pub(super) fn offered(subject: &Subject) -> Check {
     let code = "packages-offer-it";
     let target = subject.target;
-    if subject.pending.is_empty() || target.restart {
-        return Check::pass(code, "Nothing is to be installed.");
+    let is_there = subject.pending().filter(|(_, node)| target.runs_on(&node.version_text) == Runs::Yes);
+    if is_there.count() == subject.pending.len() || target.restart {
+        return Check::pass(code, "No server is to be installed.");
+    }
+    if !subject.around.host_trouble.is_empty() {
+        return Check::unseen(code, "Not checked: commands do not reach every host.");
     }
     if target.is_series() {
         let text = format!(
@@ -97,9 +101,53 @@ fn available(code: &str, subject: &Subject) -> Check {
     if lacking.is_empty() {
         return Check::pass(code, format!("The packages offer {target}."));
     }
-    let text = format!(
-        "The package lists of {} do not have {target}. If they are only old, accept this: the run fetches them before it stops a node.",
-        lacking.join(", ")
-    );
+    let text =
+        format!("The package lists of {} do not have {target}. Add a source that offers it.", lacking.join(", "));
     Check::fail(code, text).acceptable()
+}
+
+/// "The newest release" means nothing where the lists are old, or differ between the hosts.
+pub(super) fn lists(subject: &Subject) -> Option<Check> {
+    let (around, to) = (subject.around, subject.target.version);
+    if !around.wants_newest {
+        return None;
+    }
+    let old = Vec::from_iter(around.packages.iter().filter(|(_, it)| it.has_old_lists).map(|(node, _)| node.as_str()));
+    let offers = around.available.values().flatten().map(|offer| offer.version);
+    let newer = offers.filter(|offer| !subject.target.restart && offer.series() == to.series() && *offer > to).max();
+    let text = match newer {
+        _ if !old.is_empty() => {
+            format!("The package lists of {} could not be fetched, so a newer release may exist.", old.join(", "))
+        }
+        Some(newer) => format!("The package lists of only some hosts have {newer}."),
+        None => return None,
+    };
+    let is_idle = !subject.target.restart && subject.seen().all(|(_, node)| node.version == to);
+    let verdict = if is_idle { Verdict::Unseen } else { Verdict::Warned };
+    Some(Check::new("package-lists", verdict, format!("{text} Fix the sources, or name the version with `--to`.")))
+}
+
+/// The newest provider that every host is offered, or that a node runs already.
+pub(crate) fn newest_provider(nodes: &[NodeObservation], around: &Surroundings) -> Option<ProviderVersion> {
+    let offered = around.packages.values().flat_map(|packages| &packages.providers);
+    let everywhere = offered.filter(|one| around.packages.values().all(|packages| packages.providers.contains(one)));
+    let running = seen_nodes(nodes).filter_map(|(_, node)| ProviderVersion::read(&node.provider_version));
+    everywhere.copied().chain(running).max()
+}
+
+/// Whether each host can get the target's provider.
+pub(super) fn provider(subject: &Subject) -> Option<Check> {
+    let (code, wanted) = ("provider-package", ProviderVersion::read(subject.target.provider.as_deref()?)?);
+    if subject.around.has_own_install {
+        let text = "`--provider` uses the package manager, but [upgrade] has an `install` command. Install the provider there.";
+        return Some(Check::fail(code, text));
+    }
+    let lacking = subject.seen().filter(|(name, node)| {
+        let offers = subject.around.packages.get(*name).map_or(&[][..], |packages| &packages.providers);
+        offers.is_empty() || subject.target.replaces_provider(&node.provider_version) && !offers.contains(&wanted)
+    });
+    Some(match Vec::from_iter(lacking.map(|(name, _)| name)).join(", ").as_str() {
+        "" => Check::pass(code, format!("Every node will run provider {wanted}.")),
+        nodes => Check::fail(code, format!("The package manager of {nodes} does not offer provider {wanted}.")),
+    })
 }

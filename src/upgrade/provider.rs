@@ -15,7 +15,7 @@ pub(crate) struct ProviderVersion {
 impl ProviderVersion {
     /// Reads `wsrep_provider_version`: `26.4.23(r1234)`, or `4.23(rXXXX)` as Debian builds it.
     pub(crate) fn read(text: &str) -> Option<Self> {
-        let bare = text.split(['(', '-', ' ']).next()?;
+        let bare = text.split(['(', '-', '+', ' ']).next()?;
         let numbers: Vec<u16> = bare.split('.').map(str::parse).collect::<Result<_, _>>().ok()?;
         let [.., generation, release] = numbers[..] else { return None };
         (3..=4).contains(&generation).then_some(Self { generation, release })

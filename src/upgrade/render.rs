@@ -11,10 +11,11 @@ use crate::run::Direction;
 pub(crate) fn human(plan: &UpgradePlan) -> String {
     let mut text = String::new();
     let verb = if plan.direction == Direction::Back { "Rollback" } else { "Upgrade" };
-    let _ =
-        if plan.target.restart { writeln!(text, "Restart") } else { writeln!(text, "{verb} to {}", plan.target.text) };
+    let head = if plan.target.restart { "Restart".to_owned() } else { format!("{verb} to {}", plan.target.text) };
+    let provider = plan.target.provider.as_ref().map_or(String::new(), |it| format!(", with provider {it}"));
+    let _ = writeln!(text, "{head}{provider}{}", if plan.target.reboot { ", through a reboot" } else { "" });
     let width = plan.nodes.iter().map(|node| node.name.len()).max().unwrap_or(0);
-    for (index, node) in plan.nodes.iter().enumerate() {
+    for (index, node) in plan.nodes.iter().filter(|node| plan.target.includes(&node.name)).enumerate() {
         let _ = writeln!(text, "  {}. {:width$}  {}", index + 1, node.name, line(plan, node));
     }
     let _ = writeln!(text, "\nChecks");
@@ -62,10 +63,10 @@ fn line(plan: &UpgradePlan, node: &NodePlan) -> String {
         Some(_) => "was left half-way; installed again",
     };
     let verb = match node.begin {
-        Some(Step::Check) if plan.target.restart => "restart; ",
+        Some(Step::Check) if !plan.installs_server(&node.name) => "restart; ",
         Some(Step::Check) => "upgrade; ",
         _ => "",
     };
-    let writer = if node.writer { " (current writer, so it comes last)" } else { "" };
+    let writer = if node.writer && plan.target.only.is_none() { " (current writer, so it comes last)" } else { "" };
     format!("{version}: {verb}{action}{writer}")
 }

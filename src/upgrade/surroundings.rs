@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{ProviderVersion, Target};
+use serde::{Deserialize, Serialize};
+
+use super::{NextStart, ProviderVersion, Target};
 
 /// What is known besides the nodes' own words.
 #[derive(Clone, Debug, PartialEq)]
@@ -48,6 +50,62 @@ pub(crate) struct Surroundings {
     pub quick_timers: bool,
     /// Whether the start command hands the returning node its options.
     pub start_takes_join_options: bool,
+    /// Whether `[upgrade]` has a `configure` command.
+    pub configures: bool,
+    /// Whether `[upgrade]` has an `install` command.
+    pub has_own_install: bool,
+    /// By node that answers: what its next start will do.
+    pub next_starts: BTreeMap<String, NextStart>,
+    /// By node, where the package manager was asked.
+    pub packages: BTreeMap<String, Packages>,
+    /// Whether the target is whatever the package lists have as the newest release.
+    pub wants_newest: bool,
+    /// By node, for `--reboot`: its host, or why that is unknown.
+    pub boots: BTreeMap<String, Result<Boot, String>>,
+    pub protocols: Protocols,
+    /// The protocols before the last upgrade, when the journal knows.
+    pub earlier_protocols: Protocols,
+    /// The names of the arbitrators, where they can be read.
+    pub arbitrators: Vec<String>,
+}
+
+/// A host as it runs now.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Boot {
+    /// The kernel's `boot_id`, which is new after each boot.
+    pub id: String,
+    /// Whether this program runs there.
+    pub is_ours: bool,
+    /// The programs of load balancers that run there.
+    pub balancers: Vec<String>,
+}
+
+impl Boot {
+    pub(crate) fn refuse_own(&self, node: &str) -> Result<(), String> {
+        match self.is_ours {
+            true => Err(format!("`schema` runs on the host of {node}, and cannot reboot it. Run it on another host.")),
+            false => Ok(()),
+        }
+    }
+}
+
+/// What the group speaks. Providers up to 26.4.18 show neither.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Protocols {
+    /// `wsrep_protocol_application`, which the servers set.
+    pub application: Option<u16>,
+    /// `wsrep_protocol_gcs`, which the providers set.
+    pub group: Option<u16>,
+}
+
+/// What a host's package manager says besides the server's versions.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Packages {
+    pub providers: Vec<ProviderVersion>,
+    /// Whether some package list could not be fetched.
+    pub has_old_lists: bool,
+    /// Whether the run keeps the old packages on the host.
+    pub are_kept: bool,
 }
 
 /// What the cluster holds that another series treats in another way.
@@ -86,6 +144,15 @@ impl Default for Surroundings {
             min_serving: 0,
             quick_timers: false,
             start_takes_join_options: false,
+            configures: false,
+            has_own_install: false,
+            next_starts: BTreeMap::new(),
+            packages: BTreeMap::new(),
+            wants_newest: false,
+            boots: BTreeMap::new(),
+            protocols: Protocols::default(),
+            earlier_protocols: Protocols::default(),
+            arbitrators: Vec::new(),
         }
     }
 }

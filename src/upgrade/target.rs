@@ -5,6 +5,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use super::ProviderVersion;
 use crate::sql::ServerVersion;
 
 /// The version to install.
@@ -23,9 +24,18 @@ pub struct Target {
     /// (`2`), the revision of a package (`0+deb12u1`, `1.el9`). `None` where the three numbers are all that is wanted.
     #[serde(default)]
     pub revision: Option<String>,
-    /// Nothing is installed: the nodes have this version, and are only restarted.
+    /// No server is installed: the nodes have this version, and are only restarted.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub restart: bool,
+    /// The release of the provider that is installed in the same stop.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub provider: Option<String>,
+    /// Each host is rebooted while its server is stopped.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub reboot: bool,
+    /// The one node that is restarted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub only: Option<String>,
 }
 
 /// Whether a server runs a target.
@@ -41,7 +51,25 @@ pub(crate) enum Runs {
 impl Target {
     /// Three numbers and nothing else.
     pub fn numbers(version: ServerVersion) -> Self {
-        Self { text: version.to_string(), version, revision: None, restart: false }
+        Self {
+            text: version.to_string(),
+            version,
+            revision: None,
+            restart: false,
+            provider: None,
+            reboot: false,
+            only: None,
+        }
+    }
+
+    /// Whether a node that reports this provider still needs the target's.
+    pub(crate) fn replaces_provider(&self, reported: &str) -> bool {
+        self.provider.as_deref().is_some_and(|wanted| ProviderVersion::read(wanted) != ProviderVersion::read(reported))
+    }
+
+    /// Whether the run is about this node.
+    pub(crate) fn includes(&self, node: &str) -> bool {
+        self.only.as_deref().is_none_or(|only| only == node)
     }
 
     /// The newest release of a series such as `11.8` that every host offers, or else the bare series. `None` for any other text.
@@ -83,7 +111,7 @@ impl Target {
         };
         let (numbers, rest) = split_numbers(bare).ok_or_else(expected)?;
         let version = numbers.parse().map_err(|_| expected())?;
-        Ok(Self { text: text.to_owned(), version, revision: revision(rest), restart: false })
+        Ok(Self { text: text.to_owned(), revision: revision(rest), ..Self::numbers(version) })
     }
 
     /// Whether a server whose `VERSION()` is `reported` runs this, as far as that shows.

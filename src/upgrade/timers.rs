@@ -20,6 +20,9 @@ pub(crate) const JOIN_OPTIONS: &str = "evs.keepalive_period=PT0.1S;evs.join_retr
 /// The options of [`JOIN_OPTIONS`] that can be set on a running server.
 const TIMERS: [&str; 2] = ["evs.keepalive_period", "evs.join_retrans_period"];
 
+/// Takes the value of `evs.keepalive_period` at a start, unless it has one of its own.
+const CAUSAL: &str = "evs.causal_keepalive_period";
+
 /// The least that the provider takes, in its spelling and in seconds.
 const LEAST: (&str, f64) = ("PT0.1S", 0.1);
 
@@ -38,6 +41,19 @@ pub(crate) fn slow_timers(options: &Options) -> Options {
     TIMERS.iter().filter_map(slow).collect()
 }
 
+/// Whether this is a timer with the value that a run gives it.
+pub(crate) fn is_shortened(name: &str, value: &str) -> bool {
+    (TIMERS.contains(&name) || name == CAUSAL) && seconds(value).is_some_and(|time| time <= LEAST.1)
+}
+
+/// The timers to give back to a node whose option files have these provider options, after a start with [`JOIN_OPTIONS`].
+pub(crate) fn timers_of_files(files: &Options) -> Options {
+    let of = |name: &str| files.get(name).map_or("PT1S", String::as_str);
+    let causal = files.get(CAUSAL).map_or(of(TIMERS[0]), String::as_str);
+    let all = TIMERS.map(|name| (name, of(name))).into_iter().chain([(CAUSAL, causal)]);
+    all.filter(|(name, value)| !is_shortened(name, value)).map(|(name, value)| (name.into(), value.into())).collect()
+}
+
 /// These timers at their least, as a value for `wsrep_provider_options`.
 pub(crate) fn shortened<'a>(names: impl IntoIterator<Item = &'a String>) -> String {
     names.into_iter().map(|name| format!("{name}={}", LEAST.0)).collect::<Vec<_>>().join(";")
@@ -51,7 +67,7 @@ pub(crate) fn timers_as_option(timers: &Options) -> String {
 /// A `wsrep_provider_options` value as a SET of the variables that the plugin `wsrep_provider` has in its place.
 pub(crate) fn timers_as_variables(option: &str) -> String {
     let assignment = |timer: &str| {
-        let (name, value) = timer.split_once('=').filter(|(name, _)| TIMERS.contains(name))?;
+        let (name, value) = timer.split_once('=').filter(|(name, _)| TIMERS.contains(name) || *name == CAUSAL)?;
         Some(format!("GLOBAL wsrep_provider_{} = {}", name.replace('.', "_"), seconds(value)?))
     };
     format!("SET {}", option.split(';').filter_map(assignment).collect::<Vec<_>>().join(", "))
@@ -78,16 +94,15 @@ pub(super) fn is_off(value: &str) -> bool {
     ["no", "false", "off", "0"].contains(&value.to_lowercase().as_str())
 }
 
-/// Reads the provider's way to write times: `PT0.1S`, `PT1S`, `PT1M`.
-fn seconds(text: &str) -> Option<f64> {
-    let bare = text.strip_prefix("PT")?;
-    let (number, factor) = match bare.chars().last()? {
-        'S' => (&bare[..bare.len() - 1], 1.0),
-        'M' => (&bare[..bare.len() - 1], 60.0),
-        'H' => (&bare[..bare.len() - 1], 3600.0),
-        _ => return None,
+/// Reads the provider's way to write times: `PT0.1S`, `PT1M30S`, `P1D`, or plain seconds.
+pub(super) fn seconds(text: &str) -> Option<f64> {
+    let Some(period) = text.strip_prefix('P') else { return text.parse().ok() };
+    let part = |part: &str| {
+        let units = [('S', 1.0), ('M', 60.0), ('H', 3600.0), ('D', 86_400.0)];
+        let part = part.trim_start_matches('T');
+        units.into_iter().find_map(|(unit, factor)| Some(part.strip_suffix(unit)?.parse::<f64>().ok()? * factor))
     };
-    Some(number.parse::<f64>().ok()? * factor)
+    period.split_inclusive(['D', 'H', 'M', 'S']).map(part).sum()
 }
 
 #[cfg(test)]
@@ -107,6 +122,10 @@ mod tests {
         let slow = slow_timers(&own);
         assert_eq!(timers_as_option(&slow), "evs.join_retrans_period=PT1S");
         assert_eq!(shortened(slow.keys()), "evs.join_retrans_period=PT0.1S");
+        assert_eq!(
+            timers_as_option(&timers_of_files(&options(&[("evs.keepalive_period", "PT3S")]))),
+            "evs.causal_keepalive_period=PT3S;evs.join_retrans_period=PT1S;evs.keepalive_period=PT3S"
+        );
         assert!(!evicts(&own));
         assert!(evicts(&options(&[("evs.auto_evict", "3")])));
         // What cannot be read is left alone.

@@ -1,5 +1,7 @@
 //! Upgrades on real hosts, without any command in `[upgrade]`. `tests/bench/hosts` runs them.
 
+mod patch_day;
+
 use std::io::{BufRead, BufReader};
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
@@ -15,6 +17,9 @@ use crate::support::{Ran, program, schema_with, trial};
 
 pub fn tests() -> Vec<Trial> {
     let tests = [
+        trial("hosts::patch_day::in_one_command", patch_day::in_one_command),
+        trial("hosts::patch_day::killed_during_each_reboot", patch_day::killed_during_each_reboot),
+        trial("hosts::patch_day::back_from_kept_packages", patch_day::back_from_kept_packages),
         trial("hosts::up_and_back", up_and_back),
         trial("hosts::faults_stop_it_while_all_serve", faults_stop_it_while_all_serve),
         trial("hosts::from_numbered_packages", from_numbered_packages),
@@ -42,15 +47,20 @@ impl Drop for Hosts {
 impl Hosts {
     /// The hosts, with an application that writes through the load balancer.
     async fn up() -> Result<(Self, Workload), Error> {
+        let profile = Profile { clients: 6, ..Profile::default() };
+        let hosts = Self::idle(&profile).await?;
+        let clients = Workload::start(hosts.login("127.0.0.1"), profile).unwrap();
+        Ok((hosts, clients))
+    }
+
+    async fn idle(profile: &Profile) -> Result<Self, Error> {
         let hosts = Self(PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join("hosts"));
         assert!(Command::new(SCRIPT).arg("up").arg(&hosts.0).status().unwrap().success());
-        let profile = Profile { clients: 6, ..Profile::default() };
         let mut first = Conn::new(hosts.login("10.49.0.11")).await?;
         first.query_drop(definitions(&profile.database, profile.clients).join("; ")).await?;
         first.disconnect().await?;
         hosts.schema(&["verify"]).expect_code(0);
-        let clients = Workload::start(hosts.login("127.0.0.1"), profile).unwrap();
-        Ok((hosts, clients))
+        Ok(hosts)
     }
 
     fn login(&self, host: &str) -> Opts {

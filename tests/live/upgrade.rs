@@ -1,6 +1,7 @@
 //! Rolling upgrades of real servers: from one release to the next and back, under load, and with everything going wrong
 //! on the way.
 
+mod one_node;
 mod restart;
 
 use std::io::{BufRead, BufReader, Read, Write};
@@ -40,6 +41,14 @@ const SETTLE: Duration = Duration::from_secs(3);
 pub fn tests() -> Vec<Trial> {
     vec![
         trial("upgrade::a_restart_stops_at_a_failed_start_and_is_resumed", restart::stops_and_is_resumed),
+        trial("upgrade::one_node::its_restart_is_foreseen", one_node::its_restart_is_foreseen),
+        trial(
+            "upgrade::one_node::a_cluster_of_its_own_gets_no_clients",
+            one_node::a_cluster_of_its_own_gets_no_clients,
+        ),
+        trial("upgrade::one_node::only_a_change_that_was_not_shown_stops_it", || {
+            with_two(one_node::only_a_change_that_was_not_shown_stops_it)
+        }),
         trial("upgrade::under_load_and_back", || with_two(under_load_and_back)),
         trial("upgrade::faults_leave_the_others_in_service", || with_two(faults_leave_the_others_in_service)),
         trial("upgrade::killed_at_every_step", || with_two(killed_at_every_step)),
@@ -403,6 +412,7 @@ async fn faults_leave_the_others_in_service() -> Result<(), Error> {
     let stopped = site.schema(&["upgrade", "resume", "--format", "ndjson"]).expect_code(6);
     assert!(stopped.stderr.contains("innodb_fast_shutdown of n2 is 2"), "{}", stopped.stderr);
     assert_ends(&stopped, "stopped");
+    assert_eq!(of_kind(&events(&stopped), "drain_started")[0]["node"], "n1", "it started while in rotation");
     site.sandbox.haproxy().unwrap().wait_up(site.sandbox.nodes(), PATIENCE).await.unwrap();
     assert_eq!(site.remembered("n2").await, Value::Null);
     n2.execute("set global innodb_fast_shutdown = 1").await?;

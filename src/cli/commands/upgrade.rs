@@ -28,7 +28,8 @@ use crate::upgrade::{UpgradePlan, VerdictWord, human};
 #[command(after_help = "Examples:
   schema upgrade plan --to 10.11.19
   schema upgrade run --to 10.11.19 --watch 10m
-  schema upgrade run --restart
+  schema upgrade run --provider --reboot
+  schema upgrade run --restart --only db2
   schema upgrade resume
   schema upgrade run --rollback")]
 pub(crate) struct Args {
@@ -57,6 +58,15 @@ struct Destination {
     /// Install nothing: restart each node, as after a change of its configuration, and show which variables have changed.
     #[arg(long, conflicts_with_all = ["to", "rollback"])]
     restart: bool,
+    /// Also upgrade Galera's package, to the newest release that every host is offered.
+    #[arg(long, conflicts_with = "rollback")]
+    provider: bool,
+    /// Reboot each host while its server is stopped. With --restart, no server is installed.
+    #[arg(long)]
+    reboot: bool,
+    /// Restart or reboot this node alone, and install nothing.
+    #[arg(long, value_name = "NODE", conflicts_with_all = ["to", "rollback", "provider"])]
+    only: Option<String>,
     /// Take responsibility for a check that refuses; repeat it for several.
     #[arg(long, value_name = "CODE")]
     accept: Vec<String>,
@@ -112,6 +122,9 @@ struct Run {
 /// Goes on with an upgrade that is paused, or stopped half-way.
 #[derive(Debug, clap::Args)]
 struct Resume {
+    /// Take responsibility for what has stopped the run; its message names the code.
+    #[arg(long, value_name = "CODE")]
+    accept: Vec<String>,
     #[command(flatten)]
     window: IgnoreWindow,
     #[command(flatten)]
@@ -136,9 +149,9 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
                 detach::start().await
             }
             Action::Run(Run { destination, run }) => {
-                upgrade(Some(destination), run, IgnoreWindow::default(), global).await
+                upgrade(Some(destination), run, IgnoreWindow::default(), Vec::new(), global).await
             }
-            Action::Resume(Resume { run, window }) => upgrade(None, run, window, global).await,
+            Action::Resume(Resume { run, window, accept }) => upgrade(None, run, window, accept, global).await,
             Action::Status(status) => show_status(status, global).await,
         }
     })
@@ -181,6 +194,7 @@ async fn upgrade(
     destination: Option<Destination>,
     args: RunArgs,
     window: IgnoreWindow,
+    accept: Vec<String>,
     global: &Global,
 ) -> Result<ExitCode, Failure> {
     let metrics = args.metrics.start(global)?;
@@ -211,7 +225,7 @@ async fn upgrade(
             }
             None => {
                 let agree = |run: &str, cluster: &str| args.consent.get_for(run, cluster, "Go on with this upgrade");
-                upgrader.resume(&options, &mut view, agree).await
+                upgrader.resume(&Options { accept, ..options }, &mut view, agree).await
             }
         }
     }
@@ -248,7 +262,10 @@ impl Destination {
         Options {
             to: self.to,
             rollback: self.rollback,
-            restart: self.restart,
+            restart: self.restart || self.reboot && self.only.is_some(),
+            provider: self.provider,
+            reboot: self.reboot,
+            only: self.only,
             accept: self.accept,
             pacing: self.pacing.over(options.pacing.clone()),
             ..options

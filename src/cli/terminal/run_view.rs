@@ -36,6 +36,7 @@ pub(crate) struct RunView {
     recorder: Recorder,
     format: RunFormat,
     quiet: bool,
+    verbose: bool,
     style: Style,
     live: Option<Live>,
     /// The lines that stay on the terminal when the picture goes.
@@ -76,6 +77,7 @@ impl RunView {
             recorder: global.recorder.clone(),
             format,
             quiet,
+            verbose: global.verbose > 0,
             style,
             live,
             kept,
@@ -110,9 +112,15 @@ impl RunView {
 
     /// An event for people: a line, unless the picture shows it.
     fn show(&mut self, event: &Stamped) {
+        let is_output = matches!(event.event, Event::Upgrade { event: UpgradeEvent::Output { .. }, .. });
+        if is_output && !self.verbose {
+            return;
+        }
         // The end has a table of where it stands.
         match show(event, self.style).filter(|_| !self.quiet && !matches!(event.event, Event::Standing(_))) {
-            Some(Line::Log(text)) if self.live.is_some() && self.keeps(&event.event) => self.kept.push(text),
+            Some(Line::Log(text)) if self.live.is_some() && (is_output || self.keeps(&event.event)) => {
+                self.kept.push(text)
+            }
             _ if self.live.is_some() => {}
             // What goes on needs a line now and then, to show that it does.
             Some(Line::Progress(_)) if event.at - self.printed < QUIET => {}

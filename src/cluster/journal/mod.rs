@@ -27,7 +27,7 @@ pub(crate) use requests::Heard;
 
 use super::connect::OWN_DATABASE;
 use super::lease::{Holder, LeaseRow};
-use super::{ClusterError, Connector, Node, Rows, Session, quote_name, quote_text};
+use super::{ClusterError, Connector, Members, Node, Rows, Seat, Session, quote_name, quote_text};
 use crate::retry::{Backoff, retry};
 use crate::run::{RunKind, RunState};
 use crate::server_error;
@@ -252,7 +252,9 @@ impl Journal {
         };
         session.send_ahead(&[crate::wsrep_status::QUERY, READ_ONLY]).await?;
         let status = session.wsrep_status().await?;
-        if !status.is_synced() || !status.is_ready() {
+        // A node that has become a cluster of its own has a journal of its own, too.
+        let is_alone = status.number("wsrep_cluster_size") == 1 && self.connector.nodes().len() > 1;
+        if !status.is_synced() || !status.is_ready() || is_alone && self.is_outvoted(node).await {
             session.close().await;
             return Ok(None);
         }
@@ -262,6 +264,22 @@ impl Journal {
             session.query_all("SET SESSION wsrep_sync_wait = 1; SELECT 1; SET SESSION wsrep_sync_wait = 0").await?;
         }
         Ok(Some((session, read_only)))
+    }
+
+    async fn is_outvoted(&self, node: &Node) -> bool {
+        let mut seats = Vec::new();
+        for other in self.connector.nodes() {
+            seats.push(self.seat_of(other).await);
+        }
+        !Members::of(self.connector.nodes(), seats).has(&node.name)
+    }
+
+    /// `Members::read` takes a closure, whose future cannot be sent to the journal's task.
+    async fn seat_of(&self, node: &Node) -> Result<Option<Seat>, ClusterError> {
+        let mut session = self.connector.observer(node).await?;
+        let seat = Seat::read(&mut session).await;
+        session.close().await;
+        seat
     }
 
     /// After an error that another node may not give: one that has lost its cluster, is read-only, or has a full disk.

@@ -407,6 +407,7 @@ impl Source<'_> {
             install: upgrade.install,
             configure: upgrade.configure.unwrap_or(default.configure),
             check_config: upgrade.check_config.unwrap_or(default.check_config),
+            reboot: upgrade.reboot,
             offered: upgrade.offered.unwrap_or(default.offered),
             log: upgrade.log.unwrap_or(default.log),
             backup: upgrade.backup.unwrap_or(default.backup),

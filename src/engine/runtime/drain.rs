@@ -10,7 +10,7 @@ use super::active_run::ActiveRun;
 use super::node_state::{provider, set_desync};
 use super::process_list::{ProcessList, Unlisted};
 use crate::balancer::{Emptied, Error, FleetSaved, Progress, Rules, Trouble, Watch};
-use crate::cluster::{ClusterError, Connector, Session};
+use crate::cluster::{ClusterError, Connector, Members, Session};
 use crate::event::Event;
 use crate::failure::sentence;
 use crate::plan::Policy;
@@ -102,8 +102,13 @@ pub(crate) async fn keep_drained(run: &mut ActiveRun<'_>, saved: &mut FleetSaved
 pub(crate) struct Ready(());
 
 /// Why a node must not have clients now; `None` when it may.
-async fn unfit(session: &mut Session) -> Result<Option<&'static str>, ClusterError> {
-    let now = provider(session).await?;
+async fn unfit(connector: &Connector, name: &str) -> Result<Option<&'static str>, ClusterError> {
+    let now = connector.observe(connector.node(name)?, provider).await?;
+    // A node that sees most of the others need not wait for the answer of one that hangs.
+    let sees_most = 2 * now.cluster_size > connector.nodes().len() as u64;
+    if now.primary && !sees_most && Members::read(connector).await.is_apart(name) {
+        return Ok(Some("it is a cluster of its own, and the other nodes do not count it"));
+    }
     Ok(match (now.primary, now.ready, now.state) {
         (true, true, 4) => None,
         (false, ..) => Some("it has lost the other nodes (wsrep_cluster_status)"),
@@ -121,8 +126,7 @@ pub(crate) async fn wait_until_ready(
 ) -> Result<Ready, String> {
     let deadline = Instant::now() + within;
     loop {
-        let look = async { connector.observe(connector.node(name)?, unfit).await };
-        let why = match look.await {
+        let why = match unfit(connector, name).await {
             Ok(None) => return Ok(Ready(())),
             Ok(Some(why)) => why.to_owned(),
             Err(error) => error.to_string(),

@@ -16,7 +16,7 @@ use crate::config::Settings;
 use crate::failure::Failure;
 use crate::plan::Plan;
 use crate::run::{Life, OpenRun, Record, RunKind, RunPlan, RunState, Standing, State};
-use crate::upgrade::left_open;
+use crate::upgrade::taken_out;
 
 /// The interval for polling the lease's heartbeat.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -226,7 +226,7 @@ fn out_of_service(run: &RunRow, last: &JournalEntry) -> Vec<String> {
             let nodes = run.node_names().into_iter().zip(states);
             nodes.filter(|(_, node)| !node.in_service()).map(|(name, _)| name).collect()
         }
-        RunKind::Upgrade => left_open(&UpgradeRecord::read(run, Some(last)).entries, &run.node_names()),
+        RunKind::Upgrade => taken_out(&UpgradeRecord::read(run, Some(last)).entries, &run.node_names()),
         RunKind::BalancerCheck => last.body["saved"]["node"].as_str().into_iter().map(ToOwned::to_owned).collect(),
         _ => Vec::new(),
     }

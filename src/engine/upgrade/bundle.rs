@@ -1,5 +1,6 @@
 //! Support bundles: JSON files with a node's variables, status, schema fingerprints and error log during an upgrade.
 
+use std::io::Write;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
@@ -23,6 +24,21 @@ impl Bundle {
 
     pub(super) fn dir(&self) -> &Path {
         &self.dir
+    }
+
+    /// Only the owner may read the folder, because an error log can contain row data.
+    fn make_dir(&self) -> std::io::Result<()> {
+        std::fs::DirBuilder::new().recursive(true).mode(0o700).create(&self.dir)
+    }
+
+    pub(super) fn commands_log(&self, node: &str) -> PathBuf {
+        self.dir.join(format!("{node}-commands.log"))
+    }
+
+    /// Appends a line that a command has printed on the node's host.
+    pub(super) fn log(&self, node: &str, line: &str) -> std::io::Result<()> {
+        self.make_dir()?;
+        writeln!(std::fs::File::options().create(true).append(true).open(self.commands_log(node))?, "{line}")
     }
 
     /// Writes what is known of a node. `moment` distinguishes the files of one node: `before`, `after`, `failed`.
@@ -57,12 +73,8 @@ impl Bundle {
             "log": tail.into_iter().rev().collect::<Vec<_>>(),
             "log_unread": log.as_ref().err(),
         });
-        // Only the owner may read the folder, because an error log can contain row data.
-        let written = std::fs::DirBuilder::new()
-            .recursive(true)
-            .mode(0o700)
-            .create(&self.dir)
-            .and_then(|()| std::fs::write(&file, serde_json::to_vec_pretty(&body).unwrap_or_default()));
+        let written =
+            self.make_dir().and_then(|()| std::fs::write(&file, serde_json::to_vec_pretty(&body).unwrap_or_default()));
         written.map_err(|error| format!("{} could not be written: {error}", file.display()))?;
         Ok(file)
     }

@@ -5,19 +5,21 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use super::runner::{BALANCERS, Runner};
+use super::runner::Runner;
 use super::steps::StepNote;
 use crate::balancer::{FleetSaved, Trouble};
 use crate::engine::runtime::drain;
 use crate::event::UpgradeEvent;
 use crate::failure::sentence;
 use crate::plan::AfterDrainTimeout;
-use crate::upgrade::StepResult;
+use crate::upgrade::{BALANCERS, StepResult};
 
 /// How long a balancer may be unreachable, as during a reload or restart.
 const UNSEEN: Duration = Duration::from_secs(10);
 /// The retry interval for an unreachable balancer.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// The key of the journal note with the balancer state that a node was given back.
+const ADMITTED: &str = "admitted";
 
 impl Runner<'_> {
     /// Drains the node in all balancers, and waits for its sessions to end.
@@ -72,6 +74,29 @@ impl Runner<'_> {
         Ok(String::new())
     }
 
+    /// Drains a node that must get no more clients, without waiting for those that it has.
+    pub(super) async fn drain_at_once(&mut self, name: &str) -> Result<(), String> {
+        if self.run.fleet.labels().next().is_none() {
+            return Ok(());
+        }
+        let saved = match self.saved(name).or_else(|| self.noted(name, ADMITTED)) {
+            Some(saved) => saved,
+            None => self.run.fleet.remember(name).await.map_err(|error| error.to_string())?,
+        };
+        self.keep_snapshot(name, &saved).await?;
+        drain::drain(&self.run, &saved).await.map_err(|error| error.to_string())
+    }
+
+    /// A node that has crashed after its return would get clients as soon as it starts, whether or not it has joined.
+    pub(super) async fn drain_again(&mut self, name: &str) {
+        if self.saved(name).is_none()
+            && self.noted::<Value>(name, ADMITTED).is_some()
+            && let Err(why) = self.drain_at_once(name).await
+        {
+            self.hint(name, format!("It could not be drained again: {why}"));
+        }
+    }
+
     /// Checks the drain, and sets it again if a balancer's reload or restart has lost it: clients would reach an unverified
     /// server. `answers` says whether the node's server is up.
     pub(super) async fn hold_drain(&mut self, name: &str, answers: bool) -> Result<(), String> {
@@ -118,6 +143,7 @@ impl Runner<'_> {
         match self.snapshot(name).await? {
             Some(saved) => {
                 drain::put_back(&mut self.run, &saved).await.map_err(|error| error.to_string())?;
+                self.remember(name, ADMITTED, json!(saved)).await?;
                 self.forget(name).await;
             }
             None => {

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use tokio::time::sleep;
 
 use super::runner::Runner;
+use super::steps::ERROR_LOG;
 use crate::cluster::facts::glance_all;
 use crate::event::UpgradeEvent;
 use crate::plan::check::faults;
@@ -64,10 +65,16 @@ impl Runner<'_> {
                 }
             };
             let bad: Vec<_> = read_log(&log).bad.into_iter().filter(|bad| bad.severity == Severity::Stop).collect();
-            if let Some(line) = bad.first() {
-                let reason = format!("The error log of {} says: {} ({}).", node.name, line.meaning, line.line);
+            if let Some(line) = bad.first()
+                && !self.plan.accepts(ERROR_LOG)
+            {
+                let reason = format!(
+                    "The error log of {} says: {} ({}). If that is settled, resume with `--accept {ERROR_LOG}`.",
+                    node.name, line.meaning, line.line
+                );
                 return StepResult::Failed { reason, serving: true };
             }
+            unread.extend(bad.first().map(|line| format!("the log of {} says that {}", node.name, line.meaning)));
         }
         let all = self.connector.nodes().len();
         if unread.is_empty() {

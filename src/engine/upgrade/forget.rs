@@ -1,5 +1,7 @@
 //! The way out of an upgrade that cannot go on: a person has brought the nodes back by hand, and the run is closed.
 
+use std::collections::BTreeMap;
+
 use super::timers::TIMERS;
 use crate::balancer::Fleet;
 use crate::cluster::Connector;
@@ -11,7 +13,7 @@ use crate::failure::Failure;
 use crate::plan::check::faults;
 use crate::plan::facts::NodeObservation;
 use crate::run::RunKind;
-use crate::upgrade::{Entry, UpgradePlan, note, slow_timers, timers_as_option};
+use crate::upgrade::{Entry, UpgradePlan, is_shortened, note, timers_as_option};
 
 /// Closes the open upgrade: every node must be a healthy member, in rotation, with its own timers. Which version each
 /// runs does not matter. Changes nothing but the journal. `None` when no upgrade is open; otherwise the run's id.
@@ -50,9 +52,9 @@ async fn wrong(
             Ok(_) => return Some(format!("Node {} is out of rotation.", node.node)),
             Err(error) => return Some(error.to_string()),
         }
-        let own = note(record, &node.node, TIMERS);
-        let now = node.facts.as_ref().ok().map(|facts| slow_timers(&facts.provider_options));
-        if let Some(own) = own.filter(|own| now.as_ref() != Some(own)) {
+        let own: BTreeMap<String, String> = note(record, &node.node, TIMERS).unwrap_or_default();
+        let mut now = node.facts.iter().flat_map(|facts| &facts.provider_options);
+        if now.any(|(name, value)| own.contains_key(name) && is_shortened(name, value)) {
             return Some(format!(
                 "Node {} still has the run's group communication timers: SET GLOBAL wsrep_provider_options='{}' ends that.",
                 node.node,

@@ -1,5 +1,6 @@
 #!/bin/sh
-# What an upgrade does on a host where [upgrade] has no command for it. Runs as root: host.sh ACTION [ARGUMENT...]
+# What an upgrade does on a host where [upgrade] has no command for it. Runs as root: host.sh [provider] ACTION [ARGUMENT...]
+# After `provider`, the actions `prepare`, `keep` and `install` mean Galera's package instead of the server's.
 # Every action may run twice. Only a package whose successor has another name is ever removed. Status 3 means "not checked".
 set -eu
 export LC_ALL=C DEBIAN_FRONTEND=noninteractive NEEDRESTART_MODE=l PATH="$PATH:/usr/sbin:/sbin"
@@ -28,9 +29,11 @@ to_its_end() {
   return $status
 }
 
-apt_versions() { apt-cache madison "${1-mariadb-server}" | awk '/Packages$/ { print $3 }'; }
-dnf_versions() { dnf -q repoquery --qf '%{version}-%{release}\n' "$(rpm_server)"; }
-zypper_versions() { zypper -n -q search -s -x "$(rpm_server)" | awk -F'|' '$3 ~ /package/ { gsub(/ /, "", $4); print $4 }'; }
+# The package whose versions are meant, where that is not the server's.
+subject=
+apt_versions() { apt-cache madison "${1-${subject:-mariadb-server}}" | awk '/Packages$/ { print $3 }'; }
+dnf_versions() { dnf -q repoquery --qf '%{version}-%{release}\n' "${subject:-$(rpm_server)}"; }
+zypper_versions() { zypper -n -q search -s -x "${subject:-$(rpm_server)}" | awk -F'|' '$3 ~ /package/ { gsub(/ /, "", $4); print $4 }'; }
 none_versions() { fail 'The host has no apt, dnf or zypper. Give [upgrade] an install command'; }
 
 # The package manager's spelling of a version such as 10.11.19. An Enterprise release, which the server calls 11.8.5-2,
@@ -58,6 +61,7 @@ apt_offered() { apt-cache pkgnames mariadb- | while read -r name; do if apt_offe
 # NAME=VERSION of all that is built from the server's source and has not that version yet. One left behind would be removed,
 # and without mariadb-backup a node cannot rejoin. The provider has a source of its own, and stays.
 apt_wanted() {
+  if [ -n "$subject" ]; then echo "$subject=$full" && return; fi
   series=$(echo "${full#*:}" | cut -d. -f1,2)
   {
     dpkg-query -Wf '${source:Package} ${binary:Package} ${Version} ${db:Status-Status}\n' |
@@ -76,7 +80,7 @@ apt_wanted() {
 # Configuration files that the site has edited stay as they are.
 apt_get() {
   # shellcheck disable=SC2086
-  apt-get -q -y --no-install-recommends --allow-downgrades --allow-change-held-packages \
+  apt-get -q -y --no-install-recommends --allow-downgrades --allow-change-held-packages -o Dpkg::Use-Pty=0 \
     -o Dpkg::Options::=--force-confdef -o Dpkg::Options::=--force-confold "$@" install $wanted
 }
 
@@ -111,6 +115,7 @@ apt_put_back() {
 }
 
 apt_install() {
+  (full_version "$1") > /dev/null 2>&1 || apt-get -qq update || true
   full=$(full_version "$1")
   held=$(apt-mark showhold)
   trap apt_put_back EXIT
@@ -145,7 +150,10 @@ dnf_offered() { dnf -q repoquery --qf '%{name} %{version}-%{release}\n' '[Mm]ari
 zypper_offered() { zypper -n -q search -s mariadb | tr -d ' ' | awk -F'|' -v full="$full" '$3 == "package" && $4 == full { print $2 }'; }
 
 # A package that is no longer built, such as MariaDB-compat, stays.
-rpm_wanted() { { rpm_installed; noted; } | sort -u | grep -xF "$("${manager}_offered")" | sed "s/\$/$joiner$full/"; }
+rpm_wanted() {
+  if [ -n "$subject" ]; then echo "$subject$joiner$full" && return; fi
+  { rpm_installed; noted; } | sort -u | grep -xF "$("${manager}_offered")" | sed "s/\$/$joiner$full/"
+}
 
 dnf_files() { dnf -q repoquery --list "$1"; }
 zypper_files() {
@@ -169,6 +177,64 @@ dnf_install() { full=$(full_version "$1") && dnf_do; }
 zypper_prepare() { full=$(full_version "$1") && zypper_do --dry-run && zypper_do --download-only; }
 zypper_install() { full=$(full_version "$1") && zypper_do; }
 none_prepare() { none_versions; }
+
+provider_package() {
+  if [ $manager = apt ]; then dpkg-query -Wf '${Package} ${db:Status-Status}\n'; else rpm -qa --qf '%{NAME}\n'; fi |
+    awk '$1 ~ /^galera(-enterprise)?(-4)?$/ && $2 != "config-files" && $2 != "not-installed" { print $1; found = 1 } END { exit !found }'
+}
+
+# A plan changes nothing, so apt fetches into a copy of its lists. Its status is 0 even if a source does not answer.
+apt_refresh() {
+  make_scratch
+  cp -a /var/lib/apt/lists "$scratch"
+  { cat "${APT_CONFIG:-/dev/null}"; echo "Dir::State::Lists \"$scratch/lists\"; Dir::Cache \"$scratch\";"; } > "$scratch/apt.conf"
+  export APT_CONFIG="$scratch/apt.conf"
+  said=$(timeout 90 apt-get -qq update 2>&1) && ! echo "$said" | grep -qE '^W: (Failed|Some index)'
+}
+dnf_refresh() { timeout 90 dnf -q --refresh '--setopt=*.skip_if_unavailable=0' makecache; }
+zypper_refresh() { timeout 90 zypper -n -q refresh; }
+none_refresh() { :; }
+
+versions() {
+  if [ "${1-}" = fresh ]; then "${manager}_refresh" >&2 || echo lists=old; fi
+  "${manager}_versions"
+  if [ $manager = apt ]; then echo keeps=yes; fi
+  if subject=$(provider_package); then "${manager}_versions" | sed 's/^\([0-9]*:\)\{0,1\}/provider=/'; fi
+}
+
+# An archive may drop a release at any time. So the installed packages of version $1 are kept, as an archive on the host.
+keep() {
+  [ $manager = apt ] || exit 3
+  packages=$(dpkg-query -Wf '${source:Package} ${binary:Package} ${Version} ${db:Status-Status}\n' | awk -v only="$subject" '
+    $4 == "installed" && (only ? $2 == only : $1 ~ /^mariadb(-[0-9.]+|-enterprise)?$/) { print $2 "=" $3 }' | grep "[=:]$1[-+.]") || return 0
+  folder=$notes/kept/${subject:-server}
+  if [ "$(cat "$folder/list" 2> /dev/null)" = "$packages" ]; then return; fi
+  make_scratch
+  cd "$scratch"
+  echo "$packages" | tee list | xargs apt-get -qq -o APT::Sandbox::User=root download
+  for deb in *.deb; do
+    name=$(echo "$deb" | tr % _)
+    [ "$name" = "$deb" ] || mv "$deb" "$name"
+    dpkg-deb -f "$name"
+    printf 'Filename: ./%s\nSize: %s\nSHA256: %s\n\n' "$name" "$(stat -c %s "$name")" "$(sha256sum < "$name" | cut -d' ' -f1)"
+  done > Packages
+  mkdir -p $notes/kept
+  rm -rf "$folder"
+  mv "$scratch" "$folder"
+}
+
+# Makes the kept packages a source for this script alone.
+use_kept() {
+  [ -d $notes/kept ] || return 0
+  sources=$(mktemp -p $notes)
+  {
+    cat /etc/apt/sources.list 2> /dev/null || true
+    for folder in "$notes"/kept/*; do if [ -e "$folder/Packages" ]; then printf '\ndeb [trusted=yes] copy:%s ./\n' "$folder"; fi; done
+  } > "$sources"
+  mv "$sources" $notes/sources.list
+  export APT_CONFIG=$notes/apt.conf
+  [ -s $APT_CONFIG ] || echo "Dir::Etc::SourceList \"$notes/sources.list\";" > $APT_CONFIG
+}
 
 # A bad value is logged, and the status is 0 all the same.
 read_options() {
@@ -277,33 +343,64 @@ provider_options() { my_print_defaults --mysqld | sed -nE 's/^--(loose[-_])?wsre
 
 service_do() { if [ -d /run/systemd/system ]; then systemctl "$1" mariadb; else service mariadb "$1"; fi; }
 
+refuse_to_bootstrap() {
+  if my_print_defaults --mysqld | grep -E '^--(loose.)?wsrep.cluster.address=' | tail -n 1 | grep -qE '=gcomm:// *(\?|$)'; then
+    fail 'With wsrep_cluster_address = gcomm:// the node would found a cluster of its own. List the other nodes there'
+  fi
+}
+
+with_join_options() { echo "MYSQLD_OPTS=--wsrep-provider-options=$(provider_options | sed 's/;*$/;/; s/^;//')$1"; }
+
+# An enabled unit starts with its host. These files give that one start its options, and the unit removes them.
+boot_options=$notes/next-start
+boot_drop_in=/etc/systemd/system/mariadb.service.d/00-galera-schema.conf
+before_reboot() {
+  if [ -z "$1" ] || ! systemctl -q is-enabled mariadb 2> /dev/null; then return; fi
+  if systemctl show -p Environment mariadb | grep -qs MYSQLD_OPTS - /etc/default/mariadb /etc/default/mysql /etc/sysconfig/mysql; then return; fi
+  mkdir -p $notes "${boot_drop_in%/*}"
+  with_join_options "$1" > $boot_options
+  remove="-+/bin/rm -f $boot_options $boot_drop_in"
+  printf '[Service]\nEnvironmentFile=-%s\nExecStartPost=%s\nExecStopPost=%s\n' $boot_options "$remove" "$remove" > $boot_drop_in
+}
+
 # The options are for this start only.
 start() {
+  refuse_to_bootstrap
   if [ -n "$1" ] && [ -d /run/systemd/system ] && ! systemctl show-environment | grep '^MYSQLD_OPTS=' | grep -qvF "$1"; then
     trap 'systemctl unset-environment MYSQLD_OPTS' EXIT
-    systemctl set-environment MYSQLD_OPTS="--wsrep-provider-options=$(provider_options | sed 's/;*$/;/; s/^;//')$1"
+    systemctl set-environment "$(with_join_options "$1")"
   fi
   service_do start
+  rm -f $boot_options $boot_drop_in
+  if systemctl show -p DropInPaths mariadb 2> /dev/null | grep -qF $boot_drop_in; then systemctl daemon-reload; fi
 }
 
 upgrade_tables() {
   # Debian's unit has begun the same in the background.
-  while pgrep -x 'mariadb-upgrade|mysql_upgrade' > /dev/null; do sleep 1; done
+  while grep -qsxE 'mariadb-upgrade|mysql_upgrade' /proc/[0-9]*/comm; do sleep 1; done
   mariadb-upgrade --skip-write-binlog
 }
 
+if [ "$1" = provider ]; then
+  subject=$(provider_package) || fail 'No package of Galera is installed'
+  shift
+fi
 action=$1
 shift
+case $action in versions | prepare | prove | try_new | install) use_kept ;; esac
 case $action in
-  versions) "${manager}_versions" ;;
+  versions) versions "$@" ;;
+  keep) keep "$@" ;;
   prepare) "${manager}_prepare" "$@" ;;
   prove) prove "$@" ;;
   try_login) mariadb -e 'DO 0' ;;
   try_new) try_new "$@" ;;
   try_installed) try_installed "$@" ;;
   stop) one_at_a_time; service_do stop 9>&- ;;
-  install) one_at_a_time; "${manager}_install" "$@"; rm -f $notes/packages-* ;;
-  check_config) read_options mariadbd ;;
+  install) one_at_a_time; "${manager}_install" "$@"; [ -n "$subject" ] || rm -f $notes/packages-* ;;
+  check_config) read_options mariadbd; refuse_to_bootstrap ;;
+  before_reboot) before_reboot "$@" ;;
+  reboot) one_at_a_time; if [ -d /run/systemd/system ]; then systemctl reboot; else reboot; fi ;;
   start) start "$@" ;;
   upgrade_tables) upgrade_tables ;;
   log) if [ -n "$1" ]; then tail -c 2000000 -- "$1"; else journalctl -u mariadb --no-pager -o cat -n 5000; fi ;;

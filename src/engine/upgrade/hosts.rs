@@ -6,12 +6,19 @@ use std::time::Duration;
 use crate::config::{Address, Node, Settings};
 use crate::failure::Failure;
 use crate::host::{Finished, Output, Shell, Template, Values, quote};
-use crate::upgrade::JOIN_OPTIONS;
+use crate::upgrade::{Boot, JOIN_OPTIONS};
 
 /// The timeout for a host command that only reads.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
 /// The script with the default for each command that is not configured.
 const SCRIPT: &str = include_str!("host.sh");
+/// The script that says what a server's next start will meet.
+const INSPECT: &str = include_str!("inspect.sh");
+/// The timeout for fetching the package lists and reading them.
+const LISTS_TIMEOUT: Duration = Duration::from_secs(150);
+const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
+/// The programs through which clients may reach the cluster.
+const BALANCERS: [&str; 5] = ["haproxy", "proxysql", "maxscale", "keepalived", "glbd"];
 /// How much of an error log is read, in bytes.
 const LOG_BYTES: u64 = 2_000_000;
 
@@ -23,6 +30,7 @@ pub(super) enum Command {
     Install,
     Configure,
     CheckConfig,
+    Reboot,
     Start,
     UpgradeTables,
     Offered,
@@ -53,6 +61,7 @@ impl Hosts {
             (Command::Install, "install", upgrade.install.as_ref()),
             (Command::Configure, "configure", unless_empty(&upgrade.configure)),
             (Command::CheckConfig, "check_config", unless_empty(&upgrade.check_config)),
+            (Command::Reboot, "reboot", upgrade.reboot.as_ref().and_then(unless_empty)),
             (Command::Start, "start", upgrade.start.as_ref()),
             (Command::UpgradeTables, "upgrade_tables", upgrade.upgrade_tables.as_ref()),
             (Command::Offered, "offered", unless_empty(&upgrade.offered)),
@@ -121,14 +130,14 @@ impl Hosts {
     fn template(&self, command: Command) -> Option<Template> {
         let own = || match command {
             Command::Stop => Some(script(&["stop"])),
+            Command::Reboot => Some(script(&["reboot"])),
             Command::Start => Some(script(&["start", self.join_options])),
             Command::UpgradeTables => Some(script(&["upgrade_tables"])),
             _ if !self.uses_packages() => None,
-            Command::Offered => Some(script(&["versions"])),
             Command::Prepare => Some(script(&["prepare", &self.version])),
             Command::Install => Some(script(&["install", &self.version])),
             Command::CheckConfig => Some(script(&["check_config"])),
-            Command::Configure | Command::Log => None,
+            Command::Configure | Command::Offered | Command::Log => None,
         };
         self.commands.get(&command).cloned().or_else(own)
     }
@@ -144,9 +153,49 @@ impl Hosts {
         self.shell.run(&template, self.values(node), limit, see).await
     }
 
-    /// Runs a dry-run action of `host.sh`.
-    pub(super) async fn try_out(&self, node: &str, arguments: &[&str]) -> Finished {
+    /// Runs an action of `host.sh`.
+    pub(super) async fn act(&self, node: &str, arguments: &[&str]) -> Finished {
         self.shell.run(&script(arguments), self.values(node), self.limit, |_| {}).await
+    }
+
+    /// What the package manager has, by its present lists or by `fresh` ones.
+    pub(super) async fn versions(&self, node: &str, fresh: bool) -> Finished {
+        let command = script(&["versions", if fresh { "fresh" } else { "present" }]);
+        self.shell.run(&command, self.values(node), LISTS_TIMEOUT, |_| {}).await
+    }
+
+    /// Runs `inspect.sh`.
+    pub(super) async fn inspect(&self, node: &str, pid_file: &str, datadir: &str, plugins: &str) -> Finished {
+        let unit = if self.is_given(Command::Stop) && self.is_given(Command::Start) { "" } else { "mariadb" };
+        self.query_host(node, as_root_if_allowed(INSPECT, &[pid_file, datadir, plugins, unit])).await
+    }
+
+    /// Makes a stopped server ask for an SST at its next start.
+    pub(super) async fn remove_galera_state(&self, node: &str, folder: &str) -> Finished {
+        self.query_host(node, as_root_if_allowed(r#"cd "$1" && rm -f grastate.dat gvwstate.dat"#, &[folder])).await
+    }
+
+    pub(super) async fn boot(&self, node: &str) -> Result<Boot, String> {
+        let look = format!("sed s/^/boot=/ {BOOT_ID} && cat /proc/[0-9]*/comm 2> /dev/null | sort -u");
+        let finished = self.query_host(node, as_root_if_allowed(&look, &[])).await;
+        let printed = finished.stdout();
+        let Some(id) = printed.lines().find_map(|line| line.strip_prefix("boot=")) else {
+            return Err(format!("The boot id of the host of {node} could not be read: {}.", finished.why()));
+        };
+        let balancers = printed.lines().filter(|name| BALANCERS.contains(name)).map(str::to_owned).collect();
+        let is_ours = std::fs::read_to_string(BOOT_ID).is_ok_and(|ours| ours.trim() == id);
+        Ok(Boot { id: id.to_owned(), is_ours, balancers })
+    }
+
+    /// Runs the reboot command, unless the boot `from` has ended already.
+    pub(super) async fn reboot(&self, node: &str, from: &str) -> Finished {
+        if !self.is_given(Command::Start) {
+            // If this fails, writes only stall for longer when the node joins.
+            self.act(node, &["before_reboot", self.join_options]).await;
+        }
+        let command = self.template(Command::Reboot).map(|it| it.for_shell(self.values(node))).unwrap_or_default();
+        let once = Template::literal(format!("grep -qxF {} {BOOT_ID} || exit 0; {command}", quote(from)));
+        self.shell.run(&once, self.values(node), self.limit, |_| {}).await
     }
 
     /// The end of the node's error log. `log_error` is that variable's value when the server last answered.
@@ -166,7 +215,7 @@ impl Hosts {
         if finished.succeeded() { Ok(finished.stdout()) } else { Err(finished.why()) }
     }
 
-    /// Runs a read-only shell command on a node's host.
+    /// Runs a short shell command on a node's host.
     pub(super) async fn query_host(&self, node: &str, command: String) -> Finished {
         self.shell.run(&Template::literal(command), self.values(node), READ_TIMEOUT, |_| {}).await
     }
@@ -182,6 +231,13 @@ fn script(arguments: &[&str]) -> Template {
     let arguments: Vec<String> = arguments.iter().map(|argument| quote(argument)).collect();
     let as_root = r#"if [ "$(id -u)" = 0 ]; then set --; else set -- sudo -n; fi; exec "$@" sh -c"#;
     Template::literal(format!("{as_root} {} host.sh {}", quote(SCRIPT), arguments.join(" ")))
+}
+
+/// The command that runs a script as root, or else as the login's user: a site with its own commands may allow no more.
+fn as_root_if_allowed(script: &str, arguments: &[&str]) -> String {
+    let arguments: Vec<String> = arguments.iter().map(|argument| quote(argument)).collect();
+    let sudo = r#"set --; if [ "$(id -u)" != 0 ] && sudo -n sh -c : 2> /dev/null; then set -- sudo -n; fi"#;
+    format!(r#"{sudo}; exec "$@" sh -c {} sh {}"#, quote(script), arguments.join(" "))
 }
 
 #[cfg(test)]
@@ -202,16 +258,13 @@ mod tests {
                 hosts.template(command).map_or("-".to_owned(), |template| template.for_shell(hosts.values("n1")));
             text.rsplit(" host.sh ").next().unwrap().to_owned()
         };
-        [Command::Offered, Command::Prepare, Command::Stop, Command::Install, Command::CheckConfig].map(text).into()
+        [Command::Prepare, Command::Stop, Command::Install, Command::CheckConfig].map(text).into()
     }
 
     #[test]
     fn commands_of_the_site_win() {
-        assert_eq!(commands(""), ["versions", "prepare 10.11.19", "stop", "install 10.11.19", "check_config"]);
-        assert_eq!(
-            commands("stop = 'down'\nprepare = 'get'"),
-            ["versions", "get", "down", "install 10.11.19", "check_config"]
-        );
-        assert_eq!(commands("install = 'put {version}'"), ["-", "-", "stop", "put 10.11.19", "-"]);
+        assert_eq!(commands(""), ["prepare 10.11.19", "stop", "install 10.11.19", "check_config"]);
+        assert_eq!(commands("stop = 'down'\nprepare = 'get'"), ["get", "down", "install 10.11.19", "check_config"]);
+        assert_eq!(commands("install = 'put {version}'"), ["-", "stop", "put 10.11.19", "-"]);
     }
 }

@@ -5,8 +5,10 @@ mod drain;
 mod final_watch;
 mod forget;
 mod hosts;
+mod membership;
 mod observe;
 mod prepare;
+mod reboot;
 mod restart;
 mod runner;
 mod schema_fingerprint;
@@ -41,9 +43,11 @@ use crate::plan::check::{Finding, Verdict, faults, sentences};
 use crate::plan::facts::seen_nodes;
 use crate::run::pacing::{self, Pacing};
 use crate::run::{Direction, OpenRun, Outcome, RunKind, RunState};
-use crate::upgrade::{Entry, Machine, Step, Target, UpgradePlan, evicts, left_open, note};
+use crate::upgrade::{
+    BALANCERS, Entry, Machine, Step, Target, UpgradePlan, evicts, left_open, newest_provider, note, provider_to_restore,
+};
 use hosts::Hosts;
-use runner::{BALANCERS, Runner};
+use runner::Runner;
 use survey::Survey;
 
 /// The options of the command line.
@@ -52,6 +56,9 @@ pub struct Options {
     pub to: Option<String>,
     pub rollback: bool,
     pub restart: bool,
+    pub provider: bool,
+    pub reboot: bool,
+    pub only: Option<String>,
     pub accept: Vec<String>,
     /// `--confirm-each`: how the operator is asked.
     pub confirm: Option<Confirm>,
@@ -98,7 +105,7 @@ impl<'a> Upgrader<'a> {
     /// # Errors
     /// When the target is not known (exit 2), or nobody can be asked (exit 4).
     pub async fn plan(&mut self, options: &Options) -> Result<UpgradePlan, Failure> {
-        let survey = self.survey().await;
+        let survey = self.survey(options).await?;
         self.plan_from(&survey, options).await
     }
 
@@ -117,8 +124,17 @@ impl<'a> Upgrader<'a> {
         open_run(&self.connector, self.settings).await
     }
 
-    async fn survey(&mut self) -> Survey {
-        survey::gather(self.settings, &self.connector, &self.fleet, &self.hosts).await
+    async fn survey(&mut self, options: &Options) -> Result<Survey, Failure> {
+        if let Some(only) = &options.only {
+            let names = Vec::from_iter(self.connector.nodes().iter().map(|node| node.name.as_str()));
+            if !options.restart {
+                return Err(Failure::usage("`--only` needs `--restart` or `--reboot`: an upgrade takes every node."));
+            }
+            if !names.contains(&only.as_str()) {
+                return Err(Failure::usage(format!("--only: there is no node `{only}` among {}.", names.join(", "))));
+            }
+        }
+        Ok(Box::pin(survey::gather(self.settings, &self.connector, &self.fleet, &self.hosts, options)).await)
     }
 
     async fn plan_from(&mut self, survey: &Survey, options: &Options) -> Result<UpgradePlan, Failure> {
@@ -126,7 +142,18 @@ impl<'a> Upgrader<'a> {
             let why = sentences(&faults(&survey.nodes, None));
             return Err(Failure::unobservable(format!("No node of the cluster answers. {why}")));
         }
-        let target = target(survey, options)?;
+        let brought_provider =
+            survey.last_upgrade.as_ref().is_some_and(|run| run.plan["target"]["provider"].is_string());
+        let provider = if options.provider {
+            newest_provider(&survey.nodes, &survey.around)
+        } else if options.rollback && brought_provider {
+            provider_to_restore(&survey.nodes, &survey.around)
+        } else {
+            None
+        };
+        let provider = provider.map(|version| version.to_string());
+        let target =
+            Target { provider, reboot: options.reboot, only: options.only.clone(), ..target(survey, options)? };
         let direction = if options.rollback { Direction::Back } else { Direction::Forward };
         let mut around = survey.around.clone();
         let of_another_series =
@@ -137,8 +164,7 @@ impl<'a> Upgrader<'a> {
         }
         if let Some(run) = survey.last_upgrade.as_ref().filter(|run| run.is_open()) {
             around.half_done = left_open(&survey.record, &run.node_names());
-            // A rollback takes over the open run, so that run is no obstacle.
-            if options.rollback {
+            if takes_over(survey, options) {
                 around.open_run = Ok(None);
             }
         }
@@ -155,15 +181,24 @@ impl<'a> Upgrader<'a> {
         sink: &mut dyn Listener,
         agree: impl FnOnce(&UpgradePlan, &[Finding], &str) -> Result<(), Failure>,
     ) -> Result<String, Failure> {
-        let takes_back = |open: &OpenRun| options.rollback && open.kind == RunKind::Upgrade;
-        refuse_open(&self.connector, self.settings, takes_back).await?;
-        let survey = self.survey().await;
+        let may_take_over =
+            |open: &OpenRun| (options.rollback || options.to.is_some()) && open.kind == RunKind::Upgrade;
+        refuse_open(&self.connector, self.settings, may_take_over).await?;
+        let survey = self.survey(options).await?;
+        let open = survey.last_upgrade.as_ref().is_some_and(RunRow::is_open);
+        if open && !takes_over(&survey, options) {
+            refuse_open(&self.connector, self.settings, |_| false).await?;
+        }
         let mut plan = self.plan_from(&survey, options).await?;
         plan.watch_seconds = options.watch.map_or(0, |watch| watch.as_secs());
         plan.settle_seconds = self.settings.upgrade.settle.as_secs_f64();
         refuse(&plan)?;
-        if plan.is_done() {
-            return Ok(format!("Every node already runs {}. Nothing was done.\n", plan.target));
+        if plan.is_done() && !open {
+            let provider = plan.target.provider.as_ref().map_or(String::new(), |it| format!(" with provider {it}"));
+            let is_unchecked = survey.around.wants_newest && self.hosts.is_given(hosts::Command::Offered);
+            let lists =
+                if is_unchecked { " Your `offered` command names it: are its package lists fresh?" } else { "" };
+            return Ok(format!("Every node already runs {}{provider}. Nothing was done.{lists}\n", plan.target));
         }
         let findings = self.pacing(&plan, &options.pacing).await?;
         if let Some(failure) = super::planner::failure(&findings) {
@@ -171,8 +206,7 @@ impl<'a> Upgrader<'a> {
         }
         let pacer = Pacer::new(options.pacing.clone())?;
         agree(&plan, &findings, &self.connector.cluster_name().await)?;
-        let open = survey.last_upgrade.as_ref().is_some_and(RunRow::is_open);
-        let (writer, record) = if options.rollback && open {
+        let (writer, record) = if open {
             let taken = JournalWriter::take_over(&self.connector, self.settings, RunKind::Upgrade).await?;
             let (writer, found) = taken.ok_or_else(|| {
                 Failure::refused("The open upgrade was finished by somebody else meanwhile. Nothing was changed.")
@@ -183,7 +217,13 @@ impl<'a> Upgrader<'a> {
             if let Err(error) = self.balancers_of(&record, &options.gone) {
                 return Err(writer.leave_open(&found.run, error).await);
             }
-            (writer, record.into_iter().filter(|entry| matches!(entry, Entry::Note { .. })).collect())
+            (
+                writer,
+                record
+                    .into_iter()
+                    .filter(|entry| matches!(entry, Entry::Note { key, .. } if key != runner::REBOOT))
+                    .collect(),
+            )
         } else {
             self.balancers_of(&[], &options.gone)?;
             let mut new = NewRun { kind: RunKind::Upgrade, title: plan.title(), plan: json!(plan) };
@@ -222,7 +262,7 @@ impl<'a> Upgrader<'a> {
             Ok(pacer) => pacer,
             Err(failure) => return Err(writer.leave_open(&found.run, failure).await),
         };
-        let Some(plan) = plan else {
+        let Some(mut plan) = plan else {
             return Err(Failure::new(
                 ExitCode::Unknown,
                 format!(
@@ -231,8 +271,10 @@ impl<'a> Upgrader<'a> {
                 ),
             ));
         };
-        let order: Vec<String> = plan.nodes.iter().map(|node| node.name.clone()).collect();
-        let seen = runner::observed(&self.connector, &plan.target).await;
+        plan.accepted.extend(options.accept.iter().cloned());
+        let order =
+            Vec::from_iter(plan.nodes.iter().map(|node| node.name.clone()).filter(|it| plan.target.includes(it)));
+        let seen = runner::observed(&self.connector, &self.hosts, &plan.target, &record).await;
         let machine = Machine::resume(plan.turns(), &order, &record, &seen, true);
         self.drive(writer, plan, record, (machine, pacer), options, sink).await
     }
@@ -267,6 +309,12 @@ impl<'a> Upgrader<'a> {
     }
 }
 
+/// Whether the command gives an open upgrade another target. That is also the way out of a rollback that cannot end.
+fn takes_over(survey: &Survey, options: &Options) -> bool {
+    let asked = options.to.as_deref().and_then(|to| Target::parse(to).ok());
+    options.rollback || asked.zip(survey.last_plan.as_ref()).is_some_and(|(to, plan)| to.version != plan.target.version)
+}
+
 fn target(survey: &Survey, options: &Options) -> Result<Target, Failure> {
     if options.restart {
         let mut versions = seen_nodes(&survey.nodes).map(|(_, facts)| facts.version);
@@ -292,7 +340,8 @@ fn target(survey: &Survey, options: &Options) -> Result<Target, Failure> {
             survey.last_upgrade.as_ref().and_then(|run| serde_json::from_value(run.plan.clone()).ok());
         let before = plan.filter(|plan| plan.direction == Direction::Forward).and_then(|plan| {
             let versions = plan.nodes.iter().filter_map(|node| node.version.as_deref()?.parse().ok());
-            versions.filter(|version: &crate::sql::ServerVersion| *version != plan.target.version).min()
+            let older = versions.filter(|version: &crate::sql::ServerVersion| *version != plan.target.version).min();
+            older.or(plan.target.provider.is_some().then_some(plan.target.version))
         });
         let Some(before) = before else {
             return Err(Failure::usage("The journal does not say which version there was before. Name it with --to."));
@@ -305,6 +354,11 @@ fn target(survey: &Survey, options: &Options) -> Result<Target, Failure> {
         present.and_then(|(major, minor)| Target::of_series(&format!("{major}.{minor}"), &survey.around.available));
     if let Some(newest) = newest.filter(|newest| !newest.is_series()) {
         return Ok(newest);
+    }
+    if let Some((node, trouble)) = survey.around.host_trouble.first_key_value() {
+        return Err(Failure::unobservable(format!(
+            "It is unknown which version the packages offer. {node}: {trouble}"
+        )));
     }
     let mut offered: Vec<&String> = survey.around.offered.values().collect();
     offered.sort_unstable();
@@ -323,10 +377,14 @@ pub fn refuse(plan: &UpgradePlan) -> Result<(), Failure> {
         Verdict::Failed => ExitCode::Refused,
         Verdict::Unseen => ExitCode::Unobservable,
     };
-    let mut failure = Failure::new(code, "The upgrade was not begun, and nothing was changed:");
+    let mut failure = Failure::new(code, format!("The {} was not begun, and nothing was changed:", plan.noun()));
     for check in plan.obstacles() {
         let accept = if check.acceptable { format!(" (--accept {})", check.code) } else { String::new() };
         failure = failure.hint(format!("{}: {}{accept}", check.code, check.text));
+    }
+    if plan.obstacles().any(|check| check.code == crate::upgrade::READ_ONLY_CHANGES) {
+        let all = plan.checks.iter().filter(|check| check.code == crate::upgrade::SETTINGS_CHANGE);
+        failure = all.map(|check| check.text.clone()).fold(failure, Failure::hint);
     }
     Err(failure.next("schema upgrade plan"))
 }

@@ -3,12 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use super::hosts::Hosts;
 use crate::cluster::{ClusterError, Connector, Node, Session, quote_text};
 use crate::ddl::knowledge::newly_reserved;
 use crate::plan::facts::{NodeObservation, seen_node};
 use crate::quirk::Quirk;
 use crate::sql::ServerVersion;
-use crate::upgrade::Inventory;
+use crate::upgrade::{Inventory, NextStart, Protocols, Variable};
 use crate::verify::SYSTEM_DATABASES;
 
 /// Computes each node's rates from its counters and those of an `earlier` observation, taken `apart` ago.
@@ -32,6 +33,50 @@ pub(super) async fn configured(connector: &Connector) -> BTreeMap<String, BTreeS
         .await;
     let named = connector.nodes().iter().zip(asked);
     named.filter_map(|(node, names)| Some((node.name.clone(), names.ok()?))).collect()
+}
+
+/// What the next start of a running node will do.
+pub(super) async fn next_start(connector: &Connector, hosts: &Hosts, node: &Node) -> NextStart {
+    let read =
+        async { Ok::<_, ClusterError>((connector.observe(node, variables).await?, plugins(connector, node).await?)) };
+    let (running, plugins) = match read.await {
+        Ok(read) => read,
+        Err(error) => return NextStart { unknown: Some(error.to_string()), ..NextStart::default() },
+    };
+    let value = |name: &str| running.iter().find(|it| it.name == name).map_or("", |it| it.value.as_str());
+    let pid_file = std::path::Path::new(value("datadir")).join(value("pid_file"));
+    let mut finished =
+        hosts.inspect(&node.name, &pid_file.to_string_lossy(), value("datadir"), &plugins.join(";")).await;
+    if finished.succeeded() {
+        return NextStart::of(&running, &finished.stdout());
+    }
+    // The last line of an answer that was cut short may be any option's value.
+    finished.output.retain(|line| line.error);
+    NextStart { unknown: Some(finished.why()), ..NextStart::of(&running, "") }
+}
+
+async fn variables(session: &mut Session) -> Result<Vec<Variable>, ClusterError> {
+    // SYSTEM_VARIABLES cuts long values, such as the provider's options.
+    const ALL: &str = "SELECT LOWER(VARIABLE_NAME), IFNULL(IF(VARIABLE_NAME = 'WSREP_PROVIDER_OPTIONS', \
+        @@wsrep_provider_options, GLOBAL_VALUE), ''), GLOBAL_VALUE_ORIGIN, IFNULL(DEFAULT_VALUE, '') \
+        FROM information_schema.SYSTEM_VARIABLES WHERE VARIABLE_SCOPE <> 'SESSION ONLY' ORDER BY 1";
+    let rows = session.query(ALL).await?;
+    rows.iter()
+        .map(|row| Ok(Variable { name: row.get(0)?, value: row.get(1)?, origin: row.get(2)?, default: row.get(3)? }))
+        .collect()
+}
+
+pub(super) async fn protocols(connector: &Connector) -> Protocols {
+    let all = connector.observe_all(async |session| session.wsrep_status().await).await;
+    let highest = |name: &str| all.iter().flatten().filter_map(|status| status.text(name).parse().ok()).max();
+    Protocols { application: highest("wsrep_protocol_application"), group: highest("wsrep_protocol_gcs") }
+}
+
+/// The arbitrators' names. There are none for a user who may not read them.
+pub(super) async fn arbitrators(connector: &Connector) -> Vec<String> {
+    const NAMES: &str = "SELECT node_name FROM mysql.wsrep_cluster_members WHERE node_incoming_address = ''";
+    let answers = connector.observe_all(async |session| session.query(NAMES).await?.column()).await;
+    answers.into_iter().flatten().next().unwrap_or_default()
 }
 
 /// The libraries of a node's plugins.

@@ -6,6 +6,8 @@ use super::runner::Runner;
 use super::steps::StepNote;
 use crate::event::UpgradeEvent;
 use crate::host::Outcome;
+use crate::sql::ServerVersion;
+use crate::upgrade::CAN_START;
 
 /// The exit status with which `host.sh` says that a check is not possible on this host.
 const NOT_CHECKED: Outcome = Outcome::Failed(3);
@@ -24,13 +26,50 @@ impl Runner<'_> {
                 self.prepare_one(&later.node).await?;
             }
         }
-        self.prepare_one(name).await
+        self.prepare_one(name).await?;
+        self.check_next_start(name).await
+    }
+
+    /// Looks again at what the plan has looked at: a turn may come days later, or in a process on another host.
+    async fn check_next_start(&self, name: &str) -> StepNote {
+        if self.plan.target.reboot {
+            self.hosts.boot(name).await?.refuse_own(name)?;
+        }
+        let next = observe::next_start(self.connector, self.hosts, self.node(name)?).await;
+        if !next.obstacles.is_empty() && !self.plan.accepts(CAN_START) {
+            let why = next.obstacles.join("; ");
+            return Err(format!("{name} would not come back: {why}. Fix that, or add `--accept {CAN_START}`."));
+        }
+        match self.not_agreed(name, &next.changes) {
+            Some((changes, accept)) => Err(format!(
+                "A restart of {name} would change {changes}, which the plan has not shown. Fix its option files, or add \
+                 `{accept}`."
+            )),
+            None => Ok(String::new()),
+        }
+    }
+
+    /// Keeps the installed packages on the host, for a rollback.
+    async fn keep_packages(&self, name: &str) {
+        let Some(node) = self.plan.node(name) else { return };
+        let version = node.version.as_deref().and_then(|text| text.parse::<ServerVersion>().ok());
+        for (action, old, is_replaced) in [
+            (&["keep"][..], version.map(|it| it.to_string()), self.plan.installs_server(name)),
+            (&["provider", "keep"], node.provider.clone(), self.plan.provider_for(name).is_some()),
+        ] {
+            let (Some(old), true) = (old, is_replaced) else { continue };
+            let kept = self.hosts.act(name, &[action, &[old.as_str()]].concat()).await;
+            if !kept.succeeded() && kept.outcome != NOT_CHECKED {
+                self.hint(name, format!("The packages of {old} could not be kept for a rollback: {}.", kept.why()));
+            }
+        }
     }
 
     async fn prepare_one(&self, name: &str) -> StepNote {
         let refused = |what: &str, why: String| format!("{what} on {name}: {why}. It serves as before.");
         let target = &self.plan.target;
-        if !target.restart && self.hosts.has(Command::Prepare) {
+        let installs = self.plan.installs_server(name);
+        if installs && self.hosts.has(Command::Prepare) {
             let finished = self.command(name, Command::Prepare).await;
             if !finished.succeeded() {
                 return Err(refused("The prepare command failed", finished.why()));
@@ -45,11 +84,20 @@ impl Runner<'_> {
         if !self.hosts.uses_packages() {
             return Ok(String::new());
         }
-        if !target.restart {
+        if let Some(provider) = self.plan.provider_for(name) {
+            let finished = self.action(name, &["provider", "prepare", provider]).await;
+            if !finished.succeeded() {
+                return Err(refused("The provider's package cannot be installed", finished.why()));
+            }
+        }
+        if self.plan.has_rollback() {
+            self.keep_packages(name).await;
+        }
+        if installs {
             self.prove_packages(name).await.map_err(|why| refused("The packages are not accepted", why))?;
         }
         if !target.restart && !self.hosts.is_given(Command::UpgradeTables) {
-            let login = self.hosts.try_out(name, &["try_login"]).await;
+            let login = self.hosts.act(name, &["try_login"]).await;
             if !login.succeeded() {
                 return Err(refused("mariadb-upgrade could not log in as root", login.why()));
             }
@@ -64,13 +112,13 @@ impl Runner<'_> {
         let needed = observe::needed_files(self.connector, self.node(name)?, target.version).await;
         let needed = needed.map_err(|error| error.to_string())?;
         let arguments = Vec::from_iter(["prove", &target.text].into_iter().chain(needed.iter().map(String::as_str)));
-        let proof = self.hosts.try_out(name, &arguments).await;
+        let proof = self.hosts.act(name, &arguments).await;
         for package in proof.stdout().lines().filter_map(|line| line.strip_prefix("added=")) {
             self.hint(name, format!("It also gets the package {package}, for files that it has or needs today."));
         }
         match proof.outcome {
             _ if proof.succeeded() => Ok(()),
-            LOSES_COMMANDS if self.plan.accepted.iter().any(|code| code == LOST_COMMANDS) => Ok(()),
+            LOSES_COMMANDS if self.plan.accepts(LOST_COMMANDS) => Ok(()),
             LOSES_COMMANDS => Err(format!("{}. If nothing calls them, add `--accept {LOST_COMMANDS}`", proof.why())),
             _ => {
                 Err(format!("{}. With an `install` command of your own in [upgrade], this is not checked", proof.why()))
@@ -88,8 +136,11 @@ impl Runner<'_> {
         }
         let plugins = observe::plugins(self.connector, self.node(name)?).await.map_err(|error| error.to_string())?;
         let target = &self.plan.target;
-        let action = if target.restart { "try_installed" } else { "try_new" };
-        let tried = self.hosts.try_out(name, &[action, &target.text, &plugins.join(";")]).await;
+        let (action, version) = match self.plan.installs_server(name) {
+            true => ("try_new", target.text.clone()),
+            false => ("try_installed", target.version.to_string()),
+        };
+        let tried = self.hosts.act(name, &[action, &version, &plugins.join(";")]).await;
         if tried.outcome == NOT_CHECKED {
             unchecked("only packages of apt are tried before they are installed");
             return Ok(());

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use tokio::time::sleep;
 
 use super::hosts::Command;
-use super::runner::Runner;
+use super::runner::{APART, REBOOT, Reboot, Runner};
 use super::steps::StepNote;
 use crate::cluster::facts::glance_all;
 use crate::event::UpgradeEvent;
@@ -22,6 +22,8 @@ const LOG_EVERY: Duration = Duration::from_secs(2);
 const GONE_FOR_GOOD: Duration = Duration::from_secs(4);
 /// How long the other nodes may take to see that a node has left.
 const OTHERS_SEE: Duration = Duration::from_secs(30);
+/// How many of a failed command's last lines are shown.
+const SHOWN_LINES: usize = 20;
 
 impl Runner<'_> {
     /// Stops the server cleanly. The stop command runs even if it does not answer: it may be starting, or awaiting a state
@@ -53,7 +55,14 @@ impl Runner<'_> {
             self.hint(name, format!("{why} Its server has already stopped."));
         }
         // The stop command may return before the server has stopped.
+        let mut is_reported = false;
         while self.look_at(name).await.facts.is_ok() {
+            if begun.elapsed() > finished.took + GONE_FOR_GOOD && !std::mem::replace(&mut is_reported, true) {
+                self.hint(
+                    name,
+                    "Its server still answers. Does `stop` in [upgrade] stop this one? The run waits for that.",
+                );
+            }
             if begun.elapsed() > limit {
                 return Err(format!("{name} still answers after its stop command."));
             }
@@ -89,21 +98,32 @@ impl Runner<'_> {
         }
     }
 
-    /// Installs the target version on the stopped node. Skipped for a plain restart.
+    /// Installs the target's provider and server on the stopped node, as far as it needs them.
     pub(super) async fn install(&mut self, name: &str) -> StepNote {
-        if self.plan.target.restart {
+        let (server, provider) = (self.plan.installs_server(name), self.plan.provider_for(name));
+        if !server && provider.is_none() {
             return Ok(String::new());
         }
         // Replacing the files of a running server can crash it.
         if self.look_at(name).await.facts.is_ok() || self.end_of(name, None).await == End::Lives {
             return Err(format!("The server of {name} runs again: somebody has started it."));
         }
-        let finished = self.command(name, Command::Install).await;
-        if !finished.succeeded() {
-            return Err(format!("The install command failed on {name}: {}. Its server is stopped.", finished.why()));
+        let begun = Instant::now();
+        let check = |finished: Finished| match finished.succeeded() {
+            true => Ok(()),
+            false => Err(format!("The install command failed on {name}: {}. Its server is stopped.", finished.why())),
+        };
+        let mut what = "Provider".to_owned();
+        if server {
+            check(self.command(name, Command::Install).await)?;
+            what = format!("{}{}", self.plan.target.text, if provider.is_some() { " with provider" } else { "" });
         }
-        let seconds = finished.took.as_secs_f64();
-        let text = format!("{} is installed after {seconds:.1} s.", self.plan.target.text);
+        if let Some(provider) = provider {
+            check(self.action(name, &["provider", "install", provider]).await)?;
+            what = format!("{what} {provider}");
+        }
+        let seconds = begun.elapsed().as_secs_f64();
+        let text = format!("{what} is installed after {seconds:.1} s.");
         self.report(UpgradeEvent::Installed { seconds }, name, text);
         Ok(String::new())
     }
@@ -131,7 +151,13 @@ impl Runner<'_> {
     pub(super) async fn start(&mut self, name: &str) -> StepNote {
         // Shorten the timers again, in case the run was resumed at this step.
         self.shorten_timers().await?;
+        self.force_sst_if_apart(name).await?;
+        // A server that somebody had started before its reboot has taken the run past that step.
+        if self.plan.target.reboot && self.noted::<Reboot>(name, REBOOT).is_none() {
+            self.reboot(name).await?;
+        }
         let begun = Instant::now();
+        self.started_at = Some(begun);
         let finished = {
             let work = self.command(name, Command::Start);
             tokio::pin!(work);
@@ -186,6 +212,13 @@ impl Runner<'_> {
             }
             sleep(POLL_INTERVAL).await;
         }
+        self.require_counted(name).await?;
+        // A service manager's start lasts through the state transfer.
+        let seconds = self.started_at.take().unwrap_or(begun).elapsed().as_secs_f64();
+        if self.noted::<bool>(name, APART).is_some() {
+            self.remember(name, APART, serde_json::Value::Null).await?;
+        }
+        self.adopt_timers(name).await?;
         let reading = self.log(name).await.map(|log| read_log(&log));
         let (how, write_sets) = match reading.as_ref().ok().and_then(|reading| reading.join) {
             Some(Join::NothingMissed) => ("incremental", Some(0)),
@@ -194,7 +227,6 @@ impl Runner<'_> {
             None => ("unknown", None),
         };
         self.away = self.stopped_at.take().map(|stopped| stopped.elapsed()).or(self.away);
-        let seconds = begun.elapsed().as_secs_f64();
         let text = match (how, write_sets) {
             ("incremental", Some(0)) => "It had missed no write sets.".to_owned(),
             ("incremental", Some(number)) => {
@@ -226,13 +258,40 @@ impl Runner<'_> {
         Ok(String::new())
     }
 
-    /// Runs a host command, and reports its output lines as events.
+    /// Runs a host command. Its output goes to the events and to the node's log in the bundle.
     pub(super) async fn command(&self, name: &str, command: Command) -> Finished {
-        self.hosts
-            .run(name, command, |Output { error, line }| {
-                self.report(UpgradeEvent::Output { stderr: *error }, name, line.clone());
-            })
-            .await
+        let finished = self.hosts.run(name, command, |output| self.pass_on(name, output)).await;
+        self.show_if_failed(name, &finished);
+        finished
+    }
+
+    /// Like [`Self::command`], for an action of `host.sh`.
+    pub(super) async fn action(&self, name: &str, arguments: &[&str]) -> Finished {
+        let finished = self.hosts.act(name, arguments).await;
+        finished.output.iter().for_each(|output| self.pass_on(name, output));
+        self.show_if_failed(name, &finished);
+        finished
+    }
+
+    fn pass_on(&self, name: &str, output: &Output) {
+        self.report(UpgradeEvent::Output { stderr: output.error }, name, as_on_terminal(output));
+        if let Err(error) = self.bundle.log(name, as_on_terminal(output)) {
+            tracing::info!("A command's output could not be logged: {error}");
+        }
+    }
+
+    fn show_if_failed(&self, name: &str, finished: &Finished) {
+        // The failure's message quotes the last line.
+        if finished.succeeded() || finished.output.len() < 2 {
+            return;
+        }
+        self.hint(
+            name,
+            format!("A command has failed. All its output is in {}.", self.bundle.commands_log(name).display()),
+        );
+        for output in &finished.output[finished.output.len().saturating_sub(SHOWN_LINES)..] {
+            self.hint(name, as_on_terminal(output));
+        }
     }
 
     async fn report_progress(&self, name: &str, begun: Instant) {
@@ -256,6 +315,11 @@ impl Runner<'_> {
             Err(_) => String::new(),
         }
     }
+}
+
+/// A progress display writes over its line, after a carriage return.
+fn as_on_terminal(output: &Output) -> &str {
+    output.line.rsplit('\r').next().unwrap_or_default()
 }
 
 fn has_joined(facts: &NodeFacts) -> bool {

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use futures_util::future::LocalBoxFuture;
+use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use tokio::sync::watch;
 
@@ -13,7 +14,7 @@ use super::hosts::Hosts;
 use super::schema_fingerprint::Fingerprints;
 use super::{Confirm, finished, observe, takes_out};
 use crate::cluster::facts::{glance, glance_all};
-use crate::cluster::{Connector, Node};
+use crate::cluster::{Connector, Members, Node};
 use crate::config::Settings;
 use crate::engine::Signals;
 use crate::engine::runtime::active_run::ActiveRun;
@@ -21,21 +22,33 @@ use crate::engine::runtime::journal_writer::JournalError;
 use crate::engine::runtime::pacer::{Pacer, Passage, WaitReasons};
 use crate::event::{self, UpgradeEvent};
 use crate::failure::{ExitCode, Failure};
-use crate::plan::check::faults_of;
-use crate::plan::facts::{NodeObservation, Unseen};
+use crate::plan::check::{Verdict, faults_of};
+use crate::plan::facts::{NodeObservation, Unseen, nodes_by};
 use crate::report::track::upgrade_segments;
-use crate::run::{RunState, pacing};
+use crate::run::{Direction, RunState, pacing};
 use crate::upgrade::{
-    Effect, Ending, Entry, Event, Machine, Observed, OwnSettings, Runs, Step, StepResult, Target, UpgradePlan, compact,
-    note,
+    BALANCERS, Effect, Ending, Entry, Event, Machine, Observed, OwnSettings, Runs, Step, StepResult, Target,
+    UpgradePlan, compact, note, taken_out,
 };
 
-/// The key of the journal note with a node's balancer state before its drain, which is restored afterwards.
-pub(super) const BALANCERS: &str = "balancers";
+/// The checks whose warnings a run repeats, because with `--yes` nobody has seen the plan.
+const REPEATED: [&str; 5] = ["members", "can-start", "settings-change", "package-lists", "way-back"];
 /// The key of the journal note with a node's settings before it was stopped.
 pub(super) const BEFORE: &str = "before";
 /// The key of the journal note with the objects that differed between nodes before a node's turn. Verification ignores them.
 pub(super) const DIFFERED: &str = "differed";
+/// The key of the journal note on a node that was a cluster of its own, and has not rejoined since.
+pub(super) const APART: &str = "apart";
+/// The key of the journal note with a node's [`Reboot`].
+pub(super) const REBOOT: &str = "reboot";
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct Reboot {
+    /// The id of the boot that is to end.
+    pub(super) from: String,
+    /// Whether the host has taken the command.
+    pub(super) is_ordered: bool,
+}
 
 pub(super) struct Runner<'a> {
     pub(super) settings: &'a Settings,
@@ -49,6 +62,7 @@ pub(super) struct Runner<'a> {
     /// How long the previously upgraded node was out of the cluster.
     pub(super) away: Option<Duration>,
     pub(super) stopped_at: Option<Instant>,
+    pub(super) started_at: Option<Instant>,
     /// The node whose drain this process has set or confirmed, so that not every step must check it again.
     pub(super) held: Option<String>,
     /// All variables of the node whose turn it is, before its stop.
@@ -97,6 +111,7 @@ impl<'a> Runner<'a> {
             last_look: None,
             away: None,
             stopped_at: None,
+            started_at: None,
             held: None,
             variables: None,
             touched: false,
@@ -131,11 +146,22 @@ impl<'a> Runner<'a> {
         for check in &self.plan.checks {
             let kind = UpgradeEvent::Check { code: check.code.clone(), finding: check.verdict };
             self.report_all(kind, format!("{}: {}", check.code, check.text));
+            if check.verdict == Verdict::Warned && REPEATED.contains(&check.code.as_str()) {
+                self.run.reporter.hint(None, check.text.clone());
+            }
         }
+        let reboots = self.plan.target.reboot;
         let mut effect = machine.begin();
         let ending = loop {
             let done = match effect {
                 Effect::Finish(ending) => break Ok(ending),
+                // Without `--reboot` that step leaves no trace in the journal or the events.
+                Effect::Record(
+                    Entry::Intent { step: Step::Reboot, .. } | Entry::Outcome { step: Step::Reboot, .. },
+                ) if !reboots => Ok(Event::Recorded),
+                Effect::Perform { step: Step::Reboot, .. } if !reboots => {
+                    Ok(Event::Did(StepResult::Done { note: String::new(), seconds_milli: 0 }))
+                }
                 Effect::Record(entry) => self.write(entry).await.map(|()| Event::Recorded).map_err(Broken::Journal),
                 Effect::Ask { node } => self.before_node(&mut machine, &node, confirm).await,
                 Effect::Perform { node, step } => self.interruptible(&mut machine, Some((node, step)), watch).await,
@@ -180,7 +206,8 @@ impl<'a> Runner<'a> {
             self.restore_timers().await;
         }
         let is_first = self.plan.turns().first().is_none_or(|turn| turn.node == node);
-        self.pacer.meanwhile = if is_first { Vec::new() } else { vec!["Nodes run different versions."] };
+        self.pacer.meanwhile =
+            if is_first || self.plan.target.restart { Vec::new() } else { vec!["Nodes run different versions."] };
         let (mut signals, cause, lost) = (self.signals.clone(), self.cause.clone(), self.run.writer.lost());
         let wait_reasons = WaitReasons { schedule: true, lag: true, hangup: true };
         tokio::select! {
@@ -251,11 +278,16 @@ impl<'a> Runner<'a> {
             let begun = Instant::now();
             self.report(UpgradeEvent::StepStarted { step }, node, step.name());
             self.run.writer.avoid(takes_out(step).then_some(node)).await;
+            if step == Step::Start {
+                self.drain_again(node).await;
+            }
             // Check the drain again after a resume, and after host commands that may have taken half an hour.
             self.touched |= step >= Step::Stop;
-            let out = (Step::Stop..=Step::CatchUp).contains(&step);
+            // A balancer may be down with the host that reboots.
+            let out = (Step::Stop..=Step::CatchUp).contains(&step) && step != Step::Reboot;
             let look = self.held.as_deref() != Some(node) || matches!(step, Step::Start | Step::UpgradeTables);
             let held = if out && look { self.hold_drain(node, step > Step::Start).await } else { Ok(()) };
+            let held = if held.is_ok() && step > Step::Join { self.require_counted(node).await } else { held };
             let outcome = match step {
                 _ if held.is_err() => held.map(|()| String::new()),
                 Step::Check => self.check(node).await,
@@ -265,6 +297,7 @@ impl<'a> Runner<'a> {
                 Step::Stop => self.stop(node).await,
                 Step::Install => self.install(node).await,
                 Step::Configure => self.configure(node).await,
+                Step::Reboot => self.reboot(node).await,
                 Step::Start => self.start(node).await,
                 Step::Join => self.join(node).await,
                 Step::ReadLog => self.read_log(node).await,
@@ -282,7 +315,10 @@ impl<'a> Runner<'a> {
                     StepResult::Done { note, seconds_milli: u64::try_from(begun.elapsed().as_millis()).unwrap_or(0) }
                 }
                 Err(reason) => {
-                    let serving = faults_of(&self.look_at(node).await).is_empty();
+                    let is_ours = step >= Step::Stop || self.noted::<Value>(node, BALANCERS).is_some();
+                    let apart = if is_ours { self.isolate_if_apart(node).await } else { None };
+                    let serving = apart.is_none() && faults_of(&self.look_at(node).await).is_empty();
+                    let reason = apart.unwrap_or(reason);
                     if step >= Step::Stop {
                         let log = self.log(node).await;
                         let _ = self.keep_state(node, "failed", None, &log).await;
@@ -376,31 +412,33 @@ impl<'a> Runner<'a> {
 
     async fn finish(mut self, ending: Ending) -> Result<String, Failure> {
         self.restore_timers().await;
+        let noun = self.plan.noun();
         let (state, failure) = match &ending {
             Ending::Complete => (RunState::Done, None),
             Ending::StoppedInService { changed: false, reason } if !self.touched => (
                 RunState::Refused,
                 Some(
-                    Failure::refused(format!("The upgrade stopped before it changed anything. {reason}"))
+                    Failure::refused(format!("The {noun} stopped before it changed anything. {reason}"))
                         .next("schema upgrade plan"),
                 ),
             ),
             Ending::StoppedInService { changed: false, reason } => {
-                let message = format!("The upgrade stopped, and its node is back in service as it was. {reason}");
+                let message = format!("The {noun} stopped, and its node is back in service as it was. {reason}");
                 (RunState::Undone, Some(Failure::new(ExitCode::Undone, message).next("schema upgrade plan")))
             }
             Ending::StoppedInService { changed: true, reason } => {
-                let message =
-                    format!("The upgrade stopped between two nodes; the nodes run different versions. {reason}");
-                (RunState::Stopped, Some(resumable(message)))
+                let is_mixed = nodes_by(&glance_all(self.connector).await, |node| node.version.to_string()).len() > 1;
+                let mixed = if is_mixed { "; the nodes run different versions" } else { "" };
+                let message = format!("The {noun} stopped between two nodes{mixed}. {reason}");
+                (RunState::Stopped, Some(resumable(&self.plan, message)))
             }
             Ending::StoppedWithout { node, step, reason } => {
                 let message = format!(
-                    "The upgrade stopped at `{}` of node {node}, which is out of service; the others are in service. {reason}",
+                    "The {noun} stopped at `{}` of node {node}, which is out of service; the others are in service. {reason}",
                     step.name()
                 );
                 let look = format!("The collected state is in {}.", self.bundle.dir().display());
-                (RunState::Stopped, Some(resumable(message).hint(look)))
+                (RunState::Stopped, Some(resumable(&self.plan, message).hint(look)))
             }
         };
         let out = match &ending {
@@ -422,7 +460,9 @@ impl<'a> Runner<'a> {
         });
         self.run.stop_sampling().await;
         let closed = self.run.writer.finish(state, &summary).await;
-        let text = failure.as_ref().map_or("Every node is upgraded.", |failure| &failure.message);
+        let done =
+            if noun == "upgrade" { "Every node is upgraded.".to_owned() } else { format!("The {noun} is done.") };
+        let text = failure.as_ref().map_or(&done, |failure| &failure.message);
         let times =
             [("seconds", json!(self.seconds)), ("wall_seconds", json!(wall)), ("parts", self.parts(wall).json())];
         let times = times.map(|(name, value)| (name.to_owned(), value)).into_iter().collect();
@@ -449,12 +489,12 @@ impl<'a> Runner<'a> {
                 let summary =
                     json!({ "outcome": "stopped", "exit_code": code, "node": out, "out": out, "reason": reason });
                 let _ = self.run.writer.finish(RunState::Stopped, &summary).await;
-                resumable(reason).hint("A command on a host may still be running.")
+                resumable(&self.plan, reason).hint("A command on a host may still be running.")
             }
             Broken::Journal(JournalError::Lost(text)) => {
                 Failure::new(ExitCode::Resumable, format!("{text} {position}")).next("schema upgrade status")
             }
-            Broken::Journal(error) => resumable(format!("{error} {position}")),
+            Broken::Journal(error) => resumable(&self.plan, format!("{error} {position}")),
         };
         self.run.reporter.report(finished(RunState::Stopped, failure.code, &failure.message, Map::new()));
         failure
@@ -465,7 +505,7 @@ impl<'a> Runner<'a> {
             let of = |node: &BTreeMap<&str, f64>| steps.iter().filter_map(|step| node.get(step.name())).sum::<f64>();
             self.seconds.values().map(of).sum()
         };
-        let servers = sum(&[Step::Stop, Step::Start, Step::Join]);
+        let servers = sum(&[Step::Stop, Step::Reboot, Step::Start, Step::Join]);
         let (settle, drain) = (sum(&[Step::Settle]), sum(&[Step::Drain]));
         let site = sum(&[Step::Prepare, Step::Install, Step::Configure, Step::UpgradeTables]);
         Parts { wall, servers, settle, drain, site }
@@ -473,8 +513,15 @@ impl<'a> Runner<'a> {
 
     fn summary(&self, wall: f64) -> String {
         use std::fmt::Write;
-        let restarted = if self.plan.target.restart { "was restarted, and " } else { "" };
-        let mut text = format!("Every node {restarted}runs {}.\n\n", self.plan.target);
+        let target = &self.plan.target;
+        let who = target.only.as_ref().map_or("Every node".to_owned(), |node| format!("Node {node}"));
+        let restarted = match (target.reboot, target.restart) {
+            (true, _) => "was rebooted, and ",
+            (_, true) => "was restarted, and ",
+            _ => "",
+        };
+        let provider = target.provider.as_ref().map_or(String::new(), |it| format!(" with provider {it}"));
+        let mut text = format!("{who} {restarted}runs {target}{provider}.\n\n");
         let width = self.seconds.keys().map(String::len).max().unwrap_or(0).max(4);
         let _ = writeln!(
             text,
@@ -490,7 +537,7 @@ impl<'a> Runner<'a> {
                 of("drain"),
                 of("stop"),
                 of("install"),
-                of("start"),
+                of("reboot") + of("start"),
                 of("join"),
             );
         }
@@ -498,7 +545,7 @@ impl<'a> Runner<'a> {
         if let Some(watched) = &self.watched {
             let _ = writeln!(text, "{watched}");
         }
-        let _ = writeln!(text, "The state of each node before and after is in {}.", self.bundle.dir().display());
+        let _ = writeln!(text, "The nodes' states and the commands' output are in {}.", self.bundle.dir().display());
         text
     }
 }
@@ -553,24 +600,49 @@ impl Parts {
     }
 }
 
-fn resumable(message: String) -> Failure {
-    Failure::new(ExitCode::Resumable, message)
-        .hint("`schema upgrade run --rollback` takes the upgraded nodes back instead, where that is possible.")
-        .hint("If neither works, bring the nodes back by hand. Then `schema abort --forget` closes the run.")
-        .next("schema upgrade resume")
+fn resumable(plan: &UpgradePlan, message: String) -> Failure {
+    let failure = Failure::new(ExitCode::Resumable, message).next("schema upgrade resume");
+    match plan.direction {
+        _ if plan.has_rollback() => {
+            failure.hint("`schema upgrade plan --rollback` says whether the nodes can go back instead.")
+        }
+        Direction::Back => failure.hint("`schema upgrade run --to VERSION` takes the nodes forward again instead."),
+        Direction::Forward => failure,
+    }
 }
 
-/// Whether each node is down, or runs the target version or another one. A resumed run starts from this.
-pub(super) async fn observed(connector: &Connector, target: &Target) -> BTreeMap<String, Observed> {
-    let see = |node: &NodeObservation| match &node.facts {
-        Err(_) => Observed::Down,
-        Ok(facts) => match target.runs_on(&facts.version_text) {
+/// Whether each node is down, has all that its stop is for, or has not. A resumed run starts from this.
+pub(super) async fn observed(
+    connector: &Connector,
+    hosts: &Hosts,
+    target: &Target,
+    record: &[Entry],
+) -> BTreeMap<String, Observed> {
+    let (mut seen, members) = (BTreeMap::new(), Members::read(connector).await);
+    for NodeObservation { node, facts, .. } in glance_all(connector).await {
+        let Ok(facts) = facts else {
+            seen.insert(node, Observed::Down);
+            continue;
+        };
+        let lacks_reboot = match note::<Reboot>(record, &node, REBOOT) {
+            Some(reboot) => hosts.boot(&node).await.is_ok_and(|boot| boot.id == reboot.from),
+            None => target.reboot,
+        };
+        // Whoever has started such a node by hand may have let it join by IST.
+        let lacks_sst = note::<bool>(record, &node, APART).is_some();
+        let observed = match target.runs_on(&facts.version_text) {
+            // The step that waits for it to join takes it out.
+            _ if members.is_apart(&node) && !taken_out(record, std::slice::from_ref(&node)).is_empty() => {
+                Observed::OnTarget
+            }
+            _ if lacks_reboot || lacks_sst || target.replaces_provider(&facts.provider_version) => Observed::OnOther,
             Runs::Yes => Observed::OnTarget,
             Runs::Unknown => Observed::Unsure,
             Runs::No => Observed::OnOther,
-        },
-    };
-    glance_all(connector).await.iter().map(|node| (node.node.clone(), see(node))).collect()
+        };
+        seen.insert(node, observed);
+    }
+    seen
 }
 
 /// Counts the signals that ask to stop, and keeps the last one's cause.

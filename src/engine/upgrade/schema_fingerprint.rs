@@ -43,10 +43,37 @@ const USERS: &[(&str, &str)] = &[
         "SELECT CONCAT(ROUTINE_SCHEMA, '.', ROUTINE_NAME), ROUTINE_TYPE, ROUTINE_DEFINITION, SQL_MODE, DEFINER FROM \
          information_schema.ROUTINES",
     ),
+    (
+        "table",
+        "SELECT CONCAT(CONSTRAINT_SCHEMA, '.', TABLE_NAME), CONSTRAINT_NAME, REFERENCED_TABLE_NAME, UPDATE_RULE, \
+         DELETE_RULE FROM information_schema.REFERENTIAL_CONSTRAINTS",
+    ),
+    (
+        "table",
+        "SELECT CONCAT(CONSTRAINT_SCHEMA, '.', TABLE_NAME), CONSTRAINT_NAME, CHECK_CLAUSE, 'check' FROM \
+         information_schema.CHECK_CONSTRAINTS",
+    ),
+    (
+        "table",
+        "SELECT CONCAT(TABLE_SCHEMA, '.', TABLE_NAME), PARTITION_NAME, SUBPARTITION_NAME, PARTITION_METHOD, \
+         PARTITION_DESCRIPTION FROM information_schema.PARTITIONS",
+    ),
+    (
+        "event",
+        "SELECT CONCAT(EVENT_SCHEMA, '.', EVENT_NAME), EVENT_DEFINITION, INTERVAL_VALUE, INTERVAL_FIELD FROM \
+         information_schema.EVENTS",
+    ),
+    (
+        // A stray folder among the data, such as lost+found, is listed with this prefix.
+        "database",
+        "SELECT SCHEMA_NAME, '', '', '' FROM (SELECT SCHEMA_NAME FROM information_schema.SCHEMATA WHERE SCHEMA_NAME \
+         NOT LIKE '#mysql50#%') s",
+    ),
 ];
 
 /// The columns that hold the schema's name, to leave the system's out.
-const SCHEMA_COLUMNS: [&str; 3] = ["TABLE_SCHEMA", "TRIGGER_SCHEMA", "ROUTINE_SCHEMA"];
+const SCHEMA_COLUMNS: [&str; 6] =
+    ["TABLE_SCHEMA", "TRIGGER_SCHEMA", "ROUTINE_SCHEMA", "CONSTRAINT_SCHEMA", "EVENT_SCHEMA", "SCHEMA_NAME"];
 
 /// Tables of `mysql` whose rows are replicated as statements and must agree on all nodes.
 const SYSTEM: &[&str] =
@@ -111,7 +138,8 @@ async fn add(
     kind: &str,
     sql: &str,
 ) -> Result<(), ClusterError> {
-    let rows = session.query(sql).await?;
+    // A restart may give a node another time zone, in which it would print each TIMESTAMP.
+    let rows = session.query(&format!("SET STATEMENT time_zone = '+00:00' FOR {sql}")).await?;
     for row in rows.iter() {
         let hash = hashes.entry(format!("{kind} {}", row.get::<String>(0)?)).or_default();
         for column in 1..rows.width() {

@@ -1,5 +1,6 @@
 //! The steps that look at a node, take it out of service and bring it back. Those in between are in `restart`.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use serde_json::json;
@@ -14,8 +15,8 @@ use crate::plan::check::{faults, faults_of, sentences};
 use crate::plan::facts::{NodeFacts, NodeObservation, seen_node, seen_nodes};
 use crate::run::Direction;
 use crate::upgrade::{
-    OwnSettings, Process, ProviderVersion, Runs, Severity, TransferForecast, changed_variables, forecast,
-    needs_what_fails, quorum_without, read_log,
+    OwnSettings, Process, ProviderVersion, READ_ONLY_CHANGES, Runs, SETTINGS_CHANGE, SettingChange, Severity,
+    TransferForecast, changed_variables, forecast, needs_what_fails, quorum_without, read_log,
 };
 
 /// How long to wait for a transient state to end, such as a donor or a node that catches up.
@@ -29,6 +30,10 @@ const AWAY_MARGIN: f64 = 1.5;
 
 /// Settings whose defaults differ between series.
 const OF_THE_SERIES: [&str; 2] = ["character_set_server", "collation_server"];
+
+/// The `--accept` codes for what was found on a restarted node. They end with that node's turn.
+pub(super) const ERROR_LOG: &str = "error-log";
+const SCHEMA_DIFFERS: &str = "schema-differs";
 
 /// What a step notes in the journal, or why it failed.
 pub(super) type StepNote = Result<String, String>;
@@ -124,10 +129,14 @@ impl Runner<'_> {
             .filter(|bad| bad.severity == Severity::Stop)
             .map(|bad| format!("{} ({})", bad.meaning, bad.line))
             .collect();
-        if !worst.is_empty() {
-            return Err(format!("The error log of {name} says: {}.", worst.join("; ")));
+        if !worst.is_empty() && !self.plan.accepts(ERROR_LOG) {
+            let worst = worst.join("; ");
+            return Err(format!(
+                "The error log of {name} says: {worst}. If that is settled, resume with `--accept {ERROR_LOG}`."
+            ));
         }
-        self.report(UpgradeEvent::LogRead, name, "Its error log has no errors since the start.");
+        let other = if reading.bad.is_empty() { "" } else { "other " };
+        self.report(UpgradeEvent::LogRead, name, format!("Its error log has no {other}errors since the start."));
         Ok(String::new())
     }
 
@@ -138,17 +147,20 @@ impl Runner<'_> {
         let target = &self.plan.target;
         if target.runs_on(&facts.version_text) == Runs::No {
             let runs = &facts.version_text;
-            return Err(format!("{name} runs {runs}, not {target}: the install command did not bring the target."));
+            return Err(format!(
+                "{name} runs {runs}, not {target}. Fix the commands of [upgrade], or take all nodes there with \
+                 `schema upgrade run --to {}`.",
+                facts.version
+            ));
+        }
+        if target.replaces_provider(&facts.provider_version) {
+            let runs = &facts.provider_version;
+            return Err(format!("{name} still runs provider {runs}. Let `wsrep_provider` name the package's library."));
         }
         let target = target.to_string();
         self.verify_provider(name, facts).await?;
-        let may_change = self.plan.target.restart || self.plan.changes_series();
-        if may_change {
-            self.show_variables(name).await;
-        }
-        if !self.plan.target.restart {
-            self.verify_settings(name, facts)?;
-        }
+        self.show_variables(name).await;
+        self.verify_settings(name, facts)?;
         let mine = self.verify_schema(name).await?;
         let log = self.log(name).await;
         // The node is healthy, so a failure to write the bundle must not keep it out of service.
@@ -156,8 +168,8 @@ impl Runner<'_> {
             self.hint(name, why);
         }
         let provider = facts.provider_version.as_str();
-        let same = if may_change { "its schema is" } else { "settings and schema are" };
-        let text = format!("It runs {target} with provider {provider}; {same} as before.");
+        let schema = if self.plan.accepts(SCHEMA_DIFFERS) { "" } else { "; its schema is as before" };
+        let text = format!("It runs {target} with provider {provider}{schema}.");
         let kind = UpgradeEvent::Verified { version: facts.version_text.clone(), provider: provider.to_owned() };
         self.report(kind, name, text);
         Ok(String::new())
@@ -177,8 +189,10 @@ impl Runner<'_> {
         }
         // Compare only the wsrep and group protocol versions: the other protocols follow from them.
         let nodes = glance_all(self.connector).await;
+        // An older provider does not show the group's protocol.
+        let shown = seen_nodes(&nodes).find_map(|(_, facts)| facts.group_protocol);
         let mut spoken: Vec<_> =
-            seen_nodes(&nodes).map(|(_, facts)| (facts.protocol_version, facts.group_protocol)).collect();
+            seen_nodes(&nodes).map(|(_, facts)| (facts.protocol_version, facts.group_protocol.or(shown))).collect();
         spoken.sort_unstable();
         spoken.dedup();
         if spoken.len() > 1 {
@@ -219,17 +233,40 @@ impl Runner<'_> {
             match (&found.before, &found.after) {
                 // These defaults differ between series, and the plan has announced that.
                 (Some(_), Some(_)) if self.plan.changes_series() && OF_THE_SERIES.contains(&found.name.as_str()) => {}
-                (Some(a), Some(b)) => changed.push(format!("{} was `{a}` and is `{b}`", found.name)),
+                (Some(_), Some(_)) => changed.push(found),
                 (Some(a), None) => {
                     self.hint(name, format!("{} (it was `{a}`) does not exist in this version.", found.name))
                 }
                 _ => {}
             }
         }
-        if changed.is_empty() {
-            return Ok(());
+        let Some((changes, accept)) = self.not_agreed(name, &changed) else { return Ok(()) };
+        Err(format!(
+            "Settings of {name} have changed, which the plan has not shown: {changes}. To keep them, run \
+             `schema upgrade resume {accept}`. Otherwise fix its option files, stop its server, and resume."
+        ))
+    }
+
+    /// The changes that need consent and have none, in words, and the options that give it.
+    pub(super) fn not_agreed(&self, name: &str, changes: &[SettingChange]) -> Option<(String, String)> {
+        let shown = self.plan.node(name).map_or(&[][..], |node| &node.changes);
+        let (mut words, mut options) = (Vec::new(), BTreeSet::new());
+        for change in changes {
+            // New settings are what a restart is for.
+            let is_agreed = self.plan.target.restart || shown.iter().any(|shown| shown.name == change.name);
+            let code = if change.loses_read_only() {
+                READ_ONLY_CHANGES
+            } else if change.matters_to_cluster() && !is_agreed {
+                SETTINGS_CHANGE
+            } else {
+                continue;
+            };
+            if !self.plan.accepts(code) {
+                words.push(change.to_string());
+                options.insert(format!("--accept {code}"));
+            }
         }
-        Err(format!("Settings of {name} have changed: {}. Fix its configuration, then resume.", changed.join("; ")))
+        (!words.is_empty()).then(|| (words.join("; "), Vec::from_iter(options).join(" ")))
     }
 
     /// Checks that the schemas of all nodes differ no more than before. Retries briefly, in case DDL is still replicating.
@@ -240,13 +277,14 @@ impl Runner<'_> {
             let all = schema_fingerprint::read(self.connector, self.plan.changes_series()).await?;
             last = schema_fingerprint::differing(&all);
             last.retain(|object| !differed.contains(object));
-            if last.is_empty() {
+            if last.is_empty() || self.plan.accepts(SCHEMA_DIFFERS) {
                 return Ok(schema_fingerprint::of(all, name));
             }
             sleep(3 * POLL_INTERVAL).await;
         }
         Err(format!(
-            "The nodes no longer have the same schema since the upgrade of {name}: {}. `schema verify --users` shows how.",
+            "The nodes no longer have the same schema since the restart of {name}: {}. `schema verify --users` shows how. \
+             Fix that and resume, or resume with `--accept {SCHEMA_DIFFERS}`.",
             list(&last)
         ))
     }
@@ -299,6 +337,7 @@ impl Runner<'_> {
                 if !faults.is_empty() {
                     return Err(format!("{name} did not stay healthy once it served. {}", sentences(&faults)));
                 }
+                self.require_counted(name).await?;
             }
         }
         self.report(UpgradeEvent::Settled, name, "It served without trouble.");
@@ -313,6 +352,7 @@ impl Runner<'_> {
             return Err(format!("{} sends no sessions to {name}.", out.join(" and ")));
         }
         self.last_look = Some((Instant::now(), nodes));
+        self.plan.accepted.retain(|code| code != ERROR_LOG && code != SCHEMA_DIFFERS);
         self.report(UpgradeEvent::Healthy, name, "The whole cluster is healthy.");
         Ok(String::new())
     }

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use super::hosts::{Command, Hosts};
-use super::observe;
+use super::{Options, observe};
 use crate::balancer::Fleet;
 use crate::cluster::facts::glance_all;
 use crate::cluster::journal::{Journal, RunRow};
@@ -14,9 +14,9 @@ use crate::config::Settings;
 use crate::engine::open_run;
 use crate::engine::runtime::upgrade_record::UpgradeRecord;
 use crate::host::{Finished, Outcome, Shell, Template, Values, quote};
-use crate::plan::facts::NodeObservation;
+use crate::plan::facts::{NodeObservation, seen_node};
 use crate::run::RunKind;
-use crate::upgrade::{Entry, ProviderVersion, Surroundings, Target, UpgradePlan};
+use crate::upgrade::{Entry, Packages, ProviderVersion, Surroundings, Target, UpgradePlan};
 
 /// The time between the two observations from which rates are computed.
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(2);
@@ -31,10 +31,19 @@ pub(super) struct Survey {
     pub(super) last_upgrade: Option<RunRow>,
     /// The journal record of the newest upgrade.
     pub(super) record: Vec<Entry>,
+    /// The plan that the newest upgrade followed last.
+    pub(super) last_plan: Option<UpgradePlan>,
 }
 
 /// Gathers the facts for an upgrade plan from nodes, hosts, balancers and the journal. Reads only.
-pub(super) async fn gather(settings: &Settings, connector: &Connector, fleet: &Fleet, hosts: &Hosts) -> Survey {
+pub(super) async fn gather(
+    settings: &Settings,
+    connector: &Connector,
+    fleet: &Fleet,
+    hosts: &Hosts,
+    options: &Options,
+) -> Survey {
+    let installs = !options.restart || options.provider;
     connector.waits_for("looking at the nodes, their hosts and the load balancers");
     let (nodes, configured, runs, open_run) = tokio::join!(
         rated(connector),
@@ -42,12 +51,23 @@ pub(super) async fn gather(settings: &Settings, connector: &Connector, fleet: &F
         runs(settings, connector),
         open_run(connector, settings),
     );
-    let (host, (balancers, backup_age)) = tokio::join!(look_at_hosts(hosts, &nodes), async {
+    let (host, (balancers, backup_age)) = tokio::join!(look_at_hosts(hosts, &nodes, installs), async {
         (balancers(fleet, &nodes).await, backup_age(settings).await)
     });
-    let Runs { runs, record } = runs;
+    let answering = connector.nodes().iter().filter(|node| seen_node(&nodes, &node.name).is_some());
+    let looks = answering.map(|node| async { (node.name.clone(), observe::next_start(connector, hosts, node).await) });
+    let next_starts = futures_util::future::join_all(looks).await.into_iter().collect();
+    let mut boots = BTreeMap::new();
+    if options.reboot {
+        for node in &nodes {
+            boots.insert(node.node.clone(), hosts.boot(&node.node).await);
+        }
+    }
+    let Runs { runs, record, last_plan } = runs;
     // A rollback refers to the last upgrade that installed something, so skip finished restarts.
-    let counts = |run: &RunRow| run.is_open() || run.plan["target"]["restart"] != true;
+    let counts = |run: &RunRow| {
+        run.is_open() || run.plan["target"]["restart"] != true || run.plan["target"]["provider"].is_string()
+    };
     let last_upgrade = runs.into_iter().find(|run| run.kind == RunKind::Upgrade && counts(run));
     let plan: Option<UpgradePlan> = last_upgrade.as_ref().and_then(|run| serde_json::from_value(run.plan.clone()).ok());
     let earlier_provider = plan
@@ -79,8 +99,19 @@ pub(super) async fn gather(settings: &Settings, connector: &Connector, fleet: &F
         min_serving: settings.policy.min_serving,
         quick_timers: settings.upgrade.quick_timers,
         start_takes_join_options: hosts.start_takes_join_options(),
+        configures: hosts.is_given(Command::Configure),
+        has_own_install: !hosts.uses_packages(),
+        next_starts,
+        packages: host.packages,
+        wants_newest: installs
+            && !options.rollback
+            && options.to.as_deref().is_none_or(|to| Target::parse(to).is_err()),
+        boots,
+        protocols: observe::protocols(connector).await,
+        earlier_protocols: plan.map(|plan| plan.protocols).unwrap_or_default(),
+        arbitrators: observe::arbitrators(connector).await,
     };
-    Survey { nodes, around, last_upgrade, record }
+    Survey { nodes, around, last_upgrade, record, last_plan }
 }
 
 /// Observes all nodes twice, to compute their rates.
@@ -99,6 +130,7 @@ struct Runs {
     runs: Vec<RunRow>,
     /// The journal record of the newest upgrade.
     record: Vec<Entry>,
+    last_plan: Option<UpgradePlan>,
 }
 
 /// Reads the recent runs. Errors are ignored here, because the search for an open run reports them.
@@ -111,11 +143,9 @@ async fn runs(settings: &Settings, connector: &Connector) -> Runs {
 
 async fn read_runs(journal: &mut Journal) -> Result<Runs, ClusterError> {
     let runs = journal.history(50).await?;
-    let record = match runs.iter().find(|run| run.kind == RunKind::Upgrade) {
-        Some(run) => UpgradeRecord::read(run, journal.last_entry(&run.id).await?.as_ref()).entries,
-        None => Vec::new(),
-    };
-    Ok(Runs { runs, record })
+    let Some(run) = runs.iter().find(|run| run.kind == RunKind::Upgrade) else { return Ok(Runs::default()) };
+    let UpgradeRecord { plan, entries } = UpgradeRecord::read(run, journal.last_entry(&run.id).await?.as_ref());
+    Ok(Runs { runs, record: entries, last_plan: plan })
 }
 
 #[derive(Default)]
@@ -147,22 +177,26 @@ struct HostFacts {
     names: BTreeMap<String, String>,
     offered: BTreeMap<String, String>,
     available: BTreeMap<String, Vec<Target>>,
+    packages: BTreeMap<String, Packages>,
     free_bytes: BTreeMap<String, u64>,
 }
 
-async fn look_at_hosts(hosts: &Hosts, nodes: &[NodeObservation]) -> HostFacts {
+async fn look_at_hosts(hosts: &Hosts, nodes: &[NodeObservation], installs: bool) -> HostFacts {
     let looks = nodes.iter().map(|node| async {
         let data = node.facts.as_ref().ok().and_then(|facts| facts.global("datadir")).unwrap_or("/var/lib/mysql");
         let disk = hosts.query_host(&node.node, format!("echo {HOST}$(uname -n); df -Pk -- {}", quote(data))).await;
-        let offered = if hosts.has(Command::Offered) && !matches!(disk.outcome, Outcome::NotReached(_)) {
-            Some(hosts.run(&node.node, Command::Offered, |_| {}).await)
-        } else {
-            None
-        };
-        (node.node.clone(), disk, offered)
+        let (mut offered, mut listed) = (None, None);
+        let is_reached = !matches!(disk.outcome, Outcome::NotReached(_));
+        if is_reached && hosts.is_given(Command::Offered) {
+            offered = Some(hosts.run(&node.node, Command::Offered, |_| {}).await);
+        }
+        if is_reached && hosts.uses_packages() {
+            listed = Some(hosts.versions(&node.node, installs).await);
+        }
+        (node.node.clone(), disk, offered, listed)
     });
     let mut facts = HostFacts::default();
-    for (name, disk, offered) in futures_util::future::join_all(looks).await {
+    for (name, disk, offered, listed) in futures_util::future::join_all(looks).await {
         if let Outcome::NotReached(_) | Outcome::TimedOut(_) = disk.outcome {
             facts.trouble.insert(name.clone(), format!("{}.", disk.why()));
         } else {
@@ -170,12 +204,22 @@ async fn look_at_hosts(hosts: &Hosts, nodes: &[NodeObservation]) -> HostFacts {
             facts.names.extend(host.map(|host| (name.clone(), host)));
             facts.free_bytes.extend(free_bytes(&disk).map(|free| (name.clone(), free)));
         }
-        match offered {
-            Some(listed) if listed.succeeded() && !hosts.is_given(Command::Offered) => {
-                facts
-                    .available
-                    .insert(name, listed.stdout().lines().filter_map(|line| Target::parse(line).ok()).collect());
+        match listed {
+            Some(listed) if listed.succeeded() => {
+                let text = listed.stdout();
+                if offered.is_none() {
+                    facts.available.insert(name.clone(), text.lines().flat_map(Target::parse).collect());
+                }
+                facts.packages.insert(name.clone(), packages(&text));
             }
+            Some(listed) => {
+                facts
+                    .trouble
+                    .insert(name.clone(), format!("its package manager could not be asked: {}.", listed.why()));
+            }
+            None => {}
+        }
+        match offered {
             Some(offered) if offered.succeeded() => {
                 let text = offered.stdout();
                 facts.offered.insert(name, text.trim().to_owned());
@@ -187,6 +231,15 @@ async fn look_at_hosts(hosts: &Hosts, nodes: &[NodeObservation]) -> HostFacts {
         }
     }
     facts
+}
+
+/// Reads what `host.sh versions` prints.
+fn packages(text: &str) -> Packages {
+    Packages {
+        providers: text.lines().filter_map(|line| ProviderVersion::read(line.strip_prefix("provider=")?)).collect(),
+        has_old_lists: text.lines().any(|line| line == "lists=old"),
+        are_kept: text.lines().any(|line| line == "keeps=yes"),
+    }
 }
 
 /// The fourth column of what `df -Pk` prints, in bytes.

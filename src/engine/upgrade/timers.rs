@@ -3,13 +3,16 @@
 //! Rejoining stalls writes because none is ordered between the joiner's first message and the new primary view. Under load that
 //! takes one to three rounds of a retransmission timer, which the provider does not let go below 0.1 s.
 
+use std::collections::BTreeMap;
+
 use serde_json::{Value, json};
 
+use super::observe;
 use super::runner::Runner;
 use crate::cluster::{ClusterError, quote_text};
 use crate::event::UpgradeEvent;
 use crate::server_error;
-use crate::upgrade::{evicts, shortened, slow_timers, timers_as_option, timers_as_variables};
+use crate::upgrade::{evicts, shortened, slow_timers, timers_as_option, timers_as_variables, timers_of_files};
 
 /// The key of the journal note that holds a node's original timers.
 pub(super) const TIMERS: &str = "timers";
@@ -54,6 +57,24 @@ impl Runner<'_> {
         Ok(())
     }
 
+    /// After its restart a node's own timers are those of its option files, whatever it ran before.
+    pub(super) async fn adopt_timers(&mut self, name: &str) -> Result<(), String> {
+        let (Some(before), Ok(now)) = (self.before(name), self.look_at(name).await.facts) else { return Ok(()) };
+        if !self.settings.upgrade.quick_timers || evicts(&before.provider_options) {
+            return Ok(());
+        }
+        let next = observe::next_start(self.connector, self.hosts, self.node(name)?).await;
+        let mut files = next.provider_options;
+        if next.unknown.is_some() {
+            // The old values stand in for those that the run's own hide.
+            files = before.provider_options;
+            files.extend(self.noted::<BTreeMap<String, String>>(name, TIMERS).unwrap_or_default());
+        }
+        files.extend(slow_timers(&now.provider_options));
+        let own = timers_of_files(&files);
+        self.remember(name, TIMERS, if own.is_empty() { Value::Null } else { json!(own) }).await
+    }
+
     /// Restores every node's original timers. An unreachable node keeps its journal note, so that a later `resume` tries again.
     pub(super) async fn restore_timers(&mut self) {
         let mut changed = Vec::new();
@@ -83,7 +104,7 @@ impl Runner<'_> {
             }
         }
         if !changed.is_empty() {
-            let text = format!("{}: group communication timers are as before.", changed.join(", "));
+            let text = format!("{}: group communication timers are back at the nodes' own values.", changed.join(", "));
             self.report_all(UpgradeEvent::TimersRestored { nodes: changed }, text);
         }
     }

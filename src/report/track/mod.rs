@@ -80,7 +80,7 @@ impl Stage {
 pub(crate) fn stage_of(step: Step) -> Option<Stage> {
     Some(match step {
         Step::Drain => Stage::Draining,
-        Step::Stop | Step::Install | Step::Configure | Step::Start => Stage::Down,
+        Step::Stop | Step::Install | Step::Configure | Step::Reboot | Step::Start => Stage::Down,
         Step::Join | Step::ReadLog | Step::UpgradeTables | Step::Verify | Step::CatchUp => Stage::CatchingUp,
         Step::Settle => Stage::Settling,
         _ => return None,
@@ -97,6 +97,7 @@ fn waits_in(step: Step, node: &str) -> String {
         Step::Stop => format!("the server of {node} stops"),
         Step::Install => format!("installing the new binaries on {node}"),
         Step::Configure => format!("checking the configuration of {node}"),
+        Step::Reboot => format!("the host of {node} reboots"),
         Step::Start => format!("the server of {node} starts"),
         Step::Join => format!("{node} gets what it missed"),
         Step::ReadLog => format!("reading the error log of {node}"),

@@ -8,6 +8,9 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+/// The key of the journal note with a node's balancer state before its drain, which is restored afterwards.
+pub(crate) const BALANCERS: &str = "balancers";
+
 /// What is done to one node, in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -26,6 +29,8 @@ pub enum Step {
     Install,
     /// The configuration is adapted and checked.
     Configure,
+    /// The host is rebooted, if the run asks for that.
+    Reboot,
     Start,
     /// The node has what it had missed and belongs to the cluster again.
     Join,
@@ -47,7 +52,7 @@ pub enum Step {
 
 impl Step {
     /// All steps, in order.
-    pub const ALL: [Self; 16] = [
+    pub const ALL: [Self; 17] = [
         Self::Check,
         Self::Capture,
         Self::Prepare,
@@ -55,6 +60,7 @@ impl Step {
         Self::Stop,
         Self::Install,
         Self::Configure,
+        Self::Reboot,
         Self::Start,
         Self::Join,
         Self::ReadLog,
@@ -76,6 +82,7 @@ impl Step {
             Self::Stop => "stop",
             Self::Install => "install",
             Self::Configure => "configure",
+            Self::Reboot => "reboot",
             Self::Start => "start",
             Self::Join => "join",
             Self::ReadLog => "read_log",
@@ -118,7 +125,7 @@ pub(crate) enum Observed {
     OnTarget,
     /// The server answers with the target's version numbers, but does not show which package of that version it runs.
     Unsure,
-    /// The server answers and runs another version.
+    /// The server answers, and runs another version or needs its stop for another reason.
     OnOther,
     /// The server does not answer.
     Down,
@@ -483,6 +490,15 @@ pub(crate) fn compact(record: &[Entry]) -> Vec<Entry> {
 /// The nodes that the record leaves out of service, or may.
 pub(crate) fn left_open(record: &[Entry], nodes: &[String]) -> Vec<String> {
     nodes.iter().filter(|node| last_of(record, node).is_open()).cloned().collect()
+}
+
+/// The nodes that the run has drained or stopped, and not given back.
+pub(crate) fn taken_out(record: &[Entry], nodes: &[String]) -> Vec<String> {
+    let is_out = |node: &&String| match last_of(record, node) {
+        Last::Begun(step) | Last::Done(step) if (Step::Drain..Step::Admit).contains(&step) => true,
+        _ => note::<serde_json::Value>(record, node, BALANCERS).is_some(),
+    };
+    nodes.iter().filter(is_out).cloned().collect()
 }
 
 /// The last thing that is recorded about a node.

@@ -84,6 +84,7 @@ impl World {
                 node.installed = target;
             }
             Step::Configure => {}
+            Step::Reboot => assert!(node.drained && !node.process, "rebooted the host of a running server"),
             // It is there, and says nothing until it has its state transfer.
             Step::Start if !node.process => {
                 node.process = true;
@@ -401,4 +402,11 @@ fn a_record_comes_back_from_the_journal_as_it_was_written() {
     ];
     let written = serde_json::to_string(&record).unwrap();
     assert_eq!(serde_json::from_str::<Vec<Entry>>(&written).unwrap(), record);
+}
+
+#[test]
+fn a_node_is_reported_as_out_only_between_its_drain_and_its_return() {
+    for (step, out) in [(Step::Prepare, 0), (Step::Drain, 1), (Step::Reboot, 1), (Step::Settle, 0)] {
+        assert_eq!(taken_out(&[Entry::Intent { node: "n1".into(), step }], &["n1".into()]).len(), out, "{step:?}");
+    }
 }

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::check_names::{Check, Subject};
 use super::gcache::TransferForecast;
-use super::{Runs, Step, Surroundings, Target, Turn, checks, packages};
+use super::{Protocols, Runs, SettingChange, Step, Surroundings, Target, Turn, checks, packages, way_back};
 use crate::plan::check::Verdict;
 use crate::plan::facts::{NodeObservation, seen_nodes};
 use crate::run::Direction;
@@ -37,6 +37,9 @@ pub struct UpgradePlan {
     /// How long each node serves before the next one goes, in seconds.
     #[serde(default)]
     pub settle_seconds: f64,
+    /// What the group spoke when the plan was made.
+    #[serde(default)]
+    pub protocols: Protocols,
 }
 
 /// What will be done to one node.
@@ -61,6 +64,9 @@ pub struct NodePlan {
     pub transfer: TransferForecast,
     /// For how long the other nodes keep write sets at the present rate, in seconds.
     pub window_seconds: Option<f64>,
+    /// The running values that its option files will replace.
+    #[serde(default)]
+    pub changes: Vec<SettingChange>,
 }
 
 impl UpgradePlan {
@@ -73,11 +79,51 @@ impl UpgradePlan {
     /// One line for the list of runs.
     pub(crate) fn title(&self) -> String {
         let (nodes, target) = (self.turns().len(), &self.target);
+        let restart = if target.reboot { "reboot" } else { "restart" };
+        if let Some(node) = &target.only {
+            return format!("{restart} node {node}");
+        }
         match self.direction {
-            _ if target.restart => format!("restart {nodes} nodes"),
+            _ if target.restart => format!("{restart} {nodes} nodes"),
             Direction::Forward => format!("upgrade {nodes} nodes to {target}"),
             Direction::Back => format!("roll back {nodes} nodes to {target}"),
         }
+    }
+
+    /// What messages call the run.
+    pub(crate) fn noun(&self) -> &'static str {
+        match self.direction {
+            Direction::Back => "rollback",
+            Direction::Forward if self.target.restart => "restart",
+            Direction::Forward => "upgrade",
+        }
+    }
+
+    pub(crate) fn node(&self, name: &str) -> Option<&NodePlan> {
+        self.nodes.iter().find(|node| node.name == name)
+    }
+
+    /// Whether the node gets a server. One that has the target already may stop for its provider or a reboot alone.
+    pub(crate) fn installs_server(&self, name: &str) -> bool {
+        let node = self.node(name).filter(|node| node.begin == Some(Step::Check) && !node.half_done);
+        let runs = node.and_then(|node| node.version.as_deref()).map(|version| self.target.runs_on(version));
+        !self.target.restart && runs != Some(Runs::Yes)
+    }
+
+    /// The provider that the node gets, if any.
+    pub(crate) fn provider_for(&self, name: &str) -> Option<&str> {
+        let had = self.node(name).filter(|node| !node.half_done).and_then(|node| node.provider.as_deref());
+        if self.target.replaces_provider(had.unwrap_or_default()) { self.target.provider.as_deref() } else { None }
+    }
+
+    /// Whether `--rollback` can follow this plan at all.
+    pub(crate) fn has_rollback(&self) -> bool {
+        let installs = !self.target.restart || self.target.provider.is_some();
+        installs && self.direction == Direction::Forward && !self.changes_series()
+    }
+
+    pub(crate) fn accepts(&self, code: &str) -> bool {
+        self.accepted.iter().any(|accepted| accepted == code)
     }
 
     /// Whether a node goes to another series.
@@ -143,15 +189,19 @@ pub(crate) fn make(
             let name = node.node.as_str();
             let facts = node.facts.as_ref().ok();
             let runs = facts.map(|facts| match target.runs_on(&facts.version_text) {
+                _ if target.reboot || target.replaces_provider(&facts.provider_version) => Runs::No,
                 Runs::Unknown if !again => Runs::Yes,
                 runs => runs,
             });
             let (transfer, window_seconds) = checks::forecast(nodes, name, around.away_seconds);
+            let begin = if target.includes(name) { begin(runs, half_done(name).is_some(), mixed) } else { None };
+            let next_start = if begin == Some(Step::Check) { around.next_starts.get(name) } else { None };
             NodePlan {
+                changes: next_start.map(|next| next.changes.clone()).unwrap_or_default(),
                 name: name.to_owned(),
                 version: facts.map(|facts| facts.version_text.clone()),
                 provider: facts.map(|facts| facts.provider_version.clone()),
-                begin: begin(runs, half_done(name).is_some(), mixed),
+                begin,
                 half_done: half_done(name).is_some(),
                 writer: writer == Some(name),
                 // What a run that was broken off has taken out is put back in the end.
@@ -174,14 +224,15 @@ pub(crate) fn make(
         .filter(|node| node.begin.is_some_and(|step| step < Step::Join))
         .map(|node| node.name.clone())
         .collect();
-    let checks = checks::all(&Subject { nodes, around, target, direction, pending: &pending });
+    let subject = Subject { nodes, around, target, direction, pending: &pending };
     UpgradePlan {
         v: 1,
         direction,
         target: target.clone(),
-        way_back: way_back(nodes, target, direction),
+        way_back: way_back::promise(&subject),
         nodes: planned,
-        checks,
+        checks: checks::all(&subject),
+        protocols: around.protocols,
         accepted: accepted.to_vec(),
         watch_seconds: 0,
         away_seconds: around.away_seconds,
@@ -208,27 +259,6 @@ pub(super) fn begin(runs: Option<Runs>, half_done: bool, mixed: bool) -> Option<
         None if half_done => Some(Step::Stop),
         _ => Some(Step::Check),
     }
-}
-
-fn way_back(nodes: &[NodeObservation], target: &Target, direction: Direction) -> String {
-    if target.restart {
-        return "Put the configuration back, and restart again.".to_owned();
-    }
-    if direction == Direction::Back {
-        return "This is the rollback. The upgrade can be repeated afterwards.".to_owned();
-    }
-    let series = seen_nodes(nodes).all(|(_, facts)| facts.version.series() == target.version.series());
-    if !series {
-        return "The point of no return is the installation on the first node. After it, that node goes back only by a full \
-                transfer into an empty data folder, by hand. Once the last node is installed, only a backup goes back."
-            .to_owned();
-    }
-    let protocol = seen_nodes(nodes).filter_map(|(_, facts)| facts.group_protocol).max();
-    let now = protocol.map_or("a later group protocol".to_owned(), |now| format!("a group protocol above {now}"));
-    format!(
-        "`schema upgrade run --rollback`, as long as the provider's package stays as it is. If the upgrade also brings \
-         a provider with {now}, no rollback is possible once the last node is upgraded."
-    )
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::plan::facts::{NodeFacts, NodeState, Unseen, healthy};
-use crate::upgrade::Inventory;
+use crate::upgrade::{Boot, Inventory, NextStart, Packages, ProviderVersion, newest_provider, provider_to_restore};
 
 fn map(pairs: &[(&str, &str)]) -> std::collections::BTreeMap<String, String> {
     pairs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
@@ -56,6 +56,8 @@ const OFFERS: [&str; 4] = ["1:10.11.18-0+deb12u1", "1:10.11.19-0+deb12u1", "1:11
 
 fn case() -> Case {
     let nodes = ["n1", "n2", "n3"].map(|name| node(name, "10.11.18-MariaDB")).into();
+    let providers = [18, 23, 27].map(|release| ProviderVersion { generation: 4, release }).into();
+    let packages = Packages { providers, has_old_lists: false, are_kept: true };
     let around = Surroundings {
         backup_age: Some(Ok(3600)),
         backup_max_age: 86_400,
@@ -67,6 +69,7 @@ fn case() -> Case {
         available: ["n1", "n2", "n3"]
             .map(|name| (name.to_owned(), OFFERS.map(|text| Target::parse(text).unwrap()).into()))
             .into(),
+        packages: ["n1", "n2", "n3"].map(|name| (name.to_owned(), packages.clone())).into(),
         inventory: Ok(Inventory::default()),
         away_seconds: 120.0,
         min_serving: 2,
@@ -373,7 +376,8 @@ fn the_way_back_is_closed_by_the_providers_protocol() {
         move |case: &mut Case| {
             case.direction = Direction::Back;
             case.target = "10.11.17";
-            let earlier = crate::upgrade::ProviderVersion { generation: 4, release: 18 };
+            case.around.has_own_install = true;
+            let earlier = ProviderVersion { generation: 4, release: 18 };
             case.around.earlier_provider = ["n1", "n2", "n3"].map(|name| (name.to_owned(), earlier)).into();
             case.all(|facts| facts.group_protocol = Some(protocol));
         }
@@ -407,4 +411,100 @@ fn accepting_a_condition_opens_only_that_one() {
     let plan = make(&case.nodes, &case.around, &target, case.direction, &accept);
     let obstacles: Vec<&str> = plan.obstacles().map(|check| check.code.as_str()).collect();
     assert_eq!(obstacles, ["no-open-run"]);
+}
+
+#[test]
+fn the_way_back_is_closed_by_the_servers_protocol() {
+    let step = |versions: [&str; 3], target, direction, before, now| {
+        let nodes = ["n1", "n2", "n3"].into_iter().zip(versions).map(|(name, version)| node(name, version)).collect();
+        let mut case = Case { nodes, target, direction, ..case() };
+        (case.around.earlier_protocols.application, case.around.protocols.application) = (before, now);
+        plan(&case)
+    };
+    for (versions, target, before, now, expected) in [
+        (["11.8.10"; 3], "11.8.9", None, None, Some(Verdict::Failed)),
+        (["11.8.10", "11.8.10", "11.8.9"], "11.8.9", Some(4), Some(4), None),
+        (["11.4.21"; 3], "11.4.20", Some(4), Some(5), Some(Verdict::Failed)),
+        (["11.4.21"; 3], "11.4.20", Some(5), Some(5), None),
+        (["11.4.21"; 3], "11.4.20", None, Some(5), Some(Verdict::Unseen)),
+    ] {
+        let plan = step(versions, target, Direction::Back, before, now);
+        assert_eq!(plan.checks.iter().find(|it| it.code == "protocol").map(|it| it.verdict), expected, "{plan:?}");
+    }
+    assert!(
+        step(["11.4.21"; 3], "11.8.9", Direction::Forward, None, Some(5)).obstacles().any(|it| it.code == "protocol")
+    );
+    let up = step(["11.8.9"; 3], "11.8.10", Direction::Forward, None, Some(4));
+    assert!(up.way_back.contains("The way back closes when the last node stops"), "{up:?}");
+}
+
+#[test]
+fn no_rollback_is_promised_without_the_old_packages() {
+    let plan = check(|case| drop(case.around.available.get_mut("n2").unwrap().remove(0)), "way-back", Verdict::Warned);
+    assert_eq!(plan.way_back, "No rollback is possible: no archive of n2 offers 10.11.18 any more.");
+}
+
+#[test]
+fn old_package_lists_do_not_mean_that_nothing_is_to_do() {
+    for (target, expected) in [("10.11.18", Verdict::Unseen), ("10.11.19", Verdict::Warned)] {
+        let old = |case: &mut Case| {
+            (case.target, case.around.wants_newest) = (target, true);
+            case.around.packages.get_mut("n2").unwrap().has_old_lists = true;
+        };
+        check(old, "package-lists", expected);
+    }
+}
+
+#[test]
+fn a_restart_that_leaves_no_writer_needs_consent() {
+    let failed_over = |case: &mut Case| {
+        case.all(|facts| drop(facts.globals.insert("read_only".into(), "ON".into())));
+        case.facts(1).globals.insert("read_only".into(), "OFF".into());
+        let change = SettingChange { name: "read_only".into(), before: Some("OFF".into()), after: Some("ON".into()) };
+        case.around.next_starts.insert("n2".into(), NextStart { changes: vec![change], ..NextStart::default() });
+    };
+    check(failed_over, "read-only-changes", Verdict::Failed);
+}
+
+#[test]
+fn a_new_provider_alone_takes_each_node_and_names_the_arbitrator() {
+    let mut case = case();
+    case.all(|facts| {
+        facts.cluster_size = 4;
+        facts.members.push(String::new());
+    });
+    case.around.arbitrators = vec!["third-site".into()];
+    let provider = newest_provider(&case.nodes, &case.around).map(|it| it.to_string());
+    let target = Target { provider, ..Target::parse("10.11.18").unwrap() };
+    let plan = make(&case.nodes, &case.around, &target, case.direction, &[]);
+    assert_eq!((plan.turns().len(), plan.installs_server("n1"), plan.provider_for("n1")), (3, false, Some("26.4.27")));
+    let said = crate::upgrade::human(&plan);
+    assert!(said.contains("(garbd `third-site`) is left behind") && !said.contains("MDEV-31517"), "{said}");
+}
+
+#[test]
+fn the_old_provider_comes_back_only_while_it_can_join() {
+    let (mut case, old) = (case(), ProviderVersion { generation: 4, release: 18 });
+    case.around.earlier_provider.insert("n1".into(), old);
+    assert_eq!(provider_to_restore(&case.nodes, &case.around), None);
+    case.facts(2).provider_version = old.to_string();
+    assert_eq!(provider_to_restore(&case.nodes, &case.around), Some(old));
+}
+
+#[test]
+fn a_reboot_ends_nothing_but_its_node() {
+    let boot = |id: &str| Boot { id: id.to_owned(), is_ours: false, balancers: Vec::new() };
+    for (of_n1, only, expected) in [
+        (boot("1"), None, ""),
+        (boot("2"), None, "reboot"),
+        (Boot { is_ours: true, ..boot("1") }, None, "reboot"),
+        (Boot { is_ours: true, ..boot("1") }, Some("n2".to_owned()), ""),
+        (Boot { balancers: vec!["haproxy".into()], ..boot("1") }, None, "balancer-on-host"),
+    ] {
+        let mut case = case();
+        case.around.boots = [("n1".into(), Ok(of_n1)), ("n2".into(), Ok(boot("2")))].into();
+        let target = Target { restart: true, reboot: true, only, ..Target::parse("10.11.18").unwrap() };
+        let plan = make(&case.nodes, &case.around, &target, case.direction, &[]);
+        assert_eq!(String::from_iter(plan.obstacles().map(|check| check.code.as_str())), expected);
+    }
 }

@@ -237,6 +237,7 @@ const LONG: &[&str] = &[
     "upgrade::a_full_transfer_is_announced",
     "upgrade::faults_*",
     "upgrade::killed_at_every_step",
+    "upgrade::one_node::only_a_change_*",
     "versions::a_stopped_*",
     "versions::status_does_not_*",
 ];

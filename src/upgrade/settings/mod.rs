@@ -1,20 +1,52 @@
 //! What an upgrade must leave as it was: a node's own settings, before and after.
 
+pub(super) mod checks;
+mod next_start;
+mod values;
+
 use std::collections::BTreeMap;
+use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
 use crate::plan::facts::NodeFacts;
+pub(crate) use next_start::{NextStart, Variable};
 
-/// A setting of a node that is not what it was before the upgrade.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct SettingChange {
-    /// The variable, or `wsrep_provider_options: name`.
+/// The `--accept` code for a node that seems unable to come back.
+pub(crate) const CAN_START: &str = "can-start";
+/// The `--accept` code for a changed setting that the plan has not shown.
+pub(crate) const SETTINGS_CHANGE: &str = "settings-change";
+/// The `--accept` code for a restart that changes which nodes take writes.
+pub(crate) const READ_ONLY_CHANGES: &str = "read-only-changes";
+
+/// A setting of a node that its restart changes. A value is `None` if it is unknown or secret, or does not exist.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SettingChange {
+    /// The variable, or the provider's option.
     pub name: String,
-    /// The value before the node was stopped; `None` when the setting did not exist.
     pub before: Option<String>,
-    /// The current value; `None` when the setting no longer exists.
     pub after: Option<String>,
+}
+
+impl SettingChange {
+    /// Whether the node would judge statements, encode rows or vote in another way.
+    pub(crate) fn matters_to_cluster(&self) -> bool {
+        is_watched(&self.name) || PROVIDER.contains(&self.name.as_str())
+    }
+
+    pub(crate) fn loses_read_only(&self) -> bool {
+        self.name == "read_only" && self.before.as_deref().is_some_and(|before| before != "OFF")
+    }
+}
+
+impl fmt::Display for SettingChange {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match (&self.before, &self.after) {
+            (Some(before), Some(after)) => write!(f, "{} from `{before}` to `{after}`", self.name),
+            (Some(before), None) => write!(f, "{} (now `{before}`)", self.name),
+            (None, _) => write!(f, "{}", self.name),
+        }
+    }
 }
 
 /// Settings that a version step may change without anybody's doing.
@@ -32,6 +64,7 @@ const OTHERS: &[&str] = &[
     "innodb_file_per_table",
     "innodb_strict_mode",
     "lower_case_table_names",
+    "read_only",
     "slave_type_conversions",
     "sql_mode",
     "server_id",
@@ -82,7 +115,7 @@ impl OwnSettings {
             let variables = it.variables.iter().filter(|(name, _)| is_watched(name));
             let options = PROVIDER.iter().filter_map(|name| {
                 let value = it.provider_options.get(*name)?;
-                Some((format!("wsrep_provider_options: {name}"), value.clone()))
+                Some(((*name).to_owned(), value.clone()))
             });
             variables.map(|(name, value)| (name.clone(), value.clone())).chain(options).collect()
         };
@@ -90,7 +123,10 @@ impl OwnSettings {
         let mut names: Vec<&String> = before.keys().chain(after.keys()).collect();
         names.sort_unstable();
         names.dedup();
-        let differ = names.into_iter().filter(|name| before.get(*name) != after.get(*name));
+        let differ = names.into_iter().filter(|name| match (before.get(*name), after.get(*name)) {
+            (Some(before), Some(after)) => !values::is_same(name, before, after),
+            _ => true,
+        });
         differ
             .map(|name| SettingChange {
                 name: name.clone(),
@@ -107,33 +143,39 @@ fn is_watched(name: &str) -> bool {
         || OTHERS.contains(&name)
 }
 
+/// What changes by itself, or by the run.
+const MOVING: &[&str] = &[
+    "auto_increment_increment",
+    "auto_increment_offset",
+    "gtid_binlog_pos",
+    "gtid_binlog_state",
+    "gtid_current_pos",
+    "gtid_slave_pos",
+    "version",
+    "version_source_revision",
+    "wsrep_start_position",
+    "evs.join_retrans_period",
+    "evs.keepalive_period",
+    "pc.wait_prim",
+    "evs.causal_keepalive_period",
+];
+
+/// Whether a value may hold a password. A command or an SQL text may.
+fn is_secret(name: &str) -> bool {
+    let words = ["password", "passphrase", "auth", "secret", "token", "filekey", "_cmd", "init_connect", "init_slave"];
+    words.iter().any(|word| name.contains(word))
+}
+
 /// What differs between two readings of all variables, one phrase each. Left out is what moves by itself, or by the run.
 pub(crate) fn changed_variables(before: &BTreeMap<String, String>, after: &BTreeMap<String, String>) -> Vec<String> {
-    const MOVING: &[&str] = &[
-        "auto_increment_increment",
-        "auto_increment_offset",
-        "gtid_binlog_pos",
-        "gtid_binlog_state",
-        "gtid_current_pos",
-        "gtid_slave_pos",
-        "wsrep_start_position",
-        "evs.join_retrans_period",
-        "evs.keepalive_period",
-        "pc.wait_prim",
-        "evs.causal_keepalive_period",
-    ];
     let with_options = |variables: &BTreeMap<String, String>| -> BTreeMap<String, String> {
-        let options = variables.get("wsrep_provider_options").into_iter().flat_map(|all| all.split(';'));
-        let options = options
-            .filter_map(|option| option.split_once('='))
-            .map(|(name, value)| (name.trim().into(), value.trim().into()));
+        let options = values::provider_options(variables.get("wsrep_provider_options").map_or("", String::as_str));
         variables.clone().into_iter().filter(|(name, _)| !name.starts_with("wsrep_provider_")).chain(options).collect()
     };
     let (before, after) = (with_options(before), with_options(after));
     let phrase = |(name, now): (&String, &String)| {
         let then = before.get(name).filter(|then| *then != now && !MOVING.contains(&name.as_str()))?;
-        let is_secret = ["password", "auth", "secret", "token", "filekey"].iter().any(|word| name.contains(word));
-        Some(if is_secret { name.clone() } else { format!("{name} from `{then}` to `{now}`") })
+        Some(if is_secret(name) { name.clone() } else { format!("{name} from `{then}` to `{now}`") })
     };
     after.iter().filter_map(phrase).collect()
 }
@@ -158,7 +200,7 @@ mod tests {
             "2",
         );
         let names: Vec<String> = before.changes(&after).into_iter().map(|found| found.name).collect();
-        assert_eq!(names, ["wsrep_mode", "wsrep_provider_options: pc.weight", "wsrep_slave_threads"]);
+        assert_eq!(names, ["pc.weight", "wsrep_mode", "wsrep_slave_threads"]);
     }
 
     #[test]

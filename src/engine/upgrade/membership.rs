@@ -1,0 +1,67 @@
+//! A node is back only if the others count it. One that is a cluster of its own looks healthy, and takes writes.
+
+use std::time::{Duration, Instant};
+
+use serde_json::json;
+use tokio::time::sleep;
+
+use super::hosts::Command;
+use super::runner::{APART, Runner};
+use crate::cluster::Members;
+
+/// How long the nodes' views may differ while a member joins or leaves.
+const VIEWS_AGREE: Duration = Duration::from_secs(3);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+impl Runner<'_> {
+    pub(super) async fn require_counted(&self, name: &str) -> Result<(), String> {
+        let begun = Instant::now();
+        while !Members::read(self.connector).await.others_count(name) {
+            if begun.elapsed() > VIEWS_AGREE {
+                return Err(format!("The other nodes do not count {name} as a member."));
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+        Ok(())
+    }
+
+    /// Drains and stops the node if it is a cluster of its own: clients may also reach it past the balancers. Returns
+    /// what to tell the operator.
+    pub(super) async fn isolate_if_apart(&mut self, name: &str) -> Option<String> {
+        for _ in 0..5 {
+            if !Members::read(self.connector).await.is_apart(name) {
+                return None;
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+        self.run.writer.avoid(Some(name)).await;
+        let mut text = format!("{name} has become a cluster of its own.");
+        for why in [self.remember(name, APART, json!(true)).await.err(), self.drain_at_once(name).await.err()] {
+            text.extend(why.map(|why| format!(" {why}")));
+        }
+        let stopped = self.command(name, Command::Stop).await;
+        text += &match stopped.succeeded() {
+            true => " Its server was stopped.".to_owned(),
+            false => format!(" Stop its server now; the stop command failed: {}.", stopped.why()),
+        };
+        text += " List the other nodes in its `wsrep_cluster_address`, and do not bootstrap it. A resume replaces its \
+                 data by an SST: if clients have written there, copy its data folder first.";
+        Some(text)
+    }
+
+    /// A node that was apart has numbered write sets of its own. An IST would skip as many of the cluster's.
+    pub(super) async fn force_sst_if_apart(&self, name: &str) -> Result<(), String> {
+        if self.noted::<bool>(name, APART).is_none() {
+            return Ok(());
+        }
+        let own = self.before(name).unwrap_or_default();
+        let folder = own.provider_options.get("base_dir").map_or("/var/lib/mysql", String::as_str);
+        let removed = self.hosts.remove_galera_state(name, folder).await;
+        if !removed.succeeded() {
+            let why = removed.why();
+            return Err(format!("{name} needs an SST, but its grastate.dat could not be removed: {why}. Remove it."));
+        }
+        self.hint(name, "It was a cluster of its own, so it takes an SST.");
+        Ok(())
+    }
+}

@@ -1,0 +1,108 @@
+//! What a restart does to one node: known beforehand, and proven before the node gets clients.
+
+use std::process::Command;
+use std::time::Duration;
+
+use galera_schema::sandbox::Error;
+
+use super::Site;
+use crate::support::{PATIENCE, Ran};
+
+const RESTART: [&str; 6] = ["upgrade", "run", "--yes", "--restart", "--only", "n1"];
+
+#[track_caller]
+fn says(ran: &Ran, all: &[&str]) {
+    let said = format!("{}{}", ran.stdout, ran.stderr);
+    for words in all {
+        assert!(said.contains(words), "{words} in {said}");
+    }
+}
+
+/// Gives `[upgrade]` one more key.
+fn configure(site: &Site, line: &str) {
+    site.configure("sh -c", Duration::from_millis(100));
+    let toml = site.sandbox.schema_toml();
+    std::fs::write(&toml, format!("{}{line}\n", std::fs::read_to_string(&toml).unwrap())).unwrap();
+}
+
+pub async fn its_restart_is_foreseen() -> Result<(), Error> {
+    let site = Site::of_server("foreseen", None, "").await;
+    let [n1, n2, n3] = site.sandbox.nodes() else { panic!("three nodes") };
+    let (options, pids) = (std::fs::read_to_string(n1.my_cnf()).unwrap(), [n2.pid(), n3.pid()]);
+
+    configure(&site, "reboot = 'true'");
+    let bad = "wsrep_cluster_address = gcomm://\nssl_key = no.key\nno_such_option = 1\n";
+    std::fs::write(n1.my_cnf(), format!("{options}{bad}")).unwrap();
+    n1.execute("set global read_only = 1, global max_connections = 77").await?;
+    let refused = site.schema(&[&RESTART[..], &["--reboot"]].concat()).expect_code(3);
+    says(&refused, &["= gcomm://`", "no.key (ssl_key)", "no_such_option", "runs on the host of n1"]);
+    says(&refused, &["--accept read-only-changes", "max_connections from `77` to `300`"]);
+
+    let wanted = options.replace("evs.keepalive_period=PT0.1S", "evs.keepalive_period=PT0.5S");
+    std::fs::write(n1.my_cnf(), format!("{wanted}default_time_zone = +02:00\n")).unwrap();
+    n2.execute(
+        "create database d; create table d.t (id int primary key, at timestamp default '2020-01-01', key k (at))",
+    )
+    .await?;
+    // While n1 is away, a statement fails on all nodes alike.
+    let client = format!("mariadb --defaults-file={}/my.cnf", n2.client_home().display());
+    configure(&site, &format!("configure = \"echo chatter; ! {client} -e 'create index k on d.t (at)'\""));
+    let ran = site.schema(&[&RESTART[..], &["--accept", "read-only-changes"]].concat()).expect_code(0);
+    let changes = "n1: evs.keepalive_period from `PT0.1S` to `PT0.5S`; max_connections from `77` to `300`; \
+                   read_only from `ON` to `OFF`; time_zone from `SYSTEM` to `+02:00`.";
+    says(&ran, &[changes, "ddl-ignored", "Node n1 was restarted"]);
+    assert!(!ran.stderr.contains("chatter"), "{}", ran.stderr);
+    let provider = n1.value("select @@wsrep_provider_options").await?.unwrap();
+    assert_eq!(provider.matches("keepalive_period = PT0.5S").count(), 2, "{provider}");
+    assert_eq!([n2.pid(), n3.pid()], pids);
+    Ok(())
+}
+
+pub async fn a_cluster_of_its_own_gets_no_clients() -> Result<(), Error> {
+    let site = Site::of_server("apart", None, "").await;
+    let [n1, n2, _] = site.sandbox.nodes() else { panic!("three nodes") };
+    let (options, version) = (std::fs::read_to_string(n1.my_cnf()).unwrap(), site.versions().await.remove(0));
+    n2.execute("create database d; create table d.t (id int primary key)").await?;
+    let (cnf, state) = (n1.my_cnf().display().to_string(), n1.data_dir().join("grastate.dat").display().to_string());
+    let bootstrap = format!("echo wsrep_cluster_address=gcomm:// >> {cnf}; sed -i /^safe_to/s/0/1/ {state}");
+    configure(&site, &format!("configure = '{bootstrap}'"));
+    let stopped = site.schema(&RESTART).expect_code(6);
+    says(&stopped, &["The restart stopped", "n1 has become a cluster of its own. Its server was stopped."]);
+    assert!(!stopped.stderr.contains("--rollback"), "{}", stopped.stderr);
+    site.assert_serves_without("n1").await;
+
+    // Somebody starts it again as it is, and both sides take a write. It has an old copy of the journal.
+    configure(&site, "");
+    assert!(Command::new("sh").arg(site.script()).args(["start", "n1", ""]).status().unwrap().success());
+    let is_synced = async || n1.status("wsrep_ready").await.is_ok_and(|ready| ready.as_deref() == Some("ON"));
+    crate::support::until("n1 runs alone", is_synced).await;
+    n1.execute("insert d.t values (1)").await?;
+    n2.execute("insert d.t values (2)").await?;
+    says(&site.schema(&["upgrade", "resume"]).expect_code(6), &["of its own. Its server was stopped."]);
+    site.assert_serves_without("n1").await;
+
+    std::fs::write(n1.my_cnf(), options).unwrap();
+    says(&site.schema(&["upgrade", "resume"]).expect_code(0), &["came back by SST"]);
+    n2.wait_synced(PATIENCE).await?;
+    site.assert_all_on(&version).await;
+    assert_eq!(n1.value("select group_concat(id) from d.t").await?.as_deref(), Some("2"));
+    Ok(())
+}
+
+pub async fn only_a_change_that_was_not_shown_stops_it() -> Result<(), Error> {
+    let site = Site::up("upgrade-options", "").await;
+    for node in site.sandbox.nodes() {
+        let options = std::fs::read_to_string(node.my_cnf()).unwrap();
+        std::fs::write(node.my_cnf(), options.replace("gcache.size=128M", "gcache.size=130M")).unwrap();
+    }
+    let dir = site.sandbox.dir().display();
+    configure(&site, &format!("configure = 'echo wsrep_retry_autocommit=3 >> {dir}/{{node}}/my.cnf'"));
+    let stopped = site.schema(&["upgrade", "run", "--to", super::new()]).expect_code(6);
+    says(
+        &stopped,
+        &["n1, n2, n3: gcache.size from `128M` to `130M`.", "shown: wsrep_retry_autocommit from `1` to `3`."],
+    );
+    site.schema(&["upgrade", "resume", "--accept", "settings-change"]).expect_code(0);
+    site.assert_all_on(super::new()).await;
+    Ok(())
+}
