@@ -183,10 +183,10 @@ impl<'a> Inverse<'a> {
         let same = before.columns.shared_with(&after.columns).min(first.unwrap_or(usize::MAX));
         // The columns that have not got their place yet, in their present order.
         let kept =
-            after.columns.iter().skip(same).filter(shown).filter(|column| before.column_by_id(column.id).is_some());
+            after.columns.starting_at(same).filter(shown).filter(|column| before.column_by_id(column.id).is_some());
         let mut waiting: VecDeque<ColumnId> = kept.map(|column| column.id).collect();
         let mut previous = (0..same).rev().filter_map(|at| before.columns.get(at)).find(shown);
-        for old in before.columns.iter().skip(same).filter(shown) {
+        for old in before.columns.starting_at(same).filter(shown) {
             let place = match previous {
                 None => " FIRST".to_owned(),
                 Some(column) => format!(" AFTER {}", quote(&column.name)),

@@ -92,7 +92,8 @@ fn in_order(sides: &mut Sides, before: &Table, after: &Table, profile: &ServerPr
             "The hidden column of a unique key over long text comes after the others, so its position changes.",
         );
     }
-    for (old, new) in before.columns.iter().zip(&after.columns).skip(before.columns.shared_with(&after.columns)) {
+    let same = before.columns.shared_with(&after.columns);
+    for (old, new) in before.columns.starting_at(same).zip(after.columns.starting_at(same)) {
         if old.id == new.id {
             columns::compare(sides, old, new, profile);
             continue;
@@ -104,10 +105,10 @@ fn in_order(sides: &mut Sides, before: &Table, after: &Table, profile: &ServerPr
         sides.never(Lost, Lost, "column-order", text);
         return;
     }
-    for new in after.columns.iter().skip(shared) {
+    for new in after.columns.starting_at(shared) {
         added(sides, before, new, profile);
     }
-    for old in before.columns.iter().skip(shared) {
+    for old in before.columns.starting_at(shared) {
         // No client names a column that was dropped before.
         if !old.name.starts_with(KEPT_PREFIX) {
             sides.condition(

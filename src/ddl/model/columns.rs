@@ -68,6 +68,11 @@ impl Columns {
         self.0.iter().map(Deref::deref)
     }
 
+    /// The columns from a place on. `iter().skip(..)` would visit those before it.
+    pub(crate) fn starting_at(&self, place: usize) -> ColumnIter<'_> {
+        self.0.get(place..).unwrap_or_default().iter().map(Deref::deref)
+    }
+
     /// The columns of this name. There are several only in a table that the server would refuse.
     pub(crate) fn named<'c>(&'c self, name: &str) -> impl Iterator<Item = &'c Column> {
         let wanted = name_hash(name);
