@@ -4,7 +4,9 @@ use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use galera_schema::sandbox::workload::{Profile, Shop, Window, Workload, broken_invariants};
+use galera_schema::sandbox::workload::{
+    Application, Cycle, Profile, Request, Shop, Window, Workload, broken_invariants, prepare,
+};
 use galera_schema::sandbox::{Error, Options, Sandbox, Scoped, Shape};
 use libtest_mimic::Trial;
 use nix::sys::signal::Signal;
@@ -28,14 +30,53 @@ pub fn tests() -> Vec<Trial> {
 const WIDE_ORDERS: &str = "ALTER TABLE orders ADD address VARCHAR(200) NOT NULL DEFAULT (REPEAT('x', 140)), \
                            ADD KEY (placed), ADD KEY (note(32)), FORCE; ANALYZE TABLE orders";
 
+/// A table without triggers and foreign keys, whose clients write single rows. A row takes about 340 bytes.
+struct Plain;
+
+impl Plain {
+    async fn create(sandbox: &Sandbox, profile: &Profile) -> Result<Self, Error> {
+        const TABLE: &str = "CREATE TABLE orders (id INT AUTO_INCREMENT PRIMARY KEY, k INT NOT NULL, g INT NOT NULL, \
+                             token CHAR(40) NOT NULL, total DECIMAL(10,2) NOT NULL, note VARCHAR(200))";
+        const INDEXES: &str = "ALTER TABLE orders ADD KEY (k), ADD KEY (g), ADD KEY (token); ANALYZE TABLE orders";
+        prepare(sandbox, "app", profile.clients).await?;
+        let node = &sandbox.nodes()[0];
+        node.execute_in("app", TABLE).await?;
+        for first in (1..=profile.rows).step_by(20_000) {
+            let values = "seq, CRC32(seq) % 1000000, seq % 1000, SHA1(seq), 1, REPEAT('x', 150)";
+            let last = profile.rows.min(first + 19_999);
+            node.execute_in("app", &format!("INSERT INTO orders SELECT {values} FROM seq_{first}_to_{last}")).await?;
+        }
+        node.execute_in("app", INDEXES).await?;
+        Ok(Self)
+    }
+}
+
+impl Application for Plain {
+    fn requests(&self, cycle: Cycle<'_>) -> Vec<Request> {
+        let id = cycle.dice.up_to(cycle.profile.rows);
+        vec![Request::Write(match cycle.dice.below(10) {
+            0 => format!("INSERT INTO orders (k, g, token, total) VALUES ({id}, 0, SHA1(-{id}), 1)"),
+            1 => format!("DELETE FROM orders WHERE id = {id}"),
+            _ => format!("UPDATE orders SET k = k + 1 WHERE id = {id}"),
+        })]
+    }
+}
+
 async fn copy() -> Result<(), Error> {
     let megabytes: u32 = std::env::var("SCHEMA_BENCH_MB").unwrap().parse().unwrap();
-    let options =
-        Options { buffer_pool_mb: (megabytes / 4).max(32), shapes: vec![Shape::NoBinlog], ..Options::default() };
+    let is_plain = std::env::var("SCHEMA_BENCH_SHAPE").unwrap() == "plain";
+    let (pool_percent, rows_per_mb, rate) = if is_plain { (38, 2_968, 300) } else { (25, 2_500, 60) };
+    let buffer_pool_mb = (megabytes * pool_percent / 100).max(32);
+    let options = Options { buffer_pool_mb, shapes: vec![Shape::NoBinlog], ..Options::default() };
     let sandbox = Scoped::up("large", &options).await?;
-    let profile = Profile { rows: u64::from(megabytes) * 2_500, clients: 6, ..Profile::default() }.at_rate(60);
-    let shop = Arc::new(Shop::create(&sandbox, &profile).await?);
-    sandbox.nodes()[0].execute_in("app", WIDE_ORDERS).await?;
+    let profile = Profile { rows: u64::from(megabytes) * rows_per_mb, clients: 6, ..Profile::default() }.at_rate(rate);
+    let (invariants, application): (_, Arc<dyn Application>) = if is_plain {
+        (Vec::new(), Arc::new(Plain::create(&sandbox, &profile).await?))
+    } else {
+        let shop = Shop::create(&sandbox, &profile).await?;
+        sandbox.nodes()[0].execute_in("app", WIDE_ORDERS).await?;
+        (shop.invariants(), Arc::new(shop))
+    };
     for node in sandbox.nodes() {
         caught_up(node).await;
     }
@@ -43,7 +84,7 @@ async fn copy() -> Result<(), Error> {
     eprintln!("{} rows, {} MB on disk", profile.rows, file.len() / 1_000_000);
 
     let rows = profile.rows;
-    let workload = Workload::start_with(sandbox.app_opts()?, profile, shop.clone()).unwrap();
+    let workload = Workload::start_with(sandbox.app_opts()?, profile, application).unwrap();
     for (way, digits) in std::env::var("SCHEMA_BENCH_WAYS").unwrap().split(',').zip(12..) {
         let clause = format!("MODIFY total DECIMAL({digits},2) NOT NULL");
         if way == "stopped" {
@@ -66,7 +107,7 @@ async fn copy() -> Result<(), Error> {
         );
         eprintln!("  {}", seen.unwrap_or_else(|harm| panic!("{harm}")));
         let _pause = workload.pause().await;
-        let broken = broken_invariants(&sandbox.nodes()[..1], &shop.invariants()).await?;
+        let broken = broken_invariants(&sandbox.nodes()[..1], &invariants).await?;
         // pt-osc moves triggers and foreign keys while clients write.
         assert!(broken.is_empty() || way == "pt-osc", "{broken:?}");
     }
@@ -149,7 +190,7 @@ fn pt_osc(sandbox: &Sandbox, clause: &str) -> Command {
     command
 }
 
-/// Runs a command, and describes its memory, its longest transaction and its events.
+/// Runs a command, and describes its memory, its longest transaction and its phases.
 async fn observed(sandbox: &Sandbox, mut command: Command) -> Result<String, String> {
     const OLDEST: &str = "SELECT MAX(TIMESTAMPDIFF(SECOND, trx_started, NOW())) FROM information_schema.innodb_trx JOIN \
                           information_schema.processlist ON id = trx_mysql_thread_id WHERE user = 'schema' AND \
@@ -171,17 +212,31 @@ async fn observed(sandbox: &Sandbox, mut command: Command) -> Result<String, Str
     if !child.wait().unwrap().success() {
         return Err(output);
     }
-    let (mut last, mut silence, mut steps) = (0.0, 0.0, Vec::<(String, u64)>::new());
+    let (mut last, mut silence, mut phase, mut seconds) = (0.0, 0.0, 0, [0.0; PHASES.len()]);
     for event in output.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok()) {
-        let (at, kind) = (event["at"].as_f64().unwrap(), event["kind"].as_str().unwrap());
+        let at = event["at"].as_f64().unwrap();
+        seconds[phase] += at - last;
         (last, silence) = (at, f64::max(silence, at - last));
-        let begins = ["scan_progress", "rows_started", "drain_started", "ddl_finished", "toi_sent"].contains(&kind);
-        if begins && steps.last().is_none_or(|(previous, _)| previous != kind) {
-            steps.push((kind.to_owned(), at as u64));
+        if event["scan"] != "preflight" {
+            phase = PHASES.iter().position(|(kind, _)| event["kind"] == *kind).unwrap_or(phase);
         }
     }
-    Ok(format!("memory {memory}, longest transaction {oldest} s, longest silence {silence:.1} s, {steps:?}"))
+    let phases = PHASES.iter().zip(seconds).filter(|(_, seconds)| *seconds > 0.0);
+    let phases = String::from_iter(phases.map(|((_, name), seconds)| format!("\n  {seconds:6.1} s {name}")));
+    Ok(format!("memory {memory}, longest transaction {oldest} s, longest silence {silence:.1} s{phases}"))
 }
+
+/// The event with which each phase begins. A proof first reports after a second.
+const PHASES: [(&str, &str); 8] = [
+    ("run_started", "row checks and mirror"),
+    ("rows_started", "backfill"),
+    ("scan_progress", "proof"),
+    ("drain_started", "drains"),
+    ("ddl_started", "index builds"),
+    ("ddl_finished", "catching up and settling"),
+    ("checking_indexes", "index check"),
+    ("toi_sent", "swap and clean-up"),
+];
 
 async fn children() -> Result<(), Error> {
     let sandbox = Scoped::up("children", &Options { shapes: vec![Shape::NoBinlog], ..Options::default() }).await?;
