@@ -99,7 +99,7 @@ impl Connector {
 
     /// Opens the observers with which a plan reads its tables at the same time, if the first node has let one in.
     pub(crate) async fn log_in_ahead(&self) {
-        const FURTHER: usize = 3;
+        const FURTHER: usize = 4;
         let Some(node) = self.nodes.first() else { return };
         let Some(first) = self.kept_for(node, OBSERVER).await else { return };
         for session in join_all((0..FURTHER).map(|_| self.observer(node))).await.into_iter().flatten().chain([first]) {

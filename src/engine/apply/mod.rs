@@ -134,6 +134,7 @@ async fn begin(
     let sender = request.client.as_ref().map(|client| client.node()).or(plan.first_to_get_it());
     let (nodes, is_part) = (Nodes::new(connector.clone(), settings, &plan.nodes, sender)?, around.is_some());
     request.aside.iter().for_each(|(node, thread)| nodes.clients.disregard(node, *thread));
+    let mut spare = None;
     let writer = match around {
         Some(around) => {
             new.plan[WITHIN] = around.run().into();
@@ -141,7 +142,12 @@ async fn begin(
         }
         None => {
             let may_begin = async |journal: &mut Journal| applied_files::may_begin(journal, &plan.files).await;
-            JournalWriter::begin_if(connector, settings, new, may_begin).await?
+            let log_in = async {
+                if plan.passes.first().is_some_and(|pass| pass.method == Method::Rows) && !plan.rolls() {
+                    spare = nodes.on_writer().await.ok();
+                }
+            };
+            tokio::join!(JournalWriter::begin_if(connector, settings, new, may_begin), log_in).0?
         }
     };
     let mut run = ActiveRun::new(connector, fleet, writer, sink);
@@ -149,7 +155,8 @@ async fn begin(
     if is_part {
         run.reporter.recorder.is_part();
     }
-    let executor = Executor::new(Context { request, pacer, ..Context::new(run, &plan, nodes) });
+    let mut executor = Executor::new(Context { request, pacer, ..Context::new(run, &plan, nodes) });
+    executor.cx.session.spare = spare;
     let machine = Machine::new(run_plan.clone(), State::fresh(&run_plan));
     Ok(go(executor, machine, "apply", Vec::new(), signals).await)
 }

@@ -18,6 +18,8 @@ pub(crate) const NOT_KEPT: &str = "The text of this statement is not in the jour
 #[derive(Default)]
 pub(crate) struct SessionKeeper {
     pub(crate) open: Option<MigrationSession>,
+    /// A new session on the writer, which has logged in while the run took the lease.
+    pub(crate) spare: Option<Session>,
     /// SET statements that restore user variables with possible secrets, by statement index. They never go to the journal.
     pub(crate) secret: BTreeMap<usize, String>,
 }

@@ -10,7 +10,7 @@ pub(crate) mod saved_values;
 use std::time::Duration;
 
 use super::context::{Context, failed_by};
-use crate::cluster::{ClusterError, quote_name};
+use crate::cluster::{ClusterError, Session, quote_name};
 use crate::plan::{OWN_SESSION, Plan, PlannedStatement};
 use crate::run::{Answer, Fault, FaultKind};
 use crate::server_error;
@@ -23,9 +23,11 @@ const SAVED_COLUMNS: &str =
     "run varchar(40) NOT NULL PRIMARY KEY, done int unsigned NOT NULL, row_count bigint NOT NULL, script longblob";
 
 impl MigrationSession {
-    async fn new(cx: &Context<'_>) -> Result<Self, ClusterError> {
-        let mut session = cx.nodes.on_writer().await?;
-        session.query(&format!("SET {OWN_SESSION} = 1")).await?;
+    /// The queries `then` are sent ahead.
+    async fn new(cx: &Context<'_>, mut session: Session, then: &[&str]) -> Result<Self, ClusterError> {
+        let own = format!("SET {OWN_SESSION} = 1");
+        session.send_ahead(&[&[own.as_str()][..], then].concat()).await?;
+        session.query(&own).await?;
         Ok(Self {
             session,
             dialect: cx.plan.dialect(),
@@ -39,7 +41,7 @@ impl MigrationSession {
 
     /// Opens a separate session with the default database and the settings of a statement.
     pub(crate) async fn beside(cx: &Context<'_>, statement: &PlannedStatement) -> Result<Self, ClusterError> {
-        let mut new = Self::new(cx).await?;
+        let mut new = Self::new(cx, cx.nodes.on_writer().await?, &[]).await?;
         new.enter(statement.source.database.as_ref()).await?;
         for sql in &statement.source.session {
             new.set(sql).await?;
@@ -98,8 +100,20 @@ impl MigrationSession {
         if is_saved(cx) {
             cx.own_table(SAVED, SAVED_COLUMNS).await?;
         }
-        let mut new = Self::new(cx).await?;
-        let Some((done, row_count, script)) = new.saved(cx).await? else {
+        let (table, run) = (table(cx), hex_text(cx.run.id()));
+        let saved = format!(
+            "SET STATEMENT wsrep_sync_wait = 1 FOR SELECT done, row_count, script FROM {table} WHERE run = {run}"
+        );
+        // The spare session may have been lost while the run waited.
+        let mut new = if let Some(spare) = cx.session.spare.take()
+            && spare.node() == cx.name(cx.nodes.writer)
+            && let Ok(new) = Self::new(cx, spare, &[&saved]).await
+        {
+            new
+        } else {
+            Self::new(cx, cx.nodes.on_writer().await?, &[&saved]).await?
+        };
+        let Some((done, row_count, script)) = new.saved(&saved).await? else {
             if let Some(script) = &cx.request.values {
                 new.session.query(script).await?;
             }
@@ -111,12 +125,8 @@ impl MigrationSession {
         Ok(Self { row_count, ..new })
     }
 
-    async fn saved(&mut self, cx: &Context<'_>) -> Result<Option<(usize, i64, Option<String>)>, ClusterError> {
-        let (table, run) = (table(cx), hex_text(cx.run.id()));
-        let sql = format!(
-            "SET STATEMENT wsrep_sync_wait = 1 FOR SELECT done, row_count, script FROM {table} WHERE run = {run}"
-        );
-        match self.session.query(&sql).await {
+    async fn saved(&mut self, sql: &str) -> Result<Option<(usize, i64, Option<String>)>, ClusterError> {
+        match self.session.query(sql).await {
             Err(error) if error.code() == Some(server_error::NO_SUCH_TABLE) => Ok(None),
             rows => rows?.first().map(|row| Ok((row.get(0)?, row.get(1)?, row.get(2)?))).transpose(),
         }
@@ -180,8 +190,8 @@ pub(crate) async fn finish(cx: &mut Context<'_>) -> Result<(), ClusterError> {
 
 /// Closes the migration's session. With `for_good` the run is over, and the saved variables are deleted too.
 pub(crate) async fn close(cx: &mut Context<'_>, for_good: bool) {
-    if let Some(open) = cx.session.open.take() {
-        open.session.close().await;
+    for session in cx.session.open.take().map(|open| open.session).into_iter().chain(cx.session.spare.take()) {
+        session.close().await;
     }
     if for_good
         && is_saved(cx)
