@@ -89,10 +89,10 @@ async fn greeting(host: &str, port: u16) -> Option<Greeting> {
     let mut first = [0; 128];
     match tokio::time::timeout(PATIENCE / 2, stream.read(&mut first)).await {
         // Three bytes of length, a number, the version of the protocol, and that of the server. A node of the cluster, or a
-        // balancer's port for clients, has MariaDB's.
+        // balancer's port for clients, has MariaDB's. So has ProxySQL's admin port, where `mysql-server_version` says so.
         Ok(Ok(length)) if first[3] == 0 && first[4] == 10 => {
             let is_server = String::from_utf8_lossy(&first[5..length.max(5)]).contains("MariaDB");
-            return (!is_server).then_some(Greeting::Mysql);
+            return (!is_server || port == PORTS[1]).then_some(Greeting::Mysql);
         }
         Ok(_) => return None,
         Err(_) => {}
