@@ -160,8 +160,18 @@ fn provider(subject: &Subject) -> Check {
 fn provider_back(subject: &Subject, protocol: Option<u16>, listed: &str) -> Check {
     let code = "provider";
     if !subject.around.has_own_install {
-        let fate = subject.target.provider.as_ref().map_or("stays".to_owned(), |it| format!("goes back to {it}"));
-        return Check::pass(code, format!("Provider {listed}. It {fate}."));
+        let wanted = subject.target.provider.as_deref().and_then(ProviderVersion::read);
+        return match wanted.zip(subject.around.earlier_provider.values().max()) {
+            None => Check::pass(code, format!("Provider {listed}. It stays.")),
+            Some((wanted, old)) if wanted <= *old => {
+                Check::pass(code, format!("Provider {listed}. It goes back to {wanted}."))
+            }
+            Some((wanted, old)) => {
+                let verdict = if subject.pending.is_empty() { Verdict::Failed } else { Verdict::Warned };
+                let why = "the group's protocol has risen, or a host cannot get its package";
+                Check::new(code, verdict, format!("Provider {wanted} stays. {old} cannot come back: {why}."))
+            }
+        };
     }
     for (name, node) in subject.pending() {
         let earlier = subject.around.earlier_provider.get(name).copied();

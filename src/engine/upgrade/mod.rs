@@ -44,7 +44,8 @@ use crate::plan::facts::seen_nodes;
 use crate::run::pacing::{self, Pacing};
 use crate::run::{Direction, OpenRun, Outcome, RunKind, RunState};
 use crate::upgrade::{
-    BALANCERS, Entry, Machine, Step, Target, UpgradePlan, evicts, left_open, newest_provider, note, provider_to_restore,
+    BALANCERS, Entry, Machine, ProviderVersion, Step, Target, UpgradePlan, evicts, left_open, newest_provider, note,
+    provider_to_restore,
 };
 use hosts::Hosts;
 use runner::Runner;
@@ -142,12 +143,14 @@ impl<'a> Upgrader<'a> {
             let why = sentences(&faults(&survey.nodes, None));
             return Err(Failure::unobservable(format!("No node of the cluster answers. {why}")));
         }
-        let brought_provider =
-            survey.last_upgrade.as_ref().is_some_and(|run| run.plan["target"]["provider"].is_string());
+        let brought = survey.last_upgrade.as_ref().and_then(|run| run.plan["target"]["provider"].as_str());
         let provider = if options.provider {
             newest_provider(&survey.nodes, &survey.around)
-        } else if options.rollback && brought_provider {
-            provider_to_restore(&survey.nodes, &survey.around)
+        } else if options.rollback
+            && let Some(brought) = brought
+        {
+            // Where the old provider cannot come back, a node that was left half-way needs the new one to join.
+            provider_to_restore(&survey.nodes, &survey.around).or(ProviderVersion::read(brought))
         } else {
             None
         };

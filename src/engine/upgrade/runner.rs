@@ -32,7 +32,7 @@ use crate::upgrade::{
 };
 
 /// The checks whose warnings a run repeats, because with `--yes` nobody has seen the plan.
-const REPEATED: [&str; 5] = ["members", "can-start", "settings-change", "package-lists", "way-back"];
+const REPEATED: [&str; 6] = ["members", "provider", "can-start", "settings-change", "package-lists", "way-back"];
 /// The key of the journal note with a node's settings before it was stopped.
 pub(super) const BEFORE: &str = "before";
 /// The key of the journal note with the objects that differed between nodes before a node's turn. Verification ignores them.
@@ -139,8 +139,9 @@ impl<'a> Runner<'a> {
         let segments = upgrade_segments(&self.plan, away, settle, watch.as_secs_f64());
         let nodes: Vec<String> = self.plan.nodes.iter().map(|node| node.name.clone()).collect();
         self.run.record(nodes.clone(), segments, &self.settings.notify).await;
-        let (title, target) =
-            (format!("{} nodes to {}", nodes.len(), self.plan.target.text), Some(self.plan.target.text.clone()));
+        let to = &self.plan.target;
+        let title = if to.restart { self.plan.title() } else { format!("{} nodes to {}", nodes.len(), to.text) };
+        let target = Some(to.text.clone());
         let started = event::Event::RunStarted { command: "upgrade", title, statements: 0, passes: 0, nodes, target };
         self.run.reporter.report(started);
         for check in &self.plan.checks {

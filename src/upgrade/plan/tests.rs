@@ -487,6 +487,8 @@ fn the_old_provider_comes_back_only_while_it_can_join() {
     let (mut case, old) = (case(), ProviderVersion { generation: 4, release: 18 });
     case.around.earlier_provider.insert("n1".into(), old);
     assert_eq!(provider_to_restore(&case.nodes, &case.around), None);
+    let stays = Target { provider: Some("26.4.23".into()), ..Target::parse("10.11.18").unwrap() };
+    assert!(make(&case.nodes, &case.around, &stays, Direction::Back, &[]).obstacles().any(|it| it.code == "provider"));
     case.facts(2).provider_version = old.to_string();
     assert_eq!(provider_to_restore(&case.nodes, &case.around), Some(old));
 }
