@@ -171,7 +171,13 @@ impl<'a> Upgrader<'a> {
                 around.open_run = Ok(None);
             }
         }
-        Ok(crate::upgrade::make(&survey.nodes, &around, &target, direction, &options.accept))
+        let mut plan = crate::upgrade::make(&survey.nodes, &around, &target, direction, &options.accept);
+        // A node that was left half-way no longer has its old values. The open run's plan has shown their changes.
+        for node in plan.nodes.iter_mut().filter(|node| node.half_done && node.begin != Some(Step::Check)) {
+            let shown = survey.last_plan.as_ref().and_then(|last| last.node(&node.name));
+            node.changes = shown.map(|shown| shown.changes.clone()).unwrap_or_default();
+        }
+        Ok(plan)
     }
 
     /// Runs the upgrade or its rollback, and returns the report. `agree` gets the plan and the cluster's name before any change.

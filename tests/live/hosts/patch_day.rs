@@ -105,6 +105,7 @@ pub async fn back_from_kept_packages() -> Result<(), Error> {
         format!(r"awk -v RS= -v ORS='\n\n' '!/\nVersion: ({version})/' /srv/archive/now/Packages > /srv/own/Packages")
     };
     for host in ALL {
+        hosts.on(host, &format!("sed -i s/gcache.size=256M/gcache.size=300M/ {SITE}"));
         hosts.on(host, "mkdir /srv/own; ln -s /srv/archive/now/*.deb /srv/own");
         hosts.on(host, "echo 'deb [trusted=yes] copy:/srv/own ./' > /etc/apt/sources.list");
         hosts.on(host, &format!("{}; apt-get -qq update; sleep 1; {}", without(&format!("1:{new}")), without("none")));
