@@ -27,11 +27,11 @@ impl Backoff {
 /// gives the last outcome. It is a macro because the future of an async closure cannot be declared `Send`.
 macro_rules! retry {
     ($attempts:expr, $backoff:expr, $attempt:expr, $failure:pat $(if $condition:expr)?) => {{
-        let mut made: u32 = 0;
+        let (mut made, most): (u32, u32) = (0, $attempts);
         loop {
             let outcome = $attempt;
             made += 1;
-            if made >= $attempts || !matches!(&outcome, $failure $(if $condition)?) {
+            if made >= most || !matches!(&outcome, $failure $(if $condition)?) {
                 break outcome;
             }
             $backoff.pause(made).await;
