@@ -40,7 +40,7 @@ impl Plain {
         const INDEXES: &str = "ALTER TABLE orders ADD KEY (k), ADD KEY (g), ADD KEY (token); ANALYZE TABLE orders";
         prepare(sandbox, "app", profile.clients).await?;
         let node = &sandbox.nodes()[0];
-        node.execute_in("app", TABLE).await?;
+        node.execute_in("app", &format!("DROP TABLE orders; {TABLE}")).await?;
         for first in (1..=profile.rows).step_by(20_000) {
             let values = "seq, CRC32(seq) % 1000000, seq % 1000, SHA1(seq), 1, REPEAT('x', 150)";
             let last = profile.rows.min(first + 19_999);
@@ -55,9 +55,9 @@ impl Application for Plain {
     fn requests(&self, cycle: Cycle<'_>) -> Vec<Request> {
         let id = cycle.dice.up_to(cycle.profile.rows);
         vec![Request::Write(match cycle.dice.below(10) {
-            0 => format!("INSERT INTO orders (k, g, token, total) VALUES ({id}, 0, SHA1(-{id}), 1)"),
-            1 => format!("DELETE FROM orders WHERE id = {id}"),
-            _ => format!("UPDATE orders SET k = k + 1 WHERE id = {id}"),
+            0 => format!("INSERT INTO app.orders (k, g, token, total) VALUES ({id}, 0, SHA1(-{id}), 1)"),
+            1 => format!("DELETE FROM app.orders WHERE id = {id}"),
+            _ => format!("UPDATE app.orders SET k = k + 1 WHERE id = {id}"),
         })]
     }
 }
