@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::{ClusterError, Connector, Node, Session, quote_text};
 use crate::quirk::Quirk;
 use crate::sql::TableName;
-use crate::verify::indexes::{CorruptIndex, Index, IndexCheck, query};
+use crate::verify::indexes::{CorruptIndex, Index, IndexCheck, PAUSE, query};
 
 /// Bytes a second that a node reads at the least.
 const SLOWEST: u64 = 2 << 20;
@@ -24,7 +24,7 @@ pub(crate) async fn check_indexes(
     for node in nodes {
         let checked = async {
             let mut session = connector.observer(node).await?;
-            let checked = on_node(&mut session, table, wanted, check).await;
+            let checked = on_node(&mut session, table, wanted, false, check).await;
             session.close().await;
             checked
         };
@@ -34,10 +34,26 @@ pub(crate) async fn check_indexes(
     }
 }
 
+/// The same on a node that is drained and desynced, whose appliers pause meanwhile, as for a backup.
+///
+/// For each entry of an index page that has changed since a snapshot began, InnoDB looks the row up. So beside writes, a
+/// table that is larger than the buffer pool can take a disk read for every entry.
+pub(crate) async fn check_indexes_paused(
+    session: &mut Session,
+    table: &TableName,
+    wanted: &dyn Fn(&Index) -> bool,
+    check: &mut IndexCheck,
+) -> Result<(), ClusterError> {
+    // The lock must not outlast a process that freezes after an error.
+    session.query("SET SESSION wait_timeout = 5, lock_wait_timeout = 2, wsrep_sync_wait = 0").await?;
+    on_node(session, table, wanted, true, check).await
+}
+
 async fn on_node(
     session: &mut Session,
     table: &TableName,
     wanted: &dyn Fn(&Index) -> bool,
+    pauses: bool,
     check: &mut IndexCheck,
 ) -> Result<(), ClusterError> {
     let (mut indexes, bytes) = describe(session, table).await?;
@@ -46,12 +62,12 @@ async fn on_node(
         return Ok(());
     }
     let limit = session.login.timeouts.query + Duration::from_secs(bytes / SLOWEST);
-    let whole = match compare(session, table, &indexes, limit).await {
+    let whole = match compare(session, table, &indexes, limit, pauses).await {
         // The error names only one index, so each is read alone.
         Err(error) if error.code() == Some(MARKED_CORRUPT) => {
             let mut whole = Vec::new();
             for index in &indexes {
-                match compare(session, table, std::slice::from_ref(index), limit).await {
+                match compare(session, table, std::slice::from_ref(index), limit, pauses).await {
                     Err(error) if error.code() == Some(MARKED_CORRUPT) => whole.push(false),
                     other => whole.extend(other?),
                 }
@@ -77,12 +93,14 @@ async fn compare(
     table: &TableName,
     indexes: &[Index],
     limit: Duration,
+    pauses: bool,
 ) -> Result<Vec<bool>, ClusterError> {
     let sql = format!(
         "SET STATEMENT max_statement_time = {}, sql_big_selects = 1 FOR {}",
         limit.as_secs(),
         query(table, indexes)
     );
+    let sql = if pauses { format!("{PAUSE}; {sql}; UNLOCK TABLES") } else { sql };
     // Under READ UNCOMMITTED the scans would not share a snapshot.
     session.query("SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ").await?;
     let sets = session.query_all_within(&sql, limit).await?;

@@ -29,7 +29,7 @@ mod writers;
 
 pub(crate) use agreement::agreement;
 pub use agreement::{Agreement, catch_up};
-pub(crate) use check_indexes::check_indexes;
+pub(crate) use check_indexes::{check_indexes, check_indexes_paused};
 pub(crate) use compare_rows::{Speed, compare_rows};
 pub use connect::Connector;
 pub(crate) use connect::OWN_DATABASE;

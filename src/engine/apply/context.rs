@@ -60,8 +60,15 @@ pub(crate) struct Context<'a> {
     pub(crate) old_snapshots: Option<Vec<Snapshots>>,
     /// Where the nodes' binary logs stood then, if a roll was still to come.
     pub(crate) last_chunk_at: BTreeMap<String, LogPosition>,
-    /// What was found in the rolled indexes of the pass's copy.
-    pub(crate) copy_indexes: Option<IndexCheck>,
+    pub(crate) copy_indexes: CopyIndexes,
+}
+
+/// What was found in the rolled indexes of the pass's copy.
+#[derive(Default)]
+pub(crate) struct CopyIndexes {
+    /// By the names of the nodes that have read them in their turns.
+    pub(crate) in_turns: BTreeMap<String, IndexCheck>,
+    pub(crate) on_all: Option<IndexCheck>,
 }
 
 impl<'a> Context<'a> {
@@ -92,7 +99,7 @@ impl<'a> Context<'a> {
             outgrown: false,
             old_snapshots: None,
             last_chunk_at: BTreeMap::new(),
-            copy_indexes: None,
+            copy_indexes: CopyIndexes::default(),
         }
     }
 

@@ -18,6 +18,7 @@ use crate::plan::{Analysis, CopyStage, CopyStep, Method, Plan, ShadowTable};
 use crate::run::Answer;
 use crate::server_error;
 use crate::sql::{Dialect, SessionSetup, hex_text};
+use crate::verify::indexes::PAUSE;
 
 /// Finds the first swap that fails. Returns the place of its first statement in `analyses`, and a sentence on why.
 /// The swaps before it get their scripts.
@@ -221,6 +222,8 @@ impl Copies {
             CopyStep::BuildIndexes(table, late) => {
                 self.why = "Builds the indexes of the shadow table.";
                 self.send(Route::Rsu, &sequence.migration_setup, &late.build(&table.shadow())).await?;
+                let line = ScriptLine::new(Route::Local, "Pauses the drained node while they are read.", PAUSE);
+                self.script.push(line.later("It is left out with `verify_rows = \"never\"`."));
             }
             CopyStep::CarryCounter(table) => {
                 // The counter of an empty copy says nothing about that of the run.

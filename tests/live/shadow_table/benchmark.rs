@@ -227,14 +227,15 @@ async fn observed(sandbox: &Sandbox, mut command: Command) -> Result<String, Str
 }
 
 /// The event with which each phase begins. A proof first reports after a second.
-const PHASES: [(&str, &str); 8] = [
+const PHASES: [(&str, &str); 9] = [
     ("run_started", "row checks and mirror"),
     ("rows_started", "backfill"),
     ("scan_progress", "proof"),
     ("drain_started", "drains"),
     ("ddl_started", "index builds"),
-    ("ddl_finished", "catching up and settling"),
-    ("checking_indexes", "index check"),
+    ("ddl_finished", "catching up"),
+    ("checking_indexes", "index checks, and catching up again"),
+    ("caught_up", "settling"),
     ("toi_sent", "swap and clean-up"),
 ];
 

@@ -47,6 +47,17 @@ async fn are_read_before_the_swap() -> Result<(), Error> {
     let events = schema_under(&sandbox, "settle = '0s'", &change).expect_code(0).stdout;
     let mut before_swap = events.lines().take_while(|line| !line.contains("\"toi_sent\""));
     assert!(before_swap.any(|line| line.contains("indexes_checked") && line.contains("\"read\":6")), "{events}");
+    // Each node reads them in its turn, and none again.
+    assert_eq!(["their tables on n", "checking_indexes"].map(|it| events.matches(it).count()), [3, 3], "{events}");
+
+    seemingly_large(&sandbox, 5_000).await?;
+    let config = quick_config(&sandbox);
+    let mut run = Running::in_step(config.path(), &[&apply("st_last", WIDEN)[..], &["--yes"]].concat());
+    assert!(run.until("indexes_checked", 1));
+    run.child.kill().unwrap();
+    run.child.wait().unwrap();
+    let events = schema_under(&sandbox, "", &["resume", "--yes", "--format", "ndjson"]).expect_code(0).stdout;
+    assert!(!events.contains("checking_indexes"), "{events}");
     Ok(())
 }
 

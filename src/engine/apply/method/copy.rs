@@ -7,7 +7,7 @@ use super::shadow_column::ShadowColumnDriver;
 use super::shadow_table::ShadowTableDriver;
 use super::value_proof::refuse_follower;
 use crate::cluster::ClusterError;
-use crate::engine::apply::context::{Context, answer, failed};
+use crate::engine::apply::context::{Context, CopyIndexes, answer, failed};
 use crate::engine::apply::session::connection::NOT_KEPT;
 use crate::engine::apply::step::verify_indexes;
 use crate::run::{Answer, Fault};
@@ -28,7 +28,7 @@ fn driver<'a>(cx: &Context<'a>) -> Option<Driver<'a>> {
 pub(crate) async fn fill(cx: &mut Context<'_>) -> Answer {
     cx.old_snapshots = None;
     cx.last_chunk_at.clear();
-    cx.copy_indexes = None;
+    cx.copy_indexes = CopyIndexes::default();
     cx.inflow = match cx.nodes.inflow().await {
         Ok(inflow) => inflow,
         Err(error) => return answer(error),

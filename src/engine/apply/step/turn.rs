@@ -153,7 +153,8 @@ impl Turns {
         }
     }
 
-    async fn try_catch_up(&mut self, cx: &mut Context<'_>, node: usize) -> Result<u64, ClusterError> {
+    /// Waits until the node's apply queue is empty, and returns its greatest length.
+    pub(super) async fn empty_queue(&mut self, cx: &mut Context<'_>, node: usize) -> Result<u64, ClusterError> {
         let mut longest = 0;
         let mut empty = 0;
         let mut moved = (0, Instant::now());
@@ -172,7 +173,7 @@ impl Turns {
             longest = longest.max(now.recv_queue);
             empty = if now.recv_queue == 0 { empty + 1 } else { 0 };
             if empty >= 2 {
-                break;
+                return Ok(longest);
             }
             if now.last_committed != moved.0 {
                 moved = (now.last_committed, Instant::now());
@@ -191,6 +192,10 @@ impl Turns {
             }
             sleep(POLL).await;
         }
+    }
+
+    async fn try_catch_up(&mut self, cx: &mut Context<'_>, node: usize) -> Result<u64, ClusterError> {
+        let longest = self.empty_queue(cx, node).await?;
         set_desync(cx.observer(node).await?, false).await?;
         let since = Instant::now();
         loop {

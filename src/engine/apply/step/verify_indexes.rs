@@ -1,14 +1,19 @@
 //! Checks each index added in RSU against its table's rows. During the roll, changed nodes fill the index from rows
 //! that unchanged nodes wrote, and a comparison of rows would not reveal a missing entry.
 
-use std::collections::BTreeMap;
+use std::cell::Cell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
-use futures_util::future::join_all;
-use tokio::time::Instant;
+use futures_util::FutureExt;
+use tokio::time::{Instant, sleep};
 
-use crate::cluster::check_indexes;
+use super::turn::Turns;
+use crate::cluster::{ClusterError, check_indexes, check_indexes_paused};
 use crate::engine::apply::context::Context;
-use crate::engine::runtime::signals::Signals;
+use crate::engine::apply::method::shadow_table::journal::note_sound_indexes;
+use crate::engine::apply::trigger_cache;
+use crate::engine::runtime::signals::{Signals, Stop};
 use crate::event::Event;
 use crate::plan::{NewIndexes, Plan, VerifyRows};
 use crate::report::verify_indexes::verdict;
@@ -17,6 +22,8 @@ use crate::sql::TableName;
 use crate::verify::indexes::{Index, IndexCheck};
 
 const READING: &str = "Reading the new indexes against their tables";
+/// How often the balancers are looked at while a node is paused.
+const ATTEND: Duration = Duration::from_millis(250);
 
 /// The columns of the indexes that the plan rolls, for each table in use.
 fn rolled_indexes(plan: &Plan) -> BTreeMap<TableName, Vec<Vec<String>>> {
@@ -29,39 +36,100 @@ fn rolled_indexes(plan: &Plan) -> BTreeMap<TableName, Vec<Vec<String>>> {
     tables
 }
 
-/// Reads the rolled indexes of the pass's copy, once. No client reads a copy, so all nodes do that at the same time.
+/// The shadow tables of the pass with the names of their rolled indexes, if those are to be read.
+fn indexes_of_copy<'p>(cx: &Context<'p>) -> Vec<(TableName, &'p [String])> {
+    if cx.plan.policy.verify_rows == VerifyRows::Never {
+        return Vec::new();
+    }
+    let of_copy = cx.plan.needs_of(cx.pass).filter_map(|needs| match needs.new_indexes? {
+        (table, NewIndexes::OfCopy(names)) => Some((table, names)),
+        _ => None,
+    });
+    of_copy.collect()
+}
+
+/// Reads the indexes that a node has just built for a copy, while it has no clients. After an error, [`read_copy`] does.
+pub(crate) async fn in_turn(
+    cx: &mut Context<'_>,
+    turns: &mut Turns,
+    node: usize,
+    stop: &Stop,
+) -> Result<(), ClusterError> {
+    let (tables, name) = (indexes_of_copy(cx), cx.name(node));
+    if tables.is_empty() || cx.copy_indexes.in_turns.contains_key(&name) {
+        return Ok(());
+    }
+    turns.empty_queue(cx, node).await?;
+    cx.report(Event::CheckingIndexes { text: format!("{READING} on {name}") });
+    // The pause empties the node's table cache.
+    for table in cx.plan.statements_of(cx.pass).iter().flat_map(|it| it.shadow_tables()) {
+        cx.due_reloads.add(table.table.clone(), [node]);
+    }
+    let (mut session, mut check) = (cx.nodes.session(node).await?, IndexCheck::default());
+    let kill = format!("KILL CONNECTION {}", session.thread_id());
+    let read = async {
+        for (table, names) in &tables {
+            check_indexes_paused(&mut session, table, &|index| names.contains(&index.name), &mut check).await?;
+        }
+        Ok::<(), ClusterError>(())
+    };
+    let is_over = Cell::new(false);
+    let attend = async {
+        while !is_over.get() {
+            turns.keep_drained(cx, node).await;
+            // Clients that a reloaded balancer has sent there would hang in their writes.
+            if stop.is_asked.get() || cx.run.drain_was_lost {
+                return cx.observer(node).await?.query(&kill).await.map(drop);
+            }
+            sleep(ATTEND).await;
+        }
+        Ok(())
+    };
+    let (outcome, _) = tokio::join!(read.inspect(|_| is_over.set(true)), attend);
+    session.close().await;
+    trigger_cache::after_ddl(cx).await;
+    outcome.map(|()| drop(cx.copy_indexes.in_turns.insert(name, check)))
+}
+
+/// Tells the journal which nodes have found a copy's indexes sound, and returns all that it knows of.
+pub(crate) async fn note_sound(cx: &mut Context<'_>) -> BTreeSet<String> {
+    let Some(&(table, _)) = cx.plan.index_builds(cx.pass).first() else { return BTreeSet::new() };
+    let sound = cx.copy_indexes.in_turns.iter().filter(|(_, check)| check.corrupt.is_empty());
+    let sound = sound.map(|(node, _)| node.clone()).collect();
+    // After an error they are only read again.
+    note_sound_indexes(cx, table, sound).await.unwrap_or_default()
+}
+
+/// Gathers the results of the turns, once. Nodes that have none read the copy's indexes now, one after the other.
 pub(crate) async fn read_copy(cx: &mut Context<'_>) {
-    let plan = cx.plan;
-    if cx.copy_indexes.is_some() || plan.policy.verify_rows == VerifyRows::Never {
+    let tables = indexes_of_copy(cx);
+    if cx.copy_indexes.on_all.is_some() || tables.is_empty() {
         return;
     }
-    let mut all = IndexCheck::default();
-    for needs in plan.needs_of(cx.pass) {
-        let Some((table, NewIndexes::OfCopy(names))) = needs.new_indexes else { continue };
+    let (mut done, mut all) = (note_sound(cx).await, IndexCheck::default());
+    for (node, check) in std::mem::take(&mut cx.copy_indexes.in_turns) {
+        all.read += check.read;
+        all.corrupt.extend(check.corrupt);
+        done.insert(node);
+    }
+    let left = Vec::from_iter(cx.nodes.all.iter().filter(|node| !done.contains(&node.name)).cloned());
+    if !left.is_empty() {
         cx.report(Event::CheckingIndexes { text: READING.to_owned() });
-        let (nodes, is_new) = (&cx.nodes, |index: &Index| names.contains(&index.name));
-        let on_node = async |node: usize| {
-            let mut check = IndexCheck::default();
-            check_indexes(&nodes.connector, &nodes.all[node..=node], &table, &is_new, &mut check).await;
-            check
-        };
-        for check in join_all((0..nodes.len()).map(on_node)).await {
-            all.read += check.read;
-            all.corrupt.extend(check.corrupt);
-            all.not_checked.extend(check.not_checked);
-        }
+    }
+    for (table, names) in &tables {
+        check_indexes(&cx.nodes.connector, &left, table, &|index| names.contains(&index.name), &mut all).await;
     }
     if all != IndexCheck::default() {
         let text = corruption(&all).unwrap_or_else(|| verdict(&all));
         cx.report(Event::IndexesChecked { read: all.read, corrupt: all.corrupt.len(), text });
     }
-    cx.copy_indexes = Some(all);
+    cx.copy_indexes.on_all = Some(all);
 }
 
 /// A copy with a corrupt index is dropped.
 pub(crate) async fn before_swap(cx: &mut Context<'_>) -> Result<(), Fault> {
     read_copy(cx).await;
-    cx.copy_indexes.as_ref().and_then(corruption).map_or(Ok(()), |text| Err(Fault::of_copy(text)))
+    cx.copy_indexes.on_all.as_ref().and_then(corruption).map_or(Ok(()), |text| Err(Fault::of_copy(text)))
 }
 
 fn corruption(check: &IndexCheck) -> Option<String> {

@@ -1,5 +1,6 @@
 //! What a shadow table keeps in the journal's database, so that another process can go on.
 
+use std::collections::BTreeSet;
 use std::marker::PhantomData;
 
 use serde::de::DeserializeOwned;
@@ -31,6 +32,23 @@ pub(super) struct Proven {
     pub(super) upto: Option<Vec<String>>,
     pub(super) rows: u64,
     pub(super) is_complete: bool,
+    /// The nodes on which the rolled indexes of the swap have matched their rows.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(super) sound_indexes: BTreeSet<String>,
+}
+
+/// Adds `nodes` to [`Proven::sound_indexes`], and returns all of those.
+pub(crate) async fn note_sound_indexes(
+    cx: &mut Context<'_>,
+    table: &ShadowTable,
+    nodes: BTreeSet<String>,
+) -> Result<BTreeSet<String>, ClusterError> {
+    let Some(mut proven) = PROVEN.of(table).read(cx).await? else { return Ok(nodes) };
+    if !nodes.is_subset(&proven.sound_indexes) {
+        proven.sound_indexes.extend(nodes);
+        PROVEN.of(table).save(cx, &proven).await?;
+    }
+    Ok(proven.sound_indexes)
 }
 
 impl Proven {

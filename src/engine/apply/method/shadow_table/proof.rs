@@ -3,6 +3,8 @@
 //! The mirror commits with each write, so a range that was equal once stays equal. TRUNCATE and partition
 //! maintenance pass it by, and give a table new ids. So do rows from another server, which leave an `Inflow`.
 
+use std::collections::BTreeSet;
+
 use tokio::time::Instant;
 
 use super::ShadowTableDriver;
@@ -184,7 +186,14 @@ async fn unproven(cx: &mut Context<'_>, table: &ShadowTable) -> Result<Proven, C
     let observer = cx.nodes.writer_observer().await?;
     observer.query("SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1").await?;
     let ids = [table_ids(observer, &table.table).await?, table_ids(observer, &table.shadow()).await?].concat();
-    Ok(Proven { ids: (observer.node().to_owned(), ids), inflow, upto: None, rows: 0, is_complete: false })
+    Ok(Proven {
+        ids: (observer.node().to_owned(), ids),
+        inflow,
+        upto: None,
+        rows: 0,
+        is_complete: false,
+        sound_indexes: BTreeSet::new(),
+    })
 }
 
 /// Reads the answer to [`RangeProof::query`]: the rows of an equal range, or how it differs.
