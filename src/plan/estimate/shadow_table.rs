@@ -4,13 +4,15 @@
 use super::work::{Job, WorkKind};
 use super::{Amount, roll_seconds};
 use crate::ddl::model::{Key, Table};
-use crate::plan::{LateIndexes, Situation};
+use crate::plan::{LateIndexes, Situation, VerifyRows};
 
 /// The backfill's time beside that of the server's own copy in memory. Each chunk is also certified and applied. A page
 /// that is read from disk costs both the same.
 const REPLICATED: f64 = 2.5;
 /// The proof's time beside that of the server's own copy of the bare rows.
 const PROOF: f64 = 0.4;
+/// A node's time to read its late indexes and to catch up again, beside that of their build.
+const INDEX_CHECK: f64 = 0.8;
 /// The brief statements in TOI of one table, and of each foreign key that points at it.
 const STATEMENTS: (f64, f64) = (10.0, 2.0);
 
@@ -20,6 +22,8 @@ pub(in crate::plan) struct CopyTime {
     pub(in crate::plan) total: f64,
     /// What one node needs for the late indexes.
     pub(in crate::plan) index_build: Option<f64>,
+    /// The part of the total in which drained nodes read those against the rows.
+    pub(in crate::plan) index_checks: f64,
 }
 
 /// `after` is the table's new definition.
@@ -39,5 +43,7 @@ pub(in crate::plan) fn copy_time(
     let swap = (STATEMENTS.0 + STATEMENTS.1 * children as f64) * Job::default().overhead(&rates.costs);
     let index_build = late.map(|_| Job::with_keys(WorkKind::Keys, after, is_late).warm(amount, rates));
     let roll = index_build.map_or(0.0, |build| roll_seconds(build, situation.rolling.nodes(), rates, policy));
-    CopyTime { total: backfill + proof + swap + roll, index_build }
+    let checking_nodes = if policy.verify_rows == VerifyRows::Never { 0 } else { situation.rolling.nodes() };
+    let index_checks = INDEX_CHECK * index_build.unwrap_or(0.0) * checking_nodes as f64;
+    CopyTime { total: backfill + proof + swap + roll + index_checks, index_build, index_checks }
 }

@@ -24,7 +24,8 @@ pub(in crate::plan) fn choose(
         let time_with = |late| copy_time(values.after, amount, table.children.len(), late, situation);
         let late = LateIndexes::of(table, values, tables);
         let (plain, rolled) = (time_with(None), time_with(late.as_ref()));
-        if situation.may_roll_indexes() && rolled.total + WORTH_A_ROLL < plain.total {
+        // The checks do not count against a roll: clients wait less beside a backfill without indexes.
+        if situation.may_roll_indexes() && rolled.total - rolled.index_checks + WORTH_A_ROLL < plain.total {
             times.insert(table.statement, rolled);
             tables[at].late_indexes = late;
         } else {
@@ -57,7 +58,7 @@ pub(in crate::plan) fn announce(times: &BTreeMap<usize, CopyTime>, statements: &
         statement.estimate.total_seconds = Some(time.total);
         if time.index_build.is_some() {
             (statement.estimate.node_seconds, statement.estimate.typical) = (time.index_build, false);
-            let text = "The shadow table gets its plain indexes after the backfill, which is faster. One node after the \
+            let text = "The shadow table gets its plain indexes after the backfill, which is less work. One node after the \
                         other leaves the rotation to build them.";
             statement.reasons.push(Reason::new(ReasonCode::IndexesLast, text));
         }
