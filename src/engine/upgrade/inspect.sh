@@ -7,7 +7,8 @@
 #   option NAME=VALUE   a line of its option files
 #   value NAME VALUE    what the server makes of them
 set -u
-export LC_ALL=C PATH="$PATH:/usr/sbin:/sbin"
+# The server's user may be unable to enter the folders of the caller's PATH.
+export LC_ALL=C PATH="$PATH:/usr/sbin:/usr/bin:/sbin:/bin"
 pid=$(cat -- "$1" 2> /dev/null) datadir=${2%/} plugins=$3 unit=$4
 cd / || exit
 
