@@ -43,6 +43,8 @@ struct Wire {
     choice: Mutex<Option<Choice>>,
     tripped_by: Mutex<Option<Step>>,
     tripped: Notify,
+    /// The node has closed the session of the step at which the program was killed.
+    closed: Notify,
     effect: Mutex<Effect>,
 }
 
@@ -88,13 +90,17 @@ impl Tripwire {
         Self { config, wire }
     }
 
-    /// Runs the program, and kills it at the first step that `choice` takes.
+    /// Runs the program, and kills it at the first step that `choice` takes. Returns when that step has ended on its node,
+    /// since it would abort what the test sends next.
     pub async fn run(&self, arguments: &[&str], choice: impl FnMut(&Step) -> bool + Send + 'static) -> End {
         *lock(&self.wire.choice) = Some(Box::new(choice));
         let mut command = Command::from(program());
         command.arg("--config").arg(self.config.path()).args(arguments).arg("--yes").kill_on_drop(true);
         tokio::select! {
-            () = self.wire.tripped.notified() => End::Killed(lock(&self.wire.tripped_by).take().unwrap()),
+            () = self.wire.tripped.notified() => {
+                self.wire.closed.notified().await;
+                End::Killed(lock(&self.wire.tripped_by).take().unwrap())
+            }
             output = command.output() => {
                 let output = output.unwrap();
                 if !output.status.success() {
@@ -184,7 +190,10 @@ async fn relay(client: TcpStream, node: usize, port: u16, wire: Arc<Wire>) -> st
     let ((mut from_client, mut to_client), (mut from_server, mut to_server)) =
         (client.into_split(), server.into_split());
     // When the node closes the connection, the end of this task passes that on. The program would otherwise wait for ever.
-    let answers = tokio::spawn(async move { tokio::io::copy(&mut from_server, &mut to_client).await });
+    let answers = tokio::spawn(async move {
+        let _ = tokio::io::copy(&mut from_server, &mut to_client).await;
+        tokio::io::copy(&mut from_server, &mut tokio::io::sink()).await
+    });
     let mut buffer = vec![0; 1 << 16];
     let mut is_rehearsal = false;
     while let count @ 1.. = from_client.read(&mut buffer).await? {
@@ -215,8 +224,11 @@ async fn relay(client: TcpStream, node: usize, port: u16, wire: Arc<Wire>) -> st
                     wire.tripped.notify_one();
                     // The program must not hear the answer, so the statement is held until the program is dead.
                     while from_client.read(&mut buffer).await.is_ok_and(|count| count > 0) {}
-                    answers.abort();
-                    return if matches!(effect, Effect::Kill) { to_server.write_all(&packet).await } else { Ok(()) };
+                    let sent = if matches!(effect, Effect::Kill) { to_server.write_all(&packet).await } else { Ok(()) };
+                    drop(to_server);
+                    let _ = answers.await;
+                    wire.closed.notify_one();
+                    return sent;
                 }
             }
         }
