@@ -200,6 +200,12 @@ pub struct NodeFacts {
     pub round_trip: std::time::Duration,
 }
 
+/// A value of `wsrep_provider_options`, key by key.
+pub(crate) fn provider_options(text: &str) -> BTreeMap<String, String> {
+    let options = text.split(';').filter_map(|option| option.split_once('='));
+    options.map(|(name, value)| (name.trim().to_owned(), value.trim().to_owned())).collect()
+}
+
 impl NodeFacts {
     pub fn global(&self, name: &str) -> Option<&str> {
         self.globals.get(name).map(String::as_str)

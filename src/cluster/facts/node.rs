@@ -8,7 +8,7 @@ use futures_util::future::LocalBoxFuture;
 use super::disks::{self, DISKS};
 use super::{activity, purge, unseen};
 use crate::cluster::{ClusterError, Session};
-use crate::plan::facts::{Counters, NodeFacts, NodeState, Rates, Seen, Unseen};
+use crate::plan::facts::{Counters, NodeFacts, NodeState, Rates, Seen, Unseen, provider_options};
 use crate::plan::{Grant, UTC_OFFSETS};
 use crate::wsrep_status::QUERY as STATUS;
 
@@ -312,14 +312,6 @@ fn globals(variables: &Variables) -> BTreeMap<String, String> {
         .iter()
         .filter(|(name, _)| wanted(name))
         .map(|(name, value)| (name.clone(), value.clone()))
-        .collect()
-}
-
-/// `k = v; k = v; `.
-fn provider_options(text: &str) -> BTreeMap<String, String> {
-    text.split(';')
-        .filter_map(|pair| pair.split_once('='))
-        .map(|(name, value)| (name.trim().to_owned(), value.trim().to_owned()))
         .collect()
 }
 

@@ -9,7 +9,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::plan::facts::NodeFacts;
+use crate::plan::facts::{NodeFacts, provider_options};
 pub(crate) use next_start::{NextStart, Variable};
 
 /// The `--accept` code for a node that seems unable to come back.
@@ -169,13 +169,14 @@ fn is_secret(name: &str) -> bool {
 /// What differs between two readings of all variables, one phrase each. Left out is what moves by itself, or by the run.
 pub(crate) fn changed_variables(before: &BTreeMap<String, String>, after: &BTreeMap<String, String>) -> Vec<String> {
     let with_options = |variables: &BTreeMap<String, String>| -> BTreeMap<String, String> {
-        let options = values::provider_options(variables.get("wsrep_provider_options").map_or("", String::as_str));
+        let options = provider_options(variables.get("wsrep_provider_options").map_or("", String::as_str));
         variables.clone().into_iter().filter(|(name, _)| !name.starts_with("wsrep_provider_")).chain(options).collect()
     };
     let (before, after) = (with_options(before), with_options(after));
     let phrase = |(name, now): (&String, &String)| {
         let then = before.get(name).filter(|then| *then != now && !MOVING.contains(&name.as_str()))?;
-        Some(if is_secret(name) { name.clone() } else { format!("{name} from `{then}` to `{now}`") })
+        let shown = |value: &String| (!is_secret(name)).then(|| value.clone());
+        Some(SettingChange { name: name.clone(), before: shown(then), after: shown(now) }.to_string())
     };
     after.iter().filter_map(phrase).collect()
 }

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use super::values::{is_same, provider_default, provider_options};
+use super::values::{is_same, provider_default};
 use super::{MOVING, SettingChange, is_secret, is_watched};
+use crate::plan::facts::provider_options;
 use crate::upgrade::timers::{is_off, is_shortened};
 
 /// Variables whose option has another name. The server does not note where their values come from.

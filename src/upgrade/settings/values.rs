@@ -1,6 +1,6 @@
 //! Whether two spellings of a setting mean the same, and what the provider takes where the files say nothing.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use crate::upgrade::timers::seconds;
 
@@ -20,12 +20,6 @@ const PROVIDER_DEFAULTS: &str = "cert.log_conflicts=no cert.optimistic_pa=yes de
 
 pub(super) fn provider_default(name: &str) -> Option<&'static str> {
     PROVIDER_DEFAULTS.split(' ').find_map(|option| option.strip_prefix(name)?.strip_prefix('='))
-}
-
-/// A value of `wsrep_provider_options`, key by key.
-pub(super) fn provider_options(text: &str) -> BTreeMap<String, String> {
-    let options = text.split(';').filter_map(|option| option.split_once('='));
-    options.map(|(name, value)| (name.trim().to_owned(), value.trim().to_owned())).collect()
 }
 
 /// Whether a server that is given `written` shows `running`.
