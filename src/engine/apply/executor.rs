@@ -89,16 +89,11 @@ impl<'a> Executor<'a> {
                 Action::Preflight { node } => preflight::preflight(cx, node).await,
                 Action::Drain { node } => turns.drain(cx, node, stop).await.unwrap_or_else(Answer::Failed),
                 Action::Desync { node } => turn::desync(cx, node).await,
-                Action::CatchUp { node } => {
-                    let has_built = state.nodes[node].indexed == cx.plan.index_builds(cx.pass).len();
-                    if has_built
-                        && state.goal == Goal::Forward
-                        && let Err(error) = Box::pin(verify_indexes::in_turn(cx, turns, node, stop)).await
-                    {
-                        tracing::info!("The indexes of the copy are read before its swap: {error}");
-                    }
-                    turns.catch_up(cx, node).await
-                }
+                Action::CatchUp { node } => match Box::pin(verify_indexes::in_turn(cx, turns, state, node, stop)).await
+                {
+                    Ok(()) => turns.catch_up(cx, node).await,
+                    Err(answer) => answer,
+                },
                 Action::Admit { node } => turns.admit(cx, node).await.unwrap_or_else(Answer::Failed),
                 Action::HandBack { node } => turns.hand_back(cx, node, stop).await.unwrap_or_else(Answer::Failed),
                 Action::Settle { node } => turn::settle(cx, &mut surveyor.rows, node, state).await,

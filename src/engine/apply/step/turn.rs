@@ -146,10 +146,7 @@ impl Turns {
                 cx.report(Event::CaughtUp { node: cx.name(node), seconds, queue });
                 Answer::Done
             }
-            Err(error) if matches!(error, ClusterError::Interrupted { .. } | ClusterError::Connect { .. }) => {
-                Answer::Unsure(error.to_string())
-            }
-            Err(error) => Answer::Failed(error.into()),
+            Err(error) => not_caught_up(error),
         }
     }
 
@@ -324,4 +321,12 @@ pub(crate) async fn settle(cx: &mut Context<'_>, rows: &mut RowChecks, node: usi
     end.await;
     cx.seconds.settle += time.as_secs_f64();
     Answer::Done
+}
+
+/// The answer for a node whose apply queue was not seen to empty.
+pub(super) fn not_caught_up(error: ClusterError) -> Answer {
+    match error {
+        ClusterError::Interrupted { .. } | ClusterError::Connect { .. } => Answer::Unsure(error.to_string()),
+        error => Answer::Failed(error.into()),
+    }
 }

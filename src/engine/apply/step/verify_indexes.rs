@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use tokio::time::{Instant, sleep};
 
-use super::turn::Turns;
+use super::turn::{Turns, not_caught_up};
 use crate::cluster::{ClusterError, check_indexes, check_indexes_paused};
 use crate::engine::apply::context::Context;
 use crate::engine::apply::method::shadow_table::journal::note_sound_indexes;
@@ -17,7 +17,7 @@ use crate::engine::runtime::signals::{Signals, Stop};
 use crate::event::Event;
 use crate::plan::{NewIndexes, Plan, VerifyRows};
 use crate::report::verify_indexes::verdict;
-use crate::run::{Ending, Fault, Outcome};
+use crate::run::{Answer, Ending, Fault, Goal, Outcome, State};
 use crate::sql::TableName;
 use crate::verify::indexes::{Index, IndexCheck};
 
@@ -48,18 +48,35 @@ fn indexes_of_copy<'p>(cx: &Context<'p>) -> Vec<(TableName, &'p [String])> {
     of_copy.collect()
 }
 
-/// Reads the indexes that a node has just built for a copy, while it has no clients. After an error, [`read_copy`] does.
+/// Reads the indexes that a node has just built for a copy, while it has no clients. If they cannot be read now,
+/// [`read_copy`] does it. So the only error is that of a node which does not catch up.
 pub(crate) async fn in_turn(
+    cx: &mut Context<'_>,
+    turns: &mut Turns,
+    state: &State,
+    node: usize,
+    stop: &Stop,
+) -> Result<(), Answer> {
+    let has_built = state.goal == Goal::Forward && state.nodes[node].indexed == cx.plan.index_builds(cx.pass).len();
+    let name = cx.name(node);
+    if !has_built || indexes_of_copy(cx).is_empty() || cx.copy_indexes.in_turns.contains_key(&name) {
+        return Ok(());
+    }
+    turns.empty_queue(cx, node).await.map_err(not_caught_up)?;
+    match read_paused(cx, turns, node, stop).await {
+        Ok(check) => drop(cx.copy_indexes.in_turns.insert(name, check)),
+        Err(error) => tracing::info!("The indexes of the copy are read before its swap: {error}"),
+    }
+    Ok(())
+}
+
+async fn read_paused(
     cx: &mut Context<'_>,
     turns: &mut Turns,
     node: usize,
     stop: &Stop,
-) -> Result<(), ClusterError> {
+) -> Result<IndexCheck, ClusterError> {
     let (tables, name) = (indexes_of_copy(cx), cx.name(node));
-    if tables.is_empty() || cx.copy_indexes.in_turns.contains_key(&name) {
-        return Ok(());
-    }
-    turns.empty_queue(cx, node).await?;
     cx.report(Event::CheckingIndexes { text: format!("{READING} on {name}") });
     // The pause empties the node's table cache.
     for table in cx.plan.statements_of(cx.pass).iter().flat_map(|it| it.shadow_tables()) {
@@ -88,7 +105,7 @@ pub(crate) async fn in_turn(
     let (outcome, _) = tokio::join!(read.inspect(|_| is_over.set(true)), attend);
     session.close().await;
     trigger_cache::after_ddl(cx).await;
-    outcome.map(|()| drop(cx.copy_indexes.in_turns.insert(name, check)))
+    outcome.map(|()| check)
 }
 
 /// Tells the journal which nodes have found a copy's indexes sound, and returns all that it knows of.
