@@ -64,6 +64,7 @@ mod refusal_fixtures;
 mod releases;
 mod report;
 mod resume;
+mod row_locks;
 mod rows;
 mod running;
 mod sandbox;
@@ -153,7 +154,7 @@ fn areas() -> Vec<Trial> {
         recipes::tests(),
         screens::tests(),
         recovery::tests(),
-        rows::tests(),
+        row_locks::tests(), rows::tests(),
         sandbox::tests(),
         triggers::tests(),
         twin::tests(),

@@ -11,7 +11,7 @@ mod late_indexes;
 mod readers;
 mod shop;
 mod surroundings;
-mod tripwire;
+pub mod tripwire;
 
 use std::time::{Duration, Instant};
 
@@ -61,7 +61,7 @@ pub fn tests() -> Vec<Trial> {
     .collect()
 }
 
-fn apply<'a>(database: &'a str, sql: &'a str) -> [&'a str; 7] {
+pub fn apply<'a>(database: &'a str, sql: &'a str) -> [&'a str; 7] {
     ["apply", "--method", "shadow-table", "--database", database, "-e", sql]
 }
 
@@ -78,13 +78,13 @@ fn schema_under(sandbox: &Sandbox, policy: &str, arguments: &[&str]) -> Ran {
 }
 
 /// Makes a database with these tables, and waits until all nodes have them.
-async fn loaded(sandbox: &Sandbox, name: &str, tables: &str) {
+pub async fn loaded(sandbox: &Sandbox, name: &str, tables: &str) {
     database(sandbox, name).await;
     sandbox.nodes()[0].execute(&format!("USE `{name}`; {tables}")).await.unwrap();
     all_caught_up(sandbox).await;
 }
 
-fn is_chunk(step: &Step) -> bool {
+pub fn is_chunk(step: &Step) -> bool {
     step.sql.starts_with("INSERT INTO")
 }
 

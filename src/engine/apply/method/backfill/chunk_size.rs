@@ -151,7 +151,7 @@ impl ChunkSize {
     /// Halves the size after a lock conflict with clients: fewer rows conflict less. For a while a chunk may be a single row.
     pub(crate) fn shrink_after_conflict(&mut self) {
         *self = Self {
-            size: (self.size / 2).max(1),
+            size: (self.size() / 2).max(1),
             part: self.part,
             longest_rest: self.longest_rest,
             most: self.most,

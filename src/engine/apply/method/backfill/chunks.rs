@@ -15,7 +15,7 @@ use super::throttle::{OtherWriters, Throttle};
 use super::walk::KeyWalk;
 use super::{Count, PROGRESS, REPLICATES, Retries, begin, commit, lock, locking_a_chunk, looks_back, report_started};
 use crate::cluster::{ClusterError, Outcome};
-use crate::dml::Chunks;
+use crate::dml::{Chunks, Verb, change};
 use crate::engine::apply::context::Context;
 use crate::engine::apply::session::connection::MigrationSession;
 use crate::engine::apply::session::is_saved;
@@ -114,6 +114,24 @@ async fn first_mark(
     marks.read(&mut open.session).await
 }
 
+/// The SQL that begins a chunk's transaction. An UPDATE or DELETE gets its rows locked first, so that it
+/// [yields](KeyWalk::yields). The statement itself keeps its timeout: IGNORE or a trigger's handler could swallow the error.
+pub(super) fn begin_chunk(
+    open: &MigrationSession,
+    statement: &PlannedStatement,
+    walk: &KeyWalk<'_>,
+    end: &[String],
+) -> String {
+    let start = begin(statement, true, "START TRANSACTION");
+    match (change(&statement.execute, open.dialect).map(|change| change.verb), walk.lock_now(end)) {
+        // Under another character set the server would misread the names in it.
+        (Some(Verb::Update | Verb::Delete), Some(lock)) if open.reads_utf8() || lock.is_ascii() => {
+            format!("{start}; {lock}")
+        }
+        _ => start,
+    }
+}
+
 /// What all chunks of one statement share.
 struct Divided<'a> {
     statement: &'a PlannedStatement,
@@ -177,9 +195,9 @@ impl Divided<'_> {
     ) -> Result<(Outcome, Duration), ClusterError> {
         let Self { statement, parts, .. } = self;
         let from = self.walk.after();
-        let start =
-            if saves_id { "START TRANSACTION; SET @galera_schema_id = LAST_INSERT_ID()" } else { "START TRANSACTION" };
-        let (start, chunk) = (begin(statement, true, start), parts.statement(&statement.execute, from, end));
+        let save_id = if saves_id { "; SET @galera_schema_id = LAST_INSERT_ID()" } else { "" };
+        let start = begin_chunk(open, statement, &self.walk, end) + save_id;
+        let chunk = parts.statement(&statement.execute, from, end);
         let began = Instant::now();
         let (sql, round_trips) = match &self.locking {
             Some(query) => {

@@ -33,6 +33,12 @@ impl<'a> Ranges<'a> {
         Self { most_bytes: 32 * BYTES, ..self }
     }
 
+    /// The statement that locks the rows of a range for writing.
+    pub(super) fn lock(&self, after: Option<&[String]>, end: &[String]) -> String {
+        let (table, range) = (self.parts.table.quoted(), self.parts.range(None, after, end));
+        format!("SELECT COUNT(*) INTO @galera_schema_locked FROM {table} WHERE {range} FOR UPDATE")
+    }
+
     /// The query for the key at which the next range of `size` rows ends. It finds none if fewer are left up to `last`.
     pub(super) fn end_query(&self, after: Option<&[String]>, last: Option<&[String]>, size: u64) -> String {
         let (range, order) = (self.parts.open_range(None, after, last), self.parts.order());

@@ -145,7 +145,7 @@ impl<'a> Copier<'a> {
         let after = walk.after();
         if copy.keyless.is_some() {
             let began = Instant::now();
-            let rows = self.insert_missing(&copy.rows_to_copy(after, &end, &[])).await?;
+            let rows = self.insert_missing(walk, &copy.rows_to_copy(after, &end, &[])).await?;
             sleep(walk.size.took(began.elapsed())).await;
             walk.pass(end);
             return Ok(rows);
@@ -157,7 +157,7 @@ impl<'a> Copier<'a> {
         }
         let wanted = copy.rows_to_copy(after, &end, &mirrored);
         let find_next = walk.look_ahead(&end);
-        let sql = format!("{}; SELECT ROW_COUNT() LIMIT 1; {find_next}", copy.insert_all(&wanted));
+        let sql = format!("{}; SELECT ROW_COUNT() LIMIT 1; {find_next}", walk.yielding(&copy.insert_all(&wanted)));
         let began = Instant::now();
         let inserted = match self.session.query_all_within(&sql, LIMIT).await.as_deref() {
             Ok([count, next]) => {
@@ -170,7 +170,7 @@ impl<'a> Copier<'a> {
             }
             // The mirror may have written the row since. That need not show as a duplicate: the server checks values first,
             // and the mirror accepts some that strict mode rejects here.
-            Err(error) if error.is_about_row() => self.insert_missing(&wanted).await?,
+            Err(error) if error.is_about_row() => self.insert_missing(walk, &wanted).await?,
             Err(error) => return Err(error.clone()),
         };
         // The time of a shortened chunk says nothing about the size that was asked for.
@@ -190,11 +190,11 @@ impl<'a> Copier<'a> {
 
     /// The slow way, where the mirror has come first or no key would show that: locks the rows, and looks each one up
     /// in the shadow table. An error is then about a row that really needs copying.
-    async fn insert_missing(&mut self, wanted: &str) -> Result<u64, ClusterError> {
+    async fn insert_missing(&mut self, walk: &KeyWalk<'_>, wanted: &str) -> Result<u64, ClusterError> {
         self.session.query("START TRANSACTION").await?;
         let mut inserted = 0;
         for sql in self.table.rows.insert_missing(wanted) {
-            inserted = self.session.execute(&sql, Some(LIMIT)).await?.affected_rows;
+            inserted = self.session.execute(&walk.yielding(&sql), Some(LIMIT)).await?.affected_rows;
         }
         self.session.execute("COMMIT", Some(LIMIT)).await?;
         Ok(inserted)

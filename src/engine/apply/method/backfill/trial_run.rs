@@ -4,10 +4,11 @@
 //! for first.
 
 use super::chunk_size::ChunkSize;
+use super::chunks::begin_chunk;
 use super::ranges::{Ranges, last_key};
 use super::throttle::Throttle;
 use super::walk::KeyWalk;
-use super::{begin, looks_back};
+use super::{is_lock_conflict, looks_back};
 use crate::cluster::ClusterError;
 use crate::dml::{Verb, change};
 use crate::engine::apply::context::Context;
@@ -34,23 +35,27 @@ pub(super) async fn run(
     let Some(last) = last_key(&mut open.session, parts).await? else { return Ok(()) };
     let mut walk = KeyWalk::new(ranges, ChunkSize::for_trial(open.session.round_trip()), None, last);
     let (row_count, mut throttle) = (open.row_count, Throttle::new());
-    let start = begin(statement, true, "START TRANSACTION");
     while !walk.is_done() {
         cx.run
             .reporter
             .waiting(&format!("Statement {} is tried on every row before the first one changes.", statement.index));
         let end = walk.next_end(&mut open.session).await?;
+        let start = begin_chunk(open, statement, &walk, &end);
         let sql = format!("{start}; {}", parts.statement(&statement.execute, walk.after(), &end));
         let began = std::time::Instant::now();
         let tried = open.execute_narrowed(&statement.execute, &sql, looks_back(statement)).await;
-        walk.size.took(began.elapsed().saturating_sub(open.session.round_trip()));
+        let work = began.elapsed().saturating_sub(open.session.round_trip());
         open.row_count = row_count;
         // ROLLBACK itself fails if a client's write has already aborted the transaction.
         server_only(open.session.query("ROLLBACK").await)?;
         match tried {
             Err(error) if error.code().is_none_or(|code| OF_ONE_ROW.contains(&code)) => return Err(error),
             Err(error) if walk.can_shrink_for(&error) => walk.size.too_large(),
-            _ => walk.pass(end),
+            Err(error) if is_lock_conflict(&error) && walk.yields() => walk.size.shrink_after_conflict(),
+            _ => {
+                walk.size.took(work);
+                walk.pass(end);
+            }
         }
         throttle.wait(cx, &mut open.session).await;
     }

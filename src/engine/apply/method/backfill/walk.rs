@@ -60,6 +60,24 @@ impl<'a> KeyWalk<'a> {
         self.after = Some(end);
     }
 
+    /// Whether the next chunk fails at a row that a client has locked. Only a chunk of one row waits for it.
+    ///
+    /// A larger one would hold its other rows meanwhile. If the client needed one of those, the server would end the
+    /// deadlock by aborting the smaller transaction, which is the client's.
+    pub(super) fn yields(&self) -> bool {
+        self.size.size() > 1
+    }
+
+    /// A statement of the program's own, in the form in which the next chunk sends it.
+    pub(super) fn yielding(&self, sql: &str) -> String {
+        if self.yields() { format!("SET STATEMENT innodb_lock_wait_timeout = 0 FOR {sql}") } else { sql.to_owned() }
+    }
+
+    /// The statement that locks all rows of the next chunk at once, or fails. None for a chunk that may wait.
+    pub(super) fn lock_now(&self, end: &[String]) -> Option<String> {
+        self.yields().then(|| self.yielding(&self.ranges.lock(self.after(), end)))
+    }
+
     /// Whether a chunk has failed for its size, and a smaller one is possible.
     pub(crate) fn can_shrink_for(&self, error: &ClusterError) -> bool {
         is_too_large(error) && self.size.size() > 1

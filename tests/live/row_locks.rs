@@ -1,0 +1,61 @@
+//! A chunk that meets a client's row lock lets go of its other rows, so the client never loses a deadlock to it.
+
+use galera_schema::sandbox::{Error, Sandbox};
+use libtest_mimic::Trial;
+use mysql_async::prelude::Queryable;
+
+use crate::resume::{Running, quick_config};
+use crate::shadow_table::tripwire::{End, Tripwire};
+use crate::shadow_table::{apply, is_chunk, loaded};
+use crate::support::{all_caught_up, shared, trial, until};
+
+pub fn tests() -> Vec<Trial> {
+    vec![
+        trial("row_locks::a_copy_yields", || copy("PRIMARY KEY")),
+        trial("row_locks::a_copy_without_a_unique_key_yields", || copy("KEY")),
+        trial("row_locks::a_trial_yields", || backfill("", "UPDATE t SET n = n + 1", "20002")),
+        trial("row_locks::an_update_yields", || backfill(NO_TRIAL, "UPDATE t SET n = n + 1", "20002")),
+        trial("row_locks::a_delete_yields", || backfill(NO_TRIAL, "DELETE FROM t WHERE id % 10 > 0 OR id = 100", "1")),
+    ]
+}
+
+const DATABASE: &str = "row_locks";
+/// A backfill of a table with a trigger has no trial.
+const NO_TRIAL: &str = "CREATE TRIGGER idle BEFORE INSERT ON t FOR EACH ROW DO 0";
+
+fn table(key: &str, rows: usize) -> String {
+    format!("CREATE TABLE t (id INT NOT NULL, n INT, {key} (id)); INSERT INTO t SELECT seq, 0 FROM seq_1_to_{rows};")
+}
+
+async fn copy(key: &str) -> Result<(), Error> {
+    let sandbox = shared().await;
+    loaded(&sandbox, DATABASE, &table(key, 500)).await;
+    let change = apply(DATABASE, "ALTER TABLE t MODIFY n BIGINT");
+    assert!(matches!(Tripwire::before(&sandbox).await.hold_back(&change, is_chunk).await, End::Killed(_)));
+    beside_a_client(&sandbox, &["resume", "--yes"], "2").await
+}
+
+async fn backfill(setup: &str, sql: &str, sum: &str) -> Result<(), Error> {
+    let sandbox = shared().await;
+    loaded(&sandbox, DATABASE, &(table("PRIMARY KEY", 20_000) + setup)).await;
+    beside_a_client(&sandbox, &["apply", "--yes", "-D", DATABASE, "-e", sql], sum).await
+}
+
+/// The client holds a row of the first chunk. Once the run waits for that, it takes an earlier row.
+async fn beside_a_client(sandbox: &Sandbox, arguments: &[&str], sum: &str) -> Result<(), Error> {
+    let (node, config) = (&sandbox.nodes()[0], quick_config(sandbox));
+    let raise = |id: usize| format!("UPDATE {DATABASE}.t SET n = n + 1 WHERE id = {id}");
+    let mut client = node.connect().await?;
+    client.query_drop(format!("BEGIN; {}", raise(100))).await.unwrap();
+    let run = Running::start(config.path(), arguments);
+    let waits = async || node.status("Innodb_row_lock_current_waits").await.unwrap().as_deref() != Some("0");
+    until("the run waits for the row", waits).await;
+    let outcome = client.query_drop(format!("{}; COMMIT", raise(90))).await;
+    assert_eq!(run.end(), 0);
+    outcome.unwrap();
+    all_caught_up(sandbox).await;
+    for node in sandbox.nodes() {
+        assert_eq!(node.value(&format!("SELECT SUM(n) FROM {DATABASE}.t")).await?.as_deref(), Some(sum));
+    }
+    Ok(())
+}
