@@ -46,6 +46,7 @@ pub mod config;
 mod endpoint;
 pub mod engine;
 mod host;
+mod join;
 mod retry;
 pub mod sandbox;
 mod wire;

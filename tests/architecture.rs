@@ -14,8 +14,8 @@ const CORE: &[&str] = &[
     "report", "run", "server_error", "sql", "text", "upgrade", "usage", "verify", "wanted", "wsrep_status",
 ];
 
-/// Each ignorant of the others. All of them may read `config`'s types, `retry`, and speak through `wire`.
-const EDGES: &[&str] = &["balancer", "cluster", "config", "endpoint", "host", "retry", "sandbox", "wire"];
+/// Each ignorant of the others. All of them may read `config`'s types, `join`, `retry`, and speak through `wire`.
+const EDGES: &[&str] = &["balancer", "cluster", "config", "endpoint", "host", "join", "retry", "sandbox", "wire"];
 
 /// Rooms that bring edges together. Nothing else may use them.
 const TOP: &[&str] = &["cli", "engine"];
@@ -178,7 +178,7 @@ fn arrows_point_one_way() {
                 for used in rooms(&code) {
                     let edge = EDGES.contains(&used)
                         && used != *room
-                        && !(kind == "edge" && matches!(used, "config" | "retry" | "wire"));
+                        && !(kind == "edge" && matches!(used, "config" | "join" | "retry" | "wire"));
                     if (edge || TOP.contains(&used)) && !excepted(&file, used) {
                         broken.push(format!("{file} ({kind}) uses {used}"));
                     }

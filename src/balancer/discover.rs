@@ -8,6 +8,7 @@ use tokio::net::TcpStream;
 
 use super::{Addresses, Recognised, haproxy};
 use crate::config::{Address, Node};
+use crate::join::join_all;
 
 /// How long a port may take to answer.
 const PATIENCE: Duration = Duration::from_secs(1);
@@ -36,7 +37,7 @@ pub async fn find(nodes: &[Node], places: &[Address]) -> (Vec<Recognised>, Vec<S
         Address::Unix(_) => None,
     });
     let ports: BTreeSet<(String, u16)> = everywhere.chain(named).collect();
-    let greetings = futures_util::future::join_all(ports.iter().map(|(host, port)| greeting(host, *port))).await;
+    let greetings = join_all(ports.iter().map(|(host, port)| greeting(host, *port))).await;
     for ((host, port), greeting) in ports.iter().zip(greetings) {
         let address = Address::Tcp { host: host.clone(), port: *port };
         let (kind, address) = match greeting {

@@ -193,6 +193,8 @@ fn dispatch(cli: Cli) -> Result<ExitCode, Failure> {
 
 /// Runs a command that talks to the network. Commands that do not never pay for a runtime.
 fn block_on<T>(work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
+    // Boxed, because each layer of the runtime would compile its own copy of the command.
+    let work: futures_util::future::LocalBoxFuture<'_, _> = Box::pin(work);
     tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()

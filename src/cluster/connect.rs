@@ -3,7 +3,7 @@
 use std::fmt::Debug;
 use std::sync::Arc;
 
-use futures_util::future::{BoxFuture, join_all};
+use futures_util::future::BoxFuture;
 
 use super::login::{Credentials, Login};
 use super::missing_grant::quoted_account;
@@ -11,6 +11,7 @@ use super::session::pool::Pool;
 use super::sql_log::SqlLog;
 use super::{ClusterError, Session};
 use crate::config::{Address, Node, Settings, Timeouts};
+use crate::join::join_all;
 use crate::server_error;
 
 /// The default database of the sessions that only look or keep the journal. With the account, it tells them from clients in the

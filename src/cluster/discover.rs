@@ -1,9 +1,10 @@
 //! The nodes of a cluster of which one is known.
 
-use futures_util::future::{LocalBoxFuture, join_all};
+use futures_util::future::LocalBoxFuture;
 
 use super::{ClusterError, Connector, Session};
 use crate::config::{Address, Node, Settings};
+use crate::join::join_all;
 
 impl Connector {
     /// Fetches the password, and asks the node to start from for the others when the settings name no nodes. With

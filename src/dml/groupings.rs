@@ -93,7 +93,7 @@ fn grouping(query: &Query, selected: &str, joined_to: &str) -> Option<Grouping> 
             Expr::CompoundIdentifier(parts) if parts.len() == 2 => (Some(&parts[0].value), &parts[1]),
             _ => continue,
         };
-        let is_group = group == expr || [column.to_string(), position.to_string()].contains(&group.to_string());
+        let is_group = [expr.to_string(), column.to_string(), position.to_string()].contains(&group.to_string());
         if is_group && alias.unwrap_or(column).value.eq_ignore_ascii_case(selected) {
             let mut tables = joined_tables(&select.from);
             tables.retain(|it| table.is_none() || it.shown.is_none() || it.shown.as_ref() == table);

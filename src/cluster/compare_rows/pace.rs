@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use tokio::time::{Instant, sleep};
 
 use crate::cluster::{ClusterError, Rows, Session};
+use crate::join::join_all;
 use crate::wsrep_status;
 
 /// How often the nodes are looked at.

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use tokio::time::Instant;
 
 use super::pace::{Pace, Speed};
 use crate::cluster::{ClusterError, Connector, Node, Rows, Session};
+use crate::join::join_all;
 
 /// What `verify::rows` needs of a session, whatever the node's globals say.
 const PREPARE: &str = "SET SESSION time_zone = '+00:00', sql_mode = 'ALLOW_INVALID_DATES', sql_notes = 0, sql_big_selects = 1, \

@@ -6,7 +6,6 @@
 
 use std::time::{Duration, Instant};
 
-use futures_util::future::join_all;
 use serde_json::{Value, json};
 
 use crate::cluster::journal::NewRun;
@@ -16,6 +15,7 @@ use crate::engine::runtime::journal_writer::JournalWriter;
 use crate::engine::runtime::signals::Signals;
 use crate::engine::scratch::session::alone;
 use crate::failure::Failure;
+use crate::join::join_all;
 use crate::plan::{Costs, Timing, Timings};
 use crate::run::{RunKind, RunState};
 

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use tokio::time::{sleep, timeout};
 
 use super::platform;
@@ -12,6 +11,7 @@ use crate::config::Settings;
 use crate::engine::runtime::away;
 use crate::engine::runtime::pools::{staying, writing};
 use crate::engine::runtime::process_list::ProcessList;
+use crate::join::join_all;
 use crate::plan::check::Finding;
 use crate::plan::facts::NodeObservation;
 use crate::plan::{AfterDrainTimeout, Method, NO_BALANCER, Override, Plan, Writer, roll_order};

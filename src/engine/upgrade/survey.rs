@@ -14,6 +14,7 @@ use crate::config::Settings;
 use crate::engine::open_run;
 use crate::engine::runtime::upgrade_record::UpgradeRecord;
 use crate::host::{Finished, Outcome, Shell, Template, Values, quote};
+use crate::join::join_all;
 use crate::plan::facts::{NodeObservation, seen_node};
 use crate::run::RunKind;
 use crate::upgrade::{Entry, Packages, ProviderVersion, Surroundings, Target, UpgradePlan};
@@ -56,7 +57,7 @@ pub(super) async fn gather(
     });
     let answering = connector.nodes().iter().filter(|node| seen_node(&nodes, &node.name).is_some());
     let looks = answering.map(|node| async { (node.name.clone(), observe::next_start(connector, hosts, node).await) });
-    let next_starts = futures_util::future::join_all(looks).await.into_iter().collect();
+    let next_starts = join_all(looks).await.into_iter().collect();
     let mut boots = BTreeMap::new();
     if options.reboot {
         for node in &nodes {
@@ -196,7 +197,7 @@ async fn look_at_hosts(hosts: &Hosts, nodes: &[NodeObservation], installs: bool)
         (node.node.clone(), disk, offered, listed)
     });
     let mut facts = HostFacts::default();
-    for (name, disk, offered, listed) in futures_util::future::join_all(looks).await {
+    for (name, disk, offered, listed) in join_all(looks).await {
         if let Outcome::NotReached(_) | Outcome::TimedOut(_) = disk.outcome {
             facts.trouble.insert(name.clone(), format!("{}.", disk.why()));
         } else {

@@ -8,9 +8,10 @@
 
 use std::time::Duration;
 
-use futures_util::future::{join_all, try_join_all};
+use futures_util::future::try_join_all;
 
 use crate::cluster::{ClusterError, Connector, Node, Session, View, quote_name};
+use crate::join::join_all;
 use crate::verify::BARRIER_PREFIX;
 
 const UNREPLICATED: &str = "SET SESSION lock_wait_timeout = 1, wsrep_on = OFF; SELECT @@GLOBAL.log_bin";

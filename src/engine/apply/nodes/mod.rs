@@ -8,7 +8,6 @@ mod steps;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use tokio::task::JoinHandle;
 
 use self::purge_pause::PurgePause;
@@ -21,6 +20,7 @@ use crate::config::{BalancerSettings, Settings};
 use crate::engine::runtime::journal_writer::Heartbeat;
 use crate::engine::runtime::node_state::{Provider, provider};
 use crate::engine::scratch::session::unreplicated;
+use crate::join::join_all;
 use crate::plan::Inflow;
 use crate::server_error;
 use crate::sql::{SessionSetup, TableName};

@@ -7,10 +7,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::join_all;
-
 use crate::cluster::facts::purge::has_stopped;
 use crate::cluster::{ClusterError, Connector, Node, OWN_DATABASE, Session};
+use crate::join::join_all;
 use crate::run::hang::stopped_purge;
 
 /// How long a node may take to end its batch.

@@ -1,9 +1,8 @@
 //! Keeps a node that does not answer from slowing a backfill: each login to it would take `connect_timeout`.
 
-use futures_util::future::join_all;
-
 use super::Nodes;
 use crate::cluster::{ClusterError, Session};
+use crate::join::join_all;
 
 impl Nodes {
     /// Like [`Self::on_all`], but only on the nodes that have a session. The others get one in the background.

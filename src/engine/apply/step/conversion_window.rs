@@ -1,11 +1,10 @@
 //! The conversion window: `slave_type_conversions` on all nodes while their schemas differ.
 
-use futures_util::future::join_all;
-
 use crate::cluster::{ClusterError, Session, quote_text};
 use crate::engine::apply::context::{Context, failed};
 use crate::engine::apply::nodes::Nodes;
 use crate::event::Event;
+use crate::join::join_all;
 use crate::run::{Answer, State};
 
 /// Whether two values of `slave_type_conversions` list the same options. The server may reorder them.

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use tokio::time::{Instant, sleep};
 
 use super::conversion_window::{self, same_conversions};
@@ -16,6 +15,7 @@ use crate::engine::apply::context::{Context, POLL};
 use crate::engine::apply::method::copy;
 use crate::engine::runtime::fingerprint::{Objects, fingerprint, objects};
 use crate::engine::runtime::node_state::{Look, read_node};
+use crate::join::join_all;
 use crate::plan::Method;
 use crate::plan::facts::TableName;
 use crate::run::{Answer, Extent, Goal, Place, Seen, State};

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use tokio::time::{Instant, timeout};
 
 use super::verify_indexes;
@@ -11,6 +10,7 @@ use crate::cluster::{Node, Session, Speed, compare_rows};
 use crate::engine::apply::context::Context;
 use crate::engine::runtime::signals::Signals;
 use crate::event::Event;
+use crate::join::join_all;
 use crate::plan::VerifyRows;
 use crate::report::verify_rows::{not_compared, progress, verdict};
 use crate::run::{Ending, Goal, Outcome, State};

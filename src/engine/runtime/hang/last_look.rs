@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use tokio::time::timeout;
 
 use super::sample;
 use crate::cluster::facts::purge;
 use crate::cluster::{Connector, Node, Session};
 use crate::engine::runtime::recorder::Recorder;
+use crate::join::join_all;
 use crate::run::hang::{Hang, NodeSample, stopped_purge};
 use crate::wsrep_status;
 

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::sample;
 use super::table_cache::TableCache;
 use crate::cluster::{ClusterError, Connector, Node, Session};
+use crate::join::join_all;
 use crate::run::hang::{Hang, Judgement, NodeSample, Round, judge};
 
 /// A node that is frozen or out of reach must not delay the news of another.

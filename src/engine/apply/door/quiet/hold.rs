@@ -3,13 +3,14 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use futures_util::future::{join_all, try_join_all};
+use futures_util::future::try_join_all;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
 use super::relay::{Gate, QueuedRelay, Relay};
 use crate::cluster::{ClusterError, Connector, Node, Session};
 use crate::engine::runtime::node_state::changes_or;
+use crate::join::join_all;
 use crate::ordering::Footprint;
 use crate::server_error;
 use crate::sql::TableName;

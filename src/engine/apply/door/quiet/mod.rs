@@ -10,12 +10,13 @@ mod relay;
 
 use std::time::Duration;
 
-use futures_util::future::{join_all, try_join_all};
+use futures_util::future::try_join_all;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
 use self::hold::Hold;
 use crate::cluster::{ClusterError, Connector, Node};
+use crate::join::join_all;
 use crate::ordering::Footprint;
 
 /// The pause between two attempts. A failed one holds nobody up.
