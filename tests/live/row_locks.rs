@@ -11,33 +11,35 @@ use crate::support::{all_caught_up, shared, trial, until};
 
 pub fn tests() -> Vec<Trial> {
     vec![
-        trial("row_locks::a_copy_yields", || copy("PRIMARY KEY")),
-        trial("row_locks::a_copy_without_a_unique_key_yields", || copy("KEY")),
-        trial("row_locks::a_trial_yields", || backfill("", "UPDATE t SET n = n + 1", "20002")),
-        trial("row_locks::an_update_yields", || backfill(NO_TRIAL, "UPDATE t SET n = n + 1", "20002")),
-        trial("row_locks::a_delete_yields", || backfill(NO_TRIAL, "DELETE FROM t WHERE id % 10 > 0 OR id = 100", "1")),
+        trial("row_locks::a_copy_yields", || copy("PRIMARY KEY", "ALTER TABLE t MODIFY n BIGINT")),
+        trial("row_locks::a_copy_without_a_unique_key_yields", || {
+            copy("KEY", "ALTER TABLE t ADD k INT AUTO_INCREMENT PRIMARY KEY")
+        }),
+        trial("row_locks::a_trial_yields", || backfill("", "UPDATE t SET n = n + 1", "120002")),
+        trial("row_locks::an_update_yields", || backfill(NO_TRIAL, "UPDATE t SET n = n + 1", "120002")),
+        trial("row_locks::a_delete_yields", || backfill(NO_TRIAL, "DELETE FROM t WHERE id DIV 8 > 0", "7")),
     ]
 }
 
-const DATABASE: &str = "row_locks";
+const DATABASE: &str = "st_row_locks";
 /// A backfill of a table with a trigger has no trial.
 const NO_TRIAL: &str = "CREATE TRIGGER idle BEFORE INSERT ON t FOR EACH ROW DO 0";
 
 fn table(key: &str, rows: usize) -> String {
-    format!("CREATE TABLE t (id INT NOT NULL, n INT, {key} (id)); INSERT INTO t SELECT seq, 0 FROM seq_1_to_{rows};")
+    format!("CREATE TABLE t (id INT NOT NULL, n INT, {key} (id)); INSERT INTO t SELECT seq, 1 FROM seq_1_to_{rows};")
 }
 
-async fn copy(key: &str) -> Result<(), Error> {
+async fn copy(key: &str, sql: &str) -> Result<(), Error> {
     let sandbox = shared().await;
     loaded(&sandbox, DATABASE, &table(key, 500)).await;
-    let change = apply(DATABASE, "ALTER TABLE t MODIFY n BIGINT");
+    let change = apply(DATABASE, sql);
     assert!(matches!(Tripwire::before(&sandbox).await.hold_back(&change, is_chunk).await, End::Killed(_)));
-    beside_a_client(&sandbox, &["resume", "--yes"], "2").await
+    beside_a_client(&sandbox, &["resume", "--yes"], "502").await
 }
 
 async fn backfill(setup: &str, sql: &str, sum: &str) -> Result<(), Error> {
     let sandbox = shared().await;
-    loaded(&sandbox, DATABASE, &(table("PRIMARY KEY", 20_000) + setup)).await;
+    loaded(&sandbox, DATABASE, &(table("PRIMARY KEY", 60_000) + setup)).await;
     beside_a_client(&sandbox, &["apply", "--yes", "-D", DATABASE, "-e", sql], sum).await
 }
 
