@@ -224,19 +224,21 @@ impl Connector {
     ///
     /// # Errors
     /// As [`Connector::session`].
-    pub async fn observer(&self, node: &Node) -> Result<Session, ClusterError> {
-        if let Some(session) = self.kept_for(node, OBSERVER).await {
-            return Ok(session);
-        }
-        let seconds = self.timeouts.query.as_secs_f64();
-        let locks = self.timeouts.query.as_secs().clamp(1, 10);
-        let more = format!(
-            "; SET SESSION sql_mode = '', sql_quote_show_create = 1, lock_wait_timeout = {locks}, max_statement_time = {seconds}, \
+    pub fn observer<'a>(&'a self, node: &'a Node) -> BoxFuture<'a, Result<Session, ClusterError>> {
+        Box::pin(async move {
+            if let Some(session) = self.kept_for(node, OBSERVER).await {
+                return Ok(session);
+            }
+            let seconds = self.timeouts.query.as_secs_f64();
+            let locks = self.timeouts.query.as_secs().clamp(1, 10);
+            let more = format!(
+                "; SET SESSION sql_mode = '', sql_quote_show_create = 1, lock_wait_timeout = {locks}, max_statement_time = {seconds}, \
              wsrep_retry_autocommit = 0; USE {OWN_DATABASE}"
-        );
-        let mut session = self.session_with(node, &more).await?.refusing_ddl();
-        (session.retries, session.way_back) = (20, Some(self.pool.way_back(OBSERVER)));
-        Ok(session)
+            );
+            let mut session = self.session_with(node, &more).await?.refusing_ddl();
+            (session.retries, session.way_back) = (20, Some(self.pool.way_back(OBSERVER)));
+            Ok(session)
+        })
     }
 
     /// Looks at one node, over an observer's session of its own.

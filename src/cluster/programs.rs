@@ -1,5 +1,7 @@
 //! Reads the texts of views, triggers, routines and events, all of one kind in one query.
 
+use futures_util::future::BoxFuture;
+
 use super::{ClusterError, Rows, Session, quote_text};
 use crate::dml::Verb;
 use crate::plan::facts::{TableName, Unseen};
@@ -20,61 +22,63 @@ pub struct Programs {
 ///
 /// # Errors
 /// When the session breaks. What a privilege hides is reported in the answer.
-pub async fn programs(session: &mut Session, dialect: Dialect) -> Result<Programs, ClusterError> {
-    let own = format!("NOT IN ({})", SYSTEM_DATABASES.map(quote_text).join(", "));
-    let mut seen = Programs::default();
-    let texts = format!(
-        "SELECT table_schema, table_name, view_definition FROM information_schema.views WHERE table_schema {own}; \
+pub fn programs(session: &mut Session, dialect: Dialect) -> BoxFuture<'_, Result<Programs, ClusterError>> {
+    Box::pin(async move {
+        let own = format!("NOT IN ({})", SYSTEM_DATABASES.map(quote_text).join(", "));
+        let mut seen = Programs::default();
+        let texts = format!(
+            "SELECT table_schema, table_name, view_definition FROM information_schema.views WHERE table_schema {own}; \
              SELECT trigger_schema, trigger_name, event_object_table, event_manipulation, action_statement, sql_mode \
              FROM information_schema.triggers WHERE trigger_schema {own}; \
              SELECT event_schema, event_name, event_definition, sql_mode FROM information_schema.events \
              WHERE event_schema {own}"
-    );
-    session
-        .send_ahead(&[&texts, &privilege_query("TRIGGER"), &privilege_query("EVENT"), &routines_query(&own)])
-        .await?;
-    let [views, triggers, events] = session.query_sets(&texts).await?;
-    let account = session.account().to_owned();
-    let mut hidden_views = 0;
-    for row in views.iter() {
-        let text = row.get::<Option<String>>(2)?.unwrap_or_default();
-        if text.is_empty() {
-            hidden_views += 1;
-            continue;
+        );
+        session
+            .send_ahead(&[&texts, &privilege_query("TRIGGER"), &privilege_query("EVENT"), &routines_query(&own)])
+            .await?;
+        let [views, triggers, events] = session.query_sets(&texts).await?;
+        let account = session.account().to_owned();
+        let mut hidden_views = 0;
+        for row in views.iter() {
+            let text = row.get::<Option<String>>(2)?.unwrap_or_default();
+            if text.is_empty() {
+                hidden_views += 1;
+                continue;
+            }
+            // The server prints views in its own way, whatever the mode in which they were written.
+            seen.all.push(program(ObjectKind::View, row.get(0)?, row.get(1)?, text, Dialect::new(dialect.version)));
         }
-        // The server prints views in its own way, whatever the mode in which they were written.
-        seen.all.push(program(ObjectKind::View, row.get(0)?, row.get(1)?, text, Dialect::new(dialect.version)));
-    }
-    for row in triggers.iter() {
-        let (database, table): (String, String) = (row.get(0)?, row.get(2)?);
-        let dialect = dialect.with_sql_mode(&row.get::<String>(5)?);
-        let mut trigger = program(ObjectKind::Trigger, database.clone(), row.get(1)?, row.get(4)?, dialect);
-        // From 12.0 on a trigger may have several events. Any of them ties it to its table.
-        let verb = row.get::<String>(3)?.split(',').find_map(|event| Verb::of_trigger(event.trim()));
-        trigger.on = verb.map(|verb| (TableName::new(database, table), verb));
-        seen.all.push(trigger);
-    }
-    for row in events.iter() {
-        let dialect = dialect.with_sql_mode(&row.get::<String>(3)?);
-        seen.all.push(program(ObjectKind::Event, row.get(0)?, row.get(1)?, row.get(2)?, dialect));
-    }
-    if hidden_views > 0 {
-        seen.hidden.push(Unseen {
-            why: format!("the texts of {hidden_views} views are hidden"),
-            grant: Some(format!("GRANT SELECT, SHOW VIEW ON *.* TO {account}")),
-        });
-    }
-    // Without a privilege on them, the server does not even list triggers and events.
-    for (privilege, what) in [("TRIGGER", "triggers"), ("EVENT", "events")] {
-        if session.query(&privilege_query(privilege)).await?.is_empty() {
+        for row in triggers.iter() {
+            let (database, table): (String, String) = (row.get(0)?, row.get(2)?);
+            let dialect = dialect.with_sql_mode(&row.get::<String>(5)?);
+            let mut trigger = program(ObjectKind::Trigger, database.clone(), row.get(1)?, row.get(4)?, dialect);
+            // From 12.0 on a trigger may have several events. Any of them ties it to its table.
+            let verb = row.get::<String>(3)?.split(',').find_map(|event| Verb::of_trigger(event.trim()));
+            trigger.on = verb.map(|verb| (TableName::new(database, table), verb));
+            seen.all.push(trigger);
+        }
+        for row in events.iter() {
+            let dialect = dialect.with_sql_mode(&row.get::<String>(3)?);
+            seen.all.push(program(ObjectKind::Event, row.get(0)?, row.get(1)?, row.get(2)?, dialect));
+        }
+        if hidden_views > 0 {
             seen.hidden.push(Unseen {
-                why: format!("some {what} may be hidden"),
-                grant: Some(format!("GRANT {privilege} ON *.* TO {account}")),
+                why: format!("the texts of {hidden_views} views are hidden"),
+                grant: Some(format!("GRANT SELECT, SHOW VIEW ON *.* TO {account}")),
             });
         }
-    }
-    routines(session, dialect, &own, &mut seen).await?;
-    Ok(seen)
+        // Without a privilege on them, the server does not even list triggers and events.
+        for (privilege, what) in [("TRIGGER", "triggers"), ("EVENT", "events")] {
+            if session.query(&privilege_query(privilege)).await?.is_empty() {
+                seen.hidden.push(Unseen {
+                    why: format!("some {what} may be hidden"),
+                    grant: Some(format!("GRANT {privilege} ON *.* TO {account}")),
+                });
+            }
+        }
+        routines(session, dialect, &own, &mut seen).await?;
+        Ok(seen)
+    })
 }
 
 /// Has a row where the account has this privilege on all databases.

@@ -3,6 +3,7 @@
 //! SHOW CREATE is the one text that holds every option that matters, so it is what is compared. One round trip asks for
 //! many objects at once, on one connection to each node: a second one only costs the server more.
 
+use futures_util::future::BoxFuture;
 use futures_util::future::LocalBoxFuture;
 
 use super::{ClusterError, Connector, Rows, Session, accounts, events, quote_name, quote_text};
@@ -247,41 +248,43 @@ fn is_gone(error: &ClusterError) -> bool {
 }
 
 /// Asks for one object. What turns out to be a sequence is returned, to be asked for as such.
-async fn read_one(
-    session: &mut Session,
-    object: &Object,
-    snapshot: &mut SchemaSnapshot,
-) -> Result<Option<Object>, ClusterError> {
-    let (object, definition) = match session.query(&show_create(object)).await {
-        Ok(rows) => {
-            let found = shown(object, &rows);
-            if found.kind == ObjectKind::Sequence && object.kind != ObjectKind::Sequence {
-                return Ok(Some(found));
+fn read_one<'a>(
+    session: &'a mut Session,
+    object: &'a Object,
+    snapshot: &'a mut SchemaSnapshot,
+) -> BoxFuture<'a, Result<Option<Object>, ClusterError>> {
+    Box::pin(async move {
+        let (object, definition) = match session.query(&show_create(object)).await {
+            Ok(rows) => {
+                let found = shown(object, &rows);
+                if found.kind == ObjectKind::Sequence && object.kind != ObjectKind::Sequence {
+                    return Ok(Some(found));
+                }
+                let definition = definition(&found, &rows, session.account())?;
+                (found, definition)
             }
-            let definition = definition(&found, &rows, session.account())?;
-            (found, definition)
-        }
-        Err(error) if is_gone(&error) => return Ok(None),
-        Err(error @ ClusterError::Server { .. }) => {
-            let denied = error.is_denied();
-            if denied
-                && object.kind == ObjectKind::Event
-                && let Some(definition) = events::described(session, object).await?
-            {
-                snapshot.objects.insert(object.clone(), definition);
-                return Ok(None);
+            Err(error) if is_gone(&error) => return Ok(None),
+            Err(error @ ClusterError::Server { .. }) => {
+                let denied = error.is_denied();
+                if denied
+                    && object.kind == ObjectKind::Event
+                    && let Some(definition) = events::described(session, object).await?
+                {
+                    snapshot.objects.insert(object.clone(), definition);
+                    return Ok(None);
+                }
+                let grant = error.grant().map(ToOwned::to_owned);
+                let why = Unseen {
+                    why: error.server_message().unwrap_or_default().to_owned(),
+                    grant: grant.or_else(|| denied.then(|| self::grant(object, session.account()))),
+                };
+                (object.clone(), Definition::Unreadable(why))
             }
-            let grant = error.grant().map(ToOwned::to_owned);
-            let why = Unseen {
-                why: error.server_message().unwrap_or_default().to_owned(),
-                grant: grant.or_else(|| denied.then(|| self::grant(object, session.account()))),
-            };
-            (object.clone(), Definition::Unreadable(why))
-        }
-        Err(error) => return Err(error),
-    };
-    snapshot.objects.insert(object, definition);
-    Ok(None)
+            Err(error) => return Err(error),
+        };
+        snapshot.objects.insert(object, definition);
+        Ok(None)
+    })
 }
 
 /// What was listed as a table may be a view or a sequence. To list the kinds, the server would open every table, which

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use tokio::time::sleep;
 
 use super::filename;
@@ -20,33 +21,35 @@ const VISIBLE_KEYS: &str = "SELECT constraint_name, delete_rule IN ('CASCADE', '
     FROM information_schema.referential_constraints";
 
 /// Reads the graph on one node, in two round trips. It lacks the triggers and routines that the account may not see.
-pub(crate) async fn table_graph(session: &mut Session) -> Result<TableGraph, ClusterError> {
-    let programs = programs(session, Dialect::new(session.version()?)).await?.all;
-    let names = format!(
-        "SELECT @@GLOBAL.sql_mode, @@lower_case_table_names > 0, 0 /*M! /*!99997 + 1 */ /*M! */, \
+pub(crate) fn table_graph(session: &mut Session) -> BoxFuture<'_, Result<TableGraph, ClusterError>> {
+    Box::pin(async move {
+        let programs = programs(session, Dialect::new(session.version()?)).await?.all;
+        let names = format!(
+            "SELECT @@GLOBAL.sql_mode, @@lower_case_table_names > 0, 0 /*M! /*!99997 + 1 */ /*M! */, \
          @@wsrep_ignore_apply_errors & 4 = 0; \
          SELECT table_schema, table_name FROM information_schema.tables WHERE table_schema NOT IN ({})",
-        SYSTEM_DATABASES.map(quote_text).join(", ")
-    );
-    // Before 12.1 an id begins with the database. The four low bits of the type are CASCADE and SET NULL.
-    let keys = format!(
-        "SELECT SUBSTRING(id, LOCATE('/', id) + 1), type & 15 > 0, {}, {} FROM information_schema.innodb_sys_foreign",
-        filename::decoded("for_name"),
-        filename::decoded("ref_name")
-    );
-    session.send_ahead(&[&names, &keys]).await?;
-    let [settings, names] = session.query_sets(&names).await?;
-    let keys = match session.query(&keys).await {
-        Err(error) if error.is_denied() => session.query(VISIBLE_KEYS).await?,
-        keys => keys?,
-    };
-    let mut foreign_keys = Vec::new();
-    for row in keys.iter() {
-        let (child, parent) = (filename::table(&row, 2)?, filename::table(&row, 4)?);
-        foreign_keys.push(ForeignKey { name: row.get(0)?, cascades: row.get(1)?, child, parent });
-    }
-    let tables = names.iter().map(|row| filename::table(&row, 0)).collect::<Result<_, _>>()?;
-    Ok(TableGraph::new(server(session, &settings)?, tables, foreign_keys, programs))
+            SYSTEM_DATABASES.map(quote_text).join(", ")
+        );
+        // Before 12.1 an id begins with the database. The four low bits of the type are CASCADE and SET NULL.
+        let keys = format!(
+            "SELECT SUBSTRING(id, LOCATE('/', id) + 1), type & 15 > 0, {}, {} FROM information_schema.innodb_sys_foreign",
+            filename::decoded("for_name"),
+            filename::decoded("ref_name")
+        );
+        session.send_ahead(&[&names, &keys]).await?;
+        let [settings, names] = session.query_sets(&names).await?;
+        let keys = match session.query(&keys).await {
+            Err(error) if error.is_denied() => session.query(VISIBLE_KEYS).await?,
+            keys => keys?,
+        };
+        let mut foreign_keys = Vec::new();
+        for row in keys.iter() {
+            let (child, parent) = (filename::table(&row, 2)?, filename::table(&row, 4)?);
+            foreign_keys.push(ForeignKey { name: row.get(0)?, cascades: row.get(1)?, child, parent });
+        }
+        let tables = names.iter().map(|row| filename::table(&row, 0)).collect::<Result<_, _>>()?;
+        Ok(TableGraph::new(server(session, &settings)?, tables, foreign_keys, programs))
+    })
 }
 
 fn server(session: &Session, settings: &Rows) -> Result<Server, ClusterError> {

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use tokio::time::Instant;
 
 use super::Session;
@@ -72,46 +73,49 @@ impl Session {
     ///
     /// # Errors
     /// When the session breaks. The error of a statement is its answer.
-    pub(crate) async fn send_ahead(&mut self, statements: &[&str]) -> Result<(), ClusterError> {
-        self.pipeline.clear();
-        let (mut waiting, missing) = (Vec::new(), self.missing_plugins.clone());
-        let mut rest = statements;
-        while !rest.is_empty() {
-            let known: Vec<Option<ClusterError>> = rest.iter().map(|sql| missing.error(self.node(), sql)).collect();
-            let sent = rest.iter().zip(&known).filter(|(_, known)| known.is_none());
-            let script: String = sent.map(|(sql, _)| format!("{sql}\n; SELECT 1 AS {END};")).collect();
-            let (sets, mut error) = if script.is_empty() { Default::default() } else { self.script(&script).await? };
-            let mut results = sets.split_inclusive(|rows| rows.has_column(END));
-            let mut goes_on: &[&str] = &[];
-            for (at, (sql, known)) in rest.iter().zip(known).enumerate() {
-                let sql = (*sql).to_owned();
-                if let Some(known) = known {
-                    waiting.push((sql, Err(known)));
-                    continue;
-                }
-                if let Some((_, own)) =
-                    results.next().and_then(<[Rows]>::split_last).filter(|(end, _)| end.has_column(END))
-                {
-                    waiting.push((sql, Ok(own.to_vec())));
-                    continue;
-                }
-                match error.take() {
-                    Some(error) if error.code() == Some(server_error::UNKNOWN_TABLE) && is_read_only(&sql) => {
-                        missing.note(self.node(), &sql, &error);
-                        waiting.push((sql, Err(error)));
-                        goes_on = &rest[at + 1..];
+    pub(crate) fn send_ahead<'a>(&'a mut self, statements: &'a [&'a str]) -> BoxFuture<'a, Result<(), ClusterError>> {
+        Box::pin(async move {
+            self.pipeline.clear();
+            let (mut waiting, missing) = (Vec::new(), self.missing_plugins.clone());
+            let mut rest = statements;
+            while !rest.is_empty() {
+                let known: Vec<Option<ClusterError>> = rest.iter().map(|sql| missing.error(self.node(), sql)).collect();
+                let sent = rest.iter().zip(&known).filter(|(_, known)| known.is_none());
+                let script: String = sent.map(|(sql, _)| format!("{sql}\n; SELECT 1 AS {END};")).collect();
+                let (sets, mut error) =
+                    if script.is_empty() { Default::default() } else { self.script(&script).await? };
+                let mut results = sets.split_inclusive(|rows| rows.has_column(END));
+                let mut goes_on: &[&str] = &[];
+                for (at, (sql, known)) in rest.iter().zip(known).enumerate() {
+                    let sql = (*sql).to_owned();
+                    if let Some(known) = known {
+                        waiting.push((sql, Err(known)));
+                        continue;
                     }
-                    // An observer asks again when its turn comes.
-                    Some(error) if error.code() == Some(server_error::LOCK_DEADLOCK) && self.retries > 0 => {}
-                    error => waiting.extend(error.map(|error| (sql, Err(error)))),
+                    if let Some((_, own)) =
+                        results.next().and_then(<[Rows]>::split_last).filter(|(end, _)| end.has_column(END))
+                    {
+                        waiting.push((sql, Ok(own.to_vec())));
+                        continue;
+                    }
+                    match error.take() {
+                        Some(error) if error.code() == Some(server_error::UNKNOWN_TABLE) && is_read_only(&sql) => {
+                            missing.note(self.node(), &sql, &error);
+                            waiting.push((sql, Err(error)));
+                            goes_on = &rest[at + 1..];
+                        }
+                        // An observer asks again when its turn comes.
+                        Some(error) if error.code() == Some(server_error::LOCK_DEADLOCK) && self.retries > 0 => {}
+                        error => waiting.extend(error.map(|error| (sql, Err(error)))),
+                    }
+                    break;
                 }
-                break;
+                rest = goes_on;
             }
-            rest = goes_on;
-        }
-        let stale_at = statements.iter().all(|sql| is_read_only(sql)).then(|| Instant::now() + FRESH);
-        self.pipeline = Pipeline { waiting, stale_at };
-        Ok(())
+            let stale_at = statements.iter().all(|sql| is_read_only(sql)).then(|| Instant::now() + FRESH);
+            self.pipeline = Pipeline { waiting, stale_at };
+            Ok(())
+        })
     }
 }
 

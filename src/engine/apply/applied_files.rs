@@ -1,5 +1,6 @@
 //! Checks that a run's migration files can be recorded in the journal, and decides which of them the run records as applied.
 
+use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::cluster::Connector;
@@ -66,7 +67,7 @@ pub(crate) async fn record_files(
 /// The id of an interrupted run of the same migration files, if there is one. A retried job resumes that run.
 pub(crate) async fn earlier_attempt(request: &Request, connector: &Connector, settings: &Settings) -> Option<String> {
     let run = JournalWriter::find_run(connector, settings, RunKind::Apply).await.ok()??.run;
-    let files: PlannedFiles = serde_json::from_value(run.plan).ok()?;
+    let files = PlannedFiles::deserialize(&run.plan).ok()?;
     let is_wanted = |file: &PlannedFile| {
         let mut ids = request.texts.iter().filter_map(|text| text.id.as_ref());
         ids.any(|id| id.name == file.name && id.checksum == file.checksum) && request.is_for(&file.database)

@@ -66,7 +66,7 @@ impl<'a> Executor<'a> {
             Box::pin(prepare_purge_pause(cx, action)).await;
             let answer = match *action {
                 Action::Survey => {
-                    members::surveyed(cx, state, async |cx| Box::pin(surveyor.survey(cx, turns, state)).await).await
+                    members::surveyed(cx, state, async |cx| surveyor.survey(cx, turns, state).await).await
                 }
                 Action::Compare { node } => survey::compare(cx, node).await,
                 Action::Pause { millis, ref why } => {

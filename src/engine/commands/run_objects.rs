@@ -2,6 +2,8 @@
 
 use std::fmt::Write;
 
+use serde::Deserialize;
+
 use crate::cluster::journal::Journal;
 use crate::cluster::{ClusterError, Connector, Session, quote_text};
 use crate::config::Settings;
@@ -24,7 +26,7 @@ pub(crate) async fn described(connector: &Connector, settings: &Settings) -> Res
     let mut journal = Journal::new(connector.clone(), &settings.journal.database);
     let run = journal.open_run(Some(RunKind::Apply)).await?;
     journal.close().await;
-    let Some((id, Ok(plan))) = run.map(|run| (run.id, serde_json::from_value::<Plan>(run.plan))) else {
+    let Some((id, Ok(plan))) = run.map(|run| (run.id, Plan::deserialize(&run.plan))) else {
         return Ok(String::new());
     };
     let seen = connector.observe_all(async |session| on_node(session, &plan).await).await;

@@ -110,7 +110,7 @@ impl Start {
         let times = inner.iter().filter_map(|inner| inner.ended.as_ref()).chain(entries.iter().map(|(at, _)| at));
         let until = times.max().unwrap_or(&run.started).clone();
         let done = inner.into_iter().filter(|inner| inner.state == RunState::Done);
-        let mut plans: Vec<Plan> = done.filter_map(|run| serde_json::from_value(run.plan).ok()).collect();
+        let mut plans: Vec<Plan> = done.filter_map(|run| Plan::deserialize(&run.plan).ok()).collect();
         let mut entries: Vec<Entry> =
             entries.into_iter().filter_map(|(_, body)| serde_json::from_value(body).ok()).collect();
         let mut ends_unconfirmed = false;

@@ -6,6 +6,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use futures_util::future::LocalBoxFuture;
+
 use super::database::{Likeness, ScratchDatabase, server_only};
 use super::session::{SQL_MODE, evaluate, has_safe_engines, on_trial, reads_alike, still_on_trial};
 use crate::cluster::{ClusterError, Connector, Node, Session, quote_name, without_missing_tables};
@@ -144,52 +146,60 @@ impl Rehearsal {
         self.play(session, analyses).await
     }
 
-    pub(super) async fn play(&mut self, session: &mut Session, analyses: &[Analysis]) -> Result<(), ClusterError> {
-        let mut database = None;
-        for analysis in analyses {
-            if analysis.source.database != database {
-                database.clone_from(&analysis.source.database);
-                if let Some(scratch) = database.as_ref().and_then(|name| self.scratch.of(name)) {
-                    let enter = format!("USE {}", quote_name(scratch));
-                    session.send_ahead(&[&enter, SQL_MODE]).await?;
-                    server_only(session.query(&enter).await)?;
+    pub(super) fn play<'a>(
+        &'a mut self,
+        session: &'a mut Session,
+        analyses: &'a [Analysis],
+    ) -> LocalBoxFuture<'a, Result<(), ClusterError>> {
+        Box::pin(async move {
+            let mut database = None;
+            for analysis in analyses {
+                if analysis.source.database != database {
+                    database.clone_from(&analysis.source.database);
+                    if let Some(scratch) = database.as_ref().and_then(|name| self.scratch.of(name)) {
+                        let enter = format!("USE {}", quote_name(scratch));
+                        session.send_ahead(&[&enter, SQL_MODE]).await?;
+                        server_only(session.query(&enter).await)?;
+                    }
                 }
-            }
-            if analysis.role != StatementRole::Session && !self.follow_dialect(session, analysis).await? {
-                // The server would parse the statement differently, so the plan refuses it.
-                self.lost = true;
-                continue;
-            }
-            if analysis.effect.kind == Kind::CreateDatabase
-                && let Body::Database(new) = &parse(&analysis.source.sql, analysis.dialect).body
-                && let Some(sql) = self.scratch.with_defaults_of(new)
-            {
-                server_only(session.query(&sql).await)?;
-            }
-            match analysis.role {
-                StatementRole::Session if self.is_set => {}
-                StatementRole::Session => self.set(session, analysis).await?,
-                StatementRole::Change if self.unlike.contains(&analysis.index) => {}
-                StatementRole::Change if is_rehearsed(analysis.effect.kind, &analysis.source.sql, analysis.dialect) => {
-                    self.statement(session, analysis).await?
-                }
-                StatementRole::Change if changes_no_table(analysis.effect.kind) => {
-                    self.routines.extend(analysis.effect.object.as_ref().map(|name| name.to_lowercase()));
-                }
-                StatementRole::Change => {
-                    self.read(session, analysis).await?;
+                if analysis.role != StatementRole::Session && !self.follow_dialect(session, analysis).await? {
+                    // The server would parse the statement differently, so the plan refuses it.
                     self.lost = true;
+                    continue;
                 }
-                StatementRole::Rows => self.rows(session, analysis).await?,
-                StatementRole::LeftOut(_) => {}
-                // The plan refuses this statement but goes on as if it had run, so its tables' copies are unreliable.
-                StatementRole::Unsupported(_) => {
-                    let names: Vec<TableName> = analysis.effect.tables.iter().map(|name| self.fold(name)).collect();
-                    self.unsure.extend(names);
+                if analysis.effect.kind == Kind::CreateDatabase
+                    && let Body::Database(new) = &parse(&analysis.source.sql, analysis.dialect).body
+                    && let Some(sql) = self.scratch.with_defaults_of(new)
+                {
+                    server_only(session.query(&sql).await)?;
+                }
+                match analysis.role {
+                    StatementRole::Session if self.is_set => {}
+                    StatementRole::Session => self.set(session, analysis).await?,
+                    StatementRole::Change if self.unlike.contains(&analysis.index) => {}
+                    StatementRole::Change
+                        if is_rehearsed(analysis.effect.kind, &analysis.source.sql, analysis.dialect) =>
+                    {
+                        self.statement(session, analysis).await?
+                    }
+                    StatementRole::Change if changes_no_table(analysis.effect.kind) => {
+                        self.routines.extend(analysis.effect.object.as_ref().map(|name| name.to_lowercase()));
+                    }
+                    StatementRole::Change => {
+                        self.read(session, analysis).await?;
+                        self.lost = true;
+                    }
+                    StatementRole::Rows => self.rows(session, analysis).await?,
+                    StatementRole::LeftOut(_) => {}
+                    // The plan refuses this statement but goes on as if it had run, so its tables' copies are unreliable.
+                    StatementRole::Unsupported(_) => {
+                        let names: Vec<TableName> = analysis.effect.tables.iter().map(|name| self.fold(name)).collect();
+                        self.unsure.extend(names);
+                    }
                 }
             }
-        }
-        Ok(())
+            Ok(())
+        })
     }
 
     /// Makes the scratch databases, and in them empty copies of the tables concerned and of those tied to them by foreign keys.

@@ -21,6 +21,7 @@ mod timers;
 use std::pin::Pin;
 use std::time::Duration;
 
+use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
 pub use forget::forget;
@@ -346,7 +347,7 @@ fn target(survey: &Survey, options: &Options) -> Result<Target, Failure> {
     }
     if options.rollback {
         let plan: Option<UpgradePlan> =
-            survey.last_upgrade.as_ref().and_then(|run| serde_json::from_value(run.plan.clone()).ok());
+            survey.last_upgrade.as_ref().and_then(|run| UpgradePlan::deserialize(&run.plan).ok());
         let before = plan.filter(|plan| plan.direction == Direction::Forward).and_then(|plan| {
             let versions = plan.nodes.iter().filter_map(|node| node.version.as_deref()?.parse().ok());
             let older = versions.filter(|version: &crate::sql::ServerVersion| *version != plan.target.version).min();

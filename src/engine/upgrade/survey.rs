@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
+use serde::Deserialize;
+
 use super::hosts::{Command, Hosts};
 use super::{Options, observe};
 use crate::balancer::Fleet;
@@ -70,7 +72,7 @@ pub(super) async fn gather(
         run.is_open() || run.plan["target"]["restart"] != true || run.plan["target"]["provider"].is_string()
     };
     let last_upgrade = runs.into_iter().find(|run| run.kind == RunKind::Upgrade && counts(run));
-    let plan: Option<UpgradePlan> = last_upgrade.as_ref().and_then(|run| serde_json::from_value(run.plan.clone()).ok());
+    let plan: Option<UpgradePlan> = last_upgrade.as_ref().and_then(|run| UpgradePlan::deserialize(&run.plan).ok());
     let earlier_provider = plan
         .iter()
         .flat_map(|plan| &plan.nodes)

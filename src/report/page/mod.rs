@@ -8,6 +8,7 @@ mod words;
 
 use std::fmt::Write;
 
+use serde::Deserialize;
 use serde_json::Value;
 
 use super::script;
@@ -145,8 +146,8 @@ fn shown(sql: &str) -> String {
 
 impl<'a> Facts<'a> {
     fn of(story: &'a Story) -> Self {
-        let plan: Option<Plan> = serde_json::from_value(story.plan.clone()).ok();
-        let upgrade: Option<UpgradePlan> = serde_json::from_value(story.plan.clone()).ok();
+        let plan = Plan::deserialize(&story.plan).ok();
+        let upgrade = UpgradePlan::deserialize(&story.plan).ok();
         let recorded: Vec<&Note> = story.chunks.iter().flat_map(|chunk| &chunk.notes).collect();
         let notes = if recorded.is_empty() { story.notes.iter().collect() } else { recorded };
         let samples: Vec<Sampled<'_>> = story

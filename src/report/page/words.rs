@@ -1,6 +1,7 @@
 //! The sentences of the page.
 
 use jiff::civil::DateTime;
+use serde::Deserialize;
 
 use super::Story;
 use crate::plan::{Method, Plan};
@@ -141,7 +142,7 @@ pub(crate) fn notes_of_steps(steps: &[(f64, String, serde_json::Value)], nodes: 
         let now: Vec<Stage> = if let Ok(state) = Record::in_entry(body) {
             (0..nodes.len()).map(|node| stage_in(&state, node, step)).collect()
         } else if let Some(Entry::Intent { node, step }) =
-            body["record"].as_array().and_then(|record| serde_json::from_value(record.last()?.clone()).ok())
+            body["record"].as_array().and_then(|record| Deserialize::deserialize(record.last()?).ok())
         {
             let of =
                 |(name, last): (&String, &Stage)| if *name == node { stage_of(step).unwrap_or(*last) } else { *last };

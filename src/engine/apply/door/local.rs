@@ -6,6 +6,7 @@
 
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use tokio::time::{Instant, sleep};
 
 use super::busy_table::{TriggerTable, Waits};
@@ -35,16 +36,18 @@ pub(crate) const NOTHING: &str = "DROP TRIGGER IF EXISTS galera_schema.no_change
 ///
 /// # Errors
 /// [`ClusterError::NeverFree`] if no attempt gets the table's lock within the run's `drain_timeout`.
-pub(crate) async fn on_node(
-    nodes: &mut Nodes,
+pub(crate) fn on_node<'a>(
+    nodes: &'a mut Nodes,
     node: usize,
-    before: &SessionSetup,
-    sql: &str,
+    before: &'a SessionSetup,
+    sql: &'a str,
     gtid: Option<Gtid>,
-) -> Result<(), ClusterError> {
-    nodes.door.forget();
-    Box::pin(nodes.begin_step()).await?;
-    Box::pin(send(nodes, node, LocalDdl { before, sql, gtid, needs_lease: true }, nodes.patience)).await
+) -> LocalBoxFuture<'a, Result<(), ClusterError>> {
+    Box::pin(async move {
+        nodes.door.forget();
+        Box::pin(nodes.begin_step()).await?;
+        Box::pin(send(nodes, node, LocalDdl { before, sql, gtid, needs_lease: true }, nodes.patience)).await
+    })
 }
 
 /// As [`on_node`], for a statement that changes no definition, and that a node may therefore miss.

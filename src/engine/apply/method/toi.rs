@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use tokio::time::{Instant, sleep};
 
 use crate::cluster::{ClusterError, Session};
@@ -197,20 +198,28 @@ async fn of_migration(cx: &mut Context<'_>) -> Result<Sender, ClusterError> {
 }
 
 /// Executes a TOI statement and waits for all nodes. `reported` says whether start and finish events are emitted.
-async fn deliver(cx: &mut Context<'_>, statement: usize, request: Request<'_>, via: Via<'_>, reported: bool) -> Answer {
-    let (started, outcome) = match execute(cx, statement, request, via, reported).await {
-        Ok(executed) => executed,
-        Err(answer) => return answer,
-    };
-    // Nodes can be compared only once all have applied the statement. If that wait fails, the statement's result still counts.
-    if let Err(why) = wait_for_all_nodes(cx, statement, started.elapsed()).await {
-        cx.hint(format!("It is unknown whether every node has finished statement {statement}: {why}"));
-    }
-    let answer = triggers::ended_everywhere(cx, statement, started, outcome, reported);
-    // The end of the run repeats this, and reports an error.
-    let dropping = Box::pin(discard::drop_on_each_node(&mut cx.nodes, cx.gtids));
-    let _ = cx.run.reporter.during("The nodes delete a table's files, one after the other", dropping).await;
-    answer
+fn deliver<'a>(
+    cx: &'a mut Context<'_>,
+    statement: usize,
+    request: Request<'a>,
+    via: Via<'a>,
+    reported: bool,
+) -> LocalBoxFuture<'a, Answer> {
+    Box::pin(async move {
+        let (started, outcome) = match execute(cx, statement, request, via, reported).await {
+            Ok(executed) => executed,
+            Err(answer) => return answer,
+        };
+        // Nodes can be compared only once all have applied the statement. If that wait fails, the statement's result still counts.
+        if let Err(why) = wait_for_all_nodes(cx, statement, started.elapsed()).await {
+            cx.hint(format!("It is unknown whether every node has finished statement {statement}: {why}"));
+        }
+        let answer = triggers::ended_everywhere(cx, statement, started, outcome, reported);
+        // The end of the run repeats this, and reports an error.
+        let dropping = Box::pin(discard::drop_on_each_node(&mut cx.nodes, cx.gtids));
+        let _ = cx.run.reporter.during("The nodes delete a table's files, one after the other", dropping).await;
+        answer
+    })
 }
 
 /// Executes a TOI statement, and returns when it was sent and what its node has answered. `Err` means that there is no such answer.

@@ -8,6 +8,7 @@ mod steps;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use tokio::task::JoinHandle;
 
 use self::purge_pause::PurgePause;
@@ -207,13 +208,15 @@ impl Nodes {
     }
 
     /// The monitoring session of a node. It is reopened if it has broken.
-    pub(crate) async fn observer(&mut self, node: usize) -> Result<&mut Session, ClusterError> {
-        if !self.observers[node].as_ref().is_some_and(Session::is_usable) {
-            self.observers[node] = None;
-            let session = self.connector.observer(&self.all[node]).await?;
-            return Ok(self.observers[node].insert(session));
-        }
-        self.observers[node].as_mut().ok_or_else(|| ClusterError::Unusable { node: String::new() })
+    pub(crate) fn observer(&mut self, node: usize) -> LocalBoxFuture<'_, Result<&mut Session, ClusterError>> {
+        Box::pin(async move {
+            if !self.observers[node].as_ref().is_some_and(Session::is_usable) {
+                self.observers[node] = None;
+                let session = self.connector.observer(&self.all[node]).await?;
+                return Ok(self.observers[node].insert(session));
+            }
+            self.observers[node].as_mut().ok_or_else(|| ClusterError::Unusable { node: String::new() })
+        })
     }
 
     pub(crate) async fn provider(&mut self, node: usize) -> Result<Provider, ClusterError> {

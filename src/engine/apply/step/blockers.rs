@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use tokio::time::{Instant, sleep};
 
 use super::in_use::{DOUBT, InUse, Table, is, remove_free};
@@ -209,114 +210,120 @@ pub(crate) async fn locked_by(nodes: &mut Nodes, statements: &[&PlannedStatement
 }
 
 /// Waits until nothing on any node could hold the statement up.
-pub(crate) async fn wait_until_clear(cx: &mut Context<'_>) -> Answer {
-    let statements = cx.statements();
-    let objects = match locked_by(&mut cx.nodes, &statements).await {
-        Ok(objects) => objects,
-        Err(error) => return Answer::Failed(Fault { kind: FaultKind::Unobservable, ..error.into() }),
-    };
-    let mut started = Instant::now();
-    let (mut reported, mut closed) = (false, false);
-    let mut watched: Vec<InUse> = Vec::new();
-    let mut since = Instant::now();
-    let mut suspicion = None;
-    loop {
-        if watched.is_empty() {
-            watched.resize_with(cx.nodes.len(), InUse::default);
-            since = Instant::now();
-        }
-        let looks = match looks(&mut cx.nodes, &objects).await {
-            Ok(looks) => looks,
+pub(crate) fn wait_until_clear<'a>(cx: &'a mut Context<'_>) -> LocalBoxFuture<'a, Answer> {
+    Box::pin(async move {
+        let statements = cx.statements();
+        let objects = match locked_by(&mut cx.nodes, &statements).await {
+            Ok(objects) => objects,
             Err(error) => return Answer::Failed(Fault { kind: FaultKind::Unobservable, ..error.into() }),
         };
-        let mut found = Vec::new();
-        let mut doubtful = Vec::new();
-        let has_plugin = looks.iter().all(|look| look.has_plugin);
-        for (node, look) in looks.into_iter().enumerate() {
-            watched[node].note_use(&look.in_use, &look.at_work);
-            // Ignore the migration tool's second session, which may hold a transaction on its lock table. It waits for this
-            // statement, so waiting for it would never end.
-            let name = cx.name(node);
-            let waits_itself = |blocker: &Blocker| {
-                let is = |(at, thread): &(String, u64)| *at == name && blocker.thread == Some(*thread);
-                blocker.evidence != Evidence::Blocks && cx.request.aside.iter().any(is)
+        let mut started = Instant::now();
+        let (mut reported, mut closed) = (false, false);
+        let mut watched: Vec<InUse> = Vec::new();
+        let mut since = Instant::now();
+        let mut suspicion = None;
+        loop {
+            if watched.is_empty() {
+                watched.resize_with(cx.nodes.len(), InUse::default);
+                since = Instant::now();
+            }
+            let looks = match looks(&mut cx.nodes, &objects).await {
+                Ok(looks) => looks,
+                Err(error) => return Answer::Failed(Fault { kind: FaultKind::Unobservable, ..error.into() }),
             };
-            let blockers = look.blockers.into_iter().filter(|blocker| !waits_itself(blocker));
-            found.extend(blockers.map(|blocker| (node, blocker)));
-            for ((database, table), named) in watched[node].tables() {
-                doubtful.push((node, format!("{}: {database}.{table}", cx.name(node)), named));
-            }
-        }
-        if closed {
-            // A suspect may be a bystander, so it is never closed. The statement itself aborts the real holders.
-            found.retain(|(_, blocker)| !blocker.is_suspect());
-        }
-        if found.iter().any(|(_, blocker)| !blocker.is_suspect()) {
-            found.retain(|(_, blocker)| !blocker.is_suspect());
-            suspicion = None;
-        } else if !found.is_empty() {
-            let suspicion = suspicion.get_or_insert_with(|| Suspicion { since: Instant::now(), held: BTreeMap::new() });
-            Box::pin(suspicion.narrow(&cx.nodes, &objects, &mut found)).await;
-        }
-        if !found.is_empty() {
-            // Another lock holder may follow this blocker, so the sampling of tables in use starts over.
-            watched.clear();
-        } else if !doubtful.is_empty() {
-            if since.elapsed() < DOUBT {
-                sleep(DOUBT / 50).await;
-                continue;
-            }
-            let (named, locked): (Vec<_>, Vec<_>) = doubtful.into_iter().partition(|(_, _, named)| *named);
-            for (_, table, _) in named.into_iter().filter(|_| locked.is_empty() && !has_plugin) {
-                cx.hint(format!(
-                    "{table} was in use at every check. Running statements name it, which explains that. LOCK \
-                     TABLES READ would look the same; INSTALL SONAME 'metadata_lock_info' shows the difference."
-                ));
-            }
-            let in_use = |table: String| {
-                let text = format!(
-                    "{table} is in use all the time, and no running statement names it. The likely cause is LOCK \
-                     TABLES"
-                );
-                Blocker { text, thread: None, evidence: Evidence::Blocks }
-            };
-            found.extend(locked.into_iter().map(|(node, table, _)| (node, in_use(table))));
-        }
-        if found.is_empty() {
-            return Answer::Done;
-        }
-        let who = found.iter().map(|(_, blocker)| blocker.text.as_str()).collect::<Vec<_>>().join("; ");
-        if started.elapsed() > cx.plan.policy.drain_timeout {
-            if cx.plan.policy.after_drain_timeout == AfterDrainTimeout::CloseAll && !closed {
-                closed = true;
-                for (node, blocker) in found.iter().filter(|(_, blocker)| !blocker.is_suspect()) {
-                    let Some(thread) = blocker.thread else { continue };
-                    cx.hint(format!("Closing a session that would block the statement (close-all): {}.", blocker.text));
-                    if let Err(error) = cx.nodes.close_session(*node, thread).await {
-                        return Answer::Failed(error.into());
-                    }
+            let mut found = Vec::new();
+            let mut doubtful = Vec::new();
+            let has_plugin = looks.iter().all(|look| look.has_plugin);
+            for (node, look) in looks.into_iter().enumerate() {
+                watched[node].note_use(&look.in_use, &look.at_work);
+                // Ignore the migration tool's second session, which may hold a transaction on its lock table. It waits for this
+                // statement, so waiting for it would never end.
+                let name = cx.name(node);
+                let waits_itself = |blocker: &Blocker| {
+                    let is = |(at, thread): &(String, u64)| *at == name && blocker.thread == Some(*thread);
+                    blocker.evidence != Evidence::Blocks && cx.request.aside.iter().any(is)
+                };
+                let blockers = look.blockers.into_iter().filter(|blocker| !waits_itself(blocker));
+                found.extend(blockers.map(|blocker| (node, blocker)));
+                for ((database, table), named) in watched[node].tables() {
+                    doubtful.push((node, format!("{}: {database}.{table}", cx.name(node)), named));
                 }
-                // Restart the timeout, so that the killed sessions can roll back.
-                started = Instant::now();
-                continue;
             }
-            let seconds = cx.plan.policy.drain_timeout.as_secs();
-            let why = if found.iter().all(|(_, blocker)| blocker.is_suspect()) {
-                "its tables were not seen free (that needs the LOCK TABLES privilege), and it may abort old transactions"
-            } else {
-                "sessions still hold locks that it needs, and once sent it cannot be stopped"
-            };
-            let advice = if has_plugin { "" } else { INSTALL_PLUGIN };
-            let text = format!(
-                "The statement was not sent: after {seconds} s {why}. Sessions: {who}. Let them end, or raise \
+            if closed {
+                // A suspect may be a bystander, so it is never closed. The statement itself aborts the real holders.
+                found.retain(|(_, blocker)| !blocker.is_suspect());
+            }
+            if found.iter().any(|(_, blocker)| !blocker.is_suspect()) {
+                found.retain(|(_, blocker)| !blocker.is_suspect());
+                suspicion = None;
+            } else if !found.is_empty() {
+                let suspicion =
+                    suspicion.get_or_insert_with(|| Suspicion { since: Instant::now(), held: BTreeMap::new() });
+                Box::pin(suspicion.narrow(&cx.nodes, &objects, &mut found)).await;
+            }
+            if !found.is_empty() {
+                // Another lock holder may follow this blocker, so the sampling of tables in use starts over.
+                watched.clear();
+            } else if !doubtful.is_empty() {
+                if since.elapsed() < DOUBT {
+                    sleep(DOUBT / 50).await;
+                    continue;
+                }
+                let (named, locked): (Vec<_>, Vec<_>) = doubtful.into_iter().partition(|(_, _, named)| *named);
+                for (_, table, _) in named.into_iter().filter(|_| locked.is_empty() && !has_plugin) {
+                    cx.hint(format!(
+                        "{table} was in use at every check. Running statements name it, which explains that. LOCK \
+                     TABLES READ would look the same; INSTALL SONAME 'metadata_lock_info' shows the difference."
+                    ));
+                }
+                let in_use = |table: String| {
+                    let text = format!(
+                        "{table} is in use all the time, and no running statement names it. The likely cause is LOCK \
+                     TABLES"
+                    );
+                    Blocker { text, thread: None, evidence: Evidence::Blocks }
+                };
+                found.extend(locked.into_iter().map(|(node, table, _)| (node, in_use(table))));
+            }
+            if found.is_empty() {
+                return Answer::Done;
+            }
+            let who = found.iter().map(|(_, blocker)| blocker.text.as_str()).collect::<Vec<_>>().join("; ");
+            if started.elapsed() > cx.plan.policy.drain_timeout {
+                if cx.plan.policy.after_drain_timeout == AfterDrainTimeout::CloseAll && !closed {
+                    closed = true;
+                    for (node, blocker) in found.iter().filter(|(_, blocker)| !blocker.is_suspect()) {
+                        let Some(thread) = blocker.thread else { continue };
+                        cx.hint(format!(
+                            "Closing a session that would block the statement (close-all): {}.",
+                            blocker.text
+                        ));
+                        if let Err(error) = cx.nodes.close_session(*node, thread).await {
+                            return Answer::Failed(error.into());
+                        }
+                    }
+                    // Restart the timeout, so that the killed sessions can roll back.
+                    started = Instant::now();
+                    continue;
+                }
+                let seconds = cx.plan.policy.drain_timeout.as_secs();
+                let why = if found.iter().all(|(_, blocker)| blocker.is_suspect()) {
+                    "its tables were not seen free (that needs the LOCK TABLES privilege), and it may abort old transactions"
+                } else {
+                    "sessions still hold locks that it needs, and once sent it cannot be stopped"
+                };
+                let advice = if has_plugin { "" } else { INSTALL_PLUGIN };
+                let text = format!(
+                    "The statement was not sent: after {seconds} s {why}. Sessions: {who}. Let them end, or raise \
                  `drain_timeout`. {advice}"
-            );
-            return Answer::Failed(Fault::new(FaultKind::Refused, text.trim_end()));
+                );
+                return Answer::Failed(Fault::new(FaultKind::Refused, text.trim_end()));
+            }
+            if !reported {
+                reported = true;
+                cx.report(Event::Waiting { text: format!("Before the statement is sent: {who}.") });
+            }
+            sleep(POLL_INTERVAL).await;
         }
-        if !reported {
-            reported = true;
-            cx.report(Event::Waiting { text: format!("Before the statement is sent: {who}.") });
-        }
-        sleep(POLL_INTERVAL).await;
-    }
+    })
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use tokio::time::{Instant, sleep};
 
 use super::conversion_window::{self, same_conversions};
@@ -32,100 +33,109 @@ pub(crate) struct Surveyor {
 
 impl Surveyor {
     /// Reads the state and schema of every node and, for a roll, of every balancer.
-    pub(crate) async fn survey(&mut self, cx: &mut Context<'_>, turns: &mut Turns, state: &State) -> Answer {
-        let started = Instant::now();
-        // A run that was resumed may find its statement still running.
-        if let Some(sent) = &state.in_flight {
-            turns.keep_drained(cx, sent.node).await;
-        }
-        let statements = cx.statements();
-        let mut objects = objects(&statements);
-        // An index build that a killed run has left makes its node busy.
-        let index_builds = cx.plan.index_builds(state.pass);
-        objects.tables.extend(index_builds.iter().map(|(table, _)| table.shadow()));
-        let mut looks = look_at_nodes(cx, &objects).await;
-        if let Some(away) = state.nodes.iter().position(|node| !node.in_service()) {
-            match &looks[away] {
-                Err(_) => turns.rejoin.watch_node(cx, away).await,
-                Ok(look) if look.is_deaf() && state.nodes[away].desynced => {
-                    turns.catch_up(cx, away).await;
-                    looks = look_at_nodes(cx, &objects).await;
-                }
-                Ok(_) => {}
+    pub(crate) fn survey<'a>(
+        &'a mut self,
+        cx: &'a mut Context<'_>,
+        turns: &'a mut Turns,
+        state: &'a State,
+    ) -> LocalBoxFuture<'a, Answer> {
+        Box::pin(async move {
+            let started = Instant::now();
+            // A run that was resumed may find its statement still running.
+            if let Some(sent) = &state.in_flight {
+                turns.keep_drained(cx, sent.node).await;
             }
-        }
-        let mut lagging = vec![None; looks.len()];
-        let differ = |looks: &[Result<Look, ClusterError>]| {
-            let mut schemas = looks.iter().flatten().map(|look| &look.schema);
-            schemas.next().is_some_and(|first| schemas.any(|other| other != first))
-        };
-        // Wait briefly for replicated DDL, such as on the journal's tables: it was quick on one node, so it is on the others.
-        let soon = Instant::now() + LEVEL_WITHIN;
-        let is_toi = cx.plan.passes.get(state.pass).is_some_and(|pass| pass.method == Method::Toi);
-        // Also, a statement stays in the process list for a moment after it was answered.
-        let applying =
-            |look: &Look| look.busy.as_ref().is_some_and(|busy| busy.applied || is_toi && state.method.sent());
-        while looks.iter().flatten().any(applying) && Instant::now() < soon {
-            sleep(POLL).await;
-            looks = look_at_nodes(cx, &objects).await;
-        }
-        let untouched = state.all_hold(0);
-        if (state.method.sent() || untouched) && differ(&looks) {
-            // Wait for the appliers, so that a slow node is not mistaken for one that ignored the statement or differs.
-            lagging = wait_for_appliers(cx).await;
-            looks = look_at_nodes(cx, &objects).await;
-        }
-        // The plan checked the rows for the first pass; later passes meet rows that were not checked.
-        let under_way = state.method.sent() || state.in_flight.is_some();
-        let begins = state.pass > 0 && state.goal == Goal::Forward && untouched && !under_way;
-        // Skip the slow row checks while a drained node waits: they ran before its drain.
-        let emptied = state.nodes.iter().any(|node| node.place == Place::Out && !node.desynced);
-        if state.method.window().is_there() && !emptied || begins {
-            self.rows.collect(cx, state, &mut looks).await;
-        }
-        // Skip the drift check once a copy has begun, because the table may have a shadow column.
-        if begins && !state.method.copy().is_there() {
-            check_definitions(cx, &mut self.changed, &mut looks).await;
-        }
-        let setting = conversion_window::setting(cx);
-        let mut seen: Vec<Seen> = looks.iter().map(|look| seen_of(cx, look, &looks, setting.as_deref())).collect();
-        if let Some(setting) = setting.filter(|_| state.method.window().is_there()) {
+            let statements = cx.statements();
+            let mut objects = objects(&statements);
+            // An index build that a killed run has left makes its node busy.
+            let index_builds = cx.plan.index_builds(state.pass);
+            objects.tables.extend(index_builds.iter().map(|(table, _)| table.shadow()));
+            let mut looks = look_at_nodes(cx, &objects).await;
+            if let Some(away) = state.nodes.iter().position(|node| !node.in_service()) {
+                match &looks[away] {
+                    Err(_) => turns.rejoin.watch_node(cx, away).await,
+                    Ok(look) if look.is_deaf() && state.nodes[away].desynced => {
+                        turns.catch_up(cx, away).await;
+                        looks = look_at_nodes(cx, &objects).await;
+                    }
+                    Ok(_) => {}
+                }
+            }
+            let mut lagging = vec![None; looks.len()];
+            let differ = |looks: &[Result<Look, ClusterError>]| {
+                let mut schemas = looks.iter().flatten().map(|look| &look.schema);
+                schemas.next().is_some_and(|first| schemas.any(|other| other != first))
+            };
+            // Wait briefly for replicated DDL, such as on the journal's tables: it was quick on one node, so it is on the others.
+            let soon = Instant::now() + LEVEL_WITHIN;
+            let is_toi = cx.plan.passes.get(state.pass).is_some_and(|pass| pass.method == Method::Toi);
+            // Also, a statement stays in the process list for a moment after it was answered.
+            let applying =
+                |look: &Look| look.busy.as_ref().is_some_and(|busy| busy.applied || is_toi && state.method.sent());
+            while looks.iter().flatten().any(applying) && Instant::now() < soon {
+                sleep(POLL).await;
+                looks = look_at_nodes(cx, &objects).await;
+            }
+            let untouched = state.all_hold(0);
+            if (state.method.sent() || untouched) && differ(&looks) {
+                // Wait for the appliers, so that a slow node is not mistaken for one that ignored the statement or differs.
+                lagging = wait_for_appliers(cx).await;
+                looks = look_at_nodes(cx, &objects).await;
+            }
+            // The plan checked the rows for the first pass; later passes meet rows that were not checked.
+            let under_way = state.method.sent() || state.in_flight.is_some();
+            let begins = state.pass > 0 && state.goal == Goal::Forward && untouched && !under_way;
+            // Skip the slow row checks while a drained node waits: they ran before its drain.
+            let emptied = state.nodes.iter().any(|node| node.place == Place::Out && !node.desynced);
+            if state.method.window().is_there() && !emptied || begins {
+                self.rows.collect(cx, state, &mut looks).await;
+            }
+            // Skip the drift check once a copy has begun, because the table may have a shadow column.
+            if begins && !state.method.copy().is_there() {
+                check_definitions(cx, &mut self.changed, &mut looks).await;
+            }
+            let setting = conversion_window::setting(cx);
+            let mut seen: Vec<Seen> = looks.iter().map(|look| seen_of(cx, look, &looks, setting.as_deref())).collect();
+            if let Some(setting) = setting.filter(|_| state.method.window().is_there()) {
+                for (node, it) in cx.nodes.all.iter().zip(&mut seen) {
+                    it.unreachable
+                        .iter_mut()
+                        .for_each(|why| why.push_str(&conversion_window::way_back_in(&node.name, &setting)));
+                }
+            }
+            for (it, why) in seen.iter_mut().zip(lagging) {
+                it.busy = it.busy.take().or(why);
+            }
             for (node, it) in cx.nodes.all.iter().zip(&mut seen) {
-                it.unreachable
-                    .iter_mut()
-                    .for_each(|why| why.push_str(&conversion_window::way_back_in(&node.name, &setting)));
+                it.remembered = turns.out.contains_key(&node.name);
             }
-        }
-        for (it, why) in seen.iter_mut().zip(lagging) {
-            it.busy = it.busy.take().or(why);
-        }
-        for (node, it) in cx.nodes.all.iter().zip(&mut seen) {
-            it.remembered = turns.out.contains_key(&node.name);
-        }
-        if state.method.copy().is_there() {
-            for (node, it) in seen.iter_mut().enumerate().filter(|(_, it)| it.unreachable.is_none()) {
-                if let Err(error) = look_at_copy(cx, state, node, it).await {
-                    it.unreachable = Some(error.to_string());
+            if state.method.copy().is_there() {
+                for (node, it) in seen.iter_mut().enumerate().filter(|(_, it)| it.unreachable.is_none()) {
+                    if let Err(error) = look_at_copy(cx, state, node, it).await {
+                        it.unreachable = Some(error.to_string());
+                    }
                 }
             }
-        }
-        if state.method.guards().is_there() {
-            for (node, it) in seen.iter_mut().enumerate().filter(|(_, it)| it.unreachable.is_none()) {
-                match guards::guarded(cx, node).await {
-                    Ok((guarded, has_local_guards)) => (it.guarded, it.has_local_guards) = (guarded, has_local_guards),
-                    Err(error) => it.unreachable = Some(error.to_string()),
+            if state.method.guards().is_there() {
+                for (node, it) in seen.iter_mut().enumerate().filter(|(_, it)| it.unreachable.is_none()) {
+                    match guards::guarded(cx, node).await {
+                        Ok((guarded, has_local_guards)) => {
+                            (it.guarded, it.has_local_guards) = (guarded, has_local_guards)
+                        }
+                        Err(error) => it.unreachable = Some(error.to_string()),
+                    }
                 }
             }
-        }
-        let rolls = cx.plan.passes.get(state.pass).is_some_and(|pass| pass.method == Method::Rsu);
-        let differ = seen.windows(2).any(|pair| pair[0].schema != pair[1].schema);
-        let builds = state.method.copy() == Extent::Whole && seen.iter().any(|it| it.indexed < index_builds.len());
-        if rolls || builds || differ || state.nodes.iter().any(|node| !node.in_service()) {
-            look_at_balancers(cx, turns, &mut seen).await;
-        }
-        let took = started.elapsed();
-        cx.seconds.survey += took.as_secs_f64();
-        Answer::Survey { seen, millis: u64::try_from(took.as_millis()).unwrap_or(u64::MAX) }
+            let rolls = cx.plan.passes.get(state.pass).is_some_and(|pass| pass.method == Method::Rsu);
+            let differ = seen.windows(2).any(|pair| pair[0].schema != pair[1].schema);
+            let builds = state.method.copy() == Extent::Whole && seen.iter().any(|it| it.indexed < index_builds.len());
+            if rolls || builds || differ || state.nodes.iter().any(|node| !node.in_service()) {
+                look_at_balancers(cx, turns, &mut seen).await;
+            }
+            let took = started.elapsed();
+            cx.seconds.survey += took.as_secs_f64();
+            Answer::Survey { seen, millis: u64::try_from(took.as_millis()).unwrap_or(u64::MAX) }
+        })
     }
 }
 

@@ -1,5 +1,7 @@
 //! Reads which old tables are kept after their swap, and whether they can still be swapped back.
 
+use serde::Deserialize;
+
 use super::definers::{self, Unfit};
 use super::own_triggers::{has_mirrors, listed};
 use crate::cluster::facts::{inflow, table_ids};
@@ -27,7 +29,8 @@ pub(crate) async fn read(session: &mut Session, journal: &str) -> Result<Vec<Rev
     let mut swaps = Vec::new();
     for row in rows.iter() {
         let damaged = |error| ClusterError::Unsupported(format!("A row in {journal}.kept_swap is damaged: {error}"));
-        let swap: RevertibleSwap = serde_json::from_str(&row.get::<String>(0)?).map_err(damaged)?;
+        let stored = serde_json::from_str::<serde_json::Value>(&row.get::<String>(0)?);
+        let swap = stored.and_then(|stored| RevertibleSwap::deserialize(&stored)).map_err(damaged)?;
         let mut has_expired = row.get(2)?;
         for old in &swap.tables {
             has_expired |= !exists(session, &old.back.shadow()).await?;

@@ -51,7 +51,7 @@ async fn patiently<'a>(cx: &mut Context<'a>, step: impl AsyncFn(&mut Context<'a>
     loop {
         let began = Instant::now();
         // A session may have locked a table during the pause, and DDL in TOI would wait for it.
-        let mut answer = if is_repeated { Box::pin(wait_until_clear(cx)).await } else { Answer::Done };
+        let mut answer = if is_repeated { wait_until_clear(cx).await } else { Answer::Done };
         if answer == Answer::Done {
             answer = answered(Box::pin(step(cx)).await);
         }

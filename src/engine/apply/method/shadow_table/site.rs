@@ -31,7 +31,7 @@ impl Site for Context<'_> {
     }
 
     async fn on_node(&mut self, node: usize, setup: &SessionSetup, sql: &str, gtid: Option<Gtid>) -> Result<(), Halt> {
-        Ok(Box::pin(local::on_node(&mut self.nodes, node, setup, sql, gtid)).await?)
+        Ok(local::on_node(&mut self.nodes, node, setup, sql, gtid).await?)
     }
 
     async fn drop_trigger(&mut self, node: usize, database: &str, name: &str, gtid: Option<Gtid>) -> Result<(), Halt> {
