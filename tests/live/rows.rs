@@ -153,10 +153,13 @@ async fn clients_that_write_meanwhile_lose_nothing() -> Result<(), String> {
     }
     let filled = "SELECT COUNT(*) FROM DB.t WHERE country = 'NO'";
     assert_eq!(everywhere(&sandbox, "rows_meanwhile", filled).await, [(100_000 + added).to_string().as_str(); 3]);
-    // A copy cannot be brought up to date so.
+    // A copy is brought up to date so only if an index finds its rows.
     let split = "CREATE TABLE names (id INT PRIMARY KEY, title VARCHAR(50)); INSERT INTO names SELECT id, title FROM t; \
                  ALTER TABLE t DROP COLUMN title";
-    let refused = schema(&sandbox, &["plan", "--database", "rows_meanwhile", "-e", split]).expect_code(1);
+    let plan = |sql: &str| schema(&sandbox, &["plan", "-v", "--database", "rows_meanwhile", "-e", sql]);
+    let replayed = plan(split).expect_code(0);
+    assert!(replayed.stdout.contains("backfill-replayed"), "{}", replayed.stdout);
+    let refused = plan(&split.replace("id INT PRIMARY KEY", "id INT")).expect_code(1);
     assert!(refused.stdout.contains("--accept copied-meanwhile"), "{}", refused.stdout);
     Ok(())
 }
