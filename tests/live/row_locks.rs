@@ -15,8 +15,8 @@ pub fn tests() -> Vec<Trial> {
         trial("row_locks::a_copy_without_a_unique_key_yields", || {
             copy("KEY", "ALTER TABLE t ADD k INT AUTO_INCREMENT PRIMARY KEY")
         }),
-        trial("row_locks::a_trial_yields", || backfill("", "UPDATE t SET n = n + 1", "120002")),
-        trial("row_locks::an_update_yields", || backfill(NO_TRIAL, "UPDATE t SET n = n + 1", "120002")),
+        trial("row_locks::a_trial_yields", || backfill("", "UPDATE t SET n = n + 1", "160002")),
+        trial("row_locks::an_update_yields", || backfill(NO_TRIAL, "UPDATE t SET n = n + 1", "160002")),
         trial("row_locks::a_delete_yields", || backfill(NO_TRIAL, "DELETE FROM t WHERE id DIV 8 > 0", "7")),
     ]
 }
@@ -26,7 +26,10 @@ const DATABASE: &str = "st_row_locks";
 const NO_TRIAL: &str = "CREATE TRIGGER idle BEFORE INSERT ON t FOR EACH ROW DO 0";
 
 fn table(key: &str, rows: usize) -> String {
-    format!("CREATE TABLE t (id INT NOT NULL, n INT, {key} (id)); INSERT INTO t SELECT seq, 1 FROM seq_1_to_{rows};")
+    format!(
+        "CREATE TABLE t (id INT NOT NULL, n INT, {key} (id)) STATS_AUTO_RECALC = 0; \
+         INSERT INTO t SELECT seq, 1 FROM seq_1_to_{rows};"
+    )
 }
 
 async fn copy(key: &str, sql: &str) -> Result<(), Error> {
@@ -39,7 +42,8 @@ async fn copy(key: &str, sql: &str) -> Result<(), Error> {
 
 async fn backfill(setup: &str, sql: &str, sum: &str) -> Result<(), Error> {
     let sandbox = shared().await;
-    loaded(&sandbox, DATABASE, &(table("PRIMARY KEY", 60_000) + setup)).await;
+    // By the statistics too, these must be more rows than run as one transaction.
+    loaded(&sandbox, DATABASE, &(table("PRIMARY KEY", 80_000) + "ANALYZE TABLE t;" + setup)).await;
     beside_a_client(&sandbox, &["apply", "--yes", "-D", DATABASE, "-e", sql], sum).await
 }
 
