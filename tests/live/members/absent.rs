@@ -9,7 +9,7 @@ use super::rig::gate::creates_the_copy;
 use super::rig::nodes::{self, Backup, Joined};
 use super::rig::{Listed, Site};
 use crate::support::error_logs::Harm;
-use crate::support::{incidents, trial};
+use crate::support::{incidents, trial, until};
 
 pub fn tests() -> Vec<Trial> {
     vec![
@@ -30,6 +30,11 @@ pub fn tests() -> Vec<Trial> {
 }
 
 async fn assert_needs_gone_node(site: &Site, command: &[&str], node: &Node) {
+    // Where only the balancer knows of the node, it counts as away once its health check has failed.
+    let is_down = |line: &str| line.contains(&format!(",{},", node.name())) && line.contains(",DOWN");
+    let haproxy = &site.sandbox.haproxies()[0];
+    until("HAProxy has seen the node stop", async || haproxy.ask("show stat").await.unwrap().lines().any(is_down))
+        .await;
     let mut refused = site.start(command).await;
     assert!(matches!(refused.end().await, 3 | 4), "it is not refused");
     assert!(refused.has_said(&format!("--gone-node {}", node.name())) && refused.has_said("state transfer"));
