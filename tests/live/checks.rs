@@ -369,8 +369,18 @@ async fn paused(node: &Node) -> bool {
     node.status("wsrep_flow_control_active").await.unwrap().as_deref() == Some("true")
 }
 
+async fn until_status(node: &Node, name: &str, value: &str) {
+    let what = format!("{name} is {value} on {}", node.name());
+    until(&what, async || node.status(name).await.unwrap().as_deref() == Some(value)).await;
+}
+
+async fn cut_off(node: &Node) {
+    node.execute("SET GLOBAL wsrep_provider_options = 'gmcast.isolate=1'").await.unwrap();
+    until_status(node, "wsrep_cluster_status", "non-Primary").await;
+}
+
 async fn of_another_version_a_full_disk_and_a_node_cut_off() -> Result<(), Error> {
-    // A node comes and goes here three times, so the cluster is this test's own.
+    // A node is restarted and the quorum is lost here, so the cluster is this test's own.
     let sandbox = Scoped::up("checks", &Options::default()).await?;
     prepared(&sandbox).await;
     let node = &sandbox.nodes()[2];
@@ -388,21 +398,20 @@ async fn of_another_version_a_full_disk_and_a_node_cut_off() -> Result<(), Error
     node.execute("INSTALL PLUGIN IF NOT EXISTS disks SONAME 'disks'").await?;
     let vast = told(&sandbox.schema_toml(), "ALTER TABLE checks.vast FORCE", &[]);
     node.execute("UNINSTALL PLUGIN IF EXISTS disks").await?;
-    node.execute("SET GLOBAL wsrep_provider_options = 'gmcast.isolate=1'").await?;
-    until("the node is cut off", async || {
-        node.status("wsrep_cluster_status").await.unwrap().as_deref() == Some("non-Primary")
-    })
-    .await;
-    let cut_off = told(&sandbox.schema_toml(), CHEAP, &[]);
-    std::fs::write(node.my_cnf(), options).unwrap();
-    node.stop().await?;
-    node.start().await?;
-    node.wait_synced(PATIENCE).await?;
     named(&mixed, "versions", 3);
     if disks_show(sandbox.dir()) {
         named(&vast, "disk", 3);
     }
-    named(&cut_off, "primary", 3);
+    // Until the others have expelled a node that is cut off, the verdict depends on whose timer ends first.
+    cut_off(node).await;
+    for member in &sandbox.nodes()[..2] {
+        until_status(member, "wsrep_cluster_size", "2").await;
+    }
+    let away = told(&sandbox.schema_toml(), CHEAP, &[]).expect_code(0);
+    assert!(away.stdout.contains("Out of the cluster: n3."), "{}", away.stdout);
+    cut_off(&sandbox.nodes()[1]).await;
+    until_status(&sandbox.nodes()[0], "wsrep_cluster_status", "non-Primary").await;
+    named(&told(&sandbox.schema_toml(), CHEAP, &[]), "primary", 3);
     Ok(())
 }
 
