@@ -7,7 +7,7 @@ use mysql_async::prelude::Queryable;
 use crate::resume::{Running, quick_config};
 use crate::shadow_table::tripwire::{End, Tripwire};
 use crate::shadow_table::{apply, is_chunk, loaded};
-use crate::support::{all_caught_up, shared, trial, until};
+use crate::support::{all_caught_up, schema, shared, trial, until};
 
 pub fn tests() -> Vec<Trial> {
     vec![
@@ -18,6 +18,7 @@ pub fn tests() -> Vec<Trial> {
         trial("row_locks::a_trial_yields", || backfill("", "UPDATE t SET n = n + 1", "160002")),
         trial("row_locks::an_update_yields", || backfill(NO_TRIAL, "UPDATE t SET n = n + 1", "160002")),
         trial("row_locks::a_delete_yields", || backfill(NO_TRIAL, "DELETE FROM t WHERE id DIV 8 > 0", "7")),
+        trial("row_locks::rows_that_stay_locked_end_the_trial", rows_that_stay_locked_end_the_trial),
     ]
 }
 
@@ -32,6 +33,11 @@ fn table(key: &str, rows: usize) -> String {
     )
 }
 
+/// More rows than run as one transaction, by the statistics too.
+fn chunked_table() -> String {
+    table("PRIMARY KEY", 80_000) + "ANALYZE TABLE t;"
+}
+
 async fn copy(key: &str, sql: &str) -> Result<(), Error> {
     let sandbox = shared().await;
     loaded(&sandbox, DATABASE, &table(key, 500)).await;
@@ -42,9 +48,22 @@ async fn copy(key: &str, sql: &str) -> Result<(), Error> {
 
 async fn backfill(setup: &str, sql: &str, sum: &str) -> Result<(), Error> {
     let sandbox = shared().await;
-    // By the statistics too, these must be more rows than run as one transaction.
-    loaded(&sandbox, DATABASE, &(table("PRIMARY KEY", 80_000) + "ANALYZE TABLE t;" + setup)).await;
+    loaded(&sandbox, DATABASE, &(chunked_table() + setup)).await;
     beside_a_client(&sandbox, &["apply", "--yes", "-D", DATABASE, "-e", sql], sum).await
+}
+
+async fn rows_that_stay_locked_end_the_trial() -> Result<(), Error> {
+    let sandbox = shared().await;
+    loaded(&sandbox, DATABASE, &chunked_table()).await;
+    let node = &sandbox.nodes()[0];
+    let mut client = node.connect().await?;
+    client.query_drop(format!("BEGIN; UPDATE {DATABASE}.t SET n = 0 WHERE id BETWEEN 1000 AND 1010")).await.unwrap();
+    let sql = "SET innodb_lock_wait_timeout = 0; UPDATE t SET n = n + 1";
+    let ran = schema(&sandbox, &["apply", "--yes", "-D", DATABASE, "-e", sql]).expect_code(5);
+    assert!(ran.stdout.contains("Lock wait timeout"), "{}", ran.stdout);
+    client.query_drop("ROLLBACK").await.unwrap();
+    assert_eq!(node.value(&format!("SELECT MAX(n) FROM {DATABASE}.t")).await?.as_deref(), Some("1"));
+    Ok(())
 }
 
 /// The client holds a row of the first chunk. Once the run waits for that, it takes an earlier row.

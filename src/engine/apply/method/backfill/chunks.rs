@@ -56,9 +56,9 @@ pub(super) async fn run(
         pace.count_cascades(deletion.fan_out());
     }
     let ranges = Ranges::of(&mut open.session, parts).await?;
-    let locking = locking_a_chunk(cx, statement, parts);
+    let (start, locking) = (ChunkStart::of(open, statement), locking_a_chunk(cx, statement, parts));
     let walk = KeyWalk::new(ranges, pace, mark.upto, mark.last);
-    let mut divided = Divided { statement, parts, marks, locking, row_count: open.row_count, walk };
+    let mut divided = Divided { statement, parts, marks, start, locking, row_count: open.row_count, walk };
     let (mut done, mut count) = (mark.done, Count { changed: mark.changed, matched: mark.changed });
     let (started, mut reported, mut throttle) = (Instant::now(), Instant::now(), Throttle::new());
     let (mut retries, mut others) = (Retries::default(), OtherWriters::default());
@@ -114,21 +114,33 @@ async fn first_mark(
     marks.read(&mut open.session).await
 }
 
-/// The SQL that begins a chunk's transaction. An UPDATE or DELETE gets its rows locked first, so that it
+/// How the chunks of a statement begin their transactions. An UPDATE or DELETE gets its rows locked first, so that it
 /// [yields](KeyWalk::yields). The statement itself keeps its timeout: IGNORE or a trigger's handler could swallow the error.
-pub(super) fn begin_chunk(
-    open: &MigrationSession,
-    statement: &PlannedStatement,
-    walk: &KeyWalk<'_>,
-    end: &[String],
-) -> String {
-    let start = begin(statement, true, "START TRANSACTION");
-    match (change(&statement.execute, open.dialect).map(|change| change.verb), walk.lock_now(end)) {
-        // Under another character set the server would misread the names in it.
-        (Some(Verb::Update | Verb::Delete), Some(lock)) if open.reads_utf8() || lock.is_ascii() => {
-            format!("{start}; {lock}")
+pub(super) struct ChunkStart {
+    begin: String,
+    changes_walked_rows: bool,
+    reads_utf8: bool,
+}
+
+impl ChunkStart {
+    pub(super) fn of(open: &MigrationSession, statement: &PlannedStatement) -> Self {
+        let verb = change(&statement.execute, open.dialect).map(|change| change.verb);
+        Self {
+            begin: begin(statement, true, "START TRANSACTION"),
+            changes_walked_rows: matches!(verb, Some(Verb::Update | Verb::Delete)),
+            reads_utf8: open.reads_utf8(),
         }
-        _ => start,
+    }
+
+    /// The SQL that begins the next chunk, and whether it locks the chunk's rows.
+    pub(super) fn sql(&self, walk: &KeyWalk<'_>, end: &[String]) -> (String, bool) {
+        match walk.lock_now(end) {
+            // Under another character set the server would misread the names in the lock.
+            Some(lock) if self.changes_walked_rows && (self.reads_utf8 || lock.is_ascii()) => {
+                (format!("{}; {lock}", self.begin), true)
+            }
+            _ => (self.begin.clone(), false),
+        }
     }
 }
 
@@ -137,7 +149,8 @@ struct Divided<'a> {
     statement: &'a PlannedStatement,
     parts: &'a Chunks,
     marks: &'a Marks,
-    /// The query that locks each chunk's rows first, without its key range.
+    start: ChunkStart,
+    /// The query that locks a chunk's rows if `start` has not, without its key range.
     locking: Option<String>,
     /// `ROW_COUNT()` before the statement.
     row_count: i64,
@@ -196,10 +209,16 @@ impl Divided<'_> {
         let Self { statement, parts, .. } = self;
         let from = self.walk.after();
         let save_id = if saves_id { "; SET @galera_schema_id = LAST_INSERT_ID()" } else { "" };
-        let start = begin_chunk(open, statement, &self.walk, end) + save_id;
+        let (start, locks_rows) = self.start.sql(&self.walk, end);
+        let start = start + save_id;
         let chunk = parts.statement(&statement.execute, from, end);
         let began = Instant::now();
         let (sql, round_trips) = match &self.locking {
+            // The statement goes by itself, so that its timestamp is taken after the lock.
+            Some(_) if locks_rows => {
+                open.session.query_all(&start).await?;
+                (chunk, 2)
+            }
             Some(query) => {
                 open.session.query_all(&start).await?;
                 let range = parts.range(parts.shown.as_deref(), from, end);

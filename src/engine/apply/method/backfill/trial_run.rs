@@ -4,11 +4,11 @@
 //! for first.
 
 use super::chunk_size::ChunkSize;
-use super::chunks::begin_chunk;
+use super::chunks::ChunkStart;
 use super::ranges::{Ranges, last_key};
 use super::throttle::Throttle;
 use super::walk::KeyWalk;
-use super::{is_lock_conflict, looks_back};
+use super::{Retries, is_lock_conflict, looks_back};
 use crate::cluster::ClusterError;
 use crate::dml::{Verb, change};
 use crate::engine::apply::context::Context;
@@ -35,12 +35,13 @@ pub(super) async fn run(
     let Some(last) = last_key(&mut open.session, parts).await? else { return Ok(()) };
     let mut walk = KeyWalk::new(ranges, ChunkSize::for_trial(open.session.round_trip()), None, last);
     let (row_count, mut throttle) = (open.row_count, Throttle::new());
+    let (chunk_start, mut retries) = (ChunkStart::of(open, statement), Retries::default());
     while !walk.is_done() {
         cx.run
             .reporter
             .waiting(&format!("Statement {} is tried on every row before the first one changes.", statement.index));
         let end = walk.next_end(&mut open.session).await?;
-        let start = begin_chunk(open, statement, &walk, &end);
+        let (start, _) = chunk_start.sql(&walk, &end);
         let sql = format!("{start}; {}", parts.statement(&statement.execute, walk.after(), &end));
         let began = std::time::Instant::now();
         let tried = open.execute_narrowed(&statement.execute, &sql, looks_back(statement)).await;
@@ -51,8 +52,14 @@ pub(super) async fn run(
         match tried {
             Err(error) if error.code().is_none_or(|code| OF_ONE_ROW.contains(&code)) => return Err(error),
             Err(error) if walk.can_shrink_for(&error) => walk.size.too_large(),
-            Err(error) if is_lock_conflict(&error) && walk.yields() => walk.size.shrink_after_conflict(),
+            Err(error) if retries.allow(&error) => {
+                walk.size.shrink_after_conflict();
+                retries.back_off().await;
+            }
+            // The backfill would fail at this locked row too, but with the rows before it committed.
+            Err(error) if is_lock_conflict(&error) => return Err(error),
             _ => {
+                retries = Retries::default();
                 walk.size.took(work);
                 walk.pass(end);
             }
