@@ -1,6 +1,7 @@
 //! What a run reports while it goes on, for whoever looks at it from elsewhere or later: one more table beside the
 //! journal's. Row 0 of a run says how it stands; the others are the parts of its record, in order. Nothing rests on them.
 
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::journal::Journal;
@@ -73,7 +74,7 @@ impl Journal {
 
     /// The parts of a run's record after the one of that number, in order and with their numbers, which begin at 1. Empty for a run of
     /// before there were any.
-    pub async fn track(&mut self, run: &str, after: u64) -> Result<Vec<(u64, Value)>, ClusterError> {
+    pub async fn track<T: DeserializeOwned>(&mut self, run: &str, after: u64) -> Result<Vec<(u64, T)>, ClusterError> {
         let sql = format!(
             "SELECT seq, body FROM {}.track WHERE run = {} AND seq > {after} ORDER BY seq",
             self.database(),

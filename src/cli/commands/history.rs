@@ -73,7 +73,7 @@ async fn history(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     for run in &runs {
         if args.format == Format::Sql {
             let parts = journal.track(&run.id, 0).await?.into_iter();
-            let chunks: Vec<Chunk> = parts.filter_map(|(_, part)| Chunk::deserialize(&part).ok()).collect();
+            let chunks: Vec<Chunk> = parts.map(|(_, chunk)| chunk).collect();
             scripts.push(report::script::sent(&run.id, &chunks));
             continue;
         }

@@ -3,8 +3,6 @@
 use std::io::{IsTerminal, Write};
 use std::path::PathBuf;
 
-use serde::Deserialize;
-
 use crate::cli::Global;
 use crate::cli::terminal::output;
 use crate::cluster::Connector;
@@ -76,7 +74,7 @@ pub(crate) async fn story(connector: &Connector, settings: &Settings, run: Optio
         return Err(Failure::usage("There is no run in the journal yet.").next("schema history"));
     };
     let parts = journal.track(&row.id, 0).await?;
-    let chunks: Vec<Chunk> = parts.into_iter().filter_map(|(_, part)| Chunk::deserialize(&part).ok()).collect();
+    let chunks: Vec<Chunk> = parts.into_iter().map(|(_, chunk)| chunk).collect();
     let notes = if chunks.iter().all(|chunk| chunk.notes.is_empty()) {
         notes_of_steps(&journal.steps(&row.id).await?, &row.node_names())
     } else {

@@ -4,7 +4,6 @@ use std::io::Write;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use serde::Deserialize;
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
@@ -174,9 +173,8 @@ pub(crate) async fn exit_code(
 /// Reports what is new in the record, line by line, where there is no terminal. Returns the position reached.
 async fn print_notes(journal: &mut Journal, progress: &RunProgress, printed: u64) -> u64 {
     // What cannot be read now is read the next time.
-    let Ok(parts) = journal.track(&progress.run, printed).await else { return printed };
-    let chunks = parts.iter().filter_map(|(_, part)| Chunk::deserialize(part).ok());
-    for note in chunks.flat_map(|chunk| chunk.notes).filter(|note| !note.text.is_empty()) {
+    let Ok(parts) = journal.track::<Chunk>(&progress.run, printed).await else { return printed };
+    for note in parts.iter().flat_map(|(_, chunk)| &chunk.notes).filter(|note| !note.text.is_empty()) {
         let _ = writeln!(anstream::stderr(), "{:7.2} s  {}", note.at - progress.began, note.text);
     }
     parts.last().map_or(printed, |(number, _)| *number)
