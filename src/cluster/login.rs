@@ -10,7 +10,7 @@ use super::error::bare_message;
 use super::{ClusterError, ConnectReason};
 use crate::config::{Address, Node, Timeouts, Tls, TlsMode};
 use crate::server_error;
-use crate::wire::{self, Encryption};
+use crate::wire::{self, Connection, Encryption};
 
 /// The largest packet that is accepted: what the protocol allows. The server's own limit is the one that counts.
 const MAX_PACKET: usize = 1 << 30;
@@ -45,7 +45,7 @@ impl Login {
     ///
     /// # Errors
     /// Why none came about.
-    pub(super) async fn open(&self) -> Result<Conn, ClusterError> {
+    pub(super) async fn open(&self) -> Result<Connection, ClusterError> {
         match tokio::time::timeout(self.timeouts.connect, self.log_in()).await {
             Ok(connected) => connected.map_err(|error| connect_error(&self.node, error, &self.credentials.origin)),
             Err(_) => Err(ClusterError::Connect {
@@ -64,14 +64,14 @@ impl Login {
             tokio::time::sleep(ASK_AGAIN).await;
             // An error is an answer too.
             match tokio::time::timeout(within, self.log_in()).await {
-                Ok(Ok(conn)) => drop(conn.disconnect().await),
+                Ok(Ok(conn)) => conn.disconnect().await,
                 Ok(Err(_)) => {}
                 Err(_) => return,
             }
         }
     }
 
-    async fn log_in(&self) -> Result<Conn, Error> {
+    async fn log_in(&self) -> Result<Connection, Error> {
         let tls = &self.credentials.tls;
         let encryption = Encryption::new(tls, &self.node.address)?;
         let builder = OptsBuilder::default()
@@ -87,7 +87,7 @@ impl Login {
             .connect_attribute("program_name", "schema");
         if let Address::Unix(path) = &self.node.address {
             // A Unix socket cannot be overheard, and MariaDB's clients do not encrypt either.
-            return Conn::new(builder.socket(Some(path.display().to_string()))).await;
+            return Conn::new(builder.socket(Some(path.display().to_string()))).await.map(Connection::direct);
         }
         let opts = Opts::from(builder);
         match wire::connect(opts.clone(), &self.node.address, &encryption).await {

@@ -14,7 +14,7 @@ use tokio_rustls::rustls::pki_types::ServerName;
 
 use crate::config::Address;
 pub(crate) use login::{Agreed, Greeting, Login, PasswordProof, converse, error, log_in, log_in_like};
-pub(crate) use password_guard::connect;
+pub(crate) use password_guard::{Connection, connect};
 pub(crate) use tls::{Encryption, TlsOffer};
 
 /// The longest payload of one packet; what is longer goes on in the next one.

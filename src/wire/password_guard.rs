@@ -10,31 +10,51 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use mysql_async::{Conn, DriverError, Error, IoError, Opts, OptsBuilder};
 use tokio::net::{UnixListener, UnixStream};
+use tokio::task::JoinHandle;
 
 use super::login::{Login, LoginRefusal, log_in};
 use super::{Encryption, Wire};
 use crate::config::Address;
 
+/// A logged-in connection, with the task that passes its packets on.
+#[derive(Debug)]
+pub(crate) struct Connection {
+    pub(crate) client: Conn,
+    relay: Option<JoinHandle<io::Result<()>>>,
+}
+
+impl Connection {
+    pub(crate) fn direct(client: Conn) -> Self {
+        Self { client, relay: None }
+    }
+
+    /// Returns once COM_QUIT has left this process. If the program ended before, the server would log an aborted connection.
+    pub(crate) async fn disconnect(self) {
+        if let (Ok(()), Some(relay)) = (self.client.disconnect().await, self.relay) {
+            let _ = relay.await;
+        }
+    }
+}
+
 /// Logs in at that address with the account of `opts`, which names neither an address nor encryption.
 ///
 /// # Errors
 /// As [`Conn::new`]. A server that asks for the password itself gives [`DriverError::CleartextPluginDisabled`].
-pub(crate) async fn connect(opts: Opts, address: &Address, encryption: &Encryption) -> Result<Conn, Error> {
+pub(crate) async fn connect(opts: Opts, address: &Address, encryption: &Encryption) -> Result<Connection, Error> {
     let mut node = Wire::connect(address).await?;
     let (name, listener) = listen()?;
     let conn = Conn::new(OptsBuilder::from_opts(opts).socket(Some(name)));
     let pass = async {
         let mut client = Wire::new(own(&listener).await?);
         let login = log_in(&mut client, &mut node, encryption, None).await?;
-        if let Login::Accepted(..) = login {
-            // Ends with either side.
-            tokio::spawn(client.join(node));
-        }
-        Ok::<_, io::Error>(login)
+        // The relay ends with either side.
+        let relay = matches!(login, Login::Accepted(..)).then(|| tokio::spawn(client.join(node)));
+        Ok::<_, io::Error>((login, relay))
     };
-    let (conn, login) = tokio::join!(conn, pass);
-    match login? {
-        Login::Accepted(..) | Login::Refused => conn,
+    let (conn, passed) = tokio::join!(conn, pass);
+    let (login, relay) = passed?;
+    match login {
+        Login::Accepted(..) | Login::Refused => Ok(Connection { client: conn?, relay }),
         Login::Stopped(LoginRefusal::Unencrypted) => Err(DriverError::NoClientSslFlagFromServer.into()),
         Login::Stopped(LoginRefusal::WantsPassword) => Err(DriverError::CleartextPluginDisabled.into()),
         // As rustls reports what does not hold.

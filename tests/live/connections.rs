@@ -12,7 +12,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
 use crate::support::relay::listen;
-use crate::support::{measured, program, schema_with, shared, trial, until};
+use crate::support::{database, measured, program, schema, schema_with, shared, trial, until};
 
 /// The tests of this area.
 pub fn tests() -> Vec<Trial> {
@@ -21,6 +21,7 @@ pub fn tests() -> Vec<Trial> {
         trial("connections::discovery_from_one_node", discovery_from_one_node),
         trial("connections::what_is_said_when_there_is_no_session", what_is_said_when_there_is_no_session),
         trial("connections::an_interrupted_session_is_never_used_again", an_interrupted_session_is_never_used_again),
+        trial("connections::commands_leave_no_aborted_connection", commands_leave_no_aborted_connection),
         trial("connections::a_slow_link_is_only_slow", a_slow_link_is_only_slow),
         trial("connections::encryption_in_every_mode", encryption_in_every_mode),
         trial("connections::another_product_is_refused_in_one_sentence", another_product_is_refused_in_one_sentence),
@@ -49,6 +50,28 @@ fn write(folder: &Path, name: &str, text: &str) -> PathBuf {
     let path = folder.join(name);
     std::fs::write(&path, text).unwrap();
     path
+}
+
+/// The server writes a warning into its error log for each session that ends without COM_QUIT.
+async fn commands_leave_no_aborted_connection() -> Result<(), Error> {
+    // On a shared cluster, a killed run of an earlier test could still be counted.
+    let sandbox = Scoped::up("quit", &Options { nodes: 1, ..Options::default() }).await?;
+    let node = &sandbox.nodes()[0];
+    database(&sandbox, "app").await;
+    node.execute("CREATE TABLE app.t (id INT PRIMARY KEY)").await?;
+    let aborted = async || {
+        let others = "SELECT id FROM information_schema.processlist WHERE user = 'schema' AND id <> CONNECTION_ID()";
+        until("the sessions have ended", async || node.value(others).await.unwrap().is_none()).await;
+        let log = std::fs::read_to_string(node.error_log()).unwrap();
+        log.lines().filter(|line| line.contains("Aborted connection") && line.contains("user: 'schema'")).count()
+    };
+    let (before, sql) = (aborted().await, "ALTER TABLE app.t ADD n INT");
+    for arguments in [&["plan", "-e", sql][..], &["apply", "--yes", "-e", sql], &["status"], &["verify"], &["history"]]
+    {
+        schema(&sandbox, arguments).expect_code(0);
+        assert_eq!(aborted().await, before, "{arguments:?}");
+    }
+    Ok(())
 }
 
 async fn addresses_and_accounts() -> Result<(), Error> {

@@ -45,7 +45,7 @@ impl AdminLogin {
         let encryption = Encryption::none();
         let connected = wire::connect(options.into(), &address, &encryption);
         match tokio::time::timeout(self.timeout, connected).await {
-            Ok(Ok(conn)) => Ok(Admin { login: self.clone(), conn: Some(conn) }),
+            Ok(Ok(conn)) => Ok(Admin { login: self.clone(), conn: Some(conn.client) }),
             Ok(Err(error)) => Err(self.refused(&error)),
             Err(_) => Err(self.silent("the login")),
         }

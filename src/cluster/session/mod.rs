@@ -23,6 +23,7 @@ use crate::plan::script::line::{Route, database_after};
 use crate::retry::{Backoff, retry};
 use crate::server_error;
 use crate::sql::{ServerVersion, hex_text};
+use crate::wire::Connection;
 use crate::wsrep_status::{self, WsrepStatus};
 
 /// The results of statements up to the first that failed, and its error.
@@ -47,7 +48,7 @@ pub struct Outcome {
 #[derive(Debug)]
 pub struct Session {
     node: Arc<str>,
-    conn: Option<Conn>,
+    conn: Option<Connection>,
     thread_id: u32,
     version: String,
     account: String,
@@ -68,8 +69,8 @@ pub struct Session {
 }
 
 impl Session {
-    pub(super) fn new(conn: Conn, login: Login, log: SqlLog) -> Self {
-        let (node, thread_id) = (Arc::from(login.node.name.as_str()), conn.id());
+    pub(super) fn new(conn: Connection, login: Login, log: SqlLog) -> Self {
+        let (node, thread_id) = (Arc::from(login.node.name.as_str()), conn.client.id());
         Self {
             node,
             thread_id,
@@ -281,7 +282,7 @@ impl Session {
     fn disconnect(mut self) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             if let Some(conn) = self.conn.take() {
-                // Whether the good-bye arrives makes no difference to anybody.
+                // A node that takes no more packets must not hold the command up.
                 let _ = tokio::time::timeout(Duration::from_secs(1), conn.disconnect()).await;
             }
         })
@@ -355,7 +356,7 @@ impl Session {
         };
         let began = Instant::now();
         let answer = tokio::select! {
-            answer = within(limit, work(&mut conn)) => answer,
+            answer = within(limit, work(&mut conn.client)) => answer,
             // What may take as long as it likes is watched by whoever sent it.
             () = self.login.frozen(self.login.timeouts.connect), if limit.is_some() => {
                 return Err(self.interrupted("it does not reply".to_owned()));
