@@ -16,6 +16,7 @@ use super::process::{self, Process, RunAs};
 use super::server::Server;
 use super::shape::{self, Shape};
 use super::{files, ports};
+use crate::retry::{Backoff, retry};
 
 /// The longest path that a unix socket may have, less the longest name that a sandbox puts below its folder.
 const LONGEST_DIR: usize = 107 - "/haproxy10/operator.sock.12345.tmp".len();
@@ -146,8 +147,15 @@ impl Sandbox {
         watch(UpEvent::Bootstrapping);
         sandbox.nodes[0].bootstrap().await?;
         watch(UpEvent::Joining);
-        for node in &sandbox.nodes[1..] {
+        for (size, node) in (2..).zip(&sandbox.nodes[1..]) {
             node.spawn(false)?;
+            // Of two nodes that announce themselves at once, Galera takes the second in only three seconds later.
+            let _ = retry!(
+                100,
+                Backoff::Steady(30),
+                sandbox.nodes[0].wsrep_status().await,
+                Ok(status) if status.number("wsrep_cluster_size") < size
+            );
         }
         for node in &sandbox.nodes[1..] {
             node.wait_synced(Duration::from_secs(90)).await?;
