@@ -2,6 +2,7 @@
 
 pub mod error_logs;
 pub mod incidents;
+pub mod order;
 mod pool;
 pub mod relay;
 pub mod tiers;
