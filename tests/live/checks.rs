@@ -13,7 +13,9 @@ use serde_json::Value;
 use crate::plan::codes;
 use crate::resume::Running;
 use crate::running::{assert_all_home, cluster};
-use crate::support::{PATIENCE, Ran, all_caught_up, database, disks_show, schema, schema_with, shared, trial, until};
+use crate::support::{
+    PATIENCE, Ran, all_caught_up, database, disks_show, schema, schema_with, shared, trial, until, until_status,
+};
 
 /// The tests of this area.
 pub fn tests() -> Vec<Trial> {
@@ -367,11 +369,6 @@ async fn of_a_node_that_cannot_be_spared_any_more() -> Result<(), Error> {
 
 async fn paused(node: &Node) -> bool {
     node.status("wsrep_flow_control_active").await.unwrap().as_deref() == Some("true")
-}
-
-async fn until_status(node: &Node, name: &str, value: &str) {
-    let what = format!("{name} is {value} on {}", node.name());
-    until(&what, async || node.status(name).await.unwrap().as_deref() == Some(value)).await;
 }
 
 async fn cut_off(node: &Node) {

@@ -9,7 +9,7 @@ use mysql_async::prelude::Queryable;
 use serde_json::Value;
 
 use crate::class::classes;
-use crate::support::{Ran, caught_up, database, program, schema, schema_with, shared, trial, until};
+use crate::support::{Ran, caught_up, database, program, schema, schema_with, shared, trial, until, until_status};
 
 /// The tests of this area.
 pub fn tests() -> Vec<Trial> {
@@ -669,6 +669,9 @@ async fn a_node_that_is_down() -> Result<(), Error> {
     database(&sandbox, "plan_checks").await;
     sandbox.nodes()[0].execute("CREATE TABLE plan_checks.t (id INT PRIMARY KEY)").await?;
     sandbox.nodes()[2].stop().await?;
+    for member in &sandbox.nodes()[..2] {
+        until_status(member, "wsrep_cluster_size", "2").await;
+    }
     let copy =
         schema(&sandbox, &["apply", "--yes", "--method", "shadow-table", "-e", "ALTER TABLE plan_checks.t FORCE"]);
     let ran = schema(&sandbox, &["apply", "--yes", "-e", CHEAP]);

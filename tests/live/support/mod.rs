@@ -89,6 +89,12 @@ where
     }
 }
 
+/// Awaits a status value. The members learn of a node's absence later than it stops, and each at its own time.
+pub async fn until_status(node: &Node, name: &str, value: &str) {
+    let what = format!("{name} is {value} on {}", node.name());
+    until(&what, async || node.status(name).await.unwrap().as_deref() == Some(value)).await;
+}
+
 /// What the program did.
 pub struct Ran {
     pub code: i32,
