@@ -329,13 +329,13 @@ fn the_map_names_what_is_there() {
 
 /// A run's sessions refuse DDL, except through `execute_ddl`.
 #[test]
-fn ddl_passes_through_the_doors() {
+fn ddl_passes_through_the_sender() {
     let senders = [
-        "src/engine/apply/door/barrier.rs",
-        "src/engine/apply/door/local.rs",
-        "src/engine/apply/door/toi.rs",
         // RSU pauses the node's appliers.
         "src/engine/apply/method/rsu.rs",
+        "src/engine/apply/sender/barrier.rs",
+        "src/engine/apply/sender/no_wait.rs",
+        "src/engine/apply/sender/speller.rs",
     ];
     let files = TOP.iter().flat_map(|room| code(room));
     let found: BTreeSet<String> = files.filter(|(_, text)| names(text, "execute_ddl")).map(|(file, _)| file).collect();

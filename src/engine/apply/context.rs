@@ -73,7 +73,7 @@ pub(crate) struct CopyIndexes {
 
 impl<'a> Context<'a> {
     pub(crate) fn new(run: ActiveRun<'a>, plan: &'a Plan, mut nodes: Nodes) -> Self {
-        nodes.door.accepts_hang = plan.accepts(CLUSTER_HANG);
+        nodes.speller.accepts_hang = plan.accepts(CLUSTER_HANG);
         nodes.spares_absent = !plan.away.is_empty();
         nodes.heartbeat = Some(run.writer.heartbeat());
         let (session, watcher, request, pacer, halt, seconds, last_ddl, measured) = Default::default();
@@ -133,7 +133,7 @@ impl<'a> Context<'a> {
 
     /// Sends DDL for the journal's database from there: a replica with `replicate_do_db` goes by the default database.
     pub(crate) async fn change_journal(&mut self, sql: &str) -> Result<(), ClusterError> {
-        let enter = SessionSetup::in_database(self.nodes.door.home());
+        let enter = SessionSetup::in_database(self.nodes.speller.home());
         self.nodes.send_in_toi_from(self.nodes.writer, &enter, sql).await
     }
 

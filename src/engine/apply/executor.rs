@@ -6,14 +6,14 @@ use futures_util::future::LocalBoxFuture;
 use tokio::time::sleep;
 
 use super::context::{Context, answer};
-use super::door::discard;
 use super::method::rsu::Rsu;
 use super::method::shadow_table::keep_old::end_revertible_swaps;
 use super::method::{backfill, batch, copy, toi, without_default};
+use super::sender::{blockers, discard};
 use super::step::survey::{self, Surveyor};
 use super::step::turn::{self, Turns};
 use super::step::{
-    blockers, checkpoint, conversion_window, guards, preflight, stall_limit, triggers, verify_indexes, write_watch,
+    checkpoint, conversion_window, guards, preflight, stall_limit, triggers, verify_indexes, write_watch,
 };
 use super::{members, session, trigger_cache};
 use crate::engine::runtime::signals::Stop;
@@ -48,9 +48,9 @@ impl<'a> Executor<'a> {
             let Self { cx, turns, rsu, surveyor } = self;
             cx.pass = state.pass;
             cx.pacer.meanwhile = state.meanwhile();
-            // A roll, pt-osc or a procedure changes the schema past the door.
+            // A roll, pt-osc or a procedure changes the schema past the sender.
             if matches!(action, Action::Begin { .. } | Action::Swap | Action::Tidy | Action::ChangeRows) {
-                cx.nodes.door.forget();
+                cx.nodes.speller.forget();
             }
             if matches!(action, Action::Preflight { .. } | Action::Clear | Action::ChangeRows)
                 && begins(state)

@@ -6,7 +6,7 @@ use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use super::context::Context;
-use super::door::barrier::LocalChanges;
+use super::sender::barrier::LocalChanges;
 use crate::cluster::journal::Journal;
 use crate::cluster::{ClusterError, Members, Node, Presence};
 use crate::engine::runtime::away;
@@ -118,7 +118,7 @@ async fn take_in(cx: &mut Context<'_>, node: Node) -> Result<Answer, ClusterErro
     let fleet = away::fleet(&cx.nodes.balancers, &connector, cx.plan.policy.min_serving);
     let fleet = fleet.map_err(|error| failed(error.to_string()))?;
 
-    let mut journal = Journal::new(connector.clone(), cx.nodes.door.home());
+    let mut journal = Journal::new(connector.clone(), cx.nodes.speller.home());
     let run = journal.run(cx.run.id()).await;
     journal.close().await;
     let mut plan = run?.ok_or_else(|| failed("The run is not in the journal.".to_owned()))?.plan;

@@ -3,13 +3,13 @@
 mod aborts;
 pub(crate) mod applied_files;
 pub(crate) mod context;
-pub(crate) mod door;
 pub(crate) mod drive;
 pub(crate) mod executor;
 mod members;
 pub(crate) mod method;
 pub(crate) mod nodes;
 pub(crate) mod resume;
+pub(crate) mod sender;
 pub(crate) mod session;
 pub(crate) mod step;
 pub(crate) mod tool_request;
@@ -38,9 +38,9 @@ use crate::report::track::segments;
 use crate::run::pacing::Pacing;
 use crate::run::{Ending, FaultKind, Goal, Machine, Outcome, RunKind, RunPlan, Standing, State};
 use context::Context;
-use door::discard;
 use executor::Executor;
 use nodes::Nodes;
+use sender::discard;
 use step::{binlog, verify_rows, write_watch};
 use tool_request::ToolRequest;
 

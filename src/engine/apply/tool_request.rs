@@ -5,7 +5,7 @@ use std::sync::{Arc, PoisonError};
 
 use tokio::sync::Mutex;
 
-use super::door::toi::{NotDone, Ordered};
+use super::sender::speller::{NotDone, Ordered};
 use super::session::saved_values::SavedValues;
 use crate::cluster::ClusterError;
 use crate::endpoint::{BackendConnection, Reply, ServerError};

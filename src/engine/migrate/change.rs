@@ -15,7 +15,7 @@ use crate::endpoint::replay::{Answer, Stop, Verdict};
 use crate::endpoint::{Change, Endpoint, Reply};
 use crate::engine::Signals;
 use crate::engine::apply::apply_for;
-use crate::engine::apply::door::toi;
+use crate::engine::apply::sender::speller;
 use crate::engine::apply::tool_request::{ClientSession, ToolRequest};
 use crate::engine::planner::{self, Carried, Planned, Request};
 use crate::engine::runtime::replicas::findings::on_readers;
@@ -112,7 +112,7 @@ impl Migration<'_> {
                 match refusal::for_the_server(sql, change.dialect, rejected) {
                     Some(ErrorSource::Server(text)) => {
                         // A statement takes its locks before it fails.
-                        let request = toi::Request::of_migration(&text, &rejected.source);
+                        let request = speller::Request::of_migration(&text, &rejected.source);
                         return Ok(self.send_without_run(request, &planned.plan, change, endpoint).await?);
                     }
                     Some(ErrorSource::Nobody(number)) => return Err(refusal::as_a_server(rejected, number)),
@@ -155,11 +155,11 @@ impl Migration<'_> {
         self.warn(&plan, &findings, sink);
         let changes_nothing = plan.passes.is_empty();
         let (version, home) = (plan.server_version.clone(), &self.settings.journal.database);
-        self.shortcut.get_or_insert_with(|| Shortcut::new(NewTables::new(profile, version), home)).door.forget();
+        self.shortcut.get_or_insert_with(|| Shortcut::new(NewTables::new(profile, version), home)).speller.forget();
         let reply = if changes_nothing {
             // The plan has no pass, but the client expects the server's answer.
             let source = plan.statements.last().map(|statement| &statement.source);
-            let request = toi::Request { sql, source, is_own: false };
+            let request = speller::Request { sql, source, is_own: false };
             self.send_without_run(request, &plan, change, endpoint).await?
         } else {
             self.run(plan, change, endpoint, ToolRequest::default(), sink, signals).await?
@@ -181,13 +181,13 @@ impl Migration<'_> {
 
     async fn send_without_run(
         &self,
-        request: toi::Request<'_>,
+        request: speller::Request<'_>,
         plan: &Plan,
         change: &Change,
         endpoint: &Endpoint,
     ) -> Result<Reply, Failure> {
-        let mut door = without_run::door(self.settings, plan);
-        without_run::send(&mut door, self.connector, endpoint, change, request).await?
+        let mut speller = without_run::speller(self.settings, plan);
+        without_run::send(&mut speller, self.connector, endpoint, change, request).await?
     }
 
     /// Tracks a successful schema change, for skipping repeats and for knowing which tables are new. Passes `reply` through.

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 
 use crate::cluster::{ClusterError, Connector};
 use crate::config::Settings;
-use crate::engine::apply::door::local::on_node;
 use crate::engine::apply::nodes::Nodes;
+use crate::engine::apply::sender::no_wait::on_node;
 use crate::engine::apply::step::fence::Fence;
 use crate::engine::apply::step::triggers;
 use crate::engine::apply::step::write_watch::plain_mode;

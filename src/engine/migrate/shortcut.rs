@@ -15,8 +15,8 @@ use super::without_run;
 use crate::cluster::{Connector, Node, Session, catch_up, snapshot};
 use crate::ddl::ast::Kind;
 use crate::endpoint::{Change, Endpoint, Reply};
-use crate::engine::apply::door::toi::{Request, ToiDoor};
-use crate::engine::apply::step::blockers::is_clear;
+use crate::engine::apply::sender::blockers::is_clear;
+use crate::engine::apply::sender::speller::{Request, Speller};
 use crate::engine::runtime::fingerprint::{Objects, objects};
 use crate::engine::runtime::reporter::{Listener, report_without_run};
 use crate::event::Event;
@@ -37,7 +37,7 @@ const REPLICATES: &str =
 /// The state of the fast path. It runs no preflight, so it is available only after another statement has passed one.
 pub(super) struct Shortcut {
     pub(super) tables: NewTables,
-    pub(super) door: ToiDoor,
+    pub(super) speller: Speller,
     /// The tables that were changed since the nodes were last compared, and by how many statements.
     unverified: (BTreeSet<TableName>, usize),
     verified_at: Instant,
@@ -45,7 +45,7 @@ pub(super) struct Shortcut {
 
 impl Shortcut {
     pub(super) fn new(tables: NewTables, home: &str) -> Self {
-        Self { tables, door: ToiDoor::new(home), unverified: Default::default(), verified_at: Instant::now() }
+        Self { tables, speller: Speller::new(home), unverified: Default::default(), verified_at: Instant::now() }
     }
 }
 
@@ -78,7 +78,7 @@ impl Migration<'_> {
         let reply = match &mut self.shortcut {
             Some(shortcut) if may_send => {
                 let request = Request::of_migration(&change.sql, &statement.source);
-                without_run::send(&mut shortcut.door, connector, endpoint, change, request).await?.ok()
+                without_run::send(&mut shortcut.speller, connector, endpoint, change, request).await?.ok()
             }
             _ => None,
         };

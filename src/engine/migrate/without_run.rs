@@ -1,26 +1,26 @@
-//! Takes DDL that gets no run through the door for TOI: that of the fast path, one that fails or changes nothing, and
+//! Sends DDL that gets no run, in its safe spelling: that of the fast path, one that fails or changes nothing, and
 //! that of a procedure.
 
 use super::tool_session::gone;
 use crate::cluster::{Connector, Session};
 use crate::config::Settings;
 use crate::endpoint::{Change, Endpoint, Reply};
-use crate::engine::apply::door::toi::{NotDone, Request, ToiDoor};
+use crate::engine::apply::sender::speller::{NotDone, Request, Speller};
 use crate::engine::apply::tool_request::ClientSession;
 use crate::failure::Failure;
 use crate::ordering::{CLUSTER_HANG, Form};
 use crate::plan::Plan;
 
-/// A door for the statements of this plan.
-pub(super) fn door(settings: &Settings, plan: &Plan) -> ToiDoor {
-    let mut door = ToiDoor::new(&settings.journal.database);
-    door.accepts_hang = plan.accepts(CLUSTER_HANG);
-    door
+/// A speller for the statements of this plan.
+pub(super) fn speller(settings: &Settings, plan: &Plan) -> Speller {
+    let mut speller = Speller::new(&settings.journal.database);
+    speller.accepts_hang = plan.accepts(CLUSTER_HANG);
+    speller
 }
 
 /// Sends brief DDL in the client's session. The inner error says why it was not sent.
 pub(super) async fn send(
-    door: &mut ToiDoor,
+    speller: &mut Speller,
     connector: &Connector,
     endpoint: &Endpoint,
     change: &Change,
@@ -28,7 +28,7 @@ pub(super) async fn send(
 ) -> Result<Result<Reply, Failure>, Failure> {
     let node = endpoint.node();
     let client = ClientSession::new(&node.name, change.backend.clone());
-    let mut next = connector.observe(node, async |observer| door.order(observer, request).await).await;
+    let mut next = connector.observe(node, async |observer| speller.order(observer, request).await).await;
     loop {
         let ordered = match next {
             Ok(ordered) => ordered,
@@ -43,10 +43,10 @@ pub(super) async fn send(
             },
         };
         if let Some(reply) = reply {
-            door.follow(request, reply.error.is_none());
+            speller.follow(request, reply.error.is_none());
             return Ok(Ok(reply));
         }
-        next = connector.observe(node, async |observer| door.as_written(observer, ordered, "").await).await;
+        next = connector.observe(node, async |observer| speller.as_written(observer, ordered, "").await).await;
     }
 }
 
@@ -58,13 +58,13 @@ pub(super) async fn check_written(
     plan: &Plan,
 ) -> Result<(), Failure> {
     const WHY: &str = "It stands in a procedure or a block, which `schema apply` can run safely.";
-    let mut door = door(settings, plan);
+    let mut speller = speller(settings, plan);
     let check = async |observer: &mut Session| {
         for source in plan.statements.iter().map(|statement| &statement.source) {
             let request = Request::of_migration(&source.sql, source);
-            let ordered = door.order(observer, request).await?;
-            door.as_written(observer, ordered, WHY).await?;
-            door.follow(request, true);
+            let ordered = speller.order(observer, request).await?;
+            speller.as_written(observer, ordered, WHY).await?;
+            speller.follow(request, true);
         }
         Ok(())
     };

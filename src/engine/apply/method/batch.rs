@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep};
 use super::toi;
 use crate::cluster::{ClusterError, Session, snapshot};
 use crate::engine::apply::context::{Context, POLL};
-use crate::engine::apply::step::blockers::{is_clear, locked_by};
+use crate::engine::apply::sender::blockers::{is_clear, locked_by};
 use crate::engine::apply::step::preflight::late_checks;
 use crate::engine::apply::step::survey::{look_at_nodes, wait_for_appliers};
 use crate::engine::runtime::fingerprint::objects;

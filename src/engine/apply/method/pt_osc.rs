@@ -14,8 +14,8 @@ use super::value_proof::{ask_all_rows, compare_copy, not_begun, rows_in_the_way}
 use crate::cluster::{ClusterError, Session, quote_name};
 use crate::ddl::model::{Settings, Table};
 use crate::engine::apply::context::{Context, failed, failed_by};
-use crate::engine::apply::door::local::table_of;
 use crate::engine::apply::nodes::Nodes;
+use crate::engine::apply::sender::no_wait::table_of;
 use crate::engine::apply::session::connection::NOT_KEPT;
 use crate::engine::apply::step::{binlog, checkpoint, triggers};
 use crate::engine::runtime::pt_osc::leftovers::{Names, Traces, traces};

@@ -7,11 +7,11 @@ use tokio::time::{Instant, sleep};
 
 use crate::cluster::{ClusterError, Session};
 use crate::engine::apply::context::{Context, failed};
-use crate::engine::apply::door::discard;
-use crate::engine::apply::door::quiet::Moment;
-use crate::engine::apply::door::toi::{NotDone, Ordered, Request};
+use crate::engine::apply::sender::blockers::wait_until_clear;
+use crate::engine::apply::sender::discard;
+use crate::engine::apply::sender::quiet::Moment;
+use crate::engine::apply::sender::speller::{NotDone, Ordered, Request};
 use crate::engine::apply::session::connection::{MigrationSession, NOT_KEPT};
-use crate::engine::apply::step::blockers::wait_until_clear;
 use crate::engine::apply::step::triggers;
 use crate::engine::apply::tool_request::ClientSession;
 use crate::engine::runtime::node_state::{changes_or, provider};
@@ -248,8 +248,8 @@ async fn execute(
         Some(ordered) => ordered,
         None if must_rename => return Err(would_stall(statement, "The table or the account does not allow it.")),
         None => {
-            let (door, observer) = cx.nodes.toi_door().await.map_err(not_sent)?;
-            let ordered = door.order(observer, request).await.map_err(not_sent)?;
+            let (speller, observer) = cx.nodes.speller().await.map_err(not_sent)?;
+            let ordered = speller.order(observer, request).await.map_err(not_sent)?;
             let sparing = discard::sparing_replicas(&mut cx.nodes, cx.pacer.named_replicas(), request, ordered);
             Box::pin(sparing).await.map_err(not_sent)?
         }
@@ -263,8 +263,8 @@ async fn execute(
             Some(sender) => sender,
             None if must_rename => return Err(would_stall(statement, &why_not)),
             None => {
-                let (door, observer) = cx.nodes.toi_door().await.map_err(not_sent)?;
-                ordered = door.as_written(observer, ordered, &why_not).await.map_err(not_sent)?;
+                let (speller, observer) = cx.nodes.speller().await.map_err(not_sent)?;
+                ordered = speller.as_written(observer, ordered, &why_not).await.map_err(not_sent)?;
                 via.clone()
             }
         };
@@ -281,7 +281,7 @@ async fn execute(
         }
         let (started, is_delegated) = (Instant::now(), !matches!(sender, Sender::Client(_)));
         let watched = Box::pin(moment.spend(watch(cx, statement, sender, ordered.clone()))).await;
-        let outcome = match watched.inspect_err(|_| cx.nodes.door.forget())? {
+        let outcome = match watched.inspect_err(|_| cx.nodes.speller.forget())? {
             Ok(()) => Ok(()),
             Err(NotDone::Failed(error)) => Err(error),
             Err(NotDone::WrongSession(why)) => {
@@ -289,7 +289,7 @@ async fn execute(
                 continue;
             }
         };
-        cx.nodes.door.follow(request, outcome.is_ok());
+        cx.nodes.speller.follow(request, outcome.is_ok());
         cx.nodes.may_await_drop |= outcome.is_err() && matches!(ordered.form(), Some(Form::Steps { .. }));
         if let Via::Client(client) = &via
             && is_delegated

@@ -4,7 +4,7 @@
 use super::toi;
 use crate::cluster::ClusterError;
 use crate::engine::apply::context::{Context, answer};
-use crate::engine::apply::door::local::on_node;
+use crate::engine::apply::sender::no_wait::on_node;
 use crate::plan::filled_with_rows;
 use crate::run::{Answer, Direction};
 use crate::sql::{SessionSetup, quote_name};

@@ -1,7 +1,5 @@
 //! The nodes of a run, by their numbers in the plan, and the sessions with them.
 
-mod purge_pause;
-mod quiet;
 mod silent;
 mod steps;
 
@@ -11,10 +9,10 @@ use std::time::Duration;
 use futures_util::future::LocalBoxFuture;
 use tokio::task::JoinHandle;
 
-use self::purge_pause::PurgePause;
-use super::door::barrier::LocalChanges;
-use super::door::quiet::clients::Clients;
-use super::door::toi::{Ordered, Request, ToiDoor};
+use super::sender::barrier::LocalChanges;
+use super::sender::purge_pause::PurgePause;
+use super::sender::quiet::clients::Clients;
+use super::sender::speller::{Ordered, Request, Speller};
 use crate::cluster::facts::inflow;
 use crate::cluster::{ClusterError, Connector, Node, Session};
 use crate::config::{BalancerSettings, Settings};
@@ -36,7 +34,7 @@ pub(crate) struct Nodes {
     pub(crate) writer: usize,
     /// One monitoring session for each node, opened on demand.
     pub(crate) observers: Vec<Option<Session>>,
-    pub(crate) door: ToiDoor,
+    pub(crate) speller: Speller,
     pub(crate) purge: PurgePause,
     pub(crate) clients: Clients,
     /// How long a statement in TOI waits for a quiet moment.
@@ -77,14 +75,14 @@ impl Nodes {
         let all = names.iter().map(|name| connector.node(name).cloned()).collect::<Result<Vec<_>, _>>()?;
         let observers = all.iter().map(|_| None).collect();
         let writer = names.iter().position(|name| Some(name.as_str()) == writer).unwrap_or(0);
-        let door = ToiDoor::new(&settings.journal.database);
+        let speller = Speller::new(&settings.journal.database);
         let patience = settings.policy.drain_timeout.max(LEAST_PATIENCE);
         Ok(Self {
             connector,
             all,
             writer,
             observers,
-            door,
+            speller,
             purge: PurgePause::default(),
             clients: Clients::default(),
             quiet_wait: settings.policy.quiet_wait,
@@ -111,11 +109,11 @@ impl Nodes {
         self.observers.push(None);
     }
 
-    /// The door for DDL in TOI, with the writer's monitoring session that it needs.
-    pub(crate) async fn toi_door(&mut self) -> Result<(&mut ToiDoor, &mut Session), ClusterError> {
+    /// The speller, with the writer's monitoring session that it needs.
+    pub(crate) async fn speller(&mut self) -> Result<(&mut Speller, &mut Session), ClusterError> {
         self.writer_observer().await?;
         let observer = self.observers[self.writer].as_mut().ok_or(ClusterError::Unusable { node: String::new() })?;
-        Ok((&mut self.door, observer))
+        Ok((&mut self.speller, observer))
     }
 
     /// Sends brief DDL of this program's own in TOI, and does not wait for the other nodes.
@@ -130,8 +128,8 @@ impl Nodes {
         setup: &SessionSetup,
         sql: &str,
     ) -> Result<(), ClusterError> {
-        let (door, observer) = self.toi_door().await?;
-        let ordered = door.order(observer, Request::own(sql)).await?;
+        let (speller, observer) = self.speller().await?;
+        let ordered = speller.order(observer, Request::own(sql)).await?;
         self.send_ordered(node, setup, &ordered).await
     }
 
@@ -157,7 +155,7 @@ impl Nodes {
         }
         paused.end().await;
         session.close().await;
-        self.door.follow(Request::own(ordered.written()), outcome.is_ok());
+        self.speller.follow(Request::own(ordered.written()), outcome.is_ok());
         outcome
     }
 

@@ -8,7 +8,7 @@ use futures_util::future::LocalBoxFuture;
 use super::Nodes;
 use crate::cluster::lease::{BEAT, DEAD_AFTER};
 use crate::cluster::{ClusterError, Members, Presence, Seat, Session, View};
-use crate::engine::apply::door::barrier::{Barrier, LocalChanges};
+use crate::engine::apply::sender::barrier::{Barrier, LocalChanges};
 
 impl Nodes {
     pub(crate) async fn members(&mut self) -> Members {
@@ -48,7 +48,7 @@ impl Nodes {
                 LocalChanges::Step(view) => view,
                 _ => self.view().await?,
             };
-            match Barrier::prepare(&self.connector, &self.all, self.door.home()).await {
+            match Barrier::prepare(&self.connector, &self.all, self.speller.home()).await {
                 Err(error) if error.needs_toi() && self.falls_back_to_toi => {}
                 barrier => self.raise(barrier?, &view).await?,
             }

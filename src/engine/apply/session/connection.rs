@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::saved_values::{NAMES, SavedValues};
 use crate::cluster::{ClusterError, Outcome, Rows, Session, quote_name};
 use crate::dml::with_row_count;
-use crate::engine::apply::door::toi::{NotDone, Ordered};
+use crate::engine::apply::sender::speller::{NotDone, Ordered};
 use crate::plan::{Plan, PlannedStatement, SessionStep};
 use crate::server_error;
 use crate::sql::{AS_SENT, Dialect};

@@ -3,8 +3,8 @@
 use super::gtid::{Gtid, Reserved, position};
 use crate::cluster::{ClusterError, Session, quote_name};
 use crate::engine::apply::context::Context;
-use crate::engine::apply::door::local;
 use crate::engine::apply::nodes::Nodes;
+use crate::engine::apply::sender::no_wait;
 use crate::plan::Plan;
 use crate::run::Direction;
 use crate::sql::SessionSetup;
@@ -57,7 +57,7 @@ const CHOOSE_GTID: &str = "SET SESSION gtid_domain_id = @@gtid_domain_id";
 pub(crate) async fn may_run_locally(nodes: &Nodes) -> Result<bool, ClusterError> {
     for node in 0..nodes.len() {
         let tried = async {
-            let mut session = local::trial_session(nodes, node).await?;
+            let mut session = no_wait::trial_session(nodes, node).await?;
             if position(&mut session).await?.is_some() {
                 session.query(CHOOSE_GTID).await?;
             }
@@ -96,7 +96,7 @@ async fn log_everywhere(
     }
     for node in 0..nodes.len() {
         for (place, sql) in statements.iter().enumerate() {
-            local::without_effect(nodes, node, SessionSetup::NONE, sql, Some(after.plus(place + 1)), nodes.patience)
+            no_wait::without_effect(nodes, node, SessionSetup::NONE, sql, Some(after.plus(place + 1)), nodes.patience)
                 .await?;
         }
     }
@@ -116,7 +116,11 @@ pub(crate) async fn close(cx: &mut Context<'_>) -> Result<(), ClusterError> {
         numbers.extend(position(cx.nodes.observer(node).await?).await?.map(|log| log.number));
     }
     numbers.dedup();
-    if numbers.len() > 1 { log_everywhere(&mut cx.nodes, cx.gtids, &[local::NOTHING.to_owned()]).await } else { Ok(()) }
+    if numbers.len() > 1 {
+        log_everywhere(&mut cx.nodes, cx.gtids, &[no_wait::NOTHING.to_owned()]).await
+    } else {
+        Ok(())
+    }
 }
 
 /// The triggers of guards, shadow columns, shadow tables and watches, by database and name.

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use super::blockers::wait_until_clear;
 use super::triggers;
 use crate::cluster::{ClusterError, Session, quote_name};
 use crate::engine::apply::context::{Context, answer, failed};
-use crate::engine::apply::door::local::on_node;
 use crate::engine::apply::method::toi;
+use crate::engine::apply::sender::blockers::wait_until_clear;
+use crate::engine::apply::sender::no_wait::on_node;
 use crate::engine::apply::trigger_cache;
 use crate::event::Event;
 use crate::plan::{GUARD_PREFIX, GuardObject, TableGuards};

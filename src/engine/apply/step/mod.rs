@@ -1,14 +1,12 @@
 //! What the methods share: preflight, the turn of a node, surveys, guards, fences and binary logs.
 
 pub(crate) mod binlog;
-pub(crate) mod blockers;
 pub(crate) mod checkpoint;
 pub(crate) mod conversion_window;
 pub(crate) mod drift;
 pub(crate) mod fence;
 pub(crate) mod gtid;
 pub(crate) mod guards;
-pub(crate) mod in_use;
 pub(crate) mod incompatible_rows;
 pub(crate) mod preflight;
 pub(crate) mod rejoin;

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use super::in_use::{DOUBT, InUse, is};
 use crate::cluster::ClusterError;
 use crate::cluster::facts::signs_of_locks;
 use crate::engine::apply::context::{Context, failed, failed_by};
+use crate::engine::apply::sender::in_use::{DOUBT, InUse, is};
 use crate::engine::planner::{CHECK_TIMEOUT, observe};
 use crate::event::Event;
 use crate::plan::check::{self, CheckInput, Finding, Stage, Verdict};

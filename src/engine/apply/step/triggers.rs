@@ -7,13 +7,13 @@ use tokio::time::Instant;
 
 use super::binlog;
 use super::gtid::Gtid;
-use super::in_use::remove_free;
 use crate::cluster::ClusterError;
 use crate::ddl::ast::Kind;
 use crate::ddl::parse;
 use crate::engine::apply::context::{Context, failed_by};
-use crate::engine::apply::door::local::{on_node, table_of};
 use crate::engine::apply::nodes::Nodes;
+use crate::engine::apply::sender::in_use::remove_free;
+use crate::engine::apply::sender::no_wait::{on_node, table_of};
 use crate::engine::runtime::shadow_table::own_triggers::table_with_later_triggers;
 use crate::event::Event;
 use crate::plan::script::passes::emptied;
@@ -99,8 +99,8 @@ async fn wait_until_free(nodes: &mut Nodes, mut tables: Vec<TableName>) -> Resul
     if tables.is_empty() {
         return Ok(());
     }
-    let (door, observer) = nodes.toi_door().await?;
-    let graph = door.graph(observer).await?;
+    let (speller, observer) = nodes.speller().await?;
+    let graph = speller.graph(observer).await?;
     tables.retain(|table| graph.is_read_by_appliers(table));
     if tables.is_empty() || !nodes.has_clients().await || !binlog::may_run_locally(nodes).await? {
         return Ok(());

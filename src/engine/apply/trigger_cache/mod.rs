@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use crate::cluster::ClusterError;
 use crate::engine::apply::context::Context;
-use crate::engine::apply::door::local::without_effect;
 use crate::engine::apply::nodes::Nodes;
+use crate::engine::apply::sender::no_wait::without_effect;
 use crate::plan::Method;
 use crate::sql::{SessionSetup, TableName};
 
@@ -65,7 +65,7 @@ async fn reload_due(cx: &mut Context<'_>, patience: Duration) {
 async fn has_triggers(nodes: &mut Nodes, node: usize, table: &TableName) -> Result<bool, ClusterError> {
     const ANY: &str =
         "SELECT 1 FROM information_schema.triggers WHERE event_object_schema = ? AND event_object_table = ? LIMIT 1";
-    if !nodes.door.may_have_triggers(table) {
+    if !nodes.speller.may_have_triggers(table) {
         return Ok(false);
     }
     Ok(!nodes.observer(node).await?.query_with(ANY, (&table.database, &table.table)).await?.is_empty())

@@ -20,7 +20,7 @@ use self::journal::HANDOVER;
 use crate::cluster::ClusterError;
 use crate::engine::apply::context::{Context, answer, failed_by};
 use crate::engine::apply::members;
-use crate::engine::apply::step::blockers::wait_until_clear;
+use crate::engine::apply::sender::blockers::wait_until_clear;
 use crate::engine::runtime::shadow_table::old_tables::exists;
 use crate::engine::runtime::shadow_table::own_triggers::temporary;
 use crate::engine::runtime::shadow_table::preflight::against_moving;

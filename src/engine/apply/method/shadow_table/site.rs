@@ -3,8 +3,8 @@
 use super::done;
 use crate::cluster::{ClusterError, Session};
 use crate::engine::apply::context::Context;
-use crate::engine::apply::door::local;
 use crate::engine::apply::method::toi;
+use crate::engine::apply::sender::no_wait;
 use crate::engine::apply::step::gtid::Gtid;
 use crate::engine::apply::step::{binlog, triggers};
 use crate::engine::runtime::shadow_table::sequence::{Halt, Site};
@@ -31,7 +31,7 @@ impl Site for Context<'_> {
     }
 
     async fn on_node(&mut self, node: usize, setup: &SessionSetup, sql: &str, gtid: Option<Gtid>) -> Result<(), Halt> {
-        Ok(local::on_node(&mut self.nodes, node, setup, sql, gtid).await?)
+        Ok(no_wait::on_node(&mut self.nodes, node, setup, sql, gtid).await?)
     }
 
     async fn drop_trigger(&mut self, node: usize, database: &str, name: &str, gtid: Option<Gtid>) -> Result<(), Halt> {
@@ -52,7 +52,7 @@ pub(super) async fn open_tables(cx: &mut Context<'_>) {
     let open = async |_: usize, observer: &mut Session| {
         for table in tables.iter().flat_map(|it| [it.table.clone(), it.shadow(), it.retired()]) {
             // Not every table is there at each step, and the run does not depend on this.
-            let _ = observer.query(&local::spare_instances(&table.quoted())).await;
+            let _ = observer.query(&no_wait::spare_instances(&table.quoted())).await;
         }
         Ok(())
     };

@@ -3,7 +3,7 @@
 use crate::cluster::ClusterError;
 use crate::ddl::model::{KeyPart, Table};
 use crate::engine::apply::context::Context;
-use crate::engine::apply::door::local::on_node;
+use crate::engine::apply::sender::no_wait::on_node;
 use crate::engine::apply::step::binlog;
 use crate::engine::runtime::shadow_table::sequence::enter;
 use crate::engine::runtime::shadow_table::surroundings::definition;

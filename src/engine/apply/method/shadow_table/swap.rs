@@ -9,7 +9,7 @@ use crate::engine::apply::context::Context;
 use crate::engine::apply::method::backfill::forget_mark;
 use crate::engine::apply::method::shadow_column::outlive_statements;
 use crate::engine::apply::method::toi;
-use crate::engine::apply::step::blockers::wait_until_clear;
+use crate::engine::apply::sender::blockers::wait_until_clear;
 use crate::engine::apply::step::write_watch;
 use crate::engine::apply::trigger_cache::reload;
 use crate::engine::runtime::shadow_table::sequence::record::Handover;

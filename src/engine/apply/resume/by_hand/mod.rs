@@ -3,10 +3,10 @@
 //! They are made for the state of this moment, so after an error a new list has just what is left.
 
 mod copy;
-mod paper;
+mod repair_script;
 mod roll;
 
-use self::paper::Paper;
+use self::repair_script::RepairScript;
 use super::stored_run::StoredRun;
 use crate::cluster::journal::Journal;
 use crate::cluster::{ClusterError, Connector};
@@ -31,7 +31,7 @@ pub(crate) async fn by_hand(connector: &Connector, settings: &Settings) -> Resul
     journal.close().await;
     let StoredRun { plan, state: Some(state), gtids, .. } = StoredRun::read(&found)? else { return Ok(Vec::new()) };
     let mut nodes = Nodes::new(connector.clone(), settings, &plan.nodes, plan.first_to_get_it())?;
-    let listed = async { repairs(Paper::new(&mut nodes, gtids).await?, &found.run.id, &plan, &state).await };
+    let listed = async { repairs(RepairScript::new(&mut nodes, gtids).await?, &found.run.id, &plan, &state).await };
     let listed = Box::pin(listed).await;
     nodes.leave().await;
     listed.map_err(|halt| match halt {
@@ -41,19 +41,19 @@ pub(crate) async fn by_hand(connector: &Connector, settings: &Settings) -> Resul
     })
 }
 
-async fn repairs(mut paper: Paper<'_>, run: &str, plan: &Plan, state: &State) -> Result<Vec<Repair>, Halt> {
+async fn repairs(mut script: RepairScript<'_>, run: &str, plan: &Plan, state: &State) -> Result<Vec<Repair>, Halt> {
     let statements = plan.statements_of(state.pass);
     let Some(first) = statements.first() else { return Ok(Vec::new()) };
     let mut repairs = Vec::new();
     if first.method() == Method::Rsu {
-        let roll = roll::Stopped::read(&mut paper, run, &statements, state).await?;
+        let roll = roll::Stopped::read(&mut script, run, &statements, state).await?;
         for direction in roll.ways() {
-            roll.end(&mut paper, direction).await?;
-            repairs.push(close(&mut paper, plan, state, direction).await?);
+            roll.end(&mut script, direction).await?;
+            repairs.push(close(&mut script, plan, state, direction).await?);
         }
     } else if first.method().swaps() {
-        let direction = copy::end(&mut paper, run, &statements, state).await?;
-        repairs.push(close(&mut paper, plan, state, direction).await?);
+        let direction = copy::end(&mut script, run, &statements, state).await?;
+        repairs.push(close(&mut script, plan, state, direction).await?);
     } else {
         let what = if first.rows().is_some() { "changes rows" } else { "runs on all nodes at once" };
         return Err(unlisted(format!(
@@ -65,35 +65,40 @@ async fn repairs(mut paper: Paper<'_>, run: &str, plan: &Plan, state: &State) ->
 }
 
 /// Removes what any pass may have set up around its statements.
-async fn close(paper: &mut Paper<'_>, plan: &Plan, state: &State, direction: Direction) -> Result<Repair, Halt> {
+async fn close(
+    script: &mut RepairScript<'_>,
+    plan: &Plan,
+    state: &State,
+    direction: Direction,
+) -> Result<Repair, Halt> {
     let nodes = || state.nodes.iter().enumerate();
-    paper.why = "End the desync. Put the node back into rotation once its apply queue is empty.";
+    script.why = "End the desync. Put the node back into rotation once its apply queue is empty.";
     for (node, _) in nodes().filter(|(_, it)| !it.in_service()) {
-        paper.plain(node, "SET GLOBAL wsrep_desync = OFF");
+        script.plain(node, "SET GLOBAL wsrep_desync = OFF");
     }
-    paper.why = "Once its clients are back on the writer, make the standby read-only again.";
+    script.why = "Once its clients are back on the writer, make the standby read-only again.";
     let standby = plan.writer.as_ref().and_then(|writer| writer.read_only_standby.as_ref());
     for (node, _) in nodes().filter(|(node, it)| it.stands_in && standby == Some(&plan.nodes[*node])) {
-        paper.plain(node, "SET GLOBAL read_only = ON");
+        script.plain(node, "SET GLOBAL read_only = ON");
     }
-    paper.why = "Close the conversion window.";
+    script.why = "Close the conversion window.";
     if state.method.window().is_there() {
         for (node, value) in nodes().filter_map(|(node, it)| Some((node, it.conversions.as_ref()?))) {
-            paper.plain(node, &format!("SET GLOBAL slave_type_conversions = {}", quote_text(value)));
+            script.plain(node, &format!("SET GLOBAL slave_type_conversions = {}", quote_text(value)));
         }
     }
-    paper.why = "Remove the guards.";
+    script.why = "Remove the guards.";
     let statements = plan.statements_of(state.pass);
     let guards = || statements.iter().filter_map(|it| it.guards());
-    paper.drop_triggers(guards().flat_map(|it| it.triggers.iter().chain(&it.local)).rev()).await?;
+    script.drop_triggers(guards().flat_map(|it| it.triggers.iter().chain(&it.local)).rev()).await?;
     for table in guards().flat_map(|it| &it.tables) {
-        paper.drop_table(&table.database, &table.name).await?;
+        script.drop_table(&table.database, &table.name).await?;
     }
     // The statements that `resume` has yet to run need their watches.
     if direction == Direction::Back {
-        paper.drop_triggers(plan.statements.iter().flat_map(|it| &it.watches).flat_map(|it| &it.triggers)).await?;
+        script.drop_triggers(plan.statements.iter().flat_map(|it| &it.watches).flat_map(|it| &it.triggers)).await?;
     }
-    Ok(paper.tear_off(direction))
+    Ok(script.take_repair(direction))
 }
 
 fn unlisted(why: String) -> Halt {

@@ -1,6 +1,6 @@
 //! Ends a roll by hand, in either direction.
 
-use super::paper::Paper;
+use super::repair_script::RepairScript;
 use super::unlisted;
 use crate::engine::apply::context::sql_of;
 use crate::engine::apply::step::guards::ANY_DATE;
@@ -24,14 +24,14 @@ pub(super) struct Stopped<'p> {
 impl<'p> Stopped<'p> {
     /// The definitions on the nodes win over the journal, which cannot know whether its last statement has run.
     pub(super) async fn read(
-        paper: &mut Paper<'_>,
+        script: &mut RepairScript<'_>,
         run: &'p str,
         pass: &'p [&'p PlannedStatement],
         state: &'p State,
     ) -> Result<Self, Halt> {
         let (mut chain, mut schemas, mut done) = (state.chain.clone(), Vec::new(), Vec::new());
         for (node, it) in state.nodes.iter().enumerate() {
-            let schema = Some(fingerprint(paper.node(node).await?, &objects(pass)).await?);
+            let schema = Some(fingerprint(script.node(node).await?, &objects(pass)).await?);
             let was_sent = state.in_flight.as_ref().is_some_and(|sent| sent.node == node);
             if !chain.contains(&schema)
                 && let Some(unseen @ None) = chain.get_mut(it.done + usize::from(was_sent))
@@ -42,7 +42,7 @@ impl<'p> Stopped<'p> {
         }
         for (node, (it, schema)) in state.nodes.iter().zip(schemas).enumerate() {
             let held = [it.done].into_iter().chain(0..chain.len()).find(|held| chain[*held] == schema);
-            let unknown = || format!("Node {} has a definition that the run does not know.", paper.nodes.name(node));
+            let unknown = || format!("Node {} has a definition that the run does not know.", script.nodes.name(node));
             done.push((node, held.ok_or_else(|| unlisted(unknown()))?));
         }
         done.sort_by_key(|(node, _)| state.nodes[*node].in_service());
@@ -60,69 +60,69 @@ impl<'p> Stopped<'p> {
         [Direction::Forward, Direction::Back].into_iter().filter(has_texts).collect()
     }
 
-    pub(super) async fn end(&self, paper: &mut Paper<'_>, direction: Direction) -> Result<(), Halt> {
+    pub(super) async fn end(&self, script: &mut RepairScript<'_>, direction: Direction) -> Result<(), Halt> {
         let is_forward = direction == Direction::Forward;
         let due = |held: usize| match direction {
             Direction::Forward => Vec::from_iter(held..self.pass.len()),
             Direction::Back => Vec::from_iter((0..held).rev()),
         };
         for &(node, held) in self.done.iter().filter(|(node, held)| self.state.nodes[*node].done != *held) {
-            self.record(paper, node, held);
+            self.record(script, node, held);
         }
         if self.done.iter().all(|(_, held)| due(*held).is_empty()) {
             return Ok(());
         }
         if let Some(window) = self.pass.iter().find_map(|it| it.conversion_window()) {
-            paper.why = "Keep the conversion window open. A restart of the node has closed it.";
-            for node in 0..paper.node_count() {
-                paper.plain(node, &format!("SET GLOBAL slave_type_conversions = {}", quote_text(&window.setting)));
+            script.why = "Keep the conversion window open. A restart of the node has closed it.";
+            for node in 0..script.node_count() {
+                script.plain(node, &format!("SET GLOBAL slave_type_conversions = {}", quote_text(&window.setting)));
             }
         }
-        let gtids = paper.reserve(self.state.pass, self.pass.len(), direction);
+        let gtids = script.reserve(self.state.pass, self.pass.len(), direction);
         let local_guards = || self.pass.iter().filter_map(|it| Some((it.source.setup(), &it.guards()?.local)));
         for &(node, held) in &self.done {
             let is_away = !self.state.nodes[node].in_service();
             if due(held).is_empty() && !is_away {
                 continue;
             }
-            paper.why = TURN;
+            script.why = TURN;
             if !is_forward {
                 for trigger in local_guards().flat_map(|(_, triggers)| triggers) {
-                    paper.drop_trigger(node, &trigger.database, &trigger.name, None).await?;
+                    script.drop_trigger(node, &trigger.database, &trigger.name, None).await?;
                 }
             }
             for place in due(held) {
                 let (setup, sql) = (self.pass[place].source.setup(), sql_of(self.pass[place], direction));
-                paper
+                script
                     .write_logged((node, Route::Rsu), &setup, sql.unwrap_or_default(), gtids.map(|it| it.of(place)))
                     .await?;
-                self.record(paper, node, place + usize::from(is_forward));
-                paper.why = TURN;
+                self.record(script, node, place + usize::from(is_forward));
+                script.why = TURN;
             }
             if is_forward {
                 for (setup, triggers) in local_guards() {
                     for trigger in triggers {
-                        paper.on_node(node, &setup.set(ANY_DATE), &trigger.create, None).await?;
+                        script.on_node(node, &setup.set(ANY_DATE), &trigger.create, None).await?;
                     }
                 }
             }
             if is_away {
-                paper.plain(node, "SET GLOBAL wsrep_desync = OFF");
+                script.plain(node, "SET GLOBAL wsrep_desync = OFF");
             }
         }
         Ok(())
     }
 
     /// `resume` takes a definition that the run has never seen for somebody else's DDL, and would send the statement again.
-    fn record(&self, paper: &mut Paper<'_>, node: usize, held: usize) {
+    fn record(&self, script: &mut RepairScript<'_>, node: usize, held: usize) {
         if self.state.chain[held].is_some() {
             return;
         }
-        paper.why = "Tell the journal how far the node has come.";
-        paper.in_journal(&format!(
+        script.why = "Tell the journal how far the node has come.";
+        script.in_journal(&format!(
             "UPDATE {}.journal SET body = JSON_SET(body, '$.state.flight', NULL, '$.state.nodes[{node}].done', {held}, \
              '$.state.nodes[{node}].compared', FALSE) WHERE run = {} ORDER BY seq DESC LIMIT 1",
-            paper.journal(),
+            script.journal(),
             quote_text(self.run)
         ));
     }

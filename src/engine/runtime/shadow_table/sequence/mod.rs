@@ -21,7 +21,7 @@ use crate::plan::{KeyStage, Link, ShadowTable};
 use crate::run::{Answer, Fault, FaultKind};
 use crate::sql::SessionSetup;
 
-/// Where a sequence runs: on the nodes of a run, in scratch databases, or on paper, for a repair by hand.
+/// Where a sequence runs: on the nodes of a run, in scratch databases, or in the script for a repair by hand.
 pub(crate) trait Site {
     /// The place of one statement in the binary logs of all nodes.
     type Gtid: Copy;

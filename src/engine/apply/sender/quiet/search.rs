@@ -5,11 +5,11 @@ use std::time::Duration;
 use futures_util::future::LocalBoxFuture;
 use tokio::time::Instant;
 
-use super::Nodes;
 use crate::cluster::lease::BEAT;
 use crate::cluster::{ClusterError, Session};
-use crate::engine::apply::door::quiet::{Moment, clients};
-use crate::engine::apply::door::toi::{Ordered, Request};
+use crate::engine::apply::nodes::Nodes;
+use crate::engine::apply::sender::quiet::{Moment, clients};
+use crate::engine::apply::sender::speller::{Ordered, Request};
 
 /// The shortest search, to which searches in vain reduce the next ones.
 const SHORTEST: Duration = Duration::from_millis(500);
@@ -29,13 +29,13 @@ impl Nodes {
             if self.quiet_wait.is_zero() || !self.has_clients().await {
                 return Ok(Moment::default());
             }
-            let (door, observer) = self.toi_door().await?;
-            let Some(footprint) = door.footprint(observer, request, ordered).await? else {
+            let (speller, observer) = self.speller().await?;
+            let Some(footprint) = speller.footprint(observer, request, ordered).await? else {
                 return Ok(Moment::default());
             };
             let nodes = Vec::from_iter(self.clients.on.iter().map(|node| &self.all[*node]));
             let mut moment =
-                Moment::prepare(&self.connector, &nodes, &footprint, self.door.home(), self.max_stall).await?;
+                Moment::prepare(&self.connector, &nodes, &footprint, self.speller.home(), self.max_stall).await?;
             if let Err(why) = self.seize(&mut moment, tied).await {
                 moment.close().await;
                 return Err(why);

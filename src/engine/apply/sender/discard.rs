@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use super::local::on_node;
-use super::toi::{Ordered, Request};
+use super::no_wait::on_node;
+use super::speller::{Ordered, Request};
 use crate::cluster::ClusterError;
 use crate::cluster::facts::{Tables, tables};
 use crate::engine::apply::nodes::Nodes;
@@ -22,8 +22,8 @@ pub(crate) async fn if_large(nodes: &mut Nodes, request: Request<'_>) -> Result<
     if nodes.spares_absent {
         return Ok(None);
     }
-    let (door, observer) = nodes.toi_door().await?;
-    let removed = door.removed_by(observer, request).await?;
+    let (speller, observer) = nodes.speller().await?;
+    let removed = speller.removed_by(observer, request).await?;
     if removed.is_empty() {
         return Ok(None);
     }
@@ -44,23 +44,23 @@ pub(crate) async fn sparing_replicas(
     ordered: Ordered,
 ) -> Result<Ordered, ClusterError> {
     let Some(Form::Steps { .. }) = ordered.form() else { return Ok(ordered) };
-    let (door, observer) = nodes.toi_door().await?;
-    let Some(table) = door.truncated_by(observer, request).await? else { return Ok(ordered) };
+    let (speller, observer) = nodes.speller().await?;
+    let Some(table) = speller.truncated_by(observer, request).await? else { return Ok(ordered) };
     let Some(filtering) = against_renaming(&nodes.connector, named, &table).await else { return Ok(ordered) };
-    let (door, observer) = nodes.toi_door().await?;
+    let (speller, observer) = nodes.speller().await?;
     match filtering {
-        Filtering::Seen(why) => door.as_written(observer, ordered, &why).await,
+        Filtering::Seen(why) => speller.as_written(observer, ordered, &why).await,
         // Most replicas have no filter, and a hang is worse than a stopped one. The plan has warned.
-        Filtering::Possible => Ok(door.as_written(observer, ordered.clone(), "").await.unwrap_or(ordered)),
+        Filtering::Possible => Ok(speller.as_written(observer, ordered.clone(), "").await.unwrap_or(ordered)),
     }
 }
 
 /// The part of a DROP or TRUNCATE TABLE that runs in TOI, after which [`drop_on_each_node`] must follow. `None` if the
 /// tables or the account do not allow that.
 pub(crate) async fn rename_away(nodes: &mut Nodes, request: Request<'_>) -> Result<Option<Ordered>, ClusterError> {
-    let (door, observer) = nodes.toi_door().await?;
-    let Some(ordered) = door.rename_away(observer, request).await? else { return Ok(None) };
-    for table in door.removed_by(observer, request).await? {
+    let (speller, observer) = nodes.speller().await?;
+    let Some(ordered) = speller.rename_away(observer, request).await? else { return Ok(None) };
+    for table in speller.removed_by(observer, request).await? {
         // A RENAME that failed on one node alone would cost the cluster that node.
         for node in nodes.others() {
             if !exists(nodes.observer(node).await?, &table).await? {
@@ -85,11 +85,11 @@ pub(crate) async fn drop_on_each_node(nodes: &mut Nodes, reserved: Option<Reserv
         nodes.may_await_drop = false;
         return Ok(());
     }
-    nodes.door.forget();
+    nodes.speller.forget();
     for table in found {
-        let (door, observer) = nodes.toi_door().await?;
+        let (speller, observer) = nodes.speller().await?;
         // A node has died in the middle of a DROP. A foreign key must go from all nodes at once.
-        if !table.table.starts_with(AWAITING_DROP) || door.graph(observer).await?.is_child(&table) {
+        if !table.table.starts_with(AWAITING_DROP) || speller.graph(observer).await?.is_child(&table) {
             let sql = format!("DROP TABLE IF EXISTS {}", table.quoted());
             Box::pin(nodes.send_in_toi_from(nodes.writer, &enter(&table), &sql)).await?;
             continue;

@@ -9,8 +9,8 @@ use super::unlisted;
 use crate::cluster::facts::table_graph;
 use crate::cluster::{ClusterError, Session};
 use crate::ddl::parse;
-use crate::engine::apply::door::local::{spare_instances, table_of};
 use crate::engine::apply::nodes::Nodes;
+use crate::engine::apply::sender::no_wait::{spare_instances, table_of};
 use crate::engine::apply::step::binlog::last_used;
 use crate::engine::apply::step::gtid::{Gtid, Reserved, position};
 use crate::engine::runtime::node_state::changes_or;
@@ -26,7 +26,7 @@ use crate::sql::{SessionSetup, TableName, quote_name};
 /// How long DDL that the stopped process has left running is waited for.
 const BRIEF_DDL: Duration = Duration::from_secs(3);
 
-pub(super) struct Paper<'n> {
+pub(super) struct RepairScript<'n> {
     pub(super) nodes: &'n mut Nodes,
     reserved: Option<Reserved>,
     /// The heading of the next statements.
@@ -48,7 +48,7 @@ struct Foreseen {
     last_gtid: Option<Gtid>,
 }
 
-impl<'n> Paper<'n> {
+impl<'n> RepairScript<'n> {
     pub(super) async fn new(nodes: &'n mut Nodes, reserved: Option<Reserved>) -> Result<Self, Halt> {
         // A node that is away would miss the statements for each node.
         nodes.view().await?;
@@ -77,7 +77,7 @@ impl<'n> Paper<'n> {
     }
 
     /// Takes what is written, and begins again from the present state.
-    pub(super) fn tear_off(&mut self, direction: Direction) -> Repair {
+    pub(super) fn take_repair(&mut self, direction: Direction) -> Repair {
         self.then = self.present.clone();
         Repair { direction, lines: std::mem::take(&mut self.lines) }
     }
@@ -99,7 +99,7 @@ impl<'n> Paper<'n> {
 
     /// The journal's database, quoted.
     pub(super) fn journal(&self) -> String {
-        quote_name(self.nodes.door.home())
+        quote_name(self.nodes.speller.home())
     }
 
     pub(super) fn in_journal(&mut self, sql: &str) {
@@ -177,7 +177,7 @@ impl<'n> Paper<'n> {
     }
 }
 
-impl Site for Paper<'_> {
+impl Site for RepairScript<'_> {
     type Gtid = Gtid;
 
     fn node_count(&self) -> usize {

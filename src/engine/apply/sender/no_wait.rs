@@ -44,7 +44,7 @@ pub(crate) fn on_node<'a>(
     gtid: Option<Gtid>,
 ) -> LocalBoxFuture<'a, Result<(), ClusterError>> {
     Box::pin(async move {
-        nodes.door.forget();
+        nodes.speller.forget();
         Box::pin(nodes.begin_step()).await?;
         Box::pin(send(nodes, node, LocalDdl { before, sql, gtid, needs_lease: true }, nodes.patience)).await
     })

@@ -14,8 +14,8 @@ use super::in_use::{DOUBT, InUse, Table, is, remove_free};
 use crate::cluster::facts::{signs_of_locks, signs_query};
 use crate::cluster::{ClusterError, Rows, Session};
 use crate::engine::apply::context::Context;
-use crate::engine::apply::door::toi::Request;
 use crate::engine::apply::nodes::Nodes;
+use crate::engine::apply::sender::speller::Request;
 use crate::engine::runtime::fingerprint::{Objects, objects};
 use crate::engine::runtime::node_state::changes_or;
 use crate::engine::runtime::process_list::{EXECUTING, RunningStatement};
@@ -193,14 +193,14 @@ async fn looks(nodes: &mut Nodes, objects: &Objects) -> Result<Vec<Blocking>, Cl
 
 /// The objects of these statements, with the connected tables that they lock in TOI.
 pub(crate) async fn locked_by(nodes: &mut Nodes, statements: &[&PlannedStatement]) -> Result<Objects, ClusterError> {
-    let (door, observer) = nodes.toi_door().await?;
+    let (speller, observer) = nodes.speller().await?;
     let mut connected = BTreeSet::new();
     for statement in statements {
         let (source, kind) = (&statement.source, statement.effect.kind);
         if statement.method() == Method::ShadowTable {
-            connected.extend(ShadowTable::connected(statement.shadow_tables(), door.graph(observer).await?));
+            connected.extend(ShadowTable::connected(statement.shadow_tables(), speller.graph(observer).await?));
         } else if statement.method() != Method::Rsu && locks_table(kind) && !kind.is_of_trigger() {
-            connected.extend(door.connected(observer, Request::of_migration(&source.sql, source)).await?);
+            connected.extend(speller.connected(observer, Request::of_migration(&source.sql, source)).await?);
         }
     }
     let mut objects = objects(statements);

@@ -7,7 +7,7 @@ use futures_util::future::try_join_all;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
-use super::relay::{Gate, QueuedRelay, Relay};
+use super::relay::{Latch, QueuedRelay, Relay};
 use crate::cluster::{ClusterError, Connector, Node, Session};
 use crate::engine::runtime::node_state::changes_or;
 use crate::join::join_all;
@@ -33,10 +33,10 @@ const IN_ISOLATION: &str = "Waiting to execute in isolation";
 /// Each takes a connection.
 const MOST_RELAYS: usize = 16;
 
-pub(super) struct Hold {
-    /// Reads the process list, and keeps the gate shut.
+pub(super) struct NodeLocks {
+    /// Reads the process list, and keeps the latch shut.
     watcher: Session,
-    gate: Gate,
+    latch: Latch,
     /// Keeps all clients off the tables that the statement locks, and off those that the server locks with them.
     write: Option<Locker>,
     /// The quoted tables of that session whose cached instances must go.
@@ -84,7 +84,7 @@ struct Look {
     waiting: Vec<u32>,
 }
 
-impl Hold {
+impl NodeLocks {
     pub(super) async fn open(
         connector: &Connector,
         node: &Node,
@@ -96,16 +96,16 @@ impl Hold {
             footprint;
         let seconds = max_stall.as_secs().clamp(LOCK_SECONDS.0, LOCK_SECONDS.1);
         let arrival = (max_stall / 2).clamp(ARRIVAL.0, ARRIVAL.1);
-        let gate = Gate::new(home, seconds);
+        let latch = Latch::new(home, seconds);
         let locker = async |tables: Vec<&TableName>, mode: &str| -> Result<_, ClusterError> {
             if tables.is_empty() {
                 return Ok(None);
             }
             let list = Vec::from_iter(tables.iter().map(|table| format!("{} {mode}", table.quoted()))).join(", ");
-            let lock = gate.lock_now(&list);
+            let lock = latch.lock_now(&list);
             Ok(Some(Locker { session: connector.observer(node).await?, lock, has_tried: false }))
         };
-        let relay = |table| Relay::open(connector, node, table, &gate);
+        let relay = |table| Relay::open(connector, node, table, &latch);
         let (mut watcher, write, read, distant, relays, second_relays) = tokio::try_join!(
             connector.observer(node),
             locker(exclusive.iter().chain(dependent).chain(opened).collect(), "WRITE"),
@@ -120,7 +120,7 @@ impl Hold {
                 let needed = if *upgrades { 0 } else { exclusive.len() };
                 return Ok(Self {
                     watcher,
-                    gate,
+                    latch,
                     write,
                     stale: stale_triggers.iter().map(TableName::quoted).collect(),
                     read,
@@ -181,7 +181,7 @@ impl Hold {
     }
 
     /// Gives way to the statement, and frees the tables when it has ended here. `answered` is when its own node answered.
-    pub(super) async fn escort(mut self, answered: watch::Receiver<Option<Instant>>) {
+    pub(super) async fn hold_during_statement(mut self, answered: watch::Receiver<Option<Instant>>) {
         if let Err(error) = self.give_way(&answered).await {
             tracing::info!("The quiet moment has ended early: {error}");
         }
@@ -192,7 +192,7 @@ impl Hold {
         let (began, mut is_handed_over, mut was_seen) = (Instant::now(), false, false);
         let (mut waits_since, mut unclear_since) = (None, None::<Instant>);
         if !self.relays.is_empty() {
-            self.watcher.query_all(&self.gate.shut()).await?;
+            self.watcher.query_all(&self.latch.shut()).await?;
         }
         while began.elapsed() < if self.write.is_some() { self.arrival } else { Duration::from_secs(self.seconds) } {
             let (answered, asked) = (*answered.borrow(), Instant::now());

@@ -1,4 +1,4 @@
-//! The door for DDL in TOI. Only it can make an [`Ordered`] statement, and the senders take nothing else.
+//! Chooses the safe spelling of DDL in TOI. Only this can make an [`Ordered`] statement, and no session takes another.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -127,7 +127,7 @@ impl From<ClusterError> for NotDone {
 }
 
 /// Orders statements against write sets. Its methods take a monitoring session with the node that gets them.
-pub(crate) struct ToiDoor {
+pub(crate) struct Speller {
     graph: Option<(TableGraph, Instant)>,
     /// The journal's database, in which the account may make a temporary table.
     home: String,
@@ -135,7 +135,7 @@ pub(crate) struct ToiDoor {
     pub(crate) accepts_hang: bool,
 }
 
-impl ToiDoor {
+impl Speller {
     pub(crate) fn new(home: &str) -> Self {
         Self { graph: None, home: home.to_owned(), accepts_hang: false }
     }
@@ -274,7 +274,7 @@ impl ToiDoor {
         }
     }
 
-    /// Has the graph read again, after the schema was changed in another way than through this door.
+    /// Has the graph read again, after the schema was changed in another way than by a statement that it has followed.
     pub(crate) fn forget(&mut self) {
         self.graph = None;
     }

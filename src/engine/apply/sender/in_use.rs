@@ -56,7 +56,7 @@ impl InUse {
 
 /// Removes the tables that are free for a moment, which proves that no older transaction holds them. The caller must
 /// close the session at once, also after an error.
-pub(super) async fn remove_free(session: &mut Session, tables: &mut Vec<TableName>) -> Result<(), ClusterError> {
+pub(crate) async fn remove_free(session: &mut Session, tables: &mut Vec<TableName>) -> Result<(), ClusterError> {
     // The server raises the last two only once it has the lock: under `read_only`, and for a sequence (10.11.19).
     const FREE: [u16; 4] = [
         server_error::NO_SUCH_TABLE,

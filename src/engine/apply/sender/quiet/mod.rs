@@ -5,8 +5,9 @@
 //! and which the server ends by itself. So whatever goes wrong here costs errors 1213, as without it, and never a hang.
 
 pub(crate) mod clients;
-mod hold;
+mod node_locks;
 mod relay;
+mod search;
 
 use std::time::Duration;
 
@@ -14,7 +15,7 @@ use futures_util::future::try_join_all;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
-use self::hold::Hold;
+use self::node_locks::NodeLocks;
 use crate::cluster::{ClusterError, Connector, Node};
 use crate::join::join_all;
 use crate::ordering::Footprint;
@@ -26,7 +27,7 @@ const LEVEL_WITHIN: Duration = Duration::from_millis(30);
 
 /// The sessions that keep clients off a statement's tables, on each node that has clients. The default has none.
 #[derive(Default)]
-pub(crate) struct Moment(Vec<Hold>);
+pub(crate) struct Moment(Vec<NodeLocks>);
 
 impl Moment {
     /// Logs in, and locks nothing yet. `home` is the journal's database.
@@ -37,7 +38,9 @@ impl Moment {
         home: &str,
         max_stall: Duration,
     ) -> Result<Self, ClusterError> {
-        try_join_all(nodes.iter().map(|node| Hold::open(connector, node, footprint, home, max_stall))).await.map(Self)
+        try_join_all(nodes.iter().map(|node| NodeLocks::open(connector, node, footprint, home, max_stall)))
+            .await
+            .map(Self)
     }
 
     /// Tries to lock the tables on all these nodes at once. False if that has not succeeded by the `deadline`.
@@ -46,14 +49,14 @@ impl Moment {
     pub(crate) async fn seize(&mut self, deadline: Instant, distant_until: Instant) -> Result<bool, ClusterError> {
         loop {
             if Instant::now() > distant_until {
-                join_all(self.0.iter_mut().map(Hold::give_up_distant)).await;
+                join_all(self.0.iter_mut().map(NodeLocks::give_up_distant)).await;
             }
-            let locked = try_join_all(self.0.iter_mut().map(Hold::try_lock)).await?;
+            let locked = try_join_all(self.0.iter_mut().map(NodeLocks::try_lock)).await?;
             if !locked.contains(&false) && self.are_level().await? {
-                try_join_all(self.0.iter_mut().map(Hold::flush_stale)).await?;
+                try_join_all(self.0.iter_mut().map(NodeLocks::flush_stale)).await?;
                 return Ok(true);
             }
-            try_join_all(self.0.iter_mut().map(Hold::unlock)).await?;
+            try_join_all(self.0.iter_mut().map(NodeLocks::unlock)).await?;
             if Instant::now() > deadline {
                 return Ok(false);
             }
@@ -66,14 +69,14 @@ impl Moment {
         if self.0.len() < 2 {
             return Ok(true);
         }
-        let mut reached = try_join_all(self.0.iter_mut().map(Hold::last_committed)).await?;
+        let mut reached = try_join_all(self.0.iter_mut().map(NodeLocks::last_committed)).await?;
         let (highest, deadline) = (reached.iter().copied().max(), Instant::now() + LEVEL_WITHIN);
         while reached.iter().copied().min() < highest {
             if Instant::now() > deadline {
                 return Ok(false);
             }
             sleep(PAUSE).await;
-            reached = try_join_all(self.0.iter_mut().map(Hold::last_committed)).await?;
+            reached = try_join_all(self.0.iter_mut().map(NodeLocks::last_committed)).await?;
         }
         Ok(true)
     }
@@ -86,10 +89,11 @@ impl Moment {
             answer.send_replace(Some(Instant::now()));
             outcome
         };
-        tokio::join!(statement, join_all(self.0.into_iter().map(|hold| hold.escort(answered.clone())))).0
+        tokio::join!(statement, join_all(self.0.into_iter().map(|locks| locks.hold_during_statement(answered.clone()))))
+            .0
     }
 
     pub(crate) async fn close(self) {
-        join_all(self.0.into_iter().map(Hold::close)).await;
+        join_all(self.0.into_iter().map(NodeLocks::close)).await;
     }
 }

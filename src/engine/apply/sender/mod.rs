@@ -5,8 +5,11 @@
 //! `barrier`, which keeps out the nodes that have missed it.
 
 pub(crate) mod barrier;
+pub(crate) mod blockers;
 pub(crate) mod busy_table;
 pub(crate) mod discard;
-pub(crate) mod local;
+pub(crate) mod in_use;
+pub(crate) mod no_wait;
+pub(crate) mod purge_pause;
 pub(crate) mod quiet;
-pub(crate) mod toi;
+pub(crate) mod speller;

@@ -3,7 +3,7 @@
 //! That one can only release all at once, and the waiting clients would then enter beside the statement. But the server
 //! lets no client pass a waiting LOCK TABLES .. WRITE, while DDL does pass it.
 //!
-//! A relay's LOCK TABLES never succeeds. With its table locked it waits for the [`Gate`], and then fails on a table that
+//! A relay's LOCK TABLES never succeeds. With its table locked it waits for the [`Latch`], and then fails on a table that
 //! does not exist. So it never gets to lock what triggers and foreign keys use, which could deadlock.
 
 use std::time::Duration;
@@ -18,14 +18,14 @@ use crate::sql::{TableName, quote_name};
 const KILLS: (usize, Duration) = (50, Duration::from_millis(10));
 
 /// A table of the journal that no run writes. Relays keep their tables for as long as a session has this one locked.
-pub(super) struct Gate {
+pub(super) struct Latch {
     /// The journal's database, quoted.
     home: String,
     /// The server ends each lock and each wait after this time.
     seconds: u64,
 }
 
-impl Gate {
+impl Latch {
     pub(super) fn new(home: &str, seconds: u64) -> Self {
         Self { home: quote_name(home), seconds }
     }
@@ -63,13 +63,13 @@ impl Relay {
         connector: &Connector,
         node: &Node,
         table: &TableName,
-        gate: &Gate,
+        latch: &Latch,
     ) -> Result<Self, ClusterError> {
-        Ok(Self { session: connector.observer(node).await?, lock: gate.hold(table) })
+        Ok(Self { session: connector.observer(node).await?, lock: latch.hold(table) })
     }
 
     /// Queues behind the session `holder`, unless that has ended or is about to. To wait for a table that is in use could
-    /// deadlock with an applier (`door::local`).
+    /// deadlock with an applier (`sender::no_wait`).
     pub(super) fn queue_behind(self, holder: u32) -> QueuedRelay {
         let Self { mut session, lock } = self;
         let sql = format!(
