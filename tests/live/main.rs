@@ -9,6 +9,11 @@
 // A test says what it expects by panicking; and a test program has no outside to hide from.
 #![allow(unreachable_pub, clippy::unwrap_used, clippy::expect_used, clippy::print_stderr)]
 
+/// Replaces the standard macro in all tests, because libtest-mimic captures no output.
+macro_rules! eprintln {
+    ($($text:tt)*) => { crate::support::capture::print(&format!($($text)*)) };
+}
+
 mod alike;
 mod apply;
 mod arbitrator;
@@ -176,6 +181,9 @@ const SIDE_BY_SIDE: usize = 4;
 fn main() {
     let mut arguments = Arguments::from_args();
     arguments.test_threads.get_or_insert(SIDE_BY_SIDE);
+    if !arguments.nocapture {
+        support::capture::enable();
+    }
     let mut tests = areas();
     tiers::assert_lists_are_current(&tests);
     let tier = Tier::chosen().or(arguments.filter.is_none().then_some(Tier::Quick));

@@ -1,5 +1,6 @@
 //! What the areas' tests share: the cluster, a runtime, and the program under test.
 
+pub mod capture;
 pub mod error_logs;
 pub mod incidents;
 pub mod order;

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use libtest_mimic::{Completion, Failed, Trial};
 
-use super::{incidents, pool};
+use super::{capture, incidents, pool};
 
 /// A cluster that hangs must not hold up the tests after it.
 const LONGEST: Duration = Duration::from_secs(20 * 60);
@@ -70,7 +70,13 @@ where
     };
     // A panic names its thread, and so its test.
     let thread = std::thread::Builder::new().name(name.to_owned()).stack_size(STACK_BYTES);
-    Trial::ignorable_test(name, move || thread.spawn(run)?.join().unwrap_or_else(|panic| resume_unwind(panic)))
+    let test = name.to_owned();
+    Trial::ignorable_test(name, move || {
+        capture::begin(&test);
+        let ended = thread.spawn(run)?.join();
+        capture::end(&test, matches!(ended, Ok(Ok(_))));
+        ended.unwrap_or_else(|panic| resume_unwind(panic))
+    })
 }
 
 /// Runs a future to its end on a runtime of its own.
