@@ -1,6 +1,6 @@
 //! MODIFY and CHANGE that leave out what the column has today.
 
-use crate::ddl::ast::{ColumnDef, Ident, ObjectName, Operation};
+use crate::ddl::ast::{ColumnDef, Ident, Kind, ObjectName, Operation};
 use crate::ddl::model::{Column, ColumnDefault, same_name};
 use crate::lint::{Group, NameChange, ParsedFile, Problem, Rule, Severity, Sink, Unit};
 
@@ -58,7 +58,9 @@ fn redefined<'u>(
     let mut lost = lost(before, after, written);
     // Only one row can have the default of a column that is the primary key.
     let key = unit.before.as_ref()?.primary_key().map(|key| key.parts.as_slice());
-    if matches!((key, &before.default), (Some([part]), ColumnDefault::Literal(_)) if part.column == before.id) {
+    if matches!((key, &before.default), (Some([part]), ColumnDefault::Literal(_)) if part.column == before.id)
+        || gets_default_back(file, unit, table, &after.name)
+    {
         lost.retain(|lost| *lost != DEFAULT);
     }
     let matters = !lost.is_empty() && !meant && !is_dropped_later(file, unit, table, &written.name);
@@ -99,6 +101,22 @@ fn cheap_with_not_null(unit: &Unit<'_>, columns: &[Redefined<'_>]) -> Option<Str
     unit.instant(&sql)
 }
 
+/// Whether one of the ALTER TABLE statements that follow at once gives the column a default again.
+fn gets_default_back(file: &ParsedFile<'_>, unit: &Unit<'_>, table: &ObjectName, column: &str) -> bool {
+    /// Keeps the time linear in the file.
+    const LOOKAHEAD: usize = 40;
+    let next = file.units[unit.moment.statement + 1..].iter().take(LOOKAHEAD).filter(|it| it.ast.kind != Kind::Use);
+    let mut alters = next.take_while(|it| it.direction == unit.direction).map_while(|it| Some((it, it.alter()?)));
+    alters.any(|(other, alter)| {
+        let had = [&other.before, &other.after].map(|table| table.as_ref()?.column(column).map(has_default));
+        had == [Some(false), Some(true)] && other.quoted(&alter.table) == unit.quoted(table)
+    })
+}
+
+fn has_default(column: &Column) -> bool {
+    !matches!(column.default, ColumnDefault::None | ColumnDefault::Null)
+}
+
 /// RENAME and CHANGE take the name away as well, but not the column.
 fn is_dropped_later(file: &ParsedFile<'_>, unit: &Unit<'_>, table: &ObjectName, column: &Ident) -> bool {
     let drops = |operation: &Operation| matches!(operation, Operation::DropColumn { name, .. } if same_name(&name.value, &column.value));
@@ -115,7 +133,6 @@ const NOT_NULL: &str = "NOT NULL";
 
 /// What the new definition does not mention, and the column has no more.
 fn lost(before: &Column, after: &Column, written: &ColumnDef) -> Vec<&'static str> {
-    let has_default = |column: &Column| !matches!(column.default, ColumnDefault::None | ColumnDefault::Null);
     let defaults_to_null = written.default.is_some() && after.default == ColumnDefault::Null;
     let all = [
         (AUTO_INCREMENT, before.auto_increment && !after.auto_increment),
@@ -144,6 +161,12 @@ mod tests {
             ("MODIFY d DATETIME", Some("ON UPDATE: changed rows keep their old time")),
             ("MODIFY b BIGINT; ALTER TABLE t CHANGE b e BIGINT", Some("NOT NULL: from then on it may be NULL")),
             ("MODIFY b BIGINT; ALTER TABLE t DROP COLUMN b", None),
+            ("MODIFY a BIGINT NOT NULL; ALTER TABLE t ALTER a SET DEFAULT 5", None),
+            ("MODIFY a BIGINT; ALTER TABLE t ALTER a SET DEFAULT 5", Some("NOT NULL: from then on it may be NULL")),
+            (
+                "MODIFY a BIGINT NOT NULL; ALTER TABLE t ALTER b SET DEFAULT 5",
+                Some("its DEFAULT: INSERTs that rely on it fail"),
+            ),
             ("MODIFY b BIGINT NULL", None),
             ("MODIFY b BIGINT DEFAULT NULL", None),
             ("MODIFY b INT", None),
