@@ -363,6 +363,18 @@ fn there_is_one_package() {
     assert!(manifests.is_empty(), "{manifests:?}");
 }
 
+/// The project is built on these. Code of our own replaces none of them.
+#[test]
+fn the_seven_base_packages_are_in_use() {
+    let manifest: toml::Table = include_str!("../Cargo.toml").parse().unwrap();
+    let files = Vec::from_iter([CORE, EDGES, TOP].concat().into_iter().flat_map(code));
+    for package in ["clap", "comfy-table", "mysql_async", "serde", "sqlparser", "tokio", "tracing"] {
+        assert!(manifest["dependencies"].get(package).is_some(), "Cargo.toml lacks {package}");
+        let path = format!("{}::", package.replace('-', "_"));
+        assert!(files.iter().any(|(_, text)| text.contains(&path)), "nothing uses {package}");
+    }
+}
+
 #[test]
 fn exceptions_are_in_use() {
     for (file, what, why) in EXCEPTIONS {

@@ -51,3 +51,14 @@ fn the_question_for_a_password_stays() {
     terminal.answer("Password for ada:", "secret");
     assert!(!terminal.end(4).contains("secret"));
 }
+
+#[test]
+fn the_version_names_the_commit_of_a_checkout() {
+    let said = crate::deadline::command(env!("CARGO_BIN_EXE_schema")).arg("--version").output().unwrap().stdout;
+    let said = String::from_utf8(said).unwrap();
+    let git = crate::deadline::command("git").args(["--git-dir=.git", "rev-parse", "HEAD"]).output();
+    let commit = r"( \([0-9a-f]{8,}(, modified)?\))";
+    let optional = if git.is_ok_and(|git| git.status.success()) { "" } else { "?" };
+    let version = regex::Regex::new(&format!("^schema {}{commit}{optional}\n$", env!("CARGO_PKG_VERSION"))).unwrap();
+    assert!(version.is_match(&said), "{said}");
+}

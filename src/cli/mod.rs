@@ -44,7 +44,7 @@ use terminal::output;
 
 /// Changes the schema of a MariaDB Galera cluster without stopping it.
 #[derive(Debug, Parser)]
-#[command(name = "schema", version, max_term_width = 100, propagate_version = true)]
+#[command(name = "schema", version = env!("SCHEMA_VERSION"), max_term_width = 100, propagate_version = true)]
 struct Cli {
     #[command(flatten)]
     global: Global,

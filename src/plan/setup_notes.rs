@@ -1,6 +1,6 @@
 //! Warnings about the account and the servers, which every plan on a cluster repeats.
 //!
-//! A plan gives each one line. `plan -v` and `status` print the whole text.
+//! A plan gives each one line. `plan -v` and `status -v` print the whole text.
 
 use super::Level;
 use super::accounts::is_read_only;
@@ -11,6 +11,10 @@ pub(crate) const NAME_ACCOUNT: &str =
     "Name it in schema.toml (change_defaults_file). `schema init --create-accounts` makes it.";
 pub(crate) const REHEARSE_BY_DRY_RUN: &str =
     "The rules alone say what the server will do. `schema apply --dry-run` asks it, with the account that changes.";
+
+/// What a run that has changed each node by itself means for all other copies of the data.
+pub(crate) const ONLY_BY_SST: &str = "A node that is away during this run, or is restored from an older backup, can \
+    join only by a full state transfer (SST).";
 
 /// The notes for `status`. `scratch` is a name that a scratch database could have.
 pub(crate) fn setup_notes(nodes: &[NodeObservation], has_change_account: bool, scratch: String) -> Vec<String> {

@@ -31,3 +31,4 @@ pub(crate) use plan_markdown::markdown;
 pub use printable::{json, page};
 pub(crate) use printable::{one_line, printable};
 pub use style::Style;
+pub(crate) use style::count;

@@ -11,11 +11,16 @@ use super::{Style, files, one_line, printable, warnings};
 use crate::ddl;
 use crate::groups::grouped;
 use crate::migration::{Evidence, Framework};
+use crate::ordering::SMALL_FILE_BYTES;
 use crate::plan::check::{Finding, Verdict};
+use crate::plan::setup_notes::ONLY_BY_SST;
 use crate::plan::{Costs, DATA_LOSS, Destroyed, LOCK_RELEASED, Method, Pass, Plan, PlannedStatement, Revert};
-use crate::reason_code::ReasonCode;
+use crate::reason_code::{ReasonCode, UNTESTED_VERSION};
 use crate::sql::{Dialect, ServerVersion};
-use crate::text::seconds;
+use crate::text::{first_few, seconds};
+
+/// A longer table leaves out routine statements, after the first few.
+const MOST_ROWS: usize = 25;
 
 /// How much a page says.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,8 +39,14 @@ pub fn human(plan: &Plan, findings: &[Finding], detail: Detail, style: Style) ->
     }
     let folded = files::fold_tenants(plan);
     let mut overview = Grid::new(HEADINGS).with_long_names(2);
-    rows(&folded, detail).into_iter().for_each(|row| overview.add_row(row));
-    let _ = writeln!(page, "\n{}", overview.render(style));
+    let (listed, left_out) = listed(&folded, detail);
+    listed.into_iter().flat_map(|steps| rows_of(&folded, steps, detail)).for_each(|row| overview.add_row(row));
+    let _ = write!(page, "\n{}", overview.render(style));
+    if left_out > 0 {
+        let what = if plan.refused().next().is_some() { "more statement" } else { "more quick statement" };
+        let _ = writeln!(page, " ... and {}.", count(left_out, what));
+    }
+    page.push('\n');
     page += &details(plan, &folded, findings, detail, style);
     if detail == Detail::Brief {
         page.push_str("More about each statement: add `-v`.\n");
@@ -64,23 +75,58 @@ fn as_written(plan: &Plan) -> impl Iterator<Item = &[PlannedStatement]> {
     })
 }
 
-/// The rows of the table. The steps that serve one statement stand under it.
+/// The statements that the table lists, and how many it leaves out.
+fn listed(plan: &Plan, detail: Detail) -> (Vec<&[PlannedStatement]>, usize) {
+    let mut listed = Vec::from_iter(as_written(plan));
+    let all = listed.len();
+    if detail == Detail::Brief && all > MOST_ROWS {
+        let mut alike = Alike::default();
+        listed.retain(|steps| !steps.iter().all(is_routine) || alike.admits(vec![how(&steps[0])]));
+    }
+    let left_out = all - listed.len();
+    (listed, left_out)
+}
+
+fn is_routine(statement: &PlannedStatement) -> bool {
+    let is_quick = !statement.touches_cluster() || statement.estimate.total_seconds.is_some_and(|total| total < 1.0);
+    match statement.method() {
+        Method::Refuse => true,
+        Method::Toi | Method::Rows => is_quick && statement.destroys.is_empty(),
+        _ => false,
+    }
+}
+
+/// Counts entries by their kind, so that a screen shows only the first few of each.
+#[derive(Default)]
+struct Alike<'p>(HashMap<Vec<&'p str>, usize>);
+
+impl<'p> Alike<'p> {
+    fn admits(&mut self, kind: Vec<&'p str>) -> bool {
+        *self.0.entry(kind).and_modify(|seen| *seen += 1).or_insert(1) <= warnings::MOST_ALIKE
+    }
+}
+
+/// All rows of the table.
 pub(super) fn rows(plan: &Plan, detail: Detail) -> Vec<[String; 7]> {
-    let mut rows = Vec::new();
-    for steps in as_written(plan) {
-        let written = steps[0].source.written.as_ref().filter(|_| steps.len() > 1);
-        if let Some(sql) = written {
-            let tree = ddl::parse(sql, plan.dialect());
-            let clauses = tree.clause_summaries(sql);
-            let mut head = <[String; 7]>::default();
-            head[1] = summary(tree.kind, &Vec::from_iter(clauses.iter().map(|clause| clause.op.as_str())));
-            head[2] = one_line(steps[0].effect.object.as_deref().unwrap_or_default()).into_owned();
-            rows.push(head);
-        }
-        for mut row in steps.iter().map(|step| row(step, detail)) {
-            row[1].insert_str(0, if written.is_some() { "- " } else { "" });
-            rows.push(row);
-        }
+    as_written(plan).flat_map(|steps| rows_of(plan, steps, detail)).collect()
+}
+
+/// The rows of one statement. The steps that serve it stand under it.
+fn rows_of(plan: &Plan, steps: &[PlannedStatement], detail: Detail) -> Vec<[String; 7]> {
+    let mut rows = Vec::from_iter(steps.iter().map(|step| row(step, detail)));
+    let Some(sql) = &steps[0].source.written else { return rows };
+    let tree = ddl::parse(sql, plan.dialect());
+    let clauses = tree.clause_summaries(sql);
+    let written = summary(tree.kind, &Vec::from_iter(clauses.iter().map(|clause| clause.op.as_str())));
+    for (row, _) in rows.iter_mut().zip(steps).filter(|(_, step)| !step.keeps.is_empty() && step.destroys.is_empty()) {
+        row[1] = format!("{written} (kept)");
+    }
+    if steps.len() > 1 {
+        rows.iter_mut().for_each(|row| row[1].insert_str(0, "- "));
+        let mut head = <[String; 7]>::default();
+        head[1] = written;
+        head[2] = one_line(steps[0].effect.object.as_deref().unwrap_or_default()).into_owned();
+        rows.insert(0, head);
     }
     rows
 }
@@ -99,27 +145,40 @@ fn row(statement: &PlannedStatement, detail: Detail) -> [String; 7] {
 
 /// What stands below the table. `folded` is the plan with one statement for tenants that are alike.
 pub(super) fn details(plan: &Plan, folded: &Plan, findings: &[Finding], detail: Detail, style: Style) -> String {
-    let (mut page, mut said) = (String::new(), HashMap::new());
-    for statement in &folded.statements {
-        match detail {
-            Detail::Full => explained(&mut page, statement, style),
-            Detail::Brief => to_decide(&mut page, statement, &mut said, style),
-        }
+    let mut page = String::new();
+    match detail {
+        Detail::Full => folded.statements.iter().for_each(|statement| explained(&mut page, statement, style)),
+        Detail::Brief => all_to_decide(&mut page, folded, style),
     }
     checks(&mut page, findings, detail, style);
-    harms(&mut page, folded, style);
-    end(&mut page, plan, detail);
+    // These come last, so that they are still on the screen when a long plan ends in its question.
+    for harm in warnings::folded(&harms(folded), detail == Detail::Full) {
+        let _ = writeln!(page, "{}", self::findings([&harm], style));
+    }
+    end(&mut page, plan, findings, detail);
     page
 }
 
-/// These come last, so that they are still on the screen when a long plan ends in its question.
-fn harms(page: &mut String, plan: &Plan, style: Style) {
+/// What harms the application, each once, with the statements that do it.
+fn harms(plan: &Plan) -> Vec<Finding> {
+    let (mut distinct, mut indexes) = (Vec::new(), HashMap::<&str, Vec<usize>>::new());
     for statement in &plan.statements {
         for harm in warnings::harms(statement) {
-            let text = format!("Statement {}: {}", statement.index, harm.text);
-            let _ = writeln!(page, "{}", findings([&Finding::new(&harm.code, Verdict::Warned, text, "")], style));
+            let known = indexes.entry(&harm.text).or_default();
+            if known.is_empty() {
+                distinct.push(harm);
+            }
+            known.push(statement.index);
         }
     }
+    let text = |harm: &ddl::Reason| format!("{}: {}", numbered("Statement", &indexes[harm.text.as_str()]), harm.text);
+    distinct.into_iter().map(|harm| Finding::new(&harm.code, Verdict::Warned, text(harm), "")).collect()
+}
+
+/// "statement 1", "statements 1, 3".
+fn numbered(what: &str, indexes: &[usize]) -> String {
+    let numbers = first_few(&Vec::from_iter(indexes.iter().map(ToString::to_string)));
+    format!("{what}{} {numbers}", if indexes.len() == 1 { "" } else { "s" })
 }
 
 /// The reasons that hold for a statement's method. The lock that its ALTER TABLE would take is not taken by a copy.
@@ -189,7 +248,11 @@ fn verdict(plan: &Plan, findings: &[Finding], style: Style) -> String {
         [] if findings.iter().any(|finding| finding.verdict >= Verdict::Failed) => {
             style.bad("The cluster is not ready. Nothing can run now.")
         }
-        [] => format!("{} {}", style.good(&format!("Can run: {}.", count(all, "statement"))), totals(plan)),
+        [] => {
+            let steps = plan.statements.len();
+            let steps = if steps > all { format!(", sent as {steps}") } else { String::new() };
+            format!("{} {}", style.good(&format!("Can run: {}{steps}.", count(all, "statement"))), totals(plan))
+        }
         [_] if all == 1 => style.bad("Refused: nothing will run."),
         [one] => style.bad(&one_line(&format!(
             "Refused: nothing will run, because of the statement at {}:{}.",
@@ -198,7 +261,7 @@ fn verdict(plan: &Plan, findings: &[Finding], style: Style) -> String {
         many => style.bad(&format!("Refused: nothing will run, because of {} of {all} statements.", many.len())),
     };
     let _ = writeln!(page, "{line}");
-    let harms = files::fold_tenants(plan).statements.iter().flat_map(warnings::harms).count();
+    let harms = harms(&files::fold_tenants(plan)).len();
     if harms > 0 {
         let text = format!("It can harm the application: see {} below.", count(harms, "warning"));
         let _ = writeln!(page, "{}", style.warn(&text));
@@ -305,34 +368,73 @@ fn time(value: Option<f64>) -> String {
 }
 
 /// The statement as the head of what is said about it.
-fn head(page: &mut String, statement: &PlannedStatement, style: Style) {
+fn head(page: &mut String, statement: &PlannedStatement, detail: Detail, style: Style) {
     let tenant = statement.source.tenant.as_ref().map_or(String::new(), |tenant| format!(" in {tenant}"));
     let place = one_line(&format!("{}:{}{tenant}", statement.source.file, statement.source.line)).into_owned();
     let name = match statement.method() {
         Method::Refuse => style.bad("REFUSE"),
         _ => style.good(how(statement)),
     };
+    // The SQL that keeps a dropped object says less to a reader than the DROP.
+    let shows_drop = detail == Detail::Brief && !statement.keeps.is_empty();
+    let sql = statement.source.written.as_ref().filter(|_| shows_drop).unwrap_or(&statement.source.sql);
     // A line of a dump may be megabytes.
-    let first_line: String = statement.source.sql.lines().next().unwrap_or_default().chars().take(1_000).collect();
-    let more = if first_line.len() < statement.source.sql.trim_end().len() { " ..." } else { "" };
+    let first_line: String = sql.lines().next().unwrap_or_default().chars().take(1_000).collect();
+    let more = if first_line.len() < sql.trim_end().len() { " ..." } else { "" };
     let first_line = printable(&first_line);
     let _ = writeln!(page, "{}. {name}  {first_line}{more}  {}", statement.index, style.dim(&place));
-    if let Some(written) = &statement.source.written {
+    if shows_drop {
+        for kept in &statement.keeps {
+            let text = format!("{} is only renamed. `schema restore` brings it back until {}.", kept.name, kept.until);
+            item(page, style, "kept", "", &text);
+        }
+    } else if let Some(written) = &statement.source.written {
         item(page, style, "written", "", &one_line(written));
     }
 }
 
-/// Only where there is something to decide: a refusal, a loss, what has to hold while a roll lasts, work for nothing. `said`
-/// are the reasons above, by their text: each is explained once.
+/// Only where there is something to decide: a refusal, a loss, what has to hold while a roll lasts, work for nothing.
+fn all_to_decide(page: &mut String, plan: &Plan, style: Style) {
+    let (mut said, mut alike, mut left_out) = (HashMap::new(), Alike::default(), Vec::new());
+    for statement in &plan.statements {
+        let notes = needless(statement).into_iter().chain(warnings::noticed(statement));
+        let mut codes = Vec::from_iter(notes.map(|note| note.code.as_str()));
+        let must_be_read = !statement.conditions.is_empty() || codes.iter().any(|code| warnings::is_loss(code));
+        if statement.method() == Method::Refuse {
+            codes.extend(statement.decided_by.iter().map(String::as_str).chain([how(statement)]));
+        }
+        // The verdict has named each of these losses.
+        codes.extend(statement.destroys.first().map(|_| DATA_LOSS));
+        if !must_be_read && codes.is_empty() && statement.source.written.is_none() {
+            continue;
+        }
+        if must_be_read || alike.admits(codes) {
+            to_decide(page, statement, &mut said, style);
+        } else {
+            left_out.push(statement.index);
+        }
+    }
+    if !left_out.is_empty() {
+        let _ = writeln!(page, "Similar notes are left out for {}.\n", numbered("statement", &left_out));
+    }
+}
+
+fn needless(statement: &PlannedStatement) -> Option<&ddl::Reason> {
+    statement.reasons.iter().find(|reason| reason.is(ReasonCode::FormatAsBefore))
+}
+
+/// `said` are the reasons above, by their text: each is explained once.
 fn to_decide<'p>(page: &mut String, statement: &'p PlannedStatement, said: &mut HashMap<&'p str, usize>, style: Style) {
     let refused = statement.method() == Method::Refuse;
-    let needless = statement.reasons.iter().find(|reason| reason.is(ReasonCode::FormatAsBefore));
-    let notes: Vec<&ddl::Reason> = warnings::noticed(statement).collect();
-    let is_plain = statement.conditions.is_empty() && needless.is_none() && notes.is_empty();
-    if !refused && statement.destroys.is_empty() && is_plain && statement.source.written.is_none() {
-        return;
-    }
-    head(page, statement, style);
+    let mut once = |page: &mut String, label, reason: &'p ddl::Reason| match said.entry(&reason.text) {
+        Entry::Occupied(first) if *first.get() == statement.index => {}
+        Entry::Occupied(first) => item(page, style, label, &reason.code, &format!("As for statement {}.", first.get())),
+        Entry::Vacant(new) => {
+            new.insert(statement.index);
+            item(page, style, label, &reason.code, &reason.text);
+        }
+    };
+    head(page, statement, Detail::Brief, style);
     for instead in statement.destroys.iter().filter_map(Destroyed::instead) {
         item(page, style, "instead", "", &instead);
     }
@@ -345,22 +447,14 @@ fn to_decide<'p>(page: &mut String, statement: &'p PlannedStatement, said: &mut 
     if refused {
         let decided = |reason: &&ddl::Reason| reason.code != DATA_LOSS && statement.decided_by.contains(&reason.code);
         for reason in statement.reasons.iter().filter(decided) {
-            match said.entry(&reason.text) {
-                Entry::Occupied(first) => {
-                    item(page, style, "why", &reason.code, &format!("As for statement {}.", first.get()));
-                }
-                Entry::Vacant(new) => {
-                    new.insert(statement.index);
-                    item(page, style, "why", &reason.code, &reason.text);
-                }
-            }
+            once(page, "why", reason);
         }
     }
-    if let Some(needless) = needless {
-        item(page, style, "needless", &needless.code, &needless.text);
+    if let Some(needless) = needless(statement) {
+        once(page, "needless", needless);
     }
-    for note in notes {
-        item(page, style, "note", &note.code, &note.text);
+    for note in warnings::noticed(statement) {
+        once(page, "note", note);
     }
     for condition in &statement.conditions {
         item(page, style, if refused { "accept" } else { "holds while" }, &condition.code, &condition.text);
@@ -375,7 +469,7 @@ fn to_decide<'p>(page: &mut String, statement: &'p PlannedStatement, said: &mut 
 
 /// Everything that is known about a statement.
 fn explained(page: &mut String, statement: &PlannedStatement, style: Style) {
-    head(page, statement, style);
+    head(page, statement, Detail::Full, style);
     for destroyed in &statement.destroys {
         item(page, style, "destroys", DATA_LOSS, &destroyed.what());
         if let Some(instead) = destroyed.instead() {
@@ -415,7 +509,7 @@ fn explained(page: &mut String, statement: &PlannedStatement, style: Style) {
     }
     let sent = statement.rehearsal.spelling.as_ref().unwrap_or(&statement.execute);
     if matches!(statement.method(), Method::ShadowColumn | Method::ShadowTable) {
-        item(page, style, "sends", "", "Several statements. `schema plan --format sql` prints them.");
+        item(page, style, "sends", "", "Several statements. `schema apply --dry-run --format sql` prints them.");
     } else if *sent != statement.source.sql && !matches!(statement.method(), Method::Refuse | Method::PtOsc) {
         item(page, style, "sends", "", sent.trim());
     }
@@ -450,11 +544,11 @@ fn item(page: &mut String, style: Style, label: &str, code: &str, text: &str) {
 /// Only what is not as it should be; what could not be seen in part is said on request.
 fn checks(page: &mut String, findings: &[Finding], detail: Detail, style: Style) {
     let least = if detail == Detail::Full { Verdict::Limited } else { Verdict::Warned };
-    let shown: Vec<&Finding> = findings.iter().filter(|finding| finding.verdict >= least).collect();
+    let shown = warnings::folded(findings.iter().filter(|finding| finding.verdict >= least), detail == Detail::Full);
     for finding in &shown {
         *page += &match &finding.brief {
             Some(brief) if detail == Detail::Brief => format!("{}  {brief}\n", style.warn("note")),
-            _ => self::findings([*finding], style),
+            _ => self::findings([finding], style),
         };
     }
     if !shown.is_empty() {
@@ -508,15 +602,25 @@ fn revertible(plan: &Plan) -> String {
         }
         ([], None) => "`schema revert` can take it back, until its tables are changed again.".to_owned(),
         ([], Some(until)) => format!("`schema revert` can take it back until {}.", printable(until)),
-        ([only], _) => format!("`schema revert` cannot take back statement {only}."),
-        ([first, more @ ..], _) => {
-            format!("`schema revert` cannot take back statement {first} and {} more.", more.len())
-        }
+        _ => format!("`schema revert` cannot take back {}.", numbered("statement", &stay)),
     }
 }
 
-fn end(page: &mut String, plan: &Plan, detail: Detail) {
-    if plan.dialect().version.is_untested() {
+/// Whether the run will send DDL to each node, which IST does not bring. It drops any large table so, if all nodes are there.
+pub(crate) fn warns_of_sst(plan: &Plan) -> bool {
+    let drops_large_table = |it: &PlannedStatement| {
+        matches!(it.effect.kind, ddl::ast::Kind::DropTable | ddl::ast::Kind::TruncateTable)
+            && it.estimate.bytes > Some(SMALL_FILE_BYTES)
+    };
+    let drops = plan.away.is_empty() && plan.statements.iter().any(drops_large_table);
+    !plan.passes.is_empty() && (drops || plan.runs_node_by_node())
+}
+
+fn end(page: &mut String, plan: &Plan, findings: &[Finding], detail: Detail) {
+    if warns_of_sst(plan) {
+        let _ = writeln!(page, "{ONLY_BY_SST}");
+    }
+    if plan.dialect().version.is_untested() && findings.iter().all(|finding| finding.check != UNTESTED_VERSION) {
         let _ = writeln!(page, "{}", untested(plan));
     }
     let compared = plan.statements.iter().flat_map(|statement| &statement.verify_rows);

@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use super::Style;
 use super::grid::Grid;
 use super::printable;
+use super::style::count;
 use crate::ddl::Kept;
 use crate::plan::RevertibleSwap;
 use crate::plan::check::{Finding, Verdict};
@@ -18,6 +19,7 @@ use crate::plan::facts::{
 };
 use crate::plan::facts::{Definer, ScarceIds};
 use crate::plan::known_problems::KnownProblem;
+use crate::quirk::Quirk;
 use crate::run::OpenRun;
 use crate::run::hang::{Hang, stopped_purge};
 use crate::text::{first_few, shell_word, thousands};
@@ -275,7 +277,7 @@ pub fn human(status: &Status, style: Style) -> String {
                 (Some(_), _) => "?".to_owned(),
                 (None, None) => "not there".to_owned(),
                 (None, Some(standing)) => match standing.sessions {
-                    Some(sessions) => format!("{}, {sessions} sessions", standing.standing),
+                    Some(sessions) => format!("{}, {}", standing.standing, count(sessions, "session")),
                     None => standing.standing.clone(),
                 },
             });
@@ -293,17 +295,6 @@ pub fn human(status: &Status, style: Style) -> String {
         for note in &balancer.notes {
             let _ = writeln!(out, "{} {note}", style.dim("note:"));
         }
-    }
-    if !status.known_problems.is_empty() {
-        let names = status.known_problems.iter().map(KnownProblem::name).collect::<Vec<_>>().join(", ");
-        let _ = writeln!(
-            out,
-            "{} Known problems of these servers: {names}. See docs/server-versions.md.",
-            style.dim("note:")
-        );
-    }
-    for note in &status.setup_notes {
-        let _ = writeln!(out, "{} {note}", style.dim("note:"));
     }
     match &status.run {
         Ok(None) => {
@@ -348,6 +339,29 @@ pub fn human(status: &Status, style: Style) -> String {
         let _ = writeln!(out, "{}", defined_by(definer, style));
     }
     out
+}
+
+/// What is the same at every look: the servers' known bugs, and what plans cannot see. Unless the `whole` is wanted, these
+/// are only counted, except a bug that is known to affect this cluster.
+pub(crate) fn standing_notes(status: &Status, whole: bool, style: Style) -> String {
+    let (mut notes, mut others) = (Vec::new(), Vec::new());
+    for problem in &status.known_problems {
+        let bug = format!("Server bug {}, on {}: {}", problem.name(), problem.nodes.join(", "), problem.text);
+        if problem.id != Quirk::ToiKillsPurge.id() {
+            others.push(bug);
+        } else if status.seen().any(|(_, facts)| facts.purge_can_stop) {
+            notes.push(format!("{bug} This cluster has such a table. `schema apply` pauses purge for its own DDL."));
+        } else {
+            others.push(format!("{bug} No such table was seen in this cluster."));
+        }
+    }
+    others.extend(status.setup_notes.iter().cloned());
+    if whole {
+        notes.append(&mut others);
+    } else if !others.is_empty() {
+        notes.push(format!("`schema status -v` has {} on server bugs and the setup.", count(others.len(), "note")));
+    }
+    String::from_iter(notes.iter().map(|note| format!("{} {note}\n", style.dim("note:"))))
 }
 
 fn defined_by(Definer { account, missing, objects }: &Definer, style: Style) -> String {

@@ -20,7 +20,7 @@ const PAGE: Style = Style::plain(120);
 /// The pages of a plan for three nodes, the brief one and the full one.
 fn planned(sql: &str) -> String {
     let profile = ServerProfile::of("10.11.19".parse().unwrap());
-    let dump = "CREATE DATABASE app; USE app; \
+    let dump = "CREATE DATABASE app; USE app; CREATE TABLE log (id INT PRIMARY KEY); \
                 CREATE TABLE orders (id INT PRIMARY KEY, n INT, note VARCHAR(20), KEY (n)) ENGINE=InnoDB CHARACTER SET utf8mb4; \
                 CREATE TABLE users (id INT PRIMARY KEY, name VARCHAR(20), old INT) ENGINE=InnoDB CHARACTER SET utf8mb4;";
     let mut catalog = Catalog::from_dump(dump, profile.settings.clone());
@@ -33,7 +33,7 @@ fn planned(sql: &str) -> String {
         };
         (TableName::new("app", name), facts)
     };
-    let sizes = BTreeMap::from([table("orders", 20_000_000), table("users", 900)]);
+    let sizes = BTreeMap::from([table("orders", 20_000_000), table("users", 900), table("log", 100_000)]);
     let (policy, nodes) = (Policy::default(), ["n1", "n2", "n3"].map(str::to_owned));
     let situation = Situation {
         rolling: Rolling::Nodes(3),
@@ -300,4 +300,40 @@ fn the_events_of_a_run() {
         ));
     }
     insta::assert_snapshot!(lines);
+}
+
+#[test]
+fn a_long_plan_is_folded_and_hides_nothing_slow_or_lost() {
+    let tables = String::from_iter((0..100).map(|n| format!("CREATE TABLE t{n} (id INT PRIMARY KEY);\n")));
+    let pages = planned(&format!("{tables} ALTER TABLE orders FORCE; DROP TABLE users"));
+    let (brief, full) = pages.split_once("====").unwrap();
+    assert!(brief.lines().count() < 30 && full.contains("app.t99"), "{brief}");
+    for part in ["95 more quick statements", "RSU", "destroys data: drop_table"] {
+        assert!(brief.contains(part), "{brief}");
+    }
+    let pages = planned(&String::from_iter((0..100).map(|n| format!("ALTER TABLE users DROP c{n};\n"))));
+    let brief = pages.split_once("====").unwrap().0;
+    assert!(brief.lines().count() < 50 && brief.contains("statements 6, 7, 8, 9, 10 and 90 more"), "{brief}");
+}
+
+#[test]
+fn warnings_stand_once_and_many_are_counted() {
+    let many = |check| Vec::from_iter((0..40).map(|n| Finding::new(check, Verdict::Warned, format!("{}", n / 2), "")));
+    let shown = |check, whole| super::warnings::folded(&many(check), whole);
+    assert_eq!(shown("pools", false)[5].saw, "And 15 more findings of this kind.");
+    assert_eq!([shown("pools", true).len(), shown("deletes-rows", false).len()], [20, 20]);
+}
+
+#[test]
+fn the_plan_names_the_sst() {
+    for (sql, is_named) in [
+        ("ALTER TABLE orders ADD sent INT", false),
+        ("DROP TABLE users", false),
+        ("DROP TABLE log", true),
+        ("ALTER TABLE orders FORCE", true),
+        ("ALTER TABLE orders MODIFY n TEXT, DROP KEY n", true),
+        ("CREATE TRIGGER t BEFORE INSERT ON users FOR EACH ROW SET NEW.old = 1", true),
+    ] {
+        assert_eq!(planned(sql).split_once("====").unwrap().0.contains("(SST)"), is_named, "{sql}");
+    }
 }

@@ -1,11 +1,18 @@
 //! What a plan warns of. A run that nobody is asked about prints this in the place of the plan.
 
+use std::collections::HashSet;
+
 use super::files;
+use super::style::count;
 use crate::ddl::Reason;
+use crate::groups::grouped;
 use crate::lint::in_plan::CODE_PREFIX;
 use crate::plan::check::{Finding, Verdict};
 use crate::plan::{Plan, PlannedStatement};
 use crate::reason_code::ReasonCode;
+
+/// How many entries of one kind a screen lists, before it only counts them.
+pub(crate) const MOST_ALIKE: usize = 5;
 
 const NOTICED_BY_CLIENTS: &[ReasonCode] = &[
     ReasonCode::WritesFenced,
@@ -57,4 +64,26 @@ pub(crate) fn of_checks(findings: &[Finding]) -> Vec<Finding> {
 
 pub(crate) fn is_news(finding: &Finding) -> bool {
     finding.verdict == Verdict::Warned && finding.brief.is_none()
+}
+
+/// Each finding once. Unless the `whole` list is wanted, many of one kind end with their count. A loss is always named.
+pub(crate) fn folded<'f>(findings: impl IntoIterator<Item = &'f Finding>, whole: bool) -> Vec<Finding> {
+    let (mut seen, mut shown) = (HashSet::new(), Vec::new());
+    let distinct = findings.into_iter().filter(|it| seen.insert((&it.check, &it.saw, &it.advice)));
+    for (check, mut alike) in grouped(distinct.map(|it| (&it.check, it))) {
+        alike.sort_by_key(|finding| std::cmp::Reverse(finding.verdict));
+        let most = if whole || is_loss(check) { alike.len() } else { MOST_ALIKE };
+        shown.extend(alike.iter().take(most).copied().cloned());
+        if let Some(next) = alike.get(most) {
+            let text = format!("And {} of this kind.", count(alike.len() - most, "more finding"));
+            shown.push(Finding::new(check, next.verdict, text, "`-v` lists all."));
+        }
+    }
+    shown
+}
+
+pub(super) fn is_loss(code: &str) -> bool {
+    [ReasonCode::DeletesRows, ReasonCode::DropsObject, ReasonCode::ValuesChange]
+        .iter()
+        .any(|loss| loss.as_str() == code)
 }

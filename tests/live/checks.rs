@@ -303,7 +303,7 @@ async fn of_holders_and_bystanders() -> Result<(), Error> {
         let refused = apply("stop", CHEAP).expect_code(3);
         assert!(refused.stderr.contains(&format!("(thread {})", holder.id())), "{}", refused.stderr);
         let closed = apply("close-all", CHEAP).expect_code(0);
-        assert!(has_plugin || closed.stderr.contains("The nodes aborted 1 transaction(s)"), "{}", closed.stderr);
+        assert!(has_plugin || closed.stderr.contains("The nodes aborted 1 transaction "), "{}", closed.stderr);
         holder.query_drop("COMMIT").await.unwrap_err();
         apply("stop", "ALTER TABLE checks.t ADD m INT").expect_code(0);
         // Young transactions overlap, so that the table is never free.

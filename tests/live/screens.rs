@@ -4,16 +4,20 @@ use galera_schema::sandbox::Error;
 use libtest_mimic::Trial;
 
 use crate::folders::assert_says;
-use crate::support::{all_caught_up, database, schema, shared, trial};
+use crate::support::{all_caught_up, database, schema, schema_with, shared, trial};
 use crate::terminal::Terminal;
 
 pub fn tests() -> Vec<Trial> {
-    vec![trial("screens::a_first_change", a_first_change)]
+    vec![
+        trial("screens::a_first_change", a_first_change),
+        trial("screens::the_sql_with_two_accounts", the_sql_with_two_accounts),
+    ]
 }
 
 const TABLES: &str = "CREATE TABLE orders (id INT AUTO_INCREMENT PRIMARY KEY, note TEXT);
     INSERT INTO orders SELECT seq, 'x' FROM seq_1_to_50;
     CREATE TRIGGER trimmed BEFORE INSERT ON orders FOR EACH ROW SET NEW.note = TRIM(NEW.note);
+    CREATE TABLE old (id INT PRIMARY KEY);
     CREATE DEFINER = gone@'%' VIEW orphan AS SELECT 1";
 
 /// For screens with times and addresses, which move the line breaks.
@@ -41,10 +45,18 @@ async fn a_first_change() -> Result<(), Error> {
     let widen = "ALTER TABLE screens.orders MODIFY id BIGINT";
     let mut apply = start(&["apply", "-h", "127.0.0.1", "-P", &port, "--method", "SHADOW-TABLE", "-e", widen]);
     apply.answer("[y/N]", "y");
-    assert_in_order(&apply.end(0), &["Can run", "loses AUTO_INCREMENT", "[y/N] y", "Done:", "checksums proved"]);
+    let screen = apply.end(0);
+    assert_in_order(&screen, &["Can run", "loses AUTO_INCREMENT", "(SST)", "[y/N] y", "Done:", "checksums proved"]);
+    assert_eq!(screen.matches("(SST)").count(), 1, "{screen}");
     let report = schema(&sandbox, &["report"]).expect_code(0);
     assert_says(&report, &["checksums proved", "title=\"copying: "]);
     assert!(!report.stdout.contains("nothing writes"));
+
+    let kept = start(&["plan", "--keep-dropped", "1d", "-e", "DROP TABLE screens.old"]).end(0);
+    assert_in_order(&kept, &["drop_table", "(kept)", "DROP TABLE screens.old", "is only renamed"]);
+    assert!(!kept.contains("galera_schema_kept"), "{kept}");
+    let log = schema(&sandbox, &["apply", "-yv", "--method", "rsu", "-e", "ALTER TABLE screens.old FORCE"]);
+    assert_says(&log.expect_code(0), &[" run{id=20", "}:statement{index=1}:node{name=n2}: Step: drain"]);
 
     let view = start(&["apply", "-y", "-e", "CREATE VIEW screens.v AS SELECT 1"]).end(0);
     assert_in_order(&view, &["becomes the definer of screens.v"]);
@@ -53,4 +65,31 @@ async fn a_first_change() -> Result<(), Error> {
     start(&["revert", "-y"]).end(0);
     assert_in_order(&start(&["history", "-n2"]).end(0), &["revert: ", "reverted", "screens.v, by "]);
     sandbox.nodes()[0].execute("DROP DATABASE screens").await
+}
+
+async fn the_sql_with_two_accounts() -> Result<(), Error> {
+    let sandbox = shared().await;
+    database(&sandbox, "screens").await;
+    let node = &sandbox.nodes()[0];
+    let setup = "CREATE TABLE t (id INT PRIMARY KEY, n INT); CREATE USER looker IDENTIFIED BY 'look'; \
+        GRANT PROCESS, SELECT, SHOW VIEW, TRIGGER ON *.* TO looker";
+    node.execute_in("screens", setup).await?;
+    all_caught_up(&sandbox).await;
+    let folder = tempfile::tempdir().unwrap();
+    let password = std::fs::read_to_string(sandbox.dir().join("password")).unwrap();
+    let accounts = "defaults_file = 'look.cnf'\nchange_defaults_file = 'change.cnf'";
+    for (file, text) in [
+        ("look.cnf", "[client]\nuser=looker\npassword=look".to_owned()),
+        ("change.cnf", format!("[client]\nuser=schema\npassword={password}")),
+        ("schema.toml", format!("[cluster]\nnode = '{}'\n{accounts}", node.address())),
+    ] {
+        std::fs::write(folder.path().join(file), text).unwrap();
+    }
+    let request = ["--format", "sql", "--method", "shadow-table", "-e", "ALTER TABLE screens.t MODIFY n BIGINT"];
+    let run = |command: &[&str]| schema_with(&folder.path().join("schema.toml"), &[command, &request].concat());
+    assert_says(&run(&["plan"]).expect_code(0), &["`schema apply --dry-run --format sql`"]);
+    let script = run(&["apply", "--dry-run"]).expect_code(0).stdout;
+    assert!(script.contains("RENAME TABLE") && !script.contains("dry run"), "{script}");
+    assert_says(&run(&["apply", "--yes"]).expect_code(2), &["--dry-run"]);
+    node.execute("DROP USER looker; DROP DATABASE screens").await
 }

@@ -76,6 +76,7 @@ async fn compare(sandbox: &Sandbox, config: &Path, method: &str, sql: &str) -> R
     }
     schema_with(config, &[&["apply", "--yes"], &request[..]].concat()).expect_code(0);
     let recorded = schema(sandbox, &["history", "-n", "1", "--format", "sql"]).expect_code(0).stdout;
+    assert!(!recorded.contains(", begun\n"), "{recorded}");
     assert!(!printed.contains("hunter2") && !recorded.contains("hunter2"));
     for node in sandbox.nodes() {
         let (name, mut conn) = (node.name(), node.connect().await?);

@@ -21,6 +21,8 @@ use crate::engine::runtime::pacer;
 use crate::engine::{self, Signals};
 use crate::failure::{ExitCode, Failure};
 use crate::plan::check::{Finding, Verdict};
+use crate::plan::script::passes::script;
+use crate::plan::setup_notes::ONLY_BY_SST;
 use crate::plan::{DATA_LOSS, Difference, Plan, REPLANNED, SavedPlan, files};
 use crate::reason_code::{ReasonCode, UNTESTED_VERSION};
 use crate::report;
@@ -36,6 +38,7 @@ use crate::run::pacing::Pacing;
 Examples:
   schema apply migration.sql
   schema apply --dry-run migration.sql
+  schema apply --dry-run --format sql migration.sql
   schema apply --detach --window 'Mon-Fri 01:00-05:00 Europe/Berlin' migration.sql
   schema apply --databases 'shop_*' db/migrations
   schema apply --database shop --to schema/
@@ -56,7 +59,7 @@ pub(crate) struct Args {
 #[derive(Debug, clap::Args)]
 pub(super) struct RunArgs {
     /// Print the plan, and stop before the first change.
-    #[arg(long)]
+    #[arg(long, required_if_eq("format", "sql"))]
     pub(super) dry_run: bool,
     #[command(flatten)]
     pacing: PacingArgs,
@@ -69,7 +72,7 @@ pub(super) struct RunArgs {
     consent: Consent,
     /// What to print while it runs.
     #[arg(long, value_enum, default_value_t)]
-    pub(super) format: RunFormat,
+    format: Format,
     #[command(flatten)]
     pub(super) metrics: MetricsArg,
     #[command(flatten)]
@@ -78,9 +81,28 @@ pub(super) struct RunArgs {
     pub(super) connection: ConnectionArgs,
 }
 
+#[derive(Clone, Copy, Debug, Default, clap::ValueEnum)]
+enum Format {
+    /// For people: progress on stderr, the answer on stdout.
+    #[default]
+    Human,
+    /// One event a line on stdout, each flushed.
+    Ndjson,
+    /// With --dry-run: the statements that the run would send, in order.
+    Sql,
+}
+
 impl RunArgs {
+    pub(super) fn format(&self) -> RunFormat {
+        match self.format {
+            Format::Human => RunFormat::Human,
+            Format::Ndjson => RunFormat::Ndjson,
+            Format::Sql => RunFormat::Sql,
+        }
+    }
+
     pub(super) fn options(&self) -> RunOptions {
-        RunOptions { format: self.format, dry_run: self.dry_run, consent: self.consent, accepts: true }
+        RunOptions { format: self.format(), dry_run: self.dry_run, consent: self.consent, accepts: true }
     }
 
     pub(super) fn pacing(&self, settings: &Settings) -> Pacing {
@@ -97,7 +119,7 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
 
 async fn apply(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     let metrics = args.run.metrics.start(global)?;
-    let mut view = RunView::new(args.run.format, global);
+    let mut view = RunView::new(args.run.format(), global);
     let ended = prepare_and_run(&args, global, &mut view).await;
     metrics.finish(view.end(ended))
 }
@@ -229,7 +251,7 @@ async fn only_record(
     }
     let page = report::plan::human(plan, &[], global.detail(), screen::of_stdout());
     if args.run.dry_run {
-        return if args.run.format == RunFormat::Human { output::print_folded(&page) } else { Ok(()) }
+        return if args.run.format() == RunFormat::Human { output::print_folded(&page) } else { Ok(()) }
             .map(|()| Ended::Idle(DRY_RUN.into()));
     }
     args.run.consent.get_for(&page, &connector.cluster_name().await, "Record this")?;
@@ -275,6 +297,9 @@ pub(super) async fn run_paced(
     let mut plan = planned.plan;
     if options.format == RunFormat::Ndjson {
         engine::report_checks(&planned.findings, view);
+    } else if options.format == RunFormat::Sql {
+        let lines = script(&plan, super::plan::connected_tables(&plan, connector).await?);
+        output::print(&report::script::planned(&plan.shown(), &lines))?;
     } else if options.dry_run {
         output::print_folded(&report::plan::human(
             &plan.shown(),
@@ -325,8 +350,14 @@ pub(super) async fn run_paced(
         }
         warnings.extend(notes);
     }
-    if options.format == RunFormat::Human && !options.dry_run && !warnings.is_empty() {
-        output::note(report::plan::findings(&warnings, screen::of_stderr()).trim_end());
+    let are_shown_elsewhere = match options.format {
+        RunFormat::Human => options.dry_run || shows_question && plan.refused().next().is_none(),
+        RunFormat::Ndjson => true,
+        RunFormat::Sql => false,
+    };
+    if !are_shown_elsewhere && !warnings.is_empty() {
+        let folded = report::warnings::folded(&warnings, global.verbose > 0);
+        output::note(report::plan::findings(&folded, screen::of_stderr()).trim_end());
     }
     if let Some(failure) = planner::failure(&planned.findings) {
         return Err(failure);
@@ -355,6 +386,9 @@ pub(super) async fn run_paced(
             connector.close_kept_sessions().await;
         }
         options.consent.get(&question)?;
+        if asks && report::plan::warns_of_sst(&plan) {
+            view.skip_hint(ONLY_BY_SST);
+        }
     }
     if !accepted && plan.destroys().next().is_some() {
         // Whoever resumes the run does not have to agree again.
@@ -410,7 +444,9 @@ pub(crate) fn refuse_what_is_refused(plan: &Plan) -> Result<(), Failure> {
         return Ok(());
     }
     let mut failure = Failure::refused("The plan holds a statement that is refused. Nothing was changed.");
-    for statement in report::files::fold_tenants(plan).refused() {
+    let plan = report::files::fold_tenants(plan);
+    let mut refused = plan.refused();
+    for statement in refused.by_ref().take(report::warnings::MOST_ALIKE) {
         let why = statement.reasons.iter().filter(|reason| statement.decided_by.contains(&reason.code));
         let why: Vec<&str> = why.map(|reason| reason.text.as_str()).collect();
         let place = format!("Statement {} ({}:{})", statement.index, statement.source.file, statement.source.line);
@@ -422,6 +458,10 @@ pub(crate) fn refuse_what_is_refused(plan: &Plan) -> Result<(), Failure> {
         for alternative in &statement.alternatives {
             failure = alternative.text.lines().fold(failure, Failure::hint);
         }
+    }
+    if let more @ 1.. = refused.count() {
+        failure = failure
+            .hint(format!("And {}. The plan lists all with `-v`.", report::count(more, "more refused statement")));
     }
     Err(failure)
 }

@@ -180,11 +180,14 @@ async fn live(args: &Args, global: &Global) -> Result<(Planned, Option<OpenRun>,
             finding.advice = run.comes_first();
         }
     }
-    let mut graph = None;
-    if let (Format::Sql, Some(node)) = (args.format, planned.plan.first_to_get_it()) {
-        graph = Some(connector.observe(connector.node(node)?, table_graph).await?);
-    }
+    let graph = if args.format == Format::Sql { connected_tables(&planned.plan, &connector).await? } else { None };
     Ok((planned, run, graph))
+}
+
+/// What a script needs to spell its DDL as the run will.
+pub(super) async fn connected_tables(plan: &Plan, connector: &Connector) -> Result<Option<TableGraph>, Failure> {
+    let Some(node) = plan.first_to_get_it() else { return Ok(None) };
+    Ok(Some(connector.observe(connector.node(node)?, table_graph).await?))
 }
 
 /// Without a cluster: what the version, the dump and the text show.

@@ -21,8 +21,8 @@ use crate::plan::RevertibleSwap;
 
 /// Removes for good what `keep_dropped` and `keep_old` have kept, once its time is over.
 ///
-/// It is planned like any other change: where a large table would hold up the writes of the cluster, the nodes remove it
-/// one after the other, out of rotation. Asks before it begins.
+/// It is planned like any other change: where a large table would hold up the writes of the cluster, each node deletes
+/// its files by itself, while it goes on serving. Asks before it begins.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:

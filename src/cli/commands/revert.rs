@@ -54,7 +54,7 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     }
     crate::cli::block_on(async {
         let metrics = args.run.metrics.start(global)?;
-        let mut view = RunView::new(args.run.format, global);
+        let mut view = RunView::new(args.run.format(), global);
         let ended = revert(&args, global, &mut view).await;
         let idle = if args.run.dry_run { DRY_RUN } else { "The run has left nothing to undo." };
         metrics.finish(view.end(ended.map(|ending| ending.map_or(Ended::Idle(idle.into()), Ended::Ran))))

@@ -71,7 +71,11 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
         let status = observed(&connector, &settings).await?;
         match args.format {
             Format::Json => output::print_json(&report::status::json(&status))?,
-            Format::Human => output::print_folded(&report::status::human(&status, screen::of_stdout()))?,
+            Format::Human => {
+                let style = screen::of_stdout();
+                let notes = report::status::standing_notes(&status, global.verbose > 0, style);
+                output::print_folded(&(report::status::human(&status, style) + &notes))?;
+            }
         }
         let has_stopped = matches!(&status.run, Ok(Some(run)) if !run.lease_held);
         // Tables are not read while a node is stuck.

@@ -1,5 +1,6 @@
 //! Where the events of a run go: a picture or lines for people on stderr, or NDJSON on stdout.
 
+use std::collections::HashSet;
 use std::io::{ErrorKind, Write};
 
 use super::hang_view::HangView;
@@ -30,6 +31,9 @@ pub(crate) enum RunFormat {
     Human,
     /// One event a line on stdout, each flushed.
     Ndjson,
+    /// The script of a dry run on stdout, and all else on stderr.
+    #[value(skip)]
+    Sql,
 }
 
 pub(crate) struct RunView {
@@ -43,6 +47,8 @@ pub(crate) struct RunView {
     kept: Vec<String>,
     /// What was waited for last: the same is kept once.
     waited: String,
+    /// The hints that the person has read, each with its node.
+    hints: HashSet<(Option<String>, String)>,
     /// When the last line was printed, in seconds since the run began.
     printed: f64,
     /// Where the time went, once a run has reported its end.
@@ -82,6 +88,7 @@ impl RunView {
             live,
             kept,
             waited,
+            hints: HashSet::new(),
             printed,
             seconds,
             rows_compared,
@@ -95,7 +102,7 @@ impl RunView {
     /// A watch that reports in the format of this view.
     pub(crate) fn hang_watch<'a>(&self, connector: &'a Connector) -> HangWatch<'a> {
         let view = match self.format {
-            RunFormat::Human => HangView::Human,
+            RunFormat::Human | RunFormat::Sql => HangView::Human,
             RunFormat::Ndjson => HangView::Ndjson,
         };
         HangWatch::new(connector, self.recorder.clone(), Box::new(view))
@@ -110,10 +117,19 @@ impl RunView {
         self.is_closed |= written.is_err_and(is_closed) && !ignores_hangup();
     }
 
+    /// The plan has said this, so the run does not repeat it.
+    pub(crate) fn skip_hint(&mut self, text: &str) {
+        self.hints.insert((None, text.to_owned()));
+    }
+
     /// An event for people: a line, unless the picture shows it.
     fn show(&mut self, event: &Stamped) {
         let is_output = matches!(event.event, Event::Upgrade { event: UpgradeEvent::Output { .. }, .. });
-        if is_output && !self.verbose {
+        let is_repeated = match &event.event {
+            Event::Hint { node, text } => !self.hints.insert((node.clone(), text.clone())),
+            _ => false,
+        };
+        if (is_output || is_repeated) && !self.verbose {
             return;
         }
         // The end has a table of where it stands.
@@ -178,6 +194,8 @@ impl RunView {
         self.clear();
         match self.format {
             RunFormat::Human => output::print_folded(text)?,
+            RunFormat::Sql if self.quiet => {}
+            RunFormat::Sql => output::note(text),
             RunFormat::Ndjson => engine::report_end(ExitCode::Done, text, &mut self),
         }
         Ok(ExitCode::Done)
@@ -198,7 +216,8 @@ impl RunView {
             && !self.quiet
         {
             output::note(&format!(
-                "The nodes aborted {transactions} transaction(s) meanwhile; usually {usual_per_hour} an hour."
+                "The nodes aborted {} meanwhile; usually {usual_per_hour} an hour.",
+                report::count(transactions, "transaction")
             ));
         }
     }
@@ -262,7 +281,7 @@ impl EventSink for RunView {
         }
         match self.format {
             RunFormat::Ndjson => self.write(std::io::stdout().lock(), &ndjson(event)),
-            RunFormat::Human => self.show(event),
+            RunFormat::Human | RunFormat::Sql => self.show(event),
         }
         if let Event::RunStarted { .. } = event.event {
             self.detach(&event.run);

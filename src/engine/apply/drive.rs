@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 use tokio::time::Instant;
+use tracing::{Instrument, Span, info_span};
 
 use super::context::{Context, answer};
 use super::executor::Executor;
@@ -22,6 +23,7 @@ pub(crate) async fn drive(
     machine: &mut Machine,
     signals: &mut Signals,
 ) -> (Ending, Option<String>) {
+    let run = info_span!("run", id = %executor.cx.run.reporter.run_id());
     let mut stopped_at = None;
     let mut effects = machine.step(Input::Start);
     loop {
@@ -47,10 +49,24 @@ pub(crate) async fn drive(
             }
         };
         let (well, node) = (machine.state().fault.is_none(), at(machine.state(), &command.action));
-        effects = carry_out(executor, machine, signals, command).await;
+        let span = span_of(&executor.cx, run.clone(), machine.state().pass, &command.action);
+        effects = carry_out(executor, machine, signals, command).instrument(span).await;
         if well && machine.state().fault.is_some() {
             stopped_at = node.map(|node| executor.cx.name(node));
         }
+    }
+}
+
+/// What the log says before each line of an action: the run, the statements of its pass, and its node.
+fn span_of(cx: &Context<'_>, run: Span, pass: usize, action: &Action) -> Span {
+    let statement = match cx.plan.passes.get(pass).map(|pass| pass.statements.as_slice()) {
+        Some([index]) => info_span!(parent: &run, "statement", index),
+        Some([first, .., last]) => info_span!(parent: &run, "statement", first, last),
+        _ => run,
+    };
+    match action.node() {
+        Some(node) => info_span!(parent: &statement, "node", name = %cx.name(node)),
+        None => statement,
     }
 }
 
@@ -68,6 +84,7 @@ async fn carry_out(
 ) -> Vec<Effect> {
     let Command { id, action } = command;
     if action.changes() {
+        tracing::info!("Step: {}", action.name());
         match journal(executor, machine.state(), &action).await {
             Ok(()) => {}
             Err(Input::Answer(_, answer)) => return machine.step(Input::Answer(id, answer)),

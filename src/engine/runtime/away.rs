@@ -4,11 +4,8 @@ use crate::balancer::{self, Fleet};
 use crate::cluster::{Connector, Members, Presence};
 use crate::config::{BalancerSettings, Settings};
 use crate::failure::Failure;
+pub(crate) use crate::plan::setup_notes::ONLY_BY_SST;
 use crate::text::shell_word;
-
-/// What a run that has changed each node by itself means for all other copies of the data.
-pub(crate) const ONLY_BY_SST: &str = "A node that is away during this run, or is restored from an older backup, can \
-    join only by a full state transfer (SST).";
 
 /// Takes the nodes that are out of the cluster off the connector's list. `gone` are those of `--gone-node`.
 ///

@@ -90,11 +90,19 @@ impl Inner {
     }
 
     fn log_row_change(&mut self, event: &Event) {
-        if let Event::RowsStarted { node, statement, sql } = event {
-            self.row_changes.insert(*statement, self.sql_log.begin(node, Route::Rows, None, sql));
-        } else if let Event::RowsFinished { statement, .. } = event
-            && let Some(begun) = self.row_changes.remove(statement)
-        {
+        match event {
+            Event::RowsStarted { node, statement, sql } => {
+                self.row_changes.insert(*statement, self.sql_log.begin(node, Route::Rows, None, sql));
+            }
+            // A transaction reports one end for all its statements.
+            Event::RowsFinished { .. } => self.end_row_changes(),
+            Event::RunFinished { .. } => self.row_changes.clear(),
+            _ => {}
+        }
+    }
+
+    fn end_row_changes(&mut self) {
+        for begun in std::mem::take(&mut self.row_changes).into_values() {
             self.sql_log.end(begun, None);
         }
     }
@@ -130,6 +138,11 @@ impl Inner {
 }
 
 impl Recorder {
+    /// Records the end of a copy's backfill, for which there is no event.
+    pub(crate) fn end_backfill(&self) {
+        self.inner().end_row_changes();
+    }
+
     /// Notes that `command` is about to begin a run, so that [`Recorder::not_begun`] can notify if it fails before.
     pub(crate) fn announce(&self, command: &'static str, settings: &Settings) {
         self.inner().announced = Some((command, settings.notify.clone()));

@@ -45,6 +45,10 @@ impl<'a> Reporter<'a> {
         Self { recorder, sink, run: run.to_owned(), started: Instant::now(), waiting: None }
     }
 
+    pub(crate) fn run_id(&self) -> &str {
+        &self.run
+    }
+
     pub(crate) fn report(&self, event: Event) {
         let event = stamped(&self.run, self.elapsed(), event);
         self.recorder.event(&event);

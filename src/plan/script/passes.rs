@@ -227,7 +227,7 @@ impl Script<'_> {
     fn shadow_table(&mut self, statement: &PlannedStatement) {
         if statement.rehearsal.swap.is_empty() {
             let what = "All statements of its shadow table. They come from a rehearsal on empty copies, and this plan \
-                        has had none.";
+                        has had none. `schema apply --dry-run --format sql` rehearses with the account for changes.";
             self.unknown(statement, what);
         }
         let mirror = format!("CREATE OR REPLACE TRIGGER `{GUARD_PREFIX}");

@@ -3,6 +3,7 @@
 use std::fmt::Write;
 
 use crate::event::{CopyPace, Event, Seconds, Stamped, UpgradeEvent};
+use crate::report::style::count;
 use crate::report::{Style, page, printable};
 use crate::run::hang::Hang;
 use crate::run::{Direction, Ending, Outcome, Standing};
@@ -50,7 +51,7 @@ pub fn words(event: &Stamped, style: Style) -> Option<Line> {
         Event::DrainStarted { node } => log(format!("{}  out of rotation", style.bold(node))),
         Event::DrainProgress { node, sessions, clients } => {
             let counted = sessions.map_or(String::new(), |count| format!(", {count} by the balancers' count"));
-            progress(format!("{node}  {clients} client connection(s) left{counted}"))
+            progress(format!("{node}  {} left{counted}", count(clients, "client connection")))
         }
         Event::Drained { node, seconds, closed } => {
             let closed = if *closed > 0 { format!(", {closed} closed") } else { String::new() };
@@ -75,7 +76,8 @@ pub fn words(event: &Stamped, style: Style) -> Option<Line> {
             progress(format!("{node}  {seconds:.0} s: {state}{stages}"))
         }
         Event::DdlFinished { node, seconds, error: None, affected_rows, .. } => {
-            let rows = if *affected_rows > 0 { format!(", {affected_rows} rows copied") } else { String::new() };
+            let rows =
+                if *affected_rows > 0 { format!(", {} copied", count(affected_rows, "row")) } else { String::new() };
             log(format!("{node}  done in {seconds:.2} s{rows}"))
         }
         Event::DdlFinished { error: Some(error), .. } | Event::ToiFinished { error: Some(error), .. } => {
@@ -95,8 +97,10 @@ pub fn words(event: &Stamped, style: Style) -> Option<Line> {
         Event::RowsStarted { node, statement, sql } => log(format!("{node}  statement {statement}: {}", one_line(sql))),
         Event::RowsProgress { rows, pace: Some(pace), .. } => progress(rows_so_far(*rows, "copied", pace)),
         Event::ScanProgress { scan, rows, pace, .. } => progress(rows_so_far(*rows, scan.done(), pace)),
-        Event::RowsProgress { rows, seconds, .. } => progress(format!("{rows} rows changed in {seconds:.0} s")),
-        Event::RowsFinished { rows, seconds, .. } => log(format!("{rows} rows changed in {seconds:.2} s")),
+        Event::RowsProgress { rows, seconds, .. } => {
+            progress(format!("{} changed in {seconds:.0} s", count(rows, "row")))
+        }
+        Event::RowsFinished { rows, seconds, .. } => log(format!("{} changed in {seconds:.2} s", count(rows, "row"))),
         Event::Verified { nodes, .. } => log(format!("{}  {}", nodes.join(" "), style.good("equal, as planned"))),
         Event::ComparingRows { text, .. } | Event::CheckingIndexes { text } => progress(text.clone()),
         Event::RowsCompared { text, .. } | Event::IndexesChecked { text, .. } => log(text.clone()),

@@ -8,6 +8,7 @@ use super::meter::Pulse;
 use super::segments::{Segment, expected, left};
 use super::{Note, Stage, Tone, waits_in};
 use crate::event::{Event, Stamped, UpgradeEvent};
+use crate::report::style::count;
 
 /// How many seconds of the pulse are kept.
 const PULSE: usize = 90;
@@ -256,7 +257,7 @@ impl RunProgress {
             }
             Event::DrainStarted { node } => self.doing = format!("waiting for the clients of {node} to leave"),
             Event::DrainProgress { node, clients, .. } => {
-                self.say(node, format!("{clients} client connection(s) left"), None);
+                self.say(node, format!("{} left", count(clients, "client connection")), None);
             }
             Event::Drained { node, .. } => {
                 self.say(node, "empty".to_owned(), None);
@@ -325,7 +326,7 @@ impl RunProgress {
                 self.segment_begins(at);
                 self.doing = crate::report::run::rows_so_far(*rows, scan.done(), pace)
             }
-            Event::RowsProgress { rows, .. } => self.doing = format!("{rows} rows changed so far"),
+            Event::RowsProgress { rows, .. } => self.doing = format!("{} changed so far", count(rows, "row")),
             Event::ComparingRows { text, .. } | Event::CheckingIndexes { text } => {
                 self.segment_begins(at);
                 self.doing.clone_from(text);

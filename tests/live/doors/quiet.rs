@@ -166,7 +166,7 @@ async fn locks_and_flushes() -> Result<Completion, Error> {
     let said = migrate(&sandbox, "app", "ALTER TABLE audit ADD x INT; ALTER TABLE audit ADD y INT", "toi")
         .expect_code(0)
         .stderr;
-    assert_eq!(said.matches("The nodes aborted 0 transaction(s)").count(), 1, "{said}");
+    assert_eq!(said.matches("The nodes aborted 0 transactions").count(), 1, "{said}");
     let sent: Vec<String> = client.query("SELECT argument FROM mysql.general_log").await.unwrap();
     let mut rest = sent.iter();
     for step in ["LOCK TABLES `app`.`audit` WRITE", "FLUSH LOCAL TABLES `app`.`orders`", "ALTER TABLE audit ADD x"] {

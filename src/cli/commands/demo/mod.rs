@@ -229,12 +229,6 @@ impl Measured {
             idle: self.line("Idle cluster", How::Idle, &idle, self.idle),
             applied: self.laps.iter().map(|lap| self.line_of(lap)).collect(),
             plain: self.line(&format!("{REBUILD} once more"), How::Plain, "What a bare ALTER TABLE does.", self.plain),
-            rolls: self
-                .laps
-                .iter()
-                .filter(|lap| lap.method == Method::Rsu)
-                .map(|lap| (lap.window.length(), Duration::from_secs_f64(lap.ddl + lap.drains_and_settles)))
-                .collect(),
             acknowledged: self.acknowledged,
             lost: self.lost,
             broken: self.broken.clone(),

@@ -49,8 +49,6 @@ pub(super) struct Summary {
     pub(super) applied: Vec<SummaryRow>,
     /// The rebuild once more, the plain way.
     pub(super) plain: SummaryRow,
-    /// For each roll: its wall time, and the nodes' DDL time with the drains and settles that were configured.
-    pub(super) rolls: Vec<(Duration, Duration)>,
     /// Acknowledged writes of the clients' ledger, all of them looked for on every node.
     pub(super) acknowledged: usize,
     /// Rows that some node lacks or has too much of.
@@ -63,8 +61,6 @@ pub(super) struct Summary {
 
 /// How much longer the longest gap may be during a roll than when nothing runs.
 const GAP_LIMIT: f64 = 3.0;
-/// How much longer a roll may take than its parts.
-const WALL_LIMIT: f64 = 1.15;
 
 /// The table and the sentences below it.
 pub(super) fn print(summary: &Summary, style: Style) -> String {
@@ -122,17 +118,6 @@ pub(super) fn print(summary: &Summary, style: Style) -> String {
         add(false, format!("{} of the clients' statements failed during changes that did not roll.", all - failures));
     }
     add(true, "Clients retry after error 1213, which comes from each other's writes and from DDL in TOI.".into());
-    for (wall, parts) in &summary.rolls {
-        let ratio = wall.as_secs_f64() / parts.as_secs_f64().max(1e-6);
-        add(
-            ratio <= WALL_LIMIT,
-            format!(
-                "A roll took {:.1} s: {ratio:.2} times its nodes' DDL, drains and settles, {:.1} s (at most {WALL_LIMIT}).",
-                wall.as_secs_f64(),
-                parts.as_secs_f64()
-            ),
-        );
-    }
     add(
         summary.lost == 0,
         format!(
@@ -192,7 +177,6 @@ mod tests {
             idle: line("nothing", 10, 0),
             applied: vec![line("ALTER TABLE orders FORCE", 30, 0)],
             plain: line("the same in TOI", 5_000, 0),
-            rolls: vec![(Duration::from_secs(20), Duration::from_secs(19))],
             acknowledged: 4_000,
             lost: 0,
             broken: Vec::new(),
@@ -201,12 +185,11 @@ mod tests {
         let good = print(&summary, Style::plain(100));
         assert!(!good.contains("!!"), "{good}");
         summary.applied = vec![line("ALTER TABLE orders FORCE", 31, 2)];
-        summary.rolls = vec![(Duration::from_secs(23), Duration::from_secs(19))];
         summary.lost = 1;
         summary.broken.push("On n2 an invariant is off by 1.".into());
         summary.left.push("n1 is desynced.".into());
         let bad = print(&summary, Style::plain(100));
-        assert_eq!(bad.matches("!!").count(), 6, "{bad}");
+        assert_eq!(bad.matches("!!").count(), 5, "{bad}");
         assert!(bad.contains("2 x connection lost"), "{bad}");
     }
 
@@ -217,7 +200,6 @@ mod tests {
             idle: SummaryRow { how: How::Idle, ..line("Idle cluster", 10, 0) },
             applied: vec![SummaryRow { how: How::Applied(Method::ShadowTable), ..line(&copy, 492, 0) }],
             plain: SummaryRow { how: How::Plain, ..line("ALTER TABLE orders FORCE", 3_076, 0) },
-            rolls: Vec::new(),
             acknowledged: 4_000,
             lost: 0,
             broken: Vec::new(),

@@ -18,9 +18,6 @@ struct Cycle {
     from: Duration,
     to: Duration,
     spans: Vec<PhaseSpan>,
-    /// Times of parts in seconds.
-    drain: f64,
-    ddl: f64,
 }
 
 /// What one pass of the plan came to. Times count from the workload's start.
@@ -32,10 +29,6 @@ pub(super) struct Lap {
     pub(super) window: Window,
     /// What each node went through.
     pub(super) nodes: Vec<(String, Vec<PhaseSpan>)>,
-    /// The nodes' own DDL time, summed, in seconds.
-    pub(super) ddl: f64,
-    /// Drains and settles within the window, summed, in seconds.
-    pub(super) drains_and_settles: f64,
 }
 
 impl Lap {
@@ -61,13 +54,12 @@ pub(super) struct Track<'a, S> {
     open: BTreeMap<String, (Cycle, Phase, Duration)>,
     done: Vec<Cycle>,
     toi: Option<(usize, Duration)>,
-    settles: Vec<(Duration, f64)>,
 }
 
 impl<'a, S> Track<'a, S> {
     /// `now` is the workload's clock; `view` gets each event.
     pub(super) fn new(now: impl Fn() -> Duration + 'a, view: S) -> Self {
-        Self { now: Box::new(now), view, open: BTreeMap::new(), done: Vec::new(), toi: None, settles: Vec::new() }
+        Self { now: Box::new(now), view, open: BTreeMap::new(), done: Vec::new(), toi: None }
     }
 
     /// The view, once the run is over.
@@ -90,15 +82,7 @@ impl<'a, S> Track<'a, S> {
             let mine = cycles.iter().filter(|cycle| cycle.node == *name);
             (name.clone(), mine.flat_map(|cycle| cycle.spans.iter().copied()).collect())
         };
-        let settles = self.settles.iter().filter(|(at, _)| window.holds(*at)).map(|(_, seconds)| seconds).sum::<f64>();
-        Some(Lap {
-            method,
-            statements: statements.to_vec(),
-            window,
-            nodes: nodes.iter().map(of_node).collect(),
-            ddl: cycles.iter().map(|cycle| cycle.ddl).sum(),
-            drains_and_settles: cycles.iter().map(|cycle| cycle.drain).sum::<f64>() + settles,
-        })
+        Some(Lap { method, statements: statements.to_vec(), window, nodes: nodes.iter().map(of_node).collect() })
     }
 
     /// The node goes from one phase to the next.
@@ -130,15 +114,11 @@ impl<S: EventSink> EventSink for Track<'_, S> {
     fn event(&mut self, stamped: &Stamped) {
         match &stamped.event {
             Event::DrainStarted { node } => self.enter(node, Phase::Draining),
-            Event::Drained { node, seconds, .. } => self.change(node, |cycle| cycle.drain += seconds),
             Event::DdlStarted { node, statement, .. } => {
                 self.enter(node, Phase::Ddl);
                 self.change(node, |cycle| cycle.statement = *statement);
             }
-            Event::DdlFinished { node, seconds, .. } => {
-                self.enter(node, Phase::CatchingUp);
-                self.change(node, |cycle| cycle.ddl += seconds);
-            }
+            Event::DdlFinished { node, .. } => self.enter(node, Phase::CatchingUp),
             Event::Admitted { node, .. } => {
                 if let Some((mut cycle, phase, since)) = self.open.remove(node) {
                     cycle.to = (self.now)();
@@ -146,14 +126,13 @@ impl<S: EventSink> EventSink for Track<'_, S> {
                     self.done.push(cycle);
                 }
             }
-            Event::Settling { seconds, .. } => self.settles.push(((self.now)(), *seconds)),
             // A swap's time counts from the start of its backfill.
             Event::ToiSent { statement, .. } | Event::RowsStarted { statement, .. } => {
                 self.toi.get_or_insert((*statement, (self.now)()));
             }
-            Event::ToiFinished { seconds, .. } => {
+            Event::ToiFinished { .. } => {
                 if let Some((statement, from)) = self.toi.take() {
-                    let cycle = Cycle { statement, from, to: (self.now)(), ddl: *seconds, ..Cycle::default() };
+                    let cycle = Cycle { statement, from, to: (self.now)(), ..Cycle::default() };
                     self.done.push(cycle);
                 }
             }
@@ -204,9 +183,6 @@ mod tests {
             lap.nodes[0].1.iter().map(|span| (span.phase, span.from.as_secs(), span.to.as_secs())).collect();
         assert_eq!(phases, [(Phase::Draining, 1, 4), (Phase::Ddl, 4, 9), (Phase::CatchingUp, 9, 10)]);
         assert!(lap.nodes[1].1.is_empty());
-        assert!((lap.ddl - 5.0).abs() < 1e-9);
-        // The settle after the last node lies outside of the pass.
-        assert!((lap.drains_and_settles - 2.0).abs() < 1e-9);
         assert!(track.lap(Method::Toi, &[5], &[]).is_none());
     }
 }

@@ -293,7 +293,7 @@ async fn found(
     let style = screen::of_stdout();
     obstacles.extend(readiness(&status.nodes, &settings));
     obstacles.extend(status.obstacles());
-    let page = report::status::human(&status, style);
+    let page = report::status::human(&status, style) + &report::status::standing_notes(&status, true, style);
     let table = largest(&connector).await.unwrap_or_else(|| "db.table".to_owned());
     output::print_folded(&format!("\n{page}\n{}", answer(&obstacles, &table, &at.file, style)))?;
     Ok(if status.is_complete() { ExitCode::Done } else { ExitCode::Unobservable })

@@ -81,6 +81,7 @@ impl<'a> ShadowColumnDriver<'a> {
         let execution = Execution::Rows { rows: Box::new(RowWork::in_chunks(statement.index, change.parts.clone())) };
         backfill::in_chunks(cx, &PlannedStatement { execute: change.fill.clone(), execution, ..statement.clone() })
             .await?;
+        cx.run.reporter.recorder.end_backfill();
         let again = Sweep {
             statement: statement.index,
             all: Vec::new(),

@@ -83,6 +83,7 @@ impl<'a> Copier<'a> {
                 let more = rows - mark.changed;
                 marks.advance(&mut self.session, mark.upto.as_deref(), walk.after(), more, is_done).await?;
                 if is_done {
+                    cx.run.reporter.recorder.end_backfill();
                     self.session.close().await;
                     return Ok(());
                 }
