@@ -232,3 +232,22 @@ fn read_only_holds_for_migration_tools() {
     assert!(text(&output.stderr).contains("--read-only forbids it"), "{}", text(&output.stderr));
     assert!(!dir.path().join("ran").exists());
 }
+
+/// A table of unknown size counts as large.
+#[test]
+fn everyday_changes_get_the_methods_that_the_manual_names() {
+    let dump = tempfile::NamedTempFile::new().unwrap();
+    let tables = "CREATE TABLE customers (id INT PRIMARY KEY); CREATE TABLE orders (id INT PRIMARY KEY, customer INT, \
+        total INT, state ENUM('new','paid'), note VARCHAR(200), KEY by_customer (customer)) CHARSET latin1";
+    std::fs::write(&dump, tables).unwrap();
+    let rows = Vec::from_iter(include_str!("../docs/guide/recipes.md").lines().filter(|line| line.contains("` | ")));
+    assert!(rows.len() > 10);
+    for row in rows {
+        let cells = Vec::from_iter(row.split(" | "));
+        let mut plan = crate::deadline::command(env!("CARGO_BIN_EXE_schema"));
+        plan.args(["plan", "--server-version", "10.11.19", "-Dshop", "--format", "json", "--schema"]).arg(dump.path());
+        let printed = plan.args(["-e", cells[1].trim_matches('`')]).output().unwrap().stdout;
+        let plan: serde_json::Value = serde_json::from_slice(&printed).unwrap();
+        assert_eq!(plan["statements"].as_array().unwrap().last().unwrap()["method"], cells[2], "{row}");
+    }
+}

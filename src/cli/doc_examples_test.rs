@@ -216,6 +216,14 @@ fn every_event_and_metric_is_listed() {
 }
 
 #[test]
+fn the_way_to_a_first_change_is_short() {
+    let way =
+        ["README", "docs/install", "docs/tutorial", "docs/guide/setup", "docs/guide/change", "docs/client-errors"];
+    let words: usize = way.iter().map(|page| read(&format!("{page}.md")).split_whitespace().count()).sum();
+    assert!(words <= 3_000, "{words} words");
+}
+
+#[test]
 fn pages_for_users_name_no_source_file() {
     let for_contributors =
         |page: &PathBuf| page.starts_with(root().join("docs/dev")) || page.ends_with("docs/architecture.md");

@@ -1,5 +1,6 @@
 //! Writes `docs/commands.md` from the definition of the command line, and keeps it current.
 
+use std::collections::HashMap;
 use std::sync::LazyLock;
 
 use clap::{Arg, Args, Command};
@@ -34,13 +35,15 @@ fn page() -> String {
     }
     page += &format!("\n## Options of every command\n{}", table(root.get_arguments()));
     page += &format!("\n## Connection options\n{}", table(connection.get_arguments()));
+    let mut explained = HashMap::new();
     for name in GROUPS.iter().flat_map(|(_, names)| *names) {
-        page += &section(root.find_subcommand(name).unwrap(), &connection);
+        page += &section(root.find_subcommand(name).unwrap(), &connection, &mut explained);
     }
     page
 }
 
-fn section(command: &Command, connection: &Command) -> String {
+/// `explained` has the command under which each option's row stands. Later commands link to it.
+fn section(command: &Command, connection: &Command, explained: &mut HashMap<String, String>) -> String {
     let name = command.get_bin_name().unwrap();
     let about = command.get_long_about().or(command.get_about()).unwrap().to_string();
     let usage = command.clone().render_usage().to_string();
@@ -48,9 +51,19 @@ fn section(command: &Command, connection: &Command) -> String {
     let mut text = format!("\n{level} {name}\n\n{}.\n\n```text\n{usage}\n```\n", prose(about.trim_end_matches('.')));
     let has = |command: &Command, option: &Arg| command.get_arguments().any(|it| it.get_id() == option.get_id());
     let connects = connection.get_arguments().all(|option| has(command, option));
-    text += &table(command.get_arguments().filter(|it| !(it.is_global_set() || connects && has(connection, it))));
-    if connects {
-        text += "\nIt also takes the [connection options](#connection-options).\n";
+    let (mut own, mut shared) = (Vec::new(), Vec::new());
+    let is_no_choice = |it: &Arg| it.get_possible_values().len() == 1;
+    let is_common = |it: &Arg| it.is_global_set() || connects && has(connection, it);
+    for option in command.get_arguments().filter(|it| !it.is_hide_set() && !is_common(it) && !is_no_choice(it)) {
+        match (explained.entry(row(option)).or_insert_with(|| name.to_owned()), option.get_long()) {
+            (first, Some(long)) if first != name => shared.push(format!("[`--{long}`](#{})", first.replace(' ', "-"))),
+            _ => own.push(option),
+        }
+    }
+    text += &table(own.into_iter());
+    shared.extend(connects.then(|| "the [connection options](#connection-options)".to_owned()));
+    if !shared.is_empty() {
+        text += &format!("\nIt also takes {}.\n", shared.join(", "));
     }
     let after = command.get_after_long_help().or(command.get_after_help()).map(ToString::to_string).unwrap_or_default();
     for part in after.split_terminator("\n\n") {
@@ -63,7 +76,9 @@ fn section(command: &Command, connection: &Command) -> String {
             _ => format!("\n```text\n{part}\n```\n"),
         };
     }
-    text.extend(command.get_subcommands().filter(|it| !it.is_hide_set()).map(|inner| section(inner, connection)));
+    text.extend(
+        command.get_subcommands().filter(|it| !it.is_hide_set()).map(|inner| section(inner, connection, explained)),
+    );
     text
 }
 

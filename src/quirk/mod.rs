@@ -1,6 +1,7 @@
 //! What differs between releases of MariaDB. Code asks [`Quirk`], and compares no version itself.
 //!
-//! `docs/server-versions.md` is generated from this table, and from the bugs and rules of `ddl::knowledge`.
+//! `docs/server-versions.md` and `docs/dev/server-differences.md` are generated from this table,
+//! and from the bugs and rules of `ddl::knowledge`.
 
 mod entry;
 mod table;

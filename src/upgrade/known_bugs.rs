@@ -209,20 +209,16 @@ mod tests {
     }
 
     #[test]
-    fn the_documented_table_is_this_one() {
-        let page = include_str!("../../docs/upgrade.md");
-        let row = |id: &str| {
-            let row = page.lines().find(|line| line.starts_with(&format!("| {id} |")));
-            row.unwrap_or_else(|| panic!("docs/upgrade.md has no row for {id}"))
-        };
+    fn the_manual_names_each_bug() {
+        let (page, bugs) = (include_str!("../../docs/upgrade.md"), include_str!("../../docs/server-versions.md"));
+        let refused = page.split_once(" it needs\n`--accept known-bad-versions`").unwrap().0.lines().last().unwrap();
         for known in SERVERS {
-            let bug = bug_of(known.id).unwrap_or_else(|| panic!("{} is in no table", known.id));
-            let fixed = if bug.fixed_in.is_empty() { remedy(known) } else { list(bug.fixed_in) };
-            let refused = if known.refuse { "yes" } else { "no" };
-            assert!(row(known.id).ends_with(&format!("| {fixed} | {refused} |")), "{}", row(known.id));
+            assert!(bug_of(known.id).is_some() && (bugs.contains(known.id) || page.contains(known.id)), "{}", known.id);
+            assert_eq!(refused.contains(known.id), known.refuse, "{}", known.id);
         }
         for (id, sound, _) in PROVIDERS {
-            assert!(row(id).ends_with(&format!("| provider 26.4.{sound} | no |")), "{}", row(id));
+            let row = page.lines().find(|line| line.starts_with(&format!("| {id} |")));
+            assert!(row.is_some_and(|row| row.ends_with(&format!("| 26.4.{sound} |"))), "{id}");
         }
     }
 }

@@ -12,8 +12,8 @@ struct Example {
     sql: String,
 }
 
-/// Reads the section under `## heading`.
-fn example(page: &str, heading: &str) -> Example {
+/// Reads the section under `## heading`. Both sections have the same tables. `None` if it shows a command, and no SQL.
+fn example(page: &str, heading: &str) -> Option<Example> {
     let section = page.split(&format!("\n## {heading}\n")).nth(1).unwrap_or_else(|| panic!("no section {heading}"));
     let section = section.split("\n## ").next().unwrap();
     let mut context = Context::default();
@@ -23,15 +23,17 @@ fn example(page: &str, heading: &str) -> Example {
     let path = section.split("As `").nth(1).map_or("example.sql", |rest| rest.split('`').next().unwrap()).to_owned();
     let block =
         |fence: &str| section.split(&format!("```{fence}\n")).nth(1).map(|rest| rest.split("```").next().unwrap());
-    if let Some(schema) = block("sql schema") {
-        context.read_schema(schema);
+    if let Some((_, rest)) = page.split_once("```sql schema\n") {
+        context.read_schema(rest.split("```").next().unwrap());
     }
     for line in block("sql queries").into_iter().flat_map(str::lines) {
         let seen = Seen { text: line.trim_end_matches(';').to_owned(), count: 1, ..Seen::default() };
         let dialect = context.dialect();
         context.queries.add(&seen, "queries.sql", dialect);
     }
-    Example { path, context, sql: block("sql").expect("an example").to_owned() }
+    let has_command = section.lines().any(|line| line.starts_with("    ") && line.contains(" schema "));
+    assert!(block("sql").is_some() || heading == "Right" && has_command, "no example in{section}");
+    Some(Example { path, context, sql: block("sql")?.to_owned() })
 }
 
 #[test]
@@ -39,7 +41,7 @@ fn every_page_says_what_why_and_how() {
     for rule in RULES {
         let page = rule.page;
         assert!(page.starts_with("# "), "{}", rule.id);
-        for heading in ["What happens on a cluster", "Why", "The safe way", "Wrong", "Right"] {
+        for heading in ["What happens on a cluster", "Wrong", "Right"] {
             assert!(page.contains(&format!("\n## {heading}\n")), "{} has no section {heading}", rule.id);
         }
         assert!(!rule.summary().is_empty() && !rule.summary().starts_with('#'), "{} has no summary", rule.id);
@@ -54,7 +56,7 @@ fn the_wrong_example_is_found_and_the_right_one_is_not() {
     // `review.rs` has the examples of that rule, which need a repository.
     for rule in RULES.iter().filter(|rule| rule.id != "changed-history") {
         for (heading, expected) in [("Wrong", true), ("Right", false)] {
-            let example = example(rule.page, heading);
+            let Some(example) = example(rule.page, heading) else { continue };
             let found = findings(&example.path, &example.sql, &example.context);
             if found.iter().any(|finding| finding.rule == rule.id) != expected {
                 let rules: Vec<_> = found.iter().map(|finding| finding.rule).collect();

@@ -18,13 +18,14 @@ use crate::upgrade::{Site, new, with_two};
 pub fn tests() -> Vec<Trial> {
     vec![
         trial("guide::every_command_runs", every_command_runs),
-        trial("guide::the_readme_tries_a_sandbox", the_readme_tries_a_sandbox),
+        trial("guide::the_tutorial_runs_as_printed", the_tutorial_runs_as_printed),
         trial("guide::a_cluster_is_set_up", a_cluster_is_set_up),
         trial("guide::a_cluster_is_upgraded", || with_two(a_cluster_is_upgraded)),
     ]
 }
 
 const README: &str = "README.md";
+const TUTORIAL: &str = "docs/tutorial.md";
 const SETUP: &str = "docs/guide/setup.md";
 const UPGRADE: &str = "docs/guide/upgrade.md";
 
@@ -42,7 +43,7 @@ fn commands(page: &Path) -> Vec<String> {
         } else if in_block || line.starts_with("    ") {
             let bare = line.trim_start().trim_start_matches("$ ");
             let bare = bare.split("   ").next().unwrap_or(bare);
-            if bare.starts_with("schema ") || bare.starts_with("export ") {
+            if bare.starts_with("schema ") {
                 found.push(bare.to_owned());
             }
         }
@@ -50,11 +51,10 @@ fn commands(page: &Path) -> Vec<String> {
     found
 }
 
-/// The README's commands for a cluster of one's own, and those from `sandbox up` on.
-fn readme() -> (Vec<String>, Vec<String>) {
-    let mut own = commands(&project(README));
-    let trial = own.split_off(own.iter().position(|line| line == "schema sandbox up").unwrap());
-    (own, trial)
+/// The contents of a page's fenced blocks in one language.
+fn blocks(page: &str, language: &str) -> Vec<String> {
+    let page = std::fs::read_to_string(project(page)).unwrap();
+    page.split(&format!("```{language}\n")).skip(1).map(|rest| rest.split("```").next().unwrap().to_owned()).collect()
 }
 
 /// A reader's working folder, with `schema` and Alembic in the PATH.
@@ -107,10 +107,7 @@ fn run(mut command: Command, line: &str) -> Ran {
 
 /// What the guides speak of: migrations, and a repository that has them.
 fn write_files(reader: &Reader) {
-    for (file, page) in [("migration.sql", "docs/guide/change.md"), ("widen.sql", README)] {
-        let page = std::fs::read_to_string(project(page)).unwrap();
-        reader.write(file, page.split("```sql\n").nth(1).unwrap().split("```").next().unwrap());
-    }
+    reader.write("migration.sql", &blocks("docs/guide/change.md", "sql")[0]);
     reader.write("bad.sql", "CREATE TABLE app.log (at DATETIME, text VARCHAR(200));\n");
     reader.write("dump.sql", &format!("CREATE TABLE orders {COLUMNS};\n"));
     reader.write("db/migrations/V42__orders.sql", "ALTER TABLE orders ADD COLUMN note TEXT;\n");
@@ -150,22 +147,14 @@ async fn every_command_runs() -> Result<(), Error> {
     let alembic = ALEMBIC.command(&sandbox, "history", true);
     let guides = std::fs::read_dir(project("docs/guide")).unwrap().map(|entry| entry.unwrap().path());
     let guides = guides.filter(|page| ![SETUP, UPGRADE].iter().any(|own| page.ends_with(own)));
-    let lines: Vec<String> = readme().0.into_iter().chain(guides.flat_map(|page| commands(&page))).collect();
-    assert!(lines.len() > 20, "only {} commands were found", lines.len());
+    let lines: Vec<String> =
+        commands(&project(README)).into_iter().chain(guides.flat_map(|page| commands(&page))).collect();
+    assert!(lines.len() > 15, "only {} commands were found", lines.len());
     let mut detached = false;
     for line in &lines {
         // A detached run still works on its tables while the next command follows it. A revert needs them as they were left.
         if !std::mem::replace(&mut detached, line.contains("--detach")) && !line.starts_with("schema revert") {
             make_tables(&sandbox).await?;
-        }
-        if line.starts_with("schema diff") {
-            let pull = line.replacen("diff", "pull", 1);
-            run(reader.on(&sandbox, &pull), &pull);
-        }
-        if line.contains("widen.sql") {
-            let item = "create table item (id int primary key, order_id int not null, constraint item_order foreign key (order_id) \
-                references orders (id))";
-            sandbox.nodes()[0].execute_in("shop", item).await?;
         }
         let mut command = reader.on(&sandbox, line);
         if line.contains("alembic") {
@@ -177,9 +166,9 @@ async fn every_command_runs() -> Result<(), Error> {
     Ok(())
 }
 
-async fn the_readme_tries_a_sandbox() -> Result<(), Error> {
-    let (reader, script) = (Reader::new(Vec::new()), readme().1.join("\n"));
-    let name = format!("readme-{}", std::process::id());
+async fn the_tutorial_runs_as_printed() -> Result<(), Error> {
+    let (reader, script) = (Reader::new(Vec::new()), blocks(TUTORIAL, "sh").concat());
+    let name = format!("tutorial-{}", std::process::id());
     let shell = |line: &str| {
         let mut command = reader.shell(line);
         command.env("SCHEMA_SANDBOX", &name);
@@ -189,7 +178,13 @@ async fn the_readme_tries_a_sandbox() -> Result<(), Error> {
     // In case the script has not come that far.
     shell("schema sandbox down").output().unwrap();
     let ran = ran.expect_code(0);
-    assert_eq!(format!("{}{}", ran.stdout, ran.stderr).matches("Done: ").count(), 2, "{}", ran.stderr);
+    // Times vary, and with them the widths of columns.
+    let varies = regex::Regex::new(r"[\d.]+ (ms|s|min)\b|[\s─]").unwrap();
+    let printed = varies.replace_all(&ran.stdout, "");
+    blocks(TUTORIAL, "text").concat().lines().filter(|line| *line != "...").fold(&*printed, |rest, line| {
+        let found = rest.split_once(&*varies.replace_all(line, ""));
+        found.unwrap_or_else(|| panic!("`{line}` is not at its place in\n{}", ran.stdout)).1
+    });
     Ok(())
 }
 

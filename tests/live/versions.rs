@@ -32,37 +32,50 @@ pub fn tests() -> Vec<Trial> {
 const VIRTUAL: &str = "create table t (id int primary key, n int, key (n)); \
     create table other (id int primary key, body text, unique (body)); insert into other values (1, '')";
 
-async fn the_page_is_current() -> Result<(), Error> {
+/// Compares the generated end of a page with `tables`, or writes it.
+fn assert_ends_with(page: &str, tables: &str) {
     const MARK: &str =
         "<!-- The rest is generated: SCHEMA_GOLDEN=write cargo test --test live versions::the_page -->\n";
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/server-versions.md");
-    let stored = std::fs::read_to_string(path).unwrap();
-    let mut page = format!("{}{MARK}", stored.split_once(MARK).unwrap().0);
-    for (title, are_hazards) in [("Hazards", true), ("Other differences", false)] {
-        page += &format!("\n## {title}\n\n| name | what | versions | source | evidence |\n|---|---|---|---|---|\n");
-        for quirk in Quirk::ALL.iter().filter(|quirk| Quirk::HAZARDS.contains(quirk) == are_hazards) {
-            let (id, it) = (quirk.id(), quirk.entry());
-            page += &format!("| `{id}` | {} | {} | {} | {} |\n", it.text, it.releases, it.source, it.evidence);
-        }
+    let path = format!("{}/{page}", env!("CARGO_MANIFEST_DIR"));
+    let stored = std::fs::read_to_string(&path).unwrap();
+    let current = format!("{}{MARK}{tables}", stored.split_once(MARK).unwrap().0);
+    if writes_golden_files() {
+        std::fs::write(path, current).unwrap();
+    } else {
+        assert!(stored == current, "{path} is stale. {MARK}");
     }
-    page += "\n## Bugs from the release notes\n\nAll are read.\n\n| source | what | versions |\n|---|---|---|\n";
+}
+
+fn quirks(title: &str, are_hazards: bool) -> String {
+    let mut table = format!("\n## {title}\n\n| name | what | versions | source | evidence |\n|---|---|---|---|---|\n");
+    for quirk in Quirk::ALL.iter().filter(|quirk| Quirk::HAZARDS.contains(quirk) == are_hazards) {
+        let (id, it) = (quirk.id(), quirk.entry());
+        table += &format!("| `{id}` | {} | {} | {} | {} |\n", it.text, it.releases, it.source, it.evidence);
+    }
+    table
+}
+
+async fn the_page_is_current() -> Result<(), Error> {
+    let mut page = quirks("Hazards", true);
+    page += "\n## Bugs from the release notes\n\nNone of these was reproduced for this list.\n\n\
+             | source | what | versions |\n|---|---|---|\n";
     for bug in BUGS {
         page += &format!("| {} | {} | {} |\n", bug.id, bug.text, bug.releases());
     }
-    page += "\n## Cost of ALTER TABLE\n\nM is measured, S read in the server's source, D in its manual.\n\n\
-             | what | versions | source |\n|---|---|---|\n";
+    assert_ends_with("docs/server-versions.md", &page);
+
+    let mut page = quirks("Behaviour", false);
+    page += "\n## Cost of ALTER TABLE\n\nEach rule makes a change more expensive on some servers. M is measured, S read in the \
+             server's source, D in its manual.\n\n| rule | costs more on servers | source |\n|---|---|---|\n";
     for rule in RULES {
         let borders = [("from", rule.versions.since), ("before", rule.versions.before)];
         let borders: Vec<_> = borders.into_iter().filter_map(|(word, at)| Some(format!("{word} {}", at?))).collect();
-        if !borders.is_empty() {
-            page += &format!("| {} | {} | {} |\n", rule.text, borders.join(", "), rule.source);
+        let row = format!("| {} | {} |", rule.text, borders.join(", "));
+        if !borders.is_empty() && !page.contains(&row) {
+            page += &format!("{row} {} |\n", rule.source);
         }
     }
-    if writes_golden_files() {
-        std::fs::write(path, page).unwrap();
-    } else {
-        assert!(stored == page, "{path} is stale. {MARK}");
-    }
+    assert_ends_with("docs/dev/server-differences.md", &page);
     Ok(())
 }
 
@@ -112,6 +125,7 @@ async fn purge_is_paused_during_toi() -> Result<(), Error> {
     all_caught_up(&sandbox).await;
     let is_exposed = kills_purge(node).await?;
     assert_eq!(status(&sandbox, 0)["known_problems"].to_string().contains("toi-kills-purge"), is_exposed);
+    assert_eq!(schema(&sandbox, &["status"]).stdout.contains("This cluster has such a table"), is_exposed);
     let pauses = |node: &Node| {
         String::from_utf8_lossy(&std::fs::read(node.error_log()).unwrap()).matches("Stopping purge").count()
     };

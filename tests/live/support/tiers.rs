@@ -45,7 +45,7 @@ const QUICK: &[&str] = &[
     "folders::each_tenant_has_a_session_of_its_own",
     "guards::a_column_that_only_some_nodes_have",
     "guards::a_wider_number_on_some_nodes",
-    "guide::the_readme_tries_a_sandbox",
+    "guide::the_tutorial_runs_as_printed",
     "hangs::apply_*",
     "harness::*",
     "kept::comes_back_with_its_data",
