@@ -18,6 +18,7 @@ pub fn tests() -> Vec<Trial> {
         trial("folders::what_needs_a_word_is_refused", what_needs_a_word_is_refused),
         trial("folders::the_listing_explains_each_file", the_listing_explains_each_file),
         trial("folders::a_database_is_taken_over", a_database_is_taken_over),
+        trial("folders::history_is_never_replayed", history_is_never_replayed),
         trial("folders::a_changelog_grows", a_changelog_grows),
         trial("folders::a_named_file_that_has_run_is_named", a_named_file_that_has_run_is_named),
         trial("folders::an_aborted_run_records_what_stays", an_aborted_run_records_what_stays),
@@ -31,6 +32,9 @@ const COUPONS: (&str, &str) =
     ("V1__coupons.sql", "CREATE TABLE coupon (id INT PRIMARY KEY, credit INT);\nINSERT INTO coupon VALUES (1, 100);\n");
 const BONUS: (&str, &str) = ("V2__bonus.sql", "UPDATE coupon SET credit = credit + 10;\n");
 const DOUBLE: (&str, &str) = ("V10__double.sql", "UPDATE coupon SET credit = credit * 2;\n");
+
+/// Begins a folder of new changes in a database that has tables.
+pub const ALL_NEW: &str = "--accept=none-applied";
 
 pub struct Folder(TempDir);
 
@@ -183,7 +187,7 @@ async fn a_database_is_taken_over() -> Result<(), Error> {
     database(&sandbox, "shop").await;
     let (node, folder) = (&sandbox.nodes()[0], Folder::of(&[COUPONS, BONUS, DOUBLE]));
     node.execute_in("shop", &format!("{}{}", COUPONS.1, BONUS.1)).await?;
-    assert_says(&folder.apply(&sandbox, &[]).expect_code(3), &["no record of any file", "--baseline"]);
+    assert_says(&folder.apply(&sandbox, &[]).expect_code(3), &["no record of this folder", "--baseline"]);
     let history = "CREATE TABLE flyway_schema_history (installed_rank INT PRIMARY KEY, version TEXT, type TEXT, script TEXT, success BOOL);
         INSERT INTO flyway_schema_history VALUES (1, '1', 'BASELINE', '', 1), (2, '2', 'SQL', 'V2__bonus.sql', 0)";
     node.execute_in("shop", history).await?;
@@ -194,6 +198,30 @@ async fn a_database_is_taken_over() -> Result<(), Error> {
     folder.write(("V11__again.sql", "UPDATE coupon SET credit = credit + 1"));
     folder.apply(&sandbox, &[]).expect_code(0);
     assert_eq!(credit(&sandbox).await?, "221");
+    Ok(())
+}
+
+async fn history_is_never_replayed() -> Result<(), Error> {
+    let sandbox = shared().await;
+    database(&sandbox, "shop").await;
+    sandbox.nodes()[0].execute_in("shop", &format!("{}{}", COUPONS.1, BONUS.1)).await?;
+    let seeds = Folder::of(&[("R__seed.sql", "DELETE FROM coupon WHERE id = 7")]);
+    seeds.apply(&sandbox, &[]).expect_code(3);
+    seeds.apply(&sandbox, &[ALL_NEW]).expect_code(0);
+    let (folder, dump) = (Folder::of(&[BONUS]), format!("DROP TABLE IF EXISTS coupon; {}", COUPONS.1));
+    let mut said = String::new();
+    for first in
+        ["CREATE TABLE IF NOT EXISTS coupon (id INT PRIMARY KEY)", &dump, "CREATE TABLE gone (id INT PRIMARY KEY)"]
+    {
+        folder.write((COUPONS.0, first));
+        said = folder.apply(&sandbox, &["--yes"]).expect_code(3).stderr;
+        assert!(said.lines().count() < 12 && said.contains("--accept none-applied"), "{said}");
+    }
+    let (_, offered) = said.split_once("Next: schema ").unwrap();
+    schema(&sandbox, &Vec::from_iter(offered.split_whitespace())).expect_code(0);
+    folder.write(DOUBLE);
+    folder.apply(&sandbox, &[]).expect_code(0);
+    assert_eq!(credit(&sandbox).await?, "220");
     Ok(())
 }
 
@@ -254,7 +282,15 @@ async fn an_aborted_run_records_what_stays() -> Result<(), Error> {
 /// Starts the command, and kills it after so many events and microseconds. Whether it was still running.
 fn kill_after(config: &Path, folder: &Folder, events: usize, micros: u64) -> bool {
     let mut command = program();
-    command.arg("--config").arg(config).args(["apply", "--format", "ndjson", "--database", "shop", folder.path()]);
+    command.arg("--config").arg(config).args([
+        "apply",
+        "--format",
+        "ndjson",
+        "--database",
+        "shop",
+        ALL_NEW,
+        folder.path(),
+    ]);
     let mut child = command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
     let mut lines = BufReader::new(child.stdout.take().unwrap()).lines().map(Result::unwrap);
     lines.by_ref().skip_while(|line| !line.contains("\"run_started\"")).take(events).for_each(drop);
@@ -308,11 +344,11 @@ async fn tenants_share_the_drains() -> Result<(), Error> {
     tenants(&sandbox, 5).await?;
     database(&sandbox, "blog").await;
     let folder = Folder::of(&[("1_count.sql", "UPDATE item SET n = n + 1")]);
-    schema(&sandbox, &["apply", folder.path(), "--databases", "shop_[1-4]"]).expect_code(0);
+    schema(&sandbox, &["apply", folder.path(), "--databases", "shop_[1-4]", ALL_NEW]).expect_code(0);
     sandbox.nodes()[0].execute("alter table shop_3.item add extra int").await?;
     folder
         .write(("2_index.sql", "UPDATE item SET n = n + 10; CREATE INDEX by_n ON item (n); UPDATE item SET n = n * 2"));
-    let all = [folder.path(), "--databases", "shop_*", "--method", "rsu"];
+    let all = [folder.path(), "--databases", "shop_*", "--method", "rsu", ALL_NEW];
     let differs = "`item` is not the same in shop_3 as in shop_1";
 
     let plan = schema(&sandbox, &[&["plan"], &all[..]].concat()).expect_code(0);
@@ -345,7 +381,7 @@ async fn each_tenant_has_a_session_of_its_own() -> Result<(), Error> {
         SET unique_checks = @old; UPDATE item SET n = n + 10000 * (@@unique_checks AND @@foreign_key_checks AND @id IS NULL);
         ALTER TABLE item ADD größe TIMESTAMP NULL DEFAULT '2026-01-01'";
     let folder = Folder::of(&[("1_own.sql", own), ("2_shared.sql", shared)]);
-    schema(&sandbox, &["apply", folder.path(), "--databases", "shop_*"]).expect_code(0);
+    schema(&sandbox, &["apply", folder.path(), "--databases", "shop_*", ALL_NEW]).expect_code(0);
     for (name, n) in [("shop_1", 10111), ("shop_2", 10119), ("shop_3", 10113)] {
         let query = format!(
             "select concat(n, table_comment) from {name}.item, information_schema.tables where table_schema = '{name}' and größe is not null"

@@ -4,7 +4,7 @@ use galera_schema::sandbox::{Error, Sandbox};
 use libtest_mimic::Trial;
 use serde_json::Value;
 
-use crate::folders::{Folder, assert_says, in_shop, value};
+use crate::folders::{ALL_NEW, Folder, assert_says, in_shop, value};
 use crate::referee::snapshot::Snapshot;
 use crate::support::{database, schema, shared, trial};
 
@@ -40,7 +40,7 @@ async fn the_record_says_what_stays() -> Result<(), Error> {
     shop(&sandbox, "shop").await?;
     let file = |amount: u32, last: &str| format!("ALTER TABLE a ADD m INT;\nUPDATE a SET n = n + {amount};\n{last};\n");
     let folder = Folder::of(&[("V1__a.sql", &file(100, DUPLICATE))]);
-    folder.apply(&sandbox, &[]).expect_code(6);
+    folder.apply(&sandbox, &[ALL_NEW]).expect_code(6);
     schema(&sandbox, &["status", "--follow", "--exit-code"]).expect_code(6);
     assert_says(&schema(&sandbox, &["abort", "--yes"]).expect_code(0), &["Statements: 1 to 2 applied; 3 not run."]);
     schema(&sandbox, &["status", "--follow", "--exit-code"]).expect_code(5);
@@ -99,7 +99,7 @@ async fn broken_at_each_statement() -> Result<(), Error> {
             }
             let text = statements.join(";\n");
             let path = folder.write((if by_name { "named.sql" } else { "V1__ten.sql" }, &text));
-            let ran = in_shop(&sandbox, &["apply", if by_name { &path } else { folder.path() }]);
+            let ran = in_shop(&sandbox, &["apply", ALL_NEW, if by_name { &path } else { folder.path() }]);
             let expected: &[i32] = if broken == TEN.len() { &[0] } else { &[5, 6] };
             assert!(expected.contains(&ran.code), "broken at {broken}: {}{}", ran.stdout, ran.stderr);
         }
@@ -114,7 +114,7 @@ async fn writes_behind_an_applied_backfill() -> Result<(), Error> {
     let file = |third: &str| format!("ALTER TABLE a ADD m INT; UPDATE a SET m = n; {third}; ALTER TABLE a DROP n");
     let broken = "CREATE TABLE b (id INT PRIMARY KEY); INSERT INTO b VALUES (1), (1)";
     let folder = Folder::of(&[("V1__move.sql", &file(broken))]);
-    folder.apply(&sandbox, &["--yes"]).expect_code(6);
+    folder.apply(&sandbox, &["--yes", ALL_NEW]).expect_code(6);
     sandbox.nodes()[0].execute("UPDATE shop.a SET n = 5").await?;
     folder.write(("V1__move.sql", &file(&broken.replace(", (1)", ""))));
     assert_says(&folder.apply(&sandbox, &["--yes"]).expect_code(3), &["1 row(s) of shop.a", "copied-meanwhile"]);
@@ -134,9 +134,9 @@ async fn a_revert_keeps_later_writes() -> Result<(), Error> {
         "ALTER TABLE a MODIFY n BIGINT NOT NULL, ADD twice INT; UPDATE a SET twice = 2 * n; ALTER TABLE a DROP note;
         CREATE TABLE b (id INT PRIMARY KEY); INSERT INTO b VALUES (1); CREATE VIEW v AS SELECT id FROM a";
     let folder = Folder::of(&[("V1__change.sql", change)]);
-    let plan = in_shop(&sandbox, &["plan", folder.path(), "--keep-dropped", "1d"]).expect_code(0);
+    let plan = in_shop(&sandbox, &["plan", folder.path(), "--keep-dropped", "1d", ALL_NEW]).expect_code(0);
     assert_says(&plan, &["`schema revert` can take it back until"]);
-    folder.apply(&sandbox, &["--keep-dropped", "1d"]).expect_code(0);
+    folder.apply(&sandbox, &["--keep-dropped", "1d", ALL_NEW]).expect_code(0);
     for name in ["shop", "plain"] {
         sandbox.nodes()[0].execute_in(name, "INSERT INTO a (id, n) VALUES (2, 7)").await?;
     }
@@ -145,7 +145,7 @@ async fn a_revert_keeps_later_writes() -> Result<(), Error> {
     schema(&sandbox, &["revert", "--yes"]).expect_code(0);
     assert_eq!(snapshot(&sandbox, "shop").await.unlike(&snapshot(&sandbox, "plain").await), [""; 0]);
     assert_says(&schema(&sandbox, &["revert", "--yes"]).expect_code(3), &["The last run is the revert"]);
-    assert_says(&in_shop(&sandbox, &["plan", folder.path()]), &["Pending in shop: V1__change.sql"]);
+    assert_says(&in_shop(&sandbox, &["plan", folder.path(), ALL_NEW]), &["Pending in shop: V1__change.sql"]);
     Ok(())
 }
 

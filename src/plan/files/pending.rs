@@ -6,6 +6,7 @@ use super::ledger::{Ledger, Record, same_name};
 use super::planned::{FileState, PlannedFile};
 use crate::failure::Failure;
 use crate::migration::{CHANGESET_MARK, Changeset, FileId, Rank};
+use crate::text::shell_word;
 
 /// Accepting this code records the new text of an applied file. It does not run again.
 pub(crate) const EDITED_FILE: &str = "edited-file";
@@ -17,6 +18,8 @@ pub(crate) const RENUMBERED_FILE: &str = "renumbered-file";
 pub(crate) const PARTLY_APPLIED: &str = "partly-applied";
 /// Accepting this code runs all files again in a database that was emptied.
 pub(crate) const START_OVER: &str = "start-over";
+/// Accepting this code runs all files of a folder in a database that has tables, but no record of that folder.
+pub(crate) const NONE_APPLIED: &str = "none-applied";
 /// The check that names a file which has run before.
 pub(crate) const APPLIED_BEFORE: &str = "applied-before";
 
@@ -124,6 +127,7 @@ impl Target<'_> {
         let matched = Matched::of(files, self.ledger, taken.files.is_empty());
         let last = (0..files.len())
             .rfind(|at| (matched.records[*at].is_some() || taken.files.contains(at)) && !files[*at].rank.repeats);
+        let last_of_folder = last.filter(|last| matched.records[*last].is_some_and(|record| record.in_folder));
         let mut planned = Vec::new();
         for (at, (file, record)) in files.iter().zip(&matched.records).enumerate() {
             let (is_there, is_named) = (taken.files.contains(&at), taken.named == Some(at));
@@ -141,8 +145,9 @@ impl Target<'_> {
                     false
                 }
                 None => {
-                    let is_later = |last: &usize| *last > at && (matched.records[*last].is_some() || !is_there);
-                    let later = last.filter(is_later).map(|last| files[last].id.name.as_str());
+                    // A baseline covers the gaps before a file that was applied by itself, but none in a tracked folder.
+                    let later = if is_there { last_of_folder } else { last };
+                    let later = later.filter(|last| *last > at).map(|last| files[last].id.name.as_str());
                     // Liquibase runs a new changeset wherever it stands.
                     match later
                         .or_else(|| later_one(file, &matched.absent))
@@ -158,6 +163,18 @@ impl Target<'_> {
             planned.push(PlannedFile { file: file_to_run, ..PlannedFile::new(self.database, file.id, true, state) });
         }
         Ok(planned)
+    }
+
+    /// Whether the journal, or else the user, says which of the files the database has. Records of other files do not.
+    pub(crate) fn knows_position(&self, files: &[Candidate<'_>]) -> bool {
+        let matched = Matched::of(files, self.ledger, false);
+        let replaces_applied = |file: &Candidate<'_>| {
+            matched.renumbered(file).is_some() || file.rank.is_baseline && later_one(file, &matched.absent).is_some()
+        };
+        matched.records.first().is_none_or(Option::is_some)
+            || matched.records.iter().flatten().any(|record| record.in_folder)
+            || files.iter().any(replaces_applied)
+            || self.accepted.iter().any(|code| code == NONE_APPLIED)
     }
 
     /// Whether `--once` lets a file run that was named on its own, outside a folder.
@@ -188,7 +205,8 @@ impl Target<'_> {
             "Run {} has applied only a part of `{}` to `{}`. `schema history {}` shows which.",
             record.run, file.path, self.database, record.run
         );
-        let by_hand = format!("If you have applied the rest by hand, `--baseline {}` records it.", file.path);
+        let by_hand =
+            format!("If you have applied the rest by hand, `--baseline {}` records it.", shell_word(file.path));
         self.unless_accepted(PARTLY_APPLIED, &text, "runs it from its beginning")
             .map_err(|failure| failure.hint(by_hand))
     }
@@ -263,8 +281,8 @@ mod tests {
             let (file, state) = word.split_once(':').unwrap_or((word, "applied"));
             ledger.add(Record {
                 id: id(file),
-                state: state.into(),
-                in_folder: true,
+                state: state.replace("alone", "applied").as_str().into(),
+                in_folder: state != "alone",
                 run: "7".into(),
                 at: "noon".into(),
                 applied: None,
@@ -276,6 +294,9 @@ mod tests {
         let accepted: Vec<String> = options.split_whitespace().map(ToOwned::to_owned).collect();
         let baseline = ids.iter().position(|id| accepted.contains(&id.name));
         let target = Target { database: "shop", ledger: &ledger, accepted: &accepted };
+        if options.contains("tables") && !target.knows_position(&files) {
+            return Ok("unknown".to_owned());
+        }
         let planned = target
             .of_folder(&files, &baseline.map(Taken::up_to).unwrap_or_default(), options.contains("emptied"))
             .map_err(|failure| failure.to_string())?;
@@ -311,6 +332,24 @@ mod tests {
             ("1_a", "1_a=edited", EDITED_FILE, "=1_a"),
             ("1_a 3_c", "1_a 2_b 3_c", OUT_OF_ORDER, "+2_b"),
             ("1_a 2_b", "1_a", "emptied start-over", "-1_a -2_b +1_a"),
+        ] {
+            assert_eq!(pending(records, folder, options).as_deref(), Ok(expected), "{records} / {folder}");
+        }
+    }
+
+    #[test]
+    fn only_records_of_the_folder_say_what_a_database_with_tables_has() {
+        for (records, folder, options, expected) in [
+            ("", "1_a 2_b", "tables", "unknown"),
+            ("hotfix:alone", "1_a 2_b", "tables", "unknown"),
+            ("2_b:alone", "1_a 2_b 3_c", "tables", "unknown"),
+            ("1_seed", "20200101_a", "tables", "unknown"),
+            ("1_a 2_b", "3_dump", "tables", "unknown"),
+            ("", "1_a 2_b", "tables none-applied", "+1_a +2_b"),
+            ("1_a:alone", "1_a 2_b", "tables", "+2_b"),
+            ("1_a 2_b", "2_b 3_c", "tables", "+3_c"),
+            ("V1__a V2__b", "B2__all=all V3__c", "tables", "+V3__c"),
+            ("2_b:alone", "1_a 2_b 3_c", "2_b", "=1_a +3_c"),
         ] {
             assert_eq!(pending(records, folder, options).as_deref(), Ok(expected), "{records} / {folder}");
         }

@@ -10,6 +10,7 @@ use super::Release;
 use super::cases::{CASES, Case, set_up};
 use super::cluster_state::{Placeholders, save};
 use super::stored_runs::loaded;
+use crate::folders::ALL_NEW;
 use crate::folders::value;
 use crate::resume::Running;
 use crate::running::assert_equal;
@@ -22,12 +23,12 @@ const FILES: [(&str, &str); 3] = [
     ("V3__double.sql", "UPDATE t SET added = added * 2;\n"),
 ];
 
-fn apply_folder(sandbox: &Sandbox, files: &[(&str, &str)]) -> Ran {
+fn apply_folder(sandbox: &Sandbox, files: &[(&str, &str)], options: &[&str]) -> Ran {
     // The journal keeps the path, and that of the sandbox is hidden in the recording.
     let folder = sandbox.dir().join("migrations");
     std::fs::create_dir_all(&folder).unwrap();
     files.iter().for_each(|(name, sql)| std::fs::write(folder.join(name), sql).unwrap());
-    schema(sandbox, &["apply", "--yes", "--database", "app", folder.to_str().unwrap()])
+    schema(sandbox, &[&["apply", "--yes", "--database", "app", folder.to_str().unwrap()], options].concat())
 }
 
 /// Without `--yes` the second statement is refused.
@@ -54,7 +55,7 @@ pub async fn record() -> Result<Completion, Error> {
         set_up(&sandbox, "app", 20).await;
     };
     start_anew().await;
-    apply_folder(&sandbox, &FILES[..2]).expect_code(0);
+    apply_folder(&sandbox, &FILES[..2], &[ALL_NEW]).expect_code(0);
     save(&sandbox, &names, release, "folder").await;
 
     start_anew().await;
@@ -75,7 +76,7 @@ pub async fn record() -> Result<Completion, Error> {
 
 pub async fn a_folder_goes_on(release: Release) -> Result<(), Error> {
     let sandbox = loaded(release, "folder").await;
-    apply_folder(&sandbox, &FILES).expect_code(0);
+    apply_folder(&sandbox, &FILES, &[]).expect_code(0);
     assert_eq!(value(&sandbox, "select group_concat(distinct added) from app.t").await?, "22");
     Ok(())
 }

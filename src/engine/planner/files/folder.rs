@@ -5,17 +5,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::Selector;
 use crate::cluster::journal::Ledgers;
 use crate::cluster::{ClusterError, Session, quote_text};
-use crate::ddl::ast::{Body, Kind};
+use crate::ddl::ast::Kind;
 use crate::engine::planner::Baseline;
 use crate::engine::planner::cluster_state::unseen;
 use crate::failure::Failure;
-use crate::migration::{CHANGESET_MARK, Direction, Text, VERSION_TABLES};
+use crate::migration::{CHANGESET_MARK, Text, VERSION_TABLES};
 use crate::plan::check::{Finding, Verdict};
 use crate::plan::facts::TableName;
 use crate::plan::files::ledger::Ledger;
-use crate::plan::files::pending::{Candidate, Matched, Taken, Target};
+use crate::plan::files::pending::{Candidate, Matched, NONE_APPLIED, Taken, Target};
 use crate::plan::files::planned::{FileState, PlannedFile};
 use crate::plan::files::version_table::{listed_files, version_query};
+use crate::text::shell_word;
 
 /// The check that names applied files which the folder lacks.
 const MISSING_FILES: &str = "missing-files";
@@ -41,9 +42,12 @@ impl Selector<'_> {
             let is_emptied = tables.is_empty() && self.request.texts.iter().any(made_a_table);
             let mut taken = self.taken(database, tables, files, baseline, ledger).await?;
             taken.files.extend(self.recorded_as_a_whole(files, ledger)?);
-            all.extend(
-                Target { database, ledger, accepted: &self.request.accepted }.of_folder(files, &taken, is_emptied)?,
-            );
+            let target = Target { database, ledger, accepted: &self.request.accepted };
+            if taken.files.is_empty() && tables.iter().any(|it| is_of_application(it)) && !target.knows_position(files)
+            {
+                return Err(self.unknown_position(database, files));
+            }
+            all.extend(target.of_folder(files, &taken, is_emptied)?);
             missing.extend(Matched::of(files, ledger, false).missing().map(|record| &record.id.name));
         }
         missing.retain(|name| !all.iter().any(|file| file.state == FileState::Undone && file.name == **name));
@@ -56,7 +60,7 @@ impl Selector<'_> {
         Ok((all, Vec::from_iter((!missing.is_empty()).then_some(finding))))
     }
 
-    /// The files to record as applied without running them (`--baseline`, `--take-over`). Refuses a database migrated by other means.
+    /// The files to record as applied without running them (`--baseline`, `--take-over`). Refuses a database that a framework tracks.
     async fn taken(
         &self,
         database: &str,
@@ -92,39 +96,24 @@ impl Selector<'_> {
                 Err(refused(format!("A framework records the migrations of `{database}` in the table `{table}`."))
                     .hint("To go on with it, run it through `schema migrate`. To go on without it, add `--take-over`."))
             }
-            (_, None) => match self.first_table().filter(|(_, table)| tables.contains(table)) {
-                Some((file, table)) if ledger.newest().next().is_none() => {
-                    let text = format!(
-                        "`{database}` has the table `{table}` that `{file}` creates, but no record of any file."
-                    );
-                    Err(refused(text).hint(BY_BASELINE))
-                }
-                _ => Ok(Taken::default()),
-            },
+            (_, None) => Ok(Taken::default()),
         }
     }
 
-    /// The file and name of the folder's first table created without IF NOT EXISTS or OR REPLACE. `None` after a DROP or RENAME.
-    fn first_table(&self) -> Option<(&str, String)> {
-        let mut found = None;
-        for text in &self.request.texts {
-            // What cannot be read is reported when the statements are analyzed.
-            let _ = text.each(Direction::Up, self.dialect, |statement| {
-                match crate::ddl::parse(statement.text, statement.dialect).body {
-                    _ if found.is_some() => {}
-                    Body::CreateTable(it) if !(it.if_not_exists || it.or_replace) => {
-                        found = Some(Some(it.table.name.value));
-                    }
-                    Body::Drop(_) | Body::RenameTable { .. } => found = Some(None),
-                    _ => {}
-                }
-                Ok(())
-            });
-            if let Some(found) = found {
-                return Some((&text.name, found?));
-            }
-        }
-        None
+    /// The refusal for a database that may have had the files by other means. No statement's text can rule that out.
+    fn unknown_position(&self, database: &str, files: &[Candidate<'_>]) -> Failure {
+        let refusal = Failure::refused(format!(
+            "`{database}` has tables, but no record of this folder. Old files could run a second time, and destroy \
+             data. Nothing was changed."
+        ))
+        .hint(format!("If none of the files has run there, add `--accept {NONE_APPLIED}`."));
+        let Some(newest) = files.iter().rfind(|file| !file.rank.repeats).or(files.last()) else { return refusal };
+        let [path, name] = [newest.path, &newest.id.name].map(|it| it.split(CHANGESET_MARK).next().unwrap_or(it));
+        let [database, name, folder] = [database, name, path.strip_suffix(name).unwrap_or("FOLDER")].map(shell_word);
+        let command = if self.request.to_run { "apply" } else { "plan" };
+        refusal
+            .hint(format!("Otherwise {BY_BASELINE} The command below is for a database that has them all."))
+            .next(format!("schema {command} --database {database} --baseline {name} {folder}"))
     }
 
     /// The indexes in `files` of applied Liquibase changesets without a record, because an older release recorded whole changelogs.
@@ -192,6 +181,11 @@ impl Selector<'_> {
 
 const BY_BASELINE: &str =
     "`--baseline FILE` records the files up to the last one that the database has, without running them.";
+
+/// False for a framework's version table, and for what this program keeps of a dropped table.
+fn is_of_application(table: &str) -> bool {
+    !VERSION_TABLES.contains(&table.to_lowercase().as_str()) && !table.starts_with("galera_schema_")
+}
 
 async fn pairs(session: &mut Session, sql: &str) -> Result<Vec<(String, String)>, ClusterError> {
     session.query(sql).await?.iter().map(|row| Ok((row.get(0)?, row.get(1)?))).collect()
