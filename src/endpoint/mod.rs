@@ -30,7 +30,7 @@ use replay::{Answer, Doubt, Place, Replay};
 
 use crate::config::{Node, Tls};
 use crate::migration::repair_step;
-use crate::sql::{Dialect, TableName, tokens, without_secrets};
+use crate::sql::{Dialect, TableName, for_digest, tokens};
 use crate::wire::{Encryption, PasswordProof, TlsOffer, Wire};
 
 /// What clients ask of whoever runs the endpoint.
@@ -69,7 +69,7 @@ pub struct Waiting {
 
 /// Identifies a statement and its values, whatever its comments and spacing. Secrets are no part of it.
 pub(crate) fn digest(sql: &str, dialect: Dialect, values: &[u8]) -> String {
-    let (sql, mut hash) = (without_secrets(sql), Sha256::new());
+    let (sql, mut hash) = (for_digest(sql), Sha256::new());
     for token in tokens(&sql, dialect) {
         hash.update(token.text(&sql));
         hash.update([0]);

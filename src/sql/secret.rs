@@ -3,8 +3,9 @@
 use std::borrow::Cow;
 use std::ops::Range;
 
-use super::{Dialect, Lexer, ServerVersion, Token, TokenKind};
+use super::{Dialect, Lexer, ServerVersion, Token, TokenKind, spliced};
 
+const QUOTES: [char; 2] = ['\'', '"'];
 /// Words after which a secret may stand.
 const SENSITIVE_WORDS: &[&str] = &["IDENTIFIED", "PASSWORD", "MASTER_PASSWORD", "ENCRYPTION_KEY"];
 /// Heads of statements that define tables: there, PASSWORD is the name of a column far more often than not.
@@ -39,9 +40,63 @@ fn has_secret_variable(sql: &str) -> bool {
     rest.next().is_some() && rest.any(|token| token.kind == TokenKind::String)
 }
 
-/// The text for people, logs and events: where it may hold a secret, it is left out from the first quote after the
-/// sensitive keyword to the last quote of the statement, so that no `sql_mode` decides where a string ends.
+/// The text for people, logs and events. Where it may hold a secret, all its strings are masked.
 pub(crate) fn without_secrets(sql: &str) -> Cow<'_, str> {
+    if may_hold_secret(sql) { Cow::Owned(without_strings(sql)) } else { Cow::Borrowed(sql) }
+}
+
+/// The text with `'***'` for each string that is no part of an account's name.
+pub(crate) fn without_strings(sql: &str) -> String {
+    spliced(sql, strings(sql).into_iter().map(|place| (place, "'***'")))
+}
+
+/// The places of strings and hexadecimal literals. It needs no lexer, because the text may be a message, or of any
+/// `sql_mode`. From where it is unclear what a quote means, all up to the last quote counts as one string.
+fn strings(sql: &str) -> Vec<Range<usize>> {
+    let is_of_word = |char: char| char.is_alphanumeric() || matches!(char, '_' | '$');
+    let (mut places, mut at) = (Vec::new(), 0);
+    while let Some(char) = sql[at..].chars().next() {
+        let (before, rest) = sql.split_at(at);
+        let through = |end: &str| rest[1..].find(end).map_or(rest.len(), |found| 1 + found + end.len());
+        let length = match char {
+            '\'' | '"' => string_length(rest, char),
+            '`' => through("`"),
+            '/' if rest.starts_with("/*") => through("*/"),
+            '#' | '-' if char == '#' || rest.starts_with("--") => through("\n"),
+            _ if is_of_word(char) => rest.find(|next| !is_of_word(next)).unwrap_or(rest.len()),
+            _ => char.len_utf8(),
+        };
+        let (piece, after) = rest.split_at(length);
+        let mut end = at + length;
+        match piece.find(QUOTES) {
+            Some(0) if !piece.contains('\\') && !before.ends_with(is_of_word) => {
+                if !before.ends_with('@') && !after.starts_with('@') {
+                    places.push(at..end);
+                }
+            }
+            Some(first) => {
+                end = at + rest.rfind(QUOTES).unwrap_or(first) + 1;
+                places.push(at + first..end);
+            }
+            None if piece.starts_with("0x") => places.push(at..end),
+            None => {}
+        }
+        at = end;
+    }
+    places
+}
+
+/// The length of the string with which a text begins. One that was cut off lasts to the end.
+fn string_length(text: &str, quote: char) -> usize {
+    let mut length = 0;
+    while text[length..].starts_with(quote) {
+        length = text[length + 1..].find(quote).map_or(text.len(), |found| length + found + 2);
+    }
+    length
+}
+
+/// The text of which `migrate` stores a hash, and never shows. Journals hold such hashes, so this must not change.
+pub(crate) fn for_digest(sql: &str) -> Cow<'_, str> {
     match may_hold_secret(sql).then(|| quoted_secret(sql)).flatten() {
         Some(place) => Cow::Owned(format!("{}'***'{}", &sql[..place.start], &sql[place.end..])),
         None => Cow::Borrowed(sql),
@@ -78,23 +133,25 @@ pub fn first_words(text: &str) -> String {
 
 /// Lines of a file, of the same length, with stars in the place of what may be a secret.
 pub(crate) fn starred(lines: &str) -> Cow<'_, str> {
-    let Some(place) = sets_password(lines).then(|| quoted_secret(lines)).flatten() else { return Cow::Borrowed(lines) };
-    let hide = |char: char| match char {
-        '\n' | '\'' | '"' => char.to_string(),
-        _ => "*".repeat(char.len_utf8()),
+    if !sets_password(lines) && !has_secret_variable(lines) {
+        return Cow::Borrowed(lines);
+    }
+    // The lines may begin inside of a string, where `strings` would take each quote for its opposite.
+    let places = Vec::from_iter(strings(lines).into_iter().chain(quoted_secret(lines)));
+    let shown = |(at, char): (usize, char)| {
+        let is_hidden = !matches!(char, '\n' | '\'' | '"') && places.iter().any(|place| place.contains(&at));
+        if is_hidden { "*".repeat(char.len_utf8()) } else { char.to_string() }
     };
-    let hidden: String = lines[place.clone()].chars().map(hide).collect();
-    Cow::Owned(format!("{}{hidden}{}", &lines[..place.start], &lines[place.end..]))
+    Cow::Owned(lines.char_indices().map(shown).collect())
 }
 
 /// From the first quote after a sensitive keyword to the last one.
 fn quoted_secret(sql: &str) -> Option<Range<usize>> {
-    let quotes = ['\'', '"'];
     let upper = sql.to_ascii_uppercase();
     let sensitive = SENSITIVE_WORDS.iter().chain(&["CONNECTION", "COMMENT"]);
     let after = sensitive.filter_map(|word| upper.find(word)).min().unwrap_or_default();
-    let first = after + sql[after..].find(quotes)?;
-    let last = sql.rfind(quotes)?;
+    let first = after + sql[after..].find(QUOTES)?;
+    let last = sql.rfind(QUOTES)?;
     Some(first..last + 1)
 }
 
@@ -150,7 +207,10 @@ mod tests {
                 "grant select on a.* to u identified\nby 'a\\', v identified by 'b'",
                 "grant select on a.* to u identified\nby '***'",
             ),
-            ("change master to master_password='x', master_host='h'", "change master to master_password='***'"),
+            (
+                "change master to master_password='x', master_host='h'",
+                "change master to master_password='***', master_host='***'",
+            ),
             (
                 "create server s foreign data wrapper mysql options (password 'x')",
                 "create server s foreign data wrapper mysql options (password '***')",
@@ -163,10 +223,21 @@ mod tests {
                 "create table t (a int) engine=spider comment='host \"h\", password \"x\"'",
                 "create table t (a int) engine=spider comment='***'",
             ),
+            ("SET @pw='MyPassword2027'", "SET @pw='***'"),
+            ("SET @db_pass = 'a''b', @comment = \"c\"", "SET @db_pass = '***', @comment = '***'"),
+            (
+                "UPDATE t SET k = 'k', h = 0xAB, password = 'p' LIMIT 1",
+                "UPDATE t SET k = '***', h = '***', password = '***' LIMIT 1",
+            ),
+            ("UPDATE t SET k = 'k' WHERE password IS NULL", "UPDATE t SET k = '***' WHERE password IS NULL"),
+            ("UPDATE t /* it's */ SET k = 'k', password = 'p'", "UPDATE t /* it'***'"),
+            ("UPDATE `o'x` SET password = 'p'", "UPDATE `o'***'"),
+            ("The row's password 'p' is too long.", "The row'***' is too long."),
+            ("CREATE USER u IDENTIFIED BY 'cut of", "CREATE USER u IDENTIFIED BY '***'"),
             ("SET @pw = 'x'", "SET @pw = '***'"),
             (
                 "SELECT 1 INTO @n; set @n := 1, @`db_password` := concat('a', 'b')",
-                "SELECT 1 INTO @n; set @n := 1, @`db_password` := concat('***')",
+                "SELECT 1 INTO @n; set @n := 1, @`db_password` := concat('***', '***')",
             ),
             ("set global wsrep_sst_auth='u:x'", "set global wsrep_sst_auth='***'"),
             ("SET @s = 'ALTER TABLE t ADD COLUMN n INT'", "SET @s = 'ALTER TABLE t ADD COLUMN n INT'"),
@@ -179,6 +250,7 @@ mod tests {
     fn lines_keep_their_length() {
         let lines = "create user u\n  identified by 'sé'; select 1";
         assert_eq!(starred(lines), "create user u\n  identified by '***'; select 1");
+        assert_eq!(starred("update t set k = 'k', password = 'p'"), "update t set k = '*', password = '*'");
         assert_eq!(starred(lines).len(), lines.len());
         assert_eq!(starred("  password varchar(60) default 'x',"), "  password varchar(60) default 'x',");
     }

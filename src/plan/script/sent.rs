@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use serde::{Deserialize, Serialize};
 
 use super::line::Route;
-use crate::sql::without_secrets;
+use crate::sql::{without_secrets, without_strings};
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct SentSql {
@@ -44,12 +44,6 @@ impl SentSql {
 /// A statement as it may be shown and kept. A trigger that a copy moves is no part of the migration, and any of its
 /// strings may be a secret.
 pub(crate) fn redacted(sql: &str) -> String {
-    const QUOTES: [char; 2] = ['\'', '"'];
     let is_trigger = sql.starts_with("CREATE OR REPLACE DEFINER=") && sql.to_ascii_uppercase().contains("TRIGGER");
-    match (sql.find(QUOTES), sql.rfind(QUOTES)) {
-        (Some(first), Some(last)) if is_trigger => {
-            format!("{}'***'{}", &sql[..first], &sql[last + 1..])
-        }
-        _ => without_secrets(sql).into_owned(),
-    }
+    if is_trigger { without_strings(sql) } else { without_secrets(sql).into_owned() }
 }
