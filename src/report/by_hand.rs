@@ -1,12 +1,17 @@
 //! `status -v`: the statements that end a stopped run, as steps for the plain client.
 
+use std::collections::BTreeSet;
 use std::fmt::Write;
 
 use super::printable::page;
 use super::script::comment;
+use crate::ddl::ast::{Body, Scope};
+use crate::ddl::parse;
 use crate::groups::grouped;
+use crate::plan::files::tenants::as_at_login;
 use crate::plan::{Route, ScriptLine};
 use crate::run::Direction;
+use crate::sql::{Dialect, ServerVersion, tokens};
 
 /// One way to end the pass in which a run has stopped.
 #[derive(Debug)]
@@ -22,6 +27,11 @@ pub(crate) struct RepairLine {
     /// A query that opens the table before each attempt, so that no applier ends the parsing of its triggers half-way.
     pub(crate) opening: Option<String>,
 }
+
+/// Begins each step. The client may have been used for anything before, such as half of another step.
+const PLAIN_SESSION: &str = "\
+SET autocommit = 1; SET NAMES utf8mb4, wsrep_on = 1, wsrep_OSU_method = 'TOI', sql_log_bin = 1, sql_mode = DEFAULT,
+  time_zone = DEFAULT, foreign_key_checks = DEFAULT, lock_wait_timeout = DEFAULT, innodb_lock_wait_timeout = DEFAULT";
 
 /// DDL on one node must never wait for a lock: an applier behind it can lose a deadlock, and with it its node.
 /// An attempt that gets error 1064 from half-parsed triggers has removed them from the table cache.
@@ -39,7 +49,7 @@ pub(crate) fn human(repair: &Repair) -> String {
     };
     let mut text = format!(
         "\n-- To {verb} it by hand, which leaves the {schema} schema:\n\
-         -- Save each step in a file, and send it with `mariadb < FILE`, in this order.\n\
+         -- Send the steps in this order: paste each into the client, or use `mariadb < FILE`.\n\
          -- After an error, stop. `schema status -v` then lists what is left.\n"
     );
     let is_replicated = |line: &RepairLine| matches!(line.statement.route, Route::Toi | Route::Rows);
@@ -63,7 +73,7 @@ pub(crate) fn human(repair: &Repair) -> String {
 }
 
 fn step(lines: &[&RepairLine]) -> String {
-    let mut text = "SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1 INTO @caught_up;\n".to_owned();
+    let mut text = format!("{PLAIN_SESSION};\nSET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1 INTO @caught_up;\n");
     if lines.iter().any(|line| line.statement.route == Route::Local) {
         text += WHEN_FREE;
     }
@@ -79,14 +89,32 @@ fn step(lines: &[&RepairLine]) -> String {
                 continue;
             }
             Route::Toi => ("wsrep_OSU_method = 'TOI'", "@sql"),
-            Route::Rsu => ("wsrep_on = 1, wsrep_OSU_method = 'RSU', lock_wait_timeout = 60", "@sql"),
+            Route::Rsu => ("wsrep_OSU_method = 'RSU', lock_wait_timeout = 60", "@sql"),
             Route::Local => ("wsrep_on = 0, lock_wait_timeout = 0, innodb_lock_wait_timeout = 0", "@when_free"),
         };
         let _ = writeln!(text, "SET @sql = {};", literal(&line.sql));
         let _ = writeln!(text, "  SET NAMES utf8mb4, max_statement_time = 0, {route}{};", line.setup);
         let _ = writeln!(text, "  EXECUTE IMMEDIATE {run};");
+        let _ = writeln!(text, "  {};", reset(&format!("SET {route}{}", line.setup)));
     }
     text
+}
+
+/// The statement that takes back what these have set, so that nothing of it reaches the client's next statement.
+fn reset(statements: &str) -> String {
+    let dialect = Dialect::new(ServerVersion::new(99, 99, 99));
+    let ends = tokens(statements, dialect).into_iter().filter(|it| it.is_punct(b';')).map(|it| it.span.range().start);
+    let (mut names, mut start) = (BTreeSet::new(), 0);
+    for end in ends.chain([statements.len()]) {
+        if let Body::Set(assignments) = parse(&statements[start..end], dialect).body {
+            names.extend(assignments.into_iter().filter(|it| it.scope == Scope::Session).map(|it| it.name));
+        }
+        start = end + 1;
+    }
+    // A GTID's number has no default. The statement uses it up, and the next logged one sets its own.
+    names.remove("gtid_seq_no");
+    let assignments = BTreeSet::from_iter(names.iter().map(|name| as_at_login(name)));
+    format!("SET {}", Vec::from_iter(assignments).join(", "))
 }
 
 /// A string that reaches the server byte for byte. From a bare statement, the client would strip comments and each CR.
@@ -101,6 +129,12 @@ fn literal(sql: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn each_setting_is_taken_back() {
+        let set = "SET wsrep_on = 0; USE `a;b`; SET NAMES latin1, @v = ';' -- c\n; SET SESSION gtid_seq_no = 7, sql_mode = ''";
+        assert_eq!(reset(set), "SET NAMES utf8mb4, sql_mode = DEFAULT, wsrep_on = DEFAULT");
+    }
 
     #[test]
     fn what_a_terminal_or_a_mode_would_change_is_in_hexadecimal() {

@@ -74,7 +74,7 @@ impl Leftovers {
 }
 
 /// The assignment that gives a setting the value which a new session of a run has.
-fn as_at_login(name: &str) -> String {
+pub(crate) fn as_at_login(name: &str) -> String {
     match name {
         "max_statement_time" | "sql_safe_updates" => format!("{name} = 0"),
         "wait_timeout" => format!("{name} = 28800"),

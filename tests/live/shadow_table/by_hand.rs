@@ -4,6 +4,7 @@ use std::io::Write;
 
 use galera_schema::sandbox::Sandbox;
 use libtest_mimic::Trial;
+use mysql_async::prelude::Queryable;
 use tokio::process::Command;
 
 use super::shop::{Shop, WIDEN};
@@ -18,6 +19,7 @@ pub fn tests() -> Vec<Trial> {
         trial("shadow_table::by_hand::after_a_kill_at_every_step", after_a_kill_at_every_step),
         trial("shadow_table::by_hand::around_the_swap_under_writes", around_the_swap_under_writes),
         trial("shadow_table::by_hand::a_large_table_and_a_kept_one", a_large_table_and_a_kept_one),
+        trial("shadow_table::by_hand::pasted_into_one_client", pasted_into_one_client),
         trial("shadow_table::by_hand::the_other_methods", the_other_methods),
     ]
 }
@@ -155,6 +157,35 @@ async fn a_large_table_and_a_kept_one() -> Result<(), String> {
     node.execute_in(DATABASE, "DELETE FROM t WHERE id > 1").await.unwrap();
     assert!(schema(&sandbox, &["status", "-v"]).stdout.contains("galera_schema_shadow_discarded_at_"));
     repair_and_close(&sandbox, "finish", &expected).await;
+    Ok(())
+}
+
+/// One session on each node gets all steps. It begins outside of replication, and must end as a new one.
+async fn pasted_into_one_client() -> Result<(), String> {
+    const SESSION: &str = "SELECT CONCAT_WS(' ', @@wsrep_on, @@sql_log_bin, @@gtid_domain_id, @@sql_mode, \
+                           @@foreign_key_checks, @@lock_wait_timeout)";
+    let sandbox = shared().await;
+    let wire = Tripwire::before(&sandbox).await;
+    let expected = expected(&sandbox, TABLES, CHANGE).await;
+    loaded(&sandbox, DATABASE, TABLES).await;
+    assert!(matches!(wire.run(&apply(DATABASE, CHANGE), |step| is_swap(&step.sql)).await, End::Killed(_)));
+    let mut clients = Vec::new();
+    for node in sandbox.nodes() {
+        let mut client = node.connect().await.unwrap();
+        client.query_drop("SET wsrep_on = 0").await.unwrap();
+        clients.push((node, client));
+    }
+    let status = schema(&sandbox, &["status", "-v"]).stdout;
+    for step in status.split("\n-- Step ").skip(1) {
+        let (heading, sql) = step.split_once('\n').unwrap();
+        for (node, client) in clients.iter_mut().filter(|(node, _)| heading.contains(node.name())) {
+            client.query_drop(sql).await.unwrap();
+            assert_eq!(client.query_first(SESSION).await.unwrap(), node.value(SESSION).await.unwrap(), "{step}");
+        }
+    }
+    all_caught_up(&sandbox).await;
+    assert_holds(&sandbox, &expected[1]).await;
+    wire.finish(&["resume"]).await;
     Ok(())
 }
 
