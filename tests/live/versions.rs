@@ -15,7 +15,7 @@ use tokio::net::TcpStream;
 use crate::sites::site;
 use crate::support::relay::listen;
 use crate::support::{
-    Ran, all_caught_up, caught_up, database, program, schema, schema_with, shared, trial, writes_golden_files,
+    Ran, all_caught_up, caught_up, database, program, schema, schema_with, shared, trial, unused, writes_golden_files,
 };
 
 pub fn tests() -> Vec<Trial> {
@@ -118,11 +118,15 @@ async fn kills_purge(node: &Node) -> Result<bool, Error> {
 }
 
 async fn purge_is_paused_during_toi() -> Result<(), Error> {
-    let sandbox = shared().await;
+    let sandbox = unused().await;
     database(&sandbox, "app").await;
     let node = &sandbox.nodes()[0];
     node.execute_in("app", VIRTUAL).await?;
     all_caught_up(&sandbox).await;
+    // A dump's snapshot holds purge back. That is no reason for an alarm, nor for leaving the node out.
+    let mut dump = node.connect().await?;
+    dump.query_drop("START TRANSACTION WITH CONSISTENT SNAPSHOT").await.unwrap();
+    node.execute("UPDATE app.other SET body = 'new'").await?;
     let is_exposed = kills_purge(node).await?;
     assert_eq!(status(&sandbox, 0)["known_problems"].to_string().contains("toi-kills-purge"), is_exposed);
     assert_eq!(schema(&sandbox, &["status"]).stdout.contains("This cluster has such a table"), is_exposed);
@@ -137,6 +141,9 @@ async fn purge_is_paused_during_toi() -> Result<(), Error> {
     ] {
         let before: Vec<usize> = sandbox.nodes().iter().map(pauses).collect();
         let said = schema(&sandbox, &["apply", "--yes", "--method", method, "-e", sql]).expect_code(0).stderr;
+        assert!(!said.contains("Purge has stopped"), "{said}");
+        // A swap would wait for the snapshot.
+        dump.query_drop("COMMIT").await.unwrap();
         assert_eq!(said.contains("MDEV-41450"), pauses_purge, "{said}");
         for (node, before) in sandbox.nodes().iter().zip(before) {
             assert_eq!(pauses(node) > before, pauses_purge, "{sql}: {said}");

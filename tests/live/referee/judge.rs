@@ -97,6 +97,12 @@ impl Judge {
 
     pub async fn judge(&mut self, case: &Case) -> Verdict {
         self.cases += 1;
+        let text = format!("{} {}", case.tables, case.migration).to_uppercase();
+        let has_long_unique =
+            text.contains("UNIQUE") && ["TEXT", "BLOB", "HASH"].iter().any(|word| text.contains(word));
+        if self.servers.is_none() && (has_long_unique || text.contains("VIRTUAL")) {
+            self.servers = Some(Servers::with(crate::support::unused().await).await);
+        }
         let forget = self.cases.is_multiple_of(JOURNAL_KEPT_FOR);
         let servers = self.servers().await;
         let mut defaults = Vec::new();

@@ -34,12 +34,16 @@ impl Drop for Servers {
 
 impl Servers {
     pub async fn take() -> Self {
+        Self::with(shared().await).await
+    }
+
+    pub async fn with(cluster: Shared) -> Self {
         let idle = lock(&IDLE).pop();
         let plain = match idle {
             Some(plain) => plain,
             None => without_galera().await,
         };
-        Self { cluster: shared().await, plain: Some(plain) }
+        Self { cluster, plain: Some(plain) }
     }
 
     pub fn plain(&self) -> &Node {

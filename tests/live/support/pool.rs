@@ -59,6 +59,15 @@ pub async fn shared() -> Shared {
     if idle.is_some() {
         return Shared(idle);
     }
+    unused().await
+}
+
+/// As [`shared`], for a test that writes to an indexed virtual column or a long UNIQUE key. DDL of any earlier test may have
+/// killed a purge thread, which shows only when that thread comes to such a table (MDEV-41450).
+pub async fn unused() -> Shared {
+    // The new cluster takes the place of an idle one, so that their number does not grow.
+    let replaced = lock(&IDLE).pop_front();
+    drop(replaced);
     let options = Options { server_dir: other_server(), ..Options::default() };
     let sandbox = Scoped::up("live", &options).await.unwrap();
     // No application needs time to come back where nobody measures it.
