@@ -11,7 +11,7 @@ use crate::checks::{named, told, with_policy};
 use crate::resume::Running;
 use crate::running::assert_all_home;
 use crate::servers::free_port;
-use crate::support::{schema_with, trial, until};
+use crate::support::{schema_with, trial, until_status};
 
 /// The tests of this area.
 pub fn tests() -> Vec<Trial> {
@@ -57,10 +57,7 @@ impl Drop for Arbitrator {
 
 async fn members(sandbox: &Sandbox, count: &str) {
     for node in sandbox.nodes() {
-        until("the arbitrator's coming or going is known", async || {
-            node.status("wsrep_cluster_size").await.unwrap().as_deref() == Some(count)
-        })
-        .await;
+        until_status(node, "wsrep_cluster_size", count).await;
     }
 }
 

@@ -104,10 +104,7 @@ async fn of_settings_and_configuration() -> Result<(), Error> {
         heavy.execute(&format!("SET GLOBAL wsrep_provider_options = 'pc.weight={weight}'")).await.unwrap();
         for node in sandbox.nodes() {
             let all = (2 + weight).to_string();
-            until("the weight is known", async || {
-                node.status("wsrep_cluster_weight").await.unwrap().as_deref() == Some(&all)
-            })
-            .await;
+            until_status(node, "wsrep_cluster_weight", &all).await;
         }
     };
     weight(2).await;
@@ -400,7 +397,10 @@ async fn of_another_version_a_full_disk_and_a_node_cut_off() -> Result<(), Error
         named(&vast, "disk", 3);
     }
     // Until the others have expelled a node that is cut off, the verdict depends on whose timer ends first.
+    // Whichever it is, no roll may begin.
     cut_off(node).await;
+    let between = told(&sandbox.schema_toml(), "CREATE INDEX cut_off ON checks.t (a)", &["--method", "rsu"]);
+    assert!([1, 3, 4].contains(&between.code), "{}{}", between.stdout, between.stderr);
     for member in &sandbox.nodes()[..2] {
         until_status(member, "wsrep_cluster_size", "2").await;
     }

@@ -14,7 +14,9 @@ use serde_json::Value;
 use crate::resume::Running;
 use crate::sites::site;
 use crate::support::error_logs::Harm;
-use crate::support::{Ran, caught_up, database, incidents, measured, program, schema, shared, trial, until};
+use crate::support::{
+    Ran, caught_up, database, incidents, measured, program, schema, shared, trial, until, until_status,
+};
 
 const INDEX: &str = "CREATE INDEX by_n ON parent (n)";
 const TABLES: &str = "create table parent (id int primary key, n int); \
@@ -57,7 +59,7 @@ async fn apply_and_status_name_the_stuck_node() -> Result<(), Error> {
 
     discard_and_kill(n2).await?;
     assert!(run.until("hang_ended", 1));
-    until("n2 has left", async || n1.status("wsrep_cluster_size").await.unwrap().as_deref() == Some("2")).await;
+    until_status(n1, "wsrep_cluster_size", "2").await;
     run.signal(Signal::SIGTERM);
     assert_says(&run.end_with_reason().1, &["Node n2 does not answer."]);
     n2.start().await?;

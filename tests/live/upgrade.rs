@@ -16,7 +16,7 @@ use libtest_mimic::{Completion, Trial};
 use serde_json::Value;
 
 use crate::servers;
-use crate::support::{BINARY, PATIENCE, Ran, measured, program, schema, trial, until};
+use crate::support::{BINARY, PATIENCE, Ran, measured, program, schema, trial, until, until_status};
 
 pub fn old() -> &'static str {
     servers::OLDER
@@ -500,10 +500,7 @@ async fn nobody_is_primary_without_weight(site: &Site) -> Result<(), Error> {
     }
     assert!(Command::new("sh").arg(site.script()).args(["stop", "n1"]).status().unwrap().success());
     for node in [n2, n3] {
-        until("the others have lost their primary component", async || {
-            node.status("wsrep_cluster_status").await.unwrap().as_deref() == Some("non-Primary")
-        })
-        .await;
+        until_status(node, "wsrep_cluster_status", "non-Primary").await;
     }
     Ok(())
 }
