@@ -14,7 +14,7 @@ use secrecy::{ExposeSecret, SecretString};
 
 use crate::balancer::{Error, Trouble};
 use crate::config::Address;
-use crate::wire::{self, Encryption};
+use crate::wire::{self, Connection, Encryption};
 
 /// A row by the names of its columns. All values are texts here, numbers too.
 pub(super) type Record = BTreeMap<String, Option<String>>;
@@ -45,7 +45,7 @@ impl AdminLogin {
         let encryption = Encryption::none();
         let connected = wire::connect(options.into(), &address, &encryption);
         match tokio::time::timeout(self.timeout, connected).await {
-            Ok(Ok(conn)) => Ok(Admin { login: self.clone(), conn: Some(conn.client) }),
+            Ok(Ok(conn)) => Ok(Admin { login: self.clone(), conn: Some(conn) }),
             Ok(Err(error)) => Err(self.refused(&error)),
             Err(_) => Err(self.silent("the login")),
         }
@@ -78,7 +78,7 @@ impl AdminLogin {
 /// A connection to the admin port. After an error other than the server's own it holds no connection any more.
 pub(super) struct Admin {
     login: AdminLogin,
-    conn: Option<Conn>,
+    conn: Option<Connection>,
 }
 
 impl Admin {
@@ -125,7 +125,7 @@ impl Admin {
         let Some(mut conn) = self.conn.take() else {
             return Err(self.login.error(Trouble::Unreachable, "The connection to ProxySQL is lost.".into()));
         };
-        match tokio::time::timeout(self.login.timeout, work(&mut conn)).await {
+        match tokio::time::timeout(self.login.timeout, work(&mut conn.client)).await {
             Ok(Ok(value)) => {
                 self.conn = Some(conn);
                 Ok(value)
