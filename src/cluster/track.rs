@@ -86,7 +86,8 @@ impl Journal {
         };
         let parts = rows.iter().map(|row| Ok((row.get("seq")?, row.get::<String>("body")?)));
         let parts = parts.collect::<Result<Vec<_>, ClusterError>>()?;
-        Ok(parts.into_iter().filter_map(|(seq, text)| Some((seq, serde_json::from_str(&text).ok()?))).collect())
+        let read = |text: &str| T::deserialize(&serde_json::from_str::<Value>(text).ok()?).ok();
+        Ok(parts.into_iter().filter_map(|(seq, text)| Some((seq, read(&text)?))).collect())
     }
 
     /// The steps of a run in order, each with the seconds since 1970 at which it was written down and its body.
