@@ -75,6 +75,7 @@ impl Catalog {
                         let text = format!("There is no database `{}`. {PASSES}", name.name.value);
                         problems.push(Refusal::fit(name.span(), text));
                     }
+                    self.drop_unnamed(&database);
                     self.databases.insert(database, Database { complete: true, ..Database::default() });
                 }
                 Applied { problems, ..Applied::default() }
@@ -105,6 +106,13 @@ impl Catalog {
                 }
                 _ => Applied::default(),
             },
+        }
+    }
+
+    /// The tables of a dump without USE belong to the default database, and go with it.
+    fn drop_unnamed(&mut self, dropped: &str) {
+        if self.default_database.as_deref().is_some_and(|default| self.fold(default) == dropped) {
+            self.databases.remove("");
         }
     }
 
@@ -490,6 +498,7 @@ impl Catalog {
         let inherited = (self.settings.charset.as_deref(), self.settings.collation.as_deref());
         let resolved = super::charset::resolve(charset, collation, inherited, &self.settings);
         if def.or_replace {
+            self.drop_unnamed(&name);
             self.databases.remove(&name);
         }
         let known = self.databases.contains_key(&name);
