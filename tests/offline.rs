@@ -72,8 +72,9 @@ fn no_secret_is_printed() {
         "CREATE USER u IDENTIFIED BY 'hunter2'",
         "ALTER USER u IDENTIFIED VIA ed25519 USING PASSWORD('hunter2')",
         "CREATE TABLE f (a INT) ENGINE=FEDERATED CONNECTION='mysql://u:hunter2@h/d/t'",
+        "UPDATE t SET api_key = 'hunter2', password = 'p' WHERE id = 1",
     ] {
-        for format in ["human", "json"] {
+        for format in ["human", "json", "sql"] {
             let output = schema(dir.path(), &[&PLAN[..], &["-v", "--format", format, "-e", sql]].concat());
             assert!(text(&output.stdout).contains("***"), "{sql}: {}", text(&output.stdout));
             assert!(!text(&output.stdout).contains("hunter2") && !text(&output.stderr).contains("hunter2"), "{sql}");
@@ -249,5 +250,39 @@ fn everyday_changes_get_the_methods_that_the_manual_names() {
         let printed = plan.args(["-e", cells[1].trim_matches('`')]).output().unwrap().stdout;
         let plan: serde_json::Value = serde_json::from_slice(&printed).unwrap();
         assert_eq!(plan["statements"].as_array().unwrap().last().unwrap()["method"], cells[2], "{row}");
+    }
+}
+
+#[test]
+fn a_script_is_exact_or_does_not_run() {
+    let dir = tempfile::tempdir().unwrap();
+    for (default, runs) in [("é", true), ("a\r\nb", false), ("\u{200f}", false), ("\n::a", false), ("##[a]", false)] {
+        let sql = format!("CREATE TABLE t (id INT PRIMARY KEY, s TEXT DEFAULT '{default}')");
+        write(dir.path().join("V1__t.sql"), &sql).unwrap();
+        let output = schema(dir.path(), &[&PLAN[..], &["-D", "app", "--format", "sql", "V1__t.sql"]].concat());
+        let has = |words: &str| text(&output.stdout).contains(words);
+        assert_eq!([has(&sql), has("SET NAMES utf8mb4"), !has("\nSIGNAL")], [runs; 3], "{}", text(&output.stdout));
+    }
+}
+
+/// The plan on a dump without USE.
+fn plan_on_a_dump(arguments: &[&str]) -> Output {
+    let dir = tempfile::tempdir().unwrap();
+    write(dir.path().join("dump.sql"), "CREATE TABLE `t$1` (id INT PRIMARY KEY);").unwrap();
+    schema(dir.path(), &[&PLAN[..], &["--schema", "dump.sql", "-D", "app", "--format", "json"], arguments].concat())
+}
+
+#[test]
+fn an_offered_command_is_quoted_for_the_shell() {
+    let output = plan_on_a_dump(&["--keep-dropped", "7d", "-e", "DROP TABLE `t$1`"]);
+    assert!(text(&output.stdout).contains("schema restore 'app.t$1'"), "{}", text(&output.stdout));
+}
+
+#[test]
+fn a_dropped_database_can_be_made_anew() {
+    for anew in ["DROP DATABASE app; CREATE DATABASE app", "CREATE OR REPLACE DATABASE app"] {
+        let output = plan_on_a_dump(&["-e", &format!("{anew}; USE app; CREATE TABLE `t$1` (n INT PRIMARY KEY)")]);
+        assert!(text(&output.stdout).contains("create_table"), "{}", text(&output.stderr));
+        assert!(!text(&output.stdout).contains("does-not-fit"), "{}", text(&output.stdout));
     }
 }

@@ -2,13 +2,13 @@
 
 use std::fmt::Write;
 
-use super::printable::{one_line, printable};
+use super::printable::{one_line, page, printable};
 use super::track::Chunk;
 use crate::plan::script::sent::redacted;
 use crate::plan::{Plan, Route, ScriptLine, SentSql};
 use crate::sql::{SessionSetup, quote_name};
 
-/// A client that ran the script of a copy would swap an empty table in, and one with a secret would set `***`.
+/// A client that ran the script of a copy would swap an empty table in, and one with masked or escaped text would store that.
 /// `quit` is for one that ignores errors.
 const NOT_TO_RUN: &str =
     "SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = 'This script is for reading. Use schema apply.';\nquit\n";
@@ -34,9 +34,13 @@ pub(crate) fn planned(plan: &Plan, lines: &[ScriptLine]) -> String {
         comment(&mut page, &format!("Nodes, in the order of a roll: {}.", plan.nodes.join(", ")));
         comment(&mut page, "If DDL waits for a node's table cache: SET GLOBAL table_open_cache, to the same value.");
     }
-    let is_whole = |line: &ScriptLine| !line.sql.is_empty() && redacted(&line.sql) == line.sql;
-    if !lines.iter().all(|line| matches!(line.route, Route::Toi | Route::Session) && is_whole(line)) {
+    let texts = || lines.iter().flat_map(|line| line.setup.statements().iter().chain([&line.sql]));
+    let is_plain = |line: &ScriptLine| matches!(line.route, Route::Toi | Route::Session);
+    if !lines.iter().all(is_plain) || !texts().all(|sql| is_printed_exactly(sql)) {
         page.push_str(NOT_TO_RUN);
+    } else if !texts().all(|sql| sql.is_ascii()) {
+        // The client takes its character set from the locale.
+        page.push_str("SET NAMES utf8mb4;\n");
     }
     let writer = plan.first_to_get_it().unwrap_or("one node");
     let mut setup = SessionSetup::NONE;
@@ -55,11 +59,17 @@ pub(crate) fn planned(plan: &Plan, lines: &[ScriptLine]) -> String {
         }
         if ![SessionSetup::NONE, setup].contains(&&line.setup) {
             setup = &line.setup;
-            let _ = writeln!(page, "{};", printable(&setup.statements().join("; ")));
+            let statements = Vec::from_iter(setup.statements().iter().map(|sql| redacted(sql)));
+            let _ = writeln!(page, "{};", printable(&statements.join("; ")));
         }
         statement(&mut page, &redacted(&line.sql));
     }
     page
+}
+
+/// Whether nothing of a statement is missing, masked, or escaped for a terminal or a CI log.
+fn is_printed_exactly(sql: &str) -> bool {
+    !sql.is_empty() && redacted(sql) == sql && printable(sql) == sql && page(sql) == sql
 }
 
 /// The statements in a run's record.
@@ -113,7 +123,7 @@ pub(super) fn comment(page: &mut String, text: &str) {
 
 /// Writes a statement so that the client would find its end.
 fn statement(page: &mut String, sql: &str) {
-    let sql = printable(sql.trim());
+    let sql = printable(sql.trim_ascii());
     let Some(last) = sql.lines().last() else { return };
     if sql.contains(';') {
         let mut end = "$$".to_owned();

@@ -4,6 +4,7 @@ use super::rollback::check_rollback;
 use super::state::{Problem, SentStatement};
 use super::survey_verdict::{can_return, judge, room};
 use super::{Direction, Fault, FaultKind, Goal, Place, RunPlan, Seen, State};
+use crate::text::shell_word;
 
 /// Applies a survey to the state. Afterwards the run goes on, surveys again after a pause, or has a fault and a new goal.
 pub(super) fn absorb(plan: &RunPlan, state: &mut State, seen: &[Seen]) {
@@ -76,8 +77,10 @@ fn orphan(state: &mut State, text: String, patience: u64) {
 fn give_up(plan: &RunPlan, state: &mut State, seen: &[Seen], mut problem: Problem) {
     let mut missing = seen.iter().zip(&plan.nodes).filter(|(it, _)| it.unreachable.is_some() || !it.primary);
     if let (Some((_, name)), None, true) = (missing.next(), missing.next(), state.touched && seen.len() > 1) {
-        problem.fault.text +=
-            &format!(" If {name} does not come back, `schema resume --gone-node {name}` ends the run without it.");
+        problem.fault.text += &format!(
+            " If {name} does not come back, `schema resume --gone-node {}` ends the run without it.",
+            shell_word(name)
+        );
     }
     let away = state.away();
     if let Some(node) = away {

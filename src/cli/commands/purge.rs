@@ -18,6 +18,7 @@ use crate::engine::{self, planner};
 use crate::failure::{ExitCode, Failure};
 use crate::migration::Text;
 use crate::plan::RevertibleSwap;
+use crate::text::shell_word;
 
 /// Removes for good what `keep_dropped` and `keep_old` have kept, once its time is over.
 ///
@@ -114,7 +115,7 @@ async fn purge(args: &Args, global: &Global, view: &mut RunView) -> Result<Ended
     refused.dedup();
     if !refused.is_empty() && refused.len() < request.texts.len() && args.names.is_empty() {
         for (text, (_, of)) in request.texts.iter().zip(&statements).filter(|(text, _)| refused.contains(&text.name)) {
-            let names: Vec<String> = of.iter().map(|one| one.was()).collect();
+            let names: Vec<String> = of.iter().map(|one| shell_word(&one.was())).collect();
             let next = names.join(" ");
             output::note(&format!("{}: left for now, see: schema purge --dry-run {next}", text.name));
         }

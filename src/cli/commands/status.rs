@@ -26,6 +26,7 @@ use crate::plan::known_problems::known_problems;
 use crate::plan::setup_notes::setup_notes;
 use crate::report;
 use crate::report::status::{BalancerStatus, NodeInBalancer, Status};
+use crate::text::shell_word;
 use crate::verify::SCRATCH_PREFIX;
 
 /// Over which time rates are taken.
@@ -93,9 +94,10 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
             output::save(file, format!("{text}\n").as_bytes(), output::Readers::All)?;
             if !global.quiet {
                 output::note(&format!(
-                    "The sizes of {} tables are in {}; `schema lint --stats {1}` reads them.",
+                    "The sizes of {} tables are in {}; `schema lint --stats {}` reads them.",
                     stats.tables.len(),
-                    file.display()
+                    file.display(),
+                    shell_word(&file.to_string_lossy())
                 ));
             }
         }

@@ -7,6 +7,7 @@ use crate::ddl::{KEPT_PREFIX, Kept, ServerProfile, foreign_keys_again, indexes_a
 use crate::engine::usage::{defined, first};
 use crate::failure::Failure;
 use crate::plan::facts::TableName;
+use crate::text::shell_word;
 
 /// All kept columns and tables, the most recently dropped first.
 pub async fn kept(connector: &Connector) -> Result<Vec<Kept>, ClusterError> {
@@ -70,7 +71,7 @@ pub(crate) async fn restoring(connector: &Connector, kept: &Kept, name: Option<&
         let what = if kept.column.is_some() { "column" } else { "table" };
         return Err(Failure::refused(format!("There is a {what} `{wanted}` again. Nothing was changed."))
             .hint(format!("`{was}` can come back under another name."))
-            .next(format!("schema restore {was} --as {wanted}_old")));
+            .next(format!("schema restore {} --as {}", shell_word(&was), shell_word(&format!("{wanted}_old")))));
     }
     let statement = table.as_ref().and_then(|table| restored(kept, table, name, profile.settings.dialect));
     let Some((mut sql, table)) = statement.zip(table) else {

@@ -37,6 +37,7 @@ use crate::plan::{
     note_tiny_tables, whole_up_to,
 };
 use crate::reason_code::{ReasonCode, RowDefect};
+use crate::text::shell_word;
 
 /// How long planning for an immediate run waits for strained nodes to catch up.
 const CATCH_UP: Duration = Duration::from_secs(20);
@@ -437,7 +438,8 @@ impl<'a> Planning<'a> {
         };
         let found = self.connector.observe(self.quietest, find).await.unwrap_or_default();
         match found.as_slice() {
-            [only] => failure.hint(format!("The database `{only}` has one of that name: add `--database {only}`.")),
+            [only] => failure
+                .hint(format!("The database `{only}` has one of that name: add `--database {}`.", shell_word(only))),
             [] => failure.hint("Add `--database NAME`."),
             several => failure.hint(format!("Add `--database NAME`. `{name}` is in {}.", several.join(", "))),
         }

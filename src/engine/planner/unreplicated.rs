@@ -15,6 +15,7 @@ use crate::plan::{
     Analysis, ROWS_UNCHECKED, SchemaSoFar, StatementRole, against_wsrep_mode, is_unreplicated, not_replicated,
     zones_differ,
 };
+use crate::text::shell_word;
 use crate::usage::{known_columns, lower};
 use crate::verify::SYSTEM_DATABASES;
 
@@ -135,8 +136,8 @@ async fn differences(connector: &Connector, name: &TableName, table: &Table, cho
              InnoDB, and load the dump.",
             table.options.engine,
             on_nodes(&sums),
-            name.database,
-            name.table
+            shell_word(&name.database),
+            shell_word(&name.table)
         );
         Reason::new("nodes-hold-other-rows", text)
     })

@@ -11,6 +11,7 @@ use crate::plan::analyze::analysis::Replacements;
 use crate::plan::facts::{TableFacts, TableName};
 use crate::plan::{Analysis, Keeps};
 use crate::sql::{Dialect, quote_name, spliced};
+use crate::text::shell_word;
 
 impl Keeps {
     /// The columns and tables that a rewritten statement newly keeps.
@@ -32,7 +33,10 @@ impl Keeps {
     /// The note in the plan that says how long the object is kept, and how to restore it.
     pub(crate) fn reason(&self) -> Reason {
         let Self { name, until, .. } = self;
-        let text = format!("`{name}` is kept until {until}. `schema restore {name}` brings it back with its data.");
+        let text = format!(
+            "`{name}` is kept until {until}. `schema restore {}` brings it back with its data.",
+            shell_word(&name)
+        );
         Reason::new("kept", text)
     }
 }

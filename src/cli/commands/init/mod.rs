@@ -306,7 +306,7 @@ fn whole(args: &Args, seen: &[NodeObservation], at: &ConfigFile) -> Result<(), F
         return Ok(());
     }
     let found: Vec<String> = seen.iter().map(|node| format!("{}={}", node.node, node.address)).collect();
-    let all = format!("schema init --nodes {}", found.join(","));
+    let all = format!("schema init --nodes {}", shell_word(&found.join(",")));
     let Some(why) = missing(seen) else { return Ok(()) };
     Err(Failure::unobservable(format!("{why} Nothing was written."))
         .hint("Bring it back first, or name all nodes that the cluster has; these were found:")
@@ -526,7 +526,7 @@ fn answer(findings: &[Finding], table: &str, file: &Path, style: Style) -> Strin
     page.push_str(&report::plan::findings(findings, style));
     let config = match file == Path::new("schema.toml") {
         true => String::new(),
-        false => format!(" --config {}", file.display()),
+        false => format!(" --config {}", shell_word(&file.to_string_lossy())),
     };
     // No application has a column of this name, so the example fits any table.
     let example = format!("ALTER TABLE {table} ADD COLUMN schema_example INT");

@@ -15,6 +15,7 @@ use crate::plan::VerifyRows;
 use crate::report::verify_rows::{not_compared, progress, verdict};
 use crate::run::{Ending, Goal, Outcome, State};
 use crate::sql::TableName;
+use crate::text::shell_word;
 use crate::verify::rows::{RowComparison, RowVerdict};
 
 const REPORTED: Duration = Duration::from_secs(1);
@@ -139,7 +140,7 @@ fn open_questions(comparison: &RowComparison) -> String {
 /// Describes the differing tables. The text goes into the journal, so it names no key: a key may be personal data.
 fn differences(comparison: &RowComparison) -> String {
     let tables = comparison.tables.iter().filter(|table| table.verdict() == RowVerdict::Different);
-    let names: Vec<String> = tables.map(|table| table.table.to_string()).collect();
+    let names: Vec<String> = tables.map(|table| shell_word(&table.table.to_string())).collect();
     format!(
         "{} `schema verify --rows {}` names them, and says how to repair them.",
         verdict(comparison),

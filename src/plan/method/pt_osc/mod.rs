@@ -205,8 +205,8 @@ impl TableCopy {
             "{COPY_TOOL} --alter {} --max-flow-ctl {MAX_FLOW_CONTROL} --chunk-time {CHUNK_SECONDS} {unique}--recursion-method none \
              --no-version-check --execute D={},t={}",
             shell_word(&self.alter),
-            self.database,
-            self.table
+            shell_word(&self.database),
+            shell_word(&self.table)
         )
     }
 
