@@ -8,6 +8,7 @@ use crate::ddl::ast::{BaseType, Body, ColumnDef, DefaultValue};
 use crate::ddl::parse;
 use crate::ddl::rewrite::safe_conversions::is_bytes;
 use crate::failure::Unseen;
+use crate::ordering::Ddl;
 use crate::sql::{Dialect, TableName, spliced};
 use crate::verify::{Definition, ObjectKind, SchemaSnapshot, Scope};
 
@@ -47,6 +48,16 @@ pub(crate) async fn exact_table(
         Err(error) if error.is_denied() => Ok(printed.to_owned()),
         exact => exact,
     }
+}
+
+/// Gives a TRUNCATE the definition of its table, where its safe form cannot use LIKE.
+pub(crate) async fn write_out_truncated(session: &mut Session, ddl: &mut Ddl) -> Result<(), ClusterError> {
+    let is_needed = ddl.server.requires_primary_key && ddl.rounded_defaults.is_some();
+    let (Some(table), true) = (ddl.truncated(), is_needed) else { return Ok(()) };
+    if let Some(row) = session.query(&format!("SHOW CREATE TABLE {}", table.quoted())).await?.first() {
+        ddl.definition = Some(exact_table(session, &table, &row.get::<String>(1)?).await?);
+    }
+    Ok(())
 }
 
 async fn corrected(session: &mut Session, table: &TableName, printed: &str) -> Result<String, ClusterError> {

@@ -37,7 +37,7 @@ pub(crate) use connect::Progress;
 pub(crate) use discover::with_own_names;
 pub use error::{ClusterError, ConnectReason};
 pub(crate) use events::disabled_events;
-pub(crate) use exact::{exact_snapshot, exact_table, may_be_inexact};
+pub(crate) use exact::{exact_snapshot, exact_table, may_be_inexact, write_out_truncated};
 pub(crate) use members::{Members, Presence, Seat, View};
 pub use programs::{Programs, programs};
 pub use rows::{Column, FromValue, Row, Rows};

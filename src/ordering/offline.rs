@@ -54,6 +54,8 @@ impl OfflineGraph {
             folds_names: false,
             reads_galera_comments: false,
             votes_on_ddl: false,
+            requires_primary_key: false,
+            rejects_rename: false,
             ignores_databases: true,
         };
         let mut graph = Self(TableGraph::new(server, Vec::new(), Vec::new(), Vec::new()));

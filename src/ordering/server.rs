@@ -13,6 +13,10 @@ pub(crate) struct Server {
     pub(crate) reads_galera_comments: bool,
     /// `wsrep_ignore_apply_errors` lets the nodes compare the errors of DDL, and vote out one that differs.
     pub(crate) votes_on_ddl: bool,
+    /// `wsrep_mode` has REQUIRED_PRIMARY_KEY, which rejects each CREATE TABLE that names none, also with LIKE.
+    pub(crate) requires_primary_key: bool,
+    /// `wsrep_mode` has BINLOG_ROW_FORMAT_ONLY, which rejects RENAME TABLE.
+    pub(crate) rejects_rename: bool,
     /// Offline, all tables count as those of one database without a name.
     pub(crate) ignores_databases: bool,
 }

@@ -14,9 +14,11 @@ pub(crate) struct Ddl {
     pub(super) dialect: Dialect,
     /// The default database.
     pub(super) database: String,
-    pub(super) server: Server,
+    pub(crate) server: Server,
     /// For TRUNCATE: the clauses that restore the FLOAT defaults which LIKE rounds. `None` if they could not be read.
     pub(crate) rounded_defaults: Option<Vec<String>>,
+    /// For TRUNCATE where the server rejects LIKE: the exact CREATE TABLE of its table.
+    pub(crate) definition: Option<String>,
 }
 
 impl Ddl {
@@ -30,7 +32,7 @@ impl Ddl {
     /// A statement without executable comments, and without a default database.
     pub(super) fn parsed(sql: String, tree: Statement, dialect: Dialect, server: Server) -> Self {
         let (written, database) = (sql.clone(), String::new());
-        Self { written, sql, tree, dialect, database, server, rounded_defaults: Some(Vec::new()) }
+        Self { written, sql, tree, dialect, database, server, rounded_defaults: Some(Vec::new()), definition: None }
     }
 
     /// Another statement for the same session.

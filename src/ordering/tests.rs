@@ -22,6 +22,8 @@ fn graph_on(version: &str, folds_names: bool, more: &[&str]) -> TableGraph {
         folds_names,
         reads_galera_comments: true,
         votes_on_ddl: false,
+        requires_primary_key: false,
+        rejects_rename: false,
         ignores_databases: false,
     };
     let mut graph = TableGraph::new(server, Vec::new(), Vec::new(), Vec::new());

@@ -26,7 +26,7 @@ pub(crate) fn table_graph(session: &mut Session) -> BoxFuture<'_, Result<TableGr
         let programs = programs(session, Dialect::new(session.version()?)).await?.all;
         let names = format!(
             "SELECT @@GLOBAL.sql_mode, @@lower_case_table_names > 0, 0 /*M! /*!99997 + 1 */ /*M! */, \
-         @@wsrep_ignore_apply_errors & 4 = 0; \
+         @@wsrep_ignore_apply_errors & 4 = 0, CONCAT('' /*M!100600 , @@wsrep_mode */); \
          SELECT table_schema, table_name FROM information_schema.tables WHERE table_schema NOT IN ({})",
             SYSTEM_DATABASES.map(quote_text).join(", ")
         );
@@ -56,11 +56,14 @@ fn server(session: &Session, settings: &Rows) -> Result<Server, ClusterError> {
     let missing = || ClusterError::Shape { node: session.node().to_owned(), what: "a row was expected".to_owned() };
     let row = settings.first().ok_or_else(missing)?;
     let dialect = Dialect::new(session.version()?).with_sql_mode(&row.get::<String>(0)?);
+    let wsrep_mode: String = row.get(4)?;
     Ok(Server {
         dialect,
         folds_names: row.get(1)?,
         reads_galera_comments: row.get(2)?,
         votes_on_ddl: row.get(3)?,
+        requires_primary_key: wsrep_mode.contains("REQUIRED_PRIMARY_KEY"),
+        rejects_rename: wsrep_mode.contains("BINLOG_ROW_FORMAT_ONLY"),
         ignores_databases: false,
     })
 }

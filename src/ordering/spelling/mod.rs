@@ -8,6 +8,7 @@ mod form;
 mod removal;
 mod rename;
 mod single;
+mod written_out;
 
 pub(crate) use self::comments::for_servers;
 pub(super) use self::conditions::table_has;

@@ -3,6 +3,7 @@
 use super::comments::for_servers;
 use super::conditions::{alters_instantly, table_has};
 use super::form::{Form, Spelling, joined, replaced_default};
+use super::written_out::{READS_AS_PRINTED, written_out};
 use crate::ddl::ast::{Body, Kind};
 use crate::ordering::graph::{TableGraph, Tables};
 use crate::ordering::statement::Ddl;
@@ -49,7 +50,8 @@ impl TableGraph {
 
     /// Swaps an empty copy in. LIKE copies neither foreign keys nor triggers, so the table must have none.
     pub(super) fn truncate(&self, ddl: &Ddl, table: &TableName, disposal: Disposal) -> Option<Spelling> {
-        if self.has_triggers(table) || self.foreign_keys.iter().any(|key| key.child == *table || key.parent == *table) {
+        let has_keys = self.foreign_keys.iter().any(|key| key.child == *table || key.parent == *table);
+        if has_keys || self.has_triggers(table) || self.server.rejects_rename {
             return None;
         }
         let mut then = self.clone();
@@ -59,12 +61,19 @@ impl TableGraph {
         let is_copied_whole =
             "engine = 'InnoDB' AND table_type = 'BASE TABLE' AND create_options NOT LIKE '%DIRECTORY%'";
         let lenient = |sql: String| Spelling::plain(sql.clone()).under(&ddl.instead(&sql), LENIENT);
+        let (create, corrections) = match &ddl.definition {
+            Some(definition) => {
+                let (body, corrections) = written_out(definition, ddl.dialect.version)?;
+                (lenient(format!("CREATE TABLE {empty} {body}")).provided(READS_AS_PRINTED.to_owned()), corrections)
+            }
+            None => (lenient(format!("CREATE TABLE {empty} LIKE {name}")), ddl.rounded_defaults.clone()?),
+        };
         let mut parts = vec![
             on_error(&format!("BEGIN DROP TABLE IF EXISTS {empty}; RESIGNAL; END")),
-            lenient(format!("CREATE TABLE {empty} LIKE {name}")).provided(table_has(table, is_copied_whole)),
+            create.provided(table_has(table, is_copied_whole)),
         ];
-        if let defaults @ [_, ..] = ddl.rounded_defaults.as_deref()? {
-            parts.push(lenient(format!("ALTER TABLE {empty} {}", defaults.join(", "))));
+        if !corrections.is_empty() {
+            parts.push(lenient(format!("ALTER TABLE {empty} {}", corrections.join(", "))));
         }
         let swap = ddl.instead(&format!("RENAME TABLE {name} TO {full}, {empty} TO {name}"));
         parts.push(then.single(&swap, &then.locks(&swap).unordered, true)?);
@@ -80,7 +89,8 @@ impl TableGraph {
         let named = self.own_tables(ddl);
         let dropped = &named & &self.tables;
         // The foreign key of a child that stays would follow the RENAME.
-        if !self.children(&dropped).is_subset(&dropped) || dropped != named && !if_exists {
+        if !self.children(&dropped).is_subset(&dropped) || dropped != named && !if_exists || self.server.rejects_rename
+        {
             return None;
         }
         let (mut then, mut pairs, mut discarded) = (self.clone(), Vec::new(), Tables::new());

@@ -321,5 +321,5 @@ async fn note_rounded_defaults(observer: &mut Session, ddl: &mut Ddl) -> Result<
         Err(error) if error.is_passing() => return Err(error),
         Err(_) => None,
     };
-    Ok(())
+    Box::pin(crate::cluster::write_out_truncated(observer, ddl)).await
 }
