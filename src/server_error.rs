@@ -63,6 +63,7 @@ pub(crate) const STATEMENT_TIMEOUT: u16 = 1969;
 /// The client's own error for a server that it cannot reach.
 pub(crate) const CONNECTION_FAILED: u16 = 2003;
 pub(crate) const CONSTRAINT_FAILED: u16 = 4025;
+pub(crate) const GALERA_REPLICATION_NOT_SUPPORTED: u16 = 4165;
 
 /// The account, its password, its host or its plugin is refused.
 pub(crate) const LOGIN_DENIED: [u16; 10] = [1044, 1045, 1130, 1251, 1275, 1524, 1698, 1820, 1862, 4151];

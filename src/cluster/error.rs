@@ -83,6 +83,9 @@ pub enum ClusterError {
          cluster or cost it that node. End long transactions on the table, or move the node's clients away for a moment."
     )]
     NeverFree { node: String, table: String, seconds: u64 },
+    /// A node's settings would keep a write from reaching all nodes. The text has the remedy.
+    #[error("{0}")]
+    NotReplicated(String),
     /// The cluster cannot be worked with: no nodes known, another product, discovery without result.
     #[error("{0}")]
     Unsupported(String),
@@ -201,6 +204,9 @@ impl ClusterError {
     pub fn hint(&self) -> Option<&'static str> {
         match self {
             Self::Connect { reason, .. } => reason.hint(),
+            Self::Server { code: server_error::GALERA_REPLICATION_NOT_SUPPORTED, .. } => Some(
+                "A flag of wsrep_mode forbids the statement. BINLOG_ROW_FORMAT_ONLY forbids most that are not on tables.",
+            ),
             error if error.is_denied() => {
                 Some("docs/privileges.md lists what each command needs, with the GRANT for it.")
             }
@@ -228,7 +234,7 @@ impl From<ClusterError> for Failure {
     fn from(error: ClusterError) -> Self {
         let code = match error {
             ClusterError::Usage(_) => ExitCode::Usage,
-            ClusterError::WouldHang(_) => ExitCode::Refused,
+            ClusterError::WouldHang(_) | ClusterError::NotReplicated(_) => ExitCode::Refused,
             _ => ExitCode::Unobservable,
         };
         let hint = error.hint();

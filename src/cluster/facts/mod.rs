@@ -4,6 +4,7 @@ mod activity;
 mod connections;
 mod disks;
 mod filename;
+pub(crate) mod filters;
 mod inflow;
 mod node;
 pub(crate) mod purge;

@@ -6,8 +6,9 @@ use std::time::{Duration, Instant};
 use futures_util::future::LocalBoxFuture;
 
 use super::disks::{self, DISKS};
-use super::{activity, purge, unseen};
+use super::{activity, filters, purge, unseen};
 use crate::cluster::{ClusterError, Session};
+use crate::plan::check::filters::Filters;
 use crate::plan::facts::{Counters, NodeFacts, NodeState, Rates, Seen, Unseen, provider_options};
 use crate::plan::{Grant, UTC_OFFSETS};
 use crate::wsrep_status::QUERY as STATUS;
@@ -180,16 +181,18 @@ pub(super) fn observe(session: &mut Session, sample: Duration) -> LocalBoxFuture
                 DISKS,
                 GRANTS,
                 purge::VIRTUAL_INDEXES,
+                filters::OF_BINLOG,
             ])
             .await?;
-        let (first, variables) = (status(session).await?, settings(session).await?);
+        let (first, mut variables) = (status(session).await?, settings(session).await?);
         let threads = activity::threads(session).await?;
         let locks = activity::metadata_locks(session).await?;
         let open_before = activity::open_tables(session).await?;
         let disks = disks::Disks::read(session).await?;
-        let sorts_in = variables.get("innodb_tmpdir").filter(|it| !it.is_empty()).or(variables.get("tmpdir"));
         let (privileges, grants) = privileges(session).await?;
         let purge_can_stop = purge::can_stop(session).await?;
+        variables.values.extend(filters::of_binlog(session).await?);
+        let sorts_in = variables.get("innodb_tmpdir").filter(|it| !it.is_empty()).or(variables.get("tmpdir"));
         tokio::time::sleep(sample.saturating_sub(began.elapsed())).await;
         session.send_ahead(&[STATUS, activity::THREADS, activity::OPEN_TABLES]).await?;
         let last = status(session).await?;
@@ -305,7 +308,8 @@ impl Variables {
 
 fn globals(variables: &Variables) -> BTreeMap<String, String> {
     let wanted = |name: &str| {
-        (name.starts_with("wsrep_") || name.starts_with("innodb_") || GLOBALS.contains(&name)) && !NOT.contains(&name)
+        let is_listed = GLOBALS.contains(&name) || Filters::VARIABLES.contains(&name);
+        (name.starts_with("wsrep_") || name.starts_with("innodb_") || is_listed) && !NOT.contains(&name)
     };
     variables
         .values

@@ -8,6 +8,7 @@ mod ahead;
 mod applied_files;
 mod nested_runs;
 mod passing;
+mod replication;
 mod requests;
 mod tables;
 
@@ -150,6 +151,8 @@ const PAST_A_BURST: Backoff = Backoff::Doubling(50);
 #[derive(Debug)]
 pub struct Journal {
     connector: Connector,
+    /// The name of its database, and the same in quotes.
+    name: String,
     database: String,
     /// The node that must not be written through: it is out of rotation.
     avoid: Option<String>,
@@ -168,6 +171,7 @@ impl Journal {
     pub fn new(connector: Connector, database: &str) -> Self {
         Self {
             connector,
+            name: database.to_owned(),
             database: quote_name(database),
             avoid: None,
             causal: true,

@@ -2,9 +2,12 @@
 
 use std::time::Duration;
 
+use super::replication::Member;
 use super::{Journal, PAST_A_BURST, RETRIES, is_conflict};
+use crate::cluster::facts::filters::enter_unfiltered;
 use crate::cluster::{ClusterError, OWN_DATABASE};
 use crate::retry::retry;
+use crate::server_error::GALERA_REPLICATION_NOT_SUPPORTED;
 
 /// The steps from version 1 to the present one, each a statement with `{db}` for the journal's database. A step is never edited
 /// once it is released. It may be run twice, and it only adds, so that earlier releases can still use the journal.
@@ -17,13 +20,37 @@ impl Journal {
     /// Makes the database and the tables of version 1 where they are missing. May be repeated, and by several at a time.
     ///
     /// # Errors
-    /// When a privilege is missing or no node can be asked.
+    /// When a privilege is missing, no node can be asked, or they do not reach all members.
     pub async fn create(&mut self) -> Result<(), ClusterError> {
         let is_whole = format!("SELECT COUNT(*) FROM {}", self.whole_journal());
         if matches!(self.count(&is_whole).await?, Some(1..)) {
             return Ok(());
         }
-        self.execute_all(&first_version(&self.database)).await
+        let [database, tables @ .., lease_row] = &first_version(&self.database);
+        let members = self.members().await;
+        self.create_database(database, &members).await?;
+        self.execute_all(tables).await?;
+        // A node that lacks a table is voted out at its first row.
+        self.see_everywhere(&members, &is_whole).await?;
+        self.see_rows_leave(&members).await?;
+        self.execute_all(std::slice::from_ref(lease_row)).await
+    }
+
+    async fn create_database(&mut self, sql: &str, members: &[Member]) -> Result<(), ClusterError> {
+        enter_unfiltered(self.session().await?, &Vec::from_iter(members.iter().map(Member::filters))).await?;
+        let created = self.execute_all(&[sql.to_owned()]).await;
+        let is_everywhere = self.see_everywhere(members, &format!("SHOW TABLES FROM {}", self.database)).await;
+        match created {
+            // A DBA may have made it beforehand.
+            Err(error) if error.code() == Some(GALERA_REPLICATION_NOT_SUPPORTED) => is_everywhere.map_err(|_| {
+                ClusterError::NotReplicated(
+                    "The journal cannot be made, because BINLOG_ROW_FORMAT_ONLY in wsrep_mode forbids CREATE DATABASE. \
+                     Take that flag out on all nodes, at least for this run."
+                        .to_owned(),
+                )
+            }),
+            created => created.and(is_everywhere),
+        }
     }
 
     /// Like [`Self::create`], and runs the upgrade steps that are missing. An account that may not do so keeps the version it finds.

@@ -43,7 +43,7 @@ pub(super) async fn checked(
     }
     let balancers = settings.balancers.len();
     let input = CheckInput { nodes: &nodes, plan, balancers, tables, leaving: None, copying: copying.as_ref() };
-    Ok(check::run(stage, &input))
+    Ok([check::run(stage, &input), check::filters::of_plan(&nodes, &settings.journal.database, plan)].concat())
 }
 
 /// The extra facts for the preflight of pt-osc: the tool's version, and leftovers of earlier copies.
@@ -95,6 +95,7 @@ pub fn readiness(nodes: &[NodeObservation], settings: &Settings) -> Vec<Finding>
     let balancers = settings.balancers.len();
     let input = CheckInput { nodes, plan: &plan, balancers, tables: &[], leaving: None, copying: None };
     let mut findings = check::run(Stage::Plan, &input);
+    findings.extend(check::filters::of_plan(nodes, &settings.journal.database, &plan));
     // Any change may need a roll, so also warn if taking a node out would endanger the quorum.
     for name in &names {
         let leaves = CheckInput { leaving: Some(name), ..input };

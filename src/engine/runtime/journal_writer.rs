@@ -169,6 +169,7 @@ impl JournalWriter {
         may_begin: impl AsyncFn(&mut Journal) -> Result<(), Failure>,
     ) -> Result<Self, Failure> {
         let mut journal = Journal::new(connector.clone(), &settings.journal.database);
+        Box::pin(journal.prove_replication()).await?;
         let is_change = new.kind == RunKind::Apply;
         // The runs of `migrate` do not begin here, and their quiet moments need the table `version`.
         let needs_latest = is_change || new.kind == RunKind::Migrate;
@@ -222,6 +223,7 @@ impl JournalWriter {
             let seen = lease_or_wait(&mut journal).await?;
             // Read the run again: the previous lease holder may have finished it.
             let Some(run) = journal.open_run(Some(kind)).await? else { return Ok(None) };
+            Box::pin(async { journal.see_one_lease(&journal.members().await).await }).await?;
             match journal.take(&run.id, None, &seen).await? {
                 Taken::Ours(token) => {
                     // Read the last entry only now: until we held the lease, somebody else could write.
@@ -616,6 +618,9 @@ async fn free_lease(journal: &mut Journal, first: LeaseRow) -> Result<LeaseRow, 
 }
 
 fn unusable(error: &ClusterError, settings: &Settings) -> Failure {
+    if let ClusterError::NotReplicated(_) = error {
+        return error.clone().into();
+    }
     let database = &settings.journal.database;
     let failure =
         Failure::new(ExitCode::Unobservable, format!("The journal in database {database} cannot be used: {error}"));

@@ -5,11 +5,35 @@ use crate::ddl::{Reason, parse};
 use crate::plan::facts::{NodeFacts, TableName};
 use crate::plan::{Analysis, SchemaSoFar};
 
+pub(crate) const ROW_FORMAT_ONLY: &str = "BINLOG_ROW_FORMAT_ONLY";
+
+/// Whether [`ROW_FORMAT_ONLY`] rejects this kind: the server switches to statement format for it, and checks the mode
+/// afterwards (`mysql_execute_command`). Triggers are left out, because a run makes them outside of replication.
+#[rustfmt::skip]
+pub(crate) fn is_never_in_row_format(kind: Kind) -> bool {
+    matches!(
+        kind,
+        Kind::RenameTable | Kind::OptimizeTable | Kind::CreateSequence | Kind::AlterSequence
+            | Kind::CreateDatabase | Kind::AlterDatabase | Kind::DropDatabase
+            | Kind::CreateView | Kind::AlterView | Kind::DropView
+            | Kind::CreateEvent | Kind::AlterEvent | Kind::DropEvent
+            | Kind::CreateProcedure | Kind::AlterProcedure | Kind::DropProcedure
+            | Kind::CreateFunction | Kind::AlterFunction | Kind::DropFunction
+            | Kind::CreatePackage | Kind::DropPackage | Kind::CreatePackageBody | Kind::DropPackageBody
+            | Kind::CreateUser | Kind::AlterUser | Kind::RenameUser | Kind::DropUser
+            | Kind::CreateRole | Kind::Grant | Kind::Revoke
+            | Kind::InstallPlugin | Kind::UninstallPlugin | Kind::InstallSoname | Kind::UninstallSoname
+    )
+}
+
 /// Why `wsrep_mode` makes the server refuse a statement. `schema` is the state before the statement. Measured on 10.11.19.
 pub(crate) fn against_wsrep_mode(analysis: &Analysis, schema: &SchemaSoFar, server: &NodeFacts) -> Option<Reason> {
     let refused = |mode: &str, why: String| {
         Some(Reason::new("wsrep-mode", format!("The nodes refuse it, because wsrep_mode has {mode}. {why}")))
     };
+    if server.has_mode(ROW_FORMAT_ONLY) && is_never_in_row_format(analysis.effect.kind) {
+        return refused(ROW_FORMAT_ONLY, "That flag rejects all statements of this kind. Take it out.".to_owned());
+    }
     let (keyed, strict) = (server.has_mode("REQUIRED_PRIMARY_KEY"), server.has_mode("STRICT_REPLICATION"));
     if !keyed && !strict {
         return None;
@@ -21,6 +45,9 @@ pub(crate) fn against_wsrep_mode(analysis: &Analysis, schema: &SchemaSoFar, serv
         return refused("REQUIRED_PRIMARY_KEY", why.to_owned());
     }
     let (name, engine) = engine(analysis, schema, create).filter(|_| strict)?;
+    if server.has_mode(&format!("REPLICATE_{}", engine.to_uppercase())) {
+        return None;
+    }
     refused("STRICT_REPLICATION", format!("The engine of {name} is {engine}. Use ENGINE=InnoDB."))
 }
 

@@ -12,6 +12,7 @@ mod copy_table;
 mod copy_tool;
 mod desync;
 mod disk;
+pub(crate) mod filters;
 mod flow_control;
 mod identity;
 mod membership;
@@ -26,6 +27,7 @@ mod quorum;
 mod reachable;
 mod rejoin;
 mod replicas;
+mod replication;
 mod row_image;
 mod serving;
 mod settings;
@@ -228,6 +230,7 @@ const CHECKS: &[Check] = &[
     desync::CHECK,
     osu_method::CHECK,
     settings::CHECK,
+    replication::CHECK,
     serving::CHECK,
     flow_control::CHECK,
     quorum::CHECK,

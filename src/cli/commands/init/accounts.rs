@@ -6,10 +6,12 @@ use secrecy::{ExposeSecret, SecretString};
 
 use crate::cli::terminal::consent::Consent;
 use crate::cli::terminal::output::{self, Readers};
+use crate::cluster::facts::filters::enter_unfiltered;
 use crate::cluster::{ClusterError, Connector, Session};
 use crate::config::login_in;
 use crate::failure::Failure;
 use crate::plan::accounts::{AccountKind, Servers, account, create_user_by_hash};
+use crate::plan::check::filters::Filters;
 use crate::plan::facts::{NodeObservation, seen_nodes};
 use crate::server_error;
 
@@ -55,6 +57,8 @@ impl Logins<'_> {
         // The passwords below are quoted for a mode without NO_BACKSLASH_ESCAPES, and the accounts are made on every node. GRANT must
         // never make an account: that one would have no password.
         session.query_all("SET SESSION sql_mode = 'NO_AUTO_CREATE_USER', wsrep_OSU_method = 'TOI'").await?;
+        let filters = Vec::from_iter(seen_nodes(seen).map(|(_, facts)| Filters(&facts.globals)));
+        enter_unfiltered(&mut session, &filters).await?;
         let mut keys = Vec::new();
         for (duty, key) in duties {
             keys.push((key.to_owned(), self.one(&mut session, duty, servers).await?));
