@@ -65,6 +65,7 @@ pub const CHANGES: [Change; 9] = [
 pub struct Terms {
     pub policy: &'static str,
     pub accept: Option<&'static str>,
+    pub database: Option<&'static str>,
     pub capitals: bool,
     pub without_load: bool,
 }
@@ -105,6 +106,7 @@ impl Change {
         }
         let mut arguments = vec!["apply", "--yes", "--format", "ndjson", "--method", self.method, "-e", &sql];
         arguments.extend(terms.accept.iter().flat_map(|code| ["--accept", code]));
+        arguments.extend(terms.database.iter().flat_map(|name| ["--database", name]));
         let workload = if terms.without_load { None } else { Some(load(sandbox).await) };
         let config = config(sandbox, &format!("{}\n{}", self.policy, terms.policy));
         let ran = schema(&config, &arguments).await.expect_code(0);

@@ -3,14 +3,17 @@
 pub mod backup;
 mod binlog;
 pub mod clients;
+mod day;
+mod filters;
 mod methods;
 mod settings;
+mod variables;
 mod writer;
 
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
-use galera_schema::sandbox::{Options, Sandbox, Scoped, Shape};
+use galera_schema::sandbox::{Node, Options, Sandbox, Scoped, Shape};
 use libtest_mimic::Trial;
 use serde_json::Value;
 use tokio::io::{AsyncBufReadExt, BufReader};
@@ -24,12 +27,29 @@ pub type Outcome = Result<(), Box<dyn std::error::Error + Send + Sync>>;
 const WIDER: &str = "ALTER TABLE app.orders MODIFY customer BIGINT UNSIGNED NOT NULL";
 
 pub fn tests() -> Vec<Trial> {
-    [binlog::tests(), methods::tests(), writer::tests(), settings::tests()].into_iter().flatten().collect()
+    [
+        binlog::tests(),
+        methods::tests(),
+        writer::tests(),
+        settings::tests(),
+        filters::tests(),
+        variables::tests(),
+        day::tests(),
+    ]
+    .into_iter()
+    .flatten()
+    .collect()
 }
 
 pub async fn site(shapes: &[Shape]) -> Scoped {
     let options = Options { shapes: shapes.to_vec(), server_dir: other_server(), ..Options::default() };
     Scoped::up("site", &options).await.unwrap()
+}
+
+/// Puts these lines at the end of a node's option file, for its next start.
+fn add_options(node: &Node, lines: &str) {
+    let options = std::fs::read_to_string(node.my_cnf()).unwrap();
+    std::fs::write(node.my_cnf(), format!("{options}\n[mariadbd]\n{lines}\n")).unwrap();
 }
 
 /// The sandbox's configuration with these lines under `[policy]`.

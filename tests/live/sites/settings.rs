@@ -4,14 +4,17 @@ use galera_schema::sandbox::{Sandbox, Shape};
 use libtest_mimic::Trial;
 
 use super::methods::{CHANGES, Terms, ends_well, load, more_writes, tables};
-use super::{Outcome, WIDER, config, killed_after_the_first_node, says, schema, site};
+use super::{Outcome, WIDER, add_options, config, killed_after_the_first_node, says, schema, site};
 use crate::referee::servers::mariadb;
-use crate::support::{caught_up, trial};
+use crate::referee::snapshot::Snapshot;
+use crate::support::{all_caught_up, caught_up, database, shared, trial};
 
 pub fn tests() -> Vec<Trial> {
     vec![
         trial("sites::the_plan_knows_what_wsrep_mode_refuses", wsrep_mode),
         trial("sites::each_method_under_the_limits_of_a_site", limits),
+        trial("sites::each_method_where_a_primary_key_is_required", required_primary_key),
+        trial("sites::truncate_where_a_primary_key_is_required", truncate_without_like),
         trial("sites::leftovers_are_named_and_purged", leftovers),
         trial("sites::an_account_without_read_only_admin_needs_only_the_writer", only_the_writer),
         trial("sites::a_node_that_restarts_in_a_conversion_window_rejoins_as_advised", rejoin),
@@ -50,6 +53,30 @@ async fn wsrep_mode() -> Outcome {
         mode.inspect(|mode| says(&planned, mode));
         assert_eq!(mariadb(first, sql).await?.stderr.contains("ERROR 4165"), mode.is_some(), "{sql}");
     }
+    set_everywhere(&sandbox, "wsrep_mode = 'BINLOG_ROW_FORMAT_ONLY,STRICT_REPLICATION,REPLICATE_MYISAM'").await;
+    for (sql, is_rejected) in [
+        ("RENAME TABLE t TO u", true),
+        ("CREATE VIEW v AS SELECT 1", true),
+        ("CREATE DATABASE other", true),
+        ("CREATE PROCEDURE p() DO 1", true),
+        ("CREATE USER u", true),
+        ("OPTIMIZE TABLE t", true),
+        ("TRUNCATE TABLE t", false),
+        ("CREATE TABLE m (a INT PRIMARY KEY) ENGINE=MyISAM", false),
+    ] {
+        schema(&config, &["plan", "--database", "app", "-e", sql]).await.expect_code(is_rejected.into());
+        assert_eq!(mariadb(first, sql).await?.stderr.contains("ERROR 4165"), is_rejected, "{sql}");
+    }
+    for (method, words) in [("toi", "forbids CREATE DATABASE"), ("shadow-table", "needs RENAME TABLE")] {
+        let change = ["apply", "--yes", "--method", method, "-e", "ALTER TABLE app.t MODIFY a BIGINT"];
+        says(&schema(&config, &change).await.expect_code(3), words);
+    }
+    set_everywhere(&sandbox, "wsrep_mode = '', GLOBAL wsrep_forced_binlog_format = STATEMENT").await;
+    says(
+        &schema(&config, &["apply", "-e", "INSERT INTO app.t VALUES (1)"]).await.expect_code(3),
+        "forced_binlog_format",
+    );
+    set_everywhere(&sandbox, "wsrep_forced_binlog_format = NONE").await;
     set_everywhere(&sandbox, "wsrep_mode = 'DISALLOW_LOCAL_GTID'").await;
     let roll = ["apply", "--yes", "--method", "rsu", "-e", "CREATE INDEX b ON app.keyless (b)"];
     says(&schema(&config, &roll).await.expect_code(3), "--accept not-in-binlog");
@@ -63,6 +90,52 @@ async fn wsrep_mode() -> Outcome {
         node.value("SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1").await?;
     }
     schema(&config, &add).await.expect_code(0);
+    Ok(())
+}
+
+async fn required_primary_key() -> Outcome {
+    let sandbox = site(&[]).await;
+    tables(&sandbox).await?;
+    set_everywhere(&sandbox, "wsrep_mode = 'STRICT_REPLICATION,REQUIRED_PRIMARY_KEY'").await;
+    for change in &CHANGES {
+        change.run(&sandbox, &Terms::default()).await;
+    }
+    ends_well(&sandbox).await
+}
+
+/// A trigger writes to these tables, so their TRUNCATE swaps an empty copy in. The plain statement is the referee.
+async fn truncate_without_like() -> Outcome {
+    const TABLES: &str = r"CREATE TABLE t (id INT PRIMARY KEY);
+        CREATE TABLE `a (` (id INT AUTO_INCREMENT PRIMARY KEY, f FLOAT DEFAULT 1.2345678, b BINARY(2) DEFAULT x'ff00',
+            s VARCHAR(9) DEFAULT '😀''\\', at TIMESTAMP NULL, CHECK (f > 0), KEY (s)) CHARSET utf8mb4 COMMENT 'AUTO_INCREMENT=5';
+        CREATE TABLE keyless (n INT, KEY (n));
+        CREATE TABLE parts (n INT PRIMARY KEY) PARTITION BY HASH (n) PARTITIONS 2;
+        CREATE TRIGGER logs AFTER INSERT ON t FOR EACH ROW BEGIN
+            INSERT INTO `a (` (id) VALUES (NEW.id); INSERT INTO keyless VALUES (1); INSERT INTO parts VALUES (NEW.id); END;
+        INSERT INTO t VALUES (500)";
+    const TRUNCATE: &str = "TRUNCATE `a (`; TRUNCATE keyless; TRUNCATE parts";
+    let sandbox = shared().await;
+    let first = &sandbox.nodes()[0];
+    for name in ["app", "plain"] {
+        database(&sandbox, name).await;
+        first.execute_in(name, TABLES).await?;
+    }
+    all_caught_up(&sandbox).await;
+    set_everywhere(&sandbox, "wsrep_mode = 'REQUIRED_PRIMARY_KEY'").await;
+    first.execute_in("plain", TRUNCATE).await?;
+    let apply = ["apply", "--yes", "--format", "ndjson", "-D", "app", "-e", TRUNCATE];
+    let ran = schema(&sandbox.schema_toml(), &apply).await.expect_code(0);
+    let swaps = ran.stdout.lines().filter(|line| line.contains("\"toi_sent\"") && line.contains("RENAME TABLE"));
+    assert_eq!(swaps.count(), 3, "{}", ran.stdout);
+    set_everywhere(&sandbox, "wsrep_mode = ''").await;
+    let counter =
+        "SELECT auto_increment FROM information_schema.tables WHERE table_schema = 'app' AND table_name = 'a ('";
+    assert_eq!(first.value(counter).await?.as_deref(), Some("1"));
+    first.execute("INSERT INTO app.t VALUES (1); INSERT INTO plain.t VALUES (1)").await?;
+    let expected = Snapshot::take(first, "plain", &[]).await?;
+    for node in sandbox.nodes() {
+        assert_eq!(Snapshot::take(node, "app", &[]).await?.unlike(&expected), [""; 0], "{}", node.name());
+    }
     Ok(())
 }
 
@@ -152,8 +225,7 @@ async fn rejoin() -> Outcome {
     let stopped = schema(&config(&sandbox, "drain_timeout = '1s'"), &["resume", "--yes"]).await.expect_code(6);
     says(&stopped, &format!("Start n3 with {SETTING} in its option file"));
 
-    let options = std::fs::read_to_string(away.my_cnf())?;
-    std::fs::write(away.my_cnf(), format!("{options}\n[mariadbd]\n{SETTING}\n"))?;
+    add_options(away, SETTING);
     away.start().await?;
     let workload = load(&sandbox).await;
     schema(&config(&sandbox, ""), &["resume", "--yes"]).await.expect_code(0);

@@ -1,0 +1,36 @@
+//! The table in docs/server-settings.md has every variable of replication and of the thread pool that a server shows.
+
+use std::collections::BTreeSet;
+
+use galera_schema::sandbox::{Error, Node, Options, Scoped, Shape};
+use libtest_mimic::{Completion, Trial};
+use mysql_async::prelude::Queryable;
+
+use crate::servers::{NEXT_SERIES, fetched};
+use crate::support::{shared, trial};
+
+pub fn tests() -> Vec<Trial> {
+    vec![
+        trial("sites::variables::are_all_listed", async || are_listed(&shared().await.nodes()[0]).await),
+        trial("sites::variables::of_the_next_series", of_the_next_series),
+    ]
+}
+
+async fn of_the_next_series() -> Result<Completion, Error> {
+    let Some(server) = fetched(NEXT_SERIES) else { return Ok(Completion::ignored_with("the release is gone")) };
+    let options = Options { nodes: 1, shapes: vec![Shape::NoBalancer], server_dir: Some(server), ..Options::default() };
+    are_listed(&Scoped::up("variables", &options).await?.nodes()[0]).await.map(|()| Completion::Completed)
+}
+
+async fn are_listed(node: &Node) -> Result<(), Error> {
+    const NAMES: &str = "SELECT LOWER(IF(variable_name = 'wsrep_mode', enum_value_list, variable_name)) FROM \
+        information_schema.system_variables WHERE variable_name REGEXP '^(wsrep_|replicate_|binlog_|thread_(pool|handling))'";
+    let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/server-settings.md")).unwrap();
+    let first_cells = page.lines().filter_map(|row| row.split('|').nth(1));
+    let listed = BTreeSet::from_iter(first_cells.flat_map(|cell| cell.split('`')).map(str::to_lowercase));
+    let shown: Vec<String> = node.connect().await?.query(NAMES).await.unwrap();
+    assert!(shown.len() > 50, "{shown:?}");
+    let missing = Vec::from_iter(shown.iter().flat_map(|it| it.split(',')).filter(|name| !listed.contains(*name)));
+    assert!(missing.is_empty(), "Decide what these mean for a run, in docs/server-settings.md: {missing:?}");
+    Ok(())
+}
