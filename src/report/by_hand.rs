@@ -28,8 +28,10 @@ pub(crate) struct RepairLine {
     pub(crate) opening: Option<String>,
 }
 
-/// Begins each step. The client may have been used for anything before, such as half of another step.
+/// Begins each step. The client may have been used for anything before, such as half of another step. A session keeps
+/// the collation of its default database until it leaves it, and would give that to a trigger.
 const PLAIN_SESSION: &str = "\
+USE information_schema;
 SET autocommit = 1; SET NAMES utf8mb4, wsrep_on = 1, wsrep_OSU_method = 'TOI', sql_log_bin = 1, sql_mode = DEFAULT,
   time_zone = DEFAULT, foreign_key_checks = DEFAULT, lock_wait_timeout = DEFAULT, innodb_lock_wait_timeout = DEFAULT";
 

@@ -71,7 +71,7 @@ async fn wsrep_mode() -> Outcome {
         let change = ["apply", "--yes", "--method", method, "-e", "ALTER TABLE app.t MODIFY a BIGINT"];
         says(&schema(&config, &change).await.expect_code(3), words);
     }
-    set_everywhere(&sandbox, "wsrep_mode = '', GLOBAL wsrep_forced_binlog_format = STATEMENT").await;
+    set_everywhere(&sandbox, "wsrep_mode = ''; SET GLOBAL wsrep_forced_binlog_format = STATEMENT").await;
     says(
         &schema(&config, &["apply", "-e", "INSERT INTO app.t VALUES (1)"]).await.expect_code(3),
         "forced_binlog_format",

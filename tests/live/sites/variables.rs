@@ -23,8 +23,10 @@ async fn of_the_next_series() -> Result<Completion, Error> {
 }
 
 async fn are_listed(node: &Node) -> Result<(), Error> {
+    // 11.8 repeats each key of `wsrep_provider_options` as a variable.
     const NAMES: &str = "SELECT LOWER(IF(variable_name = 'wsrep_mode', enum_value_list, variable_name)) FROM \
-        information_schema.system_variables WHERE variable_name REGEXP '^(wsrep_|replicate_|binlog_|thread_(pool|handling))'";
+        information_schema.system_variables WHERE variable_name REGEXP '^(wsrep_|replicate_|binlog_|thread_(pool|handling))' \
+        AND variable_name NOT LIKE 'wsrep_provider_%'";
     let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/server-settings.md")).unwrap();
     let first_cells = page.lines().filter_map(|row| row.split('|').nth(1));
     let listed = BTreeSet::from_iter(first_cells.flat_map(|cell| cell.split('`')).map(str::to_lowercase));
