@@ -84,15 +84,16 @@ impl Running {
     }
 
     fn printing_to((pipe, stdout): (OwnedFd, OwnedFd), config: &Path, arguments: &[&str]) -> Self {
-        let child = program()
+        let mut child = program()
             .arg("--config")
             .arg(config)
             .args(arguments)
             .args(["--format", "ndjson"])
             .stdout(stdout)
-            .stderr(Stdio::inherit())
+            .stderr(Stdio::piped())
             .spawn()
             .unwrap();
+        crate::support::capture::follow(child.stderr.take().unwrap());
         let lines = BufReader::new(File::from(pipe.try_clone().unwrap())).lines();
         Self { child, lines, pipe, read: Vec::new() }
     }

@@ -1,6 +1,8 @@
 //! Holds back what a test prints, and shows it if the test fails. A test's threads have its name.
 
 use std::collections::BTreeMap;
+use std::io::{BufRead, BufReader};
+use std::process::ChildStderr;
 use std::sync::Mutex;
 
 use super::lock;
@@ -17,6 +19,12 @@ pub fn print(line: &str) {
         Some(output) => output.extend([line, "\n"]),
         None => std::eprintln!("{line}"),
     }
+}
+
+/// Counts what a child process says as output of the present test.
+pub fn follow(stderr: ChildStderr) {
+    let reader = std::thread::Builder::new().name(std::thread::current().name().unwrap_or_default().to_owned());
+    reader.spawn(|| BufReader::new(stderr).lines().map_while(Result::ok).for_each(|line| print(&line))).unwrap();
 }
 
 pub(super) fn begin(test: &str) {
