@@ -58,6 +58,8 @@ reason_codes! {
     SwapBack "swap-back",
 
     // What clients will notice.
+    BusyTable "busy-table",
+    NoQuietMoment "no-quiet-moment",
     CannotRoll "cannot-roll",
     CollationLost "collation-lost",
     ClusterHang "cluster-hang",

@@ -56,6 +56,7 @@ pub(crate) const NO_REFERENCED_ROW_2: u16 = 1452;
 pub(crate) const MAX_PREPARED_STMT_COUNT_REACHED: u16 = 1461;
 pub(crate) const ILLEGAL_HA_CREATE_OPTION: u16 = 1478;
 pub(crate) const NO_PARTITION_FOR_GIVEN_VALUE: u16 = 1526;
+pub(crate) const TABLE_IN_SYSTEM_TABLESPACE: u16 = 1809;
 pub(crate) const ALTER_OPERATION_NOT_SUPPORTED: u16 = 1845;
 pub(crate) const ALTER_OPERATION_NOT_SUPPORTED_REASON: u16 = 1846;
 pub(crate) const CONNECTION_KILLED: u16 = 1927;

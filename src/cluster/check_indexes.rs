@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::LockingSession;
 use super::{ClusterError, Connector, Node, Session, quote_text};
 use crate::quirk::Quirk;
 use crate::sql::TableName;
@@ -39,13 +40,12 @@ pub(crate) async fn check_indexes(
 /// For each entry of an index page that has changed since a snapshot began, InnoDB looks the row up. So beside writes, a
 /// table that is larger than the buffer pool can take a disk read for every entry.
 pub(crate) async fn check_indexes_paused(
-    session: &mut Session,
+    session: &mut LockingSession,
     table: &TableName,
     wanted: &dyn Fn(&Index) -> bool,
     check: &mut IndexCheck,
 ) -> Result<(), ClusterError> {
-    // The lock must not outlast a process that freezes after an error.
-    session.query("SET SESSION wait_timeout = 5, lock_wait_timeout = 2, wsrep_sync_wait = 0").await?;
+    session.lock("SET SESSION lock_wait_timeout = 2, wsrep_sync_wait = 0", Duration::from_secs(5)).await?;
     on_node(session, table, wanted, true, check).await
 }
 

@@ -21,10 +21,12 @@ pub(crate) const OWN_DATABASE: &str = "information_schema";
 /// Every session: names and texts are UTF-8, looking at a node never waits for the others, every statement is a transaction
 /// of its own and gives all its rows, and the server ends neither a statement for its length nor a session that waits.
 /// Whatever the server's globals say: the limits that a site sets there are meant for its application.
+///
+/// An idle transaction is the exception. The server ends it when the lease lapses, so that a frozen process holds no row.
 const PREPARE: &str = "SELECT VERSION(), @@version_comment, CURRENT_USER(); SET NAMES utf8mb4; SET SESSION wsrep_sync_wait = 0, \
     autocommit = 1, completion_type = 'NO_CHAIN', sql_safe_updates = 0, sql_select_limit = 18446744073709551615, \
-    max_statement_time = 0, wait_timeout = 28800, idle_transaction_timeout = 0, idle_readonly_transaction_timeout = 0, \
-    idle_write_transaction_timeout = 0";
+    max_statement_time = 0, wait_timeout = 28800, idle_transaction_timeout = 10, idle_readonly_transaction_timeout = 0, \
+    idle_write_transaction_timeout = 0, sql_big_selects = 1 /*M!100402 , wsrep_trx_fragment_size = 0 */";
 
 /// The purpose of an observer's session in the pool.
 const OBSERVER: &str = "observer";

@@ -158,7 +158,7 @@ async fn members(session: &mut Session) -> Result<Vec<(String, String)>, Cluster
     let incoming: Vec<String> = addresses.map(|one| one.trim().to_owned()).filter(|one| !one.is_empty()).collect();
     let table = "SELECT node_name, node_incoming_address FROM mysql.wsrep_cluster_members";
     let named = match session.query(table).await {
-        Ok(rows) => rows.iter().map(|row| Ok((row.get(0)?, row.get(1)?))).collect::<Result<Vec<_>, _>>()?,
+        Ok(rows) => rows.iter().map(|row| Ok((row.get(0)?, row.get(1)?))).collect::<Result<Vec<_>, ClusterError>>()?,
         // No privilege for the table, or a server without it: addresses alone will do.
         Err(ClusterError::Server { .. }) => Vec::new(),
         Err(error) => return Err(error),

@@ -77,12 +77,12 @@ pub enum ClusterError {
     /// Nothing was sent, because the members have changed or the lease is in doubt. The text says which.
     #[error("{0}")]
     NotNow(String),
-    /// A statement outside of replication has found its table locked at every attempt.
+    /// A statement outside of replication has found its table locked at every attempt, and no eviction has helped.
     #[error(
-        "On node {node}, {table} was in use at every attempt for {seconds} s, and waiting for its lock could stall the \
-         cluster or cost it that node. End long transactions on the table, or move the node's clients away for a moment."
+        "On node {node}, {table} was in use at every attempt. {why} End long transactions on the table, or move the \
+         node's clients away for a moment."
     )]
-    NeverFree { node: String, table: String, seconds: u64 },
+    NeverFree { node: String, table: String, why: String },
     /// A node's settings would keep a write from reaching all nodes. The text has the remedy.
     #[error("{0}")]
     NotReplicated(String),
@@ -144,6 +144,15 @@ impl ClusterError {
             Self::Interrupted { .. } | Self::Unusable { .. } | Self::NotNow(_) => true,
             _ => false,
         }
+    }
+
+    /// Whether a statement has not got its lock: it was taken, the wait has timed out, or an applier has ended the statement.
+    pub(crate) fn is_lock_missed(&self) -> bool {
+        use server_error as e;
+        matches!(
+            self.code(),
+            Some(e::LOCK_WAIT_TIMEOUT | e::STATEMENT_TIMEOUT | e::LOCK_DEADLOCK | e::QUERY_INTERRUPTED)
+        )
     }
 
     /// Whether a table has refused a row for its values.

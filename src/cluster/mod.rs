@@ -41,6 +41,7 @@ pub(crate) use exact::{exact_snapshot, exact_table, may_be_inexact, write_out_tr
 pub(crate) use members::{Members, Presence, Seat, View};
 pub use programs::{Programs, programs};
 pub use rows::{Column, FromValue, Row, Rows};
+pub(crate) use session::locking::{LockingSession, RenewedLocks};
 pub use session::{Outcome, Session};
 pub(crate) use snapshot::without_missing_tables;
 pub use snapshot::{snapshot, snapshot_all};

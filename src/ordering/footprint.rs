@@ -5,6 +5,10 @@ use super::spelling::{Form, Spelling};
 use super::statement::Ddl;
 use crate::ddl::ast::{Body, CreateSource, Kind};
 use crate::quirk::Quirk;
+use crate::sql::TableName;
+
+/// For so many tables at most, a quiet moment takes a connection of their own.
+pub(crate) const MOST_RELAYS: usize = 16;
 
 /// All its tables exist.
 #[derive(Debug, Default)]
@@ -27,6 +31,18 @@ pub(crate) struct Footprint {
     pub(crate) keyed: Tables,
     /// The same, by a key that the server adds for a parent or a child. A much-used parent makes them many.
     pub(crate) distant: Tables,
+}
+
+impl Footprint {
+    /// The tables that a quiet moment locks for writing.
+    pub(crate) fn written(&self) -> impl Iterator<Item = &TableName> {
+        self.exclusive.iter().chain(&self.dependent).chain(&self.opened)
+    }
+
+    /// The application's tables that must be free for a quiet moment.
+    pub(crate) fn needed_free(&self) -> Tables {
+        self.written().chain(&self.keyed).filter(|table| !table.is_helper()).cloned().collect()
+    }
 }
 
 impl TableGraph {
@@ -54,7 +70,7 @@ impl TableGraph {
         let failing = |keys: &Tables| &(&self.contenders(keys) | &self.children(keys)) & &self.tables;
         let near = &failing(&keys) | &(&self.locks(ddl).connected & &self.tables);
         let all = &near | &failing(&self.keyed_by_server(ddl, &own));
-        if all.iter().all(|table| table.table.starts_with("galera_schema_")) {
+        if all.iter().all(TableName::is_helper) {
             return None;
         }
         let reparses = Quirk::ReparsesTriggers.is_in(self.server.dialect.version);

@@ -69,6 +69,16 @@ impl TableGraph {
         }
     }
 
+    /// The existing tables that a statement changes. A pair that RENAME skips changes none.
+    pub(crate) fn changed_by(&self, ddl: &Ddl) -> Tables {
+        match &ddl.tree.kind {
+            Kind::RenameTable => {
+                &Tables::from_iter(ddl.tree.renamed_tables().into_iter().map(|(from, _)| ddl.name(from))) & &self.tables
+            }
+            _ => &self.own_tables(ddl) & &self.tables,
+        }
+    }
+
     /// The tables that the statement names and locks exclusively.
     pub(super) fn own_tables(&self, ddl: &Ddl) -> Tables {
         if let Some(database) = ddl.dropped_database() {

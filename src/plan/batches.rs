@@ -1,7 +1,7 @@
 //! Which TOI statements are sent as a batch: one after the other, with one journal entry and one comparison of the nodes for all.
 //!
-//! They create tables, or change tables that are new or tiny. Each leaves a definition that its table has not had before, so
-//! after a kill the definitions show how many have run.
+//! They create tables, change tables that are new or tiny, or change only the metadata of busy ones. Each leaves a definition
+//! that its table has not had before, so after a kill the definitions show how many have run.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +9,7 @@ use super::facts::{TableFacts, TableName};
 use super::new_tables::{TINY_ROWS, only_creates_or_adds};
 use super::{Method, Plan, PlannedStatement};
 use crate::ddl::ast::{Body, Kind, Operation, Statement};
-use crate::ddl::parse;
+use crate::ddl::{Algorithm, parse};
 use crate::verify::Definition;
 
 /// The most statements in a batch. A pause takes effect only between batches.
@@ -18,25 +18,28 @@ const MAX_STATEMENTS: usize = 100;
 /// entry for each statement, with which a killed run can resume even after somebody else has changed such a table.
 const LONG_PLAN: usize = 25;
 
-/// Notes the definition of each tiny table at the first schema change that names it, so that a batch can begin there.
-pub(crate) fn note_tiny_tables(
+/// Notes the definition of each tiny or `busy` table at the first schema change that names it, so that a batch can begin there.
+pub(crate) fn note_batch_starts(
     plan: &mut Plan,
     sizes: &BTreeMap<TableName, TableFacts>,
     definitions: &BTreeMap<TableName, String>,
+    busy: &BTreeSet<TableName>,
 ) {
-    if plan.passes.len() < LONG_PLAN {
-        return;
-    }
+    let is_long = plan.passes.len() >= LONG_PLAN;
     // DDL on a parent also locks its children, which may be large and busy.
     let is_tiny = |facts: &TableFacts| facts.rows.is_some_and(|rows| rows <= TINY_ROWS) && facts.referred_by.is_empty();
-    let mut unchanged =
-        BTreeMap::from_iter(definitions.iter().filter(|(table, _)| sizes.get(table).is_some_and(is_tiny)));
+    let mut unchanged = BTreeMap::from_iter(definitions);
     for statement in plan.statements.iter_mut().filter(|statement| statement.rows().is_none()) {
         let effect = &statement.effect;
         if let ([table], Kind::AlterTable | Kind::CreateIndex) = (&effect.tables[..], effect.kind)
             && let Some(&sql) = unchanged.get(table)
         {
-            statement.rehearsal.finds_tiny = Definition::Known { context: Vec::new(), sql: sql.clone() }.fingerprint();
+            let fingerprint = || Definition::Known { context: Vec::new(), sql: sql.clone() }.fingerprint();
+            if busy.contains(table) {
+                statement.rehearsal.finds_busy = fingerprint();
+            } else if is_long && sizes.get(table).is_some_and(is_tiny) {
+                statement.rehearsal.finds_tiny = fingerprint();
+            }
         }
         for table in effect.tables.iter().chain(&effect.names) {
             unchanged.remove(table);
@@ -55,13 +58,22 @@ pub(crate) fn batch_lengths(plan: &Plan) -> Vec<usize> {
     let pass_of: BTreeMap<usize, usize> =
         toi_passes.filter_map(|(number, pass)| Some((*pass.statements.first()?, number))).collect();
     let (mut tiny_tables, mut definitions, mut first) = (BTreeSet::new(), BTreeSet::new(), None);
+    let (busy, mut was_busy) = (busy_tables(plan), false);
     for statement in &plan.statements {
         if statement.source.steps.iter().any(|step| !step.constant) {
             first = None;
         }
         tiny_tables.extend(found(statement).map(|(table, _)| table));
         definitions.extend(found(statement));
-        match (pass_of.get(&statement.index), harmless_change(statement, plan, &tiny_tables)) {
+        // A batch on busy tables does not check that the others are still tiny, so the two kinds do not mix.
+        let is_busy = statement.effect.tables.iter().chain(&statement.effect.parents).any(|table| busy.contains(table));
+        if std::mem::replace(&mut was_busy, is_busy) != is_busy {
+            first = None;
+        }
+        let is_brief =
+            !is_busy || statement.algorithm == Some(Algorithm::Instant) || statement.effect.kind == Kind::CreateTable;
+        let change = if is_brief { harmless_change(statement, plan, &tiny_tables) } else { None };
+        match (pass_of.get(&statement.index), change) {
             (Some(&pass), Some((table, definition))) => {
                 tiny_tables.insert(table);
                 if definitions.insert((table, definition)) {
@@ -85,6 +97,10 @@ pub(crate) fn batch_lengths(plan: &Plan) -> Vec<usize> {
         }
     }
     lengths.into_iter().map(|length| if length > 1 { length } else { 0 }).collect()
+}
+
+fn busy_tables(plan: &Plan) -> BTreeSet<&TableName> {
+    plan.statements.iter().filter(|it| it.rehearsal.finds_busy.is_some()).flat_map(|it| &it.effect.tables).collect()
 }
 
 /// The table and the rehearsed definition of a statement that touches only `tiny_tables`, or creates one, and needs no other step.
@@ -114,6 +130,8 @@ pub(crate) struct Batch<'p> {
     pub(crate) statements: Vec<&'p PlannedStatement>,
     /// The fingerprints of those of its tables that exist before its first statement.
     pub(crate) before: BTreeMap<&'p TableName, &'p str>,
+    /// Its statements change only the metadata of busy tables, or give them a child.
+    pub(crate) is_on_busy_tables: bool,
 }
 
 impl<'p> Batch<'p> {
@@ -127,7 +145,12 @@ impl<'p> Batch<'p> {
             first_use.is_some_and(|statement| statement.effect.kind != Kind::CreateTable)
         });
         before.extend(statements.iter().filter_map(|statement| found(statement)));
-        Self { statements, before }
+        let busy = busy_tables(plan);
+        let is_on_busy_tables = statements
+            .iter()
+            .flat_map(|it| it.effect.tables.iter().chain(&it.effect.parents))
+            .any(|it| busy.contains(it));
+        Self { statements, before, is_on_busy_tables }
     }
 
     /// How many statements have run, if the tables have these fingerprints. `None` if no number explains them.
@@ -142,9 +165,10 @@ impl<'p> Batch<'p> {
     }
 }
 
-/// The tiny table that a statement is the first to change, with its fingerprint before the run.
+/// The tiny or busy table that a statement is the first to change, with its fingerprint before the run.
 fn found(statement: &PlannedStatement) -> Option<(&TableName, &str)> {
-    statement.effect.tables.first().zip(statement.rehearsal.finds_tiny.as_deref())
+    let rehearsal = &statement.rehearsal;
+    statement.effect.tables.first().zip(rehearsal.finds_tiny.as_deref().or(rehearsal.finds_busy.as_deref()))
 }
 
 fn left(statement: &PlannedStatement) -> impl Iterator<Item = (&TableName, &str)> {
@@ -219,6 +243,14 @@ mod tests {
     }
 
     #[test]
+    fn only_instant_changes_of_a_busy_table_share_a_batch() {
+        let mut plan = plan(&[ADD, ("ALTER TABLE n ADD c INT", "n", "n3"), ("CREATE INDEX i ON n (a)", "n", "n4")]);
+        plan.statements[0].rehearsal.finds_busy = Some("n1".to_owned());
+        plan.statements[..2].iter_mut().for_each(|statement| statement.algorithm = Some(Algorithm::Instant));
+        assert_eq!(batch_lengths(&plan), [2, 0, 0]);
+    }
+
+    #[test]
     fn the_definitions_show_how_many_statements_have_run() {
         let plan = plan(&[CREATE, ADD, OTHER]);
         let run = |n: Option<&str>, m: Option<&str>| {
@@ -239,7 +271,7 @@ mod tests {
         ] {
             let mut plan = plan(&vec![ADD; passes]);
             let sizes = [(table.clone(), TableFacts { rows, ..TableFacts::default() })].into();
-            note_tiny_tables(&mut plan, &sizes, &[(table.clone(), CREATE.0.to_owned())].into());
+            note_batch_starts(&mut plan, &sizes, &[(table.clone(), CREATE.0.to_owned())].into(), &BTreeSet::new());
             let found = plan.statements.iter().filter(|statement| statement.rehearsal.finds_tiny.is_some());
             assert_eq!(Vec::from_iter(found.map(|statement| statement.index)), noted, "{passes} passes, {rows:?} rows");
         }

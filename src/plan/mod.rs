@@ -48,11 +48,12 @@ pub(crate) use analyze::unreplicated_tables::{SchemaSoFar, is_unreplicated, not_
 pub(crate) use analyze::wsrep_mode::against_wsrep_mode;
 pub use backfill::WantedWatch;
 pub(crate) use backfill::{COPIED_MEANWHILE, LOCK_RELEASED, WRITTEN_KEYS, locked_tables};
-pub(crate) use batches::{Batch, batch_lengths, note_tiny_tables};
+pub(crate) use batches::{Batch, batch_lengths, note_batch_starts};
 pub use build::build;
 pub(crate) use build::{LARGE_WRITE_SET, ROWS_UNCHECKED, whole_up_to};
 pub(crate) use check::{NO_BALANCER, NOT_IN_BINLOG};
 pub use estimate::Amount;
+pub(crate) use estimate::busy::{Traffic, locked_tables};
 pub use estimate::catch_up::WriteLoad;
 pub use estimate::rates::{Cost, Costs, RateSource, Rates, Sample, Timing, Timings};
 pub(crate) use estimate::round_trips::add_round_trips;

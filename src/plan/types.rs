@@ -175,6 +175,9 @@ pub struct ScratchResult {
     /// A tiny table's definition hash before the run. A resumed run needs it to find how many statements of a batch have run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub finds_tiny: Option<String>,
+    /// The same for a table that is never free of transactions.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub finds_busy: Option<String>,
     /// For people: what the rehearsal of the statement's shadow tables has sent. It may hold secrets.
     #[serde(skip)]
     pub swap: Vec<ScriptLine>,

@@ -15,6 +15,8 @@ use crate::reason_code::ReasonCode;
 pub(crate) const MOST_ALIKE: usize = 5;
 
 const NOTICED_BY_CLIENTS: &[ReasonCode] = &[
+    ReasonCode::BusyTable,
+    ReasonCode::NoQuietMoment,
     ReasonCode::WritesFenced,
     ReasonCode::IdSteps,
     ReasonCode::NameMissing,

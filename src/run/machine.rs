@@ -259,6 +259,13 @@ impl Machine {
                 state.nodes.iter_mut().for_each(|node| node.done = statements);
             }
             (action, Answer::Done) => done(state, action),
+            // The statement was not sent. Unless a signal has stopped the run, it is prepared again.
+            (Action::Toi { .. } | Action::Swap, Answer::Cancelled) => {
+                let unsent = Fault::new(FaultKind::Interrupted, "");
+                state.method.steps().failed(action, &unsent, &self.plan.passes[state.pass]);
+                state.touched &= !self.untouched;
+                (state.now.surveyed, state.now.cleared) = (false, false);
+            }
             // Survey what the cancelled action has left, so that it can be cleaned up.
             (Action::Copy | Action::ChangeRows, Answer::Cancelled) => state.now.surveyed = false,
             (

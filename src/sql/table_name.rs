@@ -24,6 +24,11 @@ impl TableName {
             database => format!("{}.{}", quote_name(database), quote_name(&self.table)),
         }
     }
+
+    /// Whether this program has made the table for the time of a change, as it does a shadow table.
+    pub(crate) fn is_helper(&self) -> bool {
+        self.table.starts_with("galera_schema_")
+    }
 }
 
 impl fmt::Display for TableName {

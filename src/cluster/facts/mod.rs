@@ -1,6 +1,7 @@
 //! Looks at the nodes: everything about a node in a handful of round trips, however many tables it has.
 
 mod activity;
+pub(crate) mod busy;
 mod connections;
 mod disks;
 mod filename;

@@ -1,8 +1,8 @@
-//! Finds DDL in a request, for the sessions that must not send any.
+//! Finds DDL and LOCK TABLES in a request, for the sessions that must not send any.
 
 use crate::sql::{Dialect, ServerVersion, Token, tokens};
 
-const VERBS: &[&str] = &["ALTER", "CREATE", "DROP", "OPTIMIZE", "RENAME", "REPAIR", "TRUNCATE"];
+const VERBS: &[&str] = &["ALTER", "CREATE", "DROP", "LOCK", "OPTIMIZE", "RENAME", "REPAIR", "TRUNCATE"];
 /// What may stand before the DDL in one request. Anything else ends the search: it may be a block, or the user's text.
 const SETUP: &[&str] = &["DO", "SELECT", "SET", "USE"];
 

@@ -1,6 +1,7 @@
 //! One connection to one node.
 
 mod ddl_guard;
+pub(super) mod locking;
 mod pipeline;
 pub(super) mod pool;
 
@@ -333,12 +334,14 @@ impl Session {
     }
 
     /// Runs statements up to the first error. Returns the results before it, and that error.
-    fn script<'a>(&'a mut self, sql: &'a str) -> BoxFuture<'a, Result<UpToError, ClusterError>> {
+    fn script<'a>(&'a mut self, sql: &'a str, limit: Duration) -> BoxFuture<'a, Result<UpToError, ClusterError>> {
         Box::pin(async move {
             self.way_back.take_if(|_| !is_read_only(sql));
             let (node, mut sets) = (Arc::clone(&self.node), Vec::new());
-            let limit = Some(self.login.timeouts.query);
-            match self.run(limit, async |conn| read_sets(conn.query_iter(sql).await, &node, &mut sets).await).await {
+            match self
+                .run(Some(limit), async |conn| read_sets(conn.query_iter(sql).await, &node, &mut sets).await)
+                .await
+            {
                 Ok(()) => Ok((sets, None)),
                 Err(error) if self.is_usable() => Ok((sets, Some(error))),
                 Err(error) => Err(error),

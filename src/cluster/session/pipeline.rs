@@ -82,8 +82,11 @@ impl Session {
                 let known: Vec<Option<ClusterError>> = rest.iter().map(|sql| missing.error(self.node(), sql)).collect();
                 let sent = rest.iter().zip(&known).filter(|(_, known)| known.is_none());
                 let script: String = sent.map(|(sql, _)| format!("{sql}\n; SELECT 1 AS {END};")).collect();
-                let (sets, mut error) =
-                    if script.is_empty() { Default::default() } else { self.script(&script).await? };
+                let (sets, mut error) = if script.is_empty() {
+                    Default::default()
+                } else {
+                    self.script(&script, self.login.timeouts.query).await?
+                };
                 let mut results = sets.split_inclusive(|rows| rows.has_column(END));
                 let mut goes_on: &[&str] = &[];
                 for (at, (sql, known)) in rest.iter().zip(known).enumerate() {

@@ -9,7 +9,6 @@ use super::session::connection::SessionKeeper;
 use super::step::fence::Watcher;
 use super::step::gtid::Reserved;
 use super::tool_request::ToolRequest;
-use super::trigger_cache::due::DueReloads;
 use crate::cluster::facts::Snapshots;
 use crate::cluster::{ClusterError, Session, View};
 use crate::engine::runtime::active_run::ActiveRun;
@@ -42,7 +41,6 @@ pub(crate) struct Context<'a> {
     pub(crate) inflow: Inflow,
     pub(crate) session: SessionKeeper,
     pub(crate) watcher: Watcher,
-    pub(crate) due_reloads: DueReloads,
     pub(crate) request: ToolRequest,
     pub(crate) pacer: Pacer,
     pub(crate) halt: Halt,
@@ -74,6 +72,7 @@ pub(crate) struct CopyIndexes {
 impl<'a> Context<'a> {
     pub(crate) fn new(run: ActiveRun<'a>, plan: &'a Plan, mut nodes: Nodes) -> Self {
         nodes.speller.accepts_hang = plan.accepts(CLUSTER_HANG);
+        nodes.sender.wait_as_planned(&plan.policy);
         nodes.spares_absent = !plan.away.is_empty();
         nodes.heartbeat = Some(run.writer.heartbeat());
         let (session, watcher, request, pacer, halt, seconds, last_ddl, measured) = Default::default();
@@ -87,7 +86,6 @@ impl<'a> Context<'a> {
             inflow: Inflow::default(),
             session,
             watcher,
-            due_reloads: DueReloads::default(),
             request,
             pacer,
             halt,
@@ -134,7 +132,7 @@ impl<'a> Context<'a> {
     /// Sends DDL for the journal's database from there: a replica with `replicate_do_db` goes by the default database.
     pub(crate) async fn change_journal(&mut self, sql: &str) -> Result<(), ClusterError> {
         let enter = SessionSetup::in_database(self.nodes.speller.home());
-        self.nodes.send_in_toi_from(self.nodes.writer, &enter, sql).await
+        self.sender().own_in_toi(&enter, sql).await
     }
 
     /// Creates a helper table in the journal's database if it is missing, and returns its quoted name.
@@ -144,22 +142,10 @@ impl<'a> Context<'a> {
             Err(error) if error.code() == Some(server_error::NO_SUCH_TABLE) => {
                 let create = format!("CREATE TABLE IF NOT EXISTS {table} ({columns}) ENGINE=InnoDB");
                 self.change_journal(&create).await?;
-                // Wait until every node has the table: a trigger on another node may write to it at once.
-                for node in self.nodes.others() {
-                    self.observer(node).await?.query("SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1").await?;
-                }
             }
             answer => drop(answer?),
         }
         Ok(table)
-    }
-
-    /// Pauses purge during `send`, where the cluster needs that. `send` waits until all nodes have its DDL.
-    pub(crate) async fn without_purge(&mut self, send: impl AsyncFnOnce(&mut Self) -> Answer) -> Answer {
-        let paused = Box::pin(self.nodes.purge.begin(&self.nodes.connector, &self.nodes.all)).await;
-        let answer = Box::pin(send(self)).await;
-        paused.end().await;
-        answer
     }
 
     pub(crate) fn statements(&self) -> Vec<&'a PlannedStatement> {

@@ -1,6 +1,8 @@
 //! The main loop of a run: executes the state machine's effects, and feeds results and signals back to it.
 
 use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::time::SystemTime;
 
 use serde_json::{Value, json};
 use tokio::time::Instant;
@@ -99,7 +101,7 @@ async fn carry_out(
     let lost = executor.cx.run.writer.lost();
     let connector = executor.cx.run.connector.clone();
     let killer = executor.rsu.running();
-    let stop = Stop::default();
+    let stop = Rc::new(Stop::default());
     let mut abandoned = false;
     let answer = {
         let work = executor.act(&state, &action, &stop);
@@ -124,8 +126,8 @@ async fn carry_out(
                         return asked;
                     }
                     if asked.is_empty() {
-                        if let Action::Begin { .. } | Action::SendBatch { .. } = action {
-                            // Ends the wait of `Begin` for clients to leave, or a TOI batch after its current statement.
+                        if let Action::Begin { .. } | Action::SendBatch { .. } | Action::Toi { .. } | Action::Swap = action {
+                            // Ends the wait of `Begin` for clients to leave, and cancels a statement that is not yet sent.
                             stop.ask();
                         }
                         continue;
@@ -200,12 +202,16 @@ async fn prepare(executor: &mut Executor<'_>, state: &State, action: &Action) ->
 /// Writes an action's intent to the journal. On failure, returns the input to give the state machine instead of acting.
 async fn journal(executor: &mut Executor<'_>, state: &State, action: &Action) -> Result<(), Input> {
     prepare(executor, state, action).await.map_err(|answer| Input::Answer(0, answer))?;
-    let started = Instant::now();
+    let (started, clock) = (Instant::now(), SystemTime::now());
     let body = body(state, &executor.turns.out, executor.cx.gtids);
     let written = executor.cx.run.writer.write(action.name(), &body).await;
     executor.cx.seconds.journal += started.elapsed().as_secs_f64();
     match written {
-        Ok(()) => Ok(()),
+        Ok(()) => {
+            // Each entry is a heartbeat too.
+            executor.cx.nodes.renewed.set(Some(clock));
+            Ok(())
+        }
         Err(JournalError::Lost(text)) => Err(Input::LeaseLost(text)),
         // An action must not run unless its intent is journalled. Actions that finish work in progress run anyway: a node left
         // out of rotation is worse than a return that was not recorded.

@@ -1,5 +1,6 @@
 //! Dispatches each action of the state machine to the code that runs it on the nodes.
 
+use std::rc::Rc;
 use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
@@ -9,12 +10,10 @@ use super::context::{Context, answer};
 use super::method::rsu::Rsu;
 use super::method::shadow_table::keep_old::end_revertible_swaps;
 use super::method::{backfill, batch, copy, toi, without_default};
-use super::sender::{blockers, discard};
+use super::sender::blockers;
 use super::step::survey::{self, Surveyor};
 use super::step::turn::{self, Turns};
-use super::step::{
-    checkpoint, conversion_window, guards, preflight, stall_limit, triggers, verify_indexes, write_watch,
-};
+use super::step::{checkpoint, conversion_window, guards, preflight, stall_limit, verify_indexes, write_watch};
 use super::{members, session, trigger_cache};
 use crate::engine::runtime::signals::Stop;
 use crate::plan::Batch;
@@ -34,10 +33,14 @@ impl<'a> Executor<'a> {
     }
 
     /// Executes one action of the state machine.
-    pub(crate) async fn act(&mut self, state: &State, action: &Action, stop: &Stop) -> Answer {
+    pub(crate) async fn act(&mut self, state: &State, action: &Action, stop: &Rc<Stop>) -> Answer {
         self.cx.nodes.must_go_on = state.nodes.iter().any(|node| !node.in_service());
+        self.cx.nodes.sender.end_series().await;
+        self.cx.nodes.reloads.outdate_all();
+        let may_stop = matches!(action, Action::Toi { .. } | Action::SendBatch { .. } | Action::Swap);
+        self.cx.nodes.sender.stop = may_stop.then(|| Rc::clone(stop));
         let answer = self.dispatch(state, action, stop).await;
-        for problem in std::mem::take(&mut self.cx.nodes.purge.problems) {
+        for problem in std::mem::take(&mut self.cx.nodes.sender.purge.problems) {
             self.cx.hint(problem);
         }
         members::reconsidered(&mut self.cx, state, action, answer).await
@@ -77,7 +80,7 @@ impl<'a> Executor<'a> {
                 Action::Checkpoint(before) => {
                     write_watch::lower_ended(cx).await;
                     // The end of the run repeats this, and reports an error.
-                    let _ = discard::drop_on_each_node(&mut cx.nodes, cx.gtids).await;
+                    let _ = cx.sender().drop_discarded().await;
                     if before == Before::Swap {
                         // A swap that was held should follow its release at once.
                         Box::pin(verify_indexes::read_copy(cx)).await;
@@ -112,20 +115,21 @@ impl<'a> Executor<'a> {
                 Action::Kill { node } => rsu.kill(cx, node).await,
                 Action::Clear => clear(cx, state).await,
                 Action::Toi { direction } => {
-                    let answer = match cx.without_purge(async |cx| toi::run(cx, direction).await).await {
+                    let answer = match toi::run(cx, direction).await {
                         Answer::Done if direction == Direction::Forward => without_default::everywhere(cx).await,
                         other => other,
                     };
                     write_watch::lower(cx).await;
                     answer
                 }
-                Action::SendBatch { passes } => cx.without_purge(async |cx| batch::send(cx, passes, stop).await).await,
+                Action::SendBatch { passes } => batch::send(cx, passes, stop).await,
                 Action::CountBatch { passes } => batch::count(cx, passes).await,
                 Action::Copy => copy::fill(cx).await,
                 Action::Swap => copy::swap(cx).await,
                 Action::Tidy => copy::tidy(cx).await,
                 Action::ChangeRows => backfill::run(cx).await,
             };
+            cx.nodes.sender.stop = None;
             Box::pin(reload_triggers(cx, state, action, &answer)).await;
             answer
         })
@@ -135,12 +139,13 @@ impl<'a> Executor<'a> {
 /// Creates the table by which purge is paused, before the first action that leads to DDL in TOI.
 async fn prepare_purge_pause(cx: &mut Context<'_>, action: &Action) {
     use Action as A;
-    let leads_to_toi =
-        matches!(action, A::Clear | A::Toi { .. } | A::SendBatch { .. } | A::Copy | A::Swap | A::Tidy | A::Unguard);
-    if cx.plan.pauses_purge && leads_to_toi && !cx.nodes.purge.is_enabled() {
+    let leads_to_toi = matches!(action, A::Clear | A::Toi { .. } | A::SendBatch { .. } | A::Copy | A::Swap | A::Tidy | A::Unguard)
+        // Triggers may take an eviction.
+        || matches!(action, A::Guard | A::ChangeRows) && cx.runs_node_by_node;
+    if cx.plan.pauses_purge && leads_to_toi && !cx.nodes.sender.purge.is_enabled() {
         match cx.own_table("purge_pause", "id INT PRIMARY KEY").await {
-            Ok(table) => cx.nodes.purge.enable(&cx.nodes.connector, table).await,
-            Err(error) => cx.nodes.purge.has_failed("the nodes", &error),
+            Ok(table) => cx.nodes.sender.purge.enable(&cx.nodes.connector, table).await,
+            Err(error) => cx.nodes.sender.purge.has_failed("the nodes", &error),
         }
     }
 }
@@ -156,7 +161,7 @@ async fn reload_triggers(cx: &mut Context<'_>, state: &State, action: &Action, a
         (&Action::CatchUp { node }, Answer::Done) => (cx.statements(), node..node + 1),
         _ => return,
     };
-    cx.due_reloads.add_tables_of(&statements, nodes);
+    cx.nodes.reloads.add_tables_of(&statements, nodes);
     trigger_cache::after_ddl(cx).await;
 }
 
@@ -195,12 +200,6 @@ async fn clear(cx: &mut Context<'_>, state: &State) -> Answer {
     let cleared = blockers::wait_until_clear(cx).await;
     if cleared != Answer::Done || !begins(state) {
         return cleared;
-    }
-    if !state.method.copy().is_there()
-        && !state.method.guards().is_there()
-        && let Err(refusal) = Box::pin(triggers::check_tables_get_free(cx)).await
-    {
-        return refusal;
     }
     if let Err(refusal) = stall_limit::check(cx).await {
         return refusal;

@@ -40,7 +40,6 @@ use crate::run::{Ending, FaultKind, Goal, Machine, Outcome, RunKind, RunPlan, St
 use context::Context;
 use executor::Executor;
 use nodes::Nodes;
-use sender::discard;
 use step::{binlog, verify_rows, write_watch};
 use tool_request::ToolRequest;
 
@@ -187,6 +186,7 @@ pub(super) fn go<'a>(
             ending.left = vec!["A part of its rows may have changed.".to_owned()];
         }
         cx.nodes.must_go_on = false;
+        cx.nodes.sender.end_series().await;
         wind_up(&mut cx, &mut ending, machine.state().goal).await;
         ending.outgrown = cx.outgrown && ending.outcome == Outcome::Refused;
         if ending.outcome.is_final()
@@ -279,7 +279,7 @@ async fn wind_up(cx: &mut Context<'_>, ending: &mut Ending, goal: Goal) {
         ending.left.push("The statements before it stay. `schema abort` ends the run.".to_owned());
     }
     if ending.outcome.is_final()
-        && let Err(error) = discard::drop_on_each_node(&mut cx.nodes, cx.gtids).await
+        && let Err(error) = cx.sender().drop_discarded().await
     {
         ending.outcome = Outcome::Resumable;
         ending.left.push(format!("A table named `{AWAITING_DROP}...` may be left. `schema resume` drops it. {error}"));
@@ -301,9 +301,4 @@ async fn wind_up(cx: &mut Context<'_>, ending: &mut Ending, goal: Goal) {
     }
     session::close(cx, ending.outcome.is_final()).await;
     Box::pin(trigger_cache::at_end(cx)).await;
-    for table in &cx.nodes.busy_tables {
-        cx.hint(format!(
-            "{table} was never free, so trigger DDL has waited for it. Its clients may have got error 1213."
-        ));
-    }
 }

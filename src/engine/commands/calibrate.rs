@@ -116,7 +116,7 @@ async fn on_all(sessions: &mut [Session], sql: &str) -> Result<f64, ClusterError
         session.execute(sql, Some(LIMIT)).await?;
         Ok(began.elapsed().as_secs_f64())
     });
-    join_all(each).await.into_iter().try_fold(0.0, |slowest: f64, one| Ok(slowest.max(one?)))
+    join_all(each).await.into_iter().try_fold(0.0, |slowest: f64, one: Result<f64, ClusterError>| Ok(slowest.max(one?)))
 }
 
 async fn measure(connector: &Connector, database: &str, sessions: &mut Vec<Session>) -> Result<Timings, ClusterError> {

@@ -7,6 +7,7 @@ use crate::cluster::journal::NewRun;
 use crate::config::Settings;
 use crate::engine::apply::method::shadow_table::keep_old::drop_old_tables;
 use crate::engine::apply::nodes::Nodes;
+use crate::engine::apply::sender::Sender;
 use crate::engine::apply::sender::barrier::LocalChanges;
 use crate::engine::planner::{self, absent};
 use crate::engine::runtime::journal_writer::JournalWriter;
@@ -53,7 +54,7 @@ pub(crate) async fn purge(swaps: &[RevertibleSwap], connector: &Connector, setti
     nodes.changes = LocalChanges::Earlier;
     let mut dropped = Ok(());
     for swap in swaps {
-        dropped = dropped.and(drop_old_tables(&mut nodes, None, writer.database(), swap).await);
+        dropped = dropped.and(drop_old_tables(&mut Sender::Alone(&mut nodes), None, writer.database(), swap).await);
     }
     nodes.leave().await;
     let (state, summary) = match &dropped {

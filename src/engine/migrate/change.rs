@@ -134,6 +134,7 @@ impl Migration<'_> {
             let shown = planned.plan.shown();
             let question = Question::of(&id, sql, &shown, &shown.statements);
             let mut question = question.ok_or_else(|| refusal::of_plan(&shown, sql, session.database.as_deref()))?;
+            self.locks.check().await;
             self.add_own_conditions(&mut question, &shown, change.backend.lock().await.thread());
             if question.conditions.is_empty() {
                 break planned;

@@ -6,10 +6,10 @@ use std::collections::BTreeMap;
 use crate::cluster::{ClusterError, Connector};
 use crate::config::Settings;
 use crate::engine::apply::nodes::Nodes;
-use crate::engine::apply::sender::no_wait::on_node;
+use crate::engine::apply::sender::Sender;
 use crate::engine::apply::step::fence::Fence;
-use crate::engine::apply::step::triggers;
 use crate::engine::apply::step::write_watch::plain_mode;
+use crate::ordering::NodeDdl;
 use crate::plan::Strategy;
 use crate::plan::Watch;
 use crate::plan::facts::TableName;
@@ -77,13 +77,18 @@ impl TableLocks {
             }
             self.held.entry(thread).or_default().push(watch.clone());
             self.fence.raise(nodes, &watch).await?;
-            for node in (0..nodes.len()).filter(|_| !is_fenced) {
-                for trigger in &watch.triggers {
-                    match on_node(nodes, node, &plain_mode(), &trigger.create, None).await {
-                        // A read-only node needs no fence.
-                        Err(error) if error.is_read_only() => {}
-                        made => made?,
+            let mut on = Vec::from_iter(0..if is_fenced { 0 } else { nodes.len() });
+            loop {
+                let creates = |node: &usize| {
+                    Vec::from_iter(watch.triggers.iter().map(|it| NodeDdl::new(*node, &plain_mode(), &it.create)))
+                };
+                let list = Vec::from_iter(on.iter().flat_map(creates));
+                match Sender::Alone(nodes).on_each_node_unbarred(&list, None).await.map_err(ClusterError::from) {
+                    // A read-only node needs no fence. The nodes before it have theirs.
+                    Err(ref error @ ClusterError::Server { ref node, .. }) if error.is_read_only() => {
+                        on = on.into_iter().skip_while(|other| nodes.name(*other) != *node).skip(1).collect();
                     }
+                    made => break made?,
                 }
             }
         }
@@ -107,14 +112,12 @@ impl TableLocks {
         }
         let Ok(mut nodes) = all_nodes(connector, settings) else { return };
         nodes.must_go_on = true;
+        let mut list = Vec::new();
         for trigger in ended.iter().flat_map(|watch| &watch.triggers) {
-            for node in 0..nodes.len() {
-                if let Err(error) =
-                    triggers::drop_trigger(&mut nodes, node, &trigger.database, &trigger.name, None).await
-                {
-                    tracing::warn!("The trigger {}.{} could not be dropped: {error}", trigger.database, trigger.name);
-                }
-            }
+            list.extend((0..nodes.len()).map(|node| NodeDdl::drop_trigger(node, &trigger.database, &trigger.name)));
+        }
+        if let Err(error) = Sender::Alone(&mut nodes).on_each_node_unbarred(&list, None).await {
+            tracing::warn!("The triggers of a fence could not be dropped: {}", ClusterError::from(error));
         }
         nodes.leave().await;
     }
@@ -123,6 +126,13 @@ impl TableLocks {
     pub(super) async fn unlock_all(&mut self, connector: &Connector, settings: &Settings) {
         while let Some(thread) = self.held.keys().next().copied() {
             self.unlock(connector, settings, thread).await;
+        }
+    }
+
+    /// Notes a fence that has lapsed, as while this process was frozen.
+    pub(super) async fn check(&mut self) {
+        if let Err(lapsed) = self.fence.check().await {
+            self.failed.extend(self.held.keys().map(|thread| (*thread, lapsed.to_string())));
         }
     }
 

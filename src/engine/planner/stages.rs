@@ -34,7 +34,7 @@ use crate::plan::setup_notes::NAME_ACCOUNT;
 use crate::plan::{
     Analysis, Analyzer, Keeping, NO_BALANCER, Named, Plan, PlannedStatement, RevertibleSwap, Situation, TableGuards,
     UnqualifiedName, WantedWatch, accounts, add_round_trips, build, defer_row_checks, keep_what_runs, name_definer,
-    note_tiny_tables, whole_up_to,
+    note_batch_starts, whole_up_to,
 };
 use crate::reason_code::{ReasonCode, RowDefect};
 use crate::text::shell_word;
@@ -334,7 +334,11 @@ impl<'a> Planning<'a> {
         {
             note_spellings(&mut plan, graph.clone());
         }
-        note_tiny_tables(&mut plan, &tables.sizes, &tables.definitions);
+        let traffic = Box::pin(super::tables::busy::traffic(connector, nodes, &plan)).await;
+        note_batch_starts(&mut plan, &tables.sizes, &tables.definitions, &traffic.busy);
+        if let Some(graph) = &tables.graph {
+            traffic.annotate(&mut plan, graph);
+        }
         let farthest = seen_nodes(&self.cluster.nodes).map(|(_, facts)| facts.round_trip).max();
         add_round_trips(&mut plan, farthest.unwrap_or_default());
         Plan { check_timeout: Some(self.choices.check_timeout), ..plan }

@@ -2,15 +2,15 @@
 //! server refuses here would otherwise fail after hours of copying, or after the swap.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 
 use super::rehearsal::{OF_THE_NODE, Rehearsal};
 use super::session::{LIMIT, on_trial};
-use crate::cluster::{ClusterError, Connector, Node, Session, quote_name};
+use crate::cluster::{ClusterError, Connector, Node, Session};
 use crate::ddl::model::Settings;
 use crate::engine::runtime::shadow_table::own_triggers::table_with_later_triggers;
 use crate::engine::runtime::shadow_table::sequence::{Halt, Sequence, Site, enter};
 use crate::failure::sentence;
+use crate::ordering::NodeDdl;
 use crate::plan::facts::{TableFacts, TableName};
 use crate::plan::script::line::{EACH_CHUNK, Route, ScriptLine, any_key};
 use crate::plan::script::passes::{desync, emptied};
@@ -140,7 +140,8 @@ async fn play(sequence: &Sequence<'_>, site: &mut Copies) -> Result<Option<Strin
     }
     let handover = sequence.record(site, copied).await?;
     site.why = "Moves triggers and foreign keys to the shadow table.";
-    sequence.prepare(site, &handover).await?;
+    sequence.move_triggers(site, &handover).await?;
+    sequence.move_keys(site, &handover).await?;
     sequence.prove_prepared(site, &handover).await?;
     site.why = "The swap.";
     site.everywhere(&enter(&sequence.tables[0].table), &sequence.rename()).await?;
@@ -246,8 +247,6 @@ impl Copies {
 }
 
 impl Site for Copies {
-    type Gtid = Infallible;
-
     fn node_count(&self) -> usize {
         1
     }
@@ -264,19 +263,16 @@ impl Site for Copies {
         self.send(Route::Toi, setup, sql).await
     }
 
-    async fn on_node(&mut self, _: usize, setup: &SessionSetup, sql: &str, _: Option<Infallible>) -> Result<(), Halt> {
-        self.send(Route::Local, setup, sql).await
-    }
-
-    async fn drop_trigger(&mut self, _: usize, database: &str, name: &str, _: Option<Infallible>) -> Result<(), Halt> {
-        let trigger = format!("{}.{}", quote_name(database), quote_name(name));
-        if let Some(table) = table_with_later_triggers(&mut self.observer, database, name).await? {
-            self.script.push(ScriptLine::new(Route::Local, self.why, &emptied(&trigger, &table.quoted())));
+    async fn on_each_node(&mut self, list: &[NodeDdl]) -> Result<(), Halt> {
+        for ddl in list {
+            if let Some(trigger) = &ddl.drops
+                && let Some(table) =
+                    table_with_later_triggers(&mut self.observer, &trigger.database, &trigger.table).await?
+            {
+                self.script.push(ScriptLine::new(Route::Local, self.why, &emptied(&trigger.quoted(), &table.quoted())));
+            }
+            self.send(Route::Local, &ddl.setup, &ddl.sql).await?;
         }
-        self.send(Route::Local, SessionSetup::NONE, &format!("DROP TRIGGER IF EXISTS {trigger}")).await
-    }
-
-    async fn next_gtid(&mut self) -> Result<Option<Infallible>, ClusterError> {
-        Ok(None)
+        Ok(())
     }
 }

@@ -3,6 +3,7 @@
 //! The stall of a TOI statement is the time of the slowest node, because a node holds its commit monitor for the
 //! whole statement (measured on 10.11.19). A roll stalls no client; its price is time.
 
+pub(crate) mod busy;
 pub(crate) mod catch_up;
 pub(crate) mod rates;
 pub(crate) mod round_trips;

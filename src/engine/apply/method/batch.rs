@@ -1,4 +1,4 @@
-//! Sends a batch of TOI statements on new and tiny tables ([`Batch`]), at one round trip each.
+//! Sends a batch of TOI statements on new, tiny or busy tables ([`Batch`]), at one round trip each.
 //!
 //! A batch ends at the first thing that is out of the ordinary. The rest of its statements then go one by one, with every check and
 //! their own journal entries, so that waiting, failing and rolling back need no rules of their own here.
@@ -20,8 +20,8 @@ use crate::plan::{Batch, TINY_ROWS};
 use crate::run::{Answer, Fault, FaultKind};
 use crate::verify::{SchemaSnapshot, Scope};
 
-/// The interval for checking, between TOI statements, that their tables are still tiny and unlocked, and the lease still ours.
-const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// The interval for checking, between TOI statements, that their tables are still tiny and unlocked.
+const CHECK_INTERVAL: Duration = Duration::from_millis(900);
 
 /// Sends the next `length` passes, one TOI statement each. Answers how many all nodes have applied; the rest then run singly.
 pub(crate) async fn send(cx: &mut Context<'_>, length: usize, stop: &Stop) -> Answer {
@@ -29,33 +29,41 @@ pub(crate) async fn send(cx: &mut Context<'_>, length: usize, stop: &Stop) -> An
     if cx.pacer.has_schedule() || cx.request.client.is_some() || !is_as_planned(cx, &batch).await.unwrap_or(false) {
         return Answer::PassesDone(0);
     }
-    let (mut sent, mut checked) = (0, None::<Instant>);
-    while sent < length && !stop.is_asked.get() {
-        cx.pass = first_pass + sent;
-        // The rows were checked for the first statement before the batch began.
-        if sent > 0 && Box::pin(late_checks(cx)).await.is_err() {
-            break;
-        }
-        if checked.is_none_or(|at| at.elapsed() > CHECK_INTERVAL) {
-            // No journal entry stands between two statements, so a process that was frozen must ask whether the run is still its own.
-            let holds_lease = sent == 0 || cx.run.writer.permit()().await;
-            if !holds_lease || !is_harmless_now(cx, &batch, sent).await {
-                break;
-            }
-            checked = Some(Instant::now());
-        }
-        match toi::send_in_batch(cx, batch.statements[sent], sent == 0).await {
-            Answer::Done => sent += 1,
-            Answer::Failed(_) => break,
-            unsure => return unsure,
-        }
-    }
+    let sent = match cx.in_series(async |cx| Ok::<_, ClusterError>(send_statements(cx, &batch, stop).await)).await {
+        Ok(Ok(sent)) => sent,
+        Ok(Err(unsure)) => return unsure,
+        Err(error) => return Answer::Unsure(error.to_string()),
+    };
     // Compare the nodes only on the statements that succeeded. A failed one is tried again as an ordinary pass.
     let batch = Batch::of(cx.plan, first_pass, sent);
     if sent == 0 {
         return Answer::PassesDone(0);
     }
     common_definitions(cx, &batch).await.err().unwrap_or(Answer::PassesDone(sent))
+}
+
+/// Returns how many statements have succeeded, or the answer of one whose outcome is unknown.
+async fn send_statements(cx: &mut Context<'_>, batch: &Batch<'_>, stop: &Stop) -> Result<usize, Answer> {
+    let (first_pass, mut sent, mut checked) = (cx.pass, 0, None::<Instant>);
+    while sent < batch.statements.len() && !stop.is_asked.get() {
+        cx.pass = first_pass + sent;
+        // The rows were checked for the first statement before the batch began.
+        if sent > 0 && Box::pin(late_checks(cx)).await.is_err() {
+            break;
+        }
+        if checked.is_none_or(|at| at.elapsed() > CHECK_INTERVAL) {
+            if !is_harmless_now(cx, batch, sent).await {
+                break;
+            }
+            checked = Some(Instant::now());
+        }
+        match toi::send_in_batch(cx, batch.statements[sent]).await {
+            Answer::Done => sent += 1,
+            Answer::Failed(_) | Answer::Cancelled => break,
+            unsure => return Err(unsure),
+        }
+    }
+    Ok(sent)
 }
 
 /// Reads from the definitions how many statements of a batch have run, after a kill or a lost answer.
@@ -87,6 +95,10 @@ async fn is_as_planned(cx: &mut Context<'_>, batch: &Batch<'_>) -> Result<bool, 
 
 /// Whether the statements after the first `sent` cannot stall writes: their tables are tiny, and no node has a blocking lock.
 async fn is_harmless_now(cx: &mut Context<'_>, batch: &Batch<'_>, sent: usize) -> bool {
+    // These change only metadata, and the sender waits for their blockers.
+    if batch.is_on_busy_tables {
+        return true;
+    }
     let (done, rest) = batch.statements.split_at(sent);
     let exists =
         |table: &&TableName| batch.before.contains_key(table) || done.iter().any(|it| it.effect.tables.contains(table));
@@ -104,6 +116,7 @@ async fn is_harmless_now(cx: &mut Context<'_>, batch: &Batch<'_>, sent: usize) -
             wait_for_appliers(cx).await;
         }
         if cx.nodes.on_all(&check).await.into_iter().all(|is_harmless| is_harmless.unwrap_or(false)) {
+            cx.nodes.sender.note_clear(objects.tables.iter().chain(&objects.connected).cloned());
             return true;
         }
         sleep(POLL).await;

@@ -11,17 +11,19 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use super::toi;
 use super::value_proof::{ask_all_rows, compare_copy, not_begun, rows_in_the_way};
-use crate::cluster::{ClusterError, Session, quote_name};
+use crate::cluster::{ClusterError, Session};
 use crate::ddl::model::{Settings, Table};
 use crate::engine::apply::context::{Context, failed, failed_by};
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::sender::no_wait::table_of;
 use crate::engine::apply::session::connection::NOT_KEPT;
-use crate::engine::apply::step::{binlog, checkpoint, triggers};
+use crate::engine::apply::step::{binlog, checkpoint};
 use crate::engine::runtime::pt_osc::leftovers::{Names, Traces, traces};
 use crate::engine::runtime::pt_osc::process::{Output, Tool};
 use crate::engine::runtime::pt_osc::tool_version;
 use crate::event::Event;
+use crate::groups::grouped;
+use crate::ordering::NodeDdl;
 use crate::plan::{COPY_TOOL, TableCopy, Values, against_mode};
 use crate::run::{Answer, Direction, Fault, FaultKind};
 use crate::server_error;
@@ -97,7 +99,7 @@ impl<'a> PtOsc<'a> {
 
     /// Swaps the table and its copy on all nodes. Succeeds if the swap has already happened.
     pub(super) async fn swap(&self, cx: &mut Context<'_>) -> Answer {
-        let &Self { statement, ref names, .. } = self;
+        let &Self { ref names, .. } = self;
         let there = async {
             let observer = cx.nodes.writer_observer().await?;
             // The copy was made through another node, so wait until this one has applied it.
@@ -113,16 +115,9 @@ impl<'a> PtOsc<'a> {
             Ok(_) => {}
         }
         // ANALYZE first: without statistics, the server would choose wrong indexes for the new table.
-        cx.without_purge(async |cx| {
-            toi::send(
-                cx,
-                statement,
-                names.swap(),
-                &SessionSetup::NONE.then(format!("ANALYZE TABLE {}", names.full(&names.new))),
-            )
-            .await
-        })
-        .await
+        let setup =
+            SessionSetup::in_database(&*names.database).then(format!("ANALYZE TABLE {}", names.full(&names.new)));
+        toi::send(cx, &setup, &names.swap(), None).await
     }
 
     /// Whether the table was swapped on a node, for a survey.
@@ -362,7 +357,7 @@ async fn try_tidy(cx: &mut Context<'_>, names: &Names) -> Result<Result<(), Faul
         drops.push(format!("DROP TABLE IF EXISTS {}", names.full(&names.old)));
     }
     for drop in &drops {
-        cx.nodes.send_in_toi(drop).await?;
+        cx.sender().own_in_toi(&SessionSetup::in_database(&*names.database), drop).await?;
     }
     dropped.append(&mut drops);
     if !dropped.is_empty() {
@@ -394,17 +389,12 @@ async fn log_dropped_triggers(cx: &mut Context<'_>, names: &Names) -> Result<(),
 /// Drops the copy's triggers on each node that has them. From a node that lacks one, because its disk was full, say, DROP TRIGGER
 /// IF EXISTS reaches no other node (seen on 10.11.19).
 async fn drop_triggers(cx: &mut Context<'_>, names: &Names, left: &[Traces]) -> Result<Vec<String>, ClusterError> {
-    let mut dropped: Vec<String> = Vec::new();
+    let mut list = Vec::new();
     for (node, it) in left.iter().enumerate() {
-        for trigger in &it.triggers {
-            let drop = format!("DROP TRIGGER IF EXISTS {}.{}", quote_name(&names.database), quote_name(trigger));
-            triggers::drop_trigger(&mut cx.nodes, node, &names.database, trigger, None).await?;
-            if !dropped.contains(&drop) {
-                dropped.push(drop);
-            }
-        }
+        list.extend(it.triggers.iter().map(|trigger| NodeDdl::drop_trigger(node, &names.database, trigger)));
     }
-    Ok(dropped)
+    cx.sender().on_each_node(&list).await?;
+    Ok(grouped(list.into_iter().map(|ddl| (ddl.sql, ()))).into_iter().map(|(sql, _)| sql).collect())
 }
 
 /// Kills the sessions of pt-osc on every node, and waits until they are gone. A dead tool may still have a chunk running, and a

@@ -66,10 +66,7 @@ impl<'a> ShadowColumnDriver<'a> {
                 return Ok(Answer::Failed(not_begun(&text)));
             }
             backfill::forget_mark(cx, statement.index).await?;
-            match cx
-                .without_purge(async |cx| toi::send_quietly(cx, statement.index, change.add.clone(), before).await)
-                .await
-            {
+            match toi::send_quietly(cx, before, &change.add).await {
                 Answer::Done => {}
                 other => return Ok(other),
             }
@@ -90,11 +87,8 @@ impl<'a> ShadowColumnDriver<'a> {
         };
         // Catch up with client writes. The triggers are created once few rows are left.
         backfill::until_few(cx, &again, statement).await?;
-        for node in 0..cx.nodes.len() {
-            guards::add_missing(cx, node, &change.triggers, before).await?;
-        }
+        guards::add_missing(cx, &change.triggers, before).await?;
         trigger_cache::reload(cx, &change.table).await;
-        cx.nodes.end_step().await?;
         for _ in 0..ROUNDS {
             // Wait until this node has applied what other nodes wrote before they had the triggers.
             cx.nodes.writer_observer().await?.query("SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1").await?;
@@ -113,7 +107,7 @@ impl<'a> ShadowColumnDriver<'a> {
 
     /// Swaps the names of the shadow column and the old column on all nodes.
     pub(super) async fn swap(&self, cx: &mut Context<'_>) -> Answer {
-        let &Self { statement, change, ref before } = self;
+        let &Self { change, ref before, .. } = self;
         let stages = match stages(&mut cx.nodes, change).await {
             Ok(stages) => stages,
             Err(error) => return answer(error),
@@ -128,7 +122,7 @@ impl<'a> ShadowColumnDriver<'a> {
             Ok(_) => return Answer::Failed(apart(change)),
             Err(error) => return answer(error),
         }
-        cx.without_purge(async |cx| toi::send(cx, statement.index, change.swap.clone(), before).await).await
+        toi::send(cx, before, &change.swap, None).await
     }
 
     /// Whether the columns were swapped on a node, and the old one is not yet dropped.
@@ -172,13 +166,8 @@ impl<'a> ShadowColumnDriver<'a> {
                 return Ok(Answer::Done);
             }
             // Drop the triggers first: without the column that they write to, every write of the application would fail.
-            for node in 0..cx.nodes.len() {
-                guards::remove(cx, node, change.triggers.iter()).await?;
-            }
-            match cx
-                .without_purge(async |cx| toi::send_quietly(cx, statement.index, change.drop.clone(), before).await)
-                .await
-            {
+            guards::remove(cx, 0..cx.nodes.len(), change.triggers.iter()).await?;
+            match toi::send_quietly(cx, before, &change.drop).await {
                 Answer::Done => {}
                 other => return Ok(other),
             }

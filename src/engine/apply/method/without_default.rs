@@ -4,7 +4,7 @@
 use super::toi;
 use crate::cluster::ClusterError;
 use crate::engine::apply::context::{Context, answer};
-use crate::engine::apply::sender::no_wait::on_node;
+use crate::ordering::NodeDdl;
 use crate::plan::filled_with_rows;
 use crate::run::{Answer, Direction};
 use crate::sql::{SessionSetup, quote_name};
@@ -36,13 +36,11 @@ async fn try_everywhere(cx: &mut Context<'_>) -> Result<Answer, ClusterError> {
     let clause = |name: String| format!("ALTER COLUMN {} SET DEFAULT NULL", quote_name(&name));
     let clauses = columns.iter().map(|row| row.get(0).map(clause)).collect::<Result<Vec<String>, _>>()?;
     let sql = format!("ALTER TABLE {} {}", table.quoted(), clauses.join(", "));
-    Ok(cx.without_purge(async |cx| toi::send_quietly(cx, statement.index, sql, before).await).await)
+    Ok(toi::send_quietly(cx, before, &sql).await)
 }
 
 async fn anew(cx: &mut Context<'_>, drop: &str, create: &str, before: &SessionSetup) -> Result<(), ClusterError> {
-    for node in cx.nodes.others() {
-        on_node(&mut cx.nodes, node, SessionSetup::NONE, drop, None).await?;
-        on_node(&mut cx.nodes, node, before, create, None).await?;
-    }
-    Ok(())
+    let on_node = |node| [NodeDdl::new(node, SessionSetup::NONE, drop), NodeDdl::new(node, before, create)];
+    let list = Vec::from_iter(cx.nodes.others().into_iter().flat_map(on_node));
+    Ok(cx.sender().on_each_node_unbarred(&list, None).await?)
 }

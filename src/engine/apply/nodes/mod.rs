@@ -3,16 +3,18 @@
 mod silent;
 mod steps;
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
+use std::cell::Cell;
+use std::collections::BTreeMap;
+use std::time::{Duration, SystemTime};
 
 use futures_util::future::LocalBoxFuture;
 use tokio::task::JoinHandle;
 
 use super::sender::barrier::LocalChanges;
-use super::sender::purge_pause::PurgePause;
 use super::sender::quiet::clients::Clients;
-use super::sender::speller::{Ordered, Request, Speller};
+use super::sender::speller::Speller;
+use super::sender::state::SenderState;
+use super::trigger_cache::due::Reloads;
 use crate::cluster::facts::inflow;
 use crate::cluster::{ClusterError, Connector, Node, Session};
 use crate::config::{BalancerSettings, Settings};
@@ -22,7 +24,6 @@ use crate::engine::scratch::session::unreplicated;
 use crate::join::join_all;
 use crate::plan::Inflow;
 use crate::server_error;
-use crate::sql::{SessionSetup, TableName};
 
 /// A short `drain_timeout` is no reason to leave triggers half-made.
 const LEAST_PATIENCE: Duration = Duration::from_secs(10);
@@ -35,13 +36,9 @@ pub(crate) struct Nodes {
     /// One monitoring session for each node, opened on demand.
     pub(crate) observers: Vec<Option<Session>>,
     pub(crate) speller: Speller,
-    pub(crate) purge: PurgePause,
+    pub(crate) sender: SenderState,
     pub(crate) clients: Clients,
-    /// How long a statement in TOI waits for a quiet moment.
-    pub(crate) quiet_wait: Duration,
-    pub(crate) max_stall: Duration,
-    /// The tables for which trigger DDL has had to wait.
-    pub(crate) busy_tables: BTreeSet<TableName>,
+    pub(crate) reloads: Reloads,
     /// How long DDL on one node is tried while its table is in use.
     pub(crate) patience: Duration,
     pub(crate) balancers: Vec<BalancerSettings>,
@@ -58,6 +55,8 @@ pub(crate) struct Nodes {
     pub(crate) must_go_on: bool,
     /// Renews the lease.
     pub(crate) heartbeat: Option<Heartbeat>,
+    /// When the last heartbeat began that was written.
+    pub(crate) renewed: Cell<Option<SystemTime>>,
     /// The nodes that have stopped answering, and are not yet reported.
     pub(crate) newly_silent: Vec<usize>,
     /// The logins to such nodes.
@@ -83,11 +82,9 @@ impl Nodes {
             writer,
             observers,
             speller,
-            purge: PurgePause::default(),
+            sender: SenderState::new(&settings.policy),
             clients: Clients::default(),
-            quiet_wait: settings.policy.quiet_wait,
-            max_stall: settings.policy.max_stall,
-            busy_tables: BTreeSet::new(),
+            reloads: Reloads::default(),
             patience,
             balancers: settings.balancers.clone(),
             may_await_drop: false,
@@ -97,6 +94,7 @@ impl Nodes {
             spares_absent: false,
             must_go_on: false,
             heartbeat: None,
+            renewed: Cell::new(None),
             newly_silent: Vec::new(),
             logins: BTreeMap::new(),
         })
@@ -111,52 +109,10 @@ impl Nodes {
 
     /// The speller, with the writer's monitoring session that it needs.
     pub(crate) async fn speller(&mut self) -> Result<(&mut Speller, &mut Session), ClusterError> {
+        self.speller.keeps_graph = self.sender.is_hurried();
         self.writer_observer().await?;
         let observer = self.observers[self.writer].as_mut().ok_or(ClusterError::Unusable { node: String::new() })?;
         Ok((&mut self.speller, observer))
-    }
-
-    /// Sends brief DDL of this program's own in TOI, and does not wait for the other nodes.
-    pub(crate) async fn send_in_toi(&mut self, sql: &str) -> Result<(), ClusterError> {
-        self.send_in_toi_from(self.writer, SessionSetup::NONE, sql).await
-    }
-
-    /// The same from any node, after the session `setup`.
-    pub(crate) async fn send_in_toi_from(
-        &mut self,
-        node: usize,
-        setup: &SessionSetup,
-        sql: &str,
-    ) -> Result<(), ClusterError> {
-        let (speller, observer) = self.speller().await?;
-        let ordered = speller.order(observer, Request::own(sql)).await?;
-        self.send_ordered(node, setup, &ordered).await
-    }
-
-    pub(crate) async fn send_ordered(
-        &mut self,
-        node: usize,
-        setup: &SessionSetup,
-        ordered: &Ordered,
-    ) -> Result<(), ClusterError> {
-        self.end_step().await?;
-        let paused = Box::pin(self.purge.begin(&self.connector, &self.all)).await;
-        let mut session = self.session(node).await?;
-        session.query_all(&format!("SET SESSION wsrep_OSU_method = 'TOI'{setup}")).await?;
-        self.tie_to_lease(&mut session).await?;
-        let moment = self.quiet_moment(Request::own(ordered.written()), ordered, Some(&mut session)).await;
-        let outcome = Box::pin(moment.unwrap_or_default().spend(ordered.send(&mut session))).await.map(drop);
-        if paused.holds_a_node() {
-            // The pause must last until the other nodes have applied the statement.
-            Box::pin(
-                self.on_all(async |_, observer| observer.query("SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1").await),
-            )
-            .await;
-        }
-        paused.end().await;
-        session.close().await;
-        self.speller.follow(Request::own(ordered.written()), outcome.is_ok());
-        outcome
     }
 
     /// Runs one row change on the writer.
@@ -230,6 +186,12 @@ impl Nodes {
         last_committed(self.observer(node).await?).await
     }
 
+    /// Waits until each node has applied what the cluster has committed.
+    pub(crate) async fn catch_up(&mut self) -> Result<(), ClusterError> {
+        const CATCH_UP: &str = "SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1";
+        self.on_all(async |_, observer| observer.query(CATCH_UP).await.map(drop)).await.into_iter().collect()
+    }
+
     /// `wsrep_last_committed` of all nodes, read concurrently.
     pub(crate) async fn all_last_committed(&mut self) -> Vec<Result<u64, ClusterError>> {
         self.on_all(async |_, session| last_committed(session).await).await
@@ -262,6 +224,7 @@ impl Nodes {
 
     /// Closes the monitoring sessions.
     pub(crate) async fn leave(&mut self) {
+        self.sender.end_series().await;
         std::mem::take(&mut self.logins).values().for_each(JoinHandle::abort);
         for session in self.observers.iter_mut().filter_map(Option::take) {
             session.close().await;

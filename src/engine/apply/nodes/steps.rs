@@ -1,7 +1,9 @@
 //! What makes DDL on each node safe while nodes come and go, and while this process may freeze.
 //!
-//! A *step* is the DDL that the nodes get one by one, up to the next barrier. The doors begin it, and end it before any
+//! A *step* is the DDL that the nodes get one by one, up to the next barrier. The sender begins it, and ends it before any
 //! statement in TOI. So no statement for all nodes can reach a node that lacks a step before it.
+
+use std::time::SystemTime;
 
 use futures_util::future::LocalBoxFuture;
 
@@ -77,14 +79,27 @@ impl Nodes {
 
     /// Makes sure that a session's next statement cannot arrive after another process has taken the run over.
     ///
-    /// That takes [`DEAD_AFTER`] without a heartbeat. This one comes after the server has been told to end the session
-    /// sooner, so it does not matter for how long this process freezes or is cut off afterwards.
+    /// That takes [`DEAD_AFTER`] without a heartbeat. The server is told to end the session sooner than that after the last
+    /// one, so it does not matter for how long this process freezes or is cut off afterwards.
     pub(crate) async fn tie_to_lease(&self, session: &mut Session) -> Result<(), ClusterError> {
+        if self.heartbeat.is_some() {
+            session.query(&format!("SET SESSION wait_timeout = {}", (DEAD_AFTER - BEAT).as_secs())).await?;
+        }
+        self.renew_lease().await
+    }
+
+    /// Makes sure that the last heartbeat is less than half a [`BEAT`] old.
+    pub(crate) async fn renew_lease(&self) -> Result<(), ClusterError> {
         let Some(heartbeat) = &self.heartbeat else { return Ok(()) };
-        session.query(&format!("SET SESSION wait_timeout = {}", (DEAD_AFTER - BEAT).as_secs())).await?;
+        // The wall clock goes on while a laptop sleeps, and the monotonic one does not.
+        let began = SystemTime::now();
+        if self.renewed.get().and_then(|at| began.duration_since(at).ok()).is_some_and(|age| age < BEAT / 2) {
+            return Ok(());
+        }
         // A drained node must get back into rotation also if the journal cannot be written.
         let renew = if self.must_go_on { &heartbeat.is_not_lost } else { &heartbeat.is_written };
         if renew().await {
+            self.renewed.set((!self.must_go_on).then_some(began));
             return Ok(());
         }
         Err(ClusterError::NotNow("A statement was not sent, because the run's lease could not be renewed.".to_owned()))

@@ -10,9 +10,11 @@ use std::time::Duration;
 use futures_util::future::LocalBoxFuture;
 use tokio::time::{Instant, sleep};
 
-use super::in_use::{DOUBT, InUse, Table, is, remove_free};
+use super::in_use::{DOUBT, InUse, Table, is};
+use super::{SendError, Sender};
+use crate::cluster::facts::busy::remove_free;
 use crate::cluster::facts::{signs_of_locks, signs_query};
-use crate::cluster::{ClusterError, Rows, Session};
+use crate::cluster::{ClusterError, LockingSession, OWN_DATABASE, Rows, Session};
 use crate::engine::apply::context::Context;
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::sender::speller::Request;
@@ -22,7 +24,7 @@ use crate::engine::runtime::process_list::{EXECUTING, RunningStatement};
 use crate::event::Event;
 use crate::ordering::locks_table;
 use crate::plan::check::names;
-use crate::plan::{AfterDrainTimeout, Method, PlannedStatement, SHADOW_TABLE_PREFIX, ShadowTable};
+use crate::plan::{Method, PlannedStatement, SHADOW_TABLE_PREFIX, ShadowTable};
 use crate::run::{Answer, Fault, FaultKind};
 use crate::server_error;
 use crate::sql::{Dialect, TableName, tokens};
@@ -55,13 +57,21 @@ struct Blocker {
 enum Evidence {
     /// The statement would wait for the session.
     Blocks,
-    /// An old transaction holds one of the tables.
-    OldHolder,
+    /// A transaction of this age holds one of the tables.
+    OldHolder(Duration),
     /// A transaction of this age is open, on unknown tables.
     Suspect(Duration),
 }
 
 impl Blocker {
+    /// The age of a transaction that the statement would abort. `None` if the statement would wait for the session.
+    fn age(&self) -> Option<Duration> {
+        match self.evidence {
+            Evidence::Blocks => None,
+            Evidence::OldHolder(age) | Evidence::Suspect(age) => Some(age),
+        }
+    }
+
     fn is_suspect(&self) -> bool {
         matches!(self.evidence, Evidence::Suspect(_))
     }
@@ -87,7 +97,11 @@ async fn find_blockers(session: &mut Session, objects: &Objects) -> Result<Block
     let (node, dialect) = (session.node().to_owned(), Dialect::new(session.version()?));
     let concerned = |text: &str| locked_tables(objects).any(|table| names(text, &table.table));
     let mut blockers = Vec::new();
-    let running = RunningStatement::query(&format!("{EXECUTING} AND {}", changes_or(&["lock", "flush", "backup"])));
+    // The default database and the account tell this program's own locking sessions, such as those that pause purge.
+    let running = RunningStatement::query(&format!(
+        "{EXECUTING} AND {} AND NOT (DB <=> '{OWN_DATABASE}' AND USER = SUBSTRING_INDEX(USER(), '@', 1))",
+        changes_or(&["lock", "flush", "backup"])
+    ));
     session.send_ahead(&[&running, LOCKS, LONG_TRANSACTIONS, &signs_query()]).await?;
     for statement in RunningStatement::read(session, &running).await? {
         let (sql, words) = (&statement.sql, tokens(&statement.sql, dialect));
@@ -135,15 +149,19 @@ fn holders(node: &str, locks: &Rows, old: &[Blocker], objects: &Objects) -> Resu
         let (mode, kind, user) = (text("LOCK_MODE")?, text("LOCK_TYPE")?, text("USER")?);
         let (table, thread) = (TableName::new(text("TABLE_SCHEMA")?, text("TABLE_NAME")?), row.get("THREAD_ID")?);
         // InnoDB lists no transaction for a session that has read none of its rows.
-        let is_old = old.iter().any(|one| one.thread == Some(thread)) || row.get::<Option<i64>>("TIME")? > Some(1);
+        let idle = row.get::<Option<i64>>("TIME")?.filter(|seconds| *seconds > 1);
+        let age = old.iter().find(|one| one.thread == Some(thread)).and_then(Blocker::age);
+        let age = age.or(idle.map(|seconds| Duration::from_secs(seconds.unsigned_abs())));
         let (what, evidence) = if mode.strip_prefix("MDL_BACKUP_").is_some_and(|it| BACKUP_MODES.contains(&it)) {
             (format!("{kind} ({mode})"), Evidence::Blocks)
         } else if user.is_empty() || !locked_tables(objects).any(|one| *one == table) {
             continue;
         } else if !ORDINARY_MODES.contains(&mode.as_str()) {
             (format!("{mode} on {table}"), Evidence::Blocks)
-        } else if is_old && user != "system user" {
-            (format!("{table} in an old transaction"), Evidence::OldHolder)
+        } else if let Some(age) = age
+            && user != "system user"
+        {
+            (format!("{table} in an old transaction"), Evidence::OldHolder(age))
         } else {
             continue;
         };
@@ -154,21 +172,20 @@ fn holders(node: &str, locks: &Rows, old: &[Blocker], objects: &Objects) -> Resu
 }
 
 /// What the tables have shown about old transactions on nodes without the plugin.
+#[derive(Default)]
 struct Suspicion {
-    since: Instant,
     /// By node: the tables that were not yet seen free.
     held: BTreeMap<usize, Vec<TableName>>,
 }
 
 impl Suspicion {
-    /// Keeps the suspects on nodes where a table is still held. Transactions that began after the suspicion do not
-    /// count: a table that is never free would wait for ever on overlapping jobs elsewhere.
+    /// Keeps the suspects on nodes where a table is still held.
     async fn narrow(&mut self, nodes: &Nodes, objects: &Objects, suspects: &mut Vec<(usize, Blocker)>) {
-        suspects.retain(|(_, one)| matches!(one.evidence, Evidence::Suspect(age) if age > self.since.elapsed()));
         for node in BTreeSet::from_iter(suspects.iter().map(|(node, _)| *node)) {
             let held = self.held.entry(node).or_insert_with(|| locked_tables(objects).cloned().collect());
             if !held.is_empty()
-                && let Ok(mut session) = nodes.session(node).await
+                && let Ok(session) = nodes.session(node).await
+                && let Ok(mut session) = LockingSession::for_tables(session).await
             {
                 if let Err(error) = remove_free(&mut session, held).await {
                     tracing::info!("Whether the tables are free is unknown: {error}");
@@ -209,121 +226,150 @@ pub(crate) async fn locked_by(nodes: &mut Nodes, statements: &[&PlannedStatement
     Ok(objects)
 }
 
-/// Waits until nothing on any node could hold the statement up.
-pub(crate) fn wait_until_clear<'a>(cx: &'a mut Context<'_>) -> LocalBoxFuture<'a, Answer> {
-    Box::pin(async move {
-        let statements = cx.statements();
-        let objects = match locked_by(&mut cx.nodes, &statements).await {
-            Ok(objects) => objects,
-            Err(error) => return Answer::Failed(Fault { kind: FaultKind::Unobservable, ..error.into() }),
-        };
-        let mut started = Instant::now();
-        let (mut reported, mut closed) = (false, false);
-        let mut watched: Vec<InUse> = Vec::new();
-        let mut since = Instant::now();
-        let mut suspicion = None;
-        loop {
-            if watched.is_empty() {
-                watched.resize_with(cx.nodes.len(), InUse::default);
-                since = Instant::now();
-            }
-            let looks = match looks(&mut cx.nodes, &objects).await {
-                Ok(looks) => looks,
-                Err(error) => return Answer::Failed(Fault { kind: FaultKind::Unobservable, ..error.into() }),
-            };
-            let mut found = Vec::new();
-            let mut doubtful = Vec::new();
-            let has_plugin = looks.iter().all(|look| look.has_plugin);
-            for (node, look) in looks.into_iter().enumerate() {
-                watched[node].note_use(&look.in_use, &look.at_work);
-                // Ignore the migration tool's second session, which may hold a transaction on its lock table. It waits for this
-                // statement, so waiting for it would never end.
-                let name = cx.name(node);
-                let waits_itself = |blocker: &Blocker| {
-                    let is = |(at, thread): &(String, u64)| *at == name && blocker.thread == Some(*thread);
-                    blocker.evidence != Evidence::Blocks && cx.request.aside.iter().any(is)
-                };
-                let blockers = look.blockers.into_iter().filter(|blocker| !waits_itself(blocker));
-                found.extend(blockers.map(|blocker| (node, blocker)));
-                for ((database, table), named) in watched[node].tables() {
-                    doubtful.push((node, format!("{}: {database}.{table}", cx.name(node)), named));
-                }
-            }
-            if closed {
-                // A suspect may be a bystander, so it is never closed. The statement itself aborts the real holders.
-                found.retain(|(_, blocker)| !blocker.is_suspect());
-            }
-            if found.iter().any(|(_, blocker)| !blocker.is_suspect()) {
-                found.retain(|(_, blocker)| !blocker.is_suspect());
-                suspicion = None;
-            } else if !found.is_empty() {
-                let suspicion =
-                    suspicion.get_or_insert_with(|| Suspicion { since: Instant::now(), held: BTreeMap::new() });
-                Box::pin(suspicion.narrow(&cx.nodes, &objects, &mut found)).await;
-            }
-            if !found.is_empty() {
-                // Another lock holder may follow this blocker, so the sampling of tables in use starts over.
-                watched.clear();
-            } else if !doubtful.is_empty() {
-                if since.elapsed() < DOUBT {
-                    sleep(DOUBT / 50).await;
-                    continue;
-                }
-                let (named, locked): (Vec<_>, Vec<_>) = doubtful.into_iter().partition(|(_, _, named)| *named);
-                for (_, table, _) in named.into_iter().filter(|_| locked.is_empty() && !has_plugin) {
-                    cx.hint(format!(
-                        "{table} was in use at every check. Running statements name it, which explains that. LOCK \
-                     TABLES READ would look the same; INSTALL SONAME 'metadata_lock_info' shows the difference."
-                    ));
-                }
-                let in_use = |table: String| {
-                    let text = format!(
-                        "{table} is in use all the time, and no running statement names it. The likely cause is LOCK \
-                     TABLES"
-                    );
-                    Blocker { text, thread: None, evidence: Evidence::Blocks }
-                };
-                found.extend(locked.into_iter().map(|(node, table, _)| (node, in_use(table))));
-            }
-            if found.is_empty() {
-                return Answer::Done;
-            }
-            let who = found.iter().map(|(_, blocker)| blocker.text.as_str()).collect::<Vec<_>>().join("; ");
-            if started.elapsed() > cx.plan.policy.drain_timeout {
-                if cx.plan.policy.after_drain_timeout == AfterDrainTimeout::CloseAll && !closed {
-                    closed = true;
-                    for (node, blocker) in found.iter().filter(|(_, blocker)| !blocker.is_suspect()) {
-                        let Some(thread) = blocker.thread else { continue };
-                        cx.hint(format!(
-                            "Closing a session that would block the statement (close-all): {}.",
-                            blocker.text
-                        ));
-                        if let Err(error) = cx.nodes.close_session(*node, thread).await {
-                            return Answer::Failed(error.into());
-                        }
-                    }
-                    // Restart the timeout, so that the killed sessions can roll back.
-                    started = Instant::now();
-                    continue;
-                }
-                let seconds = cx.plan.policy.drain_timeout.as_secs();
-                let why = if found.iter().all(|(_, blocker)| blocker.is_suspect()) {
-                    "its tables were not seen free (that needs the LOCK TABLES privilege), and it may abort old transactions"
-                } else {
-                    "sessions still hold locks that it needs, and once sent it cannot be stopped"
-                };
-                let advice = if has_plugin { "" } else { INSTALL_PLUGIN };
-                let text = format!(
-                    "The statement was not sent: after {seconds} s {why}. Sessions: {who}. Let them end, or raise \
-                 `drain_timeout`. {advice}"
-                );
-                return Answer::Failed(Fault::new(FaultKind::Refused, text.trim_end()));
-            }
-            if !reported {
-                reported = true;
-                cx.report(Event::Waiting { text: format!("Before the statement is sent: {who}.") });
-            }
-            sleep(POLL_INTERVAL).await;
+/// Waits until nothing on any node could hold up the statements of the pass.
+pub(crate) async fn wait_until_clear(cx: &mut Context<'_>) -> Answer {
+    let cleared = cx.sender().wait_until_clear(&BTreeSet::new(), true).await;
+    cleared.map_or_else(|error| error.answer(cx.first_index()), |()| Answer::Done)
+}
+
+fn unobservable(error: ClusterError) -> SendError {
+    SendError::Refused(Fault { kind: FaultKind::Unobservable, ..error.into() })
+}
+
+impl Sender<'_, '_> {
+    /// Waits for the blockers of these tables, unless there has just been none.
+    pub(super) async fn outwait_blockers(&mut self, tables: &BTreeSet<TableName>) -> Result<(), SendError> {
+        if tables.is_empty() || self.nodes().sender.is_clear(tables) {
+            return Ok(());
         }
-    })
+        // The last statement would count as a blocker on a node that is still applying it.
+        self.settle().await;
+        let spares_old = !self.is_fenced();
+        self.wait_until_clear(tables, spares_old).await
+    }
+
+    /// Waits for backups and for locks on the tables of the pass and `further` ones; with `spares_old` for old transactions too.
+    fn wait_until_clear<'f>(
+        &'f mut self,
+        further: &'f BTreeSet<TableName>,
+        spares_old: bool,
+    ) -> LocalBoxFuture<'f, Result<(), SendError>> {
+        Box::pin(async move {
+            let (statements, aside) =
+                self.run().map(|cx| (cx.statements(), cx.request.aside.clone())).unwrap_or_default();
+            let mut objects = locked_by(self.nodes(), &statements).await.map_err(unobservable)?;
+            objects.connected.extend(further - &locked_tables(&objects).cloned().collect());
+            let (timeout, closes) = (self.nodes().sender.drain_timeout, self.nodes().sender.closes_blockers);
+            let (mut started, mut unblocked) = (Instant::now(), Instant::now());
+            let (mut reported, mut closed) = (false, false);
+            let mut watched: Vec<InUse> = Vec::new();
+            let mut since = Instant::now();
+            let mut suspicion = None;
+            loop {
+                if watched.is_empty() {
+                    watched.resize_with(self.nodes().len(), InUse::default);
+                    since = Instant::now();
+                }
+                self.nodes().sender.check_stop()?;
+                let looks = looks(self.nodes(), &objects).await.map_err(unobservable)?;
+                let mut found = Vec::new();
+                let mut doubtful = Vec::new();
+                let has_plugin = looks.iter().all(|look| look.has_plugin);
+                for (node, look) in looks.into_iter().enumerate() {
+                    watched[node].note_use(&look.in_use, &look.at_work);
+                    // Ignore the migration tool's second session, which may hold a transaction on its lock table. It waits for this
+                    // statement, so waiting for it would never end.
+                    let name = self.nodes().name(node);
+                    let waits_itself = |blocker: &Blocker| {
+                        let is = |(at, thread): &(String, u64)| *at == name && blocker.thread == Some(*thread);
+                        blocker.evidence != Evidence::Blocks && aside.iter().any(is)
+                    };
+                    let blockers = look.blockers.into_iter().filter(|blocker| !waits_itself(blocker));
+                    found.extend(blockers.map(|blocker| (node, blocker)));
+                    for ((database, table), named) in watched[node].tables() {
+                        doubtful.push((node, format!("{name}: {database}.{table}"), named));
+                    }
+                }
+                if found.iter().any(|(_, blocker)| blocker.evidence == Evidence::Blocks && blocker.thread.is_some()) {
+                    unblocked = Instant::now();
+                }
+                // Transactions that began during the wait do not count: reports that overlap would prolong it for ever.
+                found.retain(|(_, blocker)| blocker.age().is_none_or(|age| spares_old && age > unblocked.elapsed()));
+                if closed {
+                    // A suspect may be a bystander, so it is never closed. The statement itself aborts the real holders.
+                    found.retain(|(_, blocker)| !blocker.is_suspect());
+                }
+                if found.iter().any(|(_, blocker)| !blocker.is_suspect()) {
+                    found.retain(|(_, blocker)| !blocker.is_suspect());
+                    suspicion = None;
+                } else if !found.is_empty() {
+                    let suspicion = suspicion.get_or_insert_with(Suspicion::default);
+                    Box::pin(suspicion.narrow(self.nodes(), &objects, &mut found)).await;
+                }
+                if !found.is_empty() {
+                    // Another lock holder may follow this blocker, so the sampling of tables in use starts over.
+                    watched.clear();
+                } else if !doubtful.is_empty() {
+                    if since.elapsed() < DOUBT {
+                        sleep(DOUBT / 50).await;
+                        continue;
+                    }
+                    let (named, locked): (Vec<_>, Vec<_>) = doubtful.into_iter().partition(|(_, _, named)| *named);
+                    for (_, table, _) in named.into_iter().filter(|_| locked.is_empty() && !has_plugin) {
+                        self.hint(format!(
+                            "{table} was in use at every check. Running statements name it, which explains that. LOCK \
+                     TABLES READ would look the same; INSTALL SONAME 'metadata_lock_info' shows the difference."
+                        ));
+                    }
+                    let in_use = |table: String| {
+                        let text = format!(
+                            "{table} is in use all the time, and no running statement names it. The likely cause is LOCK \
+                     TABLES"
+                        );
+                        Blocker { text, thread: None, evidence: Evidence::Blocks }
+                    };
+                    found.extend(locked.into_iter().map(|(node, table, _)| (node, in_use(table))));
+                }
+                if found.is_empty() {
+                    self.nodes().sender.note_clear(locked_tables(&objects).cloned());
+                    return Ok(());
+                }
+                let who = found.iter().map(|(_, blocker)| blocker.text.as_str()).collect::<Vec<_>>().join("; ");
+                if started.elapsed() > timeout {
+                    if closes && !closed {
+                        closed = true;
+                        for (node, blocker) in found.iter().filter(|(_, blocker)| !blocker.is_suspect()) {
+                            let Some(thread) = blocker.thread else { continue };
+                            self.hint(format!(
+                                "Closing a session that would block the statement (close-all): {}.",
+                                blocker.text
+                            ));
+                            self.nodes().close_session(*node, thread).await?;
+                        }
+                        // Restart the timeout, so that the killed sessions can roll back.
+                        started = Instant::now();
+                        continue;
+                    }
+                    let seconds = timeout.as_secs();
+                    let why = if found.iter().all(|(_, blocker)| blocker.is_suspect()) {
+                        "its tables were not seen free (that needs the LOCK TABLES privilege), and it may abort old transactions"
+                    } else {
+                        "sessions still hold locks that it needs, and once sent it cannot be stopped"
+                    };
+                    let advice = if has_plugin { "" } else { INSTALL_PLUGIN };
+                    let text = format!(
+                        "The statement was not sent: after {seconds} s {why}. Sessions: {who}. Let them end, or raise \
+                 `drain_timeout`. {advice}"
+                    );
+                    return Err(SendError::Refused(Fault::new(FaultKind::Refused, text.trim_end())));
+                }
+                if !reported {
+                    reported = true;
+                    self.untie_migration_session().await;
+                    self.report(Event::Waiting { text: format!("Before the statement is sent: {who}.") });
+                }
+                sleep(POLL_INTERVAL).await;
+            }
+        })
+    }
 }

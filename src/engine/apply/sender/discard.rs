@@ -3,19 +3,20 @@
 
 use std::collections::BTreeSet;
 
-use super::no_wait::on_node;
+use futures_util::future::LocalBoxFuture;
+
+use super::Sender;
 use super::speller::{Ordered, Request};
 use crate::cluster::ClusterError;
 use crate::cluster::facts::{Tables, tables};
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::step::binlog;
-use crate::engine::apply::step::gtid::Reserved;
 use crate::engine::runtime::replicas::filters::{Filtering, against_renaming};
 use crate::engine::runtime::replicas::has_readers;
 use crate::engine::runtime::shadow_table::old_tables::exists;
 use crate::engine::runtime::shadow_table::sequence::enter;
-use crate::ordering::{AWAITING_DROP, DISCARDED, Form, SMALL_FILE_BYTES};
-use crate::sql::{SessionSetup, TableName};
+use crate::ordering::{AWAITING_DROP, DISCARDED, Form, NodeDdl, SMALL_FILE_BYTES};
+use crate::sql::TableName;
 
 /// The statement as [`rename_away`] gives it, if it deletes large files.
 pub(crate) async fn if_large(nodes: &mut Nodes, request: Request<'_>) -> Result<Option<Ordered>, ClusterError> {
@@ -24,7 +25,7 @@ pub(crate) async fn if_large(nodes: &mut Nodes, request: Request<'_>) -> Result<
     }
     let (speller, observer) = nodes.speller().await?;
     let removed = speller.removed_by(observer, request).await?;
-    if removed.is_empty() {
+    if removed.iter().all(|table| table.table.starts_with(DISCARDED)) {
         return Ok(None);
     }
     let seen = tables(observer, Tables::Named(&removed)).await?;
@@ -55,7 +56,7 @@ pub(crate) async fn sparing_replicas(
     }
 }
 
-/// The part of a DROP or TRUNCATE TABLE that runs in TOI, after which [`drop_on_each_node`] must follow. `None` if the
+/// The part of a DROP or TRUNCATE TABLE that runs in TOI, after which [`Sender::drop_discarded`] must follow. `None` if the
 /// tables or the account do not allow that.
 pub(crate) async fn rename_away(nodes: &mut Nodes, request: Request<'_>) -> Result<Option<Ordered>, ClusterError> {
     let (speller, observer) = nodes.speller().await?;
@@ -75,46 +76,47 @@ pub(crate) async fn rename_away(nodes: &mut Nodes, request: Request<'_>) -> Resu
     Ok(Some(ordered))
 }
 
-/// Drops the tables that have been renamed away, from every node. `reserved` are the run's GTIDs.
-pub(crate) async fn drop_on_each_node(nodes: &mut Nodes, reserved: Option<Reserved>) -> Result<(), ClusterError> {
-    if !nodes.may_await_drop {
-        return Ok(());
+impl Sender<'_, '_> {
+    /// Drops the tables that have been renamed away, from every node.
+    pub(crate) fn drop_discarded(&mut self) -> LocalBoxFuture<'_, Result<(), ClusterError>> {
+        Box::pin(async move {
+            // This takes long, so it waits for the end of a series.
+            if self.nodes().may_await_drop && !self.nodes().sender.is_in_series {
+                self.drop_all_discarded().await?;
+                self.nodes().may_await_drop = false;
+            }
+            Ok(())
+        })
     }
-    let found = discarded(nodes).await?;
-    if found.is_empty() {
-        nodes.may_await_drop = false;
-        return Ok(());
-    }
-    nodes.speller.forget();
-    for table in found {
-        let (speller, observer) = nodes.speller().await?;
-        // A node has died in the middle of a DROP. A foreign key must go from all nodes at once.
-        if !table.table.starts_with(AWAITING_DROP) || speller.graph(observer).await?.is_child(&table) {
-            let sql = format!("DROP TABLE IF EXISTS {}", table.quoted());
-            Box::pin(nodes.send_in_toi_from(nodes.writer, &enter(&table), &sql)).await?;
-            continue;
-        }
-        let gtid = binlog::last_used(nodes, reserved).await?.map(|last| last.plus(1));
-        let (enter, table) = (enter(&table), table.quoted());
-        for node in 0..nodes.len() {
-            // InnoDB deletes a file that it has not opened under latches for which all sessions wait.
-            let _ = nodes.observer(node).await?.query(&format!("SELECT 1 FROM {table} LIMIT 1")).await;
-            on_node(nodes, node, &enter, &format!("DROP TABLE IF EXISTS {table}"), gtid).await?;
-        }
-    }
-    nodes.end_step().await?;
-    nodes.may_await_drop = false;
-    Ok(())
-}
 
-/// Drops a table of this program's own between two passes, after the session `setup`.
-pub(crate) async fn drop_table(nodes: &mut Nodes, setup: &SessionSetup, table: &TableName) -> Result<(), ClusterError> {
-    let sql = format!("DROP TABLE IF EXISTS {}", table.quoted());
-    let Some(ordered) = if_large(nodes, Request::own(&sql)).await? else {
-        return nodes.send_in_toi_from(nodes.writer, setup, &sql).await;
-    };
-    nodes.send_ordered(nodes.writer, setup, &ordered).await?;
-    drop_on_each_node(nodes, None).await
+    async fn drop_all_discarded(&mut self) -> Result<(), ClusterError> {
+        for table in discarded(self.nodes()).await? {
+            let (enter, drop) = (enter(&table), format!("DROP TABLE IF EXISTS {}", table.quoted()));
+            self.nodes().speller.forget();
+            let (speller, observer) = self.nodes().speller().await?;
+            // A node has died in the middle of a DROP. A foreign key must go from all nodes at once.
+            if !table.table.starts_with(AWAITING_DROP) || speller.graph(observer).await?.is_child(&table) {
+                let writer = self.nodes().writer;
+                self.own_in_toi_from(writer, &enter, &drop).await?;
+                continue;
+            }
+            // InnoDB deletes a file that it has not opened under latches for which all sessions wait.
+            let open = format!("SELECT 1 FROM {} LIMIT 1", table.quoted());
+            self.nodes().on_all(async |_, observer| observer.query(&open).await).await;
+            let list = NodeDdl::for_all(self.nodes().len(), &enter, &drop);
+            match self {
+                Self::InRun(cx) => {
+                    let first_gtid = binlog::next_free(cx).await?;
+                    let mut sender = Sender::Alone(&mut cx.nodes);
+                    let dropping = sender.on_each_node_unbarred(&list, first_gtid);
+                    cx.run.reporter.during("The nodes delete a table's files, one after the other", dropping).await?;
+                    self.bar_latecomers().await?;
+                }
+                Self::Alone(_) => self.on_each_node(&list).await?,
+            }
+        }
+        Ok(())
+    }
 }
 
 /// The tables that were renamed away, and that some node still has.

@@ -1,4 +1,4 @@
-//! Whether somebody holds a table, on a server without `metadata_lock_info`: by sampling, and by trying its lock.
+//! Whether somebody holds a table, on a server without `metadata_lock_info`.
 //!
 //! LOCK TABLES keeps its tables in use, so one sample in which a table is free proves that it is not locked. A table that is in
 //! use in every sample counts as busy if running statements name it in most samples, and otherwise as locked.
@@ -6,19 +6,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep};
-
-use crate::cluster::{ClusterError, Session};
 use crate::plan::check::names;
 use crate::plan::facts::TableName;
-use crate::server_error;
 
 /// How long a table in use is sampled. A single sample in which it is free rules out LOCK TABLES.
 pub(crate) const DOUBT: Duration = Duration::from_secs(1);
-
-/// How long [`remove_free`] tries, and its pause between two rounds.
-const SEARCH: Duration = Duration::from_millis(300);
-const PAUSE: Duration = Duration::from_millis(2);
 
 pub(crate) type Table = (String, String);
 
@@ -52,33 +44,6 @@ impl InUse {
     pub(crate) fn tables(&self) -> impl Iterator<Item = (&Table, bool)> {
         self.named.iter().map(|(table, named)| (table, named * 2 >= self.looks))
     }
-}
-
-/// Removes the tables that are free for a moment, which proves that no older transaction holds them. The caller must
-/// close the session at once, also after an error.
-pub(crate) async fn remove_free(session: &mut Session, tables: &mut Vec<TableName>) -> Result<(), ClusterError> {
-    // The server raises the last two only once it has the lock: under `read_only`, and for a sequence (10.11.19).
-    const FREE: [u16; 4] = [
-        server_error::NO_SUCH_TABLE,
-        server_error::BAD_DB_ERROR,
-        server_error::OPTION_PREVENTS_STATEMENT,
-        server_error::NOT_SUPPORTED_YET,
-    ];
-    let end = Instant::now() + SEARCH;
-    let mut untried = tables.clone();
-    while !untried.is_empty() && Instant::now() < end {
-        for table in std::mem::take(&mut untried) {
-            // Appliers would queue behind a lock that waits. The timeout ends one that a frozen process has left.
-            let sql = format!("SET wait_timeout = 1; LOCK TABLES {} WRITE NOWAIT; UNLOCK TABLES", table.quoted());
-            match session.query_all(&sql).await {
-                Err(error) if error.code() == Some(server_error::LOCK_WAIT_TIMEOUT) => untried.push(table),
-                Err(error) if error.code().is_none_or(|code| !FREE.contains(&code)) => return Err(error),
-                _ => tables.retain(|other| *other != table),
-            }
-        }
-        sleep(PAUSE).await;
-    }
-    Ok(())
 }
 
 #[cfg(test)]

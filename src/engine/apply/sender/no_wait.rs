@@ -1,28 +1,27 @@
-//! The door for DDL on one node, outside of replication.
+//! Runs DDL on one node in a quiet moment, outside of replication.
 //!
 //! Appliers queue behind a session that waits for an exclusive lock. One that already holds a weaker lock on the table
 //! closes a cycle, loses the deadlock, and gets its node voted out. So a statement here takes its lock at once or not
-//! at all, and is tried many times. `busy_table` has the one exception.
+//! at all, and is tried many times.
 
 use std::time::Duration;
 
-use futures_util::future::LocalBoxFuture;
 use tokio::time::{Instant, sleep};
 
-use super::busy_table::{TriggerTable, Waits};
+use super::SendError;
 use crate::cluster::{ClusterError, Session};
-use crate::ddl::ast::{Kind, ObjectName};
-use crate::ddl::parse;
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::step::gtid::{Gtid, log_next};
-use crate::engine::runtime::shadow_table::own_triggers;
+use crate::engine::runtime::shadow_table::own_triggers::{self, table_with_later_triggers};
+use crate::ordering::NodeDdl;
 use crate::plan::Route;
+use crate::plan::script::passes::emptied;
 use crate::server_error;
-use crate::sql::{Dialect, SessionSetup};
+use crate::sql::{SessionSetup, TableName};
 
 const NO_WAIT: &str = "SET SESSION lock_wait_timeout = 0, innodb_lock_wait_timeout = 0, max_statement_time = 0";
 /// The pause between two attempts. A failed one holds nobody up, and a busy table is free for moments only.
-const PAUSE: Duration = Duration::from_millis(1);
+pub(super) const PAUSE: Duration = Duration::from_millis(1);
 /// How often triggers must fail to load to count as really broken.
 const RELOADS: usize = 10;
 /// How long the statement itself may take. Deleting a file of a terabyte takes many minutes.
@@ -31,35 +30,18 @@ const LIMIT: Duration = Duration::from_secs(3600);
 /// A no-op that still reaches the binary log. It brings the nodes' GTID positions level, and tests privileges.
 pub(crate) const NOTHING: &str = "DROP TRIGGER IF EXISTS galera_schema.no_change";
 
-/// Runs `sql` on one node, after the session setup `before`. Without a `gtid` it stays out of the
-/// binary log. The statement is a part of a step on each node, which [`Nodes::end_step`] ends.
-///
-/// # Errors
-/// [`ClusterError::NeverFree`] if no attempt gets the table's lock within the run's `drain_timeout`.
-pub(crate) fn on_node<'a>(
-    nodes: &'a mut Nodes,
-    node: usize,
-    before: &'a SessionSetup,
-    sql: &'a str,
-    gtid: Option<Gtid>,
-) -> LocalBoxFuture<'a, Result<(), ClusterError>> {
-    Box::pin(async move {
-        nodes.speller.forget();
-        Box::pin(nodes.begin_step()).await?;
-        Box::pin(send(nodes, node, LocalDdl { before, sql, gtid, needs_lease: true }, nodes.patience)).await
-    })
-}
+/// How often dropping a trigger is attempted on a node where it is still there.
+const DROPS: usize = 5;
+/// For how long a session makes attempts before it is tied to the lease again.
+const ROUND: Duration = Duration::from_millis(500);
 
-/// As [`on_node`], for a statement that changes no definition, and that a node may therefore miss.
-pub(crate) async fn without_effect(
-    nodes: &mut Nodes,
-    node: usize,
-    before: &SessionSetup,
-    sql: &str,
-    gtid: Option<Gtid>,
-    patience: Duration,
-) -> Result<(), ClusterError> {
-    Box::pin(send(nodes, node, LocalDdl { before, sql, gtid, needs_lease: false }, patience)).await
+/// An entry of a list, as it is sent.
+#[derive(Clone)]
+pub(super) struct LocalStatement<'a> {
+    pub(super) ddl: &'a NodeDdl,
+    /// The table that it must lock, if clients can hold that.
+    pub(super) table: Option<TableName>,
+    pub(super) gtid: Option<Gtid>,
 }
 
 /// A session outside of replication, if the account may run DDL in it.
@@ -68,57 +50,117 @@ pub(crate) async fn trial_session(nodes: &Nodes, node: usize) -> Result<Session,
     session.execute_ddl(None, NOTHING, Some(nodes.patience)).await.map(|_| session)
 }
 
-struct LocalDdl<'a> {
-    before: &'a SessionSetup,
-    sql: &'a str,
-    gtid: Option<Gtid>,
-    /// It must not arrive after another process has taken the run over.
-    needs_lease: bool,
+/// Writes a statement that changes nothing into a node's binary log. It needs neither the lease nor a barrier.
+pub(crate) async fn log_only(nodes: &Nodes, node: usize, sql: &str, gtid: Gtid) -> Result<(), ClusterError> {
+    let mut session = nodes.unreplicated(node).await?;
+    session.query(NO_WAIT).await?;
+    log_next(&mut session, gtid).await?;
+    let deadline = Instant::now() + nodes.patience;
+    let mut logged = attempt(&mut session, None, sql).await;
+    while logged.as_ref().is_err_and(ClusterError::is_lock_missed) && Instant::now() < deadline {
+        sleep(PAUSE).await;
+        logged = attempt(&mut session, None, sql).await;
+    }
+    session.close().await;
+    logged
 }
 
-async fn send(nodes: &mut Nodes, node: usize, ddl: LocalDdl<'_>, patience: Duration) -> Result<(), ClusterError> {
-    let LocalDdl { before, sql, gtid, needs_lease } = ddl;
-    let target = table_of_trigger(nodes, node, sql).await?;
-    let table = target.as_ref().map(TriggerTable::quoted);
-    let mut waits = Waits::new(nodes);
-    let deadline = Instant::now() + patience;
-    let mut was_killed = false;
-    let mut reloads = 0;
-    while Instant::now() < deadline {
-        let mut session = nodes.unreplicated(node).await?;
-        session.query_all(&format!("SELECT 1{before}; {NO_WAIT}")).await?;
-        if let Some(gtid) = gtid {
-            log_next(&mut session, gtid).await?;
-        }
-        let may_wait = Box::pin(waits.allow(nodes, node, &mut session, target.as_ref())).await?;
-        if needs_lease {
-            nodes.tie_to_lease(&mut session).await?;
-        }
-        let mut outcome = attempt(&mut session, table.as_deref(), sql).await;
-        while outcome.as_ref().is_err_and(is_locked) && !may_wait && !waits.is_due() && Instant::now() < deadline {
-            sleep(PAUSE).await;
-            outcome = attempt(&mut session, table.as_deref(), sql).await;
-        }
-        session.close().await;
-        match outcome {
-            Err(error) if is_locked(&error) => {}
-            Err(error) if is_killed(&error) => was_killed = true,
-            Err(error) if has_met_broken_triggers(&error) && reloads < RELOADS => reloads += 1,
-            // The kill came too late to stop the statement.
-            Err(error) if was_killed && error.code() == Some(server_error::TRG_ALREADY_EXISTS) => return Ok(()),
-            outcome => return outcome,
+/// Tries a statement for so much `time`. False if its table was in use throughout.
+pub(super) async fn send(nodes: &mut Nodes, statement: &LocalStatement<'_>, time: Duration) -> Result<bool, SendError> {
+    let node = statement.ddl.node;
+    // DROP TRIGGER may get an instance of the table on which loading the triggers was interrupted (docs/hangs.md). It then
+    // writes back only those that were loaded, so all later ones are lost (seen on 10.11.19). The trigger therefore first
+    // becomes an empty one at the end of the list, by a statement that refuses such an instance.
+    if let Some(trigger) = &statement.ddl.drops
+        && let Some(table) =
+            table_with_later_triggers(nodes.observer(node).await?, &trigger.database, &trigger.table).await?
+    {
+        let ddl = &NodeDdl::new(node, SessionSetup::NONE, &emptied(&trigger.quoted(), &table.quoted()));
+        if !Box::pin(keep_trying(nodes, &LocalStatement { ddl, table: Some(table), gtid: None }, time)).await? {
+            return Ok(false);
         }
     }
-    let table = table.unwrap_or_else(|| "the table".to_owned());
-    Err(ClusterError::NeverFree { node: nodes.name(node), table, seconds: patience.as_secs() })
+    Box::pin(keep_trying(nodes, statement, time)).await
 }
 
-async fn attempt(session: &mut Session, table: Option<&str>, sql: &str) -> Result<(), ClusterError> {
+/// Makes sure that a dropped trigger is gone.
+///
+/// If it was not loaded, it stays without the file that names its table, and no DROP finds it. The same name on another
+/// table of the database brings the file back, and then the trigger can be replaced and dropped.
+pub(super) async fn confirm_drop(nodes: &mut Nodes, ddl: &NodeDdl) -> Result<(), SendError> {
+    let Some(trigger) = &ddl.drops else { return Ok(()) };
+    let (node, name) = (ddl.node, trigger.quoted());
+    for _ in 0..DROPS {
+        let Some(table) = table_of(nodes, node, &trigger.database, &trigger.table).await? else { return Ok(()) };
+        let table = TableName::new(&trigger.database, table);
+        for sql in [
+            format!("CREATE TABLE IF NOT EXISTS {name} (a INT)"),
+            emptied(&name, &name),
+            emptied(&name, &table.quoted()),
+            ddl.sql.clone(),
+            format!("DROP TABLE IF EXISTS {name}"),
+        ] {
+            let ddl = &NodeDdl::new(node, SessionSetup::NONE, &sql);
+            let statement = LocalStatement { ddl, table: Some(table.clone()), gtid: None };
+            if !Box::pin(keep_trying(nodes, &statement, nodes.patience)).await? {
+                return Err(never_free(nodes, &statement, "A damaged trigger needs a quiet moment."));
+            }
+        }
+    }
+    let why = format!("The trigger {name} is still there after it was dropped.");
+    Err(SendError::Failed(ClusterError::Interrupted { node: nodes.name(node), why }))
+}
+
+pub(super) fn never_free(nodes: &Nodes, statement: &LocalStatement<'_>, why: &str) -> SendError {
+    let table = statement.table.as_ref().map_or_else(|| "the table".to_owned(), TableName::quoted);
+    ClusterError::NeverFree { node: nodes.name(statement.ddl.node), table, why: why.to_owned() }.into()
+}
+
+async fn keep_trying(nodes: &mut Nodes, statement: &LocalStatement<'_>, time: Duration) -> Result<bool, SendError> {
+    let (NodeDdl { node, setup, sql, .. }, table) = (statement.ddl, statement.table.as_ref());
+    let deadline = Instant::now() + time;
+    let (mut was_killed, mut reloads) = (false, 0);
+    while Instant::now() < deadline {
+        let mut session = nodes.unreplicated(*node).await?;
+        session.query_all(&format!("SELECT 1{setup}; {NO_WAIT}")).await?;
+        if let Some(gtid) = statement.gtid {
+            log_next(&mut session, gtid).await?;
+        }
+        nodes.tie_to_lease(&mut session).await?;
+        let round_end = deadline.min(Instant::now() + ROUND);
+        let outcome = loop {
+            if let Err(cancelled) = nodes.sender.check_stop() {
+                session.close().await;
+                return Err(cancelled);
+            }
+            let outcome = attempt(&mut session, table, sql).await;
+            if !outcome.as_ref().is_err_and(is_locked) || Instant::now() > round_end {
+                break outcome;
+            }
+            sleep(PAUSE).await;
+        };
+        session.close().await;
+        match outcome {
+            Err(error) if error.is_lock_missed() => was_killed |= !is_locked(&error),
+            Err(error) if has_met_broken_triggers(&error) && reloads < RELOADS => reloads += 1,
+            // An applier's kill came too late to stop the statement.
+            Err(error) if was_killed && error.code() == Some(server_error::TRG_ALREADY_EXISTS) => return Ok(true),
+            Err(error) => return Err(SendError::Failed(error)),
+            Ok(()) => {
+                nodes.sender.note_change();
+                return Ok(true);
+            }
+        }
+    }
+    Ok(false)
+}
+
+async fn attempt(session: &mut Session, table: Option<&TableName>, sql: &str) -> Result<(), ClusterError> {
     // The server parses a table's triggers for each instance that it opens. If an applier kills the statement just
     // then, the instance is cached with its triggers marked as broken, and whoever gets it fails with error 1064. No
     // applier kills a SELECT, so one leaves spare instances in the cache first.
     if let Some(table) = table {
-        session.query(&spare_instances(table)).await?;
+        session.query(&spare_instances(&table.quoted())).await?;
     }
     session.execute_ddl((sql != NOTHING).then_some(Route::Local), sql, Some(LIMIT)).await.map(drop)
 }
@@ -132,33 +174,10 @@ fn is_locked(error: &ClusterError) -> bool {
     error.code() == Some(server_error::LOCK_WAIT_TIMEOUT)
 }
 
-/// Whether an applier has ended the attempt, because it needed the table, or the server has ended its wait.
-fn is_killed(error: &ClusterError) -> bool {
-    matches!(
-        error.code(),
-        Some(server_error::LOCK_DEADLOCK | server_error::QUERY_INTERRUPTED | server_error::STATEMENT_TIMEOUT)
-    )
-}
-
 /// Whether the attempt has met an instance of the table whose triggers count as broken. It has then closed that one.
 fn has_met_broken_triggers(error: &ClusterError) -> bool {
     error.code() == Some(server_error::PARSE_ERROR)
         && error.server_message().is_some_and(|message| message.contains("has an error in its body"))
-}
-
-/// The table of a CREATE or DROP TRIGGER. `None` for other SQL.
-async fn table_of_trigger(nodes: &mut Nodes, node: usize, sql: &str) -> Result<Option<TriggerTable>, ClusterError> {
-    let tree = parse(sql, Dialect::new(nodes.observer(node).await?.version()?));
-    let (database, table) = match (tree.kind, &tree.objects[..]) {
-        (Kind::CreateTrigger, [trigger, table, ..]) => {
-            (table.database_or(trigger.database_or(None)), Some(table.name.value.clone()))
-        }
-        (Kind::DropTrigger, [ObjectName { database: Some(database), name }]) => {
-            (Some(database.value.as_str()), table_of(nodes, node, &database.value, &name.value).await?)
-        }
-        _ => return Ok(None),
-    };
-    Ok(table.map(|name| TriggerTable { database: database.map(str::to_owned), name }))
 }
 
 /// The table of a trigger on one node. `None` where the trigger is not.

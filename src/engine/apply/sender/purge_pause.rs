@@ -4,18 +4,12 @@
 //! only its own table, and the node stays Synced (seen on 10.11.19).
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
-use std::time::Duration;
 
 use crate::cluster::facts::purge::has_stopped;
-use crate::cluster::{ClusterError, Connector, Node, OWN_DATABASE, Session};
+use crate::cluster::{ClusterError, Connector, Node, OWN_DATABASE, RenewedLocks};
 use crate::join::join_all;
 use crate::run::hang::stopped_purge;
-
-/// How long a node may take to end its batch.
-const LIMIT: Duration = Duration::from_secs(10);
-/// After so many seconds the server ends the pause, also that of a frozen run.
-const LONGEST_SECONDS: u64 = 600;
+use crate::server_error;
 
 #[derive(Default)]
 pub(crate) struct PurgePause {
@@ -23,17 +17,10 @@ pub(crate) struct PurgePause {
     table: Option<String>,
     /// The nodes on which a pause cannot succeed.
     skipped: BTreeSet<String>,
-    /// Shared with the pause in force, so that one inside of it does nothing.
-    in_force: Arc<()>,
+    /// The sessions of the pause in force.
+    sessions: Vec<RenewedLocks>,
     /// What is not yet reported.
     pub(crate) problems: Vec<String>,
-}
-
-/// Purge rests until this is ended or dropped.
-#[derive(Default)]
-pub(crate) struct Paused {
-    sessions: Vec<Session>,
-    _in_force: Arc<()>,
 }
 
 impl PurgePause {
@@ -51,23 +38,30 @@ impl PurgePause {
         self.table = Some(table);
     }
 
-    pub(crate) async fn begin(&mut self, connector: &Connector, nodes: &[Node]) -> Paused {
-        let (Some(table), 1) = (&self.table, Arc::strong_count(&self.in_force)) else { return Paused::default() };
-        let nodes: Vec<&Node> = nodes.iter().filter(|node| !self.skipped.contains(&node.name)).collect();
+    /// Pauses purge on the nodes where it runs, as also after a pause has lapsed.
+    pub(super) async fn begin(&mut self, connector: &Connector, nodes: &[Node]) {
+        let Some(table) = &self.table else { return };
+        let mut lasted = join_all(self.sessions.iter().map(RenewedLocks::have_lasted)).await.into_iter();
+        self.sessions.retain(|_| lasted.next() == Some(true));
+        let is_paused = |node: &Node| self.sessions.iter().any(|session| session.node == node.name);
+        let nodes = Vec::from_iter(nodes.iter().filter(|node| !self.skipped.contains(&node.name) && !is_paused(node)));
         let answers = join_all(nodes.iter().map(|node| pause(connector, node, table))).await;
-        let mut sessions = Vec::new();
         for (node, answer) in nodes.into_iter().zip(answers) {
             match answer {
-                Ok(session) => sessions.push(session),
+                Ok(session) => self.sessions.push(session),
                 Err(error) => {
                     self.has_failed(&node.name, &error);
-                    if error.is_denied() {
+                    // After a FLUSH that has not returned, each further one would wait behind it.
+                    if !error.is_passing() || error.outcome_unknown() {
                         self.skipped.insert(node.name.clone());
                     }
                 }
             }
         }
-        Paused { sessions, _in_force: Arc::clone(&self.in_force) }
+    }
+
+    pub(crate) async fn end(&mut self) {
+        join_all(self.sessions.drain(..).map(RenewedLocks::close)).await;
     }
 
     pub(crate) fn has_failed(&mut self, place: &str, error: &ClusterError) {
@@ -75,27 +69,18 @@ impl PurgePause {
     }
 }
 
-impl Paused {
-    pub(crate) fn holds_a_node(&self) -> bool {
-        !self.sessions.is_empty()
+async fn pause(connector: &Connector, node: &Node, table: &str) -> Result<RenewedLocks, ClusterError> {
+    let session = RenewedLocks::new(connector.session(node).await?);
+    // By its default database, a drain and the search for blockers know that the session is no client.
+    let sql = format!("USE {OWN_DATABASE}; FLUSH LOCAL TABLES {table} FOR EXPORT; SHOW WARNINGS");
+    let warnings = session.query(&sql).await?;
+    // The server only warns, and pauses nothing.
+    if warnings.iter().any(|row| row.get::<u64>("Code") == Ok(server_error::TABLE_IN_SYSTEM_TABLESPACE.into())) {
+        session.close().await;
+        return Err(ClusterError::Unsupported(format!(
+            "{table} is in the system tablespace. Switch `innodb_file_per_table` on for a moment, and run ALTER TABLE \
+             {table} FORCE."
+        )));
     }
-
-    pub(crate) async fn end(self) {
-        join_all(self.sessions.into_iter().map(async |mut session| {
-            // Closing releases the lock too, but perhaps only after the next pause has begun.
-            let _ = session.query_all_within("UNLOCK TABLES", LIMIT).await;
-            session.close().await;
-        }))
-        .await;
-    }
-}
-
-async fn pause(connector: &Connector, node: &Node, table: &str) -> Result<Session, ClusterError> {
-    let mut session = connector.session(node).await?;
-    // By its default database, a drain knows that the session is no client.
-    let sql = format!(
-        "USE {OWN_DATABASE}; SET SESSION wait_timeout = {LONGEST_SECONDS}; FLUSH LOCAL TABLES {table} FOR EXPORT"
-    );
-    session.query_all_within(&sql, LIMIT).await?;
     Ok(session)
 }

@@ -106,6 +106,7 @@ impl Ordered {
     }
 }
 
+#[derive(Clone)]
 pub(crate) enum NotDone {
     /// Nothing has run, because this session cannot send the safe spelling. The text says why.
     WrongSession(String),
@@ -126,6 +127,15 @@ impl From<ClusterError> for NotDone {
     }
 }
 
+impl From<NotDone> for ClusterError {
+    fn from(not_done: NotDone) -> Self {
+        match not_done {
+            NotDone::Failed(error) => error,
+            NotDone::WrongSession(why) => Self::Unsupported(why),
+        }
+    }
+}
+
 /// Orders statements against write sets. Its methods take a monitoring session with the node that gets them.
 pub(crate) struct Speller {
     graph: Option<(TableGraph, Instant)>,
@@ -133,11 +143,13 @@ pub(crate) struct Speller {
     home: String,
     /// The user has accepted `cluster-hang`.
     pub(crate) accepts_hang: bool,
+    /// The statements go back to back, and to read the graph between them would take longer than they do.
+    pub(crate) keeps_graph: bool,
 }
 
 impl Speller {
     pub(crate) fn new(home: &str) -> Self {
-        Self { graph: None, home: home.to_owned(), accepts_hang: false }
+        Self { graph: None, home: home.to_owned(), accepts_hang: false, keeps_graph: false }
     }
 
     pub(crate) fn home(&self) -> &str {
@@ -159,7 +171,7 @@ impl Speller {
             return Ok(ordered);
         }
         // For these the graph decides what is sent, and not only which tables are named.
-        if matches!(kind, Kind::DropTable | Kind::TruncateTable | Kind::RenameTable) {
+        if matches!(kind, Kind::DropTable | Kind::TruncateTable | Kind::RenameTable) && !self.keeps_graph {
             self.forget();
         }
         let graph = self.graph(observer).await?;
@@ -251,14 +263,23 @@ impl Speller {
         Ok(graph.connected(&request.parsed(graph)))
     }
 
-    pub(crate) async fn footprint(
+    /// The application's tables that a statement locks or names, and those on which it can fail a client.
+    pub(super) async fn reach(
         &mut self,
         observer: &mut Session,
         request: Request<'_>,
         ordered: &Ordered,
-    ) -> Result<Option<Footprint>, ClusterError> {
+    ) -> Result<(BTreeSet<TableName>, Option<Footprint>), ClusterError> {
+        let kind = parse(request.sql, Dialect::new(observer.version()?)).kind;
+        if !can_hang(kind) && kind != Kind::AnalyzeTable {
+            return Ok(Default::default());
+        }
+        let home = self.home.clone();
         let graph = self.graph(observer).await?;
-        Ok(graph.footprint(&request.parsed(graph), ordered.spelling.as_ref()))
+        let ddl = request.parsed(graph);
+        let mut locked = &graph.connected(&ddl) | &graph.changed_by(&ddl);
+        locked.retain(|table| !table.is_helper() && table.database != home && graph.has_table(table));
+        Ok((locked, graph.footprint(&ddl, ordered.spelling.as_ref())))
     }
 
     /// False if the graph is at hand, and shows no trigger on the table.
@@ -266,12 +287,16 @@ impl Speller {
         self.graph.as_ref().is_none_or(|(graph, _)| graph.has_triggers(&graph.server.fold(table.clone())))
     }
 
-    /// Brings the graph up to date with a statement that was sent.
-    pub(crate) fn follow(&mut self, request: Request<'_>, has_succeeded: bool) {
-        match &mut self.graph {
-            Some((graph, _)) if has_succeeded => graph.follow(&request.parsed(graph)),
-            _ => self.forget(),
-        }
+    /// Brings the graph up to date with a statement that was sent. Returns the tables that it has changed.
+    pub(crate) fn follow(&mut self, request: Request<'_>, has_succeeded: bool) -> BTreeSet<TableName> {
+        let (Some((graph, _)), true) = (&mut self.graph, has_succeeded) else {
+            self.forget();
+            return BTreeSet::new();
+        };
+        let ddl = request.parsed(graph);
+        let changed = graph.changed_by(&ddl);
+        graph.follow(&ddl);
+        changed
     }
 
     /// Has the graph read again, after the schema was changed in another way than by a statement that it has followed.
@@ -281,7 +306,7 @@ impl Speller {
 
     pub(crate) async fn graph(&mut self, observer: &mut Session) -> Result<&TableGraph, ClusterError> {
         let known = match self.graph.take() {
-            Some((graph, read)) if read.elapsed() < FRESH => (graph, read),
+            Some((graph, read)) if read.elapsed() < FRESH * (1 + u32::from(self.keeps_graph)) => (graph, read),
             _ => (table_graph(observer).await?, Instant::now()),
         };
         Ok(&self.graph.insert(known).0)

@@ -7,7 +7,6 @@ use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::sender::no_wait;
 use crate::plan::Plan;
 use crate::run::Direction;
-use crate::sql::SessionSetup;
 
 /// Reserves GTIDs for a pass, unless it has them. A rollback gets new ones, because a binary log cannot go back.
 pub(crate) async fn reserve(cx: &mut Context<'_>, pass: usize, direction: Direction) -> Result<(), ClusterError> {
@@ -96,8 +95,7 @@ async fn log_everywhere(
     }
     for node in 0..nodes.len() {
         for (place, sql) in statements.iter().enumerate() {
-            no_wait::without_effect(nodes, node, SessionSetup::NONE, sql, Some(after.plus(place + 1)), nodes.patience)
-                .await?;
+            no_wait::log_only(nodes, node, sql, after.plus(place + 1)).await?;
         }
     }
     Ok(())

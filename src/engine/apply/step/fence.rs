@@ -1,8 +1,8 @@
-//! A fence is a named lock that makes a watch's triggers reject writes. Our sessions hold it, so it ends with this process.
+//! A fence is a named lock that makes a watch's triggers reject writes. Our sessions hold it, so it ends with this process or its lease.
 
 use std::collections::BTreeSet;
 
-use crate::cluster::{ClusterError, Session, quote_text};
+use crate::cluster::{ClusterError, RenewedLocks, quote_text};
 use crate::engine::apply::nodes::Nodes;
 use crate::plan::Watch;
 
@@ -25,7 +25,7 @@ pub(crate) struct Fence {
 
 #[derive(Default)]
 struct Holder {
-    session: Option<Session>,
+    session: Option<RenewedLocks>,
     held: BTreeSet<String>,
 }
 
@@ -36,8 +36,8 @@ impl Fence {
         self.narrow.extend(watch.narrow.then(|| name.to_owned()));
         self.holders.resize_with(nodes.len(), Holder::default);
         for (node, holder) in self.holders.iter_mut().enumerate() {
-            if let Some(session) = &mut holder.session
-                && session.query("DO 0").await.is_err()
+            if let Some(session) = &holder.session
+                && !session.have_lasted().await
             {
                 holder.session = None;
             }
@@ -45,7 +45,7 @@ impl Fence {
                 Some(_) if holder.held.contains(name) => continue,
                 Some(session) => (session, BTreeSet::from([name.to_owned()])),
                 None => (
-                    holder.session.insert(nodes.session(node).await?),
+                    holder.session.insert(RenewedLocks::new(nodes.session(node).await?)),
                     &holder.held | &BTreeSet::from([name.to_owned()]),
                 ),
             };
@@ -81,10 +81,25 @@ impl Fence {
         self.holders.iter().any(|holder| !holder.held.is_subset(&self.narrow))
     }
 
+    /// Makes sure that no ordinary write has passed a fence since it was raised.
+    ///
+    /// # Errors
+    /// [`ClusterError::NotNow`] if a node has ended the session, as it does while this process is frozen.
+    pub(crate) async fn check(&self) -> Result<(), ClusterError> {
+        let relied_on = self.holders.iter().filter(|holder| !holder.held.is_subset(&self.narrow));
+        for session in relied_on.filter_map(|holder| holder.session.as_ref()) {
+            if !session.have_lasted().await {
+                let text = format!("The fence on node {} has lapsed, so clients may have written.", session.node);
+                return Err(ClusterError::NotNow(text));
+            }
+        }
+        Ok(())
+    }
+
     /// The node and thread id of each session that holds fence locks.
     pub(crate) fn threads(&self) -> impl Iterator<Item = (String, u64)> {
         let sessions = self.holders.iter().filter_map(|holder| holder.session.as_ref());
-        sessions.map(|session| (session.node().to_owned(), u64::from(session.thread_id())))
+        sessions.map(|session| (session.node.clone(), session.thread))
     }
 
     /// Releases all fence locks by closing their sessions.

@@ -71,9 +71,15 @@ pub(crate) async fn position(session: &mut Session) -> Result<Option<Gtid>, Clus
 
 /// Makes the session log its next statement under this GTID. If the node already has the GTID, the statement is not logged.
 pub(crate) async fn log_next(session: &mut Session, gtid: Gtid) -> Result<(), ClusterError> {
-    let Some(now) = position(session).await? else { return Ok(()) };
+    let Some(sql) = logging(session, gtid).await? else { return Ok(()) };
+    session.query_all(&sql).await.map(drop)
+}
+
+/// The SQL with which [`log_next`] ends, for a caller that sends it later. `None` where the node has no binary log.
+pub(crate) async fn logging(session: &mut Session, gtid: Gtid) -> Result<Option<String>, ClusterError> {
+    let Some(now) = position(session).await? else { return Ok(None) };
     if now.number >= gtid.number {
-        return leave_out(session).await;
+        return Ok(Some(UNLOGGED.to_owned()));
     }
     if now.server_id != gtid.server_id {
         match session.query(&format!("SET SESSION server_id = {}", gtid.server_id)).await {
@@ -84,16 +90,17 @@ pub(crate) async fn log_next(session: &mut Session, gtid: Gtid) -> Result<(), Cl
     }
     // A two-phase ALTER would take a second GTID. The domain is set first, because strict mode checks the number against it.
     let Gtid { domain, number, .. } = gtid;
-    let sql = format!(
+    Ok(Some(format!(
         "SET SESSION sql_log_bin = 1, gtid_domain_id = {domain} /*M!100801 , binlog_alter_two_phase = OFF */; SET SESSION \
          gtid_seq_no = {number}"
-    );
-    session.query_all(&sql).await.map(drop)
+    )))
 }
+
+pub(crate) const UNLOGGED: &str = "SET SESSION sql_log_bin = 0";
 
 /// Turns the binary log off for the rest of the session.
 pub(crate) async fn leave_out(session: &mut Session) -> Result<(), ClusterError> {
-    session.query("SET SESSION sql_log_bin = 0").await.map(drop)
+    session.query(UNLOGGED).await.map(drop)
 }
 
 #[cfg(test)]

@@ -1,17 +1,17 @@
 //! Guards: temporary triggers that reject values which only one of the two schemas can hold, while nodes differ.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use super::triggers;
 use crate::cluster::{ClusterError, Session, quote_name};
 use crate::engine::apply::context::{Context, answer, failed};
 use crate::engine::apply::method::toi;
 use crate::engine::apply::sender::blockers::wait_until_clear;
-use crate::engine::apply::sender::no_wait::on_node;
 use crate::engine::apply::trigger_cache;
 use crate::event::Event;
+use crate::ordering::NodeDdl;
 use crate::plan::{GUARD_PREFIX, GuardObject, TableGuards};
 use crate::run::{Answer, Direction, Fault, FaultKind, State};
 use crate::sql::SessionSetup;
@@ -58,10 +58,9 @@ pub(crate) async fn add_local_guards(cx: &mut Context<'_>, node: usize, state: &
     for (place, guards) in guards_of(cx).into_iter().filter(|(place, _)| *place < done) {
         let before = cx.text(place, Direction::Forward).map(|(.., before)| before).unwrap_or_default();
         let before = before.set(ANY_DATE);
-        for trigger in &guards.local {
-            if let Err(error) = on_node(&mut cx.nodes, node, &before, &trigger.create, None).await {
-                return answer(error);
-            }
+        let list = Vec::from_iter(guards.local.iter().map(|trigger| NodeDdl::new(node, &before, &trigger.create)));
+        if let Err(error) = cx.sender().on_each_node_unbarred(&list, None).await {
+            return answer(error.into());
         }
     }
     Answer::Done
@@ -73,20 +72,34 @@ pub(crate) async fn drop_local_guards(cx: &mut Context<'_>, node: usize) -> Resu
     if guards.iter().all(|(_, guards)| guards.local.is_empty()) {
         return Ok(());
     }
-    remove(cx, node, guards.iter().flat_map(|(_, guards)| &guards.local)).await
+    remove(cx, node..node + 1, guards.iter().flat_map(|(_, guards)| &guards.local)).await
 }
 
-/// Removes those of these triggers that a node has.
+/// Removes those of these triggers that the `nodes` have.
 pub(crate) async fn remove(
     cx: &mut Context<'_>,
-    node: usize,
+    nodes: Range<usize>,
     ours: impl Iterator<Item = &GuardObject>,
 ) -> Result<(), ClusterError> {
-    let there = guard_triggers(cx.observer(node).await?).await?;
-    for trigger in ours.filter(|trigger| is_among(&there, trigger)) {
-        triggers::drop_trigger(&mut cx.nodes, node, &trigger.database, &trigger.name, None).await?;
+    let there = on_nodes(cx, nodes).await?;
+    let mut list = Vec::new();
+    for trigger in ours {
+        let having = there.iter().filter(|(_, there)| is_among(there, trigger));
+        list.extend(having.map(|(node, _)| NodeDdl::drop_trigger(*node, &trigger.database, &trigger.name)));
     }
-    Ok(())
+    Ok(cx.sender().on_each_node(&list).await?)
+}
+
+/// The [`guard_triggers`] of each of these nodes.
+async fn on_nodes(
+    cx: &mut Context<'_>,
+    nodes: Range<usize>,
+) -> Result<Vec<(usize, Vec<(String, String)>)>, ClusterError> {
+    let mut all = Vec::new();
+    for node in nodes {
+        all.push((node, guard_triggers(cx.observer(node).await?).await?));
+    }
+    Ok(all)
 }
 
 /// Describes a guard trigger of the pass that is still on some node; `None` if none is found.
@@ -108,20 +121,18 @@ pub(crate) async fn guards_left(cx: &mut Context<'_>) -> Option<String> {
 pub(crate) async fn guard(cx: &mut Context<'_>) -> Answer {
     let guards = guards_of(cx);
     for (place, guards) in &guards {
-        let Some((index, _, before)) = cx.text(*place, Direction::Forward) else {
+        let Some((_, _, before)) = cx.text(*place, Direction::Forward) else {
             return Answer::Failed(failed("The text of the statement is not in the journal; no trigger was made."));
         };
         for table in &guards.tables {
-            match toi::send_quietly(cx, index, table.create.clone(), &before).await {
+            match toi::send_quietly(cx, &before, &table.create).await {
                 Answer::Done => {}
                 other => return other,
             }
         }
         let before = before.set(ANY_DATE);
-        for node in 0..cx.nodes.len() {
-            if let Err(error) = add_missing(cx, node, &guards.triggers, &before).await {
-                return answer(error);
-            }
+        if let Err(error) = add_missing(cx, &guards.triggers, &before).await {
+            return answer(error);
         }
         trigger_cache::reload(cx, &guards.table).await;
     }
@@ -135,9 +146,6 @@ pub(crate) async fn guard(cx: &mut Context<'_>) -> Answer {
             Err(error) => return Answer::Unsure(error.to_string()),
         }
     }
-    if let Err(error) = cx.nodes.end_step().await {
-        return answer(error);
-    }
     if guards.iter().any(|(_, guards)| !guards.tables.is_empty())
         && let Err(answer) = outlive_transactions(cx).await
     {
@@ -147,22 +155,25 @@ pub(crate) async fn guard(cx: &mut Context<'_>) -> Answer {
     Answer::Done
 }
 
-/// Creates the `wanted` triggers that a node lacks, in TOI if it cannot be done locally. `before` is their session setup.
+/// Creates the `wanted` triggers on the nodes that lack them, in TOI if it cannot be done locally. `before` is their setup.
 pub(crate) async fn add_missing(
     cx: &mut Context<'_>,
-    node: usize,
     wanted: &[GuardObject],
     before: &SessionSetup,
 ) -> Result<(), ClusterError> {
-    let there = guard_triggers(cx.observer(node).await?).await?;
-    for trigger in wanted.iter().filter(|trigger| !is_among(&there, trigger)) {
-        match on_node(&mut cx.nodes, node, before, &trigger.create, None).await {
-            Err(error) if error.needs_toi() => {
-                cx.nodes.falls_back_to_toi = true;
-                everywhere_or(cx, trigger.create.clone(), before).await?;
-            }
-            done => done?,
-        }
+    let there = on_nodes(cx, 0..cx.nodes.len()).await?;
+    let mut list = Vec::new();
+    for trigger in wanted {
+        let lacking = there.iter().filter(|(_, there)| !is_among(there, trigger));
+        list.extend(lacking.map(|(node, _)| NodeDdl::new(*node, before, &trigger.create)));
+    }
+    match cx.sender().on_each_node(&list).await.map_err(ClusterError::from) {
+        Err(error) if error.needs_toi() => cx.nodes.falls_back_to_toi = true,
+        done => return done,
+    }
+    list.dedup_by(|one, other| one.sql == other.sql);
+    for ddl in list {
+        cx.sender().own_in_toi(before, &ddl.sql).await?;
     }
     Ok(())
 }
@@ -223,24 +234,12 @@ pub(crate) async fn unguard(cx: &mut Context<'_>) -> Answer {
 }
 
 async fn remove_guards(cx: &mut Context<'_>, guards: &[(usize, &TableGuards)]) -> Result<(), ClusterError> {
-    for node in 0..cx.nodes.len() {
-        let ours = guards.iter().flat_map(|(_, guards)| guards.triggers.iter().chain(&guards.local));
-        // Drop in reverse order: the triggers that reject rows go before those that let valid rows pass.
-        remove(cx, node, ours.rev()).await?;
-    }
-    cx.nodes.end_step().await?;
+    let ours = guards.iter().flat_map(|(_, guards)| guards.triggers.iter().chain(&guards.local));
+    // Drop in reverse order: the triggers that reject rows go before those that let valid rows pass.
+    remove(cx, 0..cx.nodes.len(), ours.rev()).await?;
     for table in guards.iter().flat_map(|(_, guards)| &guards.tables) {
         let drop = format!("DROP TABLE IF EXISTS {}.{}", quote_name(&table.database), quote_name(&table.name));
-        everywhere_or(cx, drop, SessionSetup::NONE).await?;
+        cx.sender().own_in_toi(&SessionSetup::in_database(&*table.database), &drop).await?;
     }
     Ok(())
-}
-
-/// Runs helper DDL in TOI after the session setup `before`. An unknown outcome becomes `ClusterError::Interrupted`.
-async fn everywhere_or(cx: &mut Context<'_>, sql: String, before: &SessionSetup) -> Result<(), ClusterError> {
-    match cx.without_purge(async |cx| toi::send_quietly(cx, 0, sql, before).await).await {
-        Answer::Unsure(why) => Err(ClusterError::Interrupted { node: cx.name(cx.nodes.writer), why }),
-        Answer::Failed(fault) => Err(ClusterError::Unsupported(fault.text)),
-        _ => Ok(()),
-    }
 }

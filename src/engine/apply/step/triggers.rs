@@ -6,22 +6,16 @@
 use tokio::time::Instant;
 
 use super::binlog;
-use super::gtid::Gtid;
 use crate::cluster::ClusterError;
 use crate::ddl::ast::Kind;
 use crate::ddl::parse;
-use crate::engine::apply::context::{Context, failed_by};
-use crate::engine::apply::nodes::Nodes;
-use crate::engine::apply::sender::in_use::remove_free;
-use crate::engine::apply::sender::no_wait::{on_node, table_of};
-use crate::engine::runtime::shadow_table::own_triggers::table_with_later_triggers;
+use crate::engine::apply::context::Context;
+use crate::engine::apply::sender::SendError;
+use crate::engine::apply::sender::no_wait::table_of;
 use crate::event::Event;
-use crate::plan::script::passes::emptied;
-use crate::run::{Answer, Fault, FaultKind};
-use crate::sql::{SessionSetup, TableName, quote_account, quote_name, with_definer, without_secrets};
-
-/// How often dropping a trigger is attempted on a node where it is still there.
-const ATTEMPTS: usize = 5;
+use crate::ordering::NodeDdl;
+use crate::run::Answer;
+use crate::sql::{SessionSetup, TableName, quote_account, with_definer, without_secrets};
 
 /// The definer of a trigger, and the session setup to run before its statement.
 struct Owner {
@@ -36,7 +30,6 @@ pub(crate) async fn on_each_node(
     statement: usize,
     sql: &str,
     before: &SessionSetup,
-    database: Option<&str>,
 ) -> Option<Answer> {
     let owner = match owner(cx).await {
         Ok(owner) => owner?,
@@ -45,101 +38,52 @@ pub(crate) async fn on_each_node(
     let dialect = cx.plan.dialect();
     let tree = parse(sql, dialect);
     let dropped = tree.objects.first().filter(|_| tree.kind == Kind::DropTrigger);
-    let dropped = dropped.and_then(|name| Some((name.database_or(database)?, name.name.value.as_str())));
+    let dropped = dropped.and_then(|name| Some((name.database_or(before.database())?, name.name.value.as_str())));
     let sql = with_definer(sql, dialect, &owner.account);
-    let before = owner.before.and(before);
+    let setup = owner.before.and(before);
     cx.report(Event::ToiSent { node: cx.name(cx.nodes.writer), statement, sql: without_secrets(&sql).into_owned() });
-    let started = Instant::now();
-    let (mut outcome, gtid) = (Ok(()), cx.gtids.map(|gtids| gtids.of(0)));
-    let mut has_changed = false;
-    for node in 0..cx.nodes.len() {
-        // Drop through `drop_trigger`, not as written: the server may have lost the file that names the trigger's table.
-        let there = match dropped {
-            Some((database, name)) => table_of(&mut cx.nodes, node, database, name).await,
-            None => Ok(None),
-        };
-        outcome = match (there, dropped) {
-            (Err(error), _) => Err(error),
-            (Ok(Some(table)), Some((database, name))) => {
-                // The plan does not name the table of a dropped trigger.
-                cx.due_reloads.add(TableName::new(database, table), [node]);
-                drop_trigger(&mut cx.nodes, node, database, name, gtid).await
-            }
-            _ => on_node(&mut cx.nodes, node, &before, &sql, gtid).await,
-        };
-        match &outcome {
-            Ok(()) => has_changed = true,
-            Err(ClusterError::NeverFree { .. }) if !cx.nodes.balancers.is_empty() => {}
-            Err(_) => return Some(ended_everywhere(cx, statement, started, outcome, true)),
-        }
-    }
-    // The survey finds a node on which the table was never free, and that node gets its turn as in a roll.
-    let outcome = if has_changed { Ok(()) } else { outcome };
-    Some(ended_everywhere(cx, statement, started, outcome, true))
-}
-
-/// Refuses a copy or a guarded roll before its first change, if its triggers would find no moment on some node.
-pub(crate) async fn check_tables_get_free(cx: &mut Context<'_>) -> Result<(), Answer> {
-    let mut tables = Vec::new();
-    for statement in cx.statements() {
-        tables.extend(statement.shadow_tables().iter().map(|it| it.table.clone()));
-        tables.extend(statement.guards().map(|it| it.table.clone()));
-    }
-    match wait_until_free(&mut cx.nodes, tables).await {
-        Err(error @ ClusterError::NeverFree { .. }) => {
-            Err(Answer::Failed(Fault::new(FaultKind::Refused, format!("The change needs triggers. {error}"))))
-        }
-        // The account may lack LOCK TABLES. The triggers themselves then find out.
-        _ => Ok(()),
-    }
-}
-
-/// Waits until each table was free for a moment on each node with clients, unless trigger DDL may wait for it.
-async fn wait_until_free(nodes: &mut Nodes, mut tables: Vec<TableName>) -> Result<(), ClusterError> {
-    if tables.is_empty() {
-        return Ok(());
-    }
-    let (speller, observer) = nodes.speller().await?;
-    let graph = speller.graph(observer).await?;
-    tables.retain(|table| graph.is_read_by_appliers(table));
-    if tables.is_empty() || !nodes.has_clients().await || !binlog::may_run_locally(nodes).await? {
-        return Ok(());
-    }
-    for &node in &nodes.clients.on {
-        let (mut held, deadline) = (tables.clone(), Instant::now() + nodes.patience);
-        while let Some(table) = held.first() {
-            if Instant::now() > deadline {
-                let seconds = nodes.patience.as_secs();
-                return Err(ClusterError::NeverFree { node: nodes.name(node), table: table.quoted(), seconds });
-            }
-            let mut session = nodes.session(node).await?;
-            let searched = remove_free(&mut session, &mut held).await;
-            session.close().await;
-            searched?;
-        }
-    }
-    Ok(())
-}
-
-/// Turns the outcome of a cluster-wide statement into an answer and records its time. With `reported`, also emits an event.
-pub(crate) fn ended_everywhere(
-    cx: &mut Context<'_>,
-    statement: usize,
-    started: Instant,
-    outcome: Result<(), ClusterError>,
-    reported: bool,
-) -> Answer {
+    let (started, toi_before) = (Instant::now(), cx.seconds.toi);
+    let sent = send(cx, &setup, &sql, dropped).await;
     let seconds = started.elapsed().as_secs_f64();
-    cx.seconds.toi += seconds;
-    if reported {
-        let error = outcome.as_ref().err().map(ToString::to_string);
-        cx.report(Event::ToiFinished { statement, seconds, error });
+    cx.seconds.toi = toi_before + seconds;
+    let error = sent.clone().err().map(|error| ClusterError::from(error).to_string());
+    cx.report(Event::ToiFinished { statement, seconds, error });
+    Some(sent.map_or_else(|error| error.answer(statement), |()| Answer::Done))
+}
+
+/// `dropped` are the database and the name of the trigger that `sql` drops.
+async fn send(
+    cx: &mut Context<'_>,
+    setup: &SessionSetup,
+    sql: &str,
+    dropped: Option<(&str, &str)>,
+) -> Result<(), SendError> {
+    let mut list = Vec::new();
+    // The writer is the likeliest to have no quiet moment, and until it has one the statement can be cancelled.
+    for node in [cx.nodes.writer].into_iter().chain(cx.nodes.others()) {
+        let mut ddl = NodeDdl::new(node, setup, sql);
+        if let Some((database, name)) = dropped
+            && let Some(table) = table_of(&mut cx.nodes, node, database, name).await?
+        {
+            // The plan does not name the table of a dropped trigger.
+            cx.nodes.reloads.add(TableName::new(database, table), [node]);
+            ddl = NodeDdl::drop_trigger(node, database, name);
+        }
+        list.push(ddl.logged(0));
     }
-    match outcome {
-        Ok(()) => Answer::Done,
-        Err(error) if error.outcome_unknown() => Answer::Unsure(error.to_string()),
-        Err(error) => Answer::Failed(failed_by(&error, format!("Statement {statement} failed: {error}"))),
+    let gtid = cx.gtids.map(|gtids| gtids.of(0));
+    let sent = cx.sender().on_each_node_unbarred(&list, gtid).await;
+    let Err(SendError::NotSent(ClusterError::NeverFree { node, .. })) = &sent else { return sent };
+    if cx.nodes.balancers.is_empty() {
+        return sent;
     }
+    // The server or the account allows no eviction. The survey finds the nodes that lack the trigger, and each is drained.
+    let stuck = list.iter().position(|ddl| cx.name(ddl.node) == *node).unwrap_or(0);
+    let mut has_changed = stuck > 0;
+    for one in list[stuck + 1..].chunks(1) {
+        has_changed |= cx.sender().on_each_node_unbarred(one, gtid).await.is_ok();
+    }
+    if has_changed { Ok(()) } else { sent }
 }
 
 /// The account that would own the trigger if the writer got the statement in TOI.
@@ -160,56 +104,4 @@ async fn owner(cx: &Context<'_>) -> Result<Option<Owner>, ClusterError> {
         },
     };
     Ok(Some(Owner { account: quote_account(&account.unwrap_or_default()), before }))
-}
-
-/// Drops a trigger on one node, outside of replication, if it is there.
-///
-/// DROP TRIGGER may get an instance of the table on which loading the triggers was interrupted (docs/hangs.md). It then
-/// writes back only those that were loaded, so all later ones are lost (seen on 10.11.19). The trigger therefore first
-/// becomes an empty one at the end of the list, by a statement that refuses such an instance.
-///
-/// If the trigger itself was not loaded, it stays without the file that names its table, and no DROP finds it. The same
-/// name on another table of the database brings the file back, and then the trigger can be replaced and dropped.
-pub(crate) async fn drop_trigger(
-    nodes: &mut Nodes,
-    node: usize,
-    database: &str,
-    trigger: &str,
-    gtid: Option<Gtid>,
-) -> Result<(), ClusterError> {
-    let name = format!("{}.{}", quote_name(database), quote_name(trigger));
-    let drop = format!("DROP TRIGGER IF EXISTS {name}");
-    let create = |on: &str| emptied(&name, on);
-    let dropped = async {
-        if let Some(table) = table_with_later_triggers(nodes.observer(node).await?, database, trigger).await? {
-            on_node(nodes, node, SessionSetup::NONE, &create(&table.quoted()), None).await?;
-        }
-        let setup = SessionSetup::in_database(gtid.and(Some(database)));
-        on_node(nodes, node, &setup, &drop, gtid).await
-    };
-    match dropped.await {
-        // Fall back to TOI. If another node has already dropped the trigger, this does nothing.
-        Err(error) if error.needs_toi() => {
-            nodes.falls_back_to_toi = true;
-            return nodes
-                .send_in_toi_from(if error.is_read_only() { nodes.writer } else { node }, SessionSetup::NONE, &drop)
-                .await;
-        }
-        done => done?,
-    }
-    for _ in 0..ATTEMPTS {
-        let Some(table) = table_of(nodes, node, database, trigger).await? else { return Ok(()) };
-        let table = format!("{}.{}", quote_name(database), quote_name(&table));
-        for sql in [
-            format!("CREATE TABLE IF NOT EXISTS {name} (a INT)"),
-            create(&name),
-            create(&table),
-            drop.clone(),
-            format!("DROP TABLE IF EXISTS {name}"),
-        ] {
-            on_node(nodes, node, SessionSetup::NONE, &sql, None).await?;
-        }
-    }
-    let why = format!("The trigger {name} is still there after it was dropped.");
-    Err(ClusterError::Interrupted { node: nodes.name(node), why })
 }

@@ -9,7 +9,7 @@ use futures_util::FutureExt;
 use tokio::time::{Instant, sleep};
 
 use super::turn::{Turns, not_caught_up};
-use crate::cluster::{ClusterError, check_indexes, check_indexes_paused};
+use crate::cluster::{ClusterError, LockingSession, check_indexes, check_indexes_paused};
 use crate::engine::apply::context::Context;
 use crate::engine::apply::method::shadow_table::journal::note_sound_indexes;
 use crate::engine::apply::trigger_cache;
@@ -80,9 +80,9 @@ async fn read_paused(
     cx.report(Event::CheckingIndexes { text: format!("{READING} on {name}") });
     // The pause empties the node's table cache.
     for table in cx.plan.statements_of(cx.pass).iter().flat_map(|it| it.shadow_tables()) {
-        cx.due_reloads.add(table.table.clone(), [node]);
+        cx.nodes.reloads.add(table.table.clone(), [node]);
     }
-    let (mut session, mut check) = (cx.nodes.session(node).await?, IndexCheck::default());
+    let (mut session, mut check) = (LockingSession::new(cx.nodes.session(node).await?), IndexCheck::default());
     let kill = format!("KILL CONNECTION {}", session.thread_id());
     let read = async {
         for (table, names) in &tables {

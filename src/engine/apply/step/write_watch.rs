@@ -49,13 +49,10 @@ async fn try_begin(cx: &mut Context<'_>) -> Result<(), ClusterError> {
         if watch.records {
             cx.own_table(WRITTEN_KEYS, WRITTEN_COLUMNS).await?;
         }
-        for node in 0..cx.nodes.len() {
-            match guards::add_missing(cx, node, &watch.triggers, &plain_mode()).await {
-                Err(error) if !watch.records && error.code().is_some_and(|code| NO_TABLE.contains(&code)) => {}
-                made => made?,
-            }
+        match guards::add_missing(cx, &watch.triggers, &plain_mode()).await {
+            Err(error) if !watch.records && error.code().is_some_and(|code| NO_TABLE.contains(&code)) => {}
+            made => made?,
         }
-        cx.nodes.end_step().await?;
         cx.watcher.made.insert(watch.name.clone());
         if !cx.watcher.fence.is_up() {
             trigger_cache::reload(cx, &watch.table).await;
@@ -174,11 +171,8 @@ async fn remove(cx: &mut Context<'_>, passed: usize) -> Result<(), ClusterError>
             continue;
         }
         cx.watcher.fence.lower(&watch.name).await;
-        for node in 0..cx.nodes.len() {
-            guards::remove(cx, node, watch.triggers.iter()).await?;
-        }
-        cx.nodes.end_step().await?;
-        cx.due_reloads.add(watch.table.clone(), 0..cx.nodes.len());
+        guards::remove(cx, 0..cx.nodes.len(), watch.triggers.iter()).await?;
+        cx.nodes.reloads.add(watch.table.clone(), 0..cx.nodes.all.len());
         cx.watcher.made.remove(&watch.name);
         cx.watcher.removed.insert(format!("{} {until}", watch.name));
     }

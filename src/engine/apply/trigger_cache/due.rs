@@ -8,13 +8,39 @@ use crate::ordering::locks_table;
 use crate::plan::PlannedStatement;
 use crate::sql::TableName;
 
-/// The changed tables, each with the nodes on which it has not been reloaded since.
-#[derive(Default)]
-pub(crate) struct DueReloads(pub(super) BTreeMap<TableName, BTreeSet<usize>>);
+type NodesByTable = BTreeMap<TableName, BTreeSet<usize>>;
 
-impl DueReloads {
+#[derive(Default)]
+pub(crate) struct Reloads {
+    /// The changed tables, each with the nodes on which it has not been reloaded since.
+    pub(super) due: NodesByTable,
+    /// Where a table was reloaded after its last change. DDL under a table lock does that on the way.
+    made: NodesByTable,
+}
+
+impl Reloads {
     pub(crate) fn add(&mut self, table: TableName, nodes: impl IntoIterator<Item = usize>) {
-        self.0.entry(table).or_default().extend(nodes);
+        for node in nodes {
+            if !self.made.get(&table).is_some_and(|made| made.contains(&node)) {
+                self.due.entry(table.clone()).or_default().insert(node);
+            }
+        }
+    }
+
+    pub(crate) fn note_made(&mut self, table: &TableName, node: usize) {
+        self.made.entry(table.clone()).or_default().insert(node);
+        self.due.entry(table.clone()).or_default().remove(&node);
+        self.due.retain(|_, nodes| !nodes.is_empty());
+    }
+
+    /// Before or after DDL that closes the table's instances.
+    pub(crate) fn outdate(&mut self, table: &TableName) {
+        self.made.remove(table);
+    }
+
+    /// Before an action, which may change tables past the sender.
+    pub(crate) fn outdate_all(&mut self) {
+        self.made.clear();
     }
 
     pub(crate) fn add_tables_of(&mut self, statements: &[&PlannedStatement], nodes: Range<usize>) {

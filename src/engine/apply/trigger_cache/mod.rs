@@ -11,11 +11,9 @@ use std::time::Duration;
 use crate::cluster::ClusterError;
 use crate::engine::apply::context::Context;
 use crate::engine::apply::nodes::Nodes;
-use crate::engine::apply::sender::no_wait::without_effect;
 use crate::plan::Method;
-use crate::sql::{SessionSetup, TableName};
+use crate::sql::TableName;
 
-const INSTANCES: usize = 8;
 /// How long a reload is tried on a node while the table is in use.
 const PATIENCE: Duration = Duration::from_secs(2);
 /// The same before another statement in TOI, which may bring back a trigger or a name that clients miss meanwhile.
@@ -33,7 +31,7 @@ pub(crate) async fn after_ddl(cx: &mut Context<'_>) {
 /// Makes the reloads that are still due, and reports those that cannot be made.
 pub(crate) async fn at_end(cx: &mut Context<'_>) {
     reload_due(cx, PATIENCE).await;
-    for (table, nodes) in &cx.due_reloads.0 {
+    for (table, nodes) in &cx.nodes.reloads.due {
         let nodes = Vec::from_iter(nodes.iter().map(|node| cx.name(*node))).join(", ");
         cx.hint(format!(
             "The triggers of {table} were not reloaded on {nodes}, where the table was always in use. If writes to it \
@@ -44,20 +42,18 @@ pub(crate) async fn at_end(cx: &mut Context<'_>) {
 
 /// Reloads, on all nodes, a table that has got triggers from this run.
 pub(crate) async fn reload(cx: &mut Context<'_>, table: &TableName) {
-    let patience = if cx.nodes.busy_tables.contains(table) { PATIENCE } else { cx.nodes.patience };
-    for node in 0..cx.nodes.len() {
-        reload_on(cx, table, node, patience).await;
-    }
+    cx.nodes.reloads.add(table.clone(), 0..cx.nodes.all.len());
+    reload_where_due(cx, table, cx.nodes.patience).await;
 }
 
 async fn reload_due(cx: &mut Context<'_>, patience: Duration) {
-    for (table, nodes) in std::mem::take(&mut cx.due_reloads.0) {
+    for (table, nodes) in cx.nodes.reloads.due.clone() {
         let Some(&first) = nodes.first() else { continue };
         // If that node does not answer, the others may still need it.
         if has_triggers(&mut cx.nodes, first, &table).await.unwrap_or(true) {
-            for node in nodes {
-                reload_on(cx, &table, node, patience).await;
-            }
+            reload_where_due(cx, &table, patience).await;
+        } else {
+            cx.nodes.reloads.due.remove(&table);
         }
     }
 }
@@ -71,18 +67,12 @@ async fn has_triggers(nodes: &mut Nodes, node: usize, table: &TableName) -> Resu
     Ok(!nodes.observer(node).await?.query_with(ANY, (&table.database, &table.table)).await?.is_empty())
 }
 
-/// Reloads a table on one node. If it is in use for all of `patience`, the reload stays due.
-async fn reload_on(cx: &mut Context<'_>, table: &TableName, node: usize, patience: Duration) {
-    // The lock must not outlast a process that freezes after an error.
-    let setup = SessionSetup::NONE.set("wait_timeout = 1");
-    let name = table.quoted();
-    let spares: String = (1..INSTANCES).map(|number| format!(", {name} AS galera_schema_{number} WRITE")).collect();
-    // No applier aborts LOCK TABLES, and FLUSH opens all the locked instances again.
-    let sql = format!("LOCK TABLES {name} WRITE{spares}; FLUSH LOCAL TABLES {name}; UNLOCK TABLES");
-    match without_effect(&mut cx.nodes, node, &setup, &sql, None, patience).await {
-        Ok(()) => {}
-        Err(ClusterError::NeverFree { .. }) => cx.due_reloads.add(table.clone(), [node]),
-        // The run does not depend on it, and an account may lack LOCK TABLES or RELOAD.
-        Err(error) => tracing::info!("The triggers of {table} were not reloaded: {error}"),
+/// If the table is in use for all of `patience`, and its clients are not evicted, the reload stays due.
+async fn reload_where_due(cx: &mut Context<'_>, table: &TableName, patience: Duration) {
+    let Some(nodes) = cx.nodes.reloads.due.get(table).cloned() else { return };
+    // In a roll the node has no clients, and an eviction would abort those of the others.
+    let may_evict = patience > BRIEF_PATIENCE && !cx.nodes.must_go_on;
+    if let Err(error) = Box::pin(cx.sender().reload_triggers(table, nodes, patience, may_evict)).await {
+        tracing::info!("The triggers of {table} were not reloaded: {}", ClusterError::from(error));
     }
 }

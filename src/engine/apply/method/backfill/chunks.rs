@@ -193,7 +193,7 @@ impl Divided<'_> {
         if is_last || before.changed == 0 && total.changed > 0 {
             open.save(cx).await?;
         }
-        commit(&mut open.session).await?;
+        commit(&cx.watcher.fence, &mut open.session).await?;
         self.walk.take_ahead(next_end);
         self.walk.pass(end);
         Ok(Committed { total, rest })
@@ -215,15 +215,13 @@ impl Divided<'_> {
         let began = Instant::now();
         let (sql, round_trips) = match &self.locking {
             // The statement goes by itself, so that its timestamp is taken after the lock.
-            Some(_) if locks_rows => {
-                open.session.query_all(&start).await?;
-                (chunk, 2)
-            }
             Some(query) => {
                 open.session.query_all(&start).await?;
-                let range = parts.range(parts.shown.as_deref(), from, end);
-                lock(&mut open.session, &format!("{query} AND {range} FOR UPDATE")).await?;
-                (chunk, 3)
+                if !locks_rows {
+                    let range = parts.range(parts.shown.as_deref(), from, end);
+                    lock(&mut open.session, &format!("{query} AND {range} FOR UPDATE")).await?;
+                }
+                (chunk, if locks_rows { 2 } else { 3 })
             }
             None => (format!("{start}; {chunk}"), 1),
         };

@@ -31,6 +31,7 @@ use crate::cluster::{ClusterError, Outcome, Session};
 use crate::dml::{Chunks, UpdateShape, change};
 use crate::engine::apply::context::Context;
 use crate::engine::apply::session::connection::{MigrationSession, NOT_KEPT};
+use crate::engine::apply::step::fence::Fence;
 use crate::engine::apply::step::write_watch;
 use crate::engine::apply::tool_request::RowsLeft;
 use crate::engine::planner::looks_at_few;
@@ -256,7 +257,7 @@ async fn transaction(
                 let next = [statement.index.to_string()];
                 marks.advance(&mut open.session, upto.as_deref(), Some(&next), count.changed, false).await?;
                 open.save(cx).await?;
-                commit(&mut open.session).await?;
+                commit(&cx.watcher.fence, &mut open.session).await?;
                 return Err(error);
             }
             Err(error) => return Err(error),
@@ -265,7 +266,7 @@ async fn transaction(
     open.session.send_ahead(&[&marks.advance_sql(upto.as_deref(), None, count.changed, true), REPLICATES]).await?;
     marks.advance(&mut open.session, upto.as_deref(), None, count.changed, true).await?;
     open.save(cx).await?;
-    commit(&mut open.session).await?;
+    commit(&cx.watcher.fence, &mut open.session).await?;
     open.owes = Some("SET SESSION autocommit = 1");
     Ok(count)
 }
@@ -297,7 +298,7 @@ async fn as_written(
         report_started(cx, open.session.node(), statement);
         count.add(&open.execute(&statement.execute, looks_back(statement)).await?);
     }
-    commit(&mut open.session).await?;
+    commit(&cx.watcher.fence, &mut open.session).await?;
     open.save(cx).await?;
     marks.advance(&mut open.session, None, None, count.changed, true).await?;
     Ok(count)
@@ -360,7 +361,9 @@ async fn lock(session: &mut Session, sql: &str) -> Result<(), ClusterError> {
 }
 
 /// Commits, unless a trigger or function has switched `wsrep_on` off: then it rolls back, as the rows would not replicate.
-async fn commit(session: &mut Session) -> Result<(), ClusterError> {
+/// After a lapsed `fence` the caller must close the session.
+async fn commit(fence: &Fence, session: &mut Session) -> Result<(), ClusterError> {
+    fence.check().await?;
     if session.query(REPLICATES).await?.scalar::<bool>()? == Some(true) {
         return session.query("COMMIT").await.map(drop);
     }

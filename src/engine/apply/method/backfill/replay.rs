@@ -6,6 +6,7 @@ use super::{Retries, begin, commit, is_lock_conflict, is_too_large};
 use crate::cluster::ClusterError;
 use crate::engine::apply::context::Context;
 use crate::engine::apply::session::connection::{MigrationSession, NOT_KEPT};
+use crate::engine::apply::step::fence::Fence;
 use crate::plan::{PlannedStatement, Replay, WRITTEN_KEYS, Watch};
 use crate::sql::quote_name;
 
@@ -30,7 +31,7 @@ pub(crate) async fn written(cx: &mut Context<'_>, watch: &Watch) -> Result<u64, 
     let ended = loop {
         // Halve the batch on each retry: a large one may conflict with clients every time.
         let size = (BATCH >> retries.count().min(6)).max(1);
-        match batch(&mut open, (replay, statement), &records, size).await {
+        match batch(&mut open, &cx.watcher.fence, (replay, statement), &records, size).await {
             Ok(taken) if taken == 0 || done + taken >= count => break Ok(done + taken),
             Ok(taken) => (done, retries) = (done + taken, Retries::default()),
             Err(error) if (is_lock_conflict(&error) || is_too_large(&error)) && retries.are_left() => {
@@ -48,6 +49,7 @@ pub(crate) async fn written(cx: &mut Context<'_>, watch: &Watch) -> Result<u64, 
 /// Replays the backfill on up to `size` recorded keys and deletes the records, in one transaction. Returns their number.
 async fn batch(
     open: &mut MigrationSession,
+    fence: &Fence,
     (replay, statement): (&Replay, &PlannedStatement),
     records: &str,
     size: usize,
@@ -76,6 +78,6 @@ async fn batch(
         open.execute_narrowed(&update.sql, &update.parts.statement_on(&update.sql, &there), false).await?;
     }
     open.session.query(&format!("DELETE FROM {records} AND id IN ({})", ids.join(", "))).await?;
-    commit(&mut open.session).await?;
+    commit(fence, &mut open.session).await?;
     Ok(ids.len() as u64)
 }

@@ -2,12 +2,11 @@
 
 use super::journal::COPIED;
 use super::scan::Scan;
-use super::{ShadowTableDriver, done, not_copied};
+use super::{ShadowTableDriver, not_copied};
 use crate::engine::apply::context::{Context, failed};
 use crate::engine::apply::method::backfill::table_copy::Copier;
 use crate::engine::apply::method::value_proof::{found, not_begun};
 use crate::engine::apply::method::{backfill, old_snapshots};
-use crate::engine::apply::sender::blockers::wait_until_clear;
 use crate::engine::apply::session::connection::NOT_KEPT;
 use crate::engine::apply::step::{preflight, write_watch};
 use crate::engine::apply::trigger_cache::reload;
@@ -16,7 +15,7 @@ use crate::engine::runtime::shadow_table::preflight::leftover;
 use crate::engine::runtime::shadow_table::sequence::{Halt, Site};
 use crate::event::ScanKind;
 use crate::plan::{CopyStage, KeyNames, Link, ShadowTable};
-use crate::run::{Answer, Fault, FaultKind};
+use crate::run::{Fault, FaultKind};
 
 impl ShadowTableDriver<'_> {
     pub(super) async fn fill_all(&self, cx: &mut Context<'_>) -> Result<(), Halt> {
@@ -99,10 +98,6 @@ impl ShadowTableDriver<'_> {
         for table in if write_watch::ends_here(cx) { &[] } else { self.tables } {
             self.check_rows(cx, table).await?;
         }
-        // The row checks may have taken long, and the next step alters these tables.
-        if self.tables.iter().any(|table| !table.early.is_empty()) {
-            done(wait_until_clear(cx).await)?;
-        }
         Ok(())
     }
 
@@ -133,13 +128,9 @@ impl ShadowTableDriver<'_> {
 
     pub(super) async fn start_mirror(&self, cx: &mut Context<'_>, table: &ShadowTable) -> Result<(), Halt> {
         backfill::forget_mark(cx, table.statement).await?;
-        self.sequence.make_draft(cx, table).await?;
+        cx.in_series(async |cx| self.sequence.make_draft(cx, table).await).await?;
         old_snapshots::before_mirror(cx).await?;
-        // A refusal would say that nothing was made.
-        if let Answer::Failed(fault) = wait_until_clear(cx).await {
-            return Err(Fault { kind: FaultKind::Failed, ..fault }.into());
-        }
-        self.sequence.start_mirror(cx, table).await?;
+        cx.in_series(async |cx| self.sequence.start_mirror(cx, table).await).await?;
         reload(cx, &table.table).await;
         Ok(())
     }

@@ -10,13 +10,13 @@ use crate::cluster::ClusterError;
 use crate::cluster::facts::{Tables, table_ids, tables};
 use crate::engine::apply::context::Context;
 use crate::engine::apply::nodes::Nodes;
-use crate::engine::apply::sender::discard;
+use crate::engine::apply::sender::Sender;
 use crate::engine::apply::step::binlog;
 use crate::engine::apply::step::gtid::Reserved;
-use crate::engine::apply::step::triggers::drop_trigger;
 use crate::engine::runtime::shadow_table::old_tables;
 use crate::engine::runtime::shadow_table::own_triggers::temporary;
 use crate::engine::runtime::shadow_table::sequence::{Halt, enter, rename_table};
+use crate::ordering::NodeDdl;
 use crate::plan::facts::TableFacts;
 use crate::plan::{OldTable, RevertibleSwap, ShadowTable, SwapId};
 use crate::run::Fault;
@@ -132,7 +132,8 @@ pub(crate) async fn end_revertible_swaps(cx: &mut Context<'_>) -> Result<(), Clu
     let journal = cx.run.writer.database().to_owned();
     for swap in old_tables::read(cx.nodes.writer_observer().await?, &journal).await? {
         if ended.contains(&&swap.id) {
-            drop_old_tables(&mut cx.nodes, cx.gtids, &journal, &swap).await?;
+            let reserved = cx.gtids;
+            drop_old_tables(&mut cx.sender(), reserved, &journal, &swap).await?;
             cx.hint(format!("The old table that run {} kept of {} is dropped.", swap.id.run, swap.names()));
         }
     }
@@ -141,31 +142,32 @@ pub(crate) async fn end_revertible_swaps(cx: &mut Context<'_>) -> Result<(), Clu
 
 /// Drops the old tables of a swap with their triggers and their record. May be repeated. `reserved` are the run's GTIDs.
 pub(crate) async fn drop_old_tables(
-    nodes: &mut Nodes,
+    sender: &mut Sender<'_, '_>,
     reserved: Option<Reserved>,
     journal: &str,
     swap: &RevertibleSwap,
 ) -> Result<(), ClusterError> {
     // The triggers go first. Until then every client that writes to the table also locks the old one, and a DROP in TOI would wait.
     for OldTable { back, .. } in swap.tables.iter().rev() {
-        for node in 0..nodes.len() {
-            for name in temporary(nodes.observer(node).await?, back, &back.table).await? {
-                drop_trigger(nodes, node, &back.table.database, &name, None).await?;
+        let mut list = Vec::new();
+        for node in 0..sender.nodes().len() {
+            for name in temporary(sender.nodes().observer(node).await?, back, &back.table).await? {
+                list.push(NodeDdl::drop_trigger(node, &back.table.database, &name));
             }
         }
+        sender.on_each_node(&list).await?;
         // A backup has the triggers, although they were never logged.
         let mirrors = back.rows.mirrors.iter().map(|mirror| (back.table.database.as_str(), mirror.trigger.as_str()));
-        binlog::log_dropped(nodes, reserved, &Vec::from_iter(mirrors)).await?;
+        binlog::log_dropped(sender.nodes(), reserved, &Vec::from_iter(mirrors)).await?;
     }
-    nodes.end_step().await?;
     for OldTable { back, .. } in swap.tables.iter().rev() {
         for table in [back.shadow(), back.unfit(), back.closed_log()] {
-            if old_tables::exists(nodes.writer_observer().await?, &table).await? {
-                discard::drop_table(nodes, &enter(&table), &table).await?;
+            if old_tables::exists(sender.nodes().writer_observer().await?, &table).await? {
+                sender.own_in_toi(&enter(&table), &format!("DROP TABLE IF EXISTS {}", table.quoted())).await?;
             }
         }
     }
-    forget(nodes, journal, &swap.id).await
+    forget(sender.nodes(), journal, &swap.id).await
 }
 
 async fn forget(nodes: &Nodes, journal: &str, id: &SwapId) -> Result<(), ClusterError> {

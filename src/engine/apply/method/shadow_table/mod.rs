@@ -2,6 +2,8 @@
 //! and the journal.
 
 mod backfill;
+mod clean_up;
+mod cut_over;
 pub(crate) mod journal;
 pub(crate) mod keep_old;
 mod proof;
@@ -10,7 +12,6 @@ mod site;
 mod stale_rows;
 mod statistics;
 mod steps;
-mod swap;
 
 use std::time::Duration;
 
@@ -20,7 +21,6 @@ use self::journal::HANDOVER;
 use crate::cluster::ClusterError;
 use crate::engine::apply::context::{Context, answer, failed_by};
 use crate::engine::apply::members;
-use crate::engine::apply::sender::blockers::wait_until_clear;
 use crate::engine::runtime::shadow_table::old_tables::exists;
 use crate::engine::runtime::shadow_table::own_triggers::temporary;
 use crate::engine::runtime::shadow_table::preflight::against_moving;
@@ -47,14 +47,9 @@ fn answered(outcome: Result<(), Halt>) -> Answer {
 /// Runs a step, and repeats it after a passing error, until the pauses add up to the run's patience.
 async fn patiently<'a>(cx: &mut Context<'a>, step: impl AsyncFn(&mut Context<'a>) -> Result<(), Halt>) -> Answer {
     let mut pause = FIRST_PAUSE;
-    let mut is_repeated = false;
     loop {
         let began = Instant::now();
-        // A session may have locked a table during the pause, and DDL in TOI would wait for it.
-        let mut answer = if is_repeated { wait_until_clear(cx).await } else { Answer::Done };
-        if answer == Answer::Done {
-            answer = answered(Box::pin(step(cx)).await);
-        }
+        let answer = answered(Box::pin(step(cx)).await);
         // An error after so much work is a new one.
         if began.elapsed() > 10 * cx.nodes.patience {
             pause = FIRST_PAUSE;
@@ -69,7 +64,7 @@ async fn patiently<'a>(cx: &mut Context<'a>, step: impl AsyncFn(&mut Context<'a>
             answer => return answer,
         }
         sleep(pause).await;
-        (pause, is_repeated) = (2 * pause, true);
+        pause *= 2;
     }
 }
 
@@ -120,7 +115,7 @@ impl<'a> ShadowTableDriver<'a> {
 
     /// Moves triggers and incoming foreign keys to the shadow tables, then swaps these in with one RENAME TABLE.
     pub(super) async fn swap(&self, cx: &mut Context<'_>) -> Answer {
-        patiently(cx, async |cx| self.hand_over(cx).await).await
+        patiently(cx, async |cx| self.cut_over(cx).await).await
     }
 
     /// After the swap, gives triggers and foreign keys their names back and drops the old tables. Before it, undoes everything.

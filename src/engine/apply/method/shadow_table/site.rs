@@ -1,23 +1,22 @@
-//! The nodes of a run as the site of a shadow table's DDL. All of it passes the doors.
+//! The nodes of a run as the site of a shadow table's DDL. All of it passes the sender.
 
 use super::done;
 use crate::cluster::{ClusterError, Session};
 use crate::engine::apply::context::Context;
 use crate::engine::apply::method::toi;
-use crate::engine::apply::sender::no_wait;
-use crate::engine::apply::step::gtid::Gtid;
-use crate::engine::apply::step::{binlog, triggers};
+use crate::engine::apply::sender::{SendError, no_wait};
 use crate::engine::runtime::shadow_table::sequence::{Halt, Site};
+use crate::ordering::NodeDdl;
+use crate::run::Answer;
 use crate::sql::SessionSetup;
 
 impl Site for Context<'_> {
-    type Gtid = Gtid;
-
     fn node_count(&self) -> usize {
         self.nodes.len()
     }
 
     async fn node(&mut self, node: usize) -> Result<&mut Session, ClusterError> {
+        self.sender().settle().await;
         self.nodes.observer(node).await
     }
 
@@ -27,19 +26,14 @@ impl Site for Context<'_> {
 
     async fn everywhere(&mut self, setup: &SessionSetup, sql: &str) -> Result<(), Halt> {
         Box::pin(open_tables(self)).await;
-        done(self.without_purge(async |cx| toi::send_quietly(cx, cx.first_index(), sql.to_owned(), setup).await).await)
+        done(toi::send_quietly(self, setup, sql).await)
     }
 
-    async fn on_node(&mut self, node: usize, setup: &SessionSetup, sql: &str, gtid: Option<Gtid>) -> Result<(), Halt> {
-        Ok(no_wait::on_node(&mut self.nodes, node, setup, sql, gtid).await?)
-    }
-
-    async fn drop_trigger(&mut self, node: usize, database: &str, name: &str, gtid: Option<Gtid>) -> Result<(), Halt> {
-        Ok(Box::pin(triggers::drop_trigger(&mut self.nodes, node, database, name, gtid)).await?)
-    }
-
-    async fn next_gtid(&mut self) -> Result<Option<Gtid>, ClusterError> {
-        binlog::next_free(self).await
+    async fn on_each_node(&mut self, list: &[NodeDdl]) -> Result<(), Halt> {
+        match self.sender().on_each_node(list).await {
+            Err(SendError::Cancelled) => done(Answer::Cancelled),
+            sent => Ok(sent.map_err(ClusterError::from)?),
+        }
     }
 }
 
@@ -48,6 +42,10 @@ impl Site for Context<'_> {
 /// Otherwise clients open them, and one that is aborted while it parses the triggers leaves an instance on which every
 /// write fails with error 1064 (docs/hangs.md).
 pub(super) async fn open_tables(cx: &mut Context<'_>) {
+    // The clients that the last statement has held up are opening them already.
+    if cx.nodes.sender.is_hurried() {
+        return;
+    }
     let tables = cx.statement(0).map_or(&[][..], |statement| statement.shadow_tables());
     let open = async |_: usize, observer: &mut Session| {
         for table in tables.iter().flat_map(|it| [it.table.clone(), it.shadow(), it.retired()]) {

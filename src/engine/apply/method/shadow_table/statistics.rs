@@ -3,10 +3,9 @@
 use crate::cluster::ClusterError;
 use crate::ddl::model::{KeyPart, Table};
 use crate::engine::apply::context::Context;
-use crate::engine::apply::sender::no_wait::on_node;
-use crate::engine::apply::step::binlog;
 use crate::engine::runtime::shadow_table::sequence::enter;
 use crate::engine::runtime::shadow_table::surroundings::definition;
+use crate::ordering::NodeDdl;
 use crate::plan::ShadowTable;
 use crate::sql::hex_text;
 
@@ -15,10 +14,9 @@ pub(super) async fn carry_over(cx: &mut Context<'_>, table: &ShadowTable) -> Res
     let shadow = table.shadow();
     let observer = cx.nodes.writer_observer().await?;
     let copies = copies(table, &*definition(observer, &table.table).await?, &*definition(observer, &shadow).await?);
-    let analyze = table.analyze();
-    let gtid = binlog::next_free(cx).await?;
+    let analyze = NodeDdl::for_all(cx.nodes.len(), &enter(&shadow), &table.analyze());
+    cx.sender().on_each_node(&analyze).await?;
     for node in 0..cx.nodes.len() {
-        on_node(&mut cx.nodes, node, &enter(&shadow), &analyze, gtid).await?;
         let mut session = cx.nodes.unreplicated(node).await?;
         let copied = session.query_all(&copies).await;
         session.close().await;

@@ -108,7 +108,7 @@ async fn pt_osc(script: &mut RepairScript<'_>, names: &Names) -> Result<Option<b
     }
     for trigger in BTreeSet::from_iter(all.iter().flat_map(|it| &it.triggers)) {
         // Replicas have these triggers too.
-        let gtid = script.next_gtid().await?;
+        let gtid = script.next_gtid();
         for node in 0..all.len() {
             script.drop_trigger(node, &names.database, trigger, gtid).await?;
         }

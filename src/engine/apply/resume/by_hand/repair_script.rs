@@ -16,7 +16,7 @@ use crate::engine::apply::step::gtid::{Gtid, Reserved, position};
 use crate::engine::runtime::node_state::changes_or;
 use crate::engine::runtime::shadow_table::own_triggers::database_collation;
 use crate::engine::runtime::shadow_table::sequence::{Halt, Site, drop_table, enter};
-use crate::ordering::{AWAITING_DROP, Ddl, TableGraph};
+use crate::ordering::{AWAITING_DROP, Ddl, NodeDdl, TableGraph};
 use crate::plan::script::passes::emptied;
 use crate::plan::{GuardObject, Route, ScriptLine};
 use crate::report::by_hand::{Repair, RepairLine};
@@ -136,6 +136,46 @@ impl<'n> RepairScript<'n> {
         Ok(())
     }
 
+    pub(super) async fn on_node(
+        &mut self,
+        node: usize,
+        setup: &SessionSetup,
+        sql: &str,
+        gtid: Option<Gtid>,
+    ) -> Result<(), Halt> {
+        let ddl = self.parsed(setup, sql);
+        self.then.graph.follow(&ddl);
+        self.write_logged((node, Route::Local), setup, sql, gtid).await
+    }
+
+    pub(super) async fn drop_trigger(
+        &mut self,
+        node: usize,
+        database: &str,
+        name: &str,
+        gtid: Option<Gtid>,
+    ) -> Result<(), Halt> {
+        let (trigger, setup) = (TableName::new(database, name).quoted(), SessionSetup::in_database(database));
+        let table = match self.then.triggers.get(&(node, TableName::new(database, name))) {
+            Some(foreseen) => foreseen.clone(),
+            None => table_of(self.nodes, node, database, name).await?,
+        };
+        match table {
+            // As in a run: the server could otherwise lose the table's later triggers.
+            Some(table) => {
+                self.on_node(node, &setup, &emptied(&trigger, &TableName::new(database, table).quoted()), None).await?;
+            }
+            None if gtid.is_none() => return Ok(()),
+            None => {}
+        }
+        self.on_node(node, &setup, &format!("DROP TRIGGER IF EXISTS {trigger}"), gtid).await
+    }
+
+    pub(super) fn next_gtid(&mut self) -> Option<Gtid> {
+        self.then.last_gtid = self.then.last_gtid.map(|last| last.plus(1));
+        self.then.last_gtid
+    }
+
     pub(super) async fn drop_triggers(&mut self, triggers: impl Iterator<Item = &GuardObject>) -> Result<(), Halt> {
         for trigger in triggers {
             for node in 0..self.node_count() {
@@ -151,7 +191,7 @@ impl<'n> RepairScript<'n> {
 
     /// Drops a table that nothing is connected with any more.
     pub(super) async fn drop_on_each_node(&mut self, table: &TableName) -> Result<(), Halt> {
-        let gtid = self.next_gtid().await?;
+        let gtid = self.next_gtid();
         for node in 0..self.node_count() {
             self.on_node(node, &enter(table), &format!("DROP TABLE IF EXISTS {}", table.quoted()), gtid).await?;
         }
@@ -178,8 +218,6 @@ impl<'n> RepairScript<'n> {
 }
 
 impl Site for RepairScript<'_> {
-    type Gtid = Gtid;
-
     fn node_count(&self) -> usize {
         self.nodes.len()
     }
@@ -209,32 +247,17 @@ impl Site for RepairScript<'_> {
         self.drop_on_each_node(&TableName::new(table.database, format!("{AWAITING_DROP}{stamp}_1"))).await
     }
 
-    async fn on_node(&mut self, node: usize, setup: &SessionSetup, sql: &str, gtid: Option<Gtid>) -> Result<(), Halt> {
-        let ddl = self.parsed(setup, sql);
-        self.then.graph.follow(&ddl);
-        self.write_logged((node, Route::Local), setup, sql, gtid).await
-    }
-
-    async fn drop_trigger(&mut self, node: usize, database: &str, name: &str, gtid: Option<Gtid>) -> Result<(), Halt> {
-        let (trigger, setup) = (TableName::new(database, name).quoted(), SessionSetup::in_database(database));
-        let table = match self.then.triggers.get(&(node, TableName::new(database, name))) {
-            Some(foreseen) => foreseen.clone(),
-            None => table_of(self.nodes, node, database, name).await?,
-        };
-        match table {
-            // As in a run: the server could otherwise lose the table's later triggers.
-            Some(table) => {
-                self.on_node(node, &setup, &emptied(&trigger, &TableName::new(database, table).quoted()), None).await?;
+    async fn on_each_node(&mut self, list: &[NodeDdl]) -> Result<(), Halt> {
+        let last = self.then.last_gtid;
+        self.then.last_gtid = last.map(|last| last.plus(NodeDdl::gtids_of(list)));
+        for ddl in list {
+            let gtid = last.zip(ddl.logged_as).map(|(last, place)| last.plus(place + 1));
+            match &ddl.drops {
+                Some(trigger) => self.drop_trigger(ddl.node, &trigger.database, &trigger.table, gtid).await?,
+                None => self.on_node(ddl.node, &ddl.setup, &ddl.sql, gtid).await?,
             }
-            None if gtid.is_none() => return Ok(()),
-            None => {}
         }
-        self.on_node(node, &setup, &format!("DROP TRIGGER IF EXISTS {trigger}"), gtid).await
-    }
-
-    async fn next_gtid(&mut self) -> Result<Option<Gtid>, ClusterError> {
-        self.then.last_gtid = self.then.last_gtid.map(|last| last.plus(1));
-        Ok(self.then.last_gtid)
+        Ok(())
     }
 
     async fn nodes_having(&mut self, table: &TableName) -> Result<usize, ClusterError> {

@@ -6,7 +6,7 @@
 
 pub(crate) mod clients;
 mod node_locks;
-mod relay;
+pub(super) mod relay;
 mod search;
 
 use std::time::Duration;
@@ -19,6 +19,7 @@ use self::node_locks::NodeLocks;
 use crate::cluster::{ClusterError, Connector, Node};
 use crate::join::join_all;
 use crate::ordering::Footprint;
+use crate::sql::TableName;
 
 /// The pause between two attempts. A failed one holds nobody up.
 const PAUSE: Duration = Duration::from_millis(2);
@@ -62,6 +63,19 @@ impl Moment {
             }
             sleep(PAUSE).await;
         }
+    }
+
+    /// Makes the moment by a bounded wait on the node at place `busy`. The others have only appliers to wait for.
+    async fn wait_for(&mut self, busy: usize, table: &TableName, longest: Duration) -> Result<bool, ClusterError> {
+        self.0.swap(0, busy);
+        if !self.0[0].wait_for(table, longest).await? || !self.are_level().await? {
+            return Ok(false);
+        }
+        if try_join_all(self.0[1..].iter_mut().map(NodeLocks::try_lock)).await?.contains(&false) {
+            return Ok(false);
+        }
+        try_join_all(self.0.iter_mut().map(NodeLocks::flush_stale)).await?;
+        self.are_level().await
     }
 
     /// Whether no write set for the tables is on its way. The statement would come after it, and it would wait for a lock.

@@ -8,11 +8,11 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
 use super::relay::{Latch, QueuedRelay, Relay};
-use crate::cluster::{ClusterError, Connector, Node, Session};
+use crate::cluster::{ClusterError, Connector, LockingSession, Node};
+use crate::engine::apply::sender::bounded_wait::waiting_lock;
 use crate::engine::runtime::node_state::changes_or;
 use crate::join::join_all;
-use crate::ordering::Footprint;
-use crate::server_error;
+use crate::ordering::{Footprint, MOST_RELAYS};
 use crate::sql::TableName;
 
 const POLL: Duration = Duration::from_millis(1);
@@ -30,12 +30,10 @@ const LATEST: Duration = Duration::from_millis(50);
 /// The state of a statement that waits for its place in the cluster's order. A statement or an applier that waits for a
 /// table gets it too, as soon as a third thread, such as purge, lets go of that table (seen on 10.11.19).
 const IN_ISOLATION: &str = "Waiting to execute in isolation";
-/// Each takes a connection.
-const MOST_RELAYS: usize = 16;
 
 pub(super) struct NodeLocks {
     /// Reads the process list, and keeps the latch shut.
-    watcher: Session,
+    watcher: LockingSession,
     latch: Latch,
     /// Keeps all clients off the tables that the statement locks, and off those that the server locks with them.
     write: Option<Locker>,
@@ -58,16 +56,17 @@ pub(super) struct NodeLocks {
 
 /// A session that locks its tables at once, or not at all.
 struct Locker {
-    session: Session,
+    session: LockingSession,
     lock: String,
+    idle: Duration,
     has_tried: bool,
 }
 
 impl Locker {
     async fn try_lock(&mut self) -> Result<bool, ClusterError> {
         self.has_tried = true;
-        match self.session.query_all(&self.lock).await {
-            Err(error) if error.code() == Some(server_error::LOCK_WAIT_TIMEOUT) => Ok(false),
+        match self.session.lock(&self.lock, self.idle).await {
+            Err(error) if error.is_lock_missed() => Ok(false),
             locked => locked.map(|_| true),
         }
     }
@@ -85,6 +84,13 @@ struct Look {
 }
 
 impl NodeLocks {
+    /// The most connections that [`Self::open`] takes.
+    pub(super) fn connections(footprint: &Footprint) -> u64 {
+        let Footprint { exclusive, dependent, keyed_later, keyed, distant, .. } = footprint;
+        let relays = (exclusive.len() + dependent.len()).min(MOST_RELAYS) + keyed_later.len().min(MOST_RELAYS);
+        (1 + [exclusive, keyed, distant].iter().filter(|tables| !tables.is_empty()).count() + relays) as u64
+    }
+
     pub(super) async fn open(
         connector: &Connector,
         node: &Node,
@@ -92,23 +98,23 @@ impl NodeLocks {
         home: &str,
         max_stall: Duration,
     ) -> Result<Self, ClusterError> {
-        let Footprint { exclusive, upgrades, keyed_later, dependent, opened, stale_triggers, keyed, distant } =
-            footprint;
+        let Footprint { exclusive, upgrades, keyed_later, dependent, stale_triggers, keyed, distant, .. } = footprint;
         let seconds = max_stall.as_secs().clamp(LOCK_SECONDS.0, LOCK_SECONDS.1);
         let arrival = (max_stall / 2).clamp(ARRIVAL.0, ARRIVAL.1);
         let latch = Latch::new(home, seconds);
+        let log_in = async || LockingSession::for_tables(connector.observer(node).await?).await;
         let locker = async |tables: Vec<&TableName>, mode: &str| -> Result<_, ClusterError> {
             if tables.is_empty() {
                 return Ok(None);
             }
             let list = Vec::from_iter(tables.iter().map(|table| format!("{} {mode}", table.quoted()))).join(", ");
-            let lock = latch.lock_now(&list);
-            Ok(Some(Locker { session: connector.observer(node).await?, lock, has_tried: false }))
+            let lock = format!("SET SESSION lock_wait_timeout = 0; LOCK TABLES {list}");
+            Ok(Some(Locker { session: log_in().await?, lock, idle: Duration::from_secs(seconds), has_tried: false }))
         };
         let relay = |table| Relay::open(connector, node, table, &latch);
         let (mut watcher, write, read, distant, relays, second_relays) = tokio::try_join!(
-            connector.observer(node),
-            locker(exclusive.iter().chain(dependent).chain(opened).collect(), "WRITE"),
+            log_in(),
+            locker(footprint.written().collect(), "WRITE"),
             locker(keyed.iter().collect(), "READ"),
             locker(distant.iter().collect(), "READ"),
             try_join_all(exclusive.iter().chain(dependent).take(MOST_RELAYS).map(relay)),
@@ -139,7 +145,7 @@ impl NodeLocks {
     }
 
     pub(super) async fn give_up_distant(&mut self) {
-        join_all(self.distant.take().map(|locker| release(locker.session))).await;
+        join_all(self.distant.take().map(|locker| locker.session.close())).await;
     }
 
     pub(super) async fn try_lock(&mut self) -> Result<bool, ClusterError> {
@@ -157,10 +163,17 @@ impl NodeLocks {
         Ok(true)
     }
 
+    /// Waits for the one table of the application that the statement locks. The server locks a mirror's table with it.
+    pub(super) async fn wait_for(&mut self, table: &TableName, longest: Duration) -> Result<bool, ClusterError> {
+        let Some(locker) = &mut self.write else { return Ok(false) };
+        locker.lock = waiting_lock(&format!("{} WRITE", table.quoted()), longest);
+        self.try_lock().await
+    }
+
     pub(super) async fn unlock(&mut self) -> Result<(), ClusterError> {
         for locker in self.write.iter_mut().chain(&mut self.read).chain(&mut self.distant) {
             if std::mem::take(&mut locker.has_tried) {
-                locker.session.query_all("UNLOCK TABLES; SET SESSION wait_timeout = DEFAULT").await?;
+                locker.session.unlock_tables().await?;
             }
         }
         Ok(())
@@ -192,7 +205,7 @@ impl NodeLocks {
         let (began, mut is_handed_over, mut was_seen) = (Instant::now(), false, false);
         let (mut waits_since, mut unclear_since) = (None, None::<Instant>);
         if !self.relays.is_empty() {
-            self.watcher.query_all(&self.latch.shut()).await?;
+            self.watcher.lock(&self.latch.shut(), Duration::from_secs(self.seconds)).await?;
         }
         while began.elapsed() < if self.write.is_some() { self.arrival } else { Duration::from_secs(self.seconds) } {
             let (answered, asked) = (*answered.borrow(), Instant::now());
@@ -247,7 +260,7 @@ impl NodeLocks {
                 are_queued = self.queued.iter().all(|relay| waiting.contains(&relay.thread) || relay.has_answered());
             }
         }
-        join_all(self.write.take().map(|locker| release(locker.session))).await;
+        join_all(self.write.take().map(|locker| locker.session.close())).await;
         Ok(true)
     }
 
@@ -280,15 +293,9 @@ impl NodeLocks {
         for relay in self.queued {
             relay.release(&mut self.watcher).await;
         }
-        join_all([self.write, self.read, self.distant].into_iter().flatten().map(|locker| release(locker.session)))
+        join_all([self.write, self.read, self.distant].into_iter().flatten().map(|locker| locker.session.close()))
             .await;
         join_all(self.relays.into_iter().chain(self.second_relays).map(Relay::close)).await;
         self.watcher.close().await;
     }
-}
-
-/// Ends a session, and returns once its tables are free.
-async fn release(mut session: Session) {
-    let _ = session.query("UNLOCK TABLES").await;
-    session.close().await;
 }

@@ -11,45 +11,43 @@ use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-use crate::cluster::{ClusterError, Connector, Node, Session};
+use crate::cluster::{ClusterError, Connector, LockingSession, Node, Session};
 use crate::sql::{TableName, quote_name};
 
 /// How often, and at which interval, a relay is told to stop waiting. After that its own timeout does it.
 const KILLS: (usize, Duration) = (50, Duration::from_millis(10));
 
 /// A table of the journal that no run writes. Relays keep their tables for as long as a session has this one locked.
-pub(super) struct Latch {
+pub(crate) struct Latch {
     /// The journal's database, quoted.
     home: String,
-    /// The server ends each lock and each wait after this time.
+    /// The server ends each wait after this time.
     seconds: u64,
 }
 
 impl Latch {
-    pub(super) fn new(home: &str, seconds: u64) -> Self {
+    pub(crate) fn new(home: &str, seconds: u64) -> Self {
         Self { home: quote_name(home), seconds }
     }
 
-    /// Locks a list of tables at once, or not at all.
-    pub(super) fn lock_now(&self, list: &str) -> String {
-        format!(
-            "SET SESSION autocommit = 1, lock_wait_timeout = 0, wait_timeout = {}; LOCK TABLES {list}",
-            self.seconds
-        )
+    pub(crate) fn shut(&self) -> String {
+        format!("LOCK TABLES {}.version WRITE NOWAIT", self.home)
     }
 
-    pub(super) fn shut(&self) -> String {
-        self.lock_now(&format!("{}.version WRITE", self.home))
+    /// For a caller that holds nobody up yet. Other commands read the table for a moment.
+    pub(crate) fn shut_patiently(&self) -> String {
+        format!("LOCK TABLES {}.version WRITE WAIT {}", self.home, self.seconds)
     }
 
-    fn hold(&self, table: &TableName) -> String {
+    /// Locks a name until the latch opens, and then fails. No table need have that name.
+    pub(crate) fn hold(&self, table: &TableName) -> String {
         let Self { home, seconds } = self;
         format!("LOCK TABLES {home}.version READ, {home}.absent READ, {} WRITE WAIT {seconds}", table.quoted())
     }
 }
 
 pub(super) struct Relay {
-    session: Session,
+    session: LockingSession,
     lock: String,
 }
 
@@ -65,7 +63,10 @@ impl Relay {
         table: &TableName,
         latch: &Latch,
     ) -> Result<Self, ClusterError> {
-        Ok(Self { session: connector.observer(node).await?, lock: latch.hold(table) })
+        Ok(Self {
+            session: LockingSession::for_tables(connector.observer(node).await?).await?,
+            lock: latch.hold(table),
+        })
     }
 
     /// Queues behind the session `holder`, unless that has ended or is about to. To wait for a table that is in use could
@@ -78,7 +79,7 @@ impl Relay {
         );
         let thread = session.thread_id();
         let task = tokio::spawn(async move {
-            let _ = session.execute(&sql, None).await;
+            let _ = session.lock(&sql, Duration::from_secs(1)).await;
             session.close().await;
         });
         QueuedRelay { thread, task }

@@ -1,66 +1,118 @@
-//! The search for a quiet moment, before a statement in TOI.
+//! The search for a quiet moment, before a statement in TOI. If none comes, a bounded wait may make one.
 
 use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
 use tokio::time::Instant;
 
-use crate::cluster::lease::BEAT;
-use crate::cluster::{ClusterError, Session};
+use super::node_locks::NodeLocks;
+use super::{Moment, clients};
+use crate::cluster::ClusterError;
+use crate::cluster::facts::busy::LockLimits;
 use crate::engine::apply::nodes::Nodes;
-use crate::engine::apply::sender::quiet::{Moment, clients};
-use crate::engine::apply::sender::speller::{Ordered, Request};
+use crate::engine::apply::sender::toi_session::ToiSession;
+use crate::engine::apply::sender::{SendError, Sender};
+use crate::ordering::Footprint;
 
-/// The shortest search, to which searches in vain reduce the next ones.
-const SHORTEST: Duration = Duration::from_millis(500);
+/// How often the search looks for a signal, and keeps the statement's session alive.
+const ROUND: Duration = Duration::from_millis(250);
 
-impl Nodes {
-    /// Keeps clients off the statement's tables. `tied` is its session, if that is tied to the lease.
-    ///
-    /// # Errors
-    /// Why there is no quiet moment. Nothing is locked then, and the statement can be sent without one.
-    pub(crate) fn quiet_moment<'a>(
-        &'a mut self,
-        request: Request<'a>,
-        ordered: &'a Ordered,
-        tied: Option<&'a mut Session>,
-    ) -> LocalBoxFuture<'a, Result<Moment, ClusterError>> {
+impl Sender<'_, '_> {
+    /// Keeps clients off the tables of the statement that `session` is to send. `None` if that cannot be done.
+    pub(in crate::engine::apply::sender) fn quiet_moment<'f>(
+        &'f mut self,
+        statement: usize,
+        footprint: &'f Footprint,
+        session: &'f mut ToiSession,
+    ) -> LocalBoxFuture<'f, Result<Option<Moment>, SendError>> {
         Box::pin(async move {
-            if self.quiet_wait.is_zero() || !self.has_clients().await {
-                return Ok(Moment::default());
+            if !self.nodes().has_clients().await {
+                return Ok(Some(Moment::default()));
             }
-            let (speller, observer) = self.speller().await?;
-            let Some(footprint) = speller.footprint(observer, request, ordered).await? else {
-                return Ok(Moment::default());
+            let (is_fenced, state, tables) = (self.is_fenced(), &self.nodes().sender, footprint.needed_free());
+            let (time, is_known) = (state.search_time(&tables, state.quiet_wait), !state.busy.is_disjoint(&tables));
+            if is_fenced || time.is_zero() {
+                return Ok(None);
+            }
+            self.settle().await;
+            let mut moment = Moment::default();
+            let Err(error) = self.nodes().seize(&mut moment, footprint, time, session).await else {
+                return Ok(Some(moment));
             };
-            let nodes = Vec::from_iter(self.clients.on.iter().map(|node| &self.all[*node]));
-            let mut moment =
-                Moment::prepare(&self.connector, &nodes, &footprint, self.speller.home(), self.max_stall).await?;
-            if let Err(why) = self.seize(&mut moment, tied).await {
-                moment.close().await;
-                return Err(why);
+            moment.close().await;
+            let SendError::NotSent(why) = error else { return Err(error) };
+            // The search may have ended because the lease is in doubt.
+            session.tie_to_lease(self.nodes()).await?;
+            if !is_known {
+                self.hint(format!(
+                    "Statement {statement} has no quiet moment, so open transactions on its tables get error 1213. {why}"
+                ));
             }
-            Ok(moment)
+            Ok(None)
         })
     }
+}
 
-    async fn seize(&mut self, moment: &mut Moment, mut tied: Option<&mut Session>) -> Result<(), ClusterError> {
-        let (wait, began) = (self.quiet_wait, Instant::now());
-        while !moment.seize((began + wait).min(Instant::now() + BEAT), began + wait / 2).await? {
-            if let Some(session) = &mut tied {
-                self.tie_to_lease(session).await?;
+impl Nodes {
+    async fn seize(
+        &mut self,
+        moment: &mut Moment,
+        footprint: &Footprint,
+        time: Duration,
+        session: &mut ToiSession,
+    ) -> Result<(), SendError> {
+        let with_clients = Vec::from_iter(self.clients.on.iter().copied());
+        for node in &with_clients {
+            self.check_limits(*node, NodeLocks::connections(footprint)).await?;
+        }
+        let nodes = Vec::from_iter(with_clients.iter().map(|node| &self.all[*node]));
+        *moment =
+            Moment::prepare(&self.connector, &nodes, footprint, self.speller.home(), self.sender.max_stall).await?;
+        let began = Instant::now();
+        while began.elapsed() < time {
+            if moment.seize((began + time).min(Instant::now() + ROUND), began + time / 2).await? {
+                return Ok(());
             }
-            if began.elapsed() > wait {
-                // A copy of a table that is never free has a dozen more statements.
-                self.quiet_wait = (wait / 2).max(SHORTEST.min(wait));
-                let text = format!("Its tables were in use for all of {:.1} s (`quiet_wait`).", wait.as_secs_f64());
-                return Err(ClusterError::NotNow(text));
+            self.sender.check_stop()?;
+            session.tie_to_lease(self).await?;
+        }
+        let tables = footprint.needed_free();
+        self.sender.busy.extend(tables.iter().cloned());
+        // A wait for two tables could deadlock with an applier that takes them in the other order.
+        if let (Some(table), 1) = (tables.first(), tables.len())
+            && footprint.written().any(|written| written == table)
+            && let Some(node) = self.may_wait_for(table).await?
+            && let Some(place) = with_clients.iter().position(|other| *other == node)
+        {
+            let has_got_table = moment.wait_for(place, table, self.sender.longest_wait()).await?;
+            self.sender.note_wait(has_got_table);
+            if has_got_table {
+                return Ok(());
             }
         }
-        Ok(())
+        let text = format!("Its tables were in use for all of {:.1} s (`quiet_wait`).", time.as_secs_f64());
+        Err(ClusterError::NotNow(text).into())
     }
 
-    pub(crate) async fn has_clients(&mut self) -> bool {
+    /// Fails if the locks of a quiet moment, with so many connections, would harm the node's clients.
+    async fn check_limits(&mut self, node: usize, connections: u64) -> Result<(), ClusterError> {
+        let mut limits = LockLimits::read(self.observer(node).await?).await?;
+        if limits.spare_connections < connections {
+            self.connector.close_kept_sessions().await;
+            limits = LockLimits::read(self.observer(node).await?).await?;
+        }
+        let (name, spare) = (self.name(node), limits.spare_connections);
+        let why = if limits.has_thread_pool {
+            format!("Node {name} has the thread pool, under which one could stall all writes.")
+        } else if spare < connections {
+            format!("One takes {connections} connections on node {name}, which can spare {spare}.")
+        } else {
+            return Ok(());
+        };
+        Err(ClusterError::Unsupported(why))
+    }
+
+    async fn has_clients(&mut self) -> bool {
         if self.clients.is_due() {
             let seen = self.on_all(async |_, observer| clients::sessions(observer).await).await;
             for (node, sessions) in seen.into_iter().enumerate() {

@@ -1,18 +1,24 @@
 //! Makes a shadow table and starts its mirror, and takes both away again.
 
+use std::time::Duration;
+
+use tokio::time::sleep;
+
 use super::foreign_keys::{relink, stop_restricting};
 use super::side_effects::exact_alter;
 use super::triggers::{drop_temporary, make_mirrors};
 use super::{Halt, Sequence, Site, drop_table, enter};
 use crate::cluster::ClusterError;
 use crate::engine::runtime::shadow_table::surroundings::{definition, show_create};
-use crate::ordering::for_servers;
+use crate::ordering::{NodeDdl, for_servers};
 use crate::plan::facts::TableName;
 use crate::plan::{Keyless, ShadowTable, shape};
 use crate::run::Fault;
 
 /// The most attempts to raise the shadow table's AUTO_INCREMENT to the original's, which client inserts keep advancing.
 const COUNTER_ROUNDS: usize = 3;
+/// How often, and at which interval, the counters are read again while they differ between the nodes.
+const COUNTER_LOOKS: (usize, Duration) = (20, Duration::from_millis(50));
 
 impl Sequence<'_> {
     /// Puts the new cascading foreign keys on the original tables. Children come first, so that no cascade orphans a row.
@@ -30,7 +36,12 @@ impl Sequence<'_> {
         drop_table(site, &draft).await?;
         // Today's `sql_mode` may refuse the old definition, such as the zero date that the change is to remove.
         let lenient = setup.set("sql_mode = ''");
-        site.everywhere(&lenient, &format!("CREATE TABLE {} LIKE {}", draft.quoted(), table.table.quoted())).await?;
+        let create = format!("CREATE TABLE {} LIKE {}", draft.quoted(), table.table.quoted());
+        if is_draft_made_locally(site).await? {
+            site.on_each_node(&NodeDdl::for_all(site.node_count(), &lenient, &create)).await?;
+        } else {
+            site.everywhere(&lenient, &create).await?;
+        }
         for alter in &table.alters {
             site.everywhere(&setup.and(&self.migration_setup), alter).await?;
         }
@@ -72,16 +83,10 @@ impl Sequence<'_> {
             return Ok(());
         }
         for _ in 0..COUNTER_ROUNDS {
-            let wanted = counters(site, &table.table).await?.into_iter().max().unwrap_or(0);
-            if counters(site, &shadow).await?.iter().all(|counter| *counter >= wanted) {
-                break;
-            }
+            let Some(wanted) = missed_counter(site, table).await? else { break };
             // In TOI each round would fail the open transactions of the table's clients.
             let sql = exact_alter(site.writer().await?, &shadow, &format!("AUTO_INCREMENT = {wanted}")).await?;
-            let gtid = site.next_gtid().await?;
-            for node in 0..site.node_count() {
-                site.on_node(node, &enter(&shadow), &sql, gtid).await?;
-            }
+            site.on_each_node(&NodeDdl::for_all(site.node_count(), &enter(&shadow), &sql)).await?;
         }
         Ok(())
     }
@@ -146,6 +151,37 @@ pub(super) async fn check_shape(site: &mut impl Site, table: &ShadowTable, made:
 /// Whether a table has a long unique key. Even a new counter copies it then (10.11.19), so it gets that while it is empty.
 async fn is_copied_by_any_alter(site: &mut impl Site, table: &TableName) -> Result<bool, ClusterError> {
     Ok(definition(site.writer().await?, table).await?.keys.iter().any(|key| key.long_hash))
+}
+
+/// The table's counter, unless the shadow table has reached it on all nodes. While clients insert, the mirror sees to that.
+async fn missed_counter(site: &mut impl Site, table: &ShadowTable) -> Result<Option<u64>, ClusterError> {
+    let wanted = counters(site, &table.table).await?.into_iter().max().unwrap_or(0);
+    for _ in 0..COUNTER_LOOKS.0 {
+        let reached = counters(site, &table.shadow()).await?;
+        if reached.iter().all(|counter| *counter >= wanted) {
+            return Ok(None);
+        }
+        // An open transaction shows in the counters of its own node only.
+        if reached.iter().all(|counter| *counter < wanted) {
+            break;
+        }
+        sleep(COUNTER_LOOKS.1).await;
+    }
+    Ok(Some(wanted))
+}
+
+/// Whether each node makes the draft by itself, which gives no statement a certification key for the live table.
+///
+/// A replica with parallel threads could meet the draft's later statements first, because their GTIDs are of another domain.
+/// So with a binary log this is done only where `wsrep_mode` rejects any LIKE in TOI.
+async fn is_draft_made_locally(site: &mut impl Site) -> Result<bool, ClusterError> {
+    const SETTINGS: &str = "SHOW GLOBAL VARIABLES WHERE Variable_name = 'log_bin' AND Value = 'ON' OR \
+                            Variable_name = 'wsrep_mode' AND Value LIKE '%REQUIRED_PRIMARY_KEY%'";
+    let mut found = Vec::new();
+    for node in 0..site.node_count() {
+        found.extend(site.node(node).await?.query(SETTINGS).await?.column::<String, Vec<_>>()?);
+    }
+    Ok(found.is_empty() || found.iter().any(|name| name == "wsrep_mode"))
 }
 
 /// The next AUTO_INCREMENT value of a table on each node.

@@ -16,6 +16,7 @@ use self::record::Handover;
 use super::old_tables::exists;
 use super::own_triggers::database_collation;
 use crate::cluster::{ClusterError, Session};
+use crate::ordering::NodeDdl;
 use crate::plan::facts::TableName;
 use crate::plan::{KeyStage, Link, ShadowTable};
 use crate::run::{Answer, Fault, FaultKind};
@@ -23,9 +24,6 @@ use crate::sql::SessionSetup;
 
 /// Where a sequence runs: on the nodes of a run, in scratch databases, or in the script for a repair by hand.
 pub(crate) trait Site {
-    /// The place of one statement in the binary logs of all nodes.
-    type Gtid: Copy;
-
     fn node_count(&self) -> usize;
     /// The monitoring session of a node.
     async fn node(&mut self, node: usize) -> Result<&mut Session, ClusterError>;
@@ -33,22 +31,8 @@ pub(crate) trait Site {
     async fn writer(&mut self) -> Result<&mut Session, ClusterError>;
     /// Runs DDL on all nodes at once.
     async fn everywhere(&mut self, setup: &SessionSetup, sql: &str) -> Result<(), Halt>;
-    /// Runs DDL on one node. Without a `gtid` replicas do not get it.
-    async fn on_node(
-        &mut self,
-        node: usize,
-        setup: &SessionSetup,
-        sql: &str,
-        gtid: Option<Self::Gtid>,
-    ) -> Result<(), Halt>;
-    async fn drop_trigger(
-        &mut self,
-        node: usize,
-        database: &str,
-        name: &str,
-        gtid: Option<Self::Gtid>,
-    ) -> Result<(), Halt>;
-    async fn next_gtid(&mut self) -> Result<Option<Self::Gtid>, ClusterError>;
+    /// Runs DDL outside of replication.
+    async fn on_each_node(&mut self, list: &[NodeDdl]) -> Result<(), Halt>;
 
     /// How many nodes have a table. This and the collation are all that the clean-up and the rollback read again after
     /// they have changed it, so a site that sends nothing must keep just these two up to date.

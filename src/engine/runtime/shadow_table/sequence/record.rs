@@ -90,7 +90,9 @@ impl Sequence<'_> {
     pub(crate) async fn prove_prepared(&self, site: &mut impl Site, handover: &Handover) -> Result<(), Halt> {
         let again = |why: String| Halt::new(FaultKind::Refused, format!("The tables were not swapped. {why}"));
         let now = Surroundings::read(site.writer().await?, self.tables).await?.map_err(again)?;
-        if let Some(Link { child, parent, .. }) = now.children.first() {
+        if let Some(Link { child, parent, .. }) =
+            now.children.iter().find(|link| !handover.surroundings.children.contains(link))
+        {
             return Err(again(format!("{child} has just got a foreign key to {parent}.")));
         }
         for (at, (table, (record, new))) in self.tables.iter().zip(&handover.tables).enumerate() {

@@ -4,6 +4,7 @@ use super::{Halt, Site};
 use crate::cluster::{ClusterError, Session};
 use crate::ddl::model::Column;
 use crate::engine::runtime::shadow_table::surroundings::exact_definition;
+use crate::ordering::NodeDdl;
 use crate::plan::facts::TableName;
 use crate::sql::{SessionSetup, hex_text};
 
@@ -49,7 +50,7 @@ impl IndexStatistics {
 
     pub(super) async fn restore(self, site: &mut impl Site) -> Result<(), Halt> {
         for (node, sql) in self.0 {
-            match site.on_node(node, SessionSetup::NONE, &sql, None).await {
+            match site.on_each_node(&[NodeDdl::new(node, SessionSetup::NONE, &sql)]).await {
                 Err(Halt::Error(error)) if error.is_denied() => {}
                 restored => restored?,
             }

@@ -9,18 +9,23 @@ use crate::engine::runtime::shadow_table::old_tables::exists;
 use crate::plan::{KeyStage, Link, ShadowTable};
 
 impl Sequence<'_> {
-    /// Gives the shadow tables the triggers and the children of their tables.
-    pub(crate) async fn prepare(&self, site: &mut impl Site, handover: &Handover) -> Result<(), Halt> {
+    /// Gives the shadow tables the triggers of their tables.
+    pub(crate) async fn move_triggers(&self, site: &mut impl Site, handover: &Handover) -> Result<(), Halt> {
         for (table, own) in self.tables.iter().zip(&handover.surroundings.triggers) {
             if let Some(back) = &table.back {
                 self.prepare_to_keep(site, table, back).await?;
             }
-            let mut made = make_stand_ins(site, table, own).await;
+            let mut made = make_stand_ins(site, table, &table.shadow(), own.iter().enumerate()).await;
             if table.back.is_some() && made.is_ok() {
                 made = rewrite(site, table, own, Text::UntilSwap).await;
             }
             restore_collations(site, &handover.collations, made).await?;
         }
+        Ok(())
+    }
+
+    /// Gives the shadow tables the children of their tables.
+    pub(crate) async fn move_keys(&self, site: &mut impl Site, handover: &Handover) -> Result<(), Halt> {
         self.link_shadows(site).await?;
         // The mirror keeps the shadow table equal in each transaction, so children may refer to it. A DELETE reaches it
         // after the table, so the keys move from the last to the first, and stay in their order.
@@ -70,20 +75,28 @@ impl Sequence<'_> {
         Ok(())
     }
 
-    /// After the RENAME: drops the remaining foreign keys of the old tables, whose rows are stale now.
-    pub(crate) async fn release_parents(&self, site: &mut impl Site) -> Result<(), Halt> {
-        for old in self.tables.iter().filter(|table| table.back.is_none()).map(ShadowTable::old) {
-            if exists(site.writer().await?, &old).await? {
-                let keys = keys_of(site, &old).await?;
-                relink(site, &old, &keys, &[]).await?;
+    /// After the RENAME: takes the names of the foreign keys from the old tables, and gives them to the new ones.
+    pub(crate) async fn restore_keys(&self, site: &mut impl Site, handover: &Handover) -> Result<(), Halt> {
+        for table in self.tables {
+            if !exists(site.writer().await?, &table.old()).await? {
+                continue;
             }
+            let (mut keys, mut renamed) = (keys_of(site, &table.retired()).await?, Vec::new());
+            // The rows of an old table are stale now, unless it is kept. Then its cascades stay in force.
+            if table.back.is_some() {
+                keys.retain(|link| !link.has_temporary_name());
+                renamed.extend(keys.iter().map(|link| self.during(KeyStage::OldTable, link)));
+            }
+            relink(site, &table.retired(), &keys, &renamed).await?;
         }
-        Ok(())
+        let of_children = self.moves(site, handover).await?.into_iter().map(|[_, during, last]| (during, last));
+        let own = self.tables.iter().flat_map(|table| &table.foreign_keys);
+        relink_all(site, of_children.chain(own.map(|key| (self.at_swap(&key.link), key.link.clone()))).collect()).await
     }
 
-    /// After the RENAME: gives triggers and foreign keys their names back, and removes the old tables that are not kept.
+    /// After the RENAME: gives foreign keys and triggers their names back, and removes the old tables that are not kept.
     pub(crate) async fn finish(&self, site: &mut impl Site, handover: &Handover) -> Result<(), Halt> {
-        self.release_parents(site).await?;
+        self.restore_keys(site, handover).await?;
         for (at, (table, own)) in self.tables.iter().zip(&handover.surroundings.triggers).enumerate().rev() {
             if exists(site.writer().await?, &table.old()).await? {
                 let moved = move_names(site, table, own).await;
@@ -95,9 +108,7 @@ impl Sequence<'_> {
             drop_temporary(site, table, &table.table).await?;
             drop_claims(site, table).await?;
         }
-        let of_children = self.moves(site, handover).await?.into_iter().map(|[_, during, last]| (during, last));
-        let own = self.tables.iter().flat_map(|table| &table.foreign_keys);
-        relink_all(site, of_children.chain(own.map(|key| (self.at_swap(&key.link), key.link.clone()))).collect()).await
+        Ok(())
     }
 
     /// Frees the name [`ShadowTable::old`], which switches from the stand-ins to the triggers under their own names.
@@ -106,12 +117,7 @@ impl Sequence<'_> {
         let original = table.retired();
         drop_table(site, &table.closed_log()).await?;
         if table.back.is_some() {
-            // The kept table's cascades stay in force, but the new table needs their names.
             drop_temporary(site, table, &original).await?;
-            let mut named = keys_of(site, &original).await?;
-            named.retain(|link| !link.has_temporary_name());
-            let renamed = Vec::from_iter(named.iter().map(|link| self.during(KeyStage::OldTable, link)));
-            relink(site, &original, &named, &renamed).await?;
         } else if self.is_old_changed(site, handover, at).await? {
             drop_temporary(site, table, &original).await?;
             return rename_table(site, &original, &table.rescued()).await;

@@ -20,6 +20,7 @@ use super::{Halt, Sequence, Site};
 use crate::cluster::{ClusterError, Session, quote_name};
 use crate::engine::runtime::shadow_table::own_triggers::{EMPTIED, OwnTrigger, Source, listed, temporary};
 use crate::groups::grouped;
+use crate::ordering::NodeDdl;
 use crate::plan::facts::TableName;
 use crate::plan::{STAND_IN_PREFIX, ShadowTable};
 use crate::sql::{SessionSetup, quote_account};
@@ -32,6 +33,7 @@ pub(super) async fn make_mirrors(
     on: &TableName,
 ) -> Result<(), Halt> {
     let definer = sequence.definer.map(|it| format!("DEFINER = {} ", quote_account(it))).unwrap_or_default();
+    let mut list = Vec::new();
     for node in 0..site.node_count() {
         let there = listed(site.node(node).await?, on).await?;
         for mirror in &table.rows.mirrors {
@@ -40,10 +42,10 @@ pub(super) async fn make_mirrors(
             let first = there.iter().map(|(it, _)| it).find(|it| it.moment == moment && !it.name.contains(&table.tag));
             let (name, on) = (quote_name(&mirror.trigger), quote_name(&on.table));
             let sql = create(&format!("{definer}TRIGGER {name} {moment} ON {on} FOR EACH ROW"), first, &mirror.body);
-            site.on_node(node, &sequence.row_setup(table), &sql, None).await?;
+            list.push(NodeDdl::new(node, &sequence.row_setup(table), &sql));
         }
     }
-    Ok(())
+    site.on_each_node(&list).await
 }
 
 /// Drops the mirror triggers and stand-ins that stand on `on`, on every node.
@@ -53,73 +55,87 @@ pub(super) async fn drop_temporary(site: &mut impl Site, table: &ShadowTable, on
         found.extend(temporary(site.node(node).await?, table, on).await?.into_iter().map(|name| (name, node)));
     }
     let (stand_ins, mirrors): (Vec<_>, Vec<_>) = found.into_iter().partition(|it| it.0.starts_with(STAND_IN_PREFIX));
-    for (name, _) in grouped(stand_ins) {
-        let gtid = site.next_gtid().await?;
-        for node in 0..site.node_count() {
-            site.drop_trigger(node, &on.database, &name, gtid).await?;
+    let mut list = logged_drops(site, &on.database, grouped(stand_ins).iter().map(|(name, _)| name));
+    list.extend(mirrors.iter().map(|(name, node)| NodeDdl::drop_trigger(*node, &on.database, name)));
+    site.on_each_node(&list).await
+}
+
+/// The statements that drop these triggers on every node, and on replicas.
+fn logged_drops<'n>(site: &impl Site, database: &str, names: impl Iterator<Item = &'n String>) -> Vec<NodeDdl> {
+    let mut list = Vec::new();
+    for (place, name) in names.enumerate() {
+        list.extend((0..site.node_count()).map(|node| NodeDdl::drop_trigger(node, database, name).logged(place)));
+    }
+    list
+}
+
+/// A CREATE TRIGGER for one node.
+struct NewTrigger {
+    /// The same for all nodes that get this trigger.
+    number: usize,
+    node: usize,
+    source: Source,
+    sql: String,
+}
+
+/// Creates triggers, in one list as far as they need the same collation of their database.
+async fn create_all(site: &mut impl Site, table: &ShadowTable, triggers: &[NewTrigger]) -> Result<(), Halt> {
+    for alike in triggers.chunk_by(|one, next| one.source.database_collation == next.source.database_collation) {
+        set_collation(site, &table.table.database, &alike[0].source.database_collation).await?;
+        let mut list = Vec::new();
+        for (place, on_nodes) in alike.chunk_by(|one, next| one.number == next.number).enumerate() {
+            list.extend(on_nodes.iter().map(|new| NodeDdl::new(new.node, &new.source.setup, &new.sql).logged(place)));
         }
-    }
-    for (name, node) in mirrors {
-        site.drop_trigger(node, &on.database, &name, None).await?;
+        site.on_each_node(&list).await?;
     }
     Ok(())
 }
 
-/// Before the swap: gives the shadow table a stand-in for each trigger. They fire from the swap on.
-pub(super) async fn make_stand_ins(site: &mut impl Site, table: &ShadowTable, own: &[OwnTrigger]) -> Result<(), Halt> {
-    for (at, trigger) in own.iter().enumerate() {
-        make_stand_in(site, table, &table.shadow(), at, trigger).await?;
-    }
-    Ok(())
-}
-
-/// Makes the stand-in `number` on the table `on` of every node, from the trigger itself.
-async fn make_stand_in(
+/// Gives the table `on` of every node a stand-in for each of the numbered triggers. They fire from the swap on.
+pub(super) async fn make_stand_ins(
     site: &mut impl Site,
     table: &ShadowTable,
     on: &TableName,
-    number: usize,
-    trigger: &OwnTrigger,
+    triggers: impl IntoIterator<Item = (usize, &OwnTrigger)>,
 ) -> Result<(), Halt> {
-    let gtid = site.next_gtid().await?;
-    for node in 0..site.node_count() {
-        let session = site.node(node).await?;
-        let source = Source::read(session, &table.table.database, &trigger.name).await?;
-        let source = source.ok_or_else(|| changed(session, &trigger.name))?;
-        let body = Switch::Unless.inside(table, source.text.body.trim()).unwrap_or(&source.text.body);
-        let sql = create(&source.text.head_as(&stand_in(table, number), on), None, &Switch::While.around(table, body));
-        set_collation(site, &table.table.database, &source.database_collation).await?;
-        site.on_node(node, &source.setup, &sql, gtid).await?;
+    let mut stand_ins = Vec::new();
+    for (number, trigger) in triggers {
+        for node in 0..site.node_count() {
+            let session = site.node(node).await?;
+            let source = Source::read(session, &table.table.database, &trigger.name).await?;
+            let source = source.ok_or_else(|| changed(session, &trigger.name))?;
+            let body = Switch::Unless.inside(table, source.text.body.trim()).unwrap_or(&source.text.body);
+            let sql =
+                create(&source.text.head_as(&stand_in(table, number), on), None, &Switch::While.around(table, body));
+            stand_ins.push(NewTrigger { number, node, source, sql });
+        }
     }
-    Ok(())
+    create_all(site, table, &stand_ins).await
 }
 
 /// After the swap: moves each trigger's name from the old table to the new one. There it fires once the old table is dropped.
 pub(super) async fn move_names(site: &mut impl Site, table: &ShadowTable, own: &[OwnTrigger]) -> Result<(), Halt> {
-    let database = &table.table.database;
-    for (at, trigger) in own.iter().enumerate() {
+    let (mut on_old_table, mut moved) = (Vec::new(), Vec::new());
+    for (number, trigger) in own.iter().enumerate() {
         // A promoted replica may have skipped the stand-in, or a person has dropped it.
-        if nodes_with(site, &table.table, &stand_in(table, at)).await? < site.node_count() {
-            make_stand_in(site, table, &table.table, at, trigger).await?;
+        if nodes_with(site, &table.table, &stand_in(table, number)).await? < site.node_count() {
+            make_stand_ins(site, table, &table.table, [(number, trigger)]).await?;
         }
         if nodes_with(site, &table.retired(), &trigger.name).await? > 0 {
-            let gtid = site.next_gtid().await?;
-            for node in 0..site.node_count() {
-                site.drop_trigger(node, database, &trigger.name, gtid).await?;
-            }
+            on_old_table.push(&trigger.name);
         }
-        let gtid = site.next_gtid().await?;
         for node in 0..site.node_count() {
             let session = site.node(node).await?;
-            let source = of_stand_in(session, table, &table.table, at).await?;
-            let source = source.ok_or_else(|| changed(session, &stand_in(table, at)))?;
+            let source = of_stand_in(session, table, &table.table, number).await?;
+            let source = source.ok_or_else(|| changed(session, &stand_in(table, number)))?;
             let head = source.text.head_as(&trigger.name, &table.table);
             let sql = create(&head, None, &Switch::Unless.around(table, &source.text.body));
-            set_collation(site, database, &source.database_collation).await?;
-            site.on_node(node, &source.setup, &sql, gtid).await?;
+            moved.push(NewTrigger { number, node, source, sql });
         }
     }
-    Ok(())
+    let drops = logged_drops(site, &table.table.database, on_old_table.into_iter());
+    site.on_each_node(&drops).await?;
+    create_all(site, table, &moved).await
 }
 
 /// How many nodes have this trigger on this table.
@@ -150,22 +166,21 @@ pub(super) async fn rewrite(
     text: Text,
 ) -> Result<(), Halt> {
     let with_stand_ins = if text == Text::Final { table.table.clone() } else { table.shadow() };
+    let mut rewritten = Vec::new();
     // Backwards, so that each can be put before the next one.
     for (at, trigger) in own.iter().enumerate().rev() {
         let next = own.get(at + 1).filter(|next| next.moment == trigger.moment);
-        let gtid = site.next_gtid().await?;
         for node in 0..site.node_count() {
             let Some(source) = of_stand_in(site.node(node).await?, table, &with_stand_ins, at).await? else { continue };
             let head = trigger.head.clone().unwrap_or_else(|| source.text.head_as(&trigger.name, &table.table));
             let body = match text {
                 Text::UntilSwap => Switch::Unless.around(table, &source.text.body),
-                Text::AsBefore | Text::Final => source.text.body,
+                Text::AsBefore | Text::Final => source.text.body.clone(),
             };
-            set_collation(site, &table.table.database, &source.database_collation).await?;
-            site.on_node(node, &source.setup, &create(&head, next, &body), gtid).await?;
+            rewritten.push(NewTrigger { number: at, node, source, sql: create(&head, next, &body) });
         }
     }
-    Ok(())
+    create_all(site, table, &rewritten).await
 }
 
 /// Gives a database this default collation, unless it has it. A new trigger takes its collation from there, and no
@@ -178,9 +193,8 @@ async fn set_collation(site: &mut impl Site, database: &str, wanted: &str) -> Re
     let setup = SessionSetup::in_database(database);
     let alter = |collation: &str| format!("ALTER DATABASE {} COLLATE {}", quote_name(database), quote_name(collation));
     // LOCK TABLES on any table of the database would hold the statement up, and in TOI all writes with it.
-    for node in 0..site.node_count() {
-        site.on_node(node, &setup, &alter(&present), None).await?;
-    }
+    let list = Vec::from_iter((0..site.node_count()).map(|node| NodeDdl::new(node, &setup, &alter(&present))));
+    site.on_each_node(&list).await?;
     site.everywhere(&setup, &alter(wanted)).await
 }
 

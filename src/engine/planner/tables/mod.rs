@@ -1,5 +1,7 @@
 //! The tables that a plan concerns, as every node defines them.
 
+pub(super) mod busy;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 

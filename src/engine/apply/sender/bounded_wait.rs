@@ -1,0 +1,35 @@
+//! When a lock may wait for a table that is never free (docs/dev/sender.md).
+//!
+//! An applier can lose a deadlock against a waiting lock only if it has locked the table for reading, and then needs it for
+//! writing. Where nothing makes it read the table, a wait just holds it up, until the server ends that wait.
+
+use std::time::Duration;
+
+use crate::cluster::ClusterError;
+use crate::cluster::facts::busy::open_transactions;
+use crate::engine::apply::nodes::Nodes;
+use crate::sql::TableName;
+
+/// Locks a list of tables, or fails after the `longest` wait. `lock_wait_timeout` takes whole seconds only.
+pub(super) fn waiting_lock(list: &str, longest: Duration) -> String {
+    let seconds = longest.as_secs_f64();
+    format!("SET STATEMENT lock_wait_timeout = 1, max_statement_time = {seconds:.3} FOR LOCK TABLES {list}")
+}
+
+impl Nodes {
+    /// The one node that has the clients, if a wait for this table is safe and likely to succeed.
+    pub(super) async fn may_wait_for(&mut self, table: &TableName) -> Result<Option<usize>, ClusterError> {
+        // During a roll a node may have a foreign key that the writer lacks.
+        if self.must_go_on || !self.sender.is_wait_promising() {
+            return Ok(None);
+        }
+        let (speller, observer) = self.speller().await?;
+        if speller.graph(observer).await?.is_read_by_appliers(table) {
+            return Ok(None);
+        }
+        // With several writers, a client's commit waits for an applier that has queued behind the lock.
+        let open = self.on_all(async |_, observer| open_transactions(observer).await).await;
+        let busy = Vec::from_iter((0..self.len()).filter(|node| !open[*node].as_ref().is_ok_and(Vec::is_empty)));
+        Ok(if let [node] = busy[..] { Some(node) } else { None })
+    }
+}

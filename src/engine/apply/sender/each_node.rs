@@ -1,0 +1,263 @@
+//! Sends a list of statements outside of replication, and gets each its table: in a quiet moment, by a bounded wait, or by
+//! an eviction.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use futures_util::future::LocalBoxFuture;
+use tokio::time::{Instant, sleep};
+
+use super::bounded_wait::waiting_lock;
+use super::no_wait::{self, LocalStatement, PAUSE, confirm_drop, never_free, table_of};
+use super::table_lock::{NodeWork, TableLock, lock_list};
+use super::{SendError, Sender, eviction};
+use crate::cluster::ClusterError;
+use crate::ddl::ast::Kind;
+use crate::ddl::parse;
+use crate::engine::apply::nodes::Nodes;
+use crate::engine::apply::step::binlog;
+use crate::engine::apply::step::gtid::Gtid;
+use crate::failure::sentence;
+use crate::groups::grouped;
+use crate::ordering::NodeDdl;
+use crate::sql::{Dialect, TableName};
+
+/// The search for a quiet moment where `quiet_wait` or a fence allows none. Purge and appliers hold a table for moments too.
+const LEAST_SEARCH: Duration = Duration::from_millis(500);
+/// How often the clients of a table are evicted for one list. A node misses its lock only if it stalls.
+const EVICTIONS: usize = 5;
+
+impl Sender<'_, '_> {
+    /// Runs a list, and then bars the nodes that have missed it from joining by IST.
+    pub(crate) async fn on_each_node(&mut self, list: &[NodeDdl]) -> Result<(), SendError> {
+        let mut first_gtid = None;
+        if NodeDdl::gtids_of(list) > 0 {
+            let reserved = self.run().and_then(|cx| cx.gtids);
+            first_gtid = binlog::last_used(self.nodes(), reserved).await?.map(|last| last.plus(1));
+        }
+        self.on_each_node_unbarred(list, first_gtid).await?;
+        Ok(self.bar_latecomers().await?)
+    }
+
+    /// Runs a list. In a run its barrier stays owed, until the next survey has compared the nodes.
+    pub(crate) fn on_each_node_unbarred<'f>(
+        &'f mut self,
+        list: &'f [NodeDdl],
+        first_gtid: Option<Gtid>,
+    ) -> LocalBoxFuture<'f, Result<(), SendError>> {
+        Box::pin(async move {
+            if list.is_empty() {
+                return Ok(());
+            }
+            self.settle().await;
+            self.nodes().begin_step().await?;
+            let mut statements = Vec::new();
+            for ddl in list {
+                let gtid = first_gtid.zip(ddl.logged_as).map(|(first, place)| first.plus(place));
+                statements.push(LocalStatement { ddl, table: locked_table(self.nodes(), ddl).await?, gtid });
+            }
+            for on_table in statements.chunk_by(|one, next| one.table == next.table) {
+                let sent = self.on_one_table(on_table).await;
+                self.nodes().speller.forget();
+                self.finish().await;
+                sent?;
+            }
+            for ddl in list {
+                confirm_drop(self.nodes(), ddl).await?;
+            }
+            Ok(())
+        })
+    }
+
+    async fn on_one_table(&mut self, statements: &[LocalStatement<'_>]) -> Result<(), SendError> {
+        let Some(table) = &statements[0].table else { return self.insist(statements, "").await };
+        self.nodes().reloads.outdate(table);
+        let longest = if self.is_fenced() { LEAST_SEARCH } else { self.nodes().sender.quiet_wait.max(LEAST_SEARCH) };
+        let time = self.search_time(table, longest);
+        let rest = self.in_quiet_moments(statements, time).await?;
+        let by_node = grouped(rest.iter().map(|statement| (statement.ddl.node, statement.clone())));
+        let mut work =
+            Vec::from_iter(by_node.into_iter().map(|(node, statements)| NodeWork { node, statements, is_done: false }));
+        let Some(why) = self.under_table_lock(table, &mut work).await? else { return Ok(()) };
+        self.insist(&Vec::from_iter(work.into_iter().flat_map(|work| work.statements)), &why).await
+    }
+
+    /// Runs statements until one finds no quiet moment in so much `time`. Returns that one and the rest.
+    async fn in_quiet_moments<'l, 'd>(
+        &mut self,
+        statements: &'l [LocalStatement<'d>],
+        time: Duration,
+    ) -> Result<&'l [LocalStatement<'d>], SendError> {
+        for (at, statement) in statements.iter().enumerate() {
+            match no_wait::send(self.nodes(), statement, time).await {
+                Ok(true) => {}
+                Ok(false) => return Ok(&statements[at..]),
+                // If another node has already dropped the trigger in this way, the statement does nothing.
+                Err(SendError::NotSent(error) | SendError::Failed(error))
+                    if error.needs_toi() && statement.ddl.drops.is_some() =>
+                {
+                    let NodeDdl { node, setup, sql, .. } = statement.ddl;
+                    self.nodes().falls_back_to_toi = true;
+                    let node = if error.is_read_only() { self.nodes().writer } else { *node };
+                    self.own_in_toi_from(node, setup, sql).await?;
+                    self.nodes().catch_up().await?;
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(&[])
+    }
+
+    /// Searches for quiet moments as long as the run allows. `why` says what has ruled out the other ways.
+    async fn insist(&mut self, statements: &[LocalStatement<'_>], why: &str) -> Result<(), SendError> {
+        let patience = self.nodes().patience;
+        match self.in_quiet_moments(statements, patience).await? {
+            [] => Ok(()),
+            [stuck, ..] => Err(never_free(self.nodes(), stuck, why)),
+        }
+    }
+
+    /// Does the work of all nodes on a table that has no quiet moment. If some is left, returns a sentence on why.
+    fn under_table_lock<'f>(
+        &'f mut self,
+        table: &'f TableName,
+        work: &'f mut Vec<NodeWork<'_>>,
+    ) -> LocalBoxFuture<'f, Result<Option<String>, SendError>> {
+        Box::pin(async move {
+            if work.is_empty() {
+                return Ok(None);
+            }
+            let connected = self.connected(table).await?;
+            self.nodes().sender.busy.extend(connected.iter().chain([table]).cloned());
+            for attempt in 0..=EVICTIONS {
+                let tried = if attempt == 0 {
+                    self.by_bounded_wait(table, &connected, work).await
+                } else if let Some(why) = eviction::obstacle(self.nodes().observer(work[0].node).await?).await? {
+                    return Ok(Some(why.to_owned()));
+                } else {
+                    self.hint(format!("{table} is never free, so the transactions that hold it get error 1213."));
+                    self.evict(table, &connected, work).await
+                };
+                for done in work.extract_if(.., |work| work.is_done) {
+                    self.nodes().reloads.note_made(table, done.node);
+                }
+                match tried {
+                    Err(SendError::NotSent(error) | SendError::Failed(error))
+                        if error.is_denied() || error.is_read_only() =>
+                    {
+                        return Ok(Some(sentence(format!("Its clients cannot be evicted. {error}"))));
+                    }
+                    Ok(()) if work.is_empty() => return Ok(None),
+                    tried => tried?,
+                }
+            }
+            Ok(Some(format!("The node has missed the lock after each of {EVICTIONS} evictions.")))
+        })
+    }
+
+    async fn by_bounded_wait(
+        &mut self,
+        table: &TableName,
+        connected: &BTreeSet<TableName>,
+        work: &mut [NodeWork<'_>],
+    ) -> Result<(), SendError> {
+        if self.nodes().may_wait_for(table).await?.is_none() {
+            return Ok(());
+        }
+        self.outwait_blockers(connected).await?;
+        let nodes = self.nodes();
+        let lock = waiting_lock(&lock_list(table), nodes.sender.longest_wait());
+        for work in work {
+            nodes.sender.check_stop()?;
+            let mut table_lock = TableLock::prepare(nodes, table, work).await?;
+            let ran = table_lock.run("", &lock, work).await;
+            table_lock.session.close().await;
+            ran.map_err(SendError::Failed)?;
+            nodes.sender.note_wait(work.is_done);
+            if !work.is_done {
+                break;
+            }
+            nodes.sender.note_change();
+        }
+        Ok(())
+    }
+
+    /// Has these nodes parse the triggers of a table again. Each searches for a quiet moment for the `longest` time.
+    /// With `may_evict`, a table that is known to be busy is then locked as for DDL.
+    pub(crate) async fn reload_triggers(
+        &mut self,
+        table: &TableName,
+        on: BTreeSet<usize>,
+        longest: Duration,
+        may_evict: bool,
+    ) -> Result<(), SendError> {
+        self.settle().await;
+        let (time, mut left) = (self.search_time(table, longest), Vec::new());
+        for node in on {
+            let mut work = NodeWork { node, statements: Vec::new(), is_done: false };
+            match reload_in_quiet_moment(self.nodes(), table, &mut work, time).await {
+                Ok(()) if !work.is_done => left.push(work),
+                tried => {
+                    // The run does not depend on it, and an account may lack LOCK TABLES or RELOAD.
+                    tried.unwrap_or_else(|error| tracing::info!("The triggers of {table} were not reloaded: {error}"));
+                    self.nodes().reloads.note_made(table, node);
+                }
+            }
+        }
+        if may_evict && self.nodes().sender.is_busy(table) {
+            let locked = self.under_table_lock(table, &mut left).await;
+            self.finish().await;
+            locked?;
+        }
+        Ok(())
+    }
+
+    fn search_time(&mut self, table: &TableName, longest: Duration) -> Duration {
+        // Clients reach a shadow table only by the mirror, or not at all. So it is tried, if only briefly.
+        let state = &self.nodes().sender;
+        if table.is_helper() && !state.busy.is_empty() && !state.is_busy(table) {
+            return longest.min(LEAST_SEARCH);
+        }
+        state.search_time(&[table.clone()].into(), longest)
+    }
+
+    /// The application's tables whose clients an eviction of `table` aborts.
+    async fn connected(&mut self, table: &TableName) -> Result<BTreeSet<TableName>, ClusterError> {
+        let (speller, observer) = self.nodes().speller().await?;
+        let own = BTreeSet::from([table.clone()]);
+        let mut tables = &speller.graph(observer).await?.named_by_rename(&own) | &own;
+        tables.retain(|table| !table.is_helper() && table.database != speller.home());
+        Ok(tables)
+    }
+}
+
+async fn reload_in_quiet_moment(
+    nodes: &Nodes,
+    table: &TableName,
+    work: &mut NodeWork<'_>,
+    time: Duration,
+) -> Result<(), ClusterError> {
+    let (lock, deadline) = (format!("LOCK TABLES {} NOWAIT", lock_list(table)), Instant::now() + time);
+    let mut table_lock = TableLock::prepare(nodes, table, work).await?;
+    let mut tried = table_lock.run("", &lock, work).await;
+    while tried.is_ok() && !work.is_done && Instant::now() < deadline {
+        sleep(PAUSE).await;
+        tried = table_lock.run("", &lock, work).await;
+    }
+    table_lock.session.close().await;
+    tried
+}
+
+/// The table that a statement must lock exclusively, if clients can hold it.
+async fn locked_table(nodes: &mut Nodes, ddl: &NodeDdl) -> Result<Option<TableName>, ClusterError> {
+    if let Some(TableName { database, table: trigger }) = &ddl.drops {
+        return Ok(table_of(nodes, ddl.node, database, trigger).await?.map(|table| TableName::new(database, table)));
+    }
+    let tree = parse(&ddl.sql, Dialect::new(nodes.observer(ddl.node).await?.version()?));
+    let (table, database) = match (tree.kind, &tree.touched()[..], &tree.objects[..]) {
+        (Kind::CreateTrigger, _, [trigger, table, ..]) => (table.clone(), trigger.database_or(ddl.setup.database())),
+        (Kind::AlterTable, [table, ..], _) => ((*table).clone(), ddl.setup.database()),
+        _ => return Ok(None),
+    };
+    Ok(table.database_or(database).map(|database| TableName::new(database, &table.name.value)))
+}

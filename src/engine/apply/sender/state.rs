@@ -1,0 +1,172 @@
+//! What the sender knows from one statement to the next.
+
+use std::collections::BTreeSet;
+use std::rc::Rc;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::SendError;
+use super::purge_pause::PurgePause;
+use crate::cluster::Session;
+use crate::engine::runtime::signals::Stop;
+use crate::plan::{AfterDrainTimeout, Policy};
+use crate::sql::{SessionSetup, TableName};
+
+/// The search for a quiet moment on a table that is known to be busy. It notices when the clients have gone.
+const BRIEF_SEARCH: Duration = Duration::from_millis(300);
+/// For how long after clients were aborted the next statement goes without any search.
+const BACK_TO_BACK: Duration = Duration::from_millis(500);
+/// For how long a look at the blockers is relied on.
+const STAYS_CLEAR: Duration = Duration::from_secs(1);
+/// The bounds of one wait for a table. Within them it is half of `max_stall`.
+const WAIT: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(500));
+/// After so many waits that have timed out in a row, the clients' transactions count as too long for another.
+const WAITS_IN_VAIN: u32 = 2;
+
+pub(crate) struct SenderState {
+    pub(super) quiet_wait: Duration,
+    pub(super) max_stall: Duration,
+    pub(super) drain_timeout: Duration,
+    pub(super) closes_blockers: bool,
+    pub(crate) purge: PurgePause,
+    /// Set while a signal may cancel the action. Its decisive statement clears it, because a clean-up must end.
+    pub(crate) stop: Option<Rc<Stop>>,
+    pub(super) is_in_series: bool,
+    /// The sessions that the series has opened for its own statements, each with its setup.
+    pub(super) sessions: Vec<(SessionSetup, Session)>,
+    /// The number and the duration of a statement that the other nodes may still be applying.
+    pub(super) unsettled: Option<(usize, Duration)>,
+    /// When no session was last seen to block these tables.
+    pub(super) cleared: Option<(Instant, BTreeSet<TableName>)>,
+    /// The tables that have had no quiet moment.
+    pub(super) busy: BTreeSet<TableName>,
+    /// When a statement last ended that has aborted clients.
+    pub(super) aborted_at: Option<Instant>,
+    waits_in_vain: u32,
+}
+
+impl SenderState {
+    pub(crate) fn new(policy: &Policy) -> Self {
+        Self {
+            quiet_wait: policy.quiet_wait,
+            max_stall: policy.max_stall,
+            drain_timeout: policy.drain_timeout,
+            closes_blockers: policy.after_drain_timeout == AfterDrainTimeout::CloseAll,
+            purge: PurgePause::default(),
+            stop: None,
+            is_in_series: false,
+            sessions: Vec::new(),
+            unsettled: None,
+            cleared: None,
+            busy: BTreeSet::new(),
+            aborted_at: None,
+            waits_in_vain: 0,
+        }
+    }
+
+    /// A resumed run waits for blockers as its plan says, and not as today's configuration does.
+    pub(crate) fn wait_as_planned(&mut self, policy: &Policy) {
+        self.drain_timeout = policy.drain_timeout;
+        self.closes_blockers = policy.after_drain_timeout == AfterDrainTimeout::CloseAll;
+    }
+
+    /// Also ends a series whose action was cancelled.
+    pub(crate) async fn end_series(&mut self) {
+        self.is_in_series = false;
+        self.purge.end().await;
+        self.close_sessions().await;
+    }
+
+    pub(super) async fn close_sessions(&mut self) {
+        for (_, session) in std::mem::take(&mut self.sessions) {
+            session.close().await;
+        }
+    }
+
+    /// Fails once if a signal has come. What takes the action back is then sent as usual.
+    pub(super) fn check_stop(&mut self) -> Result<(), SendError> {
+        self.stop.take_if(|stop| stop.is_asked.get()).map_or(Ok(()), |_| Err(SendError::Cancelled))
+    }
+
+    /// After DDL on one node. A trigger of the migration must reach the others too; a series takes its statements back.
+    pub(super) fn note_change(&mut self) {
+        if !self.is_in_series {
+            self.stop = None;
+        }
+    }
+
+    pub(crate) fn is_busy(&self, table: &TableName) -> bool {
+        self.busy.contains(table)
+    }
+
+    pub(super) fn is_back_to_back(&self) -> bool {
+        self.aborted_at.is_some_and(|at| at.elapsed() < BACK_TO_BACK)
+    }
+
+    /// Whether another statement of the series is to follow at once.
+    pub(crate) fn is_hurried(&self) -> bool {
+        self.is_in_series && self.is_back_to_back()
+    }
+
+    /// How long to search for a quiet moment on these tables, if `longest` is allowed.
+    pub(super) fn search_time(&self, tables: &BTreeSet<TableName>, longest: Duration) -> Duration {
+        if self.busy.is_disjoint(tables) {
+            longest
+        } else if self.is_back_to_back() {
+            Duration::ZERO
+        } else {
+            BRIEF_SEARCH.min(longest)
+        }
+    }
+
+    pub(crate) fn note_clear(&mut self, tables: impl IntoIterator<Item = TableName>) {
+        self.cleared = Some((Instant::now(), tables.into_iter().collect()));
+    }
+
+    pub(super) fn is_clear(&self, tables: &BTreeSet<TableName>) -> bool {
+        // A look between two statements of a cut-over would let transactions gather again.
+        let longest = if self.is_back_to_back() { 2 * STAYS_CLEAR } else { STAYS_CLEAR };
+        self.cleared.as_ref().is_some_and(|(at, cleared)| at.elapsed() < longest && tables.is_subset(cleared))
+    }
+
+    /// How long clients may be held up while a lock waits for their table.
+    pub(super) fn longest_wait(&self) -> Duration {
+        (self.max_stall / 2).clamp(WAIT.0, WAIT.1)
+    }
+
+    pub(super) fn is_wait_promising(&self) -> bool {
+        self.waits_in_vain < WAITS_IN_VAIN
+    }
+
+    pub(super) fn note_wait(&mut self, has_got_table: bool) {
+        self.waits_in_vain = if has_got_table { 0 } else { self.waits_in_vain + 1 };
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn tables(name: &str) -> BTreeSet<TableName> {
+        [TableName::new("app", name)].into()
+    }
+
+    #[test]
+    fn only_a_busy_table_gets_a_shorter_search() {
+        let (mut state, whole) = (SenderState::new(&Policy::default()), Duration::from_secs(5));
+        state.busy = tables("busy");
+        assert_eq!(["busy", "calm"].map(|name| state.search_time(&tables(name), whole)), [BRIEF_SEARCH, whole]);
+        state.aborted_at = Some(Instant::now() + Duration::from_secs(3600));
+        assert_eq!(["busy", "calm"].map(|name| state.search_time(&tables(name), whole)), [Duration::ZERO, whole]);
+    }
+
+    #[test]
+    fn a_signal_cancels_one_statement_and_not_its_clean_up() {
+        let (mut state, stop) = (SenderState::new(&Policy::default()), Rc::new(Stop::default()));
+        state.stop = Some(Rc::clone(&stop));
+        assert!(state.check_stop().is_ok());
+        stop.ask();
+        assert_eq!([state.check_stop().is_ok(), state.check_stop().is_ok()], [false, true]);
+    }
+}

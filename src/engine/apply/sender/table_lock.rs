@@ -1,0 +1,91 @@
+//! Runs a node's statements under one LOCK TABLES. Lock, statements and unlock are one request, so those who wait for the
+//! table never wait for this process.
+
+use std::time::Duration;
+
+use super::no_wait::LocalStatement;
+use crate::cluster::{ClusterError, LockingSession, SqlLog};
+use crate::engine::apply::nodes::Nodes;
+use crate::engine::apply::step::gtid::{UNLOGGED, logging};
+use crate::plan::Route;
+use crate::sql::TableName;
+
+/// The server opens the table anew for each name under which it is locked. Clients then find so many instances in the cache.
+const INSTANCES: usize = 8;
+/// Ends a lock that an error has left behind, if this process cannot.
+const IDLE: Duration = Duration::from_secs(1);
+/// Undoes the setup of the statement before.
+const RESET: &str = "SET NAMES utf8mb4, sql_mode = DEFAULT, time_zone = DEFAULT";
+/// Beside the lock only purge and monitoring can hold the table, and no applier.
+const LIMITS: &str = "SET SESSION lock_wait_timeout = 1, innodb_lock_wait_timeout = 0, max_statement_time = 0";
+/// How many parts of the request have run.
+const PROGRESS: &str = "@galera_schema_progress";
+
+/// What one node has yet to do on a table. Without statements, that is to reload its triggers.
+pub(super) struct NodeWork<'a> {
+    pub(super) node: usize,
+    pub(super) statements: Vec<LocalStatement<'a>>,
+    pub(super) is_done: bool,
+}
+
+/// The argument of LOCK TABLES for a table.
+pub(super) fn lock_list(table: &TableName) -> String {
+    let name = table.quoted();
+    (1..INSTANCES)
+        .fold(format!("{name} WRITE"), |list, number| list + &format!(", {name} AS galera_schema_{number} WRITE"))
+}
+
+/// A session that is ready to do a node's work.
+pub(super) struct TableLock {
+    pub(super) session: LockingSession,
+    /// All that follows the LOCK TABLES.
+    script: String,
+    log: SqlLog,
+}
+
+impl TableLock {
+    pub(super) async fn prepare(nodes: &Nodes, table: &TableName, work: &NodeWork<'_>) -> Result<Self, ClusterError> {
+        let mut session = LockingSession::new(nodes.unreplicated(work.node).await?);
+        // No applier aborts LOCK TABLES, so the instances that FLUSH opens have all their triggers.
+        let mut script = format!("FLUSH LOCAL TABLES {}", table.quoted());
+        for (count, LocalStatement { ddl, gtid, .. }) in (1..).zip(&work.statements) {
+            let logged = match gtid {
+                Some(gtid) => logging(&mut session, *gtid).await?,
+                None => None,
+            };
+            let (setup, logged) = (&ddl.setup, logged.as_deref().unwrap_or(UNLOGGED));
+            // The statement may end in a line comment.
+            script += &format!("; {RESET}{setup}; {LIMITS}; {logged}; {}\n; SET {PROGRESS} = {count}", ddl.sql);
+        }
+        if !work.statements.is_empty() {
+            nodes.tie_to_lease(&mut session).await?;
+        }
+        Ok(Self { session, script: script + "; UNLOCK TABLES", log: nodes.connector.sql_log.clone() })
+    }
+
+    /// Sends the request, which takes its lock by `lock`, after `first` has run. What has run is taken off the `work`.
+    ///
+    /// # Errors
+    /// Any but that a lock was missed.
+    pub(super) async fn run(&mut self, first: &str, lock: &str, work: &mut NodeWork<'_>) -> Result<(), ClusterError> {
+        let sql = format!("{lock}; {}", self.script);
+        let begun = self.log.begin(self.session.node(), Route::Local, None, &sql);
+        let outcome = self.session.lock(&format!("{first}{sql}"), IDLE).await;
+        self.log.end(begun, outcome.as_ref().err());
+        match outcome {
+            Ok(_) => work.is_done = true,
+            Err(error) if error.code().is_none() => return Err(error),
+            Err(error) => {
+                let progress = self
+                    .session
+                    .query(&format!("UNLOCK TABLES; SELECT CAST(IFNULL({PROGRESS}, 0) AS UNSIGNED)"))
+                    .await?;
+                work.statements.drain(..progress.scalar::<u64>()?.unwrap_or(0) as usize);
+                if !error.is_lock_missed() {
+                    return Err(error);
+                }
+            }
+        }
+        Ok(())
+    }
+}

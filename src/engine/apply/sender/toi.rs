@@ -1,0 +1,241 @@
+//! Sends one statement in TOI. [`Sender::deliver`] has the order of the safeguards.
+
+use std::collections::BTreeSet;
+
+use futures_util::future::LocalBoxFuture;
+use tokio::time::Instant;
+
+use super::quiet::Moment;
+use super::speller::{NotDone, Ordered, Request};
+use super::toi_session::{ToiSession, Via};
+use super::{SendError, Sender, discard};
+use crate::cluster::ClusterError;
+use crate::engine::apply::nodes::Nodes;
+use crate::event::Event;
+use crate::ordering::{Footprint, Form};
+use crate::plan::WRITE_STALL;
+use crate::run::{Fault, FaultKind};
+use crate::sql::{SessionSetup, TableName, without_secrets};
+
+/// What a caller verifies after all waits, just before its statement. Clients may be waiting meanwhile.
+pub(crate) trait LastCheck {
+    fn verify<'f>(&'f self, nodes: &'f mut Nodes) -> LocalBoxFuture<'f, Result<(), SendError>>;
+}
+
+/// A statement for all nodes at once.
+#[derive(Clone)]
+pub(crate) struct ToiStatement<'a> {
+    pub(crate) request: Request<'a>,
+    pub(crate) via: Via<'a>,
+    /// The number of the plan's statement that this one is, or serves.
+    pub(crate) number: usize,
+    /// It makes or undoes the change, and does not only prepare or clean up. It gets events, and relies on the fences.
+    pub(crate) is_decisive: bool,
+    /// The plan has allowed this DROP or TRUNCATE in TOI only because it deletes no file there.
+    pub(crate) must_rename: bool,
+    pub(crate) last_check: Option<&'a dyn LastCheck>,
+}
+
+impl<'a> ToiStatement<'a> {
+    /// This program's own DDL, in a session with this setup.
+    pub(crate) fn own(setup: &'a SessionSetup, sql: &'a str) -> Self {
+        let (request, via) = (Request::own(sql), Via::Run(setup));
+        Self { request, via, number: 0, is_decisive: false, must_rename: false, last_check: None }
+    }
+}
+
+impl Sender<'_, '_> {
+    /// Sends a statement, and waits until all nodes have applied it. In a series that wait may come later.
+    pub(crate) fn in_toi<'f>(&'f mut self, statement: ToiStatement<'f>) -> LocalBoxFuture<'f, Result<(), SendError>> {
+        Box::pin(async move {
+            let sent = self.deliver(&statement).await;
+            self.finish().await;
+            sent
+        })
+    }
+
+    async fn deliver(&mut self, statement: &ToiStatement<'_>) -> Result<(), SendError> {
+        let request = statement.request;
+        self.nodes().end_step().await?;
+        let mut ordered = self.spell(statement).await?;
+        let enter = SessionSetup::in_database(request.source.and_then(|source| source.database.as_deref()));
+        let (mut ways, mut announced) = (statement.via.ways(&ordered, &enter).into_iter(), None);
+        let mut why_not = "It takes several statements, and the client's privileges for them are unknown.".to_owned();
+        loop {
+            let via = match ways.next() {
+                Some(via) => via,
+                None if statement.must_rename => return Err(would_stall(statement.number, &why_not)),
+                None => {
+                    let (speller, observer) = self.nodes().speller().await?;
+                    ordered = speller.as_written(observer, ordered, &why_not).await?;
+                    statement.via.clone()
+                }
+            };
+            if let Via::Client(client) = &via
+                && let Some(why) = client.get_ready(&ordered).await?
+            {
+                why_not = why;
+                continue;
+            }
+            let (speller, observer) = self.nodes().speller().await?;
+            let (locked, footprint) = speller.reach(observer, request, &ordered).await?;
+
+            self.outwait_blockers(&locked).await?;
+            self.pause_purge().await;
+            let (session, moment) = self.get_tables(statement.number, &via, &locked, footprint.as_ref()).await?;
+            if let Err(objection) = self.last_checks(statement).await {
+                moment.unwrap_or_default().close().await;
+                self.put_back(session).await;
+                return Err(objection);
+            }
+
+            let sql = without_secrets(&ordered.sql()).into_owned();
+            if statement.is_decisive && announced.replace(sql.clone()).as_ref() != Some(&sql) {
+                self.report(Event::ToiSent { node: session.node().to_owned(), statement: statement.number, sql });
+            }
+            let (started, aborts_clients) = (Instant::now(), moment.is_none());
+            let answered = moment.unwrap_or_default().spend(self.execute(statement.number, session, &ordered));
+            let outcome = match Box::pin(answered).await {
+                Ok(()) => Ok(()),
+                Err(NotDone::Failed(error)) => Err(error),
+                Err(NotDone::WrongSession(why)) => {
+                    why_not = why;
+                    continue;
+                }
+            };
+            self.nodes().note_sent(request, &ordered, outcome.is_ok(), aborts_clients);
+            if let (Via::Client(client), false, Some(cx)) = (&statement.via, matches!(via, Via::Client(_)), self.run())
+            {
+                let rows = cx.session.open.as_ref().map_or(0, |open| open.row_count.unsigned_abs());
+                client.pass_on(&ordered, &outcome, rows).await;
+            }
+            return self.conclude(statement, started, outcome).await;
+        }
+    }
+
+    /// The form of the statement that cannot hang the cluster, and deletes no large file.
+    async fn spell(&mut self, statement: &ToiStatement<'_>) -> Result<Ordered, SendError> {
+        let replicas = self.run().map(|cx| cx.pacer.named_replicas().to_vec()).unwrap_or_default();
+        let (nodes, request) = (self.nodes(), statement.request);
+        if statement.must_rename {
+            let ordered = discard::rename_away(nodes, request).await?;
+            return ordered.ok_or_else(|| would_stall(statement.number, "The table or the account does not allow it."));
+        }
+        if let Some(ordered) = discard::if_large(nodes, request).await? {
+            return Ok(ordered);
+        }
+        let (speller, observer) = nodes.speller().await?;
+        let ordered = speller.order(observer, request).await?;
+        Ok(Box::pin(discard::sparing_replicas(nodes, &replicas, request, ordered)).await?)
+    }
+
+    pub(super) async fn pause_purge(&mut self) {
+        let Nodes { sender, connector, all, .. } = self.nodes();
+        Box::pin(sender.purge.begin(connector, all)).await;
+    }
+
+    /// Opens the statement's session under the lease, and keeps clients off its tables. Without a moment it aborts them.
+    async fn get_tables(
+        &mut self,
+        number: usize,
+        via: &Via<'_>,
+        locked: &BTreeSet<TableName>,
+        footprint: Option<&Footprint>,
+    ) -> Result<(ToiSession, Option<Moment>), SendError> {
+        // No login may lengthen the time for which clients wait.
+        let mut session = self.open(via).await?;
+        let Some(footprint) = footprint else { return Ok((session, Some(Moment::default()))) };
+        match self.quiet_moment(number, footprint, &mut session).await {
+            Ok(moment) if moment.is_some() || self.nodes().sender.is_clear(locked) => Ok((session, moment)),
+            searched => {
+                self.put_back(session).await;
+                searched?;
+                // A backup or LOCK TABLES may have begun during the search.
+                self.outwait_blockers(locked).await?;
+                Ok((self.open(via).await?, None))
+            }
+        }
+    }
+
+    async fn last_checks(&mut self, statement: &ToiStatement<'_>) -> Result<(), SendError> {
+        if let Some(check) = statement.last_check {
+            check.verify(self.nodes()).await?;
+        }
+        // The statement's session expires sooner than a fence that is renewed here.
+        if statement.is_decisive
+            && let Some(cx) = self.run()
+            && let Err(lapsed) = cx.watcher.fence.check().await
+        {
+            cx.hint(format!("{lapsed} Statement {} is prepared again.", statement.number));
+            return Err(SendError::Cancelled);
+        }
+        self.nodes().sender.check_stop()
+    }
+
+    async fn conclude(
+        &mut self,
+        statement: &ToiStatement<'_>,
+        started: Instant,
+        outcome: Result<(), ClusterError>,
+    ) -> Result<(), SendError> {
+        let state = &mut self.nodes().sender;
+        let is_batched = matches!(statement.via, Via::Batch(_));
+        if statement.is_decisive && !is_batched {
+            state.stop = None;
+        }
+        state.unsettled = Some((statement.number, started.elapsed()));
+        if !is_batched && !state.is_hurried() {
+            self.untie_migration_session().await;
+            self.settle().await;
+        }
+        let seconds = started.elapsed().as_secs_f64();
+        if let Some(cx) = self.run() {
+            cx.seconds.toi += seconds;
+        }
+        if statement.is_decisive {
+            let error = outcome.as_ref().err().map(ToString::to_string);
+            self.report(Event::ToiFinished { statement: statement.number, seconds, error });
+        }
+        outcome.map_err(SendError::Failed)
+    }
+
+    /// Sends this program's own DDL. A large table that it drops is gone when this returns.
+    pub(crate) async fn own_in_toi(&mut self, setup: &SessionSetup, sql: &str) -> Result<(), ClusterError> {
+        self.in_toi(ToiStatement::own(setup, sql)).await?;
+        self.drop_discarded().await
+    }
+
+    /// Sends this program's own DDL from a certain node.
+    pub(super) async fn own_in_toi_from(
+        &mut self,
+        node: usize,
+        setup: &SessionSetup,
+        sql: &str,
+    ) -> Result<(), SendError> {
+        self.in_toi(ToiStatement { via: Via::Node(node, setup), ..ToiStatement::own(setup, sql) }).await
+    }
+}
+
+impl Nodes {
+    fn note_sent(&mut self, request: Request<'_>, ordered: &Ordered, has_succeeded: bool, has_aborted_clients: bool) {
+        for table in self.speller.follow(request, has_succeeded) {
+            self.reloads.outdate(&table);
+            // The clients that have waited open the table at once, and the next statement may abort them at that.
+            if has_aborted_clients && !table.is_helper() {
+                self.reloads.add(table, 0..self.all.len());
+            }
+        }
+        self.may_await_drop |= !has_succeeded && matches!(ordered.form(), Some(Form::Steps { .. }));
+        if has_aborted_clients {
+            self.sender.aborted_at = Some(Instant::now());
+        }
+    }
+}
+
+fn would_stall(statement: usize, why: &str) -> SendError {
+    let text = format!(
+        "Statement {statement} was not sent: its table cannot be renamed away and dropped node by node. {why} To let \
+         all writes wait for it, apply it with `--method toi --accept {WRITE_STALL}`."
+    );
+    SendError::Refused(Fault::new(FaultKind::Refused, text))
+}

@@ -1,0 +1,41 @@
+//! DDL for one node, outside of replication.
+
+use crate::sql::{SessionSetup, TableName};
+
+/// One entry of a list. Entries that follow each other on the same table share one lock, if that table is busy.
+#[derive(Clone, Debug)]
+pub(crate) struct NodeDdl {
+    pub(crate) node: usize,
+    pub(crate) setup: SessionSetup,
+    pub(crate) sql: String,
+    /// The trigger that `sql` drops, which takes precautions (docs/dev/ordering.md).
+    pub(crate) drops: Option<TableName>,
+    /// Which of the list's GTIDs it gets, from 0. Without one it stays out of the binary log.
+    pub(crate) logged_as: Option<usize>,
+}
+
+impl NodeDdl {
+    pub(crate) fn new(node: usize, setup: &SessionSetup, sql: &str) -> Self {
+        Self { node, setup: setup.clone(), sql: sql.to_owned(), drops: None, logged_as: None }
+    }
+
+    pub(crate) fn drop_trigger(node: usize, database: &str, name: &str) -> Self {
+        let trigger = TableName::new(database, name);
+        let sql = format!("DROP TRIGGER IF EXISTS {}", trigger.quoted());
+        Self { drops: Some(trigger), ..Self::new(node, &SessionSetup::in_database(database), &sql) }
+    }
+
+    /// The same statement for each of `count` nodes, under one GTID.
+    pub(crate) fn for_all(count: usize, setup: &SessionSetup, sql: &str) -> Vec<Self> {
+        (0..count).map(|node| Self::new(node, setup, sql).logged(0)).collect()
+    }
+
+    pub(crate) fn logged(self, place: usize) -> Self {
+        Self { logged_as: Some(place), ..self }
+    }
+
+    /// How many GTIDs a list takes.
+    pub(crate) fn gtids_of(list: &[Self]) -> usize {
+        list.iter().filter_map(|ddl| ddl.logged_as).max().map_or(0, |last| last + 1)
+    }
+}
