@@ -53,7 +53,7 @@ pub use build::build;
 pub(crate) use build::{LARGE_WRITE_SET, ROWS_UNCHECKED, whole_up_to};
 pub(crate) use check::{NO_BALANCER, NOT_IN_BINLOG};
 pub use estimate::Amount;
-pub(crate) use estimate::busy::{Traffic, locked_tables};
+pub(crate) use estimate::busy::{Traffic, contended_tables};
 pub use estimate::catch_up::WriteLoad;
 pub use estimate::rates::{Cost, Costs, RateSource, Rates, Sample, Timing, Timings};
 pub(crate) use estimate::round_trips::add_round_trips;

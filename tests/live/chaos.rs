@@ -315,6 +315,8 @@ impl<'a> Round<'a> {
     }
 
     async fn live(&mut self, seed: u64, shop: &Shop, workload: Workload) -> Result<(), String> {
+        let login = self.sandbox.app_opts().unwrap();
+        let readers = (seed % 3 == 2).then(|| crate::busy::readers::start(&login, DATABASE));
         let mut dice = Dice(seed);
         let migration = Migration::roll(&mut dice, seed);
         let mut faults: Faults = (0..=dice.below(3))
@@ -355,6 +357,7 @@ impl<'a> Round<'a> {
             arguments = vec![way_home, "--yes"];
             arguments.extend(lost.iter().flat_map(|node| ["--gone-node", node.name()]));
         };
+        drop(readers);
         let (_, ledger) = workload.stop();
         self.look(&migration, done, shop, &ledger).await.map_err(|why| format!("{why}\n{said}"))
     }

@@ -20,6 +20,7 @@ mod arbitrator;
 mod as_written;
 mod balancer;
 mod batches;
+mod busy;
 mod calibrate;
 mod chaos;
 mod checks;
@@ -110,6 +111,7 @@ fn areas() -> Vec<Trial> {
         as_written::tests(),
         balancer::tests(),
         batches::tests(),
+        busy::tests(),
         calibrate::tests(),
         chaos::tests(),
         checks::tests(),

@@ -36,7 +36,7 @@ pub(crate) struct Traffic {
 }
 
 /// The tables that a statement takes from their clients, for its own DDL or for triggers.
-pub(crate) fn locked_tables(statement: &PlannedStatement) -> impl Iterator<Item = &TableName> {
+pub(crate) fn contended_tables(statement: &PlannedStatement) -> impl Iterator<Item = &TableName> {
     let (method, effect) = (statement.method(), &statement.effect);
     let locks = method == Method::Toi && locks_table(effect.kind) || method.swaps() || statement.guards().is_some();
     (if locks { &effect.tables[..] } else { &[] }).iter().chain(statement.watches.iter().map(|watch| &watch.table))
@@ -47,7 +47,7 @@ impl Traffic {
     pub(crate) fn annotate(&self, plan: &mut Plan, graph: &TableGraph) {
         let failures = self.failures(plan, graph);
         let is_busy = |table: &TableName| self.busy.contains(table) && graph.has_table(table);
-        if let Some(first) = plan.statements.iter_mut().find(|statement| locked_tables(statement).any(is_busy)) {
+        if let Some(first) = plan.statements.iter_mut().find(|statement| contended_tables(statement).any(is_busy)) {
             let names = Vec::from_iter(self.busy.iter().filter(|table| is_busy(table)).map(ToString::to_string));
             let verb = match (self.is_inferred, names.len()) {
                 (true, _) => "may be",
@@ -63,7 +63,7 @@ impl Traffic {
             first.reasons.push(Reason::new(ReasonCode::BusyTable, text));
         }
         for statement in &mut plan.statements {
-            let own = BTreeSet::from_iter(locked_tables(statement).filter(|table| graph.has_table(table)).cloned());
+            let own = BTreeSet::from_iter(contended_tables(statement).filter(|table| graph.has_table(table)).cloned());
             if !own.is_empty()
                 && let Some(why) = self.against_quiet_moment(own.len() + graph.named_by_rename(&own).len())
             {
@@ -90,7 +90,7 @@ impl Traffic {
         let (mut times, mut batch_end) = (0.0, 0);
         for (pass, batch) in batch_lengths(plan).into_iter().enumerate() {
             for statement in plan.statements_of(pass) {
-                let Some(table) = locked_tables(statement).find(|table| self.busy.contains(table)) else { continue };
+                let Some(table) = contended_tables(statement).find(|table| self.busy.contains(table)) else { continue };
                 let own = match statement.method() {
                     Method::Toi if pass < batch_end => BACK_TO_BACK,
                     Method::Toi => ONCE,

@@ -1,7 +1,7 @@
-//! The doors for DDL: a safe spelling does what the written statement does, and a statement without one asks first.
+//! The sender of DDL: a safe spelling does what the written statement does, and a statement without one asks first.
 
 mod keys;
-mod log_readers;
+pub mod log_readers;
 mod quiet;
 
 use std::sync::Arc;
@@ -26,7 +26,7 @@ pub fn tests() -> Vec<Trial> {
         trial("doors::a_client_of_migrate_gets_the_written_statements_answers", answers_of_the_written_statement),
         trial("doors::without_a_safe_spelling_the_run_asks", without_a_safe_spelling),
         trial("doors::a_lock_on_a_connected_table_is_waited_for", a_lock_on_a_connected_table),
-        trial("doors::a_table_that_is_never_free", a_table_that_is_never_free),
+        trial("doors::without_an_eviction_a_node_is_drained_for_a_trigger", without_an_eviction),
     ];
     tests.extend(keys::tests());
     tests.extend(log_readers::tests());
@@ -241,7 +241,7 @@ async fn a_lock_on_a_connected_table() -> Outcome {
     Ok(())
 }
 
-async fn a_table_that_is_never_free() -> Outcome {
+async fn without_an_eviction() -> Outcome {
     let sandbox = shared().await;
     with_tables(&sandbox, "door_busy").await;
     let triggers = "information_schema.triggers WHERE trigger_schema = 'door_busy'";
@@ -249,17 +249,12 @@ async fn a_table_that_is_never_free() -> Outcome {
     let mut holder = sandbox.nodes()[1].connect().await?;
     caught_up(&sandbox.nodes()[1]).await;
     holder.query_drop("USE door_busy; START TRANSACTION READ ONLY; SELECT 1 FROM top LIMIT 0").await?;
-    let ran = apply(&sandbox, "door_busy", "ALTER TABLE top FORCE", &["--method", "shadow-table"]);
-    assert!(ran.code == 3 && ran.stdout.contains("in use at every attempt"), "{}", ran.stdout);
-    for node in sandbox.nodes() {
-        assert_eq!(count(node, triggers).await, "1");
-        assert_eq!(count(node, "information_schema.tables WHERE table_schema = 'door_busy'").await, "4");
-    }
-
+    holder.query_drop("SET GLOBAL max_write_lock_count = 1").await?;
     let config = quick_config(&sandbox);
     let create = "CREATE TRIGGER door_busy.second BEFORE INSERT ON door_busy.top FOR EACH ROW SET NEW.n = 1";
     let mut run = Running::start(config.path(), &["apply", "--yes", "-e", create]);
     assert!(run.until("drain_started", 1));
+    holder.query_drop("SET GLOBAL max_write_lock_count = DEFAULT").await?;
     holder.disconnect().await?;
     assert!(run.until("run_finished", 1));
     for node in sandbox.nodes() {

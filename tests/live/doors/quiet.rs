@@ -24,7 +24,6 @@ pub fn tests() -> Vec<Trial> {
         trial("doors::quiet::everyday_changes_under_migrate", || everyday_changes("quiet_tool", true)),
         trial("doors::quiet::everyday_changes_beside_monitoring", beside_monitoring),
         trial("doors::quiet::migrate_locks_and_flushes_triggers_on_11_8", locks_and_flushes),
-        trial("doors::quiet::a_table_that_is_never_free_is_copied", never_free_is_copied),
         trial("doors::quiet::a_table_that_is_never_free_is_changed_anyway", never_free),
         trial("doors::quiet::a_grandparent_is_awaited_and_then_given_up", grandparent),
         trial("doors::quiet::a_killed_or_frozen_run_holds_nobody", || soak(20)),
@@ -172,7 +171,7 @@ async fn locks_and_flushes() -> Result<Completion, Error> {
     for step in ["LOCK TABLES `app`.`audit` WRITE", "FLUSH LOCAL TABLES `app`.`orders`", "ALTER TABLE audit ADD x"] {
         assert!(rest.any(|sql| sql.contains(step)), "`{step}` is missing, or comes too early");
     }
-    // No `apply` has made this journal. A relay is sent only if its gate is there.
+    // No `apply` has made this journal. A relay is sent only if its latch is there.
     client.query_drop("SELECT 1 FROM galera_schema.version").await.unwrap();
     Ok(Completion::Completed)
 }
@@ -198,45 +197,6 @@ async fn grandparent() -> Outcome {
     writer.query_drop(write).await?;
     let ran = schema_with(config.path(), &["apply", "--yes", "-e", "ALTER TABLE quiet_far.item ADD b INT"]);
     assert!(ran.code == 0 && !ran.stderr.contains("has no quiet moment"), "{}", ran.stderr);
-    Ok(())
-}
-
-async fn never_free_is_copied() -> Outcome {
-    let sandbox = shared().await;
-    database(&sandbox, "quiet_busy").await;
-    let writer = &sandbox.nodes()[0];
-    writer
-        .execute_in("quiet_busy", "CREATE TABLE t (PRIMARY KEY (id)) SELECT seq AS id, 0 AS n FROM seq_1_to_200")
-        .await?;
-    let stop = Arc::new(AtomicBool::new(false));
-    let mut clients = Vec::new();
-    for id in (10..70).step_by(10) {
-        let (mut conn, stop) = (writer.connect().await?, stop.clone());
-        conn.query_drop("USE quiet_busy").await?;
-        let transaction = format!(
-            "BEGIN; SELECT n INTO @n FROM t WHERE id = {id}; DO SLEEP(0.1 + RAND() / 10); \
-             UPDATE t SET n = @n + 1 WHERE id = {id}; COMMIT"
-        );
-        clients.push(tokio::spawn(async move {
-            let mut commits = 0;
-            while !stop.load(Ordering::Relaxed) {
-                commits += u64::from(conn.query_drop(&transaction).await.is_ok());
-            }
-            commits
-        }));
-    }
-    let config = quick_config(&sandbox);
-    std::fs::write(&config, std::fs::read_to_string(&config)? + "quiet_wait = '0s'\n")?;
-    let sql = "ALTER TABLE quiet_busy.t MODIFY n BIGINT";
-    let ran =
-        schema_with(config.path(), &["apply", "--yes", "--format", "ndjson", "--method", "shadow-table", "-e", sql]);
-    stop.store(true, Ordering::Relaxed);
-    let commits: u64 = futures_util::future::try_join_all(clients).await?.iter().sum();
-    assert!(ran.code == 0 && ran.stdout.contains("trigger DDL has waited"), "{}", ran.stdout);
-    all_caught_up(&sandbox).await;
-    for node in sandbox.nodes() {
-        assert_eq!(node.value("SELECT SUM(n) FROM quiet_busy.t").await?, Some(commits.to_string()));
-    }
     Ok(())
 }
 

@@ -22,6 +22,7 @@
 //! | `policy` | a line for `[policy]` |
 //! | `args` | more arguments of the command |
 //! | `through` | `migrate`, in the place of `apply` |
+//! | `tables` | `busy`: readers keep all tables in use during the run |
 //! | `zones` | the time zones of the three nodes; the plain server has the first |
 //! | `global` | `name = value`: a global variable of all servers |
 //! | `replica` | `name = value`: the filter of a replica of the first node, which must end with that node's tables |
@@ -34,7 +35,8 @@
 
 use std::fmt;
 
-const SETTINGS: [&str; 17] = [
+const SETTINGS: [&str; 18] = [
+    "tables",
     "expect",
     "methods used",
     "refusal says",

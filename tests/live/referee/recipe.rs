@@ -149,6 +149,11 @@ impl Recipe {
         if self.is_forced {
             settings.push(("args".into(), format!("--method {}", self.method.name)));
         }
+        if self.clients && (self.seed / 20) % 3 == 2 {
+            settings.extend(
+                [("tables", "busy"), ("policy", "quiet_wait = '300ms'")].map(|(key, value)| (key.into(), value.into())),
+            );
+        }
         if self.migrate {
             settings.push(("through".into(), "migrate".into()));
         }

@@ -133,6 +133,8 @@ pub async fn run(cluster: &Sandbox, case: &Case) -> Result<Run, Trouble> {
         command.args(["apply", "--yes", "--format", "ndjson", "--database", DATABASE]).args(case.words("args"));
         command.arg("migration.sql");
     }
+    let app = cluster.app_opts()?;
+    let readers = case.get("tables").map(|_| crate::busy::readers::start(&app, DATABASE));
     let mut child = command.stdout(Stdio::piped()).stderr(std::fs::File::create(&errors)?).spawn()?;
 
     // `migrate` prints no events to wait for.
@@ -156,6 +158,7 @@ pub async fn run(cluster: &Sandbox, case: &Case) -> Result<Run, Trouble> {
     }
     let code = child.wait().await?.code().unwrap_or(-1);
     order.send_replace(Order::Stop);
+    drop(readers);
     let mut ledger = client.await?;
     if let Some(table) = case.get("purge").filter(|_| code == 0) {
         // If this fails, the comparison shows what is left.

@@ -60,6 +60,8 @@ impl Round {
         totals: &mut Totals,
     ) -> Result<(), String> {
         let sandbox = Sandbox::clone(&self.sandbox);
+        let login = sandbox.app_opts().unwrap();
+        let _readers = (self.seed % 3 == 2).then(|| crate::busy::readers::start(&login, DATABASE));
         let mut ended = watched(&sandbox, async {
             self.make_changes(kinds, changes, totals).await?;
             until("the clients have committed", async || self.workload.figures(self.so_far()).writes >= commits).await;

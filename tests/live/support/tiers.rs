@@ -31,6 +31,8 @@ const QUICK: &[&str] = &[
     "balancer::who_comes_to_an_empty_node_is_seen",
     "batches::a_*",
     "batches::killed_and_aborted",
+    "busy::a_parent_is_copied",
+    "busy::stops::a_signal_*",
     "checks::of_a_cluster_that_is_paused",
     "checks::of_locks_that_do_not_show",
     "checks::of_what_a_saved_plan_rests_on",
@@ -252,6 +254,7 @@ const SEARCH: &[&str] = &[
     "balancer::close_idle_never_cuts_a_transaction",
     "balancer::maxscale_*",
     "balancer::proxysql_*",
+    "busy::stops::soak_*",
     "compat::pairs_*",
     // A quiet moment ends by the clock, so an overloaded machine can cost it an error.
     "doors::quiet::everyday_*",

@@ -5,14 +5,14 @@ use std::collections::BTreeSet;
 use crate::cluster::facts::busy::{LockLimits, open_transactions, remove_free};
 use crate::cluster::{ClusterError, Connector, LockingSession, Node};
 use crate::plan::facts::{NodeObservation, TableName, seen_nodes};
-use crate::plan::{Plan, Traffic, locked_tables};
+use crate::plan::{Plan, Traffic, contended_tables};
 
 /// With so many transactions open at once, a table is free for less than a fiftieth of the time.
 const MANY: usize = 4;
 
 /// What cannot be seen is left to the run, which finds out by itself.
 pub(crate) async fn traffic(connector: &Connector, nodes: &[NodeObservation], plan: &Plan) -> Traffic {
-    let tables = BTreeSet::from_iter(plan.statements.iter().flat_map(locked_tables).cloned());
+    let tables = BTreeSet::from_iter(plan.statements.iter().flat_map(contended_tables).cloned());
     let mut traffic = Traffic::default();
     for (name, facts) in seen_nodes(nodes) {
         if !tables.is_empty()

@@ -1,0 +1,192 @@
+//! Changes of tables that are never free of transactions.
+
+pub mod readers;
+mod settings;
+mod shop;
+mod stops;
+
+use galera_schema::sandbox::{Error, Options, Sandbox, Scoped, Shape};
+use libtest_mimic::{Completion, Trial};
+use mysql_async::prelude::Queryable;
+use tempfile::NamedTempFile;
+
+use self::shop::Shop;
+use crate::doors::log_readers::assert_parsers_see_no_addition;
+use crate::resume::quick_config;
+use crate::servers;
+use crate::sites::backup::{Copy, dump};
+use crate::sites::{Outcome, site};
+use crate::support::{all_caught_up, database, schema, schema_with, shared, trial};
+
+pub fn tests() -> Vec<Trial> {
+    let mut tests = vec![
+        trial("busy::a_parent_is_copied", a_parent_is_copied),
+        trial("busy::a_table_without_keys_is_waited_for", a_table_without_keys_is_waited_for),
+        trial("busy::small_changes_go_back_to_back", small_changes_go_back_to_back),
+        trial("busy::a_backfill_is_replayed_behind_a_fence", a_backfill_is_replayed),
+        trial("busy::triggers_reach_a_replica_and_a_recovery", triggers_reach_a_replica),
+        trial("busy::a_lagging_node_and_a_second_database", a_lagging_node_and_a_second_database),
+        trial("busy::three_writers_under_the_thread_pool", || three_writers(servers::NEXT_SERIES, THREAD_POOL)),
+        trial("busy::three_writers_on_an_old_server", || three_writers("10.5.23", "")),
+    ];
+    tests.extend(settings::tests());
+    tests.extend(stops::tests());
+    tests
+}
+
+const THREAD_POOL: &str = "thread_handling = pool-of-threads\nthread_pool_size = 4\n";
+const COPY: &[&str] = &["--method", "shadow-table"];
+const TRIGGER: &str = "CREATE TRIGGER checked BEFORE UPDATE ON basket FOR EACH ROW SET NEW.n = ABS(NEW.n)";
+/// What a run says before an eviction.
+const EVICTS: &str = "is never free";
+
+fn config(sandbox: &Sandbox, quiet_wait: &str) -> NamedTempFile {
+    let file = quick_config(sandbox);
+    let usual = std::fs::read_to_string(&file).unwrap();
+    std::fs::write(&file, format!("{usual}quiet_wait = '{quiet_wait}'\n")).unwrap();
+    file
+}
+
+/// Applies a change that must succeed, and returns all that the run has said.
+fn apply(sandbox: &Sandbox, database: &str, sql: &str, more: &[&str]) -> String {
+    let arguments = ["apply", "--yes", "--format", "ndjson", "--database", database, "-e", sql];
+    let ran = schema_with(config(sandbox, "300ms").path(), &[&arguments, more].concat()).expect_code(0);
+    ran.stdout + &ran.stderr
+}
+
+async fn assert_unharmed(shop: Shop, sandbox: &Sandbox, database: &str) {
+    assert_eq!(shop.close(sandbox).await, [].into());
+    schema(sandbox, &["verify", "--rows", "--indexes", database]).expect_code(0);
+}
+
+async fn a_parent_is_copied() -> Outcome {
+    let sandbox = shared().await;
+    shop::create(&sandbox, "busy_copy").await;
+    let shop = Shop::open(&sandbox.nodes()[..1], "busy_copy").await;
+    let said = apply(&sandbox, "busy_copy", "ALTER TABLE basket MODIFY n BIGINT NOT NULL", COPY);
+    assert!(said.contains(EVICTS), "{said}");
+    assert_unharmed(shop, &sandbox, "busy_copy").await;
+    let keys = "SELECT GROUP_CONCAT(constraint_name, '>', referenced_table_name ORDER BY 1) FROM \
+                information_schema.referential_constraints WHERE constraint_schema = 'busy_copy' AND table_name = 'line'";
+    assert_eq!(sandbox.nodes()[2].value(keys).await?.as_deref(), Some("of_basket>basket"));
+    Ok(())
+}
+
+async fn a_table_without_keys_is_waited_for() -> Outcome {
+    let sandbox = shared().await;
+    shop::create(&sandbox, "busy_wait").await;
+    let shop = Shop::open(&sandbox.nodes()[..1], "busy_wait").await;
+    apply(&sandbox, "busy_wait", "ALTER TABLE stock MODIFY n BIGINT NOT NULL", COPY);
+    let run = sandbox.nodes()[0].value("SELECT MAX(id) FROM galera_schema.run WHERE title LIKE '%busy_wait%'").await?;
+    let sent = schema(&sandbox, &["history", "--format", "sql", &run.unwrap()]).expect_code(0).stdout;
+    assert!(sent.contains("FOR LOCK TABLES `busy_wait`.`stock`"), "{sent}");
+    assert_unharmed(shop, &sandbox, "busy_wait").await;
+    Ok(())
+}
+
+async fn small_changes_go_back_to_back() -> Outcome {
+    const FILE: &str = "ALTER TABLE basket ADD a INT; ALTER TABLE line ADD b INT; ALTER TABLE basket ADD c INT";
+    let sandbox = shared().await;
+    shop::create(&sandbox, "busy_file").await;
+    let plan = || schema(&sandbox, &["plan", "--format", "json", "-D", "busy_file", "-e", FILE]).expect_code(0).stdout;
+    assert!(!plan().contains("busy-table"));
+    let shop = Shop::open(&sandbox.nodes()[..1], "busy_file").await;
+    let planned = plan();
+    assert!(planned.contains("busy_file.basket, busy_file.line are busy") && planned.contains("1213"), "{planned}");
+    let said = apply(&sandbox, "busy_file", FILE, &[]);
+    assert_eq!([said.matches("\"toi_sent\"").count(), said.matches("\"verified\"").count()], [3, 1], "{said}");
+    assert_unharmed(shop, &sandbox, "busy_file").await;
+    Ok(())
+}
+
+/// The new column must have what clients wrote to the old one up to the last moment.
+const MOVES_A_COLUMN: &str = "ALTER TABLE line ADD m INT; UPDATE line SET m = spare + 1; ALTER TABLE line DROP spare";
+
+async fn a_backfill_is_replayed() -> Outcome {
+    let sandbox = shared().await;
+    shop::create(&sandbox, "busy_fence").await;
+    let node = &sandbox.nodes()[0];
+    node.execute("ALTER TABLE busy_fence.line ADD spare INT NOT NULL DEFAULT 6").await?;
+    let shop = Shop::open(&sandbox.nodes()[..1], "busy_fence").await;
+    let said = apply(&sandbox, "busy_fence", MOVES_A_COLUMN, &["--keep-dropped", "0"]);
+    assert!(said.contains(EVICTS) && said.contains("It was replayed"), "{said}");
+    assert_unharmed(shop, &sandbox, "busy_fence").await;
+    let in_order = "SELECT MAX(IF(m = 7, id, 0)) < MIN(IF(m IS NULL, id, NULL)) FROM busy_fence.line";
+    assert_eq!(node.value(in_order).await?.as_deref(), Some("1"));
+    Ok(())
+}
+
+async fn triggers_reach_a_replica() -> Outcome {
+    const AUDIT: &str =
+        "CREATE TRIGGER audited AFTER UPDATE ON basket FOR EACH ROW INSERT INTO audit (what) VALUES ('größer; \\'')";
+    let sandbox = site(&[Shape::OneGtidDomain]).await;
+    let nodes = sandbox.nodes();
+    shop::create(&sandbox, "app").await;
+    let more = "CREATE TABLE audit (id INT AUTO_INCREMENT PRIMARY KEY, what TEXT); \
+                CREATE TABLE accounts (client INT PRIMARY KEY, balance INT)";
+    nodes[0].execute_in("app", &format!("{more}; {AUDIT}")).await?;
+    let before = dump(&nodes[0]).await;
+    let (replica, mut recovery) = tokio::join!(Copy::of(&before, 101), Copy::of(&before, 102));
+    replica.node().execute("SET GLOBAL replicate_do_db = 'app'").await?;
+    replica.follow(&sandbox, &nodes[0]).await;
+    let shop = Shop::open(&nodes[..1], "app").await;
+    for (sql, more) in
+        [(TRIGGER, &[][..]), ("ALTER TABLE basket MODIFY n BIGINT NOT NULL", COPY), ("DROP TRIGGER checked", &[])]
+    {
+        let said = apply(&sandbox, "app", sql, more);
+        assert!(said.contains(EVICTS) && !said.contains("drain_started"), "{said}");
+    }
+    assert_unharmed(shop, &sandbox, "app").await;
+    let once_each =
+        "SELECT COUNT(*) = (SELECT SUM(n) FROM app.basket) AND COUNT(DISTINCT BINARY what) = 1 FROM app.audit";
+    assert_eq!(nodes[0].value(once_each).await?.as_deref(), Some("1"));
+    assert_parsers_see_no_addition(&sandbox).await;
+    replica.catch_up(&nodes[0]).await;
+    replica.assert_equal(&nodes[0], "the replica").await;
+    recovery.roll_forward(&nodes[0]).await;
+    recovery.assert_equal(&nodes[0], "the recovery").await;
+    Ok(())
+}
+
+async fn a_lagging_node_and_a_second_database() -> Outcome {
+    const FAR: &str = "SET NAMES utf8mb4; CREATE TABLE `注文` (id INT PRIMARY KEY REFERENCES busy_lag.basket (id))";
+    let sandbox = shared().await;
+    let nodes = sandbox.nodes();
+    shop::create(&sandbox, "busy_lag").await;
+    database(&sandbox, "zz_far").await;
+    nodes[0].execute_in("zz_far", &format!("{FAR}; CREATE TABLE brake (id INT PRIMARY KEY) SELECT 1 AS id")).await?;
+    all_caught_up(&sandbox).await;
+    let (shop, mut others) = (Shop::open(&nodes[..1], "busy_lag").await, readers::start(&nodes[2].opts()?, "zz_far"));
+    // Each write to the brake keeps the second node's appliers waiting for its lock.
+    let (mut writer, mut locker) = (nodes[0].connect().await?, nodes[1].connect().await?);
+    others.spawn(async move {
+        loop {
+            locker.query_drop("LOCK TABLES zz_far.brake READ").await.unwrap();
+            writer.query_drop("UPDATE zz_far.brake SET id = id + 1").await.unwrap();
+            locker.query_drop("DO SLEEP(0.3); UNLOCK TABLES; DO SLEEP(0.3)").await.unwrap();
+        }
+    });
+    let sql = format!("{TRIGGER}; CREATE TRIGGER zz_far.idle BEFORE INSERT ON zz_far.`注文` FOR EACH ROW DO 0");
+    let said = apply(&sandbox, "busy_lag", &sql, &[]);
+    others.shutdown().await;
+    assert!(said.contains(&format!("注文 {EVICTS}")), "{said}");
+    assert_unharmed(shop, &sandbox, "busy_lag").await;
+    schema(&sandbox, &["verify", "zz_far"]).expect_code(0);
+    nodes[0].execute("DROP DATABASE zz_far").await?;
+    Ok(())
+}
+
+async fn three_writers(release: &str, extra_my_cnf: &str) -> Result<Completion, Error> {
+    let Some(server) = servers::fetched(release) else {
+        return Ok(Completion::ignored_with("Debian's archive lacks the release"));
+    };
+    let options = Options { server_dir: Some(server), extra_my_cnf: extra_my_cnf.into(), ..Options::default() };
+    let sandbox = Scoped::up("busy", &options).await?;
+    shop::create(&sandbox, "app").await;
+    let shop = Shop::open(sandbox.nodes(), "app").await;
+    let said = apply(&sandbox, "app", "ALTER TABLE line MODIFY id BIGINT NOT NULL AUTO_INCREMENT", COPY);
+    assert_eq!(said.contains("has the thread pool"), extra_my_cnf == THREAD_POOL, "{said}");
+    assert!(apply(&sandbox, "app", TRIGGER, &[]).contains(EVICTS));
+    assert_unharmed(shop, &sandbox, "app").await;
+    Ok(Completion::Completed)
+}
