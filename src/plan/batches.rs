@@ -57,25 +57,23 @@ pub(crate) fn batch_lengths(plan: &Plan) -> Vec<usize> {
     let toi_passes = plan.passes.iter().enumerate().filter(|(_, pass)| pass.method == Method::Toi);
     let pass_of: BTreeMap<usize, usize> =
         toi_passes.filter_map(|(number, pass)| Some((*pass.statements.first()?, number))).collect();
-    let (mut tiny_tables, mut definitions, mut first) = (BTreeSet::new(), BTreeSet::new(), None);
+    let (mut known_tables, mut definitions, mut first) = (BTreeSet::new(), BTreeSet::new(), None);
     let (busy, mut was_busy) = (busy_tables(plan), false);
     for statement in &plan.statements {
         if statement.source.steps.iter().any(|step| !step.constant) {
             first = None;
         }
-        tiny_tables.extend(found(statement).map(|(table, _)| table));
+        known_tables.extend(found(statement).map(|(table, _)| table));
         definitions.extend(found(statement));
         // A batch on busy tables does not check that the others are still tiny, so the two kinds do not mix.
         let is_busy = statement.effect.tables.iter().chain(&statement.effect.parents).any(|table| busy.contains(table));
         if std::mem::replace(&mut was_busy, is_busy) != is_busy {
             first = None;
         }
-        let is_brief =
-            !is_busy || statement.algorithm == Some(Algorithm::Instant) || statement.effect.kind == Kind::CreateTable;
-        let change = if is_brief { harmless_change(statement, plan, &tiny_tables) } else { None };
+        let change = harmless_change(statement, plan, &known_tables, is_busy);
         match (pass_of.get(&statement.index), change) {
             (Some(&pass), Some((table, definition))) => {
-                tiny_tables.insert(table);
+                known_tables.insert(table);
                 if definitions.insert((table, definition)) {
                     let begun = first.filter(|first| lengths[*first] < MAX_STATEMENTS).unwrap_or(pass);
                     (lengths[begun], first) = (lengths[begun] + 1, Some(begun));
@@ -90,7 +88,7 @@ pub(crate) fn batch_lengths(plan: &Plan) -> Vec<usize> {
                 let is_known = |table: &TableName| {
                     pass_of.contains_key(&statement.index) && left(statement).any(|(known, _)| known == table)
                 };
-                tiny_tables.retain(|table| !statement.effect.tables.contains(table) || is_known(table));
+                known_tables.retain(|table| !statement.effect.tables.contains(table) || is_known(table));
                 definitions.extend(left(statement));
             }
             _ => {}
@@ -103,17 +101,21 @@ fn busy_tables(plan: &Plan) -> BTreeSet<&TableName> {
     plan.statements.iter().filter(|it| it.rehearsal.finds_busy.is_some()).flat_map(|it| &it.effect.tables).collect()
 }
 
-/// The table and the rehearsed definition of a statement that touches only `tiny_tables`, or creates one, and needs no other step.
+/// The table and the rehearsed definition of a statement that creates a table or changes one of the `known_tables`, is brief, and
+/// needs no other step.
 fn harmless_change<'p>(
     statement: &'p PlannedStatement,
     plan: &Plan,
-    tiny_tables: &BTreeSet<&TableName>,
+    known_tables: &BTreeSet<&TableName>,
+    is_busy: bool,
 ) -> Option<(&'p TableName, &'p str)> {
     let ([left], [table]) = (&statement.rehearsal.leaves[..], &statement.effect.tables[..]) else { return None };
-    let is_tiny = statement.effect.kind == Kind::CreateTable || tiny_tables.contains(table);
+    let is_known = statement.effect.kind == Kind::CreateTable || known_tables.contains(table);
     let has_tiny_parents =
-        statement.effect.parents.iter().all(|parent| parent == table || tiny_tables.contains(parent));
-    if !is_tiny || !has_tiny_parents || !statement.ends_kept.is_empty() || statement.execute.is_empty() {
+        statement.effect.parents.iter().all(|parent| parent == table || known_tables.contains(parent));
+    let is_instant = statement.algorithm == Some(Algorithm::Instant) || statement.effect.kind == Kind::CreateTable;
+    let is_brief = if is_busy { is_instant } else { has_tiny_parents };
+    if !is_known || !is_brief || !statement.ends_kept.is_empty() || statement.execute.is_empty() {
         return None;
     }
     let tree = parse(&statement.source.sql, plan.dialect());

@@ -8,6 +8,9 @@ use crate::cluster::{ClusterError, LockingSession, OWN_DATABASE, Session};
 use crate::server_error;
 use crate::sql::TableName;
 
+/// With so many transactions open at once, a table is free for less than a fiftieth of the time.
+pub(crate) const MANY_TRANSACTIONS: usize = 4;
+
 /// How long [`remove_free`] tries, and its pause between two rounds.
 const SEARCH: Duration = Duration::from_millis(300);
 const PAUSE: Duration = Duration::from_millis(2);

@@ -49,6 +49,16 @@ impl LockingSession {
         }
     }
 
+    /// Keeps DDL in TOI and appliers from aborting a LOCK TABLES that has some of its locks. 10.11.18 spares it by itself,
+    /// and 10.5.23 only a session that holds a named lock.
+    pub(crate) async fn resist_aborts(mut self) -> Result<Self, ClusterError> {
+        match self.lock("DO GET_LOCK(CONCAT('galera_schema.session.', CONNECTION_ID()), 0)", DEAD_AFTER).await {
+            // Some releases have no named locks under Galera.
+            Err(error) if error.code().is_none() => Err(error),
+            _ => Ok(self),
+        }
+    }
+
     /// Frees the tables of a session that may have to wait long for its next lock.
     pub(crate) async fn unlock_tables(&mut self) -> Result<(), ClusterError> {
         self.0.query_all("UNLOCK TABLES; SET SESSION wait_timeout = DEFAULT").await.map(drop)

@@ -8,7 +8,7 @@ use crate::plan::facts::TableName;
 use crate::plan::{Method, Plan, PlannedStatement, batch_lengths};
 use crate::reason_code::ReasonCode;
 
-// How often the open transactions fail, as `tests/bench/requests busy` measures it.
+// How often the open transactions fail, as `tests/bench/requests --busy` measures it.
 /// By a statement in TOI, or an eviction.
 const ONCE: f64 = 1.0;
 /// By a statement that follows another at once.

@@ -110,7 +110,8 @@ async fn a_backfill_is_replayed() -> Outcome {
     let shop = Shop::open(&sandbox.nodes()[..1], "busy_fence").await;
     let said = apply(&sandbox, "busy_fence", MOVES_A_COLUMN, &["--keep-dropped", "0"]);
     assert!(said.contains(EVICTS) && said.contains("It was replayed"), "{said}");
-    assert_unharmed(shop, &sandbox, "busy_fence").await;
+    let errors = shop.close(&sandbox).await;
+    assert!(errors.values().all(|message| message.contains("A schema migration holds this table")), "{errors:?}");
     let in_order = "SELECT MAX(IF(m = 7, id, 0)) < MIN(IF(m IS NULL, id, NULL)) FROM busy_fence.line";
     assert_eq!(node.value(in_order).await?.as_deref(), Some("1"));
     Ok(())

@@ -58,7 +58,12 @@ impl Sender<'_, '_> {
             }
             for on_table in statements.chunk_by(|one, next| one.table == next.table) {
                 let sent = self.on_one_table(on_table).await;
-                self.nodes().speller.forget();
+                let nodes = self.nodes();
+                if sent.is_ok() && nodes.sender.is_hurried() {
+                    nodes.speller.follow_local(on_table.iter().map(|it| it.ddl).filter(|ddl| ddl.node == nodes.writer));
+                } else {
+                    nodes.speller.forget();
+                }
                 self.finish().await;
                 sent?;
             }

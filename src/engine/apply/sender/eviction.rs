@@ -48,6 +48,8 @@ impl Sender<'_, '_> {
         self.pause_purge().await;
         // A node that lags would get the statement after its sessions have given up.
         self.nodes().catch_up().await?;
+        // The statement after this one should not have to wait for a heartbeat.
+        self.nodes().renewed.take();
         let session = self.open(&Via::Run(&setup)).await?;
         let nodes = &*self.nodes();
         let parts = try_join_all(work.iter().map(|work| NodePart::prepare(nodes, table, work))).await?;
@@ -115,7 +117,12 @@ struct NodePart {
 
 impl NodePart {
     async fn prepare(nodes: &Nodes, table: &TableName, work: &NodeWork<'_>) -> Result<Self, ClusterError> {
-        let log_in = async || LockingSession::for_tables(nodes.connector.observer(&nodes.all[work.node]).await?).await;
+        let log_in = async || {
+            LockingSession::for_tables(nodes.connector.observer(&nodes.all[work.node]).await?)
+                .await?
+                .resist_aborts()
+                .await
+        };
         let (stopper, mut watcher, worker) =
             tokio::try_join!(log_in(), log_in(), TableLock::prepare(nodes, table, work))?;
         let home = nodes.speller.home();
@@ -124,13 +131,13 @@ impl NodePart {
         nodes.clients.disregard(watcher.node(), watcher.thread_id().into());
 
         let worker_id = worker.session.thread_id();
+        let is_stopped = is_listed(&format!("id = {} AND {WAITS}", stopper.thread_id()));
         // Only an exclusive lock keeps information_schema from a table's columns.
         let has_arrived = format!(
-            "NOT EXISTS (SELECT 1 FROM information_schema.columns WHERE table_schema = {} AND table_name = {}) AND {} AND {}",
+            "{} AND NOT EXISTS (SELECT 1 FROM information_schema.columns WHERE table_schema = {} AND table_name = {})",
+            is_listed(&format!("info LIKE '/*%{STOP_NAME}%'")),
             quote_text(&table.database),
             quote_text(&table.table),
-            is_listed(&format!("info LIKE '/*%{STOP_NAME}%'")),
-            is_listed(&format!("id = {} AND {WAITS}", stopper.thread_id())),
         );
         let has_queued = format!("NOT {}", is_listed(&format!("id = {worker_id} AND IFNULL(NOT {WAITS}, TRUE)")));
         // A worker that is late must not queue after the latch has opened.
@@ -143,8 +150,10 @@ impl NodePart {
         );
         let may_queue =
             is_listed(&format!("id = {} AND command = 'Query' AND db <> '{OWN_DATABASE}'", watcher.thread_id()));
-        let await_turn =
-            format!("SET SESSION sql_mode = ''; {}; ", poll(&may_queue, LONGEST, "KILL CONNECTION CONNECTION_ID()"));
+        let await_turn = format!(
+            "SET SESSION sql_mode = ''; {}; ",
+            poll(&format!("{may_queue} AND {is_stopped}"), LONGEST, "KILL CONNECTION CONNECTION_ID()")
+        );
         Ok(Self {
             stopper: (stopper, latch.hold(&stop_name(table))),
             watcher: (watcher, watch),

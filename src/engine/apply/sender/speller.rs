@@ -11,7 +11,7 @@ use crate::ddl::ast::Kind;
 use crate::ddl::model::Column;
 use crate::ddl::parse;
 use crate::engine::runtime::shadow_table::surroundings::exact_definition;
-use crate::ordering::{Ddl, Footprint, Form, Spelling, TableGraph, Trial, can_hang, hang_warning};
+use crate::ordering::{Ddl, Footprint, Form, NodeDdl, Spelling, TableGraph, Trial, can_hang, hang_warning};
 use crate::plan::{Route, StatementSource};
 use crate::server_error;
 use crate::sql::{Dialect, TableName, dialect_after};
@@ -297,6 +297,15 @@ impl Speller {
         let changed = graph.changed_by(&ddl);
         graph.follow(&ddl);
         changed
+    }
+
+    /// The same for statements that the writer has run outside of replication.
+    pub(super) fn follow_local<'l>(&mut self, list: impl Iterator<Item = &'l NodeDdl>) {
+        let Some((graph, _)) = &mut self.graph else { return };
+        for NodeDdl { setup, sql, .. } in list {
+            let dialect = dialect_after(setup.statements(), graph.server.dialect);
+            graph.follow(&Ddl::new(sql, dialect, setup.database(), graph.server));
+        }
     }
 
     /// Has the graph read again, after the schema was changed in another way than by a statement that it has followed.

@@ -45,7 +45,7 @@ pub(super) struct TableLock {
 
 impl TableLock {
     pub(super) async fn prepare(nodes: &Nodes, table: &TableName, work: &NodeWork<'_>) -> Result<Self, ClusterError> {
-        let mut session = LockingSession::new(nodes.unreplicated(work.node).await?);
+        let mut session = LockingSession::new(nodes.unreplicated(work.node).await?).resist_aborts().await?;
         // No applier aborts LOCK TABLES, so the instances that FLUSH opens have all their triggers.
         let mut script = format!("FLUSH LOCAL TABLES {}", table.quoted());
         for (count, LocalStatement { ddl, gtid, .. }) in (1..).zip(&work.statements) {

@@ -2,13 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use crate::cluster::facts::busy::{LockLimits, open_transactions, remove_free};
+use crate::cluster::facts::busy::{LockLimits, MANY_TRANSACTIONS, open_transactions, remove_free};
 use crate::cluster::{ClusterError, Connector, LockingSession, Node};
 use crate::plan::facts::{NodeObservation, TableName, seen_nodes};
 use crate::plan::{Plan, Traffic, contended_tables};
-
-/// With so many transactions open at once, a table is free for less than a fiftieth of the time.
-const MANY: usize = 4;
 
 /// What cannot be seen is left to the run, which finds out by itself.
 pub(crate) async fn traffic(connector: &Connector, nodes: &[NodeObservation], plan: &Plan) -> Traffic {
@@ -22,6 +19,13 @@ pub(crate) async fn traffic(connector: &Connector, nodes: &[NodeObservation], pl
         {
             tracing::info!("Whether the tables are busy on {name} is unknown: {error}");
         }
+    }
+    // A quiet moment must come on all nodes at once, which no probe of one node shows.
+    if traffic.busy.is_empty()
+        && traffic.writers > 1
+        && (2 * MANY_TRANSACTIONS..2 * MANY_TRANSACTIONS * traffic.writers).contains(&traffic.open)
+    {
+        (traffic.busy, traffic.is_inferred) = (tables, true);
     }
     traffic
 }
@@ -40,7 +44,7 @@ async fn add_node(
     open.retain(|database| database.is_empty() || tables.iter().any(|table| table.database == *database));
     traffic.open += open.len();
     traffic.writers += usize::from(!open.is_empty());
-    if open.len() < MANY {
+    if open.len() < MANY_TRANSACTIONS {
         return Ok(());
     }
     let (mut session, mut held) =

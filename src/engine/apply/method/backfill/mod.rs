@@ -1,7 +1,7 @@
 //! Runs the row changes of a migration exactly once, in the migration's session on one node in service.
 //!
 //! Each transaction also writes a progress mark in the journal's database. After a kill or an unanswered COMMIT, the mark shows
-//! whether it committed. A statement is sent as written, unless it is too large for the policy or keeps conflicting with clients:
+//! whether it committed. A statement is sent as written, unless it is too large for the policy or gets in the way of clients:
 //! then it runs in chunks along the primary key.
 
 pub(crate) mod chunk_size;
@@ -27,6 +27,7 @@ use retries::Retries;
 pub(super) use retries::is_lock_conflict;
 pub(crate) use sweep::{tried, until_few};
 
+use crate::cluster::facts::busy::{MANY_TRANSACTIONS, open_transactions};
 use crate::cluster::{ClusterError, Outcome, Session};
 use crate::dml::{Chunks, UpdateShape, change};
 use crate::engine::apply::context::Context;
@@ -191,7 +192,8 @@ async fn needs_parts(
     if attempt < TRIES_WHOLE
         && looks_at_few(&mut open.session, &statement.execute, &statement.effect.tables, most).await
     {
-        return Ok(false);
+        let is_in_the_way = Box::pin(would_hold_clients(cx, open, statement, most)).await?;
+        return Ok(is_in_the_way && objections::objection(cx, open, statement).await?.is_none());
     }
     let Some(why) = objections::objection(cx, open, statement).await? else { return Ok(true) };
     if rows.large && !cx.plan.accepts(crate::plan::LARGE_WRITE_SET) {
@@ -203,6 +205,25 @@ async fn needs_parts(
         )));
     }
     Ok(false)
+}
+
+/// Whether a statement scans a small table beside many transactions. As a whole it would deadlock with them. And it would
+/// wait for each row that one of them has inserted, so where they overlap it would never come to the table's end.
+async fn would_hold_clients(
+    cx: &mut Context<'_>,
+    open: &mut MigrationSession,
+    statement: &PlannedStatement,
+    most: u64,
+) -> Result<bool, ClusterError> {
+    /// The most rows that a statement may look at and still count as a lookup.
+    const LOOKUP: u64 = 100;
+    let Some(parts) = statement.rows().and_then(|rows| rows.parts.as_ref()) else { return Ok(false) };
+    let observer = cx.nodes.writer_observer().await?;
+    let is_near = |database: &&String| database.is_empty() || **database == parts.table.database;
+    // Chunks walk the whole table, however few of its rows the statement looks at.
+    Ok(open_transactions(observer).await.unwrap_or_default().iter().filter(is_near).count() >= MANY_TRANSACTIONS
+        && ranges::estimated_rows(&mut open.session, parts).await? <= 2 * most
+        && !looks_at_few(&mut open.session, &statement.execute, &statement.effect.tables, LOOKUP).await)
 }
 
 /// Runs the statements in one transaction. `mark` is set if an earlier attempt committed those before a failed statement.

@@ -20,6 +20,10 @@ impl Site for Context<'_> {
         self.nodes.observer(node).await
     }
 
+    async fn node_at_once(&mut self, node: usize) -> Result<&mut Session, ClusterError> {
+        self.nodes.observer(node).await
+    }
+
     async fn writer(&mut self) -> Result<&mut Session, ClusterError> {
         self.nodes.writer_observer().await
     }

@@ -113,7 +113,7 @@ impl Nodes {
     }
 
     async fn has_clients(&mut self) -> bool {
-        if self.clients.is_due() {
+        if self.clients.is_due() && (self.clients.on.is_empty() || !self.sender.is_hurried()) {
             let seen = self.on_all(async |_, observer| clients::sessions(observer).await).await;
             for (node, sessions) in seen.into_iter().enumerate() {
                 match sessions {

@@ -27,6 +27,10 @@ pub(crate) trait Site {
     fn node_count(&self) -> usize;
     /// The monitoring session of a node.
     async fn node(&mut self, node: usize) -> Result<&mut Session, ClusterError>;
+    /// The same, for a read that does not depend on the last statements. The node may not have applied them yet.
+    async fn node_at_once(&mut self, node: usize) -> Result<&mut Session, ClusterError> {
+        self.node(node).await
+    }
     /// The monitoring session of the node to which statements for all nodes are sent.
     async fn writer(&mut self) -> Result<&mut Session, ClusterError>;
     /// Runs DDL on all nodes at once.

@@ -28,6 +28,7 @@ pub(super) struct IndexStatistics(Vec<(usize, String)>);
 impl IndexStatistics {
     pub(super) async fn save(site: &mut impl Site, table: &TableName, indexes: &[&str]) -> Result<Self, ClusterError> {
         let mut saved = Vec::new();
+        let any = format!("SELECT 1 FROM mysql.index_stats WHERE db_name = {} LIMIT 1", hex_text(&table.database));
         for index in indexes {
             let key = [&table.database, &table.table, *index].map(hex_text).join(", ");
             let query = format!(
@@ -35,6 +36,10 @@ impl IndexStatistics {
                  WHERE (db_name, table_name, index_name) = ({key})"
             );
             for node in 0..site.node_count() {
+                // Few sites have any, and in a cut-over each wait for a node costs requests.
+                if site.node_at_once(node).await?.query(&any).await.is_ok_and(|rows| rows.is_empty()) {
+                    continue;
+                }
                 let rows: Vec<String> = match site.node(node).await?.query(&query).await {
                     // The plan has warned of that.
                     Err(error) if error.is_denied() => continue,
