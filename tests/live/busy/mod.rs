@@ -141,6 +141,9 @@ async fn triggers_reach_a_replica() -> Outcome {
     let once_each =
         "SELECT COUNT(*) = (SELECT SUM(n) FROM app.basket) AND COUNT(DISTINCT BINARY what) = 1 FROM app.audit";
     assert_eq!(nodes[0].value(once_each).await?.as_deref(), Some("1"));
+    let copy = nodes[0].value("SELECT id FROM galera_schema.run WHERE title LIKE 'ALTER%'").await?.unwrap();
+    let sent = schema(&sandbox, &["history", "--format", "sql", &copy]).expect_code(0).stdout;
+    assert!(sent.contains("galera_schema_eviction") && sent.contains("audit") && !sent.contains("größer"), "{sent}");
     assert_parsers_see_no_addition(&sandbox).await;
     replica.catch_up(&nodes[0]).await;
     replica.assert_equal(&nodes[0], "the replica").await;

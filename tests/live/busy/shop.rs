@@ -47,9 +47,10 @@ impl Shop {
             let (stop, sales, id) = (shop.stop.clone(), shop.sales.clone(), 20 * number + 1);
             let mut conn = node.connect().await.unwrap();
             conn.query_drop(format!("USE {database}")).await.unwrap();
+            // The line goes to another basket: the children of a row that is always locked are copied one by one.
             let sale = format!(
                 "BEGIN; SELECT COUNT(*) FROM buyer JOIN basket USING (id) JOIN stock USING (id) WHERE id = {id};
-                 INSERT INTO line (basket, n) VALUES ({id}, 1); UPDATE basket SET n = n + 1 WHERE id = {id};
+                 INSERT INTO line (basket, n) VALUES ({id} + 10, 1); UPDATE basket SET n = n + 1 WHERE id = {id};
                  UPDATE stock SET n = n + 1 WHERE id = {id}"
             );
             shop.clients.push(tokio::spawn(async move {

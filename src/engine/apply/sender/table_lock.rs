@@ -8,6 +8,7 @@ use crate::cluster::{ClusterError, LockingSession, SqlLog};
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::step::gtid::{UNLOGGED, logging};
 use crate::plan::Route;
+use crate::plan::script::sent::redacted;
 use crate::sql::TableName;
 
 /// The server opens the table anew for each name under which it is locked. Clients then find so many instances in the cache.
@@ -38,8 +39,10 @@ pub(super) fn lock_list(table: &TableName) -> String {
 /// A session that is ready to do a node's work.
 pub(super) struct TableLock {
     pub(super) session: LockingSession,
-    /// All that follows the LOCK TABLES.
+    /// What runs under the lock.
     script: String,
+    /// The same for the record of the run, without the strings that may be secrets.
+    shown: String,
     log: SqlLog,
 }
 
@@ -48,6 +51,7 @@ impl TableLock {
         let mut session = LockingSession::new(nodes.unreplicated(work.node).await?).resist_aborts().await?;
         // No applier aborts LOCK TABLES, so the instances that FLUSH opens have all their triggers.
         let mut script = format!("FLUSH LOCAL TABLES {}", table.quoted());
+        let mut shown = script.clone();
         for (count, LocalStatement { ddl, gtid, .. }) in (1..).zip(&work.statements) {
             let logged = match gtid {
                 Some(gtid) => logging(&mut session, *gtid).await?,
@@ -56,11 +60,12 @@ impl TableLock {
             let (setup, logged) = (&ddl.setup, logged.as_deref().unwrap_or(UNLOGGED));
             // The statement may end in a line comment.
             script += &format!("; {RESET}{setup}; {LIMITS}; {logged}; {}\n; SET {PROGRESS} = {count}", ddl.sql);
+            shown += &format!("{setup}; {}\n", redacted(&ddl.sql));
         }
         if !work.statements.is_empty() {
             nodes.tie_to_lease(&mut session).await?;
         }
-        Ok(Self { session, script: script + "; UNLOCK TABLES", log: nodes.connector.sql_log.clone() })
+        Ok(Self { session, script, shown, log: nodes.connector.sql_log.clone() })
     }
 
     /// Sends the request, which takes its lock by `lock`, after `first` has run. What has run is taken off the `work`.
@@ -68,8 +73,8 @@ impl TableLock {
     /// # Errors
     /// Any but that a lock was missed.
     pub(super) async fn run(&mut self, first: &str, lock: &str, work: &mut NodeWork<'_>) -> Result<(), ClusterError> {
-        let sql = format!("{lock}; {}", self.script);
-        let begun = self.log.begin(self.session.node(), Route::Local, None, &sql);
+        let [sql, shown] = [&self.script, &self.shown].map(|script| format!("{lock}; {script}; UNLOCK TABLES"));
+        let begun = self.log.begin(self.session.node(), Route::Local, None, &shown);
         let outcome = self.session.lock(&format!("{first}{sql}"), IDLE).await;
         self.log.end(begun, outcome.as_ref().err());
         match outcome {

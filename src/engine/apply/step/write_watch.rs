@@ -137,9 +137,18 @@ pub(crate) async fn catch_up(cx: &mut Context<'_>, last: bool) -> Result<(), Ans
 /// Raises the fences, and waits for the writes that have passed them to commit.
 async fn close(cx: &mut Context<'_>, watches: &[&Watch]) -> Result<(), ClusterError> {
     raise(cx, watches.iter().copied()).await?;
-    let sql = format!("SELECT COUNT(*) FROM {}.{WRITTEN_KEYS} LOCK IN SHARE MODE", cx.run.writer.database());
+    const NEXT_ID: &str =
+        "SELECT auto_increment FROM information_schema.tables WHERE table_schema = ? AND table_name = ?";
+    let (home, records) = (cx.nodes.speller.home().to_owned(), format!("{}.{WRITTEN_KEYS}", cx.run.writer.database()));
     for node in 0..cx.nodes.len() {
-        cx.observer(node).await?.query(&sql).await?;
+        let observer = cx.observer(node).await?;
+        // Writes that no fence rejects go on adding records, so the wait needs an end.
+        let next: u64 = observer.query_with(NEXT_ID, (&home, WRITTEN_KEYS)).await?.scalar()?.unwrap_or(u64::MAX);
+        observer
+            .query(&format!(
+                "SELECT COUNT(*) FROM {records} FORCE INDEX (PRIMARY) WHERE id <= {next} LOCK IN SHARE MODE"
+            ))
+            .await?;
     }
     Ok(())
 }

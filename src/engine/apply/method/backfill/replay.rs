@@ -1,6 +1,6 @@
 //! Repeats a backfill on just the rows that clients wrote since it ran. Triggers (`write_watch`) have recorded their keys.
 
-use super::ranges::keys;
+use super::ranges::{estimated_rows, keys};
 use super::throttle::Throttle;
 use super::{Retries, begin, commit, is_lock_conflict, is_too_large};
 use crate::cluster::ClusterError;
@@ -27,10 +27,15 @@ pub(crate) async fn written(cx: &mut Context<'_>, watch: &Watch) -> Result<u64, 
         return Err(ClusterError::Unsupported(NOT_KEPT.to_owned()));
     }
     let mut open = MigrationSession::beside(cx, statement).await?;
+    // The server looks the keys up only if they are few of the table's. A scan would wait for every client's row.
+    let most = match replay.updates.first() {
+        Some(update) => BATCH.min(estimated_rows(&mut open.session, &update.parts).await? as usize / 10),
+        None => BATCH,
+    };
     let (mut done, mut retries, mut throttle) = (0, Retries::default(), Throttle::new());
     let ended = loop {
         // Halve the batch on each retry: a large one may conflict with clients every time.
-        let size = (BATCH >> retries.count().min(6)).max(1);
+        let size = (most >> retries.count().min(6)).max(1);
         match batch(&mut open, &cx.watcher.fence, (replay, statement), &records, size).await {
             Ok(taken) if taken == 0 || done + taken >= count => break Ok(done + taken),
             Ok(taken) => (done, retries) = (done + taken, Retries::default()),
@@ -77,7 +82,10 @@ async fn batch(
     for update in replay.updates.iter().filter(|_| !there.is_empty()) {
         open.execute_narrowed(&update.sql, &update.parts.statement_on(&update.sql, &there), false).await?;
     }
-    open.session.query(&format!("DELETE FROM {records} AND id IN ({})", ids.join(", "))).await?;
+    // For a list of ids the server may scan the table. That would wait for each new record, and might never reach the last.
+    open.session
+        .query_all(&Vec::from_iter(ids.iter().map(|id| format!("DELETE FROM {records} AND id = {id}"))).join("; "))
+        .await?;
     commit(fence, &mut open.session).await?;
     Ok(ids.len() as u64)
 }
