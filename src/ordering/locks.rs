@@ -73,7 +73,7 @@ impl TableGraph {
     pub(crate) fn changed_by(&self, ddl: &Ddl) -> Tables {
         match &ddl.tree.kind {
             Kind::RenameTable => {
-                &Tables::from_iter(ddl.tree.renamed_tables().into_iter().map(|(from, _)| ddl.name(from))) & &self.tables
+                &Tables::from_iter(ddl.tree.renamed_tables().map(|(from, _)| ddl.name(from))) & &self.tables
             }
             _ => &self.own_tables(ddl) & &self.tables,
         }

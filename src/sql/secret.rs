@@ -70,7 +70,8 @@ fn strings(sql: &str) -> Vec<Range<usize>> {
         let mut end = at + length;
         match piece.find(QUOTES) {
             Some(0) if !piece.contains('\\') && !before.ends_with(is_of_word) => {
-                if !before.ends_with('@') && !after.starts_with('@') {
+                let is_of_account = before.ends_with('@') || after.starts_with('@');
+                if !is_of_account {
                     places.push(at..end);
                 }
             }

@@ -35,7 +35,7 @@ impl Keeps {
         let Self { name, until, .. } = self;
         let text = format!(
             "`{name}` is kept until {until}. `schema restore {}` brings it back with its data.",
-            shell_word(&name)
+            shell_word(name)
         );
         Reason::new("kept", text)
     }

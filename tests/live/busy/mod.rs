@@ -5,10 +5,12 @@ mod settings;
 mod shop;
 mod stops;
 
+use std::time::Duration;
+
 use galera_schema::sandbox::{Error, Options, Sandbox, Scoped, Shape};
 use libtest_mimic::{Completion, Trial};
-use mysql_async::prelude::Queryable;
 use tempfile::NamedTempFile;
+use tokio::time::sleep;
 
 use self::shop::Shop;
 use crate::doors::log_readers::assert_parsers_see_no_addition;
@@ -158,21 +160,22 @@ async fn a_lagging_node_and_a_second_database() -> Outcome {
     let nodes = sandbox.nodes();
     shop::create(&sandbox, "busy_lag").await;
     database(&sandbox, "zz_far").await;
-    nodes[0].execute_in("zz_far", &format!("{FAR}; CREATE TABLE brake (id INT PRIMARY KEY) SELECT 1 AS id")).await?;
+    nodes[0].execute_in("zz_far", FAR).await?;
     all_caught_up(&sandbox).await;
     let (shop, mut others) = (Shop::open(&nodes[..1], "busy_lag").await, readers::start(&nodes[2].opts()?, "zz_far"));
-    // Each write to the brake keeps the second node's appliers waiting for its lock.
-    let (mut writer, mut locker) = (nodes[0].connect().await?, nodes[1].connect().await?);
+    let lagging = nodes[1].clone();
     others.spawn(async move {
         loop {
-            locker.query_drop("LOCK TABLES zz_far.brake READ").await.unwrap();
-            writer.query_drop("UPDATE zz_far.brake SET id = id + 1").await.unwrap();
-            locker.query_drop("DO SLEEP(0.3); UNLOCK TABLES; DO SLEEP(0.3)").await.unwrap();
+            lagging.pause().unwrap();
+            sleep(Duration::from_millis(150)).await;
+            lagging.unpause().unwrap();
+            sleep(Duration::from_millis(300)).await;
         }
     });
     let sql = format!("{TRIGGER}; CREATE TRIGGER zz_far.idle BEFORE INSERT ON zz_far.`注文` FOR EACH ROW DO 0");
     let said = apply(&sandbox, "busy_lag", &sql, &[]);
     others.shutdown().await;
+    nodes[1].unpause()?;
     assert!(said.contains(&format!("注文 {EVICTS}")), "{said}");
     assert_unharmed(shop, &sandbox, "busy_lag").await;
     schema(&sandbox, &["verify", "zz_far"]).expect_code(0);

@@ -99,7 +99,7 @@ impl<'a> PtOsc<'a> {
 
     /// Swaps the table and its copy on all nodes. Succeeds if the swap has already happened.
     pub(super) async fn swap(&self, cx: &mut Context<'_>) -> Answer {
-        let &Self { ref names, .. } = self;
+        let names = &self.names;
         let there = async {
             let observer = cx.nodes.writer_observer().await?;
             // The copy was made through another node, so wait until this one has applied it.
