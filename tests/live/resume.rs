@@ -78,6 +78,13 @@ impl Running {
         Self::printing_to(pipe, config, arguments)
     }
 
+    /// Whether a run that is in step has come as far as it can.
+    pub fn stands_still(&self) -> bool {
+        let threads = std::fs::read_dir(format!("/proc/{}/task", self.child.id())).unwrap().flatten();
+        let mut waits = threads.flat_map(|thread| std::fs::read_to_string(thread.path().join("wchan")));
+        waits.any(|function| function.contains("pipe_w"))
+    }
+
     /// Lets a run that was in step go on by itself, for 256 events.
     pub fn let_go(&self) {
         fcntl(&self.pipe, FcntlArg::F_SETPIPE_SZ(1 << 20)).unwrap();

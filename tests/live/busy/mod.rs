@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use galera_schema::sandbox::{Error, Options, Sandbox, Scoped, Shape};
 use libtest_mimic::{Completion, Trial};
+use mysql_async::prelude::Queryable;
 use tempfile::NamedTempFile;
 use tokio::time::sleep;
 
@@ -26,6 +27,7 @@ pub fn tests() -> Vec<Trial> {
         trial("busy::a_table_without_keys_is_waited_for", a_table_without_keys_is_waited_for),
         trial("busy::small_changes_go_back_to_back", small_changes_go_back_to_back),
         trial("busy::a_backfill_is_replayed_behind_a_fence", a_backfill_is_replayed),
+        trial("busy::a_scan_ends_beside_inserts", a_scan_ends_beside_inserts),
         trial("busy::triggers_reach_a_replica_and_a_recovery", triggers_reach_a_replica),
         trial("busy::a_lagging_node_and_a_second_database", a_lagging_node_and_a_second_database),
         trial("busy::three_writers_under_the_thread_pool", || three_writers(servers::NEXT_SERIES, THREAD_POOL)),
@@ -116,6 +118,31 @@ async fn a_backfill_is_replayed() -> Outcome {
     assert!(errors.values().all(|message| message.contains("A schema migration holds this table")), "{errors:?}");
     let in_order = "SELECT MAX(IF(m = 7, id, 0)) < MIN(IF(m IS NULL, id, NULL)) FROM busy_fence.line";
     assert_eq!(node.value(in_order).await?.as_deref(), Some("1"));
+    Ok(())
+}
+
+/// The table is so small that the UPDATE passes for a lookup, and its last rows are never committed.
+async fn a_scan_ends_beside_inserts() -> Outcome {
+    const SALE: &str = "COMMIT; BEGIN; INSERT INTO log (n) VALUES (0)";
+    const TABLE: &str = "CREATE TABLE log (id INT AUTO_INCREMENT PRIMARY KEY, n INT, \
+                         at TIMESTAMP NULL ON UPDATE CURRENT_TIMESTAMP); INSERT INTO log (n) VALUES (5), (6)";
+    let sandbox = shared().await;
+    database(&sandbox, "busy_scan").await;
+    let node = &sandbox.nodes()[0];
+    node.execute_in("busy_scan", TABLE).await?;
+    let mut clients = Vec::new();
+    for _ in 0..3 {
+        clients.push(stops::hold(node, "busy_scan", "log").await);
+    }
+    let sales = tokio::spawn(async move {
+        for client in (0..3).cycle() {
+            let _ = clients[client].query_drop(SALE).await;
+            sleep(Duration::from_millis(100)).await;
+        }
+    });
+    apply(&sandbox, "busy_scan", "UPDATE log SET n = n * 2", &[]);
+    sales.abort();
+    assert_eq!(node.value("SELECT SUM(n) FROM busy_scan.log").await?.as_deref(), Some("22"));
     Ok(())
 }
 

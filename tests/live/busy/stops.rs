@@ -106,14 +106,12 @@ async fn a_frozen_run_loses_its_fence() -> Outcome {
     let write = async || node.execute("UPDATE busy_lapse.line SET spare = spare + 1 WHERE id = 1").await.is_ok();
     assert!(run.until("rows_started", 1));
     let mut writes = 0;
-    'unfenced: loop {
-        for _ in 0..20 {
-            if !write().await {
-                break 'unfenced;
-            }
-            writes += 1;
-            sleep(Duration::from_millis(50)).await;
+    loop {
+        until("the run stands still", async || run.stands_still()).await;
+        if !write().await {
+            break;
         }
+        writes += 1;
         assert!(run.next_event(), "no fence was seen");
     }
     run.signal(Signal::SIGSTOP);

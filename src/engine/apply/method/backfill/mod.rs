@@ -11,6 +11,7 @@ mod objections;
 pub(super) mod ranges;
 pub(in crate::engine) mod replay;
 mod retries;
+mod scan;
 mod sweep;
 pub(super) mod table_copy;
 pub(super) mod throttle;
@@ -27,7 +28,7 @@ use retries::Retries;
 pub(super) use retries::is_lock_conflict;
 pub(crate) use sweep::{tried, until_few};
 
-use crate::cluster::facts::busy::{MANY_TRANSACTIONS, open_transactions};
+use crate::cluster::facts::busy::MANY_TRANSACTIONS;
 use crate::cluster::{ClusterError, Outcome, Session};
 use crate::dml::{Chunks, UpdateShape, change};
 use crate::engine::apply::context::Context;
@@ -45,6 +46,8 @@ use crate::sql::{quote_name, without_secrets};
 const TRIES_WHOLE: u32 = 2;
 /// The most rows that run as one transaction if the plan sets no limit.
 const FEW: u64 = ONE_TRANSACTION / 10;
+/// The most rows that a statement may look at and still count as a lookup.
+const LOOKUP: u64 = 100;
 
 /// How long a write of the program's own may go unanswered. Somebody's DDL in TOI holds up its commit.
 const LIMIT: Duration = Duration::from_secs(3600);
@@ -145,7 +148,7 @@ async fn unit(cx: &mut Context<'_>, statements: &[&PlannedStatement]) -> Result<
                     Err(error) => Err(error),
                 }
             }
-            _ => match transaction(cx, &mut open, &marks, statements, mark, attempt == 0).await {
+            _ => match transaction(cx, &mut open, &marks, statements, mark, attempt).await {
                 Err(error) if retries.allow(&error) => {
                     // Use a new session: this one's variables may hold values from the rolled-back transaction.
                     open.session.close().await;
@@ -192,7 +195,8 @@ async fn needs_parts(
     if attempt < TRIES_WHOLE
         && looks_at_few(&mut open.session, &statement.execute, &statement.effect.tables, most).await
     {
-        let is_in_the_way = Box::pin(would_hold_clients(cx, open, statement, most)).await?;
+        let is_in_the_way = Box::pin(scan::is_busy(cx, rows, MANY_TRANSACTIONS)).await?
+            && !looks_at_few(&mut open.session, &statement.execute, &statement.effect.tables, LOOKUP).await;
         return Ok(is_in_the_way && objections::objection(cx, open, statement).await?.is_none());
     }
     let Some(why) = objections::objection(cx, open, statement).await? else { return Ok(true) };
@@ -207,25 +211,6 @@ async fn needs_parts(
     Ok(false)
 }
 
-/// Whether a statement scans a small table beside many transactions. As a whole it would deadlock with them. And it would
-/// wait for each row that one of them has inserted, so where they overlap it would never come to the table's end.
-async fn would_hold_clients(
-    cx: &mut Context<'_>,
-    open: &mut MigrationSession,
-    statement: &PlannedStatement,
-    most: u64,
-) -> Result<bool, ClusterError> {
-    /// The most rows that a statement may look at and still count as a lookup.
-    const LOOKUP: u64 = 100;
-    let Some(parts) = statement.rows().and_then(|rows| rows.parts.as_ref()) else { return Ok(false) };
-    let observer = cx.nodes.writer_observer().await?;
-    let is_near = |database: &&String| database.is_empty() || **database == parts.table.database;
-    // Chunks walk the whole table, however few of its rows the statement looks at.
-    Ok(open_transactions(observer).await.unwrap_or_default().iter().filter(is_near).count() >= MANY_TRANSACTIONS
-        && ranges::estimated_rows(&mut open.session, parts).await? <= 2 * most
-        && !looks_at_few(&mut open.session, &statement.execute, &statement.effect.tables, LOOKUP).await)
-}
-
 /// Runs the statements in one transaction. `mark` is set if an earlier attempt committed those before a failed statement.
 async fn transaction(
     cx: &mut Context<'_>,
@@ -233,7 +218,7 @@ async fn transaction(
     marks: &Marks,
     statements: &[&PlannedStatement],
     mark: Option<Mark>,
-    reported: bool,
+    attempt: u32,
 ) -> Result<Count, ClusterError> {
     let next = mark.as_ref().and_then(Mark::next_statement);
     if let Some(next) = next {
@@ -253,15 +238,23 @@ async fn transaction(
     for statement in &statements {
         let done = async {
             open.reach(cx, statement).await?;
-            if reported {
+            if attempt == 0 {
                 report_started(cx, open.session.node(), statement);
             }
-            if let Some(sql) = locking(cx, statement).filter(|_| is_alone) {
-                lock(&mut open.session, &format!("{sql} FOR UPDATE")).await?;
-            }
-            match statement.rows().and_then(|rows| rows.parts.as_ref()) {
-                Some(parts) => open.execute(&parts.whole(&statement.execute), looks_back(statement)).await,
-                None => open.execute(&statement.execute, looks_back(statement)).await,
+            let (node, thread) = (open.session.node().to_owned(), open.session.thread_id());
+            let locking = locking(cx, statement).filter(|_| is_alone);
+            let sent = Box::pin(async {
+                if let Some(sql) = locking {
+                    lock(&mut open.session, &format!("{sql} FOR UPDATE")).await?;
+                }
+                match statement.rows().and_then(|rows| rows.parts.as_ref()) {
+                    Some(parts) => open.execute(&parts.whole(&statement.execute), looks_back(statement)).await,
+                    None => open.execute(&statement.execute, looks_back(statement)).await,
+                }
+            });
+            match statement.rows().filter(|_| is_alone && attempt < TRIES_WHOLE) {
+                Some(rows) => Box::pin(scan::unless_starved(cx, rows, (&node, thread), sent)).await,
+                None => sent.await,
             }
         };
         let is_explicit = statement.rows().is_some_and(|rows| rows.transaction.is_some());
