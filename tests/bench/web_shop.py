@@ -27,7 +27,7 @@ EDITS = "SET wsrep_sync_wait = 1; SELECT SUM(edits) FROM web.task; SELECT SUM(si
 def tables(tasks):
     """The SQL that makes the database `web` anew."""
     fill = "INSERT INTO task SELECT seq, seq % 1000, 0, MD5(seq) FROM seq_{}_to_{};"
-    return f"""CREATE OR REPLACE DATABASE web; USE web;
+    return f"""DROP DATABASE IF EXISTS web; CREATE DATABASE web; USE web;
         CREATE TABLE account (id INT PRIMARY KEY, seen INT NOT NULL) SELECT seq AS id, 0 AS seen FROM seq_0_to_999;
         CREATE TABLE visit (id INT PRIMARY KEY, hits INT NOT NULL) SELECT seq AS id, 0 AS hits FROM seq_0_to_19999;
         CREATE TABLE task (id INT PRIMARY KEY, account_id INT NOT NULL, edits INT NOT NULL, title VARCHAR(80) NOT NULL,
