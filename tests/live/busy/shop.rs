@@ -56,7 +56,13 @@ impl Shop {
             shop.clients.push(tokio::spawn(async move {
                 let (mut errors, mut dice) = (BTreeMap::new(), Dice(id as u64));
                 while !stop.load(Ordering::Relaxed) {
-                    let mut outcome = conn.query_drop(&sale).await;
+                    // One request each: between the statements of one request the server can lose an abort.
+                    let mut outcome = Ok(());
+                    for statement in sale.split(';') {
+                        if outcome.is_ok() {
+                            outcome = conn.query_drop(statement).await;
+                        }
+                    }
                     if outcome.is_ok() {
                         sleep(Duration::from_millis(100 + dice.below(150) as u64)).await;
                         outcome = conn.query_drop("COMMIT").await;

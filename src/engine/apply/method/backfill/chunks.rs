@@ -132,7 +132,8 @@ impl ChunkStart {
         }
     }
 
-    /// The SQL that begins the next chunk, and whether it locks the chunk's rows.
+    /// The SQL that begins the next chunk, and whether it locks the chunk's rows. If so, nothing may follow it in its request:
+    /// between two statements of a request the server can lose an abort, and the chunk would commit by itself.
     pub(super) fn sql(&self, walk: &KeyWalk<'_>, end: &[String]) -> (String, bool) {
         match walk.lock_now(end) {
             // Under another character set the server would misread the names in the lock.
@@ -208,9 +209,9 @@ impl Divided<'_> {
     ) -> Result<(Outcome, Duration), ClusterError> {
         let Self { statement, parts, .. } = self;
         let from = self.walk.after();
-        let save_id = if saves_id { "; SET @galera_schema_id = LAST_INSERT_ID()" } else { "" };
+        let save_id = if saves_id { "SET @galera_schema_id = LAST_INSERT_ID(); " } else { "" };
         let (start, locks_rows) = self.start.sql(&self.walk, end);
-        let start = start + save_id;
+        let start = format!("{save_id}{start}");
         let chunk = parts.statement(&statement.execute, from, end);
         let began = Instant::now();
         let (sql, round_trips) = match &self.locking {
@@ -222,6 +223,10 @@ impl Divided<'_> {
                     lock(&mut open.session, &format!("{query} AND {range} FOR UPDATE")).await?;
                 }
                 (chunk, if locks_rows { 2 } else { 3 })
+            }
+            None if locks_rows => {
+                open.session.query_all(&start).await?;
+                (chunk, 2)
             }
             None => (format!("{start}; {chunk}"), 1),
         };

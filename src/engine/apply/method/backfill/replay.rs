@@ -15,7 +15,9 @@ const BATCH: usize = 100;
 
 /// Replays a watch's backfill on the client writes recorded so far, and returns their number. Without a backfill, only counts.
 pub(crate) async fn written(cx: &mut Context<'_>, watch: &Watch) -> Result<u64, ClusterError> {
-    let records = format!("{}.{WRITTEN_KEYS} WHERE watch = '{}'", cx.run.writer.database(), watch.name);
+    let table = format!("{}.{WRITTEN_KEYS}", cx.run.writer.database());
+    // Without the hint a DELETE may scan the table. That would wait for each new record, and might never reach the last.
+    let records = format!("{table} FORCE INDEX (PRIMARY) WHERE watch = '{}'", watch.name);
     let sql = format!("SET STATEMENT wsrep_sync_wait = 1 FOR SELECT COUNT(*) FROM {records}");
     let count: u64 = cx.nodes.writer_observer().await?.query(&sql).await?.scalar()?.unwrap_or(0);
     let replay = watch.replay.as_ref().filter(|_| count > 0);
@@ -36,7 +38,7 @@ pub(crate) async fn written(cx: &mut Context<'_>, watch: &Watch) -> Result<u64, 
     let ended = loop {
         // Halve the batch on each retry: a large one may conflict with clients every time.
         let size = (most >> retries.count().min(6)).max(1);
-        match batch(&mut open, &cx.watcher.fence, (replay, statement), &records, size).await {
+        match batch(&mut open, &cx.watcher.fence, (replay, statement), (&table, &records), size).await {
             Ok(taken) if taken == 0 || done + taken >= count => break Ok(done + taken),
             Ok(taken) => (done, retries) = (done + taken, Retries::default()),
             Err(error) if (is_lock_conflict(&error) || is_too_large(&error)) && retries.are_left() => {
@@ -56,7 +58,7 @@ async fn batch(
     open: &mut MigrationSession,
     fence: &Fence,
     (replay, statement): (&Replay, &PlannedStatement),
-    records: &str,
+    (table, records): (&str, &str),
     size: usize,
 ) -> Result<u64, ClusterError> {
     let rows = open.session.query(&format!("SELECT id, row_key FROM {records} ORDER BY id LIMIT {size}")).await?;
@@ -82,10 +84,7 @@ async fn batch(
     for update in replay.updates.iter().filter(|_| !there.is_empty()) {
         open.execute_narrowed(&update.sql, &update.parts.statement_on(&update.sql, &there), false).await?;
     }
-    // For a list of ids the server may scan the table. That would wait for each new record, and might never reach the last.
-    open.session
-        .query_all(&Vec::from_iter(ids.iter().map(|id| format!("DELETE FROM {records} AND id = {id}"))).join("; "))
-        .await?;
+    open.session.query(&format!("DELETE {table} FROM {records} AND id IN ({})", ids.join(", "))).await?;
     commit(fence, &mut open.session).await?;
     Ok(ids.len() as u64)
 }

@@ -42,10 +42,13 @@ pub(super) async fn run(
             .waiting(&format!("Statement {} is tried on every row before the first one changes.", statement.index));
         let end = walk.next_end(&mut open.session).await?;
         let (start, _) = chunk_start.sql(&walk, &end);
-        let sql = format!("{start}; {}", parts.statement(&statement.execute, walk.after(), &end));
+        let sql = parts.statement(&statement.execute, walk.after(), &end);
         let began = std::time::Instant::now();
-        let tried = open.execute_narrowed(&statement.execute, &sql, looks_back(statement)).await;
-        let work = began.elapsed().saturating_sub(open.session.round_trip());
+        let tried = match open.session.query_all(&start).await {
+            Ok(_) => open.execute_narrowed(&statement.execute, &sql, looks_back(statement)).await,
+            Err(error) => Err(error),
+        };
+        let work = began.elapsed().saturating_sub(open.session.round_trip() * 2);
         open.row_count = row_count;
         // ROLLBACK itself fails if a client's write has already aborted the transaction.
         server_only(open.session.query("ROLLBACK").await)?;
