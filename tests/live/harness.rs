@@ -15,6 +15,7 @@ pub fn tests() -> Vec<Trial> {
     vec![
         trial("harness::an_overdue_process_is_killed", an_overdue_process_is_killed),
         trial("harness::a_cluster_that_was_changed_is_not_handed_on", a_changed_cluster_is_not_handed_on),
+        trial("harness::a_zone_in_an_applier_is_not_handed_on", a_zone_in_an_applier_is_not_handed_on),
         trial("harness::an_unplanned_vote_fails_its_test", an_unplanned_vote_fails_its_test),
     ]
 }
@@ -40,6 +41,16 @@ async fn a_changed_cluster_is_not_handed_on() -> Result<(), Error> {
     let complaint = UsedClusters.hand_on().await.unwrap_err();
     assert!(complaint.contains("n2: BINLOG_ROW_IMAGE = MINIMAL"), "{complaint}");
     assert!(complaint.contains("n3: account forgotten@%"), "{complaint}");
+    assert!(!node.is_running());
+    Ok(())
+}
+
+async fn a_zone_in_an_applier_is_not_handed_on() -> Result<(), Error> {
+    let sandbox = shared().await;
+    let node = sandbox.nodes()[0].clone();
+    node.execute("SET STATEMENT time_zone = '+09:00' FOR CREATE DATABASE east").await?;
+    drop(sandbox);
+    UsedClusters.hand_on().await.unwrap();
     assert!(!node.is_running());
     Ok(())
 }

@@ -91,6 +91,7 @@ impl UsedClusters {
     pub async fn hand_on(self) -> Result<(), String> {
         for cluster in USED.take() {
             let now = match clear(&cluster.sandbox).await {
+                Ok(()) if has_zone_in_applier(&cluster.sandbox).await.unwrap_or(true) => continue,
                 Ok(()) => settings_and_accounts(&cluster.sandbox).await,
                 Err(error) => Err(error),
             };
@@ -126,6 +127,23 @@ async fn clear(sandbox: &Sandbox) -> Result<(), Error> {
         node.execute(&format!("set foreign_key_checks = 0; drop database {}", quote_name(&name))).await?;
     }
     Ok(())
+}
+
+/// Whether an applier thread has kept the time zone of some statement. No variable shows that, and the next test would get
+/// other TIMESTAMP defaults on that node. The threads take turns, so each gets some of these statements.
+async fn has_zone_in_applier(sandbox: &Sandbox) -> Result<bool, Error> {
+    const DIFFER: &str = "SET STATEMENT wsrep_sync_wait = 1 FOR SELECT column_default FROM information_schema.columns \
+                          WHERE table_schema = 'zone_probe' AND column_default NOT LIKE '%12:00:00%' LIMIT 1";
+    let create =
+        |name| format!("CREATE TABLE zone_probe.{name} (t TIMESTAMP DEFAULT '2020-01-01 12:00') ENGINE=MEMORY");
+    let first = &sandbox.nodes()[0];
+    first.execute(&format!("CREATE DATABASE zone_probe; {}", ["a", "b", "c", "d"].map(create).join(";"))).await?;
+    for node in sandbox.nodes() {
+        if node.value(DIFFER).await?.is_some() {
+            return Ok(true);
+        }
+    }
+    first.execute("DROP DATABASE zone_probe").await.map(|_| false)
 }
 
 /// One line for each global variable, account, grant and plugin. Positions in the logs move with every write, and Galera
