@@ -471,9 +471,12 @@ impl Journal {
     /// when the token is another, and may be repeated.
     async fn fenced(&mut self, token: u64, sql: &str) -> Result<(), WriteError> {
         let held = std::mem::take(&mut self.held);
+        let ours = format!("name = 'cluster' AND token = {token}");
+        // Between two statements the server can abort the transaction without an error. The beat has not moved then.
         let statement = format!(
-            "START TRANSACTION; UPDATE {db}.lease SET beat = beat + 1 WHERE name = 'cluster' AND token = {token}; {held}{sql}; \
-             COMMIT; {}",
+            "START TRANSACTION; UPDATE {db}.lease SET beat = (@beat := beat + 1) WHERE {ours}; {held}{sql}; COMMIT; \
+             IF EXISTS (SELECT 1 FROM {db}.lease WHERE {ours} AND beat < @beat) THEN \
+             SIGNAL SQLSTATE '40001' SET MYSQL_ERRNO = 1213, MESSAGE_TEXT = 'The write was aborted'; END IF; {}",
             LeaseRow::query(&self.database),
             db = self.database,
         );

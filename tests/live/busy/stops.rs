@@ -122,15 +122,24 @@ async fn a_frozen_run_loses_its_fence() -> Outcome {
     Ok(())
 }
 
-/// Each change is struck at another of its statements: killed and resumed, killed and aborted, or frozen.
 async fn soak(writers: usize) -> Outcome {
-    const DDL: &str = "alter_table create_table drop_table rename_table flush analyze";
     let rounds = std::env::var("SCHEMA_BUSY_CHANGES").map_or(150, |count| count.parse().unwrap());
     let sandbox = shared().await;
-    shop::create(&sandbox, "busy_soak").await;
-    let (config, mut observer) = (config(&sandbox, "300ms"), sandbox.nodes()[0].connect().await?);
+    // Each sale adds a row, so a shop that stayed open would make each copy longer.
+    for first in (0..rounds).step_by(15) {
+        strike(&sandbox, writers, first..rounds.min(first + 15)).await?;
+        sandbox.nodes()[0].execute("DROP DATABASE busy_soak").await?;
+    }
+    Ok(())
+}
+
+/// Each change is struck at another of its statements: killed and resumed, killed and aborted, or frozen.
+async fn strike(sandbox: &Sandbox, writers: usize, rounds: std::ops::Range<u64>) -> Outcome {
+    const DDL: &str = "alter_table create_table drop_table rename_table flush analyze";
+    shop::create(sandbox, "busy_soak").await;
+    let (config, mut observer) = (config(sandbox, "300ms"), sandbox.nodes()[0].connect().await?);
     let (shop, mut longest) = (Shop::open(&sandbox.nodes()[..writers], "busy_soak").await, Duration::ZERO);
-    for round in 0..rounds {
+    for round in rounds {
         let (method, steps, sql) = match round % 5 {
             0 => ("shadow-table", 19, format!("ALTER TABLE basket ADD c{round} INT FIRST")),
             1 => ("shadow-table", 19, format!("ALTER TABLE line ADD c{round} INT FIRST")),
@@ -139,7 +148,7 @@ async fn soak(writers: usize) -> Outcome {
             _ => ("auto", 2, format!("ALTER TABLE basket ADD c{round} INT; ALTER TABLE line ADD c{round} INT")),
         };
         eprintln!("round {round}: {sql}");
-        all_caught_up(&sandbox).await;
+        all_caught_up(sandbox).await;
         let mut run =
             Running::start(config.path(), &["apply", "--yes", "--method", method, "-D", "busy_soak", "-e", &sql]);
         assert!(run.until("run_started", 1));
@@ -156,7 +165,7 @@ async fn soak(writers: usize) -> Outcome {
         shop.goes_on().await;
         longest = longest.max(struck.elapsed());
         let Some(command) = way_on else {
-            thaw(run, &sandbox);
+            thaw(run, sandbox);
             continue;
         };
         run.end();
@@ -168,6 +177,6 @@ async fn soak(writers: usize) -> Outcome {
         ran.expect_code(0);
     }
     measured(&[("until the clients went on", longest)]);
-    assert_unharmed(shop, &sandbox, "busy_soak").await;
+    assert_unharmed(shop, sandbox, "busy_soak").await;
     Ok(())
 }

@@ -13,7 +13,7 @@ use super::objections::triggers;
 use super::ranges::{Ranges, keys_in, last_key};
 use super::throttle::{OtherWriters, Throttle};
 use super::walk::KeyWalk;
-use super::{Count, PROGRESS, REPLICATES, Retries, begin, commit, lock, locking_a_chunk, looks_back, report_started};
+use super::{Count, PROGRESS, REPLICATES, Retries, begin, lock, locking_a_chunk, looks_back, report_started};
 use crate::cluster::{ClusterError, Outcome};
 use crate::dml::{Chunks, Verb, change};
 use crate::engine::apply::context::Context;
@@ -194,7 +194,7 @@ impl Divided<'_> {
         if is_last || before.changed == 0 && total.changed > 0 {
             open.save(cx).await?;
         }
-        commit(&cx.watcher.fence, &mut open.session).await?;
+        self.marks.commit(&cx.watcher.fence, &mut open.session, Some(&end)).await?;
         self.walk.take_ahead(next_end);
         self.walk.pass(end);
         Ok(Committed { total, rest })

@@ -1,8 +1,9 @@
 //! Progress marks: rows of `change_mark` that commit together with a row change and record how far it has come.
 
-use super::LIMIT;
+use super::{LIMIT, may_commit};
 use crate::cluster::{ClusterError, Rows, Session};
 use crate::engine::apply::context::Context;
+use crate::engine::apply::step::fence::Fence;
 use crate::server_error;
 use crate::sql::hex_text;
 
@@ -47,12 +48,16 @@ impl Marks {
 
     /// Reads the progress mark, after waiting for all writes that the cluster has committed.
     pub(super) async fn read(&self, session: &mut Session) -> Result<Option<Mark>, ClusterError> {
+        let rows = session.query(&format!("SET STATEMENT wsrep_sync_wait = 1 FOR {}", self.query())).await?;
+        Self::found_in(&rows)
+    }
+
+    fn query(&self) -> String {
         let Self { table, run, unit } = self;
-        let sql = format!(
-            "SET STATEMENT wsrep_sync_wait = 1 FOR SELECT done, upto, last, began, changed FROM {table} WHERE run = {run} AND \
-             unit = {unit}"
-        );
-        let rows = session.query(&sql).await?;
+        format!("SELECT done, upto, last, began, changed FROM {table} WHERE run = {run} AND unit = {unit} LIMIT 1")
+    }
+
+    fn found_in(rows: &Rows) -> Result<Option<Mark>, ClusterError> {
         let Some(row) = rows.first() else { return Ok(None) };
         let key = |text: Option<String>| text.and_then(|text| serde_json::from_str::<Vec<String>>(&text).ok());
         Ok(Some(Mark {
@@ -102,6 +107,22 @@ impl Marks {
         }
         session.query("ROLLBACK").await?;
         Err(moved(session))
+    }
+
+    /// Commits a transaction that has advanced the mark `to` a position, or to none when it is done. The mark is read
+    /// back, because the server can lose an abort between the statements of a request, and COMMIT succeeds then.
+    pub(super) async fn commit(
+        &self,
+        fence: &Fence,
+        session: &mut Session,
+        to: Option<&[String]>,
+    ) -> Result<(), ClusterError> {
+        may_commit(fence, session).await?;
+        let sets = session.query_all_within(&format!("COMMIT; {}; COMMIT", self.query()), LIMIT).await?;
+        match sets.last().map(Self::found_in).transpose()?.flatten() {
+            Some(mark) if mark.upto.as_deref() == to => Ok(()),
+            _ => Err(moved(session)),
+        }
     }
 
     /// What [`Self::advance`] sends, so that it can be sent ahead.

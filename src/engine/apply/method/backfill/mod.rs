@@ -51,7 +51,7 @@ const LOOKUP: u64 = 100;
 
 /// How long a write of the program's own may go unanswered. Somebody's DDL in TOI holds up its commit.
 const LIMIT: Duration = Duration::from_secs(3600);
-/// What [`commit`] asks first.
+/// What [`may_commit`] asks.
 const REPLICATES: &str = "SELECT @@SESSION.wsrep_on";
 
 /// How often a backfill reports its progress.
@@ -271,7 +271,7 @@ async fn transaction(
                 let next = [statement.index.to_string()];
                 marks.advance(&mut open.session, upto.as_deref(), Some(&next), count.changed, false).await?;
                 open.save(cx).await?;
-                commit(&cx.watcher.fence, &mut open.session).await?;
+                marks.commit(&cx.watcher.fence, &mut open.session, Some(&next)).await?;
                 return Err(error);
             }
             Err(error) => return Err(error),
@@ -280,7 +280,7 @@ async fn transaction(
     open.session.send_ahead(&[&marks.advance_sql(upto.as_deref(), None, count.changed, true), REPLICATES]).await?;
     marks.advance(&mut open.session, upto.as_deref(), None, count.changed, true).await?;
     open.save(cx).await?;
-    commit(&cx.watcher.fence, &mut open.session).await?;
+    marks.commit(&cx.watcher.fence, &mut open.session, None).await?;
     open.owes = Some("SET SESSION autocommit = 1");
     Ok(count)
 }
@@ -374,12 +374,17 @@ async fn lock(session: &mut Session, sql: &str) -> Result<(), ClusterError> {
     }
 }
 
-/// Commits, unless a trigger or function has switched `wsrep_on` off: then it rolls back, as the rows would not replicate.
-/// After a lapsed `fence` the caller must close the session.
 async fn commit(fence: &Fence, session: &mut Session) -> Result<(), ClusterError> {
+    may_commit(fence, session).await?;
+    session.query("COMMIT").await.map(drop)
+}
+
+/// Rolls back if a trigger or function has switched `wsrep_on` off, as the rows would not replicate.
+/// After a lapsed `fence` the caller must close the session.
+async fn may_commit(fence: &Fence, session: &mut Session) -> Result<(), ClusterError> {
     fence.check().await?;
     if session.query(REPLICATES).await?.scalar::<bool>()? == Some(true) {
-        return session.query("COMMIT").await.map(drop);
+        return Ok(());
     }
     session.query("ROLLBACK").await?;
     Err(ClusterError::Server {
