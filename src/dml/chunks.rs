@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::clauses::condition_place;
+use super::fails_alike::fails_alike;
 use super::{Change, GroupedJoin, UpdateShape, Verb};
 use crate::ddl::ast::KeyType as Kind;
 use crate::ddl::model::{BaseType, ColumnType, Table};
@@ -100,6 +101,12 @@ pub struct Chunks {
     /// The grouped subqueries that an UPDATE joins, in the order of its text.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub grouped: Vec<GroupedJoin>,
+    /// If the statement can change one row, it can change all.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub fails_alike: bool,
+    /// The child tables of which a DELETE reads only the children of the row that it judges.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub own_children: Vec<TableName>,
 }
 
 /// How `change`, parsed from `sql`, can run in chunks along the primary key of `table`. The error says why it cannot, as a
@@ -149,6 +156,8 @@ pub fn parts(change: &Change, sql: &str, dialect: Dialect, name: TableName, tabl
         only_where: None,
         reads_itself: false,
         grouped: Vec::new(),
+        fails_alike: change.named.len() == 1 && fails_alike(sql, table),
+        own_children: Vec::new(),
     })
 }
 
@@ -181,7 +190,11 @@ impl Chunks {
         let range = self.range(self.shown.as_deref(), after, last);
         let condition = self.only_where.iter().fold(range, |range, more| format!("{range} AND {more}"));
         // To materialize a subquery, the server would read the whole table for each chunk.
-        let hint = if self.reads_itself { "SET STATEMENT optimizer_switch = 'materialization=off' FOR " } else { "" };
+        let hint = if self.reads_itself || !self.own_children.is_empty() {
+            "SET STATEMENT optimizer_switch = 'materialization=off' FOR "
+        } else {
+            ""
+        };
         format!("{hint}{}", self.narrowed(sql, &condition))
     }
 

@@ -6,8 +6,10 @@
 mod chunkable;
 mod chunks;
 mod clauses;
+mod fails_alike;
 mod grouped_joins;
 mod groupings;
+mod own_children;
 pub(crate) mod parser;
 mod reach;
 mod routine;
@@ -23,6 +25,7 @@ pub use clauses::Head;
 pub(crate) use clauses::{Clauses, condition_place, ident, tables_in, updated_columns, without_limit, written_rows};
 pub use grouped_joins::GroupedJoin;
 pub(crate) use grouped_joins::grouped_joins;
+pub(crate) use own_children::reads_of_own_children;
 pub use parser::Name;
 pub use reach::Reach;
 pub(crate) use reach::{Holds, last_word};

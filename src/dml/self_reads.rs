@@ -123,7 +123,7 @@ fn copied_columns<'t>(
 }
 
 /// The query's one SELECT, if each row of its result comes from one row of its tables, whatever the others are.
-fn plain_select(query: &Query) -> Option<&Select> {
+pub(super) fn plain_select(query: &Query) -> Option<&Select> {
     let SetExpr::Select(select) = &*query.body else { return None };
     let is_ungrouped = matches!(&select.group_by, GroupByExpr::Expressions(by, _) if by.is_empty());
     (is_ungrouped && select.having.is_none() && query.limit_clause.is_none() && query.fetch.is_none()).then_some(select)

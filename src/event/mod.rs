@@ -292,6 +292,9 @@ pub enum Event {
         rows_compared: Vec<String>,
         #[serde(skip_serializing_if = "Option::is_none")]
         aborted: Option<Aborts>,
+        /// By how much the run has exceeded `max_stall`, and the remedy.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        stall_overrun: Option<String>,
         /// What has become of each statement, where the run has not applied them all.
         #[serde(skip_serializing_if = "Vec::is_empty")]
         statements: Vec<crate::run::StatementResult>,
@@ -368,6 +371,8 @@ pub enum ScanKind {
     Preflight,
     /// To compare them with the shadow table.
     Proof,
+    /// For rows on which a backfill would fail.
+    Trial,
 }
 
 impl Event {
@@ -383,6 +388,7 @@ impl ScanKind {
         match self {
             Self::Preflight => "checked",
             Self::Proof => "proven",
+            Self::Trial => "tried",
         }
     }
 }

@@ -4,6 +4,8 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::analyze::data_loss;
+use super::estimate::backfill_seconds;
+use super::estimate::shadow_table::count_cut_overs;
 use super::estimate::work::WorkKind;
 use super::facts::{TableFacts, TableName};
 use super::files::planned::PlannedFiles;
@@ -14,9 +16,9 @@ use super::rewrite::deterministic::runs_triggers;
 use super::{
     Amount, Analysis, COPY_STALL_SECONDS, ConversionWindow, DataConcerned, Decision, Deletion, Destroyed, Estimate,
     Execution, Job, Keeps, LateCheck, Method, ONE_TRANSACTION, OWN_SESSION, Override, PartOf, Plan, PlannedStatement,
-    Policy, Question, ROLL_UNSAFE, Rolling, RowWork, ShadowTable, Situation, Split, SplitStatement, StallModel,
-    StatementRole, Strategy, TRIGGER_FAILS, TableGuards, WRITE_STALL, backfill, beyond_reading, copy_seconds, decide,
-    passes, roll_seconds, verify_rows,
+    Policy, Question, ROLL_UNSAFE, Rolling, RowBytes, RowChangeFacts, RowWork, ShadowTable, Situation, Split,
+    SplitStatement, StallModel, StatementRole, Strategy, TRIGGER_FAILS, TableGuards, WRITE_STALL, backfill,
+    beyond_reading, copy_seconds, decide, passes, roll_seconds, verify_rows, whole_up_to,
 };
 use crate::ddl::ast::Kind;
 use crate::ddl::{Lost, Moves, Reason};
@@ -49,6 +51,7 @@ pub fn build(mut analyses: Vec<Analysis>, situation: &Situation<'_>) -> Plan {
         .collect();
     swaps::attach(shadow_tables, &mut statements);
     index_roll::announce(&copy_times, &mut statements);
+    count_cut_overs(&mut statements, &situation.rates);
     backfill::watches(&watching, &mut statements, situation);
     keep_old::withdraw_where_unsafe(&mut statements);
     keep_old::end_revertible_swaps(&mut statements, situation);
@@ -113,7 +116,10 @@ fn planned(mut analysis: Analysis, mut decision: Decision, situation: &Situation
     }
     let decided_by = refusing.into_iter().chain(decision.reasons.iter().map(|reason| reason.code.clone())).collect();
     let size = size(&analysis, situation);
-    let mut estimate = price(&analysis, size, decision.method, situation);
+    let mut estimate = match analysis.role {
+        StatementRole::Rows => price_of_rows(&analysis, size, &decision, situation),
+        _ => price(&analysis, size, decision.method, situation),
+    };
     if decision.reasons.iter().any(|reason| reason.is(ReasonCode::DroppedNodeByNode)) {
         analysis.job.gone = 0.0;
         estimate.stall_seconds = node_seconds(&analysis.job, size, situation);
@@ -263,7 +269,8 @@ fn execution(analysis: &mut Analysis, decision: &Decision, size: Size, situation
         (Method::ShadowTable, ..) => Execution::ShadowTable { shadow_tables: Vec::new() },
         (Method::PtOsc, _, Some(Ok(copy))) => Execution::PtOsc { copy },
         (Method::Rows, ..) => {
-            let (whole_up_to, large) = (Some(whole_up_to(situation.policy)), is_large(analysis, size));
+            let (whole_up_to, large) =
+                (Some(whole_up_to(situation.policy.max_stall)), is_large(analysis, size, situation.policy));
             let calls = !analysis.backfill.lists && beyond_reading(&analysis.source.sql, analysis.dialect).is_some();
             let runs_programs = calls || analysis.has_triggers(situation.sizes);
             let rows = analysis.backfill.rows.take().map(|rows| RowWork { whole_up_to, large, runs_programs, ..rows });
@@ -318,17 +325,11 @@ fn id_steps() -> Reason {
     Reason::new(ReasonCode::IdSteps, text)
 }
 
-/// The most rows that one write set may change under `max_stall`. [`ONE_TRANSACTION`] rows stall other nodes for under a second.
-pub(crate) fn whole_up_to(policy: &Policy) -> u64 {
-    /// The lower bound, because chunks are hardly smaller than this.
-    const FEWEST: u64 = 1_000;
-    let millis = u64::try_from(policy.max_stall.as_millis()).unwrap_or(u64::MAX).min(1_000);
-    (ONE_TRANSACTION * millis / 1_000).max(FEWEST)
-}
-
 /// Whether a row change may change more rows than one write set should ever hold.
-fn is_large(analysis: &Analysis, size: Size) -> bool {
-    !analysis.backfill.few && !analysis.data.fresh && size.rows.is_some_and(|rows| rows > ONE_TRANSACTION)
+fn is_large(analysis: &Analysis, size: Size, policy: &Policy) -> bool {
+    let RowChangeFacts { few, expected, .. } = analysis.backfill;
+    let is_heavy = expected.or(size.rows).min(size.rows) > Some(size.row.large_above(policy.max_stall));
+    !few && !analysis.data.fresh && (is_heavy || size.rows > Some(ONE_TRANSACTION))
 }
 
 /// Decides on a row change: one transaction, chunks, or a refusal if it would be one huge write set.
@@ -359,8 +360,14 @@ fn of_rows(analysis: &Analysis, size: Size, situation: &Situation<'_>) -> Decisi
     let fan_out = analysis.backfill.deletes.as_ref().map_or(1, Deletion::fan_out);
     let work = analysis.backfill.rows.as_ref().filter(|rows| rows.transaction.is_none());
     let in_batches = work.and_then(|rows| rows.routine.as_ref()).is_some_and(|routine| !routine.unbounded);
-    match size.rows.filter(|rows| *rows > whole_up_to(situation.policy) / fan_out && !analysis.data.fresh) {
-        Some(rows) if is_large(analysis, size) && !divided && !in_batches && !situation.accepts(LARGE_WRITE_SET) => {
+    let most = size.row.whole_up_to(whole_up_to(situation.policy.max_stall)) / fan_out;
+    match size.rows.filter(|rows| *rows > most && !analysis.data.fresh) {
+        Some(rows)
+            if is_large(analysis, size, situation.policy)
+                && !divided
+                && !in_batches
+                && !situation.accepts(LARGE_WRITE_SET) =>
+        {
             let why = match &analysis.backfill.whole {
                 _ if lopsided => "the first table of its query is much smaller than another one",
                 _ if is_undermined => backfill::READS_ITSELF,
@@ -398,6 +405,7 @@ struct Size {
     rows: Option<u64>,
     bytes: Option<u64>,
     amount: Option<Amount>,
+    row: RowBytes,
     tables: usize,
     /// A table's statistics are stale, so its size is derived from its file.
     guessed: bool,
@@ -425,6 +433,7 @@ fn size(analysis: &Analysis, situation: &Situation<'_>) -> Size {
         rows: facts.iter().map(|facts| facts.rows).sum(),
         bytes: facts.iter().map(|facts| facts.bytes()).sum(),
         amount: facts.iter().map(|facts| Amount::of(facts)).try_fold(Amount::default(), |all, one| Some(all.and(one?))),
+        row: RowBytes::of(facts.iter().map(AsRef::as_ref)),
         tables: facts.len(),
         guessed: facts.iter().any(|facts| Amount::statistics_are_old(facts)),
     }
@@ -589,24 +598,32 @@ fn may_drop_node_by_node(analysis: &Analysis, situation: &Situation<'_>) -> bool
         && situation.policy.allows(Strategy::Toi)
 }
 
-fn price(analysis: &Analysis, size: Size, method: Method, situation: &Situation<'_>) -> Estimate {
-    // Measured on three nodes of one machine, pauses for clients and the other nodes included: some 20,000 rows a second. Rows that
-    // get longer, as by a new column, take more than twice as long.
-    #[allow(clippy::cast_precision_loss, reason = "an estimate")]
-    let in_chunks = size.rows.map(|rows| rows as f64 / 20_000.0);
-    if analysis.role == StatementRole::Rows {
-        let total = match in_chunks {
-            Some(seconds) if !analysis.backfill.few => seconds,
-            _ => 0.01,
-        };
-        return Estimate {
-            rows: size.rows,
-            bytes: size.bytes,
-            stall_seconds: Some(0.0),
-            total_seconds: Some(total),
-            ..Estimate::default()
-        };
+fn price_of_rows(analysis: &Analysis, size: Size, decision: &Decision, situation: &Situation<'_>) -> Estimate {
+    /// A trial's time beside that of its backfill: only one node works, but it rolls back too.
+    const TRIAL: f64 = 0.8;
+    let RowChangeFacts { rows: work, few, expected, .. } = &analysis.backfill;
+    let in_table = size.rows.filter(|_| !analysis.data.fresh).unwrap_or(0);
+    let rows = expected.unwrap_or(if *few { 0 } else { in_table }).min(in_table);
+    let fan_out = analysis.backfill.deletes.as_ref().map_or(1, Deletion::fan_out);
+    let of_table = size.amount.map_or(0.0, |amount| backfill_seconds(amount, &situation.rates));
+    let seconds = of_table * rows.saturating_mul(fan_out) as f64 / in_table.max(1) as f64;
+    let is_chunked = decision.reasons.iter().any(|reason| reason.is(ReasonCode::InChunks));
+    let has_trial = is_chunked
+        && !analysis.has_triggers(situation.sizes)
+        && work.iter().flat_map(|work| &work.parts).any(|parts| !parts.fails_alike);
+    let is_one_write_set = !is_chunked && work.as_ref().is_some_and(|work| work.routine.is_none());
+    Estimate {
+        rows: size.rows,
+        bytes: size.bytes,
+        stall_seconds: Some(if is_one_write_set { size.row.stall(rows) } else { 0.0 }),
+        total_seconds: Some(0.01 + seconds * if has_trial { 1.0 + TRIAL } else { 1.0 }),
+        chunk_seconds: if is_chunked { seconds } else { 0.0 },
+        ..Estimate::default()
     }
+}
+
+fn price(analysis: &Analysis, size: Size, method: Method, situation: &Situation<'_>) -> Estimate {
+    let in_chunks = size.amount.map(|amount| backfill_seconds(amount, &situation.rates));
     if analysis.role != StatementRole::Change {
         return Estimate { stall_seconds: Some(0.0), total_seconds: Some(0.0), ..Estimate::default() };
     }
@@ -621,8 +638,7 @@ fn price(analysis: &Analysis, size: Size, method: Method, situation: &Situation<
         }
         Method::ShadowTable => {
             // This stands only where `index_roll` knows no size under the table's name, as after a RENAME.
-            let brief = Job::default().overhead(&situation.rates.costs);
-            (Some(COPY_STALL_SECONDS), in_chunks.map(|fill| fill + 10.0 * brief))
+            (Some(COPY_STALL_SECONDS), in_chunks)
         }
         Method::PtOsc => {
             (Some(COPY_STALL_SECONDS), copy_seconds(&analysis.job, size.amount, situation.memory, &situation.rates))
@@ -638,6 +654,7 @@ fn price(analysis: &Analysis, size: Size, method: Method, situation: &Situation<
         fixed_seconds: seconds.map(|_| job_on(&analysis.job, size).overhead(&situation.rates.costs)),
         typical: is_typical(analysis, size, situation),
         verify_seconds: None,
+        chunk_seconds: in_chunks.filter(|_| method.swaps()).unwrap_or(0.0),
     }
 }
 

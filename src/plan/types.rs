@@ -43,6 +43,9 @@ pub struct Estimate {
     /// The part of `total_seconds` in which rows are compared, at the end of the run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub verify_seconds: Option<f64>,
+    /// The part of `total_seconds` in which the server works on chunks. Only planning needs it.
+    #[serde(skip)]
+    pub chunk_seconds: f64,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

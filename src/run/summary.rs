@@ -32,6 +32,9 @@ pub(crate) struct RunSummary {
     pub(crate) standing: Option<Standing>,
     pub(crate) rows_compared: Option<Vec<String>>,
     pub(crate) measured: Vec<Measured>,
+    /// The passes that have copied a table, each with its whole time.
+    pub(crate) copy_seconds: Vec<(usize, f64)>,
+    pub(crate) stall_overrun: Option<String>,
     pub(crate) apply_seconds: Option<f64>,
     pub(crate) upgrade_seconds: Option<f64>,
     /// By node, then by the name of the step.
@@ -53,6 +56,8 @@ impl RunSummary {
             standing: or_default(&stored["standing"]),
             rows_compared: or_default(&stored["rows_compared"]),
             measured: or_default(&stored["measured"]),
+            copy_seconds: or_default(&stored["copy_seconds"]),
+            stall_overrun: or_default(&stored["stall_overrun"]),
             apply_seconds: or_default(&stored["seconds"]["total"]),
             upgrade_seconds: or_default(&stored["wall_seconds"]),
             upgrade_step_seconds: or_default(&stored["seconds"]),

@@ -24,6 +24,7 @@ mod busy;
 mod calibrate;
 mod chaos;
 mod checks;
+mod chunks;
 #[allow(dead_code, reason = "the benchmark uses the rest")]
 #[path = "../bench/cost/class.rs"]
 mod class;
@@ -152,6 +153,7 @@ fn areas() -> Vec<Trial> {
         report::tests(),
         resume::tests(),
         row_locks::tests(),
+        chunks::tests(),
         rows::tests(),
         sandbox::tests(),
         screens::tests(),

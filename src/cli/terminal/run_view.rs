@@ -56,6 +56,7 @@ pub(crate) struct RunView {
     /// The tables whose rows it has compared.
     rows_compared: Vec<String>,
     aborted: Option<Aborts>,
+    stall_overruns: Vec<String>,
     /// It has filled a shadow table.
     has_copied: bool,
     /// Which node holds which statement, where it has stopped half-way.
@@ -93,6 +94,7 @@ impl RunView {
             seconds,
             rows_compared,
             aborted: None,
+            stall_overruns: Vec::new(),
             has_copied: false,
             standing: None,
             is_closed: false,
@@ -210,8 +212,9 @@ impl RunView {
         done
     }
 
-    /// Prints what the nodes have aborted during the runs since the last call.
+    /// Prints what the runs since the last call have cost the clients.
     pub(crate) fn report_aborts(&mut self) {
+        self.stall_overruns.drain(..).for_each(|text| output::note(&text));
         if let Some(Aborts { transactions, usual_per_hour }) = self.aborted.take()
             && !self.quiet
         {
@@ -267,7 +270,8 @@ impl Listener for RunView {
 impl EventSink for RunView {
     fn event(&mut self, event: &Stamped) {
         match &event.event {
-            Event::RunFinished { seconds, rows_compared, aborted, .. } => {
+            Event::RunFinished { seconds, rows_compared, aborted, stall_overrun, .. } => {
+                self.stall_overruns.extend(stall_overrun.clone());
                 // `migrate` has a run for each statement. Only the first knows the usual rate without them.
                 if let Some(more) = *aborted {
                     self.aborted.get_or_insert(Aborts { transactions: 0, ..more }).transactions += more.transactions;

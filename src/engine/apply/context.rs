@@ -47,6 +47,8 @@ pub(crate) struct Context<'a> {
     /// The GTIDs reserved for statements that run node by node. They are saved in the journal.
     pub(crate) gtids: Option<Reserved>,
     pub(crate) seconds: Seconds,
+    /// The time of each pass, without pauses.
+    pub(crate) pass_seconds: BTreeMap<usize, f64>,
     pub(crate) aborts: AbortCounter,
     /// The duration of the last DDL statement that ran on a single node.
     pub(crate) last_ddl: Duration,
@@ -90,6 +92,7 @@ impl<'a> Context<'a> {
             pacer,
             halt,
             gtids: None,
+            pass_seconds: BTreeMap::new(),
             aborts: AbortCounter::default(),
             seconds,
             last_ddl,

@@ -52,7 +52,10 @@ pub(crate) async fn drive(
         };
         let (well, node) = (machine.state().fault.is_none(), at(machine.state(), &command.action));
         let span = span_of(&executor.cx, run.clone(), machine.state().pass, &command.action);
+        let worked = |cx: &Context<'_>| cx.run.reporter.elapsed() - cx.seconds.paused;
+        let (pass, before) = (machine.state().pass, worked(&executor.cx));
         effects = carry_out(executor, machine, signals, command).instrument(span).await;
+        *executor.cx.pass_seconds.entry(pass).or_default() += worked(&executor.cx) - before;
         if well && machine.state().fault.is_some() {
             stopped_at = node.map(|node| executor.cx.name(node));
         }

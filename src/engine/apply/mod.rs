@@ -212,6 +212,18 @@ pub(super) fn go<'a>(
             "measured": cx.measured,
             "rows_compared": rows_compared,
         });
+        let stall_overrun = step::stall_limit::overrun(&cx);
+        if let Some(text) = &stall_overrun {
+            summary["stall_overrun"] = json!(text);
+        }
+        // Of the pass at which a run was resumed, this process has seen only a part.
+        let passes = cx.pass_seconds.iter().skip(usize::from(command != "apply"));
+        let copies = Vec::from_iter(
+            passes.filter(|(pass, _)| **pass < machine.state().pass && plan.passes[**pass].method.swaps()),
+        );
+        if !copies.is_empty() {
+            summary["copy_seconds"] = json!(copies);
+        }
         if let Some(programs) = programs {
             summary[PROGRAMS_LEFT] = programs;
         }
@@ -232,6 +244,7 @@ pub(super) fn go<'a>(
             seconds: cx.seconds.clone(),
             rows_compared,
             aborted,
+            stall_overrun,
             statements: if ending.outcome == Outcome::Done { Vec::new() } else { ending.statements.clone() },
         };
         cx.report(finished);

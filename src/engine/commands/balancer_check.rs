@@ -137,6 +137,7 @@ pub(crate) async fn test_drain(
         seconds: Seconds::default(),
         rows_compared: Vec::new(),
         aborted: None,
+        stall_overrun: None,
         statements: Vec::new(),
     });
     run.stop_sampling().await;

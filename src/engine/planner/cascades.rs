@@ -47,6 +47,43 @@ pub(super) async fn follow(
     Ok(found)
 }
 
+/// The SQL that counts the rows which a DELETE of one row of `table` cascades into, for a query on that table.
+pub(crate) async fn children_of_row(session: &mut Session, table: &TableName) -> Result<Option<String>, ClusterError> {
+    let (mut counts, mut followed) = (Vec::new(), Vec::new());
+    let mut parents = VecDeque::from([(table.clone(), table.quoted(), Vec::new(), Vec::new())]);
+    while let Some((parent, parent_alias, joined, conditions)) = parents.pop_front() {
+        for link in cascading_from(session, &parent).await? {
+            if followed.contains(&link) {
+                continue;
+            }
+            let alias = format!("galera_schema_child_{}", followed.len());
+            let (mut joined, mut conditions) = (joined.clone(), conditions.clone());
+            joined.push(format!("{} AS {alias}", link.child.quoted()));
+            let pairs = link.columns.iter().zip(&link.parent_columns);
+            conditions.extend(
+                pairs.map(|(own, theirs)| {
+                    format!("{alias}.{} = {parent_alias}.{}", quote_name(own), quote_name(theirs))
+                }),
+            );
+            counts.push(format!(
+                "(SELECT COUNT(*) FROM {} WHERE {})",
+                joined.join(" STRAIGHT_JOIN "),
+                conditions.join(" AND ")
+            ));
+            if link.on_delete.as_deref() == Some("CASCADE") {
+                parents.push_back((link.child.clone(), alias, joined, conditions));
+            }
+            followed.push(link);
+        }
+    }
+    if counts.is_empty() {
+        return Ok(None);
+    }
+    // A cascade needs no privilege on the children, but this does.
+    let sum = counts.join(" + ");
+    session.query(&format!("SELECT {sum} FROM {} LIMIT 0", table.quoted())).await.map(|_| Some(sum))
+}
+
 async fn count(session: &mut Session, rows: Option<&str>, deadline: Instant) -> Option<u64> {
     let left = deadline.checked_duration_since(Instant::now())?;
     session.ask(&format!("SELECT COUNT(*) {}", rows?), left).await.ok()?.scalar().ok()?

@@ -25,12 +25,13 @@ mod tables;
 mod unreplicated;
 mod writer;
 
+pub(super) use cascades::children_of_row;
 pub(super) use cluster_state::observe;
 pub(crate) use files::mended::mends_open_run;
 pub use preflight::{failure, readiness};
 pub use rehearse::{Rehearsed, rehearse};
 pub(super) use row_checks::samples;
-pub(super) use row_count::looks_at_few;
+pub(super) use row_count::rows_examined;
 pub(crate) use writer::find_writer;
 
 use std::collections::BTreeMap;

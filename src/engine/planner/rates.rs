@@ -1,12 +1,16 @@
-//! How fast this cluster's servers are, from its own journal.
+//! How fast this cluster's servers are, from its own journal and by brief probes.
+
+use std::time::Duration;
 
 use serde::Deserialize;
+use tokio::time::{Instant, timeout};
 
-use crate::cluster::Connector;
 use crate::cluster::journal::{Journal, RunRow};
+use crate::cluster::{ClusterError, Connector, Session};
 use crate::config::Settings;
 use crate::ddl::Algorithm;
-use crate::plan::{Costs, Estimate, Method, Rates, Sample};
+use crate::plan::facts::{NodeObservation, seen_nodes};
+use crate::plan::{Costs, Delays, Estimate, Method, Plan, Rates, Sample};
 use crate::run::{Measured, RunKind, RunState, RunSummary};
 
 /// How many recent runs the speeds are learned from. Hardware and data change, so old runs say little.
@@ -24,6 +28,50 @@ pub(super) async fn learn(connector: &Connector, settings: &Settings) -> Rates {
     let samples: Vec<Sample> =
         runs.iter().rev().filter(|run| run.kind == RunKind::Apply).flat_map(|run| of_apply(run, &rates)).collect();
     rates.corrected(&samples)
+}
+
+/// What the run will wait for. For a plan with chunks, this is the median of what three nodes measure.
+pub(super) async fn delays(
+    connector: &Connector,
+    settings: &Settings,
+    nodes: &[NodeObservation],
+    plan: &Plan,
+) -> Delays {
+    /// A longer wait is that for somebody's DDL.
+    const LONGEST: Duration = Duration::from_secs(1);
+    /// The seconds of work that are worth the measurement.
+    const WORTH_IT: f64 = 0.1;
+    let work: f64 = plan.statements.iter().map(|it| it.estimate.chunk_seconds).sum();
+    let (mut commits, mut contentions) = (Vec::new(), Vec::new());
+    for node in seen_nodes(nodes).filter_map(|(name, _)| connector.node(name).ok()).filter(|_| work > WORTH_IT).take(3)
+    {
+        commits.extend(timeout(LONGEST, connector.observe(node, commit_wait)).await.ok().and_then(Result::ok));
+        contentions.extend(connector.observe(node, contention).await.ok().flatten());
+    }
+    commits.sort_unstable();
+    contentions.sort_by(f64::total_cmp);
+    Delays {
+        round_trip: seen_nodes(nodes).map(|(_, facts)| facts.round_trip).max().unwrap_or_default(),
+        commit: commits.get(commits.len() / 2).copied().unwrap_or_default(),
+        contention: contentions.get(contentions.len() / 2).map_or(1.0, |it| it.max(1.0)),
+        throttle: settings.pacing.throttle,
+    }
+}
+
+/// What a commit waits for the other nodes. A causal read takes the same way, and writes nothing. It is not repeated,
+/// because a node may answer a second one from the first.
+async fn commit_wait(session: &mut Session) -> Result<Duration, ClusterError> {
+    let began = Instant::now();
+    session.query("SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1").await?;
+    Ok(began.elapsed().saturating_sub(session.round_trip()))
+}
+
+/// The time of a short computation, as a multiple of its processor time.
+async fn contention(session: &mut Session) -> Result<Option<f64>, ClusterError> {
+    const PROBE: &str = "SET SESSION profiling = 1; SELECT BENCHMARK(2000000, RAND()); SET SESSION profiling = 0; \
+        SELECT SUM(duration) / SUM(cpu_user + cpu_system) FROM information_schema.profiling HAVING SUM(cpu_user) > 0";
+    let [_, ratio] = session.query_sets(PROBE).await?;
+    ratio.scalar()
 }
 
 /// Pairs a run's measured statement times with its predictions. Empty if it was planned with other costs than today's.

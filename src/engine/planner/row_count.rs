@@ -8,20 +8,19 @@ use crate::cluster::{Connector, Node, Rows, Session, quote_name};
 use crate::dml::{without_limit, written_rows};
 use crate::engine::scratch::session;
 use crate::plan::facts::{TableFacts, TableName};
-use crate::plan::{Analysis, Deletion, ONE_TRANSACTION, StatementRole, beyond_reading};
+use crate::plan::{Analysis, Deletion, RowBytes, StatementRole, beyond_reading, whole_up_to};
 use crate::sql::{Dialect, hex_text};
 
-/// Whether EXPLAIN expects a row change to examine at most `most` rows. EXPLAIN evaluates functions, also those in views, so the
-/// answer is false without asking if one could have side effects.
-pub(crate) async fn looks_at_few(session: &mut Session, sql: &str, tables: &[TableName], most: u64) -> bool {
+/// How many rows EXPLAIN expects a row change to examine. EXPLAIN evaluates functions, also those in views, so it is not asked
+/// if one could have side effects.
+pub(crate) async fn rows_examined(session: &mut Session, sql: &str, tables: &[TableName]) -> Option<u64> {
     if !only_reads(session, sql, tables).await {
-        return false;
+        return None;
     }
-    let Ok(plan) = session.one(&format!("EXPLAIN {sql}"), session::LIMIT).await else { return false };
+    let plan = session.one(&format!("EXPLAIN {sql}"), session::LIMIT).await.ok()?;
     let looked = plan.iter().filter_map(|row| row.get::<Option<u64>>("rows").ok().flatten());
     // A table that is joined is looked at for each row of the one before it.
-    let all = looked.map(|rows| rows.max(1)).reduce(u64::saturating_mul);
-    all.is_some_and(|looked| looked <= most)
+    looked.map(|rows| rows.max(1)).reduce(u64::saturating_mul)
 }
 
 /// Whether evaluating the statement's expressions has no side effects. False for views, which may call any function.
@@ -42,14 +41,23 @@ async fn only_reads(session: &mut Session, sql: &str, tables: &[TableName]) -> b
     sql.len() <= LONGEST && beyond_reading(sql, dialect).is_none() && views.iter().all(Rows::is_empty)
 }
 
-/// Whether a statement writes so few rows that one transaction will do, however many it reads.
-async fn writes_few(session: &mut Session, analysis: &Analysis, tables: &[TableName], limit: Duration) -> bool {
-    let Some(query) = written_rows(&analysis.source.sql, analysis.dialect) else { return false };
+/// The rows that a statement writes, however many it reads, if they are at `most` so many.
+async fn few_written(
+    session: &mut Session,
+    analysis: &Analysis,
+    tables: &[TableName],
+    most: u64,
+    limit: Duration,
+) -> Option<u64> {
+    let query = written_rows(&analysis.source.sql, analysis.dialect)?;
     if !only_reads(session, &query, tables).await {
-        return false;
+        return None;
     }
-    let one_too_many = format!("({query}) LIMIT 1 OFFSET {ONE_TRANSACTION}");
-    session.ask(&one_too_many, limit).await.is_ok_and(|rows| rows.is_empty())
+    let beyond = session.ask(&format!("({query}) LIMIT 1 OFFSET {most}"), limit).await.ok()?;
+    if !beyond.is_empty() {
+        return None;
+    }
+    Some(session.query("SELECT FOUND_ROWS()").await.ok()?.scalar().ok()?.unwrap_or(0))
 }
 
 /// Counts what a DELETE would remove now, also from children. A count that takes long is given up.
@@ -84,7 +92,7 @@ pub(super) async fn count_rows(
     node: &Node,
     sizes: &BTreeMap<TableName, TableFacts>,
     analyses: &mut [Analysis],
-    most: u64,
+    max_stall: Duration,
     limit: Duration,
 ) {
     let is_wanted = |analysis: &Analysis| analysis.role == StatementRole::Rows && !analysis.backfill.few;
@@ -106,9 +114,14 @@ pub(super) async fn count_rows(
             continue;
         }
         let tables: Vec<TableName> = analysis.effect.tables.iter().chain(&analysis.mentions).cloned().collect();
-        analysis.backfill.few = looks_at_few(session, &analysis.source.sql, &tables, most).await
-            || analysis.backfill.rows.as_ref().is_some_and(|rows| rows.parts.is_none())
-                && writes_few(session, analysis, &tables, limit).await;
+        let row = RowBytes::of(analysis.data.weighs.iter().flatten().filter_map(|table| sizes.get(table)));
+        let most = row.whole_up_to(whole_up_to(max_stall));
+        let examined = rows_examined(session, &analysis.source.sql, &tables).await;
+        let mut few = examined.filter(|rows| *rows <= most);
+        if few.is_none() && analysis.backfill.rows.as_ref().is_some_and(|rows| rows.parts.is_none()) {
+            few = few_written(session, analysis, &tables, row.large_above(max_stall), limit).await;
+        }
+        (analysis.backfill.few, analysis.backfill.expected) = (few.is_some(), few.or(examined));
         if let Some(mut deletion) = analysis.backfill.deletes.take() {
             let has_children = sizes.get(&deletion.table).is_some_and(|facts| !facts.referred_by.is_empty());
             count_deleted(session, &mut deletion, analysis, &tables, has_children, limit).await;

@@ -33,8 +33,7 @@ use crate::plan::script::spellings::note_spellings;
 use crate::plan::setup_notes::NAME_ACCOUNT;
 use crate::plan::{
     Analysis, Analyzer, Keeping, NO_BALANCER, Named, Plan, PlannedStatement, RevertibleSwap, Situation, TableGuards,
-    UnqualifiedName, WantedWatch, accounts, add_round_trips, build, defer_row_checks, keep_what_runs, name_definer,
-    note_batch_starts, whole_up_to,
+    UnqualifiedName, WantedWatch, accounts, build, defer_row_checks, keep_what_runs, name_definer, note_batch_starts,
 };
 use crate::reason_code::{ReasonCode, RowDefect};
 use crate::text::shell_word;
@@ -180,7 +179,7 @@ impl<'a> Planning<'a> {
     ) -> Result<Rehearsed, Failure> {
         let Self { connector, quietest, settings, .. } = *self;
         let seen = (&tables.before, &tables.sizes);
-        let (most, limit) = (whole_up_to(&settings.policy), self.choices.check_timeout);
+        let (max_stall, limit) = (settings.policy.max_stall, self.choices.check_timeout);
         let (mut counted, is_corrected) = (analyses.clone(), Cell::new(false));
         let anew = |catalog: &mut Catalog| {
             is_corrected.set(true);
@@ -188,7 +187,7 @@ impl<'a> Planning<'a> {
         };
         let (rehearsed, ()) = tokio::join!(
             rehearse(connector, quietest, settings.read_only, seen, analyses, &anew),
-            Box::pin(row_count::count_rows(connector, quietest, &tables.sizes, &mut counted, most, limit))
+            Box::pin(row_count::count_rows(connector, quietest, &tables.sizes, &mut counted, max_stall, limit))
         );
         let mut rehearsed = rehearsed?;
         // Without a rehearsal, only the children's definitions show what their foreign keys forbid.
@@ -198,10 +197,11 @@ impl<'a> Planning<'a> {
             rehearsed.analyses = anew(&mut catalog)?;
         }
         if is_corrected.get() {
-            row_count::count_rows(connector, quietest, &tables.sizes, &mut rehearsed.analyses, most, limit).await;
+            row_count::count_rows(connector, quietest, &tables.sizes, &mut rehearsed.analyses, max_stall, limit).await;
         } else {
             for (analysis, Analysis { backfill, .. }) in rehearsed.analyses.iter_mut().zip(counted) {
                 (analysis.backfill.few, analysis.backfill.deletes) = (backfill.few, backfill.deletes);
+                analysis.backfill.expected = backfill.expected;
             }
         }
         Ok(rehearsed)
@@ -339,8 +339,7 @@ impl<'a> Planning<'a> {
         if let Some(graph) = &tables.graph {
             traffic.annotate(&mut plan, graph);
         }
-        let farthest = seen_nodes(&self.cluster.nodes).map(|(_, facts)| facts.round_trip).max();
-        add_round_trips(&mut plan, farthest.unwrap_or_default());
+        Box::pin(super::rates::delays(connector, self.settings, nodes, &plan)).await.add_to(&mut plan);
         Plan { check_timeout: Some(self.choices.check_timeout), ..plan }
     }
 

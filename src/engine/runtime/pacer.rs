@@ -112,6 +112,10 @@ impl Pacer {
         }
     }
 
+    pub(crate) fn is_throttled(&self, run: &ActiveRun<'_>) -> bool {
+        !self.pacing.rest(&run.writer.requests(), LONGEST_CHUNK).is_zero()
+    }
+
     /// Waits until the step may begin. `keep_alive` is called now and then meanwhile.
     pub(crate) async fn pass(
         &mut self,

@@ -119,6 +119,7 @@ pub(crate) fn report_end(code: ExitCode, text: &str, sink: &mut dyn EventSink) {
             seconds,
             rows_compared: Vec::new(),
             aborted: None,
+            stall_overrun: None,
             statements: Vec::new(),
         },
         sink,

@@ -102,6 +102,8 @@ pub struct RowChangeFacts {
     pub whole: Option<String>,
     /// The statement changes few rows, judging by its text or by the server's estimate.
     pub few: bool,
+    /// How many rows the server expects it to change at most.
+    pub expected: Option<u64>,
     /// The statement inserts literal rows (VALUES), not the result of a query.
     pub lists: bool,
     /// The statement leaves the ids of a new table to AUTO_INCREMENT. The plan warns that on Galera they do not go up by one.

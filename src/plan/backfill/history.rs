@@ -89,7 +89,8 @@ impl RowHistory {
         let parts = analysis.backfill.rows.as_ref().and_then(|rows| rows.parts.as_ref());
         let is_read = |name: &&TableName| {
             let is_changed = new.footprint.side_effects.iter().any(|(table, _)| *table == lower(name));
-            is_changed && !new.tables.contains(&lower(name))
+            let is_own = parts.is_some_and(|parts| parts.own_children.contains(name)) && !new.footprint.runs_trigger;
+            is_changed && !is_own && !new.tables.contains(&lower(name))
         };
         let undermined = named.iter().find(is_read).cloned();
         let parts = parts.filter(|_| undermined.is_none());

@@ -3,7 +3,10 @@
 use crate::ddl::Reason;
 use crate::ddl::ast::{Body, Kind, Statement};
 use crate::ddl::model::{BaseType, Catalog, Column};
-use crate::dml::{Change, Chunks, Name, Verb, grouped_joins, inserts_missing_rows, parts, updates_other_columns};
+use crate::dml::{
+    Change, Chunks, Name, Verb, grouped_joins, inserts_missing_rows, parts, reads_of_own_children,
+    updates_other_columns,
+};
 use crate::plan::facts::TableName;
 use crate::plan::{Analysis, Level, Need, Right, StatementRole, When};
 use crate::sql::{Dialect, tokens};
@@ -102,7 +105,20 @@ pub(crate) fn divided(
         return Err(format!("chunks would use up the AUTO_INCREMENT values of `{}`", name.table));
     }
     let grouped = grouped_joins(&divisible.groupings, (text, dialect), by, |name| Some(known(name)?.1))?;
-    Ok(Chunks { reads_itself: change.reads_its_own(database), grouped, ..parts(change, text, dialect, name, by)? })
+    let is_read_by_key = |child: &TableName| {
+        let reads = change.named.iter().filter(|(_, other)| other.eq_ignore_ascii_case(&child.table));
+        let is_unambiguous = reads.clone().filter_map(known).all(|(other, _)| other == *child);
+        let child = catalog.table(Some(&child.database), &child.table).table();
+        is_unambiguous && child.is_some_and(|child| reads_of_own_children(text, by, child) == reads.count())
+    };
+    let mut own_children = tables(&change.named, database);
+    own_children.retain(|other| change.verb == Verb::Delete && *other != name && is_read_by_key(other));
+    Ok(Chunks {
+        reads_itself: change.reads_its_own(database),
+        grouped,
+        own_children,
+        ..parts(change, text, dialect, name, by)?
+    })
 }
 
 /// Qualifies names with the default database, leaving out duplicates and names whose database is unknown.

@@ -5,11 +5,13 @@
 
 pub(crate) mod busy;
 pub(crate) mod catch_up;
+pub(crate) mod chunk_time;
 pub(crate) mod rates;
 pub(crate) mod round_trips;
 pub(super) mod shadow_table;
 pub(crate) mod stall_model;
 pub(crate) mod work;
+pub(crate) mod write_set;
 
 use std::time::Duration;
 
@@ -198,6 +200,15 @@ pub(crate) fn roll_seconds(ddl_seconds: f64, nodes: usize, rates: &Rates, policy
     let nodes = nodes.max(1) as f64;
     // The run does not wait for the last node to settle.
     nodes * (drain + ddl_seconds + catch_up) + (nodes - 1.0) * policy.settle.as_secs_f64()
+}
+
+/// How much longer chunks take than the server's own copy in memory: each is also certified and applied. A page that is
+/// read from disk costs both the same.
+const REPLICATED: f64 = 2.5;
+
+/// Seconds of work to change every row of a table, with nearby nodes (`tests/bench/backfill`).
+pub(crate) fn backfill_seconds(amount: Amount, rates: &Rates) -> f64 {
+    REPLICATED * rates.costs.copy.of(amount.rows, amount.data)
 }
 
 /// How long writes wait at most, in seconds, while a copying tool runs: the longest gap was 0.12 s under load

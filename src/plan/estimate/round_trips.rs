@@ -1,51 +1,90 @@
-//! Adds network round trips to the estimated duration of a run. They stall no client.
+//! Adds to the estimated duration of a run what it waits for: round trips, commits, processors, and the throttle.
 
 use std::time::Duration;
 
-use crate::plan::{CopyStep, PassStep, Plan, PlannedStatement, batch_lengths};
+use super::chunk_time::ChunkTime;
+use crate::plan::{CopyStep, Method, PassStep, Plan, batch_lengths};
 
 /// Round trips of a run, counted on 10.11.19 with 60 ms to each node (`tests/bench/overhead`): to begin and end it, for a
-/// statement in TOI, for a node's turn in a roll, for a transaction of row changes, and for a chunk.
+/// statement in TOI, for a node's turn in a roll, and for a transaction of row changes.
 const RUN: f64 = 10.0;
 const TOI: f64 = 8.0;
 const TURN: f64 = 60.0;
 const TRANSACTION: f64 = 14.0;
-const CHUNK: f64 = 8.0;
-/// A shadow table's chunk takes two, one for its commit, and one to look at the apply queues.
-const COPY_CHUNK: f64 = 4.0;
-/// The assumed rows of a chunk, where the nodes are so far away that its round trips matter.
-const CHUNK_ROWS: f64 = 2_500.0;
+/// The share of those that wait for the other nodes: commits, DDL and causal reads.
+const REPLICATED: f64 = 0.7;
+/// Round trips of a chunk besides its commit: of a backfill, and those of a copy that do not overlap.
+const CHUNK: (u32, u32) = (4, 2);
 /// The least cost of a round trip: the server's own work on a survey's queries, or on a commit.
 const LEAST: Duration = Duration::from_millis(2);
 
-/// Adds the time that the run waits for answers to each statement's total.
-pub(crate) fn add_round_trips(plan: &mut Plan, round_trip: Duration) {
-    let (mut once, mut batch_end) = (RUN, 0);
-    for (pass, batch) in batch_lengths(plan).into_iter().enumerate() {
-        let Some(&first) = plan.statements_of(pass).first() else { continue };
-        let (index, steps) = (first.index, plan.steps_of(pass).into_iter().map(|step| of_step(step, first, plan)));
-        let (fixed, each_chunk) = steps.fold((0.0, 0.0), |sum, step| (sum.0 + step.0, sum.1 + step.1));
-        let fixed = if pass < batch_end { 1.0 } else { fixed };
-        let chunks = each_chunk * first.estimate.rows.unwrap_or(0) as f64 / CHUNK_ROWS;
-        batch_end = batch_end.max(pass + batch);
-        let Some(statement) = plan.statements.iter_mut().find(|it| it.index == index) else { continue };
-        // The backfill rate was measured with nearby nodes, so it already includes `LEAST` for each round trip of a chunk.
-        let waited = (std::mem::take(&mut once) + fixed) * round_trip.max(LEAST).as_secs_f64()
-            + chunks * round_trip.saturating_sub(LEAST).as_secs_f64();
-        statement.estimate.total_seconds = statement.estimate.total_seconds.map(|total| total + waited);
+#[derive(Clone, Copy)]
+pub(crate) struct Delays {
+    /// From this machine to the farthest node.
+    pub(crate) round_trip: Duration,
+    /// What a commit waits for the other nodes.
+    pub(crate) commit: Duration,
+    /// How many times longer a query takes than the processor works on it.
+    pub(crate) contention: f64,
+    /// The percent of the time in which chunks may run.
+    pub(crate) throttle: Option<u8>,
+}
+
+impl Delays {
+    /// Adds the waits to each statement's total.
+    pub(crate) fn add_to(self, plan: &mut Plan) {
+        let time = ChunkTime::new(plan.policy.max_stall, self.round_trip).with_commit(self.commit + self.round_trip);
+        for statement in &mut plan.statements {
+            let added = statement.estimate.chunk_seconds * (self.slowdown(statement.method(), time) - 1.0);
+            statement.estimate.total_seconds = statement.estimate.total_seconds.map(|total| total + added);
+        }
+        let each = self.round_trip.max(LEAST).as_secs_f64() + REPLICATED * self.commit.as_secs_f64();
+        let (mut once, mut batch_end) = (RUN, 0);
+        for (pass, batch) in batch_lengths(plan).into_iter().enumerate() {
+            let Some(index) = plan.statements_of(pass).first().map(|first| first.index) else { continue };
+            let steps: f64 = plan.steps_of(pass).into_iter().map(|step| of_step(step, index, plan)).sum();
+            let trips = std::mem::take(&mut once) + if pass < batch_end { 1.0 } else { steps };
+            batch_end = batch_end.max(pass + batch);
+            let Some(statement) = plan.statements.iter_mut().find(|it| it.index == index) else { continue };
+            statement.estimate.total_seconds = statement.estimate.total_seconds.map(|total| total + trips * each);
+        }
+    }
+
+    /// How many times longer chunks take than the server works on them.
+    fn slowdown(self, method: Method, time: ChunkTime) -> f64 {
+        let time = if method == Method::ShadowTable { time.for_copy() } else { time };
+        let (alone, percent) = (time.work() + time.commit(), self.throttle.unwrap_or(100).max(1));
+        let each = match method {
+            Method::ShadowTable if percent >= 100 => (alone / time.in_flight()).max(CHUNK.1 * self.round_trip),
+            _ => alone + CHUNK.0 * self.round_trip,
+        };
+        each.div_duration_f64(time.work()).max(1.0) * self.contention * 100.0 / f64::from(percent)
     }
 }
 
-/// The round trips of a step: once, and for each chunk. `first` is the first statement of its pass.
-fn of_step(step: PassStep<'_>, first: &PlannedStatement, plan: &Plan) -> (f64, f64) {
-    let has_chunks = first.rows().is_some_and(|rows| rows.parts.is_some() && first.estimate.rows > rows.whole_up_to);
+/// The round trips of a step, without its chunks. `first` is the first statement of its pass.
+fn of_step(step: PassStep<'_>, first: usize, plan: &Plan) -> f64 {
     match step {
-        PassStep::Toi(_) | PassStep::Swap | PassStep::CleanUp => (TOI, 0.0),
-        PassStep::Drain | PassStep::Copy(CopyStep::BuildIndexes(..)) => (TURN * plan.nodes.len() as f64, 0.0),
-        PassStep::ChangeRows(it) if it.index == first.index => (TRANSACTION, if has_chunks { CHUNK } else { 0.0 }),
-        PassStep::Fill if first.shadow_tables().is_empty() => (TRANSACTION, CHUNK),
-        PassStep::Copy(CopyStep::Backfill(_)) => (TRANSACTION, COPY_CHUNK),
-        PassStep::Copy(_) => (TRANSACTION, 0.0),
-        _ => (0.0, 0.0),
+        PassStep::Toi(_) | PassStep::Swap | PassStep::CleanUp => TOI,
+        PassStep::Drain | PassStep::Copy(CopyStep::BuildIndexes(..)) => TURN * plan.nodes.len() as f64,
+        PassStep::ChangeRows(it) if it.index == first => TRANSACTION,
+        PassStep::Fill | PassStep::Copy(_) => TRANSACTION,
+        _ => 0.0,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn slow_commits_delay_a_backfill_and_only_a_throttled_copy() {
+        let (commit, round_trip) = (Duration::from_millis(90), Duration::ZERO);
+        let time = ChunkTime::new(Duration::from_secs(1), round_trip).with_commit(commit);
+        let cases = [(Method::Rows, None), (Method::ShadowTable, None), (Method::ShadowTable, Some(50))];
+        let times = cases.map(|(method, throttle)| {
+            Delays { round_trip, commit, contention: 1.0, throttle }.slowdown(method, time).round() as u8
+        });
+        assert_eq!(times, [4, 1, 6]);
     }
 }

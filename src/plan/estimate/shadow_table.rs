@@ -2,13 +2,10 @@
 //! `tests/bench/large-table` prints the estimate beside the real time.
 
 use super::work::{Job, WorkKind};
-use super::{Amount, roll_seconds};
+use super::{Amount, REPLICATED, roll_seconds};
 use crate::ddl::model::{Key, Table};
-use crate::plan::{LateIndexes, Situation, VerifyRows};
+use crate::plan::{LateIndexes, PlannedStatement, Rates, ShadowTable, Situation, VerifyRows};
 
-/// The backfill's time beside that of the server's own copy in memory. Each chunk is also certified and applied. A page
-/// that is read from disk costs both the same.
-const REPLICATED: f64 = 2.5;
 /// The proof's time beside that of the server's own copy of the bare rows.
 const PROOF: f64 = 0.4;
 /// A node's time to read its late indexes and to catch up again, beside that of their build.
@@ -20,6 +17,7 @@ const STATEMENTS: (f64, f64) = (10.0, 2.0);
 #[derive(Clone, Copy, Debug)]
 pub(in crate::plan) struct CopyTime {
     pub(in crate::plan) total: f64,
+    pub(in crate::plan) backfill: f64,
     /// What one node needs for the late indexes.
     pub(in crate::plan) index_build: Option<f64>,
     /// The part of the total in which drained nodes read those against the rows.
@@ -30,7 +28,6 @@ pub(in crate::plan) struct CopyTime {
 pub(in crate::plan) fn copy_time(
     after: &Table,
     amount: Amount,
-    children: usize,
     late: Option<&LateIndexes>,
     situation: &Situation<'_>,
 ) -> CopyTime {
@@ -40,10 +37,19 @@ pub(in crate::plan) fn copy_time(
     let fill = Job::with_keys(WorkKind::Copy, after, |key| !is_late(key));
     let backfill = REPLICATED * fill.warm(amount, rates) + fill.missed(amount, *memory);
     let proof = PROOF * rates.costs.copy.of(amount.rows, amount.data);
-    let swap = (STATEMENTS.0 + STATEMENTS.1 * children as f64) * Job::default().overhead(&rates.costs);
     let index_build = late.map(|_| Job::with_keys(WorkKind::Keys, after, is_late).warm(amount, rates));
     let roll = index_build.map_or(0.0, |build| roll_seconds(build, situation.rolling.nodes(), rates, policy));
-    let checking_nodes = if policy.verify_rows == VerifyRows::Never { 0 } else { situation.rolling.nodes() };
+    let checking_nodes = if policy.verify_rows == VerifyRows::Always { situation.rolling.nodes() } else { 0 };
     let index_checks = INDEX_CHECK * index_build.unwrap_or(0.0) * checking_nodes as f64;
-    CopyTime { total: backfill + proof + swap + roll + index_checks, index_build, index_checks }
+    CopyTime { total: backfill + proof + roll + index_checks, backfill, index_build, index_checks }
+}
+
+/// Gives the first statement of each swap the stall of all its statements in TOI, which may come back to back.
+pub(in crate::plan) fn count_cut_overs(statements: &mut [PlannedStatement], rates: &Rates) {
+    let of_table = |table: &ShadowTable| STATEMENTS.0 + STATEMENTS.1 * table.children.len() as f64;
+    for first in statements.iter_mut().filter(|it| !it.shadow_tables().is_empty()) {
+        let stall = first.shadow_tables().iter().map(of_table).sum::<f64>() * Job::default().overhead(&rates.costs);
+        first.estimate.stall_seconds = Some(stall);
+        first.estimate.total_seconds = first.estimate.total_seconds.map(|total| total + stall);
+    }
 }

@@ -21,7 +21,7 @@ pub(in crate::plan) fn choose(
         let table = &tables[at];
         let amount = situation.sizes.get(&table.table).and_then(Amount::of);
         let Some((amount, values)) = amount.zip(values_of(table, analyses)) else { continue };
-        let time_with = |late| copy_time(values.after, amount, table.children.len(), late, situation);
+        let time_with = |late| copy_time(values.after, amount, late, situation);
         let late = LateIndexes::of(table, values, tables);
         let (plain, rolled) = (time_with(None), time_with(late.as_ref()));
         // The checks do not count against a roll: clients wait less beside a backfill without indexes.
@@ -55,7 +55,7 @@ fn values_of<'a>(table: &ShadowTable, analyses: &'a [Analysis]) -> Option<Values
 pub(in crate::plan) fn announce(times: &BTreeMap<usize, CopyTime>, statements: &mut [PlannedStatement]) {
     for statement in statements {
         let Some(time) = times.get(&statement.index) else { continue };
-        statement.estimate.total_seconds = Some(time.total);
+        (statement.estimate.total_seconds, statement.estimate.chunk_seconds) = (Some(time.total), time.backfill);
         if time.index_build.is_some() {
             (statement.estimate.node_seconds, statement.estimate.typical) = (time.index_build, false);
             let text = "The shadow table gets its plain indexes after the backfill, which is less work. One node after the \

@@ -59,6 +59,13 @@ impl Facts<'_> {
 
     /// What went wrong, where, and what to do: the first thing to read.
     pub(super) fn trouble(&self, word: &Headline, html: &mut String) {
+        if let Some(text) = &self.summary.stall_overrun {
+            let _ = writeln!(
+                html,
+                "<section class=\"verdict warn\">\n<h2>The stall limit was exceeded</h2>\n<p>{}</p>\n</section>",
+                prose(text)
+            );
+        }
         let left = &self.summary.left;
         if word.why.is_empty() && word.next.is_none() && left.is_empty() {
             return;

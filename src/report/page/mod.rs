@@ -340,6 +340,16 @@ impl<'a> Facts<'a> {
 
     /// What was predicted beside what was measured.
     fn measured(&self, statement: &PlannedStatement, html: &mut String) {
+        if let Some(plan) = self.plan.as_ref().filter(|_| statement.method().swaps()) {
+            for &(pass, took) in &self.summary.copy_seconds {
+                let together = plan.statements_of(pass);
+                if together.last().is_some_and(|last| last.index == statement.index) {
+                    let planned = together.iter().map(|it| it.estimate.total_seconds).sum();
+                    bars(planned, vec![("the whole copy".to_owned(), took)], html);
+                }
+            }
+            return;
+        }
         let of_it = self.summary.measured.iter().filter(|one| one.statement == statement.index);
         let took = of_it.map(|one| (one.node.clone().unwrap_or("all nodes".into()), one.seconds)).collect();
         let estimate = &statement.estimate;

@@ -100,6 +100,12 @@ pub struct RunProgress {
     /// The seconds that the present copy or scan still needs at its measured rate.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub step_left: Option<u64>,
+    /// The planned seconds of the table that is being copied, and the share of its rows that is still missing.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub copying: Option<(f64, f64)>,
+    /// The highest [`Self::part`] so far, in thousandths.
+    #[serde(default)]
+    pub reached: u16,
 }
 
 impl RunProgress {
@@ -121,7 +127,7 @@ impl RunProgress {
         let waits = |node: &String| segments.iter().filter(is_next).any(|segment| segment.node.as_ref() == Some(node));
         let row = |node: String| Row { done: first.is_some() && !waits(&node), node, ..Row::default() };
         self.nodes = nodes.into_iter().map(row).collect();
-        self.segments = segments;
+        (self.segments, self.reached) = (segments, 0);
     }
 
     /// How many seconds are left, as far as is known: not while a node has failed, or the run is paused.
@@ -136,8 +142,44 @@ impl RunProgress {
             Some(end) if ["done", "rolled_back"].contains(&end.outcome.as_str()) => Some(1.0),
             end => {
                 let (left, all) = self.times(self.paused.unwrap_or(if end.is_some() { self.heard } else { now }))?;
-                Some((1.0 - left / all.max(0.001)).clamp(0.0, 0.99))
+                let part = (1.0 - left / all.max(0.001)).min(self.most_by_rows());
+                Some(part.max(f64::from(self.reached) / 1e3).min(0.99))
             }
+        }
+    }
+
+    /// A run that is slower than planned gets no further by the clock alone, while rows are still to be copied.
+    fn most_by_rows(&self) -> f64 {
+        let open = self.segments.iter().filter(|segment| segment.ended.is_none());
+        let present = self.copying.map_or(0.0, |(planned, missing)| planned * missing);
+        let all: f64 = self.segments.iter().map(|segment| segment.planned + segment.settle).sum();
+        1.0 - (present + open.map(Segment::uncopied_seconds).sum::<f64>()) / all.max(0.001)
+    }
+
+    /// Called before any news, so that it cannot take the progress back.
+    fn keep_part(&mut self, at: f64) {
+        // The estimate goes over all segments, which is too slow for each event of a long migration.
+        if (at * 2.0).floor() > (self.heard * 2.0).floor() {
+            self.reached = self.part(at).map_or(0, |part| (part * 1e3).round() as u16);
+        }
+    }
+
+    fn follow_copy(&mut self, event: &Event) {
+        match event {
+            Event::RowsStarted { statement, .. } => {
+                let of = |segment: &mut Segment| {
+                    // Tables are copied in this order. Earlier ones were empty, or were done before the run was resumed.
+                    let at = segment.uncopied.iter().position(|(table, _)| table == statement)?;
+                    segment.uncopied.drain(..=at).next_back()
+                };
+                self.copying = self.segments.iter_mut().find_map(of).map(|(_, planned)| (planned, 1.0));
+            }
+            Event::RowsProgress { rows, pace: Some(pace), .. } => {
+                let missing = 1.0 - *rows as f64 / pace.rows_expected.max(1) as f64;
+                self.copying = self.copying.map(|(planned, _)| (planned, missing));
+            }
+            Event::ScanProgress { .. } | Event::DrainStarted { .. } | Event::ToiSent { .. } => self.copying = None,
+            _ => {}
         }
     }
 
@@ -179,6 +221,7 @@ impl RunProgress {
 
     /// Something has happened.
     pub fn note(&mut self, note: &Note) {
+        self.keep_part(note.at);
         self.heard = note.at;
         if let Some(stage) = note.stage {
             self.enter(note.node.as_deref(), stage, note.at);
@@ -218,7 +261,8 @@ impl RunProgress {
         let row = node.and_then(|node| self.nodes.iter_mut().find(|row| row.node == node));
         match stage {
             Stage::Serving | Stage::Settling => {
-                if let Some(segment) = next.filter(|segment| segment.began.is_some()) {
+                if let Some(segment) = next.filter(|segment| segment.began.is_some() && segment.node.as_deref() == node)
+                {
                     segment.ended = Some(at);
                     if let Some(row) = row {
                         row.done = true;
@@ -238,6 +282,8 @@ impl RunProgress {
 
     /// Takes in what a run reports.
     pub fn event(&mut self, event: &Stamped, at: f64) {
+        self.keep_part(at);
+        self.follow_copy(&event.event);
         self.heard = at;
         self.step_left = match &event.event {
             Event::RowsProgress { pace: Some(pace), .. } | Event::ScanProgress { pace, .. } => Some(pace.seconds_left),
@@ -530,6 +576,26 @@ mod tests {
         assert_eq!(second.nodes[1].progress(24.0), (Some(0.5), Some(5.0)));
         let text = serde_json::to_string(&second).unwrap();
         assert_eq!(serde_json::from_str::<RunProgress>(&text).unwrap(), second);
+    }
+
+    #[test]
+    fn a_slow_start_is_no_progress_of_a_large_copy_and_none_is_taken_back() {
+        let mut progress = RunProgress::default();
+        let uncopied = vec![(1, 1.0), (2, 9.0)];
+        progress.begin(["n1".to_owned()], vec![Segment { planned: 10.0, uncopied, ..Segment::default() }]);
+        let started = |statement| Event::RowsStarted { node: "n1".into(), statement, sql: String::new() };
+        let copied = |rows, seconds| Event::RowsProgress {
+            statement: 2,
+            rows,
+            seconds,
+            pace: Some(crate::event::CopyPace::of(900, 0, rows, seconds)),
+        };
+        let percents = [(0.0, started(1)), (60.0, started(2)), (61.0, copied(400, 1.0)), (62.0, copied(400, 400.0))]
+            .map(|(at, event)| {
+                progress.event(&Stamped { v: 1, ts: String::new(), run: "r".into(), at, event }, at);
+                (100.0 * progress.part(at).unwrap()).round() as u8
+            });
+        assert_eq!(percents, [0, 10, 50, 50]);
     }
 
     #[test]

@@ -22,9 +22,16 @@ pub struct Segment {
     pub began: Option<f64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ended: Option<f64>,
+    /// The tables that it has not begun to copy: the statement of each, and its seconds by the plan.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub uncopied: Vec<(usize, f64)>,
 }
 
 impl Segment {
+    pub(super) fn uncopied_seconds(&self) -> f64 {
+        self.uncopied.iter().map(|(_, seconds)| seconds).sum()
+    }
+
     fn took(&self) -> Option<f64> {
         Some(self.ended? - self.began?)
     }
@@ -57,7 +64,11 @@ pub(crate) fn segments(plan: &Plan) -> Vec<Segment> {
             }));
         } else {
             let planned = costs.iter().map(|(_, total)| total).sum();
-            segments.push(Segment { pass: number, planned, ..Segment::default() });
+            let tables = plan.statements_of(number).into_iter().flat_map(|it| it.shadow_tables());
+            let copies =
+                tables.filter(|table| !table.is_swap_back()).filter_map(|table| plan.statement(table.statement));
+            let uncopied = copies.map(|it| (it.index, it.estimate.total_seconds.unwrap_or(0.0))).collect();
+            segments.push(Segment { pass: number, planned, uncopied, ..Segment::default() });
         }
     }
     let planned: f64 = plan.statements.iter().filter_map(|statement| statement.estimate.verify_seconds).sum();
@@ -95,6 +106,7 @@ pub(super) fn left(segments: &[Segment], now: f64, at_work: Option<f64>) -> Opti
                 let gone = segment.began.map_or(0.0, |began| now - began);
                 // What takes longer than expected will take a while yet.
                 let ahead = at_work.filter(|_| segment.began.is_some()).unwrap_or((expected - gone).max(gone * 0.05));
+                let ahead = ahead.max(segment.uncopied_seconds());
                 (left + ahead + segment.settle, all + expected.max(gone + ahead) + segment.settle)
             }
         })

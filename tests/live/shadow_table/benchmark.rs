@@ -83,6 +83,12 @@ async fn copy() -> Result<(), Error> {
     let file = std::fs::metadata(sandbox.nodes()[0].data_dir().join("app/orders.ibd")).unwrap();
     eprintln!("{} rows, {} MB on disk", profile.rows, file.len() / 1_000_000);
 
+    // The script ends with its input, and so with this function.
+    let _distance = std::env::var("SCHEMA_BENCH_DISTANCE").ok().map(|milliseconds| {
+        let mut script = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/bench/distance.py"));
+        script.arg(sandbox.schema_toml().parent().unwrap()).arg(milliseconds).stdin(Stdio::piped()).spawn().unwrap()
+    });
+
     let rows = profile.rows;
     let workload = Workload::start_with(sandbox.app_opts()?, profile, application).unwrap();
     for (way, digits) in std::env::var("SCHEMA_BENCH_WAYS").unwrap().split(',').zip(12..) {
@@ -91,7 +97,11 @@ async fn copy() -> Result<(), Error> {
             stopped_twice(&sandbox, &clause, rows).await?;
             continue;
         }
-        let command = if way == "pt-osc" { pt_osc(&sandbox, &clause) } else { shadow_table(&sandbox, way, &clause) };
+        let command = match way {
+            "pt-osc" => pt_osc(&sandbox, &clause),
+            "rsu" => rolled_index(&sandbox),
+            _ => shadow_table(&sandbox, way, &clause),
+        };
         let from = workload.now();
         let seen = watched(&sandbox, observed(&sandbox, command)).await;
         let (seconds, clients) =
@@ -154,6 +164,11 @@ fn shadow_table(sandbox: &Sandbox, way: &str, clause: &str) -> Command {
         config.set_file_name("no-balancer.toml");
         std::fs::write(&config, toml.split_once("[[balancer]]").unwrap().0).unwrap();
     }
+    if way == "checked" {
+        let toml = std::fs::read_to_string(&config).unwrap();
+        config.set_file_name("checked.toml");
+        std::fs::write(&config, toml + "verify_rows = 'always'\n").unwrap();
+    }
     let sql = format!("ALTER TABLE orders {clause}");
     let change = apply("app", &sql);
     let plan =
@@ -162,6 +177,16 @@ fn shadow_table(sandbox: &Sandbox, way: &str, clause: &str) -> Command {
     eprintln!("{way}: the plan says {:.0} s", plan["statements"][0]["estimate"]["total_seconds"].as_f64().unwrap());
     let mut command = program();
     command.arg("--config").arg(config).args(change).args(["--yes", "--format", "ndjson"]);
+    command
+}
+
+fn rolled_index(sandbox: &Sandbox) -> Command {
+    let mut command = program();
+    command
+        .arg("--config")
+        .arg(sandbox.schema_toml())
+        .args(["apply", "--yes", "--format", "ndjson", "--method", "rsu"]);
+    command.args(["-e", "ALTER TABLE app.orders ADD KEY (total)"]);
     command
 }
 
@@ -227,7 +252,7 @@ async fn observed(sandbox: &Sandbox, mut command: Command) -> Result<String, Str
 }
 
 /// The event with which each phase begins. A proof first reports after a second.
-const PHASES: [(&str, &str); 9] = [
+const PHASES: [(&str, &str); 10] = [
     ("run_started", "row checks and mirror"),
     ("rows_started", "backfill"),
     ("scan_progress", "proof"),
@@ -237,6 +262,7 @@ const PHASES: [(&str, &str); 9] = [
     ("checking_indexes", "index checks, and catching up again"),
     ("caught_up", "settling"),
     ("toi_sent", "swap and clean-up"),
+    ("comparing_rows", "comparing the nodes"),
 ];
 
 async fn children() -> Result<(), Error> {

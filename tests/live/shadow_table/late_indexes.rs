@@ -45,6 +45,10 @@ async fn are_read_before_the_swap() -> Result<(), Error> {
     seemingly_large(&sandbox, 5_000).await?;
     let change = [&apply("st_last", WIDEN)[..], &["--yes", "--format", "ndjson"]].concat();
     let events = schema_under(&sandbox, "settle = '0s'", &change).expect_code(0).stdout;
+    assert!(events.contains("drain_started") && !events.contains("checking_indexes"), "{events}");
+
+    seemingly_large(&sandbox, 5_000).await?;
+    let events = schema_under(&sandbox, "settle = '0s'\nverify_rows = 'always'", &change).expect_code(0).stdout;
     let mut before_swap = events.lines().take_while(|line| !line.contains("\"toi_sent\""));
     assert!(before_swap.any(|line| line.contains("indexes_checked") && line.contains("\"read\":6")), "{events}");
     // Each node reads them in its turn, and none again.
@@ -52,6 +56,7 @@ async fn are_read_before_the_swap() -> Result<(), Error> {
 
     seemingly_large(&sandbox, 5_000).await?;
     let config = quick_config(&sandbox);
+    std::fs::write(&config, std::fs::read_to_string(&config).unwrap() + "verify_rows = 'always'\n").unwrap();
     let mut run = Running::in_step(config.path(), &[&apply("st_last", WIDEN)[..], &["--yes"]].concat());
     assert!(run.until("indexes_checked", 1));
     run.child.kill().unwrap();

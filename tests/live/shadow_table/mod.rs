@@ -70,7 +70,7 @@ fn keeping<'a>(time: &'a str, database: &'a str, sql: &'a str) -> Vec<&'a str> {
 }
 
 /// Runs the program with more lines in `[policy]`.
-fn schema_under(sandbox: &Sandbox, policy: &str, arguments: &[&str]) -> Ran {
+pub fn schema_under(sandbox: &Sandbox, policy: &str, arguments: &[&str]) -> Ran {
     let toml = std::fs::read_to_string(sandbox.schema_toml()).unwrap();
     let config = tempfile::Builder::new().suffix(".toml").tempfile().unwrap();
     std::fs::write(&config, format!("{}[policy]\n{policy}\n", toml.split_once("[policy]").unwrap().0)).unwrap();

@@ -46,6 +46,8 @@ struct Wire {
     /// The node has closed the session of the step at which the program was killed.
     closed: Notify,
     effect: Mutex<Effect>,
+    /// Where commits seem slow: the ports of the sessions that have sent a chunk.
+    chunk_sessions: Mutex<Option<BTreeSet<u16>>>,
 }
 
 /// What happens at the chosen step.
@@ -88,6 +90,16 @@ impl Tripwire {
         let config = tempfile::Builder::new().suffix(".toml").tempfile().unwrap();
         std::fs::write(config.path(), toml).unwrap();
         Self { config, wire }
+    }
+
+    /// Delays progress marks, so that a copy puts several chunks in flight, and some chunks, so that others overtake them.
+    pub fn slow_commits(&self) {
+        *lock(&self.wire.chunk_sessions) = Some(BTreeSet::new());
+    }
+
+    /// How many sessions have sent chunks since [`Self::slow_commits`].
+    pub fn chunk_sessions(&self) -> usize {
+        lock(&self.wire.chunk_sessions).as_ref().map_or(0, BTreeSet::len)
     }
 
     /// Runs the program, and kills it at the first step that `choice` takes. Returns when that step has ended on its node,
@@ -185,6 +197,7 @@ impl NewSteps {
 
 async fn relay(client: TcpStream, node: usize, port: u16, wire: Arc<Wire>) -> std::io::Result<()> {
     let server = TcpStream::connect(("127.0.0.1", port)).await?;
+    let own_port = client.peer_addr()?.port();
     client.set_nodelay(true)?;
     server.set_nodelay(true)?;
     let ((mut from_client, mut to_client), (mut from_server, mut to_server)) =
@@ -209,6 +222,14 @@ async fn relay(client: TcpStream, node: usize, port: u16, wire: Arc<Wire>) -> st
         // The journal gets the plan as JSON, with the same statements in it.
         let step =
             start.filter(|_| is_of_run && !text.contains("\":")).map(|at| Step { node, sql: text[at..].to_owned() });
+        let is_delayed = lock(&wire.chunk_sessions).as_mut().is_some_and(|sessions| {
+            let is_chunk = step.as_ref().is_some_and(super::is_chunk);
+            sessions.extend(is_chunk.then_some(own_port));
+            text.contains("change_mark SET") || is_chunk && sessions.first() == Some(&own_port)
+        });
+        if is_delayed {
+            tokio::time::sleep(std::time::Duration::from_millis(120)).await;
+        }
         let step = step.filter(|step| lock(&wire.choice).take_if(|choice| choice(step)).is_some());
         let mut packet = buffer[..count].to_vec();
         if step.is_some() {

@@ -200,6 +200,7 @@ const QUICK: &[&str] = &[
 ];
 
 const LONG: &[&str] = &[
+    "chunks::in_flight_are_killed_at_every_step",
     "compat::verdicts_hold_on_a_live_cluster",
     "conversion::the_list_holds_on_a_server",
     "copy::a_loaded_table_*",

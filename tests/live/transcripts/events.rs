@@ -16,7 +16,7 @@ pub fn listed(output: &str) -> String {
             Some(kind) if kind.ends_with("_progress") || TIMED_KINDS.contains(&kind) => {}
             Some("check") if event["ok"] == true => {}
             Some("run_finished") => {
-                text += &format!("run_finished: {}\n", inline(&event, "v ts run at kind seconds aborted"))
+                text += &format!("run_finished: {}\n", inline(&event, "v ts run at kind seconds aborted stall_overrun"))
             }
             Some(kind) => text += &format!("{kind}: {}\n", inline(&event["text"], "")),
             None => text += &format!("{line}\n"),

@@ -537,7 +537,11 @@ fn answer(findings: &[Finding], table: &str, file: &Path, style: Style) -> Strin
             "This account may not see enough. Let one that may create users make the two accounts.\n\
              Next: schema init{config} --user root --ask-pass --create-accounts"
         ),
-        false => write!(page, "Next: schema plan{config} -e {}", shell_word(&example)),
+        false => write!(
+            page,
+            "Add --calibrate to one plan, so that estimates fit this cluster's speed.\nNext: schema plan{config} -e {}",
+            shell_word(&example)
+        ),
     };
     page
 }

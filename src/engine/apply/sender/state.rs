@@ -43,6 +43,8 @@ pub(crate) struct SenderState {
     pub(super) busy: BTreeSet<TableName>,
     /// When a statement last ended that has aborted clients.
     pub(super) aborted_at: Option<Instant>,
+    /// The longest that a statement in TOI has taken, and the number of the plan's statement that it served.
+    pub(crate) longest_stall: (Duration, usize),
     waits_in_vain: u32,
 }
 
@@ -61,6 +63,7 @@ impl SenderState {
             cleared: None,
             busy: BTreeSet::new(),
             aborted_at: None,
+            longest_stall: (Duration::ZERO, 0),
             waits_in_vain: 0,
         }
     }

@@ -188,6 +188,8 @@ impl Sender<'_, '_> {
             self.untie_migration_session().await;
             self.settle().await;
         }
+        let longest = &mut self.nodes().sender.longest_stall;
+        *longest = (started.elapsed(), statement.number).max(*longest);
         let seconds = started.elapsed().as_secs_f64();
         if let Some(cx) = self.run() {
             cx.seconds.toi += seconds;

@@ -1,8 +1,11 @@
-//! Keeps a statement out of TOI if its table has grown so much since the plan was made that it would break `max_stall`.
+//! Keeps a statement out of TOI if its table has grown so much since the plan was made that it would break `max_stall`,
+//! and says where a run has broken it all the same.
+
+use std::time::Duration;
 
 use crate::cluster::facts::{Tables, tables};
 use crate::engine::apply::context::{Context, answer};
-use crate::plan::Method;
+use crate::plan::{Method, WRITE_STALL};
 use crate::run::{Answer, Fault, FaultKind};
 use crate::text::seconds;
 
@@ -31,4 +34,25 @@ pub(crate) async fn check(cx: &mut Context<'_>) -> Result<(), Answer> {
         seconds(cx.plan.policy.max_stall.as_secs_f64())
     );
     Err(Answer::Failed(Fault::new(FaultKind::Refused, text)))
+}
+
+/// The sentences for a run whose longest statement in TOI has exceeded `max_stall`, without the user's consent.
+pub(crate) fn overrun(cx: &Context<'_>) -> Option<String> {
+    /// An instant statement can take so long, and no other method would help.
+    const UNAVOIDABLE: Duration = Duration::from_millis(100);
+    let ((stall, number), limit) = (cx.nodes.sender.longest_stall, cx.plan.policy.max_stall);
+    if stall <= limit.max(UNAVOIDABLE) || cx.plan.accepts(WRITE_STALL) {
+        return None;
+    }
+    let statement = cx.plan.statement(number);
+    let remedy = match statement.and_then(|it| it.stall_model()) {
+        Some(_) => "`schema plan --calibrate` corrects later estimates, and `--method shadow-table` avoids the stall.",
+        None => "That step moves no rows, so look for an overloaded node or a slow disk.",
+    };
+    Some(format!(
+        "Writes waited {} for {} in TOI, longer than max_stall ({}). {remedy}",
+        seconds(stall.as_secs_f64()),
+        statement.map_or_else(|| "a step of the run".to_owned(), |it| format!("statement {}", it.index)),
+        seconds(limit.as_secs_f64())
+    ))
 }

@@ -1,4 +1,4 @@
-//! Checks each index added in RSU against its table's rows. During the roll, changed nodes fill the index from rows
+//! Checks indexes added in RSU against their table's rows. During the roll, changed nodes fill the index from rows
 //! that unchanged nodes wrote, and a comparison of rows would not reveal a missing entry.
 
 use std::cell::Cell;
@@ -15,7 +15,7 @@ use crate::engine::apply::method::shadow_table::journal::note_sound_indexes;
 use crate::engine::apply::trigger_cache;
 use crate::engine::runtime::signals::{Signals, Stop};
 use crate::event::Event;
-use crate::plan::{NewIndexes, Plan, VerifyRows};
+use crate::plan::{Method, NewIndexes, Plan, VerifyRows};
 use crate::report::verify_indexes::verdict;
 use crate::run::{Answer, Ending, Fault, Goal, Outcome, State};
 use crate::sql::TableName;
@@ -36,9 +36,10 @@ fn rolled_indexes(plan: &Plan) -> BTreeMap<TableName, Vec<Vec<String>>> {
     tables
 }
 
-/// The shadow tables of the pass with the names of their rolled indexes, if those are to be read.
+/// The shadow tables of the pass with the names of their rolled indexes, if those are to be read. None is on a virtual
+/// column, and the paused node has built them beside no write.
 fn indexes_of_copy<'p>(cx: &Context<'p>) -> Vec<(TableName, &'p [String])> {
-    if cx.plan.policy.verify_rows == VerifyRows::Never {
+    if cx.plan.policy.verify_rows != VerifyRows::Always {
         return Vec::new();
     }
     let of_copy = cx.plan.needs_of(cx.pass).filter_map(|needs| match needs.new_indexes? {
@@ -154,10 +155,30 @@ fn corruption(check: &IndexCheck) -> Option<String> {
     Some(format!("Index `{index}` of the copy does not match its rows on {node}. The table was not swapped."))
 }
 
+/// Whether an applier has had to compute what goes into the table's new indexes: it has generated columns or a long UNIQUE key,
+/// or more than its indexes has differed between the nodes. Under `verify_rows = "always"` each table counts.
+async fn is_at_risk(cx: &mut Context<'_>, table: &TableName) -> Result<bool, ClusterError> {
+    const COMPUTED: &str = "SELECT 1 FROM information_schema.columns WHERE table_schema = ? AND table_name = ? AND \
+                            is_generated <> 'NEVER' UNION SELECT 1 FROM information_schema.statistics WHERE \
+                            table_schema = ? AND table_name = ? AND index_type = 'HASH'";
+    let rolled = cx.plan.statements.iter().filter(|it| it.method() == Method::Rsu && it.effect.tables.contains(table));
+    let only_indexes = rolled.flat_map(|it| it.clauses()).all(|it| ["add_index", "drop_index"].contains(&it));
+    if !only_indexes || cx.plan.policy.verify_rows == VerifyRows::Always {
+        return Ok(true);
+    }
+    let names = (&table.database, &table.table, &table.database, &table.table);
+    Ok(!cx.nodes.writer_observer().await?.query_with(COMPUTED, names).await?.is_empty())
+}
+
 /// Checks the indexes added in RSU. A corrupt one makes the outcome `Unknown`; an unchecked one is noted in `ending.text`.
 pub(crate) async fn before_done(cx: &mut Context<'_>, ending: &mut Ending, signals: &mut Signals) {
-    let tables = rolled_indexes(cx.plan);
-    if ending.outcome != Outcome::Done || tables.is_empty() {
+    let mut tables = BTreeMap::new();
+    for (table, new) in rolled_indexes(cx.plan) {
+        if ending.outcome == Outcome::Done && is_at_risk(cx, &table).await.unwrap_or(true) {
+            tables.insert(table, new);
+        }
+    }
+    if tables.is_empty() {
         return;
     }
     cx.report(Event::CheckingIndexes { text: READING.to_owned() });

@@ -110,6 +110,8 @@ impl RowCopy {
                 only_where: None,
                 reads_itself: false,
                 grouped: Vec::new(),
+                fails_alike: false,
+                own_children: Vec::new(),
             },
             backfill,
             lock: (format!("SELECT COUNT(*) FROM {from} WHERE"), mode.to_owned()),

@@ -1,20 +1,20 @@
 //! Runs one backfill statement in chunks along the primary key.
 //!
-//! A chunk takes three round trips. The first changes the rows. The second advances the progress mark and finds the end
-//! of the next chunk. The third commits, which depends on the answers of the second.
+//! A chunk takes four round trips. Two lock and change the rows. The third advances the progress mark and finds the end
+//! of the next chunk. The last commits, which depends on those answers.
 
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
-use super::chunk_size::ChunkSize;
+use super::extent::Extent;
 use super::marks::{Mark, Marks};
 use super::objections::triggers;
-use super::ranges::{Ranges, keys_in, last_key};
-use super::throttle::{OtherWriters, Throttle};
+use super::ranges::{keys_in, last_key};
+use super::throttle::Throttle;
 use super::walk::KeyWalk;
 use super::{Count, PROGRESS, REPLICATES, Retries, begin, lock, locking_a_chunk, looks_back, report_started};
-use crate::cluster::{ClusterError, Outcome};
+use crate::cluster::{ClusterError, Outcome, Rows, Session};
 use crate::dml::{Chunks, Verb, change};
 use crate::engine::apply::context::Context;
 use crate::engine::apply::session::connection::MigrationSession;
@@ -51,24 +51,17 @@ pub(super) async fn run(
     if !parts.stamps && triggers(cx, &parts.table).await?.is_empty() {
         open.session.query(&format!("SET SESSION timestamp = {}", mark.began)).await?;
     }
-    let mut pace = ChunkSize::at_distance(open.session.round_trip());
-    if let Some(deletion) = &statement.deletes {
-        pace.count_cascades(deletion.fan_out());
-    }
-    let ranges = Ranges::of(&mut open.session, parts).await?;
+    let extent = Box::pin(Extent::of(cx, open, statement, parts)).await?;
+    let walk = Box::pin(extent.walk(cx, open, (mark.upto, mark.last))).await?;
     let (start, locking) = (ChunkStart::of(open, statement), locking_a_chunk(cx, statement, parts));
-    let walk = KeyWalk::new(ranges, pace, mark.upto, mark.last);
     let mut divided = Divided { statement, parts, marks, start, locking, row_count: open.row_count, walk };
     let (mut done, mut count) = (mark.done, Count { changed: mark.changed, matched: mark.changed });
     let (started, mut reported, mut throttle) = (Instant::now(), Instant::now(), Throttle::new());
-    let (mut retries, mut others) = (Retries::default(), OtherWriters::default());
+    let mut retries = Retries::default();
     while !done {
         cx.request.is_half_way = divided.walk.after().is_some();
-        let rest = match divided.next_chunk(cx, open, count).await {
-            Ok(chunk) => {
-                (count, done, retries) = (chunk.total, divided.walk.is_done(), Retries::default());
-                chunk.rest
-            }
+        match divided.next_chunk(cx, open, count).await {
+            Ok(total) => (count, done, retries) = (total, divided.walk.is_done(), Retries::default()),
             Err(error) if retries.allow(&error) => {
                 open.session.query("ROLLBACK").await?;
                 divided.walk.size.shrink_after_conflict();
@@ -81,16 +74,11 @@ pub(super) async fn run(
                 continue;
             }
             Err(error) => return Err(error),
-        };
+        }
         if reported.elapsed() > PROGRESS {
             reported = Instant::now();
             let seconds = started.elapsed().as_secs_f64();
             cx.report(Event::RowsProgress { statement: statement.index, rows: count.changed, seconds, pace: None });
-        }
-        // Two round trips pass before the next chunk starts its work, and they count towards the pause.
-        let rest = rest.saturating_sub(open.session.round_trip() * 2);
-        if !rest.is_zero() && others.are_active(cx.nodes.last_committed(cx.nodes.writer).await.ok(), Instant::now()) {
-            sleep(rest).await;
         }
         match done {
             true => throttle.wait_for_nodes(cx).await,
@@ -132,16 +120,20 @@ impl ChunkStart {
         }
     }
 
-    /// The SQL that begins the next chunk, and whether it locks the chunk's rows. If so, nothing may follow it in its request:
-    /// between two statements of a request the server can lose an abort, and the chunk would commit by itself.
-    pub(super) fn sql(&self, walk: &KeyWalk<'_>, end: &[String]) -> (String, bool) {
-        match walk.lock_now(end) {
-            // Under another character set the server would misread the names in the lock.
-            Some(lock) if self.changes_walked_rows && (self.reads_utf8 || lock.is_ascii()) => {
-                (format!("{}; {lock}", self.begin), true)
-            }
-            _ => (self.begin.clone(), false),
-        }
+    /// Begins the next chunk after the statements `before`. Returns the number of its rows, if it has locked them.
+    ///
+    /// The lock ends its request: between two statements the server can lose an abort, and the chunk would commit by itself.
+    pub(super) async fn send(
+        &self,
+        before: &str,
+        session: &mut Session,
+        walk: &KeyWalk<'_>,
+        end: &[String],
+    ) -> Result<Option<u64>, ClusterError> {
+        // Under another character set the server would misread the names in the lock.
+        let lock = walk.lock_now(end).filter(|lock| self.changes_walked_rows && (self.reads_utf8 || lock.is_ascii()));
+        let sql = format!("{before}{}; {}", self.begin, lock.as_deref().unwrap_or("DO 0"));
+        Ok(session.query_all(&sql).await?.first().map(Rows::scalar).transpose()?.flatten())
     }
 }
 
@@ -158,28 +150,21 @@ struct Divided<'a> {
     walk: KeyWalk<'a>,
 }
 
-/// A chunk that has committed.
-struct Committed {
-    /// With the rows of all earlier chunks.
-    total: Count,
-    /// How long to pause after it.
-    rest: Duration,
-}
-
 impl Divided<'_> {
-    /// Commits the next chunk together with its progress mark. `before` counts the rows of earlier chunks.
+    /// Commits the next chunk together with its progress mark. Returns its rows, added to those `before`.
     async fn next_chunk(
         &mut self,
         cx: &mut Context<'_>,
         open: &mut MigrationSession,
         before: Count,
-    ) -> Result<Committed, ClusterError> {
+    ) -> Result<Count, ClusterError> {
         let end = self.walk.next_end(&mut open.session).await?;
         let is_last = self.walk.ends_at(&end);
         // Later chunks must not overwrite LAST_INSERT_ID(), which belongs to the statement's first row.
         let keeps_id = before.changed > 0 && is_saved(cx);
         let (outcome, work) = self.change_rows(open, &end, keeps_id).await?;
-        let (rest, mut total) = (self.walk.size.took(work), before);
+        self.walk.took(work);
+        let mut total = before;
         total.add(&outcome);
         if keeps_id {
             open.session.query("SET SESSION last_insert_id = @galera_schema_id").await?;
@@ -194,10 +179,12 @@ impl Divided<'_> {
         if is_last || before.changed == 0 && total.changed > 0 {
             open.save(cx).await?;
         }
+        let began = Instant::now();
         self.marks.commit(&cx.watcher.fence, &mut open.session, Some(&end)).await?;
+        self.walk.size.time.note_commit(began.elapsed());
         self.walk.take_ahead(next_end);
         self.walk.pass(end);
-        Ok(Committed { total, rest })
+        Ok(total)
     }
 
     /// Begins a transaction, and runs the statement on one range of keys. Returns also its time without the network.
@@ -210,26 +197,14 @@ impl Divided<'_> {
         let Self { statement, parts, .. } = self;
         let from = self.walk.after();
         let save_id = if saves_id { "SET @galera_schema_id = LAST_INSERT_ID(); " } else { "" };
-        let (start, locks_rows) = self.start.sql(&self.walk, end);
-        let start = format!("{save_id}{start}");
-        let chunk = parts.statement(&statement.execute, from, end);
-        let began = Instant::now();
-        let (sql, round_trips) = match &self.locking {
-            // The statement goes by itself, so that its timestamp is taken after the lock.
-            Some(query) => {
-                open.session.query_all(&start).await?;
-                if !locks_rows {
-                    let range = parts.range(parts.shown.as_deref(), from, end);
-                    lock(&mut open.session, &format!("{query} AND {range} FOR UPDATE")).await?;
-                }
-                (chunk, if locks_rows { 2 } else { 3 })
-            }
-            None if locks_rows => {
-                open.session.query_all(&start).await?;
-                (chunk, 2)
-            }
-            None => (format!("{start}; {chunk}"), 1),
-        };
+        let (began, mut round_trips) = (Instant::now(), 2);
+        let locked = self.start.send(save_id, &mut open.session, &self.walk, end).await?;
+        if let Some(query) = self.locking.as_ref().filter(|_| locked.is_none()) {
+            let range = parts.range(parts.shown.as_deref(), from, end);
+            lock(&mut open.session, &format!("{query} AND {range} FOR UPDATE")).await?;
+            round_trips += 1;
+        }
+        let sql = parts.statement(&statement.execute, from, end);
         open.row_count = self.row_count;
         let outcome = open.execute_narrowed(&statement.execute, &sql, looks_back(statement)).await?;
         Ok((outcome, began.elapsed().saturating_sub(open.session.round_trip() * round_trips)))

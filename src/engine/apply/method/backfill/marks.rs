@@ -1,5 +1,7 @@
 //! Progress marks: rows of `change_mark` that commit together with a row change and record how far it has come.
 
+use std::time::{Duration, Instant};
+
 use super::{LIMIT, may_commit};
 use crate::cluster::{ClusterError, Rows, Session};
 use crate::engine::apply::context::Context;
@@ -107,6 +109,18 @@ impl Marks {
         }
         session.query("ROLLBACK").await?;
         Err(moved(session))
+    }
+
+    /// Measures a commit: the quicker of two, which count a row and take it back.
+    pub(super) async fn time_commit(&self, session: &mut Session) -> Result<Duration, ClusterError> {
+        let (Self { table, run, unit }, mut quickest) = (self, Duration::MAX);
+        for sign in ['+', '-'] {
+            let began = Instant::now();
+            let sql = format!("UPDATE {table} SET changed = changed {sign} 1 WHERE run = {run} AND unit = {unit}");
+            session.execute(&sql, Some(LIMIT)).await?;
+            quickest = quickest.min(began.elapsed());
+        }
+        Ok(quickest)
     }
 
     /// Commits a transaction that has advanced the mark `to` a position, or to none when it is done. The mark is read

@@ -6,8 +6,11 @@
 
 pub(crate) mod chunk_size;
 mod chunks;
+mod copy_session;
+mod extent;
 mod marks;
 mod objections;
+pub(super) mod progress;
 pub(super) mod ranges;
 pub(in crate::engine) mod replay;
 mod retries;
@@ -22,13 +25,13 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use extent::Extent;
 pub(crate) use marks::forget_mark;
 use marks::{Mark, Marks};
 use retries::Retries;
 pub(super) use retries::is_lock_conflict;
 pub(crate) use sweep::{tried, until_few};
 
-use crate::cluster::facts::busy::MANY_TRANSACTIONS;
 use crate::cluster::{ClusterError, Outcome, Session};
 use crate::dml::{Chunks, UpdateShape, change};
 use crate::engine::apply::context::Context;
@@ -36,9 +39,8 @@ use crate::engine::apply::session::connection::{MigrationSession, NOT_KEPT};
 use crate::engine::apply::step::fence::Fence;
 use crate::engine::apply::step::write_watch;
 use crate::engine::apply::tool_request::RowsLeft;
-use crate::engine::planner::looks_at_few;
 use crate::event::Event;
-use crate::plan::{Deletion, ONE_TRANSACTION, PlannedStatement, RowWork};
+use crate::plan::{ONE_TRANSACTION, PlannedStatement, RowWork};
 use crate::run::{Answer, Fault};
 use crate::sql::{quote_name, without_secrets};
 
@@ -46,8 +48,6 @@ use crate::sql::{quote_name, without_secrets};
 const TRIES_WHOLE: u32 = 2;
 /// The most rows that run as one transaction if the plan sets no limit.
 const FEW: u64 = ONE_TRANSACTION / 10;
-/// The most rows that a statement may look at and still count as a lookup.
-const LOOKUP: u64 = 100;
 
 /// How long a write of the program's own may go unanswered. Somebody's DDL in TOI holds up its commit.
 const LIMIT: Duration = Duration::from_secs(3600);
@@ -191,13 +191,12 @@ async fn needs_parts(
     attempt: u32,
 ) -> Result<bool, ClusterError> {
     open.reach(cx, statement).await?;
-    let most = rows.whole_up_to.unwrap_or(FEW) / statement.deletes.as_ref().map_or(1, Deletion::fan_out);
-    if attempt < TRIES_WHOLE
-        && looks_at_few(&mut open.session, &statement.execute, &statement.effect.tables, most).await
-    {
-        let is_in_the_way = Box::pin(scan::is_busy(cx, rows, MANY_TRANSACTIONS)).await?
-            && !looks_at_few(&mut open.session, &statement.execute, &statement.effect.tables, LOOKUP).await;
-        return Ok(is_in_the_way && objections::objection(cx, open, statement).await?.is_none());
+    if let Some(parts) = rows.parts.as_ref().filter(|_| attempt < TRIES_WHOLE) {
+        let extent = Box::pin(Extent::of(cx, open, statement, parts)).await?;
+        if extent.fits_one_write_set() {
+            let is_in_the_way = Box::pin(extent.is_in_the_way(cx, open)).await?;
+            return Ok(is_in_the_way && objections::objection(cx, open, statement).await?.is_none());
+        }
     }
     let Some(why) = objections::objection(cx, open, statement).await? else { return Ok(true) };
     if rows.large && !cx.plan.accepts(crate::plan::LARGE_WRITE_SET) {

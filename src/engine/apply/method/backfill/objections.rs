@@ -1,9 +1,9 @@
 //! Finds out, just before a row change is sent, whether its chunks could give another result than the whole statement.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use crate::cluster::{ClusterError, Session};
-use crate::dml::{Verb, assigned_by_trigger, change};
+use crate::dml::{Chunks, Verb, assigned_by_trigger, change};
 use crate::engine::apply::context::Context;
 use crate::engine::apply::session::connection::MigrationSession;
 use crate::engine::scratch::session::LIMIT;
@@ -43,7 +43,7 @@ pub(super) async fn objection(
     let (session, dialect) = (&mut open.session, cx.plan.dialect());
     let verb = change(&statement.execute, dialect).map(|change| change.verb);
     if verb == Some(Verb::Delete)
-        && let Some(table) = emptied_source(cx, &parts.table, &statement.effect.tables).await?
+        && let Some(table) = emptied_source(cx, parts, &statement.effect.tables).await?
     {
         return Ok(Some(format!("its own cascades change {table}, which it reads")));
     }
@@ -77,12 +77,13 @@ pub(super) async fn objection(
     Ok(None)
 }
 
-/// One of the tables `named` that deletes from `target` cascade into. Later chunks would find other rows there.
+/// One of the tables `named` that a DELETE cascades into, other than by the foreign key by which it reads that
+/// table. Later chunks would find other rows there.
 ///
 /// The plan knows only the tables that the migration names, and a cascade may pass through others.
 async fn emptied_source<'t>(
     cx: &mut Context<'_>,
-    target: &TableName,
+    Chunks { table: target, own_children, .. }: &Chunks,
     named: &'t [TableName],
 ) -> Result<Option<&'t TableName>, ClusterError> {
     const CASCADES: &str = "SELECT unique_constraint_schema, referenced_table_name, constraint_schema, table_name \
@@ -97,12 +98,13 @@ async fn emptied_source<'t>(
             |at: usize| Ok::<_, ClusterError>(lower(&TableName { database: row.get(at)?, table: row.get(at + 1)? }));
         children.entry(name(0)?).or_default().push(name(2)?);
     }
-    let (mut reached, mut parents) = (BTreeSet::new(), vec![lower(target)]);
+    let (mut reached, mut parents) = (Vec::new(), vec![lower(target)]);
     while let Some(parent) = parents.pop() {
         parents.extend(children.remove(&parent).unwrap_or_default());
-        reached.insert(parent);
+        reached.push(parent);
     }
-    Ok(sources.find(|table| reached.contains(&lower(table))))
+    let ways_to = |table: &TableName| reached.iter().filter(|it| **it == lower(table)).count();
+    Ok(sources.find(|table| ways_to(table) > usize::from(own_children.contains(table))))
 }
 
 /// Whether `sql_safe_updates` is on, and the statement scans a table. A chunk's key range would satisfy the setting.

@@ -15,6 +15,10 @@ pub(crate) struct Ranges<'a> {
     /// The SQL for the bytes of a row's long values. Empty if no column can hold any.
     long_values: String,
     most_bytes: u64,
+    /// The SQL for the child rows that a DELETE of a row reaches. They count as rows of its range.
+    pub(super) children: Option<String>,
+    /// A condition by which an index finds the few rows that matter. Only these are counted and locked.
+    pub(super) only: Option<String>,
 }
 
 impl<'a> Ranges<'a> {
@@ -25,7 +29,7 @@ impl<'a> Ranges<'a> {
         let names: Vec<String> =
             session.query_with(LONG_COLUMNS, (&parts.table.database, &parts.table.table)).await?.column()?;
         let lengths = Vec::from_iter(names.iter().map(|name| format!("IFNULL(OCTET_LENGTH({}), 0)", quote_name(name))));
-        Ok(Self { parts, long_values: lengths.join(" + "), most_bytes: BYTES })
+        Ok(Self { parts, long_values: lengths.join(" + "), most_bytes: BYTES, children: None, only: None })
     }
 
     /// Ranges that are only read make no write set, and may be larger.
@@ -33,25 +37,31 @@ impl<'a> Ranges<'a> {
         Self { most_bytes: 32 * BYTES, ..self }
     }
 
-    /// The statement that locks the rows of a range for writing.
+    /// The query that locks the rows of a range for writing, and counts them.
     pub(super) fn lock(&self, after: Option<&[String]>, end: &[String]) -> String {
         let (table, range) = (self.parts.table.quoted(), self.parts.range(None, after, end));
-        format!("SELECT COUNT(*) INTO @galera_schema_locked FROM {table} WHERE {range} FOR UPDATE")
+        let only = self.only.as_ref().map_or_else(String::new, |only| format!(" AND {only}"));
+        format!("SELECT COUNT(*) FROM {table} WHERE {range}{only} LIMIT 1 FOR UPDATE")
     }
 
     /// The query for the key at which the next range of `size` rows ends. It finds none if fewer are left up to `last`.
     pub(super) fn end_query(&self, after: Option<&[String]>, last: Option<&[String]>, size: u64) -> String {
         let (range, order) = (self.parts.open_range(None, after, last), self.parts.order());
-        let rows = format!("{} WHERE {range}", select_keys(self.parts));
-        if self.long_values.is_empty() {
-            return format!("{rows} ORDER BY {order} LIMIT 1 OFFSET {}", size - 1);
+        let (keys, nth) = (select_keys(self.parts), format!("ORDER BY {order} LIMIT 1 OFFSET {}", size - 1));
+        if let Some(only) = &self.only {
+            // To spare a sort, the server might read the whole table.
+            return format!("{keys} IGNORE INDEX FOR ORDER BY (PRIMARY) WHERE {range} AND {only} {nth}");
+        }
+        if self.long_values.is_empty() && self.children.is_none() {
+            return format!("{keys} WHERE {range} {nth}");
         }
         // A running sum lets the scan stop at the limit. Each row counts for at least its share, which limits the rows too.
         format!(
-            "SET @galera_schema_bytes = 0; {rows} AND (@galera_schema_bytes := @galera_schema_bytes + GREATEST({}, {})) \
-             >= {} ORDER BY {order} LIMIT 1",
+            "SET @galera_schema_bytes = 0; {keys} WHERE {range} AND (@galera_schema_bytes := @galera_schema_bytes + \
+             GREATEST({} * (1 + {}), {})) >= {} ORDER BY {order} LIMIT 1",
             self.most_bytes.div_ceil(size),
-            self.long_values,
+            self.children.as_deref().unwrap_or("0"),
+            if self.long_values.is_empty() { "0" } else { &self.long_values },
             self.most_bytes
         )
     }

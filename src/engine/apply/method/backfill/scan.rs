@@ -8,6 +8,7 @@ use tokio::time::timeout;
 use super::{FEW, ranges};
 use crate::cluster::ClusterError;
 use crate::cluster::facts::busy::open_transactions;
+use crate::dml::Chunks;
 use crate::engine::apply::context::Context;
 use crate::plan::RowWork;
 use crate::server_error;
@@ -17,14 +18,19 @@ const PATIENCE: Duration = Duration::from_secs(2);
 /// The statement's own transaction, and two that overlap.
 const ENOUGH_TO_STARVE: usize = 3;
 
-/// Whether so many `transactions` are open near the table. Only a small table counts: chunks walk all of it, however few of
-/// its rows the statement looks at.
-pub(super) async fn is_busy(cx: &mut Context<'_>, rows: &RowWork, transactions: usize) -> Result<bool, ClusterError> {
-    let Some(parts) = &rows.parts else { return Ok(false) };
-    let observer = cx.nodes.writer_observer().await?;
+/// Whether so many transactions are open in the table's database.
+pub(super) async fn has_transactions(cx: &mut Context<'_>, parts: &Chunks, count: usize) -> Result<bool, ClusterError> {
     let is_near = |database: &&String| database.is_empty() || **database == parts.table.database;
-    Ok(open_transactions(observer).await.unwrap_or_default().iter().filter(is_near).count() >= transactions
-        && ranges::estimated_rows(observer, parts).await? <= 2 * rows.whole_up_to.unwrap_or(FEW))
+    let open = open_transactions(cx.nodes.writer_observer().await?).await.unwrap_or_default();
+    Ok(open.iter().filter(is_near).count() >= count)
+}
+
+/// Only a small table counts: chunks may have to walk all of it, however few of its rows the statement looks at.
+async fn may_starve(cx: &mut Context<'_>, rows: &RowWork) -> Result<bool, ClusterError> {
+    let Some(parts) = &rows.parts else { return Ok(false) };
+    Ok(has_transactions(cx, parts, ENOUGH_TO_STARVE).await?
+        && ranges::estimated_rows(cx.nodes.writer_observer().await?, parts).await?
+            <= 2 * rows.whole_up_to.unwrap_or(FEW))
 }
 
 /// Awaits the `statement` that `thread` of `node` runs in a transaction. Clients may have come since it was judged, so it is cancelled
@@ -51,7 +57,7 @@ pub(super) async fn unless_starved<T>(
             }
             Err(_) => {}
         }
-        if is_busy(cx, rows, ENOUGH_TO_STARVE).await.unwrap_or(false)
+        if may_starve(cx, rows).await.unwrap_or(false)
             && let Ok(observer) = cx.nodes.writer_observer().await
             && observer.node() == node
         {

@@ -1,8 +1,8 @@
 //! A sweep is a whole-table UPDATE that changes only the rows that are still out of date. It brings a shadow column up to date.
 
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
-use super::chunk_size::{ChunkSize, rest};
+use super::chunk_size::ChunkSize;
 use super::ranges::{Ranges, last_key};
 use super::throttle::Throttle;
 use super::walk::KeyWalk;
@@ -11,8 +11,8 @@ use crate::cluster::{ClusterError, Session};
 use crate::dml::Chunks;
 use crate::engine::apply::context::Context;
 use crate::engine::apply::session::connection::MigrationSession;
-use crate::engine::planner::looks_at_few;
-use crate::plan::{PlannedStatement, Sweep};
+use crate::engine::planner::rows_examined;
+use crate::plan::{ChunkTime, PlannedStatement, Sweep};
 
 /// The most rows that a chunk of a sweep may change. Rows that clients have added meanwhile are adjacent: 7,000 of them in one
 /// write set stopped all writes for 86 ms (10.11.19).
@@ -30,7 +30,13 @@ pub(crate) async fn until_few(
     let mut session = MigrationSession::beside(cx, statement).await?.session;
     session.query("SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED").await?;
     let parts = match &again.parts {
-        Some(parts) if !looks_at_few(&mut session, &again.sql, &statement.effect.tables, FEW_ROWS).await => Some(parts),
+        Some(parts)
+            if rows_examined(&mut session, &again.sql, &statement.effect.tables)
+                .await
+                .is_none_or(|rows| rows > FEW_ROWS) =>
+        {
+            Some(parts)
+        }
         _ => None,
     };
     let (mut changed, mut before) = (0, u64::MAX);
@@ -58,7 +64,7 @@ pub(crate) async fn until_few(
 /// Runs the UPDATE once over the table in chunks, including rows appended meanwhile. Chunks grow while few of their rows change.
 async fn over_all(cx: &mut Context<'_>, session: &mut Session, sql: &str, parts: &Chunks) -> Result<u64, ClusterError> {
     let (mut changed, mut retries, mut throttle) = (0, Retries::default(), Throttle::new());
-    let size = ChunkSize::for_trial(session.round_trip());
+    let size = ChunkSize::new(ChunkTime::new(cx.plan.policy.max_stall, session.round_trip()));
     let mut walk = KeyWalk::new(Ranges::of(session, parts).await?, size, None, Vec::new());
     while let Some(last) = last_key(session, parts).await? {
         let mut count = 0;
@@ -70,13 +76,10 @@ async fn over_all(cx: &mut Context<'_>, session: &mut Session, sql: &str, parts:
                 Ok(Some(rows)) => {
                     match rows * 2 > CHANGED {
                         true => walk.size.shrink_to(CHANGED),
-                        false => walk.size.read_in(began.elapsed().saturating_sub(3 * session.round_trip())),
+                        false => walk.took(began.elapsed().saturating_sub(3 * session.round_trip())),
                     }
                     walk.pass(end);
                     (changed, count, retries) = (changed + rows, count + 1, Retries::default());
-                    if rows > 0 {
-                        sleep(rest(began.elapsed())).await;
-                    }
                     throttle.wait(cx, session).await;
                 }
                 Ok(None) => walk.size.shrink_to(CHANGED),

@@ -1,98 +1,224 @@
 //! Backfills a shadow table.
 //!
-//! A chunk takes two round trips. One asks which rows of its range the mirror has written already. The other copies the
-//! rest by a plain INSERT .. SELECT, and finds the end of the next range. So a chunk locks no row that clients keep
-//! changing. It can be repeated at will, and the progress mark need not commit with it.
+//! Where commits are slow, several chunks are in flight, each in a session of its own. They are concluded in key order, so
+//! the progress mark never passes an unfinished one. A chunk that fails is finished before another one starts.
 
-use tokio::time::{Instant, sleep};
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep_until};
 
 use super::chunk_size::ChunkSize;
-use super::marks::Marks;
-use super::ranges::{Key, Ranges, estimated_rows, keys, keys_in, last_key};
+use super::copy_session::{Chunk, Copied, CopySession};
+use super::marks::{Mark, Marks};
+use super::ranges::{Key, Ranges, estimated_rows, last_key};
 use super::throttle::Throttle;
 use super::walk::KeyWalk;
-use super::{LIMIT, PROGRESS, Retries, is_lock_conflict};
-use crate::cluster::{ClusterError, Session};
-use crate::dml::Chunks;
+use super::{PROGRESS, Retries, is_lock_conflict, is_too_large};
+use crate::cluster::ClusterError;
 use crate::engine::apply::context::Context;
-use crate::engine::apply::session::connection::MigrationSession;
 use crate::event::{CopyPace, Event};
-use crate::plan::{PlannedStatement, ShadowTable};
+use crate::plan::{ChunkTime, PlannedStatement, ShadowTable};
+use crate::server_error;
 use crate::sql::without_secrets;
 
-/// The most mirrored rows in one chunk. From 1,000 values on, the server turns their list into a subquery.
-const MOST_MIRRORED: usize = 900;
+type Attempt = Result<Copied, ClusterError>;
+
+/// A chunk that runs by itself, so that it holds no lock while the run pauses. Dropping it ends its session.
+struct InFlight {
+    chunk: Chunk,
+    task: JoinSet<(CopySession, Attempt)>,
+}
 
 pub(crate) struct Copier<'a> {
+    statement: &'a PlannedStatement,
     table: &'a ShadowTable,
-    /// The shadow table's key, if it sorts like that of the table.
-    shadow_key: Option<Chunks>,
-    session: Session,
+    /// It cuts the ranges, writes the progress mark, and copies what is not in flight.
+    main: CopySession,
+    idle: Vec<CopySession>,
+    in_flight: VecDeque<InFlight>,
+    most_in_flight: usize,
+    next_start: Instant,
     ranges: Ranges<'a>,
     throttle: Throttle,
 }
 
 impl<'a> Copier<'a> {
-    /// `statement` is the first of the swap, whose settings the session gets.
+    /// `statement` is the first of the swap.
     pub(crate) async fn open(
         cx: &mut Context<'_>,
-        statement: &PlannedStatement,
+        statement: &'a PlannedStatement,
         table: &'a ShadowTable,
     ) -> Result<Self, ClusterError> {
-        // READ COMMITTED takes no gap locks. A conflict must come back here, so that the chunk shrinks.
-        const SETTINGS: &str = "SET SESSION autocommit = 1, wsrep_retry_autocommit = 0; \
-                                SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED";
-        let mut open = MigrationSession::beside(cx, statement).await?;
-        open.enter(Some(&table.table.database)).await?;
-        let mut session = open.session;
-        session.query_all(&format!("{}; {SETTINGS}", table.rows.settings)).await?;
+        let mut main = CopySession::open(cx, statement, table).await?;
         Ok(Self {
+            statement,
             table,
-            shadow_key: table.shadow_key(),
-            ranges: Ranges::of(&mut session, &table.rows.parts).await?,
+            idle: Vec::new(),
+            in_flight: VecDeque::new(),
+            most_in_flight: if numbers_rows(cx, table).await? { 1 } else { usize::MAX },
+            next_start: Instant::now(),
+            ranges: Ranges::of(&mut main.session, &table.rows.parts).await?,
             throttle: Throttle::new().writing_to(&table.table.database),
-            session,
+            main,
         })
     }
 
     /// Copies the rows that the shadow table lacks, from the progress mark on.
     pub(crate) async fn copy_all(mut self, cx: &mut Context<'_>) -> Result<(), ClusterError> {
-        let (statement, parts) = (self.table.statement, &self.table.rows.parts);
-        let marks = Marks::of(cx, statement).await?;
-        if marks.read(&mut self.session).await?.is_none()
-            && let Some(last) = last_key(&mut self.session, parts).await?
+        let (marks, session) = (Marks::of(cx, self.table.statement).await?, &mut self.main.session);
+        if marks.read(session).await?.is_none()
+            && let Some(last) = last_key(session, &self.table.rows.parts).await?
         {
-            marks.begin(&mut self.session, Some(&last)).await?;
+            marks.begin(session, Some(&last)).await?;
         }
-        let Some(mut mark) = marks.read(&mut self.session).await?.filter(|mark| !mark.done) else {
-            self.session.close().await;
-            return Ok(());
-        };
-        let sql = without_secrets(self.table.rows.insert()).into_owned();
-        cx.report(Event::RowsStarted { node: self.session.node().to_owned(), statement, sql });
+        if let Some(mark) = marks.read(session).await?.filter(|mark| !mark.done) {
+            let sql = without_secrets(self.table.rows.insert()).into_owned();
+            cx.report(Event::RowsStarted { node: session.node().to_owned(), statement: self.table.statement, sql });
+            Box::pin(self.copy_from(cx, &marks, mark)).await?;
+            cx.run.reporter.recorder.end_backfill();
+        }
+        for copy in self.idle.into_iter().chain([self.main]) {
+            copy.session.close().await;
+        }
+        Ok(())
+    }
+
+    async fn copy_from(&mut self, cx: &mut Context<'_>, marks: &Marks, mut mark: Mark) -> Result<(), ClusterError> {
         // All chunks share one NOW(), as the rows of one ALTER TABLE would.
-        self.session.query(&format!("SET SESSION timestamp = {}", mark.began)).await?;
-        let expected = estimated_rows(&mut self.session, parts).await?;
+        let set_clock = format!("SET SESSION timestamp = {}", mark.began);
+        self.main.session.query(&set_clock).await?;
+        let expected = estimated_rows(&mut self.main.session, &self.table.rows.parts).await?;
         let (started, mut marked) = (Instant::now(), Instant::now());
         let (mut rows, rows_before) = (mark.changed, mark.changed);
-        let mut walk = self.walk(cx, mark.upto.clone(), mark.last.clone());
+        let commit = marks.time_commit(&mut self.main.session).await?;
+        let time =
+            ChunkTime::new(cx.plan.policy.max_stall, self.main.session.round_trip()).for_copy().with_commit(commit);
+        let mut walk = KeyWalk::new(self.ranges.clone(), ChunkSize::new(time), mark.upto.clone(), mark.last.clone());
         loop {
-            rows += self.next_chunk(cx, &mut walk).await?;
-            let is_done = walk.is_done();
+            self.start_chunks(cx, &mut walk, &set_clock).await?;
+            let (chunk, attempt) = self.lowest_chunk(&mut walk).await?;
+            let upto = chunk.end.clone();
+            rows += self.finish(cx, &mut walk.size, chunk, attempt).await?;
+            let is_done = walk.ends_at(&upto);
             if is_done || marked.elapsed() > PROGRESS {
-                let more = rows - mark.changed;
-                marks.advance(&mut self.session, mark.upto.as_deref(), walk.after(), more, is_done).await?;
+                marked = Instant::now();
+                marks
+                    .advance(&mut self.main.session, mark.upto.as_deref(), Some(&upto), rows - mark.changed, is_done)
+                    .await?;
                 if is_done {
-                    cx.run.reporter.recorder.end_backfill();
-                    self.session.close().await;
                     return Ok(());
                 }
-                (mark.upto, mark.changed, marked) = (walk.after().map(Key::from), rows, Instant::now());
+                walk.size.time.note_commit(marked.elapsed());
+                (mark.upto, mark.changed) = (Some(upto), rows);
                 let seconds = started.elapsed().as_secs_f64();
                 let pace = Some(CopyPace::of(expected, rows_before, rows, seconds));
-                cx.report(Event::RowsProgress { statement, rows, seconds, pace });
+                cx.report(Event::RowsProgress { statement: self.table.statement, rows, seconds, pace });
             }
-            self.throttle.wait(cx, &mut self.session).await;
+            self.throttle.wait(cx, &mut self.main.session).await;
+        }
+    }
+
+    /// Starts chunks until enough are in flight. They are spread over a chunk's time, so that clients commit between them.
+    async fn start_chunks(
+        &mut self,
+        cx: &Context<'_>,
+        walk: &mut KeyWalk<'_>,
+        set_clock: &str,
+    ) -> Result<(), ClusterError> {
+        let time = walk.size.time;
+        // A throttled copy has time to spare.
+        let wanted =
+            if cx.pacer.is_throttled(&cx.run) { 1 } else { self.most_in_flight.min(time.in_flight() as usize) };
+        while wanted > 1 && self.in_flight.len() < wanted && !walk.is_done() {
+            let Some(mut copy) = self.spare_session(cx, set_clock).await else {
+                self.most_in_flight = self.in_flight.len();
+                break;
+            };
+            let chunk = Chunk::next_of(walk, &mut self.main.session).await?;
+            walk.pass(chunk.end.clone());
+            let (mut task, sent, start) = (JoinSet::new(), chunk.clone(), self.next_start.max(Instant::now()));
+            task.spawn(async move {
+                sleep_until(start).await;
+                let attempt = copy.copy(&sent).await;
+                (copy, attempt)
+            });
+            self.in_flight.push_back(InFlight { chunk, task });
+            self.next_start = start + time.commit() / time.in_flight();
+        }
+        Ok(())
+    }
+
+    /// `None` where the account or the server has no connection left.
+    async fn spare_session(&mut self, cx: &Context<'_>, set_clock: &str) -> Option<CopySession> {
+        if let Some(idle) = self.idle.pop() {
+            return Some(idle);
+        }
+        let mut copy = CopySession::open(cx, self.statement, self.table).await.ok()?;
+        copy.session.query(set_clock).await.ok().map(|_| copy)
+    }
+
+    /// Awaits the first chunk in flight. Without one, the main session tries the next.
+    async fn lowest_chunk(&mut self, walk: &mut KeyWalk<'_>) -> Result<(Chunk, Attempt), ClusterError> {
+        let Some(InFlight { chunk, mut task }) = self.in_flight.pop_front() else {
+            let (chunk, attempt) = self.try_next(walk).await?;
+            walk.pass(chunk.end.clone());
+            return Ok((chunk, attempt));
+        };
+        let Some(Ok((copy, attempt))) = task.join_next().await else {
+            return Err(ClusterError::Unusable { node: self.main.session.node().to_owned() });
+        };
+        self.idle.push(copy);
+        Ok((chunk, attempt))
+    }
+
+    async fn try_next(&mut self, walk: &mut KeyWalk<'_>) -> Result<(Chunk, Attempt), ClusterError> {
+        let chunk = Chunk::next_of(walk, &mut self.main.session).await?;
+        let attempt = self.main.copy(&chunk).await;
+        Ok((chunk, attempt))
+    }
+
+    /// Copies what an attempt has left of its chunk, however often clients get in the way. Returns all its rows.
+    async fn finish(
+        &mut self,
+        cx: &mut Context<'_>,
+        size: &mut ChunkSize,
+        mut chunk: Chunk,
+        mut attempt: Attempt,
+    ) -> Result<u64, ClusterError> {
+        let mut rest = KeyWalk::new(self.ranges.clone(), *size, chunk.after.clone(), chunk.end.clone());
+        let (mut rows, mut retries) = (0, Retries::default());
+        loop {
+            match attempt {
+                Ok(copied) => {
+                    // The time of a shortened chunk says nothing about the size that was asked for.
+                    if copied.upto == chunk.end {
+                        rest.size.took(chunk.size, work_of(copied.took, rest.size.time));
+                    }
+                    rest.pass(copied.upto);
+                    (rows, retries) = (rows + copied.rows, Retries::default());
+                }
+                // The rows before a locked one are free, so there is nothing to wait for.
+                Err(error) if error.code() == Some(server_error::LOCK_WAIT_TIMEOUT) && chunk.size > 1 => {
+                    rest.size.shrink_after_conflict();
+                }
+                Err(error) if is_lock_conflict(&error) => {
+                    rest.size.shrink_after_conflict();
+                    if retries.have_lasted() {
+                        cx.run.reporter.waiting(&format!("Clients hold rows of {}.", self.table.table));
+                    }
+                    retries.back_off().await;
+                }
+                Err(error) if is_too_large(&error) && chunk.size > 1 => rest.size.limit(chunk.size / 2),
+                Err(error) => return Err(error),
+            }
+            if rest.is_done() {
+                *size = rest.size;
+                return Ok(rows);
+            }
+            self.throttle.wait(cx, &mut self.main.session).await;
+            (chunk, attempt) = self.try_next(&mut rest).await?;
         }
     }
 
@@ -104,100 +230,32 @@ impl<'a> Copier<'a> {
         mut last: Option<Key>,
     ) -> Result<(), ClusterError> {
         if last.is_none() {
-            last = last_key(&mut self.session, &self.table.rows.parts).await?;
+            last = last_key(&mut self.main.session, &self.table.rows.parts).await?;
         }
         if let Some(last) = last {
-            let mut walk = self.walk(cx, after, last);
+            let time = ChunkTime::new(cx.plan.policy.max_stall, self.main.session.round_trip()).for_copy();
+            let mut walk = KeyWalk::new(self.ranges.clone(), ChunkSize::new(time), after, last);
             while !walk.is_done() {
-                self.next_chunk(cx, &mut walk).await?;
-                self.throttle.wait(cx, &mut self.session).await;
+                let (chunk, attempt) = self.lowest_chunk(&mut walk).await?;
+                self.finish(cx, &mut walk.size, chunk, attempt).await?;
+                self.throttle.wait(cx, &mut self.main.session).await;
             }
         }
-        self.session.close().await;
+        self.main.session.close().await;
         Ok(())
     }
+}
 
-    fn walk(&self, cx: &Context<'_>, after: Option<Key>, last: Key) -> KeyWalk<'a> {
-        let size = ChunkSize::for_copy(self.session.round_trip(), cx.plan.policy.max_stall);
-        KeyWalk::new(self.ranges.clone(), size, after, last)
-    }
+/// The server's part of a chunk's time. Commits vary, so a quick one must not make the rows seem free.
+fn work_of(took: Duration, time: ChunkTime) -> Duration {
+    took.saturating_sub(time.commit()).max(time.work() / 4)
+}
 
-    /// Commits the next chunk, however often clients get in its way. Returns its rows, with those that were mirrored.
-    async fn next_chunk(&mut self, cx: &mut Context<'_>, walk: &mut KeyWalk<'_>) -> Result<u64, ClusterError> {
-        let mut retries = Retries::default();
-        loop {
-            match self.attempt(walk).await {
-                Err(error) if is_lock_conflict(&error) => walk.size.shrink_after_conflict(),
-                Err(error) if walk.can_shrink_for(&error) => walk.size.too_large(),
-                outcome => return outcome,
-            }
-            self.session.query("ROLLBACK").await?;
-            if retries.have_lasted() {
-                cx.run.reporter.waiting(&format!("Clients hold rows of {}.", self.table.table));
-            }
-            retries.back_off().await;
-            self.throttle.wait(cx, &mut self.session).await;
-        }
-    }
-
-    async fn attempt(&mut self, walk: &mut KeyWalk<'_>) -> Result<u64, ClusterError> {
-        let copy = &self.table.rows;
-        let mut end = walk.next_end(&mut self.session).await?;
-        let after = walk.after();
-        if copy.keyless.is_some() {
-            let began = Instant::now();
-            let rows = self.insert_missing(walk, &copy.rows_to_copy(after, &end, &[])).await?;
-            sleep(walk.size.took(began.elapsed())).await;
-            walk.pass(end);
-            return Ok(rows);
-        }
-        let mirrored = self.mirrored(after, &end).await?;
-        let is_cut_short = mirrored.len() == MOST_MIRRORED;
-        if is_cut_short {
-            end.clone_from(&mirrored[MOST_MIRRORED - 1]);
-        }
-        let wanted = copy.rows_to_copy(after, &end, &mirrored);
-        let find_next = walk.look_ahead(&end);
-        let sql = format!("{}; SELECT ROW_COUNT() LIMIT 1; {find_next}", walk.yielding(&copy.insert_all(&wanted)));
-        let began = Instant::now();
-        let inserted = match self.session.query_all_within(&sql, LIMIT).await.as_deref() {
-            Ok([count, next]) => {
-                walk.take_ahead(keys_in(next)?.pop());
-                count.scalar()?.unwrap_or(0)
-            }
-            Ok(_) => {
-                let node = self.session.node().to_owned();
-                return Err(ClusterError::Shape { node, what: "2 results were expected".to_owned() });
-            }
-            // The mirror may have written the row since. That need not show as a duplicate: the server checks values first,
-            // and the mirror accepts some that strict mode rejects here.
-            Err(error) if error.is_about_row() => self.insert_missing(walk, &wanted).await?,
-            Err(error) => return Err(error.clone()),
-        };
-        // The time of a shortened chunk says nothing about the size that was asked for.
-        if !is_cut_short {
-            sleep(walk.size.took(began.elapsed().saturating_sub(self.session.round_trip()))).await;
-        }
-        walk.pass(end);
-        Ok(inserted + mirrored.len() as u64)
-    }
-
-    /// The first keys of a range that the shadow table has already. None are known where it sorts them otherwise.
-    async fn mirrored(&mut self, after: Option<&[String]>, end: &[String]) -> Result<Vec<Key>, ClusterError> {
-        let Some(key) = &self.shadow_key else { return Ok(Vec::new()) };
-        let rest = format!("WHERE {} ORDER BY {} LIMIT {MOST_MIRRORED}", key.range(None, after, end), key.order());
-        keys(&mut self.session, key, &rest).await
-    }
-
-    /// The slow way, where the mirror has come first or no key would show that: locks the rows, and looks each one up
-    /// in the shadow table. An error is then about a row that really needs copying.
-    async fn insert_missing(&mut self, walk: &KeyWalk<'_>, wanted: &str) -> Result<u64, ClusterError> {
-        self.session.query("START TRANSACTION").await?;
-        let mut inserted = 0;
-        for sql in self.table.rows.insert_missing(wanted) {
-            inserted = self.session.execute(&walk.yielding(&sql), Some(LIMIT)).await?.affected_rows;
-        }
-        self.session.execute("COMMIT", Some(LIMIT)).await?;
-        Ok(inserted)
-    }
+/// Whether the shadow table has a new AUTO_INCREMENT column. Its numbers must follow the order of the rows.
+async fn numbers_rows(cx: &mut Context<'_>, table: &ShadowTable) -> Result<bool, ClusterError> {
+    const COUNTER: &str = "SELECT column_name FROM information_schema.columns WHERE table_schema = ? AND table_name = ? \
+                           AND extra LIKE '%auto_increment%'";
+    let (shadow, sql) = (table.shadow(), format!("{COUNTER} EXCEPT {COUNTER}"));
+    let names = (&shadow.database, &shadow.table, &table.table.database, &table.table.table);
+    Ok(table.rows.keyless.is_some() || !cx.nodes.writer_observer().await?.query_with(&sql, names).await?.is_empty())
 }

@@ -12,59 +12,62 @@ use crate::engine::apply::step::checkpoint::between_chunks;
 use crate::text::size;
 use crate::wsrep_status;
 
-/// The next chunk waits while another node's apply queue is longer than this.
+/// The next chunk waits while a node that is not Synced has a longer apply queue.
 const QUEUE: u64 = 20;
 /// How full the redo log may be, in percent. When it is full, InnoDB stops all writes of the node until it has written enough
 /// pages: for 60 to 230 ms, seen on 10.11.19 with 128 MB and an UPDATE of a million rows.
 const FULL: u64 = 97;
-/// The interval for checking redo log usage and `Threads_running` between chunks.
+/// The interval for checking disks, redo log usage and `Threads_running` between chunks.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// The longest wait for one node's apply queue or threads.
 const LONGEST_WAIT: Duration = Duration::from_secs(5);
 
 /// With WHERE in the place of LIKE, the server would compute all its status variables.
 const LOAD: &str = "SHOW GLOBAL STATUS LIKE 'Threads_running'; SHOW GLOBAL STATUS LIKE 'Innodb_checkpoint%'";
-/// A walk waits while a node has more running threads than this, and than twice the number at the start.
+/// A walk waits while a node has more running threads than this, and than twice the usual number.
 const THREADS: u64 = 25;
 
 /// A copy leaves a twentieth of each disk free, within these bounds in bytes. Some chunks may wait to be applied.
 const DISK_RESERVE: (u64, u64) = (100_000_000, 2_000_000_000);
 const DISK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How long after a foreign write a backfill still pauses between chunks. Short, as the run's journal writes count as foreign.
-const PAUSES_FOR: Duration = Duration::from_millis(100);
+/// The limit of `Threads_running`. It follows the clients' own load, which may be low at night and high by day.
+#[derive(Clone, Copy, Default)]
+struct ThreadLimit(Option<u64>);
 
-/// Finds out whether anybody but the backfill writes to the cluster. The pause after a chunk is only for those others.
-#[derive(Default)]
-pub(super) struct OtherWriters {
-    /// `wsrep_last_committed` after the previous chunk.
-    committed: Option<u64>,
-    last_seen: Option<Instant>,
+impl ThreadLimit {
+    /// `running` was seen at the end of a wait. If the walk's pause has not brought it down, it is not the walk's doing.
+    fn follow(&mut self, running: u64) {
+        let fitting = THREADS.max(2 * running);
+        self.0 = Some(match self.0 {
+            None => fitting,
+            Some(limit) if running > limit => limit * 3 / 2,
+            Some(limit) => limit - u64::from(limit > 2 * fitting),
+        });
+    }
 }
 
-impl OtherWriters {
-    /// Whether others have written lately. `committed` is `wsrep_last_committed` after a chunk, which is one write set.
-    pub(super) fn are_active(&mut self, committed: Option<u64>, now: Instant) -> bool {
-        if self.committed.zip(committed).is_none_or(|(before, after)| after != before + 1) {
-            self.last_seen = Some(now);
-        }
-        self.committed = committed;
-        self.last_seen.is_some_and(|seen| now - seen < PAUSES_FOR)
-    }
+/// What a node shows after the wait for it.
+struct NodeLoad {
+    committed: u64,
+    lags: bool,
+    threads: u64,
 }
 
 /// All that a walk waits for between two chunks.
 pub(crate) struct Throttle {
-    /// Set at the first look at the nodes' load.
-    most_threads: Option<u64>,
-    looked: Instant,
+    most_threads: ThreadLimit,
+    /// When the nodes' load is to be looked at next.
+    next_look: Instant,
+    /// The writer's `wsrep_last_committed` one chunk ago.
+    committed: u64,
     /// The database whose disk the work fills.
     fills: Option<String>,
 }
 
 impl Throttle {
     pub(crate) fn new() -> Self {
-        Self { most_threads: None, looked: Instant::now(), fills: None }
+        Self { most_threads: ThreadLimit::default(), next_look: Instant::now(), committed: 0, fills: None }
     }
 
     pub(super) fn writing_to(self, database: &str) -> Self {
@@ -84,30 +87,36 @@ impl Throttle {
         between_chunks(cx, Some(session)).await;
     }
 
-    /// Waits for long apply queues and, every [`POLL_INTERVAL`], for the nodes' load. The run cannot pause here.
+    /// Waits for nodes that lag and, every [`POLL_INTERVAL`], for their load. The run cannot pause here.
+    ///
+    /// A node may still be applying the last chunk, but not the one before it. So no commit waits for more than two.
     pub(super) async fn wait_for_nodes(&mut self, cx: &mut Context<'_>) {
-        let (writer, looks_at_load) = (cx.nodes.writer, self.looked.elapsed() > POLL_INTERVAL);
+        let (due, looks_at_load) = (self.committed, Instant::now() >= self.next_look);
         // Clients cannot write while a fence is up, so waiting would not help them.
-        let most_threads = if cx.watcher.fence.is_up() { None } else { self.most_threads };
-        let wait = async |node: usize, observer: &mut Session| {
+        let most_threads = self.most_threads.0.filter(|_| !cx.watcher.fence.is_up()).unwrap_or(u64::MAX);
+        let wait = async |_, observer: &mut Session| {
             if looks_at_load {
                 observer.send_ahead(&[wsrep_status::QUERY, LOAD]).await?;
             }
-            if node != writer {
-                wait_for_queue(observer).await?;
-            }
-            if looks_at_load { wait_for_load(observer, most_threads.unwrap_or(u64::MAX)).await } else { Ok(0) }
+            let (committed, lags) = wait_for_applier(observer, due).await?;
+            let threads = if looks_at_load { wait_for_load(observer, most_threads).await? } else { 0 };
+            Ok(NodeLoad { committed, lags, threads })
         };
-        let threads = cx.nodes.on_answering(wait).await;
+        let loads = cx.nodes.on_answering(wait).await;
+        self.committed = loads.iter().find(|(node, _)| *node == cx.nodes.writer).map_or(0, |(_, load)| load.committed);
+        if let Some((node, load)) = loads.iter().find(|(_, load)| load.lags || load.threads > most_threads) {
+            let why = if load.lags { "is slow to apply write sets" } else { "has more `Threads_running` than before" };
+            cx.run.reporter.waiting(&format!("The chunks are throttled: node {} {why}.", cx.name(*node)));
+        }
         if looks_at_load {
-            self.most_threads.get_or_insert(threads.iter().map(|(_, running)| 2 * running).fold(THREADS, u64::max));
-            self.looked = Instant::now();
+            self.most_threads.follow(loads.iter().map(|(_, load)| load.threads).max().unwrap_or(0));
+            self.next_look = Instant::now() + POLL_INTERVAL;
         }
     }
 
     /// Names a node whose disk is nearly full. One that cannot apply a chunk is voted out.
     async fn full_disk(&mut self, nodes: &mut Nodes) -> Option<String> {
-        let database = self.fills.as_deref()?;
+        let database = self.fills.as_deref().filter(|_| Instant::now() >= self.next_look)?;
         let disks = nodes.on_answering(async |_, observer| disk_of(observer, database).await).await;
         if disks.iter().filter(|(_, disk)| disk.is_err()).count() == nodes.len() {
             // No node shows its disks, and the plan has said so.
@@ -127,13 +136,18 @@ impl Throttle {
     }
 }
 
-/// Waits up to [`LONGEST_WAIT`] while the node's apply queue is long.
-async fn wait_for_queue(observer: &mut Session) -> Result<(), ClusterError> {
+/// Waits up to [`LONGEST_WAIT`] until the node has committed the write set `due`. Returns its position, and whether it lags.
+async fn wait_for_applier(observer: &mut Session, due: u64) -> Result<(u64, bool), ClusterError> {
     let began = Instant::now();
-    while began.elapsed() < LONGEST_WAIT && observer.wsrep_status().await?.number("wsrep_local_recv_queue") > QUEUE {
-        sleep(Duration::from_millis(10)).await;
+    loop {
+        let status = observer.wsrep_status().await?;
+        let committed = status.number("wsrep_last_committed");
+        let lags = if status.is_synced() { committed < due } else { status.number("wsrep_local_recv_queue") > QUEUE };
+        if !lags || began.elapsed() > LONGEST_WAIT {
+            return Ok((committed, lags));
+        }
+        sleep(Duration::from_millis(3).max(began.elapsed() / 10)).await;
     }
-    Ok(())
 }
 
 /// Waits while the node runs too many threads, or its redo log is nearly full. Returns `Threads_running`.
@@ -160,10 +174,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_backfill_pauses_unless_it_is_known_to_be_the_only_writer() {
-        let (mut others, start) = (OtherWriters::default(), Instant::now());
-        let chunks = [(0, Some(7)), (50, Some(8)), (150, Some(9)), (160, Some(11)), (300, Some(12)), (310, None)];
-        let pauses = chunks.map(|(at, committed)| others.are_active(committed, start + Duration::from_millis(at)));
-        assert_eq!(pauses, [true, true, false, true, false, true]);
+    fn the_limit_of_threads_rises_with_the_day_and_falls_at_night() {
+        let mut limit = ThreadLimit::default();
+        let morning = [3, 60, 60, 60, 60].map(|running| {
+            limit.follow(running);
+            limit.0.unwrap()
+        });
+        assert_eq!(morning, [25, 37, 55, 82, 82]);
+        (0..100).for_each(|_| limit.follow(3));
+        assert_eq!(limit.0, Some(2 * THREADS));
     }
 }

@@ -1,19 +1,22 @@
 //! A trial run before a chunked backfill: each chunk is executed and rolled back, so nothing reaches another node.
 //!
 //! The server rolls a whole statement back when one row fails. Committed chunks cannot be rolled back, so such a row is looked
-//! for first.
+//! for first. Where [all rows fail alike](crate::dml::Chunks::fails_alike), the first one stands for the others.
 
-use super::chunk_size::ChunkSize;
+use tokio::time::Instant;
+
 use super::chunks::ChunkStart;
-use super::ranges::{Ranges, last_key};
+use super::extent::Extent;
+use super::progress::ScanProgress;
+use super::ranges::{estimated_rows, last_key};
 use super::throttle::Throttle;
-use super::walk::KeyWalk;
-use super::{Retries, is_lock_conflict, looks_back};
+use super::{Count, Retries, is_lock_conflict, looks_back};
 use crate::cluster::ClusterError;
 use crate::dml::{Verb, change};
 use crate::engine::apply::context::Context;
 use crate::engine::apply::session::connection::MigrationSession;
 use crate::engine::scratch::database::server_only;
+use crate::event::ScanKind;
 use crate::plan::PlannedStatement;
 use crate::sql::tokens;
 
@@ -31,23 +34,30 @@ pub(super) async fn run(
     if !leaves_no_trace(cx, statement).await? {
         return Ok(());
     }
-    let ranges = Ranges::of(&mut open.session, parts).await?;
     let Some(last) = last_key(&mut open.session, parts).await? else { return Ok(()) };
-    let mut walk = KeyWalk::new(ranges, ChunkSize::for_trial(open.session.round_trip()), None, last);
+    let extent = Box::pin(Extent::of(cx, open, statement, parts)).await?;
+    let mut walk = Box::pin(extent.walk(cx, open, (None, last))).await?;
     let (row_count, mut throttle) = (open.row_count, Throttle::new());
     let (chunk_start, mut retries) = (ChunkStart::of(open, statement), Retries::default());
-    while !walk.is_done() {
+    let mut progress =
+        ScanProgress::new(statement.index, ScanKind::Trial, estimated_rows(&mut open.session, parts).await?, 0);
+    let (mut rows, mut count) = (0, Count::default());
+    if !parts.fails_alike {
         cx.run
             .reporter
             .waiting(&format!("Statement {} is tried on every row before the first one changes.", statement.index));
+    }
+    while !(walk.is_done() || parts.fails_alike && count.matched > 0) {
         let end = walk.next_end(&mut open.session).await?;
-        let (start, _) = chunk_start.sql(&walk, &end);
         let sql = parts.statement(&statement.execute, walk.after(), &end);
-        let began = std::time::Instant::now();
-        let tried = match open.session.query_all(&start).await {
-            Ok(_) => open.execute_narrowed(&statement.execute, &sql, looks_back(statement)).await,
-            Err(error) => Err(error),
-        };
+        let began = Instant::now();
+        let tried = async {
+            let locked = chunk_start.send("", &mut open.session, &walk, &end).await?;
+            let outcome = open.execute_narrowed(&statement.execute, &sql, looks_back(statement)).await?;
+            count.add(&outcome);
+            Ok::<_, ClusterError>(locked.unwrap_or(outcome.affected_rows))
+        }
+        .await;
         let work = began.elapsed().saturating_sub(open.session.round_trip() * 2);
         open.row_count = row_count;
         // ROLLBACK itself fails if a client's write has already aborted the transaction.
@@ -61,9 +71,10 @@ pub(super) async fn run(
             }
             // The backfill would fail at this locked row too, but with the rows before it committed.
             Err(error) if is_lock_conflict(&error) => return Err(error),
-            _ => {
-                retries = Retries::default();
-                walk.size.took(work);
+            passed => {
+                (rows, retries) = (rows + passed.unwrap_or(0), Retries::default());
+                progress.report(cx, rows);
+                walk.took(work);
                 walk.pass(end);
             }
         }

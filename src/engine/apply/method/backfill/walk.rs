@@ -1,5 +1,7 @@
 //! The walk along a key that backfill, trial run, sweep, copy and proof share: where it stands, and its next chunk.
 
+use std::time::Duration;
+
 use super::chunk_size::ChunkSize;
 use super::is_too_large;
 use super::ranges::{Key, Ranges, keys_in};
@@ -60,6 +62,11 @@ impl<'a> KeyWalk<'a> {
         self.after = Some(end);
     }
 
+    /// Adapts the size to the server's work on a chunk of the present size.
+    pub(crate) fn took(&mut self, work: Duration) {
+        self.size.took(self.size.size(), work);
+    }
+
     /// Whether the next chunk fails at a row that a client has locked. Only a chunk of one row waits for it.
     ///
     /// A larger one would hold its other rows meanwhile. If the client needed one of those, the server would end the
@@ -68,20 +75,20 @@ impl<'a> KeyWalk<'a> {
         self.size.size() > 1
     }
 
-    /// A statement of the program's own, in the form in which the next chunk sends it.
-    pub(super) fn yielding(&self, sql: &str) -> String {
-        if self.yields() { format!("SET STATEMENT innodb_lock_wait_timeout = 0 FOR {sql}") } else { sql.to_owned() }
-    }
-
     /// The statement that locks all rows of the next chunk at once, or fails. None for a chunk that may wait.
     pub(super) fn lock_now(&self, end: &[String]) -> Option<String> {
-        self.yields().then(|| self.yielding(&self.ranges.lock(self.after(), end)))
+        self.yields().then(|| yielding(&self.ranges.lock(self.after(), end)))
     }
 
     /// Whether a chunk has failed for its size, and a smaller one is possible.
     pub(crate) fn can_shrink_for(&self, error: &ClusterError) -> bool {
         is_too_large(error) && self.size.size() > 1
     }
+}
+
+/// A statement of the program's own that fails at a locked row.
+pub(super) fn yielding(sql: &str) -> String {
+    format!("SET STATEMENT innodb_lock_wait_timeout = 0 FOR {sql}")
 }
 
 /// The end of a chunk as a bound of its range. The empty key is none.

@@ -8,13 +8,13 @@ use tokio::time::Instant;
 use crate::cluster::{ClusterError, Rows, Session};
 use crate::dml::Chunks;
 use crate::engine::apply::context::Context;
-use crate::engine::apply::method::backfill::PROGRESS;
 use crate::engine::apply::method::backfill::chunk_size::ChunkSize;
+use crate::engine::apply::method::backfill::progress::ScanProgress;
 use crate::engine::apply::method::backfill::ranges::{Key, Ranges, estimated_rows};
 use crate::engine::apply::method::backfill::throttle::Throttle;
 use crate::engine::apply::method::backfill::walk::{KeyWalk, bound};
 use crate::engine::apply::method::value_proof::{PROVE_WITHIN, found, reader};
-use crate::event::{CopyPace, Event, ScanKind};
+use crate::event::ScanKind;
 use crate::plan::{LateCheck, ShadowTable};
 use crate::sql::{Dialect, SessionSetup};
 
@@ -29,17 +29,7 @@ pub(super) struct Scan<'a> {
     throttle: Throttle,
     /// The server's time for the queries of the present range.
     worked: Duration,
-    progress: Progress,
-}
-
-struct Progress {
-    statement: usize,
-    kind: ScanKind,
-    expected: u64,
-    /// The rows of earlier attempts.
-    before: u64,
-    started: Instant,
-    reported: Instant,
+    progress: ScanProgress,
 }
 
 impl<'a> Scan<'a> {
@@ -51,7 +41,7 @@ impl<'a> Scan<'a> {
         kind: ScanKind,
         (after, rows): (Option<Key>, u64),
     ) -> Result<Self, ClusterError> {
-        let (parts, now) = (&table.rows.parts, Instant::now());
+        let parts = &table.rows.parts;
         let mut session = reader(cx, setup).await?;
         let ranges = Ranges::of(&mut session, parts).await?.for_reading();
         let expected = estimated_rows(&mut session, parts).await?;
@@ -65,14 +55,7 @@ impl<'a> Scan<'a> {
             session,
             throttle: Throttle::new(),
             worked: Duration::ZERO,
-            progress: Progress {
-                statement: table.statement,
-                kind,
-                expected,
-                before: rows,
-                started: now,
-                reported: now,
-            },
+            progress: ScanProgress::new(table.statement, kind, expected, rows),
         })
     }
 
@@ -120,15 +103,10 @@ impl<'a> Scan<'a> {
 
     /// Goes on to the next range, after one of so many `rows`. There must be one.
     pub(super) async fn advance(&mut self, cx: &mut Context<'_>, rows: u64) -> Result<(), ClusterError> {
-        self.walk.size.read_in(std::mem::take(&mut self.worked));
+        self.walk.took(std::mem::take(&mut self.worked));
         self.walk.pass(self.end.clone());
         self.rows += rows;
-        let Progress { statement, kind, expected, before, started, reported } = self.progress;
-        if reported.elapsed() > PROGRESS {
-            self.progress.reported = Instant::now();
-            let pace = CopyPace::of(expected, before, self.rows, started.elapsed().as_secs_f64());
-            cx.report(Event::ScanProgress { statement, scan: kind, rows: self.rows, pace });
-        }
+        self.progress.report(cx, self.rows);
         self.throttle.wait(cx, &mut self.session).await;
         self.end = self.walk.next_end(&mut self.session).await?;
         Ok(())
