@@ -15,6 +15,7 @@ pub fn tests() -> Vec<Trial> {
         trial("chunks::only_the_rows_that_an_index_finds_are_locked", only_the_rows_that_an_index_finds_are_locked),
         trial("chunks::a_constant_is_tried_once", a_constant_is_tried_once),
         trial("chunks::a_purge_is_cut_by_the_children_that_it_reaches", a_purge_is_cut_by_its_children),
+        trial("chunks::a_locked_one_is_postponed", a_locked_one_is_postponed),
         trial("chunks::in_flight_are_killed", || in_flight_are_killed(false)),
         trial("chunks::in_flight_are_killed_at_every_step", || in_flight_are_killed(true)),
         trial("chunks::the_report_has_the_stall_and_the_whole_copy", the_report_has_the_stall_and_the_whole_copy),
@@ -142,6 +143,25 @@ async fn in_flight_are_killed(at_every_step: bool) -> Result<(), Error> {
         let found = node.value("SELECT CONCAT(COUNT(*), ' ', SUM(n)) FROM st_chunks.t").await?;
         assert_eq!(found, Some(format!("60000 {}", 300 * kills)));
     }
+    Ok(())
+}
+
+async fn a_locked_one_is_postponed() -> Result<(), Error> {
+    let sandbox = shared().await;
+    large(&sandbox, "DO 0").await;
+    let (node, wire) = (&sandbox.nodes()[0], Tripwire::before(&sandbox).await);
+    wire.hold_back(&apply(DATABASE, "ALTER TABLE t MODIFY n BIGINT"), is_chunk).await;
+    let mut client = node.connect().await?;
+    client.query_drop("BEGIN; SELECT 1 FROM st_chunks.t WHERE id = 5 FOR UPDATE").await.unwrap();
+    // A range also locks the row after it, so the copy comes no further than this.
+    let end = wire.hold_back(&["resume"], |step| is_chunk(step) && step.sql.contains("`id` > 3)")).await;
+    assert!(matches!(end, End::Killed(_)), "{end:?}");
+    client.query_drop("COMMIT").await.unwrap();
+    let shadow = value(&sandbox, "SHOW TABLES FROM st_chunks LIKE 'galera%'").await?;
+    assert_ne!(value(&sandbox, &format!("SELECT COUNT(*) FROM st_chunks.{shadow} WHERE id > 5")).await?, "0");
+    assert_eq!(node.value("SELECT upto FROM galera_schema.change_mark").await?, None);
+    wire.finish(&["resume"]).await;
+    assert_eq!(value(&sandbox, "SELECT COUNT(*) FROM st_chunks.t").await?, "60000");
     Ok(())
 }
 

@@ -41,7 +41,10 @@ impl Delays {
         let each = self.round_trip.max(LEAST).as_secs_f64() + REPLICATED * self.commit.as_secs_f64();
         let (mut once, mut batch_end) = (RUN, 0);
         for (pass, batch) in batch_lengths(plan).into_iter().enumerate() {
-            let Some(index) = plan.statements_of(pass).first().map(|first| first.index) else { continue };
+            let Some(&first) = plan.statements_of(pass).first() else { continue };
+            // A swap may begin with an instant statement. Its time stands beside its first copy.
+            let copied = first.shadow_tables().iter().find(|table| !table.is_swap_back());
+            let index = copied.map_or(first.index, |table| table.statement);
             let steps: f64 = plan.steps_of(pass).into_iter().map(|step| of_step(step, index, plan)).sum();
             let trips = std::mem::take(&mut once) + if pass < batch_end { 1.0 } else { steps };
             batch_end = batch_end.max(pass + batch);

@@ -44,12 +44,16 @@ pub(in crate::plan) fn copy_time(
     CopyTime { total: backfill + proof + roll + index_checks, backfill, index_build, index_checks }
 }
 
-/// Gives the first statement of each swap the stall of all its statements in TOI, which may come back to back.
+/// Gives each swap the stall of all its statements in TOI, which may come back to back. It stands beside its first copy.
 pub(in crate::plan) fn count_cut_overs(statements: &mut [PlannedStatement], rates: &Rates) {
     let of_table = |table: &ShadowTable| STATEMENTS.0 + STATEMENTS.1 * table.children.len() as f64;
-    for first in statements.iter_mut().filter(|it| !it.shadow_tables().is_empty()) {
-        let stall = first.shadow_tables().iter().map(of_table).sum::<f64>() * Job::default().overhead(&rates.costs);
-        first.estimate.stall_seconds = Some(stall);
-        first.estimate.total_seconds = first.estimate.total_seconds.map(|total| total + stall);
+    for at in 0..statements.len() {
+        let tables = statements[at].shadow_tables();
+        let Some(copied) = tables.first().map(|table| table.statement) else { continue };
+        let stall = tables.iter().map(of_table).sum::<f64>() * Job::default().overhead(&rates.costs);
+        let place = at + statements[at..].iter().position(|it| it.index == copied).unwrap_or(0);
+        let estimate = &mut statements[place].estimate;
+        estimate.stall_seconds = Some(stall);
+        estimate.total_seconds = estimate.total_seconds.map(|total| total + stall);
     }
 }

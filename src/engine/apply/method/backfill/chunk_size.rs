@@ -55,6 +55,11 @@ impl ChunkSize {
         self.rows = (self.size() / 2).max(1);
     }
 
+    /// After a chunk of so many `rows` was postponed for a locked one. Two chunks in three should get through.
+    pub(super) fn avoid_locks(&mut self, rows: u64) {
+        self.shrink_to((rows / 4).max(LEAST));
+    }
+
     /// Caps all later chunks.
     pub(super) fn limit(&mut self, rows: u64) {
         self.most = rows.clamp(1, self.most);

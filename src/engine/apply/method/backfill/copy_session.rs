@@ -25,13 +25,24 @@ pub(super) struct Chunk {
     pub(super) end: Key,
     /// The size at which it was cut.
     pub(super) size: u64,
-    yields: bool,
+    pub(super) yields: bool,
+    /// Its place in its walk.
+    pub(super) number: u64,
+    /// Those that have failed.
+    pub(super) attempts: u32,
 }
 
 impl Chunk {
     pub(super) async fn next_of(walk: &mut KeyWalk<'_>, session: &mut Session) -> Result<Self, ClusterError> {
         let end = walk.next_end(session).await?;
-        Ok(Self { after: walk.after().map(Key::from), end, size: walk.size.size(), yields: walk.yields() })
+        Ok(Self {
+            after: walk.after().map(Key::from),
+            end,
+            size: walk.size.size(),
+            yields: walk.yields(),
+            number: walk.passed,
+            attempts: 0,
+        })
     }
 
     fn statement(&self, sql: String) -> String {

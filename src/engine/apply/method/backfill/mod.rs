@@ -10,6 +10,7 @@ mod copy_session;
 mod extent;
 mod marks;
 mod objections;
+mod postponed;
 pub(super) mod progress;
 pub(super) mod ranges;
 pub(in crate::engine) mod replay;

@@ -1,7 +1,7 @@
 //! Backfills a shadow table.
 //!
-//! Where commits are slow, several chunks are in flight, each in a session of its own. They are concluded in key order, so
-//! the progress mark never passes an unfinished one. A chunk that fails is finished before another one starts.
+//! Where commits are slow, several chunks are in flight, each in a session of its own. One that meets a client's lock is
+//! [postponed](super::postponed). The progress mark never passes an unfinished chunk.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -12,6 +12,7 @@ use tokio::time::{Instant, sleep_until};
 use super::chunk_size::ChunkSize;
 use super::copy_session::{Chunk, Copied, CopySession};
 use super::marks::{Mark, Marks};
+use super::postponed::Postponed;
 use super::ranges::{Key, Ranges, estimated_rows, last_key};
 use super::throttle::Throttle;
 use super::walk::KeyWalk;
@@ -39,6 +40,9 @@ pub(crate) struct Copier<'a> {
     idle: Vec<CopySession>,
     in_flight: VecDeque<InFlight>,
     most_in_flight: usize,
+    postponed: Postponed,
+    /// No chunk may overtake another.
+    keeps_order: bool,
     next_start: Instant,
     ranges: Ranges<'a>,
     throttle: Throttle,
@@ -52,12 +56,15 @@ impl<'a> Copier<'a> {
         table: &'a ShadowTable,
     ) -> Result<Self, ClusterError> {
         let mut main = CopySession::open(cx, statement, table).await?;
+        let keeps_order = numbers_rows(cx, table).await?;
         Ok(Self {
             statement,
             table,
             idle: Vec::new(),
             in_flight: VecDeque::new(),
-            most_in_flight: if numbers_rows(cx, table).await? { 1 } else { usize::MAX },
+            most_in_flight: if keeps_order { 1 } else { usize::MAX },
+            postponed: Postponed::default(),
+            keeps_order,
             next_start: Instant::now(),
             ranges: Ranges::of(&mut main.session, &table.rows.parts).await?,
             throttle: Throttle::new().writing_to(&table.table.database),
@@ -98,20 +105,30 @@ impl<'a> Copier<'a> {
         let mut walk = KeyWalk::new(self.ranges.clone(), ChunkSize::new(time), mark.upto.clone(), mark.last.clone());
         loop {
             self.start_chunks(cx, &mut walk, &set_clock).await?;
-            let (chunk, attempt) = self.lowest_chunk(&mut walk).await?;
-            let upto = chunk.end.clone();
-            rows += self.finish(cx, &mut walk.size, chunk, attempt).await?;
-            let is_done = walk.ends_at(&upto);
-            if is_done || marked.elapsed() > PROGRESS {
+            let (chunk, attempt) = self.next_attempt(&mut walk).await?;
+            if !self.keeps_order && attempt.as_ref().is_err_and(is_lock_conflict) && self.postponed.add(&chunk) {
+                walk.size.avoid_locks(chunk.size);
+            } else {
+                rows += self.finish(cx, &mut walk.size, chunk, attempt).await?;
+            }
+            let upto = self.lowest_unfinished().map_or(walk.after(), |chunk| chunk.after.as_deref()).map(Key::from);
+            let is_done = upto.as_ref().is_some_and(|upto| walk.ends_at(upto));
+            if is_done || marked.elapsed() > PROGRESS && upto != mark.upto {
                 marked = Instant::now();
                 marks
-                    .advance(&mut self.main.session, mark.upto.as_deref(), Some(&upto), rows - mark.changed, is_done)
+                    .advance(
+                        &mut self.main.session,
+                        mark.upto.as_deref(),
+                        upto.as_deref(),
+                        rows - mark.changed,
+                        is_done,
+                    )
                     .await?;
                 if is_done {
                     return Ok(());
                 }
                 walk.size.time.note_commit(marked.elapsed());
-                (mark.upto, mark.changed) = (Some(upto), rows);
+                (mark.upto, mark.changed) = (upto, rows);
                 let seconds = started.elapsed().as_secs_f64();
                 let pace = Some(CopyPace::of(expected, rows_before, rows, seconds));
                 cx.report(Event::RowsProgress { statement: self.table.statement, rows, seconds, pace });
@@ -159,8 +176,17 @@ impl<'a> Copier<'a> {
         copy.session.query(set_clock).await.ok().map(|_| copy)
     }
 
-    /// Awaits the first chunk in flight. Without one, the main session tries the next.
-    async fn lowest_chunk(&mut self, walk: &mut KeyWalk<'_>) -> Result<(Chunk, Attempt), ClusterError> {
+    /// Chunks in flight are awaited in key order, so all postponed ones lie before them.
+    fn lowest_unfinished(&self) -> Option<&Chunk> {
+        self.postponed.lowest().or(self.in_flight.front().map(|it| &it.chunk))
+    }
+
+    /// Tries a postponed chunk again, or awaits the first one in flight, or else tries a new one.
+    async fn next_attempt(&mut self, walk: &mut KeyWalk<'_>) -> Result<(Chunk, Attempt), ClusterError> {
+        if let Some(chunk) = self.postponed.take(walk.is_done() && self.in_flight.is_empty()) {
+            let attempt = self.main.copy(&chunk).await;
+            return Ok((chunk, attempt));
+        }
         let Some(InFlight { chunk, mut task }) = self.in_flight.pop_front() else {
             let (chunk, attempt) = self.try_next(walk).await?;
             walk.pass(chunk.end.clone());
@@ -236,7 +262,7 @@ impl<'a> Copier<'a> {
             let time = ChunkTime::new(cx.plan.policy.max_stall, self.main.session.round_trip()).for_copy();
             let mut walk = KeyWalk::new(self.ranges.clone(), ChunkSize::new(time), after, last);
             while !walk.is_done() {
-                let (chunk, attempt) = self.lowest_chunk(&mut walk).await?;
+                let (chunk, attempt) = self.next_attempt(&mut walk).await?;
                 self.finish(cx, &mut walk.size, chunk, attempt).await?;
                 self.throttle.wait(cx, &mut self.main.session).await;
             }

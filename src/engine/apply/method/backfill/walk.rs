@@ -14,12 +14,14 @@ pub(crate) struct KeyWalk<'a> {
     pub(super) last: Key,
     /// Where the next chunk ends, if the one before it has found that out.
     next_end: Option<Key>,
+    /// How many chunks it has passed.
+    pub(super) passed: u64,
 }
 
 impl<'a> KeyWalk<'a> {
     /// The walk over the rows with `after < key <= last`. An empty `last` lies beyond all rows.
     pub(crate) fn new(ranges: Ranges<'a>, size: ChunkSize, after: Option<Key>, last: Key) -> Self {
-        Self { ranges, size, after, last, next_end: None }
+        Self { ranges, size, after, last, next_end: None, passed: 0 }
     }
 
     /// The last key that is done.
@@ -59,7 +61,7 @@ impl<'a> KeyWalk<'a> {
     }
 
     pub(crate) fn pass(&mut self, end: Key) {
-        self.after = Some(end);
+        (self.after, self.passed) = (Some(end), self.passed + 1);
     }
 
     /// Adapts the size to the server's work on a chunk of the present size.
