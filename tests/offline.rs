@@ -286,3 +286,21 @@ fn a_dropped_database_can_be_made_anew() {
         assert!(!text(&output.stdout).contains("does-not-fit"), "{}", text(&output.stdout));
     }
 }
+
+#[test]
+fn the_syntax_of_12_3_is_told_from_that_of_11_8() {
+    let dir = tempfile::tempdir().unwrap();
+    for (rest, codes) in [
+        ("j TEXT, CHECK (j IS JSON))", [1, 0]),
+        ("j TEXT CHECK (j is not json object without unique keys))", [1, 0]),
+        ("j TEXT, CHECK (j IS JSON ARRAY AND scalar > 0))", [1, 1]),
+        ("j TEXT) PARTITION BY LINEAR KEY ALGORITHM=CRC32C (id) PARTITIONS 2", [1, 0]),
+        ("j TEXT) PARTITION BY KEY ALGORITHM=2 (id) PARTITIONS 2", [0, 0]),
+        ("to_date DATE)", [0, 1]),
+        ("conversion INT)", [0, 1]),
+    ] {
+        let sql = format!("CREATE TABLE app.t (id INT PRIMARY KEY, {rest}");
+        let plan = |version| code(&schema(dir.path(), &["plan", "--server-version", version, "-e", &sql]));
+        assert_eq!(["11.8.9", "12.3.3"].map(plan), codes, "{sql}");
+    }
+}

@@ -23,6 +23,30 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - run: tests/run ${{ matrix.tier }}
+  # MariaDB's own builds, each with the provider that it ships.
+  upstream:
+    strategy:
+      fail-fast: false
+      matrix:
+        series: ["10.6", "11.4", "12.3"]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 180
+    container:
+      image: mariadb:${{ matrix.series }}
+      options: --init --tmpfs /dev/shm:rw,exec,size=12g
+    env:
+      CARGO_INCREMENTAL: 0
+      DEBIAN_FRONTEND: noninteractive
+    steps:
+      - name: Install what the image lacks
+        run: |
+          apt-get update
+          apt-get install -y --no-install-recommends ca-certificates curl gcc git haproxy libc6-dev rsync
+          command -v wsrep_sst_rsync || apt-get install -y --no-install-recommends mariadb-server-galera
+          curl --proto '=https' -sSf https://sh.rustup.rs | sh -s -- -y --profile minimal
+          echo "$HOME/.cargo/bin" >> "$GITHUB_PATH"
+      - uses: actions/checkout@v4
+      - run: tests/on-server /
   deny:
     runs-on: ubuntu-24.04
     timeout-minutes: 30

@@ -4,7 +4,6 @@ use serde::Serialize;
 
 use super::facts::{NodeObservation, seen_nodes};
 use crate::ddl::knowledge::BUGS;
-use crate::quirk::{Evidence, Quirk};
 use crate::sql::ServerVersion;
 
 /// A row of `docs/server-versions.md`.
@@ -23,23 +22,15 @@ pub(crate) fn known_problems(nodes: &[NodeObservation]) -> Vec<KnownProblem> {
     let having = |has: &dyn Fn(ServerVersion) -> bool| -> Vec<String> {
         seen_nodes(nodes).filter(|(_, facts)| has(facts.version)).map(|(name, _)| name.to_owned()).collect()
     };
-    let quirks = Quirk::HAZARDS.iter().map(|quirk| KnownProblem {
-        id: quirk.id(),
-        text: quirk.entry().text,
-        versions: quirk.entry().releases.to_string(),
-        source: quirk.entry().source,
-        evidence: quirk.entry().evidence.to_string(),
-        nodes: having(&|version| quirk.is_in(version)),
-    });
     let bugs = BUGS.iter().map(|bug| KnownProblem {
-        id: bug.id.to_owned(),
+        id: bug.name(),
         text: bug.text,
         versions: bug.releases(),
         source: bug.id,
-        evidence: Evidence::Read.to_string(),
+        evidence: bug.evidence().to_string(),
         nodes: having(&|version| bug.is_in(version)),
     });
-    quirks.chain(bugs).filter(|problem| !problem.nodes.is_empty()).collect()
+    bugs.filter(|problem| !problem.nodes.is_empty()).collect()
 }
 
 impl KnownProblem {

@@ -26,7 +26,8 @@ pub(crate) fn writer(nodes: &[NodeObservation], failover: Option<&Failover>, pin
     let ranked = failover.iter().flat_map(|failover| &failover.ranking).map(|(name, _)| name.as_str());
     let standby = ranked.chain(names().filter(|name| !is_read_only(name))).chain(names()).find(|name| *name != node);
     let read_only_standby = standby.filter(|name| is_read_only(name)).map(ToOwned::to_owned);
-    Some(Writer { node: node.to_owned(), pinned, read_only_standby })
+    let standby_refuses_locks = standby.and_then(|name| seen_node(nodes, name)?.global("read_only")) == Some("NO_LOCK");
+    Some(Writer { node: node.to_owned(), pinned, read_only_standby, standby_refuses_locks })
 }
 
 /// The nodes in the order of a roll. The writer goes last: so it moves only twice, and rows flow from the old schema to the new one
@@ -102,6 +103,15 @@ pub(crate) fn bypass(plan: &Plan, node: &str, (count, who): (u64, &str), write: 
 mod tests {
     use super::*;
     use crate::plan::facts::healthy;
+
+    #[test]
+    fn a_standby_gets_its_own_read_only_back() {
+        for value in ["ON", "NO_LOCK"] {
+            let mut nodes = ["n1", "n2"].map(healthy);
+            nodes[1].facts.as_mut().unwrap().globals.insert("read_only".to_owned(), value.to_owned());
+            assert_eq!(writer(&nodes, None, true).unwrap().standby_read_only(), value);
+        }
+    }
 
     #[test]
     fn the_writer_goes_last_and_a_standby_with_read_only_is_named() {

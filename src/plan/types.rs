@@ -441,6 +441,16 @@ pub struct Writer {
     /// The standby that takes the writes while the writer is out of rotation, if it has `read_only` on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub read_only_standby: Option<String>,
+    /// That standby's `read_only` is NO_LOCK, which servers have from 12.0 on.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub standby_refuses_locks: bool,
+}
+
+impl Writer {
+    /// The value of `read_only` that the standby gets back.
+    pub(crate) fn standby_read_only(&self) -> &'static str {
+        if self.standby_refuses_locks { "NO_LOCK" } else { "ON" }
+    }
 }
 
 /// The serde default for a flag that plans of earlier releases lack.

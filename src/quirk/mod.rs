@@ -12,10 +12,6 @@ pub use table::Quirk;
 use crate::sql::ServerVersion;
 
 impl Quirk {
-    /// Those that can hurt a cluster. `status` names them.
-    pub const HAZARDS: &[Self] =
-        &[Self::LosesTableList, Self::ToiKillsPurge, Self::CopiesOnline, Self::ReparsesTriggers];
-
     pub fn is_in(self, version: ServerVersion) -> bool {
         self.entry().releases.contain(version)
     }

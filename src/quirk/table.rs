@@ -119,6 +119,12 @@ quirks! {
         "VECTOR is a reserved word.";
     ReservesGtidWords: Since(&[v(11, 8, 0)]), "experiment", Seen("11.8.6, not 10.11.19"),
         "SQL_AFTER_GTIDS and SQL_BEFORE_GTIDS are reserved words.";
+    ReservesToDate: Since(&[v(12, 3, 0)]), "manual", Read,
+        "TO_DATE and CONVERSION are reserved words.";
+    IsJson: Since(&[v(12, 3, 0)]), "MDEV-37072", Read,
+        "The predicate IS JSON exists.";
+    NamedKeyAlgorithms: Since(&[v(12, 3, 0)]), "manual", Read,
+        "PARTITION BY KEY takes an algorithm by its name, such as CRC32C.";
 
     // Privileges.
     SplitsSuper: Since(&[v(10, 5, 2)]), "manual", Read,

@@ -3,7 +3,7 @@
 use serde::Serialize;
 
 use super::ProviderVersion;
-use crate::ddl::knowledge::bug_of;
+use crate::ddl::knowledge::{BUGS, FoundIn, bug_of};
 use crate::quirk::Quirk;
 use crate::sql::ServerVersion;
 
@@ -32,7 +32,7 @@ enum When {
 /// One bug that a rolling upgrade can meet.
 #[derive(Clone, Copy, Debug)]
 struct KnownBug {
-    /// The bug's number in [`BUGS`](crate::ddl::knowledge::BUGS), which knows the versions.
+    /// The bug's number in [`BUGS`], which knows the versions.
     id: &'static str,
     who: Who,
     when: When,
@@ -80,13 +80,6 @@ const SERVERS: &[KnownBug] = &[
     },
 ];
 
-/// Bugs of the provider library; `release` is the first sound one of Galera 4.
-#[rustfmt::skip]
-const PROVIDERS: &[(&str, u16, &str)] = &[
-    ("MDEV-31517", 25, "an error in a configuration file makes the node ask for an SST when it next starts; check the files before the start (`check_config`)"),
-    ("galera 26.4.27", 27, "an IST can arrive without all its write sets, and the node then needs an SST"),
-];
-
 /// A bug that this upgrade can meet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct Hazard {
@@ -130,13 +123,15 @@ pub(super) fn hazards(
         })
         .collect();
     if let Some(provider) = provider.filter(|provider| provider.generation == 4) {
-        found.extend(PROVIDERS.iter().filter(|(_, sound, _)| provider.release < *sound).map(|(id, sound, what)| {
-            Hazard {
-                id: (*id).to_owned(),
-                refuse: false,
-                text: format!("{what} (fixed in provider 26.4.{sound}, here {provider})"),
+        for bug in BUGS {
+            if let FoundIn::ProvidersBefore(sound) = bug.found_in
+                && provider.release < sound
+            {
+                let (first, rest) = bug.text.trim_end_matches('.').split_at(1);
+                let text = format!("{}{rest} (fixed in provider 26.4.{sound}, here {provider})", first.to_lowercase());
+                found.push(Hazard { id: bug.id.to_owned(), refuse: false, text });
             }
-        }));
+        }
     }
     // The manual's page on this step points to the report without saying more, so no release is known to be free of it.
     if Quirk::RiskyStepFromSeries.is_in(from) && to.series() > from.series() {
@@ -153,7 +148,7 @@ pub(super) fn hazards(
 }
 
 fn remedy(known: &KnownBug) -> String {
-    match bug_of(known.id).map(|bug| bug.fixed_in) {
+    match bug_of(known.id).map(|bug| bug.fixed_in()) {
         None | Some([]) => "no release without it is known".to_owned(),
         Some(fixed) => format!("fixed in {}", list(fixed)),
     }
@@ -215,10 +210,6 @@ mod tests {
         for known in SERVERS {
             assert!(bug_of(known.id).is_some() && (bugs.contains(known.id) || page.contains(known.id)), "{}", known.id);
             assert_eq!(refused.contains(known.id), known.refuse, "{}", known.id);
-        }
-        for (id, sound, _) in PROVIDERS {
-            let row = page.lines().find(|line| line.starts_with(&format!("| {id} |")));
-            assert!(row.is_some_and(|row| row.ends_with(&format!("| 26.4.{sound} |"))), "{id}");
         }
     }
 }

@@ -46,9 +46,11 @@ fn assert_ends_with(page: &str, tables: &str) {
     }
 }
 
-fn quirks(title: &str, are_hazards: bool) -> String {
-    let mut table = format!("\n## {title}\n\n| name | what | versions | source | evidence |\n|---|---|---|---|---|\n");
-    for quirk in Quirk::ALL.iter().filter(|quirk| Quirk::HAZARDS.contains(quirk) == are_hazards) {
+const HEAD: &str = "| name | what | versions | source | evidence |\n|---|---|---|---|---|\n";
+
+fn quirks() -> String {
+    let mut table = format!("\n## Behaviour\n\n{HEAD}");
+    for quirk in Quirk::ALL.iter().filter(|quirk| BUGS.iter().all(|bug| bug.name() != quirk.id())) {
         let (id, it) = (quirk.id(), quirk.entry());
         table += &format!("| `{id}` | {} | {} | {} | {} |\n", it.text, it.releases, it.source, it.evidence);
     }
@@ -56,15 +58,14 @@ fn quirks(title: &str, are_hazards: bool) -> String {
 }
 
 async fn the_page_is_current() -> Result<(), Error> {
-    let mut page = quirks("Hazards", true);
-    page += "\n## Bugs from the release notes\n\nNone of these was reproduced for this list.\n\n\
-             | source | what | versions |\n|---|---|---|\n";
+    let mut page = format!("\n## Bugs\n\n{HEAD}");
     for bug in BUGS {
-        page += &format!("| {} | {} | {} |\n", bug.id, bug.text, bug.releases());
+        let source = if bug.name() == bug.id { "release notes" } else { bug.id };
+        page += &format!("| `{}` | {} | {} | {source} | {} |\n", bug.name(), bug.text, bug.releases(), bug.evidence());
     }
     assert_ends_with("docs/server-versions.md", &page);
 
-    let mut page = quirks("Behaviour", false);
+    let mut page = quirks();
     page += "\n## Cost of ALTER TABLE\n\nEach rule makes a change more expensive on some servers. M is measured, S read in the \
              server's source, D in its manual.\n\n| rule | costs more on servers | source |\n|---|---|---|\n";
     for rule in RULES {

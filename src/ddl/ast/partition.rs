@@ -15,8 +15,8 @@ pub enum PartitionMethod {
     /// [LINEAR] KEY (columns)
     Key {
         linear: bool,
-        /// ALGORITHM={1|2}.
-        algorithm: Option<u32>,
+        /// The ALGORITHM in upper case, if it is given by its name and not as 1 or 2.
+        algorithm: Option<String>,
         /// Empty stands for the primary key.
         columns: Vec<Ident>,
     },

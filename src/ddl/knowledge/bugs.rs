@@ -1,6 +1,6 @@
-//! Faults of released servers that a schema change can run into, with the releases that no longer have them.
+//! Faults of released servers and providers that a schema change or an upgrade can run into, with the releases that no longer have them.
 
-use crate::quirk::Releases;
+use crate::quirk::{Evidence, Quirk, Releases};
 use crate::sql::ServerVersion;
 
 #[derive(Clone, Copy, Debug)]
@@ -9,31 +9,63 @@ pub struct Bug {
     pub id: &'static str,
     /// What happens, as a sentence.
     pub text: &'static str,
-    /// The first release of each series without it; empty where no such release is known.
-    pub fixed_in: &'static [ServerVersion],
-    /// The first release with it, of each series that ever had it; empty where all before the fix have it.
-    pub since: &'static [ServerVersion],
+    pub found_in: FoundIn,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub enum FoundIn {
+    Servers {
+        /// The first release with it, of each series that ever had it; empty where all before the fix have it.
+        since: &'static [ServerVersion],
+        /// The first release of each series without it; empty where no such release is known.
+        fixed_in: &'static [ServerVersion],
+    },
+    /// The servers with this quirk, for which the program does something of its own.
+    Quirk(Quirk),
+    /// Galera 4 before this release.
+    ProvidersBefore(u16),
 }
 
 impl Bug {
+    /// The name in the manual and in JSON.
+    pub fn name(&self) -> String {
+        if let FoundIn::Quirk(quirk) = self.found_in { quirk.id() } else { self.id.to_owned() }
+    }
+
+    pub fn evidence(&self) -> Evidence {
+        if let FoundIn::Quirk(quirk) = self.found_in { quirk.entry().evidence } else { Evidence::Read }
+    }
+
+    /// The first server of each series without it, as far as the release notes name one.
+    pub(crate) fn fixed_in(&self) -> &'static [ServerVersion] {
+        if let FoundIn::Servers { fixed_in, .. } = self.found_in { fixed_in } else { &[] }
+    }
+
     /// The releases that have it, in words.
     pub fn releases(&self) -> String {
-        match (self.since, self.fixed_in) {
-            ([], fixed) => Releases::Before(fixed).to_string(),
-            (since, []) => Releases::Only(since).to_string(),
-            (since, fixed) => Releases::Between(since, fixed).to_string(),
+        match self.found_in {
+            FoundIn::Servers { since: [], fixed_in } => Releases::Before(fixed_in).to_string(),
+            FoundIn::Servers { since, fixed_in: [] } => Releases::Only(since).to_string(),
+            FoundIn::Servers { since, fixed_in } => Releases::Between(since, fixed_in).to_string(),
+            FoundIn::Quirk(quirk) => quirk.entry().releases.to_string(),
+            FoundIn::ProvidersBefore(release) => format!("provider before 26.4.{release}"),
         }
     }
 
     /// Whether a server of this version has it. A version without its last number stands for all releases of its series,
     /// and has what all of them have.
     pub(crate) fn is_in(&self, version: ServerVersion) -> bool {
+        let (since, fixed_in) = match self.found_in {
+            FoundIn::Servers { since, fixed_in } => (since, fixed_in),
+            FoundIn::Quirk(quirk) => return quirk.is_in(version),
+            FoundIn::ProvidersBefore(_) => return false,
+        };
         let of_series = |other: &ServerVersion| other.series() == version.series();
-        if version.is_series() && self.fixed_in.iter().any(of_series) {
+        if version.is_series() && fixed_in.iter().any(of_series) {
             return false;
         }
-        let begun = self.since.is_empty() || self.since.iter().any(|since| of_series(since) && version >= *since);
-        begun && (self.fixed_in.is_empty() || !version.has_fix(self.fixed_in))
+        let begun = since.is_empty() || since.iter().any(|since| of_series(since) && version >= *since);
+        begun && (fixed_in.is_empty() || !version.has_fix(fixed_in))
     }
 }
 
@@ -42,26 +74,47 @@ const fn v(major: u16, minor: u16, patch: u16) -> ServerVersion {
 }
 
 const fn bug(id: &'static str, text: &'static str, fixed_in: &'static [ServerVersion]) -> Bug {
-    Bug { id, text, fixed_in, since: &[] }
+    regression(&[], id, text, fixed_in)
+}
+
+const fn regression(
+    since: &'static [ServerVersion],
+    id: &'static str,
+    text: &'static str,
+    fixed_in: &'static [ServerVersion],
+) -> Bug {
+    Bug { id, text, found_in: FoundIn::Servers { since, fixed_in } }
+}
+
+const fn quirk(quirk: Quirk) -> Bug {
+    Bug { id: quirk.entry().source, text: quirk.entry().text, found_in: FoundIn::Quirk(quirk) }
+}
+
+const fn of_provider(id: &'static str, text: &'static str, fixed_in: u16) -> Bug {
+    Bug { id, text, found_in: FoundIn::ProvidersBefore(fixed_in) }
 }
 
 /// The table: every fault that this program knows, for schema changes and upgrades alike. Source of each row: the release
 /// notes of the versions named, and the issue.
 pub const BUGS: &[Bug] = &[
+    quirk(Quirk::LosesTableList),
+    quirk(Quirk::ToiKillsPurge),
+    quirk(Quirk::CopiesOnline),
+    quirk(Quirk::ReparsesTriggers),
+    quirk(Quirk::RiskyStepFromSeries),
+    quirk(Quirk::ForgetsReplicaGtid),
     bug(
         "MDEV-21189",
         "DROP PARTITION in RSU with sql_log_bin=0 hangs the node.",
         &[v(10, 2, 31), v(10, 3, 22), v(10, 4, 12)],
     ),
     // The pull request that fixed it (MariaDB/server#1798) says which statements: those that a replica applies.
-    Bug {
-        since: &[v(10, 4, 18), v(10, 5, 9)],
-        ..bug(
-            "MDEV-24956",
-            "ALTER TABLE that arrives by asynchronous replication is not passed on to the other nodes.",
-            &[v(10, 4, 19), v(10, 5, 10)],
-        )
-    },
+    regression(
+        &[v(10, 4, 18), v(10, 5, 9)],
+        "MDEV-24956",
+        "ALTER TABLE that arrives by asynchronous replication is not passed on to the other nodes.",
+        &[v(10, 4, 19), v(10, 5, 10)],
+    ),
     bug("MDEV-19353", "ALTER SEQUENCE is not replicated.", &[v(10, 4, 23), v(10, 5, 14), v(10, 6, 6)]),
     bug(
         "MDEV-32938",
@@ -98,33 +151,43 @@ pub const BUGS: &[Bug] = &[
         "The server crashes, for instance on OPTIMIZE of an Aria table in RSU.",
         &[v(10, 5, 29), v(10, 6, 22), v(10, 11, 12), v(11, 4, 6), v(11, 8, 2)],
     ),
-    bug("MDEV-33850", "Sequences crash or fail.", &[v(10, 6, 22), v(10, 11, 12), v(11, 4, 6)]),
+    bug(
+        "MDEV-33850",
+        "Sequences crash or fail.",
+        &[v(10, 5, 29), v(10, 6, 22), v(10, 11, 12), v(11, 4, 6), v(11, 8, 2)],
+    ),
     bug("MDEV-34124", "Sequences crash or fail.", &[v(10, 11, 16), v(11, 4, 10), v(11, 8, 6)]),
     bug(
         "MDEV-27861",
         "Partitioned tables are refused under wsrep_mode=STRICT_REPLICATION.",
-        &[v(10, 6, 22), v(10, 11, 12), v(11, 4, 6)],
+        &[v(10, 5, 29), v(10, 6, 22), v(10, 11, 12), v(11, 4, 6)],
     ),
     bug(
         "MDEV-35096",
         "The history of a table that is versioned and partitioned differs from node to node.",
         &[v(10, 5, 28), v(10, 6, 21), v(10, 11, 11), v(11, 4, 5)],
     ),
-    bug("MDEV-31905", "GTIDs of write sets are not consistent.", &[v(10, 6, 17), v(10, 11, 7)]),
-    bug("MDEV-34924", "GTIDs of write sets are not consistent.", &[v(10, 6, 21), v(10, 11, 11)]),
+    bug(
+        "MDEV-31905",
+        "GTIDs of write sets are not consistent.",
+        &[v(10, 5, 24), v(10, 6, 17), v(10, 11, 7), v(11, 0, 5), v(11, 1, 4), v(11, 2, 3), v(11, 3, 2), v(11, 4, 1)],
+    ),
+    bug(
+        "MDEV-34924",
+        "GTIDs of write sets are not consistent.",
+        &[v(10, 5, 28), v(10, 6, 21), v(10, 11, 11), v(11, 4, 5), v(11, 7, 2)],
+    ),
     // It came with the fix of MDEV-34924.
-    Bug {
-        since: &[v(10, 11, 11), v(11, 4, 5), v(11, 8, 1), v(12, 3, 1)],
-        ..bug(
-            "MDEV-38260",
-            "DDL or a sequence that arrives by asynchronous replication hangs.",
-            &[v(10, 11, 19), v(11, 4, 13), v(11, 8, 9), v(12, 3, 3)],
-        )
-    },
+    regression(
+        &[v(10, 11, 11), v(11, 4, 5), v(11, 8, 1), v(12, 3, 1)],
+        "MDEV-38260",
+        "DDL or a sequence that arrives by asynchronous replication hangs.",
+        &[v(10, 11, 19), v(11, 4, 13), v(11, 8, 9), v(12, 3, 3)],
+    ),
     bug(
         "MDEV-36360",
         "Parallel appliers deadlock when foreign key or unique checks are off.",
-        &[v(10, 11, 12), v(11, 4, 6), v(11, 8, 2)],
+        &[v(10, 6, 22), v(10, 11, 12), v(11, 4, 6), v(11, 8, 2)],
     ),
     bug(
         "MDEV-37857",
@@ -132,11 +195,15 @@ pub const BUGS: &[Bug] = &[
         &[v(10, 11, 15), v(11, 4, 9), v(11, 8, 4)],
     ),
     bug("MDEV-37056", "ALTER of a sequence crashes the server.", &[v(10, 11, 15)]),
-    bug("MDEV-38787", "wsrep_slave_FK_checks=OFF lets nodes diverge.", &[v(10, 11, 17), v(11, 4, 11), v(11, 8, 7)]),
+    bug(
+        "MDEV-38787",
+        "wsrep_slave_FK_checks=OFF lets nodes diverge.",
+        &[v(10, 6, 26), v(10, 11, 17), v(11, 4, 11), v(11, 8, 7)],
+    ),
     bug(
         "MDEV-38843",
         "A node whose applier failed stays in the cluster and locks it up.",
-        &[v(10, 6, 28), v(10, 11, 19), v(11, 4, 13), v(11, 8, 9)],
+        &[v(10, 6, 28), v(10, 11, 19), v(11, 4, 13), v(11, 8, 9), v(12, 3, 3)],
     ),
     bug(
         "MDEV-38079",
@@ -149,20 +216,20 @@ pub const BUGS: &[Bug] = &[
         "ADD COLUMN of a VARCHAR rebuilds a table whose texts may fill more than a page, where it could change the definition only.",
         &[v(10, 4, 34), v(10, 5, 25), v(10, 6, 18), v(10, 11, 8), v(11, 0, 6), v(11, 1, 5), v(11, 2, 4)],
     ),
-    Bug {
-        since: &[v(10, 7, 1)],
-        ..bug("MDEV-27001", "ALTER TABLE .. CONVERT TABLE .. TO PARTITION crashes the nodes.", &[v(10, 7, 2)])
-    },
-    Bug {
-        since: &[v(10, 5, 27), v(10, 6, 20), v(10, 11, 10), v(11, 4, 4)],
-        ..bug(
-            "MDEV-35526",
-            "The mariabackup SST crashes the joining node.",
-            &[v(10, 5, 28), v(10, 6, 21), v(10, 11, 11), v(11, 4, 5)],
-        )
-    },
+    regression(
+        &[v(10, 7, 1)],
+        "MDEV-27001",
+        "ALTER TABLE .. CONVERT TABLE .. TO PARTITION crashes the nodes.",
+        &[v(10, 7, 2)],
+    ),
+    regression(
+        &[v(10, 5, 27), v(10, 6, 20), v(10, 11, 10), v(11, 4, 4)],
+        "MDEV-35526",
+        "The mariabackup SST crashes the joining node.",
+        &[v(10, 5, 28), v(10, 6, 21), v(10, 11, 11), v(11, 4, 5)],
+    ),
     bug("MDEV-21002", "A node can bounce between Synced and Joining after it came back.", &[v(10, 4, 13), v(10, 5, 2)]),
-    Bug { since: &[v(11, 4, 4)], ..bug("MDEV-38579", "An IST can end with a wrong position.", &[]) },
+    regression(&[v(11, 4, 4)], "MDEV-38579", "An IST can end with a wrong position.", &[]),
     bug(
         "MDEV-29293",
         "A node can hang for good in commit order when a connection is killed while it commits.",
@@ -178,6 +245,12 @@ pub const BUGS: &[Bug] = &[
         "Nodes crash while Galera 3 and Galera 4 stand side by side.",
         &[v(10, 4, 27), v(10, 5, 18), v(10, 6, 11)],
     ),
+    of_provider(
+        "MDEV-31517",
+        "An error in a configuration file makes the node ask for an SST when it next starts; check the files before the start (`check_config`).",
+        25,
+    ),
+    of_provider("galera 26.4.27", "An IST can arrive without all its write sets, and the node then needs an SST.", 27),
 ];
 
 /// The fault of that number.
@@ -201,6 +274,13 @@ mod tests {
         assert!(!ids(v(10, 11, 19)).contains(&"MDEV-35486"));
         assert!(ids(v(10, 11, 18)).contains(&"MDEV-38843"));
         assert!(!ids(v(10, 11, 5)).contains(&"MDEV-38260"), "it came with 10.11.11");
+        for (id, with, without) in [
+            ("MDEV-38843", v(12, 3, 2), v(12, 3, 3)),
+            ("MDEV-34924", v(11, 4, 4), v(11, 4, 5)),
+            ("MDEV-38787", v(10, 6, 25), v(10, 6, 26)),
+        ] {
+            assert!(ids(with).contains(&id) && !ids(without).contains(&id), "{id}");
+        }
         let lost = |version| ids(version).contains(&"MDEV-24956");
         assert!(lost(v(10, 5, 9)) && !lost(v(10, 5, 8)) && !lost(v(10, 5, 10)) && !lost(v(10, 6, 1)));
     }

@@ -83,6 +83,8 @@ pub(crate) fn features(statement: &Statement, text: &str, dialect: Dialect) -> V
         seen.extend(arrow(text, dialect));
         seen.extend(cast_as_json(text, dialect));
         seen.extend(alias_of_delete(text, dialect));
+        seen.extend(is_json(text, dialect));
+        seen.extend(named_key_algorithm(text, dialect));
     }
     seen
 }
@@ -149,6 +151,27 @@ fn alias_of_delete(text: &str, dialect: Dialect) -> Option<Feature> {
             instead: Some(format!("DELETE {short} FROM {table} AS {short} ..")),
         }
     })
+}
+
+/// `IS [NOT] JSON`. One is enough to say so.
+fn is_json(text: &str, dialect: Dialect) -> Option<Feature> {
+    (text.contains("JSON") || text.contains("json")).then_some(())?;
+    let mut tokens = tokens(text, dialect);
+    tokens.retain(|token| !token.is_word(text, "NOT"));
+    let pair = tokens.windows(2).find(|pair| pair[0].is_word(text, "IS") && pair[1].is_word(text, "JSON"))?;
+    let span = pair[0].span.to(pair[1].span);
+    Some(Feature { span, name: "IS JSON".to_owned(), since: Some(Quirk::IsJson.since()), instead: None })
+}
+
+/// `PARTITION BY KEY ALGORITHM = CRC32C`, also for subpartitions.
+fn named_key_algorithm(text: &str, dialect: Dialect) -> Option<Feature> {
+    (text.contains("PARTITION") || text.contains("partition")).then_some(())?;
+    let mut tokens = tokens(text, dialect);
+    tokens.retain(|token| token.kind != TokenKind::Punct(b'=') && !token.is_word(text, "LINEAR"));
+    let begins = |four: &[Token]| ["BY", "KEY", "ALGORITHM"].iter().zip(four).all(|(word, it)| it.is_word(text, word));
+    let algorithm = tokens.windows(4).find(|four| begins(four) && four[3].kind == TokenKind::Word)?[3];
+    let name = format!("partitioning algorithm {}", algorithm.text(text));
+    Some(Feature { span: algorithm.span, name, since: Some(Quirk::NamedKeyAlgorithms.since()), instead: None })
 }
 
 /// MySQL's `CAST(.. AS JSON)`. One is enough to say so.

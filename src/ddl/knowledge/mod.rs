@@ -7,7 +7,7 @@ mod features;
 mod reserved_words;
 mod rules;
 
-pub use bugs::{BUGS, Bug};
+pub use bugs::{BUGS, Bug, FoundIn};
 pub(crate) use bugs::{bug_of, known_bugs};
 pub use facts::{Fact, FactSet, Known};
 pub use features::Feature;

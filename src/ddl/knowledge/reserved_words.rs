@@ -36,10 +36,12 @@ const RESERVED: &[&str] = &[
 
 /// Words that only some of the maintained series reserve, and since when.
 const SINCE: &[(&str, ServerVersion)] = &[
+    ("conversion", Quirk::ReservesToDate.since()),
     ("offset", Quirk::ReservesOffset.since()),
     ("row_number", Quirk::ReservesRowNumber.since()),
     ("sql_after_gtids", Quirk::ReservesGtidWords.since()),
     ("sql_before_gtids", Quirk::ReservesGtidWords.since()),
+    ("to_date", Quirk::ReservesToDate.since()),
     ("vector", Quirk::ReservesVector.since()),
 ];
 

@@ -374,14 +374,17 @@ impl Table {
         let by_expr = |expr: &Expr| (expr.span.of(text).to_owned(), self.ids(expr));
         match method {
             PartitionMethod::Hash { linear: l, expr } => with(format!("{}HASH", linear(*l)), by_expr(expr)),
-            PartitionMethod::Key { linear: l, columns, .. } => {
+            PartitionMethod::Key { linear: l, columns, algorithm } => {
                 let (list, mut ids) = by_name(columns);
                 if columns.is_empty() {
                     // No columns stand for the primary key, else the first unique key without NULL.
                     let key = self.primary_key().or_else(|| self.clustered_key());
                     ids = key.map(|key| key.parts.iter().map(|part| part.column).collect()).unwrap_or_default();
                 }
-                with(format!("{}KEY", linear(*l)), (list, ids))
+                // MYSQL55 is the default.
+                let named =
+                    algorithm.as_ref().filter(|name| *name != "MYSQL55").map(|name| format!(" ALGORITHM = {name}"));
+                with(format!("{}KEY{}", linear(*l), named.unwrap_or_default()), (list, ids))
             }
             PartitionMethod::Range(expr) => with("RANGE".to_owned(), by_expr(expr)),
             PartitionMethod::List(expr) => with("LIST".to_owned(), by_expr(expr)),

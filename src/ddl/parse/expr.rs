@@ -118,6 +118,15 @@ const UNITS: &[&str] = &[
 /// Synonyms of CURRENT_TIMESTAMP.
 const NOW: &[&str] = &["CURRENT_TIMESTAMP", "LOCALTIME", "LOCALTIMESTAMP", "NOW"];
 
+/// What may follow IS JSON, in this order.
+const AFTER_IS_JSON: [&[&str]; 4] =
+    [&["VALUE", "ARRAY", "OBJECT", "SCALAR"], &["WITH", "WITHOUT"], &["UNIQUE"], &["KEYS"]];
+
+/// Whether these tokens end in IS or IS NOT.
+fn follows_is(text: &str, before: &[Token]) -> bool {
+    before.iter().rev().take(2).find(|token| !token.is_word(text, "NOT")).is_some_and(|token| token.is_word(text, "IS"))
+}
+
 fn is_one_of(word: &str, list: &[&str]) -> bool {
     list.iter().any(|entry| entry.eq_ignore_ascii_case(word))
 }
@@ -132,6 +141,8 @@ pub(super) fn facts(text: &str, dialect: crate::sql::Dialect, tokens: &[Token]) 
     let mut in_type = false;
     // What these functions are given first is a sequence.
     let mut in_sequence = false;
+    // The words of IS JSON end before this token.
+    let mut predicate_end = 0;
     for (index, token) in tokens.iter().enumerate() {
         let called = punct(index + 1, b'(');
         match token.kind {
@@ -141,6 +152,13 @@ pub(super) fn facts(text: &str, dialect: crate::sql::Dialect, tokens: &[Token]) 
             }
             TokenKind::Punct(b')' | b',') => (in_type, in_sequence) = (false, false),
             TokenKind::Quoted | TokenKind::Word if in_sequence => {}
+            TokenKind::Word if index < predicate_end => {}
+            TokenKind::Word if word(index, "JSON") && follows_is(text, &tokens[..index]) => {
+                predicate_end = index + 1;
+                for choice in AFTER_IS_JSON {
+                    predicate_end += usize::from(choice.iter().any(|it| word(predicate_end, it)));
+                }
+            }
             TokenKind::Quoted if called => call(&mut facts, &token.text(text).to_ascii_lowercase().replace('`', "")),
             TokenKind::Quoted if !punct(index + 1, b'.') => {
                 let value = crate::sql::unquote(token.text(text), token.kind, dialect).into_owned();

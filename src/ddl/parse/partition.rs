@@ -45,7 +45,12 @@ impl Cursor<'_> {
             let mut algorithm = None;
             if self.eat("ALGORITHM") {
                 self.eat_equal();
-                algorithm = Some(self.number32()?);
+                let name = self.word(0).to_ascii_uppercase();
+                if self.eat_any(&["MYSQL51", "MYSQL55", "BASE31", "CRC32C", "XXH32", "XXH3"]) {
+                    algorithm = Some(name);
+                } else {
+                    self.number32()?;
+                }
             }
             let columns = self.columns_in_parens()?;
             return Some(PartitionMethod::Key { linear, algorithm, columns });

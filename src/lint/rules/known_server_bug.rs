@@ -32,7 +32,7 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
             if !meets(bug.id, file, unit) || !(file.context.is_for_plan || reported.insert((bug.id, unit.direction))) {
                 continue;
             }
-            let fixed: Vec<String> = bug.fixed_in.iter().map(ToString::to_string).collect();
+            let fixed: Vec<String> = bug.fixed_in().iter().map(ToString::to_string).collect();
             let severity = match bug.id {
                 // A change that does not reach the other nodes is certain to hurt.
                 "MDEV-19353" => Severity::Error,
@@ -156,7 +156,7 @@ mod tests {
         for (version, found) in [("10.5", 0), ("10.5.8", 0), ("10.5.9", 1), ("10.5.10", 0)] {
             assert_eq!(bugs(version, "", alter).len(), found, "{version}");
         }
-        assert_eq!(bugs("10.5", "", "ALTER SEQUENCE s RESTART 5"), ["MDEV-33850:", "MDEV-34124:", "MDEV-37056:"]);
+        assert_eq!(bugs("10.5", "", "ALTER SEQUENCE s RESTART 5"), ["MDEV-34124:", "MDEV-37056:"]);
         let convert = "ALTER TABLE t CONVERT TABLE u TO PARTITION p VALUES LESS THAN (9)";
         assert_eq!((bugs("10.7.1", "", convert).len(), bugs("10.11.4", "", convert).len()), (1, 0));
     }

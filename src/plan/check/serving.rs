@@ -25,6 +25,12 @@ fn read_only(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
         let saw = "read_only is ON on every node: none takes writes.";
         return notes.add(Verdict::Failed, None, saw, "Set it to OFF on the writer.");
     }
+    for (name, facts) in input.seen() {
+        if facts.global("read_only") == Some("NO_LOCK_NO_ADMIN") && input.rolls() {
+            let saw = format!("read_only is NO_LOCK_NO_ADMIN on node {name}, so no account can run DDL there.");
+            notes.fail(name, saw, "Set it to NO_LOCK for this run.");
+        }
+    }
     let Some(writer) = input.plan.writer.as_ref().filter(|_| input.rolls()) else { return };
     if let Some(standby) = writer.read_only_standby.as_ref().filter(|_| !input.plan.accepts(READ_ONLY_LIFTED)) {
         notes.fail(

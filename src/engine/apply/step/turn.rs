@@ -62,7 +62,7 @@ impl Turns {
             return Ok(Answer::Cancelled);
         }
         if let Some(standby) = read_only_standby(cx, node) {
-            set_read_only(cx, standby, false).await?;
+            set_read_only(cx, standby, "OFF").await?;
         }
         drain::drain(&cx.run, saved).await.map_err(|error| balancer_fault(cx, error))?;
         let Some(emptied) = wait_until_empty(cx, node, saved, stop).await? else { return Ok(Answer::Cancelled) };
@@ -86,7 +86,7 @@ impl Turns {
             self.drain(cx, node, stop).await?;
         }
         if writer.read_only_standby.as_ref() == Some(&name) {
-            set_read_only(cx, node, true).await?;
+            set_read_only(cx, node, writer.standby_read_only()).await?;
         }
         if is_drained { self.admit(cx, node).await } else { Ok(Answer::Done) }
     }
@@ -287,8 +287,7 @@ fn read_only_standby(cx: &Context<'_>, node: usize) -> Option<usize> {
     cx.plan.nodes.iter().position(|name| name == standby)
 }
 
-async fn set_read_only(cx: &mut Context<'_>, node: usize, on: bool) -> Result<(), ClusterError> {
-    let word = if on { "ON" } else { "OFF" };
+async fn set_read_only(cx: &mut Context<'_>, node: usize, word: &str) -> Result<(), ClusterError> {
     cx.observer(node).await?.query_all(&format!("SET GLOBAL read_only = {word}")).await?;
     cx.hint(format!("read_only is {word} on {} now.", cx.name(node)));
     Ok(())

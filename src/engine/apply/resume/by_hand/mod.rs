@@ -79,7 +79,8 @@ async fn close(
     script.why = "Once its clients are back on the writer, make the standby read-only again.";
     let standby = plan.writer.as_ref().and_then(|writer| writer.read_only_standby.as_ref());
     for (node, _) in nodes().filter(|(node, it)| it.stands_in && standby == Some(&plan.nodes[*node])) {
-        script.plain(node, "SET GLOBAL read_only = ON");
+        let value = plan.writer.as_ref().map_or("ON", crate::plan::Writer::standby_read_only);
+        script.plain(node, &format!("SET GLOBAL read_only = {value}"));
     }
     script.why = "Close the conversion window.";
     if state.method.window().is_there() {
