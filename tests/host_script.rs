@@ -60,3 +60,21 @@ fn the_servers_version_is_read_from_that_of_a_package() {
         assert_eq!(printed_by(&format!("three_numbers {package}"), "").as_deref(), Some("11.8.5"), "{package}");
     }
 }
+
+#[test]
+fn option_files_that_have_lost_galera_are_found() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    for (options, is_on) in [
+        ("[galera]\nwsrep_on = ON", true),
+        ("[mysqld]\nloose-wsrep-on", true),
+        ("[galera]\nwsrep_on = 1\n[mariadb]\nwsrep_on = OFF", false),
+        ("[galera]\nwsrep_on\nskip-wsrep-on", false),
+        ("[galera]\nwsrep_on\nwsrep_provider = none", false),
+        ("[mariadb-10.1]\nwsrep_on = ON", false),
+        ("", false),
+    ] {
+        std::fs::write(&file, format!("[galera]\nwsrep_provider = /lib/galera.so\n{options}\n")).unwrap();
+        let call = format!("require_galera 'wsrep_on wsrep_provider' --defaults-file={}", file.path().display());
+        assert_eq!(printed_by(&call, "").is_some(), is_on, "{options}");
+    }
+}

@@ -175,14 +175,22 @@ fn provider_back(subject: &Subject, protocol: Option<u16>, listed: &str) -> Chec
     }
     for (name, node) in subject.pending() {
         let earlier = subject.around.earlier_provider.get(name).copied();
-        match way_back(earlier, ProviderVersion::read(&node.provider_version)) {
+        // The old provider knows at least the protocol that the group spoke with it.
+        let known =
+            earlier.and_then(ProviderVersion::highest_group_protocol).max(subject.around.earlier_protocols.group);
+        let way = match (way_back(earlier, ProviderVersion::read(&node.provider_version)), known.zip(protocol)) {
+            (WayBack::Open, _) => WayBack::Open,
+            (_, Some((earlier, later))) => WayBack::ClosesWithTheLastNode { earlier, later },
+            (by_versions, None) => by_versions,
+        };
+        match way {
             WayBack::Open => {}
             WayBack::ClosesWithTheLastNode { earlier, .. } if protocol.is_some_and(|protocol| protocol <= earlier) => {}
             WayBack::ClosesWithTheLastNode { earlier, later } => {
                 return Check::fail(
                     code,
                     format!(
-                        "No rollback for {name}: the group speaks protocol {}, and the provider that it had knows protocols up to {earlier}. Accept this if your `install` leaves the provider as it is.",
+                        "No rollback for {name}: the group speaks protocol {}, and the provider that it had is known to speak only up to {earlier}. Accept this if your `install` leaves the provider as it is.",
                         protocol.unwrap_or(later)
                     ),
                 ).acceptable();
@@ -191,7 +199,7 @@ fn provider_back(subject: &Subject, protocol: Option<u16>, listed: &str) -> Chec
                 return Check::warn(
                     code,
                     format!(
-                        "Provider {listed}. Nothing says which provider {name} had before: keep the provider's package at its present version, an older one may not be able to join."
+                        "Provider {listed}. Nothing says which protocols the earlier provider of {name} knows: keep the provider's package at its present version, an older one may not be able to join."
                     ),
                 );
             }

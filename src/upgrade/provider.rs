@@ -23,8 +23,8 @@ impl ProviderVersion {
 
     /// The highest group protocol (`GCS_PROTO_MAX`) that this release speaks; `None` where the table does not say.
     ///
-    /// Source: the provider's tagged sources; 26.4.19 from MariaDB/mariadb-docker issue 616. Releases between two
-    /// known ones speak at least what the earlier one does, which is the worst case for a way back.
+    /// Source: the provider's tagged sources; 26.4.19 from MariaDB/mariadb-docker issue 616. Protocol 6 came
+    /// after 26.4.23, and no later than 26.4.27.
     pub(crate) fn highest_group_protocol(self) -> Option<u16> {
         if self.generation != 4 {
             return None;
@@ -32,8 +32,9 @@ impl ProviderVersion {
         match self.release {
             3..=17 => Some(2),
             18 => Some(3),
-            19..=22 => Some(4),
-            23.. => Some(5),
+            19..=20 => Some(4),
+            21..=23 => Some(5),
+            27 => Some(6),
             _ => None,
         }
     }
@@ -100,7 +101,10 @@ mod tests {
     fn a_higher_group_protocol_closes_the_way_back() {
         let version = |release| Some(ProviderVersion { generation: 4, release });
         assert_eq!(way_back(version(23), version(23)), WayBack::Open);
-        assert_eq!(way_back(version(20), version(21)), WayBack::Open);
+        assert_eq!(way_back(version(21), version(23)), WayBack::Open);
+        assert_eq!(way_back(version(20), version(21)), WayBack::ClosesWithTheLastNode { earlier: 4, later: 5 });
+        assert_eq!(way_back(version(23), version(27)), WayBack::ClosesWithTheLastNode { earlier: 5, later: 6 });
+        assert_eq!(way_back(version(27), version(28)), WayBack::Unknown);
         assert_eq!(way_back(version(18), version(19)), WayBack::ClosesWithTheLastNode { earlier: 3, later: 4 });
         assert_eq!(way_back(version(18), None), WayBack::Unknown);
     }

@@ -30,6 +30,7 @@ impl Arbitrator {
         let listen = format!("base_host=127.0.0.1;base_port={port};gmcast.listen_addr=tcp://127.0.0.1:{port}");
         let child = Command::new("garbd")
             .args(["--group", &group, "--address", &format!("gcomm://{address}"), "--options", &listen])
+            .args(["--name", "third-site"])
             // It writes its view of the group where it stands.
             .current_dir(sandbox.dir())
             .stdout(Stdio::null())
@@ -77,6 +78,11 @@ async fn two_nodes_roll_only_while_it_is_there() -> Result<(), Error> {
     told(config.path(), REBUILD, &roll).expect_code(0);
     schema_with(config.path(), &["apply", "--method", "rsu", "-e", REBUILD]).expect_code(0);
     assert_all_home(&sandbox).await;
+    let (text, hosts) = (std::fs::read_to_string(config.path()).unwrap(), sandbox.dir().join("hosts.toml"));
+    let commands = "[upgrade]\nshell = 'sh -c'\nstop = 'false'\ninstall = 'false'\nstart = 'false'\n";
+    std::fs::write(&hosts, format!("{text}\n{commands}")).unwrap();
+    let plan = schema_with(&hosts, &["upgrade", "plan", "--restart"]);
+    assert!(plan.stdout.contains("`third-site`"), "{}{}", plan.stdout, plan.stderr);
     // It goes away between the first node and the second.
     let mut run = Running::in_step(config.path(), &["apply", "--method", "rsu", "-e", REBUILD]);
     assert!(run.until("caught_up", 1));

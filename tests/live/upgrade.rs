@@ -41,6 +41,11 @@ const SETTLE: Duration = Duration::from_secs(3);
 pub fn tests() -> Vec<Trial> {
     vec![
         trial("upgrade::a_restart_stops_at_a_failed_start_and_is_resumed", restart::stops_and_is_resumed),
+        trial("upgrade::one_node::each_stop_has_a_way_on", one_node::each_stop_has_a_way_on),
+        trial("upgrade::one_node::the_sites_command_reboots_its_host", one_node::the_sites_command_reboots_its_host),
+        trial("upgrade::one_node::a_stopped_run_takes_another_target", || {
+            with_two(one_node::a_stopped_run_takes_another_target)
+        }),
         trial("upgrade::one_node::its_restart_is_foreseen", one_node::its_restart_is_foreseen),
         trial(
             "upgrade::one_node::a_cluster_of_its_own_gets_no_clients",

@@ -105,7 +105,11 @@ impl Runner<'_> {
             let watch = match self.run.fleet.extend(&saved).await {
                 Ok(mut saved) => {
                     self.keep_snapshot(name, &saved).await?;
-                    let watch = drain::keep_drained(&mut self.run, &mut saved).await;
+                    let mut watch = drain::keep_drained(&mut self.run, &mut saved).await;
+                    // A node that never became empty is only drained. Its stop ends its sessions anyway.
+                    if !answers && watch.is_ok() {
+                        watch = self.run.fleet.shut(&mut saved).await.and(watch);
+                    }
                     self.keep_snapshot(name, &saved).await?;
                     watch
                 }

@@ -1,7 +1,7 @@
 #!/bin/sh
 # What an upgrade does on a host where [upgrade] has no command for it. Runs as root: host.sh [provider] ACTION [ARGUMENT...]
 # After `provider`, the actions `prepare`, `keep` and `install` mean Galera's package instead of the server's.
-# Every action may run twice. Only a package whose successor has another name is ever removed. Status 3 means "not checked".
+# Every action may run twice. A package is only ever removed for its successor. Status 3 means "not checked".
 set -eu
 export LC_ALL=C DEBIAN_FRONTEND=noninteractive NEEDRESTART_MODE=l PATH="$PATH:/usr/sbin:/sbin"
 
@@ -32,8 +32,15 @@ to_its_end() {
 # The package whose versions are meant, where that is not the server's.
 subject=
 apt_versions() { apt-cache madison "${1-${subject:-mariadb-server}}" | awk '/Packages$/ { print $3 }'; }
-dnf_versions() { dnf -q repoquery --qf '%{version}-%{release}\n' "${subject:-$(rpm_server)}"; }
-zypper_versions() { zypper -n -q search -s -x "${subject:-$(rpm_server)}" | awk -F'|' '$3 ~ /package/ { gsub(/ /, "", $4); print $4 }'; }
+# Both ignore the case of a name, by which alone MariaDB's packages differ from a distribution's.
+dnf_versions() {
+  exact=${subject:-$(rpm_server)}
+  dnf -q repoquery --qf '%{name} %{version}-%{release}\n' "$exact" | awk -v name="$exact" '$1 == name { print $2 }'
+}
+zypper_versions() {
+  exact=${subject:-$(rpm_server)}
+  zypper -n -q search -s -x "$exact" | tr -d ' ' | awk -F'|' -v name="$exact" '$2 == name && $3 == "package" { print $4 }'
+}
 none_versions() { fail 'The host has no apt, dnf or zypper. Give [upgrade] an install command'; }
 
 # The package manager's spelling of a version such as 10.11.19. An Enterprise release, which the server calls 11.8.5-2,
@@ -139,9 +146,13 @@ apt_files() {
   apt-get -qq -o APT::Sandbox::User=root download "$1" && dpkg-deb --fsys-tarfile ./*.deb | tar t
 }
 
-rpm_server() { rpm -qf --qf '%{NAME}\n' "$(command -v mariadbd)"; }
+# What the host had before an installation of RPMs. It stays until that has ended, since the server's package may be missing meanwhile.
+before=$notes/before-install
+
+rpm_server() { cat $before/server 2> /dev/null || rpm -qf --qf '%{NAME}\n' "$(command -v mariadbd)"; }
 
 rpm_installed() {
+  if cat $before/packages 2> /dev/null; then return; fi
   source=$(rpm -q --qf '%{VERSION}' "$(rpm_server)")
   rpm -qa --qf '%{NAME} %{VERSION}\n' | awk -v now="$source" 'tolower($1) ~ /^mariadb/ && $2 == now { print $1 }'
 }
@@ -173,14 +184,87 @@ zypper_do() {
 
 # Neither removes a package without being told to. The test transaction of rpm also checks the room on the disk.
 dnf_prepare() { full=$(full_version "$1") && dnf_do --setopt=tsflags=test --setopt=keepcache=1 --setopt=exit_on_lock=1; }
-dnf_install() { full=$(full_version "$1") && dnf_do; }
+dnf_install() { rpm_install "$1"; }
 zypper_prepare() { full=$(full_version "$1") && zypper_do --dry-run && zypper_do --download-only; }
-zypper_install() { full=$(full_version "$1") && zypper_do; }
+zypper_install() { rpm_install "$1"; }
 none_prepare() { none_versions; }
 
+# Each puts what an installation would unpack into the folder `download`.
+dnf_download() { dnf_do --downloadonly "--downloaddir=$PWD/download"; }
+zypper_download() { rpm_wanted | xargs zypper -n -q --pkg-cache-dir "$PWD/download" download; }
+
+dnf_vendor() { dnf -q repoquery --qf '%{name}=%{vendor}\n' "MariaDB-server-$full" | sed -n 's/^MariaDB-server=//p' | head -n 1; }
+zypper_vendor() (
+  make_scratch
+  zypper -n -q --pkg-cache-dir "$scratch" download "MariaDB-server=$full" > /dev/null
+  find "$scratch" -name 'MariaDB-server-*.rpm' -exec rpm -qp --nosignature --qf '%{VENDOR}\n' {} + | head -n 1
+)
+
+# A script in MariaDB's server package refuses to replace one of another series or vendor. No test transaction meets that script.
+needs_removal() {
+  old=$(rpm -q --qf '%{VERSION}' MariaDB-server) || return 1
+  [ "$(echo "$old" | cut -d. -f1,2)" = "$(echo "$full" | cut -d. -f1,2)" ] || return 0
+  vendor=$("${manager}_vendor")
+  [ -n "$vendor" ] && [ "$vendor" != "$(rpm -q --qf '%{VENDOR}' MariaDB-server)" ]
+}
+
+unit_setting() { if systemctl is-enabled mariadb > /dev/null 2>&1; then echo enable; else echo disable; fi; }
+
+rpm_remember() {
+  mkdir -p $before.new
+  rpm_server > $before.new/server
+  rpm_installed > $before.new/packages
+  unit_setting > $before.new/unit
+  xargs rpm -qc < $before.new/packages | while read -r file; do if [ -f "$file" ]; then sha256sum "$file"; fi; done > $before.new/files
+  sync $before.new/*
+  mv $before.new $before
+}
+
+# rpm renames an edited option file when its package goes. The node would then start without Galera, or with another data folder.
+rpm_put_files_back() {
+  while read -r sum file; do
+    if [ -f "$file.rpmsave" ] && [ "$(sha256sum < "$file.rpmsave")" = "$sum  -" ]; then mv "$file.rpmsave" "$file"; fi
+  done < $before/files
+}
+
+# Where this drop-in is missing, MariaDB's package enables and starts the server before its configuration is checked.
+migrated=/etc/systemd/system/mariadb.service.d/migrated-from-my.cnf-settings.conf
+rpm_put_back() {
+  rpm_put_files_back
+  if grep -qs galera-schema $migrated; then rm $migrated; fi
+  if [ -d /run/systemd/system ]; then systemctl daemon-reload; fi
+}
+
+rpm_install() {
+  full=$(full_version "$1")
+  if [ -n "$subject" ]; then "${manager}_do"; return; fi
+  [ -d $before ] || rpm_remember
+  trap rpm_put_back EXIT
+  mkdir -p "${migrated%/*}"
+  [ -e $migrated ] || echo '# Written by galera-schema for one installation.' > $migrated
+  if needs_removal; then
+    # The old server stays unless the new one is at hand. The scripts of the removal would only stop and disable the unit.
+    "${manager}_prepare" "$1"
+    to_its_end rpm -e --nodeps --noscripts MariaDB-server
+  fi
+  rpm_put_files_back
+  "${manager}_do"
+  trap - EXIT
+  rpm_put_back
+  # A first installation gives the unit the distribution's preset.
+  [ "$(unit_setting)" = "$(cat $before/unit)" ] || systemctl "$(cat $before/unit)" mariadb
+  rm -r $before
+}
+
+# The package with the provider's library. In openSUSE that is not galera-4, which holds garbd.
 provider_package() {
-  if [ $manager = apt ]; then dpkg-query -Wf '${Package} ${db:Status-Status}\n'; else rpm -qa --qf '%{NAME}\n'; fi |
-    awk '$1 ~ /^galera(-enterprise)?(-4)?$/ && $2 != "config-files" && $2 != "not-installed" { print $1; found = 1 } END { exit !found }'
+  if [ $manager = apt ]; then
+    dpkg-query -Wf '${Package} ${db:Status-Status}\n' |
+      awk '$1 ~ /^galera(-enterprise)?(-4)?$/ && $2 != "config-files" && $2 != "not-installed" { print $1; found = 1 } END { exit !found }'
+  else
+    rpm -qa --qf '[%{=NAME} %{FILENAMES}\n]' '*galera*' |
+      awk '$2 ~ /\/libgalera[a-z_]*smm\.so$/ && !found { print $1; found = 1 } END { exit !found }'
+  fi
 }
 
 # A plan changes nothing, so apt fetches into a copy of its lists. Its status is 0 even if a source does not answer.
@@ -249,6 +333,48 @@ read_options_beside() {
   echo "provider-options=$(provider_options)"
 }
 
+# Of lines NAME=VALUE, the names of the options that Galera needs and that end up set.
+galera_options() {
+  tr 'A-Z-' 'a-z_' | awk -F= '
+    { sub(/^(__)?(loose_)?(enable_)?/, ""); is_off = sub(/^(skip|disable)_/, "") }
+    $1 ~ /^wsrep_(on|provider|cluster_address)$/ { set[$1] = !is_off && (NF == 1 || $2 !~ /^(off|0|false|none|\(no.*)?$/) }
+    END { for (name in set) if (set[name]) print name }'
+}
+
+galera_options_of() { "$@" --user=mysql --datadir="$scratch/data" --help --verbose 2> /dev/null | sed -n '/^wsrep/s/  */=/p' | galera_options; }
+
+# Another series reads other groups of the option files.
+read_options_as_new() {
+  read_options_beside "$@"
+  galera_options_of "$@" > found
+  lost=$(galera_options_of mariadbd | grep -vxFf found | xargs)
+  [ -z "$lost" ] || fail "The new server would start without Galera: it does not find $lost. Move that to the group [galera]"
+}
+
+# require_galera NAMES [WORD...]: the option files must set these. The words are the variables and arguments that chose the files.
+require_galera() {
+  required=$1
+  shift
+  for word; do
+    shift
+    case $word in
+      --defaults-*) set -- "$@" "$word" ;;
+      HOME=* | MYSQL_HOME=* | MARIADB_HOME=* | MYSQL_GROUP_SUFFIX=* | MARIADB_GROUP_SUFFIX=*) export "${word?}" ;;
+    esac
+  done
+  found=$(my_print_defaults "$@" --mysqld | galera_options)
+  for name in $required; do
+    echo "$found" | grep -qxF "$name" || fail "The option files do not set $name, so the server would start without Galera"
+  done
+}
+
+# A unit may name other option files, or switch Galera on by an argument.
+require_galera_in_unit() {
+  unit=$(systemctl show -p ExecStart -p Environment -p EnvironmentFiles mariadb 2> /dev/null || true)
+  unit="$unit $(echo "$unit" | sed -n 's/^EnvironmentFiles=\([^ ]*\).*/\1/p' | xargs -r cat 2> /dev/null || true)"
+  echo "$unit" | grep -qE -- '--defaults-|wsrep.on|_HOME=|_GROUP_SUFFIX=' || require_galera wsrep_on
+}
+
 # Programs are run from it, which hardened hosts forbid in /var/tmp.
 make_scratch() {
   if findmnt -no OPTIONS -T /var/tmp | grep -qw noexec; then place=/var/lib; else place=/var/tmp; fi
@@ -290,10 +416,8 @@ prove() {
       if echo "$wanted" | grep -qxF "$name=$full"; then note "$name"; fi
     done
   else
-    # A test transaction runs no script, so it does not meet the one by which MariaDB's package refuses this.
-    if [ "$(rpm_server)" = MariaDB-server ] && [ "$(rpm -q --qf '%{VERSION}' MariaDB-server | cut -d. -f1)" != "${full%%.*}" ]; then
-      fail "MariaDB-server $full refuses to replace a package whose version begins with another number"
-    fi
+    # The node serves, so somebody has finished an interrupted installation by hand.
+    rm -rf $before
     wanted=$(rpm_wanted) packages=$wanted
     rpm_installed | xargs rpm -ql > files
   fi
@@ -316,11 +440,27 @@ prove() {
 
 # Has the new server read the configuration, from packages that are only unpacked.
 try_new() {
-  [ $manager = apt ] || exit 3
-  full=$(full_version "$1")
-  wanted=$(apt_wanted) plugins=$2
+  plugins=$2 full=$(full_version "$1")
   make_scratch
   cd "$scratch"
+  if [ $manager = apt ]; then apt_try_new; else rpm_try_new; fi
+}
+
+rpm_try_new() {
+  "${manager}_download" > /dev/null || exit 3
+  find download -name '*.rpm' | while read -r file; do rpm2archive - < "$file" | tar xz || exit; done || exit 3
+  server=$(find . -type f -path './usr/*' -name mariadbd -perm -100 | head -n 1)
+  set -- env "LD_LIBRARY_PATH=$scratch/usr/lib64" "$server"
+  "$@" --no-defaults --version > /dev/null 2>&1 || exit 3
+  mkdir plugin
+  for folder in usr/lib*/mysql/plugin usr/lib*/mariadb/plugin /usr/lib*/mysql/plugin /usr/lib*/mariadb/plugin; do
+    cp -rn "$folder/." plugin 2> /dev/null || true
+  done
+  read_options_as_new "$@" --basedir="$scratch/usr" --plugin-dir="$scratch/plugin"
+}
+
+apt_try_new() {
+  wanted=$(apt_wanted)
   apt_unpacks | xargs -r apt-get -qq -o APT::Sandbox::User=root download
   for deb in *.deb; do if [ -e "$deb" ]; then dpkg -x "$deb" . && rm "$deb"; fi; done
   [ -e usr/sbin/mariadbd ] || { read_options_beside mariadbd; return; }
@@ -328,7 +468,7 @@ try_new() {
   libraries=$(printf '%s:' "$scratch"/usr/lib/*-linux-gnu* "$scratch"/lib/*-linux-gnu*)
   # Another C library needs its own loader.
   loader=$(find . -type f -name 'ld-linux*.so*' | head -n 1)
-  read_options_beside env LD_LIBRARY_PATH="${libraries%:}" ${loader:+"$loader"} usr/sbin/mariadbd --basedir="$scratch/usr" \
+  read_options_as_new env LD_LIBRARY_PATH="${libraries%:}" ${loader:+"$loader"} usr/sbin/mariadbd --basedir="$scratch/usr" \
     --plugin-dir="$scratch/usr/lib/mysql/plugin"
 }
 
@@ -366,6 +506,7 @@ before_reboot() {
 # The options are for this start only.
 start() {
   refuse_to_bootstrap
+  require_galera_in_unit
   if [ -n "$1" ] && [ -d /run/systemd/system ] && ! systemctl show-environment | grep '^MYSQLD_OPTS=' | grep -qvF "$1"; then
     trap 'systemctl unset-environment MYSQLD_OPTS' EXIT
     systemctl set-environment "$(with_join_options "$1")"
@@ -393,12 +534,13 @@ case $action in
   keep) keep "$@" ;;
   prepare) "${manager}_prepare" "$@" ;;
   prove) prove "$@" ;;
-  try_login) mariadb -e 'DO 0' ;;
+  try_login) has mariadb-upgrade || fail 'mariadb-upgrade is not installed. RHEL has it in mariadb-server-utils'; mariadb -e 'DO 0' ;;
   try_new) try_new "$@" ;;
   try_installed) try_installed "$@" ;;
   stop) one_at_a_time; service_do stop 9>&- ;;
   install) one_at_a_time; "${manager}_install" "$@"; [ -n "$subject" ] || rm -f $notes/packages-* ;;
-  check_config) read_options mariadbd; refuse_to_bootstrap ;;
+  check_config) read_options mariadbd; refuse_to_bootstrap; [ "${1-}" = own-start ] || require_galera_in_unit ;;
+  require_galera) require_galera "$@" ;;
   before_reboot) before_reboot "$@" ;;
   reboot) one_at_a_time; if [ -d /run/systemd/system ]; then systemctl reboot; else reboot; fi ;;
   start) start "$@" ;;

@@ -136,6 +136,7 @@ impl Hosts {
             _ if !self.uses_packages() => None,
             Command::Prepare => Some(script(&["prepare", &self.version])),
             Command::Install => Some(script(&["install", &self.version])),
+            Command::CheckConfig if self.is_given(Command::Start) => Some(script(&["check_config", "own-start"])),
             Command::CheckConfig => Some(script(&["check_config"])),
             Command::Configure | Command::Offered | Command::Log => None,
         };
@@ -165,9 +166,25 @@ impl Hosts {
     }
 
     /// Runs `inspect.sh`.
-    pub(super) async fn inspect(&self, node: &str, pid_file: &str, datadir: &str, plugins: &str) -> Finished {
+    pub(super) async fn inspect(
+        &self,
+        node: &str,
+        pid_file: &str,
+        datadir: &str,
+        plugins: &str,
+        tries_provider: bool,
+    ) -> Finished {
+        let trial = if tries_provider { "try-provider" } else { "" };
         let unit = if self.is_given(Command::Stop) && self.is_given(Command::Start) { "" } else { "mariadb" };
-        self.query_host(node, as_root_if_allowed(INSPECT, &[pid_file, datadir, plugins, unit])).await
+        self.query_host(node, as_root_if_allowed(INSPECT, &[pid_file, datadir, plugins, unit, trial])).await
+    }
+
+    /// Fails unless the option files set these options. It needs no package, and no root.
+    pub(super) async fn require_galera(&self, node: &str, options: &[String], choosers: &[String]) -> Finished {
+        let options = options.join(" ");
+        let mut arguments = vec!["require_galera", options.as_str()];
+        arguments.extend(choosers.iter().map(String::as_str));
+        self.query_host(node, as_root_if_allowed(SCRIPT, &arguments)).await
     }
 
     /// Makes a stopped server ask for an SST at its next start.

@@ -1,11 +1,13 @@
 #!/bin/sh
-# What the next start of a running server will meet. It only reads: inspect.sh PID_FILE DATADIR PLUGINS UNIT
+# What the next start of a running server will meet. It changes nothing of it: inspect.sh PID_FILE DATADIR PLUGINS UNIT [try-provider]
 # UNIT is the systemd unit that will stop or start the server, or empty. Each line of the answer begins with its kind:
 #   obstacle TEXT       why the server would not stop or start
 #   unknown TEXT        why its options cannot be read
 #   rejected TEXT       what the installed server says against its options
 #   option NAME=VALUE   a line of its option files
 #   value NAME VALUE    what the server makes of them
+#   chooser WORD        a variable or argument that chooses the option files
+#   ignored NAME        a variable that the unit does not pass to the server
 set -u
 # The server's user may be unable to enter the folders of the caller's PATH.
 export LC_ALL=C PATH="$PATH:/usr/sbin:/usr/bin:/sbin:/bin"
@@ -28,6 +30,7 @@ if [ -n "$unit" ]; then
   elif { of_unit ExecStart; of_unit Environment; systemctl show-environment; } | grep -q -- '--wsrep.new.cluster'; then
     echo "obstacle the unit $unit passes --wsrep-new-cluster, so the node would found a cluster of its own"
   fi
+  of_unit ExecStart | grep -q MYSQLD_OPTS || echo ignored MYSQLD_OPTS
 fi
 if [ -z "$pid" ] || ! grep -qsE 'mariadbd|mysqld' "/proc/$pid/cmdline"; then unknown 'its process is not visible on its host'; fi
 
@@ -73,8 +76,11 @@ for name in ssl_ca ssl_capath ssl_cert ssl_key ssl_crl init_file wsrep_provider 
   need -r read $name "$(option $name)"
 done
 need -r read file_key_management_filekey "$(option file_key_management_filekey | sed -n 's/^FILE://p')"
+provider_options() { option wsrep_provider_options | tr ';' '\n' | sed 's/^[[:space:]]*//; s/[[:space:]]*$//; s/[[:space:]]*=[[:space:]]*/=/'; }
+provider_option() { provider_options | sed -n "s/^$1=//p" | tail -n 1; }
+need -w 'write to' gcache.dir "$(provider_option gcache.dir)"
 for name in socket.ssl_ca socket.ssl_cert socket.ssl_key socket.ssl_password_file; do
-  need -r read $name "$(option wsrep_provider_options | tr ';' '\n' | sed -n "s/ *$//; s/^ *$name *= *//p" | tail -n 1)"
+  need -r read $name "$(provider_option $name)"
 done
 for name in datadir tmpdir innodb_data_home_dir innodb_log_group_home_dir innodb_undo_directory; do
   need -w 'write to' $name "$(option $name | cut -d: -f1)"
@@ -97,4 +103,35 @@ help=$({
 printf '%s\n' "$help" | sed -nE "s/=[^']*'/'/; s/.*\[ERROR\] (.*(nknown|while setting value|mbiguous|requires an argument).*)/rejected \1/p"
 printf '%s\n' "$options" | sed 's/^/option /' | without_secrets
 printf '%s\n' "$help" | sed -n "/^-----/,/^\$/ { s|$scratch|$datadir|; s/^[a-z]/value &/p; }" | without_secrets
+{ tr '\0' '\n' < "/proc/$pid/environ"; arguments; } 2> /dev/null |
+  sed -nE 's/^(HOME=|(MYSQL|MARIADB)_(HOME|GROUP_SUFFIX)=|--defaults-)/chooser &/p'
+
+[ "${5-}" = try-provider ] || exit 0
+
+# Only a start shows whether the provider takes its options. So an empty server seeks a cluster on loopback, at a port that none can
+# have, and gives up. One that founded a cluster would end in a core dump. Prints the provider's error, if it has another.
+provider_error() {
+  # shellcheck disable=SC2086
+  empty=$($become mktemp -d -p "$scratch") || return
+  own="base_dir=$empty;gcache.dir=$empty;gcache.name=$empty/cache;gcache.size=1M;gmcast.listen_addr=tcp://127.0.0.2:0"
+  all="pc.announce_timeout=PT0S;pc.linger=PT0S;$1$own;pc.wait_prim=yes;pc.wait_prim_timeout=PT0S"
+  # shellcheck disable=SC2086
+  printf '%s\n' timeout -s KILL 10 "$(arguments | head -n 1)" --no-defaults "--user=$user" "--datadir=$empty" "--socket=$empty/socket" \
+    --skip-networking --skip-ssl --skip-innodb --binlog-format=ROW --wsrep-on \
+    "--wsrep-provider=$(option wsrep_provider)" "--wsrep-cluster-name=${empty##*/}" --wsrep-cluster-address=gcomm://127.0.0.1:0 \
+    --wsrep-node-address=127.0.0.1 "--wsrep-provider-options=$all" | run $become 2>&1 |
+    sed -n 's/.*\[ERROR\] WSREP: //p' | sed '1!d; /failed to reach primary view/d'
+}
+# The node's own files and addresses are left out. The size of its cache is tried on an option that takes no room.
+tried=$(provider_options | grep -vE '^($|(base_(dir|host|port)|gcache\.(dir|name)|gmcast\.(group|(listen|mcast|peer)_addr)|ist\.recv_(addr|bind))=)' |
+  sed -E "s/^gcache\.size=/gcache.mem_size=/; s#^(socket\.ssl_(ca|cert|key|password_file)=)([^/])#\1$datadir/\3#" | tr '\n' ';')
+for _ in 1 2 3 4 5; do
+  error=$(provider_error "$tried")
+  # A thread that fails at once can hide its reason behind this one.
+  case $error in *schedparams*) ;; *) break ;; esac
+done
+# An error that comes without the options too is none of theirs.
+if [ -n "$error" ] && [ -z "$(provider_error '')" ]; then
+  echo "obstacle the provider rejects wsrep_provider_options: ${error%.}"
+fi
 exit 0

@@ -45,8 +45,12 @@ pub(super) async fn next_start(connector: &Connector, hosts: &Hosts, node: &Node
     };
     let value = |name: &str| running.iter().find(|it| it.name == name).map_or("", |it| it.value.as_str());
     let pid_file = std::path::Path::new(value("datadir")).join(value("pid_file"));
-    let mut finished =
-        hosts.inspect(&node.name, &pid_file.to_string_lossy(), value("datadir"), &plugins.join(";")).await;
+    let (pid_file, plugins) = (pid_file.to_string_lossy(), plugins.join(";"));
+    let mut finished = hosts.inspect(&node.name, &pid_file, value("datadir"), &plugins, false).await;
+    // The trial takes seconds, and the running options have passed it.
+    if finished.succeeded() && NextStart::of(&running, &finished.stdout()).changes_provider {
+        finished = hosts.inspect(&node.name, &pid_file, value("datadir"), &plugins, true).await;
+    }
     if finished.succeeded() {
         return NextStart::of(&running, &finished.stdout());
     }

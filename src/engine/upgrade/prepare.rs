@@ -1,5 +1,7 @@
 //! Everything that can fail and can be tried while a node still serves: the packages, the disk, the configuration.
 
+use serde_json::json;
+
 use super::hosts::Command;
 use super::observe;
 use super::runner::Runner;
@@ -15,6 +17,8 @@ const NOT_CHECKED: Outcome = Outcome::Failed(3);
 const LOSES_COMMANDS: Outcome = Outcome::Failed(4);
 /// The `--accept` code that upgrades a host although the new packages lack programs that it has today.
 const LOST_COMMANDS: &str = "lost-commands";
+/// The key of the journal note with the options that switch a node's Galera on, and the words that choose its option files.
+const GALERA: &str = "galera";
 
 impl Runner<'_> {
     /// Prepares the node's host. Before the first node stops, prepares all hosts: a failure on the last one would leave mixed
@@ -31,7 +35,7 @@ impl Runner<'_> {
     }
 
     /// Looks again at what the plan has looked at: a turn may come days later, or in a process on another host.
-    async fn check_next_start(&self, name: &str) -> StepNote {
+    async fn check_next_start(&mut self, name: &str) -> StepNote {
         if self.plan.target.reboot {
             self.hosts.boot(name).await?.refuse_own(name)?;
         }
@@ -40,6 +44,9 @@ impl Runner<'_> {
             let why = next.obstacles.join("; ");
             return Err(format!("{name} would not come back: {why}. Fix that, or add `--accept {CAN_START}`."));
         }
+        if !next.galera_options.is_empty() {
+            self.remember(name, GALERA, json!([next.galera_options, next.choosers])).await?;
+        }
         match self.not_agreed(name, &next.changes) {
             Some((changes, accept)) => Err(format!(
                 "A restart of {name} would change {changes}, which the plan has not shown. Fix its option files, or add \
@@ -47,6 +54,19 @@ impl Runner<'_> {
             )),
             None => Ok(String::new()),
         }
+    }
+
+    /// Refuses to start a node whose option files have lost Galera since its stop. It would take writes that no other node gets.
+    pub(super) async fn require_galera(&self, name: &str) -> Result<(), String> {
+        let Some([options, choosers]) = self.noted::<[Vec<String>; 2]>(name, GALERA) else { return Ok(()) };
+        let finished = self.hosts.require_galera(name, &options, &choosers).await;
+        if finished.succeeded() {
+            return Ok(());
+        }
+        Err(format!(
+            "{name} was not started: {}. Put its settings back, and resume. A package may have renamed their file to .rpmsave.",
+            finished.why()
+        ))
     }
 
     /// Keeps the installed packages on the host, for a rollback.
@@ -99,7 +119,7 @@ impl Runner<'_> {
         if !target.restart && !self.hosts.is_given(Command::UpgradeTables) {
             let login = self.hosts.act(name, &["try_login"]).await;
             if !login.succeeded() {
-                return Err(refused("mariadb-upgrade could not log in as root", login.why()));
+                return Err(refused("mariadb-upgrade could not run as root", login.why()));
             }
         }
         self.try_configuration(name).await.map_err(|why| refused("The configuration is not accepted", why))?;
@@ -142,13 +162,13 @@ impl Runner<'_> {
         };
         let tried = self.hosts.act(name, &[action, &version, &plugins.join(";")]).await;
         if tried.outcome == NOT_CHECKED {
-            unchecked("only packages of apt are tried before they are installed");
+            unchecked("the new server does not run from its unpacked packages");
             return Ok(());
         }
         if !tried.succeeded() {
             return Err(tried.why());
         }
-        // Check provider options by name: only a real start loads the provider, and it fails on an unknown option.
+        // The provider's own trial needs the server's process, which may be hidden. The names can be checked without it.
         let Ok(facts) = self.look_at(name).await.facts else { return Ok(()) };
         let printed = tried.stdout();
         let options = printed.lines().find_map(|line| line.strip_prefix("provider-options=")).unwrap_or_default();

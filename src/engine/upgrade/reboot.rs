@@ -28,6 +28,7 @@ impl Runner<'_> {
         {
             boot.refuse_own(name)?;
             // The server may start with its host.
+            self.require_galera(name).await?;
             self.hold_drain(name, false).await?;
             self.shorten_timers().await?;
             self.remember(name, REBOOT, note(false)).await?;

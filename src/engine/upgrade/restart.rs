@@ -149,6 +149,7 @@ impl Runner<'_> {
 
     /// Starts the server. A service manager may return only after the node has joined, so progress is reported here too.
     pub(super) async fn start(&mut self, name: &str) -> StepNote {
+        self.require_galera(name).await?;
         // Shorten the timers again, in case the run was resumed at this step.
         self.shorten_timers().await?;
         self.force_sst_if_apart(name).await?;

@@ -59,7 +59,8 @@ pub(super) async fn gather(
     });
     let answering = connector.nodes().iter().filter(|node| seen_node(&nodes, &node.name).is_some());
     let looks = answering.map(|node| async { (node.name.clone(), observe::next_start(connector, hosts, node).await) });
-    let next_starts = join_all(looks).await.into_iter().collect();
+    let next_starts = BTreeMap::from_iter(join_all(looks).await);
+    let unit_drops_options = !hosts.is_given(Command::Start) && next_starts.values().any(|it| it.ignores_join_options);
     let mut boots = BTreeMap::new();
     if options.reboot {
         for node in &nodes {
@@ -101,7 +102,7 @@ pub(super) async fn gather(
         away_seconds: settings.upgrade.expected_away.as_secs_f64(),
         min_serving: settings.policy.min_serving,
         quick_timers: settings.upgrade.quick_timers,
-        start_takes_join_options: hosts.start_takes_join_options(),
+        start_takes_join_options: hosts.start_takes_join_options() && !unit_drops_options,
         configures: hosts.is_given(Command::Configure),
         has_own_install: !hosts.uses_packages(),
         next_starts,

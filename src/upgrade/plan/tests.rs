@@ -385,6 +385,16 @@ fn the_way_back_is_closed_by_the_providers_protocol() {
     check(back(5), "provider", Verdict::Failed);
     // One node still has the earlier provider, so the group has not moved up.
     check(back(3), "provider", Verdict::Passed);
+    // Of releases that the table lacks, only the journal knows.
+    for (recorded, verdict) in [(Some(6), Verdict::Failed), (Some(7), Verdict::Passed), (None, Verdict::Warned)] {
+        let later = move |case: &mut Case| {
+            back(7)(case);
+            case.around.earlier_provider.values_mut().for_each(|provider| provider.release = 30);
+            case.around.earlier_protocols.group = recorded;
+            case.all(|facts| facts.provider_version = "26.4.31".into());
+        };
+        check(later, "provider", verdict);
+    }
 }
 
 #[test]

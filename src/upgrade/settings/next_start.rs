@@ -38,6 +38,14 @@ pub(crate) struct NextStart {
     pub unknown: Option<String>,
     /// The provider options that the files name.
     pub provider_options: BTreeMap<String, String>,
+    /// They are not those that the provider runs with.
+    pub changes_provider: bool,
+    /// Those of the options which switch Galera on that the files set.
+    pub galera_options: Vec<String>,
+    /// The variables and arguments by which the server has chosen its option files.
+    pub choosers: Vec<String>,
+    /// The unit does not pass `MYSQLD_OPTS` to the server, as in openSUSE.
+    pub ignores_join_options: bool,
 }
 
 #[derive(Default)]
@@ -56,6 +64,8 @@ impl NextStart {
                 "obstacle" => next.obstacles.push(text.to_owned()),
                 "rejected" => next.rejected.push(text.to_owned()),
                 "unknown" => next.unknown = Some(text.to_owned()),
+                "chooser" => next.choosers.push(text.to_owned()),
+                "ignored" => next.ignores_join_options = true,
                 "option" => {
                     let (name, value) = text.split_once('=').unwrap_or((text, "ON"));
                     files.written.entry(name).or_default().push(value);
@@ -73,6 +83,12 @@ impl NextStart {
                 _ => {}
             }
         }
+        for name in ["wsrep_on", "wsrep_provider", "wsrep_cluster_address"] {
+            let value = files.written.get(name).and_then(|all| all.last());
+            if value.is_some_and(|value| !is_off(value) && !["", "none"].contains(value)) {
+                next.galera_options.push(name.to_owned());
+            }
+        }
         let compared = running.iter().filter(|it| !MOVING.contains(&it.name.as_str()));
         let compared = compared.filter(|it| !it.name.starts_with("wsrep_provider_"));
         if files.parsed.is_empty() {
@@ -84,8 +100,15 @@ impl NextStart {
         next.changes = compared.filter_map(|variable| files.change_of(variable)).collect();
         next.provider_options = provider_options(files.value("wsrep_provider_options"));
         let now = running.iter().find(|it| it.name == "wsrep_provider_options");
+        let of_server = next.changes.len();
         next.compare_provider(&provider_options(now.map_or("", |it| &it.value)));
+        let is_malformed = |option: &str| !option.trim().is_empty() && !option.contains('=');
+        next.changes_provider =
+            next.changes.len() > of_server || files.value("wsrep_provider_options").split(';').any(is_malformed);
         next.obstacles.extend(files.why_alone().map(|why| format!("its option files {why}")));
+        if files.parsed.get("wsrep_provider").is_some_and(|library| ["", "none"].contains(library)) {
+            next.obstacles.push("its option files name no `wsrep_provider`".to_owned());
+        }
         for name in ["wsrep_on", "wsrep_cluster_name"] {
             let changed = next.changes.iter().filter(|change| change.name == name);
             next.obstacles.extend(changed.map(|change| format!("it would not join after a change of {change}")));
@@ -193,6 +216,7 @@ mod tests {
         for (name, value, origin, printed, expected) in cases {
             let next = next(name, value, origin, printed);
             assert_eq!(String::from_iter(next.changes.iter().map(ToString::to_string)), expected, "{printed}");
+            assert_eq!(next.changes_provider, name == provider);
             assert_eq!((next.obstacles.len(), next.unknown), (0, None));
         }
     }
@@ -204,6 +228,7 @@ mod tests {
             "wsrep-cluster-address gcomm://?pc.wait_prim=no",
             "wsrep-cluster-address gcomm://a",
             "wsrep-cluster-address",
+            "wsrep-provider none",
             "wsrep-new-cluster TRUE",
             "wsrep-cluster-name other",
         ] {

@@ -32,10 +32,13 @@ pub async fn its_restart_is_foreseen() -> Result<(), Error> {
 
     configure(&site, "reboot = 'true'");
     let bad = "wsrep_cluster_address = gcomm://\nssl_key = no.key\nno_such_option = 1\n";
-    std::fs::write(n1.my_cnf(), format!("{options}{bad}")).unwrap();
+    std::fs::write(n1.my_cnf(), format!("{options}{bad}").replace("gcache.size=128M", "gcache.size=2GB")).unwrap();
     n1.execute("set global read_only = 1, global max_connections = 77").await?;
     let refused = site.schema(&[&RESTART[..], &["--reboot"]].concat()).expect_code(3);
-    says(&refused, &["= gcomm://`", "no.key (ssl_key)", "no_such_option", "runs on the host of n1"]);
+    says(
+        &refused,
+        &["= gcomm://`", "no.key (ssl_key)", "no_such_option", "provider rejects", "runs on the host of n1"],
+    );
     says(&refused, &["--accept read-only-changes", "max_connections from `77` to `300`"]);
 
     let wanted = options.replace("evs.keepalive_period=PT0.1S", "evs.keepalive_period=PT0.5S");
@@ -86,6 +89,69 @@ pub async fn a_cluster_of_its_own_gets_no_clients() -> Result<(), Error> {
     n2.wait_synced(PATIENCE).await?;
     site.assert_all_on(&version).await;
     assert_eq!(n1.value("select group_concat(id) from d.t").await?.as_deref(), Some("2"));
+    Ok(())
+}
+
+pub async fn each_stop_has_a_way_on() -> Result<(), Error> {
+    let site = Site::of_server("ways-on", None, "").await;
+    let [n1, n2, _] = site.sandbox.nodes() else { panic!("three nodes") };
+    let (options, version) = (std::fs::read_to_string(n1.my_cnf()).unwrap(), site.versions().await.remove(0));
+    configure(&site, &format!("configure = 'sed -i /^wsrep_on/d {}'", n1.my_cnf().display()));
+    for (bad, named) in [("gcache.size=2GB", "2GB"), ("gcache.size=128M;gmcast.segment=300", "gmcast.segment")] {
+        std::fs::write(n1.my_cnf(), options.replace("gcache.size=128M", bad)).unwrap();
+        says(&site.schema(&RESTART).expect_code(3), &["the provider rejects", named]);
+    }
+    std::fs::write(n1.my_cnf(), &options).unwrap();
+    says(&site.schema(&RESTART).expect_code(6), &["n1 was not started", "do not set wsrep_on"]);
+    assert!(!n1.is_running());
+
+    std::fs::write(n1.my_cnf(), &options).unwrap();
+    n2.execute("set wsrep_on = off; create database only_here; create table only_here.t (id int primary key)").await?;
+    let line = "2026-01-01 0:00:00 0 [ERROR] WSREP: Inconsistency detected";
+    configure(&site, &format!("log = 'cat {}; echo \"{line}\"'", n1.error_log().display()));
+    assert!(Command::new("sh").arg(site.script()).args(["start", "n1", ""]).status().unwrap().success());
+    let is_ready = async || n1.status("wsrep_ready").await.is_ok_and(|ready| ready.as_deref() == Some("ON"));
+    crate::support::until("n1 is back", is_ready).await;
+    says(&site.schema(&["upgrade", "resume"]).expect_code(6), &["--accept error-log"]);
+    let stopped = site.schema(&["upgrade", "resume", "--accept", "error-log"]).expect_code(6);
+    says(&stopped, &["only_here", "--accept schema-differs"]);
+    configure(&site, "");
+    site.schema(&["upgrade", "resume", "--accept", "schema-differs"]).expect_code(0);
+    n2.execute("set wsrep_on = off; drop database only_here").await?;
+    site.assert_all_on(&version).await;
+    Ok(())
+}
+
+/// Each host's boot id is a file, which the shell puts in the place of the kernel's.
+pub async fn the_sites_command_reboots_its_host() -> Result<(), Error> {
+    let site = Site::of_server("reboot", None, "").await;
+    let (dir, version) = (site.sandbox.dir().display(), site.versions().await.remove(0));
+    for node in site.sandbox.nodes() {
+        std::fs::write(site.file(&format!("boot-{}", node.name())), format!("{}\n", node.name())).unwrap();
+    }
+    let shell = format!(r#"exec sh -c "$(printf %s "$2" | sed "s,/proc/sys/kernel/random/boot_id,{dir}/boot-$1,")""#);
+    std::fs::write(site.file("shell"), shell).unwrap();
+    site.configure(&format!("sh {dir}/shell {{node}}"), Duration::from_millis(100));
+    let toml = std::fs::read_to_string(site.sandbox.schema_toml()).unwrap();
+    let reboot = format!("reboot = 'sed -i s/^/next-/ {dir}/boot-{{node}}; exit 255'");
+    std::fs::write(site.sandbox.schema_toml(), format!("{toml}{reboot}\n")).unwrap();
+    let ran = site.schema(&[&RESTART[..], &["--reboot", "--accept", "balancer-on-host"]].concat()).expect_code(0);
+    says(&ran, &["has rebooted"]);
+    assert_eq!(std::fs::read_to_string(site.file("boot-n1")).unwrap(), "next-n1\n");
+    site.assert_all_on(&version).await;
+    Ok(())
+}
+
+pub async fn a_stopped_run_takes_another_target() -> Result<(), Error> {
+    let site = Site::up("retarget", "").await;
+    configure(&site, "");
+    let toml = std::fs::read_to_string(site.sandbox.schema_toml()).unwrap();
+    // The site's commands install the newest release, whichever is asked for.
+    std::fs::write(site.sandbox.schema_toml(), toml.replace("{version}", super::new())).unwrap();
+    let stopped = site.schema(&["upgrade", "run", "--to", "10.11.99"]).expect_code(6);
+    says(&stopped, &[&format!("run --to {}", super::new())]);
+    site.schema(&["upgrade", "run", "--to", super::new()]).expect_code(0);
+    site.assert_all_on(super::new()).await;
     Ok(())
 }
 
