@@ -94,6 +94,16 @@ impl Fleet {
         self.balancers = reopened.balancers;
     }
 
+    /// A fleet for each balancer, so that one which fails does not undo the others.
+    pub(crate) fn one_by_one(self) -> Vec<Self> {
+        self.balancers.into_iter().map(|one| Self::new(vec![one], self.unguarded, self.min_serving)).collect()
+    }
+
+    /// Leaves out the balancers of which nothing was saved.
+    pub(crate) fn keep_those_of(&mut self, saved: &FleetSaved) {
+        self.balancers.retain(|balancer| saved.balancers.contains_key(balancer.label()));
+    }
+
     pub fn labels(&self) -> impl Iterator<Item = &str> {
         self.balancers.iter().map(|balancer| balancer.label())
     }
@@ -309,6 +319,28 @@ impl Fleet {
             balancers.insert(balancer.label().to_owned(), patiently(|| balancer.remember(node)).await?);
         }
         Ok(FleetSaved { node: node.to_owned(), balancers })
+    }
+
+    /// Like [`Fleet::remember`], for a node that has left the cluster. Where it is still out, what was saved `earlier` stays.
+    /// `None` if no balancer has to be told.
+    pub(crate) async fn remember_gone(
+        &self,
+        node: &str,
+        earlier: Option<&FleetSaved>,
+    ) -> Result<Option<FleetSaved>, Error> {
+        let (mut balancers, mut is_needed) = (earlier.map(|it| it.balancers.clone()).unwrap_or_default(), false);
+        for balancer in &self.balancers {
+            if patiently(|| balancer.follows_galera(node)).await? {
+                continue;
+            }
+            let state = match balancers.get(balancer.label()) {
+                Some(state) if patiently(|| balancer.watch(node, state)).await?.holds => state.clone(),
+                _ => patiently(|| balancer.remember(node)).await?,
+            };
+            balancers.insert(balancer.label().to_owned(), state);
+            is_needed = true;
+        }
+        Ok(is_needed.then(|| FleetSaved { node: node.to_owned(), balancers }))
     }
 
     /// What is remembered of the node, with the balancers and places that have come into the configuration since: they

@@ -99,6 +99,11 @@ pub trait Balancer: Send + Sync {
         Box::pin(async { Ok(Hazards::default()) })
     }
 
+    /// Whether it is certain to keep `node` from clients by itself while Galera does not call the node ready.
+    fn follows_galera<'a>(&'a self, _node: &'a str) -> Pending<'a, bool> {
+        Box::pin(async { Ok(false) })
+    }
+
     /// What is there now and has to be put back later. Changes nothing, and refuses where a drain must not begin.
     fn remember<'a>(&'a self, node: &'a str) -> Pending<'a, SavedState>;
 

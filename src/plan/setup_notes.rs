@@ -16,6 +16,11 @@ pub(crate) const REHEARSE_BY_DRY_RUN: &str =
 pub(crate) const ONLY_BY_SST: &str = "A node that is away during this run, or is restored from an older backup, can \
     join only by a full state transfer (SST).";
 
+/// The command that puts a node of `--gone-node` back into the load balancers.
+pub(crate) fn admit_command(node: &str) -> String {
+    format!("schema balancer admit {}", crate::text::shell_word(node))
+}
+
 /// The notes for `status`. `scratch` is a name that a scratch database could have.
 pub(crate) fn setup_notes(nodes: &[NodeObservation], has_change_account: bool, scratch: String) -> Vec<String> {
     let Some((_, facts)) = seen_nodes(nodes).next() else { return Vec::new() };

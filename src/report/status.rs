@@ -19,6 +19,7 @@ use crate::plan::facts::{
 };
 use crate::plan::facts::{Definer, ScarceIds};
 use crate::plan::known_problems::KnownProblem;
+use crate::plan::setup_notes::admit_command;
 use crate::quirk::Quirk;
 use crate::run::OpenRun;
 use crate::run::hang::{Hang, stopped_purge};
@@ -49,6 +50,8 @@ pub struct Status {
     pub known_problems: Vec<KnownProblem>,
     /// The nodes whose purge has stopped.
     pub stopped_purge: Vec<String>,
+    /// The nodes that `--gone-node` has taken out of the balancers.
+    pub kept_out: Vec<String>,
     /// When all that was seen.
     pub at: Timestamp,
 }
@@ -79,9 +82,9 @@ pub struct NodeInBalancer {
 }
 
 impl Status {
-    /// Whether everything configured was seen, and no node is stuck.
+    /// Whether everything configured was seen, and no node is stuck or refuses statements.
     pub(crate) fn is_complete(&self) -> bool {
-        self.nodes.iter().all(|node| node.facts.is_ok())
+        self.nodes.iter().all(|node| node.facts.as_ref().is_ok_and(|facts| facts.ready))
             && self.balancers.iter().all(|balancer| balancer.error.is_none())
             && self.run.is_ok()
             && self.hang.is_none()
@@ -99,6 +102,18 @@ impl Status {
     /// What does not fit together, one sentence each, worst first.
     pub fn contradictions(&self) -> Vec<String> {
         let mut found = Vec::from_iter(self.stopped_purge.iter().map(|node| stopped_purge(node)));
+        for (name, _) in self.seen().filter(|(_, facts)| facts.state_comment.starts_with("Inconsistent")) {
+            found.push(format!(
+                "Node {name} is Inconsistent: it takes logins, and fails each statement. Restart MariaDB there. It then \
+                 takes a full state transfer (SST)."
+            ));
+        }
+        for name in &self.kept_out {
+            found.push(format!(
+                "`--gone-node` has taken {name} out of the load balancers. Once it is Synced, `{}` puts it back.",
+                admit_command(name)
+            ));
+        }
         self.among_nodes(&mut found);
         for balancer in &self.balancers {
             self.beside_balancer(balancer, &mut found);
@@ -465,6 +480,7 @@ pub fn json(status: &Status) -> Value {
         "definers": status.definers,
         "known_problems": status.known_problems,
         "stopped_purge": status.stopped_purge,
+        "kept_out": status.kept_out,
         "contradictions": status.contradictions(),
     })
 }

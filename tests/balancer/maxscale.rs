@@ -34,7 +34,20 @@ struct State {
     master: &'static str,
     /// Whether the service is a readwritesplit that cannot replay transactions.
     loses_transactions: bool,
+    /// The configuration in `config_sync_cluster`, and the version of it that this MaxScale has.
+    shared: Option<Arc<Mutex<Shared>>>,
+    version: u64,
+    /// The server that has got the lowest `wsrep_local_index` by a restart.
+    restarted: &'static str,
+    had_drained_master: bool,
     log: Vec<String>,
+}
+
+#[derive(Default)]
+struct Shared {
+    version: u64,
+    servers: Vec<Server>,
+    use_priority: bool,
 }
 
 struct StandIn {
@@ -75,7 +88,7 @@ impl StandIn {
                 let mut sent = vec![0; length];
                 reader.read_exact(&mut sent).unwrap();
                 let sent = serde_json::from_slice(&sent).unwrap_or_default();
-                let (status, body) = shared.lock().unwrap().answer(&request, &authorization, &sent);
+                let (status, body) = shared.lock().unwrap().answer_in_sync(&request, &authorization, &sent);
                 let length = body.len();
                 let _ = write!(
                     stream,
@@ -106,11 +119,10 @@ impl State {
     /// The choice of galeramon at its next tick. It is `anew` after a change of the monitor's own parameters, which starts it again.
     fn choose(&mut self, anew: bool) {
         let may = |server: &&Server| !(server.maintenance || self.use_priority && server.priority < 0);
-        let first = self
-            .servers
-            .iter()
-            .filter(may)
-            .min_by_key(|server| if self.use_priority && server.priority > 0 { server.priority } else { i64::MAX });
+        let first = self.servers.iter().filter(may).min_by_key(|server| {
+            let priority = if self.use_priority && server.priority > 0 { server.priority } else { i64::MAX };
+            (priority, server.name != self.restarted)
+        });
         if anew || !self.disable_master_failback {
             self.master = first.map_or("", |server| server.name);
         }
@@ -138,6 +150,38 @@ impl State {
         self.choose(server.is_none());
     }
 
+    /// Fetches the shared configuration. Returns whether it was newer.
+    fn sync(&mut self) -> bool {
+        let Some(shared) = self.shared.clone() else { return false };
+        let shared = shared.lock().unwrap();
+        if shared.version == self.version {
+            return false;
+        }
+        (self.version, self.servers, self.use_priority) = (shared.version, shared.servers.clone(), shared.use_priority);
+        self.servers.iter_mut().for_each(|server| server.lag = 0);
+        self.choose(true);
+        true
+    }
+
+    fn answer_in_sync(&mut self, request: &str, authorization: &str, sent: &Value) -> (u16, String) {
+        let changes = !request.starts_with("GET");
+        if changes && self.sync() {
+            let detail = "Cannot start configuration change: Configuration conflict detected";
+            return (400, json!({ "errors": [{ "detail": detail }] }).to_string());
+        }
+        let answer = self.answer(request, authorization, sent);
+        if let Some(shared) = self.shared.as_ref().filter(|_| changes) {
+            self.version += 1;
+            *shared.lock().unwrap() =
+                Shared { version: self.version, servers: self.servers.clone(), use_priority: self.use_priority };
+        }
+        if !self.restarted.is_empty() {
+            self.choose(false);
+            self.had_drained_master |= self.servers.iter().any(|it| it.name == self.master && it.draining);
+        }
+        answer
+    }
+
     fn answer(&mut self, request: &str, authorization: &str, sent: &Value) -> (u16, String) {
         let mut words = request.split(' ');
         let (verb, path) = (words.next().unwrap(), words.next().unwrap());
@@ -150,6 +194,10 @@ impl State {
                 let master = self.master;
                 let servers: Vec<Value> = self.servers.iter_mut().map(|server| server.json(master)).collect();
                 (200, json!({ "data": servers }).to_string())
+            }
+            ("GET", "/v1/maxscale") => {
+                let parameters = json!({ "config_sync_cluster": self.shared.as_ref().map(|_| "galera") });
+                (200, json!({ "data": { "attributes": { "parameters": parameters } } }).to_string())
             }
             ("GET", "/v1/monitors") => {
                 let parameters = json!({
@@ -194,6 +242,7 @@ impl State {
                     "set?state=drain" => (maintenance, true),
                     "clear?state=drain" => (maintenance, false),
                     "set?state=maintenance" => (true, draining),
+                    "clear?state=maintenance" => (false, draining),
                     _ => panic!("{order}"),
                 });
                 server.lag = 2;
@@ -216,7 +265,7 @@ impl Server {
         let state = format!(
             "{}{}{}, Synced, Running",
             if self.maintenance { "Maintenance, " } else { "" },
-            if self.draining { drain } else { "" },
+            if self.draining && !self.maintenance { drain } else { "" },
             if self.name == master { "Master" } else { "Slave" }
         );
         json!({
@@ -364,6 +413,50 @@ async fn somebody_elses_maintenance_is_left_alone() {
     assert!(error.trouble == Trouble::Refused && error.message.contains("Somebody put n2"), "{error}");
     let state = maxscale.state();
     assert!(state.servers[1].maintenance && !state.servers[1].draining, "only our drain is taken back");
+}
+
+#[tokio::test]
+async fn a_restarted_server_is_never_a_drained_master() {
+    let maxscale = StandIn::start();
+    let [first, resumed] = [(); 2].map(|()| fleet(maxscale.kind("mariadb", None)));
+    let journalled = drain(&first, "n3").await.unwrap();
+    let mut saved = journalled.clone();
+    first.shut(&mut saved).await.unwrap();
+    maxscale.state().restarted = "n3";
+    assert!(first.watch(&saved).await.unwrap().holds);
+    assert_eq!(maxscale.state().master, "n1");
+    // The first process is killed before it has journalled the maintenance.
+    resumed.admit(&journalled).await.unwrap();
+    assert!(resumed.serves("n3").await.unwrap());
+    assert_eq!(maxscale.state().master, "n3");
+    // MaxScale looks the same when it has forgotten the maintenance.
+    assert_eq!(first.watch(&saved).await.unwrap().repaired.len(), 1);
+    let state = maxscale.state();
+    assert_eq!((state.master, state.had_drained_master), ("n1", false));
+}
+
+#[tokio::test]
+async fn two_that_share_their_configuration_are_both_drained() {
+    let (pair, shared) = ([StandIn::start(), StandIn::start()], Arc::<Mutex<Shared>>::default());
+    let each = pair.each_ref().map(|one| {
+        one.state().shared = Some(Arc::clone(&shared));
+        let mut settings = settings(one.kind("mariadb", None));
+        settings.name = one.port.to_string();
+        settings
+    });
+    let both = Fleet::open(&each, &nodes(), 2).unwrap();
+    for node in ["n3", "n1"] {
+        let mut saved = drain(&both, node).await.unwrap();
+        both.shut(&mut saved).await.unwrap();
+        assert!(both.watch(&saved).await.unwrap().holds);
+        both.admit(&saved).await.unwrap();
+        for one in &pair {
+            let mut state = one.state();
+            state.sync();
+            assert_eq!((state.master, state.use_priority, state.servers[0].priority), ("n1", false, 0));
+        }
+        assert!(both.serves(node).await.unwrap());
+    }
 }
 
 #[tokio::test]

@@ -38,6 +38,12 @@ fn of_operator(Object { metadata, spec, .. }: &Object) -> Vec<Hazard> {
             advice: "Set spec.suspend to false.",
         });
     }
+    if spec["maintenance"]["enabled"] == true && spec["maintenance"]["drainConnections"] == true {
+        found.push(Hazard {
+            saw: "With maintenance.drainConnections the operator kills long statements, and so the DDL.".to_owned(),
+            advice: "Set spec.maintenance.drainConnections to false.",
+        });
+    }
     if let Some(manager) = metadata.manager_of("/f:spec/f:galera/f:primary/f:podIndex") {
         found.push(Hazard {
             saw: format!("{manager} would move the primary back to a drained pod."),

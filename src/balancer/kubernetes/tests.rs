@@ -141,3 +141,12 @@ fn a_field_of_a_kubeconfig_is_honoured_or_named() {
         assert!(login(user).is_err_and(|why| why.contains(words)), "{words}");
     }
 }
+
+#[test]
+fn an_operator_that_kills_long_statements_is_a_hazard() {
+    for enabled in [true, false] {
+        let resource = json!({"spec": {"maintenance": {"enabled": enabled, "drainConnections": true}}});
+        let found = hazards::of(&site(operator(resource), &objects(&[]))).found;
+        assert_eq!(found.iter().any(|hazard| hazard.saw.contains("drainConnections")), enabled);
+    }
+}

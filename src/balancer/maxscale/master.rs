@@ -174,7 +174,6 @@ impl MaxScale {
     async fn set_parameters(&self, kind: &str, name: &str, parameters: &Value) -> Result<(), Error> {
         let path = format!("/v1/{kind}/{}", percent(name));
         let body = json!({ "data": { "attributes": { "parameters": parameters } } });
-        let answer = self.request(super::HttpMethod::Patch(body), &path).await?;
-        if matches!(answer.status, 200 | 204) { Ok(()) } else { Err(self.refused("PATCH", &path, &answer)) }
+        self.change(super::HttpMethod::Patch(body), &path).await
     }
 }

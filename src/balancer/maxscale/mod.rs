@@ -1,13 +1,14 @@
 //! MaxScale, by its REST API.
 //!
 //! `PUT /v1/servers/NAME/set?state=drain` keeps new sessions away. The master's turn comes last: another server becomes the
-//! master first (`master.rs`).
+//! master first (`master.rs`). An empty server goes into maintenance (`maintenance.rs`).
 
+mod maintenance;
 mod master;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
@@ -29,6 +30,8 @@ use crate::plan::Failover;
 const SHOWN_WITHIN: Duration = Duration::from_secs(10);
 /// The interval at which MaxScale is polled for a change.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
+/// How long a MaxScale may take to fetch the shared configuration: three times the default `config_sync_interval`.
+const SYNCED_WITHIN: Duration = Duration::from_secs(15);
 
 pub(super) struct MaxScale {
     label: String,
@@ -40,6 +43,8 @@ pub(super) struct MaxScale {
     /// Node name to server name.
     servers: BTreeMap<String, String>,
     timeout: Duration,
+    /// The servers whose drain this process has begun, and which it has not put into maintenance.
+    only_drained: Mutex<BTreeSet<String>>,
 }
 
 /// What was found before a drain.
@@ -52,6 +57,9 @@ pub struct BeforeDrain {
     /// `Some` if the server was the master.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     master: Option<Choice>,
+    /// The server was empty, and has gone into maintenance.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    shut: bool,
 }
 
 /// One server, as MaxScale shows it.
@@ -88,8 +96,12 @@ impl Server {
         self.is("Draining") || self.is("Drained")
     }
 
+    fn in_maintenance(&self) -> bool {
+        self.is("Maintenance")
+    }
+
     fn keeps_away(&self) -> bool {
-        self.draining() || self.is("Maintenance")
+        self.draining() || self.in_maintenance()
     }
 
     fn standing(&self) -> Standing {
@@ -105,6 +117,7 @@ impl Server {
 }
 
 /// What is asked of the REST API.
+#[derive(Clone)]
 enum HttpMethod {
     Get,
     Put,
@@ -114,6 +127,14 @@ enum HttpMethod {
 struct HttpResponse {
     status: u16,
     body: Value,
+}
+
+impl HttpResponse {
+    /// Whether a change was refused because a MaxScale with the same `config_sync_cluster` has made one first.
+    fn is_out_of_sync(&self) -> bool {
+        let mut details = self.body["errors"].as_array().into_iter().flatten().filter_map(|it| it["detail"].as_str());
+        details.any(|detail| detail.contains("Configuration conflict"))
+    }
 }
 
 impl MaxScale {
@@ -127,7 +148,16 @@ impl MaxScale {
         timeout: Duration,
     ) -> Self {
         let user = settings.token.is_none().then(|| settings.user.clone());
-        Self { label, url: url.to_owned(), user, password, ca: settings.ca.clone(), servers, timeout }
+        Self {
+            label,
+            url: url.to_owned(),
+            user,
+            password,
+            ca: settings.ca.clone(),
+            servers,
+            timeout,
+            only_drained: Mutex::default(),
+        }
     }
 
     fn error(&self, trouble: Trouble, message: impl Into<String>) -> Error {
@@ -201,6 +231,22 @@ impl MaxScale {
     async fn get(&self, path: &str) -> Result<Value, Error> {
         let answer = self.request(HttpMethod::Get, path).await?;
         if answer.status == 200 { Ok(answer.body) } else { Err(self.refused("GET", path, &answer)) }
+    }
+
+    /// Sends a change. A MaxScale that is out of sync refuses it and fetches the shared configuration, so it is asked again
+    /// (`ConfigManager::verify_sync` in its source).
+    async fn change(&self, verb: HttpMethod, path: &str) -> Result<(), Error> {
+        let started = tokio::time::Instant::now();
+        loop {
+            let answer = self.request(verb.clone(), path).await?;
+            if matches!(answer.status, 200 | 204) {
+                return Ok(());
+            }
+            if !answer.is_out_of_sync() || started.elapsed() > SYNCED_WITHIN {
+                return Err(self.refused(if matches!(verb, HttpMethod::Put) { "PUT" } else { "PATCH" }, path, &answer));
+            }
+            tokio::time::sleep(LOOK_EVERY).await;
+        }
     }
 
     fn refused(&self, verb: &str, path: &str, answer: &HttpResponse) -> Error {
@@ -289,7 +335,9 @@ impl MaxScale {
         let servers = self.servers().await?;
         let server = self.find(node, &servers)?;
         let master = server.is("Master") && !server.keeps_away();
+        self.only_drained().insert(server.name.clone());
         Ok(BeforeDrain {
+            shut: false,
             master: if master { Some(self.choice(node, &server.name).await?) } else { None },
             server: server.name.clone(),
             maintenance: server.is("Maintenance"),
@@ -308,6 +356,10 @@ impl MaxScale {
         let server = self.server(found).await?;
         if server.keeps_away() {
             return Ok(());
+        }
+        if server.is("Master") && found.shut {
+            // MaxScale has forgotten the maintenance. A master cannot be drained, but it can go back there.
+            return self.put("set", "maintenance", found, Server::in_maintenance).await;
         }
         if server.is("Master") {
             let Some(choice) = &found.master else {
@@ -331,10 +383,7 @@ impl MaxScale {
         shown: impl Fn(&Server) -> bool,
     ) -> Result<(), Error> {
         let path = format!("/v1/servers/{}/{verb}?state={state}", percent(&found.server));
-        let answer = self.request(HttpMethod::Put, &path).await?;
-        if !matches!(answer.status, 200 | 204) {
-            return Err(self.refused("PUT", &path, &answer));
-        }
+        self.change(HttpMethod::Put, &path).await?;
         let started = tokio::time::Instant::now();
         loop {
             let server = self.server(found).await?;
@@ -367,42 +416,18 @@ impl MaxScale {
     }
 
     async fn put_back(&self, found: &BeforeDrain) -> Result<(), Error> {
-        self.put_state_back(found).await?;
+        self.put_state_back(found).await.map_err(|error| {
+            let state = if found.maintenance || found.draining { "as it was" } else { "in service" };
+            error.left(format!(
+                "{0} in {1} is not {state}: maxctrl clear server {0} drain; maxctrl clear server {0} maintenance",
+                found.server, self.label
+            ))
+        })?;
         let Some(choice) = &found.master else { return Ok(()) };
         self.restore_choice(&found.server, choice).await.map_err(|error| {
             error.left(format!(
                 "{} keeps the priority -1 in {}, so it does not become the master: maxctrl alter server {0} priority={}",
                 found.server, self.label, choice.priority
-            ))
-        })
-    }
-
-    async fn put_state_back(&self, found: &BeforeDrain) -> Result<(), Error> {
-        let server = self.server(found).await?;
-        let result = if found.maintenance {
-            if server.is("Maintenance") {
-                Ok(())
-            } else {
-                self.put("set", "maintenance", found, |server| server.is("Maintenance")).await
-            }
-        } else if found.draining {
-            if server.draining() { Ok(()) } else { self.put("set", "drain", found, Server::draining).await }
-        } else {
-            // Whatever is shown: a drain that was accepted shows only once the monitor has taken it up, and until then the last
-            // request is the one that counts (MonitorServer::add_status_request in MaxScale's source).
-            match self.put("clear", "drain", found, |server| !server.draining()).await {
-                Ok(()) if server.is("Maintenance") => Err(self.error(
-                    Trouble::Refused,
-                    format!("Somebody put {} into maintenance after the drain, so it stays there.", found.server),
-                )),
-                other => other,
-            }
-        };
-        result.map_err(|error| {
-            let state = if found.maintenance || found.draining { "as it was" } else { "in service" };
-            error.left(format!(
-                "{} in {} is not {state}: maxctrl clear server {} drain",
-                found.server, self.label, found.server
             ))
         })
     }
@@ -463,6 +488,10 @@ impl Balancer for MaxScale {
 
     fn watch<'a>(&'a self, _node: &'a str, saved: &'a SavedState) -> Pending<'a, Watch> {
         Box::pin(async move { self.read_sessions(self.found(saved)?).await })
+    }
+
+    fn shut<'a>(&'a self, _node: &'a str, saved: &'a SavedState) -> Pending<'a, Option<SavedState>> {
+        Box::pin(async move { Ok(self.set_shut(self.found(saved)?).await?.map(SavedState::Maxscale)) })
     }
 
     fn admit<'a>(&'a self, _node: &'a str, saved: &'a SavedState) -> Pending<'a, ()> {

@@ -82,7 +82,7 @@ impl Tables {
         self.groups_of(server).next().is_some()
     }
 
-    fn group(&self, hostgroup: u32) -> Option<&GaleraGroup> {
+    pub(super) fn group(&self, hostgroup: u32) -> Option<&GaleraGroup> {
         self.groups.iter().find(|group| group.has(hostgroup))
     }
 

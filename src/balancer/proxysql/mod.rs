@@ -615,6 +615,16 @@ impl Balancer for ProxySql {
         })
     }
 
+    fn follows_galera<'a>(&'a self, node: &'a str) -> Pending<'a, bool> {
+        Box::pin(async move {
+            let mut admin = self.connect().await?;
+            let (tables, server) = (self.tables(&mut admin).await?, self.server(node)?);
+            admin.close().await;
+            let is_of_galera = |row: &ServerRow| tables.group(row.hostgroup).is_some();
+            Ok(tables.is_monitored(server) && tables.of(server).all(is_of_galera))
+        })
+    }
+
     fn remember<'a>(&'a self, node: &'a str) -> Pending<'a, SavedState> {
         Box::pin(async move { Ok(SavedState::Proxysql(self.find(node).await?)) })
     }

@@ -11,11 +11,14 @@ use crate::cli::terminal::output;
 use crate::cli::terminal::output::Format;
 use crate::cli::terminal::run_view::{RunFormat, RunView};
 use crate::cli::{Global, block_on};
+use crate::cluster::Connector;
 use crate::config::ConnectionArgs;
 use crate::engine::commands::balancer_check::{DrainTest, test_drain};
+use crate::engine::open_run;
+use crate::engine::runtime::away::kept_out::KeptOut;
 use crate::failure::{ExitCode, Failure};
 
-/// Rehearses a drain and return of a node, without any DDL.
+/// Rehearses a drain, or puts a node back that was gone.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     #[command(subcommand)]
@@ -25,6 +28,26 @@ pub(crate) struct Args {
 #[derive(Debug, Subcommand)]
 enum Command {
     Check(Check),
+    Admit(Admit),
+}
+
+/// Puts a node back that `--gone-node` has taken out of the balancers.
+///
+/// The node must be Synced. It gets the state and weight that it had before.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  schema balancer admit n3")]
+struct Admit {
+    /// The node.
+    #[arg(value_name = "NAME")]
+    node: String,
+    #[command(flatten)]
+    gone: Gone,
+    #[command(flatten)]
+    consent: Consent,
+    #[command(flatten)]
+    login: Login,
 }
 
 /// Drains one node in every balancer, proves that it is empty, and puts it back.
@@ -77,7 +100,34 @@ impl From<Login> for ConnectionArgs {
 }
 
 pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
-    let Command::Check(check) = args.command;
+    match args.command {
+        Command::Check(check) => run_check(&check, global),
+        Command::Admit(admit) => run_admit(&admit, global),
+    }
+}
+
+fn run_admit(Admit { node, gone, consent, login }: &Admit, global: &Global) -> Result<ExitCode, Failure> {
+    let settings = global.settings_to_change("schema balancer admit", "schema status", &login.clone().into())?;
+    block_on(async {
+        let connector = Connector::open(&settings).await?;
+        connector.node(node)?;
+        let kept_out = KeptOut::new(&connector, &settings);
+        if !kept_out.names().await?.contains(node) {
+            output::print_folded(&format!("`--gone-node` keeps {node} out of no load balancer. Nothing was changed."))?;
+            return Ok(ExitCode::Done);
+        }
+        consent.get_for(&format!("Node {node} gets clients again."), &connector.cluster_name().await, "Do this")?;
+        if let Some(run) = open_run(&connector, &settings).await?.filter(|run| run.out_of_service.contains(node)) {
+            let text = format!("Run {} is working on {node}. Nothing was changed.", run.run);
+            return Err(Failure::refused(text).next("schema status"));
+        }
+        Box::pin(kept_out.admit(node, &gone.balancers)).await?;
+        output::print_folded(&format!("{node} is back in the load balancers, as it was before."))?;
+        Ok(ExitCode::Done)
+    })
+}
+
+fn run_check(check: &Check, global: &Global) -> Result<ExitCode, Failure> {
     let settings = global.settings_to_change("schema balancer check", "schema status", &check.login.clone().into())?;
     let mut view = RunView::new(RunFormat::Human, global);
     let agree = |node: &str, cluster: &str| {

@@ -139,7 +139,7 @@ async fn purge_old_tables(
     }
     let page = format!("The old tables of {names} are dropped. `schema revert` then has to copy the rows back.");
     args.consent.get_for(&page, &connector.cluster_name().await, "Drop them")?;
-    keep_old::purge(swaps, connector, settings).await?;
+    keep_old::purge(swaps, connector, settings, output::note).await?;
     Ok(format!("The old tables of {names} are dropped."))
 }
 

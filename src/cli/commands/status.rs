@@ -15,6 +15,7 @@ use crate::config::{ConnectionArgs, Settings};
 use crate::engine::commands::definers::definers;
 use crate::engine::commands::keep_dropped::kept;
 use crate::engine::commands::{keep_old, run_objects};
+use crate::engine::runtime::away::kept_out::KeptOut;
 use crate::engine::runtime::hang::find_hang;
 use crate::engine::runtime::open_run::open_run_in_hang;
 use crate::engine::scratch::database::clean;
@@ -37,7 +38,7 @@ const USUAL: Duration = Duration::from_secs(5);
 /// Cluster, nodes, balancers, and the run in progress.
 ///
 /// Shows what each balancer says beside what the cluster says, and names what does not fit together. Ends with 4 when
-/// a node, a balancer or the journal could not be seen, and when a node is stuck or its purge has stopped.
+/// a node, a balancer or the journal could not be seen, and when a node is stuck, takes no statements, or its purge has stopped.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -158,6 +159,7 @@ async fn without_tables(
         hang: None,
         known_problems: known_problems(&nodes),
         stopped_purge: Vec::new(),
+        kept_out: Vec::new(),
         nodes,
         balancers,
         run,
@@ -186,10 +188,16 @@ async fn everything(connector: &Connector, settings: &Settings, fleet: &Fleet) -
     let (run, kept) = (run.map_err(Unseen::from), kept.map_err(Unseen::from));
     let setup_notes = setup_notes(&nodes, settings.changed_by_another, format!("{SCRATCH_PREFIX}0_0"));
     let at = jiff::Timestamp::now();
+    let is_any_out = balancers.iter().flat_map(|balancer| balancer.nodes.values()).any(|node| !node.usable);
+    let kept_out = match is_any_out && run.is_ok() {
+        true => Box::pin(KeptOut::new(connector, settings).names()).await.unwrap_or_default(),
+        false => Vec::new(),
+    };
     Status {
         hang: None,
         known_problems: known_problems(&nodes),
         stopped_purge: stopped_purge(connector, &nodes).await,
+        kept_out,
         nodes,
         balancers,
         run,

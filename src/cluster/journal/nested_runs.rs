@@ -60,6 +60,17 @@ impl Journal {
         self.session().await?.query(&sql).await.map(drop)
     }
 
+    /// Adds an entry to a list that belongs to no run. Fails if another process has taken this `seq`.
+    pub(crate) async fn append(&mut self, list: &str, seq: u64, body: &Value) -> Result<(), ClusterError> {
+        let sql = format!(
+            "INSERT INTO {}.journal (run, seq, token, at, step, body) VALUES ({}, {seq}, 0, UTC_TIMESTAMP(6), 'list', {})",
+            self.database,
+            quote_text(list),
+            quote_text(&body.to_string())
+        );
+        self.session().await?.query(&sql).await.map(drop)
+    }
+
     /// The last runs of `migrate`, newest first, without those that have ended with no change and no effect on earlier ones.
     pub(crate) async fn starts_of_migrate(&mut self, limit: u32) -> Result<Vec<RunRow>, ClusterError> {
         let filter =

@@ -25,15 +25,17 @@ pub(crate) struct Executor<'a> {
     pub(crate) turns: Turns,
     pub(crate) rsu: Rsu,
     surveyor: Surveyor,
+    gone_are_out: bool,
 }
 
 impl<'a> Executor<'a> {
     pub(crate) fn new(cx: Context<'a>) -> Self {
-        Self { cx, turns: Turns::default(), rsu: Rsu::default(), surveyor: Surveyor::default() }
+        Self { cx, turns: Turns::default(), rsu: Rsu::default(), surveyor: Surveyor::default(), gone_are_out: false }
     }
 
     /// Executes one action of the state machine.
     pub(crate) async fn act(&mut self, state: &State, action: &Action, stop: &Rc<Stop>) -> Answer {
+        self.gone_are_out = self.gone_are_out || members::keep_gone_out(&mut self.cx).await;
         self.cx.nodes.must_go_on = state.nodes.iter().any(|node| !node.in_service());
         self.cx.nodes.sender.end_series().await;
         self.cx.nodes.reloads.outdate_all();
@@ -48,7 +50,7 @@ impl<'a> Executor<'a> {
 
     fn dispatch<'f>(&'f mut self, state: &'f State, action: &'f Action, stop: &'f Stop) -> LocalBoxFuture<'f, Answer> {
         Box::pin(async move {
-            let Self { cx, turns, rsu, surveyor } = self;
+            let Self { cx, turns, rsu, surveyor, .. } = self;
             cx.pass = state.pass;
             cx.pacer.meanwhile = state.meanwhile();
             // A roll, pt-osc or a procedure changes the schema past the sender.

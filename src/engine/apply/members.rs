@@ -9,7 +9,9 @@ use super::context::Context;
 use super::sender::barrier::LocalChanges;
 use crate::cluster::journal::Journal;
 use crate::cluster::{ClusterError, Members, Node, Presence};
+use crate::engine::planner::absent;
 use crate::engine::runtime::away;
+use crate::engine::runtime::away::kept_out::KeptOut;
 use crate::run::pacing::Wait;
 use crate::run::{Action, Answer, FaultKind, Goal, Seen, State};
 
@@ -20,6 +22,31 @@ const ABSENCE: u32 = 5;
 /// Whether the run depends on who the members are. What runs in TOI reaches every node by itself.
 fn matter(cx: &Context<'_>) -> bool {
     !cx.nodes.must_go_on && (cx.runs_node_by_node || cx.nodes.owes_barrier() || cx.nodes.may_await_drop)
+}
+
+fn kept_out<'a>(cx: &'a Context<'_>) -> KeptOut<'a> {
+    KeptOut { connector: &cx.nodes.connector, balancers: &cx.nodes.balancers, home: cx.nodes.speller.home() }
+}
+
+/// Takes the nodes of `--gone-node` out of the load balancers, if the run may write a barrier. Returns whether that is settled.
+pub(super) async fn keep_gone_out(cx: &mut Context<'_>) -> bool {
+    if cx.plan.without.is_empty() {
+        return true;
+    }
+    let may_bar = cx.nodes.owes_barrier() || cx.nodes.has_barred || absent::may_need_barrier(cx.plan);
+    if may_bar {
+        let said = Box::pin(kept_out(cx).take_out(&cx.plan.without)).await;
+        said.into_iter().for_each(|text| cx.hint(text));
+    }
+    may_bar
+}
+
+/// Puts a node that has joined the run back into the load balancers, if it was kept out.
+pub(super) async fn admit_joined(cx: &mut Context<'_>, name: &str) {
+    let said = kept_out(cx).admit_to_run(name).await;
+    if let Some(text) = said {
+        cx.hint(text);
+    }
 }
 
 /// Surveys the members of now. If they agree, the barrier for what has run on each of them follows.
@@ -130,6 +157,7 @@ async fn take_in(cx: &mut Context<'_>, node: Node) -> Result<Answer, ClusterErro
     cx.run.fleet.replace_balancers(fleet);
     cx.run.connector = connector;
     cx.nodes.take_in(node);
+    admit_joined(cx, &name).await;
     Ok(Answer::Joined { node: name, conversions })
 }
 

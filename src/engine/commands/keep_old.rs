@@ -10,6 +10,7 @@ use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::sender::Sender;
 use crate::engine::apply::sender::barrier::LocalChanges;
 use crate::engine::planner::{self, absent};
+use crate::engine::runtime::away::kept_out::KeptOut;
 use crate::engine::runtime::journal_writer::JournalWriter;
 pub(crate) use crate::engine::runtime::shadow_table::old_tables::revertible_swaps;
 use crate::engine::runtime::shadow_table::old_tables::{failing_writes, obstacle};
@@ -35,7 +36,12 @@ pub(crate) async fn judged(
 }
 
 /// Drops the old tables of these swaps under the lease. What a killed process leaves is dropped by the next one.
-pub(crate) async fn purge(swaps: &[RevertibleSwap], connector: &Connector, settings: &Settings) -> Result<(), Failure> {
+pub(crate) async fn purge(
+    swaps: &[RevertibleSwap],
+    connector: &Connector,
+    settings: &Settings,
+    note: impl Fn(&str),
+) -> Result<(), Failure> {
     let away = absent::known(connector, settings).await;
     if !away.is_empty()
         && let Some(refusal) = planner::failure(&[absent::needs_consent(&away)])
@@ -45,6 +51,8 @@ pub(crate) async fn purge(swaps: &[RevertibleSwap], connector: &Connector, setti
     let names: Vec<String> = swaps.iter().map(RevertibleSwap::names).collect();
     let new = NewRun { kind: RunKind::Purge, title: format!("old tables of {}", names.join(", ")), plan: Value::Null };
     let mut writer = JournalWriter::begin(connector, settings, new).await?;
+    let gone = Vec::from_iter(connector.away().iter().map(|node| node.name.clone()));
+    KeptOut::new(connector, settings).take_out(&gone).await.iter().for_each(|text| note(text));
     let all: Vec<String> = connector.nodes().iter().map(|node| node.name.clone()).collect();
     // The journal's node accepts writes, also where the others have `read_only`.
     let writable = writer.thread().await.map(|(node, _)| node);

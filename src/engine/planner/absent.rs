@@ -19,12 +19,16 @@ const RUNS: usize = 100;
 /// Writes into the plan which nodes are away, and which of them the user has given up.
 pub(super) async fn note(connector: &Connector, settings: &Settings, plan: &mut Plan) {
     plan.without = names(connector, true);
-    // The run deletes large files node by node if no node is away, also where TOI would do.
-    let drops = plan.statements.iter().any(|it| matches!(it.effect.kind, Kind::DropTable | Kind::TruncateTable));
-    plan.away = match drops || plan.runs_node_by_node() {
+    plan.away = match may_need_barrier(plan) {
         true => known(connector, settings).await,
         false => names(connector, false),
     };
+}
+
+/// Whether a run may do something on each node. It deletes large files in that way if no node is away, also where TOI would do.
+pub(crate) fn may_need_barrier(plan: &Plan) -> bool {
+    let drops = plan.statements.iter().any(|it| matches!(it.effect.kind, Kind::DropTable | Kind::TruncateTable));
+    drops || plan.runs_node_by_node()
 }
 
 fn names(connector: &Connector, are_gone: bool) -> Vec<String> {
@@ -99,7 +103,8 @@ pub(super) fn finding(plan: &Plan) -> Option<Finding> {
         true if all.is_empty() => Finding::new(CHECK, Verdict::Passed, format!("No node is away. {ONLY_BY_SST}"), ""),
         true if plan.away.is_empty() => warning(
             format!("The run goes without {all}, which can then join only by a full state transfer (SST)."),
-            "Delete grastate.dat in its data folder before you start it. Otherwise its first start fails.",
+            "Delete grastate.dat in its data folder before you start it. Otherwise its first start fails. The run takes it \
+             out of the load balancers, and `schema balancer admit` puts it back.",
         ),
         true => needs_consent(&plan.away),
     })

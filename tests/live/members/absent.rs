@@ -9,10 +9,11 @@ use super::rig::gate::creates_the_copy;
 use super::rig::nodes::{self, Backup, Joined};
 use super::rig::{Listed, Site};
 use crate::support::error_logs::Harm;
-use crate::support::{incidents, trial, until};
+use crate::support::{incidents, trial, until, until_status};
 
 pub fn tests() -> Vec<Trial> {
     vec![
+        trial("members::absent::a_barred_node_gets_no_clients", a_barred_node_gets_no_clients),
         trial("members::absent::a_node_returns_before_the_swap", a_node_returns_before_the_swap),
         trial(
             "members::absent::a_node_that_resume_gave_up_returns_before_the_swap",
@@ -54,6 +55,33 @@ async fn run_without_the_last_node(site: &Site, command: &[&str]) -> Result<(), 
     assert_needs_gone_node(site, command, node).await;
     site.run(&[command, &["--gone-node", node.name()]].concat()).await;
     start_past_the_barrier(node).await;
+    assert!(site.admit(node).await.has_said("is back in"));
+    Ok(())
+}
+
+async fn a_barred_node_gets_no_clients() -> Result<(), Error> {
+    let mut site = Site::up(3, TRIGGER).await;
+    let n3 = site.node(2);
+    n3.stop().await?;
+    for member in &site.sandbox.nodes()[..2] {
+        until_status(member, "wsrep_cluster_size", "2").await;
+    }
+    assert!(site.run(&TRIGGER.apply(&["--gone-node", "n3"])).await.has_said("balancer admit n3"));
+    // A second run must not take the maintenance for the node's own state.
+    site.run(&COPY.apply(&["--gone-node", "n3"])).await;
+    incidents::plan(Harm::KeptOut);
+    assert!(n3.start().await.is_err());
+    let stat = site.sandbox.haproxies()[0].ask("show stat").await?;
+    assert!(stat.lines().any(|line| line.contains(",n3,") && line.contains(",MAINT")), "{stat}");
+    let mut status = site.start(&["status", "--format", "json"]).await;
+    assert_eq!(status.end().await, 4);
+    assert!(status.has_said("Restart MariaDB there"));
+    assert_eq!(site.start(&["balancer", "admit", "--yes", "n3"]).await.end().await, 3);
+    n3.kill().await?;
+    nodes::start(&n3).await;
+    assert!(site.run(&["status", "--format", "json"]).await.has_said("balancer admit n3"));
+    site.admit(&n3).await;
+    site.assert_done().await;
     Ok(())
 }
 
@@ -66,6 +94,7 @@ async fn a_node_returns_before_the_swap() -> Result<(), Error> {
     assert_needs_gone_node(&site, &COPY.apply(&[]), &n3).await;
     let run = site.apply_until_held(&["--gone-node", "n3"]).await;
     start_past_the_barrier(&n3).await;
+    assert!(site.admit(&n3).await.has_said("is back in"));
     site.all_serve().await;
     assert_eq!(site.release(run).await, 0);
     site.assert_done().await;
@@ -86,6 +115,7 @@ async fn a_node_that_resume_gave_up_returns_before_the_swap() -> Result<(), Erro
     let mut run = site.start(&["resume", "--yes", "--gone-node", "n3"]).await;
     assert!(run.holds().await);
     start_past_the_barrier(&n3).await;
+    assert!(site.admit(&n3).await.has_said("is back in"));
     site.all_serve().await;
     assert_eq!(site.release(run).await, 0);
     site.assert_done().await;

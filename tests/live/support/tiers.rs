@@ -207,6 +207,7 @@ const LONG: &[&str] = &[
     "doors::keys::10_5_29",
     "doors::keys::11_8_10",
     "doors::quiet::soak",
+    "members::absent::a_barred_*",
     "members::absent::a_node_is_restored_*",
     "members::absent::a_node_misses_*",
     "members::absent::a_node_that_*",
@@ -244,7 +245,10 @@ const LONG: &[&str] = &[
     "upgrade::a_full_transfer_is_announced",
     "upgrade::faults_*",
     "upgrade::killed_at_every_step",
+    "upgrade::one_node::a_stopped_*",
+    "upgrade::one_node::each_stop_*",
     "upgrade::one_node::only_a_change_*",
+    "upgrade::one_node::the_sites_*",
     "versions::a_stopped_*",
     "versions::status_does_not_*",
 ];

@@ -17,7 +17,7 @@ use crate::engine::apply::sender::barrier::LocalChanges;
 use crate::engine::apply::step::survey::Surveyor;
 use crate::engine::apply::step::turn::Turns;
 use crate::engine::apply::step::{guards, write_watch};
-use crate::engine::apply::{drive, go, session, usable};
+use crate::engine::apply::{drive, go, members, session, usable};
 use crate::engine::planner::platform::other_pods;
 use crate::engine::runtime::active_run::ActiveRun;
 use crate::engine::runtime::away;
@@ -131,6 +131,10 @@ pub async fn take_over_as(
              data folder: it then gets all data from another node (SST)."
         ));
     }
+    let earlier_nodes = found.run.node_names();
+    for name in plan.nodes.iter().filter(|name| !earlier_nodes.contains(name)) {
+        members::admit_joined(&mut executor.cx, name).await;
+    }
     let goal = match way {
         Way::Forward => Goal::Forward,
         Way::Back => Goal::Back,
@@ -232,8 +236,8 @@ async fn pick_up(
     Ok(PickedUp { left, connector, fleet, lost })
 }
 
-/// Journals that the run goes on with other nodes. A lost node that was drained is put back in the balancers, whose health
-/// checks keep it out until it serves again.
+/// Journals that the run goes on with other nodes. A lost node that was drained is put back in the balancers, so that
+/// `KeptOut` finds and saves its own state there.
 async fn journal_nodes(
     writer: &mut JournalWriter,
     run: &RunRow,
@@ -294,6 +298,7 @@ pub async fn forget(gone: &LostMembers, connector: &Connector, settings: &Settin
     });
     let mut wrong = copy.or(guards).or(wrong);
     if wrong.is_none() {
+        members::keep_gone_out(&mut cx).await;
         // Remove the watch triggers: nobody would read the keys that they record.
         let ended = write_watch::end(&mut cx, true).await;
         wrong = ended.and(cx.nodes.end_step().await).err().map(|error| error.to_string());

@@ -85,7 +85,9 @@ impl Round<'_> {
         let (run, step) = self.run_to_a_step_or_the_end().await;
         let joined = holding(step, hold, nodes::start(node)).await;
         self.tell(format!("{} returns {joined:?}", node.name()));
-        self.gone = None;
+        if self.gone.take().is_some() {
+            self.site.admit(node).await;
+        }
         run
     }
 

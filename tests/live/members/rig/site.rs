@@ -177,6 +177,12 @@ impl Site {
         process
     }
 
+    /// Puts a node back into the balancer, if `--gone-node` has taken it out.
+    pub async fn admit(&self, node: &Node) -> Process {
+        node.wait_synced(PATIENCE).await.unwrap();
+        self.run(&["balancer", "admit", "--yes", node.name()]).await
+    }
+
     /// Runs the change up to a step, which its node does not get yet.
     pub async fn apply_until(&self, choice: impl FnMut(&str) -> bool + Send + 'static) -> (Process, Held) {
         let mut step = self.gate.hold(choice);

@@ -1,5 +1,7 @@
 //! Lets a command work on the members alone, while other nodes are away.
 
+pub(crate) mod kept_out;
+
 use crate::balancer::{self, Fleet};
 use crate::cluster::{Connector, Members, Presence};
 use crate::config::{BalancerSettings, Settings};

@@ -1,0 +1,62 @@
+//! Puts a drained and empty server into maintenance, and takes it out again.
+//!
+//! Galeramon passes over a server in maintenance when it chooses the master, but not over a drained one. A restarted node may get
+//! the lowest `wsrep_local_index`, and readwritesplit sends no write to a drained master.
+//!
+//! Maintenance hides a drain, and does not show who set it. A process may be killed before it has journalled its own. So only the
+//! process that began a drain can know that the maintenance is somebody else's.
+
+use std::collections::BTreeSet;
+use std::sync::{MutexGuard, PoisonError};
+
+use serde_json::Value;
+
+use super::{BeforeDrain, Error, MaxScale, Server, Trouble};
+
+impl MaxScale {
+    pub(super) fn only_drained(&self) -> MutexGuard<'_, BTreeSet<String>> {
+        self.only_drained.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns what has to be put back from then on, where anything was changed.
+    pub(super) async fn set_shut(&self, found: &BeforeDrain) -> Result<Option<BeforeDrain>, Error> {
+        if self.server(found).await?.in_maintenance() {
+            return Ok(None);
+        }
+        self.only_drained().remove(&found.server);
+        self.put("set", "maintenance", found, Server::in_maintenance).await?;
+        Ok(Some(BeforeDrain { shut: true, ..found.clone() }))
+    }
+
+    pub(super) async fn put_state_back(&self, found: &BeforeDrain) -> Result<(), Error> {
+        if found.maintenance {
+            return self.set_shut(found).await.map(drop);
+        }
+        if !found.draining {
+            // The drain ends first, or the server could become a drained master. It is cleared whatever is shown: a request shows
+            // only once the monitor has taken it up, and until then the last one counts (`MonitorServer::add_status_request`).
+            self.put("clear", "drain", found, |server| !server.draining()).await?;
+        }
+        if self.server(found).await?.in_maintenance() {
+            let is_only_drained = self.only_drained().contains(&found.server);
+            if is_only_drained && !found.shut && !self.shares_configuration().await? {
+                let text =
+                    format!("Somebody put {} into maintenance after the drain, so it stays there.", found.server);
+                return Err(self.error(Trouble::Refused, text));
+            }
+            self.put("clear", "maintenance", found, |server| !server.in_maintenance()).await?;
+        }
+        if self.server(found).await?.draining() == found.draining {
+            return Ok(());
+        }
+        let verb = if found.draining { "set" } else { "clear" };
+        self.put(verb, "drain", found, |server| server.draining() == found.draining).await
+    }
+
+    /// Whether the maintenance may have come from another MaxScale, in which this run has set it.
+    async fn shares_configuration(&self) -> Result<bool, Error> {
+        let own = self.get("/v1/maxscale").await?;
+        let cluster = own.pointer("/data/attributes/parameters/config_sync_cluster").and_then(Value::as_str);
+        Ok(cluster.is_some_and(|name| !name.is_empty()))
+    }
+}
