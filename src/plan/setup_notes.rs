@@ -18,7 +18,7 @@ pub(crate) const ONLY_BY_SST: &str = "A node that is away during this run, or is
 
 /// The command that puts a node of `--gone-node` back into the load balancers.
 pub(crate) fn admit_command(node: &str) -> String {
-    format!("schema balancer admit {}", crate::text::shell_word(node))
+    format!("schema balancer check --admit {}", crate::text::shell_word(node))
 }
 
 /// The notes for `status`. `scratch` is a name that a scratch database could have.

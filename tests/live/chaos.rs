@@ -589,7 +589,7 @@ impl<'a> Round<'a> {
     /// What holds after every run.
     async fn look(&mut self, migration: &Migration, done: bool, shop: &Shop, ledger: &Ledger) -> Result<(), String> {
         for node in self.sandbox.nodes() {
-            schema_with(self.config, &["balancer", "admit", "--yes", node.name()]).expect_code(0);
+            schema_with(self.config, &["balancer", "check", "--yes", "--admit", node.name()]).expect_code(0);
         }
         assert_all_home(self.sandbox).await;
         let shows = self.shows(migration).await;

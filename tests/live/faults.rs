@@ -222,7 +222,7 @@ async fn a_node_is_gone_for_good() -> Result<(), Error> {
     std::fs::remove_file(other.data_dir().join("grastate.dat")).unwrap();
     start_again(other).await?;
     other.wait_synced(PATIENCE).await?;
-    schema_with(scene.config.path(), &["balancer", "admit", "--yes", other.name()]).expect_code(0);
+    schema_with(scene.config.path(), &["balancer", "check", "--yes", "--admit", other.name()]).expect_code(0);
     scene.settle("a node is gone for good", 0).await
 }
 

@@ -28,26 +28,6 @@ pub(crate) struct Args {
 #[derive(Debug, Subcommand)]
 enum Command {
     Check(Check),
-    Admit(Admit),
-}
-
-/// Puts a node back that `--gone-node` has taken out of the balancers.
-///
-/// The node must be Synced. It gets the state and weight that it had before.
-#[derive(Debug, clap::Args)]
-#[command(after_help = "\
-Examples:
-  schema balancer admit n3")]
-struct Admit {
-    /// The node.
-    #[arg(value_name = "NAME")]
-    node: String,
-    #[command(flatten)]
-    gone: Gone,
-    #[command(flatten)]
-    consent: Consent,
-    #[command(flatten)]
-    login: Login,
 }
 
 /// Drains one node in every balancer, proves that it is empty, and puts it back.
@@ -64,6 +44,9 @@ struct Check {
     /// The node. [default: the one that is best drained first]
     #[arg(long, value_name = "NAME")]
     node: Option<String>,
+    /// Only put this node back, which `--gone-node` has taken out. It must be Synced, and gets its earlier state.
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["node", "format"])]
+    admit: Option<String>,
     #[command(flatten)]
     gone: Gone,
     #[command(flatten)]
@@ -100,24 +83,27 @@ impl From<Login> for ConnectionArgs {
 }
 
 pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
-    match args.command {
-        Command::Check(check) => run_check(&check, global),
-        Command::Admit(admit) => run_admit(&admit, global),
+    let Command::Check(check) = args.command;
+    match &check.admit {
+        Some(node) => run_admit(node, &check, global),
+        None => run_check(&check, global),
     }
 }
 
-fn run_admit(Admit { node, gone, consent, login }: &Admit, global: &Global) -> Result<ExitCode, Failure> {
-    let settings = global.settings_to_change("schema balancer admit", "schema status", &login.clone().into())?;
+fn run_admit(node: &str, Check { gone, consent, login, .. }: &Check, global: &Global) -> Result<ExitCode, Failure> {
+    let settings = global.settings_to_change("schema balancer check", "schema status", &login.clone().into())?;
     block_on(async {
         let connector = Connector::open(&settings).await?;
         connector.node(node)?;
         let kept_out = KeptOut::new(&connector, &settings);
-        if !kept_out.names().await?.contains(node) {
+        if !kept_out.names().await?.iter().any(|name| name == node) {
             output::print_folded(&format!("`--gone-node` keeps {node} out of no load balancer. Nothing was changed."))?;
             return Ok(ExitCode::Done);
         }
         consent.get_for(&format!("Node {node} gets clients again."), &connector.cluster_name().await, "Do this")?;
-        if let Some(run) = open_run(&connector, &settings).await?.filter(|run| run.out_of_service.contains(node)) {
+        if let Some(run) =
+            open_run(&connector, &settings).await?.filter(|run| run.out_of_service.iter().any(|name| name == node))
+        {
             let text = format!("Run {} is working on {node}. Nothing was changed.", run.run);
             return Err(Failure::refused(text).next("schema status"));
         }

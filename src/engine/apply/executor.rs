@@ -200,7 +200,9 @@ async fn clear(cx: &mut Context<'_>, state: &State) -> Answer {
         return failure;
     }
     // A backfill that goes on need not wait for old transactions. The sender does, before any further DDL.
-    let goes_on = state.goal == Goal::Forward && state.method.copy().is_there() && state.method.copy() != Extent::Whole
+    let goes_on = state.goal == Goal::Forward
+        && state.method.copy().is_there()
+        && state.method.copy() != Extent::Whole
         && cx.statement(0).is_some_and(|first| !first.shadow_tables().is_empty());
     let cleared = if goes_on { Answer::Done } else { blockers::wait_until_clear(cx).await };
     if cleared != Answer::Done || !begins(state) {

@@ -104,7 +104,7 @@ pub(super) fn finding(plan: &Plan) -> Option<Finding> {
         true if plan.away.is_empty() => warning(
             format!("The run goes without {all}, which can then join only by a full state transfer (SST)."),
             "Delete grastate.dat in its data folder before you start it. Otherwise its first start fails. The run takes it \
-             out of the load balancers, and `schema balancer admit` puts it back.",
+             out of the load balancers, and `schema balancer check --admit` puts it back.",
         ),
         true => needs_consent(&plan.away),
     })

@@ -66,7 +66,7 @@ async fn a_barred_node_gets_no_clients() -> Result<(), Error> {
     for member in &site.sandbox.nodes()[..2] {
         until_status(member, "wsrep_cluster_size", "2").await;
     }
-    assert!(site.run(&TRIGGER.apply(&["--gone-node", "n3"])).await.has_said("balancer admit n3"));
+    assert!(site.run(&TRIGGER.apply(&["--gone-node", "n3"])).await.has_said("balancer check --admit n3"));
     // A second run must not take the maintenance for the node's own state.
     site.run(&COPY.apply(&["--gone-node", "n3"])).await;
     incidents::plan(Harm::KeptOut);
@@ -76,10 +76,10 @@ async fn a_barred_node_gets_no_clients() -> Result<(), Error> {
     let mut status = site.start(&["status", "--format", "json"]).await;
     assert_eq!(status.end().await, 4);
     assert!(status.has_said("Restart MariaDB there"));
-    assert_eq!(site.start(&["balancer", "admit", "--yes", "n3"]).await.end().await, 3);
+    assert_eq!(site.start(&["balancer", "check", "--yes", "--admit", "n3"]).await.end().await, 3);
     n3.kill().await?;
     nodes::start(&n3).await;
-    assert!(site.run(&["status", "--format", "json"]).await.has_said("balancer admit n3"));
+    assert!(site.run(&["status", "--format", "json"]).await.has_said("balancer check --admit n3"));
     site.admit(&n3).await;
     site.assert_done().await;
     Ok(())

@@ -7,13 +7,13 @@ use serde_json::json;
 use super::{answer, fill, says};
 use crate::resume::quick_config;
 use crate::running::assert_same_rows;
-use crate::support::{schema, schema_with, shared};
+use crate::support::{schema, schema_with, unused};
 
 const TABLE: &str =
     "create table t (id int primary key, a int not null); insert into t select seq, seq from seq_1_to_50";
 
 pub async fn corrupt() -> Result<(), Error> {
-    let sandbox = shared().await;
+    let sandbox = unused().await;
     fill(&sandbox, TABLE).await?;
     assert_same_rows(&sandbox, "d.t").await;
     // A roll by hand: the changed node does not put the rows of an unchanged one into an index on a new virtual column.
@@ -45,7 +45,7 @@ pub async fn corrupt() -> Result<(), Error> {
 }
 
 pub async fn whole() -> Result<(), Error> {
-    let sandbox = shared().await;
+    let sandbox = unused().await;
     let tables = "create table t (id int, k varchar(30), c char(9), f float, at timestamp null, b blob, e enum('x', 'y'), \
         low varchar(30) as (lower(k)) virtual, primary key (id, k(8)), key (c desc, f), unique (at), key (b(4)), key (k(3)), \
         key (low), key (e) ignored, unique (b), fulltext (k)); \

@@ -180,7 +180,7 @@ impl Site {
     /// Puts a node back into the balancer, if `--gone-node` has taken it out.
     pub async fn admit(&self, node: &Node) -> Process {
         node.wait_synced(PATIENCE).await.unwrap();
-        self.run(&["balancer", "admit", "--yes", node.name()]).await
+        self.run(&["balancer", "check", "--yes", "--admit", node.name()]).await
     }
 
     /// Runs the change up to a step, which its node does not get yet.
