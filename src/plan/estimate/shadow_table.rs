@@ -10,8 +10,8 @@ use crate::plan::{LateIndexes, PlannedStatement, Rates, ShadowTable, Situation, 
 const PROOF: f64 = 0.4;
 /// A node's time to read its late indexes and to catch up again, beside that of their build.
 const INDEX_CHECK: f64 = 0.8;
-/// The brief statements in TOI of one table, and of each foreign key that points at it.
-const STATEMENTS: (f64, f64) = (10.0, 2.0);
+/// The brief statements of a cut-over for one table, and for each foreign key that points at it.
+const STATEMENTS: (f64, f64) = (5.0, 2.0);
 
 /// In seconds.
 #[derive(Clone, Copy, Debug)]
@@ -54,6 +54,7 @@ pub(in crate::plan) fn count_cut_overs(statements: &mut [PlannedStatement], rate
         let place = at + statements[at..].iter().position(|it| it.index == copied).unwrap_or(0);
         let estimate = &mut statements[place].estimate;
         estimate.stall_seconds = Some(stall);
-        estimate.total_seconds = estimate.total_seconds.map(|total| total + stall);
+        // About as many statements prepare the copy.
+        estimate.total_seconds = estimate.total_seconds.map(|total| total + 2.0 * stall);
     }
 }
