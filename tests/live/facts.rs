@@ -29,7 +29,7 @@ pub fn tests() -> Vec<Trial> {
     ]
 }
 
-async fn connector(sandbox: &Sandbox) -> Connector {
+pub async fn connector(sandbox: &Sandbox) -> Connector {
     let settings = Settings::load(Some(&sandbox.schema_toml()), &ConnectionArgs::default()).unwrap();
     Connector::open(&settings).await.unwrap()
 }

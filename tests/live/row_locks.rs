@@ -4,6 +4,7 @@ use galera_schema::sandbox::{Error, Sandbox};
 use libtest_mimic::Trial;
 use mysql_async::prelude::Queryable;
 
+use crate::facts::connector;
 use crate::resume::{Running, quick_config};
 use crate::shadow_table::tripwire::{End, Tripwire};
 use crate::shadow_table::{apply, is_chunk, loaded};
@@ -19,6 +20,7 @@ pub fn tests() -> Vec<Trial> {
         trial("row_locks::an_update_yields", || backfill(NO_TRIAL, "UPDATE t SET n = n + 1", "160002")),
         trial("row_locks::a_delete_yields", || backfill(NO_TRIAL, "DELETE FROM t WHERE id DIV 8 > 0", "7")),
         trial("row_locks::rows_that_stay_locked_end_the_trial", rows_that_stay_locked_end_the_trial),
+        trial("row_locks::an_aborted_chunk_rolls_back", an_aborted_chunk_rolls_back),
     ]
 }
 
@@ -63,6 +65,26 @@ async fn rows_that_stay_locked_end_the_trial() -> Result<(), Error> {
     assert!(ran.stdout.contains("Lock wait timeout"), "{}", ran.stdout);
     client.query_drop("ROLLBACK").await.unwrap();
     assert_eq!(node.value(&format!("SELECT MAX(n) FROM {DATABASE}.t")).await?.as_deref(), Some("1"));
+    Ok(())
+}
+
+/// A chunk that has met a lock still holds its other rows, so an applier can abort it before it rolls back.
+async fn an_aborted_chunk_rolls_back() -> Result<(), Error> {
+    let sandbox = shared().await;
+    loaded(&sandbox, DATABASE, &table("PRIMARY KEY", 1)).await;
+    let connector = connector(&sandbox).await;
+    let mut session = connector.session(&connector.nodes()[0]).await.unwrap();
+    for is_plain in [true, false] {
+        session.query(&format!("BEGIN; UPDATE {DATABASE}.t SET n = 0")).await.unwrap();
+        sandbox.nodes()[1].execute_in(DATABASE, "UPDATE t SET n = n + 1").await?;
+        all_caught_up(&sandbox).await;
+        match is_plain {
+            true => assert_eq!(session.query("ROLLBACK").await.unwrap_err().code(), Some(1213)),
+            false => session.roll_back().await.unwrap(),
+        }
+    }
+    let left = session.query(&format!("SELECT n + @@in_transaction FROM {DATABASE}.t")).await.unwrap();
+    assert_eq!(left.scalar::<u64>().unwrap(), Some(3));
     Ok(())
 }
 

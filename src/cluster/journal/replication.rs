@@ -131,7 +131,7 @@ impl Journal {
             match session.query_sets(&sql).await {
                 Ok([before, after]) => Ok(before.scalar::<String>()? == after.scalar()?),
                 // An account that only locks may not insert, and a standby may take no writes.
-                Err(_) => session.query("ROLLBACK").await.map(|_| false),
+                Err(_) => session.roll_back().await.map(|()| false),
             }
         };
         let hidden = members.iter().filter(|it| it.is_synced && !it.variables.contains_key("binlog_do_db"));

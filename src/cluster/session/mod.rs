@@ -221,6 +221,18 @@ impl Session {
         self.execute_ddl(None, sql, limit).await
     }
 
+    /// Rolls the open transaction back. If an applier has aborted it since its last statement, the server answers with
+    /// error 1213, which is no failure here.
+    ///
+    /// # Errors
+    /// As [`Session::query`].
+    pub async fn roll_back(&mut self) -> Result<(), ClusterError> {
+        match self.query("ROLLBACK").await {
+            Err(error) if error.code() == Some(server_error::LOCK_DEADLOCK) => Ok(()),
+            answer => answer.map(drop),
+        }
+    }
+
     /// Makes this session refuse DDL, so that none reaches a node past the code that makes it safe.
     pub(crate) fn refusing_ddl(self) -> Self {
         Self { refuses_ddl: true, ..self }

@@ -88,7 +88,7 @@ fn answer(analysis: &Analysis, answer: Result<Rows, ClusterError>) -> Result<Opt
         Err(ClusterError::Server { code, message, .. }) if OF_THE_TEXT.contains(&code) => {
             Ok(Some(syntax_error(analysis, &message)))
         }
-        answer => server_only(answer).map(|()| None),
+        answer => server_only(answer).map(|_| None),
     }
 }
 

@@ -100,7 +100,7 @@ impl<'a> ProcessList<'a> {
         let sql =
             format!("SELECT '{mark}', trx_mysql_thread_id, COALESCE(trx_query, '') FROM information_schema.INNODB_TRX");
         let rows = self.session.query(&sql).await?;
-        self.session.query_all("ROLLBACK").await?;
+        self.session.roll_back().await?;
         let (mut busy, mut fresh) = (Vec::new(), false);
         for row in rows.iter() {
             let (id, query): (u64, String) = (row.get(1)?, row.get(2)?);

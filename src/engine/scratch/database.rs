@@ -439,12 +439,9 @@ async fn shown(session: &mut Session, show: &str) -> Result<String, ClusterError
     Ok(rows.iter().next().map(|row| row.get::<String>(1)).transpose()?.unwrap_or_default())
 }
 
-/// Ignores a result or an error from the server, but passes on connection errors.
-pub(crate) fn server_only<T>(answer: Result<T, ClusterError>) -> Result<(), ClusterError> {
-    match answer {
-        Ok(_) | Err(ClusterError::Server { .. }) => Ok(()),
-        Err(error) => Err(error),
-    }
+/// Ignores an error from the server, but passes on connection errors.
+pub(crate) fn server_only<T>(answer: Result<T, ClusterError>) -> Result<Option<T>, ClusterError> {
+    if matches!(answer, Err(ClusterError::Server { .. })) { Ok(None) } else { answer.map(Some) }
 }
 
 /// Rewrites SHOW CREATE TABLE output so that the foreign keys create `keys` implicitly. `None` if a key has no foreign key.

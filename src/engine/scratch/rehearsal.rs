@@ -311,7 +311,7 @@ impl Rehearsal {
             Err(error) if error.code() == Some(server_error::PARSE_ERROR) => {
                 self.refused(session, analysis, error).await
             }
-            answer => server_only(answer),
+            answer => server_only(answer).map(drop),
         }
     }
 
@@ -411,7 +411,7 @@ impl Rehearsal {
             Err(error) if error.code().is_some_and(|code| NAMES.contains(&code)) => {
                 self.refused(session, analysis, error).await
             }
-            answer => server_only(answer),
+            answer => server_only(answer).map(drop),
         }
     }
 

@@ -168,9 +168,10 @@ async fn a_roll_builds_the_indexes() -> Result<(), Error> {
     let sandbox = shared().await;
     let profile = Profile { database: "st_roll".into(), rows: 5_000, clients: 3, retries: 50, ..Profile::default() };
     let shop = Arc::new(Shop::create(&sandbox, &profile).await?);
-    // `by_id` is needed for the counter, and stands between two that can wait.
+    // `by_id` is needed for the counter, and stands between two that can wait. The rebuild gives the table a new id, so
+    // that a recalculation which the load has queued cannot replace the statistics below.
     let indexes =
-        "ALTER TABLE orders ADD KEY by_id (id, total), ADD KEY `by nöte` (note(9) DESC), STATS_AUTO_RECALC = 0";
+        "ALTER TABLE orders ADD KEY by_id (id, total), ADD KEY `by nöte` (note(9) DESC), STATS_AUTO_RECALC = 0, FORCE";
     sandbox.nodes()[0].execute_in("st_roll", indexes).await?;
     let before = assert_equal(&sandbox, "st_roll.orders").await;
     let seems_large = "SET wsrep_on = OFF, sql_log_bin = 0; UPDATE mysql.innodb_table_stats SET n_rows = 4000000, \

@@ -93,7 +93,7 @@ impl Scratch {
         self.session.query_all(&begin).await?;
         let answer = self.evaluate(&sql, frame).await;
         if self.session.is_usable() {
-            self.session.query("ROLLBACK").await?;
+            self.session.roll_back().await?;
             // The statement may have changed session settings, so make sure again that nothing replicates.
             still_on_trial(&mut self.session).await?;
         }

@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::extent::Extent;
 use super::marks::{Mark, Marks};
 use super::objections::triggers;
 use super::ranges::{keys_in, last_key};
+use super::scope::Scope;
 use super::throttle::Throttle;
 use super::walk::KeyWalk;
 use super::{Count, PROGRESS, REPLICATES, Retries, begin, lock, locking_a_chunk, looks_back, report_started};
@@ -35,6 +35,19 @@ pub(super) async fn run(
         open.advance(cx.plan, statement.index, statement.index).await?;
     }
     open.reach(cx, statement).await?;
+    let scope = Box::pin(Scope::of(cx, open, statement, parts)).await?;
+    run_in(cx, open, marks, &scope, mark).await
+}
+
+/// As [`run`], in a session that has reached the statement.
+pub(super) async fn run_in(
+    cx: &mut Context<'_>,
+    open: &mut MigrationSession,
+    marks: &Marks,
+    scope: &Scope<'_>,
+    mark: Option<Mark>,
+) -> Result<Count, ClusterError> {
+    let &Scope { statement, parts, .. } = scope;
     let mark = match mark {
         Some(mark) => Some(mark),
         None => first_mark(cx, open, marks, parts).await?,
@@ -51,8 +64,7 @@ pub(super) async fn run(
     if !parts.stamps && triggers(cx, &parts.table).await?.is_empty() {
         open.session.query(&format!("SET SESSION timestamp = {}", mark.began)).await?;
     }
-    let extent = Box::pin(Extent::of(cx, open, statement, parts)).await?;
-    let walk = Box::pin(extent.walk(cx, open, (mark.upto, mark.last))).await?;
+    let walk = Box::pin(scope.walk(cx, open, (mark.upto, mark.last))).await?;
     let (start, locking) = (ChunkStart::of(open, statement), locking_a_chunk(cx, statement, parts));
     let mut divided = Divided { statement, parts, marks, start, locking, row_count: open.row_count, walk };
     let (mut done, mut count) = (mark.done, Count { changed: mark.changed, matched: mark.changed });
@@ -63,13 +75,13 @@ pub(super) async fn run(
         match divided.next_chunk(cx, open, count).await {
             Ok(total) => (count, done, retries) = (total, divided.walk.is_done(), Retries::default()),
             Err(error) if retries.allow(&error) => {
-                open.session.query("ROLLBACK").await?;
+                open.session.roll_back().await?;
                 divided.walk.size.shrink_after_conflict();
                 retries.back_off().await;
                 continue;
             }
             Err(error) if divided.walk.can_shrink_for(&error) => {
-                open.session.query("ROLLBACK").await?;
+                open.session.roll_back().await?;
                 divided.walk.size.too_large();
                 continue;
             }

@@ -91,7 +91,7 @@ impl CopySession {
         let began = Instant::now();
         let inserted = self.insert(chunk, &wanted).await;
         if inserted.is_err() && self.session.is_usable() {
-            self.session.query("ROLLBACK").await?;
+            self.session.roll_back().await?;
         }
         Ok(Copied { rows: inserted? + mirrored.len() as u64, upto, took: began.elapsed() })
     }

@@ -107,16 +107,16 @@ impl Marks {
         if counted.first().map(Rows::scalar::<i64>).transpose()?.flatten() == Some(1) {
             return Ok(());
         }
-        session.query("ROLLBACK").await?;
+        session.roll_back().await?;
         Err(moved(session))
     }
 
-    /// Measures a commit: the quicker of two, which count a row and take it back.
+    /// Measures a commit: the quicker of two. Each pads the JSON of the last key, or trims it, so that a row changes.
     pub(super) async fn time_commit(&self, session: &mut Session) -> Result<Duration, ClusterError> {
         let (Self { table, run, unit }, mut quickest) = (self, Duration::MAX);
-        for sign in ['+', '-'] {
+        for last in ["CONCAT(last, ' ')", "RTRIM(last)"] {
             let began = Instant::now();
-            let sql = format!("UPDATE {table} SET changed = changed {sign} 1 WHERE run = {run} AND unit = {unit}");
+            let sql = format!("UPDATE {table} SET last = {last} WHERE run = {run} AND unit = {unit}");
             session.execute(&sql, Some(LIMIT)).await?;
             quickest = quickest.min(began.elapsed());
         }

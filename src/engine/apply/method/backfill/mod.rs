@@ -7,7 +7,6 @@
 pub(crate) mod chunk_size;
 mod chunks;
 mod copy_session;
-mod extent;
 mod marks;
 mod objections;
 mod postponed;
@@ -16,6 +15,7 @@ pub(super) mod ranges;
 pub(in crate::engine) mod replay;
 mod retries;
 mod scan;
+mod scope;
 mod sweep;
 pub(super) mod table_copy;
 pub(super) mod throttle;
@@ -26,11 +26,11 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use extent::Extent;
 pub(crate) use marks::forget_mark;
 use marks::{Mark, Marks};
 use retries::Retries;
 pub(super) use retries::is_lock_conflict;
+use scope::Scope;
 pub(crate) use sweep::{tried, until_few};
 
 use crate::cluster::{ClusterError, Outcome, Session};
@@ -137,18 +137,19 @@ async fn unit(cx: &mut Context<'_>, statements: &[&PlannedStatement]) -> Result<
         let mut open = MigrationSession::take(cx).await?;
         let mark = marks.read(&mut open.session).await?;
         let attempt = if is_over_limit { TRIES_WHOLE } else { retries.count() };
-        let done = match (&mark, divisible) {
+        let commits_itself = statements.iter().filter_map(|one| one.rows()).any(RowWork::commits_itself);
+        let chunked = match divisible.filter(|_| mark.is_none() && !commits_itself) {
+            Some(rows) => scope_if_chunked(cx, &mut open, first, rows, attempt).await?,
+            None => None,
+        };
+        let done = match (&mark, chunked) {
             (Some(mark), _) if mark.done => Ok(Count { changed: mark.changed, matched: mark.changed }),
-            (Some(_), Some(_)) => chunks::run(cx, &mut open, &marks, first, mark).await,
-            _ if statements.iter().filter_map(|one| one.rows()).any(RowWork::commits_itself) => {
-                as_written(cx, &mut open, &marks, statements, mark).await
-            }
-            (None, Some(rows)) if needs_parts(cx, &mut open, first, rows, attempt).await? => {
-                match trial_run::run(cx, &mut open, first).await {
-                    Ok(()) => chunks::run(cx, &mut open, &marks, first, None).await,
-                    Err(error) => Err(error),
-                }
-            }
+            (Some(_), _) if divisible.is_some() => chunks::run(cx, &mut open, &marks, first, mark).await,
+            _ if commits_itself => as_written(cx, &mut open, &marks, statements, mark).await,
+            (_, Some(scope)) => match trial_run::run(cx, &mut open, &scope).await {
+                Ok(()) => chunks::run_in(cx, &mut open, &marks, &scope, None).await,
+                Err(error) => Err(error),
+            },
             _ => match transaction(cx, &mut open, &marks, statements, mark, attempt).await {
                 Err(error) if retries.allow(&error) => {
                     // Use a new session: this one's variables may hold values from the rolled-back transaction.
@@ -183,24 +184,23 @@ async fn unit(cx: &mut Context<'_>, statements: &[&PlannedStatement]) -> Result<
     Ok(count)
 }
 
-/// Whether a chunkable statement must run in chunks, judged by the rows as the earlier statements have left them.
-async fn needs_parts(
+/// The scope of a statement that must run in chunks; `None` if it runs whole.
+async fn scope_if_chunked<'a>(
     cx: &mut Context<'_>,
     open: &mut MigrationSession,
-    statement: &PlannedStatement,
-    rows: &RowWork,
+    statement: &'a PlannedStatement,
+    rows: &'a RowWork,
     attempt: u32,
-) -> Result<bool, ClusterError> {
+) -> Result<Option<Scope<'a>>, ClusterError> {
+    let Some(parts) = &rows.parts else { return Ok(None) };
     open.reach(cx, statement).await?;
-    if let Some(parts) = rows.parts.as_ref().filter(|_| attempt < TRIES_WHOLE) {
-        let extent = Box::pin(Extent::of(cx, open, statement, parts)).await?;
-        if extent.fits_one_write_set() {
-            let is_in_the_way = Box::pin(extent.is_in_the_way(cx, open)).await?;
-            return Ok(is_in_the_way && objections::objection(cx, open, statement).await?.is_none());
-        }
+    let scope = Box::pin(Scope::of(cx, open, statement, parts)).await?;
+    let may_run_whole = attempt < TRIES_WHOLE && scope.fits_one_write_set();
+    if may_run_whole && !Box::pin(scope.is_in_the_way(cx, open)).await? {
+        return Ok(None);
     }
-    let Some(why) = objections::objection(cx, open, statement).await? else { return Ok(true) };
-    if rows.large && !cx.plan.accepts(crate::plan::LARGE_WRITE_SET) {
+    let Some(why) = objections::objection(cx, open, statement).await? else { return Ok(Some(scope)) };
+    if !may_run_whole && rows.large && !cx.plan.accepts(crate::plan::LARGE_WRITE_SET) {
         return Err(ClusterError::Unsupported(format!(
             "Statement {} was not sent. It cannot run in chunks, because {why}, and as one transaction it would hold the \
              whole cluster up. End the run with `schema abort`, and apply the rest with --accept {}.",
@@ -208,7 +208,7 @@ async fn needs_parts(
             crate::plan::LARGE_WRITE_SET
         )));
     }
-    Ok(false)
+    Ok(None)
 }
 
 /// Runs the statements in one transaction. `mark` is set if an earlier attempt committed those before a failed statement.
@@ -386,7 +386,7 @@ async fn may_commit(fence: &Fence, session: &mut Session) -> Result<(), ClusterE
     if session.query(REPLICATES).await?.scalar::<bool>()? == Some(true) {
         return Ok(());
     }
-    session.query("ROLLBACK").await?;
+    session.roll_back().await?;
     Err(ClusterError::Server {
         node: session.node().to_owned(),
         code: 0,

@@ -42,7 +42,7 @@ pub(crate) async fn written(cx: &mut Context<'_>, watch: &Watch) -> Result<u64, 
             Ok(taken) if taken == 0 || done + taken >= count => break Ok(done + taken),
             Ok(taken) => (done, retries) = (done + taken, Retries::default()),
             Err(error) if (is_lock_conflict(&error) || is_too_large(&error)) && retries.are_left() => {
-                open.session.query("ROLLBACK").await?;
+                open.session.roll_back().await?;
                 retries.back_off().await;
             }
             Err(error) => break Err(error),

@@ -84,11 +84,12 @@ async fn over_all(cx: &mut Context<'_>, session: &mut Session, sql: &str, parts:
                 }
                 Ok(None) => walk.size.shrink_to(CHANGED),
                 Err(error) if retries.allow(&error) => {
+                    session.roll_back().await?;
                     walk.size.shrink_after_conflict();
                     retries.back_off().await;
                 }
                 Err(error) if walk.can_shrink_for(&error) => {
-                    session.query("ROLLBACK").await?;
+                    session.roll_back().await?;
                     walk.size.too_large();
                 }
                 Err(error) => return Err(error),

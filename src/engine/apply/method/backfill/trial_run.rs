@@ -6,16 +6,15 @@
 use tokio::time::Instant;
 
 use super::chunks::ChunkStart;
-use super::extent::Extent;
 use super::progress::ScanProgress;
 use super::ranges::{estimated_rows, last_key};
+use super::scope::Scope;
 use super::throttle::Throttle;
 use super::{Count, Retries, is_lock_conflict, looks_back};
 use crate::cluster::ClusterError;
 use crate::dml::{Verb, change};
 use crate::engine::apply::context::Context;
 use crate::engine::apply::session::connection::MigrationSession;
-use crate::engine::scratch::database::server_only;
 use crate::event::ScanKind;
 use crate::plan::PlannedStatement;
 use crate::sql::tokens;
@@ -28,15 +27,14 @@ const OF_ONE_ROW: [u16; 14] = [1048, 1242, 1264, 1265, 1292, 1364, 1365, 1366, 1
 pub(super) async fn run(
     cx: &mut Context<'_>,
     open: &mut MigrationSession,
-    statement: &PlannedStatement,
+    scope: &Scope<'_>,
 ) -> Result<(), ClusterError> {
-    let Some(parts) = statement.rows().and_then(|rows| rows.parts.as_ref()) else { return Ok(()) };
+    let &Scope { statement, parts, .. } = scope;
     if !leaves_no_trace(cx, statement).await? {
         return Ok(());
     }
     let Some(last) = last_key(&mut open.session, parts).await? else { return Ok(()) };
-    let extent = Box::pin(Extent::of(cx, open, statement, parts)).await?;
-    let mut walk = Box::pin(extent.walk(cx, open, (None, last))).await?;
+    let mut walk = Box::pin(scope.walk(cx, open, (None, last))).await?;
     let (row_count, mut throttle) = (open.row_count, Throttle::new());
     let (chunk_start, mut retries) = (ChunkStart::of(open, statement), Retries::default());
     let mut progress =
@@ -60,8 +58,7 @@ pub(super) async fn run(
         .await;
         let work = began.elapsed().saturating_sub(open.session.round_trip() * 2);
         open.row_count = row_count;
-        // ROLLBACK itself fails if a client's write has already aborted the transaction.
-        server_only(open.session.query("ROLLBACK").await)?;
+        open.session.roll_back().await?;
         match tried {
             Err(error) if error.code().is_none_or(|code| OF_ONE_ROW.contains(&code)) => return Err(error),
             Err(error) if walk.can_shrink_for(&error) => walk.size.too_large(),

@@ -16,6 +16,7 @@ use crate::dml::Chunks;
 use crate::engine::apply::context::Context;
 use crate::engine::apply::session::connection::MigrationSession;
 use crate::engine::planner::{children_of_row, rows_examined};
+use crate::engine::scratch::database::server_only;
 use crate::plan::{ChunkTime, Deletion, ONE_CHUNK, ONE_TRANSACTION, PlannedStatement, RowBytes};
 use crate::sql::TableName;
 
@@ -24,16 +25,16 @@ const LOOKUP: u64 = 100;
 /// For how long the cluster is watched for the writes of others, and how many the run's journal may make meanwhile.
 const SAMPLE: (Duration, u64) = (Duration::from_millis(150), 2);
 
-pub(super) struct Extent<'a> {
-    statement: &'a PlannedStatement,
-    parts: &'a Chunks,
+pub(super) struct Scope<'a> {
+    pub(super) statement: &'a PlannedStatement,
+    pub(super) parts: &'a Chunks,
     /// The rows that the server expects to look at.
     examined: u64,
     /// The most rows of one transaction, by their bytes and their cascades.
     whole_up_to: u64,
 }
 
-impl<'a> Extent<'a> {
+impl<'a> Scope<'a> {
     /// The session must have reached the statement.
     pub(super) async fn of(
         cx: &mut Context<'_>,
@@ -83,7 +84,7 @@ impl<'a> Extent<'a> {
             return Ok(None);
         }
         let tried = open.session.query(&format!("EXPLAIN SELECT 1 FROM {} WHERE {condition}", table.quoted())).await;
-        Ok(unless_rejected(tried)?.map(|_| condition))
+        Ok(server_only(tried)?.map(|_| condition))
     }
 
     /// The walk of the statement's chunks over the keys `after` one, up to the `last`.
@@ -100,17 +101,13 @@ impl<'a> Extent<'a> {
         }
         if ranges.only.is_none() && self.statement.deletes.is_some() {
             let observer = cx.nodes.writer_observer().await?;
-            ranges.children = unless_rejected(Box::pin(children_of_row(observer, &self.parts.table)).await)?.flatten();
+            ranges.children = server_only(Box::pin(children_of_row(observer, &self.parts.table)).await)?.flatten();
         }
         if ranges.children.is_none() {
             size.limit(self.whole_up_to);
         }
         Ok(KeyWalk::new(ranges, size, after, last))
     }
-}
-
-fn unless_rejected<T>(answer: Result<T, ClusterError>) -> Result<Option<T>, ClusterError> {
-    if matches!(answer, Err(ClusterError::Server { .. })) { Ok(None) } else { answer.map(Some) }
 }
 
 /// Whether the table was written just now, on any node, and the cluster goes on committing while the run does not.
