@@ -7,7 +7,7 @@ mod stops;
 
 use std::time::Duration;
 
-use galera_schema::sandbox::{Error, Options, Sandbox, Scoped, Shape};
+use galera_schema::sandbox::{Error, Node, Options, Sandbox, Scoped, Shape};
 use libtest_mimic::{Completion, Trial};
 use mysql_async::prelude::Queryable;
 use tempfile::NamedTempFile;
@@ -112,13 +112,38 @@ async fn a_backfill_is_replayed() -> Outcome {
     let node = &sandbox.nodes()[0];
     node.execute("ALTER TABLE busy_fence.line ADD spare INT NOT NULL DEFAULT 6").await?;
     let shop = Shop::open(&sandbox.nodes()[..1], "busy_fence").await;
+    let writers = Vec::from_iter((0..4).map(|number| tokio::spawn(write_to_spare(node.clone(), 60 + 35 * number))));
     let said = apply(&sandbox, "busy_fence", MOVES_A_COLUMN, &["--keep-dropped", "0"]);
     assert!(said.contains(EVICTS) && said.contains("It was replayed"), "{said}");
+    // The shop leaves the old column at its default, so the fence lets it pass, as if it came after the DROP.
     let errors = shop.close(&sandbox).await;
-    assert!(errors.values().all(|message| message.contains("A schema migration holds this table")), "{errors:?}");
-    let in_order = "SELECT MAX(IF(m = 7, id, 0)) < MIN(IF(m IS NULL, id, NULL)) FROM busy_fence.line";
-    assert_eq!(node.value(in_order).await?.as_deref(), Some("1"));
+    assert!(errors.is_empty(), "{errors:?}");
+    let written: u64 = futures_util::future::try_join_all(writers).await.unwrap().iter().sum();
+    assert!(written > 0);
+    assert_eq!(node.value("SELECT COUNT(*) FROM busy_fence.line WHERE m = 9").await?, Some(written.to_string()));
     Ok(())
+}
+
+/// Inserts values of its own into the old column until that is gone. Returns its commits.
+async fn write_to_spare(node: Node, open_for_millis: u64) -> u64 {
+    let (mut conn, mut commits) = (node.connect().await.unwrap(), 0);
+    loop {
+        let written = async {
+            conn.query_drop("BEGIN").await?;
+            conn.query_drop("INSERT INTO busy_fence.line (basket, n, spare) VALUES (500, 0, 8)").await?;
+            sleep(Duration::from_millis(open_for_millis)).await;
+            conn.query_drop("COMMIT").await
+        };
+        match written.await {
+            Ok(()) => commits += 1,
+            Err(mysql_async::Error::Server(error)) if error.code == 1054 => return commits,
+            Err(mysql_async::Error::Server(error)) if [1205, 1213].contains(&error.code) => {
+                let _ = conn.query_drop("ROLLBACK").await;
+                sleep(Duration::from_millis(10)).await;
+            }
+            Err(error) => panic!("{error}"),
+        }
+    }
 }
 
 /// The table is so small that the UPDATE passes for a lookup, and its last rows are never committed.

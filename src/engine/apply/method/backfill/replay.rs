@@ -18,8 +18,12 @@ pub(crate) async fn written(cx: &mut Context<'_>, watch: &Watch) -> Result<u64, 
     let table = format!("{}.{WRITTEN_KEYS}", cx.run.writer.database());
     // Without the hint a DELETE may scan the table. That would wait for each new record, and might never reach the last.
     let records = format!("{table} FORCE INDEX (PRIMARY) WHERE watch = '{}'", watch.name);
-    let sql = format!("SET STATEMENT wsrep_sync_wait = 1 FOR SELECT COUNT(*) FROM {records}");
-    let count: u64 = cx.nodes.writer_observer().await?.query(&sql).await?.scalar()?.unwrap_or(0);
+    let sql = format!("SET STATEMENT wsrep_sync_wait = 1 FOR SELECT COUNT(*), IFNULL(MAX(id), 0) FROM {records}");
+    let found = cx.nodes.writer_observer().await?.query(&sql).await?;
+    let Some(found) = found.first() else { return Ok(0) };
+    let (count, last): (u64, u64) = (found.get(0)?, found.get(1)?);
+    // Writes that no fence rejects go on adding records, and need not commit in the order of their ids.
+    let records = format!("{records} AND id <= {last}");
     let replay = watch.replay.as_ref().filter(|_| count > 0);
     let Some((replay, statement)) = replay.and_then(|replay| Some((replay, cx.plan.statement(replay.statement)?)))
     else {
@@ -39,7 +43,7 @@ pub(crate) async fn written(cx: &mut Context<'_>, watch: &Watch) -> Result<u64, 
         // Halve the batch on each retry: a large one may conflict with clients every time.
         let size = (most >> retries.count().min(6)).max(1);
         match batch(&mut open, &cx.watcher.fence, (replay, statement), (&table, &records), size).await {
-            Ok(taken) if taken == 0 || done + taken >= count => break Ok(done + taken),
+            Ok(taken) if taken < size as u64 => break Ok(done + taken),
             Ok(taken) => (done, retries) = (done + taken, Retries::default()),
             Err(error) if (is_lock_conflict(&error) || is_too_large(&error)) && retries.are_left() => {
                 open.session.roll_back().await?;
