@@ -6,6 +6,7 @@
 
 use std::collections::HashSet;
 use std::fs::{DirBuilder, File, Permissions};
+use std::hash::{BuildHasher, RandomState};
 use std::net::{Ipv4Addr, TcpListener};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
@@ -44,15 +45,15 @@ pub(super) fn reserve(id: &str, dir: &Path, count: usize) -> Result<Vec<u16>> {
             taken.extend(reservation.ports);
         }
     }
-    let free: Vec<u16> = RANGE
+    // Clients of a sandbox that has just gone may still try its ports, and a node fails its IST if one reaches that
+    // port first. So the search begins at a random place.
+    let first = RANGE.start + (RandomState::new().hash_one(id) % (RANGE.len() as u64 / 2)) as u16;
+    let free: Vec<u16> = (first..RANGE.end)
         .filter(|port| !taken.contains(port) && TcpListener::bind((Ipv4Addr::LOCALHOST, *port)).is_ok())
         .take(count)
         .collect();
     if free.len() < count {
-        return Err(Error::Usage(format!(
-            "Fewer than {count} ports between {} and {} are free.",
-            RANGE.start, RANGE.end
-        )));
+        return Err(Error::Usage(format!("Fewer than {count} ports between {first} and {} are free.", RANGE.end)));
     }
     mine.ports.extend(&free);
     let json = serde_json::to_vec(&mine).map_err(std::io::Error::from).doing(|| "Cannot write ports".into())?;
