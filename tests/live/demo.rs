@@ -1,9 +1,11 @@
 //! The first command of the README, from its beginning to its end.
 
+use std::io::{BufRead, BufReader};
+
 use galera_schema::sandbox::Error;
 use libtest_mimic::Trial;
 
-use crate::support::{Ran, program, trial};
+use crate::support::{Ran, program, trial, until};
 
 /// The tests of this area.
 pub fn tests() -> Vec<Trial> {
@@ -17,8 +19,16 @@ async fn applies_draws_and_leaves_nothing() -> Result<(), Error> {
     command.args(["demo", "--quiet", "--rows", "50000", "--report"]).arg(&report).stdout(std::process::Stdio::piped());
     let child = command.spawn().unwrap();
     let name = format!("demo-{}", child.id());
-    let ran: Ran = child.wait_with_output().unwrap().into();
     let place = galera_schema::sandbox::Place::choose(Some(&name), None)?;
+    // The demo removes its sandbox, and only a log that is open can still say why a node has failed.
+    let logs = ["n1", "n2", "n3"].map(|node| place.dir.join(node).join("error.log"));
+    until("the nodes have started", async || logs.iter().all(|log| log.exists())).await;
+    let logs = logs.map(|log| std::fs::File::open(log).unwrap());
+    let ran: Ran = child.wait_with_output().unwrap().into();
+    for (number, log) in (1..).zip(logs) {
+        let lines = BufReader::new(log).lines().map_while(Result::ok);
+        lines.filter(|line| line.contains("[ERROR]")).for_each(|line| eprintln!("n{number}: {line}"));
+    }
     let page = ran.expect_code(0).stdout;
     // Gaps and wall times depend on the machine and are shown; what was promised to hold everywhere is asserted.
     for sentence in [
