@@ -460,7 +460,7 @@ impl Journal {
             Err(error) => {
                 if session.is_usable() {
                     // What follows an error is not run, so the transaction may still be open.
-                    session.roll_back().await?;
+                    session.execute("ROLLBACK", Some(Duration::from_secs(10))).await?;
                 }
                 Err(error)
             }
