@@ -316,3 +316,8 @@ pub(super) fn bare_message(error: &mysql_async::Error) -> String {
     }
     innermost.to_string().trim_end_matches('.').to_owned()
 }
+
+/// Ignores an error from the server, but passes on connection errors.
+pub(crate) fn server_only<T>(answer: Result<T, ClusterError>) -> Result<Option<T>, ClusterError> {
+    if matches!(answer, Err(ClusterError::Server { .. })) { Ok(None) } else { answer.map(Some) }
+}

@@ -35,6 +35,7 @@ pub use connect::Connector;
 pub(crate) use connect::OWN_DATABASE;
 pub(crate) use connect::Progress;
 pub(crate) use discover::with_own_names;
+pub(crate) use error::server_only;
 pub use error::{ClusterError, ConnectReason};
 pub(crate) use events::disabled_events;
 pub(crate) use exact::{exact_snapshot, exact_table, may_be_inexact, write_out_truncated};

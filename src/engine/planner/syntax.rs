@@ -2,11 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use crate::cluster::{ClusterError, Connector, Rows, quote_name};
+use crate::cluster::{ClusterError, Connector, Rows, quote_name, server_only};
 use crate::config::Node;
 use crate::ddl::Reason;
 use crate::ddl::ast::Kind;
-use crate::engine::scratch::database::server_only;
 use crate::engine::scratch::session::{reads_alike, set};
 use crate::plan::{Analysis, StatementRole};
 use crate::reason_code::ReasonCode;

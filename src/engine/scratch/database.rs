@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::session::{LIMIT, has_safe_engines, unreplicated};
-use crate::cluster::{ClusterError, Connector, Session, quote_name, quote_text};
+use crate::cluster::{ClusterError, Connector, Session, quote_name, quote_text, server_only};
 use crate::ddl::ast::DatabaseDef;
 use crate::ddl::model::Settings;
 use crate::plan::facts::TableName;
@@ -437,11 +437,6 @@ fn show(database: &str, table: &str) -> String {
 async fn shown(session: &mut Session, show: &str) -> Result<String, ClusterError> {
     let rows = session.query(show).await?;
     Ok(rows.iter().next().map(|row| row.get::<String>(1)).transpose()?.unwrap_or_default())
-}
-
-/// Ignores an error from the server, but passes on connection errors.
-pub(crate) fn server_only<T>(answer: Result<T, ClusterError>) -> Result<Option<T>, ClusterError> {
-    if matches!(answer, Err(ClusterError::Server { .. })) { Ok(None) } else { answer.map(Some) }
 }
 
 /// Rewrites SHOW CREATE TABLE output so that the foreign keys create `keys` implicitly. `None` if a key has no foreign key.

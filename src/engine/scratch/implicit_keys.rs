@@ -4,9 +4,9 @@
 
 use std::collections::BTreeSet;
 
-use super::database::{ScratchDatabase, server_only};
+use super::database::ScratchDatabase;
 use super::session::on_trial;
-use crate::cluster::{ClusterError, Connector, Node, Session, quote_name};
+use crate::cluster::{ClusterError, Connector, Node, Session, quote_name, server_only};
 use crate::ddl::ast::KeyType;
 use crate::ddl::model::{Catalog, Key, Table};
 use crate::plan::facts::TableName;

@@ -8,9 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::LocalBoxFuture;
 
-use super::database::{Likeness, ScratchDatabase, server_only};
+use super::database::{Likeness, ScratchDatabase};
 use super::session::{SQL_MODE, evaluate, has_safe_engines, on_trial, reads_alike, still_on_trial};
-use crate::cluster::{ClusterError, Connector, Node, Session, quote_name, without_missing_tables};
+use crate::cluster::{ClusterError, Connector, Node, Session, quote_name, server_only, without_missing_tables};
 use crate::ddl::ast::{Body, Kind};
 use crate::ddl::model::Settings;
 use crate::ddl::{Algorithm, Lock, Moves, Reason, in_this_way, parse};

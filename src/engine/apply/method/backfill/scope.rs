@@ -9,14 +9,13 @@ use super::chunk_size::ChunkSize;
 use super::ranges::{Key, Ranges, estimated_rows};
 use super::walk::KeyWalk;
 use super::{FEW, scan};
-use crate::cluster::ClusterError;
 use crate::cluster::facts::busy::MANY_TRANSACTIONS;
 use crate::cluster::facts::{Tables, tables};
+use crate::cluster::{ClusterError, server_only};
 use crate::dml::Chunks;
 use crate::engine::apply::context::Context;
 use crate::engine::apply::session::connection::MigrationSession;
 use crate::engine::planner::{children_of_row, rows_examined};
-use crate::engine::scratch::database::server_only;
 use crate::plan::{ChunkTime, Deletion, ONE_CHUNK, ONE_TRANSACTION, PlannedStatement, RowBytes};
 use crate::sql::TableName;
 

@@ -120,7 +120,8 @@ pub(crate) async fn tried(session: &mut Session, sql: &str) -> Result<u64, Clust
 async fn few(session: &mut Session, sql: &str, size: u64) -> Result<Option<u64>, ClusterError> {
     session.query("START TRANSACTION").await?;
     let rows = session.execute(sql, None).await?.affected_rows;
-    let few = rows <= CHANGED || size <= CHANGED;
-    session.query(if few { "COMMIT" } else { "ROLLBACK" }).await?;
-    Ok(few.then_some(rows))
+    if rows > CHANGED && size > CHANGED {
+        return session.roll_back().await.map(|()| None);
+    }
+    session.query("COMMIT").await.map(|_| Some(rows))
 }
