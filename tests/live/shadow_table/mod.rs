@@ -1,5 +1,6 @@
 //! Tables that are changed through a shadow table, with their triggers and foreign keys, while clients write on all nodes.
 
+mod aborts;
 mod benchmark;
 mod by_hand;
 mod faults;
@@ -45,6 +46,7 @@ pub fn tests() -> Vec<Trial> {
     ];
     [
         own,
+        aborts::tests(),
         benchmark::tests(),
         by_hand::tests(),
         faults::tests(),

@@ -164,6 +164,7 @@ const QUICK: &[&str] = &[
     "rows::each_row_changes_once_*",
     "shadow_table::a_family_*",
     "shadow_table::a_row_*",
+    "shadow_table::aborts::in_a_mirror",
     "shadow_table::keep_old::a_family_*",
     "shadow_table::large::errors_*",
     "shadow_table::large::the_proof_*",

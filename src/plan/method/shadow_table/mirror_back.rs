@@ -24,6 +24,7 @@ impl RowSql<'_> {
         if let Some((live, _)) = self.key.columns.iter().find(|(live, old)| holds_more(old, live)) {
             return Err(format!("The key column `{}` may be spelt otherwise in the old table.", live.name));
         }
+        // An empty handler passes an abort on, as `on_any_error` does.
         let quietly = |handlers: &str, sql: &str| {
             format!("BEGIN {handlers}DECLARE EXIT HANDLER FOR SQLEXCEPTION BEGIN END; {sql} END;")
         };

@@ -13,6 +13,17 @@ use crate::sql::quote_name;
 pub(super) const SOURCE: &str = "t";
 /// The variable in which a trigger notes that the shadow table holds a row exactly.
 pub(super) const FITS: &str = "galera_schema_fits";
+/// Without strict mode, for a write that has failed under it.
+pub(super) const LENIENTLY: &str = "SET STATEMENT sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES'";
+
+/// The start of a handler for any error, up to its first statement.
+///
+/// An applier's abort can reach a handler as error 1213, before the server has rolled anything back. An assignment raises
+/// that error again. A write, or RESIGNAL, would revive the transaction without its certification keys, and it could
+/// commit on this node alone (docs/hangs.md).
+pub(super) fn on_any_error() -> String {
+    format!("DECLARE EXIT HANDLER FOR SQLEXCEPTION BEGIN SET {FITS} = FALSE;")
+}
 
 /// A shadow table's column that the backfill and the triggers list in their INSERTs. The server fills all others.
 enum Target<'t> {
@@ -204,8 +215,8 @@ impl<'t> RowSql<'t> {
         });
         format!(
             "BEGIN DECLARE {FITS} BOOL; DECLARE EXIT HANDLER FOR SQLSTATE '23000', 1146, 1205 RESIGNAL; \
-             DECLARE EXIT HANDLER FOR SQLEXCEPTION BEGIN SET STATEMENT sql_mode = \
-             'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES'{zone}{write}; {check}END; {in_zone}{write}; END;"
+             {} {LENIENTLY}{zone}{write}; {check}END; {in_zone}{write}; END;",
+            on_any_error()
         )
     }
 

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::keyless::Keyless;
 use super::range_proof::RangeProof;
-use super::row_sql::{RowSql, SOURCE};
+use super::row_sql::{LENIENTLY, RowSql, SOURCE, on_any_error};
 use super::row_variables::with_row_variables;
 use super::{AlterStep, CLAIMS, UNFIT, shadow_name};
 use crate::ddl::model::BaseType;
@@ -58,6 +58,12 @@ impl Mirror {
             // Without its shadow table (error 1146) a trigger does nothing, so one statement starts or ends all mirrors at once.
             body: format!("BEGIN DECLARE EXIT HANDLER FOR 1146 BEGIN END; {body} END"),
         }
+    }
+
+    /// The body as it is sent. In plans of formats 5 and 6, the handler that repeats a write can swallow an abort.
+    pub(crate) fn mended_body(&self) -> String {
+        let earlier = format!("DECLARE EXIT HANDLER FOR SQLEXCEPTION BEGIN {LENIENTLY}");
+        self.body.replace(&earlier, &format!("{} {LENIENTLY}", on_any_error()))
     }
 }
 

@@ -3,6 +3,7 @@
 use super::{ShadowTableDriver, answered, statistics};
 use crate::engine::apply::context::Context;
 use crate::engine::apply::method::old_snapshots;
+use crate::engine::apply::trigger_cache::reload;
 use crate::engine::runtime::shadow_table::sequence::Halt;
 use crate::plan::{CopyStage, CopyStep, ShadowTable};
 use crate::run::{Answer, Fault};
@@ -19,7 +20,11 @@ impl ShadowTableDriver<'_> {
             match step {
                 CopyStep::Begin if !mirrored.is_empty() => {}
                 CopyStep::Begin => self.begin(cx).await.map_err(with_nothing_to_keep)?,
-                CopyStep::Mirror(table) if mirrored.contains(table) => {}
+                CopyStep::Mirror(table) if mirrored.contains(table) => {
+                    if self.sequence.mend_mirror(cx, table).await? {
+                        reload(cx, &table.table).await;
+                    }
+                }
                 CopyStep::Mirror(table) => match self.start_mirror(cx, table).await {
                     Err(halt) if *table == self.tables[0] => return Err(with_nothing_to_keep(halt)),
                     started => started?,

@@ -41,7 +41,8 @@ pub(super) async fn make_mirrors(
             // The mirror comes first: the table's own trigger may add a child, whose parent must be in the shadow table by then.
             let first = there.iter().map(|(it, _)| it).find(|it| it.moment == moment && !it.name.contains(&table.tag));
             let (name, on) = (quote_name(&mirror.trigger), quote_name(&on.table));
-            let sql = create(&format!("{definer}TRIGGER {name} {moment} ON {on} FOR EACH ROW"), first, &mirror.body);
+            let head = format!("{definer}TRIGGER {name} {moment} ON {on} FOR EACH ROW");
+            let sql = create(&head, first, &mirror.mended_body());
             list.push(NodeDdl::new(node, &sequence.row_setup(table), &sql));
         }
     }
