@@ -53,6 +53,8 @@ const GLOBALS: &[&str] = &[
     "pid_file",
     "plugin_maturity",
     "read_only",
+    "server_audit_events",
+    "server_audit_logging",
     "server_id",
     "slave_run_triggers_for_rbr",
     "slave_type_conversions",

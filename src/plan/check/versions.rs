@@ -1,8 +1,13 @@
 //! Checks that all nodes run the same server, provider and protocol. A mixed cluster is in the middle of an upgrade.
-//! Also warns where DDL in TOI can stop the purge of this version.
+//! Also names the bugs of this version that the plan can meet under the nodes' settings.
 
 use super::{ALWAYS, Check, CheckInput, Inspect, Notes, Stage, Verdict, may};
-use crate::plan::Level;
+use crate::plan::facts::NodeFacts;
+use crate::plan::{Level, Method};
+use crate::quirk::Quirk;
+
+/// The `--accept` code for a shadow table although the audit plugin can crash a node.
+const AUDIT_CRASH: &str = "audit-crash";
 
 pub(super) const CHECK: Check = Check {
     name: "versions",
@@ -30,7 +35,14 @@ fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
             }
         }
     }
-    if input.plan.pauses_purge && input.isolates() && notes.stage != Stage::BeforeNode {
+    if notes.stage != Stage::BeforeNode {
+        warn_of_purge(input, reference, notes);
+        ask_about_audit(input, notes);
+    }
+}
+
+fn warn_of_purge(input: &CheckInput<'_>, reference: &NodeFacts, notes: &mut Notes<'_>) {
+    if input.plan.pauses_purge && input.isolates() {
         let saw = format!(
             "MariaDB {} has MDEV-41450, and a table has an indexed virtual column. So DDL in TOI can stop a node's \
              purge, and fill its memory.",
@@ -43,4 +55,32 @@ fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
         };
         notes.add(Verdict::Warned, None, saw, advice);
     }
+}
+
+/// DDL on a shadow table has its mirror parsed again. An abort at that moment leaves the session without a statement,
+/// and the audit plugin crashes when it asks for its kind (docs/hangs.md).
+fn ask_about_audit(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
+    let can_crash = |facts: &NodeFacts| Quirk::ReparsesTriggers.is_in(facts.version) && audits_queries(facts);
+    let nodes = Vec::from_iter(input.seen().filter(|(_, facts)| can_crash(facts)).map(|(name, _)| name)).join(", ");
+    if nodes.is_empty() || input.plan.statements.iter().all(|statement| statement.method() != Method::ShadowTable) {
+        return;
+    }
+    let saw = format!(
+        "server_audit_events includes queries on {nodes}. On this version, the audit plugin can then crash a node \
+         during the cut-over of a shadow table."
+    );
+    if input.plan.accepts(AUDIT_CRASH) {
+        notes.add(Verdict::Warned, None, saw, "");
+    } else {
+        let advice = format!(
+            "SET GLOBAL server_audit_events = 'CONNECT' there until the run has ended, or add --accept {AUDIT_CRASH}."
+        );
+        notes.add(Verdict::Failed, None, saw, advice);
+    }
+}
+
+/// An empty list of events stands for all.
+fn audits_queries(facts: &NodeFacts) -> bool {
+    let events = facts.global("server_audit_events").unwrap_or_default();
+    facts.is_on("server_audit_logging") && (events.is_empty() || events.contains("QUERY"))
 }

@@ -23,6 +23,7 @@ pub fn tests() -> Vec<Trial> {
             a_swap_back_keeps_fractions_and_names_outside_ascii,
         ),
         trial(&named("update_of_a_column_stays_in_its_trigger"), update_of_a_column_stays_in_its_trigger),
+        trial(&named("audited_queries_need_consent_from_11_2"), audited_queries_need_consent_from_11_2),
     ]
 }
 
@@ -122,5 +123,22 @@ async fn update_of_a_column_stays_in_its_trigger() -> Result<(), Error> {
     schema(&sandbox, &apply("st_of", WIDEN)).expect_code(0);
     sandbox.nodes()[0].execute_in("st_of", "UPDATE t SET n = 1; UPDATE t SET price = 1").await?;
     assert_eq!(value(&sandbox, "SELECT edits FROM st_of.t").await?, "1");
+    Ok(())
+}
+
+async fn audited_queries_need_consent_from_11_2() -> Result<(), Error> {
+    let Some(server) = fetched(NEXT_SERIES) else { return Ok(()) };
+    let options = Options { nodes: 1, shapes: vec![Shape::NoBalancer], server_dir: Some(server), ..Options::default() };
+    let sandbox = Scoped::up("audit", &options).await?;
+    loaded(&sandbox, "st_audit", &format!("{TABLE}; INSTALL SONAME 'server_audit'")).await;
+    let copy = |more: &[&str]| schema(&sandbox, &[&apply("st_audit", WIDEN)[..], more].concat());
+    for (logging, events, code) in [(0, "QUERY", 0), (1, "CONNECT", 0), (1, "", 3), (1, "CONNECT,QUERY_DDL", 3)] {
+        let set = format!("SET GLOBAL server_audit_logging = {logging}, server_audit_events = '{events}'");
+        sandbox.nodes()[0].execute(&set).await?;
+        copy(&["--dry-run"]).expect_code(code);
+    }
+    assert_says(&copy(&["--yes"]).expect_code(3), &["server_audit_events", "--accept audit-crash"]);
+    schema(&sandbox, &["apply", "--yes", "-e", "ALTER TABLE st_audit.t ADD m INT"]).expect_code(0);
+    copy(&["--yes", "--accept", "audit-crash"]).expect_code(0);
     Ok(())
 }

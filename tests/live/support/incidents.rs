@@ -4,7 +4,7 @@
 
 use std::cell::RefCell;
 
-use galera_schema::sandbox::Sandbox;
+use galera_schema::sandbox::{Node, Sandbox};
 
 use super::error_logs::{ErrorLogs, Harm, Incident};
 
@@ -21,6 +21,15 @@ pub fn plan(harm: Harm) {
 /// Notes the incidents of a cluster that is about to go down.
 pub fn collect(sandbox: &Sandbox) {
     FOUND.with_borrow_mut(|found| found.extend(ErrorLogs::of(sandbox).new_incidents()));
+    sandbox.nodes().iter().for_each(show_crash);
+}
+
+/// The log goes with its cluster, and a test that has lost a node needs the stack.
+fn show_crash(node: &Node) {
+    let log = std::fs::read(node.error_log()).unwrap_or_default();
+    for line in String::from_utf8_lossy(&log).lines().skip_while(|line| !line.contains("got signal")).take(80) {
+        eprintln!("{}: {line}", node.name());
+    }
 }
 
 /// Fails on what was collected and not planned.

@@ -8,6 +8,7 @@ mod shop;
 use std::path::PathBuf;
 
 use galera_schema::plan::accounts::{AccountKind, Servers};
+use galera_schema::quirk::Quirk;
 use galera_schema::sandbox::{Check, ClusterCheck, HaproxyOptions, Options, Sandbox, Scoped};
 use libtest_mimic::Trial;
 
@@ -55,6 +56,7 @@ fn lists(view: &str, condition: &str) -> String {
 async fn day(site: &Configuration) -> Outcome {
     const AUTO: &str = "--method=auto";
     const COPY: &str = "--method=shadow-table";
+    const RETYPE: &str = "ALTER TABLE orders MODIFY total DECIMAL(12,2) NOT NULL";
     let haproxy = HaproxyOptions { check: site.http_check.map_or(Check::Login, |_| Check::Http), ..Default::default() };
     let options = Options {
         shapes: site.shapes.to_vec(),
@@ -70,7 +72,15 @@ async fn day(site: &Configuration) -> Outcome {
     let clients = Clients::start(&sandbox);
 
     let is_decimal = lists("columns", "data_type = 'decimal'");
-    if day.apply("type", COPY, "ALTER TABLE orders MODIFY total DECIMAL(12,2) NOT NULL", &is_decimal).await {
+    let version = sandbox.nodes()[0].value("SELECT VERSION()").await?.unwrap().parse().unwrap();
+    if site.options.contains("server_audit") && Quirk::ReparsesTriggers.is_in(version) {
+        const REMEDY: &str = "SET GLOBAL server_audit_events = 'CONNECT'";
+        says(&schema(&day.config, &["apply", "--yes", "-D", "shop", COPY, "-e", RETYPE]).await.expect_code(3), REMEDY);
+        for node in sandbox.nodes() {
+            node.execute(REMEDY).await?;
+        }
+    }
+    if day.apply("type", COPY, RETYPE, &is_decimal).await {
         day.step("revert", &["revert", COPY], &format!("NOT {is_decimal}")).await;
     }
     if day.apply("column", AUTO, "ALTER TABLE orders ADD bonus INT", &lists("columns", "column_name = 'bonus'")).await {
