@@ -381,11 +381,8 @@ impl Machine {
                 state.stop_for(fault);
                 (state.now.stranded, state.now.surveyed) = (true, false);
             }
-            Action::Desync { node } => {
-                state.stop_for(fault);
-                state.nodes[*node].desynced = false;
-            }
-            Action::Copy | Action::Swap | Action::ChangeRows => {
+            // These can fail after they have taken effect. The survey finds out.
+            Action::Desync { .. } | Action::Copy | Action::Swap | Action::ChangeRows => {
                 state.stop_for(fault);
                 state.now.surveyed = false;
             }

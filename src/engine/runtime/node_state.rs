@@ -6,6 +6,7 @@ use super::fingerprint::{Objects, fingerprint_of};
 use super::process_list::{EXECUTING, RunningStatement};
 use crate::cluster::{ClusterError, Connector, Node, Session, snapshot, snapshot_queries};
 use crate::plan::check::names;
+use crate::retry::{Backoff, retry};
 use crate::verify::SchemaSnapshot;
 use crate::wsrep_status;
 
@@ -59,8 +60,9 @@ async fn read_provider(session: &mut Session) -> Result<Provider, ClusterError> 
 pub(crate) async fn set_desync(session: &mut Session, on: bool) -> Result<(), ClusterError> {
     let word = if on { "ON" } else { "OFF" };
     session.query_all(&format!("SET GLOBAL wsrep_desync = {word}")).await?;
-    let now = provider(session).await?;
-    if now.desync != on || (on && now.desync_count == 0) {
+    let is_set = |now: Provider| now.desync == on && (!on || now.desync_count > 0);
+    // Sessions share the provider's status (see `wsrep_status`), so one answer may be older than its query.
+    if !retry!(wsrep_status::RETRIES, Backoff::Steady(20), is_set(provider(session).await?), false) {
         return Err(ClusterError::Unsupported(format!(
             "Node {} accepted wsrep_desync={word}, but shows another value.",
             session.node()

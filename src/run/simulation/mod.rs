@@ -440,7 +440,7 @@ impl Cluster {
             Action::Desync { node } => {
                 assert!(!self.nodes[*node].serving, "desync only out of rotation");
                 self.nodes[*node].desync = true;
-                Answer::Done
+                if refuses { fault("it shows another value") } else { Answer::Done }
             }
             Action::Begin { node, statement, direction } => {
                 let it = &mut self.nodes[*node];
