@@ -60,9 +60,10 @@ async fn read_provider(session: &mut Session) -> Result<Provider, ClusterError> 
 pub(crate) async fn set_desync(session: &mut Session, on: bool) -> Result<(), ClusterError> {
     let word = if on { "ON" } else { "OFF" };
     session.query_all(&format!("SET GLOBAL wsrep_desync = {word}")).await?;
-    let is_set = |now: Provider| now.desync == on && (!on || now.desync_count > 0);
+    let is_set = |now: &Provider| now.desync == on && (!on || now.desync_count > 0);
     // Sessions share the provider's status (see `wsrep_status`), so one answer may be older than its query.
-    if !retry!(wsrep_status::RETRIES, Backoff::Steady(20), is_set(provider(session).await?), false) {
+    let now = retry!(wsrep_status::RETRIES, Backoff::Steady(20), provider(session).await?, now if !is_set(now));
+    if !is_set(&now) {
         return Err(ClusterError::Unsupported(format!(
             "Node {} accepted wsrep_desync={word}, but shows another value.",
             session.node()
