@@ -97,11 +97,9 @@ impl Judge {
 
     pub async fn judge(&mut self, case: &Case) -> Verdict {
         self.cases += 1;
-        let text = format!("{} {}", case.tables, case.migration).to_uppercase();
-        let has_long_unique =
-            text.contains("UNIQUE") && ["TEXT", "BLOB", "HASH"].iter().any(|word| text.contains(word));
-        if self.servers.is_none() && (has_long_unique || text.contains("VIRTUAL")) {
-            self.servers = Some(Servers::with(crate::support::unused().await).await);
+        if self.servers.is_none() {
+            let cluster = crate::support::shared_for(&format!("{} {}", case.tables, case.migration)).await;
+            self.servers = Some(Servers::with(cluster).await);
         }
         let forget = self.cases.is_multiple_of(JOURNAL_KEPT_FOR);
         let servers = self.servers().await;

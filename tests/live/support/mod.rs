@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 
 use galera_schema::sandbox::{Node, Sandbox};
 
-pub use self::pool::{Shared, UsedClusters, shared, unused};
+pub use self::pool::{Shared, UsedClusters, shared, shared_for, unused};
 pub use self::trial::{times_file, trial, trial_within};
 use crate::{deadline, servers};
 

@@ -62,8 +62,15 @@ pub async fn shared() -> Shared {
     unused().await
 }
 
-/// As [`shared`], for a test that writes to an indexed virtual column or a long UNIQUE key. DDL of any earlier test may have
-/// killed a purge thread, which shows only when that thread comes to such a table (MDEV-41450).
+/// A cluster for a test that sends this SQL: an [`unused`] one if its words suggest the need.
+pub async fn shared_for(sql: &str) -> Shared {
+    let sql = sql.to_uppercase();
+    let has_long_unique = sql.contains("UNIQUE") && ["TEXT", "BLOB", "HASH"].iter().any(|word| sql.contains(word));
+    if has_long_unique || sql.contains("VIRTUAL") { unused().await } else { shared().await }
+}
+
+/// As [`shared`], for a test that writes to an indexed virtual column or a long UNIQUE key, or copies its table. DDL of any
+/// earlier test may have killed a purge thread, which shows only when that thread comes to such a table (MDEV-41450).
 pub async fn unused() -> Shared {
     // The new cluster takes the place of an idle one, so that their number does not grow.
     let replaced = lock(&IDLE).pop_front();

@@ -37,7 +37,7 @@ use similar::TextDiff;
 
 use self::session::Session;
 use crate::referee::servers::Trouble;
-use crate::support::{PATIENCE, files, shared, trial, writes_golden_files};
+use crate::support::{PATIENCE, files, shared_for, trial, writes_golden_files};
 
 const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/transcripts");
 const RECORDED_ON: ServerVersion = ServerVersion::new(10, 11, 19);
@@ -53,13 +53,13 @@ pub fn tests() -> Vec<Trial> {
 }
 
 async fn replay(file: PathBuf) -> Result<Completion, Trouble> {
-    let cluster = shared().await;
+    let recorded = std::fs::read_to_string(&file)?;
+    let cluster = shared_for(&String::from_iter(recorded.lines().filter(|line| line.starts_with('>')))).await;
     let version: ServerVersion = cluster.nodes()[0].value("SELECT VERSION()").await?.unwrap().parse()?;
     if !(RECORDED_ON..ServerVersion::new(11, 0, 0)).contains(&version) {
         crate::servers::note("The transcripts were not replayed: they hold for MariaDB 10.11, from 10.11.19 on.");
         return Ok(Completion::ignored_with("another server gets other SQL"));
     }
-    let recorded = std::fs::read_to_string(&file)?;
     let mut session = Session::open(&cluster).await?;
     let mut paragraphs = Vec::new();
     for paragraph in recorded.split("\n\n") {
