@@ -10,6 +10,9 @@ use crate::plan::{LateIndexes, PlannedStatement, Rates, ShadowTable, Situation, 
 const PROOF: f64 = 0.4;
 /// A node's time to read its late indexes and to catch up again, beside that of their build.
 const INDEX_CHECK: f64 = 0.8;
+/// How many times their estimate a backfill loses on index pages outside the buffer pool, where the values come in random
+/// order. Ascending ones miss hardly a page, and a definition does not tell which they are.
+const RANDOM_VALUES: f64 = 3.0;
 /// The brief statements of a cut-over for one table, and for each foreign key that points at it.
 const STATEMENTS: (f64, f64) = (5.0, 2.0);
 
@@ -20,8 +23,9 @@ pub(in crate::plan) struct CopyTime {
     pub(in crate::plan) backfill: f64,
     /// What one node needs for the late indexes.
     pub(in crate::plan) index_build: Option<f64>,
-    /// The part of the total in which drained nodes read those against the rows.
-    pub(in crate::plan) index_checks: f64,
+    /// The time by which a roll is chosen or not. It assumes [`RANDOM_VALUES`], and leaves out the checks of late indexes:
+    /// clients wait less beside those than beside a backfill with indexes.
+    pub(in crate::plan) to_compare: f64,
 }
 
 /// `after` is the table's new definition.
@@ -35,13 +39,18 @@ pub(in crate::plan) fn copy_time(
     let is_late = |key: &Key| late.is_some_and(|late| late.names.contains(&key.name));
     // Chunks read and write the rows in key order, so only the indexes suffer from a small buffer pool.
     let fill = Job::with_keys(WorkKind::Copy, after, |key| !is_late(key));
-    let backfill = REPLICATED * fill.warm(amount, rates) + fill.missed(amount, *memory);
+    let (warm, missed) = (REPLICATED * fill.warm(amount, rates), fill.missed(amount, *memory));
     let proof = PROOF * rates.costs.copy.of(amount.rows, amount.data);
     let index_build = late.map(|_| Job::with_keys(WorkKind::Keys, after, is_late).warm(amount, rates));
     let roll = index_build.map_or(0.0, |build| roll_seconds(build, situation.rolling.nodes(), rates, policy));
     let checking_nodes = if policy.verify_rows == VerifyRows::Always { situation.rolling.nodes() } else { 0 };
     let index_checks = INDEX_CHECK * index_build.unwrap_or(0.0) * checking_nodes as f64;
-    CopyTime { total: backfill + proof + roll + index_checks, backfill, index_build, index_checks }
+    CopyTime {
+        total: warm + missed + proof + roll + index_checks,
+        backfill: warm + missed,
+        index_build,
+        to_compare: warm + RANDOM_VALUES * missed + proof + roll,
+    }
 }
 
 /// Gives each swap the stall of all its statements in TOI, which may come back to back. It stands beside its first copy.

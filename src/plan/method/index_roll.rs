@@ -24,8 +24,7 @@ pub(in crate::plan) fn choose(
         let time_with = |late| copy_time(values.after, amount, late, situation);
         let late = LateIndexes::of(table, values, tables);
         let (plain, rolled) = (time_with(None), time_with(late.as_ref()));
-        // The checks do not count against a roll: clients wait less beside a backfill without indexes.
-        if situation.may_roll_indexes() && rolled.total - rolled.index_checks + WORTH_A_ROLL < plain.total {
+        if situation.may_roll_indexes() && rolled.to_compare + WORTH_A_ROLL < plain.to_compare {
             times.insert(table.statement, rolled);
             tables[at].late_indexes = late;
         } else {

@@ -13,6 +13,7 @@ use crate::support::{shared, trial};
 pub fn tests() -> Vec<Trial> {
     let named = |name: &str| format!("shadow_table::late_indexes::{name}");
     vec![
+        trial(&named("are_chosen_beyond_the_buffer_pool"), are_chosen_beyond_the_buffer_pool),
         trial(&named("are_read_before_the_swap"), are_read_before_the_swap),
         trial(&named("need_room_in_tmpdir"), need_room_in_tmpdir),
         trial(&named("a_replica_may_still_build_them"), a_replica_may_still_build_them),
@@ -26,8 +27,12 @@ async fn seemingly_large(sandbox: &Sandbox, pages: u64) -> Result<(), Error> {
     const TABLE: &str = "CREATE TABLE t (id INT PRIMARY KEY, a INT, b INT, KEY (a), KEY (b)) STATS_AUTO_RECALC = 0;
         INSERT INTO t SELECT seq, seq, seq FROM seq_1_to_50";
     loaded(sandbox, "st_last", TABLE).await;
+    claim_size(sandbox, 2_000_000, pages).await
+}
+
+async fn claim_size(sandbox: &Sandbox, rows: u64, pages: u64) -> Result<(), Error> {
     let claim = format!(
-        "SET wsrep_on = OFF, sql_log_bin = 0; UPDATE mysql.innodb_table_stats SET n_rows = 2000000, \
+        "SET wsrep_on = OFF, sql_log_bin = 0; UPDATE mysql.innodb_table_stats SET n_rows = {rows}, \
          clustered_index_size = {pages} WHERE database_name = 'st_last'; RENAME TABLE t TO reloaded, reloaded TO t"
     );
     for node in sandbox.nodes() {
@@ -38,6 +43,20 @@ async fn seemingly_large(sandbox: &Sandbox, pages: u64) -> Result<(), Error> {
 
 fn dry_run() -> Vec<&'static str> {
     [&apply("st_last", WIDEN)[..], &["--dry-run", "-v"]].concat()
+}
+
+/// The plain shape of `tests/bench/large-table`, beside a buffer pool of 128 MB.
+async fn are_chosen_beyond_the_buffer_pool() -> Result<(), Error> {
+    const TABLE: &str = "CREATE TABLE t (id INT PRIMARY KEY, a INT, b INT, token CHAR(40), KEY (a), KEY (b), KEY (token)) \
+                         STATS_AUTO_RECALC = 0; INSERT INTO t VALUES (1, 1, 1, '')";
+    let sandbox = shared().await;
+    loaded(&sandbox, "st_last", TABLE).await;
+    for (rows, are_late) in [(500_000, false), (1_000_000, true)] {
+        claim_size(&sandbox, rows, rows / 66).await?;
+        let plan = schema_under(&sandbox, "settle = '2s'", &dry_run()).expect_code(0).stdout;
+        assert_eq!(plan.contains("indexes-last"), are_late, "{plan}");
+    }
+    Ok(())
 }
 
 async fn are_read_before_the_swap() -> Result<(), Error> {
