@@ -380,8 +380,8 @@ async fn of_another_version_a_full_disk_and_a_node_cut_off() -> Result<(), Error
     let node = &sandbox.nodes()[2];
     // A table that says of itself that it is 16 TiB large, once its node has started again.
     node.execute("CREATE TABLE checks.vast (id INT PRIMARY KEY) STATS_AUTO_RECALC = 0").await?;
-    let pages = "UPDATE mysql.innodb_table_stats SET n_rows = 1 << 30, clustered_index_size = 1 << 30 WHERE database_name = \
-                 'checks' AND table_name = 'vast'";
+    let pages = "SET wsrep_on = OFF, sql_log_bin = 0; UPDATE mysql.innodb_table_stats SET n_rows = 1 << 30, \
+                 clustered_index_size = 1 << 30 WHERE database_name = 'checks' AND table_name = 'vast'";
     node.execute(pages).await?;
     let options = std::fs::read_to_string(node.my_cnf()).unwrap();
     node.stop().await?;

@@ -21,7 +21,7 @@ const TABLES: &str = "CREATE TABLE buyer (id INT PRIMARY KEY, name VARCHAR(20));
     CREATE TABLE stock (id INT PRIMARY KEY, n INT NOT NULL);
     INSERT INTO buyer SELECT seq, 'buyer' FROM seq_1_to_500;
     INSERT INTO basket SELECT id, id, 0 FROM buyer;
-    INSERT INTO line (basket, n) SELECT id, 0 FROM basket;
+    INSERT INTO line SELECT id, id, 0 FROM basket;
     INSERT INTO stock SELECT id, 0 FROM buyer";
 const CLIENTS_PER_NODE: usize = 8;
 

@@ -103,7 +103,10 @@ async fn a_frozen_run_loses_its_fence() -> Outcome {
     node.execute("ALTER TABLE busy_lapse.line ADD spare INT NOT NULL DEFAULT 6").await?;
     let arguments = ["apply", "--yes", "--keep-dropped", "0", "-D", "busy_lapse", "-e", MOVES_A_COLUMN];
     let mut run = Running::in_step(config.path(), &arguments);
-    let write = async || node.execute("UPDATE busy_lapse.line SET spare = spare + 1 WHERE id = 1").await.is_ok();
+    let write = async || {
+        let answer = node.execute("UPDATE busy_lapse.line SET spare = spare + 1 WHERE id = 1").await;
+        answer.inspect_err(|error| eprintln!("{error}")).is_ok()
+    };
     assert!(run.until("rows_started", 1));
     let mut writes = 0;
     loop {
