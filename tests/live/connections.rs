@@ -1,7 +1,10 @@
 //! How sessions come about: addresses, accounts, encryption, discovery, and what is said when they do not.
 
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use galera_schema::cluster::{ClusterError, ConnectReason, Connector, Session};
@@ -10,6 +13,7 @@ use galera_schema::sandbox::{Error, Options, Scoped};
 use libtest_mimic::Trial;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::Notify;
 
 use crate::support::relay::listen;
 use crate::support::{database, measured, program, schema, schema_with, shared, trial, until};
@@ -71,7 +75,42 @@ async fn commands_leave_no_aborted_connection() -> Result<(), Error> {
         schema(&sandbox, arguments).expect_code(0);
         assert_eq!(aborted().await, before, "{arguments:?}");
     }
+    let nodes = format!("n1={}", link_that_delays_the_hang_watch(node.port()).await);
+    schema(&sandbox, &["apply", "--yes", "--nodes", &nodes, "--tls", "disabled", "-e", "ALTER TABLE app.t DROP n"])
+        .expect_code(0);
+    assert_eq!(aborted().await, before, "the run has ended while its hang watch awaited an answer");
     Ok(())
+}
+
+/// Holds the DDL until the hang watch asks what it waits for, and holds that question until the run has ended.
+async fn link_that_delays_the_hang_watch(port: u16) -> SocketAddr {
+    let steps = Arc::new((AtomicBool::new(false), Notify::new(), Notify::new()));
+    let serve = move |client: TcpStream| {
+        let steps = Arc::clone(&steps);
+        async move {
+            let (holds_ddl, watch_asks, run_ends) = &*steps;
+            let (mut client_in, mut client_out) = client.into_split();
+            let (mut server_in, mut server_out) = TcpStream::connect(("127.0.0.1", port)).await.unwrap().into_split();
+            tokio::spawn(async move { tokio::io::copy(&mut server_in, &mut client_out).await });
+            let mut buffer = vec![0; 64 * 1024];
+            while let Ok(count @ 1..) = client_in.read(&mut buffer).await {
+                let sql = String::from_utf8_lossy(buffer.get(5..count).unwrap_or_default());
+                if sql.starts_with("ALTER TABLE app.t") {
+                    holds_ddl.store(true, Ordering::SeqCst);
+                    watch_asks.notified().await;
+                } else if sql.contains("'After create'") && holds_ddl.swap(false, Ordering::SeqCst) {
+                    let ended = run_ends.notified();
+                    watch_asks.notify_one();
+                    ended.await;
+                    tokio::time::sleep(Duration::from_millis(200)).await;
+                } else if sql.contains(".track (") {
+                    run_ends.notify_waiters();
+                }
+                server_out.write_all(&buffer[..count]).await.unwrap();
+            }
+        }
+    };
+    listen(serve).await
 }
 
 async fn addresses_and_accounts() -> Result<(), Error> {

@@ -542,8 +542,9 @@ async fn keep(
                     if let Some((of, recorder)) = &recorder {
                         let _ = timeout(LAST_PART, recorder.write(&mut journal, of, &mut part, true)).await;
                     }
-                    let _ = done.send(outcome);
+                    // The program may end as soon as it has the answer.
                     journal.close().await;
+                    let _ = done.send(outcome);
                     return;
                 }
             },
