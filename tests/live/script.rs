@@ -9,6 +9,7 @@ use nix::sys::signal::Signal;
 use regex::Regex;
 
 use crate::resume::{Running, quick_config};
+use crate::support::statistics::claim_size;
 use crate::support::{all_caught_up, database, schema, schema_with, shared, trial};
 
 pub fn tests() -> Vec<Trial> {
@@ -166,17 +167,13 @@ async fn hard_change(sql: &str) -> Result<(), Error> {
     database(&sandbox, "script").await;
     let tables = include_str!("../../fixtures/hard/tables.sql");
     sandbox.nodes()[0].execute_in("script", tables).await?;
-    let mut enlarge = "SET wsrep_on = 0, sql_log_bin = 0; UPDATE mysql.innodb_table_stats SET n_rows = 5000000, \
-            clustered_index_size = 30000 WHERE database_name = 'script'"
-        .to_owned();
-    for table in ["customer", "product", "orders", "item", "audit", "reading"] {
+    let names = ["customer", "product", "orders", "item", "audit", "reading"];
+    for table in names {
         sandbox.nodes()[0].execute(&format!("ALTER TABLE script.{table} STATS_AUTO_RECALC = 0")).await?;
-        enlarge += &format!("; RENAME TABLE {table} TO away, away TO {table}");
     }
     sandbox.nodes()[0].execute_in("script", ROWS).await?;
-    all_caught_up(&sandbox).await;
-    for node in sandbox.nodes() {
-        node.execute_in("script", &enlarge).await?;
+    for table in names {
+        claim_size(&sandbox, "script", table, 5_000_000, 30_000).await?;
     }
     // No method adds system versioning without blocking writes.
     let method = if sql.contains("SYSTEM VERSIONING") { "toi" } else { "auto" };

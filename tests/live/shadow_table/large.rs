@@ -12,6 +12,7 @@ use super::{apply, is_analyze, is_chunk, is_swap, loaded, schema_under};
 use crate::folders::{assert_says, value};
 use crate::resume::{Running, quick_config};
 use crate::running::{assert_all_home, assert_equal, assert_same_rows};
+use crate::support::statistics::claim_size;
 use crate::support::{caught_up, schema, shared, trial};
 
 pub fn tests() -> Vec<Trial> {
@@ -174,12 +175,7 @@ async fn a_roll_builds_the_indexes() -> Result<(), Error> {
         "ALTER TABLE orders ADD KEY by_id (id, total), ADD KEY `by nöte` (note(9) DESC), STATS_AUTO_RECALC = 0, FORCE";
     sandbox.nodes()[0].execute_in("st_roll", indexes).await?;
     let before = assert_equal(&sandbox, "st_roll.orders").await;
-    let seems_large = "SET wsrep_on = OFF, sql_log_bin = 0; UPDATE mysql.innodb_table_stats SET n_rows = 4000000, \
-                       clustered_index_size = 20000 WHERE (database_name, table_name) = ('st_roll', 'orders'); \
-                       RENAME TABLE orders TO reloaded, reloaded TO orders";
-    for node in sandbox.nodes() {
-        node.execute_in("st_roll", seems_large).await?;
-    }
+    claim_size(&sandbox, "st_roll", "orders", 4_000_000, 20_000).await?;
     let change = apply("st_roll", "ALTER TABLE orders MODIFY total DECIMAL(12,2) NOT NULL");
     let dry_run = [&change[..], &["--dry-run", "-v"]].concat();
     for (policy, rolls) in

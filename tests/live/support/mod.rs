@@ -6,6 +6,7 @@ pub mod incidents;
 pub mod order;
 mod pool;
 pub mod relay;
+pub mod statistics;
 pub mod tiers;
 mod trial;
 

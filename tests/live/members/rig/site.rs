@@ -12,6 +12,7 @@ use super::application::{self, Orders};
 use super::changes::{Change, TOI};
 use super::gate::{Gate, Held};
 use super::{Process, nodes};
+use crate::support::statistics::claim_size;
 use crate::support::{PATIENCE, all_caught_up, caught_up, database, other_server, until};
 
 /// Short, so that a node is soon away for longer.
@@ -95,20 +96,9 @@ impl Site {
         }
         all_caught_up(&self.sandbox).await;
         if let Some((table, pages)) = change.large {
-            self.enlarge(table, pages).await;
+            claim_size(&self.sandbox, "app", table, 4_000_000, pages).await.unwrap();
         }
         self.start_clients().await;
-    }
-
-    async fn enlarge(&self, table: &str, pages: u64) {
-        // A rename makes InnoDB read the statistics again.
-        let sql = format!(
-            "SET wsrep_on = OFF, sql_log_bin = 0; UPDATE mysql.innodb_table_stats SET n_rows = 4000000, \
-             clustered_index_size = {pages} WHERE table_name = '{table}'; RENAME TABLE {table} TO away, away TO {table}"
-        );
-        for node in self.sandbox.nodes() {
-            node.execute_in("app", &sql).await.unwrap();
-        }
     }
 
     /// The node at this place, from 0.
