@@ -54,7 +54,9 @@ use crate::failure::Failure;
 use crate::migration::{Direction, FileSummary, Text, Unreadable};
 use crate::plan::check::{Finding, Stage, Verdict, would_never_catch_up};
 use crate::plan::files::planned::PlannedFiles;
-use crate::plan::{Analyzer, Method, Named, Override, Plan, Rates, SwapBack, named_in_plan, reanalyze};
+use crate::plan::{
+    Analyzer, Method, Named, Override, Plan, PlannedStatement, Rates, SwapBack, named_in_plan, reanalyze,
+};
 use crate::sql::{Dialect, ServerVersion};
 
 /// The default timeout for queries that check rows.
@@ -282,6 +284,9 @@ pub(crate) fn recheck<'a>(
         let mut rehearsed = planning.rehearse(&tables, analyses, analyze).await?;
         for (analysis, then) in rehearsed.analyses.iter_mut().zip(&saved.statements) {
             analysis.methods.saved_method = Some(then.method());
+            let mut copies = saved.statements.iter().flat_map(PlannedStatement::shadow_tables);
+            analysis.methods.saved_index_roll =
+                copies.find(|copy| copy.statement == then.index).map(|copy| copy.late_indexes.is_some());
             if then.effect.kind.is_of_trigger() && then.watches.is_empty() {
                 // A plan of format 4 has no fence between the DROP and the CREATE of a trigger.
                 analysis.backfill.watches.clear();

@@ -120,6 +120,8 @@ pub struct RowChangeFacts {
 pub struct MethodFacts {
     /// The method that a saved plan has for the statement. It stays while it can run, also where a better one is known.
     pub saved_method: Option<crate::plan::Method>,
+    /// Whether a saved plan has a roll build the indexes of the statement's shadow table. That stays too.
+    pub saved_index_roll: Option<bool>,
     /// The triggers of a backfill must stay on the table throughout, which a shadow table does not allow.
     pub is_watched: bool,
     /// A `SET STATEMENT .. FOR ` prefix, or nothing, so that all nodes run the statement with the migration's settings.

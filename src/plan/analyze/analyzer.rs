@@ -325,6 +325,7 @@ impl<'c> StatementAnalyzer<'c> {
         });
         let methods = MethodFacts {
             saved_method: None,
+            saved_index_roll: None,
             is_watched: false,
             carried,
             lift_at: lift_at(tree),

@@ -24,7 +24,8 @@ pub(in crate::plan) fn choose(
         let time_with = |late| copy_time(values.after, amount, late, situation);
         let late = LateIndexes::of(table, values, tables);
         let (plain, rolled) = (time_with(None), time_with(late.as_ref()));
-        if situation.may_roll_indexes() && rolled.to_compare + WORTH_A_ROLL < plain.to_compare {
+        let saved = analyses.iter().find(|it| it.index == table.statement).and_then(|it| it.methods.saved_index_roll);
+        if situation.may_roll_indexes() && saved.unwrap_or(rolled.to_compare + WORTH_A_ROLL < plain.to_compare) {
             times.insert(table.statement, rolled);
             tables[at].late_indexes = late;
         } else {

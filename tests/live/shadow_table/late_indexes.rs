@@ -8,12 +8,14 @@ use super::{apply, loaded, schema_under};
 use crate::folders::{assert_says, value};
 use crate::resume::{Running, quick_config};
 use crate::sites::backup::{Copy, dump};
+use crate::support::statistics::claim_size;
 use crate::support::{shared, trial};
 
 pub fn tests() -> Vec<Trial> {
     let named = |name: &str| format!("shadow_table::late_indexes::{name}");
     vec![
         trial(&named("are_chosen_beyond_the_buffer_pool"), are_chosen_beyond_the_buffer_pool),
+        trial(&named("stay_as_a_saved_plan_has_them"), stay_as_a_saved_plan_has_them),
         trial(&named("are_read_before_the_swap"), are_read_before_the_swap),
         trial(&named("need_room_in_tmpdir"), need_room_in_tmpdir),
         trial(&named("a_replica_may_still_build_them"), a_replica_may_still_build_them),
@@ -27,18 +29,7 @@ async fn seemingly_large(sandbox: &Sandbox, pages: u64) -> Result<(), Error> {
     const TABLE: &str = "CREATE TABLE t (id INT PRIMARY KEY, a INT, b INT, KEY (a), KEY (b)) STATS_AUTO_RECALC = 0;
         INSERT INTO t SELECT seq, seq, seq FROM seq_1_to_50";
     loaded(sandbox, "st_last", TABLE).await;
-    claim_size(sandbox, 2_000_000, pages).await
-}
-
-async fn claim_size(sandbox: &Sandbox, rows: u64, pages: u64) -> Result<(), Error> {
-    let claim = format!(
-        "SET wsrep_on = OFF, sql_log_bin = 0; UPDATE mysql.innodb_table_stats SET n_rows = {rows}, \
-         clustered_index_size = {pages} WHERE database_name = 'st_last'; RENAME TABLE t TO reloaded, reloaded TO t"
-    );
-    for node in sandbox.nodes() {
-        node.execute_in("st_last", &claim).await?;
-    }
-    Ok(())
+    claim_size(sandbox, "st_last", "t", 2_000_000, pages).await
 }
 
 fn dry_run() -> Vec<&'static str> {
@@ -52,10 +43,28 @@ async fn are_chosen_beyond_the_buffer_pool() -> Result<(), Error> {
     let sandbox = shared().await;
     loaded(&sandbox, "st_last", TABLE).await;
     for (rows, are_late) in [(500_000, false), (1_000_000, true)] {
-        claim_size(&sandbox, rows, rows / 66).await?;
+        claim_size(&sandbox, "st_last", "t", rows, rows / 66).await?;
         let plan = schema_under(&sandbox, "settle = '2s'", &dry_run()).expect_code(0).stdout;
         assert_eq!(plan.contains("indexes-last"), are_late, "{plan}");
     }
+    Ok(())
+}
+
+async fn stay_as_a_saved_plan_has_them() -> Result<(), Error> {
+    let sandbox = shared().await;
+    seemingly_large(&sandbox, 20_000).await?;
+    sandbox.nodes()[0].execute_in("st_last", "CREATE TABLE u LIKE t; INSERT INTO u SELECT * FROM t").await?;
+    let (file, sql) = (tempfile::NamedTempFile::new().unwrap(), format!("{WIDEN}; ALTER TABLE u MODIFY a BIGINT"));
+    let file = file.path().to_str().unwrap();
+    let rolls = |arguments: &[&str]| {
+        let ran = schema_under(&sandbox, "settle = '2s'", &[arguments, &["-v"]].concat());
+        ran.expect_code(0).stdout.matches("indexes-last").count()
+    };
+    let plan = [&["plan"], &apply("st_last", &sql)[1..]].concat();
+    assert_eq!(rolls(&[&plan[..], &["--out", file]].concat()), 1);
+    claim_size(&sandbox, "st_last", "u", 2_000_000, 20_000).await?;
+    assert_eq!(rolls(&plan), 2);
+    assert_eq!(rolls(&["apply", "--dry-run", "--plan", file]), 1);
     Ok(())
 }
 
