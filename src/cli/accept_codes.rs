@@ -13,7 +13,7 @@ pub(super) const CODES: &[&str] = &[
     "large-write-set", "lock-released", "lost-commands", "new-column-unused", "new-member-unused",
     "new-partition-unused", "no-balancer", "no-duplicates", "no-nulls", "no-orphans", "no-writes", "no-zeros", "none-applied",
     "not-in-binlog", "not-restored", "osu-method", "out-of-order", "package-revision", "packages-offer-it", "parents-unchanged",
-    "partial-revert", "partly-applied", "pass-over", "protocol", "provider", "purge-stops", "quorum",
+    "partial-revert", "partly-applied", "pass-over", "procedure-crash", "protocol", "provider", "purge-stops", "quorum",
     "read-only-changes", "read-only-lifted", "restored",
     "removed-member-unused", "removed-options", "renamed-column-unused", "renumbered-file", "replanned", "roll-unsafe",
     "rows-in-partitions", "rows-satisfy-check", "rows-unchecked", "run-again", "schema-differs", "settings-change",

@@ -11,6 +11,7 @@ use super::context::{Context, answer};
 use super::method::rsu::Rsu;
 use super::method::shadow_table::keep_old::end_revertible_swaps;
 use super::method::{backfill, batch, copy, toi, without_default};
+use super::nodes::procedure_cache::PROCEDURE_CRASH;
 use super::sender::blockers;
 use super::step::survey::{self, Surveyor};
 use super::step::turn::{self, Turns};
@@ -65,6 +66,8 @@ impl<'a> Executor<'a> {
         self.cx.nodes.must_go_on = state.nodes.iter().any(|node| !node.in_service());
         self.cx.nodes.sender.end_series().await;
         self.cx.nodes.reloads.outdate_all();
+        let is_clean_up = state.goal != Goal::Forward || matches!(action, Action::Tidy | Action::Unguard);
+        self.cx.nodes.procedure_cache.needs_consent = !is_clean_up && !self.cx.plan.accepts(PROCEDURE_CRASH);
         let may_stop = matches!(action, Action::Toi { .. } | Action::SendBatch { .. } | Action::Swap);
         self.cx.nodes.sender.stop = may_stop.then(|| Rc::clone(stop));
         let answer = match Box::pin(self.replace_unsafe_triggers(state, action)).await {

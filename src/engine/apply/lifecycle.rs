@@ -28,6 +28,7 @@ pub(super) fn run_and_verify<'a>(
 ) -> LocalBoxFuture<'a, Ending> {
     Box::pin(async move {
         executor.is_resumed = command != "apply";
+        executor.cx.nodes.procedure_cache.may_be_off = executor.is_resumed;
         announce(&mut executor, command, left).await;
         let (mut ending, stopped_at) = drive::drive(&mut executor, &mut machine, signals).await;
         clean_up(&mut executor, machine.state(), &mut ending).await;
@@ -60,6 +61,7 @@ async fn clean_up(executor: &mut Executor<'_>, state: &State, ending: &mut Endin
         ending.left = vec!["A part of its rows may have changed.".to_owned()];
     }
     cx.nodes.must_go_on = false;
+    cx.nodes.procedure_cache.needs_consent = false;
     cx.nodes.sender.end_series().await;
     wind_up(cx, ending, state.goal, executor.gone_are_out).await;
     ending.outgrown = cx.outgrown && ending.outcome == Outcome::Refused;

@@ -130,6 +130,9 @@ impl Rsu {
         let table = cx.rolled_table(place);
         let before = cx.nodes.provider(node).await?;
         let is_in_service = is_in_service(cx);
+        if is_in_service {
+            cx.sender().protect_procedures().await?;
+        }
         let (mut session, gate) = match is_in_service {
             true => (unreplicated(cx, node, place, &before_it).await?, None),
             false => (dedicated(cx, node, place, &before_it).await?, gate(cx, node, table.as_ref()).await?),

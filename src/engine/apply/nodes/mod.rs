@@ -1,5 +1,6 @@
 //! The nodes of a run, by their numbers in the plan, and the sessions with them.
 
+pub(crate) mod procedure_cache;
 mod silent;
 mod steps;
 
@@ -25,6 +26,7 @@ use crate::engine::scratch::session::unreplicated;
 use crate::join::join_all;
 use crate::plan::Inflow;
 use crate::server_error;
+use procedure_cache::ProcedureCache;
 
 /// A short `drain_timeout` is no reason to leave triggers half-made.
 const LEAST_PATIENCE: Duration = Duration::from_secs(10);
@@ -41,6 +43,7 @@ pub(crate) struct Nodes {
     pub(crate) clients: Clients,
     pub(crate) reloads: Reloads,
     pub(crate) upkeep: Upkeep,
+    pub(crate) procedure_cache: ProcedureCache,
     /// How long DDL on one node is tried while its table is in use.
     pub(crate) patience: Duration,
     pub(crate) balancers: Vec<BalancerSettings>,
@@ -88,6 +91,7 @@ impl Nodes {
             clients: Clients::default(),
             reloads: Reloads::default(),
             upkeep: Upkeep::default(),
+            procedure_cache: ProcedureCache::default(),
             patience,
             balancers: settings.balancers.clone(),
             may_await_drop: false,
@@ -228,6 +232,7 @@ impl Nodes {
     /// Closes the monitoring sessions.
     pub(crate) async fn leave(&mut self) {
         self.sender.end_series().await;
+        Box::pin(self.restore_procedure_cache()).await;
         std::mem::take(&mut self.logins).values().for_each(JoinHandle::abort);
         for session in self.observers.iter_mut().filter_map(Option::take) {
             session.close().await;

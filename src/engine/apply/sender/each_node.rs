@@ -78,6 +78,7 @@ impl Sender<'_, '_> {
 
     async fn on_one_table(&mut self, statements: &[LocalStatement<'_>]) -> Result<(), SendError> {
         let Some(table) = &statements[0].table else { return self.insist(statements, "").await };
+        self.protect_procedures().await?;
         self.nodes().reloads.outdate(table);
         let longest = if self.is_fenced() { LEAST_SEARCH } else { self.nodes().sender.quiet_wait.max(LEAST_SEARCH) };
         let mut time = self.search_time(table, longest);

@@ -14,9 +14,9 @@
 //! | | `in_toi`: one statement | `on_each_node`: a list |
 //! |---|---|---|
 //! | 1 | the IST barrier that is owed | the members |
-//! | 2 | the safe spelling | the lease; attempts that do not wait |
+//! | 2 | the safe spelling | the procedure cache; the lease; attempts that do not wait |
 //! | 3 | blockers | blockers |
-//! | 4 | the purge pause | a bounded wait |
+//! | 4 | the procedure cache; the purge pause | a bounded wait |
 //! | 5 | the lease; a quiet moment, or a bounded wait; else blockers again | the purge pause; an eviction, up to five times |
 //! | 6 | the caller's last check, the fences, a signal | |
 //! | 7 | the statement; the other nodes | the IST barrier |
@@ -112,8 +112,10 @@ pub(crate) mod toi_session;
 
 use super::context::{Context, failed_by};
 use super::nodes::Nodes;
+use super::nodes::procedure_cache::PROCEDURE_CRASH;
 use crate::cluster::ClusterError;
 use crate::event::Event;
+use crate::failure::sentence;
 use crate::run::{Answer, Fault, FaultKind};
 
 /// Sends DDL. What it knows between two statements is in [`state::SenderState`].
@@ -215,6 +217,20 @@ impl<'a> Sender<'_, 'a> {
     /// Whether a fence rejects writes, so that each wait adds to the failed requests.
     fn is_fenced(&mut self) -> bool {
         self.run().is_some_and(|cx| cx.watcher.fence.is_up())
+    }
+
+    /// Keeps the clients' stored procedures from crashing a node after the next DDL.
+    pub(crate) async fn protect_procedures(&mut self) -> Result<(), SendError> {
+        let Some(at_risk) = Box::pin(self.nodes().turn_procedure_cache_off()).await? else { return Ok(()) };
+        if !self.nodes().procedure_cache.needs_consent {
+            tracing::info!("{}", at_risk.warning());
+            return Ok(());
+        }
+        let text = format!(
+            "{} Set it to 0 on all nodes until the run has ended, or take the risk with --accept {PROCEDURE_CRASH}.",
+            sentence(at_risk.warning())
+        );
+        Err(SendError::Refused(Fault::new(FaultKind::Refused, text)))
     }
 
     /// Ends what the statements in TOI have shared, unless their series goes on.

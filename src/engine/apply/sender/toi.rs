@@ -82,6 +82,9 @@ impl Sender<'_, '_> {
             let (locked, footprint) = speller.reach(observer, request, &ordered).await?;
 
             self.outwait_blockers(&locked).await?;
+            if !locked.is_empty() {
+                self.protect_procedures().await?;
+            }
             self.pause_purge().await;
             let (session, moment) = self.get_tables(statement.number, &via, &locked, footprint.as_ref()).await?;
             if let Err(objection) = self.last_checks(statement).await {

@@ -2,6 +2,7 @@
 
 use crate::cluster::Session;
 use crate::engine::apply::context::Context;
+use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::trigger_cache::upkeep;
 use crate::engine::runtime::pacer::{Passage, WaitReasons};
 use crate::run::pacing::PacedStep;
@@ -54,9 +55,9 @@ async fn pass(
         return false;
     }
     let Context { pacer, run, nodes, .. } = cx;
-    upkeep::when_due(nodes).await;
+    look_after(nodes).await;
     let meanwhile = async |keeps_alive: bool| {
-        upkeep::when_due(nodes).await;
+        look_after(nodes).await;
         if !keeps_alive {
             return;
         }
@@ -73,4 +74,9 @@ async fn pass(
         return std::future::pending().await;
     }
     passage == Passage::AfterWaiting
+}
+
+async fn look_after(nodes: &mut Nodes) {
+    upkeep::when_due(nodes).await;
+    Box::pin(nodes.restore_procedure_cache_when_due()).await;
 }
