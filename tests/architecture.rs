@@ -24,6 +24,13 @@ const TOP: &[&str] = &["cli", "engine"];
 const LAYERS: &[&str] =
     &["runtime", "shadow_table", "pt_osc", "scratch", "usage", "planner", "apply", "migrate", "upgrade", "commands"];
 
+/// The same for the parts of `engine/apply`.
+#[rustfmt::skip]
+const LAYERS_OF_APPLY: &[&str] = &[
+    "safeguard", "nodes", "context", "session", "sender", "trigger_cache", "step", "backfill", "replay", "watch",
+    "shadow_table", "verify", "method", "lifecycle", "resume",
+];
+
 /// Folders with one file for each item of a list. They may have any number.
 const LISTS: &[&str] = &["src/cli/commands", "src/lint/rules", "src/plan/check"];
 
@@ -277,14 +284,16 @@ fn no_file_uses_one_that_uses_it() {
 #[test]
 fn the_engine_has_layers() {
     let modules = modules();
-    let layer = |module: &str| {
-        let folder = module.strip_prefix("engine::")?.split("::").next()?;
-        Some(LAYERS.iter().position(|layer| *layer == folder).expect("a folder of engine that is a layer"))
-    };
     let mut broken = Vec::new();
-    for (module, paths) in modules.iter().filter(|(module, _)| layer(module).is_some()) {
-        let above = paths.iter().filter_map(|path| home(&modules, path)).filter(|used| layer(used) > layer(module));
-        broken.extend(above.map(|used| format!("{module} uses {used}")));
+    for (folder, layers) in [("engine", LAYERS), ("engine::apply", LAYERS_OF_APPLY)] {
+        let layer = |module: &str| {
+            let part = module.strip_prefix(folder)?.strip_prefix("::")?.split("::").next()?;
+            Some(layers.iter().position(|layer| *layer == part).unwrap_or_else(|| panic!("{part} is no layer")))
+        };
+        for (module, paths) in modules.iter().filter(|(module, _)| layer(module).is_some()) {
+            let used = paths.iter().filter_map(|path| home(&modules, path));
+            broken.extend(used.filter(|used| layer(used) > layer(module)).map(|used| format!("{module} uses {used}")));
+        }
     }
     assert!(broken.is_empty(), "these use a layer above them:\n{}", broken.join("\n"));
 }
@@ -334,9 +343,9 @@ fn ddl_passes_through_the_sender() {
     let senders = [
         // RSU pauses the node's appliers.
         "src/engine/apply/method/rsu.rs",
-        "src/engine/apply/sender/barrier.rs",
+        "src/engine/apply/safeguard/barrier.rs",
+        "src/engine/apply/safeguard/speller.rs",
         "src/engine/apply/sender/no_wait.rs",
-        "src/engine/apply/sender/speller.rs",
     ];
     let files = TOP.iter().flat_map(|room| code(room));
     let found: BTreeSet<String> = files.filter(|(_, text)| names(text, "execute_ddl")).map(|(file, _)| file).collect();
@@ -349,8 +358,8 @@ fn handlers_are_written_in_one_place() {
     let writers = [
         "src/ddl/handler.rs",
         // These read or write blocks that are sent by themselves, and no trigger.
+        "src/engine/apply/safeguard/speller.rs",
         "src/engine/apply/sender/eviction.rs",
-        "src/engine/apply/sender/speller.rs",
         "src/engine/scratch/expand_calls/frame.rs",
         "src/ordering/spelling/removal.rs",
         "src/report/by_hand.rs",

@@ -17,7 +17,7 @@ pub(crate) mod shadow_table;
 pub mod upgrade;
 pub mod usage;
 
-pub(crate) use apply::applied_files::{earlier_attempt, record_files};
+pub(crate) use apply::lifecycle::applied_files::{earlier_attempt, record_files};
 pub(crate) use apply::may_begin;
 pub(crate) use apply::resume::by_hand::by_hand;
 pub use apply::resume::lost_members::LostMembers;

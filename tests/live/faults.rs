@@ -450,7 +450,9 @@ async fn rsu_that_does_not_begin_is_caught() -> Result<(), Error> {
     let run = Running::start(config.path(), &["apply", "--method", "rsu", "-e", sql]);
     let first_attempt = first_attempt.await.unwrap();
 
-    // A commit stays in flight while the node cannot apply an earlier write set.
+    // A commit stays in flight while the node cannot apply an earlier write set. Renewals of the lease in between would
+    // occupy the node's other applier, and the commit would not get past certification.
+    run.signal(Signal::SIGSTOP);
     let node = away(&sandbox).await;
     let other = sandbox.nodes().iter().find(|other| other.name() != node.name()).unwrap();
     let mut holder = node.connect().await?;
@@ -462,6 +464,7 @@ async fn rsu_that_does_not_begin_is_caught() -> Result<(), Error> {
     until("the write set is back", async || node.status("wsrep_replicated").await.unwrap() != sent_before).await;
     let is_replicated = async || other.value("select id from fault_rsu.later").await.unwrap().is_some();
     until("the commit is replicated", is_replicated).await;
+    run.signal(Signal::SIGCONT);
     let second_attempt = gate.hold(is_the_statement);
     drop(first_attempt);
 

@@ -73,12 +73,14 @@ mod oracle;
 mod pinned;
 mod plan;
 mod privileges;
+mod procedure_cache;
 #[path = "../real_proxysql.rs"]
 mod real_proxysql;
 mod reasons;
 mod recipes;
 mod recovery;
 mod referee;
+mod refusal_codes;
 #[path = "../refusal_fixtures.rs"]
 mod refusal_fixtures;
 mod releases;
@@ -166,10 +168,12 @@ fn areas() -> Vec<Test> {
         oracle::tests(),
         plan::tests(),
         privileges::tests(),
+        procedure_cache::tests(),
         reasons::tests(),
         recipes::tests(),
         recovery::tests(),
         referee::tests(),
+        refusal_codes::tests(),
         releases::tests(),
         report::tests(),
         restores::tests(),

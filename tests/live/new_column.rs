@@ -136,7 +136,7 @@ async fn the_migrations_settings_decide_on_the_values() -> Result<(), String> {
     // The server takes it, in a way that is not on the list.
     let refused = apply("ALTER TABLE untidy MODIFY c DATE").expect_code(3).stderr;
     let refused = refused.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(refused.contains("A shadow column will not do") && refused.contains("(2, 2020/01/05)"), "{refused}");
+    assert!(refused.contains("A shadow column cannot be used") && refused.contains("(2, 2020/01/05)"), "{refused}");
     assert_eq!(left(&sandbox, "nc_set").await, None);
     Ok(())
 }

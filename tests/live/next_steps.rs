@@ -1,4 +1,5 @@
 //! The command of each `Next:` line is pasted as it is printed. It must get further, and destroy nothing.
+//! `refusal_codes.rs` does that for the refusals of a plan.
 
 use galera_schema::sandbox::{Error, Sandbox};
 
@@ -6,36 +7,16 @@ use crate::folders::{Folder, assert_says, in_shop, value};
 use crate::support::{Test, database, schema, shared};
 
 pub fn tests() -> Vec<Test> {
-    vec![test!(Full, a_refused_plan_leads_to_its_reasons), test!(Full, a_stop_and_a_wrong_command_lead_on)]
+    vec![test!(Full, a_stop_and_a_wrong_command_lead_on)]
 }
 
 const TABLES: &str = "CREATE TABLE t (id INT PRIMARY KEY, a INT, b TEXT); INSERT INTO t VALUES (1, 7, 'x'), (2, 7, NULL); \
-    CREATE TABLE own (id INT PRIMARY KEY) ENGINE=MyISAM; CREATE TABLE log (a INT); \
+    CREATE TABLE log (a INT); \
     CREATE TRIGGER logs AFTER UPDATE ON t FOR EACH ROW INSERT INTO log VALUES (NEW.a)";
 
 async fn contents(sandbox: &Sandbox) -> Result<String, Error> {
     let columns = "select count(*) from information_schema.columns where table_schema = 'shop'";
     value(sandbox, &format!("select concat(({columns}), ': ', group_concat(id, a, ifnull(b, '-'))) from shop.t")).await
-}
-
-async fn a_refused_plan_leads_to_its_reasons() -> Result<(), Error> {
-    let sandbox = shared().await;
-    database(&sandbox, "shop").await;
-    sandbox.nodes()[0].execute_in("shop", TABLES).await?;
-    let before = contents(&sandbox).await?;
-    for (sql, code) in [
-        ("ALTER TABLE t ADD UNIQUE (a)", "duplicates"),
-        ("ALTER TABLE t MODIFY b TEXT NOT NULL", "nulls"),
-        ("ALTER TABLE t DROP a", "trigger-fails"),
-        ("INSERT INTO own VALUES (1)", "rows-not-replicated"),
-        ("CALL absent()", "not-followed"),
-        ("CREATE TABLE n (id INT PRIMARY KEY) IGNORE SELECT a id FROM t", "rows-differ"),
-    ] {
-        let refused = in_shop(&sandbox, &["apply", "--yes", "-e", sql]).expect_code(3);
-        assert_says(&refused.follow_next().expect_code(3), &[&format!("{code}]")]);
-        assert_eq!(contents(&sandbox).await?, before, "{sql}");
-    }
-    Ok(())
 }
 
 async fn a_stop_and_a_wrong_command_lead_on() -> Result<(), Error> {

@@ -1,14 +1,14 @@
 //! MyISAM and Aria tables become InnoDB node by node, behind a fence.
 
 use std::io::{BufRead, BufReader};
-use std::process::{Child, Stdio};
+use std::process::Stdio;
 
 use galera_schema::sandbox::{Error, Sandbox};
 use mysql_async::prelude::Queryable;
 
 use crate::folders::{assert_says, in_shop, value};
 use crate::running::{assert_all_home, assert_equal, assert_same_rows};
-use crate::support::{Test, all_caught_up, database, program, schema, shared, until};
+use crate::support::{Spawned, Test, all_caught_up, database, program, schema, shared, until};
 
 pub fn tests() -> Vec<Test> {
     vec![
@@ -19,15 +19,6 @@ pub fn tests() -> Vec<Test> {
 }
 
 const CONVERT: [&str; 5] = ["--database=shop", "--method", "rsu", "-e", "ALTER TABLE log ENGINE=InnoDB"];
-
-/// A run that is killed when it is dropped.
-struct Held(Child);
-
-impl Drop for Held {
-    fn drop(&mut self) {
-        let _ = self.0.kill().and_then(|()| self.0.wait());
-    }
-}
 
 /// Each node gets the same rows by itself.
 async fn fill(sandbox: &Sandbox, engine: &str) -> Result<(), Error> {
@@ -43,15 +34,15 @@ async fn fill(sandbox: &Sandbox, engine: &str) -> Result<(), Error> {
 }
 
 /// Starts the conversion, and returns when it is held after so many nodes have changed.
-fn held(sandbox: &Sandbox, changed: usize) -> Held {
+fn held(sandbox: &Sandbox, changed: usize) -> Spawned {
     until_held(sandbox, &[&["apply", "--hold-before", "node"], &CONVERT[..]].concat(), changed)
 }
 
 /// Starts a command, releases so many holds, and returns at the next one.
-fn until_held(sandbox: &Sandbox, arguments: &[&str], released: usize) -> Held {
+fn until_held(sandbox: &Sandbox, arguments: &[&str], released: usize) -> Spawned {
     let mut command = program();
     command.arg("--config").arg(sandbox.schema_toml()).args(arguments).arg("--format=ndjson");
-    let mut run = Held(command.stdout(Stdio::piped()).spawn().unwrap());
+    let mut run = Spawned(command.stdout(Stdio::piped()).spawn().unwrap());
     let mut events = BufReader::new(run.0.stdout.take().unwrap()).lines().map(Result::unwrap);
     for hold in 0..=released {
         assert!(events.any(|event| event.contains(r#""kind":"paused""#)));
@@ -64,7 +55,7 @@ fn until_held(sandbox: &Sandbox, arguments: &[&str], released: usize) -> Held {
 }
 
 /// Lets a run go on whenever it is held, and returns its exit code.
-async fn release(sandbox: &Sandbox, mut run: Held) -> i32 {
+async fn release(sandbox: &Sandbox, mut run: Spawned) -> i32 {
     until("the run has ended", || {
         schema(sandbox, &["resume", "--yes"]);
         std::future::ready(run.0.try_wait().unwrap().is_some())

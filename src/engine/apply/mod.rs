@@ -1,21 +1,19 @@
 //! Runs a plan, from its beginning to its end.
 
-mod aborts;
-pub(crate) mod applied_files;
+mod backfill;
 pub(crate) mod context;
-pub(crate) mod drive;
-pub(crate) mod executor;
-mod footprint;
-mod lifecycle;
-mod members;
+pub(crate) mod lifecycle;
 pub(crate) mod method;
 pub(crate) mod nodes;
+mod replay;
 pub(crate) mod resume;
+pub(crate) mod safeguard;
 pub(crate) mod sender;
 pub(crate) mod session;
+pub(crate) mod shadow_table;
 pub(crate) mod step;
-pub(crate) mod tool_request;
 mod trigger_cache;
+mod verify;
 pub(crate) mod watch;
 
 use serde_json::json;
@@ -25,47 +23,22 @@ use super::runtime::journal_writer::JournalWriter;
 use super::runtime::open_run::refuse_open;
 use super::runtime::pacer::Pacer;
 use super::{Listener, Signals};
-use crate::balancer::Fleet;
 use crate::cluster::Connector;
 use crate::cluster::journal::{Journal, NewRun, WITHIN};
 use crate::config::Settings;
-use crate::engine::runtime::away;
 use crate::engine::runtime::away::kept_out::KeptOut;
 use crate::failure::Failure;
 use crate::plan::files::footprint::Footprint;
-use crate::plan::{Method, NO_BALANCER, Plan};
+use crate::plan::{Method, Plan};
 use crate::report::track::segments;
 use crate::run::pacing::Pacing;
 use crate::run::{Ending, Machine, RunKind, RunPlan, State};
 use context::Context;
-use executor::Executor;
-use lifecycle::run_and_verify;
+use context::tool_request::ToolRequest;
+pub use lifecycle::balancers::balancers;
+use lifecycle::executor::Executor;
+use lifecycle::{applied_files, footprint, run_and_verify};
 use nodes::Nodes;
-use tool_request::ToolRequest;
-
-/// Opens the balancers and, if the plan drains nodes, checks them and sorts the plan's nodes into the best drain order. Changes
-/// nothing in the cluster. Fails if a balancer is unusable or a consent is missing.
-pub async fn balancers(plan: &mut Plan, connector: &Connector, settings: &Settings) -> Result<Fleet, Failure> {
-    let fleet = away::fleet(&settings.balancers, connector, plan.policy.min_serving)?;
-    if usable(plan, &fleet, "`--accept no-balancer` confirms that you do this yourself.").await? {
-        plan.nodes = fleet.order(&plan.nodes).await?;
-    }
-    Ok(fleet)
-}
-
-/// Checks the balancers if the plan drains nodes, and returns whether it does. `way_out` is the hint for a missing consent.
-pub(super) async fn usable(plan: &Plan, fleet: &Fleet, way_out: &str) -> Result<bool, Failure> {
-    let rolls = plan.rolls();
-    if rolls {
-        if let Some(text) = fleet.consent()
-            && !plan.accepted.iter().any(|code| code == NO_BALANCER)
-        {
-            return Err(Failure::refused(format!("{text} Nothing was changed.")).hint(way_out));
-        }
-        fleet.check().await?;
-    }
-    Ok(rolls)
-}
 
 /// Refuses to start (exit 3) while another run is open. The refusal names that run and the command that ends it.
 pub(crate) async fn may_begin(connector: &Connector, settings: &Settings) -> Result<(), Failure> {

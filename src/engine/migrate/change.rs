@@ -2,21 +2,20 @@
 
 use std::time::Duration;
 
-use super::Migration;
 use super::question::{Question, statement_id};
 use super::record::Entry;
 use super::refusal::{self, ClientError, ErrorSource, RefusalKind};
 use super::resent::Resent;
 use super::shortcut::Shortcut;
 use super::tool_session::{ClientAccount, ToolSession, gone, optimized, triggers_ask_who, values_of};
-use super::{unreplicated_names, without_run};
+use super::{Migration, unreplicated_names, without_run};
 use crate::ddl::ast::Kind;
 use crate::endpoint::replay::{Answer, Stop, Verdict};
 use crate::endpoint::{Change, Endpoint, Reply};
 use crate::engine::Signals;
 use crate::engine::apply::apply_for;
-use crate::engine::apply::sender::speller;
-use crate::engine::apply::tool_request::{ClientSession, ToolRequest};
+use crate::engine::apply::context::tool_request::{ClientSession, ToolRequest};
+use crate::engine::apply::safeguard::speller;
 use crate::engine::planner::{self, Carried, Planned, Request};
 use crate::engine::runtime::replicas::findings::on_readers;
 use crate::engine::runtime::reporter::{Listener, report_without_run};

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 
 use crate::cluster::{ClusterError, Connector};
 use crate::config::Settings;
+use crate::engine::apply::context::fence::Fence;
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::sender::Sender;
-use crate::engine::apply::watch::fence::Fence;
 use crate::engine::apply::watch::write_watch::plain_mode;
 use crate::ordering::NodeDdl;
 use crate::plan::Strategy;

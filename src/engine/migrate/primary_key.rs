@@ -7,7 +7,7 @@ use crate::cluster::facts::{Tables, tables};
 use crate::ddl::ast::Operation;
 use crate::endpoint::Endpoint;
 use crate::engine::Signals;
-use crate::engine::apply::tool_request::ToolRequest;
+use crate::engine::apply::context::tool_request::ToolRequest;
 use crate::engine::planner::{self, Request};
 use crate::engine::runtime::reporter::Listener;
 use crate::failure::Failure;

@@ -8,15 +8,14 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use super::Migration;
 use super::record::Entry;
 use super::tool_session::{ToolSession, gone};
-use super::without_run;
+use super::{Migration, without_run};
 use crate::cluster::{Connector, Node, Session, catch_up, snapshot};
 use crate::ddl::ast::Kind;
 use crate::endpoint::{Change, Endpoint, Reply};
+use crate::engine::apply::safeguard::speller::{Request, Speller};
 use crate::engine::apply::sender::blockers::is_clear;
-use crate::engine::apply::sender::speller::{Request, Speller};
 use crate::engine::runtime::fingerprint::{Objects, objects};
 use crate::engine::runtime::reporter::{Listener, report_without_run};
 use crate::event::Event;

@@ -6,7 +6,7 @@ use crate::config::Node;
 use crate::ddl::ast::{Body, CreateSource};
 use crate::ddl::parse;
 use crate::endpoint::{BackendConnection, Change, Reply, Texts};
-use crate::engine::apply::session::saved_values::{NAMES, SavedValues};
+use crate::engine::apply::context::saved_values::{NAMES, SavedValues};
 use crate::failure::Failure;
 use crate::plan::{Grant, Plan, Right, When};
 use crate::sql::{TableName, hex_text, tokens};

@@ -52,7 +52,7 @@ pub(crate) fn why_not_online(analysis: &Analysis, situation: &Situation<'_>) -> 
         let unguardable =
             situation.unguardable.get(&analysis.index).map(|it| format!("it needs triggers. {}", it.text));
         let why = analysis.methods.no_shadow.clone().or(triggers).or(unguardable);
-        let said = |why: String| format!("A shadow column will not do: {}.", why.trim_end_matches('.'));
+        let said = |why: String| format!("A shadow column cannot be used: {}.", why.trim_end_matches('.'));
         found.extend(why.map(|why| Reason::new("no-shadow-column", said(why))));
     }
     if situation.policy.allows(Strategy::PtOsc) {
@@ -64,7 +64,9 @@ pub(crate) fn why_not_online(analysis: &Analysis, situation: &Situation<'_>) -> 
             }
             _ => None,
         };
-        found.extend(why.map(|why| Reason::new("no-table-copy", format!("A table copy will not do. {why}"))));
+        found.extend(
+            why.map(|why| Reason::new("no-table-copy", format!("The table cannot be copied with pt-osc. {why}"))),
+        );
     }
     found
 }

@@ -243,7 +243,7 @@ fn ask_about_gap(
         return;
     }
     let instead = match why.filter(|why| !why.is_empty()) {
-        Some(why) => format!("A shadow table will not do. {why}"),
+        Some(why) => format!("A shadow table cannot be used. {why}"),
         None => "With only ALTER TABLE statements in between, the tables are swapped with the key in force.".to_owned(),
     };
     let text = format!(

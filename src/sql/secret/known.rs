@@ -19,7 +19,8 @@ static KNOWN: RwLock<Secrets> = RwLock::new(Secrets::new());
 
 #[derive(Debug)]
 pub(crate) struct Secrets {
-    /// Values that stand in a secret's place, and that nothing else is likely to equal. They are masked in any text.
+    /// Values that stand in a secret's place, and that nothing else is likely to equal. They are masked in any text,
+    /// also as JSON spells them.
     sure: BTreeSet<String>,
     /// All strings of the statements that may hold a secret. They are masked where a message quotes them.
     quoted: BTreeSet<String>,
@@ -69,7 +70,8 @@ impl Secrets {
         }
         self.quoted.insert(value.to_owned());
         if is_sure && is_distinctive(value) {
-            self.sure.insert(value.to_owned());
+            let in_json = serde_json::Value::from(value).to_string();
+            self.sure.extend([value, &in_json[1..in_json.len() - 1]].map(str::to_owned));
         }
     }
 
@@ -77,11 +79,8 @@ impl Secrets {
         let mut text = Cow::Borrowed(text);
         // In reverse, a secret comes before those with which it begins.
         for secret in self.sure.iter().rev() {
-            let in_json = serde_json::to_string(secret).unwrap_or_default();
-            for spelling in [in_json.trim_matches('"'), secret] {
-                if text.contains(spelling) {
-                    text = Cow::Owned(text.replace(spelling, MASK));
-                }
+            if text.contains(secret.as_str()) {
+                text = Cow::Owned(text.replace(secret.as_str(), MASK));
             }
         }
         text

@@ -6,7 +6,7 @@ mod stall_limit;
 
 use std::io::{BufRead, BufReader, Lines};
 use std::path::{Path, PathBuf};
-use std::process::{Child, ChildStdout, Command, Stdio};
+use std::process::{ChildStdout, Command, Stdio};
 use std::time::Duration;
 
 use galera_schema::sandbox::{Error, Sandbox};
@@ -18,7 +18,7 @@ use serde_json::Value;
 
 use crate::running::{assert_all_home, assert_equal, assert_same_rows, cluster, definition};
 use crate::sites::backup::{Copy, dump};
-use crate::support::{BINARY, Test, database, program, schema, schema_with, until};
+use crate::support::{BINARY, Spawned, Test, database, program, schema, schema_with, until};
 
 /// The tests of this area.
 pub fn tests() -> Vec<Test> {
@@ -64,7 +64,7 @@ async fn prepared(sandbox: &Sandbox, rows: u32) -> Result<PathBuf, Error> {
 
 /// The program at work. A test that fails leaves none waiting.
 struct Run {
-    child: Child,
+    child: Spawned,
     lines: Option<Lines<BufReader<ChildStdout>>>,
 }
 
@@ -76,7 +76,7 @@ impl Run {
     fn by(mut command: Command, config: &Path, arguments: &[&str]) -> Self {
         command.arg("--config").arg(config).args(arguments).args(["--yes", "--format", "ndjson"]);
         let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().unwrap();
-        Self { lines: child.stdout.take().map(|stdout| BufReader::new(stdout).lines()), child }
+        Self { lines: child.stdout.take().map(|stdout| BufReader::new(stdout).lines()), child: Spawned(child) }
     }
 
     /// The next event of this kind.
@@ -103,19 +103,12 @@ impl Run {
     #[track_caller]
     fn ends_with(mut self, code: i32) -> String {
         let end = self.event("run_finished");
-        assert_eq!(self.child.wait().unwrap().code(), Some(code), "{end}");
+        assert_eq!(self.child.0.wait().unwrap().code(), Some(code), "{end}");
         end["text"].as_str().unwrap().to_owned()
     }
 
     fn signal(&self, signal: Signal) {
-        kill(Pid::from_raw(self.child.id().cast_signed()), signal).unwrap();
-    }
-}
-
-impl Drop for Run {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+        kill(Pid::from_raw(self.child.0.id().cast_signed()), signal).unwrap();
     }
 }
 
@@ -334,7 +327,7 @@ async fn a_lost_terminal_kills_no_statement() -> Result<(), Error> {
 
     let close = |run: &mut Run| run.lines = None;
     let mut run = during_the_turn_of(1, "--default-signal=HUP", &["resume"], close).await;
-    assert_eq!(run.child.wait().unwrap().code(), Some(6));
+    assert_eq!(run.child.0.wait().unwrap().code(), Some(6));
     assert_eq!(shown(&sandbox, "ia a").await, [true, true, false]);
     says(config, &["history", "-n", "1"], 0, "its output was closed");
     says(config, &["abort", "--yes"], 0, "Rolled back");

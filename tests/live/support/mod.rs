@@ -11,7 +11,7 @@ mod test;
 mod tier;
 
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
+use std::process::{Child, Command, Output};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -96,6 +96,15 @@ where
 pub async fn until_status(node: &Node, name: &str, value: &str) {
     let what = format!("{name} is {value} on {}", node.name());
     until(&what, async || node.status(name).await.unwrap().as_deref() == Some(value)).await;
+}
+
+/// A process that is killed when it is dropped, so that a test which fails leaves none waiting.
+pub struct Spawned(pub Child);
+
+impl Drop for Spawned {
+    fn drop(&mut self) {
+        let _ = self.0.kill().and_then(|()| self.0.wait());
+    }
 }
 
 /// What the program did.

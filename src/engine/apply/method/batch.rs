@@ -10,9 +10,10 @@ use tokio::time::{Instant, sleep};
 use super::toi;
 use crate::cluster::{ClusterError, Session, snapshot};
 use crate::engine::apply::context::{Context, POLL};
+use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::sender::blockers::{is_clear, locked_by};
+use crate::engine::apply::step::look::{look_at_nodes, wait_for_appliers};
 use crate::engine::apply::step::preflight::late_checks;
-use crate::engine::apply::step::survey::{look_at_nodes, wait_for_appliers};
 use crate::engine::runtime::fingerprint::objects;
 use crate::engine::runtime::signals::Stop;
 use crate::plan::facts::TableName;
@@ -26,7 +27,10 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(900);
 /// Sends the next `length` passes, one TOI statement each. Answers how many all nodes have applied; the rest then run singly.
 pub(crate) async fn send(cx: &mut Context<'_>, length: usize, stop: &Stop) -> Answer {
     let (first_pass, batch) = (cx.pass, Batch::of(cx.plan, cx.pass, length));
-    if cx.pacer.has_schedule() || cx.request.client.is_some() || !is_as_planned(cx, &batch).await.unwrap_or(false) {
+    if cx.pacer.has_schedule()
+        || cx.request.client.is_some()
+        || !is_as_planned(&mut cx.nodes, &batch).await.unwrap_or(false)
+    {
         return Answer::PassesDone(0);
     }
     let sent = match cx.in_series(async |cx| Ok::<_, ClusterError>(send_statements(cx, &batch, stop).await)).await {
@@ -84,12 +88,12 @@ pub(crate) async fn count(cx: &mut Context<'_>, length: usize) -> Answer {
 }
 
 /// Whether the tables that predate the batch still have the definitions on which it was planned.
-async fn is_as_planned(cx: &mut Context<'_>, batch: &Batch<'_>) -> Result<bool, ClusterError> {
+async fn is_as_planned(nodes: &mut Nodes, batch: &Batch<'_>) -> Result<bool, ClusterError> {
     if batch.before.is_empty() {
         return Ok(true);
     }
     let scope = Scope::of_tables(batch.before.keys().map(|table| (*table).clone()).collect());
-    let definitions = snapshot(cx.nodes.writer_observer().await?, &scope).await?;
+    let definitions = snapshot(nodes.writer_observer().await?, &scope).await?;
     Ok(batch.before.iter().all(|(table, planned)| definitions.fingerprint_of(table).as_deref() == Some(planned)))
 }
 
@@ -113,7 +117,7 @@ async fn is_harmless_now(cx: &mut Context<'_>, batch: &Batch<'_>, sent: usize) -
     // The batch's own last statement counts as a lock while a node applies it, and for a moment after that.
     for _ in 0..3 {
         if sent > 0 {
-            wait_for_appliers(cx).await;
+            wait_for_appliers(&mut cx.nodes).await;
         }
         if cx.nodes.on_all(&check).await.into_iter().all(|is_harmless| is_harmless.unwrap_or(false)) {
             cx.nodes.sender.note_clear(objects.tables.iter().chain(&objects.connected).cloned());
@@ -129,7 +133,7 @@ async fn common_definitions(cx: &mut Context<'_>, batch: &Batch<'_>) -> Result<S
     let objects = objects(&batch.statements);
     // A statement whose answer was lost may arrive while the nodes are read, so a difference counts only if it is seen twice.
     for _ in 0..2 {
-        let lagging = wait_for_appliers(cx).await;
+        let lagging = wait_for_appliers(&mut cx.nodes).await;
         let mut looks = Vec::new();
         for (node, (look, lagging)) in look_at_nodes(cx, &objects).await.into_iter().zip(lagging).enumerate() {
             let mut look = look.map_err(|error| Answer::Unsure(error.to_string()))?;

@@ -1,15 +1,15 @@
 //! Dispatches to the methods that fill a copy online and swap it in: shadow column, shadow table and pt-osc. `run/method/copy.rs`
 //! orders the steps.
 
-use super::old_snapshots;
 use super::pt_osc::PtOsc;
 use super::shadow_column::ShadowColumnDriver;
-use super::shadow_table::ShadowTableDriver;
-use super::value_proof::refuse_follower;
 use crate::cluster::ClusterError;
+use crate::engine::apply::context::migration_session::NOT_KEPT;
 use crate::engine::apply::context::{Context, CopyIndexes, answer, failed};
-use crate::engine::apply::session::connection::NOT_KEPT;
-use crate::engine::apply::step::verify_indexes;
+use crate::engine::apply::shadow_table::ShadowTableDriver;
+use crate::engine::apply::step::old_snapshots;
+use crate::engine::apply::step::value_proof::refuse_follower;
+use crate::engine::apply::verify;
 use crate::run::{Answer, Fault};
 
 /// The driver for the pass's copy. There is none if the journal does not hold the statement.
@@ -55,7 +55,7 @@ pub(crate) async fn before_swap(cx: &mut Context<'_>) -> Result<(), Answer> {
         let renewed = table.renew_proof(cx).await;
         return if renewed == Answer::Done { Ok(()) } else { Err(renewed) };
     }
-    Box::pin(verify_indexes::before_swap(cx)).await.map_err(Answer::Failed)?;
+    Box::pin(verify::indexes::before_swap(cx)).await.map_err(Answer::Failed)?;
     let inflow = cx.nodes.inflow().await.map_err(answer)?;
     refuse_follower(&inflow).map_err(Answer::Failed)?;
     let renewed = match driver {
@@ -103,9 +103,9 @@ pub(crate) async fn tidy(cx: &mut Context<'_>) -> Answer {
 /// Whether the copy was swapped in on a node, and the old column or table is not yet dropped.
 pub(crate) async fn is_swapped(cx: &mut Context<'_>, node: usize) -> Result<bool, ClusterError> {
     match driver(cx) {
-        Some(Driver::Column(column)) => column.is_swapped(cx, node).await,
+        Some(Driver::Column(column)) => column.is_swapped(&mut cx.nodes, node).await,
         Some(Driver::Table(table)) => table.is_swapped(cx, node).await,
-        Some(Driver::Tool(tool)) => tool.is_swapped(cx, node).await,
+        Some(Driver::Tool(tool)) => tool.is_swapped(&mut cx.nodes, node).await,
         None => Ok(false),
     }
 }
@@ -113,9 +113,9 @@ pub(crate) async fn is_swapped(cx: &mut Context<'_>, node: usize) -> Result<bool
 /// Describes the leftovers of the copy for a message; `None` if there are none.
 pub(crate) async fn left(cx: &mut Context<'_>) -> Result<Option<String>, ClusterError> {
     match driver(cx) {
-        Some(Driver::Column(column)) => column.left(cx).await,
+        Some(Driver::Column(column)) => column.left(&mut cx.nodes).await,
         Some(Driver::Table(table)) => table.left(cx).await,
-        Some(Driver::Tool(tool)) => tool.left(cx).await,
+        Some(Driver::Tool(tool)) => tool.left(&mut cx.nodes).await,
         None => Ok(None),
     }
 }

@@ -9,16 +9,17 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::toi;
-use super::value_proof::{ask_all_rows, compare_copy, not_begun, rows_in_the_way};
 use crate::cluster::{ClusterError, Session};
 use crate::ddl::handler::{Handler, unsafe_handler};
 use crate::ddl::model::{Settings, Table};
+use crate::engine::apply::context::migration_session::NOT_KEPT;
 use crate::engine::apply::context::{Context, failed, failed_by};
 use crate::engine::apply::nodes::Nodes;
+use crate::engine::apply::sender::binlog;
 use crate::engine::apply::sender::no_wait::table_of;
-use crate::engine::apply::session::connection::NOT_KEPT;
-use crate::engine::apply::step::{binlog, checkpoint, temporary_triggers};
+use crate::engine::apply::step::own_ddl;
+use crate::engine::apply::step::value_proof::{ask_all_rows, compare_copy, not_begun, rows_in_the_way};
+use crate::engine::apply::step::{checkpoint, temporary_triggers};
 use crate::engine::pt_osc::leftovers::{Names, Traces, traces};
 use crate::engine::pt_osc::process::{Output, Tool};
 use crate::engine::pt_osc::tool_version;
@@ -118,21 +119,21 @@ impl<'a> PtOsc<'a> {
         // ANALYZE first: without statistics, the server would choose wrong indexes for the new table.
         let setup =
             SessionSetup::in_database(&*names.database).then(format!("ANALYZE TABLE {}", names.full(&names.new)));
-        toi::send(cx, &setup, &names.swap(), None).await
+        own_ddl::send(cx, &setup, &names.swap(), None).await
     }
 
     /// Whether the table was swapped on a node, for a survey.
-    pub(super) async fn is_swapped(&self, cx: &mut Context<'_>, node: usize) -> Result<bool, ClusterError> {
+    pub(super) async fn is_swapped(&self, nodes: &mut Nodes, node: usize) -> Result<bool, ClusterError> {
         let names = &self.names;
-        Ok(traces(cx.observer(node).await?, names).await?.swapped())
+        Ok(traces(nodes.observer(node).await?, names).await?.swapped())
     }
 
     /// Names a node that still has sessions, triggers or tables of the copy; `None` if no node has.
-    pub(super) async fn left(&self, cx: &mut Context<'_>) -> Result<Option<String>, ClusterError> {
+    pub(super) async fn left(&self, nodes: &mut Nodes) -> Result<Option<String>, ClusterError> {
         let names = &self.names;
-        let left = all_traces(&mut cx.nodes, names).await?;
+        let left = all_traces(nodes, names).await?;
         let node = left.iter().position(|it| !it.none());
-        Ok(node.map(|node| format!("node {} still has sessions, triggers or tables of the copy", cx.name(node))))
+        Ok(node.map(|node| format!("node {} still has sessions, triggers or tables of the copy", nodes.name(node))))
     }
 
     /// Ends the sessions of pt-osc, drops its triggers and tables, and verifies that they are gone.
@@ -216,7 +217,7 @@ async fn run_tool(
     names: &Names,
     source: &Source,
 ) -> Result<(), Fault> {
-    let (load, encrypted) = surroundings(cx, node).await?;
+    let (load, encrypted) = surroundings(&mut cx.nodes, node).await?;
     let login = cx.nodes.connector.client_file(&cx.nodes.all[node], encrypted, &names.register())?;
     let mut arguments = copy.arguments(&names.new, load, &source.variables());
     arguments.extend(source.values().chunk_columns().map(|count| format!("--chunk-index-columns={count}")));
@@ -285,8 +286,8 @@ async fn triggers_everywhere(nodes: &mut Nodes, names: &Names) -> Result<(), Fau
 }
 
 /// The `Threads_running` limit at which pt-osc pauses on this node, and whether our session with the node uses TLS.
-async fn surroundings(cx: &mut Context<'_>, node: usize) -> Result<(u64, bool), ClusterError> {
-    let observer = cx.observer(node).await?;
+async fn surroundings(nodes: &mut Nodes, node: usize) -> Result<(u64, bool), ClusterError> {
+    let observer = nodes.observer(node).await?;
     let sets = observer
         .query_all(
             "SELECT CAST(VARIABLE_VALUE AS UNSIGNED) FROM information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME = 'THREADS_RUNNING'; \
@@ -348,7 +349,7 @@ async fn whole(
 }
 
 async fn try_tidy(cx: &mut Context<'_>, names: &Names) -> Result<Result<(), Fault>, ClusterError> {
-    let left = end_sessions(cx, names).await?;
+    let left = end_sessions(&mut cx.nodes, names).await?;
     if left.iter().any(|it| it.old) && left.iter().any(|it| it.new) {
         // Drop neither table while it is uncertain which of them holds the live data.
         return Ok(Err(Fault::new(
@@ -411,11 +412,11 @@ async fn drop_triggers(cx: &mut Context<'_>, names: &Names, left: &[Traces]) -> 
 
 /// Kills the sessions of pt-osc on every node, and waits until they are gone. A dead tool may still have a chunk running, and a
 /// tool on another host exits when its sessions end.
-async fn end_sessions(cx: &mut Context<'_>, names: &Names) -> Result<Vec<Traces>, ClusterError> {
+async fn end_sessions(nodes: &mut Nodes, names: &Names) -> Result<Vec<Traces>, ClusterError> {
     let deadline = Instant::now() + SESSIONS_END_WITHIN;
     let mut denied = None;
     loop {
-        let left = all_traces(&mut cx.nodes, names).await?;
+        let left = all_traces(nodes, names).await?;
         if left.iter().all(|it| it.sessions.is_empty()) {
             return Ok(left);
         }
@@ -425,7 +426,7 @@ async fn end_sessions(cx: &mut Context<'_>, names: &Names) -> Result<Vec<Traces>
         }
         for (node, it) in left.iter().enumerate() {
             for thread in &it.sessions {
-                match cx.nodes.connector.kill_connection(&cx.nodes.all[node], *thread).await {
+                match nodes.connector.kill_connection(&nodes.all[node], *thread).await {
                     // KILL is also denied for a session in the middle of a TOI statement, so keep trying.
                     Err(error) if error.code() == Some(server_error::KILL_DENIED_ERROR) => denied = Some(error),
                     other => other?,

@@ -13,10 +13,13 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 
 use crate::cluster::{ClusterError, Node, Outcome, Session, quote_name};
+use crate::engine::apply::context::migration_session::NOT_KEPT;
 use crate::engine::apply::context::{Context, failed, failed_by};
-use crate::engine::apply::session::connection::NOT_KEPT;
+use crate::engine::apply::nodes::Nodes;
+use crate::engine::apply::safeguard::gtid;
+use crate::engine::apply::sender::binlog;
+use crate::engine::apply::step::guards;
 use crate::engine::apply::step::turn::Turns;
-use crate::engine::apply::step::{binlog, gtid, guards};
 use crate::engine::runtime::node_state::{Provider, provider};
 use crate::engine::runtime::process_list::{EXECUTING, RunningStatement};
 use crate::engine::runtime::signals::Stop;
@@ -135,7 +138,7 @@ impl Rsu {
         }
         let (mut session, gate) = match is_in_service {
             true => (unreplicated(cx, node, place, &before_it).await?, None),
-            false => (dedicated(cx, node, place, &before_it).await?, gate(cx, node, table.as_ref()).await?),
+            false => (dedicated(cx, node, place, &before_it).await?, gate(&cx.nodes, node, table.as_ref()).await?),
         };
         let route = if is_in_service { Route::Local } else { Route::Rsu };
         cx.nodes.tie_to_lease(&mut session).await?;
@@ -161,13 +164,13 @@ impl Rsu {
             if self.ddl.as_ref().is_some_and(|ddl| ddl.work.is_finished()) {
                 return self.ended_early(cx, node, index, gated).await;
             }
-            let (held, now) = proof_look(cx, node, thread).await?;
+            let (held, now) = proof_look(&mut cx.nodes, node, thread).await?;
             let raised = now.desync_count > before.desync_count;
             match held {
                 Held::AtTheGate | Held::Working if raised => {
                     // RSU pauses the provider, so `wsrep_last_committed` must stand still between two samples.
                     sleep(PROOF_POLL).await;
-                    let (_, again) = proof_look(cx, node, thread).await?;
+                    let (_, again) = proof_look(&mut cx.nodes, node, thread).await?;
                     if again.last_committed == now.last_committed && again.desync_count > before.desync_count {
                         cx.report(Event::RsuProven {
                             node: cx.name(node),
@@ -188,7 +191,7 @@ impl Rsu {
                         cx.name(node),
                         now.desync_count
                     );
-                    return self.kill_before_release(cx, why).await;
+                    return self.kill_before_release(&cx.nodes, why).await;
                 }
                 Held::Absent => absent += 1,
                 Held::Working => {}
@@ -199,7 +202,7 @@ impl Rsu {
                     cx.name(node),
                     BEGIN_WITHIN.as_secs()
                 );
-                return self.kill_before_release(cx, why).await;
+                return self.kill_before_release(&cx.nodes, why).await;
             }
             sleep(PROOF_POLL).await;
         }
@@ -244,9 +247,9 @@ impl Rsu {
     }
 
     /// Kills the statement that waits at the gate. The gate opens only after the statement has ended.
-    async fn kill_before_release(&mut self, cx: &Context<'_>, why: String) -> Result<Begun, ClusterError> {
+    async fn kill_before_release(&mut self, nodes: &Nodes, why: String) -> Result<Begun, ClusterError> {
         let Some(ddl) = self.ddl.take() else { return Ok(Begun::Stopped(failed(why))) };
-        if let Err(error) = cx.nodes.connector.kill_query(&ddl.node, ddl.thread).await {
+        if let Err(error) = nodes.connector.kill_query(&ddl.node, ddl.thread).await {
             return Err(self.still_held(ddl, &error));
         }
         match finish(ddl).await {
@@ -458,9 +461,9 @@ async fn dedicated(
 }
 
 /// Shuts the gate: starts a read-only transaction whose metadata lock blocks the DDL. `None` if there is no table to lock.
-async fn gate(cx: &Context<'_>, node: usize, table: Option<&TableName>) -> Result<Option<Session>, ClusterError> {
+async fn gate(nodes: &Nodes, node: usize, table: Option<&TableName>) -> Result<Option<Session>, ClusterError> {
     let Some(TableName { database, table }) = table else { return Ok(None) };
-    let mut session = cx.nodes.session(node).await?;
+    let mut session = nodes.session(node).await?;
     let held = session
         .query_all(&format!(
             "START TRANSACTION READ ONLY; SELECT 1 FROM {}.{} LIMIT 0",
@@ -476,8 +479,8 @@ async fn gate(cx: &Context<'_>, node: usize, table: Option<&TableName>) -> Resul
     }
 }
 
-async fn proof_look(cx: &mut Context<'_>, node: usize, thread: u32) -> Result<(Held, Provider), ClusterError> {
-    let observer = cx.observer(node).await?;
+async fn proof_look(nodes: &mut Nodes, node: usize, thread: u32) -> Result<(Held, Provider), ClusterError> {
+    let observer = nodes.observer(node).await?;
     let state: Option<Option<String>> = observer
         .query(&format!("SELECT STATE FROM information_schema.PROCESSLIST WHERE ID = {thread} AND {EXECUTING}"))
         .await?
@@ -494,7 +497,7 @@ async fn proof_look(cx: &mut Context<'_>, node: usize, thread: u32) -> Result<(H
 
 /// Lists a node's open transactions for an error message. With `close-all`, also kills their sessions.
 async fn who_holds(cx: &mut Context<'_>, node: usize) -> String {
-    let Ok(holders) = holders(cx, node).await else { return String::new() };
+    let Ok(holders) = holders(&mut cx.nodes, node).await else { return String::new() };
     if holders.is_empty() {
         return String::new();
     }
@@ -508,8 +511,8 @@ async fn who_holds(cx: &mut Context<'_>, node: usize) -> String {
 }
 
 /// The thread id and a description of each client that has an open transaction on a node.
-async fn holders(cx: &mut Context<'_>, node: usize) -> Result<Vec<(u64, String)>, ClusterError> {
-    let rows = cx
+async fn holders(nodes: &mut Nodes, node: usize) -> Result<Vec<(u64, String)>, ClusterError> {
+    let rows = nodes
         .observer(node)
         .await?
         .query(

@@ -5,24 +5,18 @@
 //!
 //! The order of the two columns shows on each node whether they were swapped.
 
-use std::time::Duration;
-
-use tokio::time::sleep;
-
-use super::value_proof::{not_begun, rows_in_the_way};
-use super::{backfill, toi};
 use crate::cluster::ClusterError;
 use crate::engine::apply::context::{Context, answer, failed};
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::step::guards::{self, guard_triggers, is_among};
-use crate::engine::apply::trigger_cache;
+use crate::engine::apply::step::own_ddl::{self, outlive_statements};
+use crate::engine::apply::step::value_proof::{not_begun, rows_in_the_way};
+use crate::engine::apply::{backfill, trigger_cache};
 use crate::plan::{Execution, GUARD_PREFIX, PlannedStatement, RowWork, ShadowColumn, Sweep};
 use crate::run::{Answer, Direction, Fault, FaultKind};
 use crate::sql::SessionSetup;
 
 /// The interval for polling the process list for statements on the hidden column.
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// How often the backfill or the cleanup is repeated while it still finds work, before the run fails.
 const ROUNDS: usize = 5;
 
 /// How far the shadow column change has come on one node.
@@ -68,7 +62,7 @@ impl<'a> ShadowColumnDriver<'a> {
                 return Ok(Answer::Failed(not_begun(&text)));
             }
             backfill::forget_mark(cx, statement.index).await?;
-            match toi::send_quietly(cx, before, &change.add).await {
+            match own_ddl::send_quietly(cx, before, &change.add).await {
                 Answer::Done => {}
                 other => return Ok(other),
             }
@@ -124,23 +118,23 @@ impl<'a> ShadowColumnDriver<'a> {
             Ok(_) => return Answer::Failed(apart(change)),
             Err(error) => return answer(error),
         }
-        toi::send(cx, before, &change.swap, None).await
+        own_ddl::send(cx, before, &change.swap, None).await
     }
 
     /// Whether the columns were swapped on a node, and the old one is not yet dropped.
-    pub(super) async fn is_swapped(&self, cx: &mut Context<'_>, node: usize) -> Result<bool, ClusterError> {
-        Ok(stage(&mut cx.nodes, node, self.change).await? == Stage::Swapped)
+    pub(super) async fn is_swapped(&self, nodes: &mut Nodes, node: usize) -> Result<bool, ClusterError> {
+        Ok(stage(nodes, node, self.change).await? == Stage::Swapped)
     }
 
     /// Names a node that still has the hidden column or its triggers; `None` if no node has.
-    pub(super) async fn left(&self, cx: &mut Context<'_>) -> Result<Option<String>, ClusterError> {
+    pub(super) async fn left(&self, nodes: &mut Nodes) -> Result<Option<String>, ClusterError> {
         let change = self.change;
-        let (stages, triggers) = (stages(&mut cx.nodes, change).await?, triggers_on(&mut cx.nodes, change).await?);
+        let (stages, triggers) = (stages(nodes, change).await?, triggers_on(nodes, change).await?);
         let node = (0..stages.len()).find(|node| stages[*node] != Stage::Alone || triggers[*node] > 0);
         Ok(node.map(|node| {
             format!(
                 "node {} still has triggers `{GUARD_PREFIX}..` of {}, or the column `{}` that they write to",
-                cx.name(node),
+                nodes.name(node),
                 change.table,
                 change.hidden
             )
@@ -169,7 +163,7 @@ impl<'a> ShadowColumnDriver<'a> {
             }
             // Drop the triggers first: without the column that they write to, every write of the application would fail.
             guards::remove(cx, 0..cx.nodes.len(), change.triggers.iter()).await?;
-            match toi::send_quietly(cx, before, &change.drop).await {
+            match own_ddl::send_quietly(cx, before, &change.drop).await {
                 Answer::Done => {}
                 other => return Ok(other),
             }
@@ -219,18 +213,6 @@ async fn triggers_on(nodes: &mut Nodes, change: &ShadowColumn) -> Result<Vec<usi
         counts.push(change.triggers.iter().filter(|trigger| is_among(&there, trigger)).count());
     }
     Ok(counts)
-}
-
-/// Waits until no node runs a statement whose text contains `name`, such as DDL that a killed run left running.
-pub(super) async fn outlive_statements(nodes: &mut Nodes, name: &str) -> Result<(), ClusterError> {
-    const RUNNING: &str =
-        "SELECT 1 FROM information_schema.processlist WHERE LOCATE(?, info) > 0 AND id <> CONNECTION_ID() LIMIT 1";
-    for node in 0..nodes.len() {
-        while !nodes.observer(node).await?.query_with(RUNNING, (name,)).await?.is_empty() {
-            sleep(POLL_INTERVAL).await;
-        }
-    }
-    Ok(())
 }
 
 /// The fault for nodes that disagree on the hidden column or its triggers, or on which somebody else has changed them.

@@ -1,9 +1,9 @@
 //! CREATE TABLE .. SELECT can make a column that takes NULL and has no default, such as that of `MIN(id)`. No column definition
 //! says that. The other nodes get the text of SHOW CREATE TABLE, and make it DEFAULT NULL (10.11.19).
 
-use super::toi;
 use crate::cluster::ClusterError;
 use crate::engine::apply::context::{Context, answer};
+use crate::engine::apply::step::own_ddl;
 use crate::ordering::NodeDdl;
 use crate::plan::filled_with_rows;
 use crate::run::{Answer, Direction};
@@ -36,7 +36,7 @@ async fn try_everywhere(cx: &mut Context<'_>) -> Result<Answer, ClusterError> {
     let clause = |name: String| format!("ALTER COLUMN {} SET DEFAULT NULL", quote_name(&name));
     let clauses = columns.iter().map(|row| row.get(0).map(clause)).collect::<Result<Vec<String>, _>>()?;
     let sql = format!("ALTER TABLE {} {}", table.quoted(), clauses.join(", "));
-    Ok(toi::send_quietly(cx, before, &sql).await)
+    Ok(own_ddl::send_quietly(cx, before, &sql).await)
 }
 
 async fn anew(cx: &mut Context<'_>, drop: &str, create: &str, before: &SessionSetup) -> Result<(), ClusterError> {

@@ -11,12 +11,12 @@ use std::time::{Duration, SystemTime};
 use futures_util::future::LocalBoxFuture;
 use tokio::task::JoinHandle;
 
-use super::sender::barrier::LocalChanges;
-use super::sender::quiet::clients::Clients;
-use super::sender::speller::Speller;
-use super::sender::state::SenderState;
-use super::trigger_cache::due::Reloads;
-use super::trigger_cache::state::Upkeep;
+use super::safeguard::barrier::LocalChanges;
+use super::safeguard::clients::Clients;
+use super::safeguard::reloads::Reloads;
+use super::safeguard::sender_state::SenderState;
+use super::safeguard::speller::Speller;
+use super::safeguard::upkeep::Upkeep;
 use crate::cluster::facts::inflow;
 use crate::cluster::{ClusterError, Connector, Node, Session};
 use crate::config::{BalancerSettings, Settings};

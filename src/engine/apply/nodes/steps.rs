@@ -10,7 +10,7 @@ use futures_util::future::LocalBoxFuture;
 use super::Nodes;
 use crate::cluster::lease::{BEAT, DEAD_AFTER};
 use crate::cluster::{ClusterError, Members, Presence, Seat, Session, View};
-use crate::engine::apply::sender::barrier::{Barrier, LocalChanges};
+use crate::engine::apply::safeguard::barrier::{Barrier, LocalChanges};
 
 impl Nodes {
     pub(crate) async fn members(&mut self) -> Members {

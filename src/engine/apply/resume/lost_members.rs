@@ -4,7 +4,8 @@
 use super::stored_run::StoredRun;
 use crate::balancer::FleetSaved;
 use crate::cluster::{Connector, Members, Presence};
-use crate::engine::apply::step::{conversion_window, gtid};
+use crate::engine::apply::safeguard::gtid;
+use crate::engine::apply::step::conversion_window;
 use crate::engine::runtime::away;
 use crate::failure::Failure;
 

@@ -6,7 +6,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use crate::balancer::FleetSaved;
-use crate::engine::apply::step::gtid::Reserved;
+use crate::engine::apply::safeguard::gtid::Reserved;
 use crate::engine::runtime::journal_writer::FoundRun;
 use crate::failure::{ExitCode, Failure};
 use crate::plan::Plan;

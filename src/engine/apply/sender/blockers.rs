@@ -10,14 +10,15 @@ use std::time::Duration;
 use futures_util::future::LocalBoxFuture;
 use tokio::time::{Instant, sleep};
 
+use super::Sender;
 use super::in_use::{DOUBT, InUse, Table, is};
-use super::{SendError, Sender};
 use crate::cluster::facts::busy::remove_free;
 use crate::cluster::facts::{signs_of_locks, signs_query};
 use crate::cluster::{ClusterError, LockingSession, OWN_DATABASE, Rows, Session};
 use crate::engine::apply::context::Context;
 use crate::engine::apply::nodes::Nodes;
-use crate::engine::apply::sender::speller::Request;
+use crate::engine::apply::safeguard::send_error::SendError;
+use crate::engine::apply::safeguard::speller::Request;
 use crate::engine::runtime::fingerprint::{Objects, objects};
 use crate::engine::runtime::node_state::changes_or;
 use crate::engine::runtime::process_list::{EXECUTING, RunningStatement};

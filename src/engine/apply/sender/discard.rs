@@ -5,12 +5,11 @@ use std::collections::BTreeSet;
 
 use futures_util::future::LocalBoxFuture;
 
-use super::Sender;
-use super::speller::{Ordered, Request};
+use super::{Sender, binlog};
 use crate::cluster::ClusterError;
 use crate::cluster::facts::{Tables, tables};
 use crate::engine::apply::nodes::Nodes;
-use crate::engine::apply::step::binlog;
+use crate::engine::apply::safeguard::speller::{Ordered, Request};
 use crate::engine::runtime::replicas::filters::{Filtering, against_renaming};
 use crate::engine::runtime::replicas::has_readers;
 use crate::engine::shadow_table::old_tables::exists;

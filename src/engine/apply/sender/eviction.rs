@@ -11,13 +11,14 @@ use std::time::Duration;
 use futures_util::future::try_join_all;
 use tokio::time::{Instant, sleep};
 
+use super::Sender;
 use super::quiet::relay::Latch;
-use super::speller::Request;
 use super::table_lock::{NodeWork, TableLock};
 use super::toi_session::Via;
-use super::{SendError, Sender};
 use crate::cluster::{ClusterError, LockingSession, OWN_DATABASE, Session};
 use crate::engine::apply::nodes::Nodes;
+use crate::engine::apply::safeguard::send_error::SendError;
+use crate::engine::apply::safeguard::speller::Request;
 use crate::join::join_all;
 use crate::ordering::for_servers;
 use crate::quirk::Quirk;

@@ -4,7 +4,7 @@
 //! `toi` sends a statement to all nodes at once, and `each_node` a list of statements outside of replication. Each runs its
 //! safeguards in a fixed order, so that no caller has to remember one.
 //!
-//! `method/shadow_table/cut_over.rs` shows the main caller from top to bottom.
+//! `shadow_table/cut_over.rs` shows the main caller from top to bottom.
 //!
 //! The journal's own DDL and pt-osc's do not pass here either. CREATE and DROP TRIGGER run in real TOI only if the account may
 //! not set `wsrep_on`, choose a GTID, or write on a node with `read_only`.
@@ -92,7 +92,7 @@
 //! Before each commit and each decisive statement, the run checks that its fences have lasted. If not, it raises them anew, and
 //! replays what clients have written.
 
-pub(crate) mod barrier;
+pub(crate) mod binlog;
 pub(crate) mod blockers;
 mod bounded_wait;
 pub(crate) mod discard;
@@ -101,10 +101,7 @@ mod eviction;
 pub(crate) mod in_use;
 pub(crate) mod no_wait;
 mod progress;
-pub(crate) mod purge_pause;
 pub(crate) mod quiet;
-pub(crate) mod speller;
-pub(crate) mod state;
 mod streaming;
 mod table_lock;
 pub(crate) mod toi;
@@ -113,29 +110,17 @@ pub(crate) mod toi_session;
 use super::context::{Context, failed_by};
 use super::nodes::Nodes;
 use super::nodes::procedure_cache::PROCEDURE_CRASH;
+use super::safeguard::send_error::SendError;
 use crate::cluster::ClusterError;
 use crate::event::Event;
 use crate::failure::sentence;
 use crate::run::{Answer, Fault, FaultKind};
 
-/// Sends DDL. What it knows between two statements is in [`state::SenderState`].
+/// Sends DDL. What it knows between two statements is in [`super::safeguard::sender_state::SenderState`].
 pub(crate) enum Sender<'s, 'a> {
     InRun(&'s mut Context<'a>),
     /// For `purge`, and the fences of `migrate`. It reports nothing.
     Alone(&'s mut Nodes),
-}
-
-/// Why a statement has not succeeded.
-#[derive(Clone)]
-pub(crate) enum SendError {
-    /// It was not sent, because of a signal or a lapsed fence. Its step must be prepared anew.
-    Cancelled,
-    /// It was not sent, because a safeguard or the caller's last check objects.
-    Refused(Fault),
-    /// It was not sent, because a safeguard has failed.
-    NotSent(ClusterError),
-    /// It was sent.
-    Failed(ClusterError),
 }
 
 impl SendError {
@@ -148,23 +133,6 @@ impl SendError {
             Self::NotSent(error) => Answer::Failed(error.into()),
             Self::Failed(error) if error.outcome_unknown() => Answer::Unsure(error.to_string()),
             Self::Failed(error) => Answer::Failed(failed_by(&error, format!("Statement {statement} failed: {error}"))),
-        }
-    }
-}
-
-impl From<ClusterError> for SendError {
-    fn from(error: ClusterError) -> Self {
-        Self::NotSent(error)
-    }
-}
-
-impl From<SendError> for ClusterError {
-    fn from(error: SendError) -> Self {
-        match error {
-            SendError::Cancelled => Self::Unsupported("The statement was cancelled before it was sent.".to_owned()),
-            SendError::Refused(fault) if fault.is_passing => Self::NotNow(fault.text),
-            SendError::Refused(fault) => Self::Unsupported(fault.text),
-            SendError::NotSent(error) | SendError::Failed(error) => error,
         }
     }
 }

@@ -8,12 +8,12 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use super::SendError;
 use crate::cluster::{ClusterError, Session, server_only};
 use crate::ddl::ast::Kind;
 use crate::ddl::parse;
 use crate::engine::apply::nodes::Nodes;
-use crate::engine::apply::step::gtid::{Gtid, log_next};
+use crate::engine::apply::safeguard::gtid::{Gtid, log_next};
+use crate::engine::apply::safeguard::send_error::SendError;
 use crate::engine::shadow_table::own_triggers::{self, table_with_later_triggers};
 use crate::ordering::NodeDdl;
 use crate::plan::Route;

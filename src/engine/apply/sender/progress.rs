@@ -5,9 +5,9 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::Sender;
-use super::speller::{NotDone, Ordered};
 use super::toi_session::ToiSession;
 use crate::cluster::ClusterError;
+use crate::engine::apply::safeguard::speller::{NotDone, Ordered};
 use crate::engine::runtime::node_state::{changes_or, provider};
 use crate::event::Event;
 use crate::plan::Route;

@@ -8,10 +8,11 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use super::{SendError, Sender};
+use super::Sender;
 use crate::cluster::ClusterError;
 use crate::cluster::facts::streaming::{LATELY, Sign, read_log, sign};
 use crate::engine::apply::nodes::Nodes;
+use crate::engine::apply::safeguard::send_error::SendError;
 use crate::event::Event;
 use crate::ordering::CLUSTER_HANG;
 

@@ -4,10 +4,10 @@
 use std::time::Duration;
 
 use super::no_wait::{LocalStatement, NOW};
-use super::quiet::clients;
 use crate::cluster::{ClusterError, LockingSession, SqlLog};
 use crate::engine::apply::nodes::Nodes;
-use crate::engine::apply::step::gtid::{UNLOGGED, logging};
+use crate::engine::apply::safeguard::clients;
+use crate::engine::apply::safeguard::gtid::{UNLOGGED, logging};
 use crate::plan::Route;
 use crate::plan::script::sent::redacted;
 use crate::sql::TableName;

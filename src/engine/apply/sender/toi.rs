@@ -7,11 +7,12 @@ use tokio::time::Instant;
 
 use super::quiet::Moment;
 use super::quiet::search::Search;
-use super::speller::{NotDone, Ordered, Request};
 use super::toi_session::{ToiSession, Via};
-use super::{SendError, Sender, discard};
+use super::{Sender, discard};
 use crate::cluster::ClusterError;
 use crate::engine::apply::nodes::Nodes;
+use crate::engine::apply::safeguard::send_error::SendError;
+use crate::engine::apply::safeguard::speller::{NotDone, Ordered, Request};
 use crate::event::Event;
 use crate::ordering::{Footprint, Form};
 use crate::plan::WRITE_STALL;

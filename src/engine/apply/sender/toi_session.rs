@@ -1,12 +1,12 @@
 //! The session through which a statement in TOI is sent.
 
 use super::Sender;
-use super::speller::{NotDone, Ordered};
 use crate::cluster::{ClusterError, Session};
 use crate::engine::apply::context::Context;
+use crate::engine::apply::context::migration_session::MigrationSession;
+use crate::engine::apply::context::tool_request::ClientSession;
 use crate::engine::apply::nodes::Nodes;
-use crate::engine::apply::session::connection::MigrationSession;
-use crate::engine::apply::tool_request::ClientSession;
+use crate::engine::apply::safeguard::speller::{NotDone, Ordered};
 use crate::ordering::Form;
 use crate::plan::PlannedStatement;
 use crate::sql::SessionSetup;

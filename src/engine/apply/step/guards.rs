@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
+use super::own_ddl;
 use super::temporary_triggers::placed;
 use crate::cluster::{ClusterError, Session, quote_name};
 use crate::engine::apply::context::{Context, answer, failed};
-use crate::engine::apply::method::toi;
 use crate::engine::apply::sender::blockers::wait_until_clear;
 use crate::engine::apply::trigger_cache;
 use crate::event::Event;
@@ -126,7 +126,7 @@ pub(crate) async fn guard(cx: &mut Context<'_>) -> Answer {
             return Answer::Failed(failed("The text of the statement is not in the journal; no trigger was made."));
         };
         for table in &guards.tables {
-            match toi::send_quietly(cx, &before, &table.create).await {
+            match own_ddl::send_quietly(cx, &before, &table.create).await {
                 Answer::Done => {}
                 other => return other,
             }

@@ -7,6 +7,7 @@ use tokio::time::{Instant, sleep};
 use crate::cluster::ClusterError;
 use crate::cluster::facts::signs_of_locks;
 use crate::engine::apply::context::{Context, failed, failed_by};
+use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::sender::in_use::{DOUBT, InUse, is};
 use crate::engine::planner::{CHECK_TIMEOUT, observe};
 use crate::event::Event;
@@ -85,7 +86,7 @@ async fn wait_until_node_may_leave(cx: &mut Context<'_>, node: usize, started: I
         bad.retain(|finding| finding.verdict >= Verdict::Failed);
         let mut in_doubt = seen_nodes(&nodes).filter(|(node, facts)| *node == name && !facts.in_use.is_empty());
         if bad.is_empty() && in_doubt.next().is_some() {
-            match locked(cx, node, &tables).await {
+            match locked(&mut cx.nodes, node, &tables).await {
                 Ok(found) => bad.extend(found),
                 Err(error) => return Answer::Failed(Fault { kind: FaultKind::Unobservable, ..error.into() }),
             }
@@ -113,11 +114,11 @@ async fn wait_until_node_may_leave(cx: &mut Context<'_>, node: usize, started: I
 
 /// Looks for LOCK TABLES that running statements hide from the other checks. A drain would kill that session, which may be a dump
 /// between two statements.
-async fn locked(cx: &mut Context<'_>, node: usize, tables: &[TableName]) -> Result<Option<Finding>, ClusterError> {
+async fn locked(nodes: &mut Nodes, node: usize, tables: &[TableName]) -> Result<Option<Finding>, ClusterError> {
     let started = Instant::now();
     let mut watched = InUse::default();
     loop {
-        let mut signs = signs_of_locks(cx.observer(node).await?).await?;
+        let mut signs = signs_of_locks(nodes.observer(node).await?).await?;
         signs.in_use.retain(|one| tables.iter().any(|table| is(table, one)));
         watched.note_use(&signs.in_use, &signs.at_work);
         let Some(((database, table), named)) = watched.tables().min_by_key(|(_, named)| *named) else {
@@ -127,7 +128,7 @@ async fn locked(cx: &mut Context<'_>, node: usize, tables: &[TableName]) -> Resu
             sleep(DOUBT / 50).await;
             continue;
         }
-        let name = cx.name(node);
+        let name = nodes.name(node);
         let saw = format!(
             "{database}.{table} is in use all the time on node {name}, and no running statement names it. The \
                  likely cause is LOCK TABLES."

@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use crate::cluster::{ClusterError, quote_text};
 use crate::engine::apply::context::Context;
+use crate::engine::apply::nodes::Nodes;
 use crate::engine::runtime::node_state::changes_or;
 use crate::engine::runtime::process_list::{EXECUTING, RunningStatement};
 
@@ -21,15 +22,15 @@ impl Rejoin {
     /// Makes a partitioned node rejoin, once no DDL runs there and the others have quorum. A node whose DDL ended while the
     /// others had no quorum would stay alone for ever, because it was paused when they came back.
     pub(crate) async fn watch_node(&mut self, cx: &mut Context<'_>, node: usize) {
-        match self.try_rejoin(cx, node).await {
+        match self.try_rejoin(&mut cx.nodes, node).await {
             Ok(Some(text)) => cx.hint(text),
             Ok(None) => {}
             Err(error) => tracing::info!("It is unknown whether a node has lost the cluster: {error}"),
         }
     }
 
-    async fn try_rejoin(&mut self, cx: &mut Context<'_>, node: usize) -> Result<Option<String>, ClusterError> {
-        if cx.nodes.provider(node).await?.primary {
+    async fn try_rejoin(&mut self, nodes: &mut Nodes, node: usize) -> Result<Option<String>, ClusterError> {
+        if nodes.provider(node).await?.primary {
             self.lost = None;
             return Ok(None);
         }
@@ -41,16 +42,16 @@ impl Rejoin {
             return Ok(None);
         }
         let mut others = 0;
-        for other in (0..cx.nodes.len()).filter(|other| *other != node) {
-            others += usize::from(cx.nodes.provider(other).await.is_ok_and(|now| now.primary && now.ready));
+        for other in (0..nodes.len()).filter(|other| *other != node) {
+            others += usize::from(nodes.provider(other).await.is_ok_and(|now| now.primary && now.ready));
         }
-        if others * 2 < cx.nodes.len() {
+        if others * 2 < nodes.len() {
             return Ok(None);
         }
-        let name = cx.name(node);
+        let name = nodes.name(node);
         // Reset the timer, so that the next attempt to rejoin waits `BY_ITSELF` again.
         self.lost = None;
-        let observer = cx.observer(node).await?;
+        let observer = nodes.observer(node).await?;
         let running = RunningStatement::query(&format!("{EXECUTING} AND {}", changes_or(&[])));
         if !observer.query(&running).await?.is_empty() {
             return Ok(None);

@@ -5,12 +5,12 @@
 
 use tokio::time::Instant;
 
-use super::binlog;
 use crate::cluster::ClusterError;
 use crate::ddl::ast::Kind;
 use crate::ddl::parse;
 use crate::engine::apply::context::Context;
-use crate::engine::apply::sender::SendError;
+use crate::engine::apply::safeguard::send_error::SendError;
+use crate::engine::apply::sender::binlog;
 use crate::engine::apply::sender::no_wait::table_of;
 use crate::event::Event;
 use crate::ordering::NodeDdl;

@@ -151,7 +151,7 @@ impl Turns {
     }
 
     /// Waits until the node's apply queue is empty, and returns its greatest length.
-    pub(super) async fn empty_queue(&mut self, cx: &mut Context<'_>, node: usize) -> Result<u64, ClusterError> {
+    pub(crate) async fn empty_queue(&mut self, cx: &mut Context<'_>, node: usize) -> Result<u64, ClusterError> {
         let mut longest = 0;
         let mut empty = 0;
         let mut moved = (0, Instant::now());
@@ -323,7 +323,7 @@ pub(crate) async fn settle(cx: &mut Context<'_>, rows: &mut RowChecks, node: usi
 }
 
 /// The answer for a node whose apply queue was not seen to empty.
-pub(super) fn not_caught_up(error: ClusterError) -> Answer {
+pub(crate) fn not_caught_up(error: ClusterError) -> Answer {
     match error {
         ClusterError::Interrupted { .. } | ClusterError::Connect { .. } => Answer::Unsure(error.to_string()),
         error => Answer::Failed(error.into()),

@@ -11,8 +11,6 @@
 //! A run also repeats its own statements that meet such an instance, and moves a trigger to the end of the list before it drops
 //! it.
 
-pub(crate) mod due;
-pub(crate) mod state;
 pub(crate) mod upkeep;
 
 use std::time::Duration;

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use crate::cluster::ClusterError;
 use crate::ddl::model::{Column, Table, same_name};
 use crate::engine::apply::context::Context;
-use crate::engine::apply::method::value_proof::{PROVE_WITHIN, row_digest, row_text};
+use crate::engine::apply::nodes::Nodes;
+use crate::engine::apply::step::value_proof::{PROVE_WITHIN, row_digest, row_text};
 use crate::engine::shadow_table::surroundings::definition;
 use crate::plan::{FencedSource, WRITTEN_KEYS, Watch};
 
@@ -22,7 +23,7 @@ pub(crate) async fn record(cx: &mut Context<'_>, watch: &Watch, source: &FencedS
     if recorded(cx, watch).await?.is_some() {
         return Ok(());
     }
-    let rows = read(cx, watch, source).await?.rows;
+    let rows = read(&mut cx.nodes, watch, source).await?.rows;
     let (records, name) = (records(cx), format!("'{}{AT_START}'", watch.name));
     let mut session = cx.nodes.on_writer().await?;
     session.query(&format!("DELETE FROM {records} WHERE watch = {name}")).await?;
@@ -48,7 +49,7 @@ pub(crate) async fn written_past(
             watch.table
         )));
     };
-    Ok(read(cx, watch, source).await?.differences(&then))
+    Ok(read(&mut cx.nodes, watch, source).await?.differences(&then))
 }
 
 fn records(cx: &Context<'_>) -> String {
@@ -82,8 +83,8 @@ struct Source {
     may_lose_rows: bool,
 }
 
-async fn read(cx: &mut Context<'_>, watch: &Watch, source: &FencedSource) -> Result<Source, ClusterError> {
-    let table = definition(cx.nodes.writer_observer().await?, &watch.table).await?;
+async fn read(nodes: &mut Nodes, watch: &Watch, source: &FencedSource) -> Result<Source, ClusterError> {
+    let table = definition(nodes.writer_observer().await?, &watch.table).await?;
     let is_fenced = |column: &&Column| source.column.as_ref().is_none_or(|name| same_name(name, &column.name));
     let is_steady = |column: &&Column| !changes_by_itself(&table, column, source.column.is_some());
     let columns = Vec::from_iter(table.columns.iter().filter(is_fenced).filter(is_steady));
@@ -99,7 +100,7 @@ async fn read(cx: &mut Context<'_>, watch: &Watch, source: &FencedSource) -> Res
         source.rejects_insert,
         watch.table.quoted()
     );
-    let mut session = cx.nodes.on_writer().await?;
+    let mut session = nodes.on_writer().await?;
     session.query("SET SESSION wsrep_sync_wait = 1, sql_mode = ''").await?;
     let found = session.ask(&sql, PROVE_WITHIN).await?;
     session.close().await;

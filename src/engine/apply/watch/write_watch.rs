@@ -4,7 +4,7 @@
 use super::fenced_source;
 use crate::cluster::ClusterError;
 use crate::engine::apply::context::{Context, answer, failed, failed_by};
-use crate::engine::apply::method::backfill::{recompute, replay};
+use crate::engine::apply::replay::{self, recompute};
 use crate::engine::apply::step::guards;
 use crate::engine::apply::trigger_cache;
 use crate::plan::{GuardObject, Method, Plan, RecordTable, Replay, WRITTEN_KEYS, Watch};

@@ -64,7 +64,6 @@
 //! session has let go. To keep it, a session would have to wait for the table after the statement, and that wait can deadlock
 //! with an applier.
 
-pub(crate) mod clients;
 mod node_locks;
 pub(super) mod relay;
 pub(super) mod search;

@@ -5,13 +5,15 @@ use std::time::Duration;
 use futures_util::future::LocalBoxFuture;
 use tokio::time::Instant;
 
+use super::Moment;
 use super::node_locks::NodeLocks;
-use super::{Moment, clients};
 use crate::cluster::ClusterError;
 use crate::cluster::facts::busy::LockLimits;
 use crate::engine::apply::nodes::Nodes;
+use crate::engine::apply::safeguard::clients;
+use crate::engine::apply::safeguard::send_error::SendError;
+use crate::engine::apply::sender::Sender;
 use crate::engine::apply::sender::toi_session::ToiSession;
-use crate::engine::apply::sender::{SendError, Sender};
 use crate::ordering::Footprint;
 
 /// How often the search looks for a signal, and keeps the statement's session alive.

@@ -1,0 +1,224 @@
+//! Runs one backfill statement in chunks along the primary key.
+//!
+//! A chunk takes four round trips. Two lock and change the rows. The third advances the progress mark and finds the end
+//! of the next chunk. The last commits, which depends on those answers.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::marks::{Mark, Marks};
+use super::objections::triggers;
+use super::ranges::{keys_in, last_key};
+use super::scope::Scope;
+use super::throttle::Throttle;
+use super::walk::KeyWalk;
+use super::{Count, PROGRESS, REPLICATES, Retries, begin, lock, locking_a_chunk, looks_back, report_started};
+use crate::cluster::{ClusterError, Outcome, Rows, Session};
+use crate::dml::{Chunks, Head, Verb};
+use crate::engine::apply::context::Context;
+use crate::engine::apply::context::migration_session::MigrationSession;
+use crate::engine::apply::session::is_saved;
+use crate::event::Event;
+use crate::plan::PlannedStatement;
+
+/// Runs the remaining chunks of the statement, starting at `mark`. Returns the changed rows, including earlier attempts.
+pub(super) async fn run(
+    cx: &mut Context<'_>,
+    open: &mut MigrationSession,
+    marks: &Marks,
+    statement: &PlannedStatement,
+    mark: Option<Mark>,
+) -> Result<Count, ClusterError> {
+    let Some(parts) = statement.rows().and_then(|rows| rows.parts.as_ref()) else { return Ok(Count::default()) };
+    if mark.is_some() {
+        open.advance(cx.plan, statement.index, statement.index).await?;
+    }
+    open.reach(cx, statement).await?;
+    let scope = Box::pin(Scope::of(cx, open, statement, parts)).await?;
+    run_in(cx, open, marks, &scope, mark).await
+}
+
+/// As [`run`], in a session that has reached the statement.
+pub(super) async fn run_in(
+    cx: &mut Context<'_>,
+    open: &mut MigrationSession,
+    marks: &Marks,
+    scope: &Scope<'_>,
+    mark: Option<Mark>,
+) -> Result<Count, ClusterError> {
+    let &Scope { statement, parts, .. } = scope;
+    let mark = match mark {
+        Some(mark) => Some(mark),
+        None => first_mark(cx, open, marks, parts).await?,
+    };
+    // The table is empty.
+    let Some(mark) = mark else {
+        open.row_count = 0;
+        return Ok(Count::default());
+    };
+    if !mark.done {
+        report_started(cx, open.session.node(), statement);
+    }
+    // All chunks share one NOW(), as a single statement would. Not with ON UPDATE timestamps or triggers: time must not go back.
+    if !parts.stamps && triggers(&mut cx.nodes, &parts.table).await?.is_empty() {
+        open.session.query(&format!("SET SESSION timestamp = {}", mark.began)).await?;
+    }
+    let (mut done, mut count) = (mark.done, Count::of(&mark));
+    let walk = Box::pin(scope.walk(cx, open, (mark.upto, mark.last))).await?;
+    let (start, locking) = (ChunkStart::of(open, statement), locking_a_chunk(cx, statement, parts));
+    let mut divided = Divided { statement, parts, marks, start, locking, row_count: open.row_count, walk };
+    let (started, mut reported, mut throttle) = (Instant::now(), Instant::now(), Throttle::new());
+    let mut retries = Retries::default();
+    while !done {
+        cx.request.is_half_way = divided.walk.after().is_some();
+        match divided.next_chunk(cx, open, count).await {
+            Ok(total) => (count, done, retries) = (total, divided.walk.is_done(), Retries::default()),
+            Err(error) if retries.allow(&error) => {
+                open.session.roll_back().await?;
+                divided.walk.size.shrink_after_conflict();
+                retries.back_off().await;
+                continue;
+            }
+            Err(error) if divided.walk.can_shrink_for(&error) => {
+                open.session.roll_back().await?;
+                divided.walk.size.too_large();
+                continue;
+            }
+            Err(error) => return Err(error),
+        }
+        if reported.elapsed() > PROGRESS {
+            reported = Instant::now();
+            let seconds = started.elapsed().as_secs_f64();
+            cx.report(Event::RowsProgress { statement: statement.index, rows: count.changed, seconds, pace: None });
+        }
+        match done {
+            true => throttle.wait_for_nodes(cx).await,
+            false => throttle.wait(cx, &mut open.session).await,
+        }
+    }
+    open.session.query("SET SESSION timestamp = DEFAULT").await?;
+    Ok(Count { chunks: divided.walk.passed, ..count })
+}
+
+/// Writes the first progress mark with the table's current last key; later rows are not backfilled. `None` if the table is empty.
+async fn first_mark(
+    cx: &mut Context<'_>,
+    open: &mut MigrationSession,
+    marks: &Marks,
+    parts: &Chunks,
+) -> Result<Option<Mark>, ClusterError> {
+    let Some(last) = last_key(&mut open.session, parts).await? else { return Ok(None) };
+    open.save(cx).await?;
+    marks.begin(&mut open.session, Some(&last)).await?;
+    marks.read(&mut open.session).await
+}
+
+/// How the chunks of a statement begin their transactions. An UPDATE or DELETE gets its rows locked first, so that it
+/// [yields](KeyWalk::yields). The statement itself keeps its timeout: IGNORE or a trigger's handler could swallow the error.
+pub(super) struct ChunkStart {
+    begin: String,
+    changes_walked_rows: bool,
+    reads_utf8: bool,
+}
+
+impl ChunkStart {
+    pub(super) fn of(open: &MigrationSession, statement: &PlannedStatement) -> Self {
+        let verb = Head::read(&statement.execute, open.dialect).map(|head| head.verb);
+        Self {
+            begin: begin(statement, true, "START TRANSACTION"),
+            changes_walked_rows: matches!(verb, Some(Verb::Update | Verb::Delete)),
+            reads_utf8: open.reads_utf8(),
+        }
+    }
+
+    /// Begins the next chunk after the statements `before`. Returns the number of its rows, if it has locked them.
+    ///
+    /// The lock ends its request: between two statements the server can lose an abort, and the chunk would commit by itself.
+    pub(super) async fn send(
+        &self,
+        before: &str,
+        session: &mut Session,
+        walk: &KeyWalk<'_>,
+        end: &[String],
+    ) -> Result<Option<u64>, ClusterError> {
+        // Under another character set the server would misread the names in the lock.
+        let lock = walk.lock_now(end).filter(|lock| self.changes_walked_rows && (self.reads_utf8 || lock.is_ascii()));
+        let sql = format!("{before}{}; {}", self.begin, lock.as_deref().unwrap_or("DO 0"));
+        Ok(session.query_all(&sql).await?.first().map(Rows::scalar).transpose()?.flatten())
+    }
+}
+
+/// What all chunks of one statement share.
+struct Divided<'a> {
+    statement: &'a PlannedStatement,
+    parts: &'a Chunks,
+    marks: &'a Marks,
+    start: ChunkStart,
+    /// The query that locks a chunk's rows if `start` has not, without its key range.
+    locking: Option<String>,
+    /// `ROW_COUNT()` before the statement.
+    row_count: i64,
+    walk: KeyWalk<'a>,
+}
+
+impl Divided<'_> {
+    /// Commits the next chunk together with its progress mark. Returns its rows, added to those `before`.
+    async fn next_chunk(
+        &mut self,
+        cx: &mut Context<'_>,
+        open: &mut MigrationSession,
+        before: Count,
+    ) -> Result<Count, ClusterError> {
+        let end = self.walk.next_end(&mut open.session).await?;
+        let is_last = self.walk.ends_at(&end);
+        // Later chunks must not overwrite LAST_INSERT_ID(), which belongs to the statement's first row.
+        let keeps_id = before.changed > 0 && is_saved(cx);
+        let (outcome, work) = self.change_rows(open, &end, keeps_id).await?;
+        self.walk.took(work);
+        let mut total = before;
+        total.add(&outcome);
+        if keeps_id {
+            open.session.query("SET SESSION last_insert_id = @galera_schema_id").await?;
+        }
+        let from = self.walk.after();
+        let advance = self.marks.advance_sql(from, Some(&end), outcome.affected_rows, is_last);
+        let find_next = self.walk.look_ahead(&end);
+        open.session.send_ahead(&[&advance, &find_next, REPLICATES]).await?;
+        self.marks.advance(&mut open.session, from, Some(&end), outcome.affected_rows, is_last).await?;
+        let next_end = keys_in(&open.session.query(&find_next).await?)?.pop();
+        open.row_count = if is_last { i64::try_from(total.changed).unwrap_or(i64::MAX) } else { self.row_count };
+        if is_last || before.changed == 0 && total.changed > 0 {
+            open.save(cx).await?;
+        }
+        let began = Instant::now();
+        self.marks.commit(&cx.watcher.fence, &mut open.session, Some(&end)).await?;
+        self.walk.size.time.note_commit(began.elapsed());
+        self.walk.take_ahead(next_end);
+        self.walk.pass(end);
+        Ok(total)
+    }
+
+    /// Begins a transaction, and runs the statement on one range of keys. Returns also its time without the network.
+    async fn change_rows(
+        &self,
+        open: &mut MigrationSession,
+        end: &[String],
+        saves_id: bool,
+    ) -> Result<(Outcome, Duration), ClusterError> {
+        let Self { statement, parts, .. } = self;
+        let from = self.walk.after();
+        let save_id = if saves_id { "SET @galera_schema_id = LAST_INSERT_ID(); " } else { "" };
+        let (began, mut round_trips) = (Instant::now(), 2);
+        let locked = self.start.send(save_id, &mut open.session, &self.walk, end).await?;
+        if let Some(query) = self.locking.as_ref().filter(|_| locked.is_none()) {
+            let range = parts.range(parts.shown.as_deref(), from, end);
+            lock(&mut open.session, &format!("{query} AND {range} FOR UPDATE")).await?;
+            round_trips += 1;
+        }
+        let sql = parts.statement(&statement.execute, from, end);
+        open.row_count = self.row_count;
+        let outcome = open.execute_narrowed(&statement.execute, &sql, looks_back(statement)).await?;
+        Ok((outcome, began.elapsed().saturating_sub(open.session.round_trip() * round_trips)))
+    }
+}

@@ -1,0 +1,446 @@
+//! Runs the row changes of a migration exactly once, in the migration's session on one node in service.
+//!
+//! Each transaction also writes a progress mark in the journal's database. After a kill or an unanswered COMMIT, the mark shows
+//! whether it committed. A statement is sent as written, unless it is too large for the policy or gets in the way of clients:
+//! then it runs in chunks along the primary key.
+//!
+//! A chunk that exceeds `wsrep_max_ws_rows` is halved. One that conflicts with a client (errors 1020, 1205, 1213) is halved and
+//! retried, up to 20 times.
+//!
+//! A chunk of an UPDATE or DELETE does not wait for a row of its table that a client has locked. It lets go of its rows and is
+//! halved; only a chunk of one row waits. Otherwise the two could deadlock, and the server would abort the client. That can still
+//! happen, as with the plain statement, over rows of other tables (a join, a trigger, a cascade), in a statement that runs whole,
+//! and in a replay or rescan.
+//!
+//! A chunk holds at most 20,000 rows, with those that a DELETE cascades into, and 4 MB of long values. Where even 50 rows take
+//! longer than planned, as with a subquery that each chunk repeats, a chunk takes twice their time. Chunks walk the whole primary
+//! key. But if an index finds up to 50,000 rows of a larger table, only those are counted and locked. A statement that was sent
+//! whole and waits beside clients for two seconds is rolled back and begun again.
+//!
+//! A copy has up to six chunks in flight, so that the server works on one while the others commit. A chunk that meets a client's
+//! lock is postponed up to three times before it is halved. A copy has one in flight under `--throttle`, and where it numbers the
+//! rows. So has a row change: its mark commits with each chunk.
+
+pub(crate) mod chunk_size;
+mod chunks;
+mod copy_session;
+mod marks;
+mod objections;
+mod postponed;
+pub(super) mod progress;
+pub(super) mod ranges;
+mod retries;
+mod scan;
+mod scope;
+mod sweep;
+pub(super) mod table_copy;
+pub(super) mod throttle;
+mod trial_run;
+pub(super) mod walk;
+mod whole_limits;
+
+use std::time::Duration;
+
+pub(crate) use marks::forget_mark;
+use marks::{Mark, Marks};
+pub(crate) use retries::Retries;
+pub(super) use retries::is_lock_conflict;
+use scope::Scope;
+pub(crate) use sweep::{tried, until_few};
+use whole_limits::{TooLarge, lost_for_good};
+
+use super::context::Context;
+use super::context::fence::Fence;
+use super::context::migration_session::{MigrationSession, NOT_KEPT};
+use super::context::tool_request::RowsLeft;
+use crate::cluster::{ClusterError, Outcome, Session};
+use crate::dml::{Chunks, UpdateShape, change};
+use crate::event::Event;
+use crate::plan::{ONE_TRANSACTION, PlannedStatement, RowWork};
+use crate::run::Fault;
+use crate::server_error;
+use crate::sql::{Dialect, dialect_after, quote_name, without_secrets};
+
+/// How many attempts a statement gets as one transaction, before lock conflicts make it run in chunks.
+const TRIES_WHOLE: u32 = 2;
+/// The most rows that run as one transaction if the plan sets no limit.
+const FEW: u64 = ONE_TRANSACTION / 10;
+
+/// How long a write of the program's own may go unanswered. Somebody's DDL in TOI holds up its commit.
+const LIMIT: Duration = Duration::from_secs(3600);
+/// What [`may_commit`] asks.
+const REPLICATES: &str = "SELECT @@SESSION.wsrep_on";
+
+/// How often a backfill reports its progress.
+pub(super) const PROGRESS: Duration = Duration::from_secs(1);
+
+/// Whether the transaction exceeded `wsrep_max_ws_rows` or `wsrep_max_ws_size`. Rows written by triggers count, so only the
+/// server knows what fits.
+pub(crate) fn is_too_large(error: &ClusterError) -> bool {
+    const SIGNS: [&str; 3] = ["wsrep_max_ws_rows", "Maximum writeset size", "Message too long"];
+    error.server_message().is_some_and(|message| SIGNS.iter().any(|sign| message.contains(sign)))
+}
+
+/// The `Changed` and `Rows matched` figures of the server, summed over statements or chunks.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Count {
+    pub(crate) changed: u64,
+    matched: u64,
+    /// The chunks that this process has committed.
+    pub(crate) chunks: u64,
+}
+
+impl Count {
+    /// What earlier attempts have committed.
+    fn of(mark: &Mark) -> Self {
+        Self { changed: mark.changed, matched: mark.changed, chunks: 0 }
+    }
+
+    fn add(&mut self, outcome: &Outcome) {
+        // `Rows matched: 5  Changed: 0  Warnings: 0`
+        let matched = outcome.info.strip_prefix("Rows matched: ").and_then(|rest| rest.split(' ').next()?.parse().ok());
+        self.changed += outcome.affected_rows;
+        self.matched += matched.unwrap_or(outcome.affected_rows);
+    }
+}
+
+/// Adds to a fault what the pass has committed, as its progress mark shows it. If that cannot be read, anything may be committed.
+pub(crate) async fn with_progress(cx: &mut Context<'_>, statements: &[&PlannedStatement], fault: Fault) -> Fault {
+    let Ok(marks) = Marks::of(cx, statements.first().map_or(0, |first| first.index)).await else { return fault };
+    let Ok(observer) = cx.nodes.writer_observer().await else { return fault };
+    match marks.read(observer).await {
+        Ok(None) => Fault { left_nothing: true, ..fault },
+        // Only a chunked statement sets `last`. It has committed nothing until `upto` is set.
+        Ok(Some(mark)) if !mark.last.is_empty() => Fault { left_nothing: mark.upto.is_none(), ..fault },
+        Ok(Some(mark)) => Fault { next_statement: mark.next_statement(), ..fault },
+        Err(_) => fault,
+    }
+}
+
+/// What the attempts at one transaction have shown so far.
+#[derive(Default)]
+struct Attempts {
+    retries: Retries,
+    was_too_large: bool,
+    /// Why the statement must not run in chunks after all.
+    objection: Option<String>,
+}
+
+/// Runs the statements of one transaction, whole or in chunks, resuming from the progress mark and retrying on conflicts.
+pub(crate) async fn unit(cx: &mut Context<'_>, statements: &[&PlannedStatement]) -> Result<Count, ClusterError> {
+    let Some(first) = statements.first() else { return Ok(Count::default()) };
+    let marks = Marks::of(cx, first.index).await?;
+    if statements.iter().any(|statement| statement.execute.is_empty()) {
+        return Err(without_text(first, marks.read(cx.nodes.writer_observer().await?).await?));
+    }
+    let divisible = first.rows().filter(|rows| statements.len() == 1 && rows.parts.is_some());
+    let commits_itself = statements.iter().filter_map(|one| one.rows()).any(RowWork::commits_itself);
+    let mut attempts = Attempts::default();
+    let (mut open, count) = loop {
+        let mut open = MigrationSession::take(cx).await?;
+        let mark = marks.read(&mut open.session).await?;
+        let chunked = match divisible.filter(|_| mark.is_none() && !commits_itself && attempts.objection.is_none()) {
+            Some(rows) => scope_if_chunked(cx, &mut open, first, rows, &mut attempts).await?,
+            None => None,
+        };
+        let may_be_chunked = divisible.is_some() && attempts.objection.is_none();
+        let attempt = (attempts.retries.count(), may_be_chunked);
+        let why_whole =
+            attempts.objection.as_deref().or_else(|| statements.iter().find_map(|it| it.rows()?.whole.as_deref()));
+        let done = match (&mark, chunked) {
+            (Some(mark), _) if mark.done => Ok(Count::of(mark)),
+            (Some(_), _) if divisible.is_some() => chunks::run(cx, &mut open, &marks, first, mark).await,
+            _ if commits_itself => as_written(cx, &mut open, &marks, statements, mark).await,
+            (_, Some(scope)) => match trial_run::run(cx, &mut open, &scope).await {
+                Ok(()) => chunks::run_in(cx, &mut open, &marks, &scope, None).await,
+                // In the server's own order of the rows there may be none.
+                Err(error) if error.code() == Some(server_error::DUP_ENTRY) && may_stay_whole(cx, first) => {
+                    open.session.close().await;
+                    attempts.objection = Some("a chunk would meet a duplicate key".to_owned());
+                    continue;
+                }
+                Err(error) => Err(error),
+            },
+            _ => match transaction(cx, &mut open, &marks, statements, mark, attempt).await {
+                Ok(Ok(count)) => Ok(count),
+                Err(error) if attempts.retries.allow(&error) => {
+                    // Use a new session: this one's variables may hold values from the rolled-back transaction.
+                    open.session.close().await;
+                    let lost = format!("Statement {} has lost a conflict with clients, and is retried.", first.index);
+                    cx.run.reporter.waiting(&lost);
+                    attempts.retries.back_off().await;
+                    continue;
+                }
+                Err(error) if is_lock_conflict(&error) => Err(lost_for_good(error, &attempts.retries, why_whole)),
+                Err(error) if !is_too_large(&error) || !may_be_chunked => Err(error),
+                Ok(Err(too_large)) if !may_be_chunked => Err(too_large.into_error(why_whole)),
+                _ => {
+                    open.session.close().await;
+                    attempts.was_too_large = true;
+                    continue;
+                }
+            },
+        };
+        match done {
+            Ok(count) => break (open, count),
+            Err(error) => {
+                open.session.close().await;
+                return Err(error);
+            }
+        }
+    };
+    if cx.request.values.is_some() {
+        cx.request.rows_left.set(RowsLeft {
+            values: open.values().await?,
+            changed: count.changed,
+            matched: count.matched,
+        });
+    }
+    open.put_back(cx);
+    Ok(count)
+}
+
+/// The error for a statement whose text is withheld. One that has begun must not be sent again as it is.
+fn without_text(statement: &PlannedStatement, mark: Option<Mark>) -> ClusterError {
+    let parts = statement.rows().and_then(|rows| rows.parts.as_ref());
+    let rest = match (mark, parts) {
+        (None, _) => String::new(),
+        (Some(Mark { done: true, .. }), _) => " This one is complete.".to_owned(),
+        (Some(Mark { upto, last, .. }), Some(parts)) if !last.is_empty() => format!(
+            " This one has begun. To finish it, add this to its condition: AND {}",
+            parts.range(parts.shown.as_deref(), upto.as_deref(), &last)
+        ),
+        (Some(mark), _) => {
+            mark.next_statement().map_or_else(String::new, |next| format!(" These begin at statement {next}."))
+        }
+    };
+    ClusterError::Unsupported(format!("{NOT_KEPT}{rest}"))
+}
+
+/// Whether a statement that cannot run in chunks may be sent as one transaction.
+fn may_stay_whole(cx: &Context<'_>, statement: &PlannedStatement) -> bool {
+    statement.rows().is_none_or(|rows| !rows.large) || cx.plan.accepts(crate::plan::LARGE_WRITE_SET)
+}
+
+/// The dialect that the migration's SET statements have left for a statement.
+fn dialect_of(cx: &Context<'_>, statement: &PlannedStatement) -> Dialect {
+    dialect_after(&statement.source.session, cx.plan.dialect())
+}
+
+/// The scope of a statement that must run in chunks; `None` if it runs whole.
+async fn scope_if_chunked<'a>(
+    cx: &mut Context<'_>,
+    open: &mut MigrationSession,
+    statement: &'a PlannedStatement,
+    rows: &'a RowWork,
+    attempts: &mut Attempts,
+) -> Result<Option<Scope<'a>>, ClusterError> {
+    let Some(parts) = &rows.parts else { return Ok(None) };
+    open.reach(cx, statement).await?;
+    let scope = Box::pin(Scope::of(cx, open, statement, parts)).await?;
+    let may_run_whole = attempts.retries.count() < TRIES_WHOLE && !attempts.was_too_large && scope.fits_one_write_set();
+    if may_run_whole && !Box::pin(scope.is_in_the_way(cx, open)).await? {
+        return Ok(None);
+    }
+    let Some(why) = Box::pin(objections::objection(cx, open, statement)).await? else { return Ok(Some(scope)) };
+    if !may_run_whole && !may_stay_whole(cx, statement) {
+        return Err(ClusterError::Unsupported(format!(
+            "Statement {} was not sent. It cannot run in chunks, because {why}. As one transaction it would hold the \
+             whole cluster up. End the run with `schema abort`, and apply the rest with --accept {}.",
+            statement.index,
+            crate::plan::LARGE_WRITE_SET
+        )));
+    }
+    attempts.objection = Some(why);
+    Ok(None)
+}
+
+/// Runs the statements in one transaction. `mark` is set if an earlier attempt committed those before a failed statement.
+/// The caller must close the session unless the transaction has committed.
+async fn transaction(
+    cx: &mut Context<'_>,
+    open: &mut MigrationSession,
+    marks: &Marks,
+    statements: &[&PlannedStatement],
+    mark: Option<Mark>,
+    (attempt, may_be_chunked): (u32, bool),
+) -> Result<Result<Count, TooLarge>, ClusterError> {
+    let next = mark.as_ref().and_then(Mark::next_statement);
+    if let Some(next) = next {
+        open.advance(cx.plan, next, next).await?;
+    }
+    let statements: Vec<&PlannedStatement> = statements.iter().filter(|one| Some(one.index) >= next).copied().collect();
+    let Some(first) = statements.first() else { return Ok(Ok(Count::default())) };
+    open.reach(cx, first).await?;
+    let is_alone = statements.len() == 1;
+    // Autocommit is off because a handler may swallow the error that ended the transaction. What follows must not commit then.
+    let start = begin(first, is_alone, "SET SESSION autocommit = 0");
+    match mark {
+        None => marks.begin_after(&format!("{start}; "), &mut open.session, None).await?,
+        Some(_) => drop(open.session.query_all(&start).await?),
+    }
+    let (upto, mut count) = (mark.and_then(|mark| mark.upto), Count::default());
+    for statement in &statements {
+        let done = async {
+            open.reach(cx, statement).await?;
+            if attempt == 0 {
+                report_started(cx, open.session.node(), statement);
+            }
+            let (node, thread) = (open.session.node().to_owned(), open.session.thread_id());
+            let locking = locking(cx, statement).filter(|_| is_alone);
+            let sent = Box::pin(async {
+                if let Some(sql) = locking {
+                    lock(&mut open.session, &format!("{sql} FOR UPDATE")).await?;
+                }
+                match statement.rows().and_then(|rows| rows.parts.as_ref()) {
+                    Some(parts) => open.execute(&parts.whole(&statement.execute), looks_back(statement)).await,
+                    None => open.execute(&statement.execute, looks_back(statement)).await,
+                }
+            });
+            match statement.rows().filter(|_| may_be_chunked) {
+                Some(rows) => Box::pin(scan::unless_starved(cx, rows, (&node, thread), sent)).await,
+                None => sent.await,
+            }
+        };
+        let is_explicit = statement.rows().is_some_and(|rows| rows.transaction.is_some());
+        match done.await {
+            Ok(outcome) => match TooLarge::of(cx.plan, statement, &outcome, may_be_chunked) {
+                Some(too_large) => return Ok(Err(too_large)),
+                None => count.add(&outcome),
+            },
+            // Commit the earlier statements, as autocommit would. Not in the first pass: there the run can still fail cleanly.
+            Err(error)
+                if error.code().is_some()
+                    && !is_lock_conflict(&error)
+                    && !is_explicit
+                    && cx.pass > 0
+                    && statement.index > first.index =>
+            {
+                let next = [statement.index.to_string()];
+                marks.advance(&mut open.session, upto.as_deref(), Some(&next), count.changed, false).await?;
+                open.save(cx).await?;
+                marks.commit(&cx.watcher.fence, &mut open.session, Some(&next)).await?;
+                return Err(error);
+            }
+            Err(error) => return Err(error),
+        }
+    }
+    open.session.send_ahead(&[&marks.advance_sql(upto.as_deref(), None, count.changed, true), REPLICATES]).await?;
+    marks.advance(&mut open.session, upto.as_deref(), None, count.changed, true).await?;
+    open.save(cx).await?;
+    marks.commit(&cx.watcher.fence, &mut open.session, None).await?;
+    open.owes = Some("SET SESSION autocommit = 1");
+    Ok(Ok(count))
+}
+
+/// Runs a procedure that commits by itself. No progress mark can commit with its rows, so it is never started twice.
+async fn as_written(
+    cx: &mut Context<'_>,
+    open: &mut MigrationSession,
+    marks: &Marks,
+    statements: &[&PlannedStatement],
+    mark: Option<Mark>,
+) -> Result<Count, ClusterError> {
+    let mut count = Count::default();
+    for (at, statement) in statements.iter().enumerate() {
+        if mark.is_some() {
+            return Err(ClusterError::Unsupported(format!(
+                "Statement {} commits its rows in batches, and has stopped half-way. To begin it again could change rows \
+                 twice. Check its rows, end the run with `schema abort`, and apply what is missing.",
+                statement.index
+            )));
+        }
+        open.reach(cx, statement).await?;
+        if at == 0 {
+            marks.begin(&mut open.session, None).await?;
+            if statement.rows().is_some_and(|rows| rows.transaction.is_some()) {
+                open.session.query("START TRANSACTION").await?;
+            }
+        }
+        report_started(cx, open.session.node(), statement);
+        count.add(&open.execute(&statement.execute, looks_back(statement)).await?);
+    }
+    commit(&cx.watcher.fence, &mut open.session).await?;
+    open.save(cx).await?;
+    marks.advance(&mut open.session, None, None, count.changed, true).await?;
+    Ok(count)
+}
+
+/// Backfills a shadow column in chunks, in a separate session. Returns the changed rows, including earlier attempts.
+pub(crate) async fn in_chunks(cx: &mut Context<'_>, statement: &PlannedStatement) -> Result<u64, ClusterError> {
+    let marks = Marks::of(cx, statement.index).await?;
+    // This program wrote the SQL, in UTF-8, whatever character set the migration names.
+    let mut open = MigrationSession { charset: None, ..MigrationSession::beside(cx, statement).await? };
+    let mark = marks.read(&mut open.session).await?;
+    let count = chunks::run(cx, &mut open, &marks, statement, mark).await;
+    open.session.close().await;
+    Ok(count?.changed)
+}
+
+fn looks_back(statement: &PlannedStatement) -> bool {
+    statement.rows().is_some_and(|rows| rows.needs_session)
+}
+
+fn report_started(cx: &mut Context<'_>, node: &str, statement: &PlannedStatement) {
+    let sql = without_secrets(&statement.execute).into_owned();
+    cx.report(Event::RowsStarted { node: node.to_owned(), statement: statement.index, sql });
+}
+
+/// The SQL that begins a transaction with `start`. A single statement runs in READ COMMITTED unless the migration sets an isolation level.
+/// That avoids read and gap locks, for which clients on other nodes would keep aborting it, and for which INSERTs would wait.
+pub(crate) fn begin(statement: &PlannedStatement, is_alone: bool, start: &str) -> String {
+    let own_isolation = statement.rows().is_some_and(|rows| rows.own_isolation);
+    let level = if is_alone && !own_isolation { "SET TRANSACTION ISOLATION LEVEL READ COMMITTED; " } else { "" };
+    format!("{level}{start}")
+}
+
+/// The query that locks an UPDATE's rows first, if the table has an ON UPDATE timestamp. That timestamp is the statement's start
+/// time, so without the lock it could go backwards on a row that a client changes meanwhile.
+fn locking(cx: &Context<'_>, statement: &PlannedStatement) -> Option<String> {
+    statement.rows()?.parts.as_ref().filter(|parts| parts.stamps)?;
+    let (sql, dialect) = (&statement.execute, dialect_of(cx, statement));
+    Some(format!("SELECT COUNT(*) {}", UpdateShape::of(&change(sql, dialect)?, sql, dialect)?.rows))
+}
+
+/// As [`locking`], for a chunk, whose key range is still to be added.
+fn locking_a_chunk(cx: &Context<'_>, statement: &PlannedStatement, parts: &Chunks) -> Option<String> {
+    let whole = locking(cx, statement)?;
+    match &parts.shown {
+        // The statement's own tables would compute all groups for each chunk.
+        Some(shown) if !parts.grouped.is_empty() => {
+            Some(format!("SELECT COUNT(*) FROM {} AS {} WHERE TRUE", parts.table.quoted(), quote_name(shown)))
+        }
+        _ => Some(whole),
+    }
+}
+
+async fn lock(session: &mut Session, sql: &str) -> Result<(), ClusterError> {
+    match session.execute(sql, None).await {
+        // Ignore an error in the WHERE condition here: the statement itself will report it.
+        Err(error) if error.code().is_some() && !is_lock_conflict(&error) => Ok(()),
+        locked => locked.map(drop),
+    }
+}
+
+pub(crate) async fn commit(fence: &Fence, session: &mut Session) -> Result<(), ClusterError> {
+    may_commit(fence, session).await?;
+    session.query("COMMIT").await.map(drop)
+}
+
+/// Rolls back if a trigger or function has switched `wsrep_on` off, as the rows would not replicate.
+/// After a lapsed `fence` the caller must close the session.
+async fn may_commit(fence: &Fence, session: &mut Session) -> Result<(), ClusterError> {
+    fence.check().await?;
+    if session.query(REPLICATES).await?.scalar::<bool>()? == Some(true) {
+        return Ok(());
+    }
+    session.roll_back().await?;
+    Err(ClusterError::Server {
+        node: session.node().to_owned(),
+        code: 0,
+        sqlstate: String::new(),
+        message: "the statement, a trigger or a function has switched wsrep_on off, so its rows would not replicate"
+            .to_owned(),
+        grant: None,
+    })
+}

@@ -1,0 +1,94 @@
+//! Finds out, just before a row change is sent, whether its chunks could give another result than the whole statement.
+
+use super::dialect_of;
+use crate::cluster::{ClusterError, Session};
+use crate::dml::{Head, Verb, assigned_by_trigger};
+use crate::engine::apply::context::Context;
+use crate::engine::apply::context::migration_session::MigrationSession;
+use crate::engine::apply::nodes::Nodes;
+use crate::engine::planner::ChunkCandidate;
+use crate::engine::scratch::session::LIMIT;
+use crate::plan::PlannedStatement;
+use crate::sql::TableName;
+
+pub(super) struct Trigger {
+    name: String,
+    before_update: bool,
+    body: String,
+}
+
+/// The user's triggers on a table, without this program's guard triggers.
+pub(super) async fn triggers(nodes: &mut Nodes, table: &TableName) -> Result<Vec<Trigger>, ClusterError> {
+    const TRIGGERS: &str = "SELECT trigger_name, action_timing = 'BEFORE' AND event_manipulation LIKE '%UPDATE%', action_statement \
+                            FROM information_schema.triggers WHERE event_object_schema = ? AND event_object_table = ?";
+    let rows = nodes.writer_observer().await?.query_with(TRIGGERS, (&table.database, &table.table)).await?;
+    let all = rows.iter().map(|row| Ok(Trigger { name: row.get(0)?, before_update: row.get(1)?, body: row.get(2)? }));
+    let mut all: Vec<Trigger> = all.collect::<Result<_, ClusterError>>()?;
+    all.retain(|trigger| !trigger.name.starts_with(crate::plan::GUARD_PREFIX));
+    Ok(all)
+}
+
+/// Why running the statement in chunks could give another result than running it whole, judged by the live tables and EXPLAIN.
+pub(super) async fn objection(
+    cx: &mut Context<'_>,
+    open: &mut MigrationSession,
+    statement: &PlannedStatement,
+) -> Result<Option<String>, ClusterError> {
+    let Some(parts) = statement.rows().and_then(|rows| rows.parts.as_ref()) else { return Ok(None) };
+    if !open.reads_utf8() && !statement.execute.is_ascii() && parts.key.iter().any(|key| !key.name.is_ascii()) {
+        return Ok(Some(
+            "the character set that the migration has set would misread the primary key's name".to_owned(),
+        ));
+    }
+    let (session, dialect) = (&mut open.session, dialect_of(cx, statement));
+    let verb = Head::read(&statement.execute, dialect).map(|head| head.verb);
+    let observer = cx.nodes.writer_observer().await?;
+    if let Some(candidate) =
+        ChunkCandidate::of(observer, (&statement.execute, dialect), &statement.effect, parts).await?
+    {
+        if let Some(why) = candidate.cascades_into_source(observer).await? {
+            return Ok(Some(why));
+        }
+        if let Some(why) = candidate.hands_values_over(session, LIMIT).await? {
+            return Ok(Some(why));
+        }
+    }
+    if matches!(verb, Some(Verb::Update | Verb::Delete)) && may_fail_safe_updates(session, &statement.execute).await? {
+        return Ok(Some("sql_safe_updates would let every chunk pass, and may reject the whole statement".to_owned()));
+    }
+    if let Some(table) = statement.table().filter(|_| parts.reads_itself)
+        && let Some(trigger) = triggers(&mut cx.nodes, &table).await?.first()
+    {
+        return Ok(Some(format!("it reads its own table, which the trigger `{}` may change", trigger.name)));
+    }
+    if verb == Some(Verb::Update) {
+        let moves = |trigger: &Trigger| {
+            trigger.before_update && parts.key.iter().any(|key| assigned_by_trigger(&trigger.body, dialect, &key.name))
+        };
+        if let Some(trigger) = triggers(&mut cx.nodes, &parts.table).await?.into_iter().find(moves) {
+            return Ok(Some(format!("the trigger `{}` may change the primary key", trigger.name)));
+        }
+    }
+    // Row order matters only if two rows share a key. That is rare, and SQL leaves open which stays, so a large change goes on.
+    if parts.in_order && !statement.rows().is_some_and(|rows| rows.large) {
+        let plan = session.one(&format!("EXPLAIN {}", statement.execute), LIMIT).await?;
+        let Some(first) = plan.first() else { return Ok(None) };
+        let (table, key): (Option<String>, Option<String>) = (first.get("table")?, first.get("key")?);
+        let is_it =
+            table.is_some_and(|table| table.eq_ignore_ascii_case(parts.shown.as_ref().unwrap_or(&parts.table.table)));
+        if !is_it || key.is_some_and(|key| key != "PRIMARY") {
+            return Ok(Some("the server reads its rows in another order than that of the primary key".to_owned()));
+        }
+    }
+    Ok(None)
+}
+
+/// Whether `sql_safe_updates` is on, and the statement scans a table. A chunk's key range would satisfy the setting.
+async fn may_fail_safe_updates(session: &mut Session, sql: &str) -> Result<bool, ClusterError> {
+    if session.query("SELECT @@sql_safe_updates").await?.scalar::<bool>()? != Some(true) {
+        return Ok(false);
+    }
+    let plan = session.one(&format!("EXPLAIN {sql}"), LIMIT).await?;
+    let accesses: Vec<Option<String>> = plan.iter().map(|row| row.get("type")).collect::<Result<_, _>>()?;
+    Ok(accesses.iter().flatten().any(|access| access == "ALL" || access == "index"))
+}

@@ -1,0 +1,72 @@
+//! Keeps a scan of a small, busy table from running as one transaction. It would deadlock with the clients. And it would wait
+//! for each row that one of them has inserted, so where their transactions overlap it would never come to the table's end.
+
+use std::time::Duration;
+
+use tokio::time::timeout;
+
+use super::{FEW, ranges};
+use crate::cluster::ClusterError;
+use crate::cluster::facts::busy::open_transactions;
+use crate::dml::Chunks;
+use crate::engine::apply::context::Context;
+use crate::engine::apply::nodes::Nodes;
+use crate::plan::RowWork;
+use crate::server_error;
+
+/// How long a statement runs between two looks at the clients.
+const PATIENCE: Duration = Duration::from_secs(2);
+/// The statement's own transaction, and two that overlap.
+const ENOUGH_TO_STARVE: usize = 3;
+
+/// Whether so many transactions are open in the table's database.
+pub(super) async fn has_transactions(nodes: &mut Nodes, parts: &Chunks, count: usize) -> Result<bool, ClusterError> {
+    let is_near = |database: &&String| database.is_empty() || **database == parts.table.database;
+    let open = open_transactions(nodes.writer_observer().await?).await.unwrap_or_default();
+    Ok(open.iter().filter(is_near).count() >= count)
+}
+
+/// Only a small table counts: chunks may have to walk all of it, however few of its rows the statement looks at.
+async fn may_starve(cx: &mut Context<'_>, rows: &RowWork, thread: u32) -> Result<bool, ClusterError> {
+    const WAITS: &str =
+        "SELECT 1 FROM information_schema.innodb_trx WHERE trx_mysql_thread_id = ? AND trx_state = 'LOCK WAIT'";
+    let Some(parts) = &rows.parts else { return Ok(false) };
+    Ok(has_transactions(&mut cx.nodes, parts, ENOUGH_TO_STARVE).await?
+        && !cx.nodes.writer_observer().await?.query_with(WAITS, (thread,)).await?.is_empty()
+        && ranges::estimated_rows(cx.nodes.writer_observer().await?, parts).await?
+            <= 2 * rows.whole_up_to.unwrap_or(FEW))
+}
+
+/// Awaits the `statement` that `thread` of `node` runs in a transaction. Clients may have come since it was judged, so it is cancelled
+/// if it lasts, and waits for their rows. That counts as a lock conflict, and the caller must close the session.
+pub(super) async fn unless_starved<T>(
+    cx: &mut Context<'_>,
+    rows: &RowWork,
+    (node, thread): (&str, u32),
+    mut statement: impl Future<Output = Result<T, ClusterError>> + Unpin,
+) -> Result<T, ClusterError> {
+    let mut is_cancelled = false;
+    loop {
+        match timeout(PATIENCE, &mut statement).await {
+            Ok(ended) if !is_cancelled => return ended,
+            // Even a statement that has just succeeded is given up: the KILL might hit what follows it.
+            Ok(_) => {
+                return Err(ClusterError::Server {
+                    node: node.to_owned(),
+                    code: server_error::LOCK_WAIT_TIMEOUT,
+                    sqlstate: String::new(),
+                    message: "the statement kept waiting for the rows of clients".to_owned(),
+                    grant: None,
+                });
+            }
+            Err(_) => {}
+        }
+        if may_starve(cx, rows, thread).await.unwrap_or(false)
+            && let Ok(observer) = cx.nodes.writer_observer().await
+            && observer.node() == node
+        {
+            is_cancelled = true;
+            let _ = observer.query(&format!("KILL QUERY {thread}")).await;
+        }
+    }
+}

@@ -1,0 +1,117 @@
+//! A trial run before a chunked backfill: each chunk is executed and rolled back, so nothing reaches another node.
+//!
+//! The server rolls a whole statement back when one row fails. Committed chunks cannot be rolled back, so such a row is looked
+//! for first. Where [all rows fail alike](crate::dml::Chunks::fails_alike), the first one stands for the others.
+
+use tokio::time::Instant;
+
+use super::chunks::ChunkStart;
+use super::progress::ScanProgress;
+use super::ranges::{estimated_rows, last_key};
+use super::scope::Scope;
+use super::throttle::Throttle;
+use super::{Count, Retries, dialect_of, is_lock_conflict, looks_back};
+use crate::cluster::ClusterError;
+use crate::dml::{Chunks, Verb, change, rows_that_may_fail};
+use crate::engine::apply::context::Context;
+use crate::engine::apply::context::migration_session::MigrationSession;
+use crate::engine::shadow_table::surroundings::definition;
+use crate::event::ScanKind;
+use crate::plan::PlannedStatement;
+use crate::server_error;
+use crate::sql::tokens;
+
+/// Errors that a row causes regardless of earlier chunks: NULL, range, length, conversion, a check, a subquery with several rows,
+/// a foreign key to another table. A duplicate key is not among them: another row may give the value up first.
+const OF_ONE_ROW: [u16; 14] = [1048, 1242, 1264, 1265, 1292, 1364, 1365, 1366, 1406, 1411, 1451, 1452, 1690, 4025];
+
+/// Executes and rolls back every chunk. Fails with the error of the first row that the statement cannot change, or with a duplicate.
+pub(super) async fn run(
+    cx: &mut Context<'_>,
+    open: &mut MigrationSession,
+    scope: &Scope<'_>,
+) -> Result<(), ClusterError> {
+    let &Scope { statement, parts, .. } = scope;
+    if !leaves_no_trace(cx, statement).await? {
+        return Ok(());
+    }
+    let Some(last) = last_key(&mut open.session, parts).await? else { return Ok(()) };
+    let mut walk = Box::pin(scope.walk(cx, open, (None, last))).await?;
+    let (row_count, mut throttle) = (open.row_count, Throttle::new());
+    let (chunk_start, mut retries) = (ChunkStart::of(open, statement), Retries::default());
+    let mut progress =
+        ScanProgress::new(statement.index, ScanKind::Trial, estimated_rows(&mut open.session, parts).await?, 0);
+    let suspects = suspects(cx, open, scope).await?;
+    let (mut rows, mut count) = (0, Count::default());
+    if !parts.fails_alike {
+        cx.run
+            .reporter
+            .waiting(&format!("Statement {} is tried on every row before the first one changes.", statement.index));
+    }
+    while !(walk.is_done() || parts.fails_alike && count.matched > 0) {
+        let end = walk.next_end(&mut open.session).await?;
+        let sql = suspects.statement(&statement.execute, walk.after(), &end);
+        let began = Instant::now();
+        let tried = async {
+            let locked = chunk_start.send("", &mut open.session, &walk, &end).await?;
+            let outcome = open.execute_narrowed(&statement.execute, &sql, looks_back(statement)).await?;
+            count.add(&outcome);
+            Ok::<_, ClusterError>(locked.unwrap_or(outcome.affected_rows))
+        }
+        .await;
+        let work = began.elapsed().saturating_sub(open.session.round_trip() * 2);
+        open.row_count = row_count;
+        open.session.roll_back().await?;
+        match tried {
+            Err(error) if error.code().is_none_or(|code| OF_ONE_ROW.contains(&code)) => return Err(error),
+            Err(error) if error.code() == Some(server_error::DUP_ENTRY) => return Err(error),
+            Err(error) if walk.can_shrink_for(&error) => walk.size.too_large(),
+            Err(error) if retries.allow(&error) => {
+                walk.size.shrink_after_conflict();
+                retries.back_off().await;
+            }
+            // The backfill would fail at this locked row too, but with the rows before it committed.
+            Err(error) if is_lock_conflict(&error) => return Err(error),
+            passed => {
+                (rows, retries) = (rows + passed.unwrap_or(0), Retries::default());
+                progress.report(cx, rows);
+                walk.took(work);
+                walk.pass(end);
+            }
+        }
+        throttle.wait(cx, &mut open.session).await;
+    }
+    Ok(())
+}
+
+/// The statement's chunks, restricted to the rows on which it can fail, where a condition can tell.
+async fn suspects(cx: &mut Context<'_>, open: &MigrationSession, scope: &Scope<'_>) -> Result<Chunks, ClusterError> {
+    let (mut parts, statement) = (scope.parts.clone(), scope.statement);
+    // Another character set would misread the names of columns.
+    if !parts.fails_alike && open.reads_utf8() {
+        let table = definition(cx.nodes.writer_observer().await?, &parts.table).await?;
+        if let Some(may_fail) = rows_that_may_fail(&statement.execute, dialect_of(cx, statement), &table) {
+            parts.only_where =
+                Some(parts.only_where.into_iter().fold(may_fail, |all, more| format!("{more} AND {all}")));
+        }
+    }
+    Ok(parts)
+}
+
+/// Whether a trial run is safe: ROLLBACK undoes all of it, and chunks fail independently. Sequence and AUTO_INCREMENT numbers are
+/// not given back, and a trigger may draw them. A self-referencing foreign key ties rows of several chunks together.
+async fn leaves_no_trace(cx: &mut Context<'_>, statement: &PlannedStatement) -> Result<bool, ClusterError> {
+    const TRACES: &str = "SELECT 1 FROM information_schema.triggers WHERE event_object_schema = ? AND event_object_table = ? AND \
+                          LOCATE(?, trigger_name) <> 1 UNION SELECT 1 FROM information_schema.referential_constraints WHERE \
+                          constraint_schema = ? AND table_name = ? AND referenced_table_name = table_name UNION SELECT 1 FROM \
+                          information_schema.columns WHERE table_schema = ? AND table_name = ? AND (? AND extra LIKE \
+                          '%auto_increment%' OR column_default LIKE '%nextval(%')";
+    let (sql, dialect) = (&statement.execute, dialect_of(cx, statement));
+    let (Some(table), Some(change)) = (statement.table(), change(sql, dialect)) else { return Ok(false) };
+    if tokens(sql, dialect).iter().any(|token| token.is_any(sql, &["NEXT", "NEXTVAL"])) {
+        return Ok(false);
+    }
+    let (database, name, adds) = (&table.database, &table.table, matches!(change.verb, Verb::Insert | Verb::Replace));
+    let values = (database, name, crate::plan::GUARD_PREFIX, database, name, database, name, adds);
+    Ok(cx.nodes.writer_observer().await?.query_with(TRACES, values).await?.is_empty())
+}

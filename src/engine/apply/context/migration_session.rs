@@ -1,0 +1,175 @@
+//! The connection that runs a migration's SQL, and the session state that the migration has set in it.
+
+use std::collections::BTreeMap;
+
+use super::saved_values::{NAMES, SavedValues};
+use crate::cluster::{ClusterError, Outcome, Rows, Session, quote_name};
+use crate::dml::with_row_count;
+use crate::engine::apply::safeguard::speller::{NotDone, Ordered};
+use crate::plan::{Plan, PlannedStatement, SessionStep};
+use crate::server_error;
+use crate::sql::{AS_SENT, Dialect};
+
+/// The error for a statement whose SQL was left out of the journal.
+pub(crate) const NOT_KEPT: &str = "The text of this statement is not in the journal, because it may contain a secret. Nothing was \
+    sent. `schema resume` reads it from the unchanged file, at the path that the run was given. Without that file, end the run \
+    with `schema abort`, and apply only the statements that have not begun.";
+
+/// Holds the migration's session between the actions of a run.
+#[derive(Default)]
+pub(crate) struct SessionKeeper {
+    pub(crate) open: Option<MigrationSession>,
+    /// A new session on the writer, which has logged in while the run took the lease.
+    pub(crate) spare: Option<Session>,
+    /// SET statements that restore user variables with possible secrets, by statement index. They never go to the journal.
+    pub(crate) secret: BTreeMap<usize, String>,
+}
+
+/// A connection that runs the migration's SQL, with the database, character set and progress that it has reached.
+pub(crate) struct MigrationSession {
+    pub(crate) session: Session,
+    pub(crate) dialect: Dialect,
+    pub(crate) database: Option<String>,
+    /// The index of the last statement whose session steps (SETs and queries) have run.
+    pub(crate) done: usize,
+    /// What `ROW_COUNT()` would be if nothing but the migration had been sent.
+    pub(crate) row_count: i64,
+    /// The `character_set_client` that the migration has set, unless it is utf8mb4.
+    pub(crate) charset: Option<String>,
+    /// A deferred SET that restores the timeouts or autocommit. It is sent on the next use, to save a round trip.
+    pub(crate) owes: Option<&'static str>,
+}
+
+impl MigrationSession {
+    /// Reads the session's user variables and `LAST_INSERT_ID()`.
+    pub(crate) async fn values(&mut self) -> Result<SavedValues, ClusterError> {
+        let names = texts(&self.session.query(NAMES).await?)?;
+        let values = texts(&self.session.query(&SavedValues::query(&names)).await?)?;
+        Ok(SavedValues::of(&names, &values))
+    }
+
+    /// Runs the migration's SETs and queries up to statement index `to`. Those up to `passed` have run in an earlier session, so of
+    /// these only SETs that always give the same result are repeated.
+    pub(crate) async fn advance(&mut self, plan: &Plan, to: usize, passed: usize) -> Result<(), ClusterError> {
+        let from = self.done;
+        for statement in plan.statements.iter().filter(|one| one.index > from && one.index <= to) {
+            let is_new = statement.index > passed;
+            for step in statement.source.steps.iter().filter(|step| is_new || step.constant && !step.sql.is_empty()) {
+                self.step(step).await.map_err(|error| of_statement(error, statement))?;
+            }
+            self.done = statement.index;
+        }
+        Ok(())
+    }
+
+    async fn step(&mut self, step: &SessionStep) -> Result<(), ClusterError> {
+        if step.sql.is_empty() {
+            return Err(not_kept());
+        }
+        match self.enter(step.database.as_ref()).await {
+            Err(error) if error.code() == Some(server_error::BAD_DB_ERROR) && step.constant => {}
+            entered => entered?,
+        }
+        if step.constant {
+            return self.set(&step.sql).await;
+        }
+        self.execute(&step.sql, true).await.map(drop)
+    }
+
+    /// Runs a migration's SET and remembers the resulting `character_set_client`, then returns to utf8mb4 for our own queries.
+    pub(crate) async fn set(&mut self, sql: &str) -> Result<(), ClusterError> {
+        self.read_as_written().await?;
+        self.session.execute(sql, None).await?;
+        let sets = self.session.query_all(&format!("SELECT CAST(@@character_set_client AS BINARY); {AS_SENT}")).await?;
+        let charset = sets.first().map(Rows::scalar::<String>).transpose()?.flatten();
+        (self.charset, self.row_count) = (charset.filter(|charset| charset != "utf8mb4"), 0);
+        Ok(())
+    }
+
+    async fn read_as_written(&mut self) -> Result<(), ClusterError> {
+        if let Some(charset) = &self.charset {
+            self.session.query(&format!("SET SESSION character_set_client = {charset}")).await?;
+        }
+        Ok(())
+    }
+
+    pub(crate) async fn enter(&mut self, database: Option<&String>) -> Result<(), ClusterError> {
+        if let Some(name) = database.filter(|name| self.database.as_ref() != Some(name)) {
+            self.session.query(&format!("USE {}", quote_name(name))).await?;
+            self.database = Some(name.clone());
+        }
+        Ok(())
+    }
+
+    /// Executes migration SQL in the migration's character set. With `looks_back`, `self.row_count` replaces `ROW_COUNT()` in it.
+    pub(crate) async fn execute(&mut self, sql: &str, looks_back: bool) -> Result<Outcome, ClusterError> {
+        let replaced = looks_back.then(|| with_row_count(sql, self.dialect, self.row_count));
+        self.read_as_written().await?;
+        let outcome = self.session.execute(replaced.as_deref().unwrap_or(sql), None).await;
+        self.ended(outcome).await
+    }
+
+    /// Executes the statement `written` in a form that names key columns. Those names are UTF-8, whatever character set
+    /// the migration has set, and an ASCII statement reads the same in all.
+    pub(crate) async fn execute_narrowed(
+        &mut self,
+        written: &str,
+        narrowed: &str,
+        looks_back: bool,
+    ) -> Result<Outcome, ClusterError> {
+        let charset = if written.is_ascii() { self.charset.take() } else { None };
+        let outcome = self.execute(narrowed, looks_back).await;
+        self.charset = self.charset.take().or(charset);
+        outcome
+    }
+
+    /// Whether the server reads the migration's SQL as the UTF-8 that it is.
+    pub(crate) fn reads_utf8(&self) -> bool {
+        self.charset.as_ref().is_none_or(|charset| charset.starts_with("utf8"))
+    }
+
+    /// Executes a statement in TOI.
+    pub(crate) async fn send(&mut self, ordered: &Ordered) -> Result<(), NotDone> {
+        if self.reads_utf8() || !ordered.needs_utf8() {
+            self.read_as_written().await?;
+        } else if !ordered.written().is_ascii() {
+            return Err(NotDone::not_utf8());
+        }
+        let outcome = ordered.send(&mut self.session).await;
+        self.ended(outcome).await.map(drop).map_err(|error| ordered.failure(error))
+    }
+
+    /// After migration SQL: returns to utf8mb4, and notes the row count.
+    async fn ended(&mut self, outcome: Result<Outcome, ClusterError>) -> Result<Outcome, ClusterError> {
+        if self.charset.is_some() && self.session.is_usable() {
+            self.session.query(AS_SENT).await?;
+        }
+        let outcome = outcome?;
+        self.row_count = i64::try_from(outcome.affected_rows).unwrap_or(i64::MAX);
+        Ok(outcome)
+    }
+
+    /// Forces a new USE, after a statement that may have dropped or created the default database.
+    pub(crate) fn forget_database(&mut self) {
+        self.database = None;
+    }
+}
+
+pub(crate) fn not_kept() -> ClusterError {
+    ClusterError::Unsupported(NOT_KEPT.to_owned())
+}
+
+/// Appends the statement's number, file and line to a server error.
+fn of_statement(mut error: ClusterError, statement: &PlannedStatement) -> ClusterError {
+    if let ClusterError::Server { message, .. } = &mut error {
+        *message = format!(
+            "{message} (at statement {}, {}:{})",
+            statement.index, statement.source.file, statement.source.line
+        );
+    }
+    error
+}
+
+fn texts(rows: &Rows) -> Result<Vec<Vec<Option<String>>>, ClusterError> {
+    rows.iter().map(|row| (0..row.width()).map(|column| row.get(column)).collect()).collect()
+}

@@ -1,0 +1,296 @@
+//! Dispatches each action of the state machine to the code that runs it on the nodes.
+
+use std::collections::BTreeSet;
+use std::rc::Rc;
+use std::time::Duration;
+
+use futures_util::future::LocalBoxFuture;
+use tokio::time::sleep;
+
+use super::survey::{self, Surveyor};
+use crate::cluster::ClusterError;
+use crate::engine::apply::context::{Context, answer};
+use crate::engine::apply::method::rsu::Rsu;
+use crate::engine::apply::method::{batch, copy, rows, toi, without_default};
+use crate::engine::apply::nodes::procedure_cache::PROCEDURE_CRASH;
+use crate::engine::apply::sender::blockers;
+use crate::engine::apply::shadow_table::keep_old::end_revertible_swaps;
+use crate::engine::apply::step::turn::{self, Turns};
+use crate::engine::apply::step::{
+    checkpoint, conversion_window, guards, members, preflight, stall_limit, temporary_triggers,
+};
+use crate::engine::apply::watch::write_watch;
+use crate::engine::apply::{session, trigger_cache, verify};
+use crate::engine::runtime::signals::Stop;
+use crate::plan::files::footprint::Footprint;
+use crate::plan::{Batch, ShadowTable};
+use crate::run::{Action, Answer, Before, Direction, Extent, Goal, State};
+
+/// The context of a run, and the drivers that keep something from one action to the next.
+pub(crate) struct Executor<'a> {
+    pub(crate) cx: Context<'a>,
+    pub(crate) turns: Turns,
+    pub(crate) rsu: Rsu,
+    surveyor: Surveyor,
+    pub(super) gone_are_out: bool,
+    /// The members that an earlier run's `--gone-node` still keeps out of the load balancers.
+    pub(crate) returned_nodes: Vec<String>,
+    /// The marks of the run's tables, if it has files.
+    pub(crate) footprint: Option<Footprint>,
+    /// The marks stay as they were when the run stopped. The tables may have been restored before this abort.
+    pub(crate) keeps_footprint: bool,
+    /// Another process has begun the run.
+    pub(crate) is_resumed: bool,
+    has_safe_triggers: bool,
+}
+
+impl<'a> Executor<'a> {
+    pub(crate) fn new(cx: Context<'a>) -> Self {
+        Self {
+            cx,
+            turns: Turns::default(),
+            rsu: Rsu::default(),
+            surveyor: Surveyor::default(),
+            gone_are_out: false,
+            returned_nodes: Vec::new(),
+            footprint: None,
+            keeps_footprint: false,
+            is_resumed: false,
+            has_safe_triggers: false,
+        }
+    }
+
+    /// Executes one action of the state machine.
+    pub(crate) async fn execute(&mut self, state: &State, action: &Action, stop: &Rc<Stop>) -> Answer {
+        self.gone_are_out = self.gone_are_out || members::keep_gone_out(&mut self.cx).await;
+        self.cx.nodes.must_go_on = state.nodes.iter().any(|node| !node.in_service());
+        self.cx.nodes.sender.end_series().await;
+        self.cx.nodes.reloads.outdate_all();
+        let is_clean_up = state.goal != Goal::Forward || matches!(action, Action::Tidy | Action::Unguard);
+        self.cx.nodes.procedure_cache.needs_consent = !is_clean_up && !self.cx.plan.accepts(PROCEDURE_CRASH);
+        let may_stop = matches!(action, Action::Toi { .. } | Action::SendBatch { .. } | Action::Swap);
+        self.cx.nodes.sender.stop = may_stop.then(|| Rc::clone(stop));
+        let answer = match Box::pin(self.replace_unsafe_triggers(state, action)).await {
+            Ok(()) => self.dispatch(state, action, stop).await,
+            Err(error) => answer(error),
+        };
+        for problem in std::mem::take(&mut self.cx.nodes.sender.purge.problems) {
+            self.cx.hint(problem);
+        }
+        members::reconsidered(&mut self.cx, state, action, answer).await
+    }
+
+    /// Before the first step forward. A run that does not rely on such triggers goes on if they cannot be replaced.
+    async fn replace_unsafe_triggers(&mut self, state: &State, action: &Action) -> Result<(), ClusterError> {
+        use Action as A;
+        let is_step =
+            matches!(action, A::Checkpoint(_) | A::Preflight { .. } | A::Clear | A::Copy | A::Swap | A::ChangeRows);
+        if self.has_safe_triggers || !is_step || state.goal != Goal::Forward {
+            return Ok(());
+        }
+        let statements = &self.cx.plan.statements;
+        let has_triggers = statements.iter().any(|it| !it.watches.is_empty() || !it.shadow_tables().is_empty());
+        let swaps_back = statements.iter().flat_map(|it| it.shadow_tables()).any(ShadowTable::is_swap_back);
+        let is_resumed = self.is_resumed && has_triggers;
+        match temporary_triggers::replace_unsafe(&mut self.cx, is_resumed).await {
+            Err(error) if is_resumed || swaps_back => return Err(error),
+            Err(error) => self.cx.hint(format!("The triggers of a kept table were not replaced: {error}")),
+            Ok(()) => {}
+        }
+        self.has_safe_triggers = true;
+        Ok(())
+    }
+
+    fn dispatch<'f>(&'f mut self, state: &'f State, action: &'f Action, stop: &'f Stop) -> LocalBoxFuture<'f, Answer> {
+        Box::pin(async move {
+            let Self { cx, turns, rsu, surveyor, .. } = self;
+            cx.pass = state.pass;
+            cx.pacer.meanwhile = state.meanwhile();
+            note_tables_with_triggers(cx);
+            // A roll, pt-osc or a procedure changes the schema past the sender.
+            if matches!(action, Action::Begin { .. } | Action::Swap | Action::Tidy | Action::ChangeRows) {
+                cx.nodes.speller.forget();
+            }
+            if matches!(action, Action::Preflight { .. } | Action::Clear | Action::ChangeRows)
+                && begins(state)
+                && let Err(error) = Box::pin(end_revertible_swaps(cx)).await
+            {
+                return answer(error);
+            }
+            if matches!(action, Action::Preflight { .. } | Action::Clear)
+                && let Err(failure) = before_first_node(cx, state).await
+            {
+                return failure;
+            }
+            Box::pin(prepare_purge_pause(cx, action)).await;
+            let answer = match *action {
+                Action::Survey => {
+                    members::surveyed(cx, state, async |cx| surveyor.survey(cx, turns, state).await).await
+                }
+                Action::Compare { node } => survey::compare(cx, node).await,
+                Action::Pause { millis, ref why } => {
+                    cx.run.reporter.waiting(why);
+                    sleep(Duration::from_millis(millis)).await;
+                    Answer::Done
+                }
+                Action::Checkpoint(before) => {
+                    write_watch::lower_ended(cx).await;
+                    // The end of the run repeats this, and reports an error.
+                    let _ = cx.sender().drop_discarded().await;
+                    if before == Before::Swap {
+                        // A swap that was held should follow its release at once.
+                        Box::pin(verify::indexes::read_copy(cx)).await;
+                    } else if !cx.copy_indexes.in_turns.is_empty() {
+                        Box::pin(verify::indexes::note_sound(cx)).await;
+                    }
+                    let answer = checkpoint::before_step(cx, state, before).await;
+                    if answer == Answer::Waited {
+                        cx.watcher.checked.clear();
+                    }
+                    answer
+                }
+                // The checks of a turn are about leaving the rotation.
+                Action::Preflight { .. } if cx.statements().iter().any(|it| it.rolls_in_service()) => Answer::Done,
+                Action::Preflight { node } => preflight::preflight(cx, node).await,
+                Action::Drain { node } => turns.drain(cx, node, stop).await.unwrap_or_else(Answer::Failed),
+                Action::Desync { node } => turn::desync(cx, node).await,
+                Action::CatchUp { node } => {
+                    match Box::pin(verify::indexes::in_turn(cx, turns, state, node, stop)).await {
+                        Ok(()) => turns.catch_up(cx, node).await,
+                        Err(answer) => answer,
+                    }
+                }
+                Action::Admit { node } => turns.admit(cx, node).await.unwrap_or_else(Answer::Failed),
+                Action::HandBack { node } => turns.hand_back(cx, node, stop).await.unwrap_or_else(Answer::Failed),
+                Action::Settle { node } => turn::settle(cx, &mut surveyor.rows, node, state).await,
+                Action::OpenWindow => conversion_window::open(cx, state).await,
+                Action::CloseWindow => conversion_window::close(cx, state).await,
+                Action::Guard => guards::guard(cx).await,
+                Action::Unguard => guards::unguard(cx).await,
+                Action::GuardLocally { node } => guards::add_local_guards(cx, node, state).await,
+                Action::Begin { node, statement, direction } => {
+                    rsu.begin(cx, turns, node, statement, direction, stop).await
+                }
+                Action::Release { node, statement, .. } => {
+                    surveyor.rows.ask_before_the_last(cx, state, node, statement);
+                    rsu.release(cx, turns, node, stop).await
+                }
+                Action::Kill { node } => rsu.kill(cx, node).await,
+                Action::Clear => clear(cx, state).await,
+                Action::Toi { direction } => {
+                    let answer = match toi::run(cx, direction).await {
+                        Answer::Done if direction == Direction::Forward => without_default::everywhere(cx).await,
+                        other => other,
+                    };
+                    write_watch::lower(cx).await;
+                    answer
+                }
+                Action::SendBatch { passes } => batch::send(cx, passes, stop).await,
+                Action::CountBatch { passes } => batch::count(cx, passes).await,
+                Action::Copy => copy::fill(cx).await,
+                Action::Swap => copy::swap(cx).await,
+                Action::Tidy => copy::tidy(cx).await,
+                Action::ChangeRows => rows::run(cx).await,
+            };
+            cx.nodes.sender.stop = None;
+            Box::pin(reload_triggers(cx, state, action, &answer)).await;
+            answer
+        })
+    }
+}
+
+/// Notes the tables that have triggers of the run during the present pass.
+fn note_tables_with_triggers(cx: &mut Context<'_>) {
+    let mut tables = BTreeSet::from_iter(write_watch::tables(cx).cloned());
+    for statement in cx.statements() {
+        tables.extend(statement.shadow_tables().iter().flat_map(|it| [it.table.clone(), it.shadow()]));
+        tables.extend(statement.copy().and_then(|_| statement.table()));
+    }
+    cx.nodes.upkeep.tables = tables;
+}
+
+/// Creates the table by which purge is paused, before the first action that leads to DDL in TOI.
+async fn prepare_purge_pause(cx: &mut Context<'_>, action: &Action) {
+    use Action as A;
+    let leads_to_toi = matches!(action, A::Clear | A::Toi { .. } | A::SendBatch { .. } | A::Copy | A::Swap | A::Tidy | A::Unguard)
+        // Triggers may take an eviction.
+        || matches!(action, A::Guard | A::ChangeRows) && cx.runs_node_by_node;
+    if cx.plan.pauses_purge && leads_to_toi && !cx.nodes.sender.purge.is_enabled() {
+        match cx.own_table("purge_pause", "id INT PRIMARY KEY").await {
+            Ok(table) => cx.nodes.sender.purge.enable(&cx.nodes.connector, table).await,
+            Err(error) => cx.nodes.sender.purge.has_failed("the nodes", &error),
+        }
+    }
+}
+
+/// Reloads the triggers of the tables that an action has changed. In a roll, that is before the node gets its clients back.
+async fn reload_triggers(cx: &mut Context<'_>, state: &State, action: &Action, answer: &Answer) {
+    let all = 0..cx.nodes.len();
+    let (statements, nodes) = match (action, answer) {
+        (Action::Toi { .. } | Action::Unguard, Answer::Done) => (cx.statements(), all),
+        (Action::SendBatch { .. } | Action::CountBatch { .. }, &Answer::PassesDone(sent)) => {
+            (Batch::of(cx.plan, state.pass, sent).statements, all)
+        }
+        (&Action::CatchUp { node }, Answer::Done) => (cx.statements(), node..node + 1),
+        _ => return,
+    };
+    cx.nodes.reloads.add_tables_of(&statements, nodes);
+    trigger_cache::after_ddl(cx).await;
+}
+
+/// Whether the pass is about to start: the run goes forward, and no node has any of its statements yet.
+fn begins(state: &State) -> bool {
+    state.goal == Goal::Forward && state.all_hold(0)
+}
+
+/// Prepares a pass before any node changes: runs the migration's SETs and queries, replays backfills on rows that clients wrote
+/// since, and runs deferred row checks. A roll with guard triggers does the last two only once these exist.
+async fn before_first_node(cx: &mut Context<'_>, state: &State) -> Result<(), Answer> {
+    if !begins(state) {
+        return Ok(());
+    }
+    write_watch::begin(cx).await?;
+    session::before_change(cx).await?;
+    if state.method.guards() != Extent::Whole && cx.statements().iter().any(|one| one.guards().is_some()) {
+        return Ok(());
+    }
+    Box::pin(verify::rows::behind_fences(cx)).await?;
+    write_watch::catch_up(cx, false).await?;
+    if write_watch::has_last_moment(cx) || write_watch::ends_in_swap(cx) {
+        Ok(())
+    } else {
+        preflight::late_checks(cx).await
+    }
+}
+
+/// Readies a TOI statement: waits for lock holders, checks `max_stall`, and fences writes if a backfill needs a final replay. The
+/// fence comes last, because client writes fail while it is up.
+async fn clear(cx: &mut Context<'_>, state: &State) -> Answer {
+    if state.method.copy() == Extent::Whole
+        && let Err(failure) = copy::before_swap(cx).await
+    {
+        return failure;
+    }
+    // A backfill that goes on need not wait for old transactions. The sender does, before any further DDL.
+    let goes_on = state.goal == Goal::Forward
+        && state.method.copy().is_there()
+        && state.method.copy() != Extent::Whole
+        && cx.statement(0).is_some_and(|first| !first.shadow_tables().is_empty());
+    let cleared = if goes_on { Answer::Done } else { blockers::wait_until_clear(cx).await };
+    if cleared != Answer::Done || !begins(state) {
+        return cleared;
+    }
+    if let Err(refusal) = stall_limit::check(cx).await {
+        return refusal;
+    }
+    if !write_watch::has_last_moment(cx) {
+        return cleared;
+    }
+    let fenced = async {
+        write_watch::catch_up(cx, true).await?;
+        preflight::late_checks(cx).await
+    };
+    let Err(failure) = fenced.await else { return cleared };
+    write_watch::lower(cx).await;
+    failure
+}

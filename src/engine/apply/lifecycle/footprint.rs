@@ -1,0 +1,49 @@
+//! Notes what a run of files does to its tables, so that a later restore from a backup is noticed.
+
+use crate::cluster::facts::table_marks::{TableIds, table_marks};
+use crate::cluster::{ClusterError, Connector, Session};
+use crate::failure::Failure;
+use crate::plan::Plan;
+use crate::plan::files::footprint::{Footprint, TableMarks};
+
+/// The footprint of a run that has done nothing yet. `None` if it has no files, or its tables cannot be read.
+pub(crate) async fn before(plan: &Plan, connector: &Connector) -> Option<Footprint> {
+    let mut footprint = Footprint::of(plan);
+    footprint.node.clone_from(plan.nodes.first().filter(|_| !footprint.tables.is_empty())?);
+    let (_, marks) = marks_now(&footprint, connector).await?;
+    footprint.tables.iter_mut().zip(marks).for_each(|(table, marks)| table.before = marks);
+    Some(footprint)
+}
+
+/// Completes a footprint with the tables as they are now.
+pub(super) async fn after(mut footprint: Footprint, connector: &Connector) -> Option<Footprint> {
+    if connector.node(&footprint.node).is_err() {
+        footprint.node.clone_from(&connector.nodes().first()?.name);
+    }
+    let (ids, marks) = marks_now(&footprint, connector).await?;
+    footprint.highest_id = ids.highest();
+    footprint.tables.iter_mut().zip(marks).for_each(|(table, marks)| table.after = marks);
+    Some(footprint)
+}
+
+/// The refusal to go on with a stopped run whose row changes a restore has undone. A survey finds undone DDL.
+pub(crate) async fn refusal_to_resume(footprint: &Footprint, connector: &Connector) -> Option<Failure> {
+    let (_, marks) = marks_now(footprint, connector).await?;
+    let (undone, _) = footprint.tables.iter().zip(marks).find(|(table, now)| table.has_earlier_rows(now))?;
+    let text = format!(
+        "{} seems to have been restored from a backup: it has the rows from before this run again. Nothing was changed.",
+        undone.table
+    );
+    Some(Failure::refused(text).hint("End the run, and apply the migration again.").next("schema abort"))
+}
+
+async fn marks_now(footprint: &Footprint, connector: &Connector) -> Option<(TableIds, Vec<TableMarks>)> {
+    let tables = Vec::from_iter(footprint.tables.iter().map(|it| (&it.table, it.changes_rows)));
+    let read = async |session: &mut Session| -> Result<_, ClusterError> {
+        let ids = TableIds::read(session).await?;
+        let marks = table_marks(session, &tables, &ids).await?;
+        Ok((ids, marks))
+    };
+    let seen = Box::pin(connector.observe(connector.node(&footprint.node).ok()?, read)).await;
+    seen.inspect_err(|error| tracing::info!("A restore of this run's tables would not be noticed. {error}")).ok()
+}

@@ -1,0 +1,230 @@
+//! A run from its first event to its last: the state machine, the clean-up, the comparison of rows, and the summary.
+
+pub(crate) mod applied_files;
+pub(crate) mod balancers;
+pub(crate) mod drive;
+pub(crate) mod executor;
+pub(crate) mod footprint;
+pub(crate) mod survey;
+
+use futures_util::future::LocalBoxFuture;
+use serde_json::{Value, json};
+
+use super::context::Context;
+use super::context::tool_request::ToolRequest;
+use super::sender::binlog;
+use super::step::{members, stall_limit};
+use super::watch::write_watch;
+use super::{session, trigger_cache, verify};
+use crate::engine::Signals;
+use crate::engine::runtime::away;
+use crate::engine::runtime::hang::last_look;
+use crate::engine::runtime::past_runs::{PROGRAMS_LEFT, program_digests};
+use crate::event::{Aborts, Event};
+use crate::ordering::AWAITING_DROP;
+use crate::plan::files::footprint::Footprint;
+use crate::run::{Ending, FaultKind, Goal, Machine, Outcome, Standing, State};
+use executor::Executor;
+
+/// Drives a run to its end and journals the outcome. `left` lists the remaining statements of a run that was taken over.
+pub(super) fn run_and_verify<'a>(
+    mut executor: Executor<'a>,
+    mut machine: Machine,
+    command: &'static str,
+    left: Vec<String>,
+    signals: &'a mut Signals,
+) -> LocalBoxFuture<'a, Ending> {
+    Box::pin(async move {
+        executor.is_resumed = command != "apply";
+        executor.cx.nodes.procedure_cache.may_be_off = executor.is_resumed;
+        announce(&mut executor, command, left).await;
+        let (mut ending, stopped_at) = drive::drive(&mut executor, &mut machine, signals).await;
+        clean_up(&mut executor, machine.state(), &mut ending).await;
+        let rows_compared = verify::rows::at_the_end(&mut executor.cx, machine.state(), &mut ending, signals).await;
+        Box::pin(conclude(executor, &machine, Facts { command, stopped_at, rows_compared }, ending)).await
+    })
+}
+
+async fn announce(executor: &mut Executor<'_>, command: &'static str, left: Vec<String>) {
+    let plan = executor.cx.plan;
+    let (statements, passes, nodes) = (plan.statements.len(), plan.passes.len(), plan.nodes.clone());
+    executor.cx.report(Event::RunStarted { command, title: plan.title(), statements, passes, nodes, target: None });
+    // Print the remaining statements, because a user who was not prompted has not seen them.
+    for statement in left {
+        executor.cx.hint(format!("left to do: {statement}"));
+    }
+    for name in std::mem::take(&mut executor.returned_nodes) {
+        members::admit_joined(&mut executor.cx, &name).await;
+    }
+}
+
+/// Removes what the run has made for itself. What it cannot remove goes into `ending`.
+async fn clean_up(executor: &mut Executor<'_>, state: &State, ending: &mut Ending) {
+    let cx = &mut executor.cx;
+    cx.seconds.total = cx.run.reporter.elapsed();
+    let refused = state.fault.as_ref().is_some_and(|fault| fault.kind == FaultKind::Failed);
+    let ToolRequest { takes_errors, is_half_way, .. } = cx.request;
+    if takes_errors && refused && !is_half_way && !ending.keeps_copy && ending.outcome == Outcome::Resumable {
+        ending.outcome = Outcome::Undone;
+        ending.left = vec!["A part of its rows may have changed.".to_owned()];
+    }
+    cx.nodes.must_go_on = false;
+    cx.nodes.procedure_cache.needs_consent = false;
+    cx.nodes.sender.end_series().await;
+    wind_up(cx, ending, state.goal, executor.gone_are_out).await;
+    ending.outgrown = cx.outgrown && ending.outcome == Outcome::Refused;
+    if ending.outcome.is_final()
+        && state.touched
+        && let Err(error) = binlog::close(cx).await
+    {
+        ending.left.push(format!("The GTID positions of the nodes may differ until the next roll: {error}"));
+    }
+}
+
+/// What a run's summary says beside its ending.
+struct Facts {
+    command: &'static str,
+    /// The node at which the first fault occurred.
+    stopped_at: Option<String>,
+    rows_compared: Vec<String>,
+}
+
+/// Writes the summary into the journal, gives the lease back, and reports the end.
+async fn conclude(executor: Executor<'_>, machine: &Machine, facts: Facts, mut ending: Ending) -> Ending {
+    let Executor { mut cx, turns, footprint, keeps_footprint, is_resumed, .. } = executor;
+    let (plan, Facts { command, stopped_at, rows_compared }) = (cx.plan, facts);
+    cx.seconds.total += cx.seconds.verify_rows;
+    let programs = Box::pin(programs_left(&mut cx)).await;
+    let aborted = add_last_look(&mut cx, &mut ending).await;
+    let footprint = match footprint {
+        Some(begun) if !keeps_footprint => footprint::after(begun, &cx.nodes.connector).await,
+        kept => kept,
+    };
+    let standing =
+        (!ending.outcome.is_final()).then(|| Standing::of(machine.plan(), machine.state()).with_copied(cx.copied));
+    let mut summary = json!({
+        "standing": standing,
+        "command": command,
+        "outcome": ending.outcome,
+        "text": ending.text,
+        "node": stopped_at,
+        "left": ending.left,
+        "lacks_node": ending.lacks_node,
+        "seconds": cx.seconds,
+        "measured": cx.measured,
+        "rows_compared": rows_compared,
+    });
+    let stall_overrun = stall_limit::overrun(&cx);
+    if let Some(text) = &stall_overrun {
+        summary["stall_overrun"] = json!(text);
+    }
+    // Of the pass at which a run was resumed, this process has seen only a part.
+    let passes = cx.pass_seconds.iter().skip(usize::from(is_resumed));
+    let copies =
+        Vec::from_iter(passes.filter(|(pass, _)| **pass < machine.state().pass && plan.passes[**pass].method.swaps()));
+    if !copies.is_empty() {
+        summary["copy_seconds"] = json!(copies);
+    }
+    if let Some(programs) = programs {
+        summary[PROGRAMS_LEFT] = programs;
+    }
+    if let Some(footprint) = footprint {
+        summary[Footprint::FIELD] = json!(footprint);
+    }
+    let body = drive::body(machine.state(), &turns.out, cx.gtids);
+    cx.run.writer.record_at_the_end(applied_files::at_the_end(plan, machine.state(), ending.outcome));
+    if let Err(error) = cx.run.writer.finish_with(Some(body), ending.outcome.into(), &summary).await {
+        // The lease times out by itself; the run stays open, and `resume` finds that nothing is left to do.
+        ending.left.push(format!("The end of the run is not in the journal. {error}"));
+    }
+    if let Some(standing) = standing {
+        cx.report(Event::Standing(standing));
+    }
+    let finished = Event::RunFinished {
+        outcome: ending.outcome,
+        exit_code: ending.outcome.code().number(),
+        text: ending.text.clone(),
+        left: ending.left.clone(),
+        seconds: cx.seconds.clone(),
+        rows_compared,
+        aborted,
+        stall_overrun,
+        statements: if ending.outcome == Outcome::Done { Vec::new() } else { ending.statements.clone() },
+    };
+    cx.report(finished);
+    cx.close_sessions().await;
+    ending
+}
+
+/// What `revert` needs to see that somebody has changed one of the run's stored programs since.
+async fn programs_left(cx: &mut Context<'_>) -> Option<Value> {
+    let plan = cx.plan;
+    if plan.statements.iter().all(|it| it.old_texts.is_none()) {
+        return None;
+    }
+    let digests = program_digests(cx.nodes.writer_observer().await.ok()?, plan).await.ok()?;
+    Some(json!(digests))
+}
+
+/// Adds to the run's last words which nodes are out of service, and returns what the nodes have aborted. A refusal has
+/// named its reason already.
+async fn add_last_look(cx: &mut Context<'_>, ending: &mut Ending) -> Option<Aborts> {
+    if matches!(ending.outcome, Outcome::Refused | Outcome::Unobservable) {
+        return None;
+    }
+    // Where sessions are kept, the look then needs no login.
+    cx.nodes.leave().await;
+    let recorder = &cx.run.reporter.recorder;
+    let look = last_look(&cx.nodes.connector, &cx.nodes.all, recorder).await;
+    if let Some(problems) = look.problems {
+        recorder.lacks_node();
+        ending.lacks_node = true;
+        add_sentence(ending, &problems);
+    }
+    cx.aborts.until(&look.counters)
+}
+
+/// Runs the migration's trailing SETs and queries, then cleans up watch triggers and its session. On failure the run stays open.
+async fn wind_up(cx: &mut Context<'_>, ending: &mut Ending, goal: Goal, gone_are_out: bool) {
+    if ending.outcome == Outcome::Done
+        && goal != Goal::Back
+        && let Err(error) = session::finish(cx).await
+    {
+        ending.outcome = Outcome::Resumable;
+        ending.text = format!("The migration has not come to its end: {error}");
+        ending.left.push("The statements before it stay. `schema abort` ends the run.".to_owned());
+    }
+    if ending.outcome.is_final()
+        && let Err(error) = cx.sender().drop_discarded().await
+    {
+        ending.outcome = Outcome::Resumable;
+        ending.left.push(format!("A table named `{AWAITING_DROP}...` may be left. `schema resume` drops it. {error}"));
+    }
+    if let Err(error) = write_watch::end(cx, ending.outcome.is_final()).await {
+        ending.outcome = Outcome::Resumable;
+        ending.left.push(format!("Triggers named `galera_schema_guard_w...` could not be removed: {error}"));
+    } else if !ending.outcome.is_final() {
+        ending.left.extend(write_watch::left(cx));
+    }
+    if ending.outcome.is_final()
+        && let Err(error) = cx.nodes.end_step().await
+    {
+        ending.outcome = Outcome::Resumable;
+        ending.left.push(format!("A node that has missed the run's last step could still join by IST. {error}"));
+    }
+    if cx.nodes.has_barred {
+        if !gone_are_out {
+            members::keep_gone_out(cx).await;
+        }
+        cx.hint(away::ONLY_BY_SST);
+    }
+    session::close(cx, ending.outcome.is_final()).await;
+    Box::pin(trigger_cache::at_end(cx)).await;
+    if let Some(stale_clients) = cx.nodes.upkeep.summary() {
+        add_sentence(ending, &stale_clients);
+    }
+}
+
+fn add_sentence(ending: &mut Ending, sentence: &str) {
+    ending.text = format!("{} {sentence}", ending.text).trim_start().to_owned();
+}

@@ -1,0 +1,221 @@
+//! The session of a migration: one connection with the first node, from the first statement to the last.
+//!
+//! It runs the SETs and queries of the migration in their places, its row changes, and its statements in TOI. What they leave in
+//! it is saved beside the journal, in the transaction that commits them. So after a kill, a lost connection or a deadlock, a new
+//! session goes on with the same settings and variables.
+
+use std::time::Duration;
+
+use super::context::migration_session::{MigrationSession, not_kept};
+use super::context::{Context, failed_by};
+use crate::cluster::{ClusterError, Session, quote_name};
+use crate::plan::{OWN_SESSION, Plan, PlannedStatement};
+use crate::run::{Answer, Fault, FaultKind};
+use crate::server_error;
+use crate::sql::hex_text;
+
+/// The journal table that saves session variables for a resume. A run's row is deleted when the run ends.
+const SAVED: &str = "saved_session";
+const SAVED_COLUMNS: &str =
+    "run varchar(40) NOT NULL PRIMARY KEY, done int unsigned NOT NULL, row_count bigint NOT NULL, script longblob";
+
+impl MigrationSession {
+    /// The queries `then` are sent ahead.
+    async fn new(cx: &Context<'_>, mut session: Session, then: &[&str]) -> Result<Self, ClusterError> {
+        let own = format!("SET {OWN_SESSION} = 1");
+        session.send_ahead(&[&[own.as_str()][..], then].concat()).await?;
+        session.query(&own).await?;
+        Ok(Self {
+            session,
+            dialect: cx.plan.dialect(),
+            database: None,
+            done: 0,
+            row_count: 0,
+            charset: None,
+            owes: None,
+        })
+    }
+
+    /// Opens a separate session with the default database and the settings of a statement.
+    pub(crate) async fn beside(cx: &Context<'_>, statement: &PlannedStatement) -> Result<Self, ClusterError> {
+        let mut new = Self::new(cx, cx.nodes.on_writer().await?, &[]).await?;
+        new.enter(statement.source.database.as_ref()).await?;
+        for sql in &statement.source.session {
+            new.set(sql).await?;
+        }
+        new.done = usize::MAX;
+        Ok(new)
+    }
+
+    /// Takes the migration's session out of the context. A caller that fails drops it; the next one restores the saved state.
+    pub(crate) async fn take(cx: &mut Context<'_>) -> Result<Self, ClusterError> {
+        Self::take_for(cx, None, &[]).await
+    }
+
+    /// Like [`Self::take`], but pipelines the USE for `statement` and the queries `then`, unless migration SETs or queries precede.
+    pub(crate) async fn take_for(
+        cx: &mut Context<'_>,
+        statement: Option<&PlannedStatement>,
+        then: &[&str],
+    ) -> Result<Self, ClusterError> {
+        if let Some(mut open) = cx.session.open.take() {
+            // This query also checks that the connection is alive.
+            let first = open.owes.take().unwrap_or("DO 0");
+            let has_steps = |up_to: usize| {
+                cx.plan
+                    .statements
+                    .iter()
+                    .any(|one| one.index > open.done && one.index <= up_to && !one.source.steps.is_empty())
+            };
+            let statement = statement.filter(|statement| !has_steps(statement.index));
+            let database = statement
+                .and_then(|statement| statement.source.database.as_ref())
+                .filter(|name| open.database.as_ref() != Some(name));
+            let enter = database.map(|name| format!("USE {}", quote_name(name)));
+            let rest = enter.as_deref().into_iter().chain(then.iter().copied().filter(|_| statement.is_some()));
+            if open.session.send_ahead(&[first].into_iter().chain(rest).collect::<Vec<_>>()).await.is_ok()
+                && open.session.query(first).await.is_ok()
+            {
+                return Ok(open);
+            }
+        }
+        let open = Self::restore(cx).await?;
+        // A drain must not wait for the migration's own session.
+        cx.request.aside.push((cx.name(cx.nodes.writer), u64::from(open.session.thread_id())));
+        Ok(open)
+    }
+
+    pub(crate) fn put_back(self, cx: &mut Context<'_>) {
+        cx.session.open = Some(self);
+    }
+
+    async fn restore(cx: &mut Context<'_>) -> Result<Self, ClusterError> {
+        let plan = cx.plan;
+        if let Some(last) = cx.statements().last().filter(|_| is_of_format_2(plan)) {
+            return Self::beside(cx, last).await;
+        }
+        if is_saved(cx) {
+            cx.own_table(SAVED, SAVED_COLUMNS).await?;
+        }
+        let (table, run) = (table(cx), hex_text(cx.run.id()));
+        let saved = format!(
+            "SET STATEMENT wsrep_sync_wait = 1 FOR SELECT done, row_count, script FROM {table} WHERE run = {run}"
+        );
+        // The spare session may have been lost while the run waited.
+        let mut new = if let Some(spare) = cx.session.spare.take()
+            && spare.node() == cx.name(cx.nodes.writer)
+            && let Ok(new) = Self::new(cx, spare, &[&saved]).await
+        {
+            new
+        } else {
+            Self::new(cx, cx.nodes.on_writer().await?, &[&saved]).await?
+        };
+        let Some((done, row_count, script)) = new.saved(&saved).await? else {
+            if let Some(script) = &cx.request.values {
+                new.session.query(script).await?;
+            }
+            return Ok(new);
+        };
+        new.advance(plan, done, done).await?;
+        let script = script.or_else(|| cx.session.secret.get(&done).cloned());
+        new.session.query(&script.ok_or_else(not_kept)?).await?;
+        Ok(Self { row_count, ..new })
+    }
+
+    async fn saved(&mut self, sql: &str) -> Result<Option<(usize, i64, Option<String>)>, ClusterError> {
+        match self.session.query(sql).await {
+            Err(error) if error.code() == Some(server_error::NO_SUCH_TABLE) => Ok(None),
+            rows => rows?.first().map(|row| Ok((row.get(0)?, row.get(1)?, row.get(2)?))).transpose(),
+        }
+    }
+
+    /// Saves the session's variables if a later statement may need them. This joins the open transaction, if there is one.
+    pub(crate) async fn save(&mut self, cx: &mut Context<'_>) -> Result<(), ClusterError> {
+        if !is_saved(cx) || self.done == usize::MAX {
+            return Ok(());
+        }
+        let values = self.values().await?;
+        let script = if values.has_secret { "NULL".to_owned() } else { hex_text(&values.script) };
+        let (table, run, Self { done, row_count, .. }) = (table(cx), hex_text(cx.run.id()), &self);
+        self.session.query(&format!("REPLACE INTO {table} VALUES ({run}, {done}, {row_count}, {script})")).await?;
+        if values.has_secret {
+            cx.session.secret.insert(self.done, values.script);
+        }
+        Ok(())
+    }
+
+    /// Runs the session steps (SETs and queries) that precede a statement, and selects its database.
+    pub(crate) async fn reach(&mut self, cx: &Context<'_>, statement: &PlannedStatement) -> Result<(), ClusterError> {
+        let before = cx.pass.checked_sub(1).and_then(|pass| cx.plan.passes.get(pass));
+        let passed = before.and_then(|pass| pass.statements.last()).copied().unwrap_or(0);
+        self.advance(cx.plan, statement.index, passed).await?;
+        self.enter(statement.source.database.as_ref()).await
+    }
+}
+
+/// Runs the migration's SETs and queries that precede a DDL statement now, because they may read the old schema.
+pub(crate) async fn before_change(cx: &mut Context<'_>) -> Result<(), Answer> {
+    let Some(&last) = cx.statements().last() else { return Ok(()) };
+    let is_pending = |one: &PlannedStatement| one.source.steps.iter().any(|step| !step.constant);
+    let done = cx.session.open.as_ref().map_or(0, |open| open.done);
+    if !cx.plan.statements.iter().any(|one| one.index > done && one.index <= last.index && is_pending(one)) {
+        return Ok(());
+    }
+    let reached = async {
+        let mut open = MigrationSession::take(cx).await?;
+        open.reach(cx, last).await?;
+        open.save(cx).await?;
+        open.put_back(cx);
+        Ok::<_, ClusterError>(())
+    };
+    reached
+        .await
+        .map_err(|error| Answer::Failed(Fault { kind: FaultKind::Refused, ..failed_by(&error, error.to_string()) }))
+}
+
+/// Runs the migration's SETs and queries after its last statement. One may check a condition that calls for more statements.
+pub(crate) async fn finish(cx: &mut Context<'_>) -> Result<(), ClusterError> {
+    let plan = cx.plan;
+    let passed = plan.passes.last().and_then(|pass| pass.statements.last()).copied().unwrap_or(0);
+    if plan.statements.iter().any(|one| one.index > passed && one.source.steps.iter().any(|step| !step.constant)) {
+        let mut open = MigrationSession::take(cx).await?;
+        open.advance(plan, usize::MAX, passed).await?;
+        open.put_back(cx);
+    }
+    Ok(())
+}
+
+/// Closes the migration's session. With `for_good` the run is over, and the saved variables are deleted too.
+pub(crate) async fn close(cx: &mut Context<'_>, for_good: bool) {
+    for session in cx.session.open.take().map(|open| open.session).into_iter().chain(cx.session.spare.take()) {
+        session.close().await;
+    }
+    if for_good
+        && is_saved(cx)
+        && let Ok(mut session) = cx.nodes.on_writer().await
+    {
+        // A failure is ignored: a leftover row does no harm.
+        let sql = format!("DELETE FROM {} WHERE run = {}", table(cx), hex_text(cx.run.id()));
+        let _ = session.execute(&sql, Some(Duration::from_secs(10))).await;
+        session.close().await;
+    }
+}
+
+/// Whether session variables must be saved, because a statement may need a value that an earlier one computed.
+pub(crate) fn is_saved(cx: &Context<'_>) -> bool {
+    let carries = |one: &PlannedStatement| {
+        one.source.steps.iter().any(|step| !step.constant && step.sql.contains('@'))
+            || one.rows().is_some_and(|rows| rows.needs_session)
+    };
+    cx.request.values.is_some() || cx.plan.statements.iter().any(carries)
+}
+
+/// Whether an older version stored the plan (format 2). There each statement lists all its SETs, so no session needs restoring.
+fn is_of_format_2(plan: &Plan) -> bool {
+    plan.statements.iter().all(|one| one.source.steps.is_empty())
+        && plan.statements.iter().any(|one| !one.source.session.is_empty())
+}
+
+fn table(cx: &Context<'_>) -> String {
+    format!("{}.{SAVED}", cx.run.writer.database())
+}

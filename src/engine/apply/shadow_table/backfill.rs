@@ -1,0 +1,159 @@
+//! Before the swap: makes each shadow table, starts its mirror, backfills it, and compares it with its table.
+
+use super::journal::COPIED;
+use super::scan::Scan;
+use super::{ShadowTableDriver, not_copied};
+use crate::engine::apply::backfill;
+use crate::engine::apply::backfill::table_copy::Copier;
+use crate::engine::apply::context::migration_session::NOT_KEPT;
+use crate::engine::apply::context::{Context, failed};
+use crate::engine::apply::step::value_proof::{found, not_begun};
+use crate::engine::apply::step::{old_snapshots, preflight};
+use crate::engine::apply::trigger_cache::reload;
+use crate::engine::apply::watch::write_watch;
+use crate::engine::shadow_table::own_triggers::has_mirrors;
+use crate::engine::shadow_table::preflight::leftover;
+use crate::engine::shadow_table::sequence::{Halt, Site};
+use crate::event::ScanKind;
+use crate::plan::{CopyStage, KeyNames, Link, ShadowTable};
+use crate::run::{Fault, FaultKind};
+
+impl ShadowTableDriver<'_> {
+    pub(super) async fn fill_all(&self, cx: &mut Context<'_>) -> Result<(), Halt> {
+        self.outlive_statements(&mut cx.nodes).await?;
+        let mirrored = if self.is_swap_back() { 0 } else { self.count_mirrors(cx).await? };
+        Box::pin(self.follow(cx, CopyStage::Fill, &self.tables[..mirrored])).await
+    }
+
+    /// How many tables an earlier attempt has mirrored. A copy that lacks a part of its mirror is removed.
+    async fn count_mirrors(&self, cx: &mut Context<'_>) -> Result<usize, Halt> {
+        self.refuse_leftovers(cx).await?;
+        let mut mirrored = 0;
+        for table in self.tables {
+            match cx.nodes_having(&table.shadow()).await? {
+                0 => break,
+                _ if self.is_mirrored(cx, table).await? => mirrored += 1,
+                _ => {
+                    cx.hint(format!("A node lacks the mirror of {}, so the copy begins again.", table.table));
+                    self.undo(cx).await?;
+                    // The GTIDs of an index build are used up.
+                    (mirrored, cx.gtids) = (0, None);
+                    break;
+                }
+            }
+        }
+        Ok(mirrored)
+    }
+
+    pub(super) async fn backfill(&self, cx: &mut Context<'_>, table: &ShadowTable) -> Result<(), Halt> {
+        if write_watch::ends_here(cx) {
+            // The mirror now rejects rows that violate the new definition. Replay the earlier backfill to fix those before it.
+            write_watch::catch_up(cx, false).await.map_err(Halt::Answer)?;
+            preflight::late_checks(cx).await.map_err(Halt::Answer)?;
+        }
+        let copied = Copier::open(cx, self.statement, table).await?.copy_all(cx).await;
+        copied.map_err(|error| not_copied(table, error))
+    }
+
+    pub(super) async fn begin(&self, cx: &mut Context<'_>) -> Result<(), Halt> {
+        self.preflight(cx).await?;
+        let records = self.sequence.record_tables(cx).await?;
+        COPIED.save(cx, &records).await?;
+        self.sequence.link_early(cx).await
+    }
+
+    /// Whether every node has the shadow table and the triggers that write to it.
+    pub(super) async fn is_mirrored(&self, cx: &mut Context<'_>, table: &ShadowTable) -> Result<bool, Halt> {
+        for node in 0..cx.nodes.len() {
+            if !has_mirrors(cx.observer(node).await?, table).await? {
+                return Ok(false);
+            }
+        }
+        for written in table.claims().into_iter().chain([table.shadow()]) {
+            if cx.nodes_having(&written).await? < cx.nodes.len() {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Makes sure that a shadow table which exists is this run's own. A run of format 4 has no record to show that.
+    async fn refuse_leftovers(&self, cx: &mut Context<'_>) -> Result<(), Halt> {
+        if self.tables[0].key_names == KeyNames::Digests || COPIED.read(cx).await?.is_some() {
+            return Ok(());
+        }
+        let Some(why) = leftover(cx.nodes.writer_observer().await?, self.tables).await? else { return Ok(()) };
+        // What a look at the nodes would find belongs to another run.
+        Err(Fault { left_nothing: true, spoils_copy: true, ..refused(&why) }.into())
+    }
+
+    /// Checks for triggers, foreign keys and rows that would otherwise fail the change only after hours of copying.
+    async fn preflight(&self, cx: &mut Context<'_>) -> Result<(), Halt> {
+        if self.tables.iter().flat_map(|table| &table.alters).any(String::is_empty) {
+            return Err(failed(NOT_KEPT).into());
+        }
+        if let Some(why) = self.objection(&mut cx.nodes).await? {
+            return Err(refused(&why).into());
+        }
+        // Skip the row checks if an earlier backfill is still to be replayed: it may fix the rows that they would find.
+        for table in if write_watch::ends_here(cx) { &[] } else { self.tables } {
+            self.check_rows(cx, table).await?;
+        }
+        Ok(())
+    }
+
+    async fn check_rows(&self, cx: &mut Context<'_>, table: &ShadowTable) -> Result<(), Halt> {
+        let checks = [&table.rows.irregular[..], &table.orphans].concat();
+        if checks.is_empty() && table.rows.keyless.is_none() {
+            return Ok(());
+        }
+        let mut scan = Scan::open(cx, table, &self.sequence.row_setup(table), ScanKind::Preflight, (None, 0)).await?;
+        loop {
+            if let Some(found) = scan.find(&checks).await? {
+                return Err(not_begun(&found).into());
+            }
+            if let Some(ties) = table.rows.ties(&scan.range()) {
+                let rows = scan.ask(&ties.sql).await?;
+                if !rows.is_empty() {
+                    return Err(not_begun(&found(&ties, &rows)).into());
+                }
+            }
+            if scan.end().is_none() {
+                scan.close().await;
+                return Ok(());
+            }
+            let rows = scan.count().await?;
+            scan.advance(cx, rows).await?;
+        }
+    }
+
+    pub(super) async fn start_mirror(&self, cx: &mut Context<'_>, table: &ShadowTable) -> Result<(), Halt> {
+        backfill::forget_mark(cx, table.statement).await?;
+        cx.in_series(async |cx| self.sequence.make_draft(cx, table).await).await?;
+        old_snapshots::before_mirror(cx).await?;
+        cx.in_series(async |cx| self.sequence.start_mirror(cx, table).await).await?;
+        reload(cx, &table.table).await;
+        Ok(())
+    }
+
+    /// Adds a self-referencing foreign key, and applies the cascades that the shadow table has missed without it.
+    pub(super) async fn link_to_itself(
+        &self,
+        cx: &mut Context<'_>,
+        table: &ShadowTable,
+        link: &Link,
+    ) -> Result<(), Halt> {
+        self.sequence.link_to_itself(cx, table, link).await?;
+        if let Some(sql) = link.missed_cascades(&table.shadow()) {
+            let mut session = cx.nodes.on_writer().await?;
+            let done = backfill::tried(&mut session, &sql).await;
+            session.close().await;
+            done?;
+        }
+        Ok(())
+    }
+}
+
+fn refused(why: &str) -> Fault {
+    Fault::new(FaultKind::Refused, format!("The statement was not begun. {why}"))
+}

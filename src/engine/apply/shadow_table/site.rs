@@ -1,0 +1,66 @@
+//! The nodes of a run as the site of a shadow table's DDL. All of it passes the sender.
+
+use super::done;
+use crate::cluster::{ClusterError, Session};
+use crate::engine::apply::context::Context;
+use crate::engine::apply::safeguard::send_error::SendError;
+use crate::engine::apply::sender::no_wait;
+use crate::engine::apply::step::own_ddl;
+use crate::engine::apply::trigger_cache;
+use crate::engine::shadow_table::sequence::{Halt, Site};
+use crate::ordering::NodeDdl;
+use crate::run::Answer;
+use crate::sql::SessionSetup;
+
+impl Site for Context<'_> {
+    fn node_count(&self) -> usize {
+        self.nodes.len()
+    }
+
+    async fn node(&mut self, node: usize) -> Result<&mut Session, ClusterError> {
+        self.sender().settle().await;
+        self.nodes.observer(node).await
+    }
+
+    async fn node_at_once(&mut self, node: usize) -> Result<&mut Session, ClusterError> {
+        self.nodes.observer(node).await
+    }
+
+    async fn writer(&mut self) -> Result<&mut Session, ClusterError> {
+        self.nodes.writer_observer().await
+    }
+
+    async fn everywhere(&mut self, setup: &SessionSetup, sql: &str) -> Result<(), Halt> {
+        Box::pin(open_tables(self)).await;
+        done(own_ddl::send_quietly(self, setup, sql).await)?;
+        Box::pin(trigger_cache::between_statements(self)).await;
+        Ok(())
+    }
+
+    async fn on_each_node(&mut self, list: &[NodeDdl]) -> Result<(), Halt> {
+        match self.sender().on_each_node(list).await {
+            Err(SendError::Cancelled) => done(Answer::Cancelled),
+            sent => Ok(sent.map_err(ClusterError::from)?),
+        }
+    }
+}
+
+/// Before a statement in TOI: caches instances of the pass's tables, which the statement before it may have closed.
+///
+/// Otherwise clients open them, and one that is aborted while it parses the triggers leaves an instance on which every
+/// write fails with error 1064 (docs/troubleshooting/hangs.md).
+pub(super) async fn open_tables(cx: &mut Context<'_>) {
+    // The clients that the last statement has held up are opening them already.
+    if cx.nodes.sender.is_hurried() {
+        return;
+    }
+    let tables = cx.statement(0).map_or(&[][..], |statement| statement.shadow_tables());
+    let open = async |_: usize, observer: &mut Session| {
+        for table in tables.iter().flat_map(|it| [it.table.clone(), it.shadow(), it.retired()]) {
+            // Not every table is there at each step, and the run does not depend on this.
+            let _ = observer.query(&no_wait::spare_instances(&table.quoted())).await;
+        }
+        Ok(())
+    };
+    cx.nodes.on_all(open).await;
+}

@@ -1,0 +1,108 @@
+//! Waits for snapshots that are older than a copy's last chunk. After the swap, such a reader would see only the rows that
+//! had been copied when it began, and get no error: a dump would silently lack the others.
+
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+
+use crate::cluster::ClusterError;
+use crate::cluster::facts::Snapshots;
+use crate::engine::apply::context::Context;
+use crate::engine::runtime::replicas::{Replica, log_positions, reach};
+use crate::run::{Fault, FaultKind};
+
+/// A shorter wait is that for the application's ordinary transactions.
+const WORTH_REPORTING: Duration = Duration::from_millis(1500);
+
+/// After the last chunk: notes the open snapshots, so that the swap need not wait for later ones.
+pub(crate) async fn note(cx: &mut Context<'_>) -> Result<(), ClusterError> {
+    cx.old_snapshots = Some(on_nodes(cx).await?);
+    // A replica repeats the roll's statement after its node, and the swap need not wait for that.
+    if cx.plan.needs_of(cx.pass).any(|needs| needs.drains) {
+        cx.last_chunk_at = Box::pin(log_positions(&cx.nodes.connector)).await;
+    }
+    Ok(())
+}
+
+/// Before a mirror starts: a transaction that is older than the shadow table would fail on it with error 1412.
+pub(crate) async fn before_mirror(cx: &mut Context<'_>) -> Result<(), ClusterError> {
+    let mut snapshots = on_nodes(cx).await?;
+    if let Some(who) = wait(cx, &mut snapshots, &mut [], "The mirror waits for older transactions").await? {
+        cx.hint(format!("These transactions get error 1412 if they write to the table, as after ALTER TABLE: {who}."));
+    }
+    Ok(())
+}
+
+/// Before the swap. The fault is a refusal, so that the run keeps its copy.
+pub(crate) async fn before_swap(cx: &mut Context<'_>) -> Result<(), Fault> {
+    const WAITS: &str = "The swap waits for snapshots that are older than the copy, and would lack rows";
+    let refused = |text: String| Fault::new(FaultKind::Refused, text);
+    let unseen = |error: ClusterError| refused(format!("{WAITS}. They cannot be seen: {error}"));
+    let mut snapshots = match cx.old_snapshots.take() {
+        Some(noted) => noted,
+        None => on_nodes(cx).await.map_err(unseen)?,
+    };
+    let reached = reach(&cx.nodes.connector, cx.pacer.named_replicas()).await.reached;
+    let mut replicas = Vec::from_iter(reached.into_iter().filter(|it| !it.stays_behind()).map(|it| (it, None)));
+    let left = wait(cx, &mut snapshots, &mut replicas, WAITS).await;
+    cx.old_snapshots = Some(snapshots);
+    for (replica, _) in replicas {
+        replica.session.close().await;
+    }
+    match left.map_err(unseen)? {
+        None => Ok(()),
+        Some(who) => Err(refused(format!("{WAITS}. After {} s: {who}.", cx.plan.policy.drain_timeout.as_secs()))),
+    }
+}
+
+/// The snapshots that are open on each node once it has applied all that the cluster has committed.
+async fn on_nodes(cx: &mut Context<'_>) -> Result<Vec<Snapshots>, ClusterError> {
+    let nodes = &cx.nodes;
+    let on_node = async |node: usize| {
+        let mut session = nodes.session(node).await?;
+        session.query("SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1").await?;
+        Snapshots::open_now(session).await
+    };
+    futures_util::future::try_join_all((0..nodes.len()).map(on_node)).await
+}
+
+/// Waits up to `drain_timeout`, and describes what is left then. A replica's snapshots are noted when it has caught up.
+async fn wait(
+    cx: &mut Context<'_>,
+    on_nodes: &mut [Snapshots],
+    replicas: &mut [(Replica, Option<Snapshots>)],
+    why: &str,
+) -> Result<Option<String>, ClusterError> {
+    let started = Instant::now();
+    let mut reported = String::new();
+    loop {
+        let mut left = Vec::new();
+        for (node, snapshots) in on_nodes.iter_mut().enumerate() {
+            // A migration tool's second session waits for this statement, so waiting for it would never end.
+            let name = cx.name(node);
+            let ignored = Vec::from_iter(cx.request.aside.iter().filter(|it| it.0 == name).map(|it| it.1));
+            left.extend(snapshots.remaining(cx.observer(node).await?, &ignored).await?);
+        }
+        for (replica, snapshots) in &mut *replicas {
+            if snapshots.is_none() && replica.has_caught_up(&cx.last_chunk_at).await? {
+                *snapshots = Some(Snapshots::open_now(cx.nodes.connector.session(&replica.server).await?).await?);
+            }
+            match snapshots {
+                Some(snapshots) => left.extend(snapshots.remaining(&mut replica.session, &[]).await?),
+                None => left.push(format!("the replica {} has not caught up", replica.server.name)),
+            }
+        }
+        if left.is_empty() {
+            return Ok(None);
+        }
+        let who = left.join("; ");
+        if started.elapsed() > cx.plan.policy.drain_timeout.max(WORTH_REPORTING) {
+            return Ok(Some(who));
+        }
+        if started.elapsed() > WORTH_REPORTING && who != reported {
+            cx.run.reporter.waiting(&format!("{why}: {who}."));
+            reported = who;
+        }
+        sleep(Snapshots::RENEWAL).await;
+    }
+}

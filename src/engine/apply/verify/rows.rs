@@ -1,0 +1,174 @@
+//! Compares the nodes' rows: before a conversion to InnoDB, before a run says "Done", and when a node was voted out.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use tokio::time::{Instant, timeout};
+
+use super::indexes;
+use crate::cluster::{Node, Session, Speed, compare_rows};
+use crate::engine::apply::context::Context;
+use crate::engine::runtime::signals::Signals;
+use crate::event::Event;
+use crate::join::join_all;
+use crate::plan::{ROWS_UNCHECKED, VerifyRows};
+use crate::report::verify_rows::{not_compared, progress, verdict};
+use crate::run::{Answer, Ending, Fault, FaultKind, Goal, Outcome, State};
+use crate::sql::TableName;
+use crate::text::shell_word;
+use crate::verify::rows::{RowComparison, RowVerdict};
+
+const REPORTED: Duration = Duration::from_secs(1);
+/// How long a node may take to say whether it was voted out. It is short, because the user is waiting for the run's result.
+const PATIENCE: Duration = Duration::from_secs(2);
+
+/// Compares rows across nodes if the run's outcome calls for it, and updates `ending`. Returns the tables found equal.
+pub(crate) async fn at_the_end(
+    cx: &mut Context<'_>,
+    state: &State,
+    ending: &mut Ending,
+    signals: &mut Signals,
+) -> Vec<String> {
+    // A rollback compares nothing, because `abort` is the way to end a run whose rows stay different.
+    if cx.plan.policy.verify_rows == VerifyRows::Never || state.goal == Goal::Back {
+        return Vec::new();
+    }
+    match ending.outcome {
+        Outcome::Done => {
+            let compared = before_done(cx, ending, signals).await;
+            indexes::before_done(cx, ending, signals).await;
+            return compared;
+        }
+        Outcome::Resumable | Outcome::Unknown if state.touched && !signals.heard() => {
+            after_a_vote(cx, state.pass, ending, signals).await;
+        }
+        _ => {}
+    }
+    Vec::new()
+}
+
+/// Compares the tables of the pass that a fence keeps still. Converted with different rows, they would cost the cluster a node.
+pub(crate) async fn behind_fences(cx: &mut Context<'_>) -> Result<(), Answer> {
+    let fences = cx.statements().into_iter().filter_map(|statement| statement.guards().filter(|guards| guards.fence));
+    let tables: BTreeSet<&TableName> = fences.map(|guards| &guards.table).collect();
+    if tables.is_empty() {
+        return Ok(());
+    }
+    let nodes = cx.nodes.all.clone();
+    let comparison = compare(cx, &nodes, tables, None).await;
+    let why = match comparison.verdict() {
+        RowVerdict::Equal => return Ok(()),
+        RowVerdict::Unknown if cx.plan.accepts(ROWS_UNCHECKED) => return Ok(()),
+        RowVerdict::Unknown => open_questions(&comparison),
+        RowVerdict::Different => differences(&comparison),
+    };
+    Err(Answer::Failed(Fault::new(FaultKind::Refused, format!("No node has converted the table. {why}"))))
+}
+
+async fn before_done(cx: &mut Context<'_>, ending: &mut Ending, signals: &mut Signals) -> Vec<String> {
+    let tables: BTreeSet<&TableName> = cx.plan.statements.iter().flat_map(|statement| &statement.verify_rows).collect();
+    if tables.is_empty() {
+        return Vec::new();
+    }
+    let nodes = cx.nodes.all.clone();
+    let comparison = compare(cx, &nodes, tables, Some(signals)).await;
+    match comparison.verdict() {
+        RowVerdict::Equal => return comparison.tables.iter().map(|table| table.table.to_string()).collect(),
+        // The schema change is complete and verified, so the outcome stays. Only the text mentions the uncompared rows.
+        RowVerdict::Unknown => ending.text = format!("Not all rows were compared. {}", open_questions(&comparison)),
+        RowVerdict::Different => {
+            ending.outcome = Outcome::Unknown;
+            ending.text = format!(
+                "Every node holds the new schema. {} Then `schema resume` compares again; `schema abort` ends the run and \
+                 keeps the schema.",
+                differences(&comparison)
+            );
+        }
+    }
+    Vec::new()
+}
+
+/// If a node was voted out for failing to apply a row, compares the others' rows: that shows whether any can be its donor.
+async fn after_a_vote(cx: &mut Context<'_>, pass: usize, ending: &mut Ending, signals: &mut Signals) {
+    let is_out = async |node: &Node| {
+        let status = async |session: &mut Session| session.wsrep_status().await;
+        let said = timeout(PATIENCE, cx.nodes.connector.observe(node, status)).await;
+        matches!(said, Ok(Ok(status)) if status.text("wsrep_local_state_comment").starts_with("Inconsistent"))
+    };
+    let votes = join_all(cx.nodes.all.iter().map(is_out)).await;
+    let with = |out: bool| cx.nodes.all.iter().zip(&votes).filter(move |(_, vote)| **vote == out).map(|(node, _)| node);
+    let out: Vec<&str> = with(true).map(|node| node.name.as_str()).collect();
+    let (out, others): (String, Vec<Node>) = (out.join(", "), with(false).cloned().collect());
+    let plan = cx.plan;
+    let begun = (0..=pass).flat_map(|pass| plan.statements_of(pass));
+    let tables: BTreeSet<&TableName> = begun.flat_map(|statement| &statement.effect.tables).collect();
+    if out.is_empty() || others.len() < 2 || tables.is_empty() {
+        return;
+    }
+    let comparison = compare(cx, &others, tables, Some(signals)).await;
+    let found = match comparison.verdict() {
+        RowVerdict::Equal => verdict(&comparison),
+        RowVerdict::Unknown => format!("{} {}", verdict(&comparison), open_questions(&comparison)),
+        RowVerdict::Different => differences(&comparison),
+    };
+    ending.text =
+        format!("{} Node {out} was voted out, so the run's tables were compared on the others. {found}", ending.text);
+}
+
+async fn compare(
+    cx: &mut Context<'_>,
+    nodes: &[Node],
+    tables: BTreeSet<&TableName>,
+    signals: Option<&mut Signals>,
+) -> RowComparison {
+    let mut comparison = RowComparison::of(tables.into_iter().cloned(), false, RowComparison::default());
+    let (began, reporter) = (Instant::now(), cx.run.reporter.clone());
+    let mut reported = began;
+    let report = |comparison: &RowComparison| {
+        reporter.report(Event::ComparingRows { rows: comparison.rows(), text: progress(comparison) });
+    };
+    report(&comparison);
+    let mut on_progress = |comparison: &RowComparison| {
+        if reported.elapsed() >= REPORTED {
+            report(comparison);
+            reported = Instant::now();
+        }
+    };
+    {
+        let compared =
+            Box::pin(compare_rows(&cx.nodes.connector, nodes, Speed::Throttled, &mut comparison, &mut on_progress));
+        match signals {
+            // Within a step, the run's main loop listens for signals.
+            None => compared.await,
+            Some(signals) if signals.heard() => {}
+            Some(signals) => tokio::select! {
+                () = compared => {}
+                () = signals.next() => {}
+            },
+        }
+    }
+    cx.seconds.verify_rows = began.elapsed().as_secs_f64();
+    cx.report(Event::RowsCompared {
+        nodes: comparison.nodes.clone(),
+        tables: comparison.tables.iter().map(|table| table.table.to_string()).collect(),
+        verdict: comparison.verdict(),
+        rows: comparison.rows(),
+        text: verdict(&comparison),
+    });
+    comparison
+}
+
+fn open_questions(comparison: &RowComparison) -> String {
+    format!("Not compared: {} `schema verify --rows` compares them.", not_compared(comparison).join(" "))
+}
+
+/// Describes the differing tables. The text goes into the journal, so it names no key: a key may be personal data.
+fn differences(comparison: &RowComparison) -> String {
+    let tables = comparison.tables.iter().filter(|table| table.verdict() == RowVerdict::Different);
+    let names: Vec<String> = tables.map(|table| shell_word(&table.table.to_string())).collect();
+    format!(
+        "{} `schema verify --rows {}` names them, and says how to repair them.",
+        verdict(comparison),
+        names.join(" ")
+    )
+}
