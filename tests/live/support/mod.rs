@@ -139,7 +139,9 @@ impl Ran {
     pub fn next_command(&self) -> String {
         let said = format!("{}{}", self.stderr, self.stdout);
         let (_, next) = said.rsplit_once("Next: ").unwrap_or_else(|| panic!("there is no next command: {said}"));
-        next.lines().next().unwrap().split("   (").next().unwrap().to_owned()
+        let is_outside_quotes = |end: &usize| next[..*end].replace(r"'\''", "").matches('\'').count().is_multiple_of(2);
+        let end = next.match_indices('\n').map(|(at, _)| at).find(is_outside_quotes).unwrap_or(next.len());
+        next[..end].split("   (").next().unwrap().to_owned()
     }
 
     /// Pastes that command into a shell, as a person would.
