@@ -9,7 +9,14 @@ use super::printable::colour;
 pub fn fold(text: &str, width: u16, hang: usize) -> String {
     let width = usize::from(width).max(hang + 20);
     let mut folded = String::with_capacity(text.len() + 32);
-    for line in text.split_inclusive('\n') {
+    let mut lines = text.split_inclusive('\n');
+    while let Some(line) = lines.next() {
+        // An argument with line breaks of its own would get further ones, and so another value.
+        let ends_within_quotes = || line.replace(r"'\''", "").matches('\'').count() % 2 == 1;
+        if line.trim_start().starts_with("Next: schema ") && ends_within_quotes() {
+            folded.extend([line].into_iter().chain(lines));
+            break;
+        }
         if columns(line.trim_end()) <= width {
             folded.push_str(line);
             continue;
@@ -87,6 +94,9 @@ mod tests {
 
     #[test]
     fn commands_and_sql_can_still_be_pasted() {
+        let of_two_lines =
+            "Next: schema apply -e 'DO 1;\nDO '\\''one value of so many words that it would break'\\''' --yes";
+        assert_eq!(fold(of_two_lines, 30, 2), of_two_lines);
         let command = "Next: schema apply -e 'DROP TABLE t' --dry-run";
         assert_eq!(fold(command, 30, 2), "Next: schema apply -e \\\n  'DROP TABLE t' --dry-run");
         assert_eq!(fold("   ALTER TABLE t COMMENT 'a b c d';", 30, 2), "   ALTER TABLE t COMMENT\n   'a b c d';");
