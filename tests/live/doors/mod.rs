@@ -214,7 +214,8 @@ async fn without_a_safe_spelling_the_run_asks() -> Outcome {
     let hasty = crate::checks::with_policies(&sandbox, [("drain_timeout", "1s".into())]);
     let asked = schema_with(hasty.path(), &["apply", "--yes", "-e", rebuild]).expect_code(3);
     assert!((asked.stdout + &asked.stderr).contains("--accept cluster-hang"));
-    let refused = apply(&sandbox, "door_asks", "ALTER TABLE log TRUNCATE PARTITION a", &[]).expect_code(3);
+    let truncate = ["apply", "--yes", "-e", "ALTER TABLE door_asks.log TRUNCATE PARTITION a"];
+    let refused = schema_with(hasty.path(), &truncate).expect_code(3);
     assert!(refused.follow_next().expect_code(3).stdout.contains("[cluster-hang]"));
     let accepted = ["--dry-run", "--accept", "cluster-hang"];
     apply(&sandbox, "door_asks", "ALTER TABLE log TRUNCATE PARTITION a", &accepted).expect_code(0);
