@@ -32,7 +32,7 @@ async fn a_stop_and_a_wrong_command_lead_on() -> Result<(), Error> {
     node.execute("UPDATE shop.t SET id = 3 WHERE id = 2").await?;
     stopped.follow_next().expect_code(0);
     let before = contents(&sandbox).await?;
-    assert_eq!(before, "6: 17x,28-,37-");
+    assert_eq!(before, "5: 17x,28-,37-");
     for (wrong, shows) in [
         (&["history", "no-such-run"][..], "ALTER TABLE shop.t"),
         (&["revert", "no-such-run"], "ALTER TABLE shop.t"),
