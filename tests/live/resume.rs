@@ -439,7 +439,9 @@ async fn an_interrupted_drain_is_undone() -> Result<(), Error> {
 cd "$(dirname "$0")" || exit 1
 case $1 in
     state) echo "{\"state\": \"$(cat "$2.state" 2>/dev/null || echo serving)\"}" ;;
-    drain) echo "drain $2" >> log; sleep 1; echo draining > "$2.state"; echo drained >> log ;;
+    drain) echo "drain $2" >> log
+        while [ -e hold ]; do sleep 0.05; done
+        sleep 1; echo draining > "$2.state"; echo drained >> log ;;
     admit) echo "admit $2" >> log; echo serving > "$2.state" ;;
 esac
 "#;
@@ -451,20 +453,25 @@ esac
         script.display()
     ));
     let log = || std::fs::read_to_string(folder.path().join("log")).unwrap_or_default();
+    // While this file exists, the order to drain is given but not carried out.
+    let hold = folder.path().join("hold");
 
     database(&sandbox, "re_cut").await;
     sandbox.nodes()[0].execute("create table re_cut.t (id int primary key, a int)").await?;
     let before = assert_equal(&sandbox, "re_cut.t").await;
     let sql = "alter table re_cut.t add index ia (a)";
+    std::fs::write(&hold, "").unwrap();
     let run = Running::start(two.path(), &["apply", "--method", "rsu", "-e", sql]);
     until("the order is given", async || log().contains("drain ")).await;
     run.signal(Signal::SIGINT);
+    std::fs::remove_file(&hold).unwrap();
     assert_eq!(run.end(), 5);
     let node = log().split_whitespace().nth(1).unwrap().to_owned();
     assert_eq!(log(), format!("drain {node}\ndrained\nadmit {node}\n"));
     assert_all_home(&sandbox).await;
 
     // Killed before the balancer shows anything: what is remembered is put back, whatever the balancer says.
+    std::fs::write(&hold, "").unwrap();
     std::fs::remove_file(folder.path().join("log")).unwrap();
     let run = Running::start(two.path(), &["apply", "--method", "rsu", "-e", sql]);
     until("the order is given", async || log().contains("drain ")).await;
@@ -472,6 +479,7 @@ esac
     run.end();
     schema(two.path(), &["abort"]).expect_code(0);
     assert!(log().contains(&format!("admit {node}")), "{}", log());
+    std::fs::remove_file(&hold).unwrap();
     // Nobody has ended the balancer's command: it still drains the node, and a person puts it back.
     until("the command has ended", async || log().contains("drained")).await;
     assert!(Command::new(&script).args(["admit", &node]).status().unwrap().success());
