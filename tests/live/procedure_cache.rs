@@ -13,7 +13,7 @@ use crate::resume::{Running, quick_config};
 use crate::servers::{NEXT_SERIES, fetched};
 use crate::shadow_table::loaded;
 use crate::sites::Outcome;
-use crate::support::{Need, Test, schema, until};
+use crate::support::{Need, Test, all_caught_up, schema, until};
 
 pub fn tests() -> Vec<Test> {
     let next_series = Need { what: "the next series from Debian's archive", is_met: || fetched(NEXT_SERIES).is_some() };
@@ -59,7 +59,9 @@ async fn is_off_during_ddl_and_comes_back() -> Outcome {
     nodes[1].execute("SET GLOBAL stored_program_cache = 300").await?;
     let mut idle = nodes[0].connect().await?;
     idle.query_drop("CALL shop.book()").await?;
+    all_caught_up(&sandbox).await;
     nodes[1].execute("CALL shop.book()").await?;
+    all_caught_up(&sandbox).await;
 
     // A node without calls is left alone, and the former sizes outlive a killed run.
     let config = quick_config(&sandbox);

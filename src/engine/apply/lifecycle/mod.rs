@@ -36,7 +36,9 @@ pub(super) fn run_and_verify<'a>(
 ) -> LocalBoxFuture<'a, Ending> {
     Box::pin(async move {
         executor.is_resumed = command != "apply";
-        executor.cx.nodes.procedure_cache.may_be_off = executor.is_resumed;
+        if executor.is_resumed {
+            executor.cx.nodes.procedure_cache.take_over();
+        }
         announce(&mut executor, command, left).await;
         let (mut ending, stopped_at) = drive::drive(&mut executor, &mut machine, signals).await;
         clean_up(&mut executor, machine.state(), &mut ending).await;

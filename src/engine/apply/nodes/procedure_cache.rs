@@ -30,11 +30,22 @@ const SAMPLE: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
 pub(crate) struct ProcedureCache {
-    /// A node may have its cache off, by this process or by the one that has begun the run.
-    pub(crate) may_be_off: bool,
-    /// DDL must not be sent while a node is at risk.
+    /// DDL must not be sent while a node is at risk, or cannot be asked.
     pub(crate) needs_consent: bool,
     last_look: Option<Instant>,
+    /// Set while a node may have its cache off.
+    restore_at: Option<Instant>,
+}
+
+impl ProcedureCache {
+    /// The process that has begun a run may have left a cache off.
+    pub(crate) fn take_over(&mut self) {
+        self.restore_at = Some(Instant::now());
+    }
+
+    fn restore_later(&mut self) {
+        self.restore_at = Some(Instant::now() + LINGER);
+    }
 }
 
 /// A node's cache size, and its number of CALL statements since it started.
@@ -67,12 +78,21 @@ impl Nodes {
             return Ok(None);
         }
         let (mut turned_off, mut at_risk) = (false, None);
-        for (node, before) in self.readings().await {
-            self.procedure_cache.may_be_off |= before.size == 0;
+        for (node, reading) in self.readings().await.into_iter().enumerate() {
+            let before = match reading {
+                Ok(before) => before,
+                Err(error) if self.procedure_cache.needs_consent && !self.must_go_on => return Err(error),
+                Err(error) => {
+                    tracing::warn!("The procedure cache of {} may be on during this DDL. {error}", self.name(node));
+                    continue;
+                }
+            };
+            if before.size == 0 || before.calls > 0 {
+                self.procedure_cache.restore_later();
+            }
             if before.size == 0 || before.calls == 0 {
                 continue;
             }
-            self.procedure_cache.may_be_off = true;
             let view = self.size_view();
             let keep = format!("CREATE OR REPLACE VIEW {view} AS SELECT {} AS size", before.size);
             // Making a view outdates all cached procedures, also those of idle connections.
@@ -95,44 +115,59 @@ impl Nodes {
 
     /// Between chunks, and while a run is paused.
     pub(crate) async fn restore_procedure_cache_when_due(&mut self) {
-        if self.procedure_cache.last_look.is_none_or(|at| at.elapsed() > LINGER) {
+        if self.procedure_cache.restore_at.is_some_and(|at| at <= Instant::now()) {
             self.restore_procedure_cache().await;
         }
     }
 
-    /// A size of 0 that the DBA has set stays, because it has no view.
+    /// A node that fails is named, and tried again while the run lasts.
     pub(super) async fn restore_procedure_cache(&mut self) {
-        if !std::mem::take(&mut self.procedure_cache.may_be_off) || !self.reparses().await.unwrap_or(true) {
+        if self.procedure_cache.restore_at.take().is_none() || !self.reparses().await.unwrap_or(true) {
             return;
         }
         self.procedure_cache.last_look = None;
-        let view = self.size_view();
-        for (node, reading) in self.readings().await {
-            let mut sql = format!("DROP VIEW IF EXISTS {view}");
-            if reading.size == 0 {
-                sql = format!("SET GLOBAL stored_program_cache = (SELECT size FROM {view}); {sql}");
-            }
-            match self.on_node_alone(node, &sql).await {
-                Err(error) if reading.size == 0 && error.code() != Some(server_error::NO_SUCH_TABLE) => {
-                    tracing::warn!("stored_program_cache is still 0. The view {view} has its former value. {error}");
-                }
-                _ => {}
+        for (node, reading) in self.readings().await.into_iter().enumerate() {
+            if let Err(error) = async { self.restore_size(node, reading?).await }.await {
+                let (name, view) = (self.name(node), self.size_view());
+                tracing::warn!(
+                    "stored_program_cache may still be 0 on {name}. Its view {view} has the former value. {error}"
+                );
+                self.procedure_cache.restore_later();
             }
         }
     }
 
+    /// A size of 0 that the DBA has set stays, because it has no view.
+    async fn restore_size(&self, node: usize, now: Reading) -> Result<(), ClusterError> {
+        let view = self.size_view();
+        let drop_view = format!("DROP VIEW IF EXISTS {view}");
+        if now.size > 0 {
+            // A view that stays does no harm, and an account that could not turn the cache off cannot drop it.
+            let _ = self.on_node_alone(node, &drop_view).await;
+            return Ok(());
+        }
+        let restore = format!("SET GLOBAL stored_program_cache = (SELECT size FROM {view}); {drop_view}");
+        match self.on_node_alone(node, &restore).await {
+            Err(error) if error.code() != Some(server_error::NO_SUCH_TABLE) => Err(error),
+            _ => Ok(()),
+        }
+    }
+
+    /// Any node can say it, since all run the same version.
     async fn reparses(&mut self) -> Result<bool, ClusterError> {
-        Ok(Quirk::ReparsesTriggers.is_in(self.writer_observer().await?.version()?))
+        let version = match self.observers.iter().flatten().next() {
+            Some(observer) => observer.version(),
+            None => self.writer_observer().await?.version(),
+        };
+        Ok(Quirk::ReparsesTriggers.is_in(version?))
     }
 
     fn size_view(&self) -> String {
         format!("{}.stored_program_cache", quote_name(self.speller.home()))
     }
 
-    /// Of the nodes that answer.
-    async fn readings(&mut self) -> Vec<(usize, Reading)> {
-        let readings = self.on_all(async |_, observer| read(observer).await).await;
-        readings.into_iter().enumerate().filter_map(|(node, reading)| Some((node, reading.ok()?))).collect()
+    async fn readings(&mut self) -> Vec<Result<Reading, ClusterError>> {
+        self.on_all(async |_, observer| read(observer).await).await
     }
 
     async fn on_node_alone(&self, node: usize, sql: &str) -> Result<(), ClusterError> {
