@@ -67,6 +67,7 @@ reason_codes! {
     ClusterHang "cluster-hang",
     ConnectedTables "connected-tables",
     IndexesLast "indexes-last",
+    SendWindow "send-window",
     DroppedNodeByNode "dropped-node-by-node",
     DependentsFail "dependents-fail",
     DropsObject "drops-object",

@@ -59,6 +59,7 @@ pub use estimate::catch_up::WriteLoad;
 pub(crate) use estimate::chunk_time::ChunkTime;
 pub use estimate::rates::{Cost, Costs, RateSource, Rates, Sample, Timing, Timings};
 pub(crate) use estimate::round_trips::Delays;
+pub(crate) use estimate::send_window::SendWindow;
 pub use estimate::stall_model::StallModel;
 pub use estimate::work::{Job, WorkKind};
 pub(crate) use estimate::write_set::{ONE_CHUNK, RowBytes, whole_up_to};

@@ -28,6 +28,7 @@ const NOTICED_BY_CLIENTS: &[ReasonCode] = &[
     ReasonCode::DropsObject,
     ReasonCode::ValuesChange,
     ReasonCode::IndexesLast,
+    ReasonCode::SendWindow,
     ReasonCode::CannotRoll,
     ReasonCode::CollationLost,
     ReasonCode::ClusterHang,

@@ -10,7 +10,7 @@ use crate::cluster::{ClusterError, Connector, Session};
 use crate::config::Settings;
 use crate::ddl::Algorithm;
 use crate::plan::facts::{NodeObservation, seen_nodes};
-use crate::plan::{Costs, Delays, Estimate, Method, Plan, Rates, Sample};
+use crate::plan::{Costs, Delays, Estimate, Method, Plan, Rates, Sample, SendWindow};
 use crate::run::{Measured, RunKind, RunState, RunSummary};
 
 /// How many recent runs the speeds are learned from. Hardware and data change, so old runs say little.
@@ -55,6 +55,8 @@ pub(super) async fn delays(
         commit: commits.get(commits.len() / 2).copied().unwrap_or_default(),
         contention: contentions.get(contentions.len() / 2).map_or(1.0, |it| it.max(1.0)),
         throttle: settings.pacing.throttle,
+        // Busy processors delay some commits. A distance delays all.
+        send_window: commits.first().and_then(|least| SendWindow::of(seen_nodes(nodes).map(|(_, it)| it), *least)),
     }
 }
 

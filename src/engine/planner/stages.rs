@@ -345,7 +345,7 @@ impl<'a> Planning<'a> {
         if let Some(graph) = &tables.graph {
             traffic.annotate(&mut plan, graph);
         }
-        Box::pin(super::rates::delays(connector, self.settings, nodes, &plan)).await.add_to(&mut plan);
+        Box::pin(super::rates::delays(connector, self.settings, nodes, &plan)).await.add_to(&mut plan, &tables.sizes);
         Plan { check_timeout: Some(self.choices.check_timeout), ..plan }
     }
 

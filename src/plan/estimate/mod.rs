@@ -8,7 +8,8 @@
 //! `PERSISTENT`, whatever `use_stat_tables` says.
 //!
 //! The stall of a shadow table is the sum of its statements in TOI. The time of chunks counts the trial, `--throttle`, and what
-//! the plan measures: a commit's wait for the other nodes, and how busy the processors are.
+//! the plan measures: a commit's wait for the other nodes, and how busy the processors are. Between distant nodes, a copy
+//! also counts Galera's send window.
 //!
 //! Any run can make later estimates longer. Only a statement whose estimate rested on no guess (`"typical": true`) can make them
 //! shorter, to a tenth at most. These are guesses: FULLTEXT keys, tables that memory does not hold, rows over 2,000 bytes,
@@ -23,6 +24,7 @@ pub(crate) mod catch_up;
 pub(crate) mod chunk_time;
 pub(crate) mod rates;
 pub(crate) mod round_trips;
+pub(crate) mod send_window;
 pub(crate) mod stall_model;
 pub(crate) mod work;
 pub(crate) mod write_set;

@@ -1,9 +1,13 @@
 //! Adds to the estimated duration of a run what it waits for: round trips, commits, processors, and the throttle.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::chunk_time::ChunkTime;
+use super::send_window::SendWindow;
+use crate::plan::facts::TableFacts;
 use crate::plan::{CopyStep, Method, PassStep, Plan, batch_lengths};
+use crate::sql::TableName;
 
 /// Round trips of a run, counted on 10.11.19 with 60 ms to each node (`tests/bench/overhead`): to begin and end it, for a
 /// statement in TOI, for a node's turn in a roll, and for a transaction of row changes.
@@ -28,15 +32,20 @@ pub(crate) struct Delays {
     pub(crate) contention: f64,
     /// The percent of the time in which chunks may run.
     pub(crate) throttle: Option<u8>,
+    /// `None` between nodes that are near each other.
+    pub(crate) send_window: Option<SendWindow>,
 }
 
 impl Delays {
     /// Adds the waits to each statement's total.
-    pub(crate) fn add_to(self, plan: &mut Plan) {
+    pub(crate) fn add_to(self, plan: &mut Plan, sizes: &BTreeMap<TableName, TableFacts>) {
         let time = ChunkTime::new(plan.policy.max_stall, self.round_trip).with_commit(self.commit + self.round_trip);
         for statement in &mut plan.statements {
             let added = statement.estimate.chunk_seconds * (self.slowdown(statement.method(), time) - 1.0);
             statement.estimate.total_seconds = statement.estimate.total_seconds.map(|total| total + added);
+        }
+        if let Some(window) = self.send_window {
+            window.add_to(plan, sizes, self.slowdown(Method::ShadowTable, time));
         }
         let each = self.round_trip.max(LEAST).as_secs_f64() + REPLICATED * self.commit.as_secs_f64();
         let (mut once, mut batch_end) = (RUN, 0);
@@ -86,7 +95,8 @@ mod tests {
         let time = ChunkTime::new(Duration::from_secs(1), round_trip).with_commit(commit);
         let cases = [(Method::Rows, None), (Method::ShadowTable, None), (Method::ShadowTable, Some(50))];
         let times = cases.map(|(method, throttle)| {
-            Delays { round_trip, commit, contention: 1.0, throttle }.slowdown(method, time).round() as u8
+            Delays { round_trip, commit, contention: 1.0, throttle, send_window: None }.slowdown(method, time).round()
+                as u8
         });
         assert_eq!(times, [4, 1, 6]);
     }

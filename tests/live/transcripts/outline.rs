@@ -64,7 +64,8 @@ impl Outliner {
     /// The codes in one line, with `*` at those that chose the method, and then the texts that are new.
     fn reasons(&mut self, key: &str, reasons: &[Value], decisive: &[Value]) -> String {
         let (mut codes, mut texts) = (String::new(), String::new());
-        for reason in reasons {
+        // That reason rests on a measured wait, so an overloaded machine can give it.
+        for reason in reasons.iter().filter(|reason| reason["code"] != "send-window") {
             let code = inline(&reason["code"], "");
             codes += &format!(" {code}{}", if decisive.contains(&reason["code"]) { "*" } else { "" });
             let line = format!("    {code}: {}\n", inline(&reason["text"], ""));
