@@ -12,6 +12,8 @@ pub fn tests() -> Vec<Test> {
     vec![
         test!(Quick, a_corrected_file_runs_whole_after_a_restore),
         test!(Full, a_folder_is_set_back_to_the_dump),
+        test!(Full, later_runs_without_tables_hide_no_restore),
+        test!(Full, a_restore_to_the_baseline_runs_the_later_files),
         test!(Full, rebuilds_raise_no_alarm),
         test!(Full, a_stopped_run_is_not_resumed_on_restored_rows),
     ]
@@ -85,6 +87,37 @@ async fn a_folder_is_set_back_to_the_dump() -> Result<(), Error> {
     // A dump of the present state leaves the record true.
     Dump::of(&sandbox, &["--add-drop-database"]).restore(&sandbox).await;
     assert_says(&folder.apply(&sandbox, &[]).expect_code(0), &["Nothing is pending."]);
+    Ok(())
+}
+
+async fn later_runs_without_tables_hide_no_restore() -> Result<(), Error> {
+    let sandbox = shared().await;
+    prices(&sandbox).await?;
+    let dump = Dump::of(&sandbox, &["--add-drop-database"]);
+    let folder = Folder::of(&[("1_cents.sql", "UPDATE price SET cents = cents * 100")]);
+    folder.apply(&sandbox, &[ALL_NEW]).expect_code(0);
+    for number in 2..=13 {
+        folder.write((&format!("{number}_view.sql"), &format!("CREATE OR REPLACE VIEW step AS SELECT {number}")));
+        folder.apply(&sandbox, &[]).expect_code(0);
+    }
+    dump.restore(&sandbox).await;
+    folder.apply(&sandbox, &[]).expect_code(3).follow_next().expect_code(0);
+    assert_eq!(sum(&sandbox).await?, "1100");
+    Ok(())
+}
+
+async fn a_restore_to_the_baseline_runs_the_later_files() -> Result<(), Error> {
+    let sandbox = shared().await;
+    prices(&sandbox).await?;
+    let dump = Dump::of(&sandbox, &["--add-drop-database"]);
+    let folder = Folder::of(&[
+        ("1_raise.sql", "UPDATE price SET cents = cents + 1"),
+        ("2_cents.sql", "UPDATE price SET cents = cents * 100"),
+    ]);
+    folder.apply(&sandbox, &["--baseline", "1_raise.sql"]).expect_code(0);
+    dump.restore(&sandbox).await;
+    folder.apply(&sandbox, &[]).expect_code(3).follow_next().expect_code(3).follow_next().expect_code(0);
+    assert_eq!(sum(&sandbox).await?, "1100");
     Ok(())
 }
 

@@ -60,11 +60,20 @@ impl Journal {
         Ok(ledgers)
     }
 
-    /// What a run has done to its tables, if it has noted that.
-    pub(crate) async fn footprint(&mut self, run: &str) -> Result<Option<Footprint>, ClusterError> {
-        let sql = format!("SELECT summary FROM {}.run WHERE id = {}", self.database, quote_text(run));
-        let summary = self.read(&sql).await?.scalar::<Option<String>>()?.flatten();
-        Ok(summary.and_then(|json| Footprint::stored(&serde_json::from_str(&json).ok()?)))
+    /// What each of these runs has done to its tables, if it has noted that.
+    pub(crate) async fn footprints(
+        &mut self,
+        runs: &[String],
+    ) -> Result<BTreeMap<String, Option<Footprint>>, ClusterError> {
+        let ids = Vec::from_iter(runs.iter().map(|run| quote_text(run))).join(", ");
+        let sql = format!("SELECT id, summary FROM {}.run WHERE id IN ({ids})", self.database);
+        let mut footprints = BTreeMap::from_iter(runs.iter().map(|run| (run.clone(), None)));
+        for row in self.read(&sql).await?.iter() {
+            let summary: Option<String> = row.get(1)?;
+            let footprint = summary.and_then(|json| Footprint::stored(&serde_json::from_str(&json).ok()?));
+            footprints.insert(row.get(0)?, footprint);
+        }
+        Ok(footprints)
     }
 
     /// Makes the table where it is missing. Returns how many rows one write set may have, where there is a limit.

@@ -26,6 +26,8 @@ pub(crate) struct Ledger {
     records: BTreeMap<String, Vec<Record>>,
     /// The runs that have added records, oldest first.
     runs: Vec<String>,
+    /// The files that a restore has undone, with their last records.
+    forgotten: Vec<Record>,
 }
 
 impl Ledger {
@@ -86,14 +88,25 @@ impl Ledger {
     }
 
     /// Removes the records of these runs. Returns one for each file that has none left.
-    pub(crate) fn forget(&mut self, runs: &[String]) -> Vec<Record> {
-        let mut forgotten = Vec::new();
+    pub(crate) fn forget(&mut self, runs: &[String]) -> &[Record] {
+        let forgotten = &mut self.forgotten;
         self.records.retain(|_, records| {
             let newest = records.extract_if(.., |record| runs.contains(&record.run)).last();
             forgotten.extend(newest.filter(|_| records.is_empty()));
             !records.is_empty()
         });
         forgotten
+    }
+
+    /// Whether a restore has undone files of a folder, which had all really run. The database is then as it was before them.
+    pub(crate) fn is_set_back_to_a_known_file(&self) -> bool {
+        self.forgotten.iter().any(|record| record.in_folder)
+            && self.forgotten.iter().all(|record| record.state != FileState::Baseline)
+    }
+
+    /// Whether a restore has undone the run that recorded this file as a baseline.
+    pub(crate) fn was_baseline(&self, name: &str) -> bool {
+        self.forgotten.iter().any(|record| record.state == FileState::Baseline && record.id.name == name)
     }
 
     /// The newest record with this file's checksum and name, ignoring leading folders. The checksum matters because names such as

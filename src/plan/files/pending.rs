@@ -175,6 +175,7 @@ impl Target<'_> {
             || matched.records.iter().flatten().any(|record| record.in_folder)
             || files.iter().any(replaces_applied)
             || follow_the_journal(files, &matched.absent)
+            || self.ledger.is_set_back_to_a_known_file()
             || self.accepted.iter().any(|code| code == NONE_APPLIED)
     }
 

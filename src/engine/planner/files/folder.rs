@@ -53,7 +53,7 @@ impl Selector<'_> {
                 && !target.knows_position(files)
                 && !touch_only_their_own(&self.request.texts, tables, self.dialect)
             {
-                return Err(self.unknown_position(database, files));
+                return Err(self.unknown_position(database, files, ledger));
             }
             all.extend(target.of_folder(files, &taken, is_emptied)?);
             missing.extend(Matched::of(files, ledger, false).missing().map(|record| &record.id.name));
@@ -109,16 +109,21 @@ impl Selector<'_> {
     }
 
     /// The refusal for a database that may have had the files by other means.
-    fn unknown_position(&self, database: &str, files: &[Candidate<'_>]) -> Failure {
+    fn unknown_position(&self, database: &str, files: &[Candidate<'_>], ledger: &Ledger) -> Failure {
         let refusal = Failure::refused(format!(
             "`{database}` has tables, but no record of this folder. Old files could run a second time, and destroy \
              data. Nothing was changed."
         ))
         .hint(format!("If none of the files has run there, add `--accept {NONE_APPLIED}`."));
-        let Some(newest) = files.iter().rfind(|file| !file.rank.repeats).or(files.last()) else { return refusal };
-        let name = newest.id.name.split(CHANGESET_MARK).next().unwrap_or_default();
+        let numbered = || files.iter().filter(|file| !file.rank.repeats);
+        let (last, which) = match numbered().rfind(|file| ledger.was_baseline(&file.id.name)) {
+            Some(baseline) => (Some(baseline), "is as it was at its earlier baseline"),
+            None => (numbered().next_back().or(files.last()), "has them all"),
+        };
+        let Some(last) = last else { return refusal };
+        let name = last.id.name.split(CHANGESET_MARK).next().unwrap_or_default();
         refusal
-            .hint(format!("Otherwise {BY_BASELINE} The command below is for a database that has them all."))
+            .hint(format!("Otherwise {BY_BASELINE} The command below is for a database that {which}."))
             .again_with(format!("--baseline {}", shell_word(name)))
     }
 

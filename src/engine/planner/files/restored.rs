@@ -14,8 +14,8 @@ use crate::plan::files::ledger::Ledger;
 use crate::plan::files::planned::{FileState, PlannedFile};
 use crate::sql::TableName;
 
-/// How many runs are looked at in vain before the record is believed.
-const MOST_SILENT_RUNS: usize = 10;
+/// The most footprints that one query reads.
+const LARGEST_PAGE: usize = 200;
 
 /// What the tables of one database say of one run.
 struct Verdict {
@@ -75,8 +75,12 @@ impl Inquiry<'_> {
     ) -> Result<Option<(usize, Verdict)>, ClusterError> {
         let mut found = None;
         for (place, run) in runs.iter().enumerate() {
+            if !self.footprints.contains_key(run) {
+                // The newest run mostly decides, so the pages begin small and double.
+                let end = runs.len().min(place + place.clamp(1, LARGEST_PAGE));
+                self.footprints.extend(self.journal.footprints(&runs[place..end]).await?);
+            }
             match self.verdict(database, run).await? {
-                None if found.is_none() && place >= MOST_SILENT_RUNS => break,
                 None => {}
                 Some(Verdict { evidence: Evidence::Applied, .. }) => break,
                 // Nothing shows that the dump is older than this run too.
@@ -89,9 +93,6 @@ impl Inquiry<'_> {
 
     /// `None` if the tables say nothing of the run.
     async fn verdict(&mut self, database: &str, run: &str) -> Result<Option<Verdict>, ClusterError> {
-        if !self.footprints.contains_key(run) {
-            self.footprints.insert(run.to_owned(), self.journal.footprint(run).await?);
-        }
         let Some(footprint) = &self.footprints[run] else { return Ok(None) };
         let Selector { connector, node, .. } = self.selector;
         // Ids differ between nodes. On another node the marks alone decide.
