@@ -59,6 +59,8 @@ impl Hosts {
 
     async fn idle(profile: &Profile) -> Result<Self, Error> {
         let hosts = Self(PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join("hosts"));
+        // A trial that was killed has left its folder behind.
+        let _ = std::fs::remove_dir_all(&hosts.0);
         assert!(Command::new(SCRIPT).arg("up").arg(&hosts.0).status().unwrap().success());
         let mut first = Conn::new(hosts.login("10.49.0.11")).await?;
         first.query_drop(definitions(&profile.database, profile.clients).join("; ")).await?;
@@ -117,7 +119,10 @@ impl Hosts {
             "{what}: {} statements, failed: {:?}, longest write gap {:.0?}",
             figures.statements, figures.failed, figures.longest_write_gap
         );
-        assert_eq!(figures.failures(), 0);
+        // The servers' logs end with the hosts.
+        let views =
+            |host| self.on(host, "journalctl -qu mariadb | grep -E 'view\\(|COMPONENT|Shifting|suspect|shutdown'");
+        assert_eq!(figures.failures(), 0, "{}", ALL.map(views).join("\n\n"));
         self.schema(&["verify", "--rows", "app"]).expect_code(0);
         let mut node = Conn::new(self.login("10.49.0.11")).await?;
         assert!(
