@@ -56,7 +56,7 @@ impl DrainTest {
     pub(crate) fn sentences(&self) -> Vec<String> {
         let out = self.drain_seconds + self.empty_seconds + self.held_seconds + self.admit_seconds;
         let mut sentences = vec![format!(
-            "{} was out of service for {out:.1} s: drained in {:.2} s, empty after {:.1} s, held for {:.1} s; back in {:.1} s.",
+            "{} was out of service for {out:.1} s: drained in {:.2} s, no clients left after {:.1} s, held for {:.1} s; back in {:.1} s.",
             self.node, self.drain_seconds, self.empty_seconds, self.held_seconds, self.admit_seconds
         )];
         sentences.extend(self.repaired.iter().cloned());

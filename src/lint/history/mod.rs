@@ -230,7 +230,7 @@ impl History {
         }
         if statement.by != By::Itself {
             if self.has_all(ast, database) {
-                // The condition that guards it usually checks for that.
+                // What this conditional statement creates exists already, so its condition is assumed to skip it.
                 return TableEffect::default();
             }
             // Whether it runs depends on conditions, and of a text that is put together the names may be others.

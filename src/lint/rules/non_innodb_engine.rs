@@ -80,7 +80,7 @@ pub(super) fn is_local(table: &Table) -> bool {
 fn judge(file: &ParsedFile<'_>, unit: &Unit<'_>, table: &str, option: &TableOption, sink: &mut Sink) {
     let engine = option.value.to_ascii_lowercase();
     let span = unit.range(option.span);
-    let help = "ENGINE=InnoDB";
+    let help = "Write ENGINE=InnoDB instead.";
     if LOCAL.contains(&engine.as_str()) {
         // An ALGORITHM that the server ignores is a problem of its own.
         let wait = file.wait(unit).filter(|_| unit.alter().is_some_and(|alter| alter.algorithm.is_none()));

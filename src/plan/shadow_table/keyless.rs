@@ -44,7 +44,7 @@ pub struct Keyless {
 struct Side {
     /// The table, with its alias and its index.
     from: String,
-    /// The digest of its row.
+    /// The SQL expression that hashes one row of this table.
     digest: String,
 }
 

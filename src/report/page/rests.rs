@@ -38,7 +38,7 @@ pub(super) fn rests(chunks: &[Chunk], end: f64) -> Vec<Rest> {
     all.filter(|rest| rest.activity != Activity::Working && rest.from < rest.to).collect()
 }
 
-/// No node settles or copies while the run rests. One that is out of rotation stays so.
+/// Removes a pause from a lane's spans of settling and copying. A node that is out of rotation stays so during the pause.
 pub(super) fn cut_out(rest: &Rest, lane: &mut Lane) {
     let cut = |span: &Span| {
         if !span.stage.serves() || span.to <= rest.from || span.from >= rest.to {

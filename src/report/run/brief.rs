@@ -31,7 +31,7 @@ impl Brief {
             }
             Event::ToiSent { sql, .. } if !self.copied.is_empty() && sql.starts_with("RENAME TABLE") => {
                 self.swaps = true;
-                log("all   checksums match".to_owned())
+                log("all   checksums match between the table and its copy".to_owned())
             }
             Event::ToiFinished { seconds, error, .. } if std::mem::take(&mut self.swaps) && error.is_none() => {
                 log(format!("all   swapped {} in {seconds:.3} s", std::mem::take(&mut self.copied).join(", ")))
@@ -81,7 +81,11 @@ mod tests {
         .map(|event| {
             brief.show(&Stamped { v: 1, ts: String::new(), run: "r".into(), at: 1.0, event }, Style::plain(80))
         });
-        let expected = ["n1  copying wp.wp_posts", "all   checksums match", "all   swapped wp.wp_posts in 0.020 s"];
+        let expected = [
+            "n1  copying wp.wp_posts",
+            "all   checksums match between the table and its copy",
+            "all   swapped wp.wp_posts in 0.020 s",
+        ];
         assert_eq!(lines, expected.map(|text| Some(Line::Log(format!("   1.00 s  {text}")))));
     }
 }

@@ -59,7 +59,7 @@ pub fn words(event: &Stamped, style: Style) -> Option<Line> {
         }
         Event::Drained { node, seconds, closed } => {
             let closed = if *closed > 0 { format!(", {closed} closed") } else { String::new() };
-            log(format!("{node}  empty after {seconds:.1} s{closed}"))
+            log(format!("{node}  no clients left after {seconds:.1} s{closed}"))
         }
         Event::RsuProven { node, desync_count, last_committed, gated, .. } => {
             let gate = if *gated { ", statement held at the gate" } else { "" };

@@ -220,7 +220,7 @@ enum Phase {
     PutBackIntending,
     /// The node goes back into service.
     PuttingBack,
-    /// The watch is recorded.
+    /// The journal entry that announces the watch of an upgraded node is being written.
     WatchIntending,
     /// The watch goes on.
     Watching,
