@@ -108,7 +108,7 @@ pub struct Failure {
 }
 
 /// Stands in [`Failure::next`] for the command line that was typed, which only the program's `main` knows.
-pub(crate) const SAME_COMMAND: &str = "the same command with ";
+pub(crate) const SAME_COMMAND_PLACEHOLDER: &str = "the same command with ";
 
 impl Failure {
     /// A failure that ends the process with `code`.
@@ -147,7 +147,7 @@ impl Failure {
     /// The next step is the command that has failed, with these options added.
     #[must_use]
     pub(crate) fn again_with(self, options: impl fmt::Display) -> Self {
-        self.next(format!("{SAME_COMMAND}{options}"))
+        self.next(format!("{SAME_COMMAND_PLACEHOLDER}{options}"))
     }
 }
 

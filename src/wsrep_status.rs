@@ -14,7 +14,7 @@ pub const QUERY: &str = "SHOW SESSION STATUS LIKE 'wsrep%'";
 pub(crate) const RETRIES: u32 = 5;
 
 /// The numbers that decisions rest on. A loaded provider lists them in every state.
-const NUMBERS: &[&str] = &[
+const REQUIRED_NUMERIC_VARIABLES: &[&str] = &[
     "wsrep_flow_control_paused_ns",
     "wsrep_flow_control_sent",
     "wsrep_last_committed",
@@ -55,7 +55,7 @@ impl WsrepStatus {
     }
 
     /// How many of the node's transactions have lost against DDL or another node's write since it started.
-    pub(crate) fn aborted(&self) -> u64 {
+    pub(crate) fn aborted_transactions(&self) -> u64 {
         self.number("wsrep_local_bf_aborts") + self.number("wsrep_local_cert_failures")
     }
 
@@ -74,7 +74,7 @@ impl WsrepStatus {
             return false;
         }
         self.values.len() < self.rows
-            || NUMBERS.iter().any(|name| self.text(name).parse::<i64>().is_err())
+            || REQUIRED_NUMERIC_VARIABLES.iter().any(|name| self.text(name).parse::<i64>().is_err())
             || self.values.iter().any(|(name, value)| !is_well_formed(name, value))
     }
 }
@@ -95,7 +95,7 @@ mod tests {
     /// A status in which `row` stands in the place of the variable `replaced`.
     fn status(replaced: &str, row: (&str, &str)) -> WsrepStatus {
         let mut rows = vec![("wsrep_provider_name", "Galera"), ("wsrep_gcomm_uuid", UUID), ("wsrep_desync_count", "1")];
-        rows.extend(NUMBERS.iter().map(|name| (*name, "4")));
+        rows.extend(REQUIRED_NUMERIC_VARIABLES.iter().map(|name| (*name, "4")));
         rows.retain(|(name, _)| *name != replaced);
         rows.push(row);
         WsrepStatus::new(rows.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect())

@@ -138,7 +138,7 @@ impl Command {
     }
 
     /// Runs the script's `action` and reads the node's state back.
-    async fn set(&self, node: &str, action: &str, wanted: impl Fn(Standing) -> bool) -> Result<(), Error> {
+    async fn run_and_verify(&self, node: &str, action: &str, wanted: impl Fn(Standing) -> bool) -> Result<(), Error> {
         self.run(action, node).await?;
         let now = self.state(node).await?.state;
         if wanted(now) {
@@ -150,10 +150,10 @@ impl Command {
         ))
     }
 
-    fn found<'a>(&self, saved: &'a SavedState) -> Result<&'a BeforeDrain, Error> {
+    fn before_drain<'a>(&self, saved: &'a SavedState) -> Result<&'a BeforeDrain, Error> {
         match saved {
             SavedState::Command(found) => Ok(found),
-            _ => Err(super::other_kind(&self.label)),
+            _ => Err(super::kind_mismatch_error(&self.label)),
         }
     }
 }
@@ -172,7 +172,7 @@ impl Drop for ProcessGroup {
 }
 
 /// No new sessions. A server that is down has none either, but it may come up: that is no drain.
-fn keeps_away(state: Standing) -> bool {
+fn blocks_new_sessions(state: Standing) -> bool {
     matches!(state, Standing::Draining | Standing::Maintenance)
 }
 
@@ -195,28 +195,33 @@ impl Balancer for Command {
 
     fn drain<'a>(&'a self, node: &'a str, saved: &'a SavedState) -> Pending<'a, ()> {
         Box::pin(async move {
-            self.found(saved)?;
-            if keeps_away(self.state(node).await?.state) {
+            self.before_drain(saved)?;
+            if blocks_new_sessions(self.state(node).await?.state) {
                 return Ok(());
             }
-            self.set(node, "drain", keeps_away).await
+            self.run_and_verify(node, "drain", blocks_new_sessions).await
         })
     }
 
     fn watch<'a>(&'a self, node: &'a str, _saved: &'a SavedState) -> Pending<'a, Watch> {
         Box::pin(async move {
             let said = self.state(node).await?;
-            Ok(Watch { holds: keeps_away(said.state), sessions: said.sessions, notes: said.notes, ..Watch::default() })
+            Ok(Watch {
+                holds: blocks_new_sessions(said.state),
+                sessions: said.sessions,
+                notes: said.notes,
+                ..Watch::default()
+            })
         })
     }
 
     fn admit<'a>(&'a self, node: &'a str, saved: &'a SavedState) -> Pending<'a, ()> {
         Box::pin(async move {
-            if keeps_away(self.found(saved)?.state) {
+            if blocks_new_sessions(self.before_drain(saved)?.state) {
                 return Ok(()); // It was out of service before, and stays so.
             }
             // Whatever `state` says now: a drain that was cut off may have been ordered and not be in force yet.
-            self.set(node, "admit", |state| !keeps_away(state)).await.map_err(|error| {
+            self.run_and_verify(node, "admit", |state| !blocks_new_sessions(state)).await.map_err(|error| {
                 error.left(format!("{node} in {}: run the command's `admit {node}` by hand", self.label))
             })
         })
@@ -224,7 +229,7 @@ impl Balancer for Command {
 
     fn missing<'a>(&'a self, node: &'a str, saved: &'a SavedState) -> Pending<'a, Option<String>> {
         Box::pin(async move {
-            let was = self.found(saved)?.state;
+            let was = self.before_drain(saved)?.state;
             let is = self.state(node).await?.state;
             Ok((was.is_usable() && !is.is_usable()).then(|| format!("{node} is {}", is.word())))
         })

@@ -11,9 +11,9 @@ use crate::config::{Address, Node};
 use crate::join::join_all;
 
 /// How long a port may take to answer.
-const PATIENCE: Duration = Duration::from_secs(1);
+const PORT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The ports of HAProxy's runtime API (by habit), ProxySQL's admin interface, and MaxScale's REST API.
-const PORTS: [u16; 3] = [9999, 6032, 8989];
+const ADMIN_PORTS: [u16; 3] = [9999, 6032, 8989];
 
 /// Looks for balancers on this machine, on the nodes' hosts, and at `places` (`HOST` or `HOST:PORT`). The notes are for a
 /// person. Changes nothing.
@@ -23,7 +23,7 @@ pub async fn find(nodes: &[Node], places: &[Address]) -> (Vec<Recognised>, Vec<S
     for node in nodes {
         let Address::Tcp { host, port } = &node.address else { continue };
         hosts.insert(host.clone());
-        let resolved = tokio::time::timeout(PATIENCE, tokio::net::lookup_host((host.as_str(), *port))).await;
+        let resolved = tokio::time::timeout(PORT_TIMEOUT, tokio::net::lookup_host((host.as_str(), *port))).await;
         let resolved = resolved.ok().and_then(Result::ok).into_iter().flatten();
         addresses.insert(node.name.clone(), resolved.map(|one| format!("{}:{}", one.ip(), one.port())).collect());
     }
@@ -31,7 +31,7 @@ pub async fn find(nodes: &[Node], places: &[Address]) -> (Vec<Recognised>, Vec<S
     for socket in haproxy::sockets() {
         found.extend(haproxy::recognise(&socket, &addresses, &mut seen, &mut notes).await);
     }
-    let everywhere = hosts.iter().flat_map(|host| PORTS[1..].iter().map(|port| (host.clone(), *port)));
+    let everywhere = hosts.iter().flat_map(|host| ADMIN_PORTS[1..].iter().map(|port| (host.clone(), *port)));
     let named = places.iter().filter_map(|place| match place {
         Address::Tcp { host, port } => Some((host.clone(), *port)),
         Address::Unix(_) => None,
@@ -85,15 +85,15 @@ enum Greeting {
 }
 
 async fn greeting(host: &str, port: u16) -> Option<Greeting> {
-    let connect = || async { tokio::time::timeout(PATIENCE, TcpStream::connect((host, port))).await.ok()?.ok() };
+    let connect = || async { tokio::time::timeout(PORT_TIMEOUT, TcpStream::connect((host, port))).await.ok()?.ok() };
     let mut stream = connect().await?;
     let mut first = [0; 128];
-    match tokio::time::timeout(PATIENCE / 2, stream.read(&mut first)).await {
+    match tokio::time::timeout(PORT_TIMEOUT / 2, stream.read(&mut first)).await {
         // Three bytes of length, a number, the version of the protocol, and that of the server. A node of the cluster, or a
         // balancer's port for clients, has MariaDB's. So has ProxySQL's admin port, where `mysql-server_version` says so.
         Ok(Ok(length)) if first[3] == 0 && first[4] == 10 => {
             let is_server = String::from_utf8_lossy(&first[5..length.max(5)]).contains("MariaDB");
-            return (!is_server || port == PORTS[1]).then_some(Greeting::Mysql);
+            return (!is_server || port == ADMIN_PORTS[1]).then_some(Greeting::Mysql);
         }
         Ok(_) => return None,
         Err(_) => {}
@@ -104,7 +104,7 @@ async fn greeting(host: &str, port: u16) -> Option<Greeting> {
         stream.write_all(request.as_bytes()).await?;
         stream.take(4096).read_to_end(&mut answer).await
     };
-    let _ = tokio::time::timeout(PATIENCE, asked).await;
+    let _ = tokio::time::timeout(PORT_TIMEOUT, asked).await;
     let answer = String::from_utf8_lossy(&answer).to_lowercase();
     let is_rest = answer.starts_with("http/1") && (answer.contains(" 401 ") || answer.contains("maxscale"));
     Some(if is_rest { Greeting::Rest } else { Greeting::Silent })

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use super::fleet::{PAST_THE_DRAIN, UNSEEN};
-use super::idle::{Client, EVERY, Next, Proof, Rules, by_user_and_host};
+use super::fleet::{DRAIN_BYPASS_HINT, UNREACHABLE_GRACE};
+use super::idle::{Client, Next, POLL_INTERVAL, Proof, Rules, by_user_and_host};
 use super::{Error, Fleet, FleetSaved, Pending, Trouble, Watch};
 use crate::plan::AfterDrainTimeout;
 
@@ -81,7 +81,7 @@ impl Fleet {
                 }
                 // A balancer that is being reloaded or restarted is not seen for a moment; nothing is proven then.
                 Err(error) if error.trouble == Trouble::Unreachable => {
-                    if unseen.get_or_insert_with(tokio::time::Instant::now).elapsed() > UNSEEN {
+                    if unseen.get_or_insert_with(tokio::time::Instant::now).elapsed() > UNREACHABLE_GRACE {
                         return Err(error);
                     }
                     Watch::default()
@@ -93,7 +93,7 @@ impl Fleet {
             emptied.repaired.extend(watch.repaired.iter().cloned());
             shut &= watch.holds;
             let next = proof.next_step(now, &watch, &there);
-            let there = proof.waited_for(&there);
+            let there = proof.clients_that_must_leave(&there);
             let counts = (watch.sessions, there.len());
             if reported.replace(counts) != Some(counts) {
                 progress(Progress { sessions: watch.sessions, clients: there.len() });
@@ -114,10 +114,10 @@ impl Fleet {
                 Next::CloseAll(all) => emptied.closed_busy += clients.close_all(&all).await?,
                 // Without the process list it is unknown whether they have a connection.
                 Next::EndLeftovers if clients.listed() => self.end_sessions(saved).await?,
-                Next::EndLeftovers => tokio::time::sleep(EVERY).await,
+                Next::EndLeftovers => tokio::time::sleep(POLL_INTERVAL).await,
                 Next::Stayed => {
                     let there = clients.listed().then_some(&there);
-                    return Err(stayed(&saved.node, now, &watch, there, proof.came(), rules.then));
+                    return Err(drain_timeout_error(&saved.node, now, &watch, there, proof.came(), rules.then));
                 }
             }
         }
@@ -125,7 +125,7 @@ impl Fleet {
 }
 
 /// `there` is `None` where the process list was left out.
-fn stayed(
+fn drain_timeout_error(
     node: &str,
     now: Duration,
     watch: &Watch,
@@ -161,7 +161,7 @@ fn stayed(
         error = error.hint("The balancers count no session of theirs, so these connections bypass the load balancers. [policy] ignore_users names users who may stay.");
     }
     if came > 0 {
-        error = error.hint(format!("{came} new session(s) came to it although it was drained. {PAST_THE_DRAIN}"));
+        error = error.hint(format!("{came} new session(s) came to it although it was drained. {DRAIN_BYPASS_HINT}"));
     }
     error.hints.extend(watch.notes.iter().cloned());
     error

@@ -10,20 +10,20 @@ use serde::{Deserialize, Serialize};
 use super::{Balancer, Client, Error, Hazards, Kept, Pending, SavedState, Traffic, Trouble, View, Watch};
 
 /// How long a balancer that was asked to take a node back may need to see that it is healthy: a few health checks.
-const BACK_WITHIN: Duration = Duration::from_secs(60);
+const ADMIT_TIMEOUT: Duration = Duration::from_secs(60);
 /// The interval at which a balancer is polled while it takes a node back or is out of reach.
-const BACK_EVERY: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// How long a balancer that is being reloaded or restarted may be out of reach: at the beginning of a run and in its middle.
-pub(super) const UNSEEN: Duration = Duration::from_secs(10);
+pub(super) const UNREACHABLE_GRACE: Duration = Duration::from_secs(10);
 
-/// Asks again while the balancer is out of reach, for [`UNSEEN`] at most. Only for what may be repeated.
-async fn patiently<'a, T>(mut ask: impl FnMut() -> Pending<'a, T>) -> Result<T, Error> {
+/// Asks again while the balancer is out of reach, for [`UNREACHABLE_GRACE`] at most. Only for what may be repeated.
+async fn retry_while_unreachable<'a, T>(mut ask: impl FnMut() -> Pending<'a, T>) -> Result<T, Error> {
     let started = tokio::time::Instant::now();
     loop {
         match ask().await {
-            Err(error) if error.trouble == Trouble::Unreachable && started.elapsed() < UNSEEN => {
-                tokio::time::sleep(BACK_EVERY).await;
+            Err(error) if error.trouble == Trouble::Unreachable && started.elapsed() < UNREACHABLE_GRACE => {
+                tokio::time::sleep(POLL_INTERVAL).await;
             }
             other => return other,
         }
@@ -31,7 +31,7 @@ async fn patiently<'a, T>(mut ask: impl FnMut() -> Pending<'a, T>) -> Result<T, 
 }
 
 /// Possible reasons why sessions still reach a drained node.
-pub(super) const PAST_THE_DRAIN: &str = "Something in a balancer's configuration sends sessions past a drain: in HAProxy a \
+pub(super) const DRAIN_BYPASS_HINT: &str = "Something in a balancer's configuration sends sessions past a drain: in HAProxy a \
     `use-server` rule, a stick table, a cookie, `force-persist` or `option persist`. docs/deploy/load-balancers.md says what can be done.";
 
 /// Says whether its run may still change anything. Another process takes a run over whose own was frozen for a while; once that
@@ -75,7 +75,7 @@ impl Fleet {
 
     /// What somebody has to consent to (`--accept no-balancer`) when no balancer, or not every one, can be told to
     /// drain; `None` when all can.
-    pub(crate) fn consent(&self) -> Option<&'static str> {
+    pub(crate) fn why_consent_is_needed(&self) -> Option<&'static str> {
         self.unguarded.then_some(
             "No load balancer is configured (kind none, or no [[balancer]] at all), so clients cannot be moved away \
              from a node. Clients that connect directly stay: remove the node from their configuration before its \
@@ -95,12 +95,12 @@ impl Fleet {
     }
 
     /// A fleet for each balancer, so that one which fails does not undo the others.
-    pub(crate) fn one_by_one(self) -> Vec<Self> {
+    pub(crate) fn split_per_balancer(self) -> Vec<Self> {
         self.balancers.into_iter().map(|one| Self::new(vec![one], self.unguarded, self.min_serving)).collect()
     }
 
     /// Leaves out the balancers of which nothing was saved.
-    pub(crate) fn keep_those_of(&mut self, saved: &FleetSaved) {
+    pub(crate) fn retain_saved_balancers(&mut self, saved: &FleetSaved) {
         self.balancers.retain(|balancer| saved.balancers.contains_key(balancer.label()));
     }
 
@@ -151,8 +151,8 @@ impl Fleet {
     ///
     /// # Errors
     /// The balancer that is missing here.
-    pub(crate) fn has_all_of(&self, saved: &FleetSaved) -> Result<(), Error> {
-        let Some(label) = self.missing_here(saved) else { return Ok(()) };
+    pub(crate) fn check_saved_are_configured(&self, saved: &FleetSaved) -> Result<(), Error> {
+        let Some(label) = self.unconfigured_balancer(saved) else { return Ok(()) };
         Err(Error::new(
             Trouble::Refused,
             label,
@@ -174,7 +174,7 @@ impl Fleet {
     /// # Errors
     /// The balancer that is missing here, or that was not there then.
     pub fn is_that_of(&self, saved: &FleetSaved) -> Result<(), Error> {
-        self.has_all_of(saved)?;
+        self.check_saved_are_configured(saved)?;
         let node = &saved.node;
         if let Some(label) = self.labels().find(|label| !saved.balancers.contains_key(*label)) {
             return Err(Error::new(
@@ -191,7 +191,7 @@ impl Fleet {
     }
 
     /// A balancer that something was remembered of, that this configuration does not have, and that is not given up.
-    fn missing_here<'a>(&self, saved: &'a FleetSaved) -> Option<&'a str> {
+    fn unconfigured_balancer<'a>(&self, saved: &'a FleetSaved) -> Option<&'a str> {
         let here = |label: &str| self.labels().any(|one| one == label) || self.gone.iter().any(|gone| gone == label);
         saved.balancers.keys().map(String::as_str).find(|label| !here(label))
     }
@@ -200,7 +200,7 @@ impl Fleet {
     pub async fn order(&self, nodes: &[String]) -> Result<Vec<String>, Error> {
         let mut last = Vec::new();
         for balancer in &self.balancers {
-            last.extend(patiently(|| balancer.observe()).await?.last);
+            last.extend(retry_while_unreachable(|| balancer.observe()).await?.last);
         }
         let (late, mut order): (Vec<String>, Vec<String>) = nodes.iter().cloned().partition(|node| last.contains(node));
         order.extend(late);
@@ -211,7 +211,7 @@ impl Fleet {
     pub async fn monitors(&self) -> Result<Vec<String>, Error> {
         let mut users = Vec::new();
         for balancer in &self.balancers {
-            users.extend(patiently(|| balancer.observe()).await?.monitors);
+            users.extend(retry_while_unreachable(|| balancer.observe()).await?.monitors);
         }
         Ok(users)
     }
@@ -223,7 +223,7 @@ impl Fleet {
     pub async fn check(&self) -> Result<Vec<View>, Error> {
         let mut views = Vec::new();
         for balancer in &self.balancers {
-            views.push(patiently(|| balancer.check()).await?);
+            views.push(retry_while_unreachable(|| balancer.check()).await?);
         }
         Ok(views)
     }
@@ -238,10 +238,10 @@ impl Fleet {
     }
 
     /// As [`Fleet::observe`], in the middle of a run: one that is being restarted is asked again for a while.
-    pub(crate) async fn observe_patiently(&self) -> Vec<(String, Result<View, Error>)> {
+    pub(crate) async fn observe_with_retries(&self) -> Vec<(String, Result<View, Error>)> {
         let mut views = Vec::new();
         for balancer in &self.balancers {
-            views.push((balancer.label().to_owned(), patiently(|| balancer.observe()).await));
+            views.push((balancer.label().to_owned(), retry_while_unreachable(|| balancer.observe()).await));
         }
         views
     }
@@ -265,15 +265,16 @@ impl Fleet {
     }
 
     /// As [`Fleet::traffic`], in the middle of a run: a balancer that is being restarted is asked again for a while.
-    pub(crate) async fn traffic_patiently(&self) -> Result<Traffic, Error> {
-        patiently(|| Box::pin(self.traffic())).await
+    pub(crate) async fn traffic_with_retries(&self) -> Result<Traffic, Error> {
+        retry_while_unreachable(|| Box::pin(self.traffic())).await
     }
 
     /// What the balancers' platforms would do to a roll.
     pub(crate) async fn hazards(&self) -> Result<Hazards, Error> {
         let mut all = Hazards::default();
         for balancer in &self.balancers {
-            let Hazards { found, sync_wait, pod_addresses, needs_maxscale } = patiently(|| balancer.hazards()).await?;
+            let Hazards { found, sync_wait, pod_addresses, needs_maxscale } =
+                retry_while_unreachable(|| balancer.hazards()).await?;
             all.pod_addresses.extend(pod_addresses);
             all.needs_maxscale |= needs_maxscale;
             all.found.extend(found);
@@ -294,14 +295,14 @@ impl Fleet {
     /// Whether every balancer sends new sessions to `node`, or would as soon as its better places are gone. True where
     /// there is no balancer.
     pub async fn serves(&self, node: &str) -> Result<bool, Error> {
-        Ok(self.out_of(node).await?.is_empty())
+        Ok(self.balancers_not_routing_to(node).await?.is_empty())
     }
 
     /// The labels of the balancers that send no sessions to `node`, not even when its better places are gone.
-    pub(crate) async fn out_of(&self, node: &str) -> Result<Vec<String>, Error> {
+    pub(crate) async fn balancers_not_routing_to(&self, node: &str) -> Result<Vec<String>, Error> {
         let mut out = Vec::new();
         for balancer in &self.balancers {
-            if !patiently(|| balancer.observe()).await?.serves(node) {
+            if !retry_while_unreachable(|| balancer.observe()).await?.serves(node) {
                 out.push(balancer.label().to_owned());
             }
         }
@@ -316,7 +317,7 @@ impl Fleet {
         self.check_enough_serve_without(node).await?;
         let mut balancers = BTreeMap::new();
         for balancer in &self.balancers {
-            balancers.insert(balancer.label().to_owned(), patiently(|| balancer.remember(node)).await?);
+            balancers.insert(balancer.label().to_owned(), retry_while_unreachable(|| balancer.remember(node)).await?);
         }
         Ok(FleetSaved { node: node.to_owned(), balancers })
     }
@@ -330,12 +331,12 @@ impl Fleet {
     ) -> Result<Option<FleetSaved>, Error> {
         let (mut balancers, mut is_needed) = (earlier.map(|it| it.balancers.clone()).unwrap_or_default(), false);
         for balancer in &self.balancers {
-            if patiently(|| balancer.follows_galera(node)).await? {
+            if retry_while_unreachable(|| balancer.follows_galera(node)).await? {
                 continue;
             }
             let state = match balancers.get(balancer.label()) {
-                Some(state) if patiently(|| balancer.watch(node, state)).await?.holds => state.clone(),
-                _ => patiently(|| balancer.remember(node)).await?,
+                Some(state) if retry_while_unreachable(|| balancer.watch(node, state)).await?.holds => state.clone(),
+                _ => retry_while_unreachable(|| balancer.remember(node)).await?,
             };
             balancers.insert(balancer.label().to_owned(), state);
             is_needed = true;
@@ -352,8 +353,8 @@ impl Fleet {
         let mut extended = saved.clone();
         for balancer in &self.balancers {
             let state = match saved.balancers.get(balancer.label()) {
-                Some(state) => patiently(|| balancer.extend(&saved.node, state)).await?,
-                None => patiently(|| balancer.remember(&saved.node)).await?,
+                Some(state) => retry_while_unreachable(|| balancer.extend(&saved.node, state)).await?,
+                None => retry_while_unreachable(|| balancer.remember(&saved.node)).await?,
             };
             extended.balancers.insert(balancer.label().to_owned(), state);
         }
@@ -366,7 +367,7 @@ impl Fleet {
     /// When too few would, or when a balancer cannot be seen.
     pub(crate) async fn check_enough_serve_without(&self, node: &str) -> Result<(), Error> {
         for balancer in &self.balancers {
-            let view = patiently(|| balancer.check()).await?;
+            let view = retry_while_unreachable(|| balancer.check()).await?;
             let others: Vec<&str> = view.others_usable(node).collect();
             if others.len() < self.min_serving {
                 let serving = if others.is_empty() { "no other node".to_owned() } else { others.join(", ") };
@@ -393,14 +394,14 @@ impl Fleet {
     pub async fn drain(&self, saved: &FleetSaved) -> Result<(), Error> {
         for (at, balancer) in self.balancers.iter().enumerate() {
             let outcome = match self.state(balancer.as_ref(), saved) {
-                Ok(state) => patiently(|| balancer.drain(&saved.node, state)).await,
+                Ok(state) => retry_while_unreachable(|| balancer.drain(&saved.node, state)).await,
                 Err(error) => Err(error),
             };
             let Err(mut error) = outcome else { continue };
             // The one that failed is put back as well: it may have been changed in part.
             for balancer in self.balancers[..=at].iter().rev() {
                 if let Err(left) = self.put_back(balancer.as_ref(), saved).await {
-                    error.left.push(left_in(saved, &left, &error.message));
+                    error.left.push(failed_admit_note(saved, &left, &error.message));
                 }
             }
             return Err(error);
@@ -414,7 +415,7 @@ impl Fleet {
     /// The balancer that goes on sending sessions, or cannot be seen.
     pub(crate) async fn wait_until_unready(&self, node: &str) -> Result<(), Error> {
         for balancer in &self.balancers {
-            patiently(|| balancer.wait_until_unready(node)).await?;
+            retry_while_unreachable(|| balancer.wait_until_unready(node)).await?;
         }
         Ok(())
     }
@@ -482,7 +483,7 @@ impl Fleet {
     /// # Errors
     /// As [`Fleet::watch`] and [`Fleet::shut`], and [`Trouble::NotObeyed`] when a session is there although every drain held.
     pub async fn still_empty(&self, saved: &mut FleetSaved) -> Result<Watch, Error> {
-        let watch = patiently(|| Box::pin(self.watch(saved))).await?;
+        let watch = retry_while_unreachable(|| Box::pin(self.watch(saved))).await?;
         match watch.sessions {
             None | Some(0) => {
                 // A drain that was set again is one that lets some through again.
@@ -501,7 +502,7 @@ impl Fleet {
                         saved.node
                     ),
                 )
-                .hint(PAST_THE_DRAIN);
+                .hint(DRAIN_BYPASS_HINT);
                 error.hints.extend(watch.notes.into_iter().chain(watch.repaired));
                 Err(error)
             }
@@ -517,7 +518,7 @@ impl Fleet {
         let mut changed = false;
         for balancer in &self.balancers {
             let state = self.state(balancer.as_ref(), saved)?;
-            if let Some(now) = patiently(|| balancer.shut(&saved.node, state)).await? {
+            if let Some(now) = retry_while_unreachable(|| balancer.shut(&saved.node, state)).await? {
                 saved.balancers.insert(balancer.label().to_owned(), now);
                 changed = true;
             }
@@ -542,7 +543,7 @@ impl Fleet {
     /// The balancer that failed.
     pub(crate) async fn end_sessions(&self, saved: &FleetSaved) -> Result<(), Error> {
         for balancer in &self.balancers {
-            patiently(|| balancer.end_sessions(&saved.node)).await?;
+            retry_while_unreachable(|| balancer.end_sessions(&saved.node)).await?;
         }
         Ok(())
     }
@@ -552,7 +553,7 @@ impl Fleet {
     /// # Errors
     /// The first failure, with everything that is left in [`Error::left`].
     pub async fn admit(&self, saved: &FleetSaved) -> Result<(), Error> {
-        let mut first: Option<Error> = self.missing_here(saved).map(|label| {
+        let mut first: Option<Error> = self.unconfigured_balancer(saved).map(|label| {
             let message =
                 format!("Node {} was drained there, and this configuration does not have the balancer.", saved.node);
             Error::new(Trouble::Settings, label, message).left(format!("{} may be drained in {label}", saved.node))
@@ -561,11 +562,11 @@ impl Fleet {
             if let Err(error) = self.put_back(balancer.as_ref(), saved).await {
                 match &mut first {
                     None if error.left.is_empty() => {
-                        let left = left_in(saved, &error, &error.message);
+                        let left = failed_admit_note(saved, &error, &error.message);
                         first = Some(error.left(left));
                     }
                     None => first = Some(error),
-                    Some(first) => first.left.push(left_in(saved, &error, &first.message)),
+                    Some(first) => first.left.push(failed_admit_note(saved, &error, &first.message)),
                 }
             }
         }
@@ -581,20 +582,20 @@ impl Fleet {
         let started = tokio::time::Instant::now();
         for balancer in &self.balancers {
             let state = self.state(balancer.as_ref(), saved)?;
-            while let Some(missing) = patiently(|| balancer.missing(&saved.node, state)).await? {
-                if started.elapsed() > BACK_WITHIN {
+            while let Some(missing) = retry_while_unreachable(|| balancer.missing(&saved.node, state)).await? {
+                if started.elapsed() > ADMIT_TIMEOUT {
                     return Err(Error::new(
                         Trouble::NotObeyed,
                         balancer.label(),
                         format!(
                             "Node {} was put back, but after {} s it still gets no sessions: {missing}.",
                             saved.node,
-                            BACK_WITHIN.as_secs()
+                            ADMIT_TIMEOUT.as_secs()
                         ),
                     )
                     .hint("Look at the balancer's health check of the node."));
                 }
-                tokio::time::sleep(BACK_EVERY).await;
+                tokio::time::sleep(POLL_INTERVAL).await;
             }
         }
         Ok(())
@@ -602,7 +603,7 @@ impl Fleet {
 
     async fn put_back(&self, balancer: &dyn Balancer, saved: &FleetSaved) -> Result<(), Error> {
         let state = self.state(balancer, saved)?;
-        patiently(|| balancer.admit(&saved.node, state)).await
+        retry_while_unreachable(|| balancer.admit(&saved.node, state)).await
     }
 
     fn state<'a>(&self, balancer: &dyn Balancer, saved: &'a FleetSaved) -> Result<&'a SavedState, Error> {
@@ -621,7 +622,7 @@ impl Fleet {
 }
 
 /// What a failed return to rotation left behind. Omits what was already reported.
-fn left_in(saved: &FleetSaved, error: &Error, reported: &str) -> String {
+fn failed_admit_note(saved: &FleetSaved, error: &Error, reported: &str) -> String {
     if error.message == reported {
         format!("{} may be drained in {}", saved.node, error.balancer)
     } else {

@@ -12,30 +12,30 @@ use super::Watch;
 use crate::plan::{AfterDrainTimeout, Policy};
 
 /// How many polls in a row must show no client at both ends.
-const LOOKS: u32 = 3;
+const EMPTY_POLLS_NEEDED: u32 = 3;
 /// The time between two looks.
-pub(super) const EVERY: Duration = Duration::from_millis(200);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// The time between two looks once nothing was seen.
-const EVERY_EMPTY: Duration = Duration::from_millis(100);
+const POLL_INTERVAL_EMPTY: Duration = Duration::from_millis(100);
 /// The time between two looks while connections are being closed.
-const EVERY_CLOSING: Duration = Duration::from_millis(50);
+const POLL_INTERVAL_CLOSING: Duration = Duration::from_millis(50);
 /// How long a connection must have been idle to be closed: first the pool's true idlers, and as the time runs out
 /// those with ever shorter pauses. A transaction that has begun and not run its first statement cannot be distinguished from
 /// idleness on MariaDB, so a pause that an application makes between the two must never be long enough.
-const IDLE: [Duration; 4] =
+const IDLE_THRESHOLDS: [Duration; 4] =
     [Duration::from_secs(1), Duration::from_millis(200), Duration::from_millis(50), Duration::from_millis(15)];
 /// Connections are closed in rounds: InnoDB refreshes its transaction list only after 100 ms without a reader.
-const ROUND: Duration = Duration::from_millis(150);
+const CLOSE_ROUND_INTERVAL: Duration = Duration::from_millis(150);
 /// How long after the time is over the balancers may still end sessions whose connection to the node is closed.
-const LEFTOVERS: Duration = Duration::from_secs(2);
+const LEFTOVER_SESSIONS_GRACE: Duration = Duration::from_secs(2);
 /// With `close-all`, how long those in the middle of something get once the idle ones are being closed.
-const LAST_CALL: Duration = Duration::from_secs(3);
+const BUSY_CLIENTS_GRACE: Duration = Duration::from_secs(3);
 
 /// With `move_pools`, a pause of this length counts as one between two transactions. Clients on two nodes cost more than a
 /// transaction that is cut now and then.
-const BETWEEN: Duration = Duration::from_millis(5);
+const MIN_TRANSACTION_GAP: Duration = Duration::from_millis(5);
 /// With `move_pools`, how long a client is given to make such a pause.
-const MOVE: Duration = Duration::from_secs(1);
+const POOL_MOVE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A client's connection, as the node's process list shows it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -124,7 +124,7 @@ impl Proof {
     pub fn next_step(&mut self, now: Duration, balancers: &Watch, clients: &[Client]) -> Next {
         let real = clients.iter().filter(|client| !client.bystander).count() as u64;
         self.bystanders_are_direct |= balancers.holds && balancers.sessions.unwrap_or(0) <= real;
-        let clients: &[Client] = &self.waited_for(clients);
+        let clients: &[Client] = &self.clients_that_must_leave(clients);
         let came = balancers.begun.zip(self.begun).map_or(0, |(now, before)| now.saturating_sub(before));
         self.begun = balancers.begun.or(self.begun);
         self.came += came;
@@ -135,50 +135,56 @@ impl Proof {
         self.empty = if nothing { self.empty + 1 } else { 0 };
         // A pool does not notice that its idle connection was closed before it uses it, and HAProxy keeps such a session.
         self.left = if quiet && counted { self.left + 1 } else { 0 };
-        if self.empty >= LOOKS {
+        if self.empty >= EMPTY_POLLS_NEEDED {
             return Next::Empty;
         }
         if nothing {
             // Whatever the time: a proof that has begun may end.
-            return Next::Look(EVERY_EMPTY);
+            return Next::Look(POLL_INTERVAL_EMPTY);
         }
         let Some(late) = now.checked_sub(self.rules.timeout) else { return self.close_unused(now, clients) };
         let then = self.rules.then;
         // What is closed at the last call needs time to go.
-        let grace = self.rules.timeout.max(if then == AfterDrainTimeout::CloseAll { LAST_CALL * 2 } else { LAST_CALL });
+        let grace = self.rules.timeout.max(if then == AfterDrainTimeout::CloseAll {
+            BUSY_CLIENTS_GRACE * 2
+        } else {
+            BUSY_CLIENTS_GRACE
+        });
         let over = if then == AfterDrainTimeout::Stop { Some(late) } else { late.checked_sub(grace) };
         if let Some(over) = over {
             // The balancers still hold their half of the most recently closed connections.
-            let leftovers = quiet && counted && self.round.is_some() && over < LEFTOVERS;
+            let leftovers = quiet && counted && self.round.is_some() && over < LEFTOVER_SESSIONS_GRACE;
             return match leftovers {
                 false => Next::Stayed,
-                true if self.left >= LOOKS && self.begin_round(now) => Next::EndLeftovers,
-                true => Next::Look(EVERY_CLOSING),
+                true if self.left >= EMPTY_POLLS_NEEDED && self.begin_round(now) => Next::EndLeftovers,
+                true => Next::Look(POLL_INTERVAL_CLOSING),
             };
         }
         match then {
             AfterDrainTimeout::Stop => Next::Stayed,
             AfterDrainTimeout::CloseIdle | AfterDrainTimeout::CloseAll
-                if self.left >= LOOKS && self.begin_round(now) =>
+                if self.left >= EMPTY_POLLS_NEEDED && self.begin_round(now) =>
             {
                 Next::EndLeftovers
             }
-            AfterDrainTimeout::CloseAll if late >= LAST_CALL && !clients.is_empty() && self.begin_round(now) => {
+            AfterDrainTimeout::CloseAll
+                if late >= BUSY_CLIENTS_GRACE && !clients.is_empty() && self.begin_round(now) =>
+            {
                 Next::CloseAll(clients.to_vec())
             }
             AfterDrainTimeout::CloseIdle => self.close_idle(now, late, grace, clients),
-            AfterDrainTimeout::CloseAll => self.close_idle(now, late, LAST_CALL, clients),
+            AfterDrainTimeout::CloseAll => self.close_idle(now, late, BUSY_CLIENTS_GRACE, clients),
         }
     }
 
     /// The connections that must leave the node.
-    pub(super) fn waited_for(&self, all: &[Client]) -> Vec<Client> {
+    pub(super) fn clients_that_must_leave(&self, all: &[Client]) -> Vec<Client> {
         all.iter().filter(|client| !(client.bystander && self.bystanders_are_direct)).cloned().collect()
     }
 
     /// The node was closed further after the proof: one more look must show nothing.
     pub fn confirm(&mut self) {
-        self.empty = LOOKS - 1;
+        self.empty = EMPTY_POLLS_NEEDED - 1;
     }
 
     /// How many sessions came to the node while it was drained, by the balancers' count.
@@ -187,29 +193,35 @@ impl Proof {
     }
 
     fn close_unused(&mut self, now: Duration, clients: &[Client]) -> Next {
-        if self.round.is_some() && self.left >= LOOKS && self.begin_round(now) {
+        if self.round.is_some() && self.left >= EMPTY_POLLS_NEEDED && self.begin_round(now) {
             return Next::EndLeftovers;
         }
         if self.rules.moves_pools {
-            return match idle_for(BETWEEN, clients) {
-                _ if now >= MOVE && !clients.is_empty() && self.begin_round(now) => Next::CloseBusy(clients.to_vec()),
+            return match idle_for(MIN_TRANSACTION_GAP, clients) {
+                _ if now >= POOL_MOVE_TIMEOUT && !clients.is_empty() && self.begin_round(now) => {
+                    Next::CloseBusy(clients.to_vec())
+                }
                 idle if !idle.is_empty() && self.begin_round(now) => Next::CloseIdle(idle),
-                _ => Next::Look(EVERY_CLOSING),
+                _ => Next::Look(POLL_INTERVAL_CLOSING),
             };
         }
-        let Some(pause) = self.rules.unused else { return Next::Look(EVERY) };
+        let Some(pause) = self.rules.unused else { return Next::Look(POLL_INTERVAL) };
         let unused = idle_for(pause, clients);
-        if !unused.is_empty() && self.begin_round(now) { Next::CloseIdle(unused) } else { Next::Look(EVERY) }
+        if !unused.is_empty() && self.begin_round(now) { Next::CloseIdle(unused) } else { Next::Look(POLL_INTERVAL) }
     }
 
     fn close_idle(&mut self, now: Duration, late: Duration, grace: Duration, clients: &[Client]) -> Next {
-        let stage = (IDLE.len() as u128 * late.as_millis() / grace.as_millis().max(1)) as usize;
-        let idle = idle_for(IDLE[stage.min(IDLE.len() - 1)], clients);
-        if !idle.is_empty() && self.begin_round(now) { Next::CloseIdle(idle) } else { Next::Look(EVERY_CLOSING) }
+        let stage = (IDLE_THRESHOLDS.len() as u128 * late.as_millis() / grace.as_millis().max(1)) as usize;
+        let idle = idle_for(IDLE_THRESHOLDS[stage.min(IDLE_THRESHOLDS.len() - 1)], clients);
+        if !idle.is_empty() && self.begin_round(now) {
+            Next::CloseIdle(idle)
+        } else {
+            Next::Look(POLL_INTERVAL_CLOSING)
+        }
     }
 
     fn begin_round(&mut self, now: Duration) -> bool {
-        let due = self.round.is_none_or(|last| now.saturating_sub(last) >= ROUND);
+        let due = self.round.is_none_or(|last| now.saturating_sub(last) >= CLOSE_ROUND_INTERVAL);
         if due {
             self.round = Some(now);
         }
@@ -261,15 +273,15 @@ mod tests {
         let busy = Watch { sessions: Some(1), ..quiet() };
         let lost = Watch { holds: false, ..quiet() };
         for (balancers, clients, expected) in [
-            (quiet(), vec![], Next::Look(EVERY_EMPTY)),
-            (quiet(), vec![], Next::Look(EVERY_EMPTY)),
-            (busy, vec![], Next::Look(EVERY)),
-            (quiet(), vec![], Next::Look(EVERY_EMPTY)),
-            (quiet(), vec![client(1, "Sleep", 1)], Next::Look(EVERY)),
-            (quiet(), vec![], Next::Look(EVERY_EMPTY)),
-            (lost, vec![], Next::Look(EVERY)),
-            (quiet(), vec![], Next::Look(EVERY_EMPTY)),
-            (quiet(), vec![], Next::Look(EVERY_EMPTY)),
+            (quiet(), vec![], Next::Look(POLL_INTERVAL_EMPTY)),
+            (quiet(), vec![], Next::Look(POLL_INTERVAL_EMPTY)),
+            (busy, vec![], Next::Look(POLL_INTERVAL)),
+            (quiet(), vec![], Next::Look(POLL_INTERVAL_EMPTY)),
+            (quiet(), vec![client(1, "Sleep", 1)], Next::Look(POLL_INTERVAL)),
+            (quiet(), vec![], Next::Look(POLL_INTERVAL_EMPTY)),
+            (lost, vec![], Next::Look(POLL_INTERVAL)),
+            (quiet(), vec![], Next::Look(POLL_INTERVAL_EMPTY)),
+            (quiet(), vec![], Next::Look(POLL_INTERVAL_EMPTY)),
             (quiet(), vec![], Next::Empty),
         ] {
             assert_eq!(proof.next_step(at(10), &balancers, &clients), expected);
@@ -284,8 +296,8 @@ mod tests {
         let idle = client(1, "Sleep", 3000);
         assert_eq!(proof.next_step(at(5990), &busy, std::slice::from_ref(&idle)), Next::CloseIdle(vec![idle]));
         for (now, expected) in [
-            (6010, Next::Look(EVERY_CLOSING)),
-            (6060, Next::Look(EVERY_CLOSING)),
+            (6010, Next::Look(POLL_INTERVAL_CLOSING)),
+            (6060, Next::Look(POLL_INTERVAL_CLOSING)),
             (6200, Next::EndLeftovers),
             (8100, Next::Stayed),
         ] {
@@ -298,12 +310,12 @@ mod tests {
         let mut proof = proof(AfterDrainTimeout::Stop);
         let count = |begun| Watch { begun: Some(begun), ..quiet() };
         for (begun, expected) in [
-            (7, Next::Look(EVERY_EMPTY)),
-            (7, Next::Look(EVERY_EMPTY)),
-            (8, Next::Look(EVERY)),
+            (7, Next::Look(POLL_INTERVAL_EMPTY)),
+            (7, Next::Look(POLL_INTERVAL_EMPTY)),
+            (8, Next::Look(POLL_INTERVAL)),
             // A balancer that was reloaded counts from the start.
-            (0, Next::Look(EVERY_EMPTY)),
-            (0, Next::Look(EVERY_EMPTY)),
+            (0, Next::Look(POLL_INTERVAL_EMPTY)),
+            (0, Next::Look(POLL_INTERVAL_EMPTY)),
             (0, Next::Empty),
         ] {
             assert_eq!(proof.next_step(at(10), &count(begun), &[]), expected, "{begun}");
@@ -317,15 +329,15 @@ mod tests {
         proof.confirm();
         assert_eq!(proof.next_step(at(10), &quiet(), &[]), Next::Empty);
         proof.confirm();
-        assert_eq!(proof.next_step(at(10), &Watch { sessions: Some(1), ..quiet() }, &[]), Next::Look(EVERY));
-        assert_eq!(proof.next_step(at(10), &quiet(), &[]), Next::Look(EVERY_EMPTY));
+        assert_eq!(proof.next_step(at(10), &Watch { sessions: Some(1), ..quiet() }, &[]), Next::Look(POLL_INTERVAL));
+        assert_eq!(proof.next_step(at(10), &quiet(), &[]), Next::Look(POLL_INTERVAL_EMPTY));
     }
 
     #[test]
     fn a_proof_that_has_begun_in_time_may_end_after_it() {
         let mut proof = proof(AfterDrainTimeout::Stop);
-        assert_eq!(proof.next_step(at(5900), &quiet(), &[]), Next::Look(EVERY_EMPTY));
-        assert_eq!(proof.next_step(at(6100), &quiet(), &[]), Next::Look(EVERY_EMPTY));
+        assert_eq!(proof.next_step(at(5900), &quiet(), &[]), Next::Look(POLL_INTERVAL_EMPTY));
+        assert_eq!(proof.next_step(at(6100), &quiet(), &[]), Next::Look(POLL_INTERVAL_EMPTY));
         assert_eq!(proof.next_step(at(6300), &quiet(), &[]), Next::Empty);
     }
 
@@ -336,7 +348,7 @@ mod tests {
             for now in (0..6000).step_by(200) {
                 assert_eq!(
                     proof.next_step(at(now), &quiet(), &[client(1, "Sleep", 1)]),
-                    Next::Look(EVERY),
+                    Next::Look(POLL_INTERVAL),
                     "{then:?} {now}"
                 );
             }
@@ -350,10 +362,10 @@ mod tests {
         let (pooled, used, busy) = (client(1, "Sleep", 3000), client(2, "Sleep", 2999), client(3, "Query", 9000));
         let next = proof.next_step(at(0), &quiet(), &[pooled.clone(), used.clone(), busy.clone()]);
         assert_eq!(next, Next::CloseIdle(vec![pooled]));
-        assert_eq!(proof.next_step(at(200), &quiet(), &[used.clone(), busy]), Next::Look(EVERY));
+        assert_eq!(proof.next_step(at(200), &quiet(), &[used.clone(), busy]), Next::Look(POLL_INTERVAL));
         // HAProxy keeps the client's half of what was closed.
         let counted = Watch { sessions: Some(1), ..quiet() };
-        for expected in [Next::Look(EVERY), Next::Look(EVERY), Next::EndLeftovers] {
+        for expected in [Next::Look(POLL_INTERVAL), Next::Look(POLL_INTERVAL), Next::EndLeftovers] {
             assert_eq!(proof.next_step(at(400), &counted, &[]), expected);
         }
         assert_eq!(proof.next_step(at(6000), &quiet(), &[used]), Next::Stayed);
@@ -365,7 +377,7 @@ mod tests {
         proof.rules.moves_pools = true;
         let (pauses, never) = (client(1, "Sleep", 5), client(2, "Query", 1));
         assert_eq!(proof.next_step(at(0), &quiet(), &[pauses.clone(), never.clone()]), Next::CloseIdle(vec![pauses]));
-        assert_eq!(proof.next_step(at(999), &quiet(), std::slice::from_ref(&never)), Next::Look(EVERY_CLOSING));
+        assert_eq!(proof.next_step(at(999), &quiet(), std::slice::from_ref(&never)), Next::Look(POLL_INTERVAL_CLOSING));
         assert_eq!(proof.next_step(at(1000), &quiet(), std::slice::from_ref(&never)), Next::CloseBusy(vec![never]));
     }
 
@@ -374,10 +386,13 @@ mod tests {
         let reader = [Client { bystander: true, ..client(1, "Query", 1) }];
         let mut proof = proof(AfterDrainTimeout::Stop);
         proof.round = Some(at(0));
-        for _ in 0..LOOKS {
-            assert_eq!(proof.next_step(at(500), &Watch { sessions: Some(1), ..quiet() }, &reader), Next::Look(EVERY));
+        for _ in 0..EMPTY_POLLS_NEEDED {
+            assert_eq!(
+                proof.next_step(at(500), &Watch { sessions: Some(1), ..quiet() }, &reader),
+                Next::Look(POLL_INTERVAL)
+            );
         }
-        for expected in [Next::Look(EVERY_EMPTY), Next::Look(EVERY_EMPTY), Next::Empty] {
+        for expected in [Next::Look(POLL_INTERVAL_EMPTY), Next::Look(POLL_INTERVAL_EMPTY), Next::Empty] {
             assert_eq!(proof.next_step(at(500), &quiet(), &reader), expected);
         }
     }
@@ -395,7 +410,10 @@ mod tests {
         let next = proof.next_step(at(6000), &quiet(), &[idler.clone(), worker.clone(), client(3, "Sleep", 999)]);
         assert_eq!(next, Next::CloseIdle(vec![idler.clone()]));
         // The next round waits, and the time that is left ends in giving up.
-        assert_eq!(proof.next_step(at(6050), &quiet(), &[idler.clone(), worker.clone()]), Next::Look(EVERY_CLOSING));
+        assert_eq!(
+            proof.next_step(at(6050), &quiet(), &[idler.clone(), worker.clone()]),
+            Next::Look(POLL_INTERVAL_CLOSING)
+        );
         assert_eq!(proof.next_step(at(6200), &quiet(), &[idler.clone(), worker.clone()]), Next::CloseIdle(vec![idler]));
         assert_eq!(proof.next_step(at(12_000), &quiet(), &[worker]), Next::Stayed);
     }
@@ -418,8 +436,14 @@ mod tests {
     fn close_all_lets_the_idle_go_first_and_then_takes_the_rest() {
         let mut proof = proof(AfterDrainTimeout::CloseAll);
         let worker = client(2, "Query", 8);
-        assert_eq!(proof.next_step(at(6000), &quiet(), std::slice::from_ref(&worker)), Next::Look(EVERY_CLOSING));
-        assert_eq!(proof.next_step(at(8900), &quiet(), std::slice::from_ref(&worker)), Next::Look(EVERY_CLOSING));
+        assert_eq!(
+            proof.next_step(at(6000), &quiet(), std::slice::from_ref(&worker)),
+            Next::Look(POLL_INTERVAL_CLOSING)
+        );
+        assert_eq!(
+            proof.next_step(at(8900), &quiet(), std::slice::from_ref(&worker)),
+            Next::Look(POLL_INTERVAL_CLOSING)
+        );
         assert_eq!(proof.next_step(at(9000), &quiet(), std::slice::from_ref(&worker)), Next::CloseAll(vec![worker]));
     }
 
@@ -437,14 +461,14 @@ mod tests {
         for then in [AfterDrainTimeout::CloseIdle, AfterDrainTimeout::CloseAll] {
             let mut proof = proof(then);
             // Not before the time is over, and not before several looks have shown the same.
-            assert_eq!(proof.next_step(at(5000), &left, &[]), Next::Look(EVERY));
-            assert_eq!(proof.next_step(at(6000), &left, &[client(1, "Query", 1)]), Next::Look(EVERY_CLOSING));
-            assert_eq!(proof.next_step(at(6050), &left, &[]), Next::Look(EVERY_CLOSING));
-            assert_eq!(proof.next_step(at(6100), &left, &[]), Next::Look(EVERY_CLOSING));
+            assert_eq!(proof.next_step(at(5000), &left, &[]), Next::Look(POLL_INTERVAL));
+            assert_eq!(proof.next_step(at(6000), &left, &[client(1, "Query", 1)]), Next::Look(POLL_INTERVAL_CLOSING));
+            assert_eq!(proof.next_step(at(6050), &left, &[]), Next::Look(POLL_INTERVAL_CLOSING));
+            assert_eq!(proof.next_step(at(6100), &left, &[]), Next::Look(POLL_INTERVAL_CLOSING));
             assert_eq!(proof.next_step(at(6250), &left, &[]), Next::EndLeftovers);
             // One that has just come is none of them.
             let more = Watch { begun: Some(10), ..left.clone() };
-            assert_eq!(proof.next_step(at(6450), &more, &[]), Next::Look(EVERY_CLOSING));
+            assert_eq!(proof.next_step(at(6450), &more, &[]), Next::Look(POLL_INTERVAL_CLOSING));
         }
         let mut stop = proof(AfterDrainTimeout::Stop);
         assert_eq!(stop.next_step(at(6000), &left, &[]), Next::Stayed);

@@ -237,7 +237,7 @@ pub struct Watch {
     pub repaired: Vec<String>,
 }
 
-fn other_kind(label: &str) -> Error {
+fn kind_mismatch_error(label: &str) -> Error {
     Error::new(
         Trouble::Settings,
         label,

@@ -39,7 +39,7 @@ impl Traffic {
     }
 
     /// Whether a standby has clients that belong with the writer. They come back to it when the standby is drained.
-    pub(crate) fn stands_in(&self, standby: &str, writer: &str) -> bool {
+    pub(crate) fn has_clients_of_writer(&self, standby: &str, writer: &str) -> bool {
         self.failover.as_ref().is_some_and(|Failover { active, ranking }| {
             ranking.first().is_some_and(|(first, _)| first == writer)
                 && (active == standby || ranking.iter().any(|(node, sessions)| node == standby && *sessions > 0))

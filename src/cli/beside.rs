@@ -7,14 +7,14 @@ use crate::config::{read_file, read_settings, with_line_feeds};
 use crate::ddl::ast::Kind;
 use crate::failure::Failure;
 use crate::lint::TableStats;
-use crate::migration::{Reading, undone_by};
+use crate::migration::{Reading, paths_it_would_undo};
 use crate::sql::{self, Dialect};
 
 /// What the neighbours of a migration say of it.
 ///
 /// # Errors
 /// Flyway's settings for it are there, and cannot be read (exit 2).
-pub(super) fn reading(path: &Path) -> Result<Reading, Failure> {
+pub(super) fn reading_from_neighbours(path: &Path) -> Result<Reading, Failure> {
     let mut name = path.as_os_str().to_owned();
     name.push(".conf");
     let config = Path::new(&name);
@@ -22,7 +22,7 @@ pub(super) fn reading(path: &Path) -> Result<Reading, Failure> {
         Err(error) if error.kind() != ErrorKind::NotFound => return Err(unreadable(config, &error.to_string())),
         bytes => bytes.ok().flatten().map(|bytes| String::from_utf8_lossy(&bytes).into_owned()),
     };
-    let undoes_neighbour = undone_by(&path.to_string_lossy()).iter().any(|up| Path::new(up).is_file());
+    let undoes_neighbour = paths_it_would_undo(&path.to_string_lossy()).iter().any(|up| Path::new(up).is_file());
     Ok(Reading { script_config, undoes_neighbour, is_script: true, ..Reading::default() })
 }
 
@@ -30,7 +30,7 @@ pub(super) fn reading(path: &Path) -> Result<Reading, Failure> {
 ///
 /// # Errors
 /// It cannot be read, is no SQL, or would give tables other names than they have (exit 2).
-pub(super) fn dump(path: &Path, dialect: Dialect) -> Result<String, Failure> {
+pub(super) fn read_schema_dump(path: &Path, dialect: Dialect) -> Result<String, Failure> {
     let bytes = with_line_feeds(read_file(path).map_err(|error| unreadable(path, &error.to_string()))?);
     // Binary values of rows are no text, and do not matter here.
     let text = String::from_utf8(bytes).unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into_owned());

@@ -16,7 +16,7 @@ use crate::failure::Failure;
 const GRACE: Duration = Duration::from_secs(10);
 
 /// The signals that are passed on to it.
-pub(super) const SIGNALS: [Signal; 4] = [Signal::SIGINT, Signal::SIGTERM, Signal::SIGHUP, Signal::SIGQUIT];
+pub(super) const FORWARDED_SIGNALS: [Signal; 4] = [Signal::SIGINT, Signal::SIGTERM, Signal::SIGHUP, Signal::SIGQUIT];
 
 /// A signal that is caught, or left ignored.
 pub(super) struct Caught(Option<unix::Signal>);

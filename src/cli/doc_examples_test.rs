@@ -109,7 +109,7 @@ fn the_documents_name_commands_that_exist() {
 }
 
 #[test]
-fn a_wrong_one_is_found() {
+fn a_wrong_command_is_found() {
     assert_eq!(commands("x `schema plan --nope` y\n\n    schema lint a.sql # b\n"), ["plan --nope", "lint a.sql # b"]);
     assert_eq!(words("plan -e 'A B' --x=\"c d\" && schema y"), ["plan", "-e", "A B", "--x=c d"]);
 }

@@ -14,8 +14,12 @@ pub(super) struct GoneNodes {
 
 impl GoneNodes {
     /// The connector for the nodes that are in the cluster now.
-    pub(super) async fn members(&self, mut connector: Connector, settings: &Settings) -> Result<Connector, Failure> {
-        Box::pin(away::leave_out(&mut connector, settings, &self.gone_nodes)).await?;
+    pub(super) async fn connector_for_members(
+        &self,
+        mut connector: Connector,
+        settings: &Settings,
+    ) -> Result<Connector, Failure> {
+        Box::pin(away::exclude_away_nodes(&mut connector, settings, &self.gone_nodes)).await?;
         Ok(connector)
     }
 }

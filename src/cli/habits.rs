@@ -33,7 +33,7 @@ pub(super) fn parse(mut command: Command, mut words: Vec<OsString>) -> Result<Ar
 }
 
 /// The switches before a short option, and what is attached to it: `y` and `db1` for the `h` of `-yhdb1`.
-fn around(word: &str, option: char) -> Option<(&str, &str)> {
+fn split_at_short_option(word: &str, option: char) -> Option<(&str, &str)> {
     word.strip_prefix('-')?.split_once(option).filter(|(switches, _)| switches.chars().all(|it| "yvq".contains(it)))
 }
 
@@ -41,7 +41,9 @@ fn around(word: &str, option: char) -> Option<(&str, &str)> {
 fn has_password(words: &[OsString]) -> bool {
     // After these words comes the command line of another program.
     let mut own = words.iter().map(|word| word.to_string_lossy()).take_while(|word| word != "--" && word != "exec");
-    own.any(|word| word.starts_with("--password=") || around(&word, 'p').is_some_and(|(_, rest)| !rest.is_empty()))
+    own.any(|word| {
+        word.starts_with("--password=") || split_at_short_option(&word, 'p').is_some_and(|(_, rest)| !rest.is_empty())
+    })
 }
 
 /// Turns `-h` into `--host`, unless it is the last word or a command follows. Help ends with 0, and a script would go on as if
@@ -50,7 +52,7 @@ fn spell_out_host(mut command: &Command, words: &mut Vec<OsString>) -> bool {
     for at in 1..words.len() {
         let word = words[at].to_string_lossy().into_owned();
         command = command.find_subcommand(&word).unwrap_or(command);
-        let Some((switches, attached)) = around(&word, 'h') else { continue };
+        let Some((switches, attached)) = split_at_short_option(&word, 'h') else { continue };
         let host = match attached {
             "" if words.get(at + 1).is_none_or(|next| command.find_subcommand(next).is_some()) => return false,
             "" => "--host".to_owned(),

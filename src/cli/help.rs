@@ -19,7 +19,8 @@ pub(super) const GROUPS: [(&str, &[&str]); 7] = [
 ];
 
 /// The options that `schema apply -h` explains. It only names the others.
-const EVERYDAY: [&str; 9] = ["files", "execute", "database", "to", "method", "accept", "dry_run", "yes", "format"];
+const EVERYDAY_OPTIONS: [&str; 9] =
+    ["files", "execute", "database", "to", "method", "accept", "dry_run", "yes", "format"];
 
 /// The width of the help, as clap chooses it for its own parts.
 fn width() -> u16 {
@@ -31,7 +32,7 @@ pub(super) fn command() -> Command {
     let names = GROUPS.iter().flat_map(|(_, names)| *names).enumerate();
     let root = names.fold(Cli::command(), |root, (place, name)| {
         root.mut_subcommand(name, |command| {
-            with_codes(command.display_order(place).mut_args(in_any_case), name, codes(name))
+            with_exit_codes(command.display_order(place).mut_args(in_any_case), name, exit_codes_of(name))
         })
     });
     root.mut_subcommand("apply", with_short_help)
@@ -58,7 +59,7 @@ pub(super) fn with_groups(root: Command) -> Command {
 }
 
 fn with_short_help(command: Command) -> Command {
-    let is_rare = |option: &Arg| !EVERYDAY.contains(&option.get_id().as_str());
+    let is_rare = |option: &Arg| !EVERYDAY_OPTIONS.contains(&option.get_id().as_str());
     let width = usize::from(width());
     // Switches, options with any value, and options with listed values stand on lines of their own.
     let mut lines: [Vec<String>; 3] = Default::default();
@@ -84,7 +85,7 @@ fn with_short_help(command: Command) -> Command {
 }
 
 /// How a command may end, by its first word.
-fn codes(name: &str) -> &'static [ExitCode] {
+fn exit_codes_of(name: &str) -> &'static [ExitCode] {
     use ExitCode::{Done, No, Refused, Resumable, Undone, Unknown, Unobservable, Usage};
     match name {
         "lint" => &[Done, No, Usage],
@@ -99,7 +100,7 @@ fn codes(name: &str) -> &'static [ExitCode] {
     }
 }
 
-fn with_codes(command: Command, name: &str, codes: &[ExitCode]) -> Command {
+fn with_exit_codes(command: Command, name: &str, codes: &[ExitCode]) -> Command {
     if codes.is_empty() {
         return command;
     }
@@ -111,7 +112,7 @@ fn with_codes(command: Command, name: &str, codes: &[ExitCode]) -> Command {
     let lines: Vec<String> = lines.map(|code| format!("  {}  {}", code.number(), code.meaning())).collect();
     let inner: Vec<String> = command.get_subcommands().map(|inner| inner.get_name().to_owned()).collect();
     let command = command.after_help(format!("{own}Exit codes:\n{}", lines.join("\n")));
-    inner.iter().fold(command, |command, inner| command.mut_subcommand(inner, |one| with_codes(one, name, codes)))
+    inner.iter().fold(command, |command, inner| command.mut_subcommand(inner, |one| with_exit_codes(one, name, codes)))
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use super::{beside, folder};
 use crate::config::{self, read_all};
 use crate::failure::Failure;
-use crate::migration::{FileId, Rank, Text, in_order, name_of};
+use crate::migration::{FileId, Rank, Text, in_order, journal_name};
 
 /// Where the statements come from.
 #[derive(Clone, Debug, Default, clap::Args)]
@@ -43,7 +43,7 @@ impl InputArgs {
             if self.files.len() + self.execute.len() > 1 {
                 return Err(Failure::usage("A folder is applied by itself, without other files. Nothing was changed."));
             }
-            let read = |name: &String| read_migration(&folder.join(name), name_of(name, true));
+            let read = |name: &String| read_migration(&folder.join(name), journal_name(name, true));
             return folder::migrations(folder)?.iter().map(read).collect();
         }
         let mut inputs = Vec::new();
@@ -51,12 +51,12 @@ impl InputArgs {
         let slashed: Vec<String> = names.iter().map(|name| name.replace(std::path::MAIN_SEPARATOR, "/")).collect();
         for at in in_order(&slashed.iter().map(String::as_str).collect::<Vec<_>>()) {
             inputs.push(match names[at].as_str() {
-                "-" => script("-", read_stdin()?),
-                _ => read_migration(&self.files[at], name_of(&slashed[at], false))?,
+                "-" => inline_sql_text("-", read_stdin()?),
+                _ => read_migration(&self.files[at], journal_name(&slashed[at], false))?,
             });
         }
         for sql in &self.execute {
-            inputs.push(script("-e", sql.clone().into_bytes()));
+            inputs.push(inline_sql_text("-e", sql.clone().into_bytes()));
         }
         Ok(inputs)
     }
@@ -81,13 +81,13 @@ fn read_migration(path: &Path, name: &str) -> Result<Text, Failure> {
     let bytes = read_file(path)?;
     Ok(Text {
         id: Some(FileId::new(name, &bytes)),
-        reading: beside::reading(path)?,
+        reading: beside::reading_from_neighbours(path)?,
         ..Text::new(path.display().to_string(), bytes)
     })
 }
 
 /// SQL that a person gives without a file.
-fn script(name: &str, bytes: Vec<u8>) -> Text {
+fn inline_sql_text(name: &str, bytes: Vec<u8>) -> Text {
     let mut text = Text::new(name, bytes);
     text.reading.is_script = true;
     text

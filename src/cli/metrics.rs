@@ -12,7 +12,7 @@ use crate::failure::{ExitCode, Failure};
 use crate::report::metrics::text;
 
 /// How often it is written. A collector looks every 15 seconds or less often.
-const EVERY: Duration = Duration::from_secs(5);
+const WRITE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Where a run reports its state.
 #[derive(Clone, Debug, Default, clap::Args)]
@@ -51,7 +51,7 @@ impl MetricsArg {
         let writer = thread::spawn(move || {
             let mut code = None;
             while code.is_none() {
-                code = match ended.recv_timeout(EVERY) {
+                code = match ended.recv_timeout(WRITE_INTERVAL) {
                     Ok(code) => Some(code),
                     Err(RecvTimeoutError::Timeout) => None,
                     Err(RecvTimeoutError::Disconnected) => return,

@@ -149,7 +149,7 @@ pub fn main() -> std::process::ExitCode {
             failure.next = failure.next.as_deref().map(terminal::next_step::ready_to_paste);
             // At a terminal somebody reads it.
             if !std::io::stderr().is_terminal() {
-                recorder.not_begun(&failure);
+                recorder.notify_if_not_begun(&failure);
             }
             output::note(&format!("schema: {failure}"));
             failure.code.into()

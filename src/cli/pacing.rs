@@ -16,7 +16,7 @@ pub(super) struct PacingArgs {
     #[arg(long, value_name = "'DAYS HH:MM-HH:MM ZONE'")]
     window: Option<Window>,
     /// Wait for `schema resume` before each such step, and notify; may be repeated.
-    #[arg(long, value_name = "STEP", value_delimiter = ',', value_parser = holds())]
+    #[arg(long, value_name = "STEP", value_delimiter = ',', value_parser = hold_parser())]
     hold_before: Vec<Hold>,
     /// Wait between chunks and between nodes while an asynchronous replica is further behind, such as 10s.
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
@@ -28,7 +28,7 @@ pub(super) struct PacingArgs {
 
 impl PacingArgs {
     /// What was typed, in the place of what is configured.
-    pub(super) fn over(&self, configured: Pacing) -> Pacing {
+    pub(super) fn applied_over(&self, configured: Pacing) -> Pacing {
         Pacing {
             window: self.window.clone().or(configured.window),
             hold_before: self.hold_before.clone(),
@@ -39,7 +39,7 @@ impl PacingArgs {
     }
 }
 
-fn holds() -> impl TypedValueParser<Value = Hold> {
+fn hold_parser() -> impl TypedValueParser<Value = Hold> {
     const ALL: [Hold; 3] = [Hold::Swap, Hold::DataLoss, Hold::Node];
     let hold = |name: String| ALL.into_iter().find(|hold| hold.name() == name).ok_or("no such step");
     PossibleValuesParser::new(ALL.map(Hold::name)).try_map(hold)
@@ -56,6 +56,6 @@ pub(super) fn percent(text: &str) -> Result<u8, String> {
 }
 
 /// The findings of the pacing that a person should see.
-pub(super) fn shown(findings: &[Finding], style: Style) -> String {
+pub(super) fn render_findings(findings: &[Finding], style: Style) -> String {
     report::plan::findings(findings.iter().filter(|finding| finding.verdict >= Verdict::Warned), style)
 }

@@ -49,7 +49,7 @@ pub(super) struct RequestArgs {
     #[arg(from_global)]
     config: Option<PathBuf>,
     /// The value of a placeholder in the files, `${NAME}` or `{{.NAME}}`; may be repeated.
-    #[arg(long = "placeholder", value_name = "NAME=VALUE", value_parser = pair)]
+    #[arg(long = "placeholder", value_name = "NAME=VALUE", value_parser = parse_name_value)]
     placeholders: Vec<(String, String)>,
     /// How statements reach the nodes.
     #[arg(long, value_enum, default_value_t, value_name = "METHOD")]
@@ -132,10 +132,10 @@ impl RequestArgs {
             swaps_back: Vec::new(),
             keeps_values: false,
             aside: Vec::new(),
-            once: self.once(&texts)?,
+            once: self.once_mode(&texts)?,
             texts,
             tenants: self.databases.tenants(),
-            way: self.way(),
+            way: self.direction(),
             database: self.databases.database.clone(),
             wanted: self.method.into(),
             accepted: self.accept.clone(),
@@ -153,7 +153,7 @@ impl RequestArgs {
     }
 
     /// Gives a request the migrations to a declarative schema. Tenants that need the same one take it together.
-    pub(super) async fn lead_to(
+    pub(super) async fn add_migrations_to_wanted(
         &self,
         folder: &Folder,
         request: &mut Request,
@@ -177,7 +177,7 @@ impl RequestArgs {
         Ok(())
     }
 
-    fn once(&self, texts: &[Text]) -> Result<Once, Failure> {
+    fn once_mode(&self, texts: &[Text]) -> Result<Once, Failure> {
         let wrong = |text: &str| Err(Failure::usage(format!("{text} Nothing was changed.")));
         match (self.input.folder(), &self.baseline) {
             (None, Some(_)) => wrong("`--baseline` needs a folder."),
@@ -208,7 +208,7 @@ impl RequestArgs {
     }
 
     /// Whether the up or the down migration is meant.
-    pub(super) fn way(&self) -> Direction {
+    pub(super) fn direction(&self) -> Direction {
         if self.down { Direction::Down } else { Direction::Up }
     }
 
@@ -220,7 +220,7 @@ impl RequestArgs {
             ));
         }
         let placeholders = self.placeholders.iter().cloned().collect();
-        texts = as_their_framework_has_them(
+        texts = apply_framework(
             texts,
             self.input.folder().is_some(),
             self.framework,
@@ -238,7 +238,7 @@ impl RequestArgs {
 }
 
 /// Gives the texts their framework and placeholders. Those of a folder get that framework's order and checksums.
-pub(super) fn as_their_framework_has_them(
+pub(super) fn apply_framework(
     mut texts: Vec<Text>,
     is_folder: bool,
     framework: Option<Framework>,
@@ -250,7 +250,7 @@ pub(super) fn as_their_framework_has_them(
         // The configuration speaks of the project's files, not of a statement that is typed or piped.
         text.reading.framework = framework.or(configured.filter(|_| text.id.is_some()));
         text.reading.values.clone_from(placeholders);
-        text.count_placeholders();
+        text.add_placeholders_to_checksum();
     }
     if is_folder && texts.iter().all(Text::is_ordered_by_name) {
         texts.sort_by(|one, other| one.name.cmp(&other.name));
@@ -258,7 +258,7 @@ pub(super) fn as_their_framework_has_them(
     Ok(texts)
 }
 
-pub(super) fn pair(text: &str) -> Result<(String, String), String> {
+pub(super) fn parse_name_value(text: &str) -> Result<(String, String), String> {
     let (name, value) = text.split_once('=').ok_or("write NAME=VALUE")?;
     Ok((name.to_owned(), value.to_owned()))
 }

@@ -6,7 +6,7 @@ use crate::failure::Failure;
 ///
 /// # Errors
 /// When there is none, or more than one (exit 2).
-pub(super) fn whole<'a>(ids: &[&'a str], typed: &str) -> Result<&'a str, Failure> {
+pub(super) fn resolve_partial_id<'a>(ids: &[&'a str], typed: &str) -> Result<&'a str, Failure> {
     let fits = |id: &&&str| !typed.is_empty() && (id.starts_with(typed) || id.ends_with(typed));
     let found: Vec<&str> = ids.iter().filter(fits).copied().collect();
     match found[..] {
@@ -24,11 +24,11 @@ mod tests {
     #[test]
     fn as_much_as_makes_it_clear() {
         let ids = ["20261121-024552-358ed9", "20261121-031000-0a58e1", "20261122-010203-358e00"];
-        assert_eq!(whole(&ids, "358ed9").unwrap(), ids[0]);
-        assert_eq!(whole(&ids, "20261122").unwrap(), ids[2]);
-        assert_eq!(whole(&ids, ids[1]).unwrap(), ids[1]);
+        assert_eq!(resolve_partial_id(&ids, "358ed9").unwrap(), ids[0]);
+        assert_eq!(resolve_partial_id(&ids, "20261122").unwrap(), ids[2]);
+        assert_eq!(resolve_partial_id(&ids, ids[1]).unwrap(), ids[1]);
         for wrong in ["20261121", "", "ffff"] {
-            assert!(whole(&ids, wrong).is_err(), "{wrong}");
+            assert!(resolve_partial_id(&ids, wrong).is_err(), "{wrong}");
         }
     }
 }

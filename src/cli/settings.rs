@@ -22,7 +22,7 @@ impl Global {
 
     /// Finds the nodes. What the command waits for there shows in its picture.
     pub(super) async fn connect(&self, settings: &Settings) -> Result<Connector, Failure> {
-        Ok(Connector::open(settings).await?.showing(self.recorder.clone()))
+        Ok(Connector::open(settings).await?.with_progress(self.recorder.clone()))
     }
 
     /// The settings of a command that changes something. `what` it does stands before "changes".
@@ -42,7 +42,7 @@ impl Global {
             let needs = format!(
                 "It would need an account with: {all}. docs/deploy/privileges-and-security.md says which of them for what."
             );
-            return Err(look_only(command, instead, needs));
+            return Err(read_only_refusal(command, instead, needs));
         }
         let connection = ConnectionArgs { to_change: true, ..connection.clone() };
         Ok(self.settings(&connection)?)
@@ -50,7 +50,7 @@ impl Global {
 }
 
 /// The refusal of a command that would change something; `instead` is one that does not. `needs` says what it would take.
-pub(super) fn look_only(command: &str, instead: &str, needs: impl Into<String>) -> Failure {
+pub(super) fn read_only_refusal(command: &str, instead: &str, needs: impl Into<String>) -> Failure {
     Failure::refused(format!("`{command}` writes, and --read-only forbids it. Nothing was changed."))
         .hint(needs)
         .next(instead)

@@ -8,7 +8,7 @@ use crate::cluster::{Connector, Node};
 use crate::engine::commands::wanted::{Differ, Present};
 use crate::failure::Failure;
 use crate::sql::{Dialect, ServerVersion};
-use crate::wanted::{IGNORE_FILE, Ignored, Migration, Schema, drops_everything, read_files, refuse_emptied};
+use crate::wanted::{IGNORE_FILE, Ignored, Migration, Schema, drops_everything, read_files, refuse_drop_by_empty_file};
 
 /// What a declarative schema says nothing about.
 #[derive(Clone, Debug, Default, clap::Args)]
@@ -92,24 +92,24 @@ impl Folder {
             let text =
                 format!("`{}` has {has}, so everything would be dropped. Nothing was changed.", self.path.display());
             return Err(Failure::usage(text)
-                .hint(format!("Check the folder's name. If you mean it, add `--accept {DROP_ALL}`.")));
+                .hint(format!("Check the folder's name. If you mean it, add `--accept {DROP_ALL_ACCEPT_CODE}`.")));
         }
-        if let Some(writer) = self.partial_writer() {
+        if let Some(writer) = self.partial_dump_tool() {
             let spared = present.spare_other_kinds(&mut wanted).join(", ");
             if !spared.is_empty() {
                 output::note(&format!("Left alone, because {writer} has written none: {spared}."));
             }
         }
         if !(may_drop_all && wanted.is_empty()) {
-            refuse_emptied(&self.files, &present.schema, &wanted)?;
+            refuse_drop_by_empty_file(&self.files, &present.schema, &wanted)?;
         }
         differ.migration(present, &wanted).await
     }
 
     /// The tool that has written the files, if it leaves some kinds of object out.
-    fn partial_writer(&self) -> Option<&'static str> {
-        const OF_A_DUMP: [&str; 4] = ["-- MariaDB dump", "-- MySQL dump", "/*!40101 SET ", "/*M!999999"];
-        let has_mark = |line: &[u8]| OF_A_DUMP.iter().any(|mark| line.starts_with(mark.as_bytes()));
+    fn partial_dump_tool(&self) -> Option<&'static str> {
+        const DUMP_LINE_PREFIXES: [&str; 4] = ["-- MariaDB dump", "-- MySQL dump", "/*!40101 SET ", "/*M!999999"];
+        let has_mark = |line: &[u8]| DUMP_LINE_PREFIXES.iter().any(|mark| line.starts_with(mark.as_bytes()));
         let folder = if self.path.is_dir() { &self.path } else { self.path.parent()? };
         if folder.join(".skeema").exists() {
             return Some("skeema");
@@ -128,10 +128,15 @@ impl Folder {
         let all = async {
             let mut all = Vec::new();
             for database in databases {
-                connector.waits_for(format!("comparing {database} with {}", self.path.display()));
+                connector.report_wait(format!("comparing {database} with {}", self.path.display()));
                 let mut present = Present::read(connector, node, database, &self.ignored).await?;
                 let migration = self
-                    .migration(&mut differ, &mut present, Some(database), accepted.iter().any(|it| it == DROP_ALL))
+                    .migration(
+                        &mut differ,
+                        &mut present,
+                        Some(database),
+                        accepted.iter().any(|it| it == DROP_ALL_ACCEPT_CODE),
+                    )
                     .await?;
                 let script = migration.script(&present.usual_mode);
                 all.extend((!migration.steps.is_empty()).then(|| Pending {
@@ -149,7 +154,7 @@ impl Folder {
 }
 
 /// Accepting this code lets a declarative schema drop every table.
-pub(super) const DROP_ALL: &str = "drop-all";
+pub(super) const DROP_ALL_ACCEPT_CODE: &str = "drop-all";
 
 /// The migration of one database.
 pub(super) struct Pending {

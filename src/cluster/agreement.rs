@@ -11,7 +11,7 @@ use crate::verify::{Comparison, Difference, Object, ObjectKind, SchemaSnapshot, 
 
 /// How long a node may take to catch up before what it shows counts. Longer than any pause that flow control should
 /// make, shorter than a person's patience; a node in RSU or after a long TOI statement differs until it is done.
-const PATIENCE: Duration = Duration::from_secs(5);
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// What the nodes hold, and whether it is the same.
 #[derive(Debug)]
@@ -31,13 +31,13 @@ pub(crate) fn agreement<'a>(connector: &'a Connector, scope: &'a Scope) -> Local
         let (snapshots, missing) = read(connector, scope).await;
         let mut comparison = compare(&snapshots);
         if !comparison.differences.is_empty() {
-            catch_up(connector, PATIENCE).await;
-            let (again, _) = read(connector, &narrowed(scope, &comparison)).await;
+            catch_up(connector, CATCH_UP_TIMEOUT).await;
+            let (again, _) = read(connector, &scope_of_differences(scope, &comparison)).await;
             let second = compare(&again);
             let first: BTreeSet<Object> = comparison.differences.iter().map(|one| one.object.clone()).collect();
             comparison.differences = second.differences;
             comparison.differences.retain(|difference| first.contains(&difference.object));
-            without_time_zones(connector, scope, &mut comparison).await;
+            drop_time_zone_differences(connector, scope, &mut comparison).await;
         }
         Agreement { snapshots, missing, comparison }
     })
@@ -45,12 +45,12 @@ pub(crate) fn agreement<'a>(connector: &'a Connector, scope: &'a Scope) -> Local
 
 /// A node prints the default of a TIMESTAMP in its own time zone. A table that is the same in UTC does not differ. The others keep
 /// their text, because their repair is run in the node's zone.
-async fn without_time_zones(connector: &Connector, scope: &Scope, comparison: &mut Comparison) {
+async fn drop_time_zone_differences(connector: &Connector, scope: &Scope, comparison: &mut Comparison) {
     let may_be_zone = |one: &Difference| one.object.kind == ObjectKind::Table && one.diff.contains(" timestamp");
     if !comparison.differences.iter().any(may_be_zone) {
         return;
     }
-    let scope = narrowed(scope, comparison);
+    let scope = scope_of_differences(scope, comparison);
     let in_utc = async |session: &mut Session| {
         session.query("SET SESSION time_zone = '+00:00'").await?;
         Ok((session.node().to_owned(), exact_snapshot(session, &scope).await?))
@@ -82,7 +82,7 @@ async fn read(connector: &Connector, scope: &Scope) -> (Vec<(String, SchemaSnaps
 }
 
 /// The databases in which something differs.
-fn narrowed(scope: &Scope, comparison: &Comparison) -> Scope {
+fn scope_of_differences(scope: &Scope, comparison: &Comparison) -> Scope {
     let objects = comparison.differences.iter().map(|difference| &difference.object);
     let databases: BTreeSet<&str> = objects.clone().map(|object| object.database.as_str()).collect();
     let accounts = objects.clone().any(|object| object.kind == ObjectKind::User);
@@ -93,13 +93,13 @@ fn narrowed(scope: &Scope, comparison: &Comparison) -> Scope {
 }
 
 /// Waits until every node has applied what the cluster had committed at this moment. A node that cannot be asked, or does
-/// not catch up in time, is left as it is; one that is not Synced may stand still for hours, and is given [`PATIENCE`] at most.
+/// not catch up in time, is left as it is; one that is not Synced may stand still for hours, and is given [`CATCH_UP_TIMEOUT`] at most.
 pub async fn catch_up(connector: &Connector, patience: Duration) {
     connector
         .on_every_node(async |node| {
             let Ok(mut session) = connector.observer(node).await else { return };
             let synced = session.wsrep_status().await.is_ok_and(|status| status.is_synced());
-            let patience = if synced { patience } else { patience.min(PATIENCE) };
+            let patience = if synced { patience } else { patience.min(CATCH_UP_TIMEOUT) };
             let caught_up = "SET SESSION wsrep_sync_wait = 1; SELECT 1";
             if let Err(error) = session.query_all_within(caught_up, patience).await {
                 tracing::debug!(node = %node.name, %error, "has not caught up");

@@ -6,10 +6,10 @@ use super::LockingSession;
 use super::{ClusterError, Connector, Node, Session, quote_text};
 use crate::quirk::Quirk;
 use crate::sql::TableName;
-use crate::verify::indexes::{CorruptIndex, Index, IndexCheck, PAUSE, query};
+use crate::verify::indexes::{CorruptIndex, Index, IndexCheck, PAUSE_APPLIERS_SQL, query};
 
 /// Bytes a second that a node reads at the least.
-const SLOWEST: u64 = 2 << 20;
+const MIN_READ_BYTES_PER_SECOND: u64 = 2 << 20;
 
 /// ER_INDEX_CORRUPT: InnoDB has marked the index, as CHECK TABLE does.
 const MARKED_CORRUPT: u16 = 1712;
@@ -25,7 +25,7 @@ pub(crate) async fn check_indexes(
     for node in nodes {
         let checked = async {
             let mut session = connector.observer(node).await?;
-            let checked = on_node(&mut session, table, wanted, false, check).await;
+            let checked = check_on_node(&mut session, table, wanted, false, check).await;
             session.close().await;
             checked
         };
@@ -46,22 +46,22 @@ pub(crate) async fn check_indexes_paused(
     check: &mut IndexCheck,
 ) -> Result<(), ClusterError> {
     session.lock("SET SESSION lock_wait_timeout = 2, wsrep_sync_wait = 0", Duration::from_secs(5)).await?;
-    on_node(session, table, wanted, true, check).await
+    check_on_node(session, table, wanted, true, check).await
 }
 
-async fn on_node(
+async fn check_on_node(
     session: &mut Session,
     table: &TableName,
     wanted: &dyn Fn(&Index) -> bool,
     pauses: bool,
     check: &mut IndexCheck,
 ) -> Result<(), ClusterError> {
-    let (mut indexes, bytes) = describe(session, table).await?;
+    let (mut indexes, bytes) = read_indexes_and_size(session, table).await?;
     indexes.retain(wanted);
     if indexes.is_empty() {
         return Ok(());
     }
-    let limit = session.login.timeouts.query + Duration::from_secs(bytes / SLOWEST);
+    let limit = session.login.timeouts.query + Duration::from_secs(bytes / MIN_READ_BYTES_PER_SECOND);
     let whole = match compare(session, table, &indexes, limit, pauses).await {
         // The error names only one index, so each is read alone.
         Err(error) if error.code() == Some(MARKED_CORRUPT) => {
@@ -100,7 +100,7 @@ async fn compare(
         limit.as_secs(),
         query(table, indexes)
     );
-    let sql = if pauses { format!("{PAUSE}; {sql}; UNLOCK TABLES") } else { sql };
+    let sql = if pauses { format!("{PAUSE_APPLIERS_SQL}; {sql}; UNLOCK TABLES") } else { sql };
     // Under READ UNCOMMITTED the scans would not share a snapshot.
     session.query("SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ").await?;
     let sets = session.query_all_within(&sql, limit).await?;
@@ -110,7 +110,7 @@ async fn compare(
 }
 
 /// The table's secondary B-tree indexes that a query may use, and its size in bytes. Other engines have no snapshots.
-async fn describe(session: &mut Session, table: &TableName) -> Result<(Vec<Index>, u64), ClusterError> {
+async fn read_indexes_and_size(session: &mut Session, table: &TableName) -> Result<(Vec<Index>, u64), ClusterError> {
     let it = format!("TABLE_SCHEMA = {} AND TABLE_NAME = {}", quote_text(&table.database), quote_text(&table.table));
     let ignored = if Quirk::IgnoredIndexes.is_in(session.version()?) { "IGNORED" } else { "'NO'" };
     let sql = format!(

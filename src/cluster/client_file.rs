@@ -63,7 +63,8 @@ impl Connector {
             }
         }
         // A library that does not know these words would go on without encryption, and say nothing.
-        let init = if demanded { format!("BEGIN NOT ATOMIC {ENCRYPTED} {init}; END") } else { init.to_owned() };
+        let init =
+            if demanded { format!("BEGIN NOT ATOMIC {REQUIRE_ENCRYPTION_SQL} {init}; END") } else { init.to_owned() };
         add("init-command", &init);
         lines.push(String::new());
         Ok(lines.join("\n").into())
@@ -71,7 +72,7 @@ impl Connector {
 }
 
 /// Ends a session that is not encrypted.
-const ENCRYPTED: &str = "IF (SELECT VARIABLE_VALUE FROM information_schema.SESSION_STATUS WHERE VARIABLE_NAME = 'SSL_CIPHER') = '' THEN \
+const REQUIRE_ENCRYPTION_SQL: &str = "IF (SELECT VARIABLE_VALUE FROM information_schema.SESSION_STATUS WHERE VARIABLE_NAME = 'SSL_CIPHER') = '' THEN \
     SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = 'the session is not encrypted, and tls demands it'; END IF;";
 
 fn refused(why: &str) -> ClusterError {

@@ -23,7 +23,7 @@ pub(crate) const OWN_DATABASE: &str = "information_schema";
 /// Whatever the server's globals say: the limits that a site sets there are meant for its application.
 ///
 /// An idle transaction is the exception. The server ends it when the lease lapses, so that a frozen process holds no row.
-const PREPARE: &str = "SELECT VERSION(), @@version_comment, CURRENT_USER(); SET NAMES utf8mb4; SET SESSION wsrep_sync_wait = 0, \
+const SESSION_SETUP_SQL: &str = "SELECT VERSION(), @@version_comment, CURRENT_USER(); SET NAMES utf8mb4; SET SESSION wsrep_sync_wait = 0, \
     autocommit = 1, completion_type = 'NO_CHAIN', sql_safe_updates = 0, sql_select_limit = 18446744073709551615, \
     max_statement_time = 0, wait_timeout = 28800, idle_transaction_timeout = 10, idle_readonly_transaction_timeout = 0, \
     idle_write_transaction_timeout = 0, sql_big_selects = 1 /*M!100402 , wsrep_trx_fragment_size = 0 */";
@@ -84,12 +84,12 @@ impl Connector {
     }
 
     /// This connector, reporting to `progress`.
-    pub(crate) fn showing(self, progress: impl Progress + 'static) -> Self {
+    pub(crate) fn with_progress(self, progress: impl Progress + 'static) -> Self {
         Self { progress: Some(Arc::new(progress)), ..self }
     }
 
     /// Says what the command waits for on the cluster, where somebody watches.
-    pub(crate) fn waits_for(&self, text: impl Into<String>) {
+    pub(crate) fn report_wait(&self, text: impl Into<String>) {
         if let Some(progress) = &self.progress {
             progress.waits_for(text.into());
         }
@@ -102,10 +102,12 @@ impl Connector {
 
     /// Opens the observers with which a plan reads its tables at the same time, if the first node has let one in.
     pub(crate) async fn log_in_ahead(&self) {
-        const FURTHER: usize = 4;
+        const EXTRA_OBSERVERS: usize = 4;
         let Some(node) = self.nodes.first() else { return };
-        let Some(first) = self.kept_for(node, OBSERVER).await else { return };
-        for session in join_all((0..FURTHER).map(|_| self.observer(node))).await.into_iter().flatten().chain([first]) {
+        let Some(first) = self.take_kept_session(node, OBSERVER).await else { return };
+        for session in
+            join_all((0..EXTRA_OBSERVERS).map(|_| self.observer(node))).await.into_iter().flatten().chain([first])
+        {
             session.close().await;
         }
     }
@@ -116,7 +118,7 @@ impl Connector {
     }
 
     /// A session with a node that [`Connector::keep_for`] has kept for this purpose.
-    pub(crate) async fn kept_for(&self, node: &Node, purpose: &str) -> Option<Session> {
+    pub(crate) async fn take_kept_session(&self, node: &Node, purpose: &str) -> Option<Session> {
         self.pool.take(&node.name, purpose).await
     }
 
@@ -150,7 +152,7 @@ impl Connector {
     }
 
     /// Adds a node that has joined the cluster.
-    pub(crate) fn take_in(&mut self, node: Node) {
+    pub(crate) fn add_joined_node(&mut self, node: Node) {
         self.away.retain(|away| away.name != node.name);
         self.nodes.push(node);
     }
@@ -195,22 +197,22 @@ impl Connector {
             let mut session = Session::new(login.open().await?, login, self.sql_log.clone());
             session.missing_plugins = self.pool.missing_plugins();
             // One round trip; an unknown wsrep_sync_wait shows a server without Galera.
-            let prepared = session.query_all_within(&format!("{PREPARE}{more}"), self.timeouts.connect).await;
+            let prepared = session.query_all_within(&format!("{SESSION_SETUP_SQL}{more}"), self.timeouts.connect).await;
             let sets = match prepared {
                 Ok(sets) => sets,
                 Err(error) if error.code() == Some(server_error::UNKNOWN_SYSTEM_VARIABLE) => {
                     let said = session.query("SELECT VERSION(), @@version_comment").await?;
-                    return Err(refuse(node, &said)?);
+                    return Err(not_mariadb_error(node, &said)?);
                 }
                 Err(error) => return Err(error),
             };
             let said = sets.into_iter().next().unwrap_or_default();
             let version: String = said.scalar()?.unwrap_or_default();
             if !is_mariadb(&version) {
-                return Err(refuse(node, &said)?);
+                return Err(not_mariadb_error(node, &said)?);
             }
             let account: String = said.first().map(|row| row.get(2)).transpose()?.unwrap_or_default();
-            session.introduce(version, quoted_account(&account));
+            session.set_version_and_account(version, quoted_account(&account));
             if self.read_only {
                 session.query("SET SESSION TRANSACTION READ ONLY").await?;
             }
@@ -228,7 +230,7 @@ impl Connector {
     /// As [`Connector::session`].
     pub fn observer<'a>(&'a self, node: &'a Node) -> BoxFuture<'a, Result<Session, ClusterError>> {
         Box::pin(async move {
-            if let Some(session) = self.kept_for(node, OBSERVER).await {
+            if let Some(session) = self.take_kept_session(node, OBSERVER).await {
                 return Ok(session);
             }
             let seconds = self.timeouts.query.as_secs_f64();
@@ -320,7 +322,7 @@ fn is_mariadb(version: &str) -> bool {
 }
 
 /// The sentence for a server that is something else.
-fn refuse(node: &Node, said: &super::Rows) -> Result<ClusterError, ClusterError> {
+fn not_mariadb_error(node: &Node, said: &super::Rows) -> Result<ClusterError, ClusterError> {
     let row = said.first();
     let version: String = row.map(|row| row.get(0)).transpose()?.unwrap_or_default();
     let comment: String = row.map(|row| row.get(1)).transpose()?.unwrap_or_default();

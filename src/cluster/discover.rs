@@ -17,7 +17,7 @@ impl Connector {
             let mut connector = Self::new(settings)?;
             if connector.nodes.is_empty() {
                 let Some(seed) = &settings.discover_from else {
-                    return Err(ClusterError::Usage(no_node(settings)));
+                    return Err(ClusterError::Usage(no_node_message(settings)));
                 };
                 connector.nodes = nodes(&connector, seed).await?;
             }
@@ -27,7 +27,7 @@ impl Connector {
 }
 
 /// There is no node to ask. Most often the program was started in another folder than the configuration's.
-fn no_node(settings: &Settings) -> String {
+fn no_node_message(settings: &Settings) -> String {
     let place = match (&settings.file, std::env::current_dir()) {
         (Some(file), _) => format!("{} names no node: write `nodes` under [cluster]", file.display()),
         (None, Ok(here)) => format!("There is no schema.toml in {}, and no node is named", here.display()),
@@ -45,11 +45,11 @@ async fn nodes(connector: &Connector, seed: &Address) -> Result<Vec<Node>, Clust
     let first = Node { name: seed.to_string(), address: seed.clone() };
     let mut session = connector.session(&first).await?;
     let members = members(&mut session).await;
-    let group = group(&mut session).await;
+    let group = gcomm_hosts(&mut session).await;
     session.close().await;
     let members = members?;
     if members.iter().any(|(_, address)| matches!(address.trim(), "" | "AUTO"))
-        && let Some(nodes) = by_group(connector, seed, &group, members.len()).await
+        && let Some(nodes) = nodes_at_gcomm_hosts(connector, seed, &group, members.len()).await
     {
         return Ok(nodes);
     }
@@ -57,7 +57,7 @@ async fn nodes(connector: &Connector, seed: &Address) -> Result<Vec<Node>, Clust
     for (name, said) in members {
         let address = match said.trim() {
             "" | "AUTO" => None,
-            text => reported(text, seed),
+            text => reported_address(text, seed),
         };
         let Some(address) = address else {
             return Err(ClusterError::Usage(format!(
@@ -79,7 +79,7 @@ async fn nodes(connector: &Connector, seed: &Address) -> Result<Vec<Node>, Clust
 }
 
 /// The address that a member reports. Without `port` in its option file it says port 0, and is sought at the port of the seed.
-pub(super) fn reported(text: &str, seed: &Address) -> Option<Address> {
+pub(super) fn reported_address(text: &str, seed: &Address) -> Option<Address> {
     Address::parse(text.strip_suffix(":0").unwrap_or(text), port_of(seed)).ok()
 }
 
@@ -114,7 +114,7 @@ async fn own_name(connector: &Connector, node: &Node) -> Option<String> {
 }
 
 /// The hosts of `wsrep_cluster_address`, `gcomm://10.0.0.1,10.0.0.2:4567?option`; empty where it may not be read.
-async fn group(session: &mut Session) -> Vec<String> {
+async fn gcomm_hosts(session: &mut Session) -> Vec<String> {
     let address = session.query("SELECT @@wsrep_cluster_address").await.and_then(|rows| rows.scalar::<String>());
     let Ok(Some(address)) = address else { return Vec::new() };
     let list = address.trim_start_matches("gcomm://").split('?').next().unwrap_or_default();
@@ -127,7 +127,12 @@ async fn group(session: &mut Session) -> Vec<String> {
 
 /// The members at the hosts of the group, each by its own name, for a cluster whose nodes do not show where clients reach them.
 /// `None` unless every one of the members answers there.
-async fn by_group(connector: &Connector, seed: &Address, hosts: &[String], members: usize) -> Option<Vec<Node>> {
+async fn nodes_at_gcomm_hosts(
+    connector: &Connector,
+    seed: &Address,
+    hosts: &[String],
+    members: usize,
+) -> Option<Vec<Node>> {
     if hosts.len() != members {
         return None;
     }
@@ -181,7 +186,7 @@ mod tests {
     fn port_zero_is_the_port_of_the_node_that_was_asked() {
         let seed: Address = "10.0.0.11:3307".parse().unwrap();
         for (said, meant) in [("10.0.0.12:0", "10.0.0.12:3307"), ("[::2]:0", "[::2]:3307"), ("db3:3310", "db3:3310")] {
-            assert_eq!(reported(said, &seed).unwrap().to_string(), meant);
+            assert_eq!(reported_address(said, &seed).unwrap().to_string(), meant);
         }
     }
 }

@@ -34,7 +34,7 @@ pub enum ConnectReason {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ClusterError {
     /// No session. Nothing was sent.
-    #[error("Node {node}{} {}: {message}.", place(node, address), reason.verb())]
+    #[error("Node {node}{} {}: {message}.", node_location(node, address), reason.verb())]
     Connect {
         node: String,
         /// Where it was tried.
@@ -44,7 +44,7 @@ pub enum ClusterError {
         message: String,
     },
     /// The server answered with an error.
-    #[error("Node {node} answered with error {code} ({sqlstate}): {message}{}", allowed(grant.as_deref()))]
+    #[error("Node {node} answered with error {code} ({sqlstate}): {message}{}", grant_hint(grant.as_deref()))]
     Server {
         node: String,
         /// MariaDB's error number.
@@ -124,7 +124,7 @@ impl ClusterError {
     }
 
     /// Whether the server ended a query because its time was over (ER_STATEMENT_TIMEOUT).
-    pub(crate) fn is_too_late(&self) -> bool {
+    pub(crate) fn is_statement_timeout(&self) -> bool {
         self.code() == Some(server_error::STATEMENT_TIMEOUT)
     }
 
@@ -136,12 +136,14 @@ impl ClusterError {
     /// Whether the same request may succeed a little later, without anybody doing anything.
     pub(crate) fn is_transient(&self) -> bool {
         use server_error as e;
-        const LOCKS: [u16; 4] = [e::CHECKREAD, e::LOCK_WAIT_TIMEOUT, e::LOCK_DEADLOCK, e::TABLE_DEF_CHANGED];
-        const KILLS: [u16; 3] = [e::QUERY_INTERRUPTED, e::STATEMENT_TIMEOUT, e::CONNECTION_KILLED];
-        const OF_NODE: [u16; 3] = [e::UNKNOWN_COM_ERROR, e::SERVER_SHUTDOWN, e::ERROR_DURING_COMMIT];
+        const LOCK_CODES: [u16; 4] = [e::CHECKREAD, e::LOCK_WAIT_TIMEOUT, e::LOCK_DEADLOCK, e::TABLE_DEF_CHANGED];
+        const KILL_CODES: [u16; 3] = [e::QUERY_INTERRUPTED, e::STATEMENT_TIMEOUT, e::CONNECTION_KILLED];
+        const NODE_STATE_CODES: [u16; 3] = [e::UNKNOWN_COM_ERROR, e::SERVER_SHUTDOWN, e::ERROR_DURING_COMMIT];
         match self {
             Self::Connect { reason, .. } => !matches!(reason, ConnectReason::Denied | ConnectReason::Tls),
-            Self::Server { code, .. } => LOCKS.contains(code) || KILLS.contains(code) || OF_NODE.contains(code),
+            Self::Server { code, .. } => {
+                LOCK_CODES.contains(code) || KILL_CODES.contains(code) || NODE_STATE_CODES.contains(code)
+            }
             Self::Interrupted { .. } | Self::Unusable { .. } | Self::NotNow(_) => true,
             _ => false,
         }
@@ -160,15 +162,15 @@ impl ClusterError {
     pub(crate) fn is_about_row(&self) -> bool {
         use server_error as e;
         /// A warning that strict mode has raised, a data exception, and a violated constraint.
-        const CLASSES: [&str; 3] = ["01", "22", "23"];
-        const OTHERS: [u16; 4] =
+        const ROW_SQLSTATE_CLASSES: [&str; 3] = ["01", "22", "23"];
+        const OTHER_ROW_CODES: [u16; 4] =
             [e::TOO_BIG_ROWSIZE, e::INVALID_CHARACTER_STRING, e::NO_DEFAULT_FOR_FIELD, e::NO_PARTITION_FOR_GIVEN_VALUE];
         let Self::Server { code, sqlstate, .. } = self else { return false };
-        CLASSES.iter().any(|class| sqlstate.starts_with(class)) || OTHERS.contains(code)
+        ROW_SQLSTATE_CLASSES.iter().any(|class| sqlstate.starts_with(class)) || OTHER_ROW_CODES.contains(code)
     }
 
     /// Whether a query names a column or a table that is not there (ER_BAD_FIELD_ERROR, ER_NO_SUCH_TABLE).
-    pub(crate) fn names_nothing(&self) -> bool {
+    pub(crate) fn is_unknown_column_or_table(&self) -> bool {
         matches!(self.code(), Some(server_error::BAD_FIELD_ERROR | server_error::NO_SUCH_TABLE))
     }
 
@@ -231,17 +233,17 @@ impl ClusterError {
     }
 
     /// Whether no session came about.
-    pub(crate) fn is_connect(&self) -> bool {
+    pub(crate) fn is_connect_failure(&self) -> bool {
         matches!(self, Self::Connect { .. })
     }
 }
 
 /// Where a node is, unless its name says so.
-fn place(node: &str, address: &str) -> String {
+fn node_location(node: &str, address: &str) -> String {
     if node == address { String::new() } else { format!(" ({address})") }
 }
 
-fn allowed(grant: Option<&str>) -> String {
+fn grant_hint(grant: Option<&str>) -> String {
     grant.map_or_else(String::new, |grant| format!(" (`{grant}` would allow it)"))
 }
 
@@ -325,6 +327,6 @@ pub(super) fn bare_message(error: &mysql_async::Error) -> String {
 }
 
 /// Ignores an error from the server, but passes on connection errors.
-pub(crate) fn server_only<T>(answer: Result<T, ClusterError>) -> Result<Option<T>, ClusterError> {
+pub(crate) fn ignore_server_error<T>(answer: Result<T, ClusterError>) -> Result<Option<T>, ClusterError> {
     if matches!(answer, Err(ClusterError::Server { .. })) { Ok(None) } else { answer.map(Some) }
 }

@@ -29,7 +29,7 @@ async fn matching(session: &mut Session, filter: &str) -> Result<Vec<Object>, Cl
 }
 
 /// An event's statement, from its row in `mysql.event`. `None` where that may not be read either.
-pub(super) async fn described(session: &mut Session, event: &Object) -> Result<Option<Definition>, ClusterError> {
+pub(super) async fn read_definition(session: &mut Session, event: &Object) -> Result<Option<Definition>, ClusterError> {
     // The row has its times in UTC, and counts weeks in days and quarters in months.
     let time = |word: &str, column: &str| {
         format!("CONCAT('{word} ', NULLIF(QUOTE(CONVERT_TZ({column}, '+00:00', time_zone)), 'NULL'))")

@@ -12,11 +12,11 @@ use crate::ordering::Ddl;
 use crate::sql::{Dialect, TableName, spliced};
 use crate::verify::{Definition, ObjectKind, SchemaSnapshot, Scope};
 
-const LOST: [char; 2] = ['?', char::REPLACEMENT_CHARACTER];
+const LOSSY_CHARACTERS: [char; 2] = ['?', char::REPLACEMENT_CHARACTER];
 
 /// Whether [`exact_table`] has anything to ask about this text.
 pub(crate) fn may_be_inexact(printed: &str) -> bool {
-    printed.contains(LOST) || printed.contains("` float ")
+    printed.contains(LOSSY_CHARACTERS) || printed.contains("` float ")
 }
 
 /// A snapshot with exact tables. The fingerprints of plans and runs are those of a plain [`snapshot`].
@@ -51,7 +51,7 @@ pub(crate) async fn exact_table(
 }
 
 /// Gives a TRUNCATE the definition of its table, where its safe form cannot use LIKE.
-pub(crate) async fn write_out_truncated(session: &mut Session, ddl: &mut Ddl) -> Result<(), ClusterError> {
+pub(crate) async fn add_definition_to_truncate(session: &mut Session, ddl: &mut Ddl) -> Result<(), ClusterError> {
     let is_needed = ddl.server.requires_primary_key && ddl.rounded_defaults.is_some();
     let (Some(table), true) = (ddl.truncated(), is_needed) else { return Ok(()) };
     if let Some(row) = session.query(&format!("SHOW CREATE TABLE {}", table.quoted())).await?.first() {
@@ -67,8 +67,8 @@ async fn corrected(session: &mut Session, table: &TableName, printed: &str) -> R
     let mut edits = Vec::new();
     for column in &create.columns {
         for (place, member) in column.data_type.members.iter().enumerate() {
-            if member.value.contains(LOST) {
-                edits.push((member.span.range(), member_at(session, table, column, place).await?));
+            if member.value.contains(LOSSY_CHARACTERS) {
+                edits.push((member.span.range(), exact_enum_or_set_member(session, table, column, place).await?));
             }
         }
         if let Some(DefaultValue::Literal(literal)) = &column.default
@@ -80,7 +80,7 @@ async fn corrected(session: &mut Session, table: &TableName, printed: &str) -> R
     Ok(spliced(printed, edits))
 }
 
-async fn member_at(
+async fn exact_enum_or_set_member(
     session: &mut Session,
     table: &TableName,
     column: &ColumnDef,
@@ -105,7 +105,7 @@ async fn default_of(
     let is_string = (base.has_charset() || is_bytes(base)) && !base.is_text_or_blob();
     let value = if is_float && printed != "0" {
         format!("DEFAULT({name}) + 0e0")
-    } else if is_string && printed.contains(LOST) {
+    } else if is_string && printed.contains(LOSSY_CHARACTERS) {
         format!("DEFAULT({name})")
     } else {
         return Ok(None);

@@ -53,7 +53,7 @@ impl Holder {
             user,
             host,
             pid,
-            place: place_of(pid).unwrap_or_default(),
+            place: process_identity(pid).unwrap_or_default(),
             taking,
             takes_requests: true,
             comes_back: true,
@@ -62,11 +62,11 @@ impl Holder {
 
     /// Whether the process has certainly ended: it belongs to this boot and this name space, and is gone.
     pub(crate) fn is_gone(&self) -> bool {
-        let Some(here) = surroundings() else { return false };
+        let Some(here) = boot_and_pid_namespace() else { return false };
         let Some(started) = self.place.strip_prefix(&here).and_then(|rest| rest.strip_prefix(' ')) else {
             return false;
         };
-        start_of(self.pid).is_none_or(|now| now != started)
+        process_start_ticks(self.pid).is_none_or(|now| now != started)
     }
 }
 
@@ -76,18 +76,18 @@ impl std::fmt::Display for Holder {
     }
 }
 
-fn place_of(pid: u32) -> Option<String> {
-    Some(format!("{} {}", surroundings()?, start_of(pid)?))
+fn process_identity(pid: u32) -> Option<String> {
+    Some(format!("{} {}", boot_and_pid_namespace()?, process_start_ticks(pid)?))
 }
 
-fn surroundings() -> Option<String> {
+fn boot_and_pid_namespace() -> Option<String> {
     let boot = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
     let space = std::fs::read_link("/proc/self/ns/pid").ok()?;
     Some(format!("{} {}", boot.trim(), space.display()))
 }
 
 /// When a process started, in ticks since the boot; `None` when there is no such process or it is a zombie.
-fn start_of(pid: u32) -> Option<String> {
+fn process_start_ticks(pid: u32) -> Option<String> {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
     // The command's name stands in parentheses and may hold anything.
     let mut fields = stat.rsplit_once(')')?.1.split_whitespace();
@@ -163,7 +163,7 @@ impl LeaseRow {
     }
 
     /// Whether the holder waits at a checkpoint, and would come back after another run.
-    pub(crate) fn may_be_passed(&self) -> bool {
+    pub(crate) fn can_be_overtaken(&self) -> bool {
         self.waits.as_ref().is_some_and(|wait| wait.reason != Wait::FOR_NODE)
             && !self.is_gone()
             && self.holder.as_ref().is_some_and(|holder| holder.comes_back)
@@ -196,8 +196,11 @@ mod tests {
         assert!(!this.is_gone());
         assert!(!Holder { host: "elsewhere".into(), place: "another boot 17".into(), ..this.clone() }.is_gone());
         let mut child = std::process::Command::new("true").spawn().unwrap();
-        let dead =
-            Holder { pid: child.id(), place: place_of(child.id()).unwrap_or_else(|| this.place.clone()), ..this };
+        let dead = Holder {
+            pid: child.id(),
+            place: process_identity(child.id()).unwrap_or_else(|| this.place.clone()),
+            ..this
+        };
         child.wait().unwrap();
         assert!(dead.is_gone());
     }

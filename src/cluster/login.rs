@@ -15,7 +15,7 @@ use crate::wire::{self, Connection, Encryption};
 /// The largest packet that is accepted: what the protocol allows. The server's own limit is the one that counts.
 const MAX_PACKET: usize = 1 << 30;
 /// How long a statement waits for its answer before it is looked whether the node lives, and again.
-const ASK_AGAIN: Duration = Duration::from_secs(2);
+const LIVENESS_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 #[derive(Clone)]
 pub(super) struct Credentials {
@@ -59,9 +59,9 @@ impl Login {
 
     /// Ends when the node lets no new session in within that time. Its process may be frozen, or its machine gone: the sessions
     /// that it has would wait for a minute.
-    pub(super) async fn frozen(&self, within: Duration) {
+    pub(super) async fn wait_until_frozen(&self, within: Duration) {
         loop {
-            tokio::time::sleep(ASK_AGAIN).await;
+            tokio::time::sleep(LIVENESS_CHECK_INTERVAL).await;
             // An error is an answer too.
             match tokio::time::timeout(within, self.log_in()).await {
                 Ok(Ok(conn)) => conn.disconnect().await,

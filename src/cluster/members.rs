@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::discover::reported;
+use super::discover::reported_address;
 use super::{ClusterError, Connector, Node, Session};
 use crate::wsrep_status::WsrepStatus;
 
@@ -100,7 +100,7 @@ impl Members {
     }
 
     /// The names of the nodes whose presence is worse than `least`.
-    pub(crate) fn below(&self, least: Presence) -> Vec<&str> {
+    pub(crate) fn names_below_presence(&self, least: Presence) -> Vec<&str> {
         self.nodes.iter().filter(|(_, presence)| *presence < least).map(|(name, _)| name.as_str()).collect()
     }
 
@@ -110,25 +110,25 @@ impl Members {
     }
 
     /// Whether the node shares the view of most nodes with another one, where there is another.
-    pub(crate) fn others_count(&self, node: &str) -> bool {
+    pub(crate) fn is_in_majority_with_peer(&self, node: &str) -> bool {
         self.has(node)
             && (self.nodes.len() == 1 || self.nodes.iter().any(|(other, _)| other != node && self.has(other)))
     }
 
     /// Whether the node is in one primary component, and the others are in another.
-    pub(crate) fn is_apart(&self, node: &str) -> bool {
-        let away = self.below(Presence::Apart);
-        !self.others_count(node) && !away.contains(&node) && self.nodes.len() > away.len() + 1
+    pub(crate) fn is_in_other_component(&self, node: &str) -> bool {
+        let away = self.names_below_presence(Presence::Apart);
+        !self.is_in_majority_with_peer(node) && !away.contains(&node) && self.nodes.len() > away.len() + 1
     }
 
     /// Whether every member has answered, so that the nodes which have not are certainly out of the cluster.
-    pub(crate) fn are_all_named(&self) -> bool {
+    pub(crate) fn have_all_answered(&self) -> bool {
         self.view.is_some() && self.unnamed.is_empty()
     }
 
     /// Whether a node is out of the cluster. One that receives an SST does not answer either, but is a member.
     pub(crate) fn lack_a_node(&self) -> bool {
-        self.below(Presence::Joining).len() > self.unnamed.len()
+        self.names_below_presence(Presence::Joining).len() > self.unnamed.len()
     }
 
     /// A sentence on why the members are not just these nodes, each with at least this presence. `None` if they are.
@@ -154,14 +154,14 @@ impl Members {
         let (Some(view), Some(first)) = (&self.view, connector.nodes().first()) else { return Vec::new() };
         let configured = connector.away().iter().filter_map(|away| Some((Some(&away.name), away.address.clone()?)));
         let addresses = self.unnamed.iter().filter(|address| *address != "AUTO");
-        let reported = addresses.filter_map(|address| Some((None, reported(address, &first.address)?)));
+        let reported = addresses.filter_map(|address| Some((None, reported_address(address, &first.address)?)));
         let (mut found, mut taken) = (Vec::<Node>::new(), BTreeSet::new());
         for (name, address) in configured.chain(reported) {
             if found.len() == self.unnamed.len() {
                 break;
             }
             let candidate = Node { name: address.to_string(), address };
-            let Ok((Some(seat), own_name)) = connector.observe(&candidate, introduce).await else { continue };
+            let Ok((Some(seat), own_name)) = connector.observe(&candidate, read_seat_and_name).await else { continue };
             let is_unnamed = view.addresses.get(seat.index as usize).is_some_and(|it| self.unnamed.contains(it));
             if seat.view == *view && seat.presence == Presence::Synced && is_unnamed && taken.insert(seat.index) {
                 // Two members may have the same `wsrep_node_name`.
@@ -174,7 +174,7 @@ impl Members {
     }
 }
 
-async fn introduce(session: &mut Session) -> Result<(Option<Seat>, Option<String>), ClusterError> {
+async fn read_seat_and_name(session: &mut Session) -> Result<(Option<Seat>, Option<String>), ClusterError> {
     Ok((Seat::read(session).await?, session.query("SELECT @@wsrep_node_name").await?.scalar()?))
 }
 
@@ -214,23 +214,34 @@ mod tests {
         assert!(seen.obstacle(Presence::Synced).unwrap().starts_with("A new member at b "));
         let seen = members(&[Some((7, "a,b", 0, 2)), None]);
         assert!(seen.obstacle(Presence::Synced).unwrap().starts_with("Node n2 does not answer."));
-        assert!(!seen.lack_a_node() && !seen.are_all_named());
+        assert!(!seen.lack_a_node() && !seen.have_all_answered());
     }
 
     #[test]
     fn a_node_that_is_a_cluster_of_its_own_is_no_member() {
         let seen = members(&[Some((9, "a", 0, 4)), Some((8, "b,c", 0, 4)), Some((8, "b,c", 1, 4))]);
         assert!(!seen.has("n1") && seen.has("n2") && seen.lack_a_node());
-        assert!(seen.is_apart("n1") && !seen.is_apart("n2") && seen.others_count("n2"));
+        assert!(
+            seen.is_in_other_component("n1")
+                && !seen.is_in_other_component("n2")
+                && seen.is_in_majority_with_peer("n2")
+        );
         let beside_an_arbitrator = members(&[Some((9, "a", 0, 4)), Some((8, "b,", 0, 4))]);
-        assert!(beside_an_arbitrator.is_apart("n1"));
+        assert!(beside_an_arbitrator.is_in_other_component("n1"));
         let last = members(&[Some((9, "a", 0, 4)), None, None]);
-        assert!(!last.is_apart("n1") && !last.is_apart("n2") && !last.others_count("n1"));
+        assert!(
+            !last.is_in_other_component("n1")
+                && !last.is_in_other_component("n2")
+                && !last.is_in_majority_with_peer("n1")
+        );
     }
 
     #[test]
     fn a_desynced_member_is_in_the_way_only_where_all_must_be_synced() {
         let seen = members(&[Some((3, "a,b", 0, 4)), Some((3, "a,b", 1, 2))]);
-        assert_eq!((seen.obstacle(Presence::Desynced), seen.below(Presence::Synced)), (None, vec!["n2"]));
+        assert_eq!(
+            (seen.obstacle(Presence::Desynced), seen.names_below_presence(Presence::Synced)),
+            (None, vec!["n2"])
+        );
     }
 }

@@ -97,7 +97,7 @@ async fn list(
     let mut objects = Vec::new();
     if scope.tables.is_empty() {
         let sets = session.query_all(&list_queries(scope)).await?;
-        let [databases, tables, routines] = &sets[..] else { return Err(short(session)) };
+        let [databases, tables, routines] = &sets[..] else { return Err(too_few_results_error(session)) };
         for row in databases.iter() {
             let database: String = row.get(0)?;
             if scope.has_database(&database) {
@@ -187,7 +187,7 @@ async fn read(session: &mut Session, chunk: &[Object], snapshot: &mut SchemaSnap
     match session.query_all(&sql.join(";")).await {
         Ok(sets) if sets.len() == chunk.len() => {
             for (object, rows) in chunk.iter().zip(&sets) {
-                match shown(object, rows) {
+                match with_actual_kind(object, rows) {
                     object @ Object { kind: ObjectKind::Sequence, .. } => sequences.push(object),
                     object => {
                         let definition = definition(&object, rows, session.account())?;
@@ -196,7 +196,7 @@ async fn read(session: &mut Session, chunk: &[Object], snapshot: &mut SchemaSnap
                 }
             }
         }
-        Ok(_) => return Err(short(session)),
+        Ok(_) => return Err(too_few_results_error(session)),
         Err(error) if chunk.len() == 1 && is_gone(&error) => {}
         Err(error @ ClusterError::Server { .. }) => {
             let rest = if is_gone(&error) { without_missing_tables(session, chunk).await? } else { chunk.to_vec() };
@@ -223,9 +223,10 @@ pub(crate) async fn without_missing_tables(
     session: &mut Session,
     objects: &[Object],
 ) -> Result<Vec<Object>, ClusterError> {
-    const MISSING: &str = "galera_schema_missing";
+    const MISSING_MARKER: &str = "galera_schema_missing";
     let shows: String = objects.iter().map(|object| show_create(object) + ";").collect();
-    let handler = format!("{}, {} SELECT 1 AS {MISSING}", server_error::NO_SUCH_TABLE, server_error::BAD_DB_ERROR);
+    let handler =
+        format!("{}, {} SELECT 1 AS {MISSING_MARKER}", server_error::NO_SUCH_TABLE, server_error::BAD_DB_ERROR);
     let sets =
         match session.query_all(&format!("BEGIN NOT ATOMIC DECLARE CONTINUE HANDLER FOR {handler}; {shows} END")).await
         {
@@ -236,7 +237,7 @@ pub(crate) async fn without_missing_tables(
     Ok(objects
         .iter()
         .zip(sets)
-        .filter(|(_, rows)| !rows.has_column(MISSING))
+        .filter(|(_, rows)| !rows.has_column(MISSING_MARKER))
         .map(|(object, _)| object.clone())
         .collect())
 }
@@ -256,7 +257,7 @@ fn read_one<'a>(
     Box::pin(async move {
         let (object, definition) = match session.query(&show_create(object)).await {
             Ok(rows) => {
-                let found = shown(object, &rows);
+                let found = with_actual_kind(object, &rows);
                 if found.kind == ObjectKind::Sequence && object.kind != ObjectKind::Sequence {
                     return Ok(Some(found));
                 }
@@ -268,7 +269,7 @@ fn read_one<'a>(
                 let denied = error.is_denied();
                 if denied
                     && object.kind == ObjectKind::Event
-                    && let Some(definition) = events::described(session, object).await?
+                    && let Some(definition) = events::read_definition(session, object).await?
                 {
                     snapshot.objects.insert(object.clone(), definition);
                     return Ok(None);
@@ -276,7 +277,7 @@ fn read_one<'a>(
                 let grant = error.grant().map(ToOwned::to_owned);
                 let why = Unseen {
                     why: error.server_message().unwrap_or_default().to_owned(),
-                    grant: grant.or_else(|| denied.then(|| self::grant(object, session.account()))),
+                    grant: grant.or_else(|| denied.then(|| self::needed_grant(object, session.account()))),
                 };
                 (object.clone(), Definition::Unreadable(why))
             }
@@ -289,7 +290,7 @@ fn read_one<'a>(
 
 /// What was listed as a table may be a view or a sequence. To list the kinds, the server would open every table, which
 /// takes as long as showing them.
-fn shown(object: &Object, rows: &Rows) -> Object {
+fn with_actual_kind(object: &Object, rows: &Rows) -> Object {
     if object.kind != ObjectKind::Table {
         return object.clone();
     }
@@ -321,7 +322,7 @@ fn definition(object: &Object, rows: &Rows, account: &str) -> Result<Definition,
         // SHOW CREATE PROCEDURE answers NULL to somebody who may call it but not look inside.
         return Ok(Definition::Unreadable(Unseen {
             why: format!("the text of {} {object} is hidden", object.kind.word().replace('_', " ")),
-            grant: Some(grant(object, account)),
+            grant: Some(needed_grant(object, account)),
         }));
     };
     let mut context = Vec::new();
@@ -333,7 +334,7 @@ fn definition(object: &Object, rows: &Rows, account: &str) -> Result<Definition,
     Ok(Definition::shown(object, context, &sql))
 }
 
-fn grant(object: &Object, account: &str) -> String {
+fn needed_grant(object: &Object, account: &str) -> String {
     let user = format!("TO {account}");
     match object.kind {
         ObjectKind::View => format!("GRANT SELECT, SHOW VIEW ON {}.* {user}", quote_name(&object.database)),
@@ -345,6 +346,6 @@ fn grant(object: &Object, account: &str) -> String {
     }
 }
 
-fn short(session: &Session) -> ClusterError {
+fn too_few_results_error(session: &Session) -> ClusterError {
     ClusterError::Shape { node: session.node().to_owned(), what: "fewer results than statements".to_owned() }
 }

@@ -7,8 +7,8 @@ use crate::plan::script::sent::redacted;
 use crate::plan::{Route, SentSql};
 
 /// The most characters that are kept of DDL, and of a row change. The plan has the whole text of the latter.
-const LONGEST_DDL: usize = 100_000;
-const LONGEST_ROW_CHANGE: usize = 2_000;
+const MAX_LOGGED_DDL_CHARS: usize = 100_000;
+const MAX_LOGGED_ROW_CHANGE_CHARS: usize = 2_000;
 
 /// Shared by all sessions of a connector.
 #[derive(Clone, Debug, Default)]
@@ -22,7 +22,7 @@ impl SqlLog {
     /// Notes a statement before it is sent, because its answer may never come.
     pub(crate) fn begin(&self, node: &str, route: Route, database: Option<String>, sql: &str) -> SentSql {
         let mut sql = redacted(sql);
-        let longest = if route == Route::Rows { LONGEST_ROW_CHANGE } else { LONGEST_DDL };
+        let longest = if route == Route::Rows { MAX_LOGGED_ROW_CHANGE_CHARS } else { MAX_LOGGED_DDL_CHARS };
         if let Some((end, _)) = sql.char_indices().nth(longest) {
             sql.replace_range(end.., " ... (the rest is not kept)");
         }

@@ -3,7 +3,7 @@
 use super::{ClusterError, Session, quote_text};
 
 /// Privileges that change no row and no definition.
-const READS: &[&str] = &[
+const READ_ONLY_PRIVILEGES: &[&str] = &[
     "BINLOG MONITOR",
     "PROCESS",
     "REPLICATION CLIENT",
@@ -23,7 +23,7 @@ const READS: &[&str] = &[
 /// When the node does not answer.
 pub(crate) async fn only_reads(session: &mut Session, user: &str) -> Result<bool, ClusterError> {
     match grants(session, user).await {
-        Ok(lines) => Ok(!lines.is_empty() && lines.iter().all(|line| is_to_read(line))),
+        Ok(lines) => Ok(!lines.is_empty() && lines.iter().all(|line| is_read_only_grant(line))),
         Err(ClusterError::Server { .. }) => Ok(false),
         Err(error) => Err(error),
     }
@@ -49,9 +49,9 @@ async fn grants(session: &mut Session, user: &str) -> Result<Vec<String>, Cluste
 }
 
 /// Whether a line of SHOW GRANTS gives nothing else than reading. A role, a proxy and privileges on columns may give more.
-fn is_to_read(line: &str) -> bool {
+fn is_read_only_grant(line: &str) -> bool {
     let privileges = line.strip_prefix("GRANT ").and_then(|rest| rest.split_once(" ON "));
-    privileges.is_some_and(|(list, _)| list.split(", ").all(|privilege| READS.contains(&privilege)))
+    privileges.is_some_and(|(list, _)| list.split(", ").all(|privilege| READ_ONLY_PRIVILEGES.contains(&privilege)))
 }
 
 #[cfg(test)]
@@ -68,7 +68,7 @@ mod tests {
             ("GRANT `SELECT` TO `a`@`%`", false),
             ("SET DEFAULT ROLE `r` FOR `a`@`%`", false),
         ] {
-            assert_eq!(is_to_read(line), reads, "{line}");
+            assert_eq!(is_read_only_grant(line), reads, "{line}");
         }
     }
 }

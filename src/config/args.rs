@@ -64,7 +64,7 @@ impl ConnectionArgs {
     pub(super) fn client_address(&self, configured: &[Node]) -> Result<Option<Address>, ConfigError> {
         let Some(host) = &self.host else {
             return match self.port {
-                Some(_) => Err(ConfigError::typed("--port needs --host or --node.")),
+                Some(_) => Err(ConfigError::in_args_or_env("--port needs --host or --node.")),
                 None => Ok(self.socket.clone().map(Address::Unix)),
             };
         };
@@ -74,7 +74,7 @@ impl ConnectionArgs {
             && configured.iter().all(|node| node.address != address)
             && let Some(Node { address: other, .. }) = configured.iter().find(is_on_host)
         {
-            return Err(ConfigError::typed(format!(
+            return Err(ConfigError::in_args_or_env(format!(
                 "--host {host} means {address}, but the configuration has {other}. Add --port, or write --node HOST:PORT."
             )));
         }
@@ -82,7 +82,8 @@ impl ConnectionArgs {
     }
 
     pub(super) fn with_port(&self, host: &str) -> Result<Address, ConfigError> {
-        Address::parse(host, self.port.unwrap_or(DEFAULT_PORT)).map_err(|error| ConfigError::typed(error.to_string()))
+        Address::parse(host, self.port.unwrap_or(DEFAULT_PORT))
+            .map_err(|error| ConfigError::in_args_or_env(error.to_string()))
     }
 }
 

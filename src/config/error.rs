@@ -20,7 +20,7 @@ impl std::error::Error for ConfigError {}
 
 impl ConfigError {
     /// A setting from the command line or the environment.
-    pub(crate) fn typed(message: impl Into<String>) -> Self {
+    pub(crate) fn in_args_or_env(message: impl Into<String>) -> Self {
         Self { file: None, place: None, message: message.into() }
     }
 

@@ -9,7 +9,7 @@ use toml::Spanned;
 use super::{ConfigError, suggest};
 use crate::lint::LintConfig;
 use crate::migration::Framework;
-use crate::sql::stray;
+use crate::sql::stray_character_advice;
 
 /// A text and where it stands.
 pub(super) type Text = Spanned<String>;
@@ -185,20 +185,20 @@ pub(super) fn parse(path: &Path, text: &str) -> Result<File, ConfigError> {
         let offset = error.span().map_or(0, |span| span.start);
         let line = text.get(offset..).and_then(|rest| rest.lines().next()).unwrap_or_default();
         let word = line.split([' ', '#', '"']).next().unwrap_or_default();
-        if let Some((at, why)) = word.char_indices().find_map(|(at, char)| Some((at, stray(char)?))) {
+        if let Some((at, why)) = word.char_indices().find_map(|(at, char)| Some((at, stray_character_advice(char)?))) {
             return ConfigError::at(path, text, offset + at, why);
         }
         ConfigError::at(
             path,
             text,
             offset,
-            misplaced(error.message(), line).unwrap_or_else(|| explain(error.message())),
+            wrong_brackets_message(error.message(), line).unwrap_or_else(|| explain_unknown_key(error.message())),
         )
     })
 }
 
 /// A header in the wrong number of brackets, for which serde has words about types.
-fn misplaced(message: &str, line: &str) -> Option<String> {
+fn wrong_brackets_message(message: &str, line: &str) -> Option<String> {
     let header = line.split(']').next()?.trim_start_matches('[').trim();
     let brackets = line.len() - line.trim_start_matches('[').len();
     let several = header == "balancer";
@@ -212,7 +212,7 @@ fn misplaced(message: &str, line: &str) -> Option<String> {
 }
 
 /// Serde's words for a value of the wrong type, without the names of types in this program.
-fn plainly(message: &str) -> String {
+fn without_rust_type_names(message: &str) -> String {
     const TYPES: [(&str, &str); 7] = [
         ("struct Node", "a table such as { name = \"n1\", address = \"10.0.0.1\" }"),
         ("struct Spanned", "a text"),
@@ -232,10 +232,10 @@ fn plainly(message: &str) -> String {
 }
 
 /// Serde's words for an unknown key, with the key that was probably meant.
-fn explain(message: &str) -> String {
+fn explain_unknown_key(message: &str) -> String {
     let mut quoted = message.split('`').skip(1).step_by(2);
     let Some(typed) = quoted.next().filter(|_| message.starts_with("unknown field")) else {
-        return plainly(message);
+        return without_rust_type_names(message);
     };
     if typed == "password" {
         return "a password does not stand in schema.toml; use password_file, password_command, defaults_file, \

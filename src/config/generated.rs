@@ -9,7 +9,7 @@ use toml::{Table, Value};
 use super::{Address, Node};
 
 /// Begins the first line.
-const MARK: &str = "# Written by `schema init`, which leaves it alone once it was edited. ";
+const GENERATED_HEADER_PREFIX: &str = "# Written by `schema init`, which leaves it alone once it was edited. ";
 
 const MOVE_POOLS: &str =
     "# Pools keep their connections, so a drain closes each between two transactions.\nmove_pools = true\n";
@@ -162,7 +162,7 @@ impl Draft {
         if !policy.is_empty() {
             let _ = write!(body, "\n[policy]\n{policy}");
         }
-        format!("{MARK}{}\n{body}", checksum(&body))
+        format!("{GENERATED_HEADER_PREFIX}{}\n{body}", checksum(&body))
     }
 }
 
@@ -189,7 +189,9 @@ impl DraftBalancer {
 
 /// Whether a file is as `schema init` wrote it.
 pub(crate) fn is_untouched(text: &str) -> bool {
-    text.strip_prefix(MARK).and_then(|rest| rest.split_once('\n')).is_some_and(|(sum, body)| sum == checksum(body))
+    text.strip_prefix(GENERATED_HEADER_PREFIX)
+        .and_then(|rest| rest.split_once('\n'))
+        .is_some_and(|(sum, body)| sum == checksum(body))
 }
 
 fn checksum(body: &str) -> String {

@@ -40,7 +40,7 @@ impl PasswordSource {
             Self::Known(password) => Ok(Some(password.clone())),
             Self::Prompt => rpassword::prompt_password(format!("Password for {who}: "))
                 .map(|password| Some(SecretString::from(password)))
-                .map_err(|error| ConfigError::typed(format!("The password could not be asked for: {error}."))),
+                .map_err(|error| ConfigError::in_args_or_env(format!("The password could not be asked for: {error}."))),
             Self::File(path) => super::read_settings(path)
                 .and_then(|bytes| String::from_utf8(bytes).map_err(|_| std::io::Error::other("it is not UTF-8")))
                 .map(|text| Some(first_line(&text)))
@@ -70,7 +70,7 @@ fn first_line(text: &str) -> SecretString {
 }
 
 fn run(command: &str) -> Result<SecretString, ConfigError> {
-    let fail = |why: String| ConfigError::typed(format!("password_command `{command}` {why}."));
+    let fail = |why: String| ConfigError::in_args_or_env(format!("password_command `{command}` {why}."));
     let mut child = Command::new("sh")
         .args(["-c", command])
         .stdin(Stdio::null())

@@ -67,7 +67,7 @@ fn read_into(values: &mut HashMap<String, Option<String>>, path: &Path, depth: u
         let bare = line.trim_start_matches(is_blank).trim_end();
         if bare.starts_with('!') || bare.starts_with("?includedir") {
             let (word, argument) = bare.split_once(char::is_whitespace).unwrap_or((bare, ""));
-            let target = included(path, argument.trim());
+            let target = resolve_include(path, argument.trim());
             match word {
                 "!include" if !target.exists() => {}
                 "!include" => read_into(values, &target, depth + 1)?,
@@ -92,7 +92,7 @@ fn read_into(values: &mut HashMap<String, Option<String>>, path: &Path, depth: u
         } else if wanted && !bare.is_empty() && !bare.starts_with(['#', ';']) {
             let bare = without_comment(bare);
             if let Some((name, why)) =
-                bare.split_once('=').and_then(|(name, value)| Some((name, mistyped(value.trim())?)))
+                bare.split_once('=').and_then(|(name, value)| Some((name, why_mistyped(value.trim())?)))
             {
                 return Err(at(format!("the value of `{}` {why}", name.trim())));
             }
@@ -113,7 +113,7 @@ fn is_blank(char: char) -> bool {
 }
 
 /// Why a value cannot be the one that was meant. It would fail as a wrong password does.
-fn mistyped(value: &str) -> Option<&'static str> {
+fn why_mistyped(value: &str) -> Option<&'static str> {
     if value.starts_with(is_typographic_quote) && value.ends_with(is_typographic_quote) {
         Some("stands in typographic quotes; write straight ones")
     } else if value.starts_with(is_invisible) || value.ends_with(is_invisible) {
@@ -124,7 +124,7 @@ fn mistyped(value: &str) -> Option<&'static str> {
 }
 
 /// MariaDB's clients look for a relative include in the working folder. What is not there is sought beside the file.
-fn included(file: &Path, name: &str) -> PathBuf {
+fn resolve_include(file: &Path, name: &str) -> PathBuf {
     let here = PathBuf::from(name);
     if here.exists() { here } else { file.parent().unwrap_or(Path::new("")).join(name) }
 }

@@ -7,14 +7,14 @@ use std::path::Path;
 use flate2::bufread::MultiGzDecoder;
 
 /// No migration, dump or saved plan is larger, once it is unpacked. A link may lead to a device that never ends.
-const LARGEST: u64 = 256 << 20;
+const MAX_FILE_BYTES: u64 = 256 << 20;
 /// The same of a file with settings or a password.
-const LARGEST_SETTINGS: u64 = 4 << 20;
+const MAX_SETTINGS_BYTES: u64 = 4 << 20;
 
 const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
 /// How files begin that are not read, and what they are.
-const OTHER_KINDS: &[(&[u8], &str)] = &[
+const UNSUPPORTED_SIGNATURES: &[(&[u8], &str)] = &[
     (b"\x1f\x8b", "packed with gzip twice. Unpack it first"),
     (b"PK\x03\x04", "a zip archive or a word processor's document. Save its text as a plain file"),
     (b"\xfd7zXZ\0", "packed with xz. Unpack it first, or use gzip"),
@@ -32,7 +32,7 @@ const OTHER_KINDS: &[(&[u8], &str)] = &[
 /// # Errors
 /// When it cannot be read, is of a kind that holds no text, or is larger than 256 MB.
 pub(crate) fn read_file(path: &Path) -> Result<Vec<u8>> {
-    read_saved(Some(path)).map(|(bytes, _)| without_mark(bytes))
+    read_saved(Some(path)).map(|(bytes, _)| without_byte_order_mark(bytes))
 }
 
 /// The same of a stream.
@@ -40,7 +40,7 @@ pub(crate) fn read_file(path: &Path) -> Result<Vec<u8>> {
 /// # Errors
 /// As [`read_file`].
 pub(crate) fn read_all(source: impl Read) -> Result<Vec<u8>> {
-    read_up_to(source, 0, LARGEST).map(|(bytes, _)| without_mark(bytes))
+    read_up_to(source, 0, MAX_FILE_BYTES).map(|(bytes, _)| without_byte_order_mark(bytes))
 }
 
 /// The same of a file or of standard input, with its byte order mark; and whether these are the very bytes that were saved.
@@ -49,8 +49,8 @@ pub(crate) fn read_all(source: impl Read) -> Result<Vec<u8>> {
 /// As [`read_file`].
 pub(crate) fn read_saved(path: Option<&Path>) -> Result<(Vec<u8>, bool)> {
     match path {
-        Some(path) => read_path(path, LARGEST),
-        None => read_up_to(std::io::stdin().lock(), 0, LARGEST),
+        Some(path) => read_path(path, MAX_FILE_BYTES),
+        None => read_up_to(std::io::stdin().lock(), 0, MAX_FILE_BYTES),
     }
 }
 
@@ -59,7 +59,7 @@ pub(crate) fn read_saved(path: Option<&Path>) -> Result<(Vec<u8>, bool)> {
 /// # Errors
 /// As [`read_file`], from 4 MB on.
 pub(crate) fn read_settings(path: &Path) -> Result<Vec<u8>> {
-    read_path(path, LARGEST_SETTINGS).map(|(bytes, _)| with_line_feeds(without_mark(bytes)))
+    read_path(path, MAX_SETTINGS_BYTES).map(|(bytes, _)| with_line_feeds(without_byte_order_mark(bytes)))
 }
 
 /// Where CR alone ends the lines of a file, LF takes its place.
@@ -70,7 +70,7 @@ pub(crate) fn with_line_feeds(mut bytes: Vec<u8>) -> Vec<u8> {
     bytes
 }
 
-fn without_mark(mut bytes: Vec<u8>) -> Vec<u8> {
+fn without_byte_order_mark(mut bytes: Vec<u8>) -> Vec<u8> {
     if bytes.starts_with(BYTE_ORDER_MARK) {
         bytes.drain(..BYTE_ORDER_MARK.len());
     }
@@ -108,10 +108,10 @@ pub(crate) fn decoded<'a>(source: impl Read + 'a) -> Result<(Box<dyn BufRead + '
         (head, source) = peek(Box::new(BufReader::new(Unpacked(MultiGzDecoder::new(source)))))?;
     }
     let refuse = |kind: &str| Err(Error::new(ErrorKind::InvalidData, format!("it is {kind}")));
-    if let Some((_, kind)) = OTHER_KINDS.iter().find(|(start, _)| head.starts_with(start)) {
+    if let Some((_, kind)) = UNSUPPORTED_SIGNATURES.iter().find(|(start, _)| head.starts_with(start)) {
         return refuse(kind);
     }
-    if head.get(TAR_MARK..).is_some_and(|rest| rest.starts_with(b"ustar")) && head.contains(&0) {
+    if head.get(TAR_MAGIC_OFFSET..).is_some_and(|rest| rest.starts_with(b"ustar")) && head.contains(&0) {
         return refuse("a tar archive. Unpack it first");
     }
     // Without a mark UTF-16 shows by its zeros: every file that is read here begins with ASCII.
@@ -125,12 +125,12 @@ pub(crate) fn decoded<'a>(source: impl Read + 'a) -> Result<(Box<dyn BufRead + '
 }
 
 /// Where a tar archive names its format.
-const TAR_MARK: usize = 257;
+const TAR_MAGIC_OFFSET: usize = 257;
 
 /// The first bytes of a stream, and the whole stream.
 fn peek<'a>(mut source: Box<dyn BufRead + 'a>) -> Result<(Vec<u8>, Box<dyn BufRead + 'a>)> {
-    let mut head = Vec::with_capacity(TAR_MARK + 8);
-    source.by_ref().take(TAR_MARK as u64 + 8).read_to_end(&mut head)?;
+    let mut head = Vec::with_capacity(TAR_MAGIC_OFFSET + 8);
+    source.by_ref().take(TAR_MAGIC_OFFSET as u64 + 8).read_to_end(&mut head)?;
     Ok((head.clone(), Box::new(Cursor::new(head).chain(source))))
 }
 

@@ -89,13 +89,13 @@ fn spaced(statements: &str) -> String {
 
 /// The handlers that lose writes, as plans and triggers up to format 7 and those of pt-osc have them.
 pub(crate) mod unsafe_handler {
-    pub(crate) const OF_MIRROR: &str = "DECLARE EXIT HANDLER FOR 1146 BEGIN END;";
-    pub(crate) const OF_WATCH: &str = "DECLARE EXIT HANDLER FOR 1054, 1146 BEGIN END;";
-    pub(crate) const OF_SWITCH: &str = "DECLARE EXIT HANDLER FOR 1146 SET galera_schema_old = FALSE;";
+    pub(crate) const MIRROR_HANDLER: &str = "DECLARE EXIT HANDLER FOR 1146 BEGIN END;";
+    pub(crate) const WATCH_HANDLER: &str = "DECLARE EXIT HANDLER FOR 1054, 1146 BEGIN END;";
+    pub(crate) const SWITCH_HANDLER: &str = "DECLARE EXIT HANDLER FOR 1146 SET galera_schema_old = FALSE;";
     /// Not in pt-osc 3.2.1, whose triggers have no handler.
-    pub(crate) const OF_PT_OSC: &str = "DECLARE CONTINUE HANDLER FOR 1146 begin end;";
+    pub(crate) const PT_OSC_HANDLER: &str = "DECLARE CONTINUE HANDLER FOR 1146 begin end;";
     /// Up to format 6, the beginning of the handler that repeats a mirror's write. It swallows an abort.
-    pub(crate) const OF_RETRY: &str = "DECLARE EXIT HANDLER FOR SQLEXCEPTION BEGIN SET STATEMENT";
+    pub(crate) const OLD_RETRY_HANDLER_PREFIX: &str = "DECLARE EXIT HANDLER FOR SQLEXCEPTION BEGIN SET STATEMENT";
 }
 
 #[cfg(test)]
@@ -125,7 +125,11 @@ mod tests {
             if let Some((_, body)) = sql.split_once("FOR SQLEXCEPTION BEGIN ") {
                 assert!(body.starts_with("END") || body.starts_with("SET a"), "{sql}");
             }
-            for old in [unsafe_handler::OF_MIRROR, unsafe_handler::OF_WATCH, unsafe_handler::OF_RETRY] {
+            for old in [
+                unsafe_handler::MIRROR_HANDLER,
+                unsafe_handler::WATCH_HANDLER,
+                unsafe_handler::OLD_RETRY_HANDLER_PREFIX,
+            ] {
                 assert!(!sql.contains(old), "{sql}");
             }
         }

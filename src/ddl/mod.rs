@@ -27,7 +27,7 @@ mod time_zone;
 mod validate;
 
 pub use classify::{Judgement, Moves, judge};
-pub(crate) use classify::{in_this_way, is_of_an_unknown_table, with_lock, without_effect};
+pub(crate) use classify::{is_of_an_unknown_table, no_effect_reasons, with_algorithm_and_lock, with_lock};
 pub(crate) use compat::TableDiff;
 pub(crate) use compat::render::{definition as column_definition, key as key_definition};
 pub use compat::{Guard, Preparation, Rejection, Rollback, Rolling, Window, Writes, repair_table, rollback, rolling};
@@ -40,7 +40,9 @@ pub use rewrite::deterministic::{DeterministicRewrite, OwnValues};
 pub(crate) use rewrite::deterministic::{own_values, reads_fraction};
 pub(crate) use rewrite::enum_append::append_members;
 pub use rewrite::keep_dropped::{Kept, Label, Term, moment, purged, restored};
-pub(crate) use rewrite::keep_dropped::{foreign_keys_again, indexes_again, keep_column, keep_table, release};
+pub(crate) use rewrite::keep_dropped::{
+    keep_column, keep_table, key_and_check_clauses, restore_foreign_keys_sql, restore_indexes_sql,
+};
 pub(crate) use rewrite::shadow_column::{SHADOW_COLUMN_PREFIX, shadow_columns};
 pub use rewrite::shadow_column::{ShadowColumns, Shadowed};
 pub use rewrite::split_alter::{SplitPart, split};

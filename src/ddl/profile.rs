@@ -145,7 +145,7 @@ impl ServerProfile {
     }
 
     /// The profile with the variables of `SET STATEMENT .. FOR`, where there are any.
-    pub(crate) fn within(&self, statement: &Statement, text: &str) -> Cow<'_, Self> {
+    pub(crate) fn with_statement_variables(&self, statement: &Statement, text: &str) -> Cow<'_, Self> {
         if statement.set_statement.is_empty() {
             return Cow::Borrowed(self);
         }

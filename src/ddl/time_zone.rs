@@ -43,7 +43,7 @@ pub(crate) fn zone_use(
             return None;
         }
         let fixed = create.columns.iter().map(|column| column.name.value.as_str());
-        return applied.after.as_deref().and_then(|after| defined(fixed, None, after, dialect));
+        return applied.after.as_deref().and_then(|after| zone_use_in_definitions(fixed, None, after, dialect));
     }
     let (Some(before), Some(after)) = (applied.before.as_deref(), applied.after.as_deref()) else {
         return statement.operations().into_iter().any(may_use_zone).then(|| ZoneUse::of_definition("what it does"));
@@ -55,7 +55,8 @@ pub(crate) fn zone_use(
         Operation::SetDefault { column, .. } => Some(column.value.as_str()),
         _ => None,
     });
-    defined(written, Some(before), after, dialect).or_else(|| in_rows(before, after, moves?, dialect))
+    zone_use_in_definitions(written, Some(before), after, dialect)
+        .or_else(|| zone_use_in_rows(before, after, moves?, dialect))
 }
 
 /// Whether a clause can depend on the zone on some table.
@@ -90,7 +91,7 @@ fn is_timestamp(column: &Column) -> bool {
 }
 
 /// Defaults of the `written` columns, and bounds of new partitions.
-fn defined<'a>(
+fn zone_use_in_definitions<'a>(
     written: impl Iterator<Item = &'a str>,
     before: Option<&Table>,
     after: &Table,
@@ -109,7 +110,7 @@ fn defined<'a>(
 }
 
 /// Values that the statement converts, fills in, computes or checks.
-fn in_rows(before: &Table, after: &Table, moves: Moves, dialect: Dialect) -> Option<ZoneUse> {
+fn zone_use_in_rows(before: &Table, after: &Table, moves: Moves, dialect: Dialect) -> Option<ZoneUse> {
     let reads_rows = moves != Moves::Nothing;
     for new in &after.columns {
         let old = before.column_by_id(new.id);
@@ -125,8 +126,9 @@ fn in_rows(before: &Table, after: &Table, moves: Moves, dialect: Dialect) -> Opt
             return Some(ZoneUse::of_rows(format!("what `{}` holds", new.name)));
         }
     }
-    let calls =
-        |text: &str| tokens(text, dialect).iter().any(|token| Function::UsesZone.has(&token.text(text).to_lowercase()));
+    let calls = |text: &str| {
+        tokens(text, dialect).iter().any(|token| Function::UsesZone.applies_to(&token.text(text).to_lowercase()))
+    };
     let mut checks = after.checks.iter().filter(|_| reads_rows);
     let check = checks.find(|check| reads_moment(after, &check.columns) || calls(&check.text))?;
     Some(ZoneUse::of_rows(format!("which rows satisfy `{}`", check.name)))
@@ -149,7 +151,7 @@ fn is_filled_in_zone(table: &Table, new: &Column) -> bool {
         }
         ColumnDefault::Expression { columns, functions, .. } => {
             let read: Vec<ColumnId> = columns.iter().filter_map(|name| Some(table.column(name)?.id)).collect();
-            reads_moment(table, &read) || functions.iter().any(|name| Function::UsesZone.has(name))
+            reads_moment(table, &read) || functions.iter().any(|name| Function::UsesZone.applies_to(name))
         }
         ColumnDefault::None | ColumnDefault::Null | ColumnDefault::Literal(_) => false,
     }
@@ -158,8 +160,9 @@ fn is_filled_in_zone(table: &Table, new: &Column) -> bool {
 /// Whether the session's time zone decides on the value of a generated column.
 pub(crate) fn is_computed_in_zone(table: &Table, column: &Column) -> bool {
     let inputs = table.inputs_of(column);
-    let calls =
-        |one: &Column| one.generated.iter().flat_map(|by| &by.functions).any(|name| Function::UsesZone.has(name));
+    let calls = |one: &Column| {
+        one.generated.iter().flat_map(|by| &by.functions).any(|name| Function::UsesZone.applies_to(name))
+    };
     inputs.into_iter().chain([column]).any(|one| is_timestamp(one) || calls(one))
 }
 

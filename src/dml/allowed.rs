@@ -18,14 +18,15 @@ use crate::sql::Function;
 pub(crate) type WhyNotDivisible = &'static str;
 type Checked = Result<(), WhyNotDivisible>;
 
-pub(super) const UNLISTED: WhyNotDivisible =
+pub(super) const UNKNOWN_CONSTRUCT: WhyNotDivisible =
     "it has a clause or an operator that is not known to give the same rows in chunks";
-pub(super) const GROUPS: WhyNotDivisible = "its query makes one row of several (GROUP BY, DISTINCT, UNION or an aggregate). \
+pub(super) const GROUPS_ROWS: WhyNotDivisible = "its query makes one row of several (GROUP BY, DISTINCT, UNION or an aggregate). \
                                             Write it once for each range of keys";
 pub(super) const HOLDS_QUERY: WhyNotDivisible = "a query stands among its tables. Write `SET a = (SELECT ..) WHERE EXISTS (..)`, or put the rows of that query \
                             into a table first";
-const CALLS: WhyNotDivisible = "it calls a function that is not built in, or whose value depends on the rows before";
-const DRAWS: WhyNotDivisible = "each chunk would compute its subquery anew, and could get other rows (RAND(), or LIMIT without \
+const CALLS_UNSAFE_FUNCTION: WhyNotDivisible =
+    "it calls a function that is not built in, or whose value depends on the rows before";
+const NONDETERMINISTIC_SUBQUERY: WhyNotDivisible = "each chunk would compute its subquery anew, and could get other rows (RAND(), or LIMIT without \
                                 ORDER BY). Put the rows of that query into a table first";
 
 /// A column that a statement reads.
@@ -69,9 +70,9 @@ pub(super) fn check(tree: &Tree, own: &str, has_column: HasColumn<'_>) -> Result
         None => walk.update_or_delete()?,
     }
     if let Statement::Insert(ast::Insert { on: Some(on), .. }) = &tree.statement {
-        let OnInsert::DuplicateKeyUpdate(assignments) = on else { return Err(UNLISTED) };
+        let OnInsert::DuplicateKeyUpdate(assignments) = on else { return Err(UNKNOWN_CONSTRUCT) };
         (walk.scopes, walk.place) = (vec![tree.tables().all], StatementPart::Value);
-        walk.all(assignments.iter().map(|assignment| &assignment.value))?;
+        walk.all_exprs(assignments.iter().map(|assignment| &assignment.value))?;
     }
     Ok(walk.found)
 }
@@ -124,7 +125,7 @@ impl<'t> Walk<'t> {
     /// Opens the scope of a FROM list.
     fn enter(&mut self, tables: FromList<'t>) -> Checked {
         if tables.has_unknown_join {
-            return Err(UNLISTED);
+            return Err(UNKNOWN_CONSTRUCT);
         }
         self.scopes.push(Vec::new());
         tables.all.iter().try_for_each(|joined| self.factor(joined.factor))?;
@@ -139,9 +140,9 @@ impl<'t> Walk<'t> {
             match constraint {
                 JoinConstraint::On(on) => self.expr(on)?,
                 JoinConstraint::Using(columns) => {
-                    columns.iter().for_each(|it| self.note(None, Some(&name(it).1), false))
+                    columns.iter().for_each(|it| self.note_column_read(None, Some(&name(it).1), false))
                 }
-                JoinConstraint::Natural => self.note(None, None, false),
+                JoinConstraint::Natural => self.note_column_read(None, None, false),
                 JoinConstraint::None => {}
             }
         }
@@ -167,7 +168,7 @@ impl<'t> Walk<'t> {
             }
             // Its argument is checked once the tables before it are in scope.
             TableFactor::JsonTable { json_expr: _, json_path: _, columns: _, alias: _ } => Ok(()),
-            _ => Err(UNLISTED),
+            _ => Err(UNKNOWN_CONSTRUCT),
         }
     }
 
@@ -198,21 +199,21 @@ impl<'t> Walk<'t> {
             format_clause: None,
         } = query
         else {
-            return Err(UNLISTED);
+            return Err(UNKNOWN_CONSTRUCT);
         };
         let order: &[OrderByExpr] = match order_by.as_ref().map(|order| &order.kind) {
             None => &[],
             Some(OrderByKind::Expressions(order)) => order,
-            Some(_) => return Err(UNLISTED),
+            Some(_) => return Err(UNKNOWN_CONSTRUCT),
         };
         if with.is_some() {
             return Err(HOLDS_QUERY);
         }
         if !pipe_operators.is_empty() {
-            return Err(UNLISTED);
+            return Err(UNKNOWN_CONSTRUCT);
         }
         if self.place == StatementPart::SetOfRows && order.is_empty() && (limit_clause.is_some() || fetch.is_some()) {
-            return Err(DRAWS);
+            return Err(NONDETERMINISTIC_SUBQUERY);
         }
         self.rows(body, order)
     }
@@ -225,10 +226,10 @@ impl<'t> Walk<'t> {
                 self.rows(left, &[])?;
                 self.rows(right, &[])?;
             }
-            SetExpr::Values(values) => values.rows.iter().try_for_each(|row| self.all(row.iter()))?,
-            _ => return Err(UNLISTED),
+            SetExpr::Values(values) => values.rows.iter().try_for_each(|row| self.all_exprs(row.iter()))?,
+            _ => return Err(UNKNOWN_CONSTRUCT),
         }
-        self.within(StatementPart::SetOfRows, |walk| walk.all(order.iter().map(|by| &by.expr)))
+        self.within(StatementPart::SetOfRows, |walk| walk.all_exprs(order.iter().map(|by| &by.expr)))
     }
 
     fn select(&mut self, select: &'t Select, order: &'t [OrderByExpr]) -> Checked {
@@ -259,17 +260,17 @@ impl<'t> Walk<'t> {
             flavor: SelectFlavor::Standard,
         } = select
         else {
-            return Err(UNLISTED);
+            return Err(UNKNOWN_CONSTRUCT);
         };
         let others = [rollup.len(), lateral_views.len(), connect_by.len(), cluster_by.len(), distribute_by.len()];
         if others != [0; 5] || !sort_by.is_empty() || !named_window.is_empty() {
-            return Err(UNLISTED);
+            return Err(UNKNOWN_CONSTRUCT);
         }
         self.enter(FromList::of(from))?;
         self.condition(selection.as_ref())?;
         let place = if self.is_in_subquery() { self.place } else { StatementPart::Value };
         self.within(place, |walk| projection.iter().try_for_each(|item| walk.selected(item)))?;
-        self.all(groups.iter().chain(having).chain(order.iter().map(|by| &by.expr)))?;
+        self.all_exprs(groups.iter().chain(having).chain(order.iter().map(|by| &by.expr)))?;
         self.scopes.pop();
         Ok(())
     }
@@ -278,24 +279,24 @@ impl<'t> Walk<'t> {
         match item {
             SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, alias: _ } => self.expr(expr),
             SelectItem::Wildcard(_) | SelectItem::QualifiedWildcard(..) => {
-                self.note(None, None, false);
+                self.note_column_read(None, None, false);
                 Ok(())
             }
-            _ => Err(UNLISTED),
+            _ => Err(UNKNOWN_CONSTRUCT),
         }
     }
 
-    fn all(&mut self, list: impl IntoIterator<Item = &'t Expr>) -> Checked {
+    fn all_exprs(&mut self, list: impl IntoIterator<Item = &'t Expr>) -> Checked {
         list.into_iter().try_for_each(|expr| self.expr(expr))
     }
 
     fn expr(&mut self, expr: &'t Expr) -> Checked {
         match expr {
             Expr::Value(_) | Expr::TypedString(_) => {}
-            Expr::Identifier(column) => self.note(None, Some(&column.value), false),
+            Expr::Identifier(column) => self.note_column_read(None, Some(&column.value), false),
             Expr::CompoundIdentifier(parts) => match parts.as_slice() {
-                [of, column] | [_, of, column] => self.note(Some(&of.value), Some(&column.value), false),
-                _ => return Err(UNLISTED),
+                [of, column] | [_, of, column] => self.note_column_read(Some(&of.value), Some(&column.value), false),
+                _ => return Err(UNKNOWN_CONSTRUCT),
             },
             Expr::MatchAgainst { columns, match_value: _, opt_search_modifier: _ } => self.note_matched(columns, true),
             Expr::Nested(expr)
@@ -331,28 +332,30 @@ impl<'t> Walk<'t> {
                 self.expr(rest)?;
             }
             Expr::AnyOp { left, right, compare_op: _, is_some: _ } | Expr::AllOp { left, right, compare_op: _ } => {
-                let Expr::Subquery(subquery) = &**right else { return Err(UNLISTED) };
+                let Expr::Subquery(subquery) = &**right else { return Err(UNKNOWN_CONSTRUCT) };
                 self.expr(left)?;
                 self.set_of_rows(subquery)?;
             }
             Expr::RLike { expr, pattern: other, negated: _, regexp: _ } | Expr::Position { expr, r#in: other } => {
-                self.all([&**expr, other])?;
+                self.all_exprs([&**expr, other])?;
             }
             Expr::Like { expr, pattern, escape_char, negated: _, any: false } => {
-                self.all([&**expr, pattern].into_iter().chain(escape_char.as_deref()))?;
+                self.all_exprs([&**expr, pattern].into_iter().chain(escape_char.as_deref()))?;
             }
-            Expr::Between { expr, low, high, negated: _ } => self.all([&**expr, low, high])?,
-            Expr::InList { expr, list, negated: _ } => self.all(list.iter().chain([&**expr]))?,
-            Expr::Tuple(list) => self.all(list)?,
+            Expr::Between { expr, low, high, negated: _ } => self.all_exprs([&**expr, low, high])?,
+            Expr::InList { expr, list, negated: _ } => self.all_exprs(list.iter().chain([&**expr]))?,
+            Expr::Tuple(list) => self.all_exprs(list)?,
             Expr::Substring { expr, substring_from, substring_for, special: _, shorthand: _ } => {
-                self.all([Some(&**expr), substring_from.as_deref(), substring_for.as_deref()].into_iter().flatten())?;
+                self.all_exprs(
+                    [Some(&**expr), substring_from.as_deref(), substring_for.as_deref()].into_iter().flatten(),
+                )?;
             }
             Expr::Trim { expr, trim_what, trim_where: _, trim_characters: None } => {
-                self.all(trim_what.as_deref().into_iter().chain([&**expr]))?;
+                self.all_exprs(trim_what.as_deref().into_iter().chain([&**expr]))?;
             }
             Expr::Case { operand, conditions, else_result, case_token: _, end_token: _ } => {
                 let branches = conditions.iter().flat_map(|when| [&when.condition, &when.result]);
-                self.all(branches.chain(operand.as_deref()).chain(else_result.as_deref()))?;
+                self.all_exprs(branches.chain(operand.as_deref()).chain(else_result.as_deref()))?;
             }
             Expr::Function(function) => self.call(function)?,
             Expr::Subquery(subquery) => self.query(subquery)?,
@@ -364,7 +367,7 @@ impl<'t> Walk<'t> {
                 self.expr(expr)?;
                 self.set_of_rows(subquery)?;
             }
-            _ => return Err(UNLISTED),
+            _ => return Err(UNKNOWN_CONSTRUCT),
         }
         Ok(())
     }
@@ -386,36 +389,40 @@ impl<'t> Walk<'t> {
             over: None,
         } = function
         else {
-            return Err(CALLS);
+            return Err(CALLS_UNSAFE_FUNCTION);
         };
-        let [part] = name.0.as_slice() else { return Err(CALLS) };
+        let [part] = name.0.as_slice() else { return Err(CALLS_UNSAFE_FUNCTION) };
         let Some(Ident { value: name, quote_style: None, .. }) = part.as_ident().filter(|_| within_group.is_empty())
         else {
-            return Err(CALLS);
+            return Err(CALLS_UNSAFE_FUNCTION);
         };
         let met = self.depths.len();
         let has_arguments = self.arguments(args)?;
         let name = name.to_ascii_lowercase();
         match name.as_str() {
             // A seeded RAND(5) would restart its sequence in each chunk.
-            "rand" | "last_insert_id" if has_arguments => Err(CALLS),
-            "last_insert_id" if self.tree.query().is_some() => Err(CALLS),
-            "found_rows" | "lastval" | "setval" => Err(CALLS),
-            name if name.starts_with("wsrep_") => Err(CALLS),
+            "rand" | "last_insert_id" if has_arguments => Err(CALLS_UNSAFE_FUNCTION),
+            "last_insert_id" if self.tree.query().is_some() => Err(CALLS_UNSAFE_FUNCTION),
+            "found_rows" | "lastval" | "setval" => Err(CALLS_UNSAFE_FUNCTION),
+            name if name.starts_with("wsrep_") => Err(CALLS_UNSAFE_FUNCTION),
             // The run keeps the last two as they were before the statement.
             "default" | "row" | "value" | "values" | "last_insert_id" | "row_count" => Ok(()),
-            name if Function::Aggregate.has(name) => {
+            name if Function::Aggregate.applies_to(name) => {
                 // An aggregate of the outer query's columns alone belongs to that query, wherever it stands.
                 let is_of_outer = self.depths[met..].iter().max() == Some(&0);
-                if self.is_in_subquery() && !is_of_outer { Ok(()) } else { Err(GROUPS) }
+                if self.is_in_subquery() && !is_of_outer { Ok(()) } else { Err(GROUPS_ROWS) }
             }
-            name if Function::Clock.has(name) || Function::OfTheRun.has(name) => Ok(()),
-            name if Function::Volatile.has(name) => {
+            name if Function::Clock.applies_to(name) || Function::OfTheRun.applies_to(name) => Ok(()),
+            name if Function::Volatile.applies_to(name) => {
                 self.found.numbers_rows |= name == "nextval";
-                if self.is_in_subquery() && self.place != StatementPart::Value { Err(DRAWS) } else { Ok(()) }
+                if self.is_in_subquery() && self.place != StatementPart::Value {
+                    Err(NONDETERMINISTIC_SUBQUERY)
+                } else {
+                    Ok(())
+                }
             }
-            name if Function::OneValue.has(name) => Ok(()),
-            _ => Err(CALLS),
+            name if Function::OneValue.applies_to(name) => Ok(()),
+            _ => Err(CALLS_UNSAFE_FUNCTION),
         }
     }
 
@@ -424,20 +431,20 @@ impl<'t> Walk<'t> {
         let FunctionArgumentList { args, clauses, duplicate_treatment: _ } = match arguments {
             FunctionArguments::None => return Ok(false),
             FunctionArguments::List(list) => list,
-            _ => return Err(UNLISTED),
+            _ => return Err(UNKNOWN_CONSTRUCT),
         };
         for argument in args {
             match argument {
                 FunctionArg::Unnamed(FunctionArgExpr::Expr(expr)) => self.expr(expr)?,
                 FunctionArg::Unnamed(FunctionArgExpr::Wildcard) => {}
-                _ => return Err(UNLISTED),
+                _ => return Err(UNKNOWN_CONSTRUCT),
             }
         }
         for clause in clauses {
             match clause {
-                FunctionArgumentClause::OrderBy(order) => self.all(order.iter().map(|by| &by.expr))?,
+                FunctionArgumentClause::OrderBy(order) => self.all_exprs(order.iter().map(|by| &by.expr))?,
                 FunctionArgumentClause::Separator(_) | FunctionArgumentClause::Limit(Expr::Value(_)) => {}
-                _ => return Err(UNLISTED),
+                _ => return Err(UNKNOWN_CONSTRUCT),
             }
         }
         Ok(!args.is_empty())
@@ -445,15 +452,16 @@ impl<'t> Walk<'t> {
 
     fn note_matched(&mut self, columns: &[ast::ObjectName], is_ranked: bool) {
         for (of, column) in columns.iter().map(name) {
-            self.note(of.as_deref(), Some(&column), is_ranked);
+            self.note_column_read(of.as_deref(), Some(&column), is_ranked);
         }
     }
 
     /// Notes a read of a column in the innermost scope that has it. A word such as DEFAULT or DAY is in none.
-    fn note(&mut self, of: Option<&str>, column: Option<&str>, is_ranked: bool) {
+    fn note_column_read(&mut self, of: Option<&str>, column: Option<&str>, is_ranked: bool) {
         let dialect = self.tree.dialect;
-        let is_called =
-            |joined: &Joined<'_>, name: &str| joined.shown().is_some_and(|it| dialect.fold(it) == dialect.fold(name));
+        let is_called = |joined: &Joined<'_>, name: &str| {
+            joined.alias_or_name().is_some_and(|it| dialect.fold(it) == dialect.fold(name))
+        };
         let has_it = |joined: &&Joined<'_>| {
             of.is_none_or(|of| is_called(joined, of))
                 && column.is_none_or(|column| match joined.table() {

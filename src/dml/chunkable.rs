@@ -14,7 +14,7 @@ use sqlparser::ast::{
 };
 
 use super::SessionUse;
-use super::allowed::{self, Found, GROUPS, HOLDS_QUERY, Read, UNLISTED, WhyNotDivisible};
+use super::allowed::{self, Found, GROUPS_ROWS, HOLDS_QUERY, Read, UNKNOWN_CONSTRUCT, WhyNotDivisible};
 use super::groupings::{Grouping, groupings};
 use super::parser::{Name, column_of, name, targets};
 use super::tree::{HasColumn, Target, Tree};
@@ -40,11 +40,11 @@ pub struct Divisible {
     pub(super) assigns_by_plan: bool,
 }
 
-pub(super) const ORDERED: WhyNotDivisible =
+pub(super) const ORDER_NOT_BY_KEY: WhyNotDivisible =
     "its ORDER BY is not that of the primary key. Leave it out, if the order of the rows does not matter";
-const ENDS: WhyNotDivisible = "it has LIMIT or RETURNING. Write the plain statement, without a loop";
-const LISTS: WhyNotDivisible = "it lists its rows";
-const OF_WHICH: WhyNotDivisible = "it does not say which of its tables changes: write the table before each column that it sets, and give tables of one \
+const HAS_LIMIT_OR_RETURNING: WhyNotDivisible = "it has LIMIT or RETURNING. Write the plain statement, without a loop";
+const LISTS_ITS_ROWS: WhyNotDivisible = "it lists its rows";
+const AMBIGUOUS_TARGET: WhyNotDivisible = "it does not say which of its tables changes: write the table before each column that it sets, and give tables of one \
                          name different aliases";
 const DELETES_SEVERAL: WhyNotDivisible = "it deletes from several tables. Write one DELETE for each: the parents first, and then the rows \
                                           that have lost their parent (`WHERE NOT EXISTS (..)`). Or collect the keys in a table first";
@@ -63,13 +63,13 @@ pub(super) fn divisible(
     let (tables, dialect) = (tree.tables(), tree.dialect);
     let by = match (&tree.statement, changed) {
         (Statement::Insert(insert), _) => source(tree, insert)?,
-        (_, None) => return Err(OF_WHICH),
+        (_, None) => return Err(AMBIGUOUS_TARGET),
         (Statement::Update(update), Some([only])) => plain_update(update).map(|()| only.clone())?,
         (Statement::Delete(delete), Some([only])) => plain_delete(delete).map(|()| only.clone())?,
         (Statement::Delete(_), _) => return Err(DELETES_SEVERAL),
         _ => return Err(UPDATES_SEVERAL),
     };
-    let own = by.shown.as_deref().or_else(|| tables.all.first()?.shown()).ok_or(UNLISTED)?;
+    let own = by.shown.as_deref().or_else(|| tables.all.first()?.alias_or_name()).ok_or(UNKNOWN_CONSTRUCT)?;
     let groupings = match &tree.statement {
         _ if tables.has_only_tables() => Vec::new(),
         Statement::Update(_) => groupings(tree, own).ok_or(HOLDS_QUERY)?,
@@ -78,7 +78,8 @@ pub(super) fn divisible(
     let words = tokens(sql, dialect);
     check_words(&words, sql, dialect)?;
     let Found { reads, numbers_rows, has_semi_join } = allowed::check(tree, own, has_column)?;
-    let order = tree.order().iter().map(|by| sorted_by(tree, by, own)).collect::<Option<_>>().ok_or(ORDERED)?;
+    let order =
+        tree.order().iter().map(|by| sorted_by(tree, by, own)).collect::<Option<_>>().ok_or(ORDER_NOT_BY_KEY)?;
     let keeps_one = words.iter().take(3).any(|token| token.is_any(sql, &["IGNORE", "REPLACE"]))
         || matches!(&tree.statement, Statement::Insert(insert) if insert.on.is_some());
     let is_join = tables.all.len() > 1 || has_semi_join && dialect.version >= SEMI_JOIN_UPDATES;
@@ -99,7 +100,7 @@ fn check_words(words: &[Token], sql: &str, dialect: Dialect) -> Result<(), WhyNo
     /// Keywords that sqlparser may misread as column names.
     const MISREAD: &[&str] = &["DISTINCTROW", "ROWNUM", "UNIQUE"];
     /// How the names of system variables begin that stay as they are from chunk to chunk, unlike `@@identity`.
-    const SETTINGS: &[&str] = &[
+    const STABLE_VARIABLE_PREFIXES: &[&str] = &[
         "auto_increment_",
         "character_set_",
         "collation_",
@@ -112,7 +113,7 @@ fn check_words(words: &[Token], sql: &str, dialect: Dialect) -> Result<(), WhyNo
     let may_change = |token: &Token| {
         let name = token.text(sql).to_ascii_lowercase();
         let name = name.strip_prefix("@@").map(|name| name.trim_start_matches("session."));
-        name.is_some_and(|name| !SETTINGS.iter().any(|setting| name.starts_with(setting)))
+        name.is_some_and(|name| !STABLE_VARIABLE_PREFIXES.iter().any(|setting| name.starts_with(setting)))
     };
     if Lexer::new(sql, dialect).any(|token| token.kind == TokenKind::CommentMark) {
         Err("it has an executable comment")
@@ -155,12 +156,12 @@ fn plain_update(update: &Update) -> Result<(), WhyNotDivisible> {
         or: None,
     } = update
     else {
-        return Err(UNLISTED);
+        return Err(UNKNOWN_CONSTRUCT);
     };
     match assignments.iter().all(|assignment| targets(assignment).len() == 1) {
-        _ if limit.is_some() || returning.is_some() => Err(ENDS),
+        _ if limit.is_some() || returning.is_some() => Err(HAS_LIMIT_OR_RETURNING),
         true => Ok(()),
-        false => Err(UNLISTED),
+        false => Err(UNKNOWN_CONSTRUCT),
     }
 }
 
@@ -178,31 +179,31 @@ fn plain_delete(delete: &Delete) -> Result<(), WhyNotDivisible> {
         output: None,
     } = delete
     else {
-        return Err(UNLISTED);
+        return Err(UNKNOWN_CONSTRUCT);
     };
-    if limit.is_some() || returning.is_some() { Err(ENDS) } else { Ok(()) }
+    if limit.is_some() || returning.is_some() { Err(HAS_LIMIT_OR_RETURNING) } else { Ok(()) }
 }
 
 /// The first table of an INSERT's query, provided that each new row comes from one of its rows.
 fn source(tree: &Tree, insert: &Insert) -> Result<Target, WhyNotDivisible> {
-    let query = tree.query().ok_or(LISTS)?;
+    let query = tree.query().ok_or(LISTS_ITS_ROWS)?;
     if insert.returning.is_some() || query.limit_clause.is_some() || query.fetch.is_some() {
-        return Err(ENDS);
+        return Err(HAS_LIMIT_OR_RETURNING);
     }
     if !query.locks.is_empty() {
         return Err("it locks the rows that it reads");
     }
-    let select = tree.select().ok_or(GROUPS)?;
+    let select = tree.select().ok_or(GROUPS_ROWS)?;
     let is_ungrouped = matches!(&select.group_by, GroupByExpr::Expressions(by, _) if by.is_empty());
     if !is_ungrouped || select.having.is_some() || !matches!(select.distinct, None | Some(Distinct::All)) {
-        return Err(GROUPS);
+        return Err(GROUPS_ROWS);
     }
     let tables = tree.tables();
     if tables.has_right_join {
         return Err("it has a RIGHT JOIN. Write it as a LEFT JOIN");
     }
-    let first = tables.all.first().ok_or(LISTS)?;
-    tables.called(first.shown().ok_or(HOLDS_QUERY)?, tree.dialect).ok_or(HOLDS_QUERY)
+    let first = tables.all.first().ok_or(LISTS_ITS_ROWS)?;
+    tables.table_called(first.alias_or_name().ok_or(HOLDS_QUERY)?, tree.dialect).ok_or(HOLDS_QUERY)
 }
 
 /// Whether the body of a BEFORE UPDATE trigger may give this column another value.

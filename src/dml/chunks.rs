@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::chunkable::ORDERED;
+use super::chunkable::ORDER_NOT_BY_KEY;
 use super::clauses::condition_place;
 use super::fails_alike::fails_alike;
 use super::{Change, GroupedJoin, UpdateShape, Verb};
@@ -141,7 +141,7 @@ pub fn parts(change: &Change, sql: &str, dialect: Dialect, name: TableName, tabl
         same_name(name, &column.name) && *descending == column.descending
     };
     if !divisible.order.iter().zip(&key).all(sorts_alike) {
-        return Err(ORDERED.to_owned());
+        return Err(ORDER_NOT_BY_KEY.to_owned());
     }
     let is_own_parent = table.foreign_keys.iter().any(|key| key.cascades() && key.parent_table == table.name);
     if change.verb == Verb::Delete && is_own_parent {
@@ -207,7 +207,7 @@ impl Chunks {
     }
 
     /// The statement for all rows at once.
-    pub(crate) fn whole(&self, sql: &str) -> String {
+    pub(crate) fn unchunked_statement(&self, sql: &str) -> String {
         self.only_where.as_ref().map_or_else(|| sql.to_owned(), |condition| narrowed(sql, self.condition, condition))
     }
 
@@ -284,12 +284,12 @@ impl Chunks {
     }
 
     /// What a query selects so that each value of the key comes back as an SQL literal.
-    pub(crate) fn literals(&self) -> String {
-        self.literals_of("")
+    pub(crate) fn key_literals_sql(&self) -> String {
+        self.trigger_key_literals_sql("")
     }
 
-    /// Like [`Self::literals`], for a trigger. `row` is `NEW.` or `OLD.`.
-    pub(crate) fn literals_of(&self, row: &str) -> String {
+    /// Like [`Self::key_literals_sql`], for a trigger. `row` is `NEW.` or `OLD.`.
+    pub(crate) fn trigger_key_literals_sql(&self, row: &str) -> String {
         let mut literals = Vec::new();
         for column in &self.key {
             let name = format!("{row}{}", quote_name(&column.name));
@@ -307,15 +307,15 @@ impl Chunks {
 
     /// The key's columns, for ORDER BY.
     pub(crate) fn order(&self) -> String {
-        self.ordered(["ASC", "DESC"])
+        self.order_by_list(["ASC", "DESC"])
     }
 
     pub(crate) fn reverse_order(&self) -> String {
-        self.ordered(["DESC", "ASC"])
+        self.order_by_list(["DESC", "ASC"])
     }
 
     /// `words` are those for an ascending and for a descending column.
-    fn ordered(&self, words: [&str; 2]) -> String {
+    fn order_by_list(&self, words: [&str; 2]) -> String {
         let part = |it: &KeyColumn| format!("{} {}", quote_name(&it.name), words[usize::from(it.descending)]);
         Vec::from_iter(self.key.iter().map(part)).join(", ")
     }

@@ -5,8 +5,8 @@
 use super::Verb;
 use crate::ddl::ast::{Ident, ObjectName};
 use crate::sql::{
-    Cursor, Dialect, Function, Lexer, Token, TokenKind, abridged, closing, comma_separated, find_outside, find_word,
-    text_of, tokens, up_to, word_separated,
+    Cursor, Dialect, Function, Lexer, Token, TokenKind, abridged, closing_paren_index, comma_separated, find_outside,
+    find_word, text_of, tokens, up_to, word_separated,
 };
 
 /// Words between the verb and the table.
@@ -66,13 +66,13 @@ pub(crate) fn updated_columns(verb: Verb, sql: &str, dialect: Dialect) -> Option
     let sql = &*abridged(sql, dialect);
     let all = tokens(sql, dialect);
     if verb == Verb::Update {
-        return Clauses::read(verb, sql, dialect, &all)?.assigned();
+        return Clauses::read(verb, sql, dialect, &all)?.assigned_columns();
     }
     let at = Cursor::new(sql, dialect, &all).find_phrase(&UPSERT)?;
-    assigned(up_to(&all[at + UPSERT.len()..], sql, &["RETURNING"]), sql, dialect)
+    assigned_columns(up_to(&all[at + UPSERT.len()..], sql, &["RETURNING"]), sql, dialect)
 }
 
-fn assigned(assignments: &[Token], sql: &str, dialect: Dialect) -> Option<Vec<String>> {
+fn assigned_columns(assignments: &[Token], sql: &str, dialect: Dialect) -> Option<Vec<String>> {
     let name = |part: &[Token]| {
         let equal = part.iter().position(|token| token.is_punct(b'=') || token.is_punct(b':'))?;
         Some(ident(*part[..equal].last()?, sql, dialect)?.value.to_lowercase())
@@ -130,7 +130,7 @@ impl<'t> Clauses<'t> {
     }
 
     /// The `FROM .. WHERE .. ORDER BY .. LIMIT ..` of a query for the rows that the statement finds.
-    pub(super) fn rows(&self) -> Option<String> {
+    pub(super) fn row_source_sql(&self) -> Option<String> {
         let (text, mut tables) = (self.text, self.tables);
         if self.all.first()?.is_word(text, "DELETE") {
             tables = tables.get(find_word(tables, text, &["FROM"]) + 1..)?;
@@ -154,12 +154,12 @@ impl<'t> Clauses<'t> {
         let mut cursor = Cursor::new(self.text, self.dialect, self.selected);
         while let Some(token) = cursor.peek(0) {
             if token.is_punct(b'(') && cursor.is_any_at(1, &["SELECT", "WITH"]) {
-                cursor.parens();
+                cursor.skip_parens();
                 continue;
             }
             cursor.bump();
-            let is_aggregate = token.kind == TokenKind::Word && Function::Aggregate.has(token.text(self.text));
-            if is_aggregate && cursor.parens().is_some() && !cursor.is("OVER") {
+            let is_aggregate = token.kind == TokenKind::Word && Function::Aggregate.applies_to(token.text(self.text));
+            if is_aggregate && cursor.skip_parens().is_some() && !cursor.is("OVER") {
                 return find_word(self.filter, self.text, &["GROUP"]) == self.filter.len();
             }
         }
@@ -172,17 +172,17 @@ impl<'t> Clauses<'t> {
     }
 
     /// The columns, in lower case, to which an UPDATE gives values.
-    pub(crate) fn assigned(&self) -> Option<Vec<String>> {
-        assigned(self.assignments, self.text, self.dialect)
+    pub(crate) fn assigned_columns(&self) -> Option<Vec<String>> {
+        assigned_columns(self.assignments, self.text, self.dialect)
     }
 
     /// The columns that an UPDATE sets, with their values; `None` unless every value is a literal.
-    pub(crate) fn literals(&self) -> Option<Vec<(Ident, String)>> {
-        comma_separated(self.assignments).map(|part| self.literal(part)).collect()
+    pub(crate) fn literal_assignments(&self) -> Option<Vec<(Ident, String)>> {
+        comma_separated(self.assignments).map(|part| self.literal_assignment(part)).collect()
     }
 
     /// Parses `a = 1` or `t.a = 'x'` into the column and the literal.
-    pub(crate) fn literal(&self, part: &[Token]) -> Option<(Ident, String)> {
+    pub(crate) fn literal_assignment(&self, part: &[Token]) -> Option<(Ident, String)> {
         let (before, [name, equal, value]) = part.split_last_chunk()?;
         let plain = equal.is_punct(b'=') && before.last().is_none_or(|token| token.is_punct(b'.'));
         let written = matches!(value.kind, TokenKind::String | TokenKind::Number);
@@ -196,7 +196,7 @@ fn after_select<'t>(all: &'t [Token], text: &str) -> Option<&'t [Token]> {
     all.get(find_word(all, text, &["SELECT"]) + 1..).or_else(|| {
         let select = all.iter().position(|token| token.is_word(text, "SELECT"))?;
         let open = all.get(select.checked_sub(1)?..)?;
-        open.get(2..closing(open))
+        open.get(2..closing_paren_index(open))
     })
 }
 
@@ -215,7 +215,7 @@ pub(crate) fn tables_in(tokens: &[Token], text: &str, dialect: Dialect) -> Vec<O
 }
 
 /// A query that returns at least one row for each row that the statement writes.
-pub(crate) fn written_rows(sql: &str, dialect: Dialect) -> Option<String> {
+pub(crate) fn written_rows_query(sql: &str, dialect: Dialect) -> Option<String> {
     let tokens = tokens(sql, dialect);
     let verb = Verb::of_word(tokens.first()?.text(sql))?;
     let clauses @ Clauses { all, .. } = Clauses::read(verb, sql, dialect, &tokens)?;
@@ -224,7 +224,7 @@ pub(crate) fn written_rows(sql: &str, dialect: Dialect) -> Option<String> {
         let opening = all[..query].iter().rev().take_while(|token| token.is_punct(b'(')).count();
         return text_of(sql, &all[query - opening..]).map(ToOwned::to_owned);
     }
-    Some(format!("SELECT 1 {}", clauses.rows()?))
+    Some(format!("SELECT 1 {}", clauses.row_source_sql()?))
 }
 
 /// The byte range of the outermost WHERE condition; without one, an empty range where it would stand.

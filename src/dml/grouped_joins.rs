@@ -9,7 +9,7 @@ use super::groupings::Grouping;
 use super::parser::Name;
 use super::{Clauses, Verb};
 use crate::ddl::model::{Key, Table};
-use crate::sql::{Dialect, closing, find_word, tokens};
+use crate::sql::{Dialect, closing_paren_index, find_word, tokens};
 
 /// Where and how a chunk restricts a grouped subquery.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -59,7 +59,7 @@ fn condition_places(sql: &str, dialect: Dialect) -> Option<Vec<(usize, usize)>> 
     let mut rest = Clauses::read(Verb::Update, sql, dialect, &all)?.tables;
     let mut places = Vec::new();
     while let Some(open) = rest.iter().position(|token| token.is_punct(b'(')) {
-        let (before, close) = (rest.get(open.checked_sub(1)?)?, open + closing(&rest[open..]));
+        let (before, close) = (rest.get(open.checked_sub(1)?)?, open + closing_paren_index(&rest[open..]));
         if before.is_punct(b',') || before.is_any(sql, &["JOIN", "STRAIGHT_JOIN"]) {
             let query = rest.get(open + 1..close)?;
             let ungrouped = &query[..find_word(query, sql, &["GROUP"])];

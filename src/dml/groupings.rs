@@ -47,7 +47,7 @@ fn equal_columns<'t>(
         pairs.extend(columns.iter().map(|column| (name(column).1, name(column).1)));
     }
     for (one, other) in equalities(&tables.demands_on(subquery, tree.condition())) {
-        let selected = subquery.shown().and_then(|alias| column_of(one, alias));
+        let selected = subquery.alias_or_name().and_then(|alias| column_of(one, alias));
         pairs.extend(selected.zip(column_of(other, shown)).map(|(selected, own)| (selected.into(), own.into())));
     }
     pairs
@@ -76,7 +76,7 @@ fn grouping(query: &Query, selected: &str, joined_to: &str) -> Option<Grouping> 
         };
         let is_group = [expr.to_string(), column.to_string(), position.to_string()].contains(&group.to_string());
         if is_group && same_name(&alias.unwrap_or(column).value, selected) {
-            let may_have_it = |it: &&Joined<'_>| table.is_none_or(|table| it.shown() == Some(table));
+            let may_have_it = |it: &&Joined<'_>| table.is_none_or(|table| it.alias_or_name() == Some(table));
             return Some(Grouping {
                 tables: from.all.iter().filter(may_have_it).filter_map(Joined::table).collect(),
                 column: column.value.clone(),

@@ -23,7 +23,7 @@ impl MatchedRows {
     /// `aliases` are what the statement calls the table; none where it is the only one. `None` for a join without a primary key.
     pub(crate) fn of(name: TableName, table: &Table, aliases: &[&str], sql: &str, dialect: Dialect) -> Option<Self> {
         let all = tokens(sql, dialect);
-        let mut from = Clauses::read(Head::read(sql, dialect)?.verb, sql, dialect, &all)?.rows()?;
+        let mut from = Clauses::read(Head::read(sql, dialect)?.verb, sql, dialect, &all)?.row_source_sql()?;
         if !aliases.is_empty() {
             let key = columns_of(table.primary_key()?, table)?;
             let listed =
@@ -42,7 +42,7 @@ impl MatchedRows {
     }
 
     /// The query for the number of the rows and, if they are to be `weighed`, the bytes of their long values.
-    pub(crate) fn count(&self, weighed: bool) -> String {
+    pub(crate) fn count_query(&self, weighed: bool) -> String {
         let bytes = self.long_values.as_deref().filter(|_| weighed).unwrap_or("0");
         format!("SELECT COUNT(*), IFNULL(SUM(bytes), 0) FROM (SELECT {bytes} AS bytes {}) matched", self.from)
     }
@@ -68,7 +68,9 @@ pub(crate) fn unique_handovers(
 ) -> Vec<(String, String)> {
     let all = tokens(sql, dialect);
     let clauses = Clauses::read(Verb::Update, sql, dialect, &all);
-    let Some((clauses, (sets, rows))) = clauses.and_then(|it| Some((it, it.assigned().zip(it.rows())?))) else {
+    let Some((clauses, (sets, rows))) =
+        clauses.and_then(|it| Some((it, it.assigned_columns().zip(it.row_source_sql())?)))
+    else {
         return Vec::new();
     };
     let old = |column: &Column| shown.map_or_else(String::new, |it| quote_name(it) + ".") + &quote_name(&column.name);
@@ -103,7 +105,7 @@ pub(crate) fn deletes_only_listed(sql: &str, dialect: Dialect, list: &Table) -> 
     let is_looked_up = |tables: &FromList<'_>, condition: Option<&Expr>| {
         let has_all_columns = |joined: &Joined<'_>| {
             let sides = equalities(&tables.demands_on(joined, condition));
-            let equated = Vec::from_iter(sides.iter().filter_map(|(side, _)| column_of(side, joined.shown()?)));
+            let equated = Vec::from_iter(sides.iter().filter_map(|(side, _)| column_of(side, joined.alias_or_name()?)));
             list.columns.iter().all(|column| equated.iter().any(|name| same_name(name, &column.name)))
         };
         !tables.has_left_join

@@ -34,7 +34,9 @@ pub(crate) use chunkable::assigned_by_trigger;
 pub use chunks::{Chunks, KeyColumn, KeyKind, parts};
 pub(crate) use chunks::{key_kind, narrowed};
 pub use clauses::Head;
-pub(crate) use clauses::{Clauses, condition_place, ident, tables_in, updated_columns, without_limit, written_rows};
+pub(crate) use clauses::{
+    Clauses, condition_place, ident, tables_in, updated_columns, without_limit, written_rows_query,
+};
 pub(crate) use fails_alike::rows_that_may_fail;
 pub use grouped_joins::GroupedJoin;
 pub(crate) use grouped_joins::grouped_joins;
@@ -46,7 +48,7 @@ pub use reach::Reach;
 pub(crate) use reach::{Holds, last_word};
 pub(crate) use routine::with_quoted_target;
 pub use routine::{Definitions, Routine, called};
-pub(crate) use self_reads::{READS_ITSELF, check_own_reads, copy_of, follows, inserts_missing_rows};
+pub(crate) use self_reads::{READS_ITSELF, check_own_reads, copy_of, depends_on_set_columns, inserts_missing_rows};
 pub use session_use::SessionUse;
 pub(crate) use session_use::with_row_count;
 pub use statement::{Change, Verb, change};

@@ -23,7 +23,9 @@ pub(crate) fn reads_of_own_children(sql: &str, dialect: Dialect, parent: &Table,
             shown_as(joined, child)
                 .is_some_and(|inner| family.follows_key(&tables.demands_on(joined, condition), inner))
         };
-        Some(tables.all.iter().filter(is_joined_by_key).count() + condition.map_or(0, |it| family.in_condition(it)))
+        Some(
+            tables.all.iter().filter(is_joined_by_key).count() + condition.map_or(0, |it| family.count_child_reads(it)),
+        )
     };
     count().unwrap_or(0)
 }
@@ -42,7 +44,7 @@ fn only_cascade<'t>(parent: &Table, child: &'t Table) -> Option<&'t ForeignKey> 
 /// The alias or name under which a statement has `table`, if `joined` is that table.
 fn shown_as<'s>(joined: &Joined<'s>, table: &Table) -> Option<&'s str> {
     let (database, own) = joined.table()?;
-    joined.shown().filter(|_| own == table.name && (database.is_none() || database == table.database))
+    joined.alias_or_name().filter(|_| own == table.name && (database.is_none() || database == table.database))
 }
 
 struct Family<'a> {
@@ -54,21 +56,21 @@ struct Family<'a> {
 
 impl Family<'_> {
     /// Only subqueries of the outermost condition count: a deeper one might mean another table by the parent's names.
-    fn in_condition(&self, condition: &Expr) -> usize {
+    fn count_child_reads(&self, condition: &Expr) -> usize {
         match condition {
-            Expr::Nested(inner) | Expr::UnaryOp { expr: inner, .. } => self.in_condition(inner),
-            Expr::BinaryOp { left, right, .. } => self.in_condition(left) + self.in_condition(right),
+            Expr::Nested(inner) | Expr::UnaryOp { expr: inner, .. } => self.count_child_reads(inner),
+            Expr::BinaryOp { left, right, .. } => self.count_child_reads(left) + self.count_child_reads(right),
             Expr::Exists { subquery, .. } | Expr::Subquery(subquery) => {
                 let by_key = |(select, inner): (&Select, &str)| {
                     select.selection.as_ref().is_some_and(|it| self.follows_key(&conjuncts(it), inner))
                 };
-                usize::from(self.of_child(subquery).is_some_and(by_key))
+                usize::from(self.select_on_child(subquery).is_some_and(by_key))
             }
             // A NULL that SET NULL leaves would change the result for all other rows.
             Expr::InSubquery { expr, subquery, .. }
                 if self.key.on_delete == ReferentialAction::Cascade && self.key.columns.len() == 1 =>
             {
-                let Some((select, inner)) = self.of_child(subquery) else { return 0 };
+                let Some((select, inner)) = self.select_on_child(subquery) else { return 0 };
                 let [SelectItem::UnnamedExpr(selected)] = select.projection.as_slice() else { return 0 };
                 usize::from(self.is_pair(0, column_of(selected, inner), column_of(expr, self.outer)))
             }
@@ -77,7 +79,7 @@ impl Family<'_> {
     }
 
     /// A query of the child alone, and what it calls that.
-    fn of_child<'q>(&self, query: &'q Query) -> Option<(&'q Select, &'q str)> {
+    fn select_on_child<'q>(&self, query: &'q Query) -> Option<(&'q Select, &'q str)> {
         let select = plain_select(query).filter(|_| query.order_by.is_none())?;
         let [only] = FromList::of(&select.from).all[..] else { return None };
         let inner = shown_as(&only, self.child)?;

@@ -8,11 +8,16 @@ use sqlparser::parser::Parser;
 pub type Name = (Option<String>, String);
 
 /// How deeply expressions and queries may nest.
-pub(super) const DEEPEST: usize = 200;
+pub(super) const MAX_NESTING_DEPTH: usize = 200;
 
 /// The statements of a text, for their names only: operators may be bound wrongly. `None` where the parser does not know all of it.
 pub(crate) fn parse(sql: &str) -> Option<Vec<Statement>> {
-    Parser::new(&MySqlDialect {}).with_recursion_limit(DEEPEST).try_with_sql(sql).ok()?.parse_statements().ok()
+    Parser::new(&MySqlDialect {})
+        .with_recursion_limit(MAX_NESTING_DEPTH)
+        .try_with_sql(sql)
+        .ok()?
+        .parse_statements()
+        .ok()
 }
 
 /// Splits a parsed name into its optional qualifier and its last part.

@@ -2,7 +2,7 @@
 
 use super::clauses::{Clauses, ident};
 use crate::ddl::ast::{Ident, ObjectName};
-use crate::sql::{Token, TokenKind, closing, find_word, up_to, word_separated};
+use crate::sql::{Token, TokenKind, closing_paren_index, find_word, up_to, word_separated};
 
 /// How many rows of its tables a statement changes, as far as its text shows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -29,28 +29,28 @@ impl Clauses<'_> {
         let names = self.table_names();
         let holds = &|name: &Ident, value: Option<&str>| names.iter().any(|table| holds(table, name, value));
         let context = ConditionScope { several: names.len() > 1, holds };
-        let reach = joins.chain([self.condition()]).map(|part| self.narrowed(part, &context)).min();
+        let reach = joins.chain([self.condition()]).map(|part| self.reach_of_condition(part, &context)).min();
         Some((reach.unwrap_or(Reach::All), names))
     }
 
     /// How many rows a WHERE or ON condition matches.
-    fn narrowed(&self, condition: &[Token], context: &ConditionScope<'_>) -> Reach {
+    fn reach_of_condition(&self, condition: &[Token], context: &ConditionScope<'_>) -> Reach {
         let text = self.text;
         if find_word(condition, text, &["XOR"]) < condition.len() {
             return Reach::Some;
         }
-        let all = |part| word_separated(part, text, &["AND"]).map(|part| self.leaves(part, context)).min();
+        let all = |part| word_separated(part, text, &["AND"]).map(|part| self.reach_of_term(part, context)).min();
         word_separated(condition, text, &["OR"]).filter_map(all).max().unwrap_or(Reach::All)
     }
 
     /// How many rows a single term of a condition matches: one without a top-level AND or OR.
-    fn leaves(&self, part: &[Token], context: &ConditionScope<'_>) -> Reach {
+    fn reach_of_term(&self, part: &[Token], context: &ConditionScope<'_>) -> Reach {
         let text = self.text;
         if part.is_empty() {
             return Reach::All;
         }
-        if part.first().is_some_and(|token| token.is_punct(b'(')) && closing(part) + 1 == part.len() {
-            return self.narrowed(&part[1..part.len() - 1], context);
+        if part.first().is_some_and(|token| token.is_punct(b'(')) && closing_paren_index(part) + 1 == part.len() {
+            return self.reach_of_condition(&part[1..part.len() - 1], context);
         }
         let is = |word: &str| part.iter().any(|token| token.is_word(text, word));
         let sign = |byte: u8| part.iter().position(|token| token.is_punct(byte));
@@ -65,7 +65,7 @@ impl Clauses<'_> {
         {
             return Reach::All;
         }
-        if let Some((name, value)) = self.literal(part)
+        if let Some((name, value)) = self.literal_assignment(part)
             && (context.holds)(&name, Some(&value))
         {
             return Reach::All;

@@ -5,7 +5,7 @@
 use crate::sql::{Cursor, Dialect, Parentheses, Token, TokenKind, find_word, quote_name, tokens};
 
 /// The signs that make one operator where they touch. sqlparser knows more of them, such as `!~` and `--`.
-const PAIRS: [&[u8; 2]; 10] = [b"<=", b">=", b"=>", b"<>", b"!=", b"<<", b">>", b"||", b"&&", b":="];
+const TWO_CHAR_OPERATORS: [&[u8; 2]; 10] = [b"<=", b">=", b"=>", b"<>", b"!=", b"<<", b">>", b"||", b"&&", b":="];
 
 pub(super) fn respelled(sql: &str, dialect: Dialect) -> String {
     let all = tokens(sql, dialect);
@@ -19,9 +19,10 @@ pub(super) fn respelled(sql: &str, dialect: Dialect) -> String {
     let tables_of_update = if is_update { find_word(&all, sql, &["SET"]) } else { 0 };
     let (mut text, mut parentheses, mut at) = (String::with_capacity(2 * sql.len()), Parentheses::default(), 0);
     while let Some(&token) = all.get(at) {
-        let is_outside = parentheses.outside(token);
+        let is_outside = parentheses.advance_is_top_level(token);
         let before = at.checked_sub(1).map(|before| all[before]);
-        let is_sequence = |word| words.is_any_at(at, &[word]) && words.over(&all[at + 1..]).are(&["VALUE", "FOR"]);
+        let is_sequence =
+            |word| words.is_any_at(at, &[word]) && words.over(&all[at + 1..]).is_phrase(&["VALUE", "FOR"]);
         let (piece, length) = match token.kind {
             _ if modifiers.contains(&at) => (String::new(), 1),
             TokenKind::Punct(b',') if is_outside && at < tables_of_update => ("JOIN".to_owned(), 1),
@@ -65,5 +66,5 @@ fn spelling(token: Token, before: Option<Token>, sql: &str, dialect: Dialect) ->
 
 fn are_one_operator(first: Token, second: Token) -> bool {
     let (TokenKind::Punct(one), TokenKind::Punct(other)) = (first.kind, second.kind) else { return false };
-    first.span.end == second.span.start && PAIRS.contains(&&[one, other])
+    first.span.end == second.span.start && TWO_CHAR_OPERATORS.contains(&&[one, other])
 }

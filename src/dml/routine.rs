@@ -12,7 +12,7 @@ use crate::ddl::ast::{Body, Class, Kind, Scope};
 use crate::sql::{self, Dialect, ProgramStatement, Token, TokenKind, tokens};
 
 /// The deepest nesting of procedure calls that is followed.
-const DEEPEST: usize = 16;
+const MAX_CALL_DEPTH: usize = 16;
 
 /// What a procedure or a block without DDL does, with all that it calls.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -38,9 +38,9 @@ impl Routine {
     pub fn of(sql: &str, dialect: Dialect, definitions: Definitions<'_>) -> Option<Self> {
         let mut routine = Self::default();
         match crate::ddl::parse(sql, dialect).kind {
-            Kind::Call => routine.call(sql, dialect, None, definitions, 0)?,
-            Kind::Compound => routine.body(sql, dialect, None, definitions, 0)?,
-            Kind::Execute => routine.body(&as_block(sql, dialect)?, dialect, None, definitions, 0)?,
+            Kind::Call => routine.add_call_effects(sql, dialect, None, definitions, 0)?,
+            Kind::Compound => routine.add_body_effects(sql, dialect, None, definitions, 0)?,
+            Kind::Execute => routine.add_body_effects(&as_block(sql, dialect)?, dialect, None, definitions, 0)?,
             _ => return None,
         }
         Some(routine)
@@ -62,7 +62,7 @@ impl Routine {
     }
 
     /// Adds the effects of the procedure that a CALL names. `home` is the database of the calling procedure.
-    fn call(
+    fn add_call_effects(
         &mut self,
         sql: &str,
         dialect: Dialect,
@@ -70,15 +70,15 @@ impl Routine {
         definitions: Definitions<'_>,
         depth: usize,
     ) -> Option<()> {
-        let (database, name) = called(sql, dialect).filter(|_| depth < DEEPEST)?;
+        let (database, name) = called(sql, dialect).filter(|_| depth < MAX_CALL_DEPTH)?;
         let name = (database.or_else(|| home.map(ToOwned::to_owned)), name);
         // Any argument may be an OUT parameter.
         self.sets.extend(SessionUse::of(sql, dialect).names);
         let (create, dialect) = definitions(&name)?;
-        self.body(&create, dialect, name.0.as_deref(), definitions, depth + 1)
+        self.add_body_effects(&create, dialect, name.0.as_deref(), definitions, depth + 1)
     }
 
-    fn body(
+    fn add_body_effects(
         &mut self,
         text: &str,
         dialect: Dialect,
@@ -87,7 +87,7 @@ impl Routine {
         depth: usize,
     ) -> Option<()> {
         /// Statements that exist only for control flow, variables and cursors in stored programs. They change no rows.
-        const OWN: &[&str] =
+        const PROGRAM_ONLY_STATEMENTS: &[&str] =
             &["CLOSE", "DECLARE", "FETCH", "GET", "ITERATE", "LEAVE", "OPEN", "RESIGNAL", "RETURN", "SIGNAL"];
         let statements = sql::body(text, dialect);
         // Parameters stand before the first statement.
@@ -102,7 +102,7 @@ impl Routine {
             if let Some(ProgramStatement::Declare { names, .. }) = ProgramStatement::read(statement, dialect, &words) {
                 locals.extend(names.iter().map(|name| name.unquoted(statement, dialect).to_lowercase()));
             }
-            if first.is_any(statement, OWN) {
+            if first.is_any(statement, PROGRAM_ONLY_STATEMENTS) {
                 continue;
             }
             let quoted = with_quoted_target(statement, dialect, |name| locals.contains(name));
@@ -119,8 +119,10 @@ impl Routine {
                 }
                 (_, Kind::Query | Kind::Do) => {}
                 (_, Kind::Transaction) => self.commits = true,
-                (_, Kind::Execute) => self.body(&as_block(statement, dialect)?, dialect, home, definitions, depth)?,
-                (_, Kind::Call) => self.call(statement, dialect, home, definitions, depth)?,
+                (_, Kind::Execute) => {
+                    self.add_body_effects(&as_block(statement, dialect)?, dialect, home, definitions, depth)?
+                }
+                (_, Kind::Call) => self.add_call_effects(statement, dialect, home, definitions, depth)?,
                 (_, kind) if kind.class() == Class::Dml => {
                     let one =
                         change(statement, dialect).or_else(|| change(&without_limit(statement, dialect)?, dialect))?;

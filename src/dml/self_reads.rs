@@ -39,12 +39,14 @@ pub(crate) fn check_own_reads(
                     .to_owned(),
             );
         }
-        let is_changed = |it: &Column| follows(it, sets, table) || is_stamped(it, table) || table.versioning.is_some();
+        let is_changed = |it: &Column| {
+            depends_on_set_columns(it, sets, table) || has_on_update_timestamp(it, table) || table.versioning.is_some()
+        };
         if !is_of_own_row && !sets.is_empty() && read().any(is_changed) {
             return Err(READS_ITSELF.to_owned());
         }
         if let Some(at) = assignment.filter(|_| *assigns_by_plan)
-            && let Some(Column { name, .. }) = read().find(|it| follows(it, &sets[..at], table))
+            && let Some(Column { name, .. }) = read().find(|it| depends_on_set_columns(it, &sets[..at], table))
         {
             return Err(format!(
                 "`{}` is computed from `{name}`, which the same UPDATE changes, and with several tables the server's plan \
@@ -57,11 +59,11 @@ pub(crate) fn check_own_reads(
 }
 
 /// Whether a column is one of `sets`, or is generated from one.
-pub(crate) fn follows(column: &Column, sets: &[String], table: &Table) -> bool {
+pub(crate) fn depends_on_set_columns(column: &Column, sets: &[String], table: &Table) -> bool {
     table.inputs_of(column).into_iter().chain([column]).any(|it| sets.iter().any(|set| same_name(set, &it.name)))
 }
 
-fn is_stamped(column: &Column, table: &Table) -> bool {
+fn has_on_update_timestamp(column: &Column, table: &Table) -> bool {
     table.inputs_of(column).into_iter().chain([column]).any(|it| it.on_update_now)
 }
 
@@ -73,10 +75,10 @@ pub(crate) fn inserts_missing_rows(sql: &str, dialect: Dialect, source: &Table, 
         let tree = Tree::read(sql, dialect)?;
         let Statement::Insert(insert) = &tree.statement else { return None };
         let into = tree.targets(&|_, _| false)?.pop().filter(|_| insert.on.is_none() && !insert.replace_into)?.name;
-        let outer = tree.tables().all.first()?.shown()?;
+        let outer = tree.tables().all.first()?.alias_or_name()?;
         let mut conditions = tree.condition().into_iter().flat_map(conjuncts);
-        let looked_up =
-            joined_by(&tree, &into, outer).or_else(|| conditions.find_map(|it| lookup(it, &into, outer)))?;
+        let looked_up = joined_by(&tree, &into, outer)
+            .or_else(|| conditions.find_map(|it| lookup_column_pairs(it, &into, outer)))?;
         let copied = copied_columns(&tree, source, target)?;
         let is_found_by = |key: &Column| {
             looked_up.iter().filter(|(from, _)| same_name(from, &key.name)).any(|(_, to)| {
@@ -112,31 +114,32 @@ fn joined_by(tree: &Tree, target: &Name, outer: &str) -> Option<Vec<(String, Str
         Joined { on: Some(JoinConstraint::Using(columns)), .. } if at == 1 => {
             Some(columns.iter().map(|column| (name(column).1, name(column).1)).collect())
         }
-        joined => Some(pairs(&tables.demands_on(&joined, tree.condition()), outer, joined.shown()?)),
+        joined => Some(equated_columns(&tables.demands_on(&joined, tree.condition()), outer, joined.alias_or_name()?)),
     }
 }
 
 /// The same pairs for a condition that looks rows of `target` up.
-fn lookup(condition: &Expr, target: &Name, outer: &str) -> Option<Vec<(String, String)>> {
+fn lookup_column_pairs(condition: &Expr, target: &Name, outer: &str) -> Option<Vec<(String, String)>> {
     let subquery = match condition {
         Expr::Nested(inner) | Expr::UnaryOp { op: UnaryOperator::Not, expr: inner } => {
-            return lookup(inner, target, outer);
+            return lookup_column_pairs(inner, target, outer);
         }
         Expr::Exists { subquery, .. } | Expr::InSubquery { subquery, .. } => subquery,
         _ => return None,
     };
     let select = plain_select(subquery)?;
     let [only] = FromList::of(&select.from).all[..] else { return None };
-    let inner = only.shown().filter(|inner| only.table().as_ref() == Some(target) && !same_name(inner, outer))?;
+    let inner =
+        only.alias_or_name().filter(|inner| only.table().as_ref() == Some(target) && !same_name(inner, outer))?;
     if let Expr::InSubquery { expr, .. } = condition {
         let [SelectItem::UnnamedExpr(selected)] = select.projection.as_slice() else { return None };
         return Some(vec![(column_of(expr, outer)?.to_owned(), column_of(selected, inner)?.to_owned())]);
     }
-    Some(pairs(&conjuncts(select.selection.as_ref()?), outer, inner))
+    Some(equated_columns(&conjuncts(select.selection.as_ref()?), outer, inner))
 }
 
 /// The columns of `outer` and `inner` that these conditions equate.
-fn pairs(conditions: &[&Expr], outer: &str, inner: &str) -> Vec<(String, String)> {
+fn equated_columns(conditions: &[&Expr], outer: &str, inner: &str) -> Vec<(String, String)> {
     let pair = |(one, other): (&Expr, &Expr)| {
         let from = column_of(one, outer).filter(|_| matches!(one, Expr::CompoundIdentifier(_)))?;
         Some((from.to_owned(), column_of(other, inner)?.to_owned()))
@@ -148,7 +151,7 @@ fn pairs(conditions: &[&Expr], outer: &str, inner: &str) -> Vec<(String, String)
 fn copied_columns<'t>(tree: &Tree, source: &'t Table, target: &'t Table) -> Option<Vec<(&'t Column, &'t Column)>> {
     let Statement::Insert(insert) = &tree.statement else { return None };
     let (select, tables) = (plain_select(tree.query()?)?, tree.tables().all);
-    let outer = tables.first()?.shown()?;
+    let outer = tables.first()?.alias_or_name()?;
     let visible = |table: &'t Table| table.columns.iter().filter(|it| it.visibility == Visibility::Visible).map(Some);
     let filled: Vec<Option<&Column>> = match insert.columns.as_slice() {
         [] => visible(target).collect(),

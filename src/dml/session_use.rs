@@ -49,10 +49,12 @@ impl SessionUse {
             }
             let word = token.text(sql).to_ascii_lowercase();
             let is_called = words.punct_at(at + 1, b'(') || word.starts_with("current_");
-            let looks_back = is_called && Function::LooksBack.has(&word);
+            let looks_back = is_called && Function::LooksBack.applies_to(&word);
             found.looks_back |= looks_back;
-            found.is_volatile |=
-                is_called && !looks_back && Function::Volatile.has(&word) && !Function::OfTheRun.has(&word);
+            found.is_volatile |= is_called
+                && !looks_back
+                && Function::Volatile.applies_to(&word)
+                && !Function::OfTheRun.applies_to(&word);
             found.reads_tables |= word == "from";
         }
         found

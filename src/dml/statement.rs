@@ -135,7 +135,7 @@ pub(crate) fn change_among(sql: &str, dialect: Dialect, has_column: HasColumn<'_
         divisible: divisible(&tree, sql, targets.as_deref(), has_column),
         lists: verb.inserts() && tree.query().is_none(),
         fills,
-        settles: update.is_some_and(|update| !reads_set(update, &named) && !has_volatile(update)),
+        settles: update.is_some_and(|update| !reads_assigned_column(update, &named) && !has_volatile(update)),
         needs_session: SessionUse::of(sql, dialect).needs_session(),
         changed: changed.into_iter().map(fold).collect(),
         targets: targets.into_iter().flatten().map(|it| Target { name: fold(it.name), ..it }).collect(),
@@ -147,12 +147,12 @@ pub(crate) fn change_among(sql: &str, dialect: Dialect, has_column: HasColumn<'_
 fn has_volatile(update: &ast::Update) -> bool {
     a_value_has(
         update,
-        &|expr| matches!(expr, Expr::Function(function) if Function::Volatile.has(&function.name.to_string())),
+        &|expr| matches!(expr, Expr::Function(function) if Function::Volatile.applies_to(&function.name.to_string())),
     )
 }
 
 /// Whether a value depends on a column that the statement sets.
-fn reads_set(update: &ast::Update, named: &[Name]) -> bool {
+fn reads_assigned_column(update: &ast::Update, named: &[Name]) -> bool {
     let only = match &update.table.relation {
         TableFactor::Table { name: table, alias, .. } if update.table.joins.is_empty() => {
             Some(alias.as_ref().map_or_else(|| name(table).1, |alias| alias.name.value.clone()))
@@ -238,7 +238,7 @@ impl Visitor for NamedTables {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::dml::written_rows;
+    use crate::dml::written_rows_query;
     use crate::sql::ServerVersion;
 
     fn read(sql: &str) -> Change {
@@ -341,7 +341,7 @@ mod tests {
             ("DELETE x FROM t x", Some("SELECT 1 FROM t x ")),
             ("DELETE FROM x USING t x JOIN u USING (a)", Some("SELECT 1 FROM t x JOIN u USING (a) ")),
         ] {
-            assert_eq!(written_rows(sql, dialect).as_deref(), query, "{sql}");
+            assert_eq!(written_rows_query(sql, dialect).as_deref(), query, "{sql}");
         }
     }
 

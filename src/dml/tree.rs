@@ -8,7 +8,7 @@ use sqlparser::ast::{
 };
 use sqlparser::parser::Parser;
 
-use super::parser::{DEEPEST, Name, name, targets};
+use super::parser::{MAX_NESTING_DEPTH, Name, name, targets};
 use super::precedence::MariaDb;
 use super::respelled::respelled;
 use crate::sql::Dialect;
@@ -38,7 +38,7 @@ impl<'t> Joined<'t> {
     }
 
     /// The alias or name that qualifies its columns.
-    pub(super) fn shown(&self) -> Option<&'t str> {
+    pub(super) fn alias_or_name(&self) -> Option<&'t str> {
         match self.factor {
             TableFactor::Table { alias: Some(alias), .. } | TableFactor::Derived { alias: Some(alias), .. } => {
                 Some(&alias.name.value)
@@ -102,10 +102,14 @@ impl<'t> FromList<'t> {
     }
 
     /// The table that the list calls `shown`; `None` unless there is exactly one.
-    pub(super) fn called(&self, shown: &str, dialect: Dialect) -> Option<Target> {
-        let is_it = |joined: &&Joined<'_>| joined.shown().is_some_and(|it| dialect.fold(it) == dialect.fold(shown));
+    pub(super) fn table_called(&self, shown: &str, dialect: Dialect) -> Option<Target> {
+        let is_it =
+            |joined: &&Joined<'_>| joined.alias_or_name().is_some_and(|it| dialect.fold(it) == dialect.fold(shown));
         let [only] = Vec::from_iter(self.all.iter().filter(is_it))[..] else { return None };
-        Some(Target { name: only.table()?, shown: only.shown().filter(|_| self.all.len() > 1).map(str::to_owned) })
+        Some(Target {
+            name: only.table()?,
+            shown: only.alias_or_name().filter(|_| self.all.len() > 1).map(str::to_owned),
+        })
     }
 
     /// The conditions that a row of `joined` must meet to have any effect on the result. `condition` is the WHERE.
@@ -178,7 +182,7 @@ impl Tree {
     pub(super) fn tables(&self) -> FromList<'_> {
         FromList::of(match &self.statement {
             Statement::Update(update) => std::slice::from_ref(&update.table),
-            Statement::Delete(delete) => delete.using.as_deref().unwrap_or(listed(&delete.from)),
+            Statement::Delete(delete) => delete.using.as_deref().unwrap_or(listed_tables(&delete.from)),
             _ => self.select().map_or(&[], |select| &select.from),
         })
     }
@@ -208,11 +212,11 @@ impl Tree {
     /// The tables whose rows change, each once for each of its aliases. `None` where the statement does not show which they are.
     pub(super) fn targets(&self, has_column: HasColumn<'_>) -> Option<Vec<Target>> {
         let tables = self.tables();
-        let only = if let [only] = tables.all[..] { only.shown() } else { None }.map(str::to_owned);
+        let only = if let [only] = tables.all[..] { only.alias_or_name() } else { None }.map(str::to_owned);
         // The server rejects a bare column that several of the tables have.
         let owner = |column: &str| {
             let has_it = |joined: &&Joined<'_>| joined.table().is_some_and(|table| has_column(&table, column));
-            tables.all.iter().find(has_it)?.shown().map(str::to_owned)
+            tables.all.iter().find(has_it)?.alias_or_name().map(str::to_owned)
         };
         let names: Vec<Option<String>> = match &self.statement {
             Statement::Insert(insert) => {
@@ -220,9 +224,11 @@ impl Tree {
                 return Some(vec![Target { name: name(table), shown: None }]);
             }
             _ if only.is_some() => vec![only],
-            Statement::Delete(delete) if delete.using.is_some() => {
-                FromList::of(listed(&delete.from)).all.iter().map(|table| table.shown().map(str::to_owned)).collect()
-            }
+            Statement::Delete(delete) if delete.using.is_some() => FromList::of(listed_tables(&delete.from))
+                .all
+                .iter()
+                .map(|table| table.alias_or_name().map(str::to_owned))
+                .collect(),
             Statement::Delete(delete) => delete.tables.iter().map(|table| Some(name(table).1)).collect(),
             _ => {
                 let sets = self.assignments().iter().flat_map(targets).map(name);
@@ -231,7 +237,7 @@ impl Tree {
         };
         let mut found = Vec::new();
         for shown in names {
-            let target = tables.called(&shown?, self.dialect)?;
+            let target = tables.table_called(&shown?, self.dialect)?;
             if !found.contains(&target) {
                 found.push(target);
             }
@@ -240,13 +246,13 @@ impl Tree {
     }
 }
 
-fn listed(from: &FromTable) -> &[TableWithJoins] {
+fn listed_tables(from: &FromTable) -> &[TableWithJoins] {
     let (FromTable::WithFromKeyword(list) | FromTable::WithoutKeyword(list)) = from;
     list
 }
 
 fn parser<'d>(grammar: &'d MariaDb, sql: &str) -> Option<Parser<'d>> {
-    Parser::new(grammar).with_recursion_limit(DEEPEST).try_with_sql(&respelled(sql, grammar.0)).ok()
+    Parser::new(grammar).with_recursion_limit(MAX_NESTING_DEPTH).try_with_sql(&respelled(sql, grammar.0)).ok()
 }
 
 /// An expression as it is read here, with parentheses around each part. A server must give both the same value.

@@ -2,12 +2,14 @@
 
 use std::io;
 
-use super::response::{AUTOCOMMIT, Form, IN_TRANSACTION, Kind, NO_BACKSLASH_ESCAPES, Response, ResponseState, number};
+use super::response::{
+    AUTOCOMMIT, Form, IN_TRANSACTION, Kind, NO_BACKSLASH_ESCAPES, Response, ResponseState, length_encoded_int,
+};
 use crate::server_error;
-use crate::wire::{Agreed, HEAD, LONGEST, Wire, packets, read_head};
+use crate::wire::{Agreed, HEADER_BYTES, MAX_PAYLOAD_BYTES, Wire, packets, read_head};
 
 /// How many bytes of a packet are looked at.
-pub(super) const LOOK: usize = 64;
+pub(super) const PEEK_BYTES: usize = 64;
 
 const QUERY: u8 = 0x03;
 const PING: u8 = 0x0E;
@@ -88,10 +90,10 @@ impl BackendConnection {
     }
 
     /// The answer to a change of rows that ran in another session. `id` is the first AUTO_INCREMENT value that it made, or 0.
-    pub(crate) fn changed(&mut self, changed: u64, matched: u64, id: u64) -> Reply {
+    pub(crate) fn row_change_reply(&mut self, changed: u64, matched: u64, id: u64) -> Reply {
         let rows = if self.agreed.counts_found { matched } else { changed };
         (self.row_count, self.has_failed) = (Some(rows), false);
-        Reply::changed(rows, id)
+        Reply::ok_with_counts(rows, id)
     }
 
     /// Sends one statement and reads the answer to its end.
@@ -109,16 +111,17 @@ impl BackendConnection {
     /// When the connection breaks.
     pub async fn read(&mut self, sql: &str, queries: &[&str]) -> io::Result<Result<Vec<Texts>, Reply>> {
         /// ER_UNSUPPORTED_PS and ER_MAX_PREPARED_STMT_COUNT_REACHED: the statement was parsed, but is not kept.
-        const NOT_KEPT: [u16; 2] = [server_error::UNSUPPORTED_PS, server_error::MAX_PREPARED_STMT_COUNT_REACHED];
+        const PARSED_NOT_PREPARED_ERRORS: [u16; 2] =
+            [server_error::UNSUPPORTED_PS, server_error::MAX_PREPARED_STMT_COUNT_REACHED];
         let mut commands: Vec<(Vec<u8>, Kind)> = queries.iter().map(|sql| (query(sql), Kind::Results)).collect();
         commands.push(([&[PREPARE], sql.as_bytes()].concat(), Kind::Prepared));
         let mut replies = self.commands(&commands).await?;
         let prepared = replies.pop().unwrap_or_default();
         match &prepared.error {
-            Some(error) if !NOT_KEPT.contains(&error.code) => return Ok(Err(prepared)),
+            Some(error) if !PARSED_NOT_PREPARED_ERRORS.contains(&error.code) => return Ok(Err(prepared)),
             Some(_) => {}
             None => {
-                let number = prepared.bytes.get(HEAD + 1..HEAD + 5).unwrap_or_default();
+                let number = prepared.bytes.get(HEADER_BYTES + 1..HEADER_BYTES + 5).unwrap_or_default();
                 self.command(&[&[CLOSE], number].concat(), Kind::Silent).await?;
             }
         }
@@ -155,10 +158,10 @@ impl BackendConnection {
         loop {
             let message = self.wire.message().await?;
             let payload = &message.payload;
-            let at = reply.bytes.len() + HEAD;
+            let at = reply.bytes.len() + HEADER_BYTES;
             // The length of a full packet would say that the message goes on, and this one is whole.
-            let length = payload.len() + usize::from(payload.len() == LONGEST);
-            let step = answer.packet(&payload[..payload.len().min(LOOK)], length);
+            let length = payload.len() + usize::from(payload.len() == MAX_PAYLOAD_BYTES);
+            let step = answer.packet(&payload[..payload.len().min(PEEK_BYTES)], length);
             reply.bytes.extend_from_slice(&message.packets());
             match step {
                 ResponseState::More => {}
@@ -202,12 +205,12 @@ impl Reply {
     }
 
     /// This reply, to a statement that the journal has as a run.
-    pub(crate) fn recorded(self) -> Self {
+    pub(crate) fn marked_recorded(self) -> Self {
         Self { has_run_record: true, ..self }
     }
 
     /// An OK with a count of changed rows and an insert id.
-    pub(crate) fn changed(rows: u64, id: u64) -> Self {
+    pub(crate) fn ok_with_counts(rows: u64, id: u64) -> Self {
         let mut payload = vec![0];
         for number in [rows, id] {
             payload.push(0xFE);
@@ -241,25 +244,30 @@ impl Reply {
     }
 
     /// The packets, with sequence numbers from `number` on. Advances `number` past the last packet.
-    pub(super) fn counted_from(mut self, number: &mut u8) -> Vec<u8> {
+    pub(super) fn renumbered_packets(mut self, number: &mut u8) -> Vec<u8> {
         let mut at = 0;
         while let Some((length, _)) = self.bytes.get(at..).and_then(read_head) {
-            self.bytes[at + HEAD - 1] = *number;
+            self.bytes[at + HEADER_BYTES - 1] = *number;
             *number = number.wrapping_add(1);
-            at += HEAD + length;
+            at += HEADER_BYTES + length;
         }
         self.bytes
     }
 
     fn of(payload: &[u8], status_at: Option<usize>, error: Option<ServerError>) -> Self {
-        Self { bytes: packets(1, payload), status_at: status_at.map(|at| HEAD + at), error, has_run_record: false }
+        Self {
+            bytes: packets(1, payload),
+            status_at: status_at.map(|at| HEADER_BYTES + at),
+            error,
+            has_run_record: false,
+        }
     }
 
     /// The row count and the insert id of an OK. `None` for a result.
     pub(super) fn counts(&self) -> Option<(u64, u64)> {
-        let rest = self.bytes.get(HEAD..)?.strip_prefix(&[0])?;
-        let (rows, length) = number(rest)?;
-        Some((rows, number(rest.get(length..)?)?.0))
+        let rest = self.bytes.get(HEADER_BYTES..)?.strip_prefix(&[0])?;
+        let (rows, length) = length_encoded_int(rest)?;
+        Some((rows, length_encoded_int(rest.get(length..)?)?.0))
     }
 
     /// The rows of its first result; none after an error.
@@ -270,11 +278,15 @@ impl Reply {
         let mut rest = &self.bytes[..];
         let mut payloads = Vec::new();
         while let Some((length, _)) = read_head(rest) {
-            let Some((payload, more)) = rest.get(HEAD..).and_then(|rest| rest.split_at_checked(length)) else { break };
+            let Some((payload, more)) = rest.get(HEADER_BYTES..).and_then(|rest| rest.split_at_checked(length)) else {
+                break;
+            };
             payloads.push(payload);
             rest = more;
         }
-        let Some((columns, _)) = payloads.first().and_then(|first| number(first)) else { return Vec::new() };
+        let Some((columns, _)) = payloads.first().and_then(|first| length_encoded_int(first)) else {
+            return Vec::new();
+        };
         let before = 1 + usize::try_from(columns).unwrap_or_default() + usize::from(!short);
         let rows = payloads.get(before..payloads.len().max(before + 1) - 1).unwrap_or_default();
         rows.iter().map(|row| values(row)).collect()
@@ -289,7 +301,7 @@ fn values(mut row: &[u8]) -> Vec<Option<String>> {
             row = &row[1..];
             continue;
         }
-        let Some((length, head)) = number(row) else { break };
+        let Some((length, head)) = length_encoded_int(row) else { break };
         let end = head + usize::try_from(length).unwrap_or_default();
         let Some(value) = row.get(head..end) else { break };
         values.push(Some(String::from_utf8_lossy(value).into_owned()));
@@ -316,8 +328,8 @@ mod tests {
         let mut number = 3;
         let mut one = Reply::done();
         one.add_status(crate::endpoint::response::MORE_RESULTS);
-        assert_eq!(one.counted_from(&mut number), [7, 0, 0, 3, 0, 0, 0, 8, 0, 0, 0]);
-        assert_eq!(Reply::done().counted_from(&mut number), [7, 0, 0, 4, 0, 0, 0, 0, 0, 0, 0]);
+        assert_eq!(one.renumbered_packets(&mut number), [7, 0, 0, 3, 0, 0, 0, 8, 0, 0, 0]);
+        assert_eq!(Reply::done().renumbered_packets(&mut number), [7, 0, 0, 4, 0, 0, 0, 0, 0, 0, 0]);
     }
 
     #[test]

@@ -88,7 +88,7 @@ pub(super) fn classify(text: &str, dialect: Dialect) -> Intent {
             }
         }
         Kind::Call => Intent::Call,
-        kind if kind.class() == Class::Dml => bulk(text, dialect).map_or(Intent::Rows, Intent::Bulk),
+        kind if kind.class() == Class::Dml => bulk_change_tables(text, dialect).map_or(Intent::Rows, Intent::Bulk),
         _ => Intent::Other,
     }
 }
@@ -117,13 +117,13 @@ pub(super) fn may_hold_ddl(text: &str, asked: &Intent, dialect: Dialect) -> bool
 }
 
 /// The tables of an UPDATE, a DELETE or an INSERT .. SELECT that needs nothing of its session, and leaves it nothing.
-fn bulk(text: &str, dialect: Dialect) -> Option<Vec<Name>> {
+fn bulk_change_tables(text: &str, dialect: Dialect) -> Option<Vec<Name>> {
     let change = dml::change(text, dialect)?;
     let many = matches!(change.verb, Verb::Update | Verb::Delete) || change.divisible.is_ok();
     let is_own = |token: &sql::Token| {
         matches!(token.kind, TokenKind::Variable | TokenKind::Punct(b'?'))
             || token.is_word(text, "RETURNING")
-            || token.kind == TokenKind::Word && Function::Caller.has(token.text(text))
+            || token.kind == TokenKind::Word && Function::Caller.applies_to(token.text(text))
     };
     let any_session = !change.needs_session && !sql::tokens(text, dialect).iter().any(is_own);
     (many && any_session).then_some(change.named)
@@ -174,7 +174,7 @@ pub(super) struct Prepared {
 }
 
 /// Stands for the statement that was prepared last.
-const LAST: u32 = u32::MAX;
+const LAST_PREPARED_ID: u32 = u32::MAX;
 
 impl Prepared {
     pub(super) fn keep(&mut self, number: u32, parameters: usize, text: PreparedText) {
@@ -188,7 +188,7 @@ impl Prepared {
         self.last = None;
     }
 
-    pub(super) fn name(&mut self, name: String, text: PreparedText) {
+    pub(super) fn keep_named(&mut self, name: String, text: PreparedText) {
         self.by_name.insert(name, text);
     }
 
@@ -198,13 +198,13 @@ impl Prepared {
 
     /// The text after the number in a command.
     pub(super) fn numbered(&self, command: &[u8]) -> Option<PreparedText> {
-        let number = number(command)?;
-        let number = if number == LAST { self.last? } else { number };
+        let number = statement_id(command)?;
+        let number = if number == LAST_PREPARED_ID { self.last? } else { number };
         self.by_number.get(&number).cloned()
     }
 
     pub(super) fn close(&mut self, command: &[u8]) {
-        if let Some(number) = number(command) {
+        if let Some(number) = statement_id(command) {
             self.by_number.remove(&number);
             self.types.remove(&number);
         }
@@ -214,8 +214,8 @@ impl Prepared {
     pub(super) fn with_types(&mut self, message: &Message) -> Message {
         const EXECUTE: u8 = 0x17;
         let mut payload = message.payload.clone();
-        let number = number(&payload).filter(|_| payload[0] == EXECUTE);
-        let number = number.and_then(|number| if number == LAST { self.last } else { Some(number) });
+        let number = statement_id(&payload).filter(|_| payload[0] == EXECUTE);
+        let number = number.and_then(|number| if number == LAST_PREPARED_ID { self.last } else { Some(number) });
         if let Some(types) = number.and_then(|number| self.types.get_mut(&number)).filter(|types| !types.is_empty()) {
             // After the number: a flag, a count, and a bit for each NULL.
             let flag = 10 + (types.len() / 2).div_ceil(8);
@@ -228,7 +228,7 @@ impl Prepared {
     }
 }
 
-fn number(command: &[u8]) -> Option<u32> {
+fn statement_id(command: &[u8]) -> Option<u32> {
     Some(u32::from_le_bytes(command.get(1..5)?.try_into().ok()?))
 }
 

@@ -9,7 +9,7 @@ use super::{Request, Waiting};
 use crate::config::Address;
 use crate::server_error;
 use crate::sql::quote_name;
-use crate::wire::{Wire, log_in_like, packets};
+use crate::wire::{Wire, log_in_without_password, packets};
 
 /// The server of a dry run.
 #[derive(Clone, Debug)]
@@ -22,7 +22,7 @@ pub struct Throwaway {
 
 /// Ends a client's session with the real node, and gives it one with the throwaway server. That server gets the databases that
 /// the client's account can see.
-pub(super) async fn move_to(
+pub(super) async fn move_to_throwaway(
     server: &Throwaway,
     mut real: BackendConnection,
     database: &str,
@@ -35,7 +35,7 @@ pub(super) async fn move_to(
     let _ = requests.send(Request::Copy(databases, Waiting { _client: waiting }));
     let _ = copied.await;
     let mut wire = Wire::connect(&server.address).await?;
-    let thread = log_in_like(&mut wire, &real.agreed, &server.user).await?;
+    let thread = log_in_without_password(&mut wire, &real.agreed, &server.user).await?;
     let mut backend = BackendConnection::new(wire, real.agreed, thread);
     let first = if database.is_empty() { "DO 0".to_owned() } else { format!("USE {}", quote_name(database)) };
     match backend.ask(&first).await?.error {
@@ -49,7 +49,7 @@ impl BackendConnection {
     ///
     /// # Errors
     /// When the connection breaks.
-    pub(crate) async fn without_parents(&mut self, sql: &str, reply: Reply) -> io::Result<Reply> {
+    pub(crate) async fn retry_if_parent_missing(&mut self, sql: &str, reply: Reply) -> io::Result<Reply> {
         match &reply.error {
             Some(error) if error.code == server_error::NO_REFERENCED_ROW_2 => {
                 self.ask(&format!("SET STATEMENT foreign_key_checks = 0 FOR {sql}")).await

@@ -95,7 +95,8 @@ pub struct Seen {
 impl Seen {
     /// Whether a word may be a password that a client has logged in with.
     pub(crate) fn may_be_password(&self, word: &str) -> bool {
-        self.logins.is_empty() || self.logins.iter().any(|login| login.as_ref().is_none_or(|proof| proof.is_of(word)))
+        self.logins.is_empty()
+            || self.logins.iter().any(|login| login.as_ref().is_none_or(|proof| proof.matches_password(word)))
     }
 }
 
@@ -165,7 +166,7 @@ enum Doors {
 }
 
 /// How long open transactions have to come to their end before the node is changed.
-const TO_FINISH: Duration = Duration::from_secs(5);
+const TRANSACTION_DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl EndpointState {
     fn replay(&self) -> MutexGuard<'_, Replay> {
@@ -181,9 +182,9 @@ impl EndpointState {
 
     fn note_password(&self, proof: Option<PasswordProof>) {
         /// A service gets logins without end, and prints no command line.
-        const MOST: usize = 100;
+        const MAX_PASSWORD_PROOFS: usize = 100;
         let logins = &mut locked(&self.seen).logins;
-        logins.extend((logins.len() < MOST).then_some(proof));
+        logins.extend((logins.len() < MAX_PASSWORD_PROOFS).then_some(proof));
     }
 
     fn note_query(&self, text: &str) {
@@ -196,7 +197,7 @@ impl EndpointState {
     }
 
     /// Waits while nothing new may begin.
-    async fn is_open(&self, in_transaction: bool) {
+    async fn wait_until_admitted(&self, in_transaction: bool) {
         let lets_in = |doors: &Doors| *doors == Doors::Open || *doors == Doors::Closing && in_transaction;
         // Without a sender there is no answer either, and the client gets an error.
         let _ = self.doors.clone().wait_for(lets_in).await;
@@ -205,7 +206,7 @@ impl EndpointState {
     /// Notes a session with the node, for as long as the seat is kept.
     fn register(&self, thread: u32) -> Registration {
         let registration = Registration { thread, sessions: Arc::clone(&self.sessions) };
-        registration.note(false);
+        registration.note_transaction_state(false);
         registration
     }
 }
@@ -217,7 +218,7 @@ struct Registration {
 
 impl Registration {
     /// Notes whether the session has a transaction open.
-    fn note(&self, in_transaction: bool) {
+    fn note_transaction_state(&self, in_transaction: bool) {
         locked(&self.sessions).insert(self.thread, in_transaction);
     }
 }
@@ -302,7 +303,7 @@ impl Endpoint {
     }
 
     /// Adds names of tables whose rows would stay on one node.
-    pub(crate) fn beware_of(&self, names: Vec<String>) {
+    pub(crate) fn add_unreplicated_tables(&self, names: Vec<String>) {
         locked(&self.shared.unreplicated).extend(names);
     }
 
@@ -318,21 +319,21 @@ impl Endpoint {
 
     /// From now on no session begins anything new. Transactions of others than `asker` have a moment to end first: the change would
     /// wait for the tables that they use, and they for the change.
-    pub(crate) async fn close_doors(&self, asker: u32) {
+    pub(crate) async fn pause_sessions(&self, asker: u32) {
         self.doors.send_replace(Doors::Closing);
         let busy = || {
             let sessions = locked(&self.shared.sessions);
             sessions.iter().any(|(thread, in_transaction)| *in_transaction && *thread != asker)
         };
         let started = Instant::now();
-        while busy() && started.elapsed() < TO_FINISH {
+        while busy() && started.elapsed() < TRANSACTION_DRAIN_TIMEOUT {
             sleep(Duration::from_millis(20)).await;
         }
         self.doors.send_replace(Doors::Closed);
     }
 
     /// Sessions may begin something new again.
-    pub(crate) fn open_doors(&self) {
+    pub(crate) fn resume_sessions(&self) {
         self.doors.send_replace(Doors::Open);
     }
 }

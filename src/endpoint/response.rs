@@ -103,7 +103,7 @@ impl Response {
     /// Takes the next packet: the beginning of its payload, and how long it is.
     pub(super) fn packet(&mut self, payload: &[u8], length: usize) -> ResponseState {
         self.status_at = None;
-        let continued = std::mem::replace(&mut self.goes_on, length == crate::wire::LONGEST);
+        let continued = std::mem::replace(&mut self.goes_on, length == crate::wire::MAX_PAYLOAD_BYTES);
         if continued {
             return ResponseState::More;
         }
@@ -126,11 +126,11 @@ impl Response {
             Expected::Head => match first {
                 OK => {
                     self.ok(payload);
-                    self.another()
+                    self.state_after_result()
                 }
                 FILE => ResponseState::File,
                 _ => {
-                    let columns = number(payload).map_or(0, |(columns, _)| columns);
+                    let columns = length_encoded_int(payload).map_or(0, |(columns, _)| columns);
                     let between = u64::from(!self.form.short);
                     self.next = Expected::Count { left: columns + between, rows: true };
                     ResponseState::More
@@ -153,13 +153,15 @@ impl Response {
                 }
                 ResponseState::More
             }
-            Expected::Rows if first == END && length < if self.form.short { crate::wire::LONGEST } else { 9 } => {
+            Expected::Rows
+                if first == END && length < if self.form.short { crate::wire::MAX_PAYLOAD_BYTES } else { 9 } =>
+            {
                 if self.form.short && length > 5 {
                     self.ok(payload)
                 } else {
                     self.end(payload)
                 }
-                self.another()
+                self.state_after_result()
             }
             Expected::Fields if first == END && length < 9 => ResponseState::End,
             Expected::Rows | Expected::Fields => ResponseState::More,
@@ -182,7 +184,7 @@ impl Response {
     }
 
     /// After the last packet of a result.
-    fn another(&mut self) -> ResponseState {
+    fn state_after_result(&mut self) -> ResponseState {
         if self.status.is_some_and(|status| status & MORE_RESULTS != 0) {
             self.next = Expected::Head;
             return ResponseState::More;
@@ -193,8 +195,8 @@ impl Response {
     /// Affected rows and the last number come before the status.
     fn ok(&mut self, payload: &[u8]) {
         let place = || {
-            let (_, rows) = number(payload.get(1..)?)?;
-            let (_, last) = number(payload.get(1 + rows..)?)?;
+            let (_, rows) = length_encoded_int(payload.get(1..)?)?;
+            let (_, last) = length_encoded_int(payload.get(1 + rows..)?)?;
             Some(1 + rows + last)
         };
         self.note_status(payload, place());
@@ -214,7 +216,7 @@ impl Response {
 }
 
 /// A number whose first byte says how long it is, and that length.
-pub(super) fn number(bytes: &[u8]) -> Option<(u64, usize)> {
+pub(super) fn length_encoded_int(bytes: &[u8]) -> Option<(u64, usize)> {
     let more = match bytes.first()? {
         small @ 0..=0xFA => return Some((u64::from(*small), 1)),
         0xFC => 2,
@@ -285,7 +287,7 @@ mod tests {
     #[test]
     fn a_long_row_that_goes_on_is_no_end() {
         let mut answer = Response::new(Kind::Rows, LONG).unwrap();
-        assert_eq!(answer.packet(&[0xFE, 1], crate::wire::LONGEST), ResponseState::More);
+        assert_eq!(answer.packet(&[0xFE, 1], crate::wire::MAX_PAYLOAD_BYTES), ResponseState::More);
         assert_eq!(answer.packet(EOF, EOF.len()), ResponseState::More);
         assert_eq!(answer.packet(EOF, EOF.len()), ResponseState::End);
     }

@@ -14,7 +14,7 @@ const TRIES: u32 = 20;
 
 impl Reply {
     /// The server has rolled the whole transaction back, because another one wanted the same rows.
-    pub(super) fn has_lost(&self) -> bool {
+    pub(super) fn has_lost_conflict(&self) -> bool {
         self.error.as_ref().is_some_and(|error| LOST_CONFLICT.contains(&error.code))
     }
 }
@@ -31,7 +31,8 @@ impl BackendConnection {
     /// When the connection breaks.
     pub(crate) async fn until_committed(&mut self, sql: &str) -> io::Result<Reply> {
         self.ask("SET SESSION autocommit = 0").await?;
-        let mut reply = retry!(TRIES, Backoff::Growing(20), self.as_one_transaction(sql).await?, it if it.has_lost());
+        let mut reply =
+            retry!(TRIES, Backoff::Growing(20), self.as_one_transaction(sql).await?, it if it.has_lost_conflict());
         self.ask("SET SESSION autocommit = 1").await?;
         reply.remove_status(IN_TRANSACTION);
         reply.add_status(AUTOCOMMIT);
@@ -44,7 +45,7 @@ impl BackendConnection {
         let reply = self.ask(sql).await?;
         let rows = self.values("SELECT ROW_COUNT()").await?;
         self.row_count = rows.into_iter().flatten().flatten().next().and_then(|rows| rows.parse().ok());
-        if reply.has_lost() || self.ask("RELEASE SAVEPOINT galera_schema_try").await?.error.is_some() {
+        if reply.has_lost_conflict() || self.ask("RELEASE SAVEPOINT galera_schema_try").await?.error.is_some() {
             self.ask("ROLLBACK").await?;
             let lost = "Deadlock found when trying to get lock; try restarting transaction";
             return Ok(if reply.error.is_some() { reply } else { Reply::refusal(LOST_CONFLICT[0], "40001", lost) });

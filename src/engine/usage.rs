@@ -50,13 +50,13 @@ pub fn uses<'a>(
 ) -> LocalBoxFuture<'a, Result<Usage, Failure>> {
     Box::pin(async move {
         let unseen = |error: ClusterError| Failure::unobservable(format!("{error}"));
-        let mut session = first(connector).await.map_err(unseen)?;
+        let mut session = first_usable_session(connector).await.map_err(unseen)?;
         let profile = ServerProfile::of(session.version().map_err(unseen)?);
         let dialect = profile.settings.dialect;
-        let catalog = defined(&mut session, &asked.table, &profile).await.map_err(unseen)?;
+        let catalog = catalog_with_children(&mut session, &asked.table, &profile).await.map_err(unseen)?;
         let seen = programs(&mut session, dialect).await.map_err(unseen)?;
         session.close().await;
-        let (kind, thing) = meant(asked, &catalog, &seen.all)?;
+        let (kind, thing) = resolve_asked_name(asked, &catalog, &seen.all)?;
         let known = known_columns(&catalog);
         let mut answer = Usage { kind, name: asked.table.to_string(), ..Usage::default() };
         if let Some(member) = &asked.member {
@@ -72,7 +72,7 @@ pub fn uses<'a>(
             }
             answer.objects.push(Holder { kind: program.object.kind.word().to_owned(), name, how });
         }
-        answer.objects.extend(of_tables(&thing, &catalog));
+        answer.objects.extend(holders_in_tables(&thing, &catalog));
         answer.objects.sort();
         answer.blind.extend(seen.hidden.iter().map(|hidden| Blind {
             source: "objects in the server".to_owned(),
@@ -92,14 +92,14 @@ pub fn uses<'a>(
         }
         answer.queries = finder.end();
         if matches!(thing, Thing::Table(_) | Thing::Key(..)) {
-            counters(connector, &thing, &mut answer).await;
+            add_userstat_counters(connector, &thing, &mut answer).await;
         }
         Ok(answer)
     })
 }
 
 /// A session with the first node that takes statements.
-pub(super) async fn first(connector: &Connector) -> Result<Session, ClusterError> {
+pub(super) async fn first_usable_session(connector: &Connector) -> Result<Session, ClusterError> {
     let mut why = None;
     for node in connector.nodes() {
         let open = async || -> Result<Session, ClusterError> {
@@ -117,7 +117,7 @@ pub(super) async fn first(connector: &Connector) -> Result<Session, ClusterError
 }
 
 /// A catalog with the definitions of the table and of those whose foreign keys refer to it.
-pub(super) async fn defined(
+pub(super) async fn catalog_with_children(
     session: &mut Session,
     table: &TableName,
     profile: &ServerProfile,
@@ -140,7 +140,11 @@ pub(super) async fn defined(
 }
 
 /// Resolves the asked name to a table, view, sequence, routine, column or index.
-fn meant(asked: &Asked, catalog: &Catalog, programs: &[Program]) -> Result<(&'static str, Thing), Failure> {
+fn resolve_asked_name(
+    asked: &Asked,
+    catalog: &Catalog,
+    programs: &[Program],
+) -> Result<(&'static str, Thing), Failure> {
     use crate::ddl::model::Lookup;
     let Asked { table, member } = asked;
     let of_kind = |kinds: &[ObjectKind]| {
@@ -177,7 +181,7 @@ fn meant(asked: &Asked, catalog: &Catalog, programs: &[Program]) -> Result<(&'st
 }
 
 /// Keys, checks, generated columns and foreign keys that name a column or a table.
-fn of_tables(thing: &Thing, catalog: &Catalog) -> Vec<Holder> {
+fn holders_in_tables(thing: &Thing, catalog: &Catalog) -> Vec<Holder> {
     let mut found = Vec::new();
     let mut add = |kind: &str, name: String| found.push(Holder { kind: kind.to_owned(), name, how: Use::Names });
     for table in catalog.tables() {
@@ -233,7 +237,7 @@ pub(super) fn needles(wanted: &[Wanted]) -> Vec<String> {
 /// The query digests that contain one of `names`, from each node's performance_schema and from balancers that collect digests.
 pub(super) async fn digests(connector: &Connector, settings: &Settings, names: &[String]) -> Digests {
     let mut all = Digests::default();
-    let nodes = connector.observe_all(async |session| of_node(session, names).await).await;
+    let nodes = connector.observe_all(async |session| read_node_digests(session, names).await).await;
     for (node, seen) in connector.nodes().iter().zip(nodes) {
         let source = format!("performance_schema on {}", node.name);
         match seen {
@@ -277,7 +281,7 @@ fn blind(source: impl Into<String>, why: impl ToString, next: &str) -> Blind {
 
 type OfNode = (QuerySource, u64, Vec<Seen>);
 
-async fn of_node(session: &mut Session, names: &[String]) -> Result<Option<OfNode>, ClusterError> {
+async fn read_node_digests(session: &mut Session, names: &[String]) -> Result<Option<OfNode>, ClusterError> {
     const TABLE: &str = "performance_schema.events_statements_summary_by_digest";
     if session.query("SELECT @@performance_schema").await?.scalar::<String>()?.is_none_or(|on| on == "0") {
         return Ok(None);
@@ -316,7 +320,7 @@ pub(crate) fn read_queries(
     take: &mut dyn FnMut(&Seen, &str),
 ) -> Result<Result<QuerySource, Blind>, Failure> {
     /// Progress is reported each time this many bytes have been read.
-    const STEP: u64 = 256 << 20;
+    const PROGRESS_STEP_BYTES: u64 = 256 << 20;
     let source = file.display().to_string();
     let fail = |error: std::io::Error| Failure::usage(format!("`{source}` could not be read: {error}."));
     let opened = if source == "-" { decoded(std::io::stdin()) } else { std::fs::File::open(file).and_then(decoded) };
@@ -329,7 +333,7 @@ pub(crate) fn read_queries(
         line.clear();
         let length = read_line(&mut lines, &mut line).map_err(fail)?;
         bytes += length as u64;
-        if bytes - reported >= STEP {
+        if bytes - reported >= PROGRESS_STEP_BYTES {
             reported = bytes;
             read(&source, bytes);
         }
@@ -370,7 +374,7 @@ fn read_line(source: &mut impl BufRead, line: &mut Vec<u8>) -> std::io::Result<u
 }
 
 /// What `userstat` counts of a table or an index.
-async fn counters(connector: &Connector, thing: &Thing, answer: &mut Usage) {
+async fn add_userstat_counters(connector: &Connector, thing: &Thing, answer: &mut Usage) {
     let (table, key) = match thing {
         Thing::Table(table) => (table, None),
         Thing::Key(table, key) => (table, Some(key)),

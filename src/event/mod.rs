@@ -387,7 +387,7 @@ impl Event {
 
 impl ScanKind {
     /// What has happened to the rows that were read.
-    pub(crate) fn done(self) -> &'static str {
+    pub(crate) fn past_tense_verb(self) -> &'static str {
         match self {
             Self::Preflight => "checked",
             Self::Proof => "proven",

@@ -15,7 +15,7 @@ use super::template::{Template, Values};
 const KEPT_LINES: usize = 5000;
 /// How long output is still read after the command has ended: what it left running in the background may hold the
 /// pipe open for ever.
-const LAST_WORDS: Duration = Duration::from_millis(200);
+const OUTPUT_DRAIN_TIMEOUT: Duration = Duration::from_millis(200);
 /// How long a command that was asked to end may take before it is killed.
 const GRACE: Duration = Duration::from_secs(2);
 
@@ -150,9 +150,9 @@ impl Shell {
             }
         };
         if status.is_none() {
-            end(&mut child, group).await;
+            terminate_process_group(&mut child, group).await;
         }
-        let last_words = tokio::time::Instant::now() + LAST_WORDS;
+        let last_words = tokio::time::Instant::now() + OUTPUT_DRAIN_TIMEOUT;
         while let Ok(Some(line)) = tokio::time::timeout_at(last_words, seen.recv()).await {
             see(line);
         }
@@ -177,7 +177,7 @@ fn is_ssh(program: &str) -> bool {
 }
 
 /// Ends a command and everything that it started in its own group.
-async fn end(child: &mut tokio::process::Child, group: Option<Pid>) {
+async fn terminate_process_group(child: &mut tokio::process::Child, group: Option<Pid>) {
     let Some(group) = group else { return };
     let _ = killpg(group, Signal::SIGTERM);
     if tokio::time::timeout(GRACE, child.wait()).await.is_err() {

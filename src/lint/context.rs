@@ -10,10 +10,10 @@ use crate::sql::{Dialect, ServerVersion};
 use crate::usage::Gathered;
 
 /// The version that files are read for when none is given: a long-term release in the middle of those in use.
-const USUAL: ServerVersion = ServerVersion::new(10, 11, 19);
+const DEFAULT_VERSION: ServerVersion = ServerVersion::new(10, 11, 19);
 
 /// The oldest series that is still maintained: what it has, everybody has.
-pub(super) const OLDEST: ServerVersion = ServerVersion::new(10, 6, 0);
+pub(super) const OLDEST_MAINTAINED_VERSION: ServerVersion = ServerVersion::new(10, 6, 0);
 
 /// What is known besides the files.
 #[derive(Debug, Default)]
@@ -43,7 +43,7 @@ pub struct Context {
 impl Context {
     /// The version that statements are read and judged for.
     pub(crate) fn version_or_usual(&self) -> ServerVersion {
-        self.version.unwrap_or(USUAL)
+        self.version.unwrap_or(DEFAULT_VERSION)
     }
 
     pub fn dialect(&self) -> Dialect {

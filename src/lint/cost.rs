@@ -125,21 +125,22 @@ pub(super) fn cost(statement: &Statement, sql: &str, before: Before<'_>) -> Opti
 /// The statements that are together cheaper than this one.
 pub(super) fn cheaper(statement: &Statement, sql: &str, before: Before<'_>) -> Option<Cheaper> {
     let Judged { applied, judgement } = judged(statement, sql, before)?;
-    if let Some(free) = free(statement).filter(|_| judgement.refused().is_some()) {
+    if let Some(free) = without_algorithm_and_lock(statement).filter(|_| judgement.refused().is_some()) {
         return cheaper(&free, sql, before);
     }
     let known = before.table.is_some();
     if let Some((sql, judgement)) = ddl::append_members(statement, sql, &applied, &judgement, before.profile) {
         let appended = ddl::parse(&sql, before.profile.settings.dialect);
-        return Some(Cheaper { statements: vec![guarded(&appended, &sql, judgement.algorithm)], known });
+        return Some(Cheaper { statements: vec![sql_with_algorithm(&appended, &sql, judgement.algorithm)], known });
     }
     let parts = ddl::split(statement, sql, &applied, &judgement, before.profile);
-    let statements = parts.iter().map(|part| guarded(&part.statement, &part.sql, part.judgement.algorithm)).collect();
+    let statements =
+        parts.iter().map(|part| sql_with_algorithm(&part.statement, &part.sql, part.judgement.algorithm)).collect();
     (!parts.is_empty()).then_some(Cheaper { statements, known })
 }
 
 /// The statement without the ALGORITHM and the LOCK that it asks for; `None` where it asks for none.
-fn free(statement: &Statement) -> Option<Statement> {
+fn without_algorithm_and_lock(statement: &Statement) -> Option<Statement> {
     let mut free = statement.clone();
     let Body::AlterTable(alter) = &mut free.body else { return None };
     let asked = [alter.algorithm.take(), alter.lock.take()];
@@ -148,10 +149,10 @@ fn free(statement: &Statement) -> Option<Statement> {
 }
 
 /// The statement with the ALGORITHM that makes the server refuse anything more expensive.
-fn guarded(statement: &Statement, sql: &str, algorithm: Option<Algorithm>) -> String {
+fn sql_with_algorithm(statement: &Statement, sql: &str, algorithm: Option<Algorithm>) -> String {
     let guard = match (&statement.body, algorithm) {
         (Body::AlterTable(alter), Some(algorithm @ (Algorithm::Instant | Algorithm::Nocopy))) => {
-            guard(alter, algorithm)
+            algorithm_insertion(alter, algorithm)
         }
         _ => None,
     };
@@ -162,14 +163,14 @@ fn guarded(statement: &Statement, sql: &str, algorithm: Option<Algorithm>) -> St
 }
 
 /// Which text at which byte of ALTER TABLE names the algorithm, where none is named yet.
-pub(super) fn guard(alter: &AlterTable, algorithm: Algorithm) -> Option<(usize, String)> {
+pub(super) fn algorithm_insertion(alter: &AlterTable, algorithm: Algorithm) -> Option<(usize, String)> {
     let append = alter.append.filter(|_| alter.algorithm.is_none())?;
     let separator = if append.comma { "," } else { "" };
     Some((append.at as usize, format!("{separator} ALGORITHM={}", algorithm.keyword())))
 }
 
 /// ALTER TABLE with one clause only.
-pub(super) fn alone(statement: &Statement, clause: &Clause) -> Option<Statement> {
+pub(super) fn with_only_clause(statement: &Statement, clause: &Clause) -> Option<Statement> {
     let Body::AlterTable(alter) = &statement.body else { return None };
     // Not a copy of the whole with one clause left: there may be thousands.
     let alone = AlterTable {
@@ -213,7 +214,7 @@ fn best_case(statement: &Statement, sql: &str, earlier: &Earlier, settings: &Set
     match &statement.body {
         Body::AlterTable(alter) => {
             alter.operations().for_each(|operation| guess.operation(operation));
-            alter.operations().for_each(|operation| guess.neighbour(operation));
+            alter.operations().for_each(|operation| guess.assume_after_column(operation));
             guess.primary |= alter.operations().any(drops_primary_key);
         }
         Body::CreateIndex(create) => guess.key_columns(&create.key),
@@ -295,8 +296,8 @@ impl<'a> Guess<'a> {
                     self.column(name, "INT");
                 }
             }
-            Operation::ModifyColumn { column, .. } => self.same(&column.name, column),
-            Operation::ChangeColumn { old, column, .. } => self.same(old, column),
+            Operation::ModifyColumn { column, .. } => self.assume_unchanged_column(&column.name, column),
+            Operation::ChangeColumn { old, column, .. } => self.assume_unchanged_column(old, column),
             Operation::Option(option) if matches!(option.name.as_str(), "charset" | "collate") => {
                 let word = if option.name == "charset" { "CHARACTER SET" } else { "COLLATE" };
                 let _ = write!(self.charset, " {word} {}", option.value);
@@ -342,14 +343,14 @@ impl<'a> Guess<'a> {
     }
 
     /// The column after which a new one comes. Only its existence matters, so any other guess counts more.
-    fn neighbour(&mut self, operation: &'a Operation) {
+    fn assume_after_column(&mut self, operation: &'a Operation) {
         if let Operation::AddColumn { position: Some(ColumnPosition::After(name)), .. } = operation {
             self.column(name, "INT");
         }
     }
 
     /// A column that is already what the statement makes of it, unless the files before say what it is.
-    fn same(&mut self, name: &'a Ident, column: &'a ColumnDef) {
+    fn assume_unchanged_column(&mut self, name: &'a Ident, column: &'a ColumnDef) {
         if let Some(definition) = self.earlier.get(&name.value.to_lowercase()) {
             self.column(name, definition);
             return;

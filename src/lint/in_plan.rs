@@ -17,7 +17,7 @@ pub(crate) const CODE_PREFIX: &str = "lint:";
 const SERVER_BUG: &str = "known-server-bug";
 
 /// The planner knows better than the other rules: it has the sizes, the rows and the methods.
-const RULES: [&str; 8] = [
+const RULES_RUN_ON_PLANS: [&str; 8] = [
     SERVER_BUG,
     "lost-attribute",
     "not-null-without-default",
@@ -64,8 +64,8 @@ fn script(plan: &Plan, dialect: Dialect) -> (String, Vec<(usize, usize)>) {
         let StatementSource { file, line, sql, written, database, tenant, .. } = &statement.source;
         let sql = match written {
             // The steps of a rewrite are the program's own.
-            Some(written) if matters(parse(written, dialect).kind) => written,
-            _ if matters(statement.effect.kind) => sql,
+            Some(written) if is_relevant_to_lint(parse(written, dialect).kind) => written,
+            _ if is_relevant_to_lint(statement.effect.kind) => sql,
             _ => continue,
         };
         let this = (file, line, tenant, sql);
@@ -79,7 +79,7 @@ fn script(plan: &Plan, dialect: Dialect) -> (String, Vec<(usize, usize)>) {
 }
 
 /// A view can keep the old name of a table, and a SET decides how the rest is read.
-fn matters(kind: Kind) -> bool {
+fn is_relevant_to_lint(kind: Kind) -> bool {
     use Kind as K;
     matches!(kind, K::CreateTable | K::AlterTable | K::RenameTable | K::DropTable)
         || matches!(kind, K::CreateIndex | K::DropIndex | K::CreateView | K::Set)
@@ -101,7 +101,7 @@ fn findings(script: &str, before: &Catalog) -> Vec<Finding> {
     // Refusing is the planner's job. It may offer a script in which a refused statement runs, with the same mistake.
     history.doubt_all();
     let file = ParsedFile::read(&migration, &context, &texts, &mut |follow| follow(&mut history));
-    for rule in RULES.into_iter().filter_map(find) {
+    for rule in RULES_RUN_ON_PLANS.into_iter().filter_map(find) {
         sink.begin(rule.id, rule.severity);
         if let Some(check) = rule.check {
             check(&file, &mut sink);

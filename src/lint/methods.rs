@@ -12,13 +12,13 @@ use crate::plan::{Analyzer, Keeping, Method, Plan, PlannedStatement, Situation, 
 const MOST_CLAUSES: usize = 200;
 
 /// The planner tells tables apart by their databases, and most files name none.
-const UNNAMED: &str = "galera_schema_unnamed";
+const PLACEHOLDER_DATABASE: &str = "galera_schema_unnamed";
 
 /// Without the table's definition there is no plan.
-const UNPLANNED: &str = "`schema apply` rolls it node by node or takes a shadow table; `schema plan` says which.";
+const NO_PLAN_HELP: &str = "`schema apply` rolls it node by node or takes a shadow table; `schema plan` says which.";
 
 /// Adds the method to the help of each finding about a stall.
-pub(super) fn name(source: MigrationFile<'_>, file: &ParsedFile<'_>, findings: &mut [Finding]) {
+pub(super) fn add_method_to_help(source: MigrationFile<'_>, file: &ParsedFile<'_>, findings: &mut [Finding]) {
     let plan = LazyCell::new(|| plan(source, file));
     for finding in findings {
         let Some(unit) = file.unit_at(finding.span.start).map(|at| &file.units[at]) else { continue };
@@ -27,10 +27,10 @@ pub(super) fn name(source: MigrationFile<'_>, file: &ParsedFile<'_>, findings: &
             continue;
         }
         let is_plannable = unit.before.is_some() && unit.by == By::Itself && unit.direction == Direction::Up;
-        let planned = if is_plannable { plan.as_ref().and_then(|plan| method(plan, unit)) } else { None };
+        let planned = if is_plannable { plan.as_ref().and_then(|plan| method_sentence(plan, unit)) } else { None };
         let sentence = match planned {
             Some(sentence) => sentence,
-            None if is_about_stall => UNPLANNED.to_owned(),
+            None if is_about_stall => NO_PLAN_HELP.to_owned(),
             None => continue,
         };
         finding.help = Some(match finding.help.take() {
@@ -49,12 +49,13 @@ fn plan(source: MigrationFile<'_>, file: &ParsedFile<'_>) -> Option<Plan> {
     let context = file.context;
     let texts = [Text { reading: source.reading.clone(), ..Text::new(source.path, source.text) }];
     let profile = context.profile();
-    let database = Some(file.surroundings.tables().find_map(|table| table.database.as_deref()).unwrap_or(UNNAMED));
+    let database =
+        Some(file.surroundings.tables().find_map(|table| table.database.as_deref()).unwrap_or(PLACEHOLDER_DATABASE));
     let analyzer = Analyzer { texts: &texts, way: Direction::Up, database, profile: &profile, programs: &[] };
     let mut sizes = BTreeMap::new();
     if let Some(stats) = &context.stats {
         for table in analyzer.named().ok()?.tables {
-            let database = Some(table.database.as_str()).filter(|name| *name != UNNAMED);
+            let database = Some(table.database.as_str()).filter(|name| *name != PLACEHOLDER_DATABASE);
             let Some(size) = stats.size(database, &table.table) else { continue };
             let triggers = context.graph.as_ref().map(|graph| graph.triggers_of(&table.table)).unwrap_or_default();
             let (rows, data_bytes) = (Some(size.rows), Some(size.bytes));
@@ -65,12 +66,12 @@ fn plan(source: MigrationFile<'_>, file: &ParsedFile<'_>) -> Option<Plan> {
     let situation = Situation { sizes: &sizes, ..Situation::new(&version, &context.policy, "") };
     let mut catalog = file.surroundings.clone();
     catalog.default_database = database.map(str::to_owned);
-    let analyses = analyzer.offline(&mut catalog, &situation, Keeping::default()).ok()?;
+    let analyses = analyzer.analyze_offline(&mut catalog, &situation, Keeping::default()).ok()?;
     Some(build(analyses.statements, &situation))
 }
 
 /// The sentence for a statement. It may be planned as several, of which the most laborious one is named.
-fn method(plan: &Plan, unit: &Unit<'_>) -> Option<String> {
+fn method_sentence(plan: &Plan, unit: &Unit<'_>) -> Option<String> {
     let is_part = |it: &&PlannedStatement| it.source.written.as_ref().unwrap_or(&it.source.sql) == unit.sql;
     let parts = Vec::from_iter(plan.statements.iter().filter(is_part));
     if let Some(refused) = parts.iter().find(|part| part.method() == Method::Refuse) {

@@ -91,7 +91,7 @@ pub fn lint_in(
 ) -> Vec<Finding> {
     let mut findings = lint_text(file, context, settings, turn);
     findings.retain(|finding| !finding.quiet);
-    deduplicate::fold(file.text, &mut findings);
+    deduplicate::merge_across_places(file.text, &mut findings);
     findings
 }
 
@@ -125,7 +125,7 @@ fn lint_text(
     let MigrationFile { path, text, .. } = source;
     if let Some(program) = program(path) {
         turn(&mut History::doubt_all);
-        return not_read(&program, path, text, context, settings);
+        return unread_program_findings(&program, path, text, context, settings);
     }
     let migration = Migration::read(source, context.dialect());
     let texts = nested_statements::Texts::default();
@@ -142,21 +142,23 @@ fn lint_text(
         let unit = file.unit_at(finding.span.start).and_then(|at| file.units.get(at));
         finding.fix = finding.fix.take().filter(|_| unit.is_none_or(Unit::is_as_written));
     }
-    findings.retain_mut(|finding| on_its_way(&file, finding) && !version_tables::decides(&file, finding));
+    findings.retain_mut(|finding| {
+        adjust_for_direction(&file, finding) && !version_tables::is_about_version_table(&file, finding)
+    });
     // What the server refuses in many files is weighed together, so it stays until then.
     let is_note = |finding: &Finding| finding.severity == Severity::Info && finding.rule != rules::SERVER_REFUSES.id;
     findings.iter_mut().for_each(|finding| finding.note = is_note(finding));
     // A rule that is off leaves its place to the next one; another severity only changes what is said in the end.
     findings.retain(|finding| settings.severity(finding.rule, path, finding.severity).is_some());
-    deduplicate::choose(&file, &mut findings);
+    deduplicate::keep_one_per_problem(&file, &mut findings);
     for finding in &mut findings {
         finding.severity = settings.severity(finding.rule, path, finding.severity).unwrap_or(finding.severity);
     }
     obey_ignores(&file, settings, &mut findings);
-    deduplicate::absorb(&file, &mut findings);
-    deduplicate::gather(&file, &mut findings);
-    methods::name(source, &file, &mut findings);
-    name_placeholders(&migration, &mut findings);
+    deduplicate::drop_covered_findings(&file, &mut findings);
+    deduplicate::merge_across_columns(&file, &mut findings);
+    methods::add_method_to_help(source, &file, &mut findings);
+    restore_placeholders(&migration, &mut findings);
     findings.sort_by(|a, b| (a.span.start, a.rule, a.span.end).cmp(&(b.span.start, b.rule, b.span.end)));
     // A procedure that is read as a whole and as what it runs says the same twice.
     findings.dedup_by(|a, b| (a.rule, &a.span, &a.message) == (b.rule, &b.span, &b.message));
@@ -164,7 +166,7 @@ fn lint_text(
 }
 
 /// Writes placeholders into findings as they stand in the text.
-fn name_placeholders(migration: &Migration<'_>, findings: &mut [Finding]) {
+fn restore_placeholders(migration: &Migration<'_>, findings: &mut [Finding]) {
     let placeholders = migration.placeholders();
     if placeholders.len() > MOST_PLACEHOLDERS {
         findings.iter_mut().for_each(|finding| (finding.fix, finding.instead) = (None, None));
@@ -192,7 +194,13 @@ fn name_placeholders(migration: &Migration<'_>, findings: &mut [Finding]) {
 }
 
 /// A migration in another language is said not to have been read.
-fn not_read(program: &Program, path: &str, text: &str, context: &Context, settings: &Settings) -> Vec<Finding> {
+fn unread_program_findings(
+    program: &Program,
+    path: &str,
+    text: &str,
+    context: &Context,
+    settings: &Settings,
+) -> Vec<Finding> {
     let rule = &rules::NOT_READ;
     let found = if context.beside_sql { Severity::Warning } else { rule.severity };
     let Some(severity) = settings.severity(rule.id, path, found) else { return Vec::new() };
@@ -202,7 +210,7 @@ fn not_read(program: &Program, path: &str, text: &str, context: &Context, settin
 }
 
 /// On the way down only some rules speak, and none is sure to hurt: it runs when somebody wants a change undone.
-fn on_its_way(file: &ParsedFile<'_>, finding: &mut Finding) -> bool {
+fn adjust_for_direction(file: &ParsedFile<'_>, finding: &mut Finding) -> bool {
     if file.migration.direction(finding.span.start) == Direction::Up {
         return true;
     }
@@ -217,8 +225,8 @@ fn obey_ignores(file: &ParsedFile<'_>, settings: &Settings, findings: &mut Vec<F
     if ignores.is_empty() {
         return;
     }
-    let numbers: Vec<usize> = file.own().map(|(number, _)| number).collect();
-    let statements: Vec<Range<usize>> = file.own().map(|(_, unit)| unit.whole()).collect();
+    let numbers: Vec<usize> = file.top_level_units().map(|(number, _)| number).collect();
+    let statements: Vec<Range<usize>> = file.top_level_units().map(|(_, unit)| unit.whole()).collect();
     let targets: Vec<Option<usize>> = ignores
         .iter()
         .map(|ignore| {
@@ -243,7 +251,7 @@ fn obey_ignores(file: &ParsedFile<'_>, settings: &Settings, findings: &mut Vec<F
             let found = target.is_some_and(|target| ignored.contains(&(target, rule.as_str())));
             let message = match find(rule) {
                 None => format!("No rule is called `{rule}`; `schema rules` lists them."),
-                Some(known) if !found && known.could_know(file.context) => {
+                Some(known) if !found && known.has_needed_context(file.context) => {
                     format!("The comment ignores `{rule}`, which has nothing to say here.")
                 }
                 Some(_) => continue,
@@ -270,7 +278,7 @@ fn drop_ignored<'i>(
     let mut found = HashSet::default();
     findings.retain(|finding| {
         // A comment before a procedure applies to its whole body.
-        let places = [file.unit_at(finding.span.start), file.own_at(finding.span.start)];
+        let places = [file.unit_at(finding.span.start), file.top_level_unit_at(finding.span.start)];
         let mut is_wanted = |rule| {
             let wanted = places.into_iter().flatten().find_map(|at| wanted.get(&(at, rule)));
             found.extend(wanted.copied());

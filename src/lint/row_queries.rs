@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::clauses::renames_column;
-use super::cost::{Before, alone, judged};
+use super::cost::{Before, judged, with_only_clause};
 use crate::ddl::ast::{Clause, ObjectName, Operation, Statement};
 use crate::ddl::model::{Applied, Table};
 use crate::plan::facts::TableName;
@@ -11,7 +11,7 @@ use crate::plan::{DataCheck, Parent, Rows, data_checks};
 use crate::reason_code::RowDefect;
 
 /// More clauses than this are not asked about one by one, because each question looks at the whole table's definition.
-const MOST: usize = 32;
+const MAX_CLAUSES_QUERIED: usize = 32;
 
 /// Rows that would make a statement fail.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,21 +47,21 @@ pub(super) fn advice(questions: &[DataQuery]) -> String {
 
 /// Which rows of before make a clause fail, or the whole statement where no clause is named: `code` says for which reason,
 /// as [`data_checks`] has it. `None` where no row can.
-pub(super) fn ask(
+pub(super) fn failing_rows_query(
     code: RowDefect,
     statement: &Statement,
     clause: Option<&Clause>,
     sql: &str,
     before: Before<'_>,
 ) -> Option<DataQuery> {
-    if statement.operations().len() > MOST {
+    if statement.operations().len() > MAX_CLAUSES_QUERIED {
         return Some(DataQuery { sql: None, late: false, widens: false });
     }
     let table = statement.objects.first()?;
-    let one = clause.and_then(|clause| alone(statement, clause));
+    let one = clause.and_then(|clause| with_only_clause(statement, clause));
     let asked = one.as_ref().unwrap_or(statement);
     // What else changes matters to a new key; to a column's new definition it does not.
-    let redefines = clause.is_some_and(|clause| clause.operation.redefined().is_some());
+    let redefines = clause.is_some_and(|clause| clause.operation.redefined_column().is_some());
     let played = if redefines { asked } else { statement };
     let applied = judged(played, sql, before).map(|judged| judged.applied).unwrap_or_default();
     let database = before.table.and_then(|table| table.database.as_deref());
@@ -80,7 +80,7 @@ pub(super) fn ask(
     // that columns have today.
     let unknown = before.table.is_none().then(|| {
         // A column's new definition is held against the old one.
-        if !redefines && !statement.operations().into_iter().any(names_column) {
+        if !redefines && !statement.operations().into_iter().any(adds_or_renames_column) {
             return checks(&Applied::default(), None);
         }
         let [before, after] = [&applied.before, &applied.after].map(|table| table.as_ref().map(without_keys));
@@ -92,7 +92,7 @@ pub(super) fn ask(
 }
 
 /// Whether a column has another name before the statement, or is not there.
-fn names_column(operation: &Operation) -> bool {
+fn adds_or_renames_column(operation: &Operation) -> bool {
     matches!(operation, Operation::AddColumn { .. }) || renames_column(operation)
 }
 

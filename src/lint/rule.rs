@@ -62,7 +62,7 @@ impl Rule {
         Self { id, group, severity, on_the_way_down: false, needs_context: false, page: "", check: None }
     }
 
-    pub(super) const fn on_the_way_down(self) -> Self {
+    pub(super) const fn also_for_down_migrations(self) -> Self {
         Self { on_the_way_down: true, ..self }
     }
 
@@ -79,7 +79,7 @@ impl Rule {
     }
 
     /// Whether it had what it needs to speak about a file. Silence means nothing otherwise.
-    pub(super) fn could_know(&self, context: &Context) -> bool {
+    pub(super) fn has_needed_context(&self, context: &Context) -> bool {
         !self.needs_context || (context.schema.is_some() && context.version.is_some() && context.stats.is_some())
     }
 

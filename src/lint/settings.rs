@@ -74,10 +74,10 @@ impl Settings {
     /// # Errors
     /// A sentence that names the glob or the rule that is not one.
     pub fn new(config: &LintConfig) -> Result<Self, String> {
-        known(&config.rules)?;
+        check_rule_ids(&config.rules)?;
         let mut paths = Vec::new();
         for entry in &config.path {
-            known(&entry.rules)?;
+            check_rule_ids(&entry.rules)?;
             paths.push((globs("lint.path", &entry.paths)?, entry.rules.clone()));
         }
         let (include, exclude) = (globs("lint.include", &config.include)?, globs("lint.exclude", &config.exclude)?);
@@ -112,7 +112,7 @@ fn globs(setting: &str, texts: &[String]) -> Result<GlobSet, String> {
     globs.build().map_err(|error| format!("{setting}: {error}"))
 }
 
-fn known(rules: &BTreeMap<String, Level>) -> Result<(), String> {
+fn check_rule_ids(rules: &BTreeMap<String, Level>) -> Result<(), String> {
     match rules.keys().find(|id| *id != "all" && find(id).is_none()) {
         Some(id) => Err(format!("`{id}` in the lint settings is not a rule; `schema rules` lists them")),
         None => Ok(()),

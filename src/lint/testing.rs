@@ -19,25 +19,25 @@ pub(super) fn found(schema: &str, sql: &str) -> Vec<Finding> {
 /// No rule has anything to say.
 #[track_caller]
 pub(super) fn lint_ok(sql: &str) {
-    known_ok("", sql);
+    lint_ok_with_schema("", sql);
 }
 
 /// That rule has one thing to say, and no other rule has any.
 #[track_caller]
 pub(super) fn lint_finds(sql: &str, rule: &str) -> Finding {
-    known_finds("", sql, rule)
+    lint_finds_with_schema("", sql, rule)
 }
 
 /// As [`lint_ok`], with tables that are known.
 #[track_caller]
-pub(super) fn known_ok(schema: &str, sql: &str) {
+pub(super) fn lint_ok_with_schema(schema: &str, sql: &str) {
     let found = found(schema, sql);
     assert!(found.is_empty(), "{sql}: {found:#?}");
 }
 
 /// As [`lint_finds`], with tables that are known.
 #[track_caller]
-pub(super) fn known_finds(schema: &str, sql: &str, rule: &str) -> Finding {
+pub(super) fn lint_finds_with_schema(schema: &str, sql: &str, rule: &str) -> Finding {
     let found = found(schema, sql);
     let rules: Vec<&str> = found.iter().map(|finding| finding.rule).collect();
     assert_eq!(rules, [rule], "{sql}: {found:#?}");

@@ -9,12 +9,12 @@ use crate::sql::Token;
 
 /// Whether a finding is about a change of such a table: the framework makes it as it needs it, and it stays small. Without a primary key
 /// it is bad for a cluster all the same, and when its rows are lost everything runs again.
-pub(super) fn decides(file: &ParsedFile<'_>, finding: &Finding) -> bool {
+pub(super) fn is_about_version_table(file: &ParsedFile<'_>, finding: &Finding) -> bool {
     let of_a_change = find(finding.rule).is_some_and(|rule| matches!(rule.group, Group::Stall | Group::Compatibility));
-    of_a_change && file.unit_at(finding.span.start).is_some_and(|at| is_its_own(&file.units[at]))
+    of_a_change && file.unit_at(finding.span.start).is_some_and(|at| is_on_framework_table(&file.units[at]))
 }
 
-fn is_its_own(unit: &Unit<'_>) -> bool {
+fn is_on_framework_table(unit: &Unit<'_>) -> bool {
     let [table] = unit.ast.objects.as_slice() else { return false };
     let liquibase = ["databasechangelog", "databasechangeloglock"];
     let names = |name: &str| {

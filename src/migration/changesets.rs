@@ -41,7 +41,7 @@ impl Text {
     }
 
     /// For a changeset: whether the changelog had this checksum when it ended there. Format 3 recorded changelogs as a whole.
-    pub(crate) fn ended_changelog(&self, checksum: &str) -> bool {
+    pub(crate) fn matches_changelog_checksum(&self, checksum: &str) -> bool {
         let source = Source::new(&self.bytes);
         self.changeset
             .as_ref()

@@ -1,6 +1,6 @@
 //! Which files of a folder are its migrations, and in which order they run.
 
-use super::names::undone_by;
+use super::names::paths_it_would_undo;
 use super::order::{Rank, depth, histories, in_folder, is_versioned, names_its_version};
 use super::other_languages::program;
 
@@ -30,11 +30,11 @@ impl<'a> Folder<'a> {
                 "`{name}` is a migration that only its framework can run. Use `schema migrate -- COMMAND`."
             ));
         }
-        let undoes = |name: &str| undone_by(name).iter().any(|up| names.contains(&up.as_str()));
+        let undoes = |name: &str| paths_it_would_undo(name).iter().any(|up| names.contains(&up.as_str()));
         let mut up: Vec<&str> =
             sql.into_iter().filter(|name| !Rank::of(unpacked(name)).is_down && !undoes(name)).collect();
         up.sort_unstable();
-        let files = as_flyway_has_them(the_history(&up)?, &up);
+        let files = apply_flyway_rules(main_versioned_series(&up)?, &up);
         for pair in files.windows(2).filter(|pair| pair.iter().all(|name| !Rank::of(unpacked(name)).is_baseline)) {
             if Rank::of(unpacked(pair[0])).collides(&Rank::of(unpacked(pair[1]))) {
                 return Err(format!("`{}` and `{}` have the same version. Rename the newer one.", pair[0], pair[1]));
@@ -47,7 +47,7 @@ impl<'a> Folder<'a> {
 }
 
 /// Applies Flyway's own rules to a history of its files. `all` has the baselines, which the history may lack.
-fn as_flyway_has_them<'a>(mut files: Vec<&'a str>, all: &[&'a str]) -> Vec<&'a str> {
+fn apply_flyway_rules<'a>(mut files: Vec<&'a str>, all: &[&'a str]) -> Vec<&'a str> {
     let own_name = |name: &'a str| unpacked(name).rsplit('/').next().unwrap_or(name);
     let is_well_named = |name: &'a str| own_name(name).starts_with(['V', 'B', 'R']) && own_name(name).contains("__");
     if !files.iter().any(|name| is_well_named(name)) {
@@ -74,7 +74,7 @@ fn as_flyway_has_them<'a>(mut files: Vec<&'a str>, all: &[&'a str]) -> Vec<&'a s
 }
 
 /// The files that count versions. Of several such series the one counts whose names begin with the version, in the folder itself.
-fn the_history<'a>(names: &[&'a str]) -> Result<Vec<&'a str>, String> {
+fn main_versioned_series<'a>(names: &[&'a str]) -> Result<Vec<&'a str>, String> {
     let paths: Vec<String> = names.iter().map(|name| in_folder(unpacked(name))).collect();
     let paths: Vec<&str> = paths.iter().map(String::as_str).collect();
     let mut found: Vec<Vec<usize>> =
@@ -113,7 +113,7 @@ fn unpacked(name: &str) -> &str {
 
 /// What the journal calls a file. `is_in_folder`: `path` is its path within a folder of migrations. Of a file that is named by itself
 /// the folder counts only where that holds the version: `20260101_orders/up.sql`.
-pub(crate) fn name_of(path: &str, is_in_folder: bool) -> &str {
+pub(crate) fn journal_name(path: &str, is_in_folder: bool) -> &str {
     let path = unpacked(path);
     let last = |parts: usize| path.rmatch_indices('/').nth(parts - 1).map_or(path, |(at, _)| &path[at + 1..]);
     match is_in_folder {
@@ -177,7 +177,7 @@ mod tests {
             ("db/20260101_orders/up.sql", "20260101_orders/up.sql"),
             ("db/fix.sql.gz", "fix.sql"),
         ] {
-            assert_eq!(name_of(path, false), name);
+            assert_eq!(journal_name(path, false), name);
         }
     }
 }

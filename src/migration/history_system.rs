@@ -16,7 +16,7 @@ pub struct Shown<'a> {
 
 /// Says of each file which other system it is for. What only the newest files show may be a mistake in them; what others come after
 /// has run.
-pub(crate) fn systems(files: &[Shown<'_>], histories: &[Vec<HistoryFile>]) -> Vec<Option<&'static str>> {
+pub(crate) fn other_system_per_file(files: &[Shown<'_>], histories: &[Vec<HistoryFile>]) -> Vec<Option<&'static str>> {
     let mut systems: Vec<Option<&'static str>> = files.iter().map(|file| file.signs.system()).collect();
     let mut namesakes: HashMap<&str, Vec<usize>> = HashMap::new();
     for (number, file) in files.iter().enumerate() {
@@ -50,7 +50,7 @@ mod tests {
 
     fn detected(files: &[(&str, &str)]) -> Vec<Option<&'static str>> {
         let shown: Vec<Shown<'_>> = files.iter().map(|(path, text)| Shown { path, signs: Signs::of(text) }).collect();
-        systems(&shown, &histories(&files.iter().map(|(path, _)| *path).collect::<Vec<_>>()))
+        other_system_per_file(&shown, &histories(&files.iter().map(|(path, _)| *path).collect::<Vec<_>>()))
     }
 
     const PLAIN: &str = "ALTER TABLE t ADD a INT";

@@ -35,7 +35,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 pub(crate) use self::changesets::CHANGESET_MARK;
-pub(crate) use self::folder::{Folder, name_of};
+pub(crate) use self::folder::{Folder, journal_name};
 pub(crate) use self::for_tests::for_tests;
 use self::framework::layout::{self, Layout, Section};
 use self::framework::lines::{self, Line};
@@ -43,18 +43,18 @@ pub(crate) use self::framework::own_tables::{VERSION_TABLES, is_framework_table,
 use self::framework::placeholder::{Placeholders, Scene};
 pub use self::framework::{Evidence, Framework, Reading};
 use self::framework::{flyway, liquibase, marks};
-pub(crate) use self::names::undone_by;
+pub(crate) use self::names::paths_it_would_undo;
 pub use self::order::{HistoryFile, depth, histories};
-pub(crate) use self::order::{Rank, in_order, is_versioned, names_its_version, stands_alone, version_of};
+pub(crate) use self::order::{Rank, in_order, is_unordered, is_versioned, names_its_version, version_of};
 pub use self::statements::{Cause, FileSummary, Obstacle};
 pub use self::system::Signs;
-pub(crate) use self::system::named_for;
+pub(crate) use self::system::other_system_in_path;
 use self::template::Template;
 pub use self::text::{Changeset, FileId, Run, Runs, Text};
 pub use self::variants::replaced;
 use crate::sql::{self, Dialect};
 pub use history_system::Shown;
-pub(crate) use history_system::systems;
+pub(crate) use history_system::other_system_per_file;
 pub(crate) use other_languages::is_migration;
 pub use other_languages::{Program, program};
 
@@ -99,14 +99,14 @@ pub struct MigrationFile<'a> {
 impl<'a> MigrationFile<'a> {
     /// A file of which nothing else is known.
     pub fn new(path: &'a str, text: &'a str) -> Self {
-        static NOTHING: Reading = Reading {
+        static DEFAULT_READING: Reading = Reading {
             framework: None,
             values: BTreeMap::new(),
             script_config: None,
             undoes_neighbour: false,
             is_script: false,
         };
-        Self { path, text, invalid: &[], reading: &NOTHING }
+        Self { path, text, invalid: &[], reading: &DEFAULT_READING }
     }
 }
 
@@ -147,17 +147,19 @@ impl<'a> Migration<'a> {
             _ if config.as_ref().is_some_and(|config| !config.runs) => {
                 marks::layout((framework, evidence), &[], (Direction::Elsewhere, false), text)
             }
-            _ => marks::layout((framework, evidence), &lines, by_name(file, framework, evidence), text),
+            _ => marks::layout((framework, evidence), &lines, direction_and_repeats(file, framework, evidence), text),
         };
         let has_placeholders = is_as_written && config.as_ref().is_none_or(|config| config.has_placeholders);
         layout.faults.extend(config.and_then(|config| config.fault));
         // Where lines do not end, the other faults are only its consequences.
-        if let Some(end) = lines::false_end(text, &lines, dialect) {
-            layout.faults = vec![Obstacle::new(end, Cause::Text, FALSE_END)];
+        if let Some(end) = lines::false_comment_end(text, &lines, dialect) {
+            layout.faults = vec![Obstacle::new(end, Cause::Text, FALSE_COMMENT_END)];
         }
-        let comments: Vec<_> = lines.iter().filter(|line| line.is_glued() && !line.is_quoted).map(Line::span).collect();
+        let comments: Vec<_> =
+            lines.iter().filter(|line| line.lacks_space_after_dashes() && !line.is_quoted).map(Line::span).collect();
         let template = if is_as_written { template::read(text, dialect) } else { Template::default() };
-        let mut code = layout::code(text, &layout.cuts, &[&comments[..], &template.hidden, &layout.ignored].concat());
+        let mut code =
+            layout::plain_sql(text, &layout.cuts, &[&comments[..], &template.hidden, &layout.ignored].concat());
         let scene = Scene { text, code: &code, dialect, framework, layout: &layout, values: &reading.values };
         let mut placeholders = if has_placeholders { scene.placeholders() } else { Placeholders::default() };
         placeholders
@@ -195,7 +197,7 @@ impl<'a> Migration<'a> {
         names::read(self.path).is_sent_whole
     }
 
-    /// The names that stand in [`Self::code`] in the places of placeholders, each with the placeholder as it is written. A
+    /// The names that stand in [`Self::plain_sql`] in the places of placeholders, each with the placeholder as it is written. A
     /// name that is a part of another one comes after it.
     pub(crate) fn placeholders(&self) -> Vec<(&str, &str)> {
         let pair = |place: &Range<usize>| Some((self.code.get(place.clone())?, self.text.get(place.clone())?));
@@ -223,14 +225,14 @@ impl<'a> Migration<'a> {
 
 /// The offset at which a comment of plain SQL only seems to end, and what to say about it.
 pub(crate) fn false_end_of_comment(text: &str, dialect: Dialect) -> Option<(usize, &'static str)> {
-    lines::false_end(text, &[], dialect).map(|span| (span.start, FALSE_END))
+    lines::false_comment_end(text, &[], dialect).map(|span| (span.start, FALSE_COMMENT_END))
 }
 
-const FALSE_END: &str = "This comment is followed by a lone CR (carriage return) or a Unicode line separator. A server ends a \
+const FALSE_COMMENT_END: &str = "This comment is followed by a lone CR (carriage return) or a Unicode line separator. A server ends a \
                          comment at LF only, and would skip what follows. Save the file with LF or CRLF line ends.";
 
 /// The direction that a file begins with, and whether it runs again and again. A name counts only as its framework reads it.
-fn by_name(file: MigrationFile<'_>, framework: Framework, evidence: Evidence) -> (Direction, bool) {
+fn direction_and_repeats(file: MigrationFile<'_>, framework: Framework, evidence: Evidence) -> (Direction, bool) {
     let named = names::read(file.path);
     match evidence {
         Evidence::None if file.reading.undoes_neighbour => (Direction::Down, false),

@@ -25,7 +25,7 @@ pub(super) struct PathFacts {
     pub(super) framework: Option<Framework>,
 }
 
-const BACK: &[&str] = &["down", "undo", "rollback", "revert"];
+const DOWN_WORDS: &[&str] = &["down", "undo", "rollback", "revert"];
 
 /// The name of a file without `.sql` and `.gz`, in any case.
 fn stem(name: &str) -> &str {
@@ -54,17 +54,18 @@ pub(super) fn read(path: &str) -> PathFacts {
         [_, way @ ("do" | "undo"), ..] => (Some(Framework::Postgrator), way == "undo"),
         _ if folder.rsplit('/').next() == Some("revert") => (Some(Framework::Sqitch), true),
         // `1.people.rollback.sql`, `undo.sql`: the word stands by itself. In `add_thumbs_down.sql` it does not.
-        [word] | [_, .., word] if BACK.contains(&word) => (None, true),
-        ref parts => (None, parts.iter().skip(1).any(|part| BACK.contains(part))),
+        [word] | [_, .., word] if DOWN_WORDS.contains(&word) => (None, true),
+        ref parts => (None, parts.iter().skip(1).any(|part| DOWN_WORDS.contains(part))),
     };
     let direction = if back { Direction::Down } else { Direction::Up };
     PathFacts { is_sent_whole: framework == Some(Framework::GolangMigrate), direction, repeats, is_flyway, framework }
 }
 
 /// The paths of the files that `x_down.sql` or `x-rollback.sql` would undo. Only where one of them exists is it a way back.
-pub(crate) fn undone_by(path: &str) -> Vec<String> {
+pub(crate) fn paths_it_would_undo(path: &str) -> Vec<String> {
     let stem = stem(path);
-    let Some(at) = stem.rfind(['_', '-']).filter(|at| BACK.contains(&stem[at + 1..].to_ascii_lowercase().as_str()))
+    let Some(at) =
+        stem.rfind(['_', '-']).filter(|at| DOWN_WORDS.contains(&stem[at + 1..].to_ascii_lowercase().as_str()))
     else {
         return Vec::new();
     };

@@ -23,7 +23,7 @@ pub struct HistoryFile {
 const ROOTS: &[&str] = &["migration", "migrations", "migrate"];
 
 /// Words before the version of a folder.
-const RELEASES: &[&str] = &["", "v", "ver", "version", "r", "rel", "release"];
+const VERSION_PREFIXES: &[&str] = &["", "v", "ver", "version", "r", "rel", "release"];
 
 /// Puts paths with `/` between their parts into histories, each at the place of its first file.
 pub fn histories(paths: &[&str]) -> Vec<Vec<HistoryFile>> {
@@ -38,14 +38,17 @@ pub fn histories(paths: &[&str]) -> Vec<Vec<HistoryFile>> {
     for (file, _) in places.iter().enumerate().filter(|(_, place)| place.history.is_none()) {
         histories.insert(file, vec![file]);
     }
-    for files in continued(&places, named.into_values().collect()).into_iter().flat_map(|files| apart(&places, files)) {
+    for files in join_continued_histories(&places, named.into_values().collect())
+        .into_iter()
+        .flat_map(|files| split_by_module(&places, files))
+    {
         histories.insert(files.iter().copied().min().unwrap_or_default(), files);
     }
-    histories.into_values().map(|files| steps(&places, paths, files)).collect()
+    histories.into_values().map(|files| ordered_history_files(&places, paths, files)).collect()
 }
 
 /// Joins folders beside each other where one goes on counting exactly where the other ends: `legacy/up_62.sql`, `current/up_63.sql`.
-fn continued(places: &[FileOrder], mut histories: Vec<Vec<usize>>) -> Vec<Vec<usize>> {
+fn join_continued_histories(places: &[FileOrder], mut histories: Vec<Vec<usize>>) -> Vec<Vec<usize>> {
     let numbers = |files: &[usize]| -> Option<(u128, u128)> {
         let all: Vec<u128> = files.iter().map(|file| places[*file].number()).collect::<Option<_>>()?;
         Some((*all.iter().min()?, *all.iter().max()?))
@@ -72,7 +75,7 @@ fn continued(places: &[FileOrder], mut histories: Vec<Vec<usize>>) -> Vec<Vec<us
 }
 
 /// Modules below one root that count for themselves have the same versions. A baseline holds what versions up to its own make.
-fn apart(places: &[FileOrder], files: Vec<usize>) -> Vec<Vec<usize>> {
+fn split_by_module(places: &[FileOrder], files: Vec<usize>) -> Vec<Vec<usize>> {
     let mut seen: HashMap<(&[Vec<u128>], bool), &str> = HashMap::new();
     let counted = || files.iter().map(|file| &places[*file]).filter(|place| !place.again && !place.baseline);
     let modules = counted().filter(|place| place.below).any(|place| {
@@ -93,7 +96,7 @@ fn apart(places: &[FileOrder], files: Vec<usize>) -> Vec<Vec<usize>> {
     parts.into_values().collect()
 }
 
-fn steps(places: &[FileOrder], paths: &[&str], mut files: Vec<usize>) -> Vec<HistoryFile> {
+fn ordered_history_files(places: &[FileOrder], paths: &[&str], mut files: Vec<usize>) -> Vec<HistoryFile> {
     let key = |file: &usize| {
         let place = &places[*file];
         let path = paths[*file];
@@ -125,7 +128,7 @@ pub(crate) fn is_versioned(path: &str) -> bool {
 }
 
 /// Whether a file's name says nothing of an order: no framework runs it after others.
-pub(crate) fn stands_alone(path: &str) -> bool {
+pub(crate) fn is_unordered(path: &str) -> bool {
     FileOrder::of(path).history.is_none()
 }
 
@@ -168,7 +171,7 @@ impl Rank {
     pub(crate) fn of(name: &str) -> Self {
         let name = name.split_once(super::CHANGESET_MARK).map_or(name, |(file, _)| file);
         let FileOrder { history, versions, again, baseline, back, .. } = FileOrder::of(&in_folder(name));
-        Self { history, versions, stage: stage(name), repeats: again, is_baseline: baseline, is_down: back }
+        Self { history, versions, stage: pre_release_stage(name), repeats: again, is_baseline: baseline, is_down: back }
     }
 
     /// How its version compares with that of another file. `None` where they do not count alike.
@@ -197,7 +200,7 @@ impl Rank {
 }
 
 /// The kind and number of a pre-release such as `1.0-rc2.sql`. The release itself has the highest.
-fn stage(name: &str) -> (usize, u32) {
+fn pre_release_stage(name: &str) -> (usize, u32) {
     const STAGES: [&str; 3] = ["alpha", "beta", "rc"];
     let name = name.to_lowercase();
     let stem = name.strip_suffix(".sql").unwrap_or(&name);
@@ -262,7 +265,7 @@ impl FileOrder {
         let system = parents.last().is_some_and(|part| matches!(*part, "mysql" | "mariadb"));
         let above = &parents[..parents.len() - usize::from(system)];
         for part in above.iter().rev() {
-            let Some(version) = of_folder(part) else { break };
+            let Some(version) = folder_version(part) else { break };
             versions.insert(0, version);
             depth += 1;
         }
@@ -297,7 +300,7 @@ impl FileOrder {
             again: repeats,
             baseline: is_flyway && stem.starts_with('b'),
             back: direction == Direction::Down,
-            may_be_back: !is_flyway && !names::undone_by(name).is_empty(),
+            may_be_back: !is_flyway && !names::paths_it_would_undo(name).is_empty(),
             early: ["-rc", "-alpha", "-beta", ".rc", ".alpha", ".beta"].iter().any(|word| stem.contains(word)),
             depth,
         }
@@ -305,9 +308,9 @@ impl FileOrder {
 }
 
 /// The version of a folder that is one: `3.1.0`, `v2`, `2024-01-31-120000_add_users`.
-fn of_folder(name: &str) -> Option<Vec<u128>> {
+fn folder_version(name: &str) -> Option<Vec<u128>> {
     let (prefix, version) = version(name)?;
-    RELEASES.contains(&prefix.trim_end_matches(['-', '_', '.'])).then_some(version)
+    VERSION_PREFIXES.contains(&prefix.trim_end_matches(['-', '_', '.'])).then_some(version)
 }
 
 /// What stands before the first number, and the version that begins there. `2fa` is no number.

@@ -32,7 +32,7 @@ pub fn program(path: &str) -> Option<Program> {
     let (stem, ending) = name.rsplit_once('.')?;
     let ending = ending.to_ascii_lowercase();
     let (language, _) = LANGUAGES.iter().find(|(_, endings)| endings.contains(&ending.as_str()))?;
-    Some(Program { language, way: way(language, folder, stem, path) })
+    Some(Program { language, way: how_to_print_sql(language, folder, stem, path) })
 }
 
 /// Whether the file is a migration, as far as its path shows. In a folder that is searched, other programs are none of the linter's
@@ -62,7 +62,7 @@ fn begins_with_a_revision(stem: &str) -> bool {
 }
 
 /// How the frameworks of a language print their SQL.
-fn way(language: &str, folder: &str, stem: &str, path: &str) -> String {
+fn how_to_print_sql(language: &str, folder: &str, stem: &str, path: &str) -> String {
     let parts: Vec<&str> = folder.split('/').collect();
     let parent = |name: &str| {
         let at = parts.iter().rposition(|part| *part == name)?;

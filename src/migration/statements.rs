@@ -78,7 +78,7 @@ impl MigrationFile<'_> {
         }
         let edits = &written.placeholders.edits;
         if edits.is_empty() {
-            return written.each(wanted, visit);
+            return written.visit_statements(wanted, visit);
         }
         // A value may hold any SQL, so the text is read anew.
         let text = spliced(self.text, edits.iter().map(|(span, value)| (span.clone(), value)));
@@ -92,7 +92,7 @@ impl MigrationFile<'_> {
         let invalid: Vec<usize> = self.invalid.iter().map(moved).collect();
         drop(written);
         Migration::read_with(MigrationFile { text: &text, invalid: &invalid, ..self }, dialect, false)
-            .each(wanted, visit)
+            .visit_statements(wanted, visit)
     }
 }
 
@@ -105,7 +105,7 @@ impl Migration<'_> {
         for piece in self.script().pieces() {
             let section = self.section(piece.span.start);
             if matches!(piece.content, Content::Statement(_)) && doubted.replace(section.start) != Some(section.start) {
-                all.extend(self.doubt(&piece));
+                all.extend(self.why_unclear_if_run(&piece));
             }
             if section.direction != Direction::Elsewhere {
                 all.extend(self.flaw(&piece, &self.code));
@@ -114,7 +114,7 @@ impl Migration<'_> {
         all
     }
 
-    fn each(
+    fn visit_statements(
         &self,
         wanted: Direction,
         mut visit: impl FnMut(&sql::Statement<'_>) -> Result<(), Unreadable>,
@@ -129,24 +129,24 @@ impl Migration<'_> {
             let direction = self.direction(piece.span.start);
             // Where the way of a statement is in doubt, neither way is known. A condition concerns its own way.
             let concerns = |doubt: &Obstacle| doubt.cause != Cause::Condition || direction == wanted || undoes;
-            if let Some(doubt) = self.doubt(&piece).filter(concerns) {
+            if let Some(doubt) = self.why_unclear_if_run(&piece).filter(concerns) {
                 return Err(self.unreadable(doubt));
             }
             match (&piece.content, direction) {
-                _ if direction == wanted => self.run(&piece, &self.code, &mut visit)?,
+                _ if direction == wanted => self.visit_piece(&piece, &self.code, &mut visit)?,
                 (Content::Statement(_), Direction::Elsewhere) => summary.skipped += 1,
                 (Content::Statement(_), _) => summary.other_way += 1,
                 _ => {}
             }
         }
         if undoes {
-            self.each_rollback(&mut visit)?;
+            self.visit_rollback_statements(&mut visit)?;
         }
         Ok(summary)
     }
 
     /// The way back of Liquibase stands in comments, after each changeset; the last changeset is undone first.
-    fn each_rollback(
+    fn visit_rollback_statements(
         &self,
         visit: &mut impl FnMut(&sql::Statement<'_>) -> Result<(), Unreadable>,
     ) -> Result<(), Unreadable> {
@@ -156,11 +156,11 @@ impl Migration<'_> {
         let code = self.layout.rollback.code(self.text);
         let mut pieces: Vec<Piece<'_>> = sql::split(&code, &self.dialect).pieces().collect();
         pieces.sort_by_key(|piece| std::cmp::Reverse(self.section(piece.span.start).start));
-        pieces.iter().try_for_each(|piece| self.run(piece, &code, visit))
+        pieces.iter().try_for_each(|piece| self.visit_piece(piece, &code, visit))
     }
 
     /// Hands on a piece of `code` that is to run, if it is a statement.
-    fn run(
+    fn visit_piece(
         &self,
         piece: &Piece<'_>,
         code: &str,
@@ -177,7 +177,7 @@ impl Migration<'_> {
     }
 
     /// Why it is not clear whether a statement runs. What concerns the beginning of the file is reported at the statement.
-    fn doubt(&self, piece: &Piece<'_>) -> Option<Obstacle> {
+    fn why_unclear_if_run(&self, piece: &Piece<'_>) -> Option<Obstacle> {
         let is_statement = matches!(piece.content, Content::Statement(_));
         let doubt = self.section(piece.span.start).doubt.as_ref().filter(|_| is_statement)?;
         let span = if doubt.span.is_empty() { piece.span.start..piece.span.start } else { doubt.span.clone() };
@@ -197,8 +197,9 @@ impl Migration<'_> {
                 Some(Obstacle::new(*at..at + char::REPLACEMENT_CHARACTER.len_utf8(), Cause::Text, NOT_TEXT))
             }
             (Content::Client(ClientCommand { refusal, .. }), _) => {
-                let stray =
-                    code[start..end].char_indices().find_map(|(at, char)| Some((start + at, sql::stray(char)?)));
+                let stray = code[start..end]
+                    .char_indices()
+                    .find_map(|(at, char)| Some((start + at, sql::stray_character_advice(char)?)));
                 let stray = stray.map(|(at, why)| Obstacle::new(at..end, Cause::Text, why));
                 refusal.as_ref().map(|why| Obstacle::new(start..end, Cause::Text, why)).or(stray)
             }

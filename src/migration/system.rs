@@ -7,7 +7,7 @@ use aho_corasick::AhoCorasick;
 
 /// Words by which files and folders are called after a system.
 pub(super) const NAMES: &[(&str, &[&str])] = &[
-    (OURS, &["mysql", "mariadb", "percona", "innodb"]),
+    (OUR_SYSTEM, &["mysql", "mariadb", "percona", "innodb"]),
     (
         "PostgreSQL",
         &["postgres", "postgresql", "postgre", "pgsql", "psql", "pg", "cockroach", "cockroachdb", "crdb", "redshift"],
@@ -33,10 +33,10 @@ pub(super) const NAMES: &[(&str, &[&str])] = &[
 ];
 
 /// MariaDB, and what is written for MySQL.
-pub(super) const OURS: &str = "";
+pub(super) const OUR_SYSTEM: &str = "";
 
 /// Words that may stand beside the name of a system in the name of a folder or file.
-const PLAIN: &[&str] = &[
+const NEUTRAL_WORDS: &[&str] = &[
     "changelog",
     "create",
     "data",
@@ -65,7 +65,7 @@ const PLAIN: &[&str] = &[
 ];
 
 /// What stands in texts for one system only. One of them may be a mistake in a file for MariaDB; two are none.
-const SIGNS: &[(&str, &[&str])] = &[
+const OTHER_SYSTEM_SIGNS: &[(&str, &[&str])] = &[
     (
         "PostgreSQL",
         &[
@@ -115,13 +115,13 @@ const SIGNS: &[(&str, &[&str])] = &[
 ];
 
 /// What no file for MariaDB has, whatever else stands in it.
-const NEVER_OURS: &[(&str, &[&str])] = &[
+const NEVER_MARIADB_SIGNS: &[(&str, &[&str])] = &[
     ("ClickHouse", &["mergetree order by", "mergetree() order by", "mergetree\norder by", "mergetree()\norder by"]),
     ("GreptimeDB", &["with ('append_mode'"]),
 ];
 
 /// These leave no doubt by themselves.
-const CERTAIN: &[&str] = &[
+const CONCLUSIVE_SIGNS: &[&str] = &[
     "plpgsql",
     "create extension",
     "::regclass",
@@ -135,7 +135,7 @@ const CERTAIN: &[&str] = &[
 ];
 
 /// H2 reads backticks and MODIFY as MySQL does. It alone has these as well.
-const IN_H2: &[&str] = &["comment on table `", "comment on column `", "create alias "];
+const H2_ONLY_SIGNS: &[&str] = &["comment on table `", "comment on column `", "create alias "];
 
 /// What stands only in texts for MariaDB and MySQL.
 const OUR_SIGNS: &[&str] = &[
@@ -159,28 +159,28 @@ const OUR_SIGNS: &[&str] = &[
 ];
 
 /// Those of them that another system has too.
-const SHARED: &[(&str, &str)] = &[("SQL Server", "tinyint"), ("SQL Server", "modify "), ("Hive", "tinyint")];
+const SHARED_SIGNS: &[(&str, &str)] = &[("SQL Server", "tinyint"), ("SQL Server", "modify "), ("Hive", "tinyint")];
 
 /// Only this many bytes at the start of a text are read.
-const ENOUGH: usize = 64 * 1024;
+const MAX_SCANNED_BYTES: usize = 64 * 1024;
 
 /// The system that a path names, where it is neither MariaDB nor MySQL. `path` has `/` between its parts.
-pub(crate) fn named_for(path: &str) -> Option<&'static str> {
-    let path = in_one_word(path.to_ascii_lowercase());
+pub(crate) fn other_system_in_path(path: &str) -> Option<&'static str> {
+    let path = normalize_sql_server_name(path.to_ascii_lowercase());
     let mut parts = path.rsplit('/');
     let name = parts.next().unwrap_or_default();
     let stem = name.strip_suffix(".sql").unwrap_or(name);
     // A word between dots says it, also beside others: `0001_users.postgres.up.sql`.
     let dotted = stem.split('.').skip(1).find_map(system);
-    let ending = || if is_version(stem) { None } else { ends(stem) };
-    let stem = dotted.or_else(|| called(stem)).or_else(|| begins(stem)).or_else(ending);
+    let ending = || if is_version(stem) { None } else { system_of_last_word(stem) };
+    let stem = dotted.or_else(|| system_of_whole_name(stem)).or_else(|| system_of_first_word(stem)).or_else(ending);
     // What is above may be somebody's home.
-    let found = stem.or_else(|| parts.take(6).find_map(folder));
-    found.filter(|system| *system != OURS)
+    let found = stem.or_else(|| parts.take(6).find_map(system_of_folder));
+    found.filter(|system| *system != OUR_SYSTEM)
 }
 
 /// `SQL_SERVER` is `sqlserver`. `mysql-server` is not.
-fn in_one_word(mut path: String) -> String {
+fn normalize_sql_server_name(mut path: String) -> String {
     for name in ["sql_server", "sql-server", "sql server", "ms_sql", "ms-sql"] {
         let begins_word = |at: &usize| !path[..*at].ends_with(|letter: char| letter.is_ascii_alphabetic());
         if let Some(at) = path.match_indices(name).map(|(at, _)| at).find(begins_word) {
@@ -204,22 +204,22 @@ pub struct Signs {
 impl Signs {
     /// Reads the beginning of a text.
     pub fn of(text: &str) -> Self {
-        let start = (0..=text.len().min(ENOUGH)).rev().find_map(|end| text.get(..end)).unwrap_or_default();
+        let start = (0..=text.len().min(MAX_SCANNED_BYTES)).rev().find_map(|end| text.get(..end)).unwrap_or_default();
         let text = without_comments(start).to_ascii_lowercase();
         let found = signs_in(&text);
         let has = |sign: &&&str| found.contains(*sign);
         let foreign = |(_, signs): &&(&str, &[&str])| {
             let mut found = signs.iter().filter(has);
-            found.next().is_some_and(|first| CERTAIN.contains(first) || found.next().is_some())
+            found.next().is_some_and(|first| CONCLUSIVE_SIGNS.contains(first) || found.next().is_some())
         };
         let begins = |sign: &&str| has(&sign) && text.lines().any(|line| line.trim_ascii_start().starts_with(sign));
-        let never = NEVER_OURS.iter().find(|(_, signs)| signs.iter().any(|sign| has(&sign)));
-        let foreign = never.or_else(|| SIGNS.iter().find(foreign)).map(|(system, _)| *system);
-        let is_shared = |sign: &str| foreign.is_some_and(|system| SHARED.contains(&(system, sign)));
+        let never = NEVER_MARIADB_SIGNS.iter().find(|(_, signs)| signs.iter().any(|sign| has(&sign)));
+        let foreign = never.or_else(|| OTHER_SYSTEM_SIGNS.iter().find(foreign)).map(|(system, _)| *system);
+        let is_shared = |sign: &str| foreign.is_some_and(|system| SHARED_SIGNS.contains(&(system, sign)));
         Self {
             foreign,
             ours: never.is_none() && OUR_SIGNS.iter().any(|sign| has(&sign) && !is_shared(sign)),
-            refused: IN_H2.iter().any(begins).then_some("H2"),
+            refused: H2_ONLY_SIGNS.iter().any(begins).then_some("H2"),
         }
     }
 
@@ -232,9 +232,9 @@ impl Signs {
 /// The signs of all lists that stand in a text, found in one pass.
 fn signs_in(text: &str) -> Vec<&str> {
     static SEARCH: LazyLock<Option<AhoCorasick>> = LazyLock::new(|| {
-        let foreign = SIGNS.iter().chain(NEVER_OURS).flat_map(|(_, signs)| *signs);
+        let foreign = OTHER_SYSTEM_SIGNS.iter().chain(NEVER_MARIADB_SIGNS).flat_map(|(_, signs)| *signs);
         // It fails only for billions of bytes of signs.
-        AhoCorasick::new(foreign.chain(IN_H2).chain(OUR_SIGNS)).ok()
+        AhoCorasick::new(foreign.chain(H2_ONLY_SIGNS).chain(OUR_SIGNS)).ok()
     });
     let mut found = Vec::new();
     for place in SEARCH.iter().flat_map(|search| search.find_overlapping_iter(text)) {
@@ -263,12 +263,12 @@ fn without_comments(text: &str) -> String {
 }
 
 /// Whether a condition such as `.mysql` or `dialect == "sqlite"` is about MariaDB and MySQL, or about another system.
-pub(super) fn named_in(condition: &str) -> Option<bool> {
+pub(super) fn is_condition_for_mariadb(condition: &str) -> Option<bool> {
     let condition = condition.to_ascii_lowercase();
     let mut words = condition.split(|char: char| !char.is_ascii_alphanumeric()).filter(|word| !word.is_empty());
     let negated = condition.contains('!') || words.clone().any(|word| matches!(word, "not" | "ne" | "or"));
     let named = words.find_map(|word| system(word.strip_prefix("is").unwrap_or(word)))?;
-    (!negated).then_some(named == OURS)
+    (!negated).then_some(named == OUR_SYSTEM)
 }
 
 /// `postgres84` is one, too.
@@ -277,10 +277,12 @@ fn system(word: &str) -> Option<&'static str> {
     NAMES.iter().find(|(_, names)| names.contains(&word) || names.contains(&plain)).map(|(system, _)| *system)
 }
 
-fn folder(name: &str) -> Option<&'static str> {
+fn system_of_folder(name: &str) -> Option<&'static str> {
     // `SqliteMigrations`
     let glued = || system(name.strip_suffix("migrations")?);
-    called(name).or_else(glued).or_else(|| if is_version(name) { None } else { ends(name).or_else(|| begins(name)) })
+    system_of_whole_name(name).or_else(glued).or_else(|| {
+        if is_version(name) { None } else { system_of_last_word(name).or_else(|| system_of_first_word(name)) }
+    })
 }
 
 /// After a version comes what the migration is about: `0012_import_from_sqlite`.
@@ -289,12 +291,12 @@ fn is_version(name: &str) -> bool {
 }
 
 /// `postgres`, `schema-sqlite`: nothing but the name of a system, and words that say nothing else.
-fn called(name: &str) -> Option<&'static str> {
+fn system_of_whole_name(name: &str) -> Option<&'static str> {
     let mut found = None;
     for word in name.split(['-', '_', '.', ' ']).filter(|word| !word.is_empty()) {
         match system(word) {
             Some(system) if found.is_none() => found = Some(system),
-            _ if PLAIN.contains(&word) || word.bytes().all(|byte| byte.is_ascii_digit()) => {}
+            _ if NEUTRAL_WORDS.contains(&word) || word.bytes().all(|byte| byte.is_ascii_digit()) => {}
             _ => return None,
         }
     }
@@ -302,17 +304,17 @@ fn called(name: &str) -> Option<&'static str> {
 }
 
 /// `auth-jdbc-postgresql`
-fn ends(name: &str) -> Option<&'static str> {
-    name.rsplit_once(['-', '_', '.']).and_then(|(_, last)| plainly(last))
+fn system_of_last_word(name: &str) -> Option<&'static str> {
+    name.rsplit_once(['-', '_', '.']).and_then(|(_, last)| unambiguous_system(last))
 }
 
 /// `postgresql_registry_init`
-fn begins(name: &str) -> Option<&'static str> {
-    name.split_once(['-', '_', '.']).and_then(|(first, _)| plainly(first))
+fn system_of_first_word(name: &str) -> Option<&'static str> {
+    name.split_once(['-', '_', '.']).and_then(|(first, _)| unambiguous_system(first))
 }
 
 /// What is a word of everyday language as well may mean something else beside other words.
-fn plainly(word: &str) -> Option<&'static str> {
+fn unambiguous_system(word: &str) -> Option<&'static str> {
     system(word).filter(|_| !matches!(word, "oracle" | "ora" | "cassandra" | "snowflake" | "pg"))
 }
 
@@ -345,7 +347,7 @@ mod tests {
             ("mysql/init.sql", None),
             ("SqliteMigrations/Scripts/2024-01-01_a.sql", Some("SQLite")),
         ] {
-            assert_eq!(named_for(path), system, "{path}");
+            assert_eq!(other_system_in_path(path), system, "{path}");
         }
     }
 
@@ -370,10 +372,10 @@ mod tests {
 
     #[test]
     fn a_name_may_be_written_in_two_words() {
-        assert_eq!(named_for("db/SQL_SERVER/V1__init___SQL_SERVER.sql"), Some("SQL Server"));
-        assert_eq!(named_for("schema-ms-sql.sql"), Some("SQL Server"));
-        assert_eq!(named_for("mysql-server/V1__init.sql"), None);
-        assert_eq!(named_for("items_sql/V1__init.sql"), None);
+        assert_eq!(other_system_in_path("db/SQL_SERVER/V1__init___SQL_SERVER.sql"), Some("SQL Server"));
+        assert_eq!(other_system_in_path("schema-ms-sql.sql"), Some("SQL Server"));
+        assert_eq!(other_system_in_path("mysql-server/V1__init.sql"), None);
+        assert_eq!(other_system_in_path("items_sql/V1__init.sql"), None);
     }
 
     #[test]

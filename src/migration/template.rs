@@ -3,7 +3,7 @@
 
 use std::ops::Range;
 
-use super::system::named_in;
+use super::system::is_condition_for_mariadb;
 use crate::sql::{Dialect, Lexer};
 
 /// What a template's tags make of a text.
@@ -50,7 +50,7 @@ pub(super) fn read(text: &str, dialect: Dialect) -> Template {
         let (word, rest) = inner.split_once(char::is_whitespace).unwrap_or((inner, ""));
         match word {
             "if" | "for" | "range" | "with" | "define" | "block" | "macro" => {
-                let system = Some(rest).filter(|_| word == "if").and_then(named_in);
+                let system = Some(rest).filter(|_| word == "if").and_then(is_condition_for_mariadb);
                 open.push(Open {
                     from: tag.end,
                     hidden: system.is_some_and(|ours| !ours),
@@ -65,7 +65,7 @@ pub(super) fn read(text: &str, dialect: Dialect) -> Template {
                 if choice.hidden {
                     template.hidden.push(branch);
                 }
-                let system = named_in(rest);
+                let system = is_condition_for_mariadb(rest);
                 choice.hidden = choice.chosen || system.is_some_and(|ours| !ours);
                 choice.chosen |= system == Some(true);
                 choice.from = tag.end;
@@ -78,7 +78,7 @@ pub(super) fn read(text: &str, dialect: Dialect) -> Template {
             _ if closing == "%}" || inner.starts_with("/*") || inner.contains(":=") => {}
             // `{{.prefix}}` is a placeholder.
             _ if rest.is_empty() => continue,
-            _ if stands_alone(text, &tag) => template.statements.push(tag.clone()),
+            _ if is_alone_on_line(text, &tag) => template.statements.push(tag.clone()),
             _ => {
                 template.names.push(tag);
                 continue;
@@ -89,7 +89,7 @@ pub(super) fn read(text: &str, dialect: Dialect) -> Template {
     template
 }
 
-fn stands_alone(text: &str, tag: &Range<usize>) -> bool {
+fn is_alone_on_line(text: &str, tag: &Range<usize>) -> bool {
     let before = text[..tag.start].rsplit('\n').next().unwrap_or_default();
     let after = text[tag.end..].split('\n').next().unwrap_or_default();
     before.trim().is_empty() && matches!(after.trim(), "" | ";")

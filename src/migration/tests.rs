@@ -228,7 +228,7 @@ fn a_value_does_not_hide_a_byte_of_another_encoding() {
     let reading = Reading { values: [("p".into(), "a_long_value".into())].into(), ..Reading::default() };
     let read = |bytes: &[u8]| {
         let text = Text { reading: reading.clone(), ..Text::new("m.sql", bytes) };
-        text.each(Direction::Up, dialect(), |_| Ok(())).map_err(|error| (error.line, error.why))
+        text.visit_statements(Direction::Up, dialect(), |_| Ok(())).map_err(|error| (error.line, error.why))
     };
     assert!(read(b"A ${p};\n-- gr\xfc\xdfe\nB;").is_ok());
     assert!(matches!(read(b"A ${p};\nB '\xfc';"), Err((2, why)) if why.contains("not UTF-8")));

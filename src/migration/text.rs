@@ -7,7 +7,7 @@ use std::sync::Arc;
 use sha2::{Digest, Sha256};
 
 use super::{Direction, FileSummary, MigrationFile, Reading, Unreadable, flyway};
-use crate::sql::{Dialect, Source, Statement, promises_secret, secrets};
+use crate::sql::{Dialect, Source, Statement, is_secret_variable_name, secrets};
 
 /// A text with statements.
 #[derive(Clone, Debug)]
@@ -59,7 +59,7 @@ impl Text {
     ///
     /// # Errors
     /// As [`MigrationFile::each`].
-    pub(crate) fn each(
+    pub(crate) fn visit_statements(
         &self,
         way: Direction,
         dialect: Dialect,
@@ -77,11 +77,11 @@ impl Text {
 
     /// Collects the secrets of its statements and placeholders, so that no output has them.
     pub(crate) fn collect_secrets(&self, way: Direction, dialect: Dialect) {
-        for (_, value) in self.reading.values.iter().filter(|(name, _)| promises_secret(name)) {
+        for (_, value) in self.reading.values.iter().filter(|(name, _)| is_secret_variable_name(name)) {
             secrets::collect_value(value);
         }
         // What cannot be read is reported when the statements are analyzed.
-        let _ = self.each(way, dialect, |statement| {
+        let _ = self.visit_statements(way, dialect, |statement| {
             secrets::collect(statement.text);
             Ok(())
         });
@@ -95,7 +95,7 @@ impl Text {
     }
 
     /// Lets the checksum of a repeatable file depend on the placeholders that it uses, so that it runs again when one changes.
-    pub(crate) fn count_placeholders(&mut self) {
+    pub(crate) fn add_placeholders_to_checksum(&mut self) {
         let Some(id) = self.id.as_mut().filter(|id| super::Rank::of(&id.name).repeats) else { return };
         let text = Source::new(&self.bytes).text().to_owned();
         let filled =

@@ -3,11 +3,11 @@
 
 use std::collections::HashSet;
 
-use super::system::{NAMES, OURS};
+use super::system::{NAMES, OUR_SYSTEM};
 
 /// Words that name a system only where the same path is there with `mysql` or `mariadb` in their place, or with nothing. So do all
 /// [`NAMES`] in the middle of a file's name.
-const BESIDE: &[(&str, &str)] = &[
+const AMBIGUOUS_SYSTEM_WORDS: &[(&str, &str)] = &[
     ("og", "openGauss"),
     ("ob", "OceanBase"),
     ("oceanbase", "OceanBase"),
@@ -23,13 +23,14 @@ pub fn replaced(paths: &[&str]) -> Vec<Option<&'static str>> {
     let for_others: HashSet<&str> = all().filter_map(|name| name.for_others.as_deref()).collect();
     let patterns: HashSet<&str> = all().map(|name| name.pattern.as_str()).collect();
     let plain: HashSet<String> = paths.iter().map(|path| path.to_ascii_lowercase()).collect();
-    let others = NAMES.iter().filter(|(system, _)| *system != OURS);
+    let others = NAMES.iter().filter(|(system, _)| *system != OUR_SYSTEM);
     let words = others.flat_map(|(system, words)| words.iter().map(move |word| (*word, *system)));
     // Few of them stand in any path.
     let all_paths = paths.join("/").to_ascii_lowercase();
-    let words: Vec<_> = words.chain(BESIDE.iter().copied()).filter(|(word, _)| all_paths.contains(word)).collect();
+    let words: Vec<_> =
+        words.chain(AMBIGUOUS_SYSTEM_WORDS.iter().copied()).filter(|(word, _)| all_paths.contains(word)).collect();
     let beside = |path: &str, (word, system): &(&str, &'static str)| {
-        let (before, after) = part(path, word)?;
+        let (before, after) = split_around_word(path, word)?;
         let without = before.strip_suffix(['.', '-', '_']).map(|before| format!("{before}{after}"));
         let there = patterns.contains(format!("{before}*{after}").as_str());
         (there || without.is_some_and(|path| plain.contains(&path))).then(|| (before.to_owned(), *system))
@@ -43,10 +44,10 @@ pub fn replaced(paths: &[&str]) -> Vec<Option<&'static str>> {
         }
         let path = path.to_ascii_lowercase();
         let names = |(word, system): &(&str, &'static str)| {
-            let (before, _) = part(&path, word)?;
+            let (before, _) = split_around_word(&path, word)?;
             known.contains(&(before.to_owned(), *system)).then_some(*system)
         };
-        let other = for_others.contains(step(&path).as_str()).then_some("other systems");
+        let other = for_others.contains(step_key(&path).as_str()).then_some("other systems");
         other.or_else(|| words.iter().find_map(names))
     };
     paths.iter().zip(&named).map(system).collect()
@@ -66,19 +67,19 @@ impl MysqlPath {
         let path = path.to_ascii_lowercase();
         let (word, before, after) = ["mysql", "mariadb"]
             .into_iter()
-            .filter_map(|word| part(&path, word).map(|(before, after)| (word, before, after)))
+            .filter_map(|word| split_around_word(&path, word).map(|(before, after)| (word, before, after)))
             .max_by_key(|(_, before, _)| before.len())?;
         let for_others = before.strip_suffix('.').filter(|_| after.starts_with('.') && !after.contains('/'));
         Some(Self {
             mariadb: word == "mariadb",
             pattern: format!("{before}*{after}"),
-            for_others: for_others.map(|before| step(&format!("{before}{after}"))),
+            for_others: for_others.map(|before| step_key(&format!("{before}{after}"))),
         })
     }
 }
 
 /// What stands before and after a word of a path, and after its digits.
-fn part<'p>(path: &'p str, word: &str) -> Option<(&'p str, &'p str)> {
+fn split_around_word<'p>(path: &'p str, word: &str) -> Option<(&'p str, &'p str)> {
     let apart = |letter: Option<char>| letter.is_none_or(|letter| matches!(letter, '/' | '.' | '-' | '_'));
     // Most paths lack the word, and `contains` is much faster than a search from the end.
     path.contains(word).then_some(())?;
@@ -90,7 +91,7 @@ fn part<'p>(path: &'p str, word: &str) -> Option<(&'p str, &'p str)> {
 }
 
 /// What files for the same step have in common: `1_x.autocommit.up.sql` is one with `1_x.up.sql`.
-fn step(path: &str) -> String {
+fn step_key(path: &str) -> String {
     let (folder, name) = path.rsplit_once('/').unwrap_or(("", path));
     let mut words = name.split('.');
     let first = words.next().unwrap_or_default();

@@ -35,13 +35,13 @@ pub(crate) struct Footprint {
 
 impl Footprint {
     /// The tables that a quiet moment locks for writing.
-    pub(crate) fn written(&self) -> impl Iterator<Item = &TableName> {
+    pub(crate) fn write_locked_tables(&self) -> impl Iterator<Item = &TableName> {
         self.exclusive.iter().chain(&self.dependent).chain(&self.opened)
     }
 
     /// The application's tables that must be free for a quiet moment.
     pub(crate) fn needed_free(&self) -> Tables {
-        self.written().chain(&self.keyed).filter(|table| !table.is_helper()).cloned().collect()
+        self.write_locked_tables().chain(&self.keyed).filter(|table| !table.is_helper()).cloned().collect()
     }
 }
 

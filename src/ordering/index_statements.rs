@@ -3,7 +3,7 @@
 
 use super::statement::Ddl;
 use crate::ddl::ast::{CreateIndex, DropIndex, LockWait};
-use crate::sql::{Token, closing, find_word, text_of, tokens};
+use crate::sql::{Token, closing_paren_index, find_word, text_of, tokens};
 
 /// CREATE INDEX as ALTER TABLE, from the pieces of its text.
 pub(super) fn add_index(ddl: &Ddl, index: &CreateIndex) -> Option<String> {
@@ -15,7 +15,7 @@ pub(super) fn add_index(ddl: &Ddl, index: &CreateIndex) -> Option<String> {
     let at = |byte: u32| all.partition_point(|token: &Token| token.span.start < byte);
     let (_on, head) = all[at(index.key.span.start)..at(index.table.span().start)].split_last()?;
     let tail = &all[at(index.table.span().end)..];
-    let (columns, tail) = tail.split_at_checked(closing(tail) + 1)?;
+    let (columns, tail) = tail.split_at_checked(closing_paren_index(tail) + 1)?;
     let wait = wait_clause(index.wait);
     let options = tail.get(wait.split_whitespace().count()..find_word(tail, sql, &["ALGORITHM", "LOCK"]))?;
     let mut clauses = Vec::new();

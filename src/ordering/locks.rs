@@ -57,7 +57,7 @@ impl TableGraph {
     }
 
     /// The tables that a RENAME of `tables` must name besides them.
-    pub(crate) fn named_by_rename(&self, tables: &Tables) -> Tables {
+    pub(crate) fn tables_rename_must_name(&self, tables: &Tables) -> Tables {
         let mut named = tables | &self.children(tables);
         // RENAME locks each name exclusively, also one that it skips. So these need their own contenders too.
         loop {

@@ -43,7 +43,7 @@ pub(crate) use locks::{can_hang, locks_table};
 pub(crate) use node_ddl::NodeDdl;
 pub(crate) use offline::{Hazard, OfflineGraph};
 pub(crate) use server::Server;
-pub(crate) use spelling::{AWAITING_DROP, DISCARDED, Form, Spelling, Trial, for_servers};
+pub(crate) use spelling::{AWAITING_DROP_PREFIX, DISCARDED_PREFIX, Form, Spelling, Trial, comment_for_all_servers};
 pub(crate) use statement::Ddl;
 
 use crate::sql::TableName;

@@ -31,10 +31,10 @@ impl NodeDdl {
 
     /// The same statement for each of `count` nodes, under one GTID.
     pub(crate) fn for_all(count: usize, setup: &SessionSetup, sql: &str) -> Vec<Self> {
-        (0..count).map(|node| Self::new(node, setup, sql).logged(0)).collect()
+        (0..count).map(|node| Self::new(node, setup, sql).with_gtid_place(0)).collect()
     }
 
-    pub(crate) fn logged(self, place: usize) -> Self {
+    pub(crate) fn with_gtid_place(self, place: usize) -> Self {
         Self { logged_as: Some(place), ..self }
     }
 

@@ -9,7 +9,7 @@ use crate::ddl::parse;
 use crate::sql::{Dialect, split};
 
 /// How many tables a message names.
-const NAMED: usize = 3;
+const MAX_TABLES_IN_MESSAGE: usize = 3;
 
 /// A statement that can hang the cluster if a plain client sends it.
 #[derive(Clone, Debug)]
@@ -26,11 +26,11 @@ pub(crate) struct Hazard {
 
 impl Hazard {
     pub(crate) fn danger(&self) -> String {
-        let more = if self.tables.len() > NAMED { " and others" } else { "" };
+        let more = if self.tables.len() > MAX_TABLES_IN_MESSAGE { " and others" } else { "" };
         format!(
             "From a plain client it can hang the whole cluster while `{}`{more} gets writes, because of a foreign key or \
              trigger.",
-            self.tables[..self.tables.len().min(NAMED)].join("` or `")
+            self.tables[..self.tables.len().min(MAX_TABLES_IN_MESSAGE)].join("` or `")
         )
     }
 

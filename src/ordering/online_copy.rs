@@ -24,7 +24,7 @@ impl Ddl {
         if !Quirk::CopiesOnline.is_in(self.server.dialect.version) {
             return None;
         }
-        let respelled = |sql: String| self.instead(&sql).locked_copy();
+        let respelled = |sql: String| self.with_other_sql(&sql).locked_copy();
         let alter = match &self.tree.body {
             Body::AlterTable(alter) => alter,
             Body::CreateIndex(index) => return respelled(add_index(self, index)?),

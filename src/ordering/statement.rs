@@ -36,7 +36,7 @@ impl Ddl {
     }
 
     /// Another statement for the same session.
-    pub(super) fn instead(&self, sql: &str) -> Self {
+    pub(super) fn with_other_sql(&self, sql: &str) -> Self {
         Self::new(sql, self.dialect, Some(&self.database), self.server)
     }
 

@@ -11,11 +11,12 @@ use crate::usage::{Program, lower};
 use crate::verify::ObjectKind;
 
 /// The words that can stand directly before the table of an INSERT or a REPLACE.
-const BEFORE_INSERTED: &[&str] = &["INSERT", "REPLACE", "INTO", "IGNORE", "LOW_PRIORITY", "HIGH_PRIORITY", "DELAYED"];
+const WORDS_BEFORE_INSERT_TABLE: &[&str] =
+    &["INSERT", "REPLACE", "INTO", "IGNORE", "LOW_PRIORITY", "HIGH_PRIORITY", "DELAYED"];
 /// The other words that can stand directly before a table or a sequence.
-const BEFORE_TABLE: &[&str] = &["UPDATE", "FROM", "JOIN", "STRAIGHT_JOIN", "USING", "FOR", "OJ"];
+const WORDS_BEFORE_TABLE: &[&str] = &["UPDATE", "FROM", "JOIN", "STRAIGHT_JOIN", "USING", "FOR", "OJ"];
 /// A statement with one of these words may lock each of its tables for writing. That includes SELECT .. FOR UPDATE.
-const LOCKS_ALL: &[&str] = &["UPDATE", "DELETE", "NEXT", "NEXTVAL", "SETVAL"];
+const WRITE_LOCKING_WORDS: &[&str] = &["UPDATE", "DELETE", "NEXT", "NEXTVAL", "SETVAL"];
 
 /// Pairs of a table, and something that the server locks for its triggers.
 #[derive(Clone, Debug, Default)]
@@ -89,7 +90,7 @@ fn mentions(program: &Program, is_written_view: bool) -> Vec<(TableName, Mention
         let up_to_upsert =
             statement.windows(2).position(|two| two[0].is_word(text, "KEY") && two[1].is_word(text, "UPDATE"));
         let verbs = &statement[..up_to_upsert.unwrap_or(statement.len())];
-        let locks_all = is_written_view || verbs.iter().any(|token| token.is_any(text, LOCKS_ALL));
+        let locks_all = is_written_view || verbs.iter().any(|token| token.is_any(text, WRITE_LOCKING_WORDS));
         let from = statement.iter().position(|token| token.is_word(text, "FROM")).unwrap_or(statement.len());
         for at in 0..statement.len() {
             let (name, rest) = match &statement[at..] {
@@ -104,10 +105,10 @@ fn mentions(program: &Program, is_written_view: bool) -> Vec<(TableName, Mention
             };
             let is_before = |test: &dyn Fn(&Token) -> bool| statement[..at].last().is_some_and(test);
             let is_next = |punct: u8| rest.first().is_some_and(|next| next.is_punct(punct));
-            let follows_keyword = is_before(&|it| it.is_any(text, BEFORE_TABLE));
+            let follows_keyword = is_before(&|it| it.is_any(text, WORDS_BEFORE_TABLE));
             let is_in_list = is_before(&|it| it.is_punct(b',') || it.is_punct(b'('));
             let may_be_table = (follows_keyword || is_in_list) && !is_next(b'=');
-            let mention = if is_before(&|it| it.is_any(text, BEFORE_INSERTED)) || locks_all && may_be_table {
+            let mention = if is_before(&|it| it.is_any(text, WORDS_BEFORE_INSERT_TABLE)) || locks_all && may_be_table {
                 Mention::Written
             } else if may_be_table && at > from || is_next(b'(') || is_before(&|it| it.is_word(text, "CALL")) {
                 Mention::Used

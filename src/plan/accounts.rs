@@ -28,7 +28,7 @@ pub struct Servers {
 /// The privileges of the read-only account. EVENT is left out because it allows dropping events; `mysql.event` shows them.
 const READ_ONLY_PRIVILEGES: &[&str] = &["PROCESS", "SELECT", "SHOW VIEW"];
 
-const CHANGE: &[&str] = &[
+const CHANGE_PRIVILEGES: &[&str] = &[
     "ALTER",
     "ALTER ROUTINE",
     "CREATE",
@@ -53,7 +53,7 @@ const CHANGE: &[&str] = &[
 ];
 
 /// The privileges that SUPER no longer includes from 11.0 on. Their names exist since 10.5.2.
-const ONCE_SUPER: &[&str] =
+const FORMER_SUPER_PRIVILEGES: &[&str] =
     &["BINLOG ADMIN", "BINLOG REPLAY", "CONNECTION ADMIN", "READ_ONLY ADMIN", "REPLICATION SLAVE ADMIN", "SET USER"];
 
 impl AccountKind {
@@ -71,8 +71,8 @@ impl AccountKind {
             // Seeing triggers needs TRIGGER. That is harmless without SUPER, unless `log_bin_trust_function_creators` is ON.
             Self::Look if servers.trusts_creators => READ_ONLY_PRIVILEGES.to_vec(),
             Self::Look => [READ_ONLY_PRIVILEGES, &["TRIGGER"]].concat(),
-            Self::Change if !Quirk::SplitsSuper.is_in(servers.oldest) => CHANGE.to_vec(),
-            Self::Change => [CHANGE, ONCE_SUPER].concat(),
+            Self::Change if !Quirk::SplitsSuper.is_in(servers.oldest) => CHANGE_PRIVILEGES.to_vec(),
+            Self::Change => [CHANGE_PRIVILEGES, FORMER_SUPER_PRIVILEGES].concat(),
         }
     }
 
@@ -93,7 +93,7 @@ pub(crate) fn is_read_only(facts: &NodeFacts) -> bool {
 
 /// Replaces the observed privileges with those of the changing account (`docs/deploy/privileges-and-security.md`), because that
 /// account will run the plan.
-pub(crate) fn as_changer(nodes: &mut [NodeObservation]) {
+pub(crate) fn assume_change_privileges(nodes: &mut [NodeObservation]) {
     for facts in nodes.iter_mut().filter_map(|node| node.facts.as_mut().ok()) {
         let servers = Servers { oldest: facts.version, trusts_creators: false };
         facts.privileges = Ok(AccountKind::Change.privileges(servers).into_iter().map(str::to_owned).collect());
@@ -147,7 +147,7 @@ mod tests {
         facts.grants.clear();
         facts.privileges = Ok(["PROCESS", "SELECT", "TRIGGER"].map(str::to_owned).into());
         assert!(is_read_only(facts));
-        as_changer(std::slice::from_mut(&mut node));
+        assume_change_privileges(std::slice::from_mut(&mut node));
         assert_eq!(node.facts.unwrap().may("SUPER"), Some(true));
     }
 

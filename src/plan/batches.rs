@@ -24,7 +24,7 @@ use crate::verify::Definition;
 const MAX_STATEMENTS: usize = 100;
 /// The fewest passes of a plan whose batches take in tables that exist already. A shorter plan would save little. It keeps a journal
 /// entry for each statement, with which a killed run can resume even after somebody else has changed such a table.
-const LONG_PLAN: usize = 25;
+const MIN_PASSES_OF_LONG_PLAN: usize = 25;
 
 /// Notes the definition of each tiny or `busy` table at the first schema change that names it, so that a batch can begin there.
 pub(crate) fn note_batch_starts(
@@ -33,7 +33,7 @@ pub(crate) fn note_batch_starts(
     definitions: &BTreeMap<TableName, String>,
     busy: &BTreeSet<TableName>,
 ) {
-    let is_long = plan.passes.len() >= LONG_PLAN;
+    let is_long = plan.passes.len() >= MIN_PASSES_OF_LONG_PLAN;
     // DDL on a parent also locks its children, which may be large and busy.
     let is_tiny = |facts: &TableFacts| facts.rows.is_some_and(|rows| rows <= TINY_ROWS) && facts.referred_by.is_empty();
     let mut unchanged = BTreeMap::from_iter(definitions);
@@ -71,8 +71,8 @@ pub(crate) fn batch_lengths(plan: &Plan) -> Vec<usize> {
         if statement.source.steps.iter().any(|step| !step.constant) {
             first = None;
         }
-        known_tables.extend(found(statement).map(|(table, _)| table));
-        definitions.extend(found(statement));
+        known_tables.extend(fingerprint_before(statement).map(|(table, _)| table));
+        definitions.extend(fingerprint_before(statement));
         // A batch on busy tables does not check that the others are still tiny, so the two kinds do not mix.
         let is_busy = statement.effect.tables.iter().chain(&statement.effect.parents).any(|table| busy.contains(table));
         if std::mem::replace(&mut was_busy, is_busy) != is_busy {
@@ -94,10 +94,11 @@ pub(crate) fn batch_lengths(plan: &Plan) -> Vec<usize> {
                 first = None;
                 // A later batch can begin from the definition that TOI has left.
                 let is_known = |table: &TableName| {
-                    pass_of.contains_key(&statement.index) && left(statement).any(|(known, _)| known == table)
+                    pass_of.contains_key(&statement.index)
+                        && fingerprints_after(statement).any(|(known, _)| known == table)
                 };
                 known_tables.retain(|table| !statement.effect.tables.contains(table) || is_known(table));
-                definitions.extend(left(statement));
+                definitions.extend(fingerprints_after(statement));
             }
             _ => {}
         }
@@ -149,12 +150,12 @@ impl<'p> Batch<'p> {
         let statements: Vec<_> = (first_pass..first_pass + length).flat_map(|pass| plan.statements_of(pass)).collect();
         let first = statements.first().map_or(0, |statement| statement.index);
         let mut before: BTreeMap<_, _> =
-            plan.statements.iter().take_while(|it| it.index < first).flat_map(left).collect();
+            plan.statements.iter().take_while(|it| it.index < first).flat_map(fingerprints_after).collect();
         before.retain(|table, _| {
             let first_use = statements.iter().find(|statement| statement.effect.tables.contains(table));
             first_use.is_some_and(|statement| statement.effect.kind != Kind::CreateTable)
         });
-        before.extend(statements.iter().filter_map(|statement| found(statement)));
+        before.extend(statements.iter().filter_map(|statement| fingerprint_before(statement)));
         let busy = busy_tables(plan);
         let is_on_busy_tables = statements
             .iter()
@@ -169,19 +170,19 @@ impl<'p> Batch<'p> {
         let present: BTreeMap<_, _> = tables.filter_map(|table| Some((table, fingerprint(table)?))).collect();
         (0..=self.statements.len()).find(|count| {
             let mut expected = self.before.clone();
-            expected.extend(self.statements[..*count].iter().flat_map(|statement| left(statement)));
+            expected.extend(self.statements[..*count].iter().flat_map(|statement| fingerprints_after(statement)));
             expected.into_iter().eq(present.iter().map(|(table, fingerprint)| (*table, fingerprint.as_str())))
         })
     }
 }
 
 /// The tiny or busy table that a statement is the first to change, with its fingerprint before the run.
-fn found(statement: &PlannedStatement) -> Option<(&TableName, &str)> {
+fn fingerprint_before(statement: &PlannedStatement) -> Option<(&TableName, &str)> {
     let rehearsal = &statement.rehearsal;
     statement.effect.tables.first().zip(rehearsal.finds_tiny.as_deref().or(rehearsal.finds_busy.as_deref()))
 }
 
-fn left(statement: &PlannedStatement) -> impl Iterator<Item = (&TableName, &str)> {
+fn fingerprints_after(statement: &PlannedStatement) -> impl Iterator<Item = (&TableName, &str)> {
     statement.rehearsal.leaves.iter().map(|left| (&left.table, left.definition.as_str()))
 }
 
@@ -274,10 +275,10 @@ mod tests {
     fn a_long_plan_notes_a_tiny_table_at_its_first_change() {
         let table = TableName::new("d", "n");
         for (passes, rows, noted) in [
-            (LONG_PLAN, Some(TINY_ROWS), &[1][..]),
-            (LONG_PLAN, Some(TINY_ROWS + 1), &[]),
-            (LONG_PLAN, None, &[]),
-            (LONG_PLAN - 1, Some(0), &[]),
+            (MIN_PASSES_OF_LONG_PLAN, Some(TINY_ROWS), &[1][..]),
+            (MIN_PASSES_OF_LONG_PLAN, Some(TINY_ROWS + 1), &[]),
+            (MIN_PASSES_OF_LONG_PLAN, None, &[]),
+            (MIN_PASSES_OF_LONG_PLAN - 1, Some(0), &[]),
         ] {
             let mut plan = plan(&vec![ADD; passes]);
             let sizes = [(table.clone(), TableFacts { rows, ..TableFacts::default() })].into();

@@ -10,15 +10,15 @@ use super::facts::{TableFacts, TableName};
 use super::files::planned::PlannedFiles;
 use super::method::alternatives::why_not_online;
 use super::rewrite::deterministic::runs_triggers;
-use super::shadow_table::estimate::count_cut_overs;
+use super::shadow_table::estimate::add_cut_over_stalls;
 use super::shadow_table::keep_old;
 use super::shadow_table::{index_roll, rather_copy, swaps};
 use super::{
     Amount, Analysis, COPY_STALL_SECONDS, ConversionWindow, DataConcerned, Decision, Deletion, Destroyed, Estimate,
-    Execution, Job, Keeps, LateCheck, Method, ONE_CHUNK, ONE_TRANSACTION, OWN_SESSION, Override, PartOf, Plan,
-    PlannedStatement, Policy, Question, ROLL_UNSAFE, Rolling, RowBytes, RowChangeFacts, RowWork, ShadowTable,
-    Situation, Split, SplitStatement, StallModel, StatementRole, Strategy, TRIGGER_FAILS, TableGuards, WRITE_STALL,
-    beyond_reading, copy_seconds, decide, passes, roll_seconds, verify_rows, watch, whole_up_to,
+    Execution, Job, Keeps, LateCheck, MAX_ROWS_PER_TRANSACTION, MIN_CHUNK_ROWS, Method, OWN_SESSION_VARIABLE, Override,
+    PartOf, Plan, PlannedStatement, Policy, Question, ROLL_UNSAFE, Rolling, RowBytes, RowChangeFacts, RowWork,
+    ShadowTable, Situation, Split, SplitStatement, StallModel, StatementRole, Strategy, TRIGGER_FAILS, TableGuards,
+    WRITE_STALL, copy_seconds, decide, max_unchunked_rows, passes, roll_seconds, side_effect, verify_rows, watch,
 };
 use crate::ddl::ast::Kind;
 use crate::ddl::{Lost, Moves, Reason};
@@ -33,17 +33,17 @@ pub fn build(mut analyses: Vec<Analysis>, situation: &Situation<'_>) -> Plan {
     let watching: Vec<Analysis> =
         analyses.iter().filter(|analysis| !analysis.backfill.watches.is_empty()).cloned().collect();
     for watch in watching.iter().flat_map(|analysis| &analysis.backfill.watches) {
-        watch.mark(&mut analyses);
+        watch.mark_watched_changes(&mut analyses);
     }
     let to_innodb = analyses.iter().filter(|analysis| verify_rows::makes_innodb(analysis, situation));
     let to_innodb: Vec<usize> = to_innodb.map(|analysis| analysis.index).collect();
     let mut decisions: Vec<Decision> =
         analyses.iter().map(|analysis| verdict(analysis, size(analysis, situation), situation)).collect();
-    let mut shadow_tables = swaps::join(&analyses, &mut decisions, situation);
+    let mut shadow_tables = swaps::group_into_swaps(&analyses, &mut decisions, situation);
     let mut copy_times = BTreeMap::new();
     for (first, tables) in &mut shadow_tables {
         let from_first = &analyses[analyses.partition_point(|analysis| analysis.index < *first)..];
-        copy_times.extend(index_roll::choose(tables, from_first, situation));
+        copy_times.extend(index_roll::assign_late_indexes(tables, from_first, situation));
     }
     let mut statements: Vec<PlannedStatement> = analyses
         .into_iter()
@@ -51,12 +51,12 @@ pub fn build(mut analyses: Vec<Analysis>, situation: &Situation<'_>) -> Plan {
         .map(|(analysis, decision)| planned(analysis, decision, situation))
         .collect();
     swaps::attach(shadow_tables, &mut statements);
-    index_roll::announce(&copy_times, &mut statements);
-    count_cut_overs(&mut statements, situation);
-    watch::watches(&watching, &mut statements, situation);
+    index_roll::add_estimates_and_notes(&copy_times, &mut statements);
+    add_cut_over_stalls(&mut statements, situation);
+    watch::attach_watches(&watching, &mut statements, situation);
     keep_old::withdraw_where_unsafe(&mut statements);
     keep_old::end_revertible_swaps(&mut statements, situation);
-    verify_rows::add(&mut statements, &to_innodb, situation);
+    verify_rows::attach_row_comparisons(&mut statements, &to_innodb, situation);
     let refused = statements.iter().any(|statement| statement.method() == Method::Refuse);
     Plan {
         v: 1,
@@ -86,7 +86,8 @@ pub fn build(mut analyses: Vec<Analysis>, situation: &Situation<'_>) -> Plan {
 /// Adds the sources of earlier INSERT .. SELECTs to the tables whose sizes set a statement's cost.
 fn count_added_rows(analyses: &mut [Analysis], situation: &Situation<'_>) {
     let selects_few: BTreeSet<usize> = analyses.iter().filter(|one| one.backfill.few).map(|one| one.index).collect();
-    let is_large = |table: &TableName| facts_of(table, situation).and_then(|it| it.rows) > Some(ONE_TRANSACTION);
+    let is_large =
+        |table: &TableName| facts_of(table, situation).and_then(|it| it.rows) > Some(MAX_ROWS_PER_TRANSACTION);
     for DataConcerned { weighs, filled_from, .. } in analyses.iter_mut().map(|analysis| &mut analysis.data) {
         // A large source says nothing about the few rows selected from it. The run checks the target's real size before TOI.
         let counts = |(insert, source): &&(usize, TableName)| {
@@ -110,7 +111,7 @@ fn facts_of<'s>(table: &TableName, situation: &Situation<'s>) -> Option<Cow<'s, 
 
 fn planned(mut analysis: Analysis, mut decision: Decision, situation: &Situation<'_>) -> PlannedStatement {
     // A statement that conflicts with its table or its rows must be fixed first: no other method is worth suggesting.
-    let refusing = analysis.refusing();
+    let refusing = analysis.refusal_codes();
     let fits = refusing.is_empty() && !situation.obstacles.contains_key(&analysis.index);
     if decision.method == Method::Refuse && fits {
         decision.reasons.extend(why_not_online(&analysis, situation));
@@ -118,8 +119,8 @@ fn planned(mut analysis: Analysis, mut decision: Decision, situation: &Situation
     let decided_by = refusing.into_iter().chain(decision.reasons.iter().map(|reason| reason.code.clone())).collect();
     let size = size(&analysis, situation);
     let mut estimate = match analysis.role {
-        StatementRole::Rows => price_of_rows(&analysis, size, &decision, situation),
-        _ => price(&analysis, size, decision.method, situation),
+        StatementRole::Rows => estimate_row_change(&analysis, size, &decision, situation),
+        _ => estimate_schema_change(&analysis, size, decision.method, situation),
     };
     if decision.reasons.iter().any(|reason| reason.is(ReasonCode::DroppedNodeByNode)) {
         analysis.job.gone = 0.0;
@@ -185,7 +186,7 @@ fn planned(mut analysis: Analysis, mut decision: Decision, situation: &Situation
 
 /// The data that a statement destroys, and the rows that it deletes.
 fn losses(analysis: &Analysis, decision: &Decision, situation: &Situation<'_>) -> (Vec<Destroyed>, Option<Deletion>) {
-    let mut destroys = data_loss::measured(analysis.data.destroys.clone(), situation);
+    let mut destroys = data_loss::with_sizes(analysis.data.destroys.clone(), situation);
     if decision.reasons.iter().any(|reason| reason.is(ReasonCode::SwapBack)) {
         // An old table is only swapped back if it holds every value exactly.
         destroys.retain(|destroyed| !matches!(destroyed.loss.lost, Lost::Values { .. }));
@@ -212,7 +213,7 @@ fn reasons(
 ) -> Vec<Reason> {
     let mut reasons: Vec<Reason> = analysis.data.keeps.iter().map(Keeps::reason).collect();
     if analysis.part_of.of > 1 && analysis.data.keeps.is_empty() && analysis.effect.kind != Kind::DropTable {
-        reasons.push(taken_apart(analysis.part_of));
+        reasons.push(split_part_reason(analysis.part_of));
     }
     reasons.extend(destroys.iter().map(Destroyed::reason));
     if analysis.role == StatementRole::Change {
@@ -224,7 +225,7 @@ fn reasons(
         reasons.extend(decision.reasons.iter().chain(&analysis.notes).cloned());
     }
     if analysis.backfill.seeds_ids {
-        reasons.push(id_steps());
+        reasons.push(auto_increment_step_reason());
     }
     if let (Method::Rows, Some(RowWork { parts: Some(parts), .. })) = (decision.method, &analysis.backfill.rows) {
         reasons.extend(parts.only_where.as_deref().map(skips_written_rows));
@@ -271,8 +272,8 @@ fn execution(analysis: &mut Analysis, decision: &Decision, size: Size, situation
         (Method::PtOsc, _, Some(Ok(copy))) => Execution::PtOsc { copy },
         (Method::Rows, ..) => {
             let (whole_up_to, large) =
-                (Some(whole_up_to(situation.policy.max_stall)), is_large(analysis, size, situation.policy));
-            let calls = !analysis.backfill.lists && beyond_reading(&analysis.source.sql, analysis.dialect).is_some();
+                (Some(max_unchunked_rows(situation.policy.max_stall)), is_large(analysis, size, situation.policy));
+            let calls = !analysis.backfill.lists && side_effect(&analysis.source.sql, analysis.dialect).is_some();
             let runs_programs = calls || analysis.has_triggers(situation.sizes);
             let is_in_transaction = analysis.backfill.rows.as_ref().is_some_and(|rows| rows.transaction.is_some());
             let whole = analysis.backfill.whole.take().or_else(|| is_in_transaction.then(|| IN_TRANSACTION.to_owned()));
@@ -289,7 +290,7 @@ fn guards(analysis: &Analysis, situation: &Situation<'_>) -> Option<TableGuards>
     let mut guards = analysis.methods.rolling.guards.clone();
     if analysis.backfill.watches.iter().any(|watch| watch.replays()) {
         // A replay resets its columns to NULL, and fills them again in the same transaction.
-        guards.iter_mut().for_each(|guard| guard.let_nulls_pass(&format!("{OWN_SESSION} IS NOT NULL")));
+        guards.iter_mut().for_each(|guard| guard.let_nulls_pass(&format!("{OWN_SESSION_VARIABLE} IS NOT NULL")));
     }
     TableGuards::of(analysis.effect.tables.first()?, &guards, situation.home)
 }
@@ -300,7 +301,7 @@ fn skips_written_rows(condition: &str) -> Reason {
     Reason::new("skips-written-rows", text)
 }
 
-fn taken_apart(part: PartOf) -> Reason {
+fn split_part_reason(part: PartOf) -> Reason {
     let PartOf { number, of, .. } = part;
     let text = format!(
         "Part {number} of {of}: the statement runs as {of}, which end in the same table, because these are cheaper, or can roll."
@@ -321,7 +322,7 @@ const IN_TRANSACTION: &str = "it stands between BEGIN and COMMIT";
 
 /// Refuses a statement because of what rows, triggers or clients would suffer. Offers `--accept` only if it covers every
 /// obstacle.
-fn in_the_way(obstacles: &[Reason]) -> Decision {
+fn refuse_for_obstacles(obstacles: &[Reason]) -> Decision {
     const ACCEPTABLE: &[&str] = &[PURGE_STOPS, ROWS_UNCHECKED, TRIGGER_FAILS];
     let codes: BTreeSet<&str> = obstacles.iter().map(|reason| reason.code.as_str()).collect();
     let all = codes.iter().all(|code| ACCEPTABLE.contains(code));
@@ -329,7 +330,7 @@ fn in_the_way(obstacles: &[Reason]) -> Decision {
     Decision { open, ..Decision::new(Method::Refuse, obstacles.to_vec()) }
 }
 
-fn id_steps() -> Reason {
+fn auto_increment_step_reason() -> Reason {
     let text = "On Galera AUTO_INCREMENT does not go up by one: three nodes give 1, 4, 7. Name the ids in the INSERT where later \
                 statements or the application rely on them.";
     Reason::new(ReasonCode::IdSteps, text)
@@ -338,12 +339,12 @@ fn id_steps() -> Reason {
 /// Whether a row change may change more rows than one write set should ever hold.
 fn is_large(analysis: &Analysis, size: Size, policy: &Policy) -> bool {
     let RowChangeFacts { few, expected, .. } = analysis.backfill;
-    let is_heavy = expected.or(size.rows).min(size.rows) > Some(size.row.large_above(policy.max_stall));
-    !few && !analysis.data.fresh && (is_heavy || size.rows > Some(ONE_TRANSACTION))
+    let is_heavy = expected.or(size.rows).min(size.rows) > Some(size.row.max_rows_without_consent(policy.max_stall));
+    !few && !analysis.data.fresh && (is_heavy || size.rows > Some(MAX_ROWS_PER_TRANSACTION))
 }
 
 /// Decides on a row change: one transaction, chunks, or a refusal if it would be one huge write set.
-fn of_rows(analysis: &Analysis, size: Size, situation: &Situation<'_>) -> Decision {
+fn decide_row_change(analysis: &Analysis, size: Size, situation: &Situation<'_>) -> Decision {
     let decision = |method, code: &str, text: &str| Decision::new(method, vec![Reason::new(code, text)]);
     if analysis.data.weighs.is_none() && !analysis.backfill.few && situation.rolling != Rolling::Offline {
         let text =
@@ -354,11 +355,11 @@ fn of_rows(analysis: &Analysis, size: Size, situation: &Situation<'_>) -> Decisi
     // Chunking by a small table does not bound a join with a large one: a few of its rows may match all rows of the other.
     let rows_of = |table: &TableName| situation.sizes.get(table).and_then(|facts| facts.rows).unwrap_or(0);
     let others = analysis.data.weighs.iter().flatten().map(rows_of).max().unwrap_or(0);
-    let lopsided = parts.is_some_and(|parts| others > ONE_TRANSACTION && rows_of(&parts.table) < others / 4);
+    let lopsided = parts.is_some_and(|parts| others > MAX_ROWS_PER_TRANSACTION && rows_of(&parts.table) < others / 4);
     let is_undermined = parts.is_some_and(|parts| parts.reads_itself) && analysis.has_triggers(situation.sizes);
     let divided = parts.is_some() && analysis.backfill.whole.is_none() && !lopsided && !is_undermined;
-    if let Some(rows) = analysis.backfill.deletes.as_ref().and_then(|deletion| deletion.cascaded_at_once(divided))
-        && rows > ONE_TRANSACTION
+    if let Some(rows) = analysis.backfill.deletes.as_ref().and_then(|deletion| deletion.min_cascaded_rows(divided))
+        && rows > MAX_ROWS_PER_TRANSACTION
         && !situation.accepts(LARGE_WRITE_SET)
     {
         let text = format!(
@@ -370,7 +371,7 @@ fn of_rows(analysis: &Analysis, size: Size, situation: &Situation<'_>) -> Decisi
     let fan_out = analysis.backfill.deletes.as_ref().map_or(1, Deletion::fan_out);
     let work = analysis.backfill.rows.as_ref().filter(|rows| rows.transaction.is_none());
     let in_batches = work.and_then(|rows| rows.routine.as_ref()).is_some_and(|routine| !routine.unbounded);
-    let most = size.row.whole_up_to(whole_up_to(situation.policy.max_stall)) / fan_out;
+    let most = size.row.max_unchunked_rows(max_unchunked_rows(situation.policy.max_stall)) / fan_out;
     let RowChangeFacts { few, expected, .. } = analysis.backfill;
     match size.rows.filter(|rows| *rows > most && !analysis.data.fresh) {
         Some(rows)
@@ -392,17 +393,21 @@ fn of_rows(analysis: &Analysis, size: Size, situation: &Situation<'_>) -> Decisi
             Decision { open: vec![LARGE_WRITE_SET.to_owned()], ..decision(Method::Refuse, LARGE_WRITE_SET, &text) }
         }
         many if divided && !few && (many.is_some() || expected > Some(most)) => {
-            const TEXT: &str =
+            const CHUNKED_RUN_NOTE: &str =
                 "It changes rows on one node in service, in chunks along the primary key, each exactly once.";
-            const NO_FILE: &str = " If the run stops, `schema resume` cannot finish it: the journal keeps no text that may hold \
+            const NOT_RESUMABLE_NOTE: &str = " If the run stops, `schema resume` cannot finish it: the journal keeps no text that may hold \
                                    a secret. Put the statement into a file.";
             let is_lost = matches!(&*analysis.source.file, "-" | "-e") && is_withheld(&analysis.source.sql);
-            decision(Method::Rows, ReasonCode::InChunks.as_str(), &[TEXT, if is_lost { NO_FILE } else { "" }].concat())
+            decision(
+                Method::Rows,
+                ReasonCode::InChunks.as_str(),
+                &[CHUNKED_RUN_NOTE, if is_lost { NOT_RESUMABLE_NOTE } else { "" }].concat(),
+            )
         }
         _ => {
             let text = "It changes rows on one node in service, exactly once; they replicate by themselves.";
             let mut in_place = decision(Method::Rows, "rows-in-place", text);
-            if let Some(why) = analysis.backfill.whole.as_ref().filter(|_| expected > Some(ONE_CHUNK)) {
+            if let Some(why) = analysis.backfill.whole.as_ref().filter(|_| expected > Some(MIN_CHUNK_ROWS)) {
                 let text = format!(
                     "It is one transaction, and fails if clients keep writing its rows. It cannot run in chunks: {why}."
                 );
@@ -475,7 +480,7 @@ fn job_on(job: &Job, size: Size) -> Job {
 }
 
 /// A split is proposed only if its parts together cost less than this fraction of the whole statement.
-const CLEARLY: f64 = 0.8;
+const MAX_SPLIT_COST_FRACTION: f64 = 0.8;
 
 /// The statement split into cheaper ones, with their estimates; `None` where that gains nothing on a table of this size.
 fn split(analysis: &Analysis, size: Size, situation: &Situation<'_>) -> Option<Split> {
@@ -496,7 +501,8 @@ fn split(analysis: &Analysis, size: Size, situation: &Situation<'_>) -> Option<S
     let stall_seconds = statements.iter().map(|part| part.stall_seconds).sum::<Option<f64>>();
     let whole_stall_seconds = node_seconds(&analysis.job, size, situation);
     // If the size is unknown, comparing the algorithms is enough.
-    let gains = stall_seconds.zip(whole_stall_seconds).is_none_or(|(parts, whole)| parts < CLEARLY * whole);
+    let gains =
+        stall_seconds.zip(whole_stall_seconds).is_none_or(|(parts, whole)| parts < MAX_SPLIT_COST_FRACTION * whole);
     gains.then_some(Split { statements, stall_seconds, whole_stall_seconds })
 }
 
@@ -537,7 +543,10 @@ fn verdict(analysis: &Analysis, size: Size, situation: &Situation<'_>) -> Decisi
         StatementRole::LeftOut(why) => return note("left-out", why),
         StatementRole::Rows => {
             let obstacles = situation.obstacles.get(&analysis.index);
-            return obstacles.map_or_else(|| of_rows(analysis, size, situation), |obstacles| in_the_way(obstacles));
+            return obstacles.map_or_else(
+                || decide_row_change(analysis, size, situation),
+                |obstacles| refuse_for_obstacles(obstacles),
+            );
         }
         StatementRole::Change => {}
     }
@@ -546,9 +555,9 @@ fn verdict(analysis: &Analysis, size: Size, situation: &Situation<'_>) -> Decisi
         return refuse(Vec::new());
     }
     if let Some(obstacles) = situation.obstacles.get(&analysis.index) {
-        return in_the_way(obstacles);
+        return refuse_for_obstacles(obstacles);
     }
-    if analysis.backfill.filled && size.rows.is_some_and(|rows| rows > ONE_TRANSACTION) {
+    if analysis.backfill.filled && size.rows.is_some_and(|rows| rows > MAX_ROWS_PER_TRANSACTION) {
         let text = "The new table would be filled in one transaction, and the whole cluster would wait. Create it first, and \
                     fill it by INSERT .. SELECT, which runs in chunks.";
         return refuse(vec![Reason::new(LARGE_WRITE_SET, text)]);
@@ -568,7 +577,7 @@ fn verdict(analysis: &Analysis, size: Size, situation: &Situation<'_>) -> Decisi
     // No row changes by a default, so even `--method shadow-table` makes no copy for one.
     let only_sets_defaults =
         !analysis.effect.operations.is_empty() && analysis.effect.operations.iter().all(|it| it.op == "set_default");
-    let rather_copy = rather_copy::why(analysis, situation);
+    let rather_copy = rather_copy::reason_to_prefer_copy(analysis, situation);
     let question = Question {
         rather_copy: rather_copy.as_ref(),
         prefers_shadow_column: analysis
@@ -584,7 +593,7 @@ fn verdict(analysis: &Analysis, size: Size, situation: &Situation<'_>) -> Decisi
         rsu: &analysis.methods.rolling.compatibility,
         promises: &analysis.methods.rolling.promises,
         rejections: &analysis.methods.rolling.rejections,
-        roll_seconds: price(analysis, size, Method::Rsu, situation).total_seconds,
+        roll_seconds: estimate_schema_change(analysis, size, Method::Rsu, situation).total_seconds,
         unguardable: situation.unguardable.get(&analysis.index),
         misfits: situation.misfits.get(&analysis.index),
         shadow_column: analysis.methods.shadow_column.is_some()
@@ -606,7 +615,13 @@ fn verdict(analysis: &Analysis, size: Size, situation: &Situation<'_>) -> Decisi
         return note(ReasonCode::DroppedNodeByNode.as_str(), text);
     }
     let (is_accepted, under) = (situation.accepts(CLUSTER_HANG), |wanted| decide(&Question { wanted, ..question }));
-    analysis.methods.connections.without_hang(decision, situation.wanted, is_accepted, situation.against_roll, under)
+    analysis.methods.connections.replace_if_it_could_hang(
+        decision,
+        situation.wanted,
+        is_accepted,
+        situation.against_roll,
+        under,
+    )
 }
 
 fn may_drop_node_by_node(analysis: &Analysis, situation: &Situation<'_>) -> bool {
@@ -618,9 +633,9 @@ fn may_drop_node_by_node(analysis: &Analysis, situation: &Situation<'_>) -> bool
         && situation.policy.allows(Strategy::Toi)
 }
 
-fn price_of_rows(analysis: &Analysis, size: Size, decision: &Decision, situation: &Situation<'_>) -> Estimate {
+fn estimate_row_change(analysis: &Analysis, size: Size, decision: &Decision, situation: &Situation<'_>) -> Estimate {
     /// A trial's time beside that of its backfill: only one node works, but it rolls back too.
-    const TRIAL: f64 = 0.8;
+    const TRIAL_TIME_FRACTION: f64 = 0.8;
     let RowChangeFacts { rows: work, few, expected, .. } = &analysis.backfill;
     let in_table = size.rows.filter(|_| !analysis.data.fresh).unwrap_or(0);
     let rows = expected.unwrap_or(if *few { 0 } else { in_table }).min(in_table);
@@ -636,13 +651,13 @@ fn price_of_rows(analysis: &Analysis, size: Size, decision: &Decision, situation
         rows: size.rows,
         bytes: size.bytes,
         stall_seconds: Some(if is_one_write_set { size.row.stall(rows) } else { 0.0 }),
-        total_seconds: Some(0.01 + seconds * if has_trial { 1.0 + TRIAL } else { 1.0 }),
+        total_seconds: Some(0.01 + seconds * if has_trial { 1.0 + TRIAL_TIME_FRACTION } else { 1.0 }),
         chunk_seconds: if is_chunked { seconds } else { 0.0 },
         ..Estimate::default()
     }
 }
 
-fn price(analysis: &Analysis, size: Size, method: Method, situation: &Situation<'_>) -> Estimate {
+fn estimate_schema_change(analysis: &Analysis, size: Size, method: Method, situation: &Situation<'_>) -> Estimate {
     let in_chunks = size.amount.map(|amount| backfill_seconds(amount, &situation.rates));
     if analysis.role != StatementRole::Change {
         return Estimate { stall_seconds: Some(0.0), total_seconds: Some(0.0), ..Estimate::default() };

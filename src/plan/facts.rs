@@ -49,7 +49,7 @@ pub(crate) fn nodes_by(nodes: &[NodeObservation], value: impl Fn(&NodeFacts) -> 
 }
 
 /// Formats the groups of [`nodes_by`]: `10.11.18 on n1; 10.11.19 on n2, n3`.
-pub(crate) fn on_nodes<'a>(groups: impl IntoIterator<Item = (impl Display, &'a Vec<&'a str>)>) -> String {
+pub(crate) fn format_node_groups<'a>(groups: impl IntoIterator<Item = (impl Display, &'a Vec<&'a str>)>) -> String {
     let each = groups.into_iter().map(|(value, nodes)| format!("{value} on {}", nodes.join(", ")));
     each.collect::<Vec<_>>().join("; ")
 }

@@ -41,13 +41,13 @@ pub use analyze::dependents::{dependents, taken};
 pub(crate) use analyze::named_objects::routine;
 pub use analyze::named_objects::{Named, UnqualifiedName};
 pub use analyze::role::{StatementRole, limits, role};
-pub(crate) use analyze::role::{beyond_reading, lift_at};
+pub(crate) use analyze::role::{side_effect, time_limit_override_offset};
 pub use analyze::row_origin::Rows;
 pub use analyze::texts::Analyzer;
 pub(crate) use analyze::texts::{named_in_plan, reanalyze};
 pub(crate) use analyze::time_zone::{UTC_OFFSETS, zones_differ};
 pub(crate) use analyze::unreplicated_tables::{SchemaSoFar, is_unreplicated, not_replicated, replicates_by_text};
-pub(crate) use analyze::wsrep_mode::against_wsrep_mode;
+pub(crate) use analyze::wsrep_mode::why_wsrep_mode_refuses;
 pub(crate) use backfill::locked_tables;
 pub(crate) use batches::{Batch, batch_lengths, note_batch_starts};
 pub use build::build;
@@ -62,14 +62,14 @@ pub(crate) use estimate::round_trips::Delays;
 pub(crate) use estimate::send_window::SendWindow;
 pub use estimate::stall_model::StallModel;
 pub use estimate::work::{Job, WorkKind};
-pub(crate) use estimate::write_set::{ONE_CHUNK, RowBytes, whole_up_to};
+pub(crate) use estimate::write_set::{MIN_CHUNK_ROWS, RowBytes, max_unchunked_rows};
 pub(crate) use estimate::{COPY_STALL_SECONDS, copy_seconds, roll_seconds};
 pub use execution::{ConversionWindow, Execution, GuardObject, Method, RowWork, ShadowColumn, TableGuards};
-pub(crate) use method::advice::keep_what_runs;
+pub(crate) use method::advice::drop_refused_advice;
 pub use method::alternatives::alternatives;
 pub use method::connections::Connections;
 pub(crate) use method::connections::Hang;
-pub(crate) use method::copy::session::against_mode;
+pub(crate) use method::copy::session::sql_mode_objection;
 pub(crate) use method::copy::shape;
 pub(crate) use method::copy::values::Values;
 pub(crate) use method::decide::ROLL_UNSAFE;
@@ -78,22 +78,22 @@ pub use method::decide::{Decision, Question, Rolling, decide};
 pub use method::passes::passes;
 pub use method::pt_osc::TableCopy;
 pub(crate) use method::pt_osc::{COPY_TOOL, table_copy};
-pub(crate) use method::rejected_writes::{is_among, rejected_on};
+pub(crate) use method::rejected_writes::{is_rejected_write, rejecting_table};
 pub(crate) use method::temporary_names::{
-    GUARD_PREFIX, OLD_TABLE_PREFIX, OWN_SESSION, SHADOW_TABLE_PREFIX, STAND_IN_PREFIX, SWAP_BACK_MIRROR_PREFIX,
-    SWAP_BACK_TABLE_PREFIX,
+    GUARD_PREFIX, OLD_TABLE_PREFIX, OWN_SESSION_VARIABLE, SHADOW_TABLE_PREFIX, STAND_IN_PREFIX,
+    SWAP_BACK_MIRROR_PREFIX, SWAP_BACK_TABLE_PREFIX,
 };
 pub(crate) use new_tables::{NewTables, TINY_ROWS};
 pub(crate) use overtaking::obstacle_to_overtaking;
-pub(crate) use policy::ONE_TRANSACTION;
+pub(crate) use policy::MAX_ROWS_PER_TRANSACTION;
 pub use policy::{AfterDrainTimeout, Policy, Strategy, VerifyRows};
 pub use privileges::grants::Grant;
 pub(crate) use privileges::grants::like;
-pub(crate) use privileges::own_definer::name_definer;
+pub(crate) use privileges::own_definer::note_implicit_definer;
 pub use privileges::{Level, Need, Right, When, needs};
 pub(crate) use quorum::stays_primary;
-pub(crate) use revert::{PARTIAL_REVERT, REVERT_TEXT, Revert, left_by};
-pub(crate) use rewrite::create_select::filled_with_rows;
+pub(crate) use revert::{PARTIAL_REVERT, REVERT_TEXT_NAME, Revert, definitions_left_by};
+pub(crate) use rewrite::create_select::may_insert_rows;
 pub use rewrite::keep_dropped::{Keeping, keep};
 pub use roll_order::Failover;
 pub(crate) use row_checks::deferred::defer_row_checks;
@@ -117,7 +117,7 @@ pub use types::{
     SplitStatement, StatementEffect, StatementSource, Sweep, Watch, Writer,
 };
 pub use watch::WantedWatch;
-pub(crate) use watch::{COPIED_MEANWHILE, KEPT_AS_WRITTEN, LOCK_RELEASED, RecordTable, WRITTEN_KEYS};
+pub(crate) use watch::{COPIED_MEANWHILE, LOCK_RELEASED, NO_REPLAY_SUFFIX, RecordTable, WRITTEN_KEYS_TABLE};
 
 #[cfg(test)]
 pub(crate) mod tests;

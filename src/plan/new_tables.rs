@@ -55,7 +55,8 @@ impl NewTables {
         let situation = Situation { sizes: &sizes, ..Situation::new(&self.server_version, policy, "") };
         let texts = [Text::new("statement", script)];
         let analyzer = Analyzer { texts: &texts, way: Direction::Up, database, profile: &self.profile, programs: &[] };
-        let analyses = analyzer.rewritten(&mut self.catalog.clone(), &situation, &Keeping::default()).ok()?;
+        let analyses =
+            analyzer.analyze_with_rewrites(&mut self.catalog.clone(), &situation, &Keeping::default()).ok()?;
         let plan = build(analyses.statements, &situation);
         let is_as_written = |statement: &PlannedStatement| {
             // The plan puts SET STATEMENT before one whose settings the other nodes would not get.
@@ -75,14 +76,15 @@ impl NewTables {
         let is_listed = only_creates_or_adds(tree);
         let mut catalog = self.catalog.clone();
         let once = catalog.apply(tree, sql, database);
-        let Some(table) = once.after.filter(|table| is_listed && once.problems.is_empty() && table.is_sure()) else {
+        let Some(table) = once.after.filter(|table| is_listed && once.problems.is_empty() && table.is_fully_known())
+        else {
             return false;
         };
         let is_new = |key: &ForeignKey| {
             catalog
                 .table(key.parent_database.as_deref().or(table.database.as_deref()), &key.parent_table)
                 .table()
-                .is_some_and(|parent| parent.is_sure())
+                .is_some_and(|parent| parent.is_fully_known())
         };
         let has_new_parents = table.foreign_keys.iter().all(is_new);
         // After a kill it is unknown whether the statement has run, so the second start sends it again.

@@ -18,10 +18,10 @@ pub(crate) fn obstacle_to_overtaking(plan: &Plan, waiting: &Plan, is_mid_roll: b
     {
         return Some(format!("one uses {parent}, and the other changes a table that refers to it."));
     }
-    if let Some(index) = own.reaches_into(&other) {
+    if let Some(index) = own.statement_that_may_affect(&other) {
         return Some(format!("statement {index} may change more than the tables that it names."));
     }
-    if let Some(index) = other.reaches_into(&own) {
+    if let Some(index) = other.statement_that_may_affect(&own) {
         return Some(format!("statement {index} of that run may change more than the tables that it names."));
     }
     // The waiting run has reserved GTIDs for its remaining nodes, and the next ones in their domain would overtake them.
@@ -55,7 +55,7 @@ impl<'p> Claims<'p> {
     }
 
     /// The number of a statement that may change an object of `other` without naming it.
-    fn reaches_into(&self, other: &Self) -> Option<usize> {
+    fn statement_that_may_affect(&self, other: &Self) -> Option<usize> {
         let reaches = |statement: &&&PlannedStatement| {
             let named = statement.effect.names.iter().map(|name| &name.database).chain(&statement.source.database);
             let is_shared = |database: &String| other.objects.iter().any(|object| object.database == *database);

@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 /// Roughly the most rows that one transaction may change. The other nodes apply it as one write set, while clients wait.
-pub(crate) const ONE_TRANSACTION: u64 = 50_000;
+pub(crate) const MAX_ROWS_PER_TRANSACTION: u64 = 50_000;
 
 /// What to do with sessions that are still on a node when the drain's time is over.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -130,7 +130,7 @@ impl Policy {
     }
 
     /// The policy's settings as name and text, so that a change to them can be detected.
-    pub(crate) fn in_words(&self) -> impl Iterator<Item = (&'static str, String)> + use<> {
+    pub(crate) fn settings_as_text(&self) -> impl Iterator<Item = (&'static str, String)> + use<> {
         let after = match self.after_drain_timeout {
             AfterDrainTimeout::Stop => "stop",
             AfterDrainTimeout::CloseIdle => "close-idle",
@@ -157,7 +157,7 @@ impl Policy {
 
     /// Adopts the drain settings of the current policy `now`. A run that stopped at a drain can then resume with the settings
     /// that its message advised.
-    pub(crate) fn drain_as(&mut self, now: &Self) {
+    pub(crate) fn adopt_drain_settings(&mut self, now: &Self) {
         *self = Self {
             max_stall: self.max_stall,
             min_serving: self.min_serving.min(now.min_serving),

@@ -18,7 +18,7 @@ impl Plan {
     /// Like [`Self::shown`], but consumes the plan instead of cloning it.
     pub(crate) fn into_shown(self) -> Self {
         let mut plan = self;
-        for statement in plan.statements.iter_mut().filter(|statement| has(statement, may_hold_secret)) {
+        for statement in plan.statements.iter_mut().filter(|statement| contains_secret(statement, may_hold_secret)) {
             hide_in_reasons(statement);
             hide(&mut statement.source.sql);
             hide(&mut statement.execute);
@@ -36,8 +36,8 @@ impl Plan {
             steps
                 .chain(&mut statement.source.session)
                 .chain(&mut statement.source.written)
-                .chain(replayed(&mut statement.watches))
-                .chain(alters(&mut statement.execution))
+                .chain(replayed_updates_mut(&mut statement.watches))
+                .chain(shadow_alters_mut(&mut statement.execution))
                 .for_each(hide);
         }
         plan.hide_basis();
@@ -68,9 +68,13 @@ impl Plan {
             statement.source.written.take_if(|written| is_withheld(written));
             statement.source.session.retain(|sql| !is_withheld(sql));
             // Blank these texts instead of removing them, so that a resumed run stops where it needs one.
-            let texts =
-                statement.source.steps.iter_mut().map(|step| &mut step.sql).chain(replayed(&mut statement.watches));
-            let texts = texts.chain(alters(&mut statement.execution));
+            let texts = statement
+                .source
+                .steps
+                .iter_mut()
+                .map(|step| &mut step.sql)
+                .chain(replayed_updates_mut(&mut statement.watches));
+            let texts = texts.chain(shadow_alters_mut(&mut statement.execution));
             texts.filter(|sql| is_withheld(sql)).for_each(String::clear);
         }
         plan.hide_basis();
@@ -84,7 +88,7 @@ impl Plan {
         }
         let tables = self.statements.iter().flat_map(|it| it.effect.names.iter().chain(&it.effect.tables));
         let names = tables.flat_map(|name| [&name.database, &name.table]).chain(&self.nodes);
-        secrets::spare(names.map(String::as_str));
+        secrets::unmask_object_names(names.map(String::as_str));
     }
 
     fn hide_basis(&mut self) {
@@ -101,7 +105,7 @@ fn forget_clauses(execution: &mut Execution) {
 }
 
 /// The statements that give shadow tables their definitions.
-fn alters(execution: &mut Execution) -> impl Iterator<Item = &mut String> {
+fn shadow_alters_mut(execution: &mut Execution) -> impl Iterator<Item = &mut String> {
     let tables =
         if let Execution::ShadowTable { shadow_tables } = execution { &mut shadow_tables[..] } else { &mut [] };
     tables.iter_mut().flat_map(|table| &mut table.alters)
@@ -110,17 +114,17 @@ fn alters(execution: &mut Execution) -> impl Iterator<Item = &mut String> {
 fn must_withhold(statement: &PlannedStatement) -> bool {
     // The inverse of `CONNECTION = ''` has the old password.
     let mut inverse = statement.rollback.iter().filter_map(|way| way.sql.as_deref());
-    has(statement, is_withheld) || has(statement, may_hold_secret) && inverse.any(has_literal)
+    contains_secret(statement, is_withheld) || contains_secret(statement, may_hold_secret) && inverse.any(has_literal)
 }
 
-fn has(statement: &PlannedStatement, secret: fn(&str) -> bool) -> bool {
+fn contains_secret(statement: &PlannedStatement, secret: fn(&str) -> bool) -> bool {
     // The suggested MODIFY that keeps a column may hold text from another statement.
     let mut keeps = statement.destroys.iter().filter_map(|destroyed| destroyed.loss.keep.as_deref());
     secret(&statement.source.sql) || secret(&statement.execute) || keeps.any(secret)
 }
 
 /// The UPDATEs that these watches replay.
-fn replayed(watches: &mut [Watch]) -> impl Iterator<Item = &mut String> {
+fn replayed_updates_mut(watches: &mut [Watch]) -> impl Iterator<Item = &mut String> {
     let replays = watches.iter_mut().filter_map(|watch| watch.replay.as_mut());
     replays.flat_map(|replay| &mut replay.updates).map(|update| &mut update.sql)
 }

@@ -39,21 +39,21 @@ pub(crate) fn roll_order(nodes: &[NodeObservation], writer: Option<&Writer>) -> 
 }
 
 /// The advice for pooled connections that do not leave a drained node.
-pub(crate) const MOVE_POOLS: &str = "For a roll, let the pool renew its connections within `drain_timeout` (HikariCP: \
+pub(crate) const POOL_ADVICE: &str = "For a roll, let the pool renew its connections within `drain_timeout` (HikariCP: \
     maxLifetime=45000). Or set move_pools = true under [policy], which closes each between two transactions; requests then \
     fail unless the pool tests before every use (HikariCP: -Dcom.zaxxer.hikari.aliveBypassWindowMs=0).";
 
 /// The advice for sessions that ProxySQL keeps on a drained node.
-pub(crate) const UNPIN_SESSIONS: &str = "By default ProxySQL pins a session that reads @@ variables, as Connector/J does: \
+pub(crate) const PINNED_SESSION_ADVICE: &str = "By default ProxySQL pins a session that reads @@ variables, as Connector/J does: \
     add a query rule with match_digest='^SELECT (@@[^@]+)+$', multiplex=2. It also pins one that keeps inserting ids: set \
     mysql-auto_increment_delay_multiplex=0, but only if LAST_INSERT_ID() is never used outside the INSERT's transaction. \
     User variables, temporary tables and GET_LOCK pin too.";
 
 /// The check for clients that bypass the balancers.
-pub(crate) const BYPASS: &str = "bypass";
+pub(crate) const BYPASS_CHECK: &str = "bypass";
 
 /// The finding that says how RSU moves the single writer's clients.
-pub(crate) fn moves(plan: &Plan) -> Option<Finding> {
+pub(crate) fn writer_move_finding(plan: &Plan) -> Option<Finding> {
     let node = &plan.writer.as_ref().filter(|writer| writer.pinned)?.node;
     let pace = if plan.policy.move_pools { " Each move takes about a second." } else { "" };
     let saw = format!(
@@ -63,7 +63,13 @@ pub(crate) fn moves(plan: &Plan) -> Option<Finding> {
 }
 
 /// The finding for connections that stay on these nodes. `is_proven`: they were watched for all of `drain_timeout`.
-pub(crate) fn stay(plan: &Plan, nodes: &[&str], (count, who): (usize, &str), is_proven: bool, advice: &str) -> Finding {
+pub(crate) fn staying_clients_finding(
+    plan: &Plan,
+    nodes: &[&str],
+    (count, who): (usize, &str),
+    is_proven: bool,
+    advice: &str,
+) -> Finding {
     let seconds = plan.policy.drain_timeout.as_secs();
     let writer = plan.writer.as_ref().map(|writer| &writer.node).filter(|node| nodes == [node.as_str()]);
     let (check, place) = match writer {
@@ -88,7 +94,7 @@ pub(crate) fn stay(plan: &Plan, nodes: &[&str], (count, who): (usize, &str), is_
 }
 
 /// The finding for clients that bypass every configured balancer. `write`: they are active, and the node has no other clients.
-pub(crate) fn bypass(plan: &Plan, node: &str, (count, who): (u64, &str), write: bool) -> Finding {
+pub(crate) fn bypass_finding(plan: &Plan, node: &str, (count, who): (u64, &str), write: bool) -> Finding {
     let verdict = if write && !plan.accepts(NO_BALANCER) { Verdict::Failed } else { Verdict::Warned };
     let saw = format!(
         "{count} client connection(s) of node {node} bypass every configured load balancer, so a drain does not keep them \
@@ -96,7 +102,7 @@ pub(crate) fn bypass(plan: &Plan, node: &str, (count, who): (u64, &str), write: 
     );
     let advice = "Add their balancer as a [[balancer]], or name the users in [policy] ignore_users. If you move them yourself, \
                   add --accept no-balancer.";
-    Finding { node: Some(node.to_owned()), ..Finding::new(BYPASS, verdict, saw, advice) }
+    Finding { node: Some(node.to_owned()), ..Finding::new(BYPASS_CHECK, verdict, saw, advice) }
 }
 
 #[cfg(test)]

@@ -23,7 +23,7 @@ impl Basis {
                 Some(value) if value == then => {}
                 Some(value) if value.contains('\n') || then.contains('\n') => {
                     let (then, now) = (without_secrets(then), without_secrets(value));
-                    changes.push(format!("{name} has changed: {}.", other_lines(&then, &now)));
+                    changes.push(format!("{name} has changed: {}.", differing_lines(&then, &now)));
                 }
                 Some(value) => {
                     let (then, now) = (without_secrets(then), without_secrets(value));
@@ -43,7 +43,7 @@ fn shown(value: &str) -> &str {
 }
 
 /// The lines of one text that the other does not have.
-fn other_lines(then: &str, now: &str) -> String {
+fn differing_lines(then: &str, now: &str) -> String {
     fn lines(text: &str) -> impl Iterator<Item = &str> {
         text.lines().map(|line| line.trim().trim_end_matches(','))
     }

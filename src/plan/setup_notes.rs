@@ -6,9 +6,9 @@ use super::Level;
 use super::accounts::is_read_only;
 use super::facts::{NodeObservation, seen_nodes};
 
-pub(crate) const CHECK_DISK: &str = "Check it yourself, or let the servers report it. That takes INSTALL SONAME 'disks', and \
+pub(crate) const CHECK_DISK_ADVICE: &str = "Check it yourself, or let the servers report it. That takes INSTALL SONAME 'disks', and \
     GRANT FILE to this account, which also lets it read and write files on the nodes.";
-pub(crate) const NAME_ACCOUNT: &str =
+pub(crate) const CHANGE_ACCOUNT_ADVICE: &str =
     "Name it in schema.toml (change_defaults_file). `schema init --create-accounts` makes it.";
 pub(crate) const REHEARSE_BY_DRY_RUN: &str =
     "The rules alone say what the server will do. `schema apply --dry-run` asks it, with the account that changes.";
@@ -28,13 +28,13 @@ pub(crate) fn setup_notes(nodes: &[NodeObservation], has_change_account: bool, s
     let account = &facts.account;
     let mut notes = Vec::new();
     if is_read_only(facts) && !has_change_account {
-        notes.push(format!("{account} is read-only. A change needs another account. {NAME_ACCOUNT}"));
+        notes.push(format!("{account} is read-only. A change needs another account. {CHANGE_ACCOUNT_ADVICE}"));
     }
     if facts.privileges.is_ok() && !facts.may_on("CREATE", &Level::Database(scratch)) {
         notes.push(format!("{account} may not rehearse plans in a scratch database. {REHEARSE_BY_DRY_RUN}"));
     }
     if seen_nodes(nodes).any(|(_, facts)| facts.disk_free.is_err()) {
-        notes.push(format!("Plans cannot see how much disk is free. {CHECK_DISK}"));
+        notes.push(format!("Plans cannot see how much disk is free. {CHECK_DISK_ADVICE}"));
     }
     notes
 }

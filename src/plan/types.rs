@@ -132,7 +132,7 @@ pub struct StatementSource {
 impl StatementSource {
     /// The default database and the settings under which the statement is written.
     pub(crate) fn setup(&self) -> SessionSetup {
-        SessionSetup::in_database(self.database.as_deref()).with_written(&self.session)
+        SessionSetup::in_database(self.database.as_deref()).with_migration_sets(&self.session)
     }
 }
 
@@ -213,7 +213,7 @@ pub struct Idempotence {
     #[serde(default)]
     pub repeatable: bool,
     /// The statement may change objects of its database that `tables` does not name: routines, or a table under a new name.
-    #[serde(default = "yes")]
+    #[serde(default = "default_true")]
     pub reaches_others: bool,
 }
 
@@ -477,7 +477,7 @@ impl Writer {
 }
 
 /// The serde default for a flag that plans of earlier releases lack.
-fn yes() -> bool {
+fn default_true() -> bool {
     true
 }
 
@@ -493,19 +493,19 @@ impl Plan {
     }
 
     /// The node to which row changes and TOI statements are sent: the writer, or else the first node.
-    pub(crate) fn first_to_get_it(&self) -> Option<&str> {
+    pub(crate) fn target_node(&self) -> Option<&str> {
         let writer = self.writer.as_ref().map(|writer| &writer.node).filter(|node| self.nodes.contains(node));
         writer.or(self.nodes.first()).map(String::as_str)
     }
 
     /// Stores the files' summaries, and counts the statements that belong to the other direction.
-    pub(crate) fn take_summaries(&mut self, files: Vec<FileSummary>) {
+    pub(crate) fn store_summaries(&mut self, files: Vec<FileSummary>) {
         self.left_out = files.iter().map(|file| file.other_way).sum();
         self.read_as = files;
     }
 
     /// Stores the plan's files. A file without a database is recorded under the first database that it changes.
-    pub(crate) fn take_files(&mut self, mut files: PlannedFiles) {
+    pub(crate) fn store_files(&mut self, mut files: PlannedFiles) {
         for file in files.all.iter_mut().filter(|file| file.database.is_empty()) {
             let mut own =
                 self.statements.iter().filter(|one| !one.idle && file.file.as_ref() == Some(&one.source.file));
@@ -533,7 +533,7 @@ impl Plan {
     }
 
     /// The data loss of DELETEs without WHERE that need no consent, because `confirm_delete_all` is off.
-    pub(crate) fn emptied(&self) -> impl Iterator<Item = Destroyed> {
+    pub(crate) fn delete_all_losses(&self) -> impl Iterator<Item = Destroyed> {
         self.statements.iter().filter(|one| one.destroys.is_empty()).filter_map(|one| one.deletes.as_ref()?.loss())
     }
 

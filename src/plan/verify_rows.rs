@@ -24,12 +24,16 @@ const SECONDS_A_TABLE: f64 = 0.05;
 
 /// Attaches each table whose rows must be compared to the last statement that calls for it, and adds the time to its estimate.
 /// `to_innodb` has the indexes of the statements for which [`makes_innodb`] holds.
-pub(super) fn add(statements: &mut [PlannedStatement], to_innodb: &[usize], situation: &Situation<'_>) {
+pub(super) fn attach_row_comparisons(
+    statements: &mut [PlannedStatement],
+    to_innodb: &[usize],
+    situation: &Situation<'_>,
+) {
     // The tables to compare, by their current names, each with the statement that calls for it and the table's size.
     let mut wanted: BTreeMap<TableName, (usize, Option<u64>)> = BTreeMap::new();
     for (at, statement) in statements.iter().enumerate().filter(|(_, statement)| statement.touches_cluster()) {
         let names = &statement.effect.names;
-        if is_reason(statement, to_innodb.contains(&statement.index), situation.policy.verify_rows) {
+        if needs_row_comparison(statement, to_innodb.contains(&statement.index), situation.policy.verify_rows) {
             let bytes = |table: &TableName| situation.sizes.get(table).map_or(Some(0), |facts| facts.data_bytes);
             wanted.extend(names.iter().map(|table| (table.clone(), (at, bytes(table)))));
         } else if statement.effect.kind == Kind::DropTable {
@@ -62,7 +66,7 @@ pub(super) fn makes_innodb(analysis: &Analysis, situation: &Situation<'_>) -> bo
         && analysis.after.as_ref().is_some_and(|table| table.is_innodb())
 }
 
-fn is_reason(statement: &PlannedStatement, becomes_innodb: bool, policy: VerifyRows) -> bool {
+fn needs_row_comparison(statement: &PlannedStatement, becomes_innodb: bool, policy: VerifyRows) -> bool {
     let is_alter = statement.effect.kind == Kind::AlterTable;
     let crossed =
         statement.method() == Method::Rsu && statement.clauses().any(|clause| CHANGE_COLUMNS.contains(&clause));

@@ -8,7 +8,7 @@ use super::script::comment;
 use crate::ddl::ast::{Body, Scope};
 use crate::ddl::parse;
 use crate::groups::grouped;
-use crate::plan::files::tenants::as_at_login;
+use crate::plan::files::tenants::login_value_assignment;
 use crate::plan::{Route, ScriptLine};
 use crate::run::Direction;
 use crate::sql::{Dialect, ServerVersion, tokens};
@@ -30,14 +30,14 @@ pub(crate) struct RepairLine {
 
 /// Begins each step. The client may have been used for anything before, such as half of another step. A session keeps
 /// the collation of its default database until it leaves it, and would give that to a trigger.
-const PLAIN_SESSION: &str = "\
+const RESET_SESSION_SQL: &str = "\
 USE information_schema;
 SET autocommit = 1; SET NAMES utf8mb4, wsrep_on = 1, wsrep_OSU_method = 'TOI', sql_log_bin = 1, sql_mode = DEFAULT,
   time_zone = DEFAULT, foreign_key_checks = DEFAULT, lock_wait_timeout = DEFAULT, innodb_lock_wait_timeout = DEFAULT";
 
 /// DDL on one node must never wait for a lock: an applier behind it can lose a deadlock, and with it its node.
 /// An attempt that gets error 1064 from half-parsed triggers has removed them from the table cache.
-const WHEN_FREE: &str = "\
+const RETRY_UNTIL_UNLOCKED_SQL: &str = "\
 SET @when_free = 'BEGIN NOT ATOMIC tries: BEGIN FOR i IN 1..60000 DO
   BEGIN DECLARE EXIT HANDLER FOR 1205, 1064 DO SLEEP(0.001);
   EXECUTE IMMEDIATE @open; EXECUTE IMMEDIATE @sql; LEAVE tries; END;
@@ -75,9 +75,9 @@ pub(crate) fn human(repair: &Repair) -> String {
 }
 
 fn step(lines: &[&RepairLine]) -> String {
-    let mut text = format!("{PLAIN_SESSION};\nSET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1 INTO @caught_up;\n");
+    let mut text = format!("{RESET_SESSION_SQL};\nSET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1 INTO @caught_up;\n");
     if lines.iter().any(|line| line.statement.route == Route::Local) {
-        text += WHEN_FREE;
+        text += RETRY_UNTIL_UNLOCKED_SQL;
     }
     let mut opened = None;
     for RepairLine { statement: line, opening } in lines {
@@ -115,7 +115,7 @@ fn reset(statements: &str) -> String {
     }
     // A GTID's number has no default. The statement uses it up, and the next logged one sets its own.
     names.remove("gtid_seq_no");
-    let assignments = BTreeSet::from_iter(names.iter().map(|name| as_at_login(name)));
+    let assignments = BTreeSet::from_iter(names.iter().map(|name| login_value_assignment(name)));
     format!("SET {}", Vec::from_iter(assignments).join(", "))
 }
 

@@ -13,7 +13,7 @@ use crate::plan::{Plan, PlannedStatement};
 pub(crate) const NOTHING_PENDING: &str = "Nothing is pending.";
 
 /// How many names a list gives before it counts the rest.
-const NAMED: usize = 10;
+const MAX_LISTED_NAMES: usize = 10;
 
 /// Lines that say which files will run, and which are only recorded. Empty where files run as they were named.
 pub(super) fn pending(plan: &Plan) -> String {
@@ -26,7 +26,7 @@ pub(super) fn pending(plan: &Plan) -> String {
             [one] => (*one).to_owned(),
             many => count(many.len(), "database"),
         };
-        format!("{}\n", one_line(&format!("{head} {place}: {}.", listed(&names))))
+        format!("{}\n", one_line(&format!("{head} {place}: {}.", abridged_list(&names))))
     };
     match plan.files.once {
         None => String::new(),
@@ -43,8 +43,8 @@ fn distinct<'a>(names: impl Iterator<Item = &'a String>) -> Vec<&'a str> {
     names.map(String::as_str).filter(|name| seen.insert(*name)).collect()
 }
 
-fn listed(names: &[&str]) -> String {
-    match names.split_at_checked(NAMED) {
+fn abridged_list(names: &[&str]) -> String {
+    match names.split_at_checked(MAX_LISTED_NAMES) {
         Some((first, rest @ [.., last])) => format!("{} and {} more, up to {last}", first.join(", "), rest.len()),
         _ => names.join(", "),
     }

@@ -2,7 +2,7 @@
 
 use unicode_width::UnicodeWidthChar;
 
-use super::printable::colour;
+use super::printable::colour_escape_len;
 
 /// The text with no line wider than the terminal, where its words allow that. A line goes on in the column `hang`, or under its
 /// own indentation. Commands and SQL can still be pasted.
@@ -71,7 +71,7 @@ pub(super) fn wrap<'a>(words: impl IntoIterator<Item = &'a str>, width: usize) -
 pub(super) fn columns(text: &str) -> usize {
     let (mut all, mut rest) = (0, text);
     while let Some(char) = rest.chars().next() {
-        let escape = colour(rest);
+        let escape = colour_escape_len(rest);
         all += if escape > 0 { 0 } else { char.width().unwrap_or(0) };
         rest = &rest[escape.max(char.len_utf8())..];
     }

@@ -8,14 +8,14 @@ use super::printable::page;
 use super::style::Style;
 
 /// The indent of a column that has moved below its row.
-const BELOW: usize = 5;
+const MOVED_COLUMN_INDENT: usize = 5;
 /// Stands for the spaces at which a cell may break. No printable text has it.
 const BREAK: char = '\0';
 /// comfy-table counts columns in 16 bits.
 const LONGEST_CELL: usize = 1_000;
 const RULE: char = '─';
 /// Only the header's rule is printed. The others show where a row of several lines ends.
-const RULES: TableStyle =
+const RULED_STYLE: TableStyle =
     TableStyle::new().header_separator(LineStyle::none().fill(RULE)).row_separator(LineStyle::none().fill(RULE));
 
 /// A table. Cells may hold colours.
@@ -67,7 +67,7 @@ impl Grid {
             if number == 0 {
                 text.extend(lines.iter().find(|line| is_rule(line)).map(|rule| format!("{rule}\n")));
             } else if let Some(prose) = below.get(number) {
-                text += &fold(&format!("{:BELOW$}{prose}\n", ""), style.width, BELOW);
+                text += &fold(&format!("{:MOVED_COLUMN_INDENT$}{prose}\n", ""), style.width, MOVED_COLUMN_INDENT);
             }
         }
         text
@@ -75,7 +75,7 @@ impl Grid {
 
     fn table(&self, width: u16) -> Table {
         let mut table = Table::new();
-        table.load_style(RULES).set_delimiter(BREAK).set_width(width);
+        table.load_style(RULED_STYLE).set_delimiter(BREAK).set_width(width);
         table.set_header(self.rows[0].iter().map(|cell| breakable(cell)));
         table.add_rows(self.rows[1..].iter().map(|row| row.iter().map(|cell| breakable(cell))));
         if self.width(columns, 2) - 1 > usize::from(width) {

@@ -29,7 +29,7 @@ struct ScreenLine {
 }
 
 /// A commit of so many milliseconds shows that writes are held up.
-const STALL: u64 = 500;
+const STALL_MILLIS: u64 = 500;
 
 const PLAIN: Ansi = Ansi::new();
 const BOLD: Ansi = Ansi::new().bold();
@@ -87,12 +87,12 @@ pub(crate) fn draw(progress: &RunProgress, now: f64, turn: usize, screen: Screen
     let width = usize::from(screen.style.width);
     let line = || ScreenLine::new(screen);
     let room = usize::from(screen.height).saturating_sub(1);
-    let doing = doing(&progress.doing, turn, (room / 6).clamp(1, 4), screen);
+    let doing = activity_lines(&progress.doing, turn, (room / 6).clamp(1, 4), screen);
     if progress.began == 0.0 || progress.nodes.is_empty() {
         return doing;
     }
     let mut lines = vec![line().add(BOLD, &progress.command).add(PLAIN, "  ").add(PLAIN, &progress.title).text];
-    lines.push(whole(progress, now, screen));
+    lines.push(overall_progress_line(progress, now, screen));
     if room >= progress.nodes.len() + 8 {
         lines.push(String::new());
     }
@@ -102,7 +102,7 @@ pub(crate) fn draw(progress: &RunProgress, now: f64, turn: usize, screen: Screen
         if room >= lines.len() + 7 {
             lines.push(String::new());
         }
-        lines.extend(pulse(progress, names, screen));
+        lines.extend(pulse_sparklines(progress, names, screen));
     }
     let last = room.saturating_sub(lines.len() + doing.len() + 1).min(5);
     if last > 0 && !progress.notes.is_empty() {
@@ -114,7 +114,7 @@ pub(crate) fn draw(progress: &RunProgress, now: f64, turn: usize, screen: Screen
                 Tone::Warn => YELLOW,
                 Tone::Bad => RED.bold(),
             };
-            let since = format!("{:>8}  ", since(note.at - progress.began));
+            let since = format!("{:>8}  ", format_elapsed(note.at - progress.began));
             lines.push(line().add(DIM, &since).add(style, &note.text).text);
         }
     }
@@ -126,7 +126,7 @@ pub(crate) fn draw(progress: &RunProgress, now: f64, turn: usize, screen: Screen
 }
 
 /// What the run does or waits for, on `most` lines at most. The end of such a text says what a person can do.
-fn doing(text: &str, turn: usize, most: usize, screen: Screen) -> Vec<String> {
+fn activity_lines(text: &str, turn: usize, most: usize, screen: Screen) -> Vec<String> {
     let text = if text.is_empty() { "beginning" } else { text };
     let mut parts = wrap(text.split_whitespace(), usize::from(screen.style.width).saturating_sub(3));
     let last = parts.split_off(most.min(parts.len()) - 1).join(" ");
@@ -138,11 +138,11 @@ fn doing(text: &str, turn: usize, most: usize, screen: Screen) -> Vec<String> {
 }
 
 /// How much of the run is done, and when it is expected to end.
-fn whole(progress: &RunProgress, now: f64, screen: Screen) -> String {
+fn overall_progress_line(progress: &RunProgress, now: f64, screen: Screen) -> String {
     let gone = (now - progress.began).max(0.0);
     let line = ScreenLine::new(screen);
     let Some((part, left)) = progress.part(now).zip(progress.left(now)) else {
-        return line.add(DIM, &format!("{} so far", since(gone))).text;
+        return line.add(DIM, &format!("{} so far", format_elapsed(gone))).text;
     };
     let width = usize::from(screen.style.width).saturating_sub(34).clamp(6, 40);
     let line = bar(line, part, width, GREEN, screen.unicode);
@@ -181,7 +181,7 @@ fn node(row: &Row, names: usize, now: f64, screen: Screen) -> String {
             let line = if width >= 6 { bar(line.add(PLAIN, " "), part, width, style, screen.unicode) } else { line };
             line.add(PLAIN, &format!(" {:>3.0} %", part * 100.0))
         }
-        None => line.add(PLAIN, &format!(" {}", since(now - row.since))),
+        None => line.add(PLAIN, &format!(" {}", format_elapsed(now - row.since))),
     };
     if let Some(left) = left.filter(|left| *left >= 1.0) {
         line = line.add(PLAIN, &format!("  {} left", seconds(left)));
@@ -190,7 +190,7 @@ fn node(row: &Row, names: usize, now: f64, screen: Screen) -> String {
 }
 
 /// The cluster's last seconds as small bars, and its figures of now.
-fn pulse(progress: &RunProgress, names: usize, screen: Screen) -> [String; 3] {
+fn pulse_sparklines(progress: &RunProgress, names: usize, screen: Screen) -> [String; 3] {
     // The lines are there from the beginning, so that nothing jumps.
     let Pulse(writes, commit, queue, paused) = progress.pulse.back().copied().unwrap_or_default();
     let width = usize::from(screen.style.width).saturating_sub(names + 20).clamp(5, 60);
@@ -199,11 +199,15 @@ fn pulse(progress: &RunProgress, names: usize, screen: Screen) -> [String; 3] {
     // The newest one stands beside its figure, from the beginning.
     let chart = |text: &str| label(text).add(PLAIN, &" ".repeat(width - shown().count()));
     let sign = |value, most| {
-        if screen.unicode { bars(value, most, "▁▂▃▄▅▆▇█") } else { bars(value, most, "..::++##") }
+        if screen.unicode {
+            sparkline_char(value, most, "▁▂▃▄▅▆▇█")
+        } else {
+            sparkline_char(value, most, "..::++##")
+        }
     };
     let slow = |millis: u64| match millis {
-        0..STALL => GREEN,
-        STALL..=1_000 => YELLOW,
+        0..STALL_MILLIS => GREEN,
+        STALL_MILLIS..=1_000 => YELLOW,
         _ => RED,
     };
 
@@ -212,14 +216,14 @@ fn pulse(progress: &RunProgress, names: usize, screen: Screen) -> [String; 3] {
     for Pulse(writes, commit, ..) in shown() {
         let (sign, style) = match *writes {
             // No client writes, or none can.
-            0 if *commit < STALL => (' ', PLAIN),
+            0 if *commit < STALL_MILLIS => (' ', PLAIN),
             0 => (if screen.unicode { '×' } else { 'x' }, RED),
             writes => (sign(writes, most), GREEN),
         };
         rate = rate.add(style, &sign.to_string());
     }
     // Delays too short to notice are drawn low.
-    let longest = progress.pulse.iter().map(|pulse| pulse.1).max().unwrap_or(0).max(STALL / 2);
+    let longest = progress.pulse.iter().map(|pulse| pulse.1).max().unwrap_or(0).max(STALL_MILLIS / 2);
     let mut time = chart("commit");
     for Pulse(_, commit, ..) in shown() {
         time = time.add(slow(*commit), &sign(*commit, longest).to_string());
@@ -233,7 +237,7 @@ fn pulse(progress: &RunProgress, names: usize, screen: Screen) -> [String; 3] {
     [rate, time.add(PLAIN, &format!(" {}", seconds(commit as f64 / 1e3))).text, held.text]
 }
 
-fn bars(value: u64, most: u64, signs: &str) -> char {
+fn sparkline_char(value: u64, most: u64, signs: &str) -> char {
     let steps = signs.chars().count();
     let at = (value as usize * steps).div_ceil(most as usize).clamp(1, steps) - 1;
     signs.chars().nth(at).unwrap_or('#')
@@ -255,7 +259,7 @@ fn spinner(turn: usize, unicode: bool) -> char {
 }
 
 /// A stretch of time that goes on, second by second.
-fn since(time: f64) -> String {
+fn format_elapsed(time: f64) -> String {
     let time = time.max(0.0) as u64;
     match (time / 3_600, time / 60 % 60, time % 60) {
         (0, 0, seconds) => format!("{seconds} s"),

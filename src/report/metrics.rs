@@ -16,7 +16,11 @@ pub fn text(progress: &RunProgress, now: f64, exit_code: Option<u8>) -> String {
         page.gauge("run_start_time_seconds", "When the run began, in seconds since 1970.", progress.began);
     }
     if let Some(part) = progress.part(now) {
-        page.gauge("run_progress_ratio", "How much of the run is done, by time, from 0 to 1.", three(part));
+        page.gauge(
+            "run_progress_ratio",
+            "How much of the run is done, by time, from 0 to 1.",
+            round_to_thousandths(part),
+        );
     }
     if let Some(left) = progress.left(now) {
         let text = "When the run is expected to end, in seconds since 1970.";
@@ -58,7 +62,7 @@ pub fn of_verify(rows: Option<&RowComparison>, exit_code: u8, began: f64, now: f
     let mut page = Page(String::new());
     page.gauge("verify_exit_code", "0 if the nodes are equal, 1 if they differ, 4 if that is not known.", exit_code);
     page.gauge("verify_end_time_seconds", "When the comparison ended, in seconds since 1970.", now.round());
-    page.gauge("verify_duration_seconds", "How long it took.", three(now - began));
+    page.gauge("verify_duration_seconds", "How long it took.", round_to_thousandths(now - began));
     if let Some(rows) = rows {
         page.gauge("verify_rows_compared", "The rows that were compared.", rows.rows() as f64);
         let unknown = rows.tables.iter().filter(|table| table.verdict() == RowVerdict::Unknown).count();
@@ -78,7 +82,7 @@ pub fn needs_person(exit_code: u8) -> bool {
     exit_code != 0
 }
 
-fn three(value: f64) -> f64 {
+fn round_to_thousandths(value: f64) -> f64 {
     (value * 1e3).round() / 1e3
 }
 

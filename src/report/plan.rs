@@ -39,7 +39,7 @@ pub fn human(plan: &Plan, findings: &[Finding], detail: Detail, style: Style) ->
     }
     let folded = files::fold_tenants(plan);
     let mut overview = Grid::new(HEADINGS).with_long_names(2);
-    let (listed, left_out) = listed(&folded, detail);
+    let (listed, left_out) = listed_statements(&folded, detail);
     listed.into_iter().flat_map(|steps| rows_of(&folded, steps, detail)).for_each(|row| overview.add_row(row));
     let _ = write!(page, "\n{}", overview.render(style));
     if left_out > 0 {
@@ -61,14 +61,14 @@ pub(super) fn heading(plan: &Plan, findings: &[Finding], detail: Detail, style: 
         (true, None) => "There is nothing to run.\n".to_owned(),
         (true, Some(_)) => String::new(),
     };
-    first + &files::pending(plan) + &read_as(plan, detail)
+    first + &files::pending(plan) + &file_format_note(plan, detail)
 }
 
 /// The columns of the table.
 pub(super) const HEADINGS: [&str; 7] = ["#", "what", "object", "the server does", "method", "stall", "total"];
 
 /// The statements as the user wrote them, each with the steps that run in its place.
-fn as_written(plan: &Plan) -> impl Iterator<Item = &[PlannedStatement]> {
+fn group_by_written_statement(plan: &Plan) -> impl Iterator<Item = &[PlannedStatement]> {
     plan.statements.chunk_by(|one, next| {
         let [one, next] = [&one.source, &next.source].map(|it| (&it.written, &it.file, it.line, &it.tenant));
         one.0.is_some() && one == next
@@ -76,12 +76,12 @@ fn as_written(plan: &Plan) -> impl Iterator<Item = &[PlannedStatement]> {
 }
 
 /// The statements that the table lists, and how many it leaves out.
-fn listed(plan: &Plan, detail: Detail) -> (Vec<&[PlannedStatement]>, usize) {
-    let mut listed = Vec::from_iter(as_written(plan));
+fn listed_statements(plan: &Plan, detail: Detail) -> (Vec<&[PlannedStatement]>, usize) {
+    let mut listed = Vec::from_iter(group_by_written_statement(plan));
     let all = listed.len();
     if detail == Detail::Brief && all > MOST_ROWS {
         let mut alike = Alike::default();
-        listed.retain(|steps| !steps.iter().all(is_routine) || alike.admits(vec![how(&steps[0])]));
+        listed.retain(|steps| !steps.iter().all(is_routine) || alike.admits(vec![method_label(&steps[0])]));
     }
     let left_out = all - listed.len();
     (listed, left_out)
@@ -108,7 +108,7 @@ impl<'p> Alike<'p> {
 
 /// All rows of the table.
 pub(super) fn rows(plan: &Plan, detail: Detail) -> Vec<[String; 7]> {
-    as_written(plan).flat_map(|steps| rows_of(plan, steps, detail)).collect()
+    group_by_written_statement(plan).flat_map(|steps| rows_of(plan, steps, detail)).collect()
 }
 
 /// The rows of one statement. The steps that serve it stand under it.
@@ -138,10 +138,10 @@ fn row(statement: &PlannedStatement, detail: Detail) -> [String; 7] {
     };
     [
         statement.index.to_string(),
-        what(statement),
+        statement_label(statement),
         one_line(&objects).into_owned(),
         server_does(statement, detail),
-        how(statement).to_owned(),
+        method_label(statement).to_owned(),
         time(statement.estimate.stall_seconds),
         time(statement.estimate.total_seconds),
     ]
@@ -151,15 +151,15 @@ fn row(statement: &PlannedStatement, detail: Detail) -> [String; 7] {
 pub(super) fn details(plan: &Plan, folded: &Plan, findings: &[Finding], detail: Detail, style: Style) -> String {
     let mut page = String::new();
     match detail {
-        Detail::Full => folded.statements.iter().for_each(|statement| explained(&mut page, statement, style)),
-        Detail::Brief => all_to_decide(&mut page, folded, style),
+        Detail::Full => folded.statements.iter().for_each(|statement| write_explanation(&mut page, statement, style)),
+        Detail::Brief => write_all_decision_items(&mut page, folded, style),
     }
     checks(&mut page, findings, detail, style);
     // These come last, so that they are still on the screen when a long plan ends in its question.
     for harm in warnings::folded(&harms(folded), detail == Detail::Full) {
         let _ = writeln!(page, "{}", self::findings([&harm], style));
     }
-    end(&mut page, plan, findings, detail);
+    write_footer(&mut page, plan, findings, detail);
     page
 }
 
@@ -175,12 +175,13 @@ fn harms(plan: &Plan) -> Vec<Finding> {
             known.push(statement.index);
         }
     }
-    let text = |harm: &ddl::Reason| format!("{}: {}", numbered("Statement", &indexes[harm.text.as_str()]), harm.text);
+    let text =
+        |harm: &ddl::Reason| format!("{}: {}", numbered_label("Statement", &indexes[harm.text.as_str()]), harm.text);
     distinct.into_iter().map(|harm| Finding::new(&harm.code, Verdict::Warned, text(harm), "")).collect()
 }
 
 /// "statement 1", "statements 1, 3".
-fn numbered(what: &str, indexes: &[usize]) -> String {
+fn numbered_label(what: &str, indexes: &[usize]) -> String {
     let numbers = first_few(&Vec::from_iter(indexes.iter().map(ToString::to_string)));
     format!("{what}{} {numbers}", if indexes.len() == 1 { "" } else { "s" })
 }
@@ -192,14 +193,15 @@ pub(super) fn reasons(statement: &PlannedStatement) -> impl Iterator<Item = &ddl
 }
 
 /// The reason that a statement was judged by the worst case, where it is refused for want of its table.
-fn lacks_table(statement: &PlannedStatement) -> Option<&ddl::Reason> {
+fn unknown_table_reason(statement: &PlannedStatement) -> Option<&ddl::Reason> {
     let is_for_its_cost = statement.method() == Method::Refuse && statement.is_decided_by(ReasonCode::StallUnknown);
     statement.reasons.iter().find(|reason| is_for_its_cost && ddl::is_of_an_unknown_table(reason))
 }
 
 /// Without a cluster and a dump a refusal says little about the statement, and the reader must know that first.
 fn unknown_tables(plan: &Plan, style: Style) -> String {
-    let lacking = plan.statements.iter().filter(|statement| plan.nodes.is_empty() && lacks_table(statement).is_some());
+    let lacking =
+        plan.statements.iter().filter(|statement| plan.nodes.is_empty() && unknown_table_reason(statement).is_some());
     let tables: BTreeSet<&str> = lacking.filter_map(|statement| statement.effect.object.as_deref()).collect();
     let which = match (tables.first(), tables.len()) {
         (None, _) => return String::new(),
@@ -213,7 +215,7 @@ fn unknown_tables(plan: &Plan, style: Style) -> String {
 }
 
 /// What the files were taken for. That one is plain SQL is said on request.
-fn read_as(plan: &Plan, detail: Detail) -> String {
+fn file_format_note(plan: &Plan, detail: Detail) -> String {
     let shown = plan.read_as.iter().filter(|file| file.evidence != Evidence::None || detail == Detail::Full);
     let mut page = String::new();
     for (_, files) in grouped(shown.map(|file| ((file.framework, file.evidence), file))) {
@@ -242,12 +244,12 @@ fn read_as(plan: &Plan, detail: Detail) -> String {
 /// What a reader wants to know first: whether data is lost, whether it will run, and how long writes wait.
 fn verdict(plan: &Plan, findings: &[Finding], style: Style) -> String {
     let mut page = String::new();
-    for destroyed in plan.destroys().cloned().chain(plan.emptied()) {
+    for destroyed in plan.destroys().cloned().chain(plan.delete_all_losses()) {
         let _ = writeln!(page, "{}", style.bad(&printable(&format!("Destroys data: {destroyed}"))));
     }
-    let all = as_written(plan).count();
+    let all = group_by_written_statement(plan).count();
     let is_refused = |steps: &&[PlannedStatement]| steps.iter().any(|step| step.method() == Method::Refuse);
-    let refused = Vec::from_iter(as_written(plan).filter(is_refused).map(|steps| &steps[0].source));
+    let refused = Vec::from_iter(group_by_written_statement(plan).filter(is_refused).map(|steps| &steps[0].source));
     let line = match refused.as_slice() {
         [] if findings.iter().any(|finding| finding.verdict >= Verdict::Failed) => {
             style.bad("The cluster is not ready. Nothing can run now.")
@@ -301,7 +303,7 @@ fn totals(plan: &Plan) -> String {
 }
 
 /// What is said of a server that no test has met.
-pub(crate) fn untested(plan: &Plan) -> String {
+pub(crate) fn untested_version_note(plan: &Plan) -> String {
     format!("MariaDB {} is newer than any that `schema` was tested with.", printable(&plan.server_version))
 }
 
@@ -336,7 +338,7 @@ fn database(statement: &PlannedStatement) -> Option<String> {
     }
 }
 
-fn what(statement: &PlannedStatement) -> String {
+fn statement_label(statement: &PlannedStatement) -> String {
     let mut clauses = Vec::from_iter(statement.clauses());
     // A step may begin by dropping an index that only the run needed.
     clauses.sort_by_key(|clause| statement.source.written.is_some() && *clause == "drop_index");
@@ -356,7 +358,7 @@ fn server_does(statement: &PlannedStatement, detail: Detail) -> String {
 }
 
 /// The method, or that there is nothing to send.
-fn how(statement: &PlannedStatement) -> &'static str {
+fn method_label(statement: &PlannedStatement) -> &'static str {
     match statement.method() {
         method if method != Method::Refuse && !statement.touches_cluster() => "-",
         method => method.label(),
@@ -377,7 +379,7 @@ fn head(page: &mut String, statement: &PlannedStatement, detail: Detail, style: 
     let place = one_line(&format!("{}:{}{tenant}", statement.source.file, statement.source.line)).into_owned();
     let name = match statement.method() {
         Method::Refuse => style.bad("REFUSE"),
-        _ => style.good(how(statement)),
+        _ => style.good(method_label(statement)),
     };
     // The SQL that keeps a dropped object says less to a reader than the DROP.
     let shows_drop = detail == Detail::Brief && !statement.keeps.is_empty();
@@ -398,14 +400,14 @@ fn head(page: &mut String, statement: &PlannedStatement, detail: Detail, style: 
 }
 
 /// Only where there is something to decide: a refusal, a loss, what has to hold while a roll lasts, work for nothing.
-fn all_to_decide(page: &mut String, plan: &Plan, style: Style) {
+fn write_all_decision_items(page: &mut String, plan: &Plan, style: Style) {
     let (mut said, mut alike, mut left_out) = (HashMap::new(), Alike::default(), Vec::new());
     for statement in &plan.statements {
-        let notes = needless(statement).into_iter().chain(warnings::noticed(statement));
+        let notes = needless_work_reason(statement).into_iter().chain(warnings::noticed_by_clients(statement));
         let mut codes = Vec::from_iter(notes.map(|note| note.code.as_str()));
         let must_be_read = !statement.conditions.is_empty() || codes.iter().any(|code| warnings::is_loss(code));
         if statement.method() == Method::Refuse {
-            codes.extend(statement.decided_by.iter().map(String::as_str).chain([how(statement)]));
+            codes.extend(statement.decided_by.iter().map(String::as_str).chain([method_label(statement)]));
         }
         // The verdict has named each of these losses.
         codes.extend(statement.destroys.first().map(|_| DATA_LOSS));
@@ -413,22 +415,27 @@ fn all_to_decide(page: &mut String, plan: &Plan, style: Style) {
             continue;
         }
         if must_be_read || alike.admits(codes) {
-            to_decide(page, statement, &mut said, style);
+            write_decision_items(page, statement, &mut said, style);
         } else {
             left_out.push(statement.index);
         }
     }
     if !left_out.is_empty() {
-        let _ = writeln!(page, "Similar notes are left out for {}.\n", numbered("statement", &left_out));
+        let _ = writeln!(page, "Similar notes are left out for {}.\n", numbered_label("statement", &left_out));
     }
 }
 
-fn needless(statement: &PlannedStatement) -> Option<&ddl::Reason> {
+fn needless_work_reason(statement: &PlannedStatement) -> Option<&ddl::Reason> {
     statement.reasons.iter().find(|reason| reason.is(ReasonCode::FormatAsBefore))
 }
 
 /// `said` are the reasons above, by their text: each is explained once.
-fn to_decide<'p>(page: &mut String, statement: &'p PlannedStatement, said: &mut HashMap<&'p str, usize>, style: Style) {
+fn write_decision_items<'p>(
+    page: &mut String,
+    statement: &'p PlannedStatement,
+    said: &mut HashMap<&'p str, usize>,
+    style: Style,
+) {
     let refused = statement.method() == Method::Refuse;
     let mut once = |page: &mut String, label, reason: &'p ddl::Reason| match said.entry(&reason.text) {
         Entry::Occupied(first) if *first.get() == statement.index => {}
@@ -443,7 +450,7 @@ fn to_decide<'p>(page: &mut String, statement: &'p PlannedStatement, said: &mut 
         item(page, style, "instead", "", &instead);
     }
     // Ways around a cost that may not be there would mislead.
-    if let Some(reason) = lacks_table(statement) {
+    if let Some(reason) = unknown_table_reason(statement) {
         item(page, style, "why", &reason.code, &reason.text);
         page.push('\n');
         return;
@@ -454,10 +461,10 @@ fn to_decide<'p>(page: &mut String, statement: &'p PlannedStatement, said: &mut 
             once(page, "why", reason);
         }
     }
-    if let Some(needless) = needless(statement) {
+    if let Some(needless) = needless_work_reason(statement) {
         once(page, "needless", needless);
     }
-    for note in warnings::noticed(statement) {
+    for note in warnings::noticed_by_clients(statement) {
         once(page, "note", note);
     }
     for condition in &statement.conditions {
@@ -472,7 +479,7 @@ fn to_decide<'p>(page: &mut String, statement: &'p PlannedStatement, said: &mut 
 }
 
 /// Everything that is known about a statement.
-fn explained(page: &mut String, statement: &PlannedStatement, style: Style) {
+fn write_explanation(page: &mut String, statement: &PlannedStatement, style: Style) {
     head(page, statement, Detail::Full, style);
     for destroyed in &statement.destroys {
         item(page, style, "destroys", DATA_LOSS, &destroyed.what());
@@ -581,7 +588,7 @@ pub fn findings<'a>(findings: impl IntoIterator<Item = &'a Finding>, style: Styl
 }
 
 /// A line on whether `schema revert` can take the plan back, and for how long.
-fn revertible(plan: &Plan) -> String {
+fn revertibility_line(plan: &Plan) -> String {
     let keeps_old = |pass: &&Pass| {
         let mut tables =
             pass.statements.iter().filter_map(|index| plan.statement(*index)).flat_map(|it| it.shadow_tables());
@@ -606,7 +613,7 @@ fn revertible(plan: &Plan) -> String {
         }
         ([], None) => "`schema revert` can take it back, until its tables are changed again.".to_owned(),
         ([], Some(until)) => format!("`schema revert` can take it back until {}.", printable(until)),
-        _ => format!("`schema revert` cannot take back {}.", numbered("statement", &stay)),
+        _ => format!("`schema revert` cannot take back {}.", numbered_label("statement", &stay)),
     }
 }
 
@@ -620,12 +627,12 @@ pub(crate) fn warns_of_sst(plan: &Plan) -> bool {
     !plan.passes.is_empty() && (drops || plan.runs_node_by_node())
 }
 
-fn end(page: &mut String, plan: &Plan, findings: &[Finding], detail: Detail) {
+fn write_footer(page: &mut String, plan: &Plan, findings: &[Finding], detail: Detail) {
     if warns_of_sst(plan) {
         let _ = writeln!(page, "{ONLY_BY_SST}");
     }
     if plan.dialect().version.is_untested() && findings.iter().all(|finding| finding.check != UNTESTED_VERSION) {
-        let _ = writeln!(page, "{}", untested(plan));
+        let _ = writeln!(page, "{}", untested_version_note(plan));
     }
     let compared = plan.statements.iter().flat_map(|statement| &statement.verify_rows);
     let compared: Vec<String> = compared.map(ToString::to_string).collect();
@@ -646,7 +653,7 @@ fn end(page: &mut String, plan: &Plan, findings: &[Finding], detail: Detail) {
         && plan.sent.is_none()
         && plan.reverts.is_none()
     {
-        let _ = writeln!(page, "{}", revertible(plan));
+        let _ = writeln!(page, "{}", revertibility_line(plan));
     }
     match plan.left_out {
         0 => {}

@@ -28,13 +28,13 @@ pub fn page(text: &str) -> String {
     // Whether only blanks and colours came since the line began.
     let mut begins = true;
     while let Some(char) = rest.chars().next() {
-        let colour = if char == '\u{1b}' { colour(rest) } else { 0 };
+        let colour = if char == '\u{1b}' { colour_escape_len(rest) } else { 0 };
         if colour > 0 {
             shown.push_str(&rest[..colour]);
             rest = &rest[colour..];
             continue;
         }
-        if is_hidden(char) || (begins && rest.starts_with("::")) || (char == '#' && is_command(rest)) {
+        if is_hidden(char) || (begins && rest.starts_with("::")) || (char == '#' && is_ci_log_command(rest)) {
             let _ = write!(shown, "{}", char.escape_unicode());
         } else {
             shown.push(char);
@@ -92,19 +92,19 @@ fn escaped(text: &str, hidden: impl Fn(char) -> bool) -> Cow<'_, str> {
 pub(super) fn is_hidden(char: char) -> bool {
     // Marks and overrides of direction, separators of lines that are none of `\n`, and what has no width. Joiners stay: some
     // scripts need them.
-    const UNSEEN: &[char] = &[
+    const INVISIBLE_CHARS: &[char] = &[
         '\u{ad}', '\u{61c}', '\u{180e}', '\u{200b}', '\u{200e}', '\u{200f}', '\u{2028}', '\u{2029}', '\u{3164}',
         '\u{feff}',
     ];
     (char.is_control() && !matches!(char, '\n' | '\t'))
         || matches!(char, '\u{202a}'..='\u{202e}' | '\u{2060}'..='\u{206f}' | '\u{fff9}'..='\u{fffb}')
         || matches!(char, '\u{e0000}'..='\u{e007f}')
-        || UNSEEN.contains(&char)
+        || INVISIBLE_CHARS.contains(&char)
 }
 
 /// The length of the escape sequence at the beginning, when it only changes weight or colour of the writing: nothing that
 /// blinks, hides or paints the ground.
-pub(super) fn colour(text: &str) -> usize {
+pub(super) fn colour_escape_len(text: &str) -> usize {
     let Some(body) = text.strip_prefix("\u{1b}[") else { return 0 };
     let Some(end) = body.find(|char: char| !char.is_ascii_digit() && char != ';') else { return 0 };
     let known = |code: &str| matches!(code.parse(), Ok(0_u8..=4 | 22..=24 | 31..=37 | 39 | 91..=97)) || code.is_empty();
@@ -112,7 +112,7 @@ pub(super) fn colour(text: &str) -> usize {
 }
 
 /// `##[error]`, `##vso[..]`, `##teamcity[..]`, wherever they stand in a line.
-fn is_command(text: &str) -> bool {
+fn is_ci_log_command(text: &str) -> bool {
     let name = text.strip_prefix("##").map(|rest| rest.trim_start_matches(|char: char| char.is_ascii_alphabetic()));
     name.is_some_and(|rest| rest.starts_with('['))
 }

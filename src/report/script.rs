@@ -10,10 +10,10 @@ use crate::sql::{SessionSetup, quote_name};
 
 /// A client that ran the script of a copy would swap an empty table in, and one with masked or escaped text would store that.
 /// `quit` is for one that ignores errors.
-const NOT_TO_RUN: &str =
+const DO_NOT_RUN_HEADER: &str =
     "SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = 'This script is for reading. Use schema apply.';\nquit\n";
 
-pub(crate) fn planned(plan: &Plan, lines: &[ScriptLine]) -> String {
+pub(crate) fn planned_script(plan: &Plan, lines: &[ScriptLine]) -> String {
     let mut page = String::new();
     for statement in plan.refused() {
         comment(
@@ -37,12 +37,12 @@ pub(crate) fn planned(plan: &Plan, lines: &[ScriptLine]) -> String {
     let texts = || lines.iter().flat_map(|line| line.setup.statements().iter().chain([&line.sql]));
     let is_plain = |line: &ScriptLine| matches!(line.route, Route::Toi | Route::Session);
     if !lines.iter().all(is_plain) || !texts().all(|sql| is_printed_exactly(sql)) {
-        page.push_str(NOT_TO_RUN);
+        page.push_str(DO_NOT_RUN_HEADER);
     } else if !texts().all(|sql| sql.is_ascii()) {
         // The client takes its character set from the locale.
         page.push_str("SET NAMES utf8mb4;\n");
     }
-    let writer = plan.first_to_get_it().unwrap_or("one node");
+    let writer = plan.target_node().unwrap_or("one node");
     let mut setup = SessionSetup::NONE;
     for line in lines {
         let place = match line.route {
@@ -73,18 +73,18 @@ fn is_printed_exactly(sql: &str) -> bool {
 }
 
 /// The statements in a run's record.
-pub(crate) fn recorded(chunks: &[Chunk]) -> Vec<&SentSql> {
+pub(crate) fn recorded_statements(chunks: &[Chunk]) -> Vec<&SentSql> {
     SentSql::merged(chunks.iter().flat_map(|chunk| &chunk.sent))
 }
 
-pub(crate) fn sent(run: &str, chunks: &[Chunk]) -> String {
-    let (mut page, all) = (String::new(), recorded(chunks));
+pub(crate) fn sent_script(run: &str, chunks: &[Chunk]) -> String {
+    let (mut page, all) = (String::new(), recorded_statements(chunks));
     if all.is_empty() {
         comment(&mut page, &format!("Run {run} has recorded no statement."));
         return page;
     }
     comment(&mut page, &format!("What run {run} has sent. A process that is killed loses its last second."));
-    page.push_str(NOT_TO_RUN);
+    page.push_str(DO_NOT_RUN_HEADER);
     let mut database = None;
     for sent in all {
         page.push('\n');

@@ -15,7 +15,7 @@ use crate::ddl::Kept;
 use crate::plan::RevertibleSwap;
 use crate::plan::check::{Finding, Verdict};
 use crate::plan::facts::{
-    Blocker, NodeFacts, NodeObservation, NodeState, Seen, nodes_by, on_nodes, seen_nodes, unseen_nodes,
+    Blocker, NodeFacts, NodeObservation, NodeState, Seen, format_node_groups, nodes_by, seen_nodes, unseen_nodes,
 };
 use crate::plan::facts::{Definer, ScarceIds};
 use crate::plan::known_problems::KnownProblem;
@@ -95,7 +95,7 @@ impl Status {
     }
 
     fn is_stuck(&self, node: &str) -> bool {
-        self.hang.as_ref().is_some_and(|hang| hang.on(node).is_some())
+        self.hang.as_ref().is_some_and(|hang| hang.stuck_node(node).is_some())
     }
 
     fn seen(&self) -> impl Iterator<Item = (&str, &NodeFacts)> {
@@ -118,9 +118,9 @@ impl Status {
                 admit_command(name)
             ));
         }
-        self.among_nodes(&mut found);
+        self.add_node_differences(&mut found);
         for balancer in &self.balancers {
-            self.beside_balancer(balancer, &mut found);
+            self.add_balancer_mismatches(balancer, &mut found);
         }
         found.extend(Leftover::sentence(&self.leftovers));
         if matches!(self.run, Ok(None)) {
@@ -142,24 +142,24 @@ impl Status {
         let mut found = Vec::new();
         found.extend(self.hang.iter().map(|hang| finding("hang", hang.text(), "")));
         match &self.run {
-            Ok(Some(run)) => found.push(finding("run", run.what(), run.way_on())),
+            Ok(Some(run)) => found.push(finding("run", run.what(), run.resume_advice())),
             Ok(None) => {}
             Err(why) => found.push(finding("run", format!("Whether a run is open could not be seen: {why}."), "")),
         }
         for balancer in &self.balancers {
             let mut beside = Vec::new();
-            self.beside_balancer(balancer, &mut beside);
+            self.add_balancer_mismatches(balancer, &mut beside);
             beside.extend(balancer.error.clone());
             found.extend(beside.into_iter().map(|saw| finding("balancer", saw, "")));
         }
         found
     }
 
-    fn among_nodes(&self, found: &mut Vec<String>) {
+    fn add_node_differences(&self, found: &mut Vec<String>) {
         let mut differ = |what: &str, value: &dyn Fn(&NodeFacts) -> String, advice: &str| {
             let values = nodes_by(&self.nodes, value);
             if values.len() > 1 {
-                found.push(format!("{what} differs: {}. {advice}", on_nodes(&values)));
+                found.push(format!("{what} differs: {}. {advice}", format_node_groups(&values)));
             }
         };
         differ(
@@ -219,7 +219,7 @@ impl Status {
         }
     }
 
-    fn beside_balancer(&self, balancer: &BalancerStatus, found: &mut Vec<String>) {
+    fn add_balancer_mismatches(&self, balancer: &BalancerStatus, found: &mut Vec<String>) {
         if balancer.error.is_some() {
             return;
         }
@@ -362,14 +362,14 @@ pub fn human(status: &Status, style: Style) -> String {
         let _ = writeln!(out, "{} {}", style.warn("!"), printable(&text));
     }
     for definer in &status.definers {
-        let _ = writeln!(out, "{}", defined_by(definer, style));
+        let _ = writeln!(out, "{}", definer_note(definer, style));
     }
     out
 }
 
 /// What is the same at every look: the servers' known bugs, and what plans cannot see. Unless the `whole` is wanted, these
 /// are only counted, except a bug that is known to affect this cluster.
-pub(crate) fn standing_notes(status: &Status, whole: bool, style: Style) -> String {
+pub(crate) fn permanent_notes(status: &Status, whole: bool, style: Style) -> String {
     let (mut notes, mut others) = (Vec::new(), Vec::new());
     for problem in &status.known_problems {
         let bug = format!("Server bug {}, on {}: {}", problem.name(), problem.nodes.join(", "), problem.text);
@@ -390,7 +390,7 @@ pub(crate) fn standing_notes(status: &Status, whole: bool, style: Style) -> Stri
     String::from_iter(notes.iter().map(|note| format!("{} {note}\n", style.dim("note:"))))
 }
 
-fn defined_by(Definer { account, missing, objects }: &Definer, style: Style) -> String {
+fn definer_note(Definer { account, missing, objects }: &Definer, style: Style) -> String {
     let (mark, effect) = if *missing {
         (
             style.warn("!"),

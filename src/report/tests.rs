@@ -44,7 +44,7 @@ fn planned(sql: &str) -> String {
     let texts = [Text::new("change.sql", sql)];
     let analyzer =
         Analyzer { texts: &texts, way: Direction::Up, database: Some("app"), profile: &profile, programs: &[] };
-    let analyses = analyzer.rewritten(&mut catalog, &situation, &Keeping::default()).unwrap();
+    let analyses = analyzer.analyze_with_rewrites(&mut catalog, &situation, &Keeping::default()).unwrap();
     let plan = build(analyses.statements, &situation);
     let finding = Finding::new("disk-space", Verdict::Warned, "12 GB are free on n2.", "Make room.");
     let repeated = Finding { brief: Some("Little room.".into()), ..finding.clone() };

@@ -8,14 +8,14 @@ use super::Style;
 use crate::usage::{Usage, Use};
 
 /// The most queries that are shown to people.
-const MOST: usize = 20;
+const MAX_SHOWN_QUERIES: usize = 20;
 
 /// `2026-12-17T22:00:05Z`
 fn time(seconds: Option<i64>) -> Option<String> {
     Some(jiff::Timestamp::from_second(seconds?).ok()?.to_string())
 }
 
-fn way(how: Use) -> &'static str {
+fn use_label(how: Use) -> &'static str {
     match how {
         Use::Names => "uses it",
         Use::All => "reads every column",
@@ -31,25 +31,25 @@ pub fn human(answer: &Usage, style: Style) -> String {
         let _ = writeln!(out, "\nObjects in the server:");
     }
     for object in objects {
-        let _ = writeln!(out, "  {:<19} {} {}", way(object.how), object.kind.replace('_', " "), object.name);
+        let _ = writeln!(out, "  {:<19} {} {}", use_label(object.how), object.kind.replace('_', " "), object.name);
     }
     if !queries.is_empty() {
         let _ = writeln!(out, "\nQueries that were seen:");
     }
-    for query in queries.iter().take(MOST) {
+    for query in queries.iter().take(MAX_SHOWN_QUERIES) {
         let last = time(query.last).map_or_else(|| "at an unknown time".to_owned(), |last| format!("last {last}"));
         let through = query.through.as_ref().map(|view| format!(", through {view}")).unwrap_or_default();
         let _ = writeln!(
             out,
             "  {:<19} {} times, {last}, {}{through}\n    {}",
-            way(query.how),
+            use_label(query.how),
             query.count,
             query.source,
             query.text
         );
     }
-    if queries.len() > MOST {
-        let _ = writeln!(out, "  and {} more; `--format json` shows all", queries.len() - MOST);
+    if queries.len() > MAX_SHOWN_QUERIES {
+        let _ = writeln!(out, "  and {} more; `--format json` shows all", queries.len() - MAX_SHOWN_QUERIES);
     }
     for counter in counters {
         let changed = counter.rows_changed.map(|rows| format!(", {rows} changed")).unwrap_or_default();
@@ -78,7 +78,7 @@ pub fn human(answer: &Usage, style: Style) -> String {
 }
 
 pub fn json(answer: &Usage) -> Value {
-    fn timed<T: serde::Serialize>(value: &T, key: &str, seconds: Option<i64>) -> Value {
+    fn json_with_time<T: serde::Serialize>(value: &T, key: &str, seconds: Option<i64>) -> Value {
         let mut value = json!(value);
         value[key] = json!(time(seconds));
         value
@@ -88,9 +88,9 @@ pub fn json(answer: &Usage) -> Value {
         "name": answer.name,
         "kind": answer.kind,
         "objects": answer.objects,
-        "queries": answer.queries.iter().map(|query| timed(query, "last_seen", query.last)).collect::<Vec<_>>(),
-        "counters": answer.counters.iter().map(|counter| timed(counter, "since", counter.since)).collect::<Vec<_>>(),
-        "looked_at": answer.places.iter().map(|place| timed(place, "since", place.since)).collect::<Vec<_>>(),
+        "queries": answer.queries.iter().map(|query| json_with_time(query, "last_seen", query.last)).collect::<Vec<_>>(),
+        "counters": answer.counters.iter().map(|counter| json_with_time(counter, "since", counter.since)).collect::<Vec<_>>(),
+        "looked_at": answer.places.iter().map(|place| json_with_time(place, "since", place.since)).collect::<Vec<_>>(),
         "not_looked_at": answer.blind,
     })
 }

@@ -58,7 +58,7 @@ pub fn human(
         style.good(&format!("All {objects} objects are the same on the nodes {nodes}."))
     };
     let _ = writeln!(out, "{verdict}");
-    if matches!(run, Ok(Some(run)) if run.parts_nodes()) && !comparison.differences.is_empty() {
+    if matches!(run, Ok(Some(run)) if run.lets_nodes_differ()) && !comparison.differences.is_empty() {
         let _ = writeln!(
             out,
             "The run may be the cause. When it has ended, `schema verify` shows the DDL for what still differs."

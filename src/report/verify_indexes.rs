@@ -7,18 +7,18 @@ use crate::sql::quote_name;
 use crate::verify::indexes::{CorruptIndex, IndexCheck};
 use crate::verify::rows::RowVerdict;
 
-const REBUILD: &str =
+const REBUILD_ADVICE: &str =
     "Queries that use such an index miss rows. Rebuild it: drop it with `schema apply`, and add it again.";
 
-fn what(corrupt: &CorruptIndex) -> String {
+fn describe_corruption(corrupt: &CorruptIndex) -> String {
     let CorruptIndex { table, index, node } = corrupt;
     one_line(&format!("Index {} of {table} does not match the table on {node}.", quote_name(index))).to_string()
 }
 
 /// The answer in a few sentences.
 pub fn verdict(check: &IndexCheck) -> String {
-    let mut sentences: Vec<String> = check.corrupt.iter().map(what).collect();
-    sentences.extend((!check.corrupt.is_empty()).then(|| REBUILD.to_owned()));
+    let mut sentences: Vec<String> = check.corrupt.iter().map(describe_corruption).collect();
+    sentences.extend((!check.corrupt.is_empty()).then(|| REBUILD_ADVICE.to_owned()));
     sentences.extend(check.not_checked.iter().map(|why| one_line(why).to_string()));
     if sentences.is_empty() {
         return format!("Every index that was read matches its table ({} on all nodes together).", check.read);

@@ -9,10 +9,10 @@ use super::style::count;
 use super::{Style, one_line};
 use crate::text::thousands;
 use crate::verify::Repair;
-use crate::verify::rows::{Position, RowComparison, RowDifference, RowVerdict, SESSION, TableRows};
+use crate::verify::rows::{Position, RowComparison, RowDifference, RowVerdict, SESSION_SETUP_SQL, TableRows};
 
 /// How many rows of a table a person is shown without `-v`.
-const SHOWN: usize = 20;
+const MAX_SHOWN_ROWS: usize = 20;
 
 const NEEDS_VALUES: &str = "Add --values to get the statement for this row.";
 
@@ -66,7 +66,7 @@ pub fn not_compared(comparison: &RowComparison) -> Vec<String> {
 pub fn human(comparison: &RowComparison, all: bool, style: Style) -> String {
     let mut out = String::new();
     for table in comparison.tables.iter().filter(|table| !table.differences.is_empty()) {
-        describe(&mut out, table, if all { usize::MAX } else { SHOWN }, style);
+        describe(&mut out, table, if all { usize::MAX } else { MAX_SHOWN_ROWS }, style);
     }
     for table in &comparison.tables {
         if let Some(engine) = &table.not_replicated {
@@ -91,7 +91,7 @@ fn describe(out: &mut String, table: &TableRows, most: usize, style: Style) {
     let more = if table.more { "more than " } else { "" };
     let _ = writeln!(out, "{title}: {more}{} different", thousands(table.differences.len()));
     for difference in table.differences.iter().take(most) {
-        let _ = writeln!(out, "  {}", one_line(&what(difference)));
+        let _ = writeln!(out, "  {}", one_line(&difference_line(difference)));
         for (group, values) in difference.groups.iter().zip(&difference.values).filter(|(_, values)| !values.is_empty())
         {
             let _ = writeln!(out, "    {}: {}", group.join(", "), one_line(&assignments(values)));
@@ -118,9 +118,12 @@ fn describe(out: &mut String, table: &TableRows, most: usize, style: Style) {
         // Wrong rows go first, because they may hold unique values that the right ones need.
         statements.sort_by_key(|sql| (!sql.starts_with("DELETE"), sql.starts_with("INSERT")));
         let script = statements.join(";\n    ");
-        let _ = writeln!(out, "    -- on {node}\n    {SESSION};\n    START TRANSACTION;\n    {script};\n    COMMIT;");
+        let _ = writeln!(
+            out,
+            "    -- on {node}\n    {SESSION_SETUP_SQL};\n    START TRANSACTION;\n    {script};\n    COMMIT;"
+        );
     }
-    if table.differences.iter().any(|difference| without_statement(difference).next().is_some()) {
+    if table.differences.iter().any(|difference| nodes_without_repair(difference).next().is_some()) {
         let _ = writeln!(out, "  Add --values to see the values, and the statements that repair these rows.");
     }
     out.push('\n');
@@ -131,7 +134,7 @@ fn assignments(values: &[(String, String)]) -> String {
 }
 
 /// Which row differs and how, in a line.
-fn what(difference: &RowDifference) -> String {
+fn difference_line(difference: &RowDifference) -> String {
     let groups = || difference.groups.iter().map(|group| group.join(", ")).zip(&difference.copies);
     if let Some(checksum) = &difference.checksum {
         let each: Vec<String> = groups().map(|(nodes, copies)| format!("{copies} on {nodes}")).collect();
@@ -148,7 +151,7 @@ fn what(difference: &RowDifference) -> String {
 }
 
 /// The nodes in the minority that have no statement.
-fn without_statement(difference: &RowDifference) -> impl Iterator<Item = &String> {
+fn nodes_without_repair(difference: &RowDifference) -> impl Iterator<Item = &String> {
     difference.groups[1..].iter().flatten().filter(|node| difference.repair.iter().all(|repair| repair.node != **node))
 }
 
@@ -185,8 +188,9 @@ fn repair(difference: &RowDifference, advice: Option<&str>) -> Vec<Repair> {
     if let Some(advice) = advice {
         return difference.groups[1..].iter().flatten().map(|node| comment(node, advice)).collect();
     }
-    let in_session = |repair: &Repair| [Repair { node: repair.node.clone(), sql: SESSION.to_owned() }, repair.clone()];
-    let others = without_statement(difference).map(|node| comment(node, NEEDS_VALUES));
+    let in_session =
+        |repair: &Repair| [Repair { node: repair.node.clone(), sql: SESSION_SETUP_SQL.to_owned() }, repair.clone()];
+    let others = nodes_without_repair(difference).map(|node| comment(node, NEEDS_VALUES));
     difference.repair.iter().flat_map(in_session).chain(others).collect()
 }
 
@@ -198,7 +202,7 @@ pub fn add_to_json(answer: &mut Value, comparison: &RowComparison) {
         let (name, advice) = (table.table.to_string(), advice(table));
         for difference in &table.differences {
             let mut entry = json!({
-                "object": name, "kind": "row", "groups": difference.groups, "diff": what(difference),
+                "object": name, "kind": "row", "groups": difference.groups, "diff": difference_line(difference),
                 "repair": repair(difference, advice.as_deref()), "key": object(&difference.key),
                 "columns": difference.columns, "copies": difference.copies,
             });

@@ -47,14 +47,16 @@ pub(super) fn is_harm(code: &str) -> bool {
 }
 
 /// What clients can notice of a statement.
-pub(super) fn noticed(statement: &PlannedStatement) -> impl Iterator<Item = &Reason> {
+pub(super) fn noticed_by_clients(statement: &PlannedStatement) -> impl Iterator<Item = &Reason> {
     statement.reasons.iter().filter(|reason| reason.is_any(NOTICED_BY_CLIENTS))
 }
 
 /// The notes on a plan's statements, each once.
-pub(crate) fn of_statements(plan: &Plan) -> Vec<Finding> {
+pub(crate) fn statement_warnings(plan: &Plan) -> Vec<Finding> {
     let mut warnings: Vec<Finding> = Vec::new();
-    for reason in files::fold_tenants(&plan.shown()).statements.iter().flat_map(|it| harms(it).chain(noticed(it))) {
+    for reason in
+        files::fold_tenants(&plan.shown()).statements.iter().flat_map(|it| harms(it).chain(noticed_by_clients(it)))
+    {
         if warnings.iter().all(|known| known.saw != reason.text) {
             warnings.push(Finding::new(&reason.code, Verdict::Warned, reason.text.clone(), ""));
         }
@@ -63,7 +65,7 @@ pub(crate) fn of_statements(plan: &Plan) -> Vec<Finding> {
 }
 
 /// The warnings of the checks, without those that every plan on the cluster repeats.
-pub(crate) fn of_checks(findings: &[Finding]) -> Vec<Finding> {
+pub(crate) fn check_warnings(findings: &[Finding]) -> Vec<Finding> {
     findings.iter().filter(|finding| is_news(finding)).cloned().collect()
 }
 

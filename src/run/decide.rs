@@ -24,9 +24,9 @@ pub(super) fn next(plan: &RunPlan, state: &State) -> Next {
         return Next::End;
     }
     if let Some(passes) = state.batch {
-        return Next::Do(paused(state).unwrap_or(Action::CountBatch { passes }));
+        return Next::Do(due_pause(state).unwrap_or(Action::CountBatch { passes }));
     }
-    let away = state.away();
+    let away = state.node_out_of_service();
     // Hand clients back to the writer without a survey first: until that is done, two nodes take writes.
     let writer_is_back = state.now.surveyed || plan.writer.is_some() && state.now.settling == plan.writer;
     if let (Some(node), None, true, false) =
@@ -34,17 +34,17 @@ pub(super) fn next(plan: &RunPlan, state: &State) -> Next {
     {
         return Next::Do(Action::HandBack { node });
     }
-    if let (Some(node), None, Some(_)) = (state.now.settling, away, state.next_turn(pass)) {
+    if let (Some(node), None, Some(_)) = (state.now.settling, away, state.next_rsu_node(pass)) {
         return Next::Do(Action::Settle { node });
     }
     if !state.now.surveyed {
-        return Next::Do(paused(state).unwrap_or(Action::Survey));
+        return Next::Do(due_pause(state).unwrap_or(Action::Survey));
     }
     let mut method = state.method;
     let steps = method.steps();
     let action = steps
         .urgent(state, pass)
-        .or_else(|| away.map(|node| with_node_away(state, pass, node)))
+        .or_else(|| away.map(|node| next_for_away_node(state, pass, node)))
         .or_else(|| steps.next(state, pass));
     match action {
         Some(action) => Next::Do(checkpoint(state, pass, &action).map_or(action, Action::Checkpoint)),
@@ -54,7 +54,7 @@ pub(super) fn next(plan: &RunPlan, state: &State) -> Next {
 }
 
 /// The pause that is due before the nodes are read again.
-fn paused(state: &State) -> Option<Action> {
+fn due_pause(state: &State) -> Option<Action> {
     state.now.pause.clone().map(|why| Action::Pause { millis: PAUSE_MILLIS, why })
 }
 
@@ -64,7 +64,7 @@ fn paused(state: &State) -> Option<Action> {
 /// The checks before a step have a checkpoint too. So they are not made hours early, and a pause requested during them still
 /// counts.
 fn checkpoint(state: &State, pass: &RunPass, action: &Action) -> Option<Before> {
-    if state.now.passed_checkpoint || state.goal == Goal::Stop || state.away().is_some() {
+    if state.now.passed_checkpoint || state.goal == Goal::Stop || state.node_out_of_service().is_some() {
         return None;
     }
     let begins = state.goal == Goal::Forward && state.all_hold(0);
@@ -88,7 +88,7 @@ fn checkpoint(state: &State, pass: &RunPass, action: &Action) -> Option<Before> 
 }
 
 /// The next action for a node that is out of rotation or desynced. Finishing it comes before everything else.
-fn with_node_away(state: &State, pass: &RunPass, node: usize) -> Action {
+fn next_for_away_node(state: &State, pass: &RunPass, node: usize) -> Action {
     let it = &state.nodes[node];
     if let Some(sent) = &state.in_flight {
         return if state.goal == Goal::Stop {

@@ -151,7 +151,7 @@ fn outcome(plan: &RunPlan, state: &State) -> Outcome {
         // With no step in the journal, the fault may be something that the earlier process left behind.
         return Outcome::Unknown;
     }
-    match fault.kind.untouched() {
+    match fault.kind.exit_code_if_untouched() {
         _ if state.touched => Outcome::Undone,
         ExitCode::Refused => Outcome::Refused,
         ExitCode::Unobservable => Outcome::Unobservable,
@@ -225,7 +225,7 @@ fn left_behind(plan: &RunPlan, state: &State) -> Vec<String> {
             stay.join(", ")
         ));
     }
-    if state.mixed() {
+    if state.has_mixed_schemas() {
         left.push(Standing::of(plan, state).words());
     }
     left

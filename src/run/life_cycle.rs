@@ -30,7 +30,8 @@ pub enum RunKind {
 
 impl RunKind {
     /// The kinds of run that change none of the user's objects themselves, so that nothing is left to do when their process dies.
-    pub(crate) const HARMLESS: [Self; 5] = [Self::Lock, Self::Migrate, Self::Calibrate, Self::Record, Self::Purge];
+    pub(crate) const NEEDING_NO_RECOVERY: [Self; 5] =
+        [Self::Lock, Self::Migrate, Self::Calibrate, Self::Record, Self::Purge];
 
     /// The command that continues such a run after it has stopped.
     pub(crate) fn resume_command(self) -> &'static str {
@@ -129,6 +130,6 @@ mod tests {
         for word in "running stopped unknown done rolled_back refused unobservable undone failed forgotten".split(' ') {
             assert_eq!(RunState::from(word).to_string(), word);
         }
-        assert!(!RunKind::HARMLESS.contains(&RunKind::from("of-tomorrow")), "an unknown run must be ended");
+        assert!(!RunKind::NEEDING_NO_RECOVERY.contains(&RunKind::from("of-tomorrow")), "an unknown run must be ended");
     }
 }

@@ -5,9 +5,9 @@ use std::time::Duration;
 use super::decide::{Next, next};
 use super::ending::ending;
 use super::method_state::MethodState;
-use super::rollback::{back_over_what_left_no_trace, roll_back_or_stop};
+use super::rollback::{count_traceless_as_undone, roll_back_or_stop};
 use super::state::SentStatement;
-use super::survey::absorb;
+use super::survey::apply_survey;
 use super::{
     Action, Answer, Begun, Command, Direction, Effect, Fault, FaultKind, Goal, Input, Rotation, RunPlan, State,
 };
@@ -16,10 +16,10 @@ use super::{
 const ATTEMPTS: u32 = 5;
 
 /// How often one step may repeat without any node making progress. Beyond that, something must be undoing it.
-const REPEATS: usize = 25;
+const MAX_REPEATS_WITHOUT_PROGRESS: usize = 25;
 
 /// The reason shown for the pause after a kill.
-const KILLED: &str = "The statement was killed.";
+const KILLED_PAUSE_REASON: &str = "The statement was killed.";
 
 /// The state machine of one run. It does no I/O: the engine carries out its effects.
 #[derive(Clone, Debug)]
@@ -59,7 +59,7 @@ impl Machine {
             Input::Start => Vec::new(),
             Input::Answer(id, answer) => match self.pending.take() {
                 Some(command) if command.id == id => {
-                    self.learn(&command.action, answer);
+                    self.record_answer(&command.action, answer);
                     self.advance()
                 }
                 // Ignore a late or repeated answer: the machine has moved on.
@@ -70,7 +70,7 @@ impl Machine {
             },
             Input::Interrupt(cause) => self.interrupt(cause),
             Input::LeaseLost(text) => {
-                self.state.blame(Fault::new(FaultKind::LeaseLost, text));
+                self.state.record_fault(Fault::new(FaultKind::LeaseLost, text));
                 self.state.now.stuck = true;
                 self.end()
             }
@@ -103,7 +103,7 @@ impl Machine {
     /// the journal is never better than what is on the nodes.
     fn advance(&mut self) -> Vec<Effect> {
         if self.state.goal == Goal::Back {
-            back_over_what_left_no_trace(&self.plan, &mut self.state);
+            count_traceless_as_undone(&self.plan, &mut self.state);
         }
         loop {
             match next(&self.plan, &self.state) {
@@ -112,9 +112,9 @@ impl Machine {
                     self.state.pass += 1;
                     self.state.enter(&self.plan);
                 }
-                Next::Do(action) if self.goes_round(&action) => {}
+                Next::Do(action) if self.stop_if_looping(&action) => {}
                 Next::Do(action) => {
-                    self.intend(&action);
+                    self.record_intent(&action);
                     self.count += 1;
                     let command = Command { id: self.count, action };
                     self.pending = Some(command.clone());
@@ -125,7 +125,7 @@ impl Machine {
     }
 
     /// Whether `action` has repeated too often without progress; if so, stops the run. Waits are limited by `patience` instead.
-    fn goes_round(&mut self, action: &Action) -> bool {
+    fn stop_if_looping(&mut self, action: &Action) -> bool {
         let state = &mut self.state;
         let waits = matches!(
             action,
@@ -135,19 +135,21 @@ impl Machine {
                 | Action::Kill { .. }
                 | Action::CountBatch { .. }
         );
-        if waits || state.repeats((action.name(), action.node())) <= REPEATS {
+        if waits || state.count_attempt((action.name(), action.node())) <= MAX_REPEATS_WITHOUT_PROGRESS {
             return false;
         }
         let node = action.node().map_or_else(String::new, |node| format!(" for node {}", self.plan.nodes[node]));
-        let text =
-            format!("The step `{}`{node} was taken {REPEATS} times. Something undoes it each time.", action.name());
+        let text = format!(
+            "The step `{}`{node} was taken {MAX_REPEATS_WITHOUT_PROGRESS} times. Something undoes it each time.",
+            action.name()
+        );
         state.now.stuck = state.goal == Goal::Stop;
         state.now.steps.0.clear();
         state.stop_for(Fault::new(FaultKind::Failed, text));
         true
     }
 
-    fn intend(&mut self, action: &Action) {
+    fn record_intent(&mut self, action: &Action) {
         let state = &mut self.state;
         self.untouched = !state.touched;
         state.touched |= action.changes();
@@ -176,11 +178,11 @@ impl Machine {
         }
     }
 
-    fn learn(&mut self, action: &Action, answer: Answer) {
+    fn record_answer(&mut self, action: &Action, answer: Answer) {
         let state = &mut self.state;
         match (action, answer) {
             (_, Answer::Unsure(_)) if matches!(action, Action::Admit { .. } | Action::CloseWindow) => {
-                self.stick(format!("It is unknown whether the step `{}` took effect.", action.name()));
+                self.mark_stuck(format!("It is unknown whether the step `{}` took effect.", action.name()));
             }
             (Action::SendBatch { .. } | Action::CountBatch { .. }, Answer::PassesDone(passes)) => {
                 (state.pass, state.batch, state.now.waited) = (state.pass + passes, None, 0);
@@ -191,17 +193,17 @@ impl Machine {
                 if Duration::from_millis(state.now.waited) <= self.plan.patience {
                     state.now.pause = Some(why);
                 } else {
-                    self.stick(why);
+                    self.mark_stuck(why);
                 }
             }
             // Any other action with an unknown outcome is settled by a survey.
             (_, Answer::Unsure(_)) => {
                 state.now.unsure += 1;
                 if matches!(action, Action::Kill { .. }) {
-                    state.now.pause = Some(KILLED.to_owned());
+                    state.now.pause = Some(KILLED_PAUSE_REASON.to_owned());
                 }
                 if state.now.unsure > 20 {
-                    self.stick(format!("The outcome of the step `{}` is unknown.", action.name()));
+                    self.mark_stuck(format!("The outcome of the step `{}` is unknown.", action.name()));
                 } else {
                     // The survey may wait for long, so the look at lock holders is repeated too.
                     (state.now.surveyed, state.now.cleared) = (false, false);
@@ -209,7 +211,7 @@ impl Machine {
             }
             (Action::Survey, Answer::Survey { seen, millis }) => {
                 state.now.waited = state.now.waited.saturating_add(millis);
-                absorb(&self.plan, state, &seen);
+                apply_survey(&self.plan, state, &seen);
             }
             (Action::Survey, Answer::Joined { node, conversions }) => {
                 self.plan.nodes.push(node);
@@ -230,28 +232,30 @@ impl Machine {
                 // Reset the count of repeated steps: a run may wait any number of times.
                 now.steps.0.clear();
             }
-            (Action::Compare { node }, Answer::Fingerprint(schema)) => self.compared(*node, schema),
+            (Action::Compare { node }, Answer::Fingerprint(schema)) => self.check_fingerprint(*node, schema),
             (
                 Action::Begin { node, statement, direction } | Action::Release { node, statement, direction },
                 Answer::Begun(begun),
             ) => {
-                self.begun(*node, *statement, *direction, begun);
+                self.record_begun(*node, *statement, *direction, begun);
             }
-            (Action::Release { node, statement, direction }, Answer::Done) => self.ran(*node, *statement, *direction),
+            (Action::Release { node, statement, direction }, Answer::Done) => {
+                self.record_statement_ran(*node, *statement, *direction)
+            }
             (Action::Begin { node, .. } | Action::Release { node, .. }, Answer::Failed(fault)) => {
                 state.in_flight = None;
                 state.nodes[*node].compared = false;
                 // A refusal means that clients did not leave the node. The schema change is sound, so stop instead of rolling
                 // back.
                 let waits = fault.kind == FaultKind::Refused;
-                state.blame(fault);
+                state.record_fault(fault);
                 state.goal = if waits { Goal::Stop } else { after_failed_turn(&self.plan, state) };
             }
             // The statement may have finished before the kill. The next survey finds out, and clears `in_flight`.
             (Action::Release { .. }, Answer::Cancelled) => state.now.surveyed = false,
             (Action::Kill { .. }, Answer::Done | Answer::Cancelled) => {
                 state.now.surveyed = false;
-                state.now.pause = Some(KILLED.to_owned());
+                state.now.pause = Some(KILLED_PAUSE_REASON.to_owned());
             }
             (Action::ChangeRows, Answer::Done) => {
                 // Row changes leave definitions alone, so every fingerprint in the chain is the same.
@@ -260,7 +264,7 @@ impl Machine {
                 state.chain.fill(before);
                 state.nodes.iter_mut().for_each(|node| node.done = statements);
             }
-            (action, Answer::Done) => done(state, action),
+            (action, Answer::Done) => record_success(state, action),
             // The statement was not sent. Unless a signal has stopped the run, it is prepared again.
             (Action::Toi { .. } | Action::Swap, Answer::Cancelled) => {
                 let unsent = Fault::new(FaultKind::Interrupted, "");
@@ -280,25 +284,25 @@ impl Machine {
             ) => {
                 state.now.settling = None;
             }
-            (action, Answer::Failed(fault)) => self.failed(action, fault),
+            (action, Answer::Failed(fault)) => self.record_failure(action, fault),
             (action, _) => {
                 let text = format!("The step `{}` got an unexpected answer.", action.name());
-                state.blame(Fault::new(FaultKind::Unknown, text));
+                state.record_fault(Fault::new(FaultKind::Unknown, text));
                 state.now.stuck = true;
             }
         }
     }
 
-    fn begun(&mut self, node: usize, statement: usize, direction: Direction, begun: Begun) {
+    fn record_begun(&mut self, node: usize, statement: usize, direction: Direction, begun: Begun) {
         let state = &mut self.state;
         match begun {
             Begun::Proven => {}
-            Begun::Ended => self.ran(node, statement, direction),
+            Begun::Ended => self.record_statement_ran(node, statement, direction),
             Begun::Stopped(fault) => {
                 state.in_flight = None;
                 state.now.attempts += 1;
                 if state.now.attempts >= ATTEMPTS && state.goal != Goal::Stop {
-                    state.blame(fault);
+                    state.record_fault(fault);
                     state.goal = after_failed_turn(&self.plan, state);
                 }
             }
@@ -306,7 +310,7 @@ impl Machine {
     }
 
     /// Records that a statement or its inverse succeeded on a node.
-    fn ran(&mut self, node: usize, statement: usize, direction: Direction) {
+    fn record_statement_ran(&mut self, node: usize, statement: usize, direction: Direction) {
         let state = &mut self.state;
         state.in_flight = None;
         state.now.attempts = 0;
@@ -322,7 +326,7 @@ impl Machine {
     }
 
     /// Checks a node's fingerprint against the one expected for its number of statements. The first node to get there sets it.
-    fn compared(&mut self, node: usize, schema: String) {
+    fn check_fingerprint(&mut self, node: usize, schema: String) {
         let state = &mut self.state;
         let done = state.nodes[node].done;
         let name = &self.plan.nodes[node];
@@ -348,7 +352,7 @@ impl Machine {
             None => None,
         };
         if let Some(text) = wrong {
-            state.blame(Fault::new(FaultKind::Unknown, text));
+            state.record_fault(Fault::new(FaultKind::Unknown, text));
             state.now.stuck = true;
             return;
         }
@@ -356,7 +360,7 @@ impl Machine {
         state.nodes[node].compared = true;
     }
 
-    fn failed(&mut self, action: &Action, fault: Fault) {
+    fn record_failure(&mut self, action: &Action, fault: Fault) {
         let state = &mut self.state;
         // These two have many parts, and only a look at the nodes shows that none has run.
         let has_parts = matches!(action, Action::Copy | Action::Guard);
@@ -396,21 +400,21 @@ impl Machine {
                 }
             }
             Action::Toi { .. } => {
-                state.blame(fault);
+                state.record_fault(fault);
                 state.now.surveyed = false;
                 // Some nodes may have applied the statement despite the error. The survey finds out, and whether it can be rolled
                 // back.
                 state.goal = if state.goal == Goal::Forward { Goal::Back } else { Goal::Stop };
             }
             _ => {
-                state.blame(fault);
+                state.record_fault(fault);
                 state.now.stuck = true;
             }
         }
     }
 
-    fn stick(&mut self, text: String) {
-        self.state.blame(Fault::new(FaultKind::Failed, text));
+    fn mark_stuck(&mut self, text: String) {
+        self.state.record_fault(Fault::new(FaultKind::Failed, text));
         self.state.now.stuck = true;
     }
 }
@@ -424,7 +428,7 @@ fn after_failed_turn(plan: &RunPlan, state: &State) -> Goal {
 }
 
 /// Updates the state for an action that has succeeded.
-fn done(state: &mut State, action: &Action) {
+fn record_success(state: &mut State, action: &Action) {
     state.method.steps().done(action);
     match action {
         Action::Checkpoint(_) => state.now.passed_checkpoint = true,

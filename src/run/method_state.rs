@@ -121,7 +121,7 @@ impl Extent {
     }
 
     /// Downgrades `Whole` to `Part`, because something may have changed since the last survey.
-    pub(super) fn doubt(&mut self) {
+    pub(super) fn downgrade_to_part(&mut self) {
         *self = (*self).min(Self::Part);
     }
 }

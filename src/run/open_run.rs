@@ -49,13 +49,13 @@ pub struct OpenRun {
 
 impl OpenRun {
     /// Whether this kind of run is expected to leave nodes with different schemas or versions while it is open.
-    pub(crate) fn parts_nodes(&self) -> bool {
+    pub(crate) fn lets_nodes_differ(&self) -> bool {
         matches!(self.kind, RunKind::Apply | RunKind::Upgrade)
     }
 
     /// Whether the run must be resumed or aborted if its process dies.
     pub(crate) fn must_be_ended(&self) -> bool {
-        !RunKind::HARMLESS.contains(&self.kind)
+        !RunKind::NEEDING_NO_RECOVERY.contains(&self.kind)
     }
 
     /// A description for people: the run, its state, and the nodes that it has out of service.
@@ -94,7 +94,7 @@ impl OpenRun {
     }
 
     /// Advice on how to continue or end the run.
-    pub(crate) fn way_on(&self) -> &'static str {
+    pub(crate) fn resume_advice(&self) -> &'static str {
         let waits = self.waits.as_ref().map(|wait| wait.reason.as_str());
         match (self.life, self.kind) {
             _ if waits == Some("window") => {
@@ -118,7 +118,7 @@ impl OpenRun {
     }
 
     /// Advice to end this run first, before dealing with each thing that it has left on the nodes.
-    pub(crate) fn comes_first(&self) -> String {
+    pub(crate) fn end_first_advice(&self) -> String {
         match self.life {
             Life::Alive => "Wait until the run that is in progress has ended.".to_owned(),
             Life::Dead | Life::Stopped => format!("End the run that is open first: `{}`.", self.next()),
@@ -135,7 +135,7 @@ impl OpenRun {
     /// Why nothing else may change the cluster now (exit 3).
     pub fn refusal(&self) -> Failure {
         Failure::refused(format!("{} Nothing was changed by this command.", self.what()))
-            .hint(self.way_on())
+            .hint(self.resume_advice())
             .next(self.next())
     }
 }

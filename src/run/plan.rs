@@ -109,14 +109,14 @@ impl RunStatement {
             must_show: statement.idempotence.must_show,
             repeatable: statement.idempotence.repeatable,
             // Trigger DDL is always safe node by node: a trigger fires on the client's node, not where its rows are applied.
-            rollable: statement.effect.kind.is_of_trigger() || rollable(statement, accepted),
+            rollable: statement.effect.kind.is_of_trigger() || can_run_by_rsu(statement, accepted),
             divided: statement.rows().is_some_and(|rows| rows.parts.is_some() || rows.commits_itself()),
             name: name(statement),
         }
     }
 }
 
-fn rollable(statement: &PlannedStatement, accepted: &[String]) -> bool {
+fn can_run_by_rsu(statement: &PlannedStatement, accepted: &[String]) -> bool {
     let holds = match statement.rsu.verdict {
         Verdict::Safe => true,
         Verdict::Conditional => statement.rsu.conditions.iter().all(|condition| accepted.contains(&condition.code)),

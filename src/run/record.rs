@@ -29,7 +29,7 @@ pub struct Fields {
 }
 
 impl<M> State<M> {
-    fn with<N>(self, method: N) -> State<N> {
+    fn with_method<N>(self, method: N) -> State<N> {
         let Self { pass, goal, nodes, chain, in_flight, batch, touched, fault, now, .. } = self;
         State { pass, goal, nodes, chain, in_flight, batch, method, touched, fault, now }
     }
@@ -52,7 +52,7 @@ impl State {
             }
             MethodState::Rows(rows) => fields.next_statement = rows.next,
         }
-        self.clone().with(fields)
+        self.clone().with_method(fields)
     }
 }
 
@@ -76,7 +76,7 @@ impl Record {
             }
             MethodState::Rows(_) => MethodState::Rows(Rows { begun: sent, next: next_statement }),
         };
-        let mut state = self.with(method);
+        let mut state = self.with_method(method);
         // A new member is in the plan before it is in a record.
         while state.nodes.len() < plan.nodes.len() {
             state.join(None);

@@ -13,7 +13,7 @@ pub(super) fn roll_back_or_stop(plan: &RunPlan, state: &State) -> Goal {
     // already differ because one of them ignored the inverse.
     let may_run = |statement: &RunStatement| match state.method {
         MethodState::Toi(toi) => {
-            !toi.expensive && !state.mixed() || statement.rollable || toi.sent == Some(Direction::Back)
+            !toi.expensive && !state.has_mixed_schemas() || statement.rollable || toi.sent == Some(Direction::Back)
         }
         _ => true,
     };
@@ -30,7 +30,7 @@ fn is_traceless(state: &State, place: usize, statement: &RunStatement) -> bool {
 }
 
 /// During a rollback, counts as undone the statements that left no change, such as a rebuild. They need no inverse.
-pub(super) fn back_over_what_left_no_trace(plan: &RunPlan, state: &mut State) {
+pub(super) fn count_traceless_as_undone(plan: &RunPlan, state: &mut State) {
     let statements = plan.passes.get(state.pass).map_or(&[][..], |pass| &pass.statements);
     let counts: Vec<bool> =
         statements.iter().enumerate().map(|(place, statement)| is_traceless(state, place, statement)).collect();
@@ -44,15 +44,18 @@ pub(super) fn back_over_what_left_no_trace(plan: &RunPlan, state: &mut State) {
 /// Checks after a survey that a rollback in progress is still possible.
 pub(super) fn check_rollback(plan: &RunPlan, state: &mut State) -> Result<(), Problem> {
     if state.goal == Goal::Back {
-        back_over_what_left_no_trace(plan, state);
+        count_traceless_as_undone(plan, state);
         if roll_back_or_stop(plan, state) == Goal::Stop {
-            return Err(Problem { fault: Fault::new(FaultKind::Failed, no_rollback(plan, state)), transient: false });
+            return Err(Problem {
+                fault: Fault::new(FaultKind::Failed, why_no_rollback(plan, state)),
+                transient: false,
+            });
         }
     }
     Ok(())
 }
 
-fn no_rollback(plan: &RunPlan, state: &State) -> String {
+fn why_no_rollback(plan: &RunPlan, state: &State) -> String {
     let statements = plan.passes.get(state.pass).map_or(&[][..], |pass| &pass.statements);
     if statements.iter().all(|statement| statement.invertible) {
         "The change cannot be undone node by node: rows would be lost while nodes have different schemas. `schema \

@@ -129,8 +129,8 @@ impl Standing {
 
 impl State {
     /// What stays in force while the run waits at its next checkpoint, a sentence each.
-    pub(crate) fn meanwhile(&self) -> Vec<&'static str> {
-        let differ = self.mixed() || self.away().is_some();
+    pub(crate) fn in_force_while_waiting(&self) -> Vec<&'static str> {
+        let differ = self.has_mixed_schemas() || self.node_out_of_service().is_some();
         [
             (differ, "Nodes hold different schemas, so accepted conditions must keep holding."),
             (self.method.guards().is_there(), "Guards reject values that fit only one of the two schemas."),

@@ -94,7 +94,7 @@ pub enum FaultKind {
 
 impl FaultKind {
     /// The exit code of a run that ends with this kind of fault before it has changed anything.
-    pub(crate) fn untouched(self) -> ExitCode {
+    pub(crate) fn exit_code_if_untouched(self) -> ExitCode {
         match self {
             Self::Refused | Self::LeaseLost => ExitCode::Refused,
             Self::Unobservable => ExitCode::Unobservable,
@@ -308,7 +308,7 @@ impl State {
     }
 
     /// Records `fault` if it is the first. A later fault of kind `Unknown` is added to it, because a person must see that.
-    pub(super) fn blame(&mut self, fault: Fault) {
+    pub(super) fn record_fault(&mut self, fault: Fault) {
         match &mut self.fault {
             None => self.fault = Some(fault),
             Some(first) if fault.kind == FaultKind::Unknown && first.kind != FaultKind::Unknown => {
@@ -321,12 +321,12 @@ impl State {
 
     /// Records `fault`, and sets the goal to `Stop`.
     pub(super) fn stop_for(&mut self, fault: Fault) {
-        self.blame(fault);
+        self.record_fault(fault);
         self.goal = Goal::Stop;
     }
 
     /// Records a step, and returns how often it was taken since any node last made progress.
-    pub(super) fn repeats(&mut self, step: ActionOnNode) -> usize {
+    pub(super) fn count_attempt(&mut self, step: ActionOnNode) -> usize {
         let (steps, held) = &mut self.now.steps;
         if !held.iter().eq(self.nodes.iter().map(|node| &node.done)) {
             (*steps, *held) = (Vec::new(), self.nodes.iter().map(|node| node.done).collect());
@@ -336,7 +336,7 @@ impl State {
     }
 
     /// The one node that this run has out of rotation, or desynced.
-    pub(super) fn away(&self) -> Option<usize> {
+    pub(super) fn node_out_of_service(&self) -> Option<usize> {
         self.nodes.iter().position(|node| !node.in_service())
     }
 
@@ -375,19 +375,19 @@ impl State {
     }
 
     /// The first node that has something to run in RSU.
-    pub(super) fn next_turn(&self, pass: &RunPass) -> Option<usize> {
+    pub(super) fn next_rsu_node(&self, pass: &RunPass) -> Option<usize> {
         (0..self.nodes.len()).find(|node| self.due_on(pass, *node).is_some())
     }
 
     /// Not all nodes hold the same statements of the pass.
-    pub(crate) fn mixed(&self) -> bool {
+    pub(crate) fn has_mixed_schemas(&self) -> bool {
         self.nodes.windows(2).any(|pair| pair[0].done != pair[1].done)
     }
 
     /// Whether the conversion window counts as open although a node could not be reached. A run that is stopping sends rows only to
     /// reachable nodes, and once schemas are mixed every node has had the setting.
     pub(crate) fn window_may_skip_nodes(&self) -> bool {
-        self.goal == Goal::Stop || self.mixed()
+        self.goal == Goal::Stop || self.has_mixed_schemas()
     }
 
     /// Whether any node holds anything of this run, or may hold it.

@@ -32,7 +32,7 @@ impl StatementState {
     }
 
     /// Whether the statement has left a change.
-    pub(crate) const fn stays(self) -> bool {
+    pub(crate) const fn has_left_change(self) -> bool {
         matches!(self, Self::Applied | Self::PartlyApplied)
     }
 }

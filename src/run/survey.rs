@@ -2,35 +2,35 @@
 
 use super::rollback::check_rollback;
 use super::state::{Problem, SentStatement};
-use super::survey_verdict::{can_return, judge, room};
+use super::survey_verdict::{can_return, check_enough_stay_serving, check_node_health};
 use super::{Direction, Fault, FaultKind, Goal, Rotation, RunPlan, Seen, State};
 use crate::text::shell_word;
 
 /// Applies a survey to the state. Afterwards the run goes on, surveys again after a pause, or has a fault and a new goal.
-pub(super) fn absorb(plan: &RunPlan, state: &mut State, seen: &[Seen]) {
+pub(super) fn apply_survey(plan: &RunPlan, state: &mut State, seen: &[Seen]) {
     state.now.sound = false;
     if seen.len() != state.nodes.len() {
-        state.blame(Fault::new(FaultKind::Unobservable, "The survey does not cover every node of the plan."));
+        state.record_fault(Fault::new(FaultKind::Unobservable, "The survey does not cover every node of the plan."));
         state.now.stuck = true;
         return;
     }
-    places(state, seen);
+    update_rotation_and_desync(state, seen);
     state.update(|method, state| method.observe(state, seen));
     let patience = u64::try_from(plan.patience.as_millis()).unwrap_or(u64::MAX);
     if let Some(sent) = &state.in_flight
         && let Some(what) = &seen[sent.node].busy
     {
         let text = format!("On node {}, {what}", plan.nodes[sent.node]);
-        orphan(state, text, patience);
+        await_or_kill_orphan(state, text, patience);
         return;
     }
-    let problem = judge(plan, state, state.goal, seen)
-        .and_then(|()| schemas(plan, state, seen))
-        .and_then(|()| room(plan, state, seen));
+    let problem = check_node_health(plan, state, state.goal, seen)
+        .and_then(|()| infer_applied_statements(plan, state, seen))
+        .and_then(|()| check_enough_stay_serving(plan, state, seen));
     let Err(problem) = problem else {
         state.now.surveyed = true;
         state.now.waited = 0;
-        state.now.sound = judge(plan, state, Goal::Forward, seen).is_ok();
+        state.now.sound = check_node_health(plan, state, Goal::Forward, seen).is_ok();
         return;
     };
     if problem.transient && returns_first(plan, state, seen) {
@@ -38,7 +38,7 @@ pub(super) fn absorb(plan: &RunPlan, state: &mut State, seen: &[Seen]) {
         return;
     }
     // A node that this run has out of rotation is waited for even when the run is to stop: it alone can be put back into service.
-    let worth = state.goal != Goal::Stop || state.away().is_some();
+    let worth = state.goal != Goal::Stop || state.node_out_of_service().is_some();
     // Until something has changed, a missing node refuses the run at once. A node that is only busy with a statement is waited
     // for.
     let begun = state.touched || seen.iter().any(|it| it.busy.is_some());
@@ -51,24 +51,24 @@ pub(super) fn absorb(plan: &RunPlan, state: &mut State, seen: &[Seen]) {
 
 /// Whether the drained node has reached the goal and is healthy. It then returns to service before the run waits for other nodes.
 fn returns_first(plan: &RunPlan, state: &mut State, seen: &[Seen]) -> bool {
-    let (Some(node), Some(pass)) = (state.away(), plan.passes.get(state.pass)) else { return false };
+    let (Some(node), Some(pass)) = (state.node_out_of_service(), plan.passes.get(state.pass)) else { return false };
     state.goal != Goal::Stop
         && state.in_flight.is_none()
-        && judge(plan, state, Goal::Stop, seen).is_ok()
-        && own_schema(plan, state, seen, None).is_ok()
+        && check_node_health(plan, state, Goal::Stop, seen).is_ok()
+        && infer_applied_on_drained_node(plan, state, seen, None).is_ok()
         && state.due_on(pass, node).is_none()
 }
 
 /// Handles an RSU statement that still runs after its session was lost. The run waits for it without limit, as for any other. A
 /// run that is stopping kills it instead, and waits only for `patience`.
-fn orphan(state: &mut State, text: String, patience: u64) {
+fn await_or_kill_orphan(state: &mut State, text: String, patience: u64) {
     if state.goal != Goal::Stop {
         state.now.waited = 0;
         state.now.pause = Some(format!("{text} This run sent it and waits for it."));
     } else if state.now.waited < patience {
         state.now.surveyed = true;
     } else {
-        state.blame(Fault::new(FaultKind::Failed, format!("{text} It was killed but still runs.")));
+        state.record_fault(Fault::new(FaultKind::Failed, format!("{text} It was killed but still runs.")));
         state.now.stuck = true;
     }
 }
@@ -82,7 +82,7 @@ fn give_up(plan: &RunPlan, state: &mut State, seen: &[Seen], mut problem: Proble
             shell_word(name)
         );
     }
-    let away = state.away();
+    let away = state.node_out_of_service();
     if let Some(node) = away {
         if problem.fault.kind == FaultKind::Unknown {
             // The unknown schema may be another node's. The drained node returns to service if, and only if, its own schema is
@@ -96,7 +96,7 @@ fn give_up(plan: &RunPlan, state: &mut State, seen: &[Seen], mut problem: Proble
 }
 
 /// Corrects each node's rotation and desync state from the survey.
-fn places(state: &mut State, seen: &[Seen]) {
+fn update_rotation_and_desync(state: &mut State, seen: &[Seen]) {
     for (node, it) in state.nodes.iter_mut().zip(seen) {
         if it.unreachable.is_some() {
             continue;
@@ -113,7 +113,7 @@ fn places(state: &mut State, seen: &[Seen]) {
 }
 
 /// Works out from the fingerprints how many statements each node holds.
-fn schemas(plan: &RunPlan, state: &mut State, seen: &[Seen]) -> Result<(), Problem> {
+fn infer_applied_statements(plan: &RunPlan, state: &mut State, seen: &[Seen]) -> Result<(), Problem> {
     let Some(pass) = plan.passes.get(state.pass) else { return Ok(()) };
     // No statement runs any more (a node that is busy does not get here), and the schemas tell the rest.
     let was_in_flight = state.in_flight.take_if(|sent| seen[sent.node].unreachable.is_none());
@@ -125,7 +125,7 @@ fn schemas(plan: &RunPlan, state: &mut State, seen: &[Seen]) -> Result<(), Probl
         match &it.schema {
             Some(schema) => read.push(schema.clone()),
             None if state.goal == Goal::Stop && it.unreachable.is_some() => {
-                return own_schema(plan, state, seen, was_in_flight.as_ref());
+                return infer_applied_on_drained_node(plan, state, seen, was_in_flight.as_ref());
             }
             None => {
                 return Err(Problem {
@@ -155,7 +155,7 @@ fn schemas(plan: &RunPlan, state: &mut State, seen: &[Seen]) -> Result<(), Probl
         state.chain[0] = Some(read[0].clone());
     }
     state.update(|method, state| method.read(state, pass, seen, &read))?;
-    someone_else_changed(state, &read, was_in_flight.as_ref().map(|sent| sent.node));
+    rebase_chain_on_foreign_ddl(state, &read, was_in_flight.as_ref().map(|sent| sent.node));
     // Take first the node whose statement has just ended: its fingerprint may add a new entry to the chain.
     let first = was_in_flight.as_ref().map(|sent| sent.node);
     for number in first.into_iter().chain((0..read.len()).filter(|number| Some(*number) != first)) {
@@ -166,13 +166,13 @@ fn schemas(plan: &RunPlan, state: &mut State, seen: &[Seen]) -> Result<(), Probl
 }
 
 /// Works out the statements of the drained node alone, for when it must return although not every node can be checked.
-fn own_schema(
+fn infer_applied_on_drained_node(
     plan: &RunPlan,
     state: &mut State,
     seen: &[Seen],
     was_in_flight: Option<&SentStatement>,
 ) -> Result<(), Problem> {
-    let Some(node) = state.away() else { return Ok(()) };
+    let Some(node) = state.node_out_of_service() else { return Ok(()) };
     match &seen[node].schema {
         Some(schema) => place_in_chain(plan, state, node, schema, was_in_flight),
         None => Ok(()),
@@ -182,7 +182,7 @@ fn own_schema(
 /// Updates the chain of fingerprints after somebody else's DDL has reached every node in the middle of this pass. The sign is
 /// that nodes with equally many statements still agree, and that several of them, or all, have an unknown fingerprint. One
 /// changed node is not enough. `was_in_flight`, the node whose statement has just ended, is ignored: what it holds is not known yet.
-fn someone_else_changed(state: &mut State, read: &[String], was_in_flight: Option<usize>) {
+fn rebase_chain_on_foreign_ddl(state: &mut State, read: &[String], was_in_flight: Option<usize>) {
     let mut chain = state.chain.clone();
     let mut changed = vec![0; chain.len()];
     let mut seen: Vec<Option<&String>> = vec![None; chain.len()];
@@ -258,7 +258,7 @@ mod tests {
     use super::*;
     use crate::plan::Method;
     use crate::run::plan::{RunPass, RunStatement};
-    use crate::run::rollback::{back_over_what_left_no_trace, roll_back_or_stop};
+    use crate::run::rollback::{count_traceless_as_undone, roll_back_or_stop};
 
     /// One statement on one node.
     fn plan(repeatable: bool, patience: Duration) -> RunPlan {
@@ -292,7 +292,7 @@ mod tests {
             let mut state = State::fresh(&plan);
             state.chain = vec![Some("same".to_owned()); 2];
             state.nodes[0].done = 1;
-            back_over_what_left_no_trace(&plan, &mut state);
+            count_traceless_as_undone(&plan, &mut state);
             assert_eq!((state.nodes[0].done, roll_back_or_stop(&plan, &state)), (done, goal));
         }
     }
@@ -310,7 +310,7 @@ mod tests {
             state.nodes[0].done = first;
             state.in_flight = Some(SentStatement { node: 1, statement: 0, direction: Direction::Forward });
             let seen = [of(if first == 1 { "new+x" } else { "old+x" }), of(second), of("old+x")];
-            schemas(&plan, &mut state, &seen).unwrap();
+            infer_applied_statements(&plan, &mut state, &seen).unwrap();
             assert_eq!(state.nodes[1].done, usize::from(second == "new+x"), "{first} {second}");
         }
     }
@@ -328,7 +328,7 @@ mod tests {
             state.chain = vec![Some("old".to_owned()), Some("new".to_owned())];
             let here = &mut state.nodes[0];
             (here.place, here.desynced, here.done, here.compared) = (Rotation::Out, true, done, true);
-            absorb(&plan, &mut state, &[ours, gone.clone()]);
+            apply_survey(&plan, &mut state, &[ours, gone.clone()]);
             assert_eq!((state.now.surveyed, state.now.pause.is_some()), (done == 1, done == 0));
         }
     }
@@ -341,7 +341,7 @@ mod tests {
         let gone = Seen { unreachable: Some("It does not answer.".to_owned()), ..Seen::default() };
         for (seen, waits) in [(busy, true), (gone, false)] {
             let mut state = State::fresh(&plan);
-            absorb(&plan, &mut state, &[seen]);
+            apply_survey(&plan, &mut state, &[seen]);
             assert_eq!((state.now.pause.is_some(), state.fault.is_some()), (waits, !waits));
         }
     }

@@ -9,8 +9,8 @@ fn problem(kind: FaultKind, transient: bool, text: String) -> Problem {
 
 /// Checks the health of every node. The run's own drained node has to meet less than the others. With the goal `Stop` only that
 /// node is checked, because it must return to service whatever the others' state.
-pub(super) fn judge(plan: &RunPlan, state: &State, goal: Goal, seen: &[Seen]) -> Result<(), Problem> {
-    let away = state.away();
+pub(super) fn check_node_health(plan: &RunPlan, state: &State, goal: Goal, seen: &[Seen]) -> Result<(), Problem> {
+    let away = state.node_out_of_service();
     // Report an unreachable node before the nodes that merely miss it.
     let mut order: Vec<(usize, &Seen)> = seen.iter().enumerate().collect();
     order.sort_by_key(|(_, it)| (it.unreachable.is_none(), it.primary));
@@ -34,12 +34,12 @@ pub(super) fn judge(plan: &RunPlan, state: &State, goal: Goal, seen: &[Seen]) ->
             ));
         }
         if ours {
-            at_work(name, it)?;
+            check_drained_node(name, it)?;
             if goal == Goal::Stop {
                 continue;
             }
         } else {
-            stranger(name, it)?;
+            check_untouched_node(name, it)?;
         }
         if !it.complete {
             return Err(problem(
@@ -59,8 +59,8 @@ pub(super) fn judge(plan: &RunPlan, state: &State, goal: Goal, seen: &[Seen]) ->
 }
 
 /// Fails if the next step drains a node, and too few nodes would stay in service.
-pub(super) fn room(plan: &RunPlan, state: &State, seen: &[Seen]) -> Result<(), Problem> {
-    if state.goal == Goal::Stop || state.away().is_some() || !will_drain(plan, state) {
+pub(super) fn check_enough_stay_serving(plan: &RunPlan, state: &State, seen: &[Seen]) -> Result<(), Problem> {
+    if state.goal == Goal::Stop || state.node_out_of_service().is_some() || !will_drain(plan, state) {
         return Ok(());
     }
     let left = seen.iter().filter(|it| it.serving && it.synced && it.unreachable.is_none()).count().saturating_sub(1);
@@ -84,7 +84,7 @@ pub(super) fn can_return(it: &Seen) -> bool {
 }
 
 /// Checks the run's own drained node: it must be either desynced or Synced.
-fn at_work(name: &str, it: &Seen) -> Result<(), Problem> {
+fn check_drained_node(name: &str, it: &Seen) -> Result<(), Problem> {
     if it.synced || it.desync {
         return Ok(());
     }
@@ -92,7 +92,7 @@ fn at_work(name: &str, it: &Seen) -> Result<(), Problem> {
 }
 
 /// Checks a node that this run has not touched: it must be in full service.
-fn stranger(name: &str, it: &Seen) -> Result<(), Problem> {
+fn check_untouched_node(name: &str, it: &Seen) -> Result<(), Problem> {
     if it.desync {
         return Err(problem(
             FaultKind::Refused,

@@ -10,7 +10,7 @@ use std::time::Duration;
 use super::error::{Doing, Error};
 use super::node::Node;
 
-/// Agents for all nodes of a sandbox, answering on [`Node::check_port`] until the value is dropped.
+/// Agents for all nodes of a sandbox, answering on [`Node::health_check_port`] until the value is dropped.
 #[derive(Debug)]
 pub struct ClusterCheck {
     end: Arc<AtomicBool>,
@@ -26,8 +26,8 @@ impl ClusterCheck {
         let end = Arc::new(AtomicBool::new(false));
         let mut agents = Vec::new();
         for node in nodes {
-            let doing = || format!("Cannot listen on port {} for {}", node.check_port(), node.name());
-            let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, node.check_port())).doing(doing)?;
+            let doing = || format!("Cannot listen on port {} for {}", node.health_check_port(), node.name());
+            let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, node.health_check_port())).doing(doing)?;
             listener.set_nonblocking(true).doing(doing)?;
             let (node, end) = (node.clone(), Arc::clone(&end));
             agents.push(std::thread::spawn(move || serve(&node, &listener, &end)));

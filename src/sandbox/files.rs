@@ -12,7 +12,7 @@ pub(super) const ADMIN: &str = "schema";
 /// The account of applications: everything in databases, nothing above them.
 pub(super) const APP: &str = "app";
 /// The account of HAProxy's health check: it may log in, and no more. It has no password, for the check cannot send one.
-pub(super) const CHECK: &str = "haproxy_check";
+pub(super) const HEALTH_CHECK_USER: &str = "haproxy_check";
 
 /// Writes a file that only its owner may read.
 pub(super) fn write_secret(path: &Path, text: &str) -> Result<()> {
@@ -83,8 +83,8 @@ pub(super) fn random_hex(bytes: usize) -> Result<String> {
 }
 
 /// The statements that make the accounts, one a line. They run in the first data folder, before there is a cluster.
-pub(super) fn accounts(admin_password: &str, app_password: &str) -> String {
-    let check = CHECK;
+pub(super) fn create_accounts_sql(admin_password: &str, app_password: &str) -> String {
+    let check = HEALTH_CHECK_USER;
     format!(
         "set password for root@localhost = password('{admin_password}');\n\
          delete from global_priv where user in ('', 'root') and host <> 'localhost';\n\

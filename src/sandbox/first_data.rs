@@ -6,7 +6,7 @@ use std::process::Stdio;
 
 use super::error::{Doing, Error, Result, log_tail};
 use super::node::Node;
-use super::server::{Server, system_tables};
+use super::server::{Server, system_table_scripts};
 use super::{files, process};
 
 /// Fills a node's empty data folder with the system tables and runs `sql` there (one statement a line), as
@@ -14,7 +14,7 @@ use super::{files, process};
 pub(super) fn initialise(server: &Server, node: &Node, sql: &str) -> Result<()> {
     let log = node.dir.join("initialise.log");
     let mut script = b"create database if not exists mysql;\nuse mysql;\nset @auth_root_socket=NULL;\n".to_vec();
-    for file in system_tables(&server.share).unwrap_or_default() {
+    for file in system_table_scripts(&server.share).unwrap_or_default() {
         script.extend(std::fs::read(&file).doing(|| format!("Cannot read {}", file.display()))?);
         script.push(b'\n');
     }
@@ -63,5 +63,5 @@ fn note_version(server: &Server, node: &Node) -> Result<()> {
     let version = text.split("Ver ").nth(1).and_then(|rest| rest.split_whitespace().next()).unwrap_or_default();
     let file = node.data_dir().join("mysql_upgrade_info");
     files::write(&file, version)?;
-    node.cluster.run_as.own(&file)
+    node.cluster.run_as.give_ownership_of(&file)
 }

@@ -164,13 +164,13 @@ impl Haproxy {
             let states = self.ask("show servers state").await?;
             files::write(&self.state_file(), &states)?;
         }
-        let before = self.worker().await?;
+        let before = self.worker_pid_line().await?;
         // A master that is just restarting its programs can miss a signal, so it gets the signal again.
         for _ in 0..4 {
             process.signal(Signal::SIGUSR2)?;
             let again = Instant::now() + Duration::from_secs(5);
             while Instant::now() < again {
-                if self.worker().await.is_ok_and(|pid| pid != before) {
+                if self.worker_pid_line().await.is_ok_and(|pid| pid != before) {
                     return Ok(());
                 }
                 tokio::time::sleep(Duration::from_millis(20)).await;
@@ -265,7 +265,7 @@ impl Haproxy {
         Ok(())
     }
 
-    async fn worker(&self) -> Result<String> {
+    async fn worker_pid_line(&self) -> Result<String> {
         let info = self.ask("show info").await?;
         Ok(info.lines().find(|line| line.starts_with("Pid:")).unwrap_or_default().to_owned())
     }
@@ -343,7 +343,7 @@ backend {backend}
 "
             );
             let check = match self.options.check {
-                Check::Login => format!("    option mysql-check user {}\n", files::CHECK),
+                Check::Login => format!("    option mysql-check user {}\n", files::HEALTH_CHECK_USER),
                 Check::Http => "    option httpchk GET /\n    http-check expect status 200\n".into(),
                 Check::Tcp => String::new(),
             };
@@ -366,7 +366,7 @@ backend {backend}
     fn server_line(&self, node: &Node, is_first: bool) -> String {
         let backup = if self.options.one_writer && !is_first { " backup" } else { "" };
         let at = match self.options.check {
-            Check::Http => format!(" port {}", node.check_port()),
+            Check::Http => format!(" port {}", node.health_check_port()),
             _ => String::new(),
         };
         format!("{} {} check{at}{backup}", node.name(), node.address())

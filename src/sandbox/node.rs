@@ -24,7 +24,7 @@ const STOP_LIMIT: Duration = Duration::from_secs(90);
 /// With Galera's own values all writes of the cluster stall for 0.5 to 2 seconds each time that a node comes back: lost
 /// group messages are sent again after a second, and the node looks only every half second whether it belongs to the
 /// primary component. With these it is about 0.1 s (`docs/guides/upgrade-mariadb.md`).
-const QUICK_JOIN: &str = "evs.keepalive_period=PT0.1S;evs.join_retrans_period=PT0.1S;pc.wait_prim=no";
+const QUICK_JOIN_OPTIONS: &str = "evs.keepalive_period=PT0.1S;evs.join_retrans_period=PT0.1S;pc.wait_prim=no";
 
 /// A node of a sandbox. The value holds only what does not change; whether its server runs is looked at each time.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -93,7 +93,7 @@ impl Node {
     }
 
     /// The port that HAProxy asks for this node's health where the sandbox checks by HTTP ([`super::ClusterCheck`]).
-    pub(crate) fn check_port(&self) -> u16 {
+    pub(crate) fn health_check_port(&self) -> u16 {
         self.ports.check
     }
 
@@ -312,7 +312,7 @@ impl Node {
     /// The password cannot be read.
     pub fn opts(&self) -> std::result::Result<Opts, Error> {
         let password = files::read(&self.cluster.password_file)?;
-        Ok(login(files::ADMIN, password.trim(), self.ports.sql))
+        Ok(connection_opts(files::ADMIN, password.trim(), self.ports.sql))
     }
 
     pub(super) fn process(&self) -> Option<Process> {
@@ -352,7 +352,7 @@ impl Node {
         files::make_dir(&self.client_home())?;
         for dir in [&self.data_dir(), &self.tmp_dir(), &self.dir] {
             files::make_dir(dir)?;
-            self.cluster.run_as.own(dir)?;
+            self.cluster.run_as.give_ownership_of(dir)?;
         }
         let client = files::client_cnf(files::ADMIN, files::read(&self.cluster.password_file)?.trim(), self.port());
         files::write_secret(&self.client_home().join("my.cnf"), &client)?;
@@ -377,7 +377,8 @@ impl Node {
 
     fn my_cnf_text(&self, server: &Server) -> String {
         let Self { name, ports, cluster, .. } = self;
-        let provider_options = [&[QUICK_JOIN.to_owned()], cluster.provider_options.as_slice()].concat().join(";");
+        let provider_options =
+            [&[QUICK_JOIN_OPTIONS.to_owned()], cluster.provider_options.as_slice()].concat().join(";");
         let (peers, paths) = (cluster_address(&cluster.peers), server.my_cnf_paths());
         let (data, socket, log) = (self.data_dir(), self.socket(), self.error_log());
         let (data, socket, log) = (data.display(), socket.display(), log.display());
@@ -430,7 +431,7 @@ fn cluster_address(peers: &[u16]) -> String {
 }
 
 /// Options for a connection to 127.0.0.1. The packet limits are given, so that the driver does not have to ask.
-pub(super) fn login(user: &str, password: &str, port: u16) -> Opts {
+pub(super) fn connection_opts(user: &str, password: &str, port: u16) -> Opts {
     OptsBuilder::default()
         .ip_or_hostname("127.0.0.1")
         .tcp_port(port)

@@ -22,7 +22,7 @@ use serde::{Deserialize, Serialize};
 use super::error::{Doing, Result};
 
 /// The environment variable that marks each process of a sandbox with the sandbox's id.
-pub(super) const MARK: &str = "SCHEMA_SANDBOX_ID";
+pub(super) const SANDBOX_ID_VARIABLE: &str = "SCHEMA_SANDBOX_ID";
 
 /// One process, distinguished from any later process with the same pid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -44,14 +44,14 @@ impl Process {
     }
 
     fn of_pid(pid: i32) -> Option<Self> {
-        Some(Self { pid, start: stat(pid)?.1 })
+        Some(Self { pid, start: state_and_start_time(pid)?.1 })
     }
 
     /// Whether this very process runs (a zombie does not).
     pub(super) fn alive(self) -> bool {
         // Children of ours stay zombies until they are waited for; those of others answer ECHILD, which is as well.
         let _ = waitpid(Pid::from_raw(self.pid), Some(WaitPidFlag::WNOHANG));
-        stat(self.pid).is_some_and(|(state, start)| start == self.start && state != 'Z' && state != 'X')
+        state_and_start_time(self.pid).is_some_and(|(state, start)| start == self.start && state != 'Z' && state != 'X')
     }
 
     /// Sends a signal, if the process is still this one. A process that is gone needs no signal.
@@ -79,7 +79,7 @@ impl Process {
 }
 
 /// The state letter and start time of a process.
-fn stat(pid: i32) -> Option<(char, u64)> {
+fn state_and_start_time(pid: i32) -> Option<(char, u64)> {
     let text = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
     // The second field is the program's name in parentheses, and may hold spaces and parentheses itself.
     let mut fields = text.rsplit_once(')')?.1.split_whitespace();
@@ -101,7 +101,7 @@ pub(super) fn spawn_child(mut command: Command, id: &str, user: &RunAs) -> Resul
     let program = PathBuf::from(command.get_program());
     user.apply(&mut command);
     // A process group of its own: Ctrl-C at the terminal must reach this program only, which then decides.
-    command.env(MARK, id).process_group(0);
+    command.env(SANDBOX_ID_VARIABLE, id).process_group(0);
     let closed = SPAWNS_FORBIDDEN.lock().unwrap_or_else(PoisonError::into_inner);
     if *closed {
         return Err(super::Error::Usage("This program is ending and starts nothing new.".into()));
@@ -116,7 +116,7 @@ pub(super) fn spawn_child(mut command: Command, id: &str, user: &RunAs) -> Resul
 pub(super) fn spawn(mut command: Command, id: &str, user: &RunAs, log: &Path, record: &Path) -> Result<Process> {
     let output =
         File::options().create(true).append(true).open(log).doing(|| format!("Cannot open {}", log.display()))?;
-    user.own(log)?;
+    user.give_ownership_of(log)?;
     let errors = output.try_clone().doing(|| format!("Cannot open {}", log.display()))?;
     command.stdin(Stdio::null()).stdout(output).stderr(errors);
     // The handle is dropped on purpose: servers outlive `sandbox up`. `alive` reaps those that were ours.
@@ -134,8 +134,8 @@ pub(super) fn spawn(mut command: Command, id: &str, user: &RunAs, log: &Path, re
 }
 
 /// Every process on this machine that carries the sandbox's id in its environment.
-pub(super) fn marked(id: &str) -> Vec<Process> {
-    let mark = format!("{MARK}={id}");
+pub(super) fn sandbox_processes(id: &str) -> Vec<Process> {
+    let mark = format!("{SANDBOX_ID_VARIABLE}={id}");
     let Ok(entries) = std::fs::read_dir("/proc") else { return Vec::new() };
     entries
         .flatten()
@@ -154,7 +154,7 @@ pub(super) fn end_all(id: &str, known: &[Process]) -> Vec<i32> {
     loop {
         // Looked for again each time: a script that is being ended may just have started another.
         let mut seen = HashSet::new();
-        let left: Vec<Process> = marked(id)
+        let left: Vec<Process> = sandbox_processes(id)
             .into_iter()
             .chain(known.iter().copied())
             .filter(|process| process.alive() && seen.insert(process.pid))
@@ -200,7 +200,7 @@ impl RunAs {
     }
 
     /// Gives a file or folder to this user.
-    pub(super) fn own(&self, path: &Path) -> Result<()> {
+    pub(super) fn give_ownership_of(&self, path: &Path) -> Result<()> {
         match self.drop_to {
             Some((uid, gid)) => std::os::unix::fs::chown(path, Some(uid), Some(gid))
                 .doing(|| format!("Cannot give {} to the servers' user", path.display())),
@@ -238,16 +238,17 @@ mod tests {
     #[test]
     fn ends_what_is_marked_and_nothing_else() {
         let id = format!("test-{}", std::process::id());
-        let mut ours = Command::new("sh").args(["-c", "sleep 60 & wait"]).env(MARK, &id).spawn().unwrap();
+        let mut ours =
+            Command::new("sh").args(["-c", "sleep 60 & wait"]).env(SANDBOX_ID_VARIABLE, &id).spawn().unwrap();
         let mut strangers = Command::new("sleep").arg("60").spawn().unwrap();
         let stranger = Process::of_pid(strangers.id().cast_signed()).unwrap();
         let deadline = Instant::now() + Duration::from_secs(50);
-        while marked(&id).len() < 2 && Instant::now() < deadline {
+        while sandbox_processes(&id).len() < 2 && Instant::now() < deadline {
             std::thread::sleep(Duration::from_millis(5));
         }
-        assert_eq!(marked(&id).len(), 2, "the shell and what it started");
+        assert_eq!(sandbox_processes(&id).len(), 2, "the shell and what it started");
         assert_eq!(end_all(&id, &[]), Vec::<i32>::new());
-        assert!(marked(&id).is_empty());
+        assert!(sandbox_processes(&id).is_empty());
         assert!(stranger.alive());
         strangers.kill().unwrap();
         let _ = (ours.wait(), strangers.wait());

@@ -7,7 +7,7 @@ use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use super::{Error, Options, Sandbox, SandboxFolder, UpEvent};
 
 /// The folders of all scoped sandboxes of this process, those that are coming up included.
-static SCOPED: Mutex<Vec<PathBuf>> = Mutex::new(Vec::new());
+static SCOPED_DIRS: Mutex<Vec<PathBuf>> = Mutex::new(Vec::new());
 
 static BEFORE_DOWN: OnceLock<fn(&Sandbox)> = OnceLock::new();
 
@@ -38,7 +38,7 @@ impl Scoped {
         watch: impl FnMut(UpEvent),
     ) -> Result<Self, Error> {
         // Noted before anything is started, so that a signal in between finds it.
-        let mut cleanup = Cleanup::write(&place.dir);
+        let mut cleanup = Cleanup::register(&place.dir);
         match Sandbox::up(place, options, watch).await {
             Ok(sandbox) => Ok(Self { sandbox, cleanup }),
             Err(error) => {
@@ -88,7 +88,7 @@ pub fn before_each_down(inspect: fn(&Sandbox)) {
 /// about to end, by a signal or otherwise.
 pub fn down_all_scoped() {
     super::process::forbid_spawns();
-    let dirs = std::mem::take(&mut *scoped());
+    let dirs = std::mem::take(&mut *lock_scoped_dirs());
     for dir in dirs {
         down(&dir);
     }
@@ -117,7 +117,7 @@ pub fn down_all_on_signal() -> std::io::Result<()> {
     Ok(())
 }
 
-/// The entry of one sandbox in [`SCOPED`].
+/// The entry of one sandbox in [`SCOPED_DIRS`].
 #[derive(Debug)]
 struct Cleanup {
     dir: PathBuf,
@@ -125,23 +125,23 @@ struct Cleanup {
 }
 
 impl Cleanup {
-    fn write(dir: &Path) -> Self {
-        scoped().push(dir.into());
+    fn register(dir: &Path) -> Self {
+        lock_scoped_dirs().push(dir.into());
         Self { dir: dir.into(), keep: false }
     }
 }
 
 impl Drop for Cleanup {
     fn drop(&mut self) {
-        scoped().retain(|other| *other != self.dir);
+        lock_scoped_dirs().retain(|other| *other != self.dir);
         if !self.keep {
             down(&self.dir);
         }
     }
 }
 
-fn scoped() -> MutexGuard<'static, Vec<PathBuf>> {
-    SCOPED.lock().unwrap_or_else(PoisonError::into_inner)
+fn lock_scoped_dirs() -> MutexGuard<'static, Vec<PathBuf>> {
+    SCOPED_DIRS.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn down(dir: &Path) {

@@ -45,7 +45,7 @@ fn find_server(prefix: Option<&Path>) -> Result<(Server, PathBuf)> {
     let mariadbd =
         in_root(&["usr/sbin/mariadbd", "usr/bin/mariadbd", "usr/libexec/mariadbd", "sbin/mariadbd", "bin/mariadbd"]);
     let share = in_root(&["usr/share/mysql", "usr/share/mariadb", "share/mysql", "share"])
-        .filter(|share| system_tables(share).is_some());
+        .filter(|share| system_table_scripts(share).is_some());
     let galera = in_root(&[
         "usr/lib/galera/libgalera_smm.so",
         "usr/lib/libgalera_smm.so",
@@ -56,7 +56,8 @@ fn find_server(prefix: Option<&Path>) -> Result<(Server, PathBuf)> {
     ]);
     let plugins =
         in_root(&["usr/lib/mysql/plugin", "usr/lib64/mariadb/plugin", "usr/lib64/mysql/plugin", "lib/plugin"]);
-    let transfer = in_root(&["usr/bin/wsrep_sst_rsync", "bin/wsrep_sst_rsync"]).or_else(|| system("wsrep_sst_rsync"));
+    let transfer =
+        in_root(&["usr/bin/wsrep_sst_rsync", "bin/wsrep_sst_rsync"]).or_else(|| find_system_program("wsrep_sst_rsync"));
     if mariadbd.is_none() {
         note("mariadbd", "mariadb-server");
     }
@@ -69,10 +70,10 @@ fn find_server(prefix: Option<&Path>) -> Result<(Server, PathBuf)> {
     if galera.is_none() {
         note("libgalera_smm.so", "galera-4");
     }
-    if system("rsync").is_none() {
+    if find_system_program("rsync").is_none() {
         note("rsync", "rsync");
     }
-    let haproxy = system("haproxy");
+    let haproxy = find_system_program("haproxy");
     if haproxy.is_none() {
         note("haproxy", "haproxy");
     }
@@ -88,12 +89,12 @@ fn find_server(prefix: Option<&Path>) -> Result<(Server, PathBuf)> {
     Ok((Server { mariadbd, basedir, share, plugins, galera, path }, haproxy))
 }
 
-fn system(name: &str) -> Option<PathBuf> {
+fn find_system_program(name: &str) -> Option<PathBuf> {
     SYSTEM_PATH.split(':').map(|dir| Path::new(dir).join(name)).find(|path| path.is_file())
 }
 
 /// The scripts that make the system tables, in order. MariaDB 11 renamed them.
-pub(super) fn system_tables(share: &Path) -> Option<Vec<PathBuf>> {
+pub(super) fn system_table_scripts(share: &Path) -> Option<Vec<PathBuf>> {
     let set = |brand: &str| -> Option<Vec<PathBuf>> {
         ["system_tables.sql", "performance_tables.sql", "system_tables_data.sql"]
             .iter()

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::error::{Doing, Error, Result};
 use super::first_data::initialise;
 use super::haproxy::{Haproxy, HaproxyOptions};
-use super::node::{Membership, Node, NodePorts, login};
+use super::node::{Membership, Node, NodePorts, connection_opts};
 use super::place::SandboxFolder;
 use super::process::{self, Process, RunAs};
 use super::server::Server;
@@ -19,7 +19,7 @@ use super::{files, ports};
 use crate::retry::{Backoff, retry};
 
 /// The longest path that a unix socket may have, less the longest name that a sandbox puts below its folder.
-const LONGEST_DIR: usize = 107 - "/haproxy10/operator.sock.12345.tmp".len();
+const MAX_DIR_PATH_BYTES: usize = 107 - "/haproxy10/operator.sock.12345.tmp".len();
 
 /// What a sandbox should look like.
 #[derive(Clone, Debug)]
@@ -128,7 +128,7 @@ impl Sandbox {
         let id = files::random_hex(8)?;
         let mut half = HalfBuilt { dir: &place.dir, id: &id, made_dir, done: false };
 
-        let (nodes, haproxies) = lay_out(place, options, &id, &run_as)?;
+        let (nodes, haproxies) = assign_ports_and_dirs(place, options, &id, &run_as)?;
         let record = Record {
             name: place.name.clone(),
             id: id.clone(),
@@ -261,7 +261,7 @@ impl Sandbox {
     /// The password cannot be read.
     pub fn app_opts(&self) -> std::result::Result<Opts, Error> {
         let password = files::read(&self.dir.join("app_password"))?;
-        Ok(login(files::APP, password.trim(), self.app_port()))
+        Ok(connection_opts(files::APP, password.trim(), self.app_port()))
     }
 
     /// Starts the first node of a cluster that has stopped altogether, and waits until it is Synced.
@@ -303,7 +303,7 @@ impl Sandbox {
         }
         for haproxy in &self.haproxies {
             files::make_dir(&haproxy.dir)?;
-            run_as.own(&haproxy.dir)?;
+            run_as.give_ownership_of(&haproxy.dir)?;
             haproxy.write_files(&self.nodes)?;
         }
         files::write(&self.schema_toml(), &self.schema_toml_text())?;
@@ -320,7 +320,7 @@ impl Sandbox {
         let first = &self.nodes[0];
         let password = files::read(&self.password_file())?;
         let app_password = files::read(&self.dir.join("app_password"))?;
-        let accounts = files::accounts(password.trim(), app_password.trim());
+        let accounts = files::create_accounts_sql(password.trim(), app_password.trim());
         initialise(server, first, &accounts)?;
         if self.nodes.len() == 1 {
             return Ok(());
@@ -387,9 +387,9 @@ fn quoted(path: &Path) -> String {
 
 /// Makes the sandbox's folder, or takes an empty one. Returns whether it was made.
 fn claim(dir: &Path) -> Result<bool> {
-    if dir.as_os_str().len() > LONGEST_DIR {
+    if dir.as_os_str().len() > MAX_DIR_PATH_BYTES {
         return Err(Error::Usage(format!(
-            "The path {} is too long for the unix sockets in it: at most {LONGEST_DIR} bytes. Choose another --dir.",
+            "The path {} is too long for the unix sockets in it: at most {MAX_DIR_PATH_BYTES} bytes. Choose another --dir.",
             dir.display()
         )));
     }
@@ -415,7 +415,12 @@ fn claim(dir: &Path) -> Result<bool> {
 }
 
 /// Decides on ports and folders.
-fn lay_out(place: &SandboxFolder, options: &Options, id: &str, run_as: &RunAs) -> Result<(Vec<Node>, Vec<Haproxy>)> {
+fn assign_ports_and_dirs(
+    place: &SandboxFolder,
+    options: &Options,
+    id: &str,
+    run_as: &RunAs,
+) -> Result<(Vec<Node>, Vec<Haproxy>)> {
     let mut balancers =
         if options.shapes.contains(&Shape::NoBalancer) { Vec::new() } else { options.haproxies.clone() };
     balancers.iter_mut().for_each(|haproxy| haproxy.one_writer |= shape::has_one_writer(&options.shapes));
@@ -465,7 +470,7 @@ fn lay_out(place: &SandboxFolder, options: &Options, id: &str, run_as: &RunAs) -
 /// Copies a folder of a stopped server.
 fn copy_folder(from: &Path, to: &Path, run_as: &RunAs) -> Result<()> {
     files::make_dir(to)?;
-    run_as.own(to)?;
+    run_as.give_ownership_of(to)?;
     for entry in std::fs::read_dir(from).doing(|| format!("Cannot read {}", from.display()))? {
         let entry = entry.doing(|| format!("Cannot read {}", from.display()))?;
         let target = to.join(entry.file_name());
@@ -473,7 +478,7 @@ fn copy_folder(from: &Path, to: &Path, run_as: &RunAs) -> Result<()> {
             copy_folder(&entry.path(), &target, run_as)?;
         } else {
             std::fs::copy(entry.path(), &target).doing(|| format!("Cannot write {}", target.display()))?;
-            run_as.own(&target)?;
+            run_as.give_ownership_of(&target)?;
         }
     }
     Ok(())

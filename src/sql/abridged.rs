@@ -9,12 +9,12 @@ use foldhash::HashSet;
 use super::{Dialect, Lexer, Parentheses, Token, TokenKind};
 
 /// A shorter statement, or a shorter value, is left as it is.
-const SHORT: usize = 4096;
+const MIN_BYTES_TO_ABRIDGE: usize = 4096;
 
 /// The statement with one row of VALUES for each shape of row, one value of each list after IN, and no long value. It names the
 /// same tables, columns, functions and variables. It is never sent, and places in it are not those of the statement.
 pub(crate) fn abridged(sql: &str, dialect: Dialect) -> Cow<'_, str> {
-    if sql.len() <= SHORT {
+    if sql.len() <= MIN_BYTES_TO_ABRIDGE {
         return Cow::Borrowed(sql);
     }
     let mut text = String::new();
@@ -38,8 +38,12 @@ pub(crate) fn abridged(sql: &str, dialect: Dialect) -> Cow<'_, str> {
         if previous.is_some_and(|previous| previous.span.end < token.span.start) && !token.is_punct(b',') {
             text.push(' ');
         }
-        text.push_str(if is_value(token) && token.span.range().len() > SHORT { "''" } else { token.text(sql) });
-        if let Some(row) = rows.repeated(sql, token, start) {
+        text.push_str(if is_value(token) && token.span.range().len() > MIN_BYTES_TO_ABRIDGE {
+            "''"
+        } else {
+            token.text(sql)
+        });
+        if let Some(row) = rows.start_of_repeated_row(sql, token, start) {
             text.truncate(row);
         }
     }
@@ -65,8 +69,8 @@ struct Rows {
 
 impl Rows {
     /// Takes the token that stands at `at`. Where it ends a row of a shape that was seen, says where that row begins.
-    fn repeated(&mut self, sql: &str, token: Token, at: usize) -> Option<usize> {
-        let was_inside = std::mem::replace(&mut self.is_inside, !self.parentheses.outside(token));
+    fn start_of_repeated_row(&mut self, sql: &str, token: Token, at: usize) -> Option<usize> {
+        let was_inside = std::mem::replace(&mut self.is_inside, !self.parentheses.advance_is_top_level(token));
         if self.is_inside {
             let is_constant = is_value(token) || token.is_punct(b'-') || token.is_any(sql, &["NULL", "TRUE", "FALSE"]);
             if self.is_listing && !is_constant {

@@ -97,7 +97,7 @@ pub(super) fn read(text: &str) -> Option<ParsedCommand> {
 }
 
 /// Whether a text has a comment whose content only the node runs that gets the text (10.11.19); the other nodes skip it.
-pub(crate) fn is_for_one_node(text: &str) -> bool {
+pub(crate) fn has_one_node_comment(text: &str) -> bool {
     text.contains("/*!99997")
 }
 
@@ -145,14 +145,14 @@ pub(crate) fn dialect_after_set(statement: &Statement<'_>, initial: Dialect) -> 
             value = &value[1..];
         }
         if meant && value.first().is_some_and(|token| token.is_punct(b'=')) {
-            dialect = assigned(&value[1..], text, dialect, initial);
+            dialect = dialect_of_sql_mode(&value[1..], text, dialect, initial);
         }
     }
     dialect
 }
 
 /// The dialect that a value of `sql_mode` stands for.
-fn assigned(value: &[Token], text: &str, dialect: Dialect, initial: Dialect) -> Dialect {
+fn dialect_of_sql_mode(value: &[Token], text: &str, dialect: Dialect, initial: Dialect) -> Dialect {
     if let [one] = value
         && matches!(one.kind, TokenKind::String | TokenKind::Word)
     {
@@ -163,12 +163,12 @@ fn assigned(value: &[Token], text: &str, dialect: Dialect, initial: Dialect) -> 
         && let Ok(bits) = one.text(text).parse::<u64>()
     {
         /// The modes of other databases, and ANSI. Each brings ANSI_QUOTES and PIPES_AS_CONCAT.
-        const COMBINED: u64 = 0x4_1F00;
+        const COMBINATION_MODE_BITS: u64 = 0x4_1F00;
         // As the server numbers them.
         let has = |bit: u32| bits & (1 << bit) != 0;
         return Dialect {
-            pipes_as_concat: has(1) || bits & COMBINED != 0,
-            ansi_quotes: has(2) || bits & COMBINED != 0,
+            pipes_as_concat: has(1) || bits & COMBINATION_MODE_BITS != 0,
+            ansi_quotes: has(2) || bits & COMBINATION_MODE_BITS != 0,
             oracle: has(9),
             no_backslash_escapes: has(20),
             high_not_precedence: has(29),

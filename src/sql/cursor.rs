@@ -23,7 +23,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// The tokens that are not read yet.
-    pub(crate) fn ahead(&self) -> &'a [Token] {
+    pub(crate) fn remaining_tokens(&self) -> &'a [Token] {
         self.tokens.get(self.at..).unwrap_or_default()
     }
 
@@ -54,27 +54,27 @@ impl<'a> Cursor<'a> {
     }
 
     /// How far ahead the tokens are that no parenthesis holds. The outermost parentheses count among them.
-    pub(crate) fn outside(self) -> impl Iterator<Item = usize> + 'a {
+    pub(crate) fn top_level_positions(self) -> impl Iterator<Item = usize> + 'a {
         let (mut parentheses, mut was_outside) = (Parentheses::default(), true);
-        self.ahead().iter().enumerate().filter_map(move |(ahead, token)| {
-            let is_outside = parentheses.outside(*token);
+        self.remaining_tokens().iter().enumerate().filter_map(move |(ahead, token)| {
+            let is_outside = parentheses.advance_is_top_level(*token);
             (std::mem::replace(&mut was_outside, is_outside) || is_outside).then_some(ahead)
         })
     }
 
     /// How far ahead the first of these keywords is that no parenthesis holds.
     pub(crate) fn find(self, words: &[&str]) -> Option<usize> {
-        self.outside().find(|ahead| self.is_any_at(*ahead, words))
+        self.top_level_positions().find(|ahead| self.is_any_at(*ahead, words))
     }
 
     /// The same of a character.
     pub(crate) fn find_punct(self, byte: u8) -> Option<usize> {
-        self.outside().find(|ahead| self.punct_at(*ahead, byte))
+        self.top_level_positions().find(|ahead| self.punct_at(*ahead, byte))
     }
 
     /// How far ahead these keywords first follow each other, in parentheses too.
     pub(crate) fn find_phrase(&self, words: &[&str]) -> Option<usize> {
-        (0..self.ahead().len()).find(|ahead| Self { at: self.at + ahead, ..*self }.are(words))
+        (0..self.remaining_tokens().len()).find(|ahead| Self { at: self.at + ahead, ..*self }.is_phrase(words))
     }
 
     /// The number of the next token, to come back to.
@@ -147,7 +147,7 @@ impl<'a> Cursor<'a> {
 
     /// Whether the next tokens are these keywords.
     #[inline]
-    pub(crate) fn are(&self, words: &[&str]) -> bool {
+    pub(crate) fn is_phrase(&self, words: &[&str]) -> bool {
         words.iter().enumerate().all(|(ahead, word)| self.is_at(ahead, word))
     }
 
@@ -167,7 +167,7 @@ impl<'a> Cursor<'a> {
 
     /// Reads these keywords if all of them come next.
     pub(crate) fn eat_all(&mut self, words: &[&str]) -> bool {
-        let found = self.are(words);
+        let found = self.is_phrase(words);
         if found {
             self.at += words.len();
         }
@@ -257,7 +257,7 @@ impl<'a> Cursor<'a> {
 
     /// Reads from `(` to the `)` that closes it, and says what stands between. Does not recurse: parentheses may be
     /// nested as deeply as the text is long.
-    pub(crate) fn parens(&mut self) -> Option<Inside> {
+    pub(crate) fn skip_parens(&mut self) -> Option<Inside> {
         self.expect_punct(b'(')?;
         let first = self.at;
         let mut depth = 1_usize;
@@ -278,7 +278,7 @@ impl<'a> Cursor<'a> {
         None
     }
 
-    /// The tokens that [`Cursor::parens`] skipped, without the parentheses.
+    /// The tokens that [`Cursor::skip_parens`] skipped, without the parentheses.
     pub(crate) fn inside(&self, inside: &Inside) -> &'a [Token] {
         &self.tokens[inside.first..inside.last]
     }

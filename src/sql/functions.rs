@@ -124,7 +124,7 @@ static BY_NAME: LazyLock<HashMap<&str, &[Function]>> = LazyLock::new(|| {
 
 impl Function {
     /// Whether the function of this name, in any case, is such a one.
-    pub(crate) fn has(self, name: &str) -> bool {
+    pub(crate) fn applies_to(self, name: &str) -> bool {
         BY_NAME.get(name.to_ascii_lowercase().as_str()).is_some_and(|properties| properties.contains(&self))
     }
 }
@@ -138,6 +138,8 @@ mod tests {
         let names: Vec<&str> = FUNCTIONS.iter().flat_map(|(_, names)| names.split(' ')).collect();
         assert_eq!(names.len(), BY_NAME.len());
         assert!(names.iter().all(|name| !name.is_empty() && *name == name.to_lowercase()));
-        assert!(Aggregate.has("Count") && !Aggregate.has("concat") && !Volatile.has("own_function"));
+        assert!(
+            Aggregate.applies_to("Count") && !Aggregate.applies_to("concat") && !Volatile.applies_to("own_function")
+        );
     }
 }

@@ -283,11 +283,11 @@ impl<'a> Lexer<'a> {
 
     /// Plain words and signs are most of any text. They are read without a call.
     #[inline]
-    fn kind_at_point(&mut self) -> TokenKind {
+    fn scan_token(&mut self) -> TokenKind {
         match self.bytes[self.at] {
             byte @ (b'(' | b')' | b',') => self.punct(byte),
             byte if byte.is_ascii_alphabetic() && self.peek(1) != b'\'' => self.word(),
-            byte => self.other_kind(byte),
+            byte => self.scan_uncommon_token(byte),
         }
     }
 
@@ -297,7 +297,7 @@ impl<'a> Lexer<'a> {
     }
 
     #[inline(never)]
-    fn other_kind(&mut self, byte: u8) -> TokenKind {
+    fn scan_uncommon_token(&mut self, byte: u8) -> TokenKind {
         match byte {
             b'\'' => self.string(byte),
             b'"' if self.dialect.ansi_quotes => {
@@ -338,7 +338,7 @@ impl Iterator for Lexer<'_> {
         if start >= self.bytes.len() {
             return None;
         }
-        let kind = self.kind_at_point();
+        let kind = self.scan_token();
         if kind.is_significant() {
             self.after_dot = kind == TokenKind::Punct(b'.') && self.identifier_end.is_some();
             self.identifier_end = matches!(kind, TokenKind::Word | TokenKind::Quoted).then_some(self.at);

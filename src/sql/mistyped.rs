@@ -47,7 +47,7 @@ pub(crate) const fn is_typographic_quote(char: char) -> bool {
 }
 
 /// Names a character that only looks like what belongs outside of quotes, and says what to write; `None` for any other.
-pub(crate) fn stray(char: char) -> Option<String> {
+pub(crate) fn stray_character_advice(char: char) -> Option<String> {
     const SPACE: &str = "Write a plain space.";
     const REMOVE: &str = "Remove it.";
     let (what, advice) = match char {
@@ -99,16 +99,20 @@ pub(crate) fn stray_character(statement: &Statement<'_>) -> Option<Mistake> {
 fn first_stray(statement: &Statement<'_>, within: Range<usize>, counts: impl Fn(&char) -> bool) -> Option<Mistake> {
     let start = statement.offset + within.start;
     let mut chars = statement.text.get(within)?.char_indices().filter(|(_, char)| counts(char));
-    chars.find_map(|(at, char)| Some(Mistake { why: stray(char)?, span: start + at..start + at + char.len_utf8() }))
+    chars.find_map(|(at, char)| {
+        Some(Mistake { why: stray_character_advice(char)?, span: start + at..start + at + char.len_utf8() })
+    })
 }
 
 /// The first mistake of a statement in a migration. `file` is the text that it stands in.
 pub(crate) fn mistake(statement: &Statement<'_>, file: &str) -> Option<Mistake> {
-    stray_character(statement).or_else(|| in_quoted_name(statement)).or_else(|| missing_semicolon(statement, file))
+    stray_character(statement)
+        .or_else(|| invisible_in_quoted_name(statement))
+        .or_else(|| missing_semicolon(statement, file))
 }
 
 /// An invisible character in a name that is defined. What drops or renames may have one: that repairs such a name.
-fn in_quoted_name(statement: &Statement<'_>) -> Option<Mistake> {
+fn invisible_in_quoted_name(statement: &Statement<'_>) -> Option<Mistake> {
     let text = statement.text;
     let mut tokens = Lexer::new(text, statement.dialect).significant();
     if !tokens.next()?.is_any(text, &["CREATE", "ALTER"]) || text.is_ascii() {
@@ -130,14 +134,14 @@ fn in_quoted_name(statement: &Statement<'_>) -> Option<Mistake> {
 }
 
 /// Statements that hold no others, unless they define a stored program.
-const VERBS: &[&str] =
+const SIMPLE_STATEMENT_VERBS: &[&str] =
     &["ALTER", "CREATE", "DELETE", "DROP", "INSERT", "RENAME", "REPLACE", "SET", "TRUNCATE", "UPDATE"];
 
 /// Where a second statement begins within one, or GO stands between them.
 fn missing_semicolon(statement: &Statement<'_>, file: &str) -> Option<Mistake> {
     let text = statement.text;
     let mut tokens = Lexer::new(text, statement.dialect).significant().peekable();
-    let first = tokens.next().filter(|first| first.is_any(text, VERBS))?;
+    let first = tokens.next().filter(|first| first.is_any(text, SIMPLE_STATEMENT_VERBS))?;
     let (mut before, mut parentheses) = (first, Parentheses::default());
     let mut in_head = first.is_any(text, &["ALTER", "CREATE", "SET"]);
     while let Some(token) = tokens.next() {
@@ -145,7 +149,7 @@ fn missing_semicolon(statement: &Statement<'_>, file: &str) -> Option<Mistake> {
         if token.is_punct(b';') {
             return None;
         }
-        if !parentheses.outside(token) || token.kind != TokenKind::Word || previous.is_punct(b'.') {
+        if !parentheses.advance_is_top_level(token) || token.kind != TokenKind::Word || previous.is_punct(b'.') {
             continue;
         }
         if in_head && token.is_any(text, &["PROCEDURE", "FUNCTION", "TRIGGER", "EVENT", "PACKAGE", "STATEMENT"]) {
@@ -154,7 +158,10 @@ fn missing_semicolon(statement: &Statement<'_>, file: &str) -> Option<Mistake> {
         in_head &= !token.is_any(text, &["TABLE", "INDEX", "VIEW"]);
         let next = tokens.peek().copied();
         let span = statement.offset + token.span.start as usize..statement.offset + token.span.end as usize;
-        if token.is_word(text, "GO") && next.is_none_or(|next| next.is_any(text, VERBS)) && fills_line(file, &span) {
+        if token.is_word(text, "GO")
+            && next.is_none_or(|next| next.is_any(text, SIMPLE_STATEMENT_VERBS))
+            && fills_line(file, &span)
+        {
             let why =
                 "`GO` ends a statement in other databases' clients, and is no SQL. Write a semicolon in its place.";
             return Some(Mistake { span, why: why.to_owned() });

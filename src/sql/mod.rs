@@ -46,7 +46,7 @@ mod token_list;
 mod version;
 
 pub(crate) use abridged::abridged;
-pub(crate) use client::{UNSAFE_CHARSETS, dialect_after, dialect_after_set, is_for_one_node};
+pub(crate) use client::{UNSAFE_CHARSETS, dialect_after, dialect_after_set, has_one_node_comment};
 pub(crate) use cursor::Cursor;
 pub(crate) use definer::with_definer;
 pub use dialect::Dialect;
@@ -54,16 +54,18 @@ pub(crate) use functions::Function;
 pub(crate) use lexer::unquote;
 pub(crate) use lexer::without_comments;
 pub use lexer::{Lexer, Token, TokenKind, replaced, tokens};
-pub(crate) use mistyped::{is_invisible, is_typographic_quote, mistake, open_comment, stray, stray_character};
+pub(crate) use mistyped::{
+    is_invisible, is_typographic_quote, mistake, open_comment, stray_character, stray_character_advice,
+};
 pub use position::{LineIndex, Position};
 pub(crate) use quote::{hex_text, leading_name, quote_account};
 pub use quote::{quote_name, quote_text};
 pub use secret::first_words;
 pub(crate) use secret::{
-    for_digest, has_literal, has_secret_keyword, is_withheld, known as secrets, may_hold_secret, names_secret,
-    promises_secret, span_of_strings, starred, without_secrets, without_strings,
+    for_digest, has_literal, has_secret_keyword, is_secret_variable_name, is_withheld, known as secrets,
+    mask_keeping_length, may_hold_secret, names_secret, span_of_strings, without_secrets, without_strings,
 };
-pub(crate) use session_setup::{AS_SENT, SessionSetup};
+pub(crate) use session_setup::{RESET_CHARSET_SQL, SessionSetup};
 pub use source::Source;
 pub use span::Span;
 pub(crate) use span::spliced;
@@ -74,7 +76,7 @@ pub(crate) use stored_program::statement::{ProcedureHead, ProgramStatement};
 pub use stored_program::tree::{Block, Program, ProgramStep, program};
 pub use table_name::TableName;
 pub(crate) use token_list::{
-    Parentheses, closing, comma_separated, find_outside, find_word, text_of, up_to, word_separated,
+    Parentheses, closing_paren_index, comma_separated, find_outside, find_word, text_of, up_to, word_separated,
 };
 pub use version::ServerVersion;
 

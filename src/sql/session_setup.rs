@@ -5,7 +5,8 @@ use std::fmt;
 use super::quote::quote_name;
 
 /// Resets the session to UTF-8 after a migration's SETs, because SQL is sent in UTF-8 whatever the file's encoding.
-pub(crate) const AS_SENT: &str = "SET SESSION character_set_client = utf8mb4, SESSION character_set_results = utf8mb4";
+pub(crate) const RESET_CHARSET_SQL: &str =
+    "SET SESSION character_set_client = utf8mb4, SESSION character_set_results = utf8mb4";
 
 /// A default database and settings. It prints with a `;` before each statement, so that it can follow the sender's own
 /// settings in one request.
@@ -26,15 +27,17 @@ impl SessionSetup {
 
     /// Adds settings of the session, such as `sql_mode = ''`.
     pub(crate) fn set(&self, assignments: &str) -> Self {
-        self.then(format!("SET SESSION {assignments}"))
+        self.with_statement(format!("SET SESSION {assignments}"))
     }
 
     /// Adds the SET statements of a migration. Each may end in a line comment.
-    pub(crate) fn with_written(self, sets: &[String]) -> Self {
-        sets.iter().fold(self, |setup, set| setup.then(format!("{}\n; {AS_SENT}", set.trim().trim_end_matches(';'))))
+    pub(crate) fn with_migration_sets(self, sets: &[String]) -> Self {
+        sets.iter().fold(self, |setup, set| {
+            setup.with_statement(format!("{}\n; {RESET_CHARSET_SQL}", set.trim().trim_end_matches(';')))
+        })
     }
 
-    pub(crate) fn then(&self, statement: String) -> Self {
+    pub(crate) fn with_statement(&self, statement: String) -> Self {
         self.and(&Self { statements: vec![statement], database: None })
     }
 

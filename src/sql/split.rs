@@ -184,8 +184,8 @@ impl<'a> Pieces<'a> {
                 TokenKind::Punct(b'\\') if client::is_terminator(&text[span.start..]) => {
                     return StatementEnd { end, unfinished: false, first };
                 }
-                TokenKind::Punct(byte) => blocks.other(Some(byte)),
-                _ => blocks.other(None),
+                TokenKind::Punct(byte) => blocks.read_other_token(Some(byte)),
+                _ => blocks.read_other_token(None),
             }
             // USE needs no delimiter: the line's end is enough.
             if count == 2
@@ -213,7 +213,7 @@ impl<'a> Pieces<'a> {
     }
 
     /// What a statement changes for the ones after it.
-    fn follow(&mut self, statement: &Statement<'a>, first: Token) {
+    fn track_use_and_set(&mut self, statement: &Statement<'a>, first: Token) {
         if first.is_word(statement.text, "USE") {
             if let Some(name) = statement.tokens().get(1) {
                 self.database = Some(name.unquoted(statement.text, self.dialect).into());
@@ -278,7 +278,7 @@ impl<'a> Iterator for Pieces<'a> {
         let text = &rest[..end];
         let database = self.database.clone();
         let statement = Statement { text, offset, position, database, dialect: self.dialect, unfinished };
-        self.follow(&statement, first);
+        self.track_use_and_set(&statement, first);
         Some(self.piece(end, Content::Statement(statement)))
     }
 }

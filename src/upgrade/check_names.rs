@@ -77,7 +77,7 @@ pub(super) struct Subject<'a> {
 
 impl<'a> Subject<'a> {
     /// The nodes that answered, by name.
-    pub(super) fn seen(&self) -> impl Iterator<Item = (&'a str, &'a NodeFacts)> {
+    pub(super) fn answering_nodes(&self) -> impl Iterator<Item = (&'a str, &'a NodeFacts)> {
         seen_nodes(self.nodes)
     }
 
@@ -88,7 +88,7 @@ impl<'a> Subject<'a> {
     }
 
     /// The versions that the nodes still to be installed run now.
-    pub(super) fn from(&self) -> BTreeSet<ServerVersion> {
+    pub(super) fn pending_versions(&self) -> BTreeSet<ServerVersion> {
         self.pending().map(|(_, node)| node.version).collect()
     }
 }

@@ -6,10 +6,10 @@ use super::check_names::{Check, Subject};
 use super::gcache::{TransferForecast, Window};
 use super::provider::{WayBack, way_back};
 use super::series::{Jump, jump};
-use super::timers::{JOIN_OPTIONS, LEAST_STALL, evicts, is_off, stall};
+use super::timers::{JOIN_OPTIONS, MIN_JOIN_STALL_SECONDS, has_auto_evict, is_off, max_join_stall_seconds};
 use super::{ProviderVersion, known_bugs, next_series, packages, quorum as votes, removed_options};
-use crate::plan::check::{Verdict, faults, lost_ddl, sentences};
-use crate::plan::facts::{NodeFacts, NodeObservation, nodes_by, on_nodes, seen_node, seen_nodes};
+use crate::plan::check::{Verdict, faults, osu_method_findings, sentences};
+use crate::plan::facts::{NodeFacts, NodeObservation, format_node_groups, nodes_by, seen_node, seen_nodes};
 use crate::run::Direction;
 
 /// All checks, in the order in which a person reads them.
@@ -19,28 +19,28 @@ pub(super) fn all(subject: &Subject) -> Vec<Check> {
         members(subject),
         versions(subject),
         target(subject),
-        packages::revision(subject),
-        packages::offered(subject),
+        packages::revision_is_visible(subject),
+        packages::target_is_default_candidate(subject),
         provider(subject),
         known_bad(subject),
         removed_options(subject),
         clean_shutdown(subject),
-        transfer(subject),
+        incremental_transfer(subject),
         join_stall(subject),
         quorum(subject),
         balancer(subject),
         in_service(subject),
         osu_method(subject),
         no_open_run(subject),
-        hosts(subject),
-        own_host(subject),
+        hosts_reachable(subject),
+        hosts_match_nodes(subject),
         disk(subject),
         backup(subject),
     ];
     checks.extend(super::settings::checks::all(subject));
-    checks.extend(packages::lists(subject));
-    checks.extend(packages::provider(subject));
-    checks.extend(super::way_back::protocol(subject));
+    checks.extend(packages::package_lists_are_current(subject));
+    checks.extend(packages::provider_is_available(subject));
+    checks.extend(super::way_back::target_can_join_group(subject));
     checks.extend(super::way_back::warning(subject));
     checks.extend(super::reboot::checks(subject));
     checks.extend(next_series::checks(subject));
@@ -48,13 +48,13 @@ pub(super) fn all(subject: &Subject) -> Vec<Check> {
 }
 
 /// The check that counts the members: it has a line of its own.
-const MEMBERSHIP: &str = "membership";
+const MEMBERSHIP_CHECK: &str = "membership";
 
 fn nodes_healthy(subject: &Subject) -> Check {
     let code = "nodes-healthy";
     let except = subject.around.half_done.first().map(String::as_str);
     let mut faults = faults(subject.nodes, except);
-    faults.retain(|fault| fault.check != MEMBERSHIP);
+    faults.retain(|fault| fault.check != MEMBERSHIP_CHECK);
     if !faults.is_empty() {
         // A node that cannot be asked may be healthy; its state is unknown.
         let unseen = faults.iter().any(|fault| fault.verdict == Verdict::Unseen);
@@ -73,11 +73,11 @@ fn nodes_healthy(subject: &Subject) -> Check {
 fn members(subject: &Subject) -> Check {
     let code = "members";
     let mut faults = faults(subject.nodes, subject.around.half_done.first().map(String::as_str));
-    faults.retain(|fault| fault.check == MEMBERSHIP);
+    faults.retain(|fault| fault.check == MEMBERSHIP_CHECK);
     if !faults.is_empty() {
         return Check::fail(code, sentences(&faults));
     }
-    let Some((_, node)) = subject.seen().next() else {
+    let Some((_, node)) = subject.answering_nodes().next() else {
         return Check::unseen(code, "The size of the cluster could not be read from any node.");
     };
     let arbitrators = node.arbitrators();
@@ -95,7 +95,7 @@ fn members(subject: &Subject) -> Check {
 fn versions(subject: &Subject) -> Check {
     let code = "one-version";
     let by_version = nodes_by(subject.nodes, |node| node.version.to_string());
-    let listed = on_nodes(&by_version);
+    let listed = format_node_groups(&by_version);
     let to_go = by_version.keys().filter(|version| **version != subject.target.version.to_string()).count();
     match (by_version.len(), to_go) {
         (0 | 1, _) => Check::pass(code, format!("{listed}.")),
@@ -110,7 +110,7 @@ fn versions(subject: &Subject) -> Check {
 fn target(subject: &Subject) -> Check {
     let code = "target";
     let to = subject.target.version;
-    for from in subject.from() {
+    for from in subject.pending_versions() {
         let refused = match (jump(from, to), subject.direction) {
             (Jump::None | Jump::Minor, Direction::Forward) | (Jump::None | Jump::Back, Direction::Back) => continue,
             (Jump::Series | Jump::TooFar, Direction::Forward) => continue,
@@ -124,9 +124,13 @@ fn target(subject: &Subject) -> Check {
         };
         return Check::fail(code, refused);
     }
-    let from: Vec<String> = subject.from().iter().map(ToString::to_string).collect();
+    let from: Vec<String> = subject.pending_versions().iter().map(ToString::to_string).collect();
     let from = if from.is_empty() { "the installed version".to_owned() } else { from.join(", ") };
-    let within = if subject.from().iter().all(|from| from.series() == to.series()) { "within one" } else { "another" };
+    let within = if subject.pending_versions().iter().all(|from| from.series() == to.series()) {
+        "within one"
+    } else {
+        "another"
+    };
     Check::pass(
         code,
         format!(
@@ -139,11 +143,11 @@ fn target(subject: &Subject) -> Check {
 fn provider(subject: &Subject) -> Check {
     let code = "provider";
     let by_version = nodes_by(subject.nodes, |node| node.provider_version.clone());
-    let listed = on_nodes(&by_version);
-    let protocol = subject.seen().filter_map(|(_, node)| node.group_protocol).min();
+    let listed = format_node_groups(&by_version);
+    let protocol = subject.answering_nodes().filter_map(|(_, node)| node.group_protocol).min();
     let says = protocol.map_or(String::new(), |protocol| format!(" The group speaks protocol {protocol}."));
     if subject.direction == Direction::Back {
-        return provider_back(subject, protocol, &listed);
+        return provider_after_rollback(subject, protocol, &listed);
     }
     if by_version.len() > 1 {
         return Check::warn(
@@ -157,7 +161,7 @@ fn provider(subject: &Subject) -> Check {
 }
 
 /// Whether the provider that a rollback brings back could still join.
-fn provider_back(subject: &Subject, protocol: Option<u16>, listed: &str) -> Check {
+fn provider_after_rollback(subject: &Subject, protocol: Option<u16>, listed: &str) -> Check {
     let code = "provider";
     if !subject.around.has_own_install {
         let wanted = subject.target.provider.as_deref().and_then(ProviderVersion::read);
@@ -300,13 +304,13 @@ pub(crate) fn forecast(nodes: &[NodeObservation], name: &str, away_seconds: f64)
     match (cache, rate) {
         (Some(cache_bytes), Some(write_rate)) => {
             let window = Window { cache_bytes, write_rate, away_seconds };
-            (window.forecast(), window.seconds())
+            (window.forecast(), window.max_away_seconds())
         }
         _ => (TransferForecast::Unknown, None),
     }
 }
 
-fn transfer(subject: &Subject) -> Check {
+fn incremental_transfer(subject: &Subject) -> Check {
     let code = "incremental-transfer";
     let away = subject.around.away_seconds;
     let mut full = Vec::new();
@@ -321,7 +325,7 @@ fn transfer(subject: &Subject) -> Check {
             TransferForecast::Unknown => unknown.push(name.as_str()),
         }
     }
-    let crosses = subject.from().iter().any(|from| from.series() != subject.target.version.series());
+    let crosses = subject.pending_versions().iter().any(|from| from.series() != subject.target.version.series());
     if !full.is_empty() {
         let window = shortest.map_or(String::new(), |seconds| format!("about {seconds:.0} s of writes"));
         let text = format!(
@@ -360,28 +364,29 @@ fn transfer(subject: &Subject) -> Check {
 /// How long all writes stall when a node comes back; see `timers` for the reasons.
 fn join_stall(subject: &Subject) -> Check {
     let code = "join-stall";
-    let known: Option<Vec<f64>> = subject.seen().map(|(_, node)| stall(&node.provider_options)).collect();
+    let known: Option<Vec<f64>> =
+        subject.answering_nodes().map(|(_, node)| max_join_stall_seconds(&node.provider_options)).collect();
     let Some(own) = known.and_then(|stalls| stalls.into_iter().reduce(f64::max)) else {
         return Check::warn(
             code,
             "The group communication's timers could not be read; expect writes to stall for up to 3.5 s when a node comes back.",
         );
     };
-    if own <= LEAST_STALL {
+    if own <= MIN_JOIN_STALL_SECONDS {
         return Check::pass(
             code,
             format!(
-                "Writes stall for up to about {LEAST_STALL:.1} s each time that a node comes back, the least that the provider allows."
+                "Writes stall for up to about {MIN_JOIN_STALL_SECONDS:.1} s each time that a node comes back, the least that the provider allows."
             ),
         );
     }
-    let evicts = subject.seen().any(|(_, node)| evicts(&node.provider_options));
+    let evicts = subject.answering_nodes().any(|(_, node)| has_auto_evict(&node.provider_options));
     let around = subject.around;
     if around.quick_timers && around.start_takes_join_options && !evicts {
         return Check::pass(
             code,
             format!(
-                "Writes stall for up to about {LEAST_STALL:.1} s each time that a node comes back: until the run ends every node has shorter group communication timers ([upgrade] quick_timers); with its own it would be {own:.1} s."
+                "Writes stall for up to about {MIN_JOIN_STALL_SECONDS:.1} s each time that a node comes back: until the run ends every node has shorter group communication timers ([upgrade] quick_timers); with its own it would be {own:.1} s."
             ),
         );
     }
@@ -389,11 +394,11 @@ fn join_stall(subject: &Subject) -> Check {
         "evs.auto_evict is set, so the run leaves the timers alone".to_owned()
     } else if around.quick_timers {
         format!(
-            "The run shortens the timers of the running nodes; for the returning one give [upgrade] start its {{join_options}}, or put {JOIN_OPTIONS} into wsrep_provider_options of every node: then it is about {LEAST_STALL:.1} s"
+            "The run shortens the timers of the running nodes; for the returning one give [upgrade] start its {{join_options}}, or put {JOIN_OPTIONS} into wsrep_provider_options of every node: then it is about {MIN_JOIN_STALL_SECONDS:.1} s"
         )
     } else {
         format!(
-            "With [upgrade] quick_timers and {{join_options}} in start, or with {JOIN_OPTIONS} in wsrep_provider_options of every node, it is about {LEAST_STALL:.1} s"
+            "With [upgrade] quick_timers and {{join_options}} in start, or with {JOIN_OPTIONS} in wsrep_provider_options of every node, it is about {MIN_JOIN_STALL_SECONDS:.1} s"
         )
     };
     Check::warn(
@@ -415,7 +420,8 @@ fn quorum(subject: &Subject) -> Check {
         );
     }
     let is_on = |node: &NodeFacts, name: &str| node.provider_options.get(name).is_some_and(|value| !is_off(value));
-    let risky = subject.seen().any(|(_, node)| is_on(node, "pc.ignore_sb") || is_on(node, "pc.ignore_quorum"));
+    let risky =
+        subject.answering_nodes().any(|(_, node)| is_on(node, "pc.ignore_sb") || is_on(node, "pc.ignore_quorum"));
     if risky {
         return Check::fail(
             code,
@@ -487,7 +493,7 @@ fn in_service(subject: &Subject) -> Check {
 
 fn osu_method(subject: &Subject) -> Check {
     let code = "osu-method";
-    let lost = lost_ddl(subject.nodes);
+    let lost = osu_method_findings(subject.nodes);
     if lost.is_empty() {
         return Check::pass(code, "The global wsrep_OSU_method is TOI on every node.");
     }
@@ -503,7 +509,7 @@ fn no_open_run(subject: &Subject) -> Check {
     }
 }
 
-fn hosts(subject: &Subject) -> Check {
+fn hosts_reachable(subject: &Subject) -> Check {
     let code = "hosts";
     let trouble: Vec<String> =
         subject.around.host_trouble.iter().map(|(node, what)| format!("{node}: {what}")).collect();
@@ -516,7 +522,7 @@ fn hosts(subject: &Subject) -> Check {
 
 /// Whether commands for a node reach the host that its server runs on: with the hosts mixed up one node would be
 /// drained and another one's server stopped.
-fn own_host(subject: &Subject) -> Check {
+fn hosts_match_nodes(subject: &Subject) -> Check {
     let code = "host-is-the-nodes";
     let same = |a: &str, b: &str| {
         let short = |name: &str| name.split('.').next().unwrap_or_default().to_ascii_lowercase();
@@ -524,7 +530,7 @@ fn own_host(subject: &Subject) -> Check {
     };
     let mut other = Vec::new();
     let mut unseen = Vec::new();
-    for (name, node) in subject.seen() {
+    for (name, node) in subject.answering_nodes() {
         match (node.global("hostname"), subject.around.host_names.get(name)) {
             (Some(server), Some(host)) if same(server, host) => {}
             (Some(server), Some(host)) => {
@@ -550,17 +556,17 @@ fn own_host(subject: &Subject) -> Check {
 }
 
 fn disk(subject: &Subject) -> Check {
-    const LITTLE: u64 = 1 << 30;
-    const TOO_LITTLE: u64 = 100 << 20;
+    const WARN_BELOW_FREE_BYTES: u64 = 1 << 30;
+    const FAIL_BELOW_FREE_BYTES: u64 = 100 << 20;
     let code = "disk-space";
     let free = &subject.around.free_bytes;
     let mib = |bytes: u64| bytes >> 20;
     let tight: Vec<String> = free
         .iter()
-        .filter(|(_, bytes)| **bytes < LITTLE)
+        .filter(|(_, bytes)| **bytes < WARN_BELOW_FREE_BYTES)
         .map(|(node, bytes)| format!("{node} has {} MiB left for its data", mib(*bytes)))
         .collect();
-    if free.values().any(|bytes| *bytes < TOO_LITTLE) {
+    if free.values().any(|bytes| *bytes < FAIL_BELOW_FREE_BYTES) {
         return Check::fail(code, format!("{}. A new server may not start there.", tight.join("; "))).acceptable();
     }
     if !tight.is_empty() {

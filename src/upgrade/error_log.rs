@@ -60,7 +60,7 @@ pub(crate) struct LogReading {
 
 /// Lines with a name. The first that matches wins.
 #[rustfmt::skip]
-const BAD: &[(&str, Severity, &str, &str)] = &[
+const BAD_LINE_PATTERNS: &[(&str, Severity, &str, &str)] = &[
     ("max supported by this node", Severity::Stop, "group-protocol", "the group speaks a protocol that this server or its provider does not know: only a newer one can join"),
     ("not be safe to bootstrap", Severity::Stop, "bootstrap", "the node tried to found a cluster of its own. Do not force that: list the other nodes in its wsrep_cluster_address"),
     ("Upgrade after a crash", Severity::Stop, "redo-after-crash", "the old server was not shut down cleanly; start it \
@@ -94,7 +94,7 @@ const BAD: &[(&str, Severity, &str, &str)] = &[
 ];
 
 /// Errors and warnings that come with every ordinary start.
-const ORDINARY: &[&str] = &[
+const HARMLESS_LINE_PATTERNS: &[&str] = &[
     "Could not increase number of max_open_files",
     "Changed limits",
     "Failed to load slave replication state from table mysql.gtid_slave_pos",
@@ -133,14 +133,14 @@ pub(crate) fn read(text: &str) -> LogReading {
             let state = rest.split("->").nth(1).and_then(|rest| rest.split_whitespace().next());
             reading.state = state.map(str::to_owned);
         }
-        if let Some(bad) = judge(line) {
+        if let Some(bad) = classify_line(line) {
             reading.bad.push(bad);
         }
     }
     // An incremental transfer goes through the state transfer script as well, which then hands back the position
     // that the node itself had reached. A full one brings another position.
     reading.join = match (received, local_state) {
-        (Some(received), Some(local)) if position(received) != position(local) => Some(Join::Full),
+        (Some(received), Some(local)) if uuid_and_seqno(received) != uuid_and_seqno(local) => Some(Join::Full),
         _ => match incremental {
             Some(write_sets) => Some(Join::Incremental { write_sets }),
             None if missed == Some(false) => Some(Join::NothingMissed),
@@ -162,7 +162,7 @@ pub(crate) fn was_shut_down(text: &str) -> bool {
 }
 
 /// The uuid and number of `uuid:number`, without a trailing domain.
-fn position(text: &str) -> &str {
+fn uuid_and_seqno(text: &str) -> &str {
     text.split([',', ' ']).next().unwrap_or(text)
 }
 
@@ -186,11 +186,11 @@ fn from_last_start(text: &str) -> impl Iterator<Item = &str> {
     lines.into_iter().skip(first)
 }
 
-fn judge(line: &str) -> Option<BadLine> {
+fn classify_line(line: &str) -> Option<BadLine> {
     // Of an option with the prefix `loose-` the server says the same words, and starts.
     let is_loose =
         line.contains("[Warning]") && (line.contains("unknown variable '") || line.contains("unknown option '"));
-    if is_loose || ORDINARY.iter().any(|ordinary| line.contains(ordinary)) {
+    if is_loose || HARMLESS_LINE_PATTERNS.iter().any(|ordinary| line.contains(ordinary)) {
         return None;
     }
     // The server's advice to force a bootstrap would split a cluster that is running.
@@ -201,7 +201,7 @@ fn judge(line: &str) -> Option<BadLine> {
         meaning: meaning.to_owned(),
         line: line.trim().chars().take(400).collect(),
     };
-    if let Some((_, severity, name, meaning)) = BAD.iter().find(|(mark, ..)| line.contains(mark)) {
+    if let Some((_, severity, name, meaning)) = BAD_LINE_PATTERNS.iter().find(|(mark, ..)| line.contains(mark)) {
         return Some(bad(*severity, name, meaning));
     }
     line.contains("[ERROR]").then(|| bad(Severity::Warning, "error", "an error that is not in the list"))
@@ -274,7 +274,7 @@ mod tests {
     fn the_advice_to_bootstrap_is_not_passed_on() {
         let line = "[ERROR] WSREP: It may not be safe to bootstrap the cluster from this node. To force cluster bootstrap \
                     with this node, edit the grastate.dat file manually and set safe_to_bootstrap to 1 .";
-        assert!(judge(line).unwrap().line.ends_with("from this node."));
+        assert!(classify_line(line).unwrap().line.ends_with("from this node."));
     }
 
     #[test]
@@ -292,8 +292,8 @@ mod tests {
             ("[Warning] WSREP: Ignoring error 'x' on query. Default database", "ddl-ignored"),
             ("[ERROR] something else", "error"),
         ] {
-            assert_eq!(judge(line).map(|bad| bad.name).as_deref(), Some(name), "{line}");
+            assert_eq!(classify_line(line).map(|bad| bad.name).as_deref(), Some(name), "{line}");
         }
-        assert_eq!(judge("0 [Note] WSREP: Shifting JOINED -> SYNCED (TO: 56)"), None);
+        assert_eq!(classify_line("0 [Note] WSREP: Shifting JOINED -> SYNCED (TO: 56)"), None);
     }
 }

@@ -27,17 +27,17 @@ pub enum TransferForecast {
 
 /// A donor keeps a reserve: it does not offer an incremental transfer that its cache could lose while sending. The
 /// provider's own reserve is one part in 128; the rest allows for headers and for a rate that is not steady.
-const USABLE: f64 = 0.75;
+const USABLE_FRACTION: f64 = 0.75;
 
 impl Window {
     /// How long a node can be away, in seconds; `None` when nothing is written.
-    pub(crate) fn seconds(&self) -> Option<f64> {
-        (self.write_rate > 0.0).then(|| self.cache_bytes as f64 * USABLE / self.write_rate)
+    pub(crate) fn max_away_seconds(&self) -> Option<f64> {
+        (self.write_rate > 0.0).then(|| self.cache_bytes as f64 * USABLE_FRACTION / self.write_rate)
     }
 
     /// Whether the node's absence fits into the window.
     pub(crate) fn forecast(&self) -> TransferForecast {
-        match self.seconds() {
+        match self.max_away_seconds() {
             Some(seconds) if seconds < self.away_seconds => TransferForecast::Full,
             _ => TransferForecast::Incremental,
         }

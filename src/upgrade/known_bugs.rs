@@ -43,7 +43,7 @@ struct KnownBug {
 
 /// What known server bugs do to an upgrade.
 #[rustfmt::skip]
-const SERVERS: &[KnownBug] = &[
+const SERVER_BUGS: &[KnownBug] = &[
     KnownBug {
         id: "MDEV-35526", who: Who::After, when: When::StateTransferBy("mariabackup"),
         refuse: false,
@@ -107,7 +107,7 @@ pub(super) fn hazards(
         };
         sides.into_iter().filter(|version| broken(known, *version)).collect()
     };
-    let servers = SERVERS.iter().filter(|known| {
+    let servers = SERVER_BUGS.iter().filter(|known| {
         let applies = match known.when {
             When::Always => true,
             When::StateTransferBy(method) => sst_method.starts_with(method),
@@ -210,7 +210,7 @@ mod tests {
             include_str!("../../docs/troubleshooting/server-bugs.md"),
         );
         let refused = page.split_once(" it needs\n`--accept known-bad-versions`").unwrap().0.lines().last().unwrap();
-        for known in SERVERS {
+        for known in SERVER_BUGS {
             assert!(bug_of(known.id).is_some() && (bugs.contains(known.id) || page.contains(known.id)), "{}", known.id);
             assert_eq!(refused.contains(known.id), known.refuse, "{}", known.id);
         }

@@ -44,22 +44,24 @@ pub(crate) use checks::forecast;
 pub(crate) use error_log::{BadLine, Join, LogReading, Severity, read as read_log, was_shut_down};
 pub(crate) use gcache::TransferForecast;
 pub(crate) use machine::{
-    BALANCERS, Effect, Ending, Entry, Event, Machine, Observed, Step, StepResult, Turn, compact, left_open, note,
-    taken_out,
+    BALANCERS_NOTE_KEY, Effect, Ending, Entry, Event, Machine, Observed, Step, StepResult, Turn, compact, last_note,
+    nodes_maybe_out_of_service, taken_out,
 };
 pub(crate) use packages::newest_provider;
 pub(crate) use plan::{UpgradePlan, make};
 pub(crate) use provider::ProviderVersion;
 pub(crate) use quorum::quorum_without;
 pub(crate) use render::human;
-pub(crate) use series::needs_what_fails;
+pub(crate) use series::may_need_sst_across_series;
 pub(crate) use settings::{
-    CAN_START, NextStart, OwnSettings, READ_ONLY_CHANGES, SETTINGS_CHANGE, SettingChange, Variable, changed_variables,
+    CAN_START_CODE, NextStart, OwnSettings, READ_ONLY_CHANGES_CODE, SETTINGS_CHANGE_CODE, SettingChange, Variable,
+    changed_variables,
 };
-pub(crate) use shutdown::{End, Process, end};
+pub(crate) use shutdown::{End, Process, shutdown_outcome};
 pub(crate) use surroundings::{Boot, Inventory, Packages, Protocols, Surroundings};
 pub(crate) use target::{Runs, Target};
 pub(crate) use timers::{
-    JOIN_OPTIONS, evicts, is_shortened, shortened, slow_timers, timers_as_option, timers_as_variables, timers_of_files,
+    JOIN_OPTIONS, has_auto_evict, is_shortened, shortest_timers_option, slow_timers, timers_as_option,
+    timers_as_variables, timers_of_files,
 };
 pub(crate) use way_back::provider_to_restore;

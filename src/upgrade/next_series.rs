@@ -10,7 +10,7 @@ use crate::sql::ServerVersion;
 
 /// Defaults that clients notice: the variable, the first version with the new default, the old one, and what changes.
 #[rustfmt::skip]
-const DEFAULTS: &[(&str, ServerVersion, &str, &str)] = &[
+const CHANGED_DEFAULTS: &[(&str, ServerVersion, &str, &str)] = &[
     ("explicit_defaults_for_timestamp", Quirk::ExplicitTimestamps.since(), "OFF", "ON, so new TIMESTAMP columns get no automatic value"),
     ("histogram_type", Quirk::JsonHistograms.since(), "DOUBLE_PREC_HB", "JSON_HB, with a new cost model: query plans may change"),
     ("have_ssl", Quirk::TlsByDefault.since(), "DISABLED", "YES, with a certificate that the server makes itself"),
@@ -22,11 +22,12 @@ const DEFAULTS: &[(&str, ServerVersion, &str, &str)] = &[
 /// None where the nodes stay in their series, or go back.
 pub(super) fn checks(subject: &Subject) -> Vec<Check> {
     let to = subject.target.version;
-    let Some(from) = subject.from().into_iter().find(|from| matches!(jump(*from, to), Jump::Series | Jump::TooFar))
+    let Some(from) =
+        subject.pending_versions().into_iter().find(|from| matches!(jump(*from, to), Jump::Series | Jump::TooFar))
     else {
         return Vec::new();
     };
-    let mut checks = vec![step(from, to)];
+    let mut checks = vec![supported_step(from, to)];
     if to.is_untested() {
         let text = format!("No test has met {}. What it changes is known only in part.", subject.target);
         checks.push(Check::fail(UNTESTED_VERSION, text).acceptable());
@@ -34,7 +35,7 @@ pub(super) fn checks(subject: &Subject) -> Vec<Check> {
     checks.extend(removed_variables(from, to));
     match &subject.around.inventory {
         Ok(held) => checks.extend([
-            versioned(held, from, to),
+            system_versioned_tables(held, from, to),
             defaults(held, from, to),
             reserved(held, from, to),
             plugins(held),
@@ -46,16 +47,19 @@ pub(super) fn checks(subject: &Subject) -> Vec<Check> {
     checks
 }
 
-fn step(from: ServerVersion, to: ServerVersion) -> Check {
+fn supported_step(from: ServerVersion, to: ServerVersion) -> Check {
     const CODE: &str = "unsupported-step";
-    const NO_DDL: &str =
+    const DDL_MUST_WAIT_NOTICE: &str =
         "DDL must wait until the last node is done, that of applications too: the series make different tables of it.";
     if jump(from, to) == Jump::Series {
-        return Check::warn(CODE, format!("MariaDB supports this step as a rolling upgrade. {NO_DDL}"));
+        return Check::warn(CODE, format!("MariaDB supports this step as a rolling upgrade. {DDL_MUST_WAIT_NOTICE}"));
     }
     let through = path(from, to).map_or(String::new(), |path| format!(" The supported path is {path}."));
-    Check::fail(CODE, format!("MariaDB does not support this step as a rolling upgrade.{through} {NO_DDL}"))
-        .acceptable()
+    Check::fail(
+        CODE,
+        format!("MariaDB does not support this step as a rolling upgrade.{through} {DDL_MUST_WAIT_NOTICE}"),
+    )
+    .acceptable()
 }
 
 /// From the manual's page "Upgrading from MariaDB 11.8 to MariaDB 12.3". It is unknown whether they stop a start, so this only
@@ -69,7 +73,7 @@ fn removed_variables(from: ServerVersion, to: ServerVersion) -> Option<Check> {
     Some(Check::warn("removed-variables", text))
 }
 
-fn versioned(held: &Inventory, from: ServerVersion, to: ServerVersion) -> Check {
+fn system_versioned_tables(held: &Inventory, from: ServerVersion, to: ServerVersion) -> Check {
     const CODE: &str = "versioned-tables";
     if held.versioned_tables.is_empty() || !Quirk::LongerTimestamp.comes_between(from, to) {
         return Check::pass(CODE, "No system-versioned table is stored in another way.");
@@ -84,7 +88,7 @@ fn versioned(held: &Inventory, from: ServerVersion, to: ServerVersion) -> Check 
 
 fn defaults(held: &Inventory, from: ServerVersion, to: ServerVersion) -> Check {
     const CODE: &str = "changed-defaults";
-    let changed = DEFAULTS.iter().filter(|(name, since, old, _)| {
+    let changed = CHANGED_DEFAULTS.iter().filter(|(name, since, old, _)| {
         from < *since && *since <= to && held.variables.get(*name).is_some_and(|value| value == old)
     });
     let changed: Vec<String> = changed.map(|(name, _, old, new)| format!("{name} from {old} to {new}")).collect();

@@ -7,34 +7,34 @@ use crate::plan::check::Verdict;
 use crate::plan::facts::{NodeFacts, NodeObservation, seen_nodes};
 
 /// The name by which somebody has a revision installed that no server shows.
-pub(super) const REVISION: &str = "package-revision";
+pub(super) const REVISION_ACCEPT_CODE: &str = "package-revision";
 
 /// Checks whether the nodes show which of them run the target's release and package revision.
-pub(super) fn revision(subject: &Subject) -> Check {
+pub(super) fn revision_is_visible(subject: &Subject) -> Check {
     let target = subject.target;
-    let runs = |node: &NodeFacts| target.runs_on(&node.version_text);
+    let runs = |node: &NodeFacts| target.compare_with_running(&node.version_text);
     let unknown: Vec<&str> =
-        subject.seen().filter(|(_, node)| runs(node) == Runs::Unknown).map(|(name, _)| name).collect();
+        subject.answering_nodes().filter(|(_, node)| runs(node) == Runs::Unknown).map(|(name, _)| name).collect();
     if unknown.is_empty() || target.restart {
-        return Check::pass(REVISION, "The version of a node shows whether it runs the target.");
+        return Check::pass(REVISION_ACCEPT_CODE, "The version of a node shows whether it runs the target.");
     }
     let numbers = target.version;
     let text = format!(
-        "{} report {numbers}, and not which package of it: it is unknown whether that is {}. With --accept {REVISION} \
+        "{} report {numbers}, and not which package of it: it is unknown whether that is {}. With --accept {REVISION_ACCEPT_CODE} \
          it is installed there in any case; with --to {numbers} the three numbers are enough.",
         unknown.join(", "),
         target.text
     );
     // Beside nodes that are still to be upgraded it is most likely the work of an earlier run.
-    let rest = subject.seen().any(|(_, node)| runs(node) == Runs::No);
-    Check::new(REVISION, if rest { Verdict::Warned } else { Verdict::Unseen }, text).acceptable()
+    let rest = subject.answering_nodes().any(|(_, node)| runs(node) == Runs::No);
+    Check::new(REVISION_ACCEPT_CODE, if rest { Verdict::Warned } else { Verdict::Unseen }, text).acceptable()
 }
 
 /// Whether the packages, left to themselves, would bring the target.
-pub(super) fn offered(subject: &Subject) -> Check {
+pub(super) fn target_is_default_candidate(subject: &Subject) -> Check {
     let code = "packages-offer-it";
     let target = subject.target;
-    let is_there = subject.pending().filter(|(_, node)| target.runs_on(&node.version_text) == Runs::Yes);
+    let is_there = subject.pending().filter(|(_, node)| target.compare_with_running(&node.version_text) == Runs::Yes);
     if is_there.count() == subject.pending.len() || target.restart {
         return Check::pass(code, "No server is to be installed.");
     }
@@ -48,7 +48,7 @@ pub(super) fn offered(subject: &Subject) -> Check {
         return Check::fail(code, text);
     }
     if !subject.around.available.is_empty() {
-        return available(code, subject);
+        return target_is_available(code, subject);
     }
     let offers: Vec<(&String, &String)> =
         subject.pending.iter().filter_map(|node| Some((node, subject.around.offered.get(node)?))).collect();
@@ -91,7 +91,7 @@ pub(super) fn offered(subject: &Subject) -> Check {
 }
 
 /// Whether each host's package manager knows the target.
-fn available(code: &str, subject: &Subject) -> Check {
+fn target_is_available(code: &str, subject: &Subject) -> Check {
     let target = subject.target;
     let is_it = |offer: &Target| {
         offer.version == target.version && (target.revision.is_none() || offer.revision == target.revision)
@@ -107,7 +107,7 @@ fn available(code: &str, subject: &Subject) -> Check {
 }
 
 /// "The newest release" means nothing where the lists are old, or differ between the hosts.
-pub(super) fn lists(subject: &Subject) -> Option<Check> {
+pub(super) fn package_lists_are_current(subject: &Subject) -> Option<Check> {
     let (around, to) = (subject.around, subject.target.version);
     if !around.wants_newest {
         return None;
@@ -122,7 +122,7 @@ pub(super) fn lists(subject: &Subject) -> Option<Check> {
         Some(newer) => format!("The package lists of only some hosts have {newer}."),
         None => return None,
     };
-    let is_idle = !subject.target.restart && subject.seen().all(|(_, node)| node.version == to);
+    let is_idle = !subject.target.restart && subject.answering_nodes().all(|(_, node)| node.version == to);
     let verdict = if is_idle { Verdict::Unseen } else { Verdict::Warned };
     Some(Check::new("package-lists", verdict, format!("{text} Fix the sources, or name the version with `--to`.")))
 }
@@ -136,13 +136,13 @@ pub(crate) fn newest_provider(nodes: &[NodeObservation], around: &Surroundings) 
 }
 
 /// Whether each host can get the target's provider.
-pub(super) fn provider(subject: &Subject) -> Option<Check> {
+pub(super) fn provider_is_available(subject: &Subject) -> Option<Check> {
     let (code, wanted) = ("provider-package", ProviderVersion::read(subject.target.provider.as_deref()?)?);
     if subject.around.has_own_install {
         let text = "`--provider` uses the package manager, but [upgrade] has an `install` command. Install the provider there.";
         return Some(Check::fail(code, text));
     }
-    let lacking = subject.seen().filter(|(name, node)| {
+    let lacking = subject.answering_nodes().filter(|(name, node)| {
         let offers = subject.around.packages.get(*name).map_or(&[][..], |packages| &packages.providers);
         offers.is_empty() || subject.target.replaces_provider(&node.provider_version) && !offers.contains(&wanted)
     });

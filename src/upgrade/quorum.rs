@@ -29,18 +29,18 @@ impl Votes {
         Ok(Self { all, nodes })
     }
 
-    fn of(&self, name: &str) -> Option<u64> {
+    fn weight_of(&self, name: &str) -> Option<u64> {
         self.nodes.iter().find(|(node, _)| node == name).map(|(_, weight)| *weight)
     }
 
     /// Whether the rest is primary once this node was stopped.
     fn quorum_without(&self, name: &str) -> bool {
-        self.of(name).is_none_or(|own| stays_primary(self.all, own, 0))
+        self.weight_of(name).is_none_or(|own| stays_primary(self.all, own, 0))
     }
 
     /// A member whose crash stops the cluster while `away` is stopped, with its weight.
     fn single_point(&self, away: Option<&str>) -> Option<(&str, u64)> {
-        let all = self.all.saturating_sub(away.and_then(|away| self.of(away)).unwrap_or(0));
+        let all = self.all.saturating_sub(away.and_then(|away| self.weight_of(away)).unwrap_or(0));
         let known: u64 = self.nodes.iter().map(|(_, weight)| weight).sum();
         let arbitrators = ("the arbitrator (garbd)", self.all.saturating_sub(known));
         let nodes = self.nodes.iter().map(|(name, weight)| (name.as_str(), *weight));
@@ -57,10 +57,10 @@ impl Votes {
 /// Says why not, or which weight could not be read.
 pub(crate) fn quorum_without(nodes: &[NodeObservation], name: &str) -> Result<(), String> {
     let votes = Votes::read(nodes)?;
-    if votes.quorum_without(name) { Ok(()) } else { Err(carries_all(name)) }
+    if votes.quorum_without(name) { Ok(()) } else { Err(all_weight_message(name)) }
 }
 
-fn carries_all(name: &str) -> String {
+fn all_weight_message(name: &str) -> String {
     format!(
         "{name} carries all the weight of the cluster (pc.weight): as soon as it stops, the others are no longer primary and \
          take no statement. Give another node a weight first: SET GLOBAL wsrep_provider_options='pc.weight=1'."
@@ -79,7 +79,7 @@ pub(super) fn check(nodes: &[NodeObservation], pending: &[String], away: &[Strin
     };
     if let Some(name) = pending.iter().find(|name| !votes.quorum_without(name)) {
         if away.is_empty() {
-            return Check::fail(code, carries_all(name));
+            return Check::fail(code, all_weight_message(name));
         }
         let back = away.join(", ");
         return Check::warn(

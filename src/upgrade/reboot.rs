@@ -10,7 +10,7 @@ pub(super) fn checks(subject: &Subject) -> Vec<Check> {
         let boot = subject.around.boots.get(node)?.as_ref().ok().filter(|boot| !boot.balancers.is_empty())?;
         Some(format!("{} on the host of {node}", boot.balancers.join(" and ")))
     }));
-    let mut checks = vec![hosts(subject)];
+    let mut checks = vec![hosts_can_reboot(subject)];
     if !balancers.is_empty() {
         let text = format!(
             "A reboot also ends {}. Clients of such a load balancer lose their connections to all nodes.",
@@ -21,14 +21,14 @@ pub(super) fn checks(subject: &Subject) -> Vec<Check> {
     checks
 }
 
-fn hosts(subject: &Subject) -> Check {
+fn hosts_can_reboot(subject: &Subject) -> Check {
     let (code, boots) = ("reboot", &subject.around.boots);
     for (node, boot) in boots.iter().filter(|(node, _)| subject.pending.contains(node)) {
         let boot = match boot {
             Ok(boot) => boot,
             Err(why) => return Check::unseen(code, why.clone()),
         };
-        if let Err(why) = boot.refuse_own(node) {
+        if let Err(why) = boot.refuse_own_host(node) {
             return Check::fail(code, why);
         }
         let mut others = boots.iter().filter(|(other, _)| *other != node);

@@ -50,7 +50,7 @@ pub(crate) fn human(plan: &UpgradePlan) -> String {
 fn line(plan: &UpgradePlan, node: &NodePlan) -> String {
     let version = node.version.as_deref().unwrap_or("does not answer");
     let action = match node.begin {
-        None if plan.target.runs_on(version) == Runs::Unknown => {
+        None if plan.target.compare_with_running(version) == Runs::Unknown => {
             "has the target's numbers; its package revision is unknown"
         }
         None => "runs the target already",

@@ -66,7 +66,11 @@ pub(super) fn path(from: ServerVersion, to: ServerVersion) -> Option<String> {
 /// Whether a node must not be begun because it may need a full transfer, and MariaDB supports none between series:
 /// the joiner gets files that were not closed cleanly, and 10.8 has changed their redo log.
 /// `from` is what it runs; what is not known is taken as the worst.
-pub(crate) fn needs_what_fails(expected: TransferForecast, from: Option<ServerVersion>, to: ServerVersion) -> bool {
+pub(crate) fn may_need_sst_across_series(
+    expected: TransferForecast,
+    from: Option<ServerVersion>,
+    to: ServerVersion,
+) -> bool {
     expected != TransferForecast::Incremental && from.is_none_or(|from| from.series() != to.series())
 }
 
@@ -85,7 +89,7 @@ mod tests {
             (Full, Some(ServerVersion::new(10, 11, 18)), false),
             (Full, None, true),
         ] {
-            assert_eq!(needs_what_fails(expected, from, new), fails, "{expected:?} {from:?}");
+            assert_eq!(may_need_sst_across_series(expected, from, new), fails, "{expected:?} {from:?}");
         }
     }
 

@@ -50,7 +50,7 @@ pub(crate) enum End {
 }
 
 /// What the log (`None` when it cannot be read) and the process say together.
-pub(crate) fn end(log: Option<&str>, process: Process) -> End {
+pub(crate) fn shutdown_outcome(log: Option<&str>, process: Process) -> End {
     if process == Process::Lives {
         return End::Lives;
     }
@@ -103,9 +103,9 @@ mod tests {
             ("no start in view", Some(&*cut), End::Gone, End::Unknown),
             ("unreadable", None, End::Gone, End::Unknown),
         ] {
-            assert_eq!(end(log, Process::Gone), gone, "{what}");
-            assert_eq!(end(log, Process::Unseen), unseen, "{what}");
-            assert_eq!(end(log, Process::Lives), End::Lives, "{what}");
+            assert_eq!(shutdown_outcome(log, Process::Gone), gone, "{what}");
+            assert_eq!(shutdown_outcome(log, Process::Unseen), unseen, "{what}");
+            assert_eq!(shutdown_outcome(log, Process::Lives), End::Lives, "{what}");
         }
     }
 }

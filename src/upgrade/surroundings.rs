@@ -81,7 +81,7 @@ pub(crate) struct Boot {
 }
 
 impl Boot {
-    pub(crate) fn refuse_own(&self, node: &str) -> Result<(), String> {
+    pub(crate) fn refuse_own_host(&self, node: &str) -> Result<(), String> {
         match self.is_ours {
             true => Err(format!("`schema` runs on the host of {node}, and cannot reboot it. Run it on another host.")),
             false => Ok(()),

@@ -12,7 +12,7 @@ use crate::sql::ServerVersion;
 ///
 /// Package managers want their own spelling (`1:10.11.19-0+deb12u1`, `10.6.5_2-1.el9`), servers report another
 /// (`10.11.19-MariaDB-0+deb12u1-log`, `10.6.5-2-MariaDB-enterprise-log`). Both begin with three numbers; what follows
-/// is compared as far as the server shows it ([`Target::runs_on`]).
+/// is compared as far as the server shows it ([`Target::compare_with_running`]).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Target {
     /// What `{version}` stands for in the commands, exactly as it was given or offered.
@@ -118,7 +118,7 @@ impl Target {
     ///
     /// An enterprise server shows its release: `10.6.20-16-MariaDB-enterprise-log`. Debian and Ubuntu build the
     /// package's revision in: `10.11.19-MariaDB-0+deb12u1-log`. MariaDB's own RPM packages show neither.
-    pub(crate) fn runs_on(&self, reported: &str) -> Runs {
+    pub(crate) fn compare_with_running(&self, reported: &str) -> Runs {
         let bare = reported.strip_prefix("5.5.5-").unwrap_or(reported);
         let Some((numbers, rest)) = split_numbers(bare) else { return Runs::No };
         if numbers.parse() != Ok(self.version) {
@@ -227,7 +227,11 @@ mod tests {
             ("1:10.11.19+maria~deb12", "10.11.19-MariaDB-deb12-log", Yes),
             ("10.11.19-1.el9", "10.11.19-MariaDB-1:10.11.19+maria~ubu2204", Unknown),
         ] {
-            assert_eq!(Target::parse(target).unwrap().runs_on(reported), expected, "{target} on {reported}");
+            assert_eq!(
+                Target::parse(target).unwrap().compare_with_running(reported),
+                expected,
+                "{target} on {reported}"
+            );
         }
     }
 }

@@ -21,13 +21,13 @@ pub(crate) const JOIN_OPTIONS: &str = "evs.keepalive_period=PT0.1S;evs.join_retr
 const TIMERS: [&str; 2] = ["evs.keepalive_period", "evs.join_retrans_period"];
 
 /// Takes the value of `evs.keepalive_period` at a start, unless it has one of its own.
-const CAUSAL: &str = "evs.causal_keepalive_period";
+const CAUSAL_KEEPALIVE_OPTION: &str = "evs.causal_keepalive_period";
 
 /// The least that the provider takes, in its spelling and in seconds.
-const LEAST: (&str, f64) = ("PT0.1S", 0.1);
+const MIN_TIMER_PERIOD: (&str, f64) = ("PT0.1S", 0.1);
 
 /// The time between two looks at the primary component, in seconds (`gcomm/src/pc.cpp`).
-const WAIT_PRIM: f64 = 0.5;
+const WAIT_PRIM_POLL_SECONDS: f64 = 0.5;
 
 /// A provider's options, key by key.
 type Options = BTreeMap<String, String>;
@@ -36,27 +36,28 @@ type Options = BTreeMap<String, String>;
 pub(crate) fn slow_timers(options: &Options) -> Options {
     let slow = |name: &&str| {
         let value = options.get(*name)?;
-        seconds(value).is_some_and(|time| time > LEAST.1).then(|| ((*name).to_owned(), value.clone()))
+        seconds(value).is_some_and(|time| time > MIN_TIMER_PERIOD.1).then(|| ((*name).to_owned(), value.clone()))
     };
     TIMERS.iter().filter_map(slow).collect()
 }
 
 /// Whether this is a timer with the value that a run gives it.
 pub(crate) fn is_shortened(name: &str, value: &str) -> bool {
-    (TIMERS.contains(&name) || name == CAUSAL) && seconds(value).is_some_and(|time| time <= LEAST.1)
+    (TIMERS.contains(&name) || name == CAUSAL_KEEPALIVE_OPTION)
+        && seconds(value).is_some_and(|time| time <= MIN_TIMER_PERIOD.1)
 }
 
 /// The timers to give back to a node whose option files have these provider options, after a start with [`JOIN_OPTIONS`].
 pub(crate) fn timers_of_files(files: &Options) -> Options {
     let of = |name: &str| files.get(name).map_or("PT1S", String::as_str);
-    let causal = files.get(CAUSAL).map_or(of(TIMERS[0]), String::as_str);
-    let all = TIMERS.map(|name| (name, of(name))).into_iter().chain([(CAUSAL, causal)]);
+    let causal = files.get(CAUSAL_KEEPALIVE_OPTION).map_or(of(TIMERS[0]), String::as_str);
+    let all = TIMERS.map(|name| (name, of(name))).into_iter().chain([(CAUSAL_KEEPALIVE_OPTION, causal)]);
     all.filter(|(name, value)| !is_shortened(name, value)).map(|(name, value)| (name.into(), value.into())).collect()
 }
 
 /// These timers at their least, as a value for `wsrep_provider_options`.
-pub(crate) fn shortened<'a>(names: impl IntoIterator<Item = &'a String>) -> String {
-    names.into_iter().map(|name| format!("{name}={}", LEAST.0)).collect::<Vec<_>>().join(";")
+pub(crate) fn shortest_timers_option<'a>(names: impl IntoIterator<Item = &'a String>) -> String {
+    names.into_iter().map(|name| format!("{name}={}", MIN_TIMER_PERIOD.0)).collect::<Vec<_>>().join(";")
 }
 
 /// Timers with their values, as a value for `wsrep_provider_options`.
@@ -67,7 +68,8 @@ pub(crate) fn timers_as_option(timers: &Options) -> String {
 /// A `wsrep_provider_options` value as a SET of the variables that the plugin `wsrep_provider` has in its place.
 pub(crate) fn timers_as_variables(option: &str) -> String {
     let assignment = |timer: &str| {
-        let (name, value) = timer.split_once('=').filter(|(name, _)| TIMERS.contains(name) || *name == CAUSAL)?;
+        let (name, value) =
+            timer.split_once('=').filter(|(name, _)| TIMERS.contains(name) || *name == CAUSAL_KEEPALIVE_OPTION)?;
         Some(format!("GLOBAL wsrep_provider_{} = {}", name.replace('.', "_"), seconds(value)?))
     };
     format!("SET {}", option.split(';').filter_map(assignment).collect::<Vec<_>>().join(", "))
@@ -75,19 +77,19 @@ pub(crate) fn timers_as_variables(option: &str) -> String {
 
 /// Whether the group puts out members that are late (`evs.auto_evict`). With shorter timers it would judge them more
 /// harshly, so these are left alone.
-pub(crate) fn evicts(options: &Options) -> bool {
+pub(crate) fn has_auto_evict(options: &Options) -> bool {
     options.get("evs.auto_evict").is_some_and(|value| value != "0")
 }
 
 /// The longest stall of writes when a node with these options comes back, in seconds; `None` when they are not known.
-pub(super) fn stall(options: &Options) -> Option<f64> {
+pub(super) fn max_join_stall_seconds(options: &Options) -> Option<f64> {
     let [keepalive, retrans] = TIMERS.map(|name| seconds(options.get(name)?));
     let waits = !options.get("pc.wait_prim").is_some_and(|value| is_off(value));
-    Some(2.0 * retrans? + keepalive? + if waits { WAIT_PRIM } else { 0.0 })
+    Some(2.0 * retrans? + keepalive? + if waits { WAIT_PRIM_POLL_SECONDS } else { 0.0 })
 }
 
 /// The stall with [`JOIN_OPTIONS`] on every node, in seconds.
-pub(super) const LEAST_STALL: f64 = 3.0 * LEAST.1;
+pub(super) const MIN_JOIN_STALL_SECONDS: f64 = 3.0 * MIN_TIMER_PERIOD.1;
 
 /// The provider prints a switch as it was written.
 pub(super) fn is_off(value: &str) -> bool {
@@ -121,13 +123,13 @@ mod tests {
         ]);
         let slow = slow_timers(&own);
         assert_eq!(timers_as_option(&slow), "evs.join_retrans_period=PT1S");
-        assert_eq!(shortened(slow.keys()), "evs.join_retrans_period=PT0.1S");
+        assert_eq!(shortest_timers_option(slow.keys()), "evs.join_retrans_period=PT0.1S");
         assert_eq!(
             timers_as_option(&timers_of_files(&options(&[("evs.keepalive_period", "PT3S")]))),
             "evs.causal_keepalive_period=PT3S;evs.join_retrans_period=PT1S;evs.keepalive_period=PT3S"
         );
-        assert!(!evicts(&own));
-        assert!(evicts(&options(&[("evs.auto_evict", "3")])));
+        assert!(!has_auto_evict(&own));
+        assert!(has_auto_evict(&options(&[("evs.auto_evict", "3")])));
         // What cannot be read is left alone.
         assert!(slow_timers(&options(&[("evs.join_retrans_period", "soon")])).is_empty());
     }

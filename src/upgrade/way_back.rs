@@ -24,13 +24,13 @@ fn application_protocol(version: ServerVersion) -> Option<u16> {
 }
 
 /// Refuses a target that could not join the running group.
-pub(super) fn protocol(subject: &Subject) -> Option<Check> {
+pub(super) fn target_can_join_group(subject: &Subject) -> Option<Check> {
     let (code, to) = ("protocol", subject.target.version);
-    if subject.seen().any(|(_, node)| node.version == to) {
+    if subject.answering_nodes().any(|(_, node)| node.version == to) {
         return None;
     }
     let is_back = subject.direction == Direction::Back;
-    let of_versions = || subject.seen().map(|(_, node)| application_protocol(node.version)).min().flatten();
+    let of_versions = || subject.answering_nodes().map(|(_, node)| application_protocol(node.version)).min().flatten();
     let recorded = if is_back { subject.around.earlier_protocols.application } else { None };
     match (subject.around.protocols.application.or_else(of_versions), application_protocol(to).or(recorded)) {
         (Some(spoken), Some(known)) if spoken > known => Some(Check::fail(
@@ -66,14 +66,14 @@ pub(super) fn warning(subject: &Subject) -> Option<Check> {
     if subject.direction == Direction::Back || subject.target.restart || changes_series(subject) {
         return None;
     }
-    Some(Check::warn("way-back", lacking(subject).or_else(|| closing(subject))?))
+    Some(Check::warn("way-back", why_old_version_is_gone(subject).or_else(|| why_way_back_closes(subject))?))
 }
 
 fn changes_series(subject: &Subject) -> bool {
-    subject.seen().any(|(_, node)| node.version.series() != subject.target.version.series())
+    subject.answering_nodes().any(|(_, node)| node.version.series() != subject.target.version.series())
 }
 
-fn lacking(subject: &Subject) -> Option<String> {
+fn why_old_version_is_gone(subject: &Subject) -> Option<String> {
     let lacking = Vec::from_iter(subject.pending().filter(|(name, node)| {
         let offers = subject.around.available.get(*name);
         node.version != subject.target.version
@@ -83,8 +83,8 @@ fn lacking(subject: &Subject) -> Option<String> {
     Some(format!("No rollback is possible: no archive of {} offers {version} any more.", nodes.join(", ")))
 }
 
-fn closing(subject: &Subject) -> Option<String> {
-    let (from, to) = (*subject.from().first()?, subject.target.version);
+fn why_way_back_closes(subject: &Subject) -> Option<String> {
+    let (from, to) = (*subject.pending_versions().first()?, subject.target.version);
     let (old, new) = (application_protocol(from)?, application_protocol(to)?);
     (new > old).then(|| {
         format!("The way back closes when the last node stops: {to} raises the application protocol, and {from} cannot join then.")
@@ -92,7 +92,7 @@ fn closing(subject: &Subject) -> Option<String> {
 }
 
 /// The plan's sentences on the way back.
-pub(super) fn promise(subject: &Subject) -> String {
+pub(super) fn describe_way_back(subject: &Subject) -> String {
     let (target, around) = (subject.target, subject.around);
     if subject.direction == Direction::Back {
         return "This is the rollback. The upgrade can be repeated afterwards.".to_owned();
@@ -105,7 +105,7 @@ pub(super) fn promise(subject: &Subject) -> String {
     if target.restart && target.provider.is_none() {
         return "Put the configuration back, and restart again.".to_owned();
     }
-    if let Some(text) = lacking(subject) {
+    if let Some(text) = why_old_version_is_gone(subject) {
         return text;
     }
     let mut text = "`schema upgrade run --rollback`".to_owned();
@@ -116,7 +116,7 @@ pub(super) fn promise(subject: &Subject) -> String {
     } else {
         ", as long as the archive offers the old packages."
     };
-    if let Some(closing) = closing(subject) {
+    if let Some(closing) = why_way_back_closes(subject) {
         text += &format!(" {closing}");
     } else if !target.restart && application_protocol(target.version).is_none() {
         text += &format!(" If {target} raises the application protocol, the way back closes when the last node stops.");

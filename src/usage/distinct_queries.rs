@@ -3,11 +3,11 @@
 use std::collections::HashMap;
 
 use super::Seen;
-use super::normalize::plain;
+use super::normalize::plain_query;
 use crate::sql::Dialect;
 
 /// The most query forms that are kept.
-const MOST: usize = 100_000;
+const MAX_QUERY_FORMS: usize = 100_000;
 
 /// Queries that differ in more than their values, with where each was seen last.
 #[derive(Debug, Default)]
@@ -22,7 +22,7 @@ impl Gathered {
     }
 
     pub fn add(&mut self, seen: &Seen, source: &str, dialect: Dialect) {
-        let (_, form) = plain(&seen.text, dialect);
+        let (_, form) = plain_query(&seen.text, dialect);
         if let Some(at) = self.by_form.get(&(seen.database.clone(), form.clone())) {
             let (known, place) = &mut self.all[*at];
             known.count += seen.count;
@@ -30,7 +30,7 @@ impl Gathered {
                 known.last = seen.last;
                 source.clone_into(place);
             }
-        } else if self.all.len() < MOST {
+        } else if self.all.len() < MAX_QUERY_FORMS {
             self.by_form.insert((seen.database.clone(), form), self.all.len());
             self.all.push((seen.clone(), source.to_owned()));
         }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, HashMap};
 use serde::Serialize;
 
 use super::Seen;
-use super::normalize::{plain, shown};
+use super::normalize::{plain_query, query_for_display};
 use super::references::{Known, Reading, Thing, Use, uses};
 use crate::sql::Dialect;
 
@@ -53,7 +53,7 @@ pub struct Finder<'a> {
 }
 
 /// The most query forms that are remembered.
-const MOST: usize = 100_000;
+const MAX_QUERY_FORMS: usize = 100_000;
 
 impl<'a> Finder<'a> {
     /// Looks for any of these.
@@ -69,7 +69,7 @@ impl<'a> Finder<'a> {
             return;
         }
         let database = seen.database.as_deref().filter(|name| !name.is_empty()).unwrap_or(&self.home);
-        let (_, form) = plain(&seen.text, self.dialect);
+        let (_, form) = plain_query(&seen.text, self.dialect);
         let form = format!("{database}\0{form}");
         let how = if let Some(how) = self.read.get(&form) {
             how.clone()
@@ -78,13 +78,13 @@ impl<'a> Finder<'a> {
             let uses = uses(&seen.text, &reading);
             let all = self.wanted.iter().filter_map(|wanted| Some((uses.of(&wanted.thing)?, wanted.through.clone())));
             let how = all.max_by_key(|(how, through)| (*how, through.is_none()));
-            if self.read.len() < MOST {
+            if self.read.len() < MAX_QUERY_FORMS {
                 self.read.insert(form, how.clone());
             }
             how
         };
         let Some((how, through)) = how else { return };
-        let text = shown(&seen.text, self.dialect);
+        let text = query_for_display(&seen.text, self.dialect);
         let found = self.found.entry((text.clone(), seen.database.clone())).or_insert_with(|| MatchingQuery {
             how,
             text,

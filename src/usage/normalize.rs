@@ -33,7 +33,7 @@ impl PlainToken {
 }
 
 /// Where a list of variables ends.
-const AFTER_INTO: &[&str] =
+const INTO_LIST_END_WORDS: &[&str] =
     &["FROM", "WHERE", "GROUP", "HAVING", "ORDER", "LIMIT", "FOR", "LOCK", "UNION", "EXCEPT", "INTERSECT", "PROCEDURE"];
 
 /// Words after SELECT, INSERT, ... that say how it is done, and not with what.
@@ -52,8 +52,8 @@ const MODIFIERS: &[&str] = &[
 ];
 
 /// A plain query that uses what the text uses.
-pub(crate) fn plain(sql: &str, dialect: Dialect) -> (QueryForm, String) {
-    let mut pieces = pieces(sql, dialect);
+pub(crate) fn plain_query(sql: &str, dialect: Dialect) -> (QueryForm, String) {
+    let mut pieces = plain_tokens(sql, dialect);
     let mut form = QueryForm::Query;
     let Some(first) = pieces.first().map(|piece| piece.word.clone()) else {
         return (QueryForm::Nothing, String::new());
@@ -96,7 +96,7 @@ pub(crate) fn plain(sql: &str, dialect: Dialect) -> (QueryForm, String) {
         },
         _ => {}
     }
-    if without_variables(&mut pieces) {
+    if remove_into_variables(&mut pieces) {
         form = QueryForm::Counted;
     }
     simplify(&mut pieces);
@@ -111,7 +111,7 @@ pub(crate) fn plain(sql: &str, dialect: Dialect) -> (QueryForm, String) {
 }
 
 /// Literals and variables as such that every parser knows, names in backquotes, no comments.
-fn pieces(sql: &str, dialect: Dialect) -> Vec<PlainToken> {
+fn plain_tokens(sql: &str, dialect: Dialect) -> Vec<PlainToken> {
     let mut pieces: Vec<PlainToken> = Vec::new();
     let mut end = 0;
     for token in Lexer::new(sql, dialect).significant() {
@@ -171,15 +171,15 @@ fn pieces(sql: &str, dialect: Dialect) -> Vec<PlainToken> {
 }
 
 /// A query for people: without its values, in one line, and no longer than one reads.
-pub(crate) fn shown(sql: &str, dialect: Dialect) -> String {
-    const LONGEST: usize = 300;
+pub(crate) fn query_for_display(sql: &str, dialect: Dialect) -> String {
+    const MAX_DISPLAY_LENGTH: usize = 300;
     let mut text = String::new();
-    for piece in pieces(sql, dialect) {
+    for piece in plain_tokens(sql, dialect) {
         if piece.apart && !text.is_empty() {
             text.push(' ');
         }
         text.push_str(if piece.value { "?" } else { &piece.text });
-        if text.len() > LONGEST {
+        if text.len() > MAX_DISPLAY_LENGTH {
             text.push_str(" ...");
             break;
         }
@@ -193,13 +193,14 @@ fn needs_space(pieces: &[PlainToken]) -> bool {
 }
 
 /// Takes the variables after INTO away; gives whether there were any.
-fn without_variables(pieces: &mut Vec<PlainToken>) -> bool {
+fn remove_into_variables(pieces: &mut Vec<PlainToken>) -> bool {
     let mut found = false;
     let Some(select) = pieces.iter().position(|piece| piece.is("SELECT")) else { return false };
     let mut at = select;
     while let Some(into) = pieces[at..].iter().position(|piece| piece.is("INTO")).map(|into| at + into) {
-        let end =
-            pieces[into..].iter().position(|piece| AFTER_INTO.contains(&piece.word.as_str()) || piece.text == ")");
+        let end = pieces[into..]
+            .iter()
+            .position(|piece| INTO_LIST_END_WORDS.contains(&piece.word.as_str()) || piece.text == ")");
         pieces.drain(into..end.map_or(pieces.len(), |end| into + end));
         at = into;
         found = true;

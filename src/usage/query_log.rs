@@ -36,7 +36,7 @@ impl Seen {
 }
 
 /// A statement is truncated to this length: the names that it uses come earlier.
-const LONGEST: usize = 1 << 20;
+const MAX_STATEMENT_BYTES: usize = 1 << 20;
 
 /// Reads lines of any of these files.
 #[derive(Debug)]
@@ -70,7 +70,7 @@ impl Log {
     pub fn line(&mut self, line: &str) -> Option<Seen> {
         if let Some(entry) = Entry::read(line) {
             let before = self.end();
-            self.begin(&entry);
+            self.read_general_log_entry(&entry);
             return before;
         }
         if self.general {
@@ -102,7 +102,8 @@ impl Log {
         }
         self.add(line);
         // A list of queries may have no semicolons, and none of them may be lost.
-        (trimmed.ends_with(';') || trimmed.ends_with("\\G") || self.text.len() >= LONGEST).then(|| self.end())?
+        (trimmed.ends_with(';') || trimmed.ends_with("\\G") || self.text.len() >= MAX_STATEMENT_BYTES)
+            .then(|| self.end())?
     }
 
     /// The query that stands open at the end of the file.
@@ -114,7 +115,7 @@ impl Log {
     }
 
     fn add(&mut self, line: &str) {
-        if self.text.len() < LONGEST {
+        if self.text.len() < MAX_STATEMENT_BYTES {
             // What was pasted from a chat has other spaces, which would become parts of names.
             match line.is_ascii() {
                 true => self.text.push_str(line),
@@ -125,11 +126,11 @@ impl Log {
     }
 
     /// A line of the general log.
-    fn begin(&mut self, entry: &Entry<'_>) {
+    fn read_general_log_entry(&mut self, entry: &Entry<'_>) {
         self.general = true;
         self.count = 1;
         if let Some(time) = entry.time {
-            self.last = self.seconds(time).or(self.last);
+            self.last = self.parse_timestamp(time).or(self.last);
         }
         match entry.command {
             "Init DB" => _ = self.connections.insert(entry.connection, entry.argument.trim().to_owned()),
@@ -163,11 +164,11 @@ impl Log {
     fn comment(&mut self, comment: &str) {
         let after = |word: &str| comment.find(word).map(|at| comment[at + word.len()..].trim_start());
         if let Some(time) = comment.strip_prefix("Time: ") {
-            (self.last, self.count) = (self.seconds(time), 1);
+            (self.last, self.count) = (self.parse_timestamp(time), 1);
         } else if comment.starts_with("Query ") && comment.contains(" ID 0x") {
             (self.last, self.count, self.database) = (None, 1, None);
         } else if let Some(range) = comment.strip_prefix("Time range:") {
-            self.last = range.split(" to ").nth(1).and_then(|time| self.seconds(time)).or(self.last);
+            self.last = range.split(" to ").nth(1).and_then(|time| self.parse_timestamp(time)).or(self.last);
         } else if let Some(count) = comment.strip_prefix("Count ") {
             self.count = count.split_whitespace().nth(1).and_then(|count| count.parse().ok()).unwrap_or(1);
         } else if let Some(schema) = after("Schema: ").or_else(|| comment.strip_prefix("Databases ").map(str::trim)) {
@@ -177,7 +178,7 @@ impl Log {
     }
 
     /// `231217 22:00:05`, `2023-12-17 22:00:05`, `2023-12-17T22:00:05.123Z`
-    fn seconds(&self, text: &str) -> Option<i64> {
+    fn parse_timestamp(&self, text: &str) -> Option<i64> {
         let text = text.trim();
         if let Ok(stamp) = text.parse::<jiff::Timestamp>() {
             return Some(stamp.as_second());

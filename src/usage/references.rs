@@ -9,7 +9,7 @@ use sqlparser::ast::{
     TableFactor, TableObject, TableWithJoins, Visit, Visitor,
 };
 
-use super::normalize::{QueryForm, plain, words};
+use super::normalize::{QueryForm, plain_query, words};
 use crate::ddl::model::{Catalog, Table};
 use crate::dml::Verb;
 use crate::dml::parser::{self, factors, parse, targets};
@@ -167,7 +167,7 @@ impl Uses {
 
 /// What a query uses, or a change of rows.
 pub fn uses(sql: &str, reading: &Reading<'_>) -> Uses {
-    used(sql, reading, &ProgramContext::default())
+    find_uses(sql, reading, &ProgramContext::default())
 }
 
 /// What stands around a statement of a stored program.
@@ -179,14 +179,14 @@ pub(crate) struct ProgramContext {
     pub(crate) locals: HashSet<String>,
 }
 
-pub(crate) fn used(sql: &str, reading: &Reading<'_>, around: &ProgramContext) -> Uses {
-    let (form, text) = plain(sql, reading.dialect);
+pub(crate) fn find_uses(sql: &str, reading: &Reading<'_>, around: &ProgramContext) -> Uses {
+    let (form, text) = plain_query(sql, reading.dialect);
     let parsed = match form {
         QueryForm::Nothing => return Uses::default(),
         QueryForm::Query | QueryForm::Counted => parse(&text),
         QueryForm::Unread => None,
     };
-    let Some(statements) = parsed else { return unread(sql, reading, around) };
+    let Some(statements) = parsed else { return find_uses_by_words(sql, reading, around) };
     let mut resolver = Resolver::new(reading, around);
     resolver.stars = if form == QueryForm::Counted { Stars::Counted } else { Stars::Read };
     let _ = statements.visit(&mut resolver);
@@ -194,7 +194,7 @@ pub(crate) fn used(sql: &str, reading: &Reading<'_>, around: &ProgramContext) ->
 }
 
 /// What could not be read is searched by words. NEW and OLD say themselves what they mean.
-fn unread(sql: &str, reading: &Reading<'_>, around: &ProgramContext) -> Uses {
+fn find_uses_by_words(sql: &str, reading: &Reading<'_>, around: &ProgramContext) -> Uses {
     let mut uses = Uses::default();
     let words = words(sql, reading.dialect);
     if let Some(table) = &around.row_of {
@@ -309,13 +309,13 @@ impl<'a> Resolver<'a> {
             TableFactor::Table { name, alias, .. } => {
                 let table = self.table(name);
                 let alias = alias.as_ref().map_or_else(|| table.table.clone(), |alias| folded(&alias.name));
-                let with = self.with_named(name).map(|with| with.of.clone());
+                let with = self.find_cte(name).map(|with| with.of.clone());
                 vec![TableSource { alias, of: with.unwrap_or(SourceKind::Table(table)) }]
             }
             TableFactor::Derived { subquery, alias, .. } => {
                 let Some(alias) = alias else { return Vec::new() };
                 let columns = alias.columns.iter().map(|column| folded(&column.name)).collect();
-                vec![TableSource { alias: folded(&alias.name), of: self.made(subquery, columns) }]
+                vec![TableSource { alias: folded(&alias.name), of: self.subquery_columns(subquery, columns) }]
             }
             TableFactor::NestedJoin { table_with_joins, .. } => self.joined(table_with_joins),
             TableFactor::JsonTable { columns: _, alias: Some(alias), .. } => {
@@ -325,14 +325,14 @@ impl<'a> Resolver<'a> {
         }
     }
 
-    fn with_named(&self, name: &ObjectName) -> Option<&TableSource> {
+    fn find_cte(&self, name: &ObjectName) -> Option<&TableSource> {
         let [only] = name.0.as_slice() else { return None };
         let only = folded(only.as_ident()?);
         self.with.iter().rev().find(|with| with.alias == only)
     }
 
     /// The columns that a subquery has for those who read it.
-    fn made(&self, query: &Query, named: Vec<String>) -> SourceKind {
+    fn subquery_columns(&self, query: &Query, named: Vec<String>) -> SourceKind {
         if !named.is_empty() {
             return SourceKind::Made(named, Vec::new());
         }
@@ -377,7 +377,7 @@ impl<'a> Resolver<'a> {
     fn column(&mut self, written: &[Ident]) -> Vec<TableName> {
         let names: Vec<String> = written.iter().map(folded).collect();
         let found = match names.as_slice() {
-            [column] => return self.lone(column),
+            [column] => return self.resolve_unqualified_column(column),
             [alias, column] => self.qualified(None, alias, column),
             [.., database, alias, column] => self.qualified(Some(database), alias, column),
             [] => None,
@@ -403,7 +403,7 @@ impl<'a> Resolver<'a> {
     }
 
     /// A column without its table: the innermost query whose tables have one of that name is meant.
-    fn lone(&mut self, column: &str) -> Vec<TableName> {
+    fn resolve_unqualified_column(&mut self, column: &str) -> Vec<TableName> {
         if self.around.locals.contains(column) {
             return Vec::new();
         }
@@ -441,7 +441,7 @@ impl<'a> Resolver<'a> {
     }
 
     /// USING names a column of both sides.
-    fn using(&mut self, tables: &[TableWithJoins]) {
+    fn record_using_columns(&mut self, tables: &[TableWithJoins]) {
         for table in tables {
             for (number, join) in table.joins.iter().enumerate() {
                 let Some(JoinConstraint::Using(columns)) = constraint(&join.join_operator) else { continue };
@@ -466,7 +466,7 @@ impl<'a> Resolver<'a> {
         }
     }
 
-    fn every(&mut self, source: &TableSource) {
+    fn record_all_columns(&mut self, source: &TableSource) {
         match &source.of {
             SourceKind::Table(table) => {
                 if self.stars != Stars::Ignored {
@@ -476,12 +476,12 @@ impl<'a> Resolver<'a> {
                     self.uses.counted.insert(table.clone());
                 }
             }
-            SourceKind::Made(_, through) => through.iter().for_each(|source| self.every(source)),
+            SourceKind::Made(_, through) => through.iter().for_each(|source| self.record_all_columns(source)),
             SourceKind::Row(_) => {}
         }
     }
 
-    fn assigned(&mut self, assignments: &[Assignment]) {
+    fn record_assignments(&mut self, assignments: &[Assignment]) {
         for target in assignments.iter().flat_map(targets) {
             let tables = self.column(&idents(target));
             self.uses.written.extend(tables.into_iter().map(|table| (table, Verb::Update)));
@@ -506,10 +506,10 @@ impl<'a> Resolver<'a> {
             self.uses.counted.insert(table);
         }
         let written = self.uses.written.clone();
-        self.assigned(&insert.assignments);
+        self.record_assignments(&insert.assignments);
         self.uses.written = written;
         if let Some(OnInsert::DuplicateKeyUpdate(assignments)) = &insert.on {
-            self.assigned(assignments);
+            self.record_assignments(assignments);
         }
         self.filling = true;
     }
@@ -532,11 +532,11 @@ impl<'a> Resolver<'a> {
                 self.uses.written.insert((table.clone(), Verb::Delete));
             }
         }
-        self.using(from);
+        self.record_using_columns(from);
         self.scopes.push(QueryScope { sources, ..QueryScope::default() });
     }
 
-    fn called(&mut self, function: &ast::Function) {
+    fn record_function_call(&mut self, function: &ast::Function) {
         let name = self.table(&function.name);
         if matches!(name.table.as_str(), "nextval" | "lastval" | "setval")
             && let FunctionArguments::List(list) = &function.args
@@ -563,9 +563,9 @@ impl Visitor for Resolver<'_> {
             Statement::Update(update) => {
                 let tables = std::slice::from_ref(&update.table);
                 let sources = self.sources(tables);
-                self.using(tables);
+                self.record_using_columns(tables);
                 self.scopes.push(QueryScope { sources, ..QueryScope::default() });
-                self.assigned(&update.assignments);
+                self.record_assignments(&update.assignments);
             }
             Statement::Delete(delete) => self.delete(delete),
             _ => self.scopes.push(QueryScope::default()),
@@ -579,7 +579,7 @@ impl Visitor for Resolver<'_> {
     }
 
     fn pre_visit_relation(&mut self, name: &ObjectName) -> ControlFlow<()> {
-        if self.with_named(name).is_none() {
+        if self.find_cte(name).is_none() {
             let table = self.table(name);
             self.uses.tables.insert(table);
         }
@@ -622,7 +622,7 @@ impl Visitor for Resolver<'_> {
         }
         for cte in query.with.iter().flat_map(|with| &with.cte_tables) {
             let columns = cte.alias.columns.iter().map(|column| folded(&column.name)).collect();
-            let of = self.made(&cte.query, columns);
+            let of = self.subquery_columns(&cte.query, columns);
             self.with.push(TableSource { alias: folded(&cte.alias.name), of });
         }
         ControlFlow::Continue(())
@@ -639,13 +639,16 @@ impl Visitor for Resolver<'_> {
 
     fn pre_visit_select(&mut self, select: &Select) -> ControlFlow<()> {
         let sources = self.sources(&select.from);
-        self.using(&select.from);
+        self.record_using_columns(&select.from);
         for item in &select.projection {
             match item {
-                SelectItem::Wildcard(_) => sources.iter().for_each(|source| self.every(source)),
+                SelectItem::Wildcard(_) => sources.iter().for_each(|source| self.record_all_columns(source)),
                 SelectItem::QualifiedWildcard(SelectItemQualifiedWildcardKind::ObjectName(name), _) => {
                     let of = self.table(name).table;
-                    sources.iter().filter(|source| source.alias == of).for_each(|source| self.every(source));
+                    sources
+                        .iter()
+                        .filter(|source| source.alias == of)
+                        .for_each(|source| self.record_all_columns(source));
                 }
                 _ => {}
             }
@@ -679,7 +682,7 @@ impl Visitor for Resolver<'_> {
             Expr::Identifier(name) => _ = self.column(std::slice::from_ref(name)),
             Expr::CompoundIdentifier(names) => _ = self.column(names),
             Expr::MatchAgainst { columns, .. } => columns.iter().for_each(|column| _ = self.column(&idents(column))),
-            Expr::Function(function) => self.called(function),
+            Expr::Function(function) => self.record_function_call(function),
             Expr::Exists { .. } => self.next = Some(Stars::Ignored),
             Expr::InSubquery { .. } | Expr::Subquery(_) => self.next = Some(Stars::Counted),
             _ => {}
@@ -689,8 +692,8 @@ impl Visitor for Resolver<'_> {
 }
 
 /// The columns that a query gives; `None` when its tables decide on them, or it cannot be read.
-pub(crate) fn results(sql: &str, dialect: Dialect) -> Option<BTreeSet<String>> {
-    let (_, text) = plain(sql, dialect);
+pub(crate) fn result_columns(sql: &str, dialect: Dialect) -> Option<BTreeSet<String>> {
+    let (_, text) = plain_query(sql, dialect);
     let statements = parse(&text)?;
     let [Statement::Query(query)] = statements.as_slice() else { return None };
     first_select(&query.body)?.projection.iter().map(result_name).collect()

@@ -4,7 +4,7 @@ use std::collections::{BTreeSet, HashSet};
 use std::ops::Range;
 
 use super::normalize::words;
-use super::references::{Known, ProgramContext, Reading, Thing, Use, Uses, lower, results, used};
+use super::references::{Known, ProgramContext, Reading, Thing, Use, Uses, find_uses, lower, result_columns};
 use crate::ddl::ast::{Kind, Statement};
 use crate::dml::Verb;
 use crate::sql::{self, Dialect, Parentheses, Span, TableName, Token, TokenKind, comma_separated, text_of, tokens};
@@ -25,7 +25,7 @@ pub struct Program {
 }
 
 /// The body of a routine is found after a head.
-const HEADS: [&str; 2] = ["CREATE PROCEDURE p() ", "CREATE FUNCTION f() "];
+const DUMMY_ROUTINE_HEADS: [&str; 2] = ["CREATE PROCEDURE p() ", "CREATE FUNCTION f() "];
 
 /// Words between which conditions stand.
 const CONTROL_WORDS: &[&str] = &[
@@ -77,7 +77,7 @@ impl Program {
                 if order { row + 2 } else { row }
             }
             ObjectKind::Function | ObjectKind::Procedure => {
-                let close = closing(head);
+                let close = closing_paren_index(head);
                 parameters = between(1..close);
                 close + 1
             }
@@ -94,7 +94,7 @@ impl Program {
 
     /// The columns of a view, in lower case; `None` when they are not known.
     pub fn columns(&self) -> Option<BTreeSet<String>> {
-        (self.object.kind == ObjectKind::View).then(|| results(&self.text, self.dialect))?
+        (self.object.kind == ObjectKind::View).then(|| result_columns(&self.text, self.dialect))?
     }
 
     /// How the program uses one thing. A text that cannot name it is not parsed.
@@ -114,7 +114,7 @@ impl Program {
         let mut around =
             ProgramContext { row_of: self.on.as_ref().map(|(table, _)| lower(table)), locals: HashSet::new() };
         if self.object.kind == ObjectKind::View {
-            return used(&self.text, &reading, &around);
+            return find_uses(&self.text, &reading, &around);
         }
         let parameters = tokens(&self.parameters, self.dialect);
         for part in comma_separated(&parameters) {
@@ -123,7 +123,7 @@ impl Program {
         }
         // What stands in a file has its type before the body; the server keeps the body alone.
         let typed = tokens(&self.text, self.dialect).first().is_some_and(|first| first.is_word(&self.text, "RETURNS"));
-        let head = HEADS[usize::from(typed)];
+        let head = DUMMY_ROUTINE_HEADS[usize::from(typed)];
         let text = format!("{head}{}", self.text);
         let statements = sql::body(&text, self.dialect);
         let mut uses = Uses::default();
@@ -136,10 +136,10 @@ impl Program {
         }
         let all = tokens(&text, self.dialect);
         for span in &statements {
-            uses.add(used(span.of(&text), &reading, &around));
+            uses.add(find_uses(span.of(&text), &reading, &around));
         }
         for condition in conditions(&text, head.len(), &all, &statements) {
-            uses.add(used(&format!("DO {condition}"), &reading, &around));
+            uses.add(find_uses(&format!("DO {condition}"), &reading, &around));
         }
         // What is put together as a text may name anything that stands in the texts.
         if all.iter().any(|token| token.is_any(&text, &["PREPARE", "EXECUTE"])) {
@@ -168,7 +168,7 @@ impl Program {
 }
 
 /// The number of the parenthesis that closes the first one.
-fn closing(tokens: &[Token]) -> usize {
+fn closing_paren_index(tokens: &[Token]) -> usize {
     let mut depth = 0_usize;
     for (at, token) in tokens.iter().enumerate() {
         match token.kind {
@@ -190,7 +190,7 @@ fn conditions<'t>(text: &'t str, begin: usize, all: &[Token], statements: &[Span
     for token in all.iter().filter(|token| token.span.start as usize >= begin) {
         while statements.next_if(|span| span.end <= token.span.start).is_some() {}
         let inside = statements.peek().is_some_and(|span| span.start <= token.span.start);
-        let is_control = parentheses.outside(*token)
+        let is_control = parentheses.advance_is_top_level(*token)
             && (matches!(token.kind, TokenKind::Punct(b';' | b':')) || token.is_any(text, CONTROL_WORDS));
         if inside || is_control {
             found.extend(text_of(text, &open));

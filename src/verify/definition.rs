@@ -126,7 +126,7 @@ impl Definition {
     pub fn shown(object: &Object, context: Vec<(String, String)>, show_create: &str) -> Self {
         let sql = qualified(object, show_create);
         let sql = match object.kind {
-            ObjectKind::Table => table_options::without_counter(&sql),
+            ObjectKind::Table => table_options::without_auto_increment(&sql),
             // An event is enabled on the node where it was created and `DISABLE ON SLAVE` on the others, so that it runs once;
             // that is no difference.
             ObjectKind::Event => sql.replacen(" PRESERVE DISABLE ON SLAVE", " PRESERVE ENABLE", 1),

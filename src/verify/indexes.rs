@@ -5,7 +5,7 @@ use super::rows::RowVerdict;
 use crate::sql::{TableName, quote_name};
 
 /// Pauses the appliers of a desynced node until UNLOCK TABLES.
-pub(crate) const PAUSE: &str = "FLUSH LOCAL TABLES WITH READ LOCK";
+pub(crate) const PAUSE_APPLIERS_SQL: &str = "FLUSH LOCAL TABLES WITH READ LOCK";
 
 /// A secondary B-tree index.
 #[derive(Clone, Debug, PartialEq, Eq)]

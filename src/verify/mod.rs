@@ -23,4 +23,4 @@ pub use leftover::Leftover;
 pub(crate) use scope::BARRIER_PREFIX;
 pub use scope::Scope;
 pub(crate) use scope::{SCRATCH_PREFIX, SYSTEM_DATABASES, matches};
-pub(crate) use table_options::{is_sequence, without_counter};
+pub(crate) use table_options::{is_sequence, without_auto_increment};

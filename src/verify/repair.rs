@@ -13,12 +13,12 @@ pub(super) fn statements(object: &Object, have: Option<&Definition>, want: Optio
                 Some(Definition::Known { sql, .. }) => Some(sql.as_str()),
                 _ => None,
             };
-            let mut statements: Vec<String> = settings(context).into_iter().collect();
+            let mut statements: Vec<String> = session_settings_sql(context).into_iter().collect();
             if object.kind == ObjectKind::Trigger {
                 // The server shows a trigger as it was typed, mostly without its database.
                 statements.push(format!("USE {}", quote_name(&object.database)));
             }
-            statements.extend(form(object, have, sql));
+            statements.extend(definition_statements(object, have, sql));
             statements
         }
         (Some(_), None) => vec![format!(
@@ -31,7 +31,7 @@ pub(super) fn statements(object: &Object, have: Option<&Definition>, want: Optio
 }
 
 /// What a session must have set before the statement means the same.
-fn settings(context: &[(String, String)]) -> Option<String> {
+fn session_settings_sql(context: &[(String, String)]) -> Option<String> {
     let known = ["sql_mode", "character_set_client", "collation_connection"];
     let pairs: Vec<String> = context
         .iter()
@@ -41,7 +41,7 @@ fn settings(context: &[(String, String)]) -> Option<String> {
     (!pairs.is_empty()).then(|| format!("SET SESSION {}", pairs.join(", ")))
 }
 
-fn form(object: &Object, have: Option<&str>, want: &str) -> Vec<String> {
+fn definition_statements(object: &Object, have: Option<&str>, want: &str) -> Vec<String> {
     match (object.kind, have) {
         (ObjectKind::User, have) => grants(have, want),
         (ObjectKind::Table | ObjectKind::Database | ObjectKind::Sequence, None) => vec![want.to_owned()],

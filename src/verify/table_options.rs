@@ -5,17 +5,18 @@ use std::ops::Range;
 use crate::sql::{Dialect, ServerVersion, TokenKind, tokens};
 
 /// The text without the next AUTO_INCREMENT value, which may differ between nodes.
-pub(crate) fn without_counter(sql: &str) -> String {
-    option(sql, " AUTO_INCREMENT=").map_or_else(|| sql.to_owned(), |at| [&sql[..at.start], &sql[at.end..]].concat())
+pub(crate) fn without_auto_increment(sql: &str) -> String {
+    numeric_option_range(sql, " AUTO_INCREMENT=")
+        .map_or_else(|| sql.to_owned(), |at| [&sql[..at.start], &sql[at.end..]].concat())
 }
 
 /// Whether the text is that of a sequence.
 pub(crate) fn is_sequence(sql: &str) -> bool {
-    option(sql, " SEQUENCE=").is_some()
+    numeric_option_range(sql, " SEQUENCE=").is_some()
 }
 
 /// The bytes of ` NAME=` and of the number after it, outside of quotes.
-fn option(sql: &str, head: &str) -> Option<Range<usize>> {
+fn numeric_option_range(sql: &str, head: &str) -> Option<Range<usize>> {
     let tokens = sql.contains(head).then(|| tokens(sql, Dialect::new(ServerVersion::new(10, 11, 0))))?;
     tokens.iter().filter(|token| token.kind == TokenKind::Number).find_map(|number| {
         let before = sql[..number.span.start as usize].strip_suffix(head)?;
@@ -35,10 +36,10 @@ mod tests {
 
     #[test]
     fn only_the_counter_itself_is_taken_away() {
-        let bare = without_counter(TABLE);
+        let bare = without_auto_increment(TABLE);
         assert!(!bare.contains("AUTO_INCREMENT=17") && bare.contains("it is AUTO_INCREMENT=9"));
         assert_eq!(bare.len() + " AUTO_INCREMENT=17".len(), TABLE.len());
-        assert_eq!(without_counter(&bare), bare);
+        assert_eq!(without_auto_increment(&bare), bare);
     }
 
     #[test]

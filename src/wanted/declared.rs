@@ -55,7 +55,7 @@ pub(crate) struct Declared {
 impl Declared {
     /// `None` for a statement that creates none of the kinds of object that a database holds.
     pub(crate) fn parse(text: &str, dialect: Dialect) -> Option<Self> {
-        let text = &without_marks(text, dialect);
+        let text = &without_version_marks(text, dialect);
         let all = tokens(text, dialect);
         let between =
             |from: usize, to: usize| text.get(all.get(from)?.span.start as usize..all.get(to)?.span.start as usize);
@@ -70,7 +70,7 @@ impl Declared {
         let first = if is(1, "OR") { 3 } else { 1 };
         let later = find(at, &["SQL", "AGGREGATE"]).unwrap_or(at);
         let definer_at = find(later, &["DEFINER"]).unwrap_or(later);
-        let definer = between(definer_at + 2, later).filter(|_| definer_at < later).and_then(account);
+        let definer = between(definer_at + 2, later).filter(|_| definer_at < later).and_then(normalized_definer);
         let name_at = at + kind.sql().split(' ').count();
         let (database, name, rest) =
             qualified_name(&all[name_at + if is(name_at, "IF") { 3 } else { 0 }..], text, dialect)?;
@@ -106,14 +106,14 @@ impl Declared {
                 declared.sql = format!("{head} {moment} ON {} FOR EACH ROW {body}", quote_name(&table));
                 declared.fires = Some((table, moment));
             }
-            ObjectKind::Event => declared.take_status(),
+            ObjectKind::Event => declared.strip_event_status(),
             _ => {}
         }
         Some(declared)
     }
 
     /// Takes ENABLE or DISABLE out of an event's text.
-    fn take_status(&mut self) {
+    fn strip_event_status(&mut self) {
         let (sql, all) = (self.sql.clone(), tokens(&self.sql, self.dialect));
         let mut head = all.iter().take_while(|token| !token.is_word(&sql, "DO"));
         let Some(at) = head.position(|token| token.is_any(&sql, &["ENABLE", "DISABLE"])) else { return };
@@ -142,7 +142,7 @@ impl Declared {
     }
 
     /// The statement for a scratch database. It needs no right to name a definer, and an event does not run there.
-    pub(crate) fn on_trial(&self) -> String {
+    pub(crate) fn scratch_statement(&self) -> String {
         self.with_status(true)
     }
 
@@ -178,7 +178,11 @@ impl Declared {
         let statements = |it: &Self| Vec::from_iter(it.indexes.iter().map(|(_, sql)| sql.clone()));
         statements(self) == statements(other)
             && (self.sql == other.sql
-                || if are_printed { lines(&self.sql) == lines(&other.sql) } else { words(self) == words(other) })
+                || if are_printed {
+                    lines_with_sorted_keys(&self.sql) == lines_with_sorted_keys(&other.sql)
+                } else {
+                    words(self) == words(other)
+                })
     }
 
     /// Takes the database's own name out of the names of its objects in a table or view. `is_object` knows those names.
@@ -198,7 +202,7 @@ impl Declared {
 }
 
 /// The lines of SHOW CREATE TABLE, with those of keys and constraints sorted.
-fn lines(sql: &str) -> (Vec<&str>, Vec<&str>) {
+fn lines_with_sorted_keys(sql: &str) -> (Vec<&str>, Vec<&str>) {
     let is_key = |line: &&str| line.starts_with("  ") && !line.starts_with("  `");
     let (mut keys, others): (Vec<_>, _) = sql.lines().map(|line| line.trim_end_matches(',')).partition(is_key);
     keys.sort_unstable();
@@ -211,7 +215,7 @@ pub(super) fn without_lines(sql: &str, is_left_out: impl Fn(&str) -> bool) -> St
 }
 
 /// The statement without `/*!50003` and its `*/`, which a dump puts around the parts of a CREATE.
-fn without_marks(text: &str, dialect: Dialect) -> String {
+fn without_version_marks(text: &str, dialect: Dialect) -> String {
     let (mut plain, mut from) = (String::with_capacity(text.len()), None);
     for token in tokens(text, dialect) {
         let gap = from.map_or("", |from| &text[from..token.span.start as usize]);
@@ -245,7 +249,7 @@ pub(super) fn qualified_name<'t>(
 }
 
 /// A definer as the server prints it. `None` for CURRENT_USER and CURRENT_ROLE.
-fn account(written: &str) -> Option<String> {
+fn normalized_definer(written: &str) -> Option<String> {
     let quoted = |part: &str| quote_name(part.trim().trim_matches(['`', '\'', '"']));
     match written.rsplit_once('@') {
         Some((user, host)) => Some(format!("{}@{}", quoted(user), quoted(host))),

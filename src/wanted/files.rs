@@ -1,7 +1,7 @@
 //! Reads the files of a declarative schema, and writes those of `pull`.
 
 use super::declared::qualified_name;
-use super::renames::{self, MISPLACED, RENAMED};
+use super::renames::{self, MISPLACED_MARK_MESSAGE, RENAMED_MARK};
 use super::{Declared, FileLine, Schema};
 use crate::ddl::ast::{Body, CreateSource, Kind};
 use crate::ddl::parse;
@@ -10,7 +10,7 @@ use crate::migration::false_end_of_comment;
 use crate::sql::{self, Content, Dialect, LineIndex, Piece, Source, Token, TokenKind, quote_text, tokens};
 use crate::verify::{Object, ObjectKind};
 
-fn bad(place: &FileLine, why: impl std::fmt::Display) -> Failure {
+fn failure_at(place: &FileLine, why: impl std::fmt::Display) -> Failure {
     Failure::usage(format!("{place}: {why} Nothing was changed."))
 }
 
@@ -30,22 +30,22 @@ pub(crate) fn read_files(
         let place_of =
             |at| FileLine { file: file.clone(), line: LineIndex::new(source.text()).position(source.text(), at).line };
         if let Some((at, why)) = false_end_of_comment(source.text(), dialect) {
-            return Err(bad(&place_of(at), why));
+            return Err(failure_at(&place_of(at), why));
         }
         for piece in sql::split(source.text(), &dialect).pieces() {
-            if let Some((at, why)) = flaw(&piece, source.text()) {
-                return Err(bad(&place_of(at), why));
+            if let Some((at, why)) = find_mistake(&piece, source.text()) {
+                return Err(failure_at(&place_of(at), why));
             }
             let Content::Statement(statement) = piece.content else { continue };
             let place = FileLine { file: file.clone(), line: statement.position.line };
             if !source.invalid().is_empty() && statement.text.contains(char::REPLACEMENT_CHARACTER) {
-                return Err(bad(&place, "The statement has bytes that are not UTF-8."));
+                return Err(failure_at(&place, "The statement has bytes that are not UTF-8."));
             }
             let dialect = reader.sql_mode.as_ref().map_or(dialect, |mode| dialect.with_sql_mode(mode));
             reader.statement(statement.text, dialect, place)?;
         }
         if let Some((place, _)) = reader.dropped.first() {
-            return Err(bad(place, "This DROP is followed by no CREATE. To drop an object, delete its file."));
+            return Err(failure_at(place, "This DROP is followed by no CREATE. To drop an object, delete its file."));
         }
     }
     reader.end()
@@ -55,7 +55,11 @@ pub(crate) fn read_files(
 ///
 /// # Errors
 /// An object of `present` is not `wanted`, and a file has no statement, or has that object's name and creates nothing (exit 2).
-pub(crate) fn refuse_emptied(files: &[(String, Vec<u8>)], present: &Schema, wanted: &Schema) -> Result<(), Failure> {
+pub(crate) fn refuse_drop_by_empty_file(
+    files: &[(String, Vec<u8>)],
+    present: &Schema,
+    wanted: &Schema,
+) -> Result<(), Failure> {
     let dropped = Vec::from_iter(present.values().filter(|it| !wanted.contains_key(&it.object)));
     let Some(first) = dropped.first() else { return Ok(()) };
     for (file, bytes) in files {
@@ -78,12 +82,12 @@ pub(crate) fn refuse_emptied(files: &[(String, Vec<u8>)], present: &Schema, want
 }
 
 /// A mistake that would hide objects or a rename, with its offset in the file.
-fn flaw(piece: &Piece<'_>, file: &str) -> Option<(usize, String)> {
+fn find_mistake(piece: &Piece<'_>, file: &str) -> Option<(usize, String)> {
     let start = piece.span.start;
     let mistake = match &piece.content {
         Content::Trivia(dialect) => {
-            if let Some(at) = file[piece.span.clone()].find(RENAMED) {
-                return Some((start + at, MISPLACED.to_owned()));
+            if let Some(at) = file[piece.span.clone()].find(RENAMED_MARK) {
+                return Some((start + at, MISPLACED_MARK_MESSAGE.to_owned()));
             }
             sql::open_comment(&file[..piece.span.end], start, *dialect)
         }
@@ -116,11 +120,14 @@ impl Reader {
         let has = |word: &str| all.iter().any(|token| token.is_word(text, word));
         match (&tree.body, tree.kind) {
             _ if all.is_empty() => {}
-            (_, Kind::Set) => self.set(text, dialect),
+            (_, Kind::Set) => self.track_sql_mode(text, dialect),
             (_, Kind::Use) => {
                 let used = qualified_name(&all[1..], text, dialect).map(|(_, name, _)| name).unwrap_or_default();
                 if *self.used.get_or_insert_with(|| used.clone()) != used {
-                    return Err(bad(&place, "The files hold more than one database. Give each a folder of its own."));
+                    return Err(failure_at(
+                        &place,
+                        "The files hold more than one database. Give each a folder of its own.",
+                    ));
                 }
                 self.databases.push(used);
             }
@@ -136,10 +143,15 @@ impl Reader {
                     .retain(|object, it| !(object.kind == ObjectKind::View && object.name == name && is_of_file(it)));
                 self.dropped.push((place, name));
             }
-            (_, Kind::CreateIndex) => self.keys(text, dialect, "ON", place)?,
-            (_, Kind::AlterTable) if only_adds_keys(text, &all) => self.keys(text, dialect, "TABLE", place)?,
+            (_, Kind::CreateIndex) => self.read_added_keys(text, dialect, "ON", place)?,
+            (_, Kind::AlterTable) if only_adds_keys(text, &all) => {
+                self.read_added_keys(text, dialect, "TABLE", place)?
+            }
             (Body::CreateTable(create), _) if matches!(create.source, Some(CreateSource::Query(_))) => {
-                return Err(bad(&place, "CREATE TABLE .. SELECT does not say what the table is. Write its columns."));
+                return Err(failure_at(
+                    &place,
+                    "CREATE TABLE .. SELECT does not say what the table is. Write its columns.",
+                ));
             }
             _ => self.create(text, dialect, place)?,
         }
@@ -147,12 +159,18 @@ impl Reader {
     }
 
     /// Takes a statement that adds keys to the table whose name follows the word `before_name`.
-    fn keys(&mut self, text: &str, dialect: Dialect, before_name: &str, place: FileLine) -> Result<(), Failure> {
+    fn read_added_keys(
+        &mut self,
+        text: &str,
+        dialect: Dialect,
+        before_name: &str,
+        place: FileLine,
+    ) -> Result<(), Failure> {
         let all = tokens(text, dialect);
         let name_at = all.iter().position(|token| token.is_word(text, before_name)).map_or(0, |at| at + 1);
         let (database, table, _) = qualified_name(&all[name_at..], text, dialect).unwrap_or_default();
         if database.as_ref().is_some_and(|name| !self.databases.contains(name)) {
-            return Err(bad(&place, "The key is on a table of another database."));
+            return Err(failure_at(&place, "The key is on a table of another database."));
         }
         let unqualified = |at: usize, _: &Token| (at == name_at && database.is_some()).then(|| (2, String::new()));
         self.indexes.push((place, table, sql::replaced(text, &all, unqualified)));
@@ -160,7 +178,7 @@ impl Reader {
     }
 
     /// Only `sql_mode` decides what a CREATE means. A dump restores it from a variable.
-    fn set(&mut self, text: &str, dialect: Dialect) {
+    fn track_sql_mode(&mut self, text: &str, dialect: Dialect) {
         let all = tokens(text, dialect);
         for three in all.windows(3).filter(|three| three[0].is_word(text, "sql_mode") && three[1].is_punct(b'=')) {
             self.sql_mode = (three[2].kind == TokenKind::String).then(|| three[2].unquoted(text, dialect).into_owned());
@@ -170,13 +188,16 @@ impl Reader {
     fn create(&mut self, text: &str, dialect: Dialect, place: FileLine) -> Result<(), Failure> {
         let Some(mut declared) = Declared::parse(text, dialect) else {
             let words = sql::first_words(text);
-            return Err(bad(&place, format!("`{words}` creates no table, view, trigger, routine, event or sequence."))
+            return Err(failure_at(&place, format!("`{words}` creates no table, view, trigger, routine, event or sequence."))
                 .hint("A declarative schema holds only CREATE statements. For a folder of migrations, use `schema apply FOLDER`."));
         };
         match declared.database.take() {
             Some(database) if self.databases.is_empty() => self.databases.push(database),
             Some(database) if !self.databases.contains(&database) => {
-                return Err(bad(&place, format!("The statement creates an object in another database, `{database}`.")));
+                return Err(failure_at(
+                    &place,
+                    format!("The statement creates an object in another database, `{database}`."),
+                ));
             }
             _ => {}
         }
@@ -187,10 +208,10 @@ impl Reader {
         if let Some(first) =
             rivals.filter_map(|kind| self.schema.get(&Object::new(kind, "", &name))?.place.as_ref()).next()
         {
-            return Err(bad(&place, format!("`{name}` is defined a second time. The first is at {first}.")));
+            return Err(failure_at(&place, format!("`{name}` is defined a second time. The first is at {first}.")));
         }
         if kind == ObjectKind::Table {
-            renames::read(&mut declared, text).map_err(|why| bad(&place, why))?;
+            renames::read(&mut declared, text).map_err(|why| failure_at(&place, why))?;
             if let Body::CreateTable(create) = parse(text, dialect).body {
                 let option = create.options.iter().rfind(|option| option.name == "auto_increment");
                 declared.first_id = option.and_then(|option| option.value.parse().ok());
@@ -203,10 +224,11 @@ impl Reader {
     }
 
     fn end(mut self) -> Result<Schema, Failure> {
-        renames::refuse_exchange(&renames::declared_of_tables(&self.schema)).map_err(Failure::usage)?;
+        renames::refuse_exchange(&renames::declared_table_renames(&self.schema)).map_err(Failure::usage)?;
         for (place, table, sql) in self.indexes {
             let declared = self.schema.get_mut(&Object::new(ObjectKind::Table, "", &table));
-            let declared = declared.ok_or_else(|| bad(&place, format!("No file creates the table `{table}`.")))?;
+            let declared =
+                declared.ok_or_else(|| failure_at(&place, format!("No file creates the table `{table}`.")))?;
             declared.indexes.push((place, sql));
         }
         for database in &self.databases {

@@ -45,8 +45,8 @@ impl Migration {
         steps.extend(of_tables);
         steps.extend(gone.iter().filter(|it| it.kind == K::Sequence).map(|it| DiffStatement::drop(it)));
         steps.extend(later.into_iter().chain(in_order(of_kind(K::View))).chain(of_kind(K::Event)).map(create));
-        Triggers { present, wanted, changed: &changed, renamed: &renames::of_tables(present, wanted)? }
-            .place(&mut steps);
+        Triggers { present, wanted, changed: &changed, renamed: &renames::pending_table_renames(present, wanted)? }
+            .insert_into_steps(&mut steps);
         for event in of_kind(K::Event) {
             if !event.is_disabled && !event.keeps_status && present.get(&event.object).is_some_and(|it| it.is_disabled)
             {
@@ -78,6 +78,6 @@ impl Migration {
 pub(crate) fn drops_everything(present: &Schema, wanted: &Schema) -> bool {
     let tables = Vec::from_iter(present.keys().filter(|object| object.kind == ObjectKind::Table));
     let stays = tables.iter().any(|table| wanted.contains_key(table))
-        || renames::of_tables(present, wanted).is_ok_and(|due| !due.is_empty());
+        || renames::pending_table_renames(present, wanted).is_ok_and(|due| !due.is_empty());
     wanted.is_empty() && !present.is_empty() || tables.len() > 1 && !stays
 }

@@ -29,10 +29,10 @@ mod triggers;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(crate) use declared::{Declared, FileLine};
-pub(crate) use files::{file_name, file_text, read_files, refuse_emptied};
+pub(crate) use files::{file_name, file_text, read_files, refuse_drop_by_empty_file};
 pub(crate) use ignored::{IGNORE_FILE, Ignored};
 pub(crate) use migration::{Migration, drops_everything};
-pub(crate) use printed::{OTHER_DATABASE, printed};
+pub(crate) use printed::{OTHER_DATABASE_PREFIX, schema_of_snapshot};
 pub(crate) use related::with_related;
 pub(crate) use tables::ForeignKeys;
 
@@ -48,7 +48,7 @@ pub(crate) fn differing(present: &Schema, wanted: &Schema) -> BTreeSet<Object> {
     };
     let mut found: BTreeSet<Object> = present.keys().chain(wanted.keys()).filter(differs).cloned().collect();
     // A rename concerns both of its names, also where one has the same definition afterwards.
-    for (old, new) in renames::declared_of_tables(wanted) {
+    for (old, new) in renames::declared_table_renames(wanted) {
         let [old, new] = [old, new].map(|name| Object::new(ObjectKind::Table, "", name));
         if present.contains_key(&old) && (found.contains(&old) || found.contains(&new)) {
             found.extend([old, new]);

@@ -10,13 +10,13 @@ use crate::sql::{Dialect, Token, TokenKind, leading_name, quote_name, tokens};
 use crate::verify::{Definition, ObjectKind, SchemaSnapshot};
 
 /// In a scratch database this stands before the name of another database that a foreign key refers to. So it finds no real parent.
-pub(crate) const OTHER_DATABASE: &str = "galera_schema_x_";
+pub(crate) const OTHER_DATABASE_PREFIX: &str = "galera_schema_x_";
 
 /// The objects of `database` in a snapshot, without the ignored ones and the columns that `keep_dropped` has kept.
 ///
 /// # Errors
 /// A definition that the account may not read (exit 4).
-pub(crate) fn printed(
+pub(crate) fn schema_of_snapshot(
     snapshot: SchemaSnapshot,
     database: &str,
     dialect: Dialect,
@@ -42,7 +42,7 @@ pub(crate) fn printed(
         declared.object.name = object.name;
         if object.kind == ObjectKind::Table && declared.sql.contains(OWN_PREFIX) {
             let is_kept = |line: &str| line.strip_prefix("  `").is_some_and(|name| name.starts_with(OWN_PREFIX));
-            declared.sql = without_lines(&declared.sql, is_kept).replace(OTHER_DATABASE, "");
+            declared.sql = without_lines(&declared.sql, is_kept).replace(OTHER_DATABASE_PREFIX, "");
         }
         // InnoDB ignores this option, and no ALTER TABLE removes it from a table that was once Aria.
         if let Some((columns, options)) = declared.sql.split_once("\n) ENGINE=InnoDB") {
@@ -95,7 +95,8 @@ impl Declared {
                 tokens(sql, source.dialect).iter().any(|it| it.is_name() && it.unquoted(sql, source.dialect) == name)
             })
         };
-        let unnamed = |table: &Self| Vec::from_iter(table.numbered_keys().filter(|(name, _)| !is_written(name)));
+        let unnamed =
+            |table: &Self| Vec::from_iter(table.auto_named_foreign_keys().filter(|(name, _)| !is_written(name)));
         let (own, mut theirs) = (unnamed(self), unnamed(present));
         let mut like = |definition: &String| Some(theirs.remove(theirs.iter().position(|it| it.1 == *definition)?).0);
         let kept = Vec::from_iter(own.iter().map(|(_, definition)| like(definition)));
@@ -107,7 +108,7 @@ impl Declared {
     }
 
     /// The name and the definition of each foreign key that is called `t_ibfk_1`, or from 12.1 on `1`.
-    fn numbered_keys(&self) -> impl Iterator<Item = (String, String)> {
+    fn auto_named_foreign_keys(&self) -> impl Iterator<Item = (String, String)> {
         self.sql.lines().filter_map(|line| {
             let (name, definition) = leading_name(line.strip_prefix("  CONSTRAINT ")?.trim_end_matches(','))?;
             let is_numbered = name.rsplit("_ibfk_").next()?.parse::<u32>().is_ok();

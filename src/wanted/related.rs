@@ -8,7 +8,7 @@ use crate::verify::{Object, ObjectKind};
 
 impl Declared {
     /// The names, in lower case, of what must exist before it can be created. Some of them are no objects.
-    fn needs(&self) -> BTreeSet<String> {
+    fn dependencies(&self) -> BTreeSet<String> {
         const BEFORE_A_NAME: &[&str] = &["REFERENCES", "LIKE", "FOR", "NEXTVAL", "LASTVAL"];
         match (self.object.kind, &self.fires) {
             (ObjectKind::Table | ObjectKind::View, _) => {
@@ -21,11 +21,11 @@ impl Declared {
         }
     }
 
-    /// Like [`Self::needs`] for a printed definition, in which a view's tables can be told from its columns.
-    fn comes_after(&self) -> BTreeSet<String> {
+    /// Like [`Self::dependencies`] for a printed definition, in which a view's tables can be told from its columns.
+    fn dependencies_as_printed(&self) -> BTreeSet<String> {
         match self.object.kind {
             ObjectKind::View => names_after(Some(&["FROM", "JOIN", "STRAIGHT_JOIN"]), &self.sql, self.dialect),
-            _ => self.needs(),
+            _ => self.dependencies(),
         }
     }
 }
@@ -47,11 +47,12 @@ pub(crate) fn with_related(changed: &BTreeSet<Object>, schemas: [&Schema; 2]) ->
     let tables =
         all().filter(|it| changed.contains(&it.object)).filter_map(|it| Some(it.fires.as_ref()?.0.to_lowercase()));
     let names: BTreeSet<String> = changed.iter().map(|object| object.name.to_lowercase()).chain(tables).collect();
-    let uses_one = |declared: &&Declared| changed.contains(&declared.object) || !declared.needs().is_disjoint(&names);
+    let uses_one =
+        |declared: &&Declared| changed.contains(&declared.object) || !declared.dependencies().is_disjoint(&names);
     let mut open: Vec<(&Declared, bool)> = all().filter(uses_one).map(|declared| (declared, true)).collect();
     let mut related = BTreeSet::from_iter(open.iter().map(|(declared, _)| declared.object.clone()));
     while let Some((declared, is_near)) = open.pop() {
-        for name in declared.needs() {
+        for name in declared.dependencies() {
             let needed = by_name.get(&name).into_iter().flatten().filter(|it| it.object.kind != ObjectKind::Trigger);
             // A table that is only there for another object can do without its own parents.
             let is_parent = |it: &Declared| [it, declared].iter().all(|it| it.object.kind == ObjectKind::Table);
@@ -65,7 +66,7 @@ pub(crate) fn with_related(changed: &BTreeSet<Object>, schemas: [&Schema; 2]) ->
 
 /// The objects with each after those that it needs, as far as they form no circle.
 pub(super) fn in_order<'d>(objects: impl IntoIterator<Item = &'d Declared>) -> Vec<&'d Declared> {
-    let mut left = Vec::from_iter(objects.into_iter().map(|declared| (declared, declared.comes_after())));
+    let mut left = Vec::from_iter(objects.into_iter().map(|declared| (declared, declared.dependencies_as_printed())));
     let mut ordered = Vec::with_capacity(left.len());
     while !left.is_empty() {
         let waiting = BTreeSet::from_iter(left.iter().map(|(declared, _)| declared.object.name.to_lowercase()));

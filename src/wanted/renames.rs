@@ -8,8 +8,9 @@ use crate::sql::{quote_name, tokens};
 use crate::verify::{Object, ObjectKind};
 
 /// The comment that declares a rename, before the old name.
-pub(super) const RENAMED: &str = "@renamed from=";
-pub(super) const MISPLACED: &str = "`@renamed` belongs at the end of a table's first line, or of a column's own line.";
+pub(super) const RENAMED_MARK: &str = "@renamed from=";
+pub(super) const MISPLACED_MARK_MESSAGE: &str =
+    "`@renamed` belongs at the end of a table's first line, or of a column's own line.";
 
 /// An old and a new name.
 type Rename = (String, String);
@@ -22,11 +23,11 @@ pub(super) fn read(declared: &mut Declared, text: &str) -> Result<(), String> {
         let first = all.iter().find(|token| !token.is_punct(b','))?;
         Some((first.is_word(text, "CREATE"), first.unquoted(text, dialect).into_owned()))
     };
-    for (line, old) in text.lines().filter_map(|line| line.split_once(RENAMED)) {
+    for (line, old) in text.lines().filter_map(|line| line.split_once(RENAMED_MARK)) {
         match first(line).zip(first(old)) {
             Some(((true, _), (_, old))) => declared.renamed_from = Some(old),
             Some(((false, new), (_, old))) => declared.renamed_columns.push((old, new)),
-            None => return Err(MISPLACED.to_owned()),
+            None => return Err(MISPLACED_MARK_MESSAGE.to_owned()),
         }
     }
     refuse_exchange(&declared.renamed_columns)
@@ -43,28 +44,31 @@ pub(super) fn refuse_exchange(renames: &[Rename]) -> Result<(), String> {
     Ok(())
 }
 
-pub(super) fn declared_of_tables(wanted: &Schema) -> Vec<Rename> {
+pub(super) fn declared_table_renames(wanted: &Schema) -> Vec<Rename> {
     wanted.values().filter_map(|it| Some((it.renamed_from.clone()?, it.object.name.clone()))).collect()
 }
 
-pub(super) fn of_tables(present: &Schema, wanted: &Schema) -> Result<Vec<Rename>, Failure> {
+pub(super) fn pending_table_renames(present: &Schema, wanted: &Schema) -> Result<Vec<Rename>, Failure> {
     let has = |schema: &Schema, name: &str| schema.contains_key(&Object::new(ObjectKind::Table, "", name));
-    due(declared_of_tables(wanted), |name| has(present, name), |name| has(wanted, name))
+    pending_in_order(declared_table_renames(wanted), |name| has(present, name), |name| has(wanted, name))
 }
 
 /// Both tables are as a server has printed them.
-pub(super) fn of_columns(present: &Declared, wanted: &Declared) -> Result<Vec<Rename>, Failure> {
+pub(super) fn pending_column_renames(present: &Declared, wanted: &Declared) -> Result<Vec<Rename>, Failure> {
     let has = |table: &Declared, name: &str| {
         table.sql.to_lowercase().contains(&format!("\n  {} ", quote_name(&name.to_lowercase())))
     };
     if let Some((_, new)) = wanted.renamed_columns.iter().find(|(_, new)| !has(wanted, new)) {
-        return Err(Failure::usage(format!("`{}` has no column `{new}`. {MISPLACED}", wanted.object.name)));
+        return Err(Failure::usage(format!(
+            "`{}` has no column `{new}`. {MISPLACED_MARK_MESSAGE}",
+            wanted.object.name
+        )));
     }
-    due(wanted.renamed_columns.clone(), |name| has(present, name), |name| has(wanted, name))
+    pending_in_order(wanted.renamed_columns.clone(), |name| has(present, name), |name| has(wanted, name))
 }
 
 /// The renames that have not happened yet, each after the one that frees its new name.
-fn due(
+fn pending_in_order(
     mut left: Vec<Rename>,
     exists: impl Fn(&str) -> bool,
     is_wanted: impl Fn(&str) -> bool,

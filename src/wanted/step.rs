@@ -38,6 +38,11 @@ impl DiffStatement {
             }
             (Some(_), _) => sql.replacen("CREATE", "CREATE OR REPLACE", 1),
         };
-        Self { object: wanted.object.clone(), sql: verb(whole.statement()), on_trial: verb(whole.on_trial()), sql_mode }
+        Self {
+            object: wanted.object.clone(),
+            sql: verb(whole.statement()),
+            on_trial: verb(whole.scratch_statement()),
+            sql_mode,
+        }
     }
 }

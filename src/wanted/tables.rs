@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::declared::without_lines;
 use super::related::in_order;
-use super::renames::{self, RENAMED};
+use super::renames::{self, RENAMED_MARK};
 use super::step::DiffStatement;
 use super::{Declared, Schema};
 use crate::ddl::TableDiff;
@@ -49,7 +49,7 @@ pub(super) fn table_steps(
     foreign_keys: ForeignKeys,
     version: ServerVersion,
 ) -> Result<TableSteps, Failure> {
-    let renamed = renames::of_tables(present, wanted)?;
+    let renamed = renames::pending_table_renames(present, wanted)?;
     let mut tables = Tables {
         entries: entries(present, wanted, &BTreeMap::from_iter(renamed.clone()), version)?,
         found: TableSteps::default(),
@@ -66,7 +66,7 @@ pub(super) fn table_steps(
                 .push(format!("The virtual column `{name}.{column}` becomes a plain one, and is empty then."));
         }
     }
-    tables.arrange(foreign_keys);
+    tables.build_ordered_steps(foreign_keys);
     Ok(tables.found)
 }
 
@@ -86,7 +86,7 @@ fn entries<'s>(
     let mut entries = BTreeMap::new();
     for (name, (present, wanted)) in pairs {
         let Some((before, after)) = present.or(wanted).zip(wanted.or(present)) else { continue };
-        let diff = TableDiff::read(&before.sql, &after.sql, &renames::of_columns(before, after)?, version);
+        let diff = TableDiff::read(&before.sql, &after.sql, &renames::pending_column_renames(before, after)?, version);
         let not_understood = || {
             Failure::refused(format!("The definition of the table `{name}` is not understood. Nothing was changed."))
         };
@@ -126,7 +126,7 @@ impl<'s> Tables<'s> {
         in_order(declared).into_iter().map(|it| it.object.name.clone()).collect()
     }
 
-    fn arrange(&mut self, foreign_keys: ForeignKeys) {
+    fn build_ordered_steps(&mut self, foreign_keys: ForeignKeys) {
         let mut new = self.names(|it| it.present.is_none());
         let gone = self.names(|it| it.wanted.is_none());
         let taken: BTreeSet<String> = self
@@ -152,7 +152,7 @@ impl<'s> Tables<'s> {
                 self.create(&name, &mut unready, &mut later);
             }
         }
-        let apart = self.keys_in_the_way(foreign_keys, &altered, &gone);
+        let apart = self.foreign_keys_to_drop_first(foreign_keys, &altered, &gone);
         for (name, key) in &apart {
             self.push(name, format!("ALTER TABLE {} DROP FOREIGN KEY {}", quote_name(name), quote_name(key)));
         }
@@ -176,7 +176,7 @@ impl<'s> Tables<'s> {
     }
 
     /// The table and the name of each foreign key that must go before any table is altered. `gone` are dropped, the last one first.
-    fn keys_in_the_way(
+    fn foreign_keys_to_drop_first(
         &self,
         which: ForeignKeys,
         altered: &BTreeSet<String>,
@@ -231,7 +231,7 @@ impl<'s> Tables<'s> {
             by_table.entry(name).or_default().push(key);
         }
         for (name, keys) in by_table {
-            self.push(&name, self.entries[&name].diff.adding(&keys));
+            self.push(&name, self.entries[&name].diff.add_foreign_keys_sql(&keys));
         }
     }
 
@@ -239,7 +239,7 @@ impl<'s> Tables<'s> {
         let notes = &mut self.found.notes;
         let mut note = |what: String, old: &String, line: &str| {
             let comment = format!(
-                "-- {RENAMED}{}",
+                "-- {RENAMED_MARK}{}",
                 if old.chars().all(|it| it.is_alphanumeric() || it == '_') { old.clone() } else { quote_name(old) }
             );
             notes.push(format!("{what} is dropped with its data. If it is only renamed, end {line} with: {comment}"));

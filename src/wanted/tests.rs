@@ -93,7 +93,7 @@ fn a_file_that_lost_its_text_drops_nothing() {
         ("db/head.sql", "SET NAMES utf8;", false),
     ] {
         let files = [(name.to_owned(), text.into())];
-        assert_eq!(refuse_emptied(&files, &present, &wanted).is_err(), is_refused, "{name}: {text}");
-        assert!(refuse_emptied(&files, &present, &present).is_ok());
+        assert_eq!(refuse_drop_by_empty_file(&files, &present, &wanted).is_err(), is_refused, "{name}: {text}");
+        assert!(refuse_drop_by_empty_file(&files, &present, &present).is_ok());
     }
 }

@@ -18,7 +18,7 @@ pub(super) struct Triggers<'s> {
 
 impl Triggers<'_> {
     /// Puts the statements of triggers among the other `steps`.
-    pub(super) fn place(&self, steps: &mut Vec<DiffStatement>) {
+    pub(super) fn insert_into_steps(&self, steps: &mut Vec<DiffStatement>) {
         let mut gone = Vec::from_iter(self.changed.iter().filter_map(|it| self.present.get(it)));
         gone.retain(|old| {
             old.fires.is_some() && self.wanted.get(&old.object).and_then(|it| self.replaced_by(it)).is_none()
@@ -26,14 +26,16 @@ impl Triggers<'_> {
         let new_names = self.new_names();
         for table in BTreeSet::from_iter(self.changed.iter().filter_map(|it| table_of(self.wanted.get(it)?))) {
             // A trigger that moves to another table must free its name first.
-            let is_own =
-                |old: &mut &Declared| self.table_then(old) == Some(table) && !self.wanted.contains_key(&old.object);
+            let is_own = |old: &mut &Declared| {
+                self.table_after_renames(old) == Some(table) && !self.wanted.contains_key(&old.object)
+            };
             let mut group = Vec::from_iter(gone.extract_if(.., is_own).map(|old| DiffStatement::drop(&old.object)));
-            let created = self.created_on(table);
+            let created = self.triggers_to_create_on(table);
             let names = BTreeSet::from_iter(created.iter().flat_map(|it| names_in(it)));
             // An old trigger may use a column that goes, so its successor comes first unless it needs something new.
             let has_old = !group.is_empty() || created.iter().any(|it| self.replaced_by(it).is_some());
-            let at = if has_old && names.is_disjoint(&new_names) { 0 } else { after_needed(steps, &names) };
+            let at =
+                if has_old && names.is_disjoint(&new_names) { 0 } else { position_after_dependencies(steps, &names) };
             group.extend(created.iter().map(|it| DiffStatement::create(it, self.replaced_by(it))));
             steps.splice(at..at, group);
         }
@@ -41,13 +43,13 @@ impl Triggers<'_> {
     }
 
     /// The name of a present trigger's table after the renames.
-    fn table_then<'t>(&'t self, old: &'t Declared) -> Option<&'t String> {
+    fn table_after_renames<'t>(&'t self, old: &'t Declared) -> Option<&'t String> {
         let table = table_of(old)?;
         Some(self.renamed.iter().find(|(from, _)| from == table).map_or(table, |(_, to)| to))
     }
 
     fn replaced_by(&self, new: &Declared) -> Option<&Declared> {
-        self.present.get(&new.object).filter(|old| self.table_then(old) == table_of(new))
+        self.present.get(&new.object).filter(|old| self.table_after_renames(old) == table_of(new))
     }
 
     /// The names, in lower case, of the objects and columns that the migration makes or redefines.
@@ -67,7 +69,7 @@ impl Triggers<'_> {
     }
 
     /// The triggers to create on a table. One that is replaced loses its place, so all after it are made again.
-    fn created_on(&self, table: &String) -> Vec<&Declared> {
+    fn triggers_to_create_on(&self, table: &String) -> Vec<&Declared> {
         let own = || self.wanted.values().filter(|it| table_of(it) == Some(table));
         let mut created = Vec::new();
         for fires in BTreeSet::from_iter(own().map(|it| &it.fires)) {
@@ -88,7 +90,7 @@ impl Triggers<'_> {
 
 /// The position after the last step that changes one of these objects. It is never between the drop and the add of a
 /// foreign key, because those statements may share one swap.
-fn after_needed(steps: &[DiffStatement], names: &BTreeSet<String>) -> usize {
+fn position_after_dependencies(steps: &[DiffStatement], names: &BTreeSet<String>) -> usize {
     let after = |is_it: &dyn Fn(&DiffStatement) -> bool| steps.iter().rposition(is_it).map_or(0, |at| at + 1);
     let at = after(&|step| names.contains(&step.object.name.to_lowercase()));
     if !steps[..at].iter().any(|step| step.sql.contains("DROP FOREIGN KEY ")) {

@@ -10,18 +10,18 @@ use super::{Message, Wire, packets};
 use crate::server_error;
 
 /// Without it the client speaks as MariaDB's own do.
-const OF_MYSQL: u32 = 0x01;
-const PROGRESS: u8 = 0x01;
-const COMPRESS: u32 = 0x20;
-const TLS: u32 = 0x800;
-const FOUND_ROWS: u32 = 0x02;
-const MULTI_STATEMENTS: u32 = 0x1_0000;
-const SHORT_ANSWERS: u32 = 0x0100_0000;
-const ZSTD: u32 = 0x0400_0000;
+const CLIENT_MYSQL: u32 = 0x01;
+const MARIADB_CLIENT_PROGRESS: u8 = 0x01;
+const CLIENT_COMPRESS: u32 = 0x20;
+const CLIENT_SSL: u32 = 0x800;
+const CLIENT_FOUND_ROWS: u32 = 0x02;
+const CLIENT_MULTI_STATEMENTS: u32 = 0x1_0000;
+const CLIENT_DEPRECATE_EOF: u32 = 0x0100_0000;
+const CLIENT_ZSTD_COMPRESSION: u32 = 0x0400_0000;
 /// In the server's own word for more features: clients keep the columns of a prepared statement, and several commands in
 /// one packet. Both change the form of what passes.
-const KEPT_COLUMNS: u32 = 0x10;
-const SEVERAL_COMMANDS: u32 = 0x02;
+const MARIADB_CLIENT_CACHE_METADATA: u32 = 0x10;
+const MARIADB_CLIENT_COM_MULTI: u32 = 0x02;
 
 /// What the node said of itself.
 #[derive(Clone, Debug, Default)]
@@ -58,7 +58,7 @@ impl PasswordProof {
         Some(Self { challenge: greeting.challenge.clone(), response: response.to_vec() })
     }
 
-    pub(crate) fn is_of(&self, password: &str) -> bool {
+    pub(crate) fn matches_password(&self, password: &str) -> bool {
         let hash = Sha1::digest(password);
         let mask = Sha1::new().chain_update(&self.challenge).chain_update(Sha1::digest(hash)).finalize();
         hash.iter().zip(mask).map(|(byte, mask)| byte ^ mask).eq(self.response.iter().copied())
@@ -107,7 +107,7 @@ pub(crate) struct Agreed {
 }
 
 /// Reads a greeting, and takes out of it what cannot be relayed. `None` where it is none, but an error.
-fn narrow(payload: &mut [u8], offers_tls: bool) -> Option<Greeting> {
+fn read_and_restrict_greeting(payload: &mut [u8], offers_tls: bool) -> Option<Greeting> {
     if payload.first() != Some(&10) {
         return None;
     }
@@ -118,11 +118,11 @@ fn narrow(payload: &mut [u8], offers_tls: bool) -> Option<Greeting> {
     let low = end + 14;
     let high = low + 5;
     let more = high + 2 + 1 + 6;
-    let encrypts = u32::from(*payload.get(low + 1)?) << 8 & TLS != 0;
-    clear(payload, low, COMPRESS | TLS, 2)?;
+    let encrypts = u32::from(*payload.get(low + 1)?) << 8 & CLIENT_SSL != 0;
+    clear(payload, low, CLIENT_COMPRESS | CLIENT_SSL, 2)?;
     payload[low + 1] |= u8::from(offers_tls) << 3;
-    clear(payload, high, ZSTD >> 16, 2)?;
-    clear(payload, more, KEPT_COLUMNS | SEVERAL_COMMANDS, 4)?;
+    clear(payload, high, CLIENT_ZSTD_COMPRESSION >> 16, 2)?;
+    clear(payload, more, MARIADB_CLIENT_CACHE_METADATA | MARIADB_CLIENT_COM_MULTI, 4)?;
     let challenge = [payload.get(end + 5..end + 13)?, payload.get(more + 4..more + 16).unwrap_or_default()].concat();
     Some(Greeting { encrypts, version, thread, challenge })
 }
@@ -134,23 +134,23 @@ fn clear(payload: &mut [u8], at: usize, bits: u32, width: usize) -> Option<()> {
 }
 
 /// What a client's login asks for.
-fn agreed(payload: &[u8]) -> Result<Agreed, &'static str> {
+fn read_client_capabilities(payload: &[u8]) -> Result<Agreed, &'static str> {
     let Some(flags) = payload.first_chunk().map(|four| u32::from_le_bytes(*four)) else {
         return Err("The login could not be read.");
     };
-    if flags & TLS != 0 {
+    if flags & CLIENT_SSL != 0 {
         return Err("The login asks for TLS, which was not offered.");
     }
-    if flags & (COMPRESS | ZSTD) != 0 {
+    if flags & (CLIENT_COMPRESS | CLIENT_ZSTD_COMPRESSION) != 0 {
         return Err("This endpoint has no compression, because it listens only on this machine. Connect without it.");
     }
     // After the flags: the longest packet, the character set, 19 bytes without a meaning, and MariaDB's own flags.
     let own = payload.get(28).copied().unwrap_or_default();
     Ok(Agreed {
-        short: flags & SHORT_ANSWERS != 0,
-        counts_found: flags & FOUND_ROWS != 0,
-        several: flags & MULTI_STATEMENTS != 0,
-        hears_progress: flags & OF_MYSQL == 0 && own & PROGRESS != 0,
+        short: flags & CLIENT_DEPRECATE_EOF != 0,
+        counts_found: flags & CLIENT_FOUND_ROWS != 0,
+        several: flags & CLIENT_MULTI_STATEMENTS != 0,
+        hears_progress: flags & CLIENT_MYSQL == 0 && own & MARIADB_CLIENT_PROGRESS != 0,
         head: payload.first_chunk().copied().unwrap_or_default(),
     })
 }
@@ -166,29 +166,29 @@ pub(crate) enum Login {
 }
 
 /// Passes a login through. With `offer`, the client may encrypt its own part of the way.
-pub(crate) async fn log_in(
+pub(crate) async fn relay_login(
     client: &mut Wire,
     node: &mut Wire,
     encryption: &Encryption,
     offer: Option<&TlsOffer>,
 ) -> io::Result<Login> {
     let mut first = node.message().await?;
-    let Some(greeting) = narrow(&mut first.payload, offer.is_some()) else {
+    let Some(greeting) = read_and_restrict_greeting(&mut first.payload, offer.is_some()) else {
         client.send(&first.packets()).await?;
         return Ok(Login::Refused);
     };
     client.send(&first.packets()).await?;
     let mut login = client.message().await?;
-    let wants_tls = login.payload.get(1).is_some_and(|flags| u32::from(*flags) << 8 & TLS != 0);
+    let wants_tls = login.payload.get(1).is_some_and(|flags| u32::from(*flags) << 8 & CLIENT_SSL != 0);
     // The client's wish to encrypt is a packet that the node does not hear.
     let mut unheard = 0;
     if let Some(offer) = offer.filter(|_| wants_tls) {
         client.accept_encryption(offer).await?;
         (login, unheard) = (client.message().await?, 1);
-        clear(&mut login.payload, 0, TLS, 2);
+        clear(&mut login.payload, 0, CLIENT_SSL, 2);
         login.number = login.number.wrapping_sub(unheard);
     }
-    let (agreed, ahead) = match begin(&mut login, node, encryption, &greeting).await? {
+    let (agreed, ahead) = match negotiate_with_node(&mut login, node, encryption, &greeting).await? {
         Ok(begun) => begun,
         Err(refusal) => {
             client
@@ -205,7 +205,7 @@ pub(crate) async fn log_in(
     node.send(&packets(login.number.wrapping_add(ahead), &login.payload)).await?;
     // After a change of plugin the response in the login is not the one that counts.
     let proof = if node.peek().await? == Some(0x00) { PasswordProof::of(&login.payload, &greeting) } else { None };
-    Ok(match converse(client, node, ahead.wrapping_sub(unheard), encryption.proven).await? {
+    Ok(match relay_auth_exchange(client, node, ahead.wrapping_sub(unheard), encryption.proven).await? {
         Ok(true) => Login::Accepted(greeting, agreed, proof),
         Ok(false) => Login::Refused,
         Err(refusal) => Login::Stopped(refusal),
@@ -213,13 +213,13 @@ pub(crate) async fn log_in(
 }
 
 /// Logs in without a password, with what a client has agreed on with another server. Returns the number of the session.
-pub(crate) async fn log_in_like(server: &mut Wire, agreed: &Agreed, user: &str) -> io::Result<u32> {
-    const WITH_DATABASE: u32 = 0x08;
-    const ATTRIBUTES: u32 = 0x10_0000;
+pub(crate) async fn log_in_without_password(server: &mut Wire, agreed: &Agreed, user: &str) -> io::Result<u32> {
+    const CLIENT_CONNECT_WITH_DB: u32 = 0x08;
+    const CLIENT_CONNECT_ATTRS: u32 = 0x10_0000;
     let refused = || io::Error::other("the server has refused the login");
-    let greeting = narrow(&mut server.message().await?.payload, false).ok_or_else(refused)?;
+    let greeting = read_and_restrict_greeting(&mut server.message().await?.payload, false).ok_or_else(refused)?;
     let mut head = agreed.head;
-    clear(&mut head, 0, WITH_DATABASE | ATTRIBUTES, 4);
+    clear(&mut head, 0, CLIENT_CONNECT_WITH_DB | CLIENT_CONNECT_ATTRS, 4);
     server.send(&packets(1, &[&head, user.as_bytes(), b"\0\0mysql_native_password\0"].concat())).await?;
     loop {
         let said = server.message().await?;
@@ -233,17 +233,17 @@ pub(crate) async fn log_in_like(server: &mut Wire, agreed: &Agreed, user: &str) 
 
 /// Encrypts the way to the node where that is wanted. What the client asks for, and how many packets the node has heard by then
 /// that the client has not said.
-async fn begin(
+async fn negotiate_with_node(
     login: &mut Message,
     node: &mut Wire,
     encryption: &Encryption,
     greeting: &Greeting,
 ) -> io::Result<Result<(Agreed, u8), LoginRefusal>> {
-    let agreed = match agreed(&login.payload) {
+    let agreed = match read_client_capabilities(&login.payload) {
         Ok(agreed) => agreed,
         Err(why) => return Ok(Err(LoginRefusal::Client(why))),
     };
-    let Some((connector, name)) = encryption.wanted().filter(|_| greeting.encrypts) else {
+    let Some((connector, name)) = encryption.connector_and_server_name().filter(|_| greeting.encrypts) else {
         return Ok(if encryption.required { Err(LoginRefusal::Unencrypted) } else { Ok((agreed, 0)) });
     };
     // The node first gets the beginning of the login, as a wish to encrypt.
@@ -258,13 +258,13 @@ async fn begin(
 
 /// With these bytes `caching_sha2_password` asks for the password itself. Other plugins that do are refused by clients, unless
 /// they were configured otherwise.
-const GIVE_PASSWORD: &[u8] = &[0x01, 0x04];
+const SHA2_FULL_AUTH_REQUEST: &[u8] = &[0x01, 0x04];
 /// With these it says that it knows the password already. An OK follows, and the client says nothing in between.
-const KNOWN: &[u8] = &[0x01, 0x03];
+const SHA2_FAST_AUTH_SUCCESS: &[u8] = &[0x01, 0x03];
 
 /// Passes on what a client and the node say until the node has accepted the client, or refused it. The node has heard so many
 /// packets more than the client has said. It is sent no password unless it has proven who it is.
-pub(crate) async fn converse(
+pub(crate) async fn relay_auth_exchange(
     client: &mut Wire,
     node: &mut Wire,
     ahead: u8,
@@ -273,7 +273,7 @@ pub(crate) async fn converse(
     loop {
         let said = node.message().await?;
         let number = said.number.wrapping_sub(ahead);
-        if said.payload.starts_with(GIVE_PASSWORD) && !proven {
+        if said.payload.starts_with(SHA2_FULL_AUTH_REQUEST) && !proven {
             let refusal = LoginRefusal::WantsPassword;
             client.send(&error(number, server_error::HANDSHAKE_ERROR, "08S01", &refusal.to_string())).await?;
             return Ok(Err(refusal));
@@ -282,7 +282,7 @@ pub(crate) async fn converse(
         match said.payload.first() {
             Some(0x00) => return Ok(Ok(true)),
             Some(0xFF) => return Ok(Ok(false)),
-            _ if said.payload == KNOWN => {}
+            _ if said.payload == SHA2_FAST_AUTH_SUCCESS => {}
             _ => {
                 let reply = client.message().await?;
                 node.send(&packets(reply.number.wrapping_add(ahead), &reply.payload)).await?;
@@ -318,32 +318,32 @@ mod tests {
     fn the_greeting_offers_what_can_be_relayed() {
         let before = greeting();
         let mut after = before.clone();
-        let greeting = narrow(&mut after, false).unwrap();
+        let greeting = read_and_restrict_greeting(&mut after, false).unwrap();
         assert_eq!((greeting.version.as_str(), greeting.thread), ("5.5.5-10.11.19-MariaDB", 42));
         assert!(greeting.encrypts);
         let changed: Vec<(u8, u8)> = before.iter().zip(&after).filter(|(a, b)| a != b).map(|(a, b)| (*a, *b)).collect();
         assert_eq!(changed, [(0xFE, 0xDE), (0xFF, 0xF7), (0x1D, 0x0D)]);
-        assert!(narrow(&mut [0xFF, 0x10, 4, b'T'], false).is_none(), "too many connections");
+        assert!(read_and_restrict_greeting(&mut [0xFF, 0x10, 4, b'T'], false).is_none(), "too many connections");
     }
 
     #[tokio::test]
     async fn a_password_that_is_known_needs_no_word_of_the_client() {
         let ((client, gone), (node, far)) = (tokio::io::duplex(64), tokio::io::duplex(64));
         let mut far = Wire::new(far);
-        far.send(&[packets(2, KNOWN), packets(3, &[0])].concat()).await.unwrap();
+        far.send(&[packets(2, SHA2_FAST_AUTH_SUCCESS), packets(3, &[0])].concat()).await.unwrap();
         // Whoever waits for this client reads the end of its stream.
         let (_hears, mut says) = tokio::io::split(gone);
         tokio::io::AsyncWriteExt::shutdown(&mut says).await.unwrap();
-        let accepted = converse(&mut Wire::new(client), &mut Wire::new(node), 0, false).await;
+        let accepted = relay_auth_exchange(&mut Wire::new(client), &mut Wire::new(node), 0, false).await;
         assert!(matches!(accepted, Ok(Ok(true))));
     }
 
     #[test]
     fn a_client_that_demands_what_cannot_be_relayed_is_reported() {
         let login = |flags: u32| [&flags.to_le_bytes()[..], &[0; 28]].concat();
-        assert!(agreed(&login(TLS | 1)).unwrap_err().contains("TLS"));
-        assert!(agreed(&login(COMPRESS)).unwrap_err().contains("compression"));
-        let agreed = agreed(&login(MULTI_STATEMENTS | SHORT_ANSWERS)).unwrap();
+        assert!(read_client_capabilities(&login(CLIENT_SSL | 1)).unwrap_err().contains("TLS"));
+        assert!(read_client_capabilities(&login(CLIENT_COMPRESS)).unwrap_err().contains("compression"));
+        let agreed = read_client_capabilities(&login(CLIENT_MULTI_STATEMENTS | CLIENT_DEPRECATE_EOF)).unwrap();
         assert!(agreed.several && agreed.short);
     }
 }

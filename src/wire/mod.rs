@@ -13,18 +13,20 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::pki_types::ServerName;
 
 use crate::config::Address;
-pub(crate) use login::{Agreed, Greeting, Login, PasswordProof, converse, error, log_in, log_in_like};
+pub(crate) use login::{
+    Agreed, Greeting, Login, PasswordProof, error, log_in_without_password, relay_auth_exchange, relay_login,
+};
 pub(crate) use password_guard::{Connection, connect};
 pub(crate) use tls::{Encryption, TlsOffer};
 
 /// The longest payload of one packet; what is longer goes on in the next one.
-pub(crate) const LONGEST: usize = 0xFF_FFFF;
+pub(crate) const MAX_PAYLOAD_BYTES: usize = 0xFF_FFFF;
 /// A packet's length and number.
-pub(crate) const HEAD: usize = 4;
+pub(crate) const HEADER_BYTES: usize = 4;
 /// After how many silent seconds the system asks whether the other end still lives.
 const KEEPALIVE_SECONDS: u32 = 15;
 /// How much is read at once.
-const CHUNK: usize = 64 * 1024;
+const READ_CHUNK_BYTES: usize = 64 * 1024;
 
 /// What a connection runs over.
 pub(crate) trait Socket: AsyncRead + AsyncWrite + Unpin + Send + Sync {}
@@ -51,7 +53,7 @@ impl Message {
     pub(crate) fn next_number(&self) -> u8 {
         // What is longer than a packet goes on in the next ones.
         #[allow(clippy::cast_possible_truncation, reason = "numbers begin anew after 255")]
-        let more = (self.payload.len() / LONGEST) as u8;
+        let more = (self.payload.len() / MAX_PAYLOAD_BYTES) as u8;
         self.number.wrapping_add(more).wrapping_add(1)
     }
 
@@ -63,14 +65,14 @@ impl Message {
 
 /// A payload as packets that count from `number` on.
 pub(crate) fn packets(number: u8, payload: &[u8]) -> Vec<u8> {
-    let mut bytes = Vec::with_capacity(payload.len() + HEAD);
+    let mut bytes = Vec::with_capacity(payload.len() + HEADER_BYTES);
     let mut number = number;
     let mut rest = payload;
     loop {
-        let (part, more) = rest.split_at(rest.len().min(LONGEST));
+        let (part, more) = rest.split_at(rest.len().min(MAX_PAYLOAD_BYTES));
         bytes.extend_from_slice(&head(part.len(), number));
         bytes.extend_from_slice(part);
-        if part.len() < LONGEST {
+        if part.len() < MAX_PAYLOAD_BYTES {
             return bytes;
         }
         number = number.wrapping_add(1);
@@ -78,7 +80,7 @@ pub(crate) fn packets(number: u8, payload: &[u8]) -> Vec<u8> {
     }
 }
 
-fn head(length: usize, number: u8) -> [u8; HEAD] {
+fn head(length: usize, number: u8) -> [u8; HEADER_BYTES] {
     let [one, two, three, ..] = length.to_le_bytes();
     [one, two, three, number]
 }
@@ -125,10 +127,10 @@ impl Wire {
 
     /// Waits for the next packet, and returns its first byte without taking it.
     async fn peek(&mut self) -> io::Result<Option<u8>> {
-        while read_head(self.unread()).is_none_or(|(length, _)| length > 0 && self.unread().len() == HEAD) {
+        while read_head(self.unread()).is_none_or(|(length, _)| length > 0 && self.unread().len() == HEADER_BYTES) {
             self.fill().await?;
         }
-        Ok(self.unread().get(HEAD).copied())
+        Ok(self.unread().get(HEADER_BYTES).copied())
     }
 
     /// What has arrived and was not taken.
@@ -142,7 +144,7 @@ impl Wire {
         if self.taken >= self.buffer.len() {
             self.buffer.clear();
             self.taken = 0;
-            self.buffer.shrink_to(CHUNK);
+            self.buffer.shrink_to(READ_CHUNK_BYTES);
         }
     }
 
@@ -155,7 +157,7 @@ impl Wire {
             self.buffer.drain(..self.taken);
             self.taken = 0;
         }
-        self.buffer.reserve(CHUNK);
+        self.buffer.reserve(READ_CHUNK_BYTES);
         match self.socket.read_buf(&mut self.buffer).await? {
             0 => Err(io::ErrorKind::UnexpectedEof.into()),
             _ => Ok(()),
@@ -167,14 +169,14 @@ impl Wire {
         loop {
             let (length, number) = loop {
                 match read_head(self.unread()) {
-                    Some((length, number)) if self.unread().len() >= HEAD + length => break (length, number),
+                    Some((length, number)) if self.unread().len() >= HEADER_BYTES + length => break (length, number),
                     _ => self.fill().await?,
                 }
             };
             let message = message.get_or_insert_with(|| Message { number, payload: Vec::new() });
-            message.payload.extend_from_slice(&self.unread()[HEAD..HEAD + length]);
-            self.take(HEAD + length);
-            if length < LONGEST {
+            message.payload.extend_from_slice(&self.unread()[HEADER_BYTES..HEADER_BYTES + length]);
+            self.take(HEADER_BYTES + length);
+            if length < MAX_PAYLOAD_BYTES {
                 return Ok(Message { number: message.number, payload: std::mem::take(&mut message.payload) });
             }
         }
@@ -186,7 +188,7 @@ impl Wire {
     }
 
     /// Passes everything on in both directions, until one end closes.
-    pub(crate) async fn join(self, other: Self) -> io::Result<()> {
+    pub(crate) async fn relay_both_ways(self, other: Self) -> io::Result<()> {
         let (mut ours, mut theirs) = (self.socket, other.socket);
         theirs.write_all(self.buffer.get(self.taken..).unwrap_or_default()).await?;
         ours.write_all(other.buffer.get(other.taken..).unwrap_or_default()).await?;
@@ -209,11 +211,11 @@ mod tests {
 
     #[tokio::test]
     async fn a_long_message_goes_in_several_packets() {
-        for length in [0, 1, LONGEST - 1, LONGEST, LONGEST + 1, 2 * LONGEST] {
+        for length in [0, 1, MAX_PAYLOAD_BYTES - 1, MAX_PAYLOAD_BYTES, MAX_PAYLOAD_BYTES + 1, 2 * MAX_PAYLOAD_BYTES] {
             let payload = vec![7; length];
             let bytes = packets(255, &payload);
-            assert_eq!(bytes.len(), length + HEAD * (length / LONGEST + 1), "{length}");
-            let (near, far) = tokio::io::duplex(CHUNK);
+            assert_eq!(bytes.len(), length + HEADER_BYTES * (length / MAX_PAYLOAD_BYTES + 1), "{length}");
+            let (near, far) = tokio::io::duplex(READ_CHUNK_BYTES);
             let (mut near, mut far) = (Wire::new(near), Wire::new(far));
             let (sent, read) = tokio::join!(near.send(&bytes), far.message());
             sent.unwrap();

@@ -12,7 +12,7 @@ use mysql_async::{Conn, DriverError, Error, IoError, Opts, OptsBuilder};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::task::JoinHandle;
 
-use super::login::{Login, LoginRefusal, log_in};
+use super::login::{Login, LoginRefusal, relay_login};
 use super::{Encryption, Wire};
 use crate::config::Address;
 
@@ -45,10 +45,10 @@ pub(crate) async fn connect(opts: Opts, address: &Address, encryption: &Encrypti
     let (name, listener) = listen()?;
     let conn = Conn::new(OptsBuilder::from_opts(opts).socket(Some(name)));
     let pass = async {
-        let mut client = Wire::new(own(&listener).await?);
-        let login = log_in(&mut client, &mut node, encryption, None).await?;
+        let mut client = Wire::new(accept_own_process(&listener).await?);
+        let login = relay_login(&mut client, &mut node, encryption, None).await?;
         // The relay ends with either side.
-        let relay = matches!(login, Login::Accepted(..)).then(|| tokio::spawn(client.join(node)));
+        let relay = matches!(login, Login::Accepted(..)).then(|| tokio::spawn(client.relay_both_ways(node)));
         Ok::<_, io::Error>((login, relay))
     };
     let (conn, passed) = tokio::join!(conn, pass);
@@ -80,7 +80,7 @@ fn listen() -> io::Result<(String, UnixListener)> {
 }
 
 /// The connection of this process. Others on this machine can find the socket as well.
-async fn own(listener: &UnixListener) -> io::Result<UnixStream> {
+async fn accept_own_process(listener: &UnixListener) -> io::Result<UnixStream> {
     loop {
         let (stream, _) = listener.accept().await?;
         if stream.peer_cred()?.pid().and_then(|pid| u32::try_from(pid).ok()) == Some(std::process::id()) {

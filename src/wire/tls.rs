@@ -75,7 +75,7 @@ impl Encryption {
     }
 
     /// What encrypts, and the name that the node's certificate is for.
-    pub(crate) fn wanted(&self) -> Option<(&TlsConnector, ServerName<'static>)> {
+    pub(crate) fn connector_and_server_name(&self) -> Option<(&TlsConnector, ServerName<'static>)> {
         Some((self.connector.as_ref()?, self.name.clone()))
     }
 }

@@ -11,20 +11,21 @@ use crate::config::Address;
 /// Where packages put the configuration.
 const CONFIGURATION: &str = "/etc/haproxy/haproxy.cfg";
 /// Where packages and guides put the socket, for somebody who may not read the configuration.
-const USUAL: [&str; 3] = ["/run/haproxy/admin.sock", "/run/haproxy.sock", "/var/lib/haproxy/stats"];
+const USUAL_SOCKET_PATHS: [&str; 3] = ["/run/haproxy/admin.sock", "/run/haproxy.sock", "/var/lib/haproxy/stats"];
 /// How long one answer may take.
-const PATIENCE: Duration = Duration::from_secs(2);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The runtime sockets of this machine's HAProxies, those that may change something first.
 pub(crate) fn sockets() -> Vec<Address> {
-    let mut files = running();
+    let mut files = running_config_files();
     files.push(CONFIGURATION.into());
     let mut named: Vec<(bool, Address)> = Vec::new();
     for text in files.iter().filter_map(|file| std::fs::read_to_string(file).ok()) {
         named.extend(text.lines().filter_map(stats_socket));
     }
     named.sort_by_key(|(admin, address)| (!admin, matches!(address, Address::Tcp { .. })));
-    let usual = USUAL.iter().filter(|path| Path::new(path).exists()).map(|path| Address::Unix(path.into()));
+    let usual =
+        USUAL_SOCKET_PATHS.iter().filter(|path| Path::new(path).exists()).map(|path| Address::Unix(path.into()));
     let mut sockets: Vec<Address> = Vec::new();
     for socket in named.into_iter().map(|(_, address)| address).chain(usual) {
         if !sockets.contains(&socket) {
@@ -35,7 +36,7 @@ pub(crate) fn sockets() -> Vec<Address> {
 }
 
 /// The configuration files of the HAProxies that run now.
-fn running() -> Vec<PathBuf> {
+fn running_config_files() -> Vec<PathBuf> {
     let processes = std::fs::read_dir("/proc").into_iter().flatten().flatten().map(|entry| entry.path());
     let mut files = BTreeSet::new();
     for process in processes {
@@ -77,7 +78,7 @@ pub(crate) async fn recognise(
     seen: &mut BTreeSet<String>,
     notes: &mut Vec<String>,
 ) -> Option<Recognised> {
-    let haproxy = HaProxy::new(address.to_string(), address.clone(), Vec::new(), BTreeMap::new(), PATIENCE);
+    let haproxy = HaProxy::new(address.to_string(), address.clone(), Vec::new(), BTreeMap::new(), ANSWER_TIMEOUT);
     let info = haproxy.socket.ask("show info").await.ok()?;
     let process = info.lines().find_map(|line| line.strip_prefix("Pid: "))?;
     if seen.contains(process) {

@@ -7,17 +7,18 @@ use crate::plan::Failover;
 
 impl HaProxy {
     pub(super) async fn read_traffic(&self) -> Result<Traffic, Error> {
-        let (process, _, servers) = self.current().await?;
+        let (process, _, servers) = self.current_servers().await?;
         let (mut connections, mut stuck) = (std::collections::BTreeMap::new(), Vec::new());
         for node in self.servers.keys() {
             // Workers that a reload has replaced count too.
             connections.extend(self.read_sessions(node).await?.sessions.map(|sessions| (node.clone(), sessions)));
-            if !self.stuck(process, node, &servers).await?.is_empty() {
+            if !self.stick_entries_of(process, node, &servers).await?.is_empty() {
                 stuck.push(node.clone());
             }
         }
         let stuck = stuck.first().filter(|_| stuck.len() == 1).cloned();
-        let ranking = self.backends.iter().find_map(|backend| self.ranking(backend, &servers)).unwrap_or_default();
+        let ranking =
+            self.backends.iter().find_map(|backend| self.failover_order(backend, &servers)).unwrap_or_default();
         let active = stuck.or_else(|| ranking.first().map(|(node, _)| node.clone()));
         Ok(Traffic {
             connections: Some(connections).filter(|counted| counted.len() == self.servers.len()),
@@ -27,7 +28,7 @@ impl HaProxy {
     }
 
     /// The nodes of a backend in the order in which HAProxy falls back on them, with their sessions. `None` where it spreads sessions.
-    pub(super) fn ranking(&self, backend: &str, servers: &[Server]) -> Option<Vec<(String, u64)>> {
+    pub(super) fn failover_order(&self, backend: &str, servers: &[Server]) -> Option<Vec<(String, u64)>> {
         let of_backend = || servers.iter().filter(|server| server.backend == backend);
         if of_backend().filter(|server| !server.backup).count() > 1 {
             return None;
@@ -35,14 +36,14 @@ impl HaProxy {
         let mut usable: Vec<&Server> = of_backend().filter(|server| standing(server).is_usable()).collect();
         usable.sort_by_key(|server| server.backup);
         let node =
-            |server: &Server| self.servers.iter().find(|(_, name)| server.is(name)).map(|(node, _)| node.clone());
+            |server: &Server| self.servers.iter().find(|(_, name)| server.is_named(name)).map(|(node, _)| node.clone());
         let ranking: Vec<_> = usable.into_iter().filter_map(|server| Some((node(server)?, server.sessions))).collect();
         (ranking.len() > 1).then_some(ranking)
     }
 
     /// What a person must know of a backend with one writer whose standbys have sessions.
-    pub(super) fn second_writers(&self, backend: &str, servers: &[Server]) -> Option<String> {
-        let ranking = self.ranking(backend, servers)?;
+    pub(super) fn second_writers_warning(&self, backend: &str, servers: &[Server]) -> Option<String> {
+        let ranking = self.failover_order(backend, servers)?;
         let (writer, _) = ranking.first()?;
         let (standby, sessions) = ranking.iter().skip(1).find(|(_, sessions)| *sessions > 0)?;
         Some(format!(

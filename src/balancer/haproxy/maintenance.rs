@@ -16,11 +16,11 @@ use super::{BeforeDrain, FoundServer, HaProxy, Process, standing};
 use crate::balancer::{Error, Trouble};
 
 /// How long the first verdict of a health check may take. HAProxy's own `inter` is 2 s.
-const CHECKED_WITHIN: Duration = Duration::from_secs(3);
+const HEALTH_CHECK_TIMEOUT: Duration = Duration::from_secs(3);
 /// The interval at which the verdict of a health check is polled.
-const CHECKED_EVERY: Duration = Duration::from_millis(50);
+const HEALTH_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-const FORCED: u32 = admin::FORCED_MAINTENANCE | admin::FORCED_DRAIN;
+const FORCED_ADMIN_FLAGS: u32 = admin::FORCED_MAINTENANCE | admin::FORCED_DRAIN;
 
 impl FoundServer {
     /// Whether the server has our mark: weight 0, where it had another weight before.
@@ -42,27 +42,29 @@ impl FoundServer {
 impl HaProxy {
     /// Puts what is drained and empty into maintenance. Returns what has to be put back from then on, where anything was changed.
     /// What somebody has put there already stays as it is, and so does a server without a weight, which cannot be marked.
-    pub(super) async fn set_shut(&self, found: &BeforeDrain) -> Result<Option<BeforeDrain>, Error> {
-        let (process, _, servers) = self.current().await?;
+    pub(super) async fn enter_maintenance(&self, found: &BeforeDrain) -> Result<Option<BeforeDrain>, Error> {
+        let (process, _, servers) = self.current_servers().await?;
         let pid = self.pid(process).await?;
         let mut after = found.clone();
         let mut changed = false;
         for was in after.servers.iter_mut().filter(|was| was.weight != 0) {
-            let Some(is) = was.among(&servers).filter(|is| is.admin & admin::FORCED_MAINTENANCE == 0) else { continue };
+            let Some(is) = was.find_in(&servers).filter(|is| is.admin & admin::FORCED_MAINTENANCE == 0) else {
+                continue;
+            };
             let name = is.full_name();
             if !was.is_marked(is) {
                 // Somebody may have changed it while the sessions were leaving.
                 (was.weight, was.configured) = (is.weight, is.weight == is.initial_weight);
-                self.set(process, &format!("set server {name} weight 0")).await?;
+                self.send_change(process, &format!("set server {name} weight 0")).await?;
             }
             was.shut = pid;
-            self.set(process, &format!("set server {name} state maint")).await?;
+            self.send_change(process, &format!("set server {name} state maint")).await?;
             changed = true;
         }
         if changed {
             let now = self.read(process).await?;
             let open = |was: &&FoundServer| {
-                was.weight != 0 && was.among(&now).is_none_or(|is| is.admin & admin::MAINTENANCE == 0)
+                was.weight != 0 && was.find_in(&now).is_none_or(|is| is.admin & admin::MAINTENANCE == 0)
             };
             if let Some(was) = found.servers.iter().find(open) {
                 return Err(self.error(
@@ -75,21 +77,21 @@ impl HaProxy {
     }
 
     /// Whether a server of the node is closed, and has our mark from another process: this one has read it from a file.
-    pub(super) async fn is_marked_in(&self, found: &BeforeDrain) -> Result<bool, Error> {
-        let (process, _, servers) = self.current().await?;
+    pub(super) async fn has_inherited_mark(&self, found: &BeforeDrain) -> Result<bool, Error> {
+        let (process, _, servers) = self.current_servers().await?;
         let pid = self.pid(process).await?;
         if found.servers.iter().any(|was| was.shut.is_some() && was.shut == pid) {
             return Ok(false);
         }
         let ours = |was: &FoundServer, is: &Server| is.admin & admin::FORCED_MAINTENANCE != 0 && was.is_marked(is);
-        Ok(found.servers.iter().any(|was| was.among(&servers).is_some_and(|is| ours(was, is))))
+        Ok(found.servers.iter().any(|was| was.find_in(&servers).is_some_and(|is| ours(was, is))))
     }
 
     pub(super) async fn put_back(&self, found: &BeforeDrain) -> Result<(), Error> {
-        let (process, ..) = self.current().await?;
+        let (process, ..) = self.current_servers().await?;
         // What fails here is tried again below, where it is reported.
         if let Ok(true) = self.reopen(process, found).await {
-            self.wait_checked(process, found).await?;
+            self.wait_for_health_check(process, found).await?;
         }
         let servers = self.read(process).await?;
         let mut trouble: Option<Error> = None;
@@ -110,7 +112,7 @@ impl HaProxy {
         let (servers, pid) = (self.read(process).await?, self.pid(process).await?);
         let mut any = false;
         for was in &found.servers {
-            let Some(is) = was.among(&servers) else { continue };
+            let Some(is) = was.find_in(&servers) else { continue };
             any |= was.is_shut(is, pid);
             self.reopen_one(process, was, is, pid).await?;
         }
@@ -128,38 +130,38 @@ impl HaProxy {
     ) -> Result<(), Error> {
         let name = is.full_name();
         if was.is_shut(is, pid) {
-            self.set(process, &format!("set server {name} state drain")).await?;
+            self.send_change(process, &format!("set server {name} state drain")).await?;
         }
         if was.is_marked(is) {
             // A static algorithm takes the weight of the configuration by this name only.
             let weight =
                 if was.configured || was.weight == is.initial_weight { "100%".into() } else { was.weight.to_string() };
-            self.set(process, &format!("set server {name} weight {weight}")).await?;
+            self.send_change(process, &format!("set server {name} weight {weight}")).await?;
         }
         Ok(())
     }
 
     /// A server that leaves maintenance is UP until its health check has looked (`_srv_update_status_adm` in HAProxy's
     /// `server.c`), so the first verdict is waited for after the drain. With `fall 1` it does not show; then the time runs out.
-    async fn wait_checked(&self, process: Process, found: &BeforeDrain) -> Result<(), Error> {
+    async fn wait_for_health_check(&self, process: Process, found: &BeforeDrain) -> Result<(), Error> {
         let began = self.read(process).await?;
         let started = tokio::time::Instant::now();
-        while started.elapsed() < CHECKED_WITHIN {
+        while started.elapsed() < HEALTH_CHECK_TIMEOUT {
             let now = self.read(process).await?;
-            let waits = |was: &FoundServer| match (was.among(&began), was.among(&now)) {
+            let waits = |was: &FoundServer| match (was.find_in(&began), was.find_in(&now)) {
                 (Some(began), Some(now)) => now.health.is_some_and(|health| health > 0) && now.health == began.health,
                 _ => false,
             };
             if !found.servers.iter().any(waits) {
                 break;
             }
-            tokio::time::sleep(CHECKED_EVERY).await;
+            tokio::time::sleep(HEALTH_POLL_INTERVAL).await;
         }
         Ok(())
     }
 
     async fn put_back_one(&self, process: Process, was: &FoundServer, servers: &[Server]) -> Result<(), Error> {
-        let is = was.among(servers).ok_or_else(|| {
+        let is = was.find_in(servers).ok_or_else(|| {
             self.error(
                 Trouble::Settings,
                 format!("{} is no longer in HAProxy (was it reloaded with another configuration?).", was.name()),
@@ -169,8 +171,8 @@ impl HaProxy {
         let pid = self.pid(process).await?;
         let shut = was.is_shut(is, pid);
         self.reopen_one(process, was, is, pid).await?;
-        let now = if shut { admin::FORCED_DRAIN } else { is.admin & FORCED };
-        let state = match was.admin & FORCED {
+        let now = if shut { admin::FORCED_DRAIN } else { is.admin & FORCED_ADMIN_FLAGS };
+        let state = match was.admin & FORCED_ADMIN_FLAGS {
             same if same == now => None,
             0 if now & admin::FORCED_MAINTENANCE != 0 => {
                 return Err(self.error(
@@ -186,11 +188,12 @@ impl HaProxy {
             _ => Some("drain"),
         };
         if let Some(state) = state {
-            self.set(process, &format!("set server {name} state {state}")).await?;
+            self.send_change(process, &format!("set server {name} state {state}")).await?;
         }
         let now = self.read(process).await?;
-        match was.among(&now) {
-            Some(server) if server.admin & FORCED == was.admin & FORCED && !was.is_marked(server) => {}
+        match was.find_in(&now) {
+            Some(server)
+                if server.admin & FORCED_ADMIN_FLAGS == was.admin & FORCED_ADMIN_FLAGS && !was.is_marked(server) => {}
             other => {
                 let shows = other.map_or("nothing".into(), |s| {
                     format!("{} (admin state {}, weight {})", s.status, s.admin, s.weight)
@@ -206,9 +209,9 @@ impl HaProxy {
         }
         // The agent comes last: what it says from now on is its own business again.
         if was.agent && !is.agent {
-            self.set(process, &format!("enable agent {name}")).await?;
+            self.send_change(process, &format!("enable agent {name}")).await?;
             let now = self.read(process).await?;
-            if !was.among(&now).is_some_and(|server| server.agent) {
+            if !was.find_in(&now).is_some_and(|server| server.agent) {
                 return Err(self.error(
                     Trouble::NotObeyed,
                     format!("The agent check of {name} should run again, and HAProxy shows it as disabled."),
@@ -218,11 +221,11 @@ impl HaProxy {
         Ok(())
     }
 
-    pub(super) async fn missing_of(&self, found: &BeforeDrain) -> Result<Option<String>, Error> {
-        let (_, _, servers) = self.current().await?;
+    pub(super) async fn why_not_back(&self, found: &BeforeDrain) -> Result<Option<String>, Error> {
+        let (_, _, servers) = self.current_servers().await?;
         Ok(found.servers.iter().filter(|was| was.usable).find_map(|was| {
             let name = was.name();
-            match was.among(&servers) {
+            match was.find_in(&servers) {
                 None => Some(format!("{name} is not in HAProxy any more")),
                 Some(server) if standing(server).is_usable() => None,
                 Some(server) => Some(format!("{name} is {}", server.status)),

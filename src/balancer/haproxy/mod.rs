@@ -84,12 +84,12 @@ impl FoundServer {
     }
 
     /// The state that keeps new sessions away: what was found in maintenance stays in maintenance.
-    fn drained(&self) -> &'static str {
+    fn drain_state(&self) -> &'static str {
         if self.admin & admin::FORCED_MAINTENANCE != 0 { "maint" } else { "drain" }
     }
 
-    fn among<'a>(&self, servers: &'a [Server]) -> Option<&'a Server> {
-        servers.iter().find(|server| server.backend == self.backend && server.is(&self.server))
+    fn find_in<'a>(&self, servers: &'a [Server]) -> Option<&'a Server> {
+        servers.iter().find(|server| server.backend == self.backend && server.is_named(&self.server))
     }
 }
 
@@ -155,7 +155,7 @@ impl HaProxy {
     }
 
     /// The servers of the process that has the configuration.
-    async fn current(&self) -> Result<(Process, Vec<u32>, Vec<Server>), Error> {
+    async fn current_servers(&self) -> Result<(Process, Vec<u32>, Vec<Server>), Error> {
         let (process, old) = self.processes().await?;
         let servers = self.read(process).await?;
         Ok((process, old, servers))
@@ -167,7 +167,7 @@ impl HaProxy {
     }
 
     /// The places of `node`, in the order of the configured backends.
-    fn places<'a>(&self, node: &str, servers: &'a [Server]) -> Result<Vec<&'a Server>, Error> {
+    fn servers_of_node<'a>(&self, node: &str, servers: &'a [Server]) -> Result<Vec<&'a Server>, Error> {
         let name = self.name_of(node);
         let mut places = Vec::new();
         for backend in &self.backends {
@@ -179,7 +179,7 @@ impl HaProxy {
                     format!("HAProxy has no backend `{backend}` with servers. It has: {}.", known.join(", ")),
                 ));
             }
-            places.extend(servers.iter().filter(|server| server.backend == *backend && server.is(name)));
+            places.extend(servers.iter().filter(|server| server.backend == *backend && server.is_named(name)));
         }
         if places.is_empty() {
             // After a reload the places of a `server-template` are empty until DNS has answered.
@@ -235,15 +235,17 @@ impl HaProxy {
         let nodes = self
             .servers
             .keys()
-            .map(|node| Ok(NodeView::of(node, self.places(node, servers)?.into_iter().map(place).collect())))
+            .map(|node| {
+                Ok(NodeView::of(node, self.servers_of_node(node, servers)?.into_iter().map(balancer_entry).collect()))
+            })
             .collect::<Result<_, Error>>()?;
         let mut notes = match old.len() {
             0 => Vec::new(),
             n => vec![format!("{n} old worker(s) of an earlier reload still run and may hold sessions.")],
         };
-        notes.extend(self.backends.iter().filter_map(|backend| self.second_writers(backend, servers)));
+        notes.extend(self.backends.iter().filter_map(|backend| self.second_writers_warning(backend, servers)));
         let is_down = |server: &&Server| {
-            let is_node = self.servers.keys().any(|node| self.is_place(node, server));
+            let is_node = self.servers.keys().any(|node| self.is_server_of_node(node, server));
             // A free place of a `server-template` has no address.
             let is_other = self.backends.contains(&server.backend) && !is_node && !server.address.starts_with("-:");
             is_other && !standing(server).is_usable()
@@ -263,20 +265,20 @@ impl HaProxy {
     }
 
     /// Sends a command that changes something. Blank is success; every other answer is an error.
-    async fn set(&self, process: Process, command: &str) -> Result<(), Error> {
+    async fn send_change(&self, process: Process, command: &str) -> Result<(), Error> {
         tracing::info!(balancer = self.label, command, "HAProxy command");
         let answer = self.socket.ask(&format!("{}{command}", process.prefix())).await?;
         let answer = answer.trim();
         let trouble = match answer {
             "" => return Ok(()),
-            _ if answer.starts_with("Permission denied") => return Err(self.forbidden("lower than admin")),
+            _ if answer.starts_with("Permission denied") => return Err(self.forbidden_error("lower than admin")),
             _ if answer.starts_with("No such") => Trouble::Settings,
             _ => Trouble::NotObeyed,
         };
         Err(self.error(trouble, format!("HAProxy refused `{command}`: {answer}")))
     }
 
-    fn forbidden(&self, level: &str) -> Error {
+    fn forbidden_error(&self, level: &str) -> Error {
         self.error(
             Trouble::Forbidden,
             format!("The HAProxy socket has the access level `{level}`; draining needs `admin`."),
@@ -288,21 +290,25 @@ impl HaProxy {
         Error::new(trouble, &self.label, message)
     }
 
-    fn found<'a>(&self, saved: &'a SavedState) -> Result<&'a BeforeDrain, Error> {
+    fn before_drain<'a>(&self, saved: &'a SavedState) -> Result<&'a BeforeDrain, Error> {
         match saved {
             SavedState::Haproxy(found) => Ok(found),
-            _ => Err(super::other_kind(&self.label)),
+            _ => Err(super::kind_mismatch_error(&self.label)),
         }
     }
 
     async fn check_level(&self, process: Process) -> Result<(), Error> {
         let level = self.socket.ask(&format!("{}show cli level", process.prefix())).await?;
-        if level.trim() == "admin" { Ok(()) } else { Err(self.forbidden(level.lines().next().unwrap_or("unknown"))) }
+        if level.trim() == "admin" {
+            Ok(())
+        } else {
+            Err(self.forbidden_error(level.lines().next().unwrap_or("unknown")))
+        }
     }
 
-    async fn find(&self, node: &str) -> Result<BeforeDrain, Error> {
-        let (_, _, servers) = self.current().await?;
-        let places = self.places(node, &servers)?;
+    async fn capture_before_drain(&self, node: &str) -> Result<BeforeDrain, Error> {
+        let (_, _, servers) = self.current_servers().await?;
+        let places = self.servers_of_node(node, &servers)?;
         for place in &places {
             let others = servers
                 .iter()
@@ -324,31 +330,31 @@ impl HaProxy {
     }
 
     /// A place that was drained but not saved would never be put back in rotation.
-    async fn extended(&self, node: &str, found: &BeforeDrain) -> Result<BeforeDrain, Error> {
-        let (_, _, servers) = self.current().await?;
-        let places = self.places(node, &servers)?;
+    async fn with_new_servers(&self, node: &str, found: &BeforeDrain) -> Result<BeforeDrain, Error> {
+        let (_, _, servers) = self.current_servers().await?;
+        let places = self.servers_of_node(node, &servers)?;
         let new = places.into_iter().filter(|server| found.of(server).is_none());
         let new = new.map(|server| FoundServer::now(server, self.name_of(node)));
         Ok(BeforeDrain { servers: found.servers.iter().cloned().chain(new).collect() })
     }
 
     async fn set_drain(&self, node: &str, found: &BeforeDrain) -> Result<(), Error> {
-        let (process, _, servers) = self.current().await?;
-        for server in self.places(node, &servers)? {
+        let (process, _, servers) = self.current_servers().await?;
+        for server in self.servers_of_node(node, &servers)? {
             let name = server.full_name();
             // First the agent: one that answers `ready` ends a drain and a maintenance alike.
             if server.agent {
-                self.set(process, &format!("disable agent {name}")).await?;
+                self.send_change(process, &format!("disable agent {name}")).await?;
             }
-            let state = found.of(server).map_or("drain", FoundServer::drained);
-            if !keeps_away(server) {
-                self.set(process, &format!("set server {name} state {state}")).await?;
+            let state = found.of(server).map_or("drain", FoundServer::drain_state);
+            if !blocks_new_sessions(server) {
+                self.send_change(process, &format!("set server {name} state {state}")).await?;
             }
         }
         self.unstick(process, node, &servers).await?;
-        let (_, _, servers) = self.current().await?;
-        for server in self.places(node, &servers)? {
-            if !keeps_away(server) || server.agent {
+        let (_, _, servers) = self.current_servers().await?;
+        for server in self.servers_of_node(node, &servers)? {
+            if !blocks_new_sessions(server) || server.agent {
                 return Err(self.error(
                     Trouble::NotObeyed,
                     format!(
@@ -368,10 +374,14 @@ impl HaProxy {
 
     /// Drains the servers that were there at the beginning, whatever a reload has brought beside them.
     async fn drain_known(&self, found: &BeforeDrain) -> Result<(), Error> {
-        let (process, _, servers) = self.current().await?;
+        let (process, _, servers) = self.current_servers().await?;
         for was in &found.servers {
-            if let Some(is) = was.among(&servers).filter(|is| !keeps_away(is)) {
-                self.set(process, &format!("set server {}/{} state {}", is.backend, is.name, was.drained())).await?;
+            if let Some(is) = was.find_in(&servers).filter(|is| !blocks_new_sessions(is)) {
+                self.send_change(
+                    process,
+                    &format!("set server {}/{} state {}", is.backend, is.name, was.drain_state()),
+                )
+                .await?;
             }
         }
         Ok(())
@@ -380,15 +390,15 @@ impl HaProxy {
     /// A server that closes its end leaves a session that lasts until its client notices, or `timeout client` ends it.
     async fn end_sessions_of(&self, node: &str) -> Result<(), Error> {
         let command = |server: &Server| format!("shutdown sessions server {}/{}", server.backend, server.name);
-        let (process, old, servers) = self.current().await?;
-        for server in self.places(node, &servers)? {
-            self.set(process, &command(server)).await?;
+        let (process, old, servers) = self.current_servers().await?;
+        for server in self.servers_of_node(node, &servers)? {
+            self.send_change(process, &command(server)).await?;
         }
         for process in old.into_iter().map(Process::Old) {
             // It may end in between.
             let servers = self.read(process).await.unwrap_or_default();
-            for server in servers.iter().filter(|server| self.is_place(node, server)) {
-                if let Err(error) = self.set(process, &command(server)).await {
+            for server in servers.iter().filter(|server| self.is_server_of_node(node, server)) {
+                if let Err(error) = self.send_change(process, &command(server)).await {
                     tracing::warn!("{error}");
                 }
             }
@@ -397,16 +407,16 @@ impl HaProxy {
     }
 
     /// Whether a server of any process is the node's. One that a reload has taken out of the configuration is known to the old one.
-    fn is_place(&self, node: &str, server: &Server) -> bool {
-        self.backends.contains(&server.backend) && server.is(self.name_of(node))
+    fn is_server_of_node(&self, node: &str, server: &Server) -> bool {
+        self.backends.contains(&server.backend) && server.is_named(self.name_of(node))
     }
 
     async fn read_sessions(&self, node: &str) -> Result<Watch, Error> {
-        let (process, old, servers) = self.current().await?;
-        let places = self.places(node, &servers)?;
-        let stuck = self.stuck(process, node, &servers).await?;
+        let (process, old, servers) = self.current_servers().await?;
+        let places = self.servers_of_node(node, &servers)?;
+        let stuck = self.stick_entries_of(process, node, &servers).await?;
         let mut watch = Watch {
-            holds: places.iter().all(|server| keeps_away(server) && !server.agent) && stuck.is_empty(),
+            holds: places.iter().all(|server| blocks_new_sessions(server) && !server.agent) && stuck.is_empty(),
             sessions: Some(places.iter().map(|server| server.sessions).sum()),
             begun: Some(places.iter().map(|server| server.begun).sum()),
             ..Watch::default()
@@ -416,7 +426,7 @@ impl HaProxy {
             // An old worker may end between the list and the question: then it holds no session any more.
             let sessions = match self.read(Process::Old(pid)).await {
                 Ok(servers) => {
-                    let places = servers.iter().filter(|server| self.is_place(node, server));
+                    let places = servers.iter().filter(|server| self.is_server_of_node(node, server));
                     Some(places.map(|server| server.sessions).sum())
                 }
                 Err(_) if !self.processes().await?.1.contains(&pid) => Some(0),
@@ -435,11 +445,11 @@ impl HaProxy {
 
 impl BeforeDrain {
     fn of(&self, server: &Server) -> Option<&FoundServer> {
-        self.servers.iter().find(|found| found.backend == server.backend && server.is(&found.server))
+        self.servers.iter().find(|found| found.backend == server.backend && server.is_named(&found.server))
     }
 }
 
-fn keeps_away(server: &Server) -> bool {
+fn blocks_new_sessions(server: &Server) -> bool {
     server.admin & (admin::DRAIN | admin::MAINTENANCE) != 0
 }
 
@@ -455,7 +465,7 @@ fn standing(server: &Server) -> Standing {
     }
 }
 
-fn place(server: &Server) -> BalancerEntry {
+fn balancer_entry(server: &Server) -> BalancerEntry {
     BalancerEntry {
         name: server.full_name(),
         standing: standing(server),
@@ -477,7 +487,7 @@ impl Balancer for HaProxy {
 
     fn check(&self) -> Pending<'_, View> {
         Box::pin(async move {
-            let (process, old, servers) = self.current().await?;
+            let (process, old, servers) = self.current_servers().await?;
             self.check_level(process).await?;
             self.view(&servers, &old)
         })
@@ -485,21 +495,21 @@ impl Balancer for HaProxy {
 
     fn observe(&self) -> Pending<'_, View> {
         Box::pin(async move {
-            let (_, old, servers) = self.current().await?;
+            let (_, old, servers) = self.current_servers().await?;
             self.view(&servers, &old)
         })
     }
 
     fn remember<'a>(&'a self, node: &'a str) -> Pending<'a, SavedState> {
-        Box::pin(async move { Ok(SavedState::Haproxy(self.find(node).await?)) })
+        Box::pin(async move { Ok(SavedState::Haproxy(self.capture_before_drain(node).await?)) })
     }
 
     fn extend<'a>(&'a self, node: &'a str, saved: &'a SavedState) -> Pending<'a, SavedState> {
-        Box::pin(async move { Ok(SavedState::Haproxy(self.extended(node, self.found(saved)?).await?)) })
+        Box::pin(async move { Ok(SavedState::Haproxy(self.with_new_servers(node, self.before_drain(saved)?).await?)) })
     }
 
     fn drain<'a>(&'a self, node: &'a str, saved: &'a SavedState) -> Pending<'a, ()> {
-        Box::pin(async move { self.set_drain(node, self.found(saved)?).await })
+        Box::pin(async move { self.set_drain(node, self.before_drain(saved)?).await })
     }
 
     fn end_sessions<'a>(&'a self, node: &'a str) -> Pending<'a, ()> {
@@ -510,26 +520,26 @@ impl Balancer for HaProxy {
         Box::pin(async move {
             let seen = self.read_sessions(node).await;
             if seen.as_ref().is_err_and(|error| error.trouble == Trouble::Settings) {
-                self.drain_known(self.found(saved)?).await?;
+                self.drain_known(self.before_drain(saved)?).await?;
             }
             seen
         })
     }
 
     fn shut<'a>(&'a self, _node: &'a str, saved: &'a SavedState) -> Pending<'a, Option<SavedState>> {
-        Box::pin(async move { Ok(self.set_shut(self.found(saved)?).await?.map(SavedState::Haproxy)) })
+        Box::pin(async move { Ok(self.enter_maintenance(self.before_drain(saved)?).await?.map(SavedState::Haproxy)) })
     }
 
     fn is_shut<'a>(&'a self, _node: &'a str, saved: &'a SavedState) -> Pending<'a, bool> {
-        Box::pin(async move { self.is_marked_in(self.found(saved)?).await })
+        Box::pin(async move { self.has_inherited_mark(self.before_drain(saved)?).await })
     }
 
     fn admit<'a>(&'a self, _node: &'a str, saved: &'a SavedState) -> Pending<'a, ()> {
-        Box::pin(async move { self.put_back(self.found(saved)?).await })
+        Box::pin(async move { self.put_back(self.before_drain(saved)?).await })
     }
 
     fn missing<'a>(&'a self, _node: &'a str, saved: &'a SavedState) -> Pending<'a, Option<String>> {
-        Box::pin(async move { self.missing_of(self.found(saved)?).await })
+        Box::pin(async move { self.why_not_back(self.before_drain(saved)?).await })
     }
 }
 
@@ -548,7 +558,11 @@ mod tests {
             (0x48, Standing::Draining),
         ] {
             let server = Server { admin, operational: 2, weight: 1, ..Server::default() };
-            assert_eq!((standing(&server), keeps_away(&server)), (expected, expected != Standing::Serving), "{admin}");
+            assert_eq!(
+                (standing(&server), blocks_new_sessions(&server)),
+                (expected, expected != Standing::Serving),
+                "{admin}"
+            );
         }
     }
 }

@@ -9,7 +9,7 @@ use crate::balancer::{Error, Trouble};
 use crate::config::Address;
 
 /// How long a socket may be away while HAProxy reloads.
-const RELOAD: Duration = Duration::from_millis(800);
+const RELOAD_GRACE: Duration = Duration::from_millis(800);
 /// The pause before a command is sent again.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// Longest answer that is taken. `show stat` of a thousand servers is well below 1 MB.
@@ -38,10 +38,10 @@ impl Socket {
         loop {
             let (error, patience) = match tokio::time::timeout(self.timeout / 4, self.exchange(command)).await {
                 Ok(Ok(answer)) if is_whole(command, &answer) => return Ok(answer.trim_end_matches('\n').to_owned()),
-                Ok(Ok(answer)) => (self.silent(command, answer.trim()), self.timeout),
+                Ok(Ok(answer)) => (self.no_answer_error(command, answer.trim()), self.timeout),
                 // A missing socket is unlikely to appear, but a reload recreates it.
-                Ok(Err(error)) => (self.unreachable(&error), RELOAD),
-                Err(_) => (self.silent(command, "nothing"), self.timeout),
+                Ok(Err(error)) => (self.unreachable(&error), RELOAD_GRACE),
+                Err(_) => (self.no_answer_error(command, "nothing"), self.timeout),
             };
             if started.elapsed() >= patience {
                 return Err(error);
@@ -50,7 +50,7 @@ impl Socket {
         }
     }
 
-    fn silent(&self, command: &str, said: &str) -> Error {
+    fn no_answer_error(&self, command: &str, said: &str) -> Error {
         let (address, seconds) = (&self.address, self.timeout.as_secs_f64());
         self.error(format!("HAProxy did not answer `{command}` at {address} within {seconds} s; it said: {said}."))
     }

@@ -30,13 +30,13 @@ impl fmt::Display for StickEntries {
 
 impl HaProxy {
     /// What the stick tables remember of the node's places.
-    pub(super) async fn stuck(
+    pub(super) async fn stick_entries_of(
         &self,
         process: Process,
         node: &str,
         servers: &[Server],
     ) -> Result<Vec<StickEntries>, Error> {
-        let places = self.places(node, servers)?;
+        let places = self.servers_of_node(node, servers)?;
         let prefix = process.prefix();
         let mut stuck = Vec::new();
         for table in tables_in_use(&self.socket.ask(&format!("{prefix}show table")).await?) {
@@ -74,7 +74,7 @@ impl HaProxy {
 
     /// Clears the stick table entries that point at `node`.
     pub(super) async fn unstick(&self, process: Process, node: &str, servers: &[Server]) -> Result<(), Error> {
-        for StickEntries { table, server, strangers, .. } in self.stuck(process, node, servers).await? {
+        for StickEntries { table, server, strangers, .. } in self.stick_entries_of(process, node, servers).await? {
             if strangers > 0 {
                 return Err(self.error(
                     Trouble::Refused,
@@ -85,7 +85,7 @@ impl HaProxy {
                 )
                 .hint("Give the servers the same `id` in all backends that share the table, or each backend a table of its own."));
             }
-            self.set(process, &format!("clear table {table} data.server_id eq {server}")).await?;
+            self.send_change(process, &format!("clear table {table} data.server_id eq {server}")).await?;
         }
         Ok(())
     }

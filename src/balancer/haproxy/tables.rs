@@ -40,7 +40,7 @@ pub(super) struct Server {
 
 impl Server {
     /// Whether the configuration means this server by `name`: its own name, or the address of the node.
-    pub(super) fn is(&self, name: &str) -> bool {
+    pub(super) fn is_named(&self, name: &str) -> bool {
         self.name == name || self.address == name
     }
 

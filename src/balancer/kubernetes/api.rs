@@ -15,7 +15,7 @@ use crate::balancer::{Error, Trouble};
 use crate::config;
 
 /// The longest answer, in bytes. A list of a whole namespace may pass the client's own limit.
-const LONGEST: u64 = 256 << 20;
+const MAX_ANSWER_BYTES: u64 = 256 << 20;
 
 /// The kinds of objects that are read or changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,7 +60,7 @@ impl Api {
     }
 
     /// A sentence on the fields of the kubeconfig that are not honoured.
-    pub(super) fn note(&self) -> Option<String> {
+    pub(super) fn ignored_fields_note(&self) -> Option<String> {
         let unused = self.first_login.get().map(|login| &login.unused).filter(|it| !it.is_empty())?;
         Some(format!("Unlike kubectl, this program does not use {}.", unused.join(", ")))
     }
@@ -106,7 +106,7 @@ impl Api {
         };
         let answer: Value = serde_json::from_str(text).unwrap_or_default();
         let said = answer["message"].as_str().unwrap_or("no reason");
-        let note = self.note().map(|note| format!(" {note}")).unwrap_or_default();
+        let note = self.ignored_fields_note().map(|note| format!(" {note}")).unwrap_or_default();
         self.error(trouble, format!("The API server answers {status}: {said}.{note}")).hint(hint)
     }
 
@@ -149,12 +149,13 @@ impl Api {
                     login.agent.run(request.body(body)?)?
                 }
             };
-            let text = response.body_mut().with_config().limit(LONGEST).read_to_string()?;
+            let text = response.body_mut().with_config().limit(MAX_ANSWER_BYTES).read_to_string()?;
             Ok::<_, ureq::Error>((response.status().as_u16(), text))
         });
-        flat(answer.await).map_err(|why| {
-            self.error(Trouble::Unreachable, format!("The API server {server} does not answer: {why}."))
-                .hint(self.note().unwrap_or_else(|| "Try again when `kubectl get pods` works.".to_owned()))
+        flatten_join_result(answer.await).map_err(|why| {
+            self.error(Trouble::Unreachable, format!("The API server {server} does not answer: {why}.")).hint(
+                self.ignored_fields_note().unwrap_or_else(|| "Try again when `kubectl get pods` works.".to_owned()),
+            )
         })
     }
 
@@ -166,16 +167,17 @@ impl Api {
         let (mut target, timeout) = (self.target.clone(), self.timeout);
         target.context = target.context.or_else(|| self.first_login.get()?.context.clone());
         let read = tokio::time::timeout(timeout, spawn_blocking(move || Login::read(&target, timeout)));
-        let login = read.await.map_or_else(|_| Err("it takes too long".to_owned()), flat).map_err(|why| {
-            self.error(Trouble::Forbidden, format!("The login to Kubernetes cannot be read: {why}."))
-                .hint("Outside the cluster it takes kubectl and a kubeconfig with a current context.")
-        })?;
+        let login =
+            read.await.map_or_else(|_| Err("it takes too long".to_owned()), flatten_join_result).map_err(|why| {
+                self.error(Trouble::Forbidden, format!("The login to Kubernetes cannot be read: {why}."))
+                    .hint("Outside the cluster it takes kubectl and a kubeconfig with a current context.")
+            })?;
         let login = kept.insert(Arc::new(login));
         self.first_login.get_or_init(|| Arc::clone(login));
         Ok(Arc::clone(login))
     }
 }
 
-fn flat<T>(joined: Result<Result<T, impl ToString>, tokio::task::JoinError>) -> Result<T, String> {
+fn flatten_join_result<T>(joined: Result<Result<T, impl ToString>, tokio::task::JoinError>) -> Result<T, String> {
     joined.map_err(|error| error.to_string())?.map_err(|error| error.to_string())
 }

@@ -3,21 +3,23 @@
 use serde_json::Value;
 
 use super::objects::{Object, Service};
-use super::site::{POD_NAME, Platform, SERVING, Site, pinned_to};
+use super::site::{POD_NAME_LABEL, Platform, SERVING_LABEL, Site, pinned_to};
 use crate::balancer::{Hazard, Hazards};
 
 /// The bits of `wsrep_sync_wait` for SELECT and for SHOW.
-const SELECT: u64 = 1;
-const SHOW: u64 = 8;
+const SYNC_WAIT_SELECT: u64 = 1;
+const SYNC_WAIT_SHOW: u64 = 8;
 
 pub(super) fn of(site: &Site) -> Hazards {
     let (mut found, sync_wait) = match &site.platform {
-        Platform::MariaDb(resource) => (of_operator(resource), SELECT),
-        Platform::OpenStack => (Vec::new(), SHOW),
-        Platform::Plain if site.containers().any(|one| one["livenessProbe"].is_object()) => (Vec::new(), SELECT | SHOW),
+        Platform::MariaDb(resource) => (of_operator(resource), SYNC_WAIT_SELECT),
+        Platform::OpenStack => (Vec::new(), SYNC_WAIT_SHOW),
+        Platform::Plain if site.containers().any(|one| one["livenessProbe"].is_object()) => {
+            (Vec::new(), SYNC_WAIT_SELECT | SYNC_WAIT_SHOW)
+        }
         Platform::Plain => (Vec::new(), 0),
     };
-    found.extend(update(site));
+    found.extend(rolling_update_hazard(site));
     found.extend(site.services.iter().filter_map(|service| of_service(site, service)));
     let has_maxscale = |spec: &Value| spec["maxScaleRef"].is_object() || spec["maxScale"]["enabled"] == true;
     let needs_maxscale = matches!(&site.platform, Platform::MariaDb(resource) if has_maxscale(&resource.spec));
@@ -53,7 +55,7 @@ fn of_operator(Object { metadata, spec, .. }: &Object) -> Vec<Hazard> {
     found
 }
 
-fn update(site: &Site) -> Option<Hazard> {
+fn rolling_update_hazard(site: &Site) -> Option<Hazard> {
     let strategy = match &site.platform {
         Platform::MariaDb(resource) => &resource.spec["updateStrategy"]["type"],
         _ => &site.set.spec["updateStrategy"]["type"],
@@ -74,7 +76,7 @@ fn of_service(site: &Site, service: &Service) -> Option<Hazard> {
         (Platform::MariaDb(_), Some(_)) if service.metadata.owner("MariaDB").is_some() => None,
         (Platform::OpenStack, Some(_)) => None,
         (_, Some(pod)) => hazard(
-            format!("Service {name} selects {POD_NAME}={pod}, and whatever keeps it there may undo a drain."),
+            format!("Service {name} selects {POD_NAME_LABEL}={pod}, and whatever keeps it there may undo a drain."),
             "Use a balancer of kind command that stops that controller. A Service that only names a node begins with its pod's name.",
         ),
         // Readiness drains there, whoever writes the endpoints.
@@ -83,10 +85,10 @@ fn of_service(site: &Site, service: &Service) -> Option<Hazard> {
             format!("Service {name} has no selector, so something else writes its endpoints."),
             "Use a balancer of kind command.",
         ),
-        (_, None) if selector.get(SERVING).is_some_and(|value| value == "true") => None,
+        (_, None) if selector.get(SERVING_LABEL).is_some_and(|value| value == "true") => None,
         // A drain must not add it: a controller that sees the new selector before the pods' labels empties the Service.
         (_, None) => hazard(
-            format!("Service {name} does not select {SERVING}=true, so no pod can be taken out of it."),
+            format!("Service {name} does not select {SERVING_LABEL}=true, so no pod can be taken out of it."),
             "Add that label to the pod template. When all pods have it, add it to the selector.",
         ),
     }

@@ -19,7 +19,7 @@ const SERVICE_ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 
 /// The fields of a kubeconfig's cluster and user that are honoured, or change nothing. `--flatten` puts files into the `-data` ones.
 #[rustfmt::skip]
-const HONOURED: &[&str] = &[
+const SUPPORTED_FIELDS: &[&str] = &[
     "server", "insecure-skip-tls-verify", "certificate-authority-data", "disable-compression", "extensions",
     "client-certificate-data", "client-key-data", "token", "tokenFile", "exec", "as", "as-uid", "as-groups",
 ];
@@ -49,7 +49,7 @@ impl Login {
             view.args(["config", "view", "--minify", "--flatten", "--output", "json"]);
             view.args(target.context.iter().map(|context| format!("--context={context}")));
             view.envs(target.kubeconfig.iter().map(|path| ("KUBECONFIG", path)));
-            return Self::of_kubeconfig(&printed(&mut view)?, timeout);
+            return Self::of_kubeconfig(&json_output_of(&mut view)?, timeout);
         };
         let host = if host.contains(':') { format!("[{host}]") } else { host };
         let authority = certificates(file(&format!("{SERVICE_ACCOUNT}/ca.crt"))?.as_bytes())?;
@@ -67,13 +67,14 @@ impl Login {
     pub(super) fn of_kubeconfig(config: &Value, timeout: Duration) -> Result<Self, String> {
         let (cluster, user) = (&config["clusters"][0]["cluster"], &config["users"][0]["user"]);
         let server = cluster["server"].as_str().ok_or("the kubeconfig names no server")?;
-        let issued = if user["exec"].is_object() { plugin(&user["exec"], cluster)? } else { Value::Null };
+        let issued =
+            if user["exec"].is_object() { run_credential_plugin(&user["exec"], cluster)? } else { Value::Null };
         let decoded = |data: &Value| data.as_str().and_then(|text| BASE64_STANDARD.decode(text).ok());
         let pem = |kept: &str, fresh: &str| decoded(&user[kept]).or_else(|| Some(issued[fresh].as_str()?.into()));
 
         let fields = [cluster, user].into_iter().filter_map(Value::as_object).flat_map(|it| it.keys());
         let mut unused =
-            Vec::from_iter(fields.filter(|it| !HONOURED.contains(&it.as_str())).map(|it| format!("`{it}`")));
+            Vec::from_iter(fields.filter(|it| !SUPPORTED_FIELDS.contains(&it.as_str())).map(|it| format!("`{it}`")));
         unused.extend(variable("https_proxy").or_else(|| variable("HTTPS_PROXY")).map(|_| "`https_proxy`".to_owned()));
         let is_insecure = cluster["insecure-skip-tls-verify"] == true;
         let mut tls = TlsConfig::builder().disable_verification(is_insecure);
@@ -119,7 +120,7 @@ fn client_certificate(chain: &[u8], key: &[u8]) -> Result<ClientCert, String> {
 }
 
 /// The credentials that the kubeconfig's plugin issues, as the clouds use it.
-fn plugin(exec: &Value, cluster: &Value) -> Result<Value, String> {
+fn run_credential_plugin(exec: &Value, cluster: &Value) -> Result<Value, String> {
     if exec["interactiveMode"] == "Always" {
         return Err("its plugin has `interactiveMode: Always`, and nobody could answer it during a run".to_owned());
     }
@@ -136,11 +137,11 @@ fn plugin(exec: &Value, cluster: &Value) -> Result<Value, String> {
     command.args(list("args").filter_map(Value::as_str));
     command.envs(list("env").filter_map(|one| one["name"].as_str().zip(one["value"].as_str())));
     command.env("KUBERNETES_EXEC_INFO", request.to_string());
-    Ok(printed(&mut command)?["status"].clone())
+    Ok(json_output_of(&mut command)?["status"].clone())
 }
 
 /// The JSON that a program prints. It holds secrets, so no message repeats it.
-fn printed(command: &mut Command) -> Result<Value, String> {
+fn json_output_of(command: &mut Command) -> Result<Value, String> {
     let program = command.get_program().to_string_lossy().into_owned();
     let output =
         command.stdin(Stdio::null()).output().map_err(|error| format!("`{program}` did not start: {error}"))?;

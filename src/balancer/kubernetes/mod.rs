@@ -25,16 +25,18 @@ use self::api::{Api, Patch};
 pub(super) use self::moves::BeforeDrain;
 use self::objects::Service;
 use self::site::{Site, pinned_to};
-use super::{Balancer, Error, Hazards, NodeView, Pending, SavedState, Traffic, Trouble, View, Watch, other_kind};
+use super::{
+    Balancer, Error, Hazards, NodeView, Pending, SavedState, Traffic, Trouble, View, Watch, kind_mismatch_error,
+};
 use crate::config::{self, Address, Node};
 use crate::plan::Failover;
 
 /// The time between two looks.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// How often patches are tried anew that have met a changed object.
-const ROUNDS: u32 = 12;
+const PATCH_ATTEMPTS: u32 = 12;
 /// How long a readiness probe or an operator may take: three failed probes of 30 s, and some time to spare.
-const FOLLOWS_WITHIN: Duration = Duration::from_secs(120);
+const ROUTING_CHANGE_TIMEOUT: Duration = Duration::from_secs(120);
 /// How long kube-proxy may lag behind an EndpointSlice.
 const PROXY_LAG: Duration = Duration::from_secs(2);
 
@@ -52,7 +54,7 @@ pub(super) struct Kubernetes {
 pub async fn nodes_of(target: &config::Kubernetes) -> Result<Vec<Node>, Error> {
     let label = format!("kubernetes {target}");
     let balancer = Kubernetes::new(label, target, BTreeMap::new(), Duration::from_secs(10));
-    let site = balancer.look().await?;
+    let site = balancer.read_site().await?;
     let mut ports = site.containers().filter_map(|one| one["ports"].as_array()).flatten();
     let named = ports.find(|port| port["name"] == "mysql" || port["name"] == "mariadb");
     let port = named.and_then(|port| port["containerPort"].as_u64()?.try_into().ok()).unwrap_or(3306);
@@ -86,7 +88,7 @@ impl Kubernetes {
         Self { api: Api::new(label, at, timeout), name: at.name.clone(), pods }
     }
 
-    async fn look(&self) -> Result<Site, Error> {
+    async fn read_site(&self) -> Result<Site, Error> {
         Site::look(&self.api, &self.name).await
     }
 
@@ -94,22 +96,22 @@ impl Kubernetes {
         self.pods.get(node).map_or(node, String::as_str)
     }
 
-    fn found<'a>(&self, saved: &'a SavedState) -> Result<&'a BeforeDrain, Error> {
+    fn before_drain<'a>(&self, saved: &'a SavedState) -> Result<&'a BeforeDrain, Error> {
         match saved {
             SavedState::Kubernetes(found) => Ok(found),
-            _ => Err(other_kind(self.label())),
+            _ => Err(kind_mismatch_error(self.label())),
         }
     }
 
     fn view(&self, site: &Site) -> View {
-        let places = |pod: &str| site.services.iter().map(|service| site.place(service, pod)).collect();
+        let places = |pod: &str| site.services.iter().map(|service| site.balancer_entry(service, pod)).collect();
         View {
             balancer: self.label().to_owned(),
             kind: "kubernetes",
             nodes: self.pods.iter().map(|(node, pod)| NodeView::of(node, places(pod))).collect(),
             monitors: Vec::new(),
             last: self.primary(site).into_iter().collect(),
-            notes: self.api.note().into_iter().collect(),
+            notes: self.api.ignored_fields_note().into_iter().collect(),
             down: Vec::new(),
         }
     }
@@ -122,38 +124,39 @@ impl Kubernetes {
     /// Patches until nothing is left to do.
     async fn converge(&self, next: impl Fn(&Site) -> Option<Patch>) -> Result<(), Error> {
         let mut round = 0;
-        while let Some(patch) = next(&self.look().await?) {
+        while let Some(patch) = next(&self.read_site().await?) {
             round += 1;
-            if round > ROUNDS {
+            if round > PATCH_ATTEMPTS {
                 let Patch { kind, name, .. } = patch;
-                let message = format!("{kind:?} {name} was patched {ROUNDS} times. Something else keeps changing it.");
+                let message =
+                    format!("{kind:?} {name} was patched {PATCH_ATTEMPTS} times. Something else keeps changing it.");
                 let error = self.api.error(Trouble::NotObeyed, message);
                 return Err(error.hint("Find that controller in its managedFields, and pause it."));
             }
             self.api.patch(&patch).await?;
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
         Ok(())
     }
 
     /// Waits until none of these Services sends connections to the pod, in kube-proxy too.
-    async fn leave(&self, pod: &str, among: impl Fn(&Service) -> bool) -> Result<(), Error> {
+    async fn wait_until_unrouted(&self, pod: &str, among: impl Fn(&Service) -> bool) -> Result<(), Error> {
         let started = Instant::now();
         loop {
-            let site = self.look().await?;
+            let site = self.read_site().await?;
             let holds =
                 |service: &&Service| among(service) && (site.routes(service, pod) || pinned_to(service) == Some(pod));
             let Some(service) = site.services.iter().find(holds) else { break };
-            if started.elapsed() > FOLLOWS_WITHIN {
-                return Err(self.still_routed(service, pod));
+            if started.elapsed() > ROUTING_CHANGE_TIMEOUT {
+                return Err(self.still_routed_error(service, pod));
             }
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
         sleep(PROXY_LAG).await;
         Ok(())
     }
 
-    fn still_routed(&self, service: &Service, pod: &str) -> Error {
+    fn still_routed_error(&self, service: &Service, pod: &str) -> Error {
         let message =
             format!("Service {} sends new connections to {pod}, although it is drained.", service.metadata.name);
         self.api
@@ -169,7 +172,7 @@ impl Balancer for Kubernetes {
 
     fn check(&self) -> Pending<'_, View> {
         Box::pin(async {
-            let site = self.look().await?;
+            let site = self.read_site().await?;
             if let Some(pod) = self.pods.values().find(|pod| site.index_of(pod).is_none()) {
                 let error = self.api.error(Trouble::Settings, format!("{pod} is no pod of StatefulSet {}.", self.name));
                 return Err(error.hint("Call the nodes as their pods, or map them with `servers`."));
@@ -183,12 +186,12 @@ impl Balancer for Kubernetes {
     }
 
     fn observe(&self) -> Pending<'_, View> {
-        Box::pin(async { Ok(self.view(&self.look().await?)) })
+        Box::pin(async { Ok(self.view(&self.read_site().await?)) })
     }
 
     fn traffic(&self) -> Pending<'_, Option<Traffic>> {
         Box::pin(async {
-            let failover = self.primary(&self.look().await?).map(|active| {
+            let failover = self.primary(&self.read_site().await?).map(|active| {
                 let standbys = self.pods.keys().filter(|node| **node != active);
                 let ranking = [&active].into_iter().chain(standbys).map(|node| (node.clone(), 0)).collect();
                 Failover { active, ranking }
@@ -199,7 +202,7 @@ impl Balancer for Kubernetes {
 
     fn hazards(&self) -> Pending<'_, Hazards> {
         Box::pin(async {
-            let site = self.look().await?;
+            let site = self.read_site().await?;
             let of_node = |(node, pod): (&String, &String)| Some((node.clone(), site.pod(pod)?.addresses()));
             Ok(Hazards { pod_addresses: self.pods.iter().filter_map(of_node).collect(), ..hazards::of(&site) })
         })
@@ -207,7 +210,7 @@ impl Balancer for Kubernetes {
 
     fn remember<'a>(&'a self, node: &'a str) -> Pending<'a, SavedState> {
         Box::pin(async move {
-            let site = self.look().await?;
+            let site = self.read_site().await?;
             match hazards::of(&site).found.into_iter().next() {
                 Some(hazard) => Err(self.api.error(Trouble::Refused, hazard.saw).hint(hazard.advice)),
                 None => Ok(SavedState::Kubernetes(BeforeDrain::of(&site, self.pod(node)))),
@@ -217,24 +220,24 @@ impl Balancer for Kubernetes {
 
     fn drain<'a>(&'a self, node: &'a str, saved: &'a SavedState) -> Pending<'a, ()> {
         Box::pin(async move {
-            let (pod, found) = (self.pod(node), self.found(saved)?);
-            self.converge(|site| found.out(site, pod)).await?;
+            let (pod, found) = (self.pod(node), self.before_drain(saved)?);
+            self.converge(|site| found.next_drain_patch(site, pod)).await?;
             // A Service for one pod has no endpoint once that pod is desynced, so it has moved before.
-            self.leave(pod, |service| !found.by_desync || pinned_to(service).is_some()).await
+            self.wait_until_unrouted(pod, |service| !found.by_desync || pinned_to(service).is_some()).await
         })
     }
 
     fn wait_until_unready<'a>(&'a self, node: &'a str) -> Pending<'a, ()> {
-        Box::pin(self.leave(self.pod(node), |_| true))
+        Box::pin(self.wait_until_unrouted(self.pod(node), |_| true))
     }
 
     fn watch<'a>(&'a self, node: &'a str, saved: &'a SavedState) -> Pending<'a, Watch> {
         Box::pin(async move {
-            let (pod, site) = (self.pod(node), self.look().await?);
-            let holds = self.found(saved)?.out(&site, pod).is_none();
+            let (pod, site) = (self.pod(node), self.read_site().await?);
+            let holds = self.before_drain(saved)?.next_drain_patch(&site, pod).is_none();
             match site.services.iter().find(|service| site.routes(service, pod)) {
                 // No patch would fix that.
-                Some(service) if holds => Err(self.still_routed(service, pod)),
+                Some(service) if holds => Err(self.still_routed_error(service, pod)),
                 _ => Ok(Watch { holds, ..Watch::default() }),
             }
         })
@@ -242,21 +245,24 @@ impl Balancer for Kubernetes {
 
     fn admit<'a>(&'a self, node: &'a str, saved: &'a SavedState) -> Pending<'a, ()> {
         Box::pin(async move {
-            let (pod, found, started) = (self.pod(node), self.found(saved)?, Instant::now());
+            let (pod, found, started) = (self.pod(node), self.before_drain(saved)?, Instant::now());
             // A pod that does not become ready keeps its Service away, which `missing` reports.
-            while !found.pinned.is_empty() && !self.look().await?.is_ready(pod) && started.elapsed() < FOLLOWS_WITHIN {
-                sleep(LOOK_EVERY).await;
+            while !found.pinned.is_empty()
+                && !self.read_site().await?.is_ready(pod)
+                && started.elapsed() < ROUTING_CHANGE_TIMEOUT
+            {
+                sleep(POLL_INTERVAL).await;
             }
-            self.converge(|site| found.back(site, pod)).await
+            self.converge(|site| found.next_restore_patch(site, pod)).await
         })
     }
 
     fn missing<'a>(&'a self, node: &'a str, saved: &'a SavedState) -> Pending<'a, Option<String>> {
         Box::pin(async move {
-            let (pod, found, site) = (self.pod(node), self.found(saved)?, self.look().await?);
+            let (pod, found, site) = (self.pod(node), self.before_drain(saved)?, self.read_site().await?);
             let lacks = |service: &&Service| match found.pinned.contains(&service.metadata.name) {
                 true => !site.routes(service, pod),
-                false => !site.place(service, pod).standing.is_usable(),
+                false => !site.balancer_entry(service, pod).standing.is_usable(),
             };
             let lacking = site.services.iter().find(lacks).filter(|_| found.usable);
             Ok(lacking.map(|service| format!("{pod} is not ready in Service {}", service.metadata.name)))

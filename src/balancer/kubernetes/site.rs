@@ -7,9 +7,9 @@ use super::objects::{EndpointSlice, Object, Pod, Service};
 use crate::balancer::{BalancerEntry, Error, Standing};
 
 /// The label by which a Service points at one pod.
-pub(super) const POD_NAME: &str = "statefulset.kubernetes.io/pod-name";
+pub(super) const POD_NAME_LABEL: &str = "statefulset.kubernetes.io/pod-name";
 /// The label by which a pod is drained where no operator has a way.
-pub(super) const SERVING: &str = "galera-serving";
+pub(super) const SERVING_LABEL: &str = "galera-serving";
 
 #[derive(Debug)]
 pub(super) enum Platform {
@@ -32,7 +32,7 @@ pub(super) struct Site {
 
 /// The pod at which a Service points, if it points at a single pod.
 pub(super) fn pinned_to(service: &Service) -> Option<&str> {
-    service.spec.selector.get(POD_NAME).map(String::as_str)
+    service.spec.selector.get(POD_NAME_LABEL).map(String::as_str)
 }
 
 impl Site {
@@ -75,14 +75,14 @@ impl Site {
             return false;
         }
         if spec.selector.is_empty() {
-            return self.pods.iter().any(|pod| self.listed(service, &pod.metadata.name).next().is_some());
+            return self.pods.iter().any(|pod| self.readiness_in_slices(service, &pod.metadata.name).next().is_some());
         }
         let template = &self.set.spec["template"]["metadata"]["labels"];
         let on_a_pod =
             |key: &str, value: &String| self.pods.iter().any(|pod| pod.metadata.labels.get(key) == Some(value));
         spec.selector.iter().all(|(key, value)| match key.as_str() {
-            POD_NAME => self.index_of(value).is_some(),
-            SERVING => true,
+            POD_NAME_LABEL => self.index_of(value).is_some(),
+            SERVING_LABEL => true,
             _ => template[key] == *value || on_a_pod(key, value),
         })
     }
@@ -91,9 +91,9 @@ impl Site {
         self.pods.iter().find(|pod| pod.metadata.name == name)
     }
 
-    /// The pod's value of [`SERVING`].
-    pub(super) fn label(&self, pod: &str) -> Option<&str> {
-        self.pod(pod)?.metadata.labels.get(SERVING).map(String::as_str)
+    /// The pod's value of [`SERVING_LABEL`].
+    pub(super) fn serving_label(&self, pod: &str) -> Option<&str> {
+        self.pod(pod)?.metadata.labels.get(SERVING_LABEL).map(String::as_str)
     }
 
     pub(super) fn is_ready(&self, pod: &str) -> bool {
@@ -109,14 +109,14 @@ impl Site {
         self.set.spec["template"]["spec"]["containers"].as_array().into_iter().flatten()
     }
 
-    fn listed<'a>(&'a self, service: &'a Service, pod: &'a str) -> impl Iterator<Item = bool> {
+    fn readiness_in_slices<'a>(&'a self, service: &'a Service, pod: &'a str) -> impl Iterator<Item = bool> {
         let ip = self.pod(pod).and_then(Pod::ip);
         self.slices.iter().filter_map(move |slice| slice.readiness(service, pod, ip))
     }
 
     /// Whether the Service sends new connections to the pod. Only its EndpointSlices say so.
     pub(super) fn routes(&self, service: &Service, pod: &str) -> bool {
-        self.listed(service, pod).any(|ready| ready)
+        self.readiness_in_slices(service, pod).any(|ready| ready)
     }
 
     /// The pod at which the Service for writes points.
@@ -124,14 +124,14 @@ impl Site {
         self.services.iter().find_map(pinned_to)
     }
 
-    pub(super) fn place(&self, service: &Service, pod: &str) -> BalancerEntry {
-        let label = self.label(pod);
+    pub(super) fn balancer_entry(&self, service: &Service, pod: &str) -> BalancerEntry {
+        let label = self.serving_label(pod);
         let stands_by = match pinned_to(service) {
             Some(other) => other != pod,
             // mariadb-operator keeps the primary out of the Service for reads.
             None => service.spec.selector.is_empty() && self.primary() == Some(pod),
         };
-        let (standing, status) = match service.spec.selector.get(SERVING) {
+        let (standing, status) = match service.spec.selector.get(SERVING_LABEL) {
             _ if self.routes(service, pod) => (Standing::Serving, "ready"),
             Some(wanted) if label != Some(wanted.as_str()) => (Standing::Draining, "not selected"),
             _ if stands_by && label == Some("false") => (Standing::Draining, "no standby"),

@@ -5,7 +5,7 @@ use serde_json::{Value, from_value, json};
 
 use super::api::Patch;
 use super::login::Login;
-use super::site::{POD_NAME, Platform, SERVING, Site};
+use super::site::{POD_NAME_LABEL, Platform, SERVING_LABEL, Site};
 use super::{BeforeDrain, hazards};
 use crate::balancer::Standing;
 
@@ -42,41 +42,48 @@ fn name(patch: Option<Patch>) -> Option<String> {
 
 #[test]
 fn the_label_is_put_back_as_it_was() {
-    let mut all = objects(&[("db", json!({SERVING: "true"}))]);
-    all["pods"][1]["metadata"]["labels"][SERVING] = json!("true");
+    let mut all = objects(&[("db", json!({SERVING_LABEL: "true"}))]);
+    all["pods"][1]["metadata"]["labels"][SERVING_LABEL] = json!("true");
     let before = site(Platform::Plain, &all);
     let found = BeforeDrain::of(&before, "db-1");
-    let label = |value: &str| json!({"metadata": {"labels": {SERVING: value}, "resourceVersion": "7"}});
-    assert_eq!((found.out(&before, "db-1").unwrap().body, found.back(&before, "db-1")), (label("false"), None));
-    all["pods"][1]["metadata"]["labels"][SERVING] = json!("false");
+    let label = |value: &str| json!({"metadata": {"labels": {SERVING_LABEL: value}, "resourceVersion": "7"}});
+    assert_eq!(
+        (found.next_drain_patch(&before, "db-1").unwrap().body, found.next_restore_patch(&before, "db-1")),
+        (label("false"), None)
+    );
+    all["pods"][1]["metadata"]["labels"][SERVING_LABEL] = json!("false");
     let drained = site(Platform::Plain, &all);
-    assert_eq!((found.out(&drained, "db-1"), found.back(&drained, "db-1").unwrap().body), (None, label("true")));
+    assert_eq!(
+        (found.next_drain_patch(&drained, "db-1"), found.next_restore_patch(&drained, "db-1").unwrap().body),
+        (None, label("true"))
+    );
 }
 
 #[test]
 fn a_service_for_one_pod_only_moves_to_a_ready_one() {
-    let mut all = objects(&[("db", json!({POD_NAME: "db-0"})), ("db-0-external", json!({POD_NAME: "db-0"}))]);
+    let mut all =
+        objects(&[("db", json!({POD_NAME_LABEL: "db-0"})), ("db-0-external", json!({POD_NAME_LABEL: "db-0"}))]);
     all["pods"][1]["status"] = json!({});
     let before = site(Platform::OpenStack, &all);
     let found = BeforeDrain::of(&before, "db-0");
-    let moved = found.out(&before, "db-0").unwrap();
-    assert_eq!((&*moved.name, &moved.body["spec"]["selector"][POD_NAME]), ("db", &json!("db-2")));
-    let asked = found.out(&site(operator(json!({})), &all), "db-0").unwrap();
+    let moved = found.next_drain_patch(&before, "db-0").unwrap();
+    assert_eq!((&*moved.name, &moved.body["spec"]["selector"][POD_NAME_LABEL]), ("db", &json!("db-2")));
+    let asked = found.next_drain_patch(&site(operator(json!({})), &all), "db-0").unwrap();
     assert_eq!(asked.body["spec"], json!({"galera": {"primary": {"podIndex": 2}}}));
-    all["services"][0]["spec"]["selector"][POD_NAME] = json!("db-2");
-    assert_eq!(name(found.back(&site(Platform::OpenStack, &all), "db-0")).unwrap(), "db");
+    all["services"][0]["spec"]["selector"][POD_NAME_LABEL] = json!("db-2");
+    assert_eq!(name(found.next_restore_patch(&site(Platform::OpenStack, &all), "db-0")).unwrap(), "db");
     all["pods"][0]["status"] = json!({});
-    assert_eq!(found.back(&site(Platform::OpenStack, &all), "db-0"), None);
+    assert_eq!(found.next_restore_patch(&site(Platform::OpenStack, &all), "db-0"), None);
 }
 
 #[test]
 fn a_drained_standby_is_none() {
-    let mut all = objects(&[("db", json!({POD_NAME: "db-0"}))]);
+    let mut all = objects(&[("db", json!({POD_NAME_LABEL: "db-0"}))]);
     let before = site(Platform::OpenStack, &all);
-    assert_eq!(name(BeforeDrain::of(&before, "db-1").out(&before, "db-1")).unwrap(), "db-1");
-    all["pods"][1]["metadata"]["labels"][SERVING] = json!("false");
+    assert_eq!(name(BeforeDrain::of(&before, "db-1").next_drain_patch(&before, "db-1")).unwrap(), "db-1");
+    all["pods"][1]["metadata"]["labels"][SERVING_LABEL] = json!("false");
     let site = site(Platform::OpenStack, &all);
-    let standings = ["db-1", "db-2"].map(|pod| site.place(&site.services[0], pod).standing);
+    let standings = ["db-1", "db-2"].map(|pod| site.balancer_entry(&site.services[0], pod).standing);
     assert_eq!(standings, [Standing::Draining, Standing::Backup]);
 }
 
@@ -89,7 +96,7 @@ fn only_a_slice_of_a_client_service_says_that_a_pod_serves() {
                             "endpoints": [endpoint("db-0", Value::Null), endpoint("db-1", json!(false))]}]);
     let site = site(Platform::Plain, &all);
     let [service] = &site.services[..] else { panic!("{:?}", site.services) };
-    let standings = ["db-0", "db-1", "db-2"].map(|pod| site.place(service, pod).standing);
+    let standings = ["db-0", "db-1", "db-2"].map(|pod| site.balancer_entry(service, pod).standing);
     assert_eq!(standings, [Standing::Serving, Standing::Down, Standing::Down]);
 }
 
@@ -103,14 +110,14 @@ fn what_would_fight_a_drain_is_named() {
     assert!(said(operator(json!({"spec": {"suspend": true}})), &all).contains("suspended"));
     let fields = json!([{"manager": "kustomize-controller", "fieldsV1": {"f:spec": {"f:galera": {"f:primary": {"f:podIndex": {}}}}}}]);
     assert!(said(operator(json!({"metadata": {"managedFields": fields}})), &all).starts_with("kustomize-controller"));
-    all["services"][0]["spec"]["selector"][SERVING] = json!("true");
+    all["services"][0]["spec"]["selector"][SERVING_LABEL] = json!("true");
     all["set"]["status"] = json!({"updateRevision": "new"});
     assert_eq!(said(Platform::Plain, &all), "");
     all["pods"][2]["metadata"]["labels"]["controller-revision-hash"] = json!("old");
     assert!(said(Platform::Plain, &all).ends_with("It will restart db-2."));
     all["set"]["spec"] = json!({"updateStrategy": {"type": "OnDelete"}});
     assert_eq!(said(Platform::Plain, &all), "");
-    assert!(said(Platform::Plain, &objects(&[("db", json!({POD_NAME: "db-0"}))])).contains("may undo a drain"));
+    assert!(said(Platform::Plain, &objects(&[("db", json!({POD_NAME_LABEL: "db-0"}))])).contains("may undo a drain"));
 }
 
 #[test]

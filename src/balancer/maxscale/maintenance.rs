@@ -19,23 +19,23 @@ impl MaxScale {
     }
 
     /// Returns what has to be put back from then on, where anything was changed.
-    pub(super) async fn set_shut(&self, found: &BeforeDrain) -> Result<Option<BeforeDrain>, Error> {
+    pub(super) async fn enter_maintenance(&self, found: &BeforeDrain) -> Result<Option<BeforeDrain>, Error> {
         if self.server(found).await?.in_maintenance() {
             return Ok(None);
         }
         self.only_drained().remove(&found.server);
-        self.put("set", "maintenance", found, Server::in_maintenance).await?;
+        self.change_server_state("set", "maintenance", found, Server::in_maintenance).await?;
         Ok(Some(BeforeDrain { shut: true, ..found.clone() }))
     }
 
     pub(super) async fn put_state_back(&self, found: &BeforeDrain) -> Result<(), Error> {
         if found.maintenance {
-            return self.set_shut(found).await.map(drop);
+            return self.enter_maintenance(found).await.map(drop);
         }
         if !found.draining {
             // The drain ends first, or the server could become a drained master. It is cleared whatever is shown: a request shows
             // only once the monitor has taken it up, and until then the last one counts (`MonitorServer::add_status_request`).
-            self.put("clear", "drain", found, |server| !server.draining()).await?;
+            self.change_server_state("clear", "drain", found, |server| !server.draining()).await?;
         }
         if self.server(found).await?.in_maintenance() {
             let is_only_drained = self.only_drained().contains(&found.server);
@@ -44,13 +44,13 @@ impl MaxScale {
                     format!("Somebody put {} into maintenance after the drain, so it stays there.", found.server);
                 return Err(self.error(Trouble::Refused, text));
             }
-            self.put("clear", "maintenance", found, |server| !server.in_maintenance()).await?;
+            self.change_server_state("clear", "maintenance", found, |server| !server.in_maintenance()).await?;
         }
         if self.server(found).await?.draining() == found.draining {
             return Ok(());
         }
         let verb = if found.draining { "set" } else { "clear" };
-        self.put(verb, "drain", found, |server| server.draining() == found.draining).await
+        self.change_server_state(verb, "drain", found, |server| server.draining() == found.draining).await
     }
 
     /// Whether the maintenance may have come from another MaxScale, in which this run has set it.

@@ -7,7 +7,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Error, MaxScale, SHOWN_WITHIN, Trouble, percent};
+use super::{Error, MaxScale, STATE_CHANGE_TIMEOUT, Trouble, percent_encoded};
 
 /// What decided that a server is the master, to be put back with it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -20,13 +20,13 @@ pub(super) struct Choice {
 }
 
 /// The priority of a server that is never made the master.
-const NEVER: i64 = -1;
+const NEVER_MASTER_PRIORITY: i64 = -1;
 
 fn parameter<'a>(resource: &'a Value, name: &str) -> Option<&'a Value> {
     resource.pointer("/attributes/parameters")?.get(name)
 }
 
-fn has(resource: &Value, kind: &str, name: &str) -> bool {
+fn has_relationship(resource: &Value, kind: &str, name: &str) -> bool {
     let related = resource.pointer(&format!("/relationships/{kind}/data")).and_then(Value::as_array);
     related.into_iter().flatten().any(|one| one["id"] == name)
 }
@@ -37,7 +37,7 @@ fn may_lead(server: &Value) -> bool {
 }
 
 /// What clients of a service lose when another server becomes the master, and the parameters that prevent it.
-fn loss(service: &Value) -> Option<(&'static str, &'static str)> {
+fn loss_on_master_change(service: &Value) -> Option<(&'static str, &'static str)> {
     let option = parameter(service, "router_options").and_then(Value::as_str);
     match (service.pointer("/attributes/router").and_then(Value::as_str)?, option) {
         // A session ends when the master changes in the middle of its transaction, unless that can be replayed
@@ -55,7 +55,7 @@ fn loss(service: &Value) -> Option<(&'static str, &'static str)> {
 }
 
 impl MaxScale {
-    async fn all(&self, kind: &str) -> Result<Vec<Value>, Error> {
+    async fn list_resources(&self, kind: &str) -> Result<Vec<Value>, Error> {
         let body = self.get(&format!("/v1/{kind}")).await?;
         Ok(body.get("data").and_then(Value::as_array).cloned().unwrap_or_default())
     }
@@ -64,13 +64,13 @@ impl MaxScale {
     ///
     /// # Errors
     /// When another one cannot become it without clients noticing.
-    pub(super) async fn choice(&self, node: &str, server: &str) -> Result<Choice, Error> {
+    pub(super) async fn read_master_choice(&self, node: &str, server: &str) -> Result<Choice, Error> {
         let refused = |why: String| {
             let text = format!("Node {node} is MaxScale's master ({server}), which cannot be drained. {why}");
             self.error(Trouble::Refused, text)
         };
-        let monitors = self.all("monitors").await?;
-        let Some(monitor) = monitors.iter().find(|monitor| has(monitor, "servers", server)) else {
+        let monitors = self.list_resources("monitors").await?;
+        let Some(monitor) = monitors.iter().find(|monitor| has_relationship(monitor, "servers", server)) else {
             return Err(refused("No monitor of it was found that could choose another one.".to_owned()));
         };
         let name = monitor["id"].as_str().unwrap_or_default();
@@ -79,9 +79,10 @@ impl MaxScale {
                 "Its monitor {name} is not a galeramon, so it cannot be made to choose another."
             )));
         }
-        let servers = self.all("servers").await?;
-        let is_other =
-            |one: &Value| one["id"] != server && has(monitor, "servers", one["id"].as_str().unwrap_or_default());
+        let servers = self.list_resources("servers").await?;
+        let is_other = |one: &Value| {
+            one["id"] != server && has_relationship(monitor, "servers", one["id"].as_str().unwrap_or_default())
+        };
         if !servers.iter().any(|one| is_other(one) && may_lead(one)) {
             return Err(refused(format!(
                 "Every other server of {name} has a negative priority, so none can become it."
@@ -90,14 +91,14 @@ impl MaxScale {
         }
         // One that has only the other servers counts as well: the new master is among them.
         let concerned = |service: &Value| {
-            has(service, "monitors", name)
+            has_relationship(service, "monitors", name)
                 || servers
                     .iter()
                     .filter_map(|one| one["id"].as_str())
-                    .any(|id| has(monitor, "servers", id) && has(service, "servers", id))
+                    .any(|id| has_relationship(monitor, "servers", id) && has_relationship(service, "servers", id))
         };
-        for service in self.all("services").await?.iter().filter(|service| concerned(service)) {
-            let Some((lost, remedy)) = loss(service) else { continue };
+        for service in self.list_resources("services").await?.iter().filter(|service| concerned(service)) {
+            let Some((lost, remedy)) = loss_on_master_change(service) else { continue };
             let service = service["id"].as_str().unwrap_or_default();
             return Err(refused(format!("When another server becomes it, clients of service {service} lose {lost}."))
                 .hint(format!(
@@ -117,13 +118,15 @@ impl MaxScale {
     /// Has another server become the master, and waits until it has.
     pub(super) async fn move_master(&self, server: &str, choice: &Choice) -> Result<(), Error> {
         // Galeramon skips a server in maintenance, but not over a drained one: that would be a master that accepts no clients.
-        let monitors = self.all("monitors").await?;
+        let monitors = self.list_resources("monitors").await?;
         let monitor = monitors.iter().find(|monitor| monitor["id"] == *choice.monitor);
-        for one in self.all("servers").await?.iter().filter(|one| may_lead(one)) {
+        for one in self.list_resources("servers").await?.iter().filter(|one| may_lead(one)) {
             let Some(other) = super::Server::read(one).filter(|other| other.name != server && other.draining()) else {
                 continue;
             };
-            if !other.is("Maintenance") && monitor.is_some_and(|monitor| has(monitor, "servers", &other.name)) {
+            if !other.has_state("Maintenance")
+                && monitor.is_some_and(|monitor| has_relationship(monitor, "servers", &other.name))
+            {
                 let text =
                     format!("{server} is MaxScale's master, and {} could become it, which is drained.", other.name);
                 return Err(self.error(Trouble::Refused, text).hint(format!(
@@ -133,33 +136,33 @@ impl MaxScale {
             }
         }
         // The priority first: by it `restore_choice` knows that there is something to put back.
-        self.set_parameters("servers", server, &json!({ "priority": NEVER })).await?;
+        self.set_parameters("servers", server, &json!({ "priority": NEVER_MASTER_PRIORITY })).await?;
         let wanted = json!({ "use_priority": true, "disable_master_failback": false });
         self.set_parameters("monitors", &choice.monitor, &wanted).await?;
         let started = tokio::time::Instant::now();
         loop {
             let servers = self.servers().await?;
-            let leads = |one: &super::Server| one.is("Master");
+            let leads = |one: &super::Server| one.has_state("Master");
             if servers.iter().any(|one| one.name != server && leads(one))
                 && !servers.iter().any(|one| one.name == server && leads(one))
             {
                 return Ok(());
             }
-            if started.elapsed() > SHOWN_WITHIN {
+            if started.elapsed() > STATE_CHANGE_TIMEOUT {
                 return Err(self.error(
                     Trouble::NotObeyed,
-                    format!("MaxScale made no other server the master, although {server} has the priority {NEVER}."),
+                    format!("MaxScale made no other server the master, although {server} has the priority {NEVER_MASTER_PRIORITY}."),
                 ));
             }
-            tokio::time::sleep(super::LOOK_EVERY).await;
+            tokio::time::sleep(super::POLL_INTERVAL).await;
         }
     }
 
     /// Puts back what decided. What somebody has changed since stays.
     pub(super) async fn restore_choice(&self, server: &str, choice: &Choice) -> Result<(), Error> {
-        let servers = self.all("servers").await?;
+        let servers = self.list_resources("servers").await?;
         let own = servers.iter().find(|one| one["id"] == server);
-        if own.and_then(|own| parameter(own, "priority")).and_then(Value::as_i64) != Some(NEVER) {
+        if own.and_then(|own| parameter(own, "priority")).and_then(Value::as_i64) != Some(NEVER_MASTER_PRIORITY) {
             return Ok(());
         }
         // The priority last, for it is what says that there is something to put back.
@@ -172,7 +175,7 @@ impl MaxScale {
     }
 
     async fn set_parameters(&self, kind: &str, name: &str, parameters: &Value) -> Result<(), Error> {
-        let path = format!("/v1/{kind}/{}", percent(name));
+        let path = format!("/v1/{kind}/{}", percent_encoded(name));
         let body = json!({ "data": { "attributes": { "parameters": parameters } } });
         self.change(super::HttpMethod::Patch(body), &path).await
     }

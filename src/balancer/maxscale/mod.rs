@@ -27,11 +27,11 @@ use super::{
 use crate::plan::Failover;
 
 /// How long a change may take to show: the monitor takes it up at its next tick (2 s by default).
-const SHOWN_WITHIN: Duration = Duration::from_secs(10);
+const STATE_CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The interval at which MaxScale is polled for a change.
-const LOOK_EVERY: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// How long a MaxScale may take to fetch the shared configuration: three times the default `config_sync_interval`.
-const SYNCED_WITHIN: Duration = Duration::from_secs(15);
+const CONFIG_SYNC_TIMEOUT: Duration = Duration::from_secs(15);
 
 pub(super) struct MaxScale {
     label: String,
@@ -88,29 +88,29 @@ impl Server {
         })
     }
 
-    fn is(&self, word: &str) -> bool {
+    fn has_state(&self, word: &str) -> bool {
         self.state.split(',').any(|part| part.trim().eq_ignore_ascii_case(word))
     }
 
     fn draining(&self) -> bool {
-        self.is("Draining") || self.is("Drained")
+        self.has_state("Draining") || self.has_state("Drained")
     }
 
     fn in_maintenance(&self) -> bool {
-        self.is("Maintenance")
+        self.has_state("Maintenance")
     }
 
-    fn keeps_away(&self) -> bool {
+    fn blocks_new_sessions(&self) -> bool {
         self.draining() || self.in_maintenance()
     }
 
     fn standing(&self) -> Standing {
         match self {
-            _ if self.is("Maintenance") => Standing::Maintenance,
+            _ if self.has_state("Maintenance") => Standing::Maintenance,
             _ if self.draining() => Standing::Draining,
-            _ if !self.is("Running") => Standing::Down,
+            _ if !self.has_state("Running") => Standing::Down,
             // With galeramon's `disable_master_role_setting` a node has no role.
-            _ if self.is("Master") || self.is("Slave") || self.is("Synced") => Standing::Serving,
+            _ if self.has_state("Master") || self.has_state("Slave") || self.has_state("Synced") => Standing::Serving,
             _ => Standing::Down,
         }
     }
@@ -242,10 +242,10 @@ impl MaxScale {
             if matches!(answer.status, 200 | 204) {
                 return Ok(());
             }
-            if !answer.is_out_of_sync() || started.elapsed() > SYNCED_WITHIN {
+            if !answer.is_out_of_sync() || started.elapsed() > CONFIG_SYNC_TIMEOUT {
                 return Err(self.refused(if matches!(verb, HttpMethod::Put) { "PUT" } else { "PATCH" }, path, &answer));
             }
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -286,7 +286,7 @@ impl MaxScale {
         let mut monitors: Vec<String> = servers.iter().filter_map(|server| server.monitor.clone()).collect();
         for node in self.servers.keys() {
             let server = self.find(node, &servers)?;
-            if server.is("Master") {
+            if server.has_state("Master") {
                 last.push(node.clone());
                 notes.push(format!("{node} is the master, so it comes last. Another server becomes the master first."));
             }
@@ -306,12 +306,13 @@ impl MaxScale {
         }
         monitors.sort();
         monitors.dedup();
-        let down = servers.iter().filter(|it| it.is("Down") && self.servers.values().all(|name| *name != it.name));
+        let down =
+            servers.iter().filter(|it| it.has_state("Down") && self.servers.values().all(|name| *name != it.name));
         let down = down.map(|it| DownServer { name: it.name.clone(), is_unused: false }).collect();
         Ok(View { balancer: self.label.clone(), kind: "maxscale", nodes, monitors, last, notes, down })
     }
 
-    async fn usable(&self) -> Result<View, Error> {
+    async fn check_usable(&self) -> Result<View, Error> {
         // A user of type `basic` may look and not touch; that would show only at the first drain.
         if let Some(user) = &self.user {
             let answer = self.request(HttpMethod::Get, &format!("/v1/users/inet/{user}")).await?;
@@ -324,23 +325,23 @@ impl MaxScale {
         let servers = self.servers().await?;
         for node in self.servers.keys() {
             let server = self.find(node, &servers)?;
-            if server.is("Master") && !server.keeps_away() {
-                self.choice(node, &server.name).await?;
+            if server.has_state("Master") && !server.blocks_new_sessions() {
+                self.read_master_choice(node, &server.name).await?;
             }
         }
         self.view().await
     }
 
-    async fn remembered(&self, node: &str) -> Result<BeforeDrain, Error> {
+    async fn capture_before_drain(&self, node: &str) -> Result<BeforeDrain, Error> {
         let servers = self.servers().await?;
         let server = self.find(node, &servers)?;
-        let master = server.is("Master") && !server.keeps_away();
+        let master = server.has_state("Master") && !server.blocks_new_sessions();
         self.only_drained().insert(server.name.clone());
         Ok(BeforeDrain {
             shut: false,
-            master: if master { Some(self.choice(node, &server.name).await?) } else { None },
+            master: if master { Some(self.read_master_choice(node, &server.name).await?) } else { None },
             server: server.name.clone(),
-            maintenance: server.is("Maintenance"),
+            maintenance: server.has_state("Maintenance"),
             draining: server.draining(),
             usable: server.standing().is_usable(),
         })
@@ -354,14 +355,14 @@ impl MaxScale {
 
     async fn set_drain(&self, found: &BeforeDrain) -> Result<(), Error> {
         let server = self.server(found).await?;
-        if server.keeps_away() {
+        if server.blocks_new_sessions() {
             return Ok(());
         }
-        if server.is("Master") && found.shut {
+        if server.has_state("Master") && found.shut {
             // MaxScale has forgotten the maintenance. A master cannot be drained, but it can go back there.
-            return self.put("set", "maintenance", found, Server::in_maintenance).await;
+            return self.change_server_state("set", "maintenance", found, Server::in_maintenance).await;
         }
-        if server.is("Master") {
+        if server.has_state("Master") {
             let Some(choice) = &found.master else {
                 let text = format!("{} has just become MaxScale's master, which cannot be drained.", server.name);
                 return Err(self
@@ -372,17 +373,17 @@ impl MaxScale {
         }
         // What was found in maintenance and has lost it goes back there, which keeps new sessions away as well.
         let state = if found.maintenance { "maintenance" } else { "drain" };
-        self.put("set", state, found, Server::keeps_away).await
+        self.change_server_state("set", state, found, Server::blocks_new_sessions).await
     }
 
-    async fn put(
+    async fn change_server_state(
         &self,
         verb: &str,
         state: &str,
         found: &BeforeDrain,
         shown: impl Fn(&Server) -> bool,
     ) -> Result<(), Error> {
-        let path = format!("/v1/servers/{}/{verb}?state={state}", percent(&found.server));
+        let path = format!("/v1/servers/{}/{verb}?state={state}", percent_encoded(&found.server));
         self.change(HttpMethod::Put, &path).await?;
         let started = tokio::time::Instant::now();
         loop {
@@ -390,7 +391,7 @@ impl MaxScale {
             if shown(&server) {
                 return Ok(());
             }
-            if started.elapsed() > SHOWN_WITHIN {
+            if started.elapsed() > STATE_CHANGE_TIMEOUT {
                 return Err(self.error(
                     Trouble::NotObeyed,
                     format!(
@@ -399,7 +400,7 @@ impl MaxScale {
                     ),
                 ));
             }
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -412,7 +413,7 @@ impl MaxScale {
                 server.pooled
             ));
         }
-        Ok(Watch { holds: server.keeps_away(), sessions: Some(server.connections), notes, ..Watch::default() })
+        Ok(Watch { holds: server.blocks_new_sessions(), sessions: Some(server.connections), notes, ..Watch::default() })
     }
 
     async fn put_back(&self, found: &BeforeDrain) -> Result<(), Error> {
@@ -432,21 +433,21 @@ impl MaxScale {
         })
     }
 
-    async fn missing_of(&self, found: &BeforeDrain) -> Result<Option<String>, Error> {
+    async fn why_not_back(&self, found: &BeforeDrain) -> Result<Option<String>, Error> {
         let server = self.server(found).await?;
         Ok((found.usable && !server.standing().is_usable()).then(|| format!("{} is {}", server.name, server.state)))
     }
 
-    fn found<'a>(&self, saved: &'a SavedState) -> Result<&'a BeforeDrain, Error> {
+    fn before_drain<'a>(&self, saved: &'a SavedState) -> Result<&'a BeforeDrain, Error> {
         match saved {
             SavedState::Maxscale(found) => Ok(found),
-            _ => Err(super::other_kind(&self.label)),
+            _ => Err(super::kind_mismatch_error(&self.label)),
         }
     }
 }
 
 /// A server's name in a path.
-fn percent(name: &str) -> String {
+fn percent_encoded(name: &str) -> String {
     const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
     utf8_percent_encode(name, RESERVED).to_string()
 }
@@ -462,7 +463,7 @@ impl Balancer for MaxScale {
             for node in self.servers.keys() {
                 let server = self.find(node, &servers)?;
                 connections.insert(node.clone(), server.connections + server.pooled);
-                if server.is("Master") {
+                if server.has_state("Master") {
                     failover = Some(Failover { active: node.clone(), ranking: Vec::new() });
                 }
             }
@@ -471,7 +472,7 @@ impl Balancer for MaxScale {
     }
 
     fn check(&self) -> Pending<'_, View> {
-        Box::pin(self.usable())
+        Box::pin(self.check_usable())
     }
 
     fn observe(&self) -> Pending<'_, View> {
@@ -479,27 +480,27 @@ impl Balancer for MaxScale {
     }
 
     fn remember<'a>(&'a self, node: &'a str) -> Pending<'a, SavedState> {
-        Box::pin(async move { Ok(SavedState::Maxscale(self.remembered(node).await?)) })
+        Box::pin(async move { Ok(SavedState::Maxscale(self.capture_before_drain(node).await?)) })
     }
 
     fn drain<'a>(&'a self, _node: &'a str, saved: &'a SavedState) -> Pending<'a, ()> {
-        Box::pin(async move { self.set_drain(self.found(saved)?).await })
+        Box::pin(async move { self.set_drain(self.before_drain(saved)?).await })
     }
 
     fn watch<'a>(&'a self, _node: &'a str, saved: &'a SavedState) -> Pending<'a, Watch> {
-        Box::pin(async move { self.read_sessions(self.found(saved)?).await })
+        Box::pin(async move { self.read_sessions(self.before_drain(saved)?).await })
     }
 
     fn shut<'a>(&'a self, _node: &'a str, saved: &'a SavedState) -> Pending<'a, Option<SavedState>> {
-        Box::pin(async move { Ok(self.set_shut(self.found(saved)?).await?.map(SavedState::Maxscale)) })
+        Box::pin(async move { Ok(self.enter_maintenance(self.before_drain(saved)?).await?.map(SavedState::Maxscale)) })
     }
 
     fn admit<'a>(&'a self, _node: &'a str, saved: &'a SavedState) -> Pending<'a, ()> {
-        Box::pin(async move { self.put_back(self.found(saved)?).await })
+        Box::pin(async move { self.put_back(self.before_drain(saved)?).await })
     }
 
     fn missing<'a>(&'a self, _node: &'a str, saved: &'a SavedState) -> Pending<'a, Option<String>> {
-        Box::pin(async move { self.missing_of(self.found(saved)?).await })
+        Box::pin(async move { self.why_not_back(self.before_drain(saved)?).await })
     }
 }
 
@@ -520,7 +521,7 @@ mod tests {
             ("Down", Standing::Down, false),
         ] {
             let server = Server { name: "n".into(), state: state.into(), connections: 0, pooled: 0, monitor: None };
-            assert_eq!((server.standing(), server.keeps_away()), (standing, away), "{state}");
+            assert_eq!((server.standing(), server.blocks_new_sessions()), (standing, away), "{state}");
         }
     }
 }

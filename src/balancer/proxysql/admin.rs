@@ -46,17 +46,17 @@ impl AdminLogin {
         let connected = wire::connect(options.into(), &address, &encryption);
         match tokio::time::timeout(self.timeout, connected).await {
             Ok(Ok(conn)) => Ok(Admin { login: self.clone(), conn: Some(conn) }),
-            Ok(Err(error)) => Err(self.refused(&error)),
-            Err(_) => Err(self.silent("the login")),
+            Ok(Err(error)) => Err(self.connect_error(&error)),
+            Err(_) => Err(self.no_answer_error("the login")),
         }
     }
 
-    fn silent(&self, what: &str) -> Error {
+    fn no_answer_error(&self, what: &str) -> Error {
         let (host, port, seconds) = (&self.host, self.port, self.timeout.as_secs_f64());
         self.error(Trouble::Unreachable, format!("ProxySQL at {host}:{port} did not answer {what} within {seconds} s."))
     }
 
-    fn refused(&self, error: &mysql_async::Error) -> Error {
+    fn connect_error(&self, error: &mysql_async::Error) -> Error {
         let (host, port) = (&self.host, self.port);
         match error {
             mysql_async::Error::Server(error) => self
@@ -132,18 +132,18 @@ impl Admin {
             }
             Ok(Err(mysql_async::Error::Server(error))) => {
                 self.conn = Some(conn);
-                Err(self.answered(sql, &error.message))
+                Err(self.statement_error(sql, &error.message))
             }
             Ok(Err(error)) => {
                 let why = format!("The connection to ProxySQL broke: {}.", cause(&error));
                 Err(self.login.error(Trouble::Unreachable, why))
             }
-            Err(_) => Err(self.login.silent(&format!("`{sql}`"))),
+            Err(_) => Err(self.login.no_answer_error(&format!("`{sql}`"))),
         }
     }
 
     /// Every error of the admin port is 1045; only its text distinguishes them.
-    fn answered(&self, sql: &str, message: &str) -> Error {
+    fn statement_error(&self, sql: &str, message: &str) -> Error {
         if message.contains("no such table") {
             self.login
                 .error(Trouble::Forbidden, format!("ProxySQL does not show `{}` its tables: {message}.", self.login.user))

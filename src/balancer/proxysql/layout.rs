@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::admin::Record;
-use super::servers::{Server, ServerRow, at};
+use super::servers::{Server, ServerRow, row_with_same_key};
 use crate::balancer::Standing;
 
 /// An active row of `runtime_mysql_galera_hostgroups`.
@@ -67,12 +67,12 @@ pub(super) struct Tables {
 
 impl Tables {
     /// The runtime rows of a server, without those that are only waiting for their last session to end.
-    pub(super) fn of<'a>(&'a self, server: Server<'a>) -> impl Iterator<Item = &'a ServerRow> {
-        self.live().filter(move |row| row.server() == server)
+    pub(super) fn runtime_rows_of<'a>(&'a self, server: Server<'a>) -> impl Iterator<Item = &'a ServerRow> {
+        self.live_rows().filter(move |row| row.server() == server)
     }
 
     /// `OFFLINE_HARD` is what a row becomes that was taken out, until its last session ends; or an administrator said so.
-    fn live(&self) -> impl Iterator<Item = &ServerRow> {
+    fn live_rows(&self) -> impl Iterator<Item = &ServerRow> {
         let said = |row: &ServerRow| self.memory.iter().any(|own| own.key() == row.key() && own.status == row.status);
         self.runtime.iter().filter(move |row| row.status != "OFFLINE_HARD" || said(row))
     }
@@ -88,19 +88,21 @@ impl Tables {
 
     /// The Galera groups in which the server stands.
     fn groups_of<'a>(&'a self, server: Server<'a>) -> impl Iterator<Item = &'a GaleraGroup> {
-        self.groups.iter().filter(move |group| self.of(server).any(|row| group.has(row.hostgroup)))
+        self.groups.iter().filter(move |group| self.runtime_rows_of(server).any(|row| group.has(row.hostgroup)))
     }
 
     /// The other servers of the host groups of these `nodes` that take no sessions. ProxySQL may serve further clusters.
-    pub(super) fn down_beside<'a>(&'a self, nodes: &[Server<'a>]) -> BTreeSet<Server<'a>> {
+    pub(super) fn other_servers_down<'a>(&'a self, nodes: &[Server<'a>]) -> BTreeSet<Server<'a>> {
         let home = |row: &ServerRow| self.group(row.hostgroup).map_or(row.hostgroup, |group| group.writer);
-        let homes = BTreeSet::from_iter(nodes.iter().flat_map(|node| self.of(*node)).map(home));
+        let homes = BTreeSet::from_iter(nodes.iter().flat_map(|node| self.runtime_rows_of(*node)).map(home));
         let beside = self.runtime.iter().filter(|row| homes.contains(&home(row))).map(ServerRow::server);
-        beside.filter(|it| !nodes.contains(it) && self.of(*it).all(|row| !self.standing(row).is_usable())).collect()
+        beside
+            .filter(|it| !nodes.contains(it) && self.runtime_rows_of(*it).all(|row| !self.standing(row).is_usable()))
+            .collect()
     }
 
     /// Whether a monitor decides which servers are in the host group.
-    fn is_laid_out(&self, hostgroup: u32) -> bool {
+    fn is_managed_by_monitor(&self, hostgroup: u32) -> bool {
         self.group(hostgroup).is_some() || self.moved.contains(&hostgroup)
     }
 
@@ -113,16 +115,18 @@ impl Tables {
                 && self.group(row.hostgroup).is_none_or(|group| group.writer != row.hostgroup)
                 && !self.memory.iter().any(|own| own.key() == row.key() && own.status == row.status)
         };
-        self.live().map(|row| if found_out(&row) { row.with_status("ONLINE") } else { row.clone() }).collect()
+        self.live_rows().map(|row| if found_out(&row) { row.with_status("ONLINE") } else { row.clone() }).collect()
     }
 
     /// A server that stands in one Galera group with `node` and is not where a healthy one belongs.
-    pub(super) fn astray(&self, node: Server<'_>) -> Option<String> {
+    pub(super) fn misplaced_server(&self, node: Server<'_>) -> Option<String> {
         let groups: Vec<&GaleraGroup> = self.groups_of(node).collect();
-        self.live().filter(|row| row.server() != node).find_map(|row| {
+        self.live_rows().filter(|row| row.server() != node).find_map(|row| {
             let group = groups.iter().find(|group| group.has(row.hostgroup))?;
-            let waits_as_backup =
-                || self.of(row.server()).any(|other| other.hostgroup == group.backup && other.status == "ONLINE");
+            let waits_as_backup = || {
+                self.runtime_rows_of(row.server())
+                    .any(|other| other.hostgroup == group.backup && other.status == "ONLINE")
+            };
             let fine = match &*row.status {
                 _ if row.hostgroup == group.offline => false,
                 "SHUNNED" => row.hostgroup == group.writer && waits_as_backup(),
@@ -133,7 +137,7 @@ impl Tables {
     }
 
     /// `rows`, with the rows of `node` marked as drained.
-    fn marked(&self, rows: Vec<ServerRow>, node: Server<'_>, ours: impl Fn(u32) -> bool) -> Vec<ServerRow> {
+    fn with_drain_marks(&self, rows: Vec<ServerRow>, node: Server<'_>, ours: impl Fn(u32) -> bool) -> Vec<ServerRow> {
         let mark = |row: ServerRow| {
             if row.server() != node {
                 row
@@ -149,28 +153,32 @@ impl Tables {
     }
 
     /// What a LOAD has to publish so that `node` is drained; the error says why it must not be.
-    pub(super) fn drained(&self, node: Server<'_>, ours: impl Fn(u32) -> bool) -> Result<Vec<ServerRow>, String> {
-        let mut image = self.marked(self.in_force(), node, ours);
+    pub(super) fn runtime_for_drain(
+        &self,
+        node: Server<'_>,
+        ours: impl Fn(u32) -> bool,
+    ) -> Result<Vec<ServerRow>, String> {
+        let mut image = self.with_drain_marks(self.in_force(), node, ours);
         for group in self.groups_of(node) {
-            hand_over(group, node, self, &mut image)?;
+            promote_backup_writer(group, node, self, &mut image)?;
         }
-        self.someone_is_left(node, &image)?;
+        self.check_another_serves(node, &image)?;
         Ok(image)
     }
 
     /// `mysql_servers` for the time of the drain.
-    pub(super) fn drained_memory(
+    pub(super) fn memory_for_drain(
         &self,
         found: &Tables,
         node: Server<'_>,
         ours: impl Fn(u32) -> bool,
     ) -> Vec<ServerRow> {
-        self.marked(self.settled(found, node), node, ours)
+        self.with_drain_marks(self.memory_without_leftovers(found, node), node, ours)
     }
 
     /// Where the node takes sessions now, another must take them afterwards.
-    fn someone_is_left(&self, node: Server<'_>, image: &[ServerRow]) -> Result<(), String> {
-        for row in self.of(node).filter(|row| row.is_usable()) {
+    fn check_another_serves(&self, node: Server<'_>, image: &[ServerRow]) -> Result<(), String> {
+        for row in self.runtime_rows_of(node).filter(|row| row.is_usable()) {
             let group = self.group(row.hostgroup);
             if group.is_some_and(|group| row.hostgroup == group.backup || row.hostgroup == group.offline) {
                 continue;
@@ -203,9 +211,9 @@ impl Tables {
 
     /// `mysql_servers` without what a LOAD of this program leaves there when it is cut off half-way: for a moment the table
     /// holds what is in force, with the rows that a monitor has made.
-    fn settled(&self, found: &Tables, node: Server<'_>) -> Vec<ServerRow> {
+    fn memory_without_leftovers(&self, found: &Tables, node: Server<'_>) -> Vec<ServerRow> {
         let ours = |row: &ServerRow| {
-            found.of(row.server()).any(|was| {
+            found.runtime_rows_of(row.server()).any(|was| {
                 row.attributes() == was.attributes()
                     || row.server() == node && row.attributes() == was.zeroed().attributes()
             })
@@ -214,12 +222,12 @@ impl Tables {
             .memory
             .iter()
             .filter_map(|row| {
-                if !self.is_laid_out(row.hostgroup) || !ours(row) {
+                if !self.is_managed_by_monitor(row.hostgroup) || !ours(row) {
                     return Some(row.clone());
                 }
                 let is_drained = row.server() == node && row.weight == 0 && row.max_connections == 0;
-                let Some(was) = at(&found.memory, row) else {
-                    let is_made = is_drained || at(&found.runtime, row).is_some();
+                let Some(was) = row_with_same_key(&found.memory, row) else {
+                    let is_made = is_drained || row_with_same_key(&found.runtime, row).is_some();
                     return (!is_made).then(|| row.clone());
                 };
                 let was = if is_drained { was.zeroed() } else { was.clone() };
@@ -233,11 +241,13 @@ impl Tables {
                 let has_node = |row: &ServerRow| row.server() == node && row.hostgroup == group.backup;
                 was.hostgroup == group.backup && self.memory.iter().any(has_node)
             };
-            at(&self.memory, was).is_some() || self.group(was.hostgroup).is_some_and(is_heir)
+            row_with_same_key(&self.memory, was).is_some() || self.group(was.hostgroup).is_some_and(is_heir)
         };
-        if found.live().filter(|was| self.is_laid_out(was.hostgroup)).all(stands_in) {
+        if found.live_rows().filter(|was| self.is_managed_by_monitor(was.hostgroup)).all(stands_in) {
             let lost = found.memory.iter().filter(|was| {
-                self.is_laid_out(was.hostgroup) && at(&self.memory, was).is_none() && at(&found.runtime, was).is_none()
+                self.is_managed_by_monitor(was.hostgroup)
+                    && row_with_same_key(&self.memory, was).is_none()
+                    && row_with_same_key(&found.runtime, was).is_none()
             });
             rows.extend(lost.cloned());
         }
@@ -245,7 +255,7 @@ impl Tables {
     }
 
     /// One row of the drained node as it was `found`, with what people have changed since.
-    fn repaired(&self, row: &ServerRow, found: &[ServerRow], given: &Given) -> ServerRow {
+    fn restored_row(&self, row: &ServerRow, found: &[ServerRow], given: &Given) -> ServerRow {
         let of_node = || found.iter().filter(|was| was.server() == row.server());
         let Some(was) = of_node().find(|was| was.key() == row.key()).or_else(|| of_node().next()) else {
             return row.clone();
@@ -257,7 +267,7 @@ impl Tables {
             }
             return row;
         }
-        let (weight, connections) = self.given_to(&row, given);
+        let (weight, connections) = self.limits_given_to(&row, given);
         if row.weight == 0 {
             row.weight = weight.unwrap_or(was.weight);
         }
@@ -268,10 +278,10 @@ impl Tables {
     }
 
     /// Weights and connections that people have given the node since it was `found`, and that a drain takes from it again.
-    pub(super) fn given(&self, found: &Tables, node: Server<'_>) -> Given {
+    pub(super) fn limits_given_since(&self, found: &Tables, node: Server<'_>) -> Given {
         let rows = self.memory.iter().filter(|row| row.server() == node && self.group(row.hostgroup).is_some());
         rows.map(|row| {
-            let was = at(&found.memory, row);
+            let was = row_with_same_key(&found.memory, row);
             let new =
                 |value: fn(&ServerRow) -> u64| Some(value(row)).filter(|new| *new > 0 && was.map(value) != Some(*new));
             ((row.hostgroup, row.host.clone(), row.port), (new(|row| row.weight), new(|row| row.max_connections)))
@@ -280,8 +290,8 @@ impl Tables {
     }
 
     /// A row that only a monitor has made has what its server was given elsewhere.
-    fn given_to(&self, row: &ServerRow, given: &Given) -> (Option<u64>, Option<u64>) {
-        let is_listed = at(&self.memory, row).is_some();
+    fn limits_given_to(&self, row: &ServerRow, given: &Given) -> (Option<u64>, Option<u64>) {
+        let is_listed = row_with_same_key(&self.memory, row).is_some();
         let of_it = given.iter().filter(|((hostgroup, host, port), _)| {
             (host.as_str(), *port) == row.server() && (!is_listed || *hostgroup == row.hostgroup)
         });
@@ -289,36 +299,37 @@ impl Tables {
     }
 
     /// `mysql_servers` for the time after the drain.
-    pub(super) fn returned_memory(&self, found: &Tables, node: Server<'_>, given: &Given) -> Vec<ServerRow> {
+    pub(super) fn memory_for_return(&self, found: &Tables, node: Server<'_>, given: &Given) -> Vec<ServerRow> {
         let repair = |row: ServerRow| {
-            if row.server() == node { self.repaired(&row, &found.memory, given) } else { row }
+            if row.server() == node { self.restored_row(&row, &found.memory, given) } else { row }
         };
-        self.settled(found, node).into_iter().map(repair).collect()
+        self.memory_without_leftovers(found, node).into_iter().map(repair).collect()
     }
 
     /// What a LOAD has to publish so that `node` is back where it was `found`, with everybody else as they are now.
-    pub(super) fn returned(&self, found: &Tables, node: Server<'_>, given: &Given) -> Vec<ServerRow> {
+    pub(super) fn runtime_for_return(&self, found: &Tables, node: Server<'_>, given: &Given) -> Vec<ServerRow> {
         let repair = |row: ServerRow| {
-            if row.server() == node { self.repaired(&row, &found.runtime, given) } else { row }
+            if row.server() == node { self.restored_row(&row, &found.runtime, given) } else { row }
         };
         let now: Vec<ServerRow> = self.in_force().into_iter().map(repair).collect();
         let groups: Vec<&GaleraGroup> = found.groups_of(node).filter(|group| self.groups.contains(group)).collect();
         let grouped = |row: &&ServerRow| groups.iter().any(|group| group.has(row.hostgroup));
         // A server that has fallen ill meanwhile stays where the monitor has put it.
         let healthy = |server: Server<'_>| {
-            self.of(server).any(|row| {
+            self.runtime_rows_of(server).any(|row| {
                 row.status == "ONLINE" && self.group(row.hostgroup).is_some_and(|group| row.hostgroup != group.offline)
             })
         };
         let as_found = |server: Server<'_>| {
-            found.of(server).any(|row| grouped(&row))
+            found.runtime_rows_of(server).any(|row| grouped(&row))
                 && now.iter().any(|row| grouped(&row) && row.server() == server)
                 && (server == node || healthy(server))
         };
         // The place is the one that was found, and the rest what somebody may have changed since.
-        let placed = found.live().filter(|row| grouped(row) && as_found(row.server())).map(|was| {
+        let placed = found.live_rows().filter(|row| grouped(row) && as_found(row.server())).map(|was| {
             let own = || now.iter().filter(|row| grouped(row) && row.server() == was.server());
-            let edited = own().find(|row| !found.of(row.server()).any(|was| was.attributes() == row.attributes()));
+            let edited =
+                own().find(|row| !found.runtime_rows_of(row.server()).any(|was| was.attributes() == row.attributes()));
             let base = own().find(|row| row.key() == was.key()).filter(|_| edited.is_some()).or(edited).unwrap_or(was);
             ServerRow { hostgroup: was.hostgroup, status: was.status.clone(), ..base.clone() }
         });
@@ -327,7 +338,7 @@ impl Tables {
 
     /// Whether nothing of a drain is in force for `node`.
     pub(super) fn is_back(&self, found: &Tables, node: Server<'_>, given: &Given) -> bool {
-        self.of(node).all(|row| self.repaired(row, &found.runtime, given) == *row)
+        self.runtime_rows_of(node).all(|row| self.restored_row(row, &found.runtime, given) == *row)
     }
 
     /// What a row means for new sessions.
@@ -347,9 +358,14 @@ impl Tables {
 
 /// When `node` is the only writer of the group that takes sessions, the heaviest backup takes its place, as the
 /// monitor itself would choose: in the same LOAD, so that the group is never without a writer and never has two.
-fn hand_over(group: &GaleraGroup, node: Server<'_>, tables: &Tables, image: &mut Vec<ServerRow>) -> Result<(), String> {
+fn promote_backup_writer(
+    group: &GaleraGroup,
+    node: Server<'_>,
+    tables: &Tables,
+    image: &mut Vec<ServerRow>,
+) -> Result<(), String> {
     let writes = |row: &ServerRow| row.hostgroup == group.writer && row.status == "ONLINE";
-    let Some(writer) = tables.of(node).find(|row| writes(row)) else { return Ok(()) };
+    let Some(writer) = tables.runtime_rows_of(node).find(|row| writes(row)) else { return Ok(()) };
     if image.iter().any(|row| writes(row) && row.server() != node && row.is_usable()) {
         return Ok(());
     }
@@ -411,14 +427,14 @@ mod tests {
 
     #[test]
     fn a_plain_host_group_is_drained_with_offline_soft() {
-        let drained = plain(MEMORY, MEMORY).drained(NODE2, |_| true).unwrap();
+        let drained = plain(MEMORY, MEMORY).runtime_for_drain(NODE2, |_| true).unwrap();
         assert_eq!(drained, rows("10,1,ONLINE,100,200 10,2,OFFLINE_SOFT,200,200 10,3,ONLINE,300,200"));
     }
 
     #[test]
     fn the_sole_writer_hands_over_in_the_same_load() {
         // Measured: stable against three checks of the monitor, no failed statement (f7).
-        let drained = galera(MEMORY, ONE_WRITER).drained(NODE3, |_| true).unwrap();
+        let drained = galera(MEMORY, ONE_WRITER).runtime_for_drain(NODE3, |_| true).unwrap();
         assert_eq!(
             sorted(drained),
             sorted(rows(
@@ -438,7 +454,7 @@ mod tests {
             ),
             (MEMORY, MEMORY.replace("200,200 10,3", "0,0 10,3")),
         ] {
-            let drained = galera(MEMORY, runtime).drained(NODE2, |_| true).unwrap();
+            let drained = galera(MEMORY, runtime).runtime_for_drain(NODE2, |_| true).unwrap();
             assert_eq!(sorted(drained), sorted(rows(&expected)), "{runtime}");
         }
     }
@@ -453,7 +469,7 @@ mod tests {
             galera(MEMORY, "10,3,ONLINE,1,1 9999,1,ONLINE,1,1 9999,2,ONLINE,1,1"),
             galera(MEMORY, "10,3,ONLINE,1,1 20,1,ONLINE,0,0"),
         ] {
-            let why = tables.drained(NODE3, |_| true).unwrap_err();
+            let why = tables.runtime_for_drain(NODE3, |_| true).unwrap_err();
             assert!(why.contains("46063") && why.contains("not drained"), "{why}");
         }
     }
@@ -466,21 +482,21 @@ mod tests {
             ("10,1,ONLINE,1,1 9999,2,ONLINE,1,1 10,3,ONLINE,1,1", Some("127.0.0.1:46062 is ONLINE in host group 9999")),
             ("10,1,ONLINE,1,1 10,2,ONLINE,1,1 9999,3,ONLINE,1,1", None),
         ] {
-            assert_eq!(galera(MEMORY, runtime).astray(NODE3).as_deref(), expected, "{runtime}");
+            assert_eq!(galera(MEMORY, runtime).misplaced_server(NODE3).as_deref(), expected, "{runtime}");
         }
     }
 
     #[test]
     fn the_way_back_is_what_was_found() {
         let found = galera(MEMORY, ONE_WRITER);
-        let runtime = found.drained(NODE3, |_| true).unwrap();
-        let memory = found.drained_memory(&found, NODE3, |_| true);
+        let runtime = found.runtime_for_drain(NODE3, |_| true).unwrap();
+        let memory = found.memory_for_drain(&found, NODE3, |_| true);
         assert_eq!(memory, rows(&MEMORY.replace("300,200", "0,0")));
         let now = Tables { memory, runtime, ..found.clone() };
         let given = Given::new();
-        assert!(!now.is_back(&found, NODE3, &given) && now.of(NODE3).all(ServerRow::keeps_away));
-        assert_eq!(sorted(now.returned(&found, NODE3, &given)), sorted(rows(ONE_WRITER)));
-        assert_eq!(now.returned_memory(&found, NODE3, &given), found.memory);
+        assert!(!now.is_back(&found, NODE3, &given) && now.runtime_rows_of(NODE3).all(ServerRow::blocks_new_sessions));
+        assert_eq!(sorted(now.runtime_for_return(&found, NODE3, &given)), sorted(rows(ONE_WRITER)));
+        assert_eq!(now.memory_for_return(&found, NODE3, &given), found.memory);
     }
 
     #[test]
@@ -489,7 +505,7 @@ mod tests {
         let ill = "10,2,ONLINE,200,200 10,3,SHUNNED,0,0 9999,1,ONLINE,100,200 20,3,ONLINE,0,0";
         let now = galera(ill, ill);
         assert_eq!(
-            sorted(now.returned(&found, NODE3, &Given::new())),
+            sorted(now.runtime_for_return(&found, NODE3, &Given::new())),
             sorted(rows("9999,1,ONLINE,100,200 10,2,SHUNNED,200,200 20,2,ONLINE,200,200 10,3,ONLINE,300,200"))
         );
     }
@@ -498,11 +514,11 @@ mod tests {
     fn a_weight_that_was_given_in_one_host_group_is_not_given_in_another() {
         let found = galera("10,2,ONLINE,200,200 30,2,ONLINE,7,200", "10,2,ONLINE,200,200 30,2,ONLINE,200,200");
         let now = "10,2,ONLINE,150,200 30,2,ONLINE,0,0";
-        let given = galera(now, now).given(&found, NODE2);
+        let given = galera(now, now).limits_given_since(&found, NODE2);
         let drained = "10,2,ONLINE,0,0 30,2,ONLINE,0,0";
         let now = galera(drained, &format!("{drained} 20,2,ONLINE,0,0"));
-        assert_eq!(now.returned_memory(&found, NODE2, &given), rows("10,2,ONLINE,150,200 30,2,ONLINE,7,200"));
-        assert_eq!(now.given_to(&rows("20,2,ONLINE,0,0")[0], &given), (Some(150), None));
+        assert_eq!(now.memory_for_return(&found, NODE2, &given), rows("10,2,ONLINE,150,200 30,2,ONLINE,7,200"));
+        assert_eq!(now.limits_given_to(&rows("20,2,ONLINE,0,0")[0], &given), (Some(150), None));
     }
 
     #[test]
@@ -510,9 +526,9 @@ mod tests {
         // An edit of somebody, a server that ProxySQL has shunned, and one that is only waiting for its last session.
         let runtime = "10,1,ONLINE,100,200 10,2,ONLINE,200,200 10,3,SHUNNED,300,200 10,4,OFFLINE_HARD,1,1";
         let now = plain(&MEMORY.replace("100,200", "7,200"), runtime);
-        let drained = now.drained(NODE2, |_| true).unwrap();
+        let drained = now.runtime_for_drain(NODE2, |_| true).unwrap();
         assert_eq!(drained, rows("10,1,ONLINE,100,200 10,2,OFFLINE_SOFT,200,200 10,3,ONLINE,300,200"));
-        let memory = now.drained_memory(&now, NODE2, |_| true);
+        let memory = now.memory_for_drain(&now, NODE2, |_| true);
         assert_eq!(memory, rows("10,1,ONLINE,7,200 10,2,OFFLINE_SOFT,200,200 10,3,ONLINE,300,200"));
     }
 }

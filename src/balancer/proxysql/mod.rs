@@ -16,20 +16,20 @@ use serde::{Deserialize, Serialize};
 
 use self::admin::{Admin, AdminLogin, Record};
 use self::layout::{GaleraGroup, Given, Tables};
-use self::servers::{Server, ServerRow, carried, changes, quote};
+use self::servers::{Server, ServerRow, apply_changes_to, change_statements, quote};
 use super::password::Password;
 use super::{
     Balancer, BalancerEntry, Client, DownServer, Error, Kept, NodeView, Pending, SavedState, Standing, Traffic,
     Trouble, View, Watch,
 };
 use crate::plan::Failover;
-use crate::plan::roll_order::UNPIN_SESSIONS;
+use crate::plan::roll_order::PINNED_SESSION_ADVICE;
 use crate::retry::{Backoff, retry};
 use crate::usage::Seen;
 
 /// How often a change is tried where somebody else changes the same tables, and the pause in between.
 const ATTEMPTS: u32 = 5;
-const BETWEEN: Backoff = Backoff::Steady(200);
+const RETRY_BACKOFF: Backoff = Backoff::Steady(200);
 
 /// What is done with a server.
 #[derive(Clone, Copy)]
@@ -49,7 +49,7 @@ const PUBLISHED_TABLES: [&str; 6] = [
 ];
 
 /// The host groups between which monitors move servers, apart from Galera's.
-const MOVED: &str = "\
+const MONITORED_HOSTGROUPS_QUERY: &str = "\
     SELECT writer_hostgroup AS hostgroup FROM runtime_mysql_replication_hostgroups \
     UNION SELECT reader_hostgroup FROM runtime_mysql_replication_hostgroups \
     UNION SELECT writer_hostgroup FROM runtime_mysql_group_replication_hostgroups WHERE active=1 \
@@ -121,10 +121,10 @@ impl ProxySql {
             .ok_or_else(|| self.error(Trouble::Settings, format!("The configuration has no node {node}.")))
     }
 
-    fn found<'a>(&self, saved: &'a SavedState) -> Result<&'a BeforeDrain, Error> {
+    fn before_drain<'a>(&self, saved: &'a SavedState) -> Result<&'a BeforeDrain, Error> {
         match saved {
             SavedState::Proxysql(found) => Ok(found),
-            _ => Err(super::other_kind(&self.login.label)),
+            _ => Err(super::kind_mismatch_error(&self.login.label)),
         }
     }
 
@@ -139,13 +139,13 @@ impl ProxySql {
         let groups = admin.rows("SELECT * FROM runtime_mysql_galera_hostgroups").await?;
         let groups: Option<Vec<_>> = groups.iter().map(GaleraGroup::read).collect();
         let groups = groups.ok_or_else(|| self.unexpected_format("runtime_mysql_galera_hostgroups"))?;
-        let moved = admin.rows(MOVED).await?.into_iter().flat_map(Record::into_values).flatten();
+        let moved = admin.rows(MONITORED_HOSTGROUPS_QUERY).await?.into_iter().flat_map(Record::into_values).flatten();
         let moved = moved.filter_map(|hostgroup| hostgroup.parse().ok()).collect();
         Ok(Tables { memory, runtime, groups: groups.into_iter().flatten().collect(), moved })
     }
 
     /// Refuses while a table that goes with `mysql_servers` holds edits that a LOAD would publish.
-    async fn refuse_pending(&self, admin: &mut Admin) -> Result<(), Error> {
+    async fn refuse_unloaded_edits(&self, admin: &mut Admin) -> Result<(), Error> {
         let known: BTreeSet<String> =
             admin.rows("SHOW TABLES").await?.into_iter().flat_map(Record::into_values).flatten().collect();
         for table in PUBLISHED_TABLES {
@@ -178,14 +178,18 @@ impl ProxySql {
 
     /// Changes the memory table as `from` becomes `to`, and reads it back. What people change at the same moment stays.
     async fn write(&self, admin: &mut Admin, from: &[ServerRow], to: &[ServerRow]) -> Result<Vec<ServerRow>, Error> {
-        for sql in changes(from, to) {
+        for sql in change_statements(from, to) {
             admin.change(&sql).await?;
         }
         let now = self.server_rows(admin, "mysql_servers").await?;
-        if carried(from, to, &now) == now.iter().cloned().collect() { Ok(now) } else { Err(self.disturbed()) }
+        if apply_changes_to(from, to, &now) == now.iter().cloned().collect() {
+            Ok(now)
+        } else {
+            Err(self.concurrent_edit_error())
+        }
     }
 
-    fn disturbed(&self) -> Error {
+    fn concurrent_edit_error(&self) -> Error {
         self.error(Trouble::NotObeyed, "ProxySQL's mysql_servers is not what was written; is somebody else editing it?")
     }
 
@@ -201,7 +205,7 @@ impl ProxySql {
         if written != image.iter().cloned().collect() {
             // An edit has come this moment. It is not ours to publish.
             self.write(admin, image, &now.memory).await?;
-            return Err(self.disturbed());
+            return Err(self.concurrent_edit_error());
         }
         admin.change("LOAD MYSQL SERVERS TO RUNTIME").await?;
         self.write(admin, image, end).await?;
@@ -209,11 +213,11 @@ impl ProxySql {
     }
 
     /// Drains a server or returns it. Tries again where somebody else, or a peer, changed the tables at the same moment.
-    async fn change(&self, found: &BeforeDrain, change: Direction) -> Result<(), Error> {
+    async fn drain_or_return(&self, found: &BeforeDrain, change: Direction) -> Result<(), Error> {
         let mut admin = self.connect().await?;
         let result = retry!(
             ATTEMPTS,
-            BETWEEN,
+            RETRY_BACKOFF,
             match change {
                 Direction::Drain => self.set_drain_by(&mut admin, found).await,
                 Direction::Return => self.put_back_by(&mut admin, found).await,
@@ -224,17 +228,17 @@ impl ProxySql {
         result
     }
 
-    fn ours(&self, hostgroup: u32) -> bool {
+    fn manages_hostgroup(&self, hostgroup: u32) -> bool {
         self.hostgroups.is_empty() || self.hostgroups.contains(&hostgroup)
     }
 
     /// The weights and connection limits that administrators gave to drained nodes.
-    fn given(&self) -> Given {
+    fn given_limits(&self) -> Given {
         self.given.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// ProxySQL does not have the node any more, so nothing can be drained there or put back.
-    fn gone(&self, found: &BeforeDrain, uptime: u64) -> Error {
+    fn server_gone_error(&self, found: &BeforeDrain, uptime: u64) -> Error {
         let why = if uptime < found.uptime {
             "it was restarted, and what was not saved to its disk is lost"
         } else {
@@ -266,7 +270,8 @@ impl ProxySql {
         let mut nodes = Vec::new();
         for (node, (host, port)) in &self.servers {
             let server = (host.as_str(), *port);
-            let places = tables.of(server).map(|row| place(&tables, row, &pool)).collect::<Vec<_>>();
+            let places =
+                tables.runtime_rows_of(server).map(|row| balancer_entry(&tables, row, &pool)).collect::<Vec<_>>();
             if places.is_empty() {
                 let known: BTreeSet<String> =
                     tables.runtime.iter().map(|row| format!("{}:{}", row.host, row.port)).collect();
@@ -291,8 +296,8 @@ impl ProxySql {
         let monitor =
             "SELECT variable_value FROM runtime_global_variables WHERE variable_name='mysql-monitor_username'";
         let monitors = admin.value(monitor).await?.into_iter().collect();
-        let others =
-            tables.down_beside(&Vec::from_iter(self.servers.values().map(|(host, port)| (host.as_str(), *port))));
+        let others = tables
+            .other_servers_down(&Vec::from_iter(self.servers.values().map(|(host, port)| (host.as_str(), *port))));
         let down = others.iter().map(|(host, port)| DownServer { name: format!("{host}:{port}"), is_unused: false });
         Ok(View {
             down: down.collect(),
@@ -305,7 +310,7 @@ impl ProxySql {
         })
     }
 
-    async fn usable(&self) -> Result<View, Error> {
+    async fn check_usable(&self) -> Result<View, Error> {
         let mut admin = self.connect().await?;
         // Letter for letter: asked in any other way, the admin port answers with the version of ProxySQL.
         let comment = admin.value("select @@version_comment limit 1").await?.unwrap_or_default();
@@ -327,50 +332,57 @@ impl ProxySql {
         Ok(view)
     }
 
-    async fn find(&self, node: &str) -> Result<BeforeDrain, Error> {
+    async fn capture_before_drain(&self, node: &str) -> Result<BeforeDrain, Error> {
         let (host, port) = self.server(node)?;
         let mut admin = self.connect().await?;
         let tables = self.tables(&mut admin).await?;
-        self.drained(&mut admin, &tables, (host, port)).await?;
+        self.checked_runtime_for_drain(&mut admin, &tables, (host, port)).await?;
         let uptime = self.uptime(&mut admin).await?;
         admin.close().await;
         Ok(BeforeDrain { host: host.to_owned(), port, tables, uptime })
     }
 
     /// What a LOAD has to publish to drain the server, when nothing speaks against it.
-    async fn drained(&self, admin: &mut Admin, tables: &Tables, server: Server<'_>) -> Result<Vec<ServerRow>, Error> {
-        self.refuse_pending(admin).await?;
-        if let Some(astray) = tables.astray(server) {
+    async fn checked_runtime_for_drain(
+        &self,
+        admin: &mut Admin,
+        tables: &Tables,
+        server: Server<'_>,
+    ) -> Result<Vec<ServerRow>, Error> {
+        self.refuse_unloaded_edits(admin).await?;
+        if let Some(astray) = tables.misplaced_server(server) {
             return Err(self
                 .error(Trouble::Refused, format!("ProxySQL's Galera group is not in order: {astray}."))
                 .hint("Wait until every other node is healthy and where its group's monitor puts it."));
         }
-        tables.drained(server, |hostgroup| self.ours(hostgroup)).map_err(|why| self.error(Trouble::Refused, why))
+        tables
+            .runtime_for_drain(server, |hostgroup| self.manages_hostgroup(hostgroup))
+            .map_err(|why| self.error(Trouble::Refused, why))
     }
 
     async fn set_drain_by(&self, admin: &mut Admin, found: &BeforeDrain) -> Result<(), Error> {
         let server = found.server();
         let tables = self.tables(admin).await?;
-        if tables.of(server).next().is_none() {
+        if tables.runtime_rows_of(server).next().is_none() {
             let uptime = self.uptime(admin).await?;
-            return Err(self.gone(found, uptime));
+            return Err(self.server_gone_error(found, uptime));
         }
-        for (place, (weight, connections)) in tables.given(&found.tables, server) {
+        for (place, (weight, connections)) in tables.limits_given_since(&found.tables, server) {
             let mut given = self.given.lock().unwrap_or_else(PoisonError::into_inner);
             let given = given.entry(place).or_default();
             *given = (weight.or(given.0), connections.or(given.1));
         }
-        let end = tables.drained_memory(&found.tables, server, |hostgroup| self.ours(hostgroup));
-        if self.holds(&tables, server) {
+        let end = tables.memory_for_drain(&found.tables, server, |hostgroup| self.manages_hostgroup(hostgroup));
+        if self.is_drain_in_force(&tables, server) {
             // One that was cut off may have left the table as it was published.
             return self.write(admin, &tables.memory, &end).await.map(drop);
         }
-        let image = self.drained(admin, &tables, server).await?;
+        let image = self.checked_runtime_for_drain(admin, &tables, server).await?;
         let now = self.publish(admin, &tables, &image, &end).await?;
-        if self.holds(&now, server) {
+        if self.is_drain_in_force(&now, server) {
             return Ok(());
         }
-        let rows = described(now.of(server));
+        let rows = described(now.runtime_rows_of(server));
         Err(self.error(
             Trouble::NotObeyed,
             format!("ProxySQL took the drain of {}:{} but shows {rows}.", found.host, found.port),
@@ -379,10 +391,12 @@ impl ProxySql {
 
     /// Whether no new session can go to the server. One that ProxySQL does not have is not drained: it may be back with the next
     /// LOAD.
-    fn holds(&self, tables: &Tables, server: Server<'_>) -> bool {
-        let mut rows =
-            tables.of(server).filter(|row| tables.is_monitored(server) || self.ours(row.hostgroup)).peekable();
-        rows.peek().is_some() && rows.all(ServerRow::keeps_away)
+    fn is_drain_in_force(&self, tables: &Tables, server: Server<'_>) -> bool {
+        let mut rows = tables
+            .runtime_rows_of(server)
+            .filter(|row| tables.is_monitored(server) || self.manages_hostgroup(row.hostgroup))
+            .peekable();
+        rows.peek().is_some() && rows.all(ServerRow::blocks_new_sessions)
     }
 
     async fn read_sessions(&self, found: &BeforeDrain) -> Result<Watch, Error> {
@@ -397,23 +411,28 @@ impl ProxySql {
         }
         if used > 0 {
             let mut users: BTreeMap<String, usize> = BTreeMap::new();
-            for session in attached(&mut admin, found.server()).await? {
+            for session in sessions_attached_to(&mut admin, found.server()).await? {
                 *users.entry(session.user).or_default() += 1;
             }
             let users: Vec<String> = users.into_iter().map(|(user, n)| format!("{user} ({n})")).collect();
             if !users.is_empty() {
                 notes.push(format!(
-                    "Sessions are attached to the node: {}. Ones that stay are pinned. {UNPIN_SESSIONS}",
+                    "Sessions are attached to the node: {}. Ones that stay are pinned. {PINNED_SESSION_ADVICE}",
                     users.join(", ")
                 ));
             }
         }
         admin.close().await;
-        Ok(Watch { holds: self.holds(&tables, found.server()), sessions: Some(used), notes, ..Watch::default() })
+        Ok(Watch {
+            holds: self.is_drain_in_force(&tables, found.server()),
+            sessions: Some(used),
+            notes,
+            ..Watch::default()
+        })
     }
 
     async fn put_back(&self, found: &BeforeDrain) -> Result<(), Error> {
-        let result = self.change(found, Direction::Return).await;
+        let result = self.drain_or_return(found, Direction::Return).await;
         if result.is_ok() {
             let mut given = self.given.lock().unwrap_or_else(PoisonError::into_inner);
             given.retain(|(_, host, port), _| (host.as_str(), *port) != found.server());
@@ -432,21 +451,21 @@ impl ProxySql {
 
     async fn put_back_by(&self, admin: &mut Admin, found: &BeforeDrain) -> Result<(), Error> {
         let (was, server) = (&found.tables, found.server());
-        let (now, given) = (self.tables(admin).await?, self.given());
-        if now.of(server).next().is_none() {
+        let (now, given) = (self.tables(admin).await?, self.given_limits());
+        if now.runtime_rows_of(server).next().is_none() {
             let uptime = self.uptime(admin).await?;
-            return Err(self.gone(found, uptime));
+            return Err(self.server_gone_error(found, uptime));
         }
-        let end = now.returned_memory(was, server, &given);
+        let end = now.memory_for_return(was, server, &given);
         if now.is_back(was, server, &given) {
             // Nothing of ours is in force; what may be left is in the memory table.
             return self.write(admin, &now.memory, &end).await.map(drop);
         }
-        self.refuse_pending(admin).await?;
-        let image = now.returned(was, server, &given);
+        self.refuse_unloaded_edits(admin).await?;
+        let image = now.runtime_for_return(was, server, &given);
         let back = self.publish(admin, &now, &image, &end).await?;
         if !back.is_back(was, server, &given) {
-            let rows = described(back.of(server));
+            let rows = described(back.runtime_rows_of(server));
             return Err(self.error(
                 Trouble::NotObeyed,
                 format!("{}:{} should be back, and ProxySQL shows {rows}.", found.host, found.port),
@@ -455,23 +474,24 @@ impl ProxySql {
         Ok(())
     }
 
-    async fn missing_of(&self, found: &BeforeDrain) -> Result<Option<String>, Error> {
+    async fn why_not_back(&self, found: &BeforeDrain) -> Result<Option<String>, Error> {
         let mut admin = self.connect().await?;
         let now = self.tables(&mut admin).await?;
         admin.close().await;
-        let best = |tables: &Tables| tables.of(found.server()).map(|row| tables.standing(row)).min();
+        let best = |tables: &Tables| tables.runtime_rows_of(found.server()).map(|row| tables.standing(row)).min();
         let (was, is) = (best(&found.tables), best(&now));
         let enough = match was {
             Some(Standing::Serving) => is == Some(Standing::Serving),
             Some(Standing::Backup) => is.is_some_and(Standing::is_usable),
             _ => true,
         };
-        Ok((!enough).then(|| format!("{}:{} is {}", found.host, found.port, described(now.of(found.server())))))
+        Ok((!enough)
+            .then(|| format!("{}:{} is {}", found.host, found.port, described(now.runtime_rows_of(found.server())))))
     }
 }
 
 /// The sessions that hold a connection to a server. One that is not pinned gives it back after each transaction.
-async fn attached(admin: &mut Admin, (host, port): Server<'_>) -> Result<Vec<Client>, Error> {
+async fn sessions_attached_to(admin: &mut Admin, (host, port): Server<'_>) -> Result<Vec<Client>, Error> {
     let sql = format!(
         "SELECT SessionID, user, cli_host, command, time_ms FROM stats_mysql_processlist WHERE srv_host={} AND \
          srv_port={port}",
@@ -518,7 +538,7 @@ impl Pool {
     }
 }
 
-fn place(tables: &Tables, row: &ServerRow, pool: &[Pool]) -> BalancerEntry {
+fn balancer_entry(tables: &Tables, row: &ServerRow, pool: &[Pool]) -> BalancerEntry {
     let here = || pool.iter().filter(|pool| pool.server() == row.server() && pool.hostgroup == row.hostgroup);
     BalancerEntry {
         name: format!("host group {}", row.hostgroup),
@@ -556,7 +576,9 @@ impl Balancer for ProxySql {
                 let held = pool.iter().filter(|pool| pool.server() == server).map(|pool| pool.used + pool.free);
                 connections.insert(node.clone(), held.sum());
                 let writes = |row: &ServerRow| tables.groups.iter().any(|group| group.writer == row.hostgroup);
-                writers.extend(tables.of(server).any(|row| writes(row) && row.is_usable()).then(|| node.clone()));
+                writers.extend(
+                    tables.runtime_rows_of(server).any(|row| writes(row) && row.is_usable()).then(|| node.clone()),
+                );
             }
             let active = writers.pop().filter(|_| writers.is_empty());
             let failover = active.map(|active| Failover { active, ranking: Vec::new() });
@@ -567,14 +589,14 @@ impl Balancer for ProxySql {
     fn attached<'a>(&'a self, node: &'a str) -> Pending<'a, Vec<Client>> {
         Box::pin(async move {
             let mut admin = self.connect().await?;
-            let sessions = attached(&mut admin, self.server(node)?).await?;
+            let sessions = sessions_attached_to(&mut admin, self.server(node)?).await?;
             admin.close().await;
             Ok(sessions)
         })
     }
 
     fn check(&self) -> Pending<'_, View> {
-        Box::pin(self.usable())
+        Box::pin(self.check_usable())
     }
 
     fn observe(&self) -> Pending<'_, View> {
@@ -621,27 +643,27 @@ impl Balancer for ProxySql {
             let (tables, server) = (self.tables(&mut admin).await?, self.server(node)?);
             admin.close().await;
             let is_of_galera = |row: &ServerRow| tables.group(row.hostgroup).is_some();
-            Ok(tables.is_monitored(server) && tables.of(server).all(is_of_galera))
+            Ok(tables.is_monitored(server) && tables.runtime_rows_of(server).all(is_of_galera))
         })
     }
 
     fn remember<'a>(&'a self, node: &'a str) -> Pending<'a, SavedState> {
-        Box::pin(async move { Ok(SavedState::Proxysql(self.find(node).await?)) })
+        Box::pin(async move { Ok(SavedState::Proxysql(self.capture_before_drain(node).await?)) })
     }
 
     fn drain<'a>(&'a self, _node: &'a str, saved: &'a SavedState) -> Pending<'a, ()> {
-        Box::pin(async move { self.change(self.found(saved)?, Direction::Drain).await })
+        Box::pin(async move { self.drain_or_return(self.before_drain(saved)?, Direction::Drain).await })
     }
 
     fn watch<'a>(&'a self, _node: &'a str, saved: &'a SavedState) -> Pending<'a, Watch> {
-        Box::pin(async move { self.read_sessions(self.found(saved)?).await })
+        Box::pin(async move { self.read_sessions(self.before_drain(saved)?).await })
     }
 
     fn admit<'a>(&'a self, _node: &'a str, saved: &'a SavedState) -> Pending<'a, ()> {
-        Box::pin(async move { self.put_back(self.found(saved)?).await })
+        Box::pin(async move { self.put_back(self.before_drain(saved)?).await })
     }
 
     fn missing<'a>(&'a self, _node: &'a str, saved: &'a SavedState) -> Pending<'a, Option<String>> {
-        Box::pin(async move { self.missing_of(self.found(saved)?).await })
+        Box::pin(async move { self.why_not_back(self.before_drain(saved)?).await })
     }
 }

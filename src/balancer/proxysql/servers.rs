@@ -57,7 +57,7 @@ impl ServerRow {
     }
 
     /// New sessions are kept away by an administrator.
-    pub(super) fn keeps_away(&self) -> bool {
+    pub(super) fn blocks_new_sessions(&self) -> bool {
         matches!(&*self.status, "OFFLINE_SOFT" | "OFFLINE_HARD") || (self.weight == 0 && self.max_connections == 0)
     }
 
@@ -117,16 +117,16 @@ pub(super) fn quote(text: &str) -> String {
 }
 
 /// The row of the same server and host group.
-pub(super) fn at<'a>(rows: &'a [ServerRow], row: &ServerRow) -> Option<&'a ServerRow> {
+pub(super) fn row_with_same_key<'a>(rows: &'a [ServerRow], row: &ServerRow) -> Option<&'a ServerRow> {
     rows.iter().find(|other| other.key() == row.key())
 }
 
 /// The statements that turn `from` into `to` in the memory table, one row each: first what is changed, then what is
 /// new, at last what goes, so that no server is missing in between.
-pub(super) fn changes(from: &[ServerRow], to: &[ServerRow]) -> Vec<String> {
+pub(super) fn change_statements(from: &[ServerRow], to: &[ServerRow]) -> Vec<String> {
     let mut sql = Vec::new();
     for new in to {
-        if let Some(old) = at(from, new) {
+        if let Some(old) = row_with_same_key(from, new) {
             let before = old.columns();
             let set: Vec<String> = new
                 .columns()
@@ -139,20 +139,20 @@ pub(super) fn changes(from: &[ServerRow], to: &[ServerRow]) -> Vec<String> {
             }
         }
     }
-    for new in to.iter().filter(|new| at(from, new).is_none()) {
+    for new in to.iter().filter(|new| row_with_same_key(from, new).is_none()) {
         let (names, values): (Vec<&str>, Vec<String>) = new.columns().into_iter().unzip();
         sql.push(format!("INSERT INTO mysql_servers ({}) VALUES ({})", names.join(","), values.join(",")));
     }
-    for old in from.iter().filter(|old| at(to, old).is_none()) {
+    for old in from.iter().filter(|old| row_with_same_key(to, old).is_none()) {
         sql.push(format!("DELETE FROM mysql_servers WHERE {}", old.condition()));
     }
     sql
 }
 
 /// `now` as it must be once `from` has become `to` there: what somebody else has changed besides is theirs.
-pub(super) fn carried(from: &[ServerRow], to: &[ServerRow], now: &[ServerRow]) -> BTreeSet<ServerRow> {
-    let new = to.iter().filter(|row| at(from, row).is_none() && at(now, row).is_none());
-    let kept = now.iter().filter_map(|row| match (at(from, row), at(to, row)) {
+pub(super) fn apply_changes_to(from: &[ServerRow], to: &[ServerRow], now: &[ServerRow]) -> BTreeSet<ServerRow> {
+    let new = to.iter().filter(|row| row_with_same_key(from, row).is_none() && row_with_same_key(now, row).is_none());
+    let kept = now.iter().filter_map(|row| match (row_with_same_key(from, row), row_with_same_key(to, row)) {
         (Some(_), None) => None,
         (Some(old), Some(new)) => Some(row.with_change(old, new)),
         (None, _) => Some(row.clone()),
@@ -186,7 +186,7 @@ pub(super) mod tests {
         let from = rows("10,1,ONLINE,1,1 10,2,ONLINE,1,1 20,2,ONLINE,1,1");
         let to = rows("10,1,ONLINE,1,1 10,2,SHUNNED,0,1 20,1,ONLINE,1,1");
         assert_eq!(
-            changes(&from, &to),
+            change_statements(&from, &to),
             [
                 "UPDATE mysql_servers SET status='SHUNNED',weight=0 WHERE hostgroup_id=10 AND hostname='127.0.0.1' AND port=46062",
                 "INSERT INTO mysql_servers (comment,hostgroup_id,hostname,max_connections,port,status,weight) VALUES \
@@ -194,7 +194,7 @@ pub(super) mod tests {
                 "DELETE FROM mysql_servers WHERE hostgroup_id=20 AND hostname='127.0.0.1' AND port=46062",
             ]
         );
-        assert_eq!(changes(&from, &from), Vec::<String>::new());
+        assert_eq!(change_statements(&from, &from), Vec::<String>::new());
     }
 
     #[test]
@@ -212,7 +212,7 @@ pub(super) mod tests {
         ] {
             let now = rows(now);
             let expected = expected.unwrap_or(&now).iter().cloned().collect();
-            assert_eq!(carried(&from, &to, &now), expected, "{now:?}");
+            assert_eq!(apply_changes_to(&from, &to, &now), expected, "{now:?}");
         }
     }
 

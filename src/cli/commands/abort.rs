@@ -36,12 +36,12 @@ async fn forget(args: &EndArgs, global: &Global) -> Result<ExitCode, Failure> {
     let work = async {
         let settings = global.settings_to_change("schema abort", "schema status", &args.connection)?;
         let connector = global.connect(&settings).await?;
-        match engine::forget(&args.gone(), &connector, &settings).await? {
+        match engine::forget(&args.lost_members(), &connector, &settings).await? {
             None => engine::upgrade::forget(&connector, &settings).await,
             run => Ok(run),
         }
     };
-    match view.pass_on(work.await)? {
+    match view.report_if_failed(work.await)? {
         Some(run) => view.finish_idle(&format!("Run {run} is closed. No node was touched.")),
         None => view.finish_idle(NOTHING_OPEN),
     }

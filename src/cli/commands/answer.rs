@@ -12,7 +12,7 @@ use crate::report::printable;
 ///
 /// On a terminal it asks you. With --yes the statement runs; with --no the tool gets the refusal.
 #[derive(Debug, clap::Args)]
-#[command(arg = crate::cli::terminal::output::human_only())]
+#[command(arg = crate::cli::terminal::output::human_only_format_arg())]
 #[command(after_help = "Examples:
   schema answer
   schema answer 3f9a21c7 --yes")]
@@ -46,7 +46,7 @@ async fn answer(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     let question = printable(&open.question.to_string()).into_owned();
     let accepted = match Terminal::open() {
         _ if args.consent.yes || args.no => args.consent.yes,
-        Some(mut terminal) => terminal.yes(&format!("{question}\nRun it?")),
+        Some(mut terminal) => terminal.ask_yes_no(&format!("{question}\nRun it?")),
         None => {
             output::print_folded(&format!("{question}\nNext: {}\n", open.question.answer_command()))?;
             return Ok(ExitCode::Done);

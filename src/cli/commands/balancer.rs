@@ -100,7 +100,11 @@ fn run_admit(node: &str, Check { gone, consent, login, .. }: &Check, global: &Gl
             output::print_folded(&format!("`--gone-node` keeps {node} out of no load balancer. Nothing was changed."))?;
             return Ok(ExitCode::Done);
         }
-        consent.get_for(&format!("Node {node} gets clients again."), &connector.cluster_name().await, "Do this")?;
+        consent.ask_non_destructive(
+            &format!("Node {node} gets clients again."),
+            &connector.cluster_name().await,
+            "Do this",
+        )?;
         if let Some(run) =
             open_run(&connector, &settings).await?.filter(|run| run.out_of_service.iter().any(|name| name == node))
         {
@@ -118,7 +122,7 @@ fn run_check(check: &Check, global: &Global) -> Result<ExitCode, Failure> {
     let mut view = RunView::new(RunFormat::Human, global);
     let agree = |node: &str, cluster: &str| {
         let page = format!("Node {node} is taken out of service for some seconds, and put back.");
-        check.consent.get_for(&page, cluster, "Do this")
+        check.consent.ask_non_destructive(&page, cluster, "Do this")
     };
     let seen = block_on(test_drain(check.node.as_deref(), &check.gone.balancers, &settings, &agree, &mut view));
     view.clear();
@@ -137,12 +141,12 @@ struct DrainTestJson<'a> {
 }
 
 fn page(seen: &DrainTest) -> String {
-    let mut lines: Vec<String> = seen.before.iter().flat_map(view).collect();
+    let mut lines: Vec<String> = seen.before.iter().flat_map(view_lines).collect();
     lines.extend(seen.sentences());
     lines.join("\n")
 }
 
-fn view(view: &View) -> Vec<String> {
+fn view_lines(view: &View) -> Vec<String> {
     let mut lines = vec![format!("{} before:", view.balancer)];
     for node in &view.nodes {
         let places: Vec<String> = node.places.iter().map(|place| format!("{} {}", place.name, place.status)).collect();

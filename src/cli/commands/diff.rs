@@ -7,7 +7,7 @@ use serde_json::json;
 use crate::cli::Global;
 use crate::cli::databases::DatabaseArgs;
 use crate::cli::terminal::output;
-use crate::cli::wanted::{DROP_ALL, Folder, IgnoreArgs, Pending};
+use crate::cli::wanted::{DROP_ALL_ACCEPT_CODE, Folder, IgnoreArgs, Pending};
 use crate::config::ConnectionArgs;
 use crate::engine::commands::wanted::{Differ, Present};
 use crate::engine::migrate::choose_node;
@@ -33,7 +33,7 @@ pub(crate) struct Args {
     #[command(flatten)]
     ignore: IgnoreArgs,
     /// Accept `drop-all`: the folder is meant, although none of the present tables would stay.
-    #[arg(long, value_name = "CODE", value_parser = [DROP_ALL])]
+    #[arg(long, value_name = "CODE", value_parser = [DROP_ALL_ACCEPT_CODE])]
     accept: Vec<String>,
     /// How to print it.
     #[arg(long, value_enum, default_value_t)]
@@ -45,8 +45,8 @@ pub(crate) struct Args {
 pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     let pending = crate::cli::block_on(async {
         match &args.folders[..] {
-            [old, new] => of_folders(old, new, &args).await,
-            folders => of_databases(&folders[0], &args, global).await,
+            [old, new] => diff_folders(old, new, &args).await,
+            folders => diff_databases(&folders[0], &args, global).await,
         }
     })?;
     if args.format == output::Format::Json {
@@ -65,7 +65,7 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     Ok(if pending.is_empty() { ExitCode::Done } else { ExitCode::No })
 }
 
-async fn of_databases(folder: &Path, args: &Args, global: &Global) -> Result<Vec<Pending>, Failure> {
+async fn diff_databases(folder: &Path, args: &Args, global: &Global) -> Result<Vec<Pending>, Failure> {
     args.databases.require()?;
     let (folder, settings) = (Folder::read(folder, &args.ignore)?, global.settings(&args.connection)?);
     let connector = global.connect(&settings).await?;
@@ -75,7 +75,7 @@ async fn of_databases(folder: &Path, args: &Args, global: &Global) -> Result<Vec
         .await
 }
 
-async fn of_folders(old: &Path, new: &Path, args: &Args) -> Result<Vec<Pending>, Failure> {
+async fn diff_folders(old: &Path, new: &Path, args: &Args) -> Result<Vec<Pending>, Failure> {
     let (mut old, new) = (Folder::read(old, &args.ignore)?, Folder::read(new, &args.ignore)?);
     old.ignored = new.ignored.clone();
     let database = args.databases.database.as_deref();

@@ -62,12 +62,12 @@ async fn history(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     let limit = if args.run.is_some() { u32::MAX } else { args.limit };
     let mut runs = journal.history(limit).await?;
     if args.format == Format::Human && runs.iter().any(RunRow::is_open) {
-        output::note_open(&open_run(&connector, &settings).await);
+        output::note_open_run(&open_run(&connector, &settings).await);
     }
-    let mut reverts = reverts(&runs);
+    let mut reverts = reverts_by_run_id(&runs);
     if let Some(id) = &args.run {
         let ids: Vec<&str> = runs.iter().map(|run| run.id.as_str()).collect();
-        let whole = crate::cli::run_id::whole(&ids, id)?.to_owned();
+        let whole = crate::cli::run_id::resolve_partial_id(&ids, id)?.to_owned();
         runs.retain(|run| run.id == whole);
     }
     let (mut shown, mut scripts) = (Vec::new(), Vec::new());
@@ -75,7 +75,7 @@ async fn history(args: Args, global: &Global) -> Result<ExitCode, Failure> {
         if args.format == Format::Sql {
             let parts = journal.track(&run.id, 0).await?.into_iter();
             let chunks: Vec<Chunk> = parts.map(|(_, chunk)| chunk).collect();
-            scripts.push(report::script::sent(&run.id, &chunks));
+            scripts.push(report::script::sent_script(&run.id, &chunks));
             continue;
         }
         shown.push(past_run(run, &results(&mut journal, run).await?, reverts.remove(&run.id)));
@@ -91,7 +91,7 @@ async fn history(args: Args, global: &Global) -> Result<ExitCode, Failure> {
 }
 
 /// By the id of a run, the revert that has taken it back and was not reverted itself. `runs` has the newest first.
-fn reverts(runs: &[RunRow]) -> HashMap<String, String> {
+fn reverts_by_run_id(runs: &[RunRow]) -> HashMap<String, String> {
     let mut reverts = HashMap::new();
     for run in runs.iter().filter(|run| run.state == RunState::Done) {
         if let Some(reverted) = run.plan["reverts"].as_str()
@@ -123,7 +123,7 @@ fn past_run(run: &RunRow, results: &[StatementResult], reverted_by: Option<Strin
         kind: run.kind,
         state: run.state,
         open: run.is_open(),
-        partly_applied: run.state != RunState::Done && results.iter().any(|result| result.state.stays()),
+        partly_applied: run.state != RunState::Done && results.iter().any(|result| result.state.has_left_change()),
         reverts: run.plan["reverts"].as_str().map(str::to_owned),
         reverted_by,
         title: crate::engine::title_of(run),

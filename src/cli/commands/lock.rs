@@ -23,7 +23,7 @@ use crate::run::{Life, RunKind, RunState};
 /// a signal ended it, 128 and the signal's number. Signals are passed on. When the lease is lost, the command is ended
 /// and the exit code is 3.
 #[derive(Debug, clap::Args)]
-#[command(arg = crate::cli::terminal::output::human_only())]
+#[command(arg = crate::cli::terminal::output::human_only_format_arg())]
 #[command(after_help = "Examples:
   schema lock -- flyway migrate
   schema lock -- sh -c 'alembic upgrade head'")]
@@ -51,18 +51,18 @@ async fn lock(args: Args, global: &Global) -> Result<i32, Failure> {
     if global.read_only {
         let needs =
             "It would need an account that may write the lease; docs/deploy/privileges-and-security.md has its GRANT.";
-        return Err(crate::cli::settings::look_only("schema lock", "schema status", needs));
+        return Err(crate::cli::settings::read_only_refusal("schema lock", "schema status", needs));
     }
     let settings = global.settings_to_change("schema lock", "schema status", &args.connection)?;
     let connector = Connector::open(&settings).await?;
     let run = open_run(&connector, &settings).await;
     if !matches!(&run, Ok(Some(run)) if run.life == Life::Alive) {
         // Whoever puts it right by hand may hold the lease meanwhile, and is to know of it.
-        output::note_open(&run);
+        output::note_open_run(&run);
     }
     let mut writer = take(&connector, &settings, &args).await?;
     let mut streams = Vec::new();
-    for signal in child::SIGNALS {
+    for signal in child::FORWARDED_SIGNALS {
         streams.push((signal, child::listen(signal)?));
     }
     let spawned = Command::new(&args.command[0])

@@ -7,7 +7,7 @@ use serde_json::json;
 use crate::cli::Global;
 use crate::cli::databases::DatabaseArgs;
 use crate::cli::input::InputArgs;
-use crate::cli::planning::{as_their_framework_has_them, pair};
+use crate::cli::planning::{apply_framework, parse_name_value};
 use crate::cli::terminal::output;
 use crate::config::ConnectionArgs;
 use crate::engine::migrate::choose_node;
@@ -31,7 +31,7 @@ pub(crate) struct Args {
     #[arg(long, value_name = "NAME")]
     framework: Option<Framework>,
     /// The value of a placeholder, as for `schema apply`; may be repeated.
-    #[arg(long = "placeholder", value_name = "NAME=VALUE", value_parser = pair)]
+    #[arg(long = "placeholder", value_name = "NAME=VALUE", value_parser = parse_name_value)]
     placeholders: Vec<(String, String)>,
     /// How to print it.
     #[arg(long, value_enum, default_value_t)]
@@ -47,7 +47,7 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     }
     let texts = InputArgs { files: vec![args.folder.clone()], execute: Vec::new() }.read()?;
     let placeholders = args.placeholders.iter().cloned().collect();
-    let texts = as_their_framework_has_them(texts, true, args.framework, global.config.as_deref(), &placeholders)?;
+    let texts = apply_framework(texts, true, args.framework, global.config.as_deref(), &placeholders)?;
     let texts = Vec::from_iter(texts.into_iter().flat_map(Text::into_changesets));
     let all = crate::cli::block_on(async {
         let settings = global.settings(&args.connection)?;

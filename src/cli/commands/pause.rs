@@ -16,7 +16,7 @@ pub(super) const NOTHING_RUNS: &str = "No run is in progress: there is nothing t
 ///
 /// A roll finishes its present node; a row change or a copy its present chunk. The run keeps its lease. Works from any host.
 #[derive(Debug, clap::Args)]
-#[command(arg = output::human_only())]
+#[command(arg = output::human_only_format_arg())]
 #[command(after_help = "\
 Examples:
   schema pause
@@ -30,7 +30,7 @@ pub(crate) struct Args {
 }
 
 pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
-    let text = match ask("schema pause", &json!({ "pause": true }), &args.connection, global)? {
+    let text = match send_requests_to_run("schema pause", &json!({ "pause": true }), &args.connection, global)? {
         None => NOTHING_RUNS.to_owned(),
         Some(Reached { run, waits, meanwhile, .. }) => {
             let head = match waits {
@@ -46,7 +46,7 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
 }
 
 /// Sets requests to the run in progress. `None` when there is none.
-pub(super) fn ask(
+pub(super) fn send_requests_to_run(
     command: &str,
     fields: &Value,
     connection: &ConnectionArgs,
@@ -55,7 +55,7 @@ pub(super) fn ask(
     let settings = global.settings_to_change(command, "schema status", connection)?;
     crate::cli::block_on(async {
         match Control::open(&global.connect(&settings).await?, &settings).await? {
-            Some(control) => Ok(control.ask(fields).await?.filter(|run| !run.has_ended)),
+            Some(control) => Ok(control.send_request(fields).await?.filter(|run| !run.has_ended)),
             None => Ok(None),
         }
     })

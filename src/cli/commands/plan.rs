@@ -24,7 +24,7 @@ use crate::ordering::{OfflineGraph, TableGraph};
 use crate::plan::check::{Finding, Verdict};
 use crate::plan::facts::{TableFacts, TableName};
 use crate::plan::script::passes::script;
-use crate::plan::{Analyses, Analyzer, Keeping, Plan, Replacements, Situation, build, keep, name_definer};
+use crate::plan::{Analyses, Analyzer, Keeping, Plan, Replacements, Situation, build, keep, note_implicit_definer};
 use crate::reason_code::ReasonCode;
 use crate::run::OpenRun;
 use crate::sql::ServerVersion;
@@ -84,9 +84,9 @@ enum Format {
 
 pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     let (plan, findings, run, graph) = match args.server_version {
-        Some(version) => (offline(&args, version, global)?, Vec::new(), None, None),
+        Some(version) => (plan_offline(&args, version, global)?, Vec::new(), None, None),
         None => {
-            let (planned, run, graph) = crate::cli::block_on(live(&args, global))?;
+            let (planned, run, graph) = crate::cli::block_on(plan_on_cluster(&args, global))?;
             (planned.plan, planned.findings, run, graph)
         }
     };
@@ -108,7 +108,7 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
             }
             output::print(&report::markdown(&shown, &findings, global.detail()))?;
         }
-        Format::Sql => output::print(&report::script::planned(&shown, &lines))?,
+        Format::Sql => output::print(&report::script::planned_script(&shown, &lines))?,
         Format::Json => {
             output::print_json(&PlanJson { plan: &shown, checks: &findings, run: run.as_ref().map(OpenRun::json) })?;
         }
@@ -152,16 +152,19 @@ fn save(plan: &Plan, path: &Path) -> Result<(), Failure> {
 }
 
 /// The plan, the run that is open, and for a script the connections between tables.
-async fn live(args: &Args, global: &Global) -> Result<(Planned, Option<OpenRun>, Option<TableGraph>), Failure> {
+async fn plan_on_cluster(
+    args: &Args,
+    global: &Global,
+) -> Result<(Planned, Option<OpenRun>, Option<TableGraph>), Failure> {
     let mut settings = match args.calibrate {
         true => global.settings_to_change("schema plan --calibrate", "schema plan", &args.connection)?,
         false => global.settings(&args.connection)?,
     };
     args.request.adjust(&mut settings.policy);
     let (mut request, wanted_schema) = (args.request.request(false)?, args.request.wanted_schema()?);
-    let connector = args.gone.members(Connector::open(&settings).await?, &settings).await?;
+    let connector = args.gone.connector_for_members(Connector::open(&settings).await?, &settings).await?;
     if let Some(folder) = &wanted_schema {
-        args.request.lead_to(folder, &mut request, &connector, &settings).await?;
+        args.request.add_migrations_to_wanted(folder, &mut request, &connector, &settings).await?;
     }
     if args.calibrate {
         let costs = calibrate(&connector, &settings).await?;
@@ -169,15 +172,15 @@ async fn live(args: &Args, global: &Global) -> Result<(Planned, Option<OpenRun>,
     }
     let (planned, run) =
         tokio::join!(planner::plan(&connector, &settings, &request), engine::open_run(&connector, &settings));
-    let mut planned = planned.inspect_err(|_| output::note_open(&run))?;
-    let pacing = args.pacing.over(settings.pacing.clone());
+    let mut planned = planned.inspect_err(|_| output::note_open_run(&run))?;
+    let pacing = args.pacing.applied_over(settings.pacing.clone());
     planned.findings.extend(pacer::findings_of(&planned.plan, &pacing, &connector).await?);
     // A journal that cannot be read is reported by whoever wants to write to it.
     let run = run.ok().flatten();
     if let Some(run) = &run {
         // What the run has done to the nodes must not be put right one by one.
         for finding in planned.findings.iter_mut().filter(|finding| finding.verdict >= Verdict::Failed) {
-            finding.advice = run.comes_first();
+            finding.advice = run.end_first_advice();
         }
     }
     let graph = if args.format == Format::Sql { connected_tables(&planned.plan, &connector).await? } else { None };
@@ -186,17 +189,17 @@ async fn live(args: &Args, global: &Global) -> Result<(Planned, Option<OpenRun>,
 
 /// What a script needs to spell its DDL as the run will.
 pub(super) async fn connected_tables(plan: &Plan, connector: &Connector) -> Result<Option<TableGraph>, Failure> {
-    let Some(node) = plan.first_to_get_it() else { return Ok(None) };
+    let Some(node) = plan.target_node() else { return Ok(None) };
     Ok(Some(connector.observe(connector.node(node)?, table_graph).await?))
 }
 
 /// Without a cluster: what the version, the dump and the text show.
-fn offline(args: &Args, version: ServerVersion, global: &Global) -> Result<Plan, Failure> {
+fn plan_offline(args: &Args, version: ServerVersion, global: &Global) -> Result<Plan, Failure> {
     let Offline { mut policy, lint, .. } = Offline::load(global.config.as_deref())?;
     args.request.adjust(&mut policy);
     let texts = args.request.texts()?;
     let profile = ServerProfile::of(version);
-    let dump = args.schema.as_ref().map(|path| beside::dump(path, profile.settings.dialect)).transpose()?;
+    let dump = args.schema.as_ref().map(|path| beside::read_schema_dump(path, profile.settings.dialect)).transpose()?;
     let dump = dump.unwrap_or_default();
     let mut catalog = Catalog::from_dump(&dump, profile.settings.clone());
     catalog.read_whole();
@@ -204,7 +207,7 @@ fn offline(args: &Args, version: ServerVersion, global: &Global) -> Result<Plan,
     let sizes = args.stats.as_deref().map(|path| sizes(path, &graph)).transpose()?.unwrap_or_default();
     let database = args.request.databases.database.as_deref().or_else(|| only_database(&sizes));
     catalog.default_database = database.map(ToOwned::to_owned);
-    let way = args.request.way();
+    let way = args.request.direction();
     texts.iter().for_each(|text| text.collect_secrets(way, profile.settings.dialect));
     let before = catalog.clone();
     let analyzer = Analyzer { texts: &texts, way, database, profile: &profile, programs: &[] };
@@ -223,9 +226,9 @@ fn offline(args: &Args, version: ServerVersion, global: &Global) -> Result<Plan,
         ..Situation::new(&version, &policy, &home)
     };
     let Analyses { statements: mut analyses, files } =
-        analyzer.offline(&mut catalog, &situation, kept).map_err(unreadable)?;
+        analyzer.analyze_offline(&mut catalog, &situation, kept).map_err(unreadable)?;
     if analyses.is_empty() {
-        planner::may_be_empty(&texts, way, &files)?;
+        planner::check_empty_plan_allowed(&texts, way, &files)?;
     }
     for analysis in analyses.iter_mut().filter(|it| it.is_valid_change()) {
         let (sql, dialect) = (&analysis.source.sql, analysis.dialect);
@@ -239,8 +242,8 @@ fn offline(args: &Args, version: ServerVersion, global: &Global) -> Result<Plan,
     }
     let mut plan = build(analyses, &situation);
     warn_in(&mut plan, &before, &lint);
-    name_definer(&mut plan, None);
-    plan.take_summaries(files);
+    note_implicit_definer(&mut plan, None);
+    plan.store_summaries(files);
     Ok(plan)
 }
 

@@ -20,7 +20,7 @@ use crate::wanted::{Declared, Schema, differing, drops_everything, file_name, fi
 /// In a folder that has files already, it rewrites those whose objects differ, without their comments, and deletes
 /// those whose objects are gone.
 #[derive(Debug, clap::Args)]
-#[command(arg = output::human_only())]
+#[command(arg = output::human_only_format_arg())]
 #[command(after_help = "\
 Examples:
   schema pull --database shop schema/")]

@@ -1,7 +1,7 @@
 //! `schema purge`.
 
 use super::apply::{RunOptions, Stages};
-use super::restore::{named, own_request, unseen};
+use super::restore::{kept_unreadable_failure, last_kept_named, own_request};
 use crate::cli::Global;
 use crate::cli::gone_nodes::GoneNodes;
 use crate::cli::planning::MethodArg;
@@ -71,13 +71,13 @@ async fn purge(args: &Args, global: &Global, view: &mut RunView) -> Result<Ended
         true => global.settings(&args.connection)?,
         false => global.settings_to_change("schema purge", "schema restore", &args.connection)?,
     };
-    let connector = args.gone.members(global.connect(&settings).await?, &settings).await?;
+    let connector = args.gone.connector_for_members(global.connect(&settings).await?, &settings).await?;
     engine::may_begin(&connector, &settings).await?;
     if args.leftovers {
         return purge_leftovers(args, &connector, &mut settings, global, view).await;
     }
-    let all = kept(&connector).await.map_err(unseen)?;
-    let mut old_tables = keep_old::revertible_swaps(&connector, &settings).await.map_err(unseen)?;
+    let all = kept(&connector).await.map_err(kept_unreadable_failure)?;
+    let mut old_tables = keep_old::revertible_swaps(&connector, &settings).await.map_err(kept_unreadable_failure)?;
     let has_table =
         |swap: &RevertibleSwap, name: &String| swap.tables.iter().any(|old| old.back.table.to_string() == *name);
     old_tables.retain(|swap| match args.names.as_slice() {
@@ -89,7 +89,7 @@ async fn purge(args: &Args, global: &Global, view: &mut RunView) -> Result<Ended
         all.iter().filter(|one| one.is_due(now)).cloned().collect()
     } else {
         let others = args.names.iter().filter(|name| !old_tables.iter().any(|swap| has_table(swap, name)));
-        others.map(|name| named(name, &all).cloned()).collect::<Result<_, _>>()?
+        others.map(|name| last_kept_named(name, &all).cloned()).collect::<Result<_, _>>()?
     };
     if !old_tables.is_empty() {
         let done = purge_old_tables(&old_tables, args, &connector, &settings).await?;
@@ -138,7 +138,7 @@ async fn purge_old_tables(
         return Ok(format!("The old tables of {names} would be dropped. This was a dry run: nothing was changed."));
     }
     let page = format!("The old tables of {names} are dropped. `schema revert` then has to copy the rows back.");
-    args.consent.get_for(&page, &connector.cluster_name().await, "Drop them")?;
+    args.consent.ask_non_destructive(&page, &connector.cluster_name().await, "Drop them")?;
     keep_old::purge(swaps, connector, settings, output::note).await?;
     Ok(format!("The old tables of {names} are dropped."))
 }
@@ -170,6 +170,7 @@ async fn carry_out(
     view: &mut RunView,
 ) -> Result<Ended, Failure> {
     let options = RunOptions { format: args.format, dry_run: args.dry_run, consent: args.consent, accepts: false };
-    let ending = Stages::new(options, connector, settings, global, view).all(planned, settings.pacing.clone()).await?;
+    let ending =
+        Stages::new(options, connector, settings, global, view).run_all(planned, settings.pacing.clone()).await?;
     Ok(ending.map_or_else(|| Ended::Idle("This was a dry run: nothing was changed.".to_owned()), Ended::Ran))
 }

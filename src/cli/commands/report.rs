@@ -20,7 +20,7 @@ use crate::run::{RunKind, RunState};
 /// the exact statements, and for a run that stopped: where, why, and the next command. The page needs no network. It is
 /// made from the cluster's journal, so any host can write it, at any time.
 #[derive(Debug, clap::Args)]
-#[command(arg = output::human_only())]
+#[command(arg = output::human_only_format_arg())]
 #[command(after_help = "Examples:
   schema report --out run.html
   schema report 20261121-024552-358ed9 --out change-4711.html")]
@@ -64,7 +64,7 @@ pub(crate) async fn story(connector: &Connector, settings: &Settings, run: Optio
     } else if let Some(typed) = run {
         let runs = journal.history(u32::MAX).await?;
         let ids: Vec<&str> = runs.iter().map(|run| run.id.as_str()).collect();
-        let whole = crate::cli::run_id::whole(&ids, typed)?.to_owned();
+        let whole = crate::cli::run_id::resolve_partial_id(&ids, typed)?.to_owned();
         runs.into_iter().find(|run| run.id == whole)
     } else {
         let changes = |run: &RunRow| !matches!(run.kind, RunKind::Lock | RunKind::Calibrate | RunKind::Record);

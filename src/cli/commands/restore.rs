@@ -9,7 +9,7 @@ use crate::cli::terminal::{output, screen};
 use crate::cluster::{ClusterError, Connector};
 use crate::config::{ConnectionArgs, Settings};
 use crate::ddl::Kept;
-use crate::engine::commands::keep_dropped::{kept, restoring};
+use crate::engine::commands::keep_dropped::{build_restore_sql, kept};
 use crate::engine::planner::{self, Request};
 use crate::engine::usage::asked;
 use crate::failure::{ExitCode, Failure};
@@ -50,7 +50,7 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
         let Some(name) = &args.name else { return list(&args, global).await };
         let mut view = RunView::new(args.format, global);
         let ended = restore(&args, name, global, &mut view).await;
-        let (ending, notes) = view.pass_on(ended)?;
+        let (ending, notes) = view.report_if_failed(ended)?;
         let Some(ending) = ending else { return view.finish_idle("Nothing was to be done.") };
         let done = ending.outcome == Outcome::Done;
         let code = view.finish(&ending);
@@ -63,7 +63,7 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
 
 async fn list(args: &Args, global: &Global) -> Result<ExitCode, Failure> {
     let connector = Connector::open(&global.settings(&args.connection)?).await?;
-    let all = kept(&connector).await.map_err(unseen)?;
+    let all = kept(&connector).await.map_err(kept_unreadable_failure)?;
     match args.format {
         RunFormat::Ndjson => output::print_json(&report::keep_dropped::json(&all))?,
         _ if all.is_empty() => output::print_folded("Nothing that was dropped is kept.")?,
@@ -79,25 +79,25 @@ async fn restore(
     view: &mut RunView,
 ) -> Result<(Option<Ending>, Vec<String>), Failure> {
     let mut settings = global.settings_to_change("schema restore", "schema restore", &args.connection)?;
-    let connector = args.gone.members(global.connect(&settings).await?, &settings).await?;
+    let connector = args.gone.connector_for_members(global.connect(&settings).await?, &settings).await?;
     engine::may_begin(&connector, &settings).await?;
-    let all = kept(&connector).await.map_err(unseen)?;
-    let one = named(name, &all)?;
-    let restoring = restoring(&connector, one, args.under.as_deref()).await?;
+    let all = kept(&connector).await.map_err(kept_unreadable_failure)?;
+    let one = last_kept_named(name, &all)?;
+    let restoring = build_restore_sql(&connector, one, args.under.as_deref()).await?;
     let request = own_request(&mut settings, vec![Text::new("restore", restoring.sql)]);
     let planned = planner::plan(&connector, &settings, &request).await?;
     let options = RunOptions { format: args.format, dry_run: false, consent: args.consent, accepts: false };
     let ending =
-        Stages::new(options, &connector, &settings, global, view).all(planned, settings.pacing.clone()).await?;
+        Stages::new(options, &connector, &settings, global, view).run_all(planned, settings.pacing.clone()).await?;
     Ok((ending, restoring.notes))
 }
 
-pub(crate) fn unseen(error: ClusterError) -> Failure {
+pub(crate) fn kept_unreadable_failure(error: ClusterError) -> Failure {
     Failure::unobservable(format!("What was dropped and is kept could not be read. {error}"))
 }
 
 /// The last one that was dropped under this name.
-pub(crate) fn named<'a>(name: &str, all: &'a [Kept]) -> Result<&'a Kept, Failure> {
+pub(crate) fn last_kept_named<'a>(name: &str, all: &'a [Kept]) -> Result<&'a Kept, Failure> {
     // Only the quotes of names matter here.
     let wanted = asked(name, None, Dialect::new(ServerVersion::new(10, 11, 0)))?;
     let (database, table, member) = (&wanted.table.database, &wanted.table.table, wanted.member.as_deref());

@@ -75,7 +75,7 @@ pub(crate) struct Gone {
 }
 
 impl EndArgs {
-    pub(crate) fn gone(&self) -> engine::LostMembers {
+    pub(crate) fn lost_members(&self) -> engine::LostMembers {
         engine::LostMembers { balancers: self.gone.balancers.clone(), nodes: self.gone_nodes.clone() }
     }
 }
@@ -96,7 +96,7 @@ pub(crate) fn end(way: Way, args: &EndArgs, window: IgnoreWindow, global: &Globa
 }
 
 /// Lets a run go on whose process waits. What to say of it; `None` where there is no such process.
-pub(crate) async fn release(
+pub(crate) async fn release_waiting_run(
     window: IgnoreWindow,
     connector: &Connector,
     settings: &Settings,
@@ -109,7 +109,7 @@ pub(crate) async fn release(
     }
     let fields =
         if window.ignore_window { json!({ "pause": false, "ignore_window": true }) } else { json!({ "pause": false }) };
-    Ok(control.ask(&fields).await?.map(|reached| match reached.waits.filter(|wait| wait.reason == "window") {
+    Ok(control.send_request(&fields).await?.map(|reached| match reached.waits.filter(|wait| wait.reason == "window") {
         Some(wait) if !window.ignore_window => format!("Run {} is no longer paused. {}", reached.run, wait.text),
         _ => format!("Run {} goes on. `schema status --follow` shows it.", reached.run),
     }))
@@ -122,7 +122,7 @@ async fn stop_waiting(
     settings: &Settings,
 ) -> Result<Option<(String, RunKind)>, Failure> {
     let Ok(Some(mut control)) = Control::open(connector, settings).await else { return Ok(None) };
-    let waiting = control.waiting().await?.filter(|found| agreed.is_none_or(|agreed| agreed == found.run.id));
+    let waiting = control.paused_run().await?.filter(|found| agreed.is_none_or(|agreed| agreed == found.run.id));
     match waiting {
         Some(_) => control.stop().await?,
         None => control.close().await,
@@ -137,14 +137,14 @@ async fn take_over(
     global: &Global,
     view: &mut RunView,
 ) -> Result<Ended, Failure> {
-    let (consent, gone) = (args.consent, &args.gone());
+    let (consent, gone) = (args.consent, &args.lost_members());
     let command = if way == Way::Back { "schema abort" } else { "schema resume" };
     let settings = global.settings_to_change(command, "schema status", &args.connection)?;
-    global.recorder.announce(if way == Way::Back { "abort" } else { "resume" }, &settings);
+    global.recorder.note_upcoming_run(if way == Way::Back { "abort" } else { "resume" }, &settings);
     let connector = global.connect(&settings).await?;
     if way == Way::Forward
         && *gone == engine::LostMembers::default()
-        && let Some(text) = release(window, &connector, &settings).await?
+        && let Some(text) = release_waiting_run(window, &connector, &settings).await?
     {
         return Ok(Ended::Idle(text));
     }
@@ -199,7 +199,7 @@ pub(super) async fn after_ctrl_c(
     view: &mut RunView,
     signals: &mut Signals,
 ) -> Result<Ending, Failure> {
-    const QUESTION: &str = "\nThe copy has stopped, and `schema resume` can go on with it.\nDrop it instead?";
+    const DROP_COPY_QUESTION: &str = "\nThe copy has stopped, and `schema resume` can go on with it.\nDrop it instead?";
     if !stopped.keeps_copy || !signals.is_ctrl_c() || consent.yes {
         return Ok(stopped);
     }
@@ -209,7 +209,7 @@ pub(super) async fn after_ctrl_c(
     let Ok(Some(open)) = engine::remaining(Way::Back, &gone, connector, settings).await else { return Ok(stopped) };
     connector.close_kept_sessions().await;
     let (answers, answer) = tokio::sync::oneshot::channel();
-    std::thread::spawn(move || answers.send(terminal.yes(QUESTION)));
+    std::thread::spawn(move || answers.send(terminal.ask_yes_no(DROP_COPY_QUESTION)));
     let drops = tokio::select! {
         answer = answer => answer.unwrap_or(false),
         () = signals.next() => false,

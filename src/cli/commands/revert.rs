@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
-use super::apply::{DRY_RUN, RunArgs, Stages};
+use super::apply::{DRY_RUN_MESSAGE, RunArgs, Stages};
 use super::restore::own_request;
 use crate::cli::Global;
 use crate::cli::planning::MethodArg;
@@ -19,7 +19,7 @@ use crate::engine::commands::revert::{Past, Reverting, revertible};
 use crate::engine::planner::{self, Planned, Request};
 use crate::failure::{ExitCode, Failure};
 use crate::migration::Text;
-use crate::plan::{PARTIAL_REVERT, REVERT_TEXT, RevertibleSwap, ShadowTable};
+use crate::plan::{PARTIAL_REVERT, REVERT_TEXT_NAME, RevertibleSwap, ShadowTable};
 use crate::reason_code::ReasonCode;
 use crate::report::one_line;
 use crate::run::Ending;
@@ -58,7 +58,7 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
         let metrics = args.run.metrics.start(global)?;
         let mut view = RunView::new(args.run.format(), global);
         let ended = revert(&args, global, &mut view).await;
-        let idle = if args.run.dry_run { DRY_RUN } else { "The run has left nothing to undo." };
+        let idle = if args.run.dry_run { DRY_RUN_MESSAGE } else { "The run has left nothing to undo." };
         metrics.finish(view.end(ended.map(|ending| ending.map_or(Ended::Idle(idle.into()), Ended::Ran))))
     })
 }
@@ -66,9 +66,9 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
 async fn revert(args: &Args, global: &Global, view: &mut RunView) -> Result<Option<Ending>, Failure> {
     let mut settings = global.settings_to_change("schema revert", "schema history", &args.run.connection)?;
     if !args.run.dry_run {
-        global.recorder.announce("revert", &settings);
+        global.recorder.note_upcoming_run("revert", &settings);
     }
-    let connector = args.run.gone.members(global.connect(&settings).await?, &settings).await?;
+    let connector = args.run.gone.connector_for_members(global.connect(&settings).await?, &settings).await?;
     let passes = engine::may_begin_or_overtake(&connector, &mut settings).await?;
     let mut journal = Journal::new(connector.clone(), &settings.journal.database);
     let mut runs = journal.history(u32::MAX).await?;
@@ -76,7 +76,7 @@ async fn revert(args: &Args, global: &Global, view: &mut RunView) -> Result<Opti
     runs.retain(|run| !run.is_open());
     runs.sort_by_key(|run| Reverse(run.ended.clone()));
     let ids: Vec<&str> = runs.iter().map(|run| run.id.as_str()).collect();
-    let wanted = args.id.as_deref().map(|typed| crate::cli::run_id::whole(&ids, typed)).transpose()?;
+    let wanted = args.id.as_deref().map(|typed| crate::cli::run_id::resolve_partial_id(&ids, typed)).transpose()?;
     let past = revertible(&mut journal, &runs, wanted).await;
     journal.close().await;
     let Some(planned) = plan(&past?, args, &connector, &mut settings).await? else { return Ok(None) };
@@ -84,7 +84,7 @@ async fn revert(args: &Args, global: &Global, view: &mut RunView) -> Result<Opti
         engine::refuse_early(&planned.plan, &connector, &settings).await?;
     }
     let (options, pacing) = (args.run.options(), args.run.pacing(&settings));
-    Stages::new(options, &connector, &settings, global, view).all(planned, pacing).await
+    Stages::new(options, &connector, &settings, global, view).run_all(planned, pacing).await
 }
 
 /// Plans the revert, with a swap back for each old table that is kept. `None` if there is nothing to undo.
@@ -96,7 +96,9 @@ async fn plan(
 ) -> Result<Option<Planned>, Failure> {
     let may_swap = matches!(args.method, MethodArg::Auto | MethodArg::ShadowTable);
     let mut kept: Vec<RevertibleSwap> = Vec::new();
-    for (swap, obstacle) in keep_old::judged(connector, settings, |swap| may_swap && swap.id.run == past.row.id).await {
+    for (swap, obstacle) in
+        keep_old::kept_swaps_with_obstacles(connector, settings, |swap| may_swap && swap.id.run == past.row.id).await
+    {
         match obstacle {
             Some(why) => {
                 output::note(&crate::report::printable(&format!("The old table cannot be swapped back. {why}")))
@@ -107,7 +109,7 @@ async fn plan(
     }
     let changed = past.changed_since(connector).await?;
     loop {
-        let Reverting { revert, records, swaps_back } = past.reverting(&kept);
+        let Reverting { revert, records, swaps_back } = past.build_revert(&kept);
         let mut stays: Vec<String> =
             revert.stays.iter().map(|(index, why)| format!("Statement {index}: {why}")).collect();
         if revert.sql.is_empty() && stays.is_empty() {
@@ -121,7 +123,7 @@ async fn plan(
             check_timeout: args.check_timeout,
             swaps_back,
             keeps_values: !args.accept.iter().any(|code| code == ReasonCode::ValuesChange.as_str()),
-            ..own_request(settings, vec![Text::new(REVERT_TEXT, revert.text())])
+            ..own_request(settings, vec![Text::new(REVERT_TEXT_NAME, revert.text())])
         };
         let mut planned = planner::plan(connector, settings, &request).await?;
         let tables: Vec<&ShadowTable> = planned.plan.statements.iter().flat_map(|it| it.shadow_tables()).collect();

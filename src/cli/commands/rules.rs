@@ -10,7 +10,7 @@ use crate::lint::{RULES, Rule, find};
 
 /// The lint rules; with an ID, one rule's page.
 #[derive(Debug, clap::Args)]
-#[command(arg = output::human_only())]
+#[command(arg = output::human_only_format_arg())]
 pub(crate) struct Args {
     /// A rule's name.
     #[arg(value_name = "ID")]

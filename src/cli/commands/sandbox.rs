@@ -10,8 +10,8 @@ use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Opts, OptsBuilder, Value};
 
 use crate::cli::Global;
-use crate::cli::settings::look_only;
-use crate::cli::terminal::output::{Format, human_only, note, print};
+use crate::cli::settings::read_only_refusal;
+use crate::cli::terminal::output::{Format, human_only_format_arg, note, print};
 use crate::engine::Signals;
 use crate::failure::{ExitCode, Failure};
 use crate::sandbox::{Error, Options, Sandbox, SandboxFolder, Shape, UpEvent, running};
@@ -45,7 +45,7 @@ enum Action {
 }
 
 /// What a cluster of one's own needs.
-pub(crate) const ON_THIS_MACHINE: &str = "It starts, changes and ends servers on this machine.";
+pub(crate) const LOCAL_ACCESS_NEEDED: &str = "It starts, changes and ends servers on this machine.";
 
 /// Which sandbox is meant.
 #[derive(Debug, clap::Args)]
@@ -69,7 +69,7 @@ impl Which {
 /// Prints how to reach it. Its folder holds `schema.toml` for the other commands, `app.cnf` for clients that come
 /// through HAProxy, and for each node its option file, data and error log. Ctrl-C at any moment takes it down again.
 #[derive(Debug, clap::Args)]
-#[command(arg = human_only())]
+#[command(arg = human_only_format_arg())]
 struct Up {
     #[command(flatten)]
     which: Which,
@@ -92,7 +92,7 @@ struct Up {
 
 /// Ends a sandbox's processes and removes everything about it.
 #[derive(Debug, clap::Args)]
-#[command(arg = human_only())]
+#[command(arg = human_only_format_arg())]
 struct Down {
     #[command(flatten)]
     which: Which,
@@ -149,7 +149,7 @@ struct Exec {
 
 pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     if global.read_only && !matches!(args.action, Action::Status(_)) {
-        return Err(look_only("schema sandbox", "schema sandbox status", ON_THIS_MACHINE));
+        return Err(read_only_refusal("schema sandbox", "schema sandbox status", LOCAL_ACCESS_NEEDED));
     }
     match args.action {
         Action::Up(args) if args.add_node => crate::cli::block_on(add_node(args.which)),

@@ -19,7 +19,7 @@ use crate::engine::runtime::away::kept_out::KeptOut;
 use crate::engine::runtime::hang::find_hang;
 use crate::engine::runtime::open_run::open_run_in_hang;
 use crate::engine::runtime::unsafe_triggers;
-use crate::engine::scratch::database::clean;
+use crate::engine::scratch::database::drop_orphaned_databases;
 use crate::engine::{by_hand, leftovers, open_run, scarce_ids};
 use crate::failure::{ExitCode, Failure};
 use crate::lint::{TableSize, TableStats};
@@ -32,9 +32,9 @@ use crate::text::shell_word;
 use crate::verify::SCRATCH_PREFIX;
 
 /// Over which time rates are taken.
-const SAMPLE: Duration = Duration::from_millis(500);
+const RATE_SAMPLE_TIME: Duration = Duration::from_millis(500);
 /// How long the whole status may take before a node is suspected of holding it up. A hang is found sooner.
-const USUAL: Duration = Duration::from_secs(5);
+const SUSPECT_NODE_AFTER: Duration = Duration::from_secs(5);
 
 /// Cluster, nodes, balancers, and the run in progress.
 ///
@@ -71,19 +71,19 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
             let run = follow(&connector, &settings, global.quiet).await?;
             return if args.exit_code { exit_code(&connector, &settings, run).await } else { Ok(ExitCode::Done) };
         }
-        let status = observed(&connector, &settings).await?;
+        let status = observe_status(&connector, &settings).await?;
         match args.format {
             Format::Json => output::print_json(&report::status::json(&status))?,
             Format::Human => {
                 let style = screen::of_stdout();
-                let notes = report::status::standing_notes(&status, global.verbose > 0, style);
+                let notes = report::status::permanent_notes(&status, global.verbose > 0, style);
                 output::print_folded(&(report::status::human(&status, style) + &notes))?;
             }
         }
         let has_stopped = matches!(&status.run, Ok(Some(run)) if !run.lease_held);
         // Tables are not read while a node is stuck.
         if args.format == Format::Human && global.verbose > 0 && has_stopped && status.kept.is_ok() {
-            output::print_folded(&Box::pin(run_objects::described(&connector, &settings)).await?)?;
+            output::print_folded(&Box::pin(run_objects::describe_open_run_objects(&connector, &settings)).await?)?;
             match Box::pin(by_hand(&connector, &settings)).await {
                 Ok(repairs) => repairs.iter().try_for_each(|it| output::print(&report::by_hand::human(it)))?,
                 Err(why) => output::print_folded(&format!("\nIt cannot be ended by hand now. {}", why.message))?,
@@ -108,30 +108,30 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
 }
 
 /// Looks at everything that is configured.
-pub(crate) async fn observed(connector: &Connector, settings: &Settings) -> Result<Status, Failure> {
+pub(crate) async fn observe_status(connector: &Connector, settings: &Settings) -> Result<Status, Failure> {
     let fleet = Fleet::open(&settings.balancers, connector.nodes(), settings.policy.min_serving)?;
-    let limit = settings.timeouts.connect + SAMPLE;
+    let limit = settings.timeouts.connect + RATE_SAMPLE_TIME;
     let no_hang = async { find_hang(connector).await.map_or(Ok(()), Err) };
     let status = async {
         tokio::select! {
-            status = Box::pin(everything(connector, settings, &fleet)) => Ok(status),
-            nodes = Box::pin(held_up(connector, limit)) => Ok(without_tables(nodes, connector, settings, &fleet).await),
+            status = Box::pin(full_status(connector, settings, &fleet)) => Ok(status),
+            nodes = Box::pin(wait_for_stuck_node(connector, limit)) => Ok(status_without_tables(nodes, connector, settings, &fleet).await),
         }
     };
     match tokio::try_join!(no_hang, status) {
         Ok(((), status)) => Ok(status),
         Err(hang) => {
-            let (nodes, _) = observe_all_within(connector, SAMPLE, limit).await;
-            Ok(Status { hang: Some(hang), ..without_tables(nodes, connector, settings, &fleet).await })
+            let (nodes, _) = observe_all_within(connector, RATE_SAMPLE_TIME, limit).await;
+            Ok(Status { hang: Some(hang), ..status_without_tables(nodes, connector, settings, &fleet).await })
         }
     }
 }
 
 /// Returns only if a node is silent or has left the cluster. One that is stuck in its abort still takes logins, and
 /// then lets each query run into its timeout.
-async fn held_up(connector: &Connector, limit: Duration) -> Vec<NodeObservation> {
-    tokio::time::sleep(USUAL).await;
-    let (nodes, silent) = observe_all_within(connector, SAMPLE, limit).await;
+async fn wait_for_stuck_node(connector: &Connector, limit: Duration) -> Vec<NodeObservation> {
+    tokio::time::sleep(SUSPECT_NODE_AFTER).await;
+    let (nodes, silent) = observe_all_within(connector, RATE_SAMPLE_TIME, limit).await;
     if silent.is_empty() && seen_nodes(&nodes).all(|(_, facts)| facts.cluster_status == "Primary") {
         std::future::pending::<()>().await;
     }
@@ -139,7 +139,7 @@ async fn held_up(connector: &Connector, limit: Duration) -> Vec<NodeObservation>
 }
 
 /// Leaves out the application's tables, because reading them would wait for the stuck node.
-async fn without_tables(
+async fn status_without_tables(
     nodes: Vec<NodeObservation>,
     connector: &Connector,
     settings: &Settings,
@@ -175,17 +175,17 @@ async fn without_tables(
     }
 }
 
-async fn everything(connector: &Connector, settings: &Settings, fleet: &Fleet) -> Status {
+async fn full_status(connector: &Connector, settings: &Settings, fleet: &Fleet) -> Status {
     let (nodes, balancers, run, kept, revertible_swaps, leftovers, scarce_ids, definers, ()) = tokio::join!(
-        observe_all(connector, SAMPLE),
+        observe_all(connector, RATE_SAMPLE_TIME),
         balancers(fleet),
         open_run(connector, settings),
         kept(connector),
-        keep_old::judged(connector, settings, |_| true),
+        keep_old::kept_swaps_with_obstacles(connector, settings, |_| true),
         leftovers(connector, settings),
         scarce_ids(connector),
         definers(connector),
-        clean(connector)
+        drop_orphaned_databases(connector)
     );
     let (run, kept) = (run.map_err(Unseen::from), kept.map_err(Unseen::from));
     let setup_notes = setup_notes(&nodes, settings.changed_by_another, format!("{SCRATCH_PREFIX}0_0"));
@@ -200,7 +200,7 @@ async fn everything(connector: &Connector, settings: &Settings, fleet: &Fleet) -
         hang: None,
         unsafe_triggers: if may_have_triggers { unsafe_triggers::tables(connector).await } else { Vec::new() },
         known_problems: known_problems(&nodes),
-        stopped_purge: stopped_purge(connector, &nodes).await,
+        stopped_purge: nodes_with_stopped_purge(connector, &nodes).await,
         kept_out,
         nodes,
         balancers,
@@ -216,7 +216,7 @@ async fn everything(connector: &Connector, settings: &Settings, fleet: &Fleet) -
 }
 
 /// The names of the nodes whose purge has stopped.
-async fn stopped_purge(connector: &Connector, nodes: &[NodeObservation]) -> Vec<String> {
+async fn nodes_with_stopped_purge(connector: &Connector, nodes: &[NodeObservation]) -> Vec<String> {
     let stopped = connector.on_every_node(async |node| {
         let can_stop = seen_node(nodes, &node.name)?.purge_can_stop;
         (can_stop && connector.observe(node, purge::has_stopped).await.ok()?).then(|| node.name.clone())

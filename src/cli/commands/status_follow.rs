@@ -24,17 +24,17 @@ use crate::run::{Life, OpenRun, RunKind, RunState, RunSummary};
 /// How often the journal is read.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a node that holds the journal may be out of reach.
-const PATIENCE: u32 = 60;
+const MAX_UNREACHABLE_POLLS: u32 = 60;
 /// How many readings may be the same before it is asked whether the run's process lives. A run says how it stands every ten seconds
 /// at least.
-const SILENT: u32 = 15;
+const MAX_UNCHANGED_POLLS: u32 = 15;
 /// How long the last events of a run that has ended are awaited. Its process may have died before it wrote them.
 const LAST_EVENTS_WITHIN: Duration = Duration::from_secs(3);
 
 /// Shows the open run until it ends, and returns its id.
 pub(crate) async fn follow(connector: &Connector, settings: &Settings, quiet: bool) -> Result<Option<String>, Failure> {
     let mut hang = None;
-    let Some(open) = look(connector, settings, &mut hang).await? else {
+    let Some(open) = poll_open_run(connector, settings, &mut hang).await? else {
         output::print_folded("No run is open. There is nothing to follow.")?;
         return Ok(None);
     };
@@ -49,7 +49,7 @@ pub(crate) async fn follow(connector: &Connector, settings: &Settings, quiet: bo
     };
     let live = if quiet { None } else { Live::start(stands) };
     // A statement on all nodes holds up who waits for the last write; what is known already will do.
-    let mut journal = Journal::as_known(connector.clone(), &settings.journal.database);
+    let mut journal = Journal::with_stale_reads(connector.clone(), &settings.journal.database);
     let mut printed = 0;
     let (mut missed, mut same) = (0, 0);
     loop {
@@ -75,19 +75,19 @@ pub(crate) async fn follow(connector: &Connector, settings: &Settings, quiet: bo
                 if state != RunState::Running {
                     break;
                 }
-                if same > SILENT {
+                if same > MAX_UNCHANGED_POLLS {
                     same = 0;
                     if let Some(left) =
-                        look(connector, settings, &mut hang).await?.filter(|run| run.life != Life::Alive)
+                        poll_open_run(connector, settings, &mut hang).await?.filter(|run| run.life != Life::Alive)
                     {
                         drop(live);
                         journal.close().await;
-                        output::print_folded(&format!("{}\n  {}\n", left.what(), left.way_on()))?;
+                        output::print_folded(&format!("{}\n  {}\n", left.what(), left.resume_advice()))?;
                         return Ok(Some(open.run));
                     }
                 }
             }
-            Err(error) if missed >= PATIENCE => return Err(error.into()),
+            Err(error) if missed >= MAX_UNREACHABLE_POLLS => return Err(error.into()),
             Err(_) => missed += 1,
         }
         sleep(POLL_INTERVAL).await;
@@ -109,7 +109,7 @@ pub(crate) async fn follow(connector: &Connector, settings: &Settings, quiet: bo
 }
 
 /// Finds the open run, and prints a hang that is not `known` yet: the run cannot write that news to the journal.
-async fn look(
+async fn poll_open_run(
     connector: &Connector,
     settings: &Settings,
     known: &mut Option<Hang>,
@@ -142,12 +142,12 @@ pub(crate) async fn exit_code(
     run: Option<String>,
 ) -> Result<ExitCode, Failure> {
     /// How many runs back the last change is looked for, among locks and records.
-    const RECENT: u32 = 100;
+    const RECENT_RUNS_SEARCHED: u32 = 100;
     let mut journal = Journal::new(connector.clone(), &settings.journal.database);
     let row = match &run {
         Some(run) => journal.run(run).await?,
         None => {
-            let recent = journal.history(RECENT).await?.into_iter();
+            let recent = journal.history(RECENT_RUNS_SEARCHED).await?.into_iter();
             // A run that has waited ends after those that have passed it.
             recent
                 .filter(|row| matches!(row.kind, RunKind::Apply | RunKind::Upgrade))

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use super::pause::{NOTHING_RUNS, ask};
+use super::pause::{NOTHING_RUNS, send_requests_to_run};
 use crate::cli::Global;
 use crate::cli::pacing::percent;
 use crate::cli::terminal::consent::Consent;
@@ -17,7 +17,7 @@ use crate::text::seconds;
 ///
 /// Works from any host, and holds until the run's process ends.
 #[derive(Debug, clap::Args)]
-#[command(arg = output::human_only())]
+#[command(arg = output::human_only_format_arg())]
 #[command(after_help = "\
 Examples:
   schema throttle 25%
@@ -48,7 +48,7 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
             false => format!("waits for replicas that are more than {} behind", seconds(limit.as_secs_f64())),
         });
     }
-    let reached = ask("schema throttle", &fields, &args.connection, global)?;
+    let reached = send_requests_to_run("schema throttle", &fields, &args.connection, global)?;
     output::print_last_word(
         &reached.map_or(NOTHING_RUNS.to_owned(), |it| format!("Run {} {}.", it.run, said.join(", and "))),
     );

@@ -4,7 +4,7 @@ use std::pin::Pin;
 
 use clap::Subcommand;
 
-use super::resume::{Gone, IgnoreWindow, release};
+use super::resume::{Gone, IgnoreWindow, release_waiting_run};
 use crate::cli::Global;
 use crate::cli::metrics::MetricsArg;
 use crate::cli::pacing::{self, PacingArgs};
@@ -161,14 +161,14 @@ async fn make_plan(args: Plan, global: &Global) -> Result<ExitCode, Failure> {
     let settings = global.settings(&args.connection)?;
     let mut upgrader = Upgrader::new(&settings, global.connect(&settings).await?)?;
     if args.format == Format::Human {
-        output::note_open(&upgrader.open_run().await);
+        output::note_open_run(&upgrader.open_run().await);
     }
     let options = args.destination.added_to(Options { pacing: settings.pacing.clone(), ..Options::default() });
     let plan = upgrader.plan(&options).await?;
-    let pacing = upgrader.pacing(&plan, &options.pacing).await?;
+    let pacing = upgrader.pacing_findings(&plan, &options.pacing).await?;
     let verdict = plan.verdict().max(worst(&pacing));
     match args.format {
-        Format::Human => print(&format!("{}{}", human(&plan), pacing::shown(&pacing, screen::of_stdout())))?,
+        Format::Human => print(&format!("{}{}", human(&plan), pacing::render_findings(&pacing, screen::of_stdout())))?,
         Format::Json => print_json(&PlanJson { plan: &plan, verdict, done: plan.is_done(), pacing: &pacing })?,
     }
     Ok(match verdict {
@@ -205,12 +205,12 @@ async fn upgrade(
             None => ("schema upgrade resume", "schema upgrade status"),
         };
         let settings = global.settings_to_change(command, instead, &args.connection)?;
-        global.recorder.announce("upgrade", &settings);
+        global.recorder.note_upcoming_run("upgrade", &settings);
         let options =
             Options { ignore_window: window.ignore_window, pacing: settings.pacing.clone(), ..args.options()? };
         let connector = global.connect(&settings).await?;
         if destination.is_none()
-            && let Some(text) = release(window, &connector, &settings).await?
+            && let Some(text) = release_waiting_run(window, &connector, &settings).await?
         {
             return Ok(text);
         }
@@ -218,13 +218,15 @@ async fn upgrade(
         match destination {
             Some(destination) => {
                 let agree = |plan: &UpgradePlan, findings: &[Finding], cluster: &str| {
-                    let page = format!("{}{}", human(plan), pacing::shown(findings, screen::of_stderr()));
-                    args.consent.get_for(&page, cluster, "Begin this")
+                    let page = format!("{}{}", human(plan), pacing::render_findings(findings, screen::of_stderr()));
+                    args.consent.ask_non_destructive(&page, cluster, "Begin this")
                 };
                 upgrader.run(&destination.added_to(options), &mut view, agree).await
             }
             None => {
-                let agree = |run: &str, cluster: &str| args.consent.get_for(run, cluster, "Go on with this upgrade");
+                let agree = |run: &str, cluster: &str| {
+                    args.consent.ask_non_destructive(run, cluster, "Go on with this upgrade")
+                };
                 upgrader.resume(&Options { accept, ..options }, &mut view, agree).await
             }
         }
@@ -237,7 +239,7 @@ async fn show_status(args: Status, global: &Global) -> Result<ExitCode, Failure>
     let settings = global.settings(&args.connection)?;
     let connector = global.connect(&settings).await?;
     if args.format == Format::Human {
-        output::note_open(&open_run(&connector, &settings).await);
+        output::note_open_run(&open_run(&connector, &settings).await);
     }
     let status = status(&connector, &settings).await?;
     match (args.format, status) {
@@ -267,7 +269,7 @@ impl Destination {
             reboot: self.reboot,
             only: self.only,
             accept: self.accept,
-            pacing: self.pacing.over(options.pacing.clone()),
+            pacing: self.pacing.applied_over(options.pacing.clone()),
             ..options
         }
     }
@@ -290,7 +292,9 @@ fn confirm(question: &str) -> Pin<Box<dyn Future<Output = bool>>> {
     let paused = crate::cli::terminal::live_view::pause();
     // A thread of its own, which is not joined when the run ends before the answer.
     let (answer, answered) = tokio::sync::oneshot::channel();
-    std::thread::spawn(move || answer.send(Terminal::open().is_some_and(|mut terminal| terminal.yes(&question))));
+    std::thread::spawn(move || {
+        answer.send(Terminal::open().is_some_and(|mut terminal| terminal.ask_yes_no(&question)))
+    });
     Box::pin(async move {
         let answer = answered.await.unwrap_or(false);
         drop(paused);

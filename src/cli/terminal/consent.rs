@@ -6,7 +6,7 @@ use std::io::{BufRead, BufReader, Write};
 use super::{live_view, output, screen};
 use crate::failure::Failure;
 use crate::report::{Style, one_line, page, printable};
-use crate::sql::{promises_secret, without_secrets};
+use crate::sql::{is_secret_variable_name, without_secrets};
 use crate::text::shell_word;
 
 /// `--yes`.
@@ -35,7 +35,7 @@ pub(crate) struct Question<'a> {
 
 impl Consent {
     /// Asks whether to do something that destroys no data. `words` is the question without its end.
-    pub(crate) fn get_for(self, page: &str, cluster: &str, words: &str) -> Result<(), Failure> {
+    pub(crate) fn ask_non_destructive(self, page: &str, cluster: &str, words: &str) -> Result<(), Failure> {
         let page = &|_| page.to_owned();
         self.get(&Question { page, cluster, destroys: Vec::new(), accepted: false, words, option: "--yes" })
     }
@@ -51,7 +51,7 @@ impl Consent {
         }
         match Terminal::open() {
             Some(mut terminal) => {
-                if terminal.asks(question) {
+                if terminal.confirms(question) {
                     Ok(())
                 } else {
                     Err(Failure::refused("You did not say yes. Nothing was changed."))
@@ -79,7 +79,7 @@ pub(crate) fn command_with(arguments: impl Iterator<Item = String>, option: &str
         let placeholder = word.strip_prefix("--placeholder=");
         let placeholder = placeholder.or(typed.last().filter(|last| *last == "--placeholder").map(|_| word.as_str()));
         typed.push(match placeholder.and_then(|pair| pair.split_once('=')) {
-            Some((name, value)) if promises_secret(name) => {
+            Some((name, value)) if is_secret_variable_name(name) => {
                 format!("{}{}", shell_word(&word[..word.len() - value.len()]), shell_variable(name))
             }
             _ => shell_word(&without_secrets(&word)),
@@ -105,19 +105,19 @@ impl Terminal {
         (!in_background).then_some(Self(terminal))
     }
 
-    fn asks(&mut self, question: &Question<'_>) -> bool {
+    fn confirms(&mut self, question: &Question<'_>) -> bool {
         let style = screen::of_terminal(&self.0);
         let (shown, cluster) = ((question.page)(style), one_line(question.cluster));
         if question.destroys.is_empty() {
-            return self.yes(&format!("{shown}\n{} on {cluster}?", question.words));
+            return self.ask_yes_no(&format!("{shown}\n{} on {cluster}?", question.words));
         }
         let losses = question.destroys.iter().map(|loss| format!("  {}\n", style.bad(&one_line(loss))));
         let head = style.bad(&format!("This destroys data on {cluster}:"));
-        self.yes(&format!("{shown}\n{head}\n{}{} now?", losses.collect::<String>(), question.words))
+        self.ask_yes_no(&format!("{shown}\n{head}\n{}{} now?", losses.collect::<String>(), question.words))
     }
 
     /// Puts a question that is answered with a line.
-    pub(crate) fn line(&mut self, question: &str) -> String {
+    pub(crate) fn ask_line(&mut self, question: &str) -> String {
         // The live view would draw over the question.
         let _paused = live_view::pause();
         let (question, mut answer) = (output::for_terminal(&self.0, question, 4), String::new());
@@ -128,8 +128,8 @@ impl Terminal {
     }
 
     /// Puts a question that is answered with yes or no. Anything but yes is a no.
-    pub(crate) fn yes(&mut self, question: &str) -> bool {
-        let answer = self.line(&format!("{} [y/N] ", page(question)));
+    pub(crate) fn ask_yes_no(&mut self, question: &str) -> bool {
+        let answer = self.ask_line(&format!("{} [y/N] ", page(question)));
         matches!(answer.to_lowercase().as_str(), "y" | "yes")
     }
 }

@@ -14,7 +14,7 @@ use crate::engine::Signals;
 use crate::failure::{ExitCode, Failure};
 
 /// Names the first process to the second. Commands that the run starts inherit it, but have another parent.
-const PARENT: &str = "SCHEMA_DETACHES_FROM";
+const PARENT_PID_VARIABLE: &str = "SCHEMA_DETACHES_FROM";
 
 /// `--detach`.
 #[derive(Clone, Copy, Debug, Default, clap::Args)]
@@ -33,7 +33,7 @@ impl Detach {
 
 /// The first process, where this is the second.
 pub(super) fn parent() -> Option<Pid> {
-    let named = std::env::var(PARENT).ok()?.parse().ok().map(Pid::from_raw);
+    let named = std::env::var(PARENT_PID_VARIABLE).ok()?.parse().ok().map(Pid::from_raw);
     named.filter(|named| *named == getppid())
 }
 
@@ -43,7 +43,10 @@ pub(crate) async fn start() -> Result<ExitCode, Failure> {
     let (mut detached, mut signals) = (signal(SignalKind::user_defined1()).map_err(failed)?, Signals::listen()?);
     let mut arguments = std::env::args_os();
     let mut command = std::process::Command::new(std::env::current_exe().map_err(failed)?);
-    command.arg0(arguments.next().unwrap_or_default()).args(arguments).env(PARENT, std::process::id().to_string());
+    command
+        .arg0(arguments.next().unwrap_or_default())
+        .args(arguments)
+        .env(PARENT_PID_VARIABLE, std::process::id().to_string());
     let mut child = tokio::process::Command::from(command).spawn().map_err(failed)?;
     loop {
         tokio::select! {
@@ -63,7 +66,7 @@ pub(crate) async fn start() -> Result<ExitCode, Failure> {
 }
 
 /// The second process leaves the terminal, and lets the first one return.
-pub(super) fn leave(parent: Pid) -> std::io::Result<()> {
+pub(super) fn leave_terminal(parent: Pid) -> std::io::Result<()> {
     let nowhere = File::options().read(true).write(true).open("/dev/null")?;
     setsid()?;
     dup2_stdin(&nowhere)?;

@@ -14,7 +14,7 @@ use crate::report::live::{Screen, draw};
 use crate::report::track::RunProgress;
 
 /// How often it is drawn.
-const EVERY: Duration = Duration::from_millis(200);
+const REDRAW_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Where the picture comes from: how the run stands, and what time it is by the clock of its host.
 type Source = Arc<dyn Fn() -> (RunProgress, f64) + Send + Sync>;
@@ -31,7 +31,7 @@ struct Painter {
 
 static PAINTER: Mutex<Painter> = Mutex::new(Painter { source: None, drawn: 0, turn: 0, asks_password: false });
 /// Which view is the last one: the thread of an earlier one ends.
-static VIEWS: AtomicUsize = AtomicUsize::new(0);
+static LATEST_VIEW_ID: AtomicUsize = AtomicUsize::new(0);
 
 fn painter() -> MutexGuard<'static, Painter> {
     PAINTER.lock().unwrap_or_else(PoisonError::into_inner)
@@ -57,7 +57,7 @@ impl Painter {
         }
         let (width, height) = size();
         let style = Style { width, ..screen::of_stderr() };
-        let screen = Screen { style, height, unicode: screen::shows_unicode(), offset: offset() };
+        let screen = Screen { style, height, unicode: screen::shows_unicode(), offset: utc_offset_seconds() };
         let lines = draw(progress, now, self.turn, screen);
         self.turn = self.turn.wrapping_add(1);
         // The new lines are written over the old ones.
@@ -96,7 +96,7 @@ fn size() -> (u16, u16) {
     size.map_or((80, 24), |(terminal_size::Width(width), terminal_size::Height(height))| (width.max(1), height.max(2)))
 }
 
-fn offset() -> i32 {
+fn utc_offset_seconds() -> i32 {
     jiff::tz::TimeZone::system().to_offset(jiff::Timestamp::now()).seconds()
 }
 
@@ -111,11 +111,11 @@ impl Live {
             return None;
         }
         painter().source = Some(Arc::new(source));
-        let view = VIEWS.fetch_add(1, Ordering::Relaxed) + 1;
+        let view = LATEST_VIEW_ID.fetch_add(1, Ordering::Relaxed) + 1;
         thread::spawn(move || {
-            while VIEWS.load(Ordering::Relaxed) == view {
+            while LATEST_VIEW_ID.load(Ordering::Relaxed) == view {
                 paint();
-                thread::sleep(EVERY);
+                thread::sleep(REDRAW_INTERVAL);
             }
         });
         Some(Self(()))
@@ -152,7 +152,7 @@ pub(crate) fn clear() {
 
 impl Drop for Live {
     fn drop(&mut self) {
-        VIEWS.fetch_add(1, Ordering::Relaxed);
+        LATEST_VIEW_ID.fetch_add(1, Ordering::Relaxed);
         pause().0 = None;
     }
 }

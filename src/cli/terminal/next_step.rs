@@ -1,16 +1,16 @@
 //! Makes the command of a `Next:` line one that works when it is pasted: it has the options that were typed.
 
 use super::consent::command_with;
-use crate::failure::SAME_COMMAND;
+use crate::failure::SAME_COMMAND_PLACEHOLDER;
 use crate::text::shell_word;
 
 /// The command as it is printed after this process's command line.
 pub(crate) fn ready_to_paste(command: &str) -> String {
-    after(command, &Vec::from_iter(std::env::args().skip(1)))
+    complete_from_typed(command, &Vec::from_iter(std::env::args().skip(1)))
 }
 
-fn after(command: &str, typed: &[String]) -> String {
-    if let Some(options) = command.strip_prefix(SAME_COMMAND) {
+fn complete_from_typed(command: &str, typed: &[String]) -> String {
+    if let Some(options) = command.strip_prefix(SAME_COMMAND_PLACEHOLDER) {
         return command_with(typed.iter().cloned(), options);
     }
     // Without the option, the command would go to the cluster of ./schema.toml.
@@ -45,7 +45,7 @@ mod tests {
             ("mariadb-dump db", "--config a.toml plan", "mariadb-dump db"),
             (&again, "--config a.toml apply db", "schema --config a.toml apply db --baseline 1.sql"),
         ] {
-            assert_eq!(after(command, &Vec::from_iter(typed.split(' ').map(String::from))), expected);
+            assert_eq!(complete_from_typed(command, &Vec::from_iter(typed.split(' ').map(String::from))), expected);
         }
     }
 }

@@ -23,7 +23,7 @@ pub(crate) fn print(text: &str) -> Result<(), Failure> {
     super::live_view::clear();
     let mut stdout = anstream::stdout().lock();
     let end = if text.ends_with('\n') { "" } else { "\n" };
-    printed(write!(stdout, "{}{end}", report::page(text)).and_then(|()| stdout.flush()))
+    ignore_broken_pipe(write!(stdout, "{}{end}", report::page(text)).and_then(|()| stdout.flush()))
 }
 
 /// Prints a page. On a terminal its long lines break between words.
@@ -34,7 +34,7 @@ pub(crate) fn print_folded(page: &str) -> Result<(), Failure> {
 /// Prints text for a program, byte for byte, but for known secrets.
 pub(crate) fn print_exactly(text: &str) -> Result<(), Failure> {
     let mut stdout = std::io::stdout().lock();
-    printed(stdout.write_all(secrets::masked(text).as_bytes()).and_then(|()| stdout.flush()))
+    ignore_broken_pipe(stdout.write_all(secrets::masked(text).as_bytes()).and_then(|()| stdout.flush()))
 }
 
 /// Prose as a terminal shows it: no word is cut in two. What a program may read keeps its lines.
@@ -55,7 +55,7 @@ pub(crate) enum Readers {
 ///
 /// # Errors
 /// When it cannot (exit 2).
-pub(crate) fn check_place(file: &Path) -> Result<(), Failure> {
+pub(crate) fn check_writable(file: &Path) -> Result<(), Failure> {
     let tried = match file.metadata() {
         Ok(there) if there.is_dir() => Err(ErrorKind::IsADirectory.into()),
         Ok(there) if !there.is_file() => Ok(()),
@@ -112,11 +112,11 @@ pub(crate) enum Format {
 }
 
 /// `--format` of a command that prints for people only.
-pub(crate) fn human_only() -> clap::Arg {
+pub(crate) fn human_only_format_arg() -> clap::Arg {
     clap::Arg::new("format").long("format").value_name("FORMAT").value_parser(["human"]).help("How to print it")
 }
 
-fn printed(written: std::io::Result<()>) -> Result<(), Failure> {
+fn ignore_broken_pipe(written: std::io::Result<()>) -> Result<(), Failure> {
     match written {
         Err(error) if error.kind() != ErrorKind::BrokenPipe => {
             Err(Failure::unobservable(format!("The answer could not be written to standard output: {error}.")))
@@ -135,7 +135,7 @@ pub(crate) fn print_json(value: &impl Serialize) -> Result<(), Failure> {
         }
         written => written.map_err(std::io::Error::from),
     };
-    printed(written.and_then(|()| stdout.write_all(b"\n")).and_then(|()| stdout.flush()))
+    ignore_broken_pipe(written.and_then(|()| stdout.write_all(b"\n")).and_then(|()| stdout.flush()))
 }
 
 /// Passes JSON through [`report::json`]. The serializer parts a string only at its escapes, so each piece is whole text.
@@ -152,7 +152,7 @@ impl<W: Write> Write for JsonOutput<W> {
 }
 
 /// Says on stderr which run is open, before anything else that a command says.
-pub(crate) fn note_open(run: &Result<Option<OpenRun>, ClusterError>) {
+pub(crate) fn note_open_run(run: &Result<Option<OpenRun>, ClusterError>) {
     if let Ok(Some(run)) = run {
         note(report::run::open(run, super::screen::of_stderr()).trim_end_matches('\n'));
     }

@@ -14,12 +14,12 @@ use crate::engine::runtime::signals::ignores_hangup;
 use crate::engine::{self, Listener, Recorder, now};
 use crate::event::{Aborts, Event, EventSink, Seconds, Stamped, UpgradeEvent};
 use crate::failure::{ExitCode, Failure};
-use crate::report::run::{COPY_PROVEN, Line, answer, matters, ndjson, show};
+use crate::report::run::{COPY_PROVEN, Line, answer, matters_after_run, ndjson, show};
 use crate::report::{self, Style};
 use crate::run::{Ending, Outcome, Standing};
 
 /// How long a log without a picture says nothing about something that merely goes on. Seconds.
-const QUIET: f64 = 10.0;
+const QUIET_LOG_SECONDS: f64 = 10.0;
 
 /// Where the words of a line begin, after its time.
 const INDENT: usize = 11;
@@ -140,12 +140,12 @@ impl RunView {
         let line = if self.verbose { show(event, self.style) } else { self.brief.show(event, self.style) };
         // The end has a table of where it stands.
         match line.filter(|_| !self.quiet && !matches!(event.event, Event::Standing(_))) {
-            Some(Line::Log(text)) if self.live.is_some() && (is_output || self.keeps(&event.event)) => {
+            Some(Line::Log(text)) if self.live.is_some() && (is_output || self.keeps_line_of(&event.event)) => {
                 self.kept.push(text)
             }
             _ if self.live.is_some() => {}
             // What goes on needs a line now and then, to show that it does.
-            Some(Line::Progress(_)) if event.at - self.printed < QUIET => {}
+            Some(Line::Progress(_)) if event.at - self.printed < QUIET_LOG_SECONDS => {}
             Some(Line::Log(text) | Line::Progress(text)) => {
                 self.printed = event.at;
                 live_view::clear();
@@ -165,7 +165,7 @@ impl RunView {
                 output::note("The run goes on in the background. `schema status --follow` shows it.");
             }
         }
-        match detach::leave(parent) {
+        match detach::leave_terminal(parent) {
             Ok(()) => self.is_closed = false,
             Err(error) => tracing::warn!("The run could not leave the terminal, and stays here: {error}."),
         }
@@ -180,16 +180,16 @@ impl RunView {
     }
 
     /// Whether a line of this event is to stay when the picture goes.
-    fn keeps(&mut self, event: &Event) -> bool {
+    fn keeps_line_of(&mut self, event: &Event) -> bool {
         if let Event::Waiting { text } = event {
             return std::mem::replace(&mut self.waited, text.clone()) != *text;
         }
-        matters(event)
+        matters_after_run(event)
     }
 
     /// Prints how the command ended, and returns its exit code.
     pub(crate) fn end(mut self, ended: Result<Ended, Failure>) -> Result<ExitCode, Failure> {
-        match self.pass_on(ended)? {
+        match self.report_if_failed(ended)? {
             Ended::Ran(ending) => Ok(self.finish(&ending)),
             Ended::Idle(text) => self.finish_idle(&text),
         }
@@ -208,7 +208,7 @@ impl RunView {
     }
 
     /// Hands on what was done, or why nothing was; who reads events learns that there will be no more.
-    pub(crate) fn pass_on<T>(&mut self, done: Result<T, Failure>) -> Result<T, Failure> {
+    pub(crate) fn report_if_failed<T>(&mut self, done: Result<T, Failure>) -> Result<T, Failure> {
         if let Err(failure) = &done {
             self.clear();
             engine::report_refusal(failure, self);

@@ -6,7 +6,7 @@ use std::os::fd::AsFd;
 use crate::report::Style;
 
 /// The page's width when stdout is no terminal, or does not report its own.
-const WIDTH: u16 = 100;
+const DEFAULT_WIDTH: u16 = 100;
 
 /// The columns of the terminal that a stream leads to; `None` for a pipe or a file.
 pub(crate) fn width(stream: &impl AsFd) -> Option<u16> {
@@ -17,9 +17,9 @@ pub(crate) fn width(stream: &impl AsFd) -> Option<u16> {
 pub(crate) fn of_stdout() -> Style {
     let stdout = std::io::stdout();
     let width = if stdout.is_terminal() {
-        width(&stdout).unwrap_or(WIDTH)
+        width(&stdout).unwrap_or(DEFAULT_WIDTH)
     } else {
-        std::env::var("COLUMNS").ok().and_then(|columns| columns.parse().ok()).unwrap_or(WIDTH)
+        std::env::var("COLUMNS").ok().and_then(|columns| columns.parse().ok()).unwrap_or(DEFAULT_WIDTH)
     };
     let colour = anstream::AutoStream::choice(&stdout) != anstream::ColorChoice::Never;
     Style { width, colour }
@@ -32,7 +32,7 @@ pub(crate) fn of_stderr() -> Style {
 
 /// The look of what goes to a terminal.
 pub(crate) fn of_terminal(stream: &(impl AsFd + anstream::stream::RawStream)) -> Style {
-    let width = width(stream).unwrap_or(WIDTH);
+    let width = width(stream).unwrap_or(DEFAULT_WIDTH);
     let colour = anstream::AutoStream::choice(stream) != anstream::ColorChoice::Never;
     Style { width, colour }
 }

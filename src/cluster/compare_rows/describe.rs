@@ -28,7 +28,7 @@ pub(super) async fn table(readers: &mut Readers, name: &TableName) -> Result<Opt
          FROM information_schema.STATISTICS WHERE {it} AND NON_UNIQUE = 0"
     );
     let (mut found, mut lacking) = (Found { nodes: Vec::new(), rows: 0, bytes: 0 }, Vec::new());
-    for (node, [table, columns, keys]) in readers.names().into_iter().zip(readers.each(&sql).await?) {
+    for (node, [table, columns, keys]) in readers.names().into_iter().zip(readers.query_all_verbatim(&sql).await?) {
         let Some(table) = table.first() else {
             lacking.push(node);
             continue;
@@ -38,7 +38,7 @@ pub(super) async fn table(readers: &mut Readers, name: &TableName) -> Result<Opt
         let Some(engine) = table.get(1)? else {
             return Err(ClusterError::Unsupported(format!("Node {node} cannot open the table.")));
         };
-        let described = described(&columns)?;
+        let described = parse_columns(&columns)?;
         found.nodes.push(NodeTable {
             engine,
             versioned: table.get::<String>(0)? == "SYSTEM VERSIONED",
@@ -56,7 +56,7 @@ pub(super) async fn table(readers: &mut Readers, name: &TableName) -> Result<Opt
     }
 }
 
-fn described(columns: &Rows) -> Result<Vec<Described>, ClusterError> {
+fn parse_columns(columns: &Rows) -> Result<Vec<Described>, ClusterError> {
     let each = columns.iter().map(|row| {
         Ok(Described {
             name: row.get(0)?,
@@ -86,5 +86,5 @@ pub(super) async fn has_triggers(readers: &mut Readers, name: &TableName) -> Res
         quote_text(&name.database),
         quote_text(&name.table)
     );
-    Ok(readers.each(&sql).await?.iter().any(|[triggers]| !triggers.is_empty()))
+    Ok(readers.query_all_verbatim(&sql).await?.iter().any(|[triggers]| !triggers.is_empty()))
 }

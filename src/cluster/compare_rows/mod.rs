@@ -51,20 +51,20 @@ pub(crate) async fn compare_rows(
     let is_needed = missing.iter().any(|(node, _)| comparison.nodes.contains(node));
     comparison.missing = missing;
     if comparison.missing.is_empty() || readers.len() > 1 && !is_needed {
-        comparison.on(readers.cluster.clone(), readers.names());
+        comparison.set_cluster_and_nodes(readers.cluster.clone(), readers.names());
         let mut number = 0;
         while number < comparison.tables.len() && readers.len() == comparison.nodes.len() {
             if comparison.tables[number].position == Position::End {
                 number += 1;
                 continue;
             }
-            match with_attempts(&mut readers, comparison, number, progress).await {
+            match compare_table_with_retries(&mut readers, comparison, number, progress).await {
                 Ok(true) => comparison.tables[number].position = Position::End,
                 Ok(false) => drop(comparison.tables.remove(number)),
                 Err(error) => match readers.reopen(connector).await {
                     // The nodes answer, so it is this table.
                     missing if missing.is_empty() => {
-                        comparison.tables[number].not_compared(error.to_string());
+                        comparison.tables[number].note_not_compared(error.to_string());
                         comparison.tables[number].position = Position::End;
                     }
                     missing => comparison.missing.extend(missing),
@@ -77,22 +77,24 @@ pub(crate) async fn compare_rows(
 }
 
 /// Whether the table has rows of its own on any node.
-async fn with_attempts(
+async fn compare_table_with_retries(
     readers: &mut Readers,
     comparison: &mut RowComparison,
     number: usize,
     progress: &mut dyn FnMut(&RowComparison),
 ) -> Result<bool, ClusterError> {
     /// ER_TABLE_DEF_CHANGED: the table was rebuilt after the query's snapshot.
-    const REBUILT: u16 = 1412;
+    const TABLE_REBUILT_CODE: u16 = 1412;
     // DDL may be on its way to a node.
     let is_changing = |it: &ClusterError| {
-        it.names_nothing() || it.code() == Some(REBUILT) || matches!(it, ClusterError::Unsupported(_))
+        it.is_unknown_column_or_table()
+            || it.code() == Some(TABLE_REBUILT_CODE)
+            || matches!(it, ClusterError::Unsupported(_))
     };
-    retry!(ATTEMPTS, Backoff::Steady(0), table(readers, comparison, number, progress).await, Err(it) if is_changing(it))
+    retry!(ATTEMPTS, Backoff::Steady(0), compare_table(readers, comparison, number, progress).await, Err(it) if is_changing(it))
 }
 
-async fn table(
+async fn compare_table(
     readers: &mut Readers,
     comparison: &mut RowComparison,
     number: usize,
@@ -109,16 +111,19 @@ async fn table(
     let shape = Shape::of(&name, &found.nodes)
         .ok_or_else(|| ClusterError::Unsupported("No column has the same definition on all nodes.".to_owned()))?;
     let table = &mut comparison.tables[number];
-    if !matches!(&table.position, Position::After { key, order } if *order == shape.order() && key.len() == shape.key_width())
+    if !matches!(&table.position, Position::After { key, order } if *order == shape.order_fingerprint() && key.len() == shape.key_width())
     {
         *table = TableRows::new(name);
     }
     (table.not_replicated, table.expected) = (not_replicated, found.rows);
     if !shape.left_out.is_empty() {
-        table.not_compared(format!("These columns are not defined alike on all nodes: {}.", shape.left_out.join(", ")));
+        table.note_not_compared(format!(
+            "These columns are not defined alike on all nodes: {}.",
+            shape.left_out.join(", ")
+        ));
     }
     let mut scan = Scan { readers, shape, comparison, number, suspects: Vec::new(), progress };
-    if scan.shape.has_ranges() {
+    if scan.shape.supports_range_scan() {
         ranges::compare(&mut scan, found.bytes / found.rows.max(1)).await?;
     } else {
         buckets::compare(&mut scan, found.bytes).await?;

@@ -11,11 +11,11 @@ use crate::wsrep_status;
 /// How often the nodes are looked at.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// With more statements a second of other sessions the cluster is busy. Health checks and monitoring stay below.
-const BUSY: f64 = 100.0;
+const BUSY_STATEMENTS_PER_SECOND: f64 = 100.0;
 /// With more write sets in a node's apply queue the comparison waits, for [`LONGEST_REST`] at a time.
-const QUEUE: u64 = 20;
+const MAX_APPLY_QUEUE: u64 = 20;
 /// On a busy cluster a rest is so many times as long as the work before it.
-const REST: u32 = 4;
+const REST_TO_WORK_RATIO: u32 = 4;
 const LONGEST_REST: Duration = Duration::from_secs(5);
 
 const COUNTERS: &str = "SHOW GLOBAL STATUS LIKE 'Questions'; SHOW SESSION STATUS LIKE 'Questions'";
@@ -46,7 +46,7 @@ impl Pace {
         Duration::from_millis(if self.busy { 1 } else { 100 })
     }
 
-    pub(super) fn worked(&mut self, time: Duration) {
+    pub(super) fn record_work(&mut self, time: Duration) {
         self.worked += time;
     }
 
@@ -56,11 +56,11 @@ impl Pace {
             return;
         }
         if self.busy {
-            sleep((worked * REST).min(LONGEST_REST)).await;
+            sleep((worked * REST_TO_WORK_RATIO).min(LONGEST_REST)).await;
         }
         if self.looked.is_none_or(|(at, _)| at.elapsed() >= POLL_INTERVAL) {
             let began = Instant::now();
-            while self.look(sessions).await > QUEUE && began.elapsed() < LONGEST_REST {
+            while self.measure_load(sessions).await > MAX_APPLY_QUEUE && began.elapsed() < LONGEST_REST {
                 self.busy = true;
                 sleep(POLL_INTERVAL).await;
             }
@@ -68,7 +68,7 @@ impl Pace {
     }
 
     /// Finds out whether the cluster is busy, and gives the longest apply queue. A node that does not say counts as busy.
-    async fn look(&mut self, sessions: &mut [Session]) -> u64 {
+    async fn measure_load(&mut self, sessions: &mut [Session]) -> u64 {
         let all: Result<Vec<(u64, u64)>, _> = join_all(sessions.iter_mut().map(counters)).await.into_iter().collect();
         let Ok(all) = all else {
             self.busy = true;
@@ -76,7 +76,8 @@ impl Pace {
         };
         let statements: u64 = all.iter().map(|(statements, _)| statements).sum();
         if let Some((at, before)) = self.looked.replace((Instant::now(), statements)) {
-            self.busy = statements.saturating_sub(before) as f64 > BUSY * at.elapsed().as_secs_f64();
+            self.busy =
+                statements.saturating_sub(before) as f64 > BUSY_STATEMENTS_PER_SECOND * at.elapsed().as_secs_f64();
         }
         all.iter().map(|(_, queue)| *queue).max().unwrap_or(0)
     }

@@ -8,10 +8,10 @@ use crate::cluster::ClusterError;
 use crate::verify::rows::{Key, Position, Range, Selection};
 
 /// A range of so many rows is listed.
-const LISTED: u64 = 500;
+const MAX_ROWS_TO_LIST: u64 = 500;
 const MOST_ROWS: u64 = 50_000;
 /// What the first range should hold at most.
-const FIRST_BYTES: u64 = 256 << 10;
+const FIRST_RANGE_BYTES: u64 = 256 << 10;
 
 /// How many rows the next range gets.
 struct Size {
@@ -22,7 +22,7 @@ struct Size {
 }
 
 impl Size {
-    fn follow(&mut self, took: Duration, wanted: Duration) {
+    fn adapt_to_duration(&mut self, took: Duration, wanted: Duration) {
         let factor = (wanted.as_secs_f64() / took.as_secs_f64().max(1e-6)).clamp(0.25, 2.0);
         self.rows = ((self.rows as f64 * factor).ceil() as u64).max(self.least).min(self.most);
     }
@@ -41,7 +41,7 @@ struct Look {
 
 /// `row_bytes` is the length of a row by the statistics.
 pub(super) async fn compare(scan: &mut Scan<'_>, row_bytes: u64) -> Result<(), ClusterError> {
-    let first = (FIRST_BYTES / row_bytes.max(1)).clamp(1, 1_000);
+    let first = (FIRST_RANGE_BYTES / row_bytes.max(1)).clamp(1, 1_000);
     let mut size = Size { rows: first, least: first.div_ceil(4), most: MOST_ROWS };
     let mut after = match &scan.table().position {
         Position::After { key, .. } => Some(key.clone()),
@@ -54,8 +54,8 @@ pub(super) async fn compare(scan: &mut Scan<'_>, row_bytes: u64) -> Result<(), C
         scan.readers.rest().await;
         let rest = Range { after, last: None };
         let range = Range { last: end_of_next(scan, &rest, size.rows, &mut guide).await?, ..rest };
-        let first_look = match look(scan, &range).await {
-            Err(error) if error.is_too_late() && size.rows > 1 => {
+        let first_look = match checksum_range(scan, &range).await {
+            Err(error) if error.is_statement_timeout() && size.rows > 1 => {
                 // Rows got longer, or that node has many which the guide lacks.
                 let ClusterError::Server { node, .. } = &error else { return Err(error) };
                 guide = scan.comparison.nodes.iter().position(|name| name == node).unwrap_or(guide);
@@ -68,12 +68,12 @@ pub(super) async fn compare(scan: &mut Scan<'_>, row_bytes: u64) -> Result<(), C
             size.most = (first_look.fullest.1 / 2).clamp(1, size.most);
         }
         // Far from the nodes, a shorter query would only add round trips.
-        size.follow(first_look.took, scan.readers.pace.query_time().max(scan.readers.round_trip));
+        size.adapt_to_duration(first_look.took, scan.readers.pace.query_time().max(scan.readers.round_trip));
         narrow(scan, range.clone(), first_look).await?;
-        suspects::watch(scan).await?;
+        suspects::decide_suspects(scan).await?;
         scan.table().rows += first_look.fullest.1;
         let Some(key) = range.last.filter(|_| !scan.table().more) else { return Ok(()) };
-        scan.table().position = Position::After { key: key.clone(), order: scan.shape.order() };
+        scan.table().position = Position::After { key: key.clone(), order: scan.shape.order_fingerprint() };
         (scan.progress)(scan.comparison);
         after = Some(key);
     }
@@ -96,7 +96,7 @@ async fn end_of_next(
 }
 
 async fn key_at(scan: &mut Scan<'_>, node: usize, range: &Range, rows: u64) -> Result<Option<Key>, ClusterError> {
-    let answer = scan.readers.read_one(node, &scan.shape.key_at(range, rows)).await?;
+    let answer = scan.readers.read_one(node, &scan.shape.key_at_offset_query(range, rows)).await?;
     let Some(row) = answer.first() else { return Ok(None) };
     let key: Key = (0..row.width()).map(|column| row.get(column)).collect::<Result<_, _>>()?;
     if range.after.as_ref() == Some(&key) {
@@ -106,8 +106,8 @@ async fn key_at(scan: &mut Scan<'_>, node: usize, range: &Range, rows: u64) -> R
     Ok(Some(key))
 }
 
-async fn look(scan: &mut Scan<'_>, range: &Range) -> Result<Look, ClusterError> {
-    let answers = scan.readers.ask(&scan.shape.checksum(range)).await?;
+async fn checksum_range(scan: &mut Scan<'_>, range: &Range) -> Result<Look, ClusterError> {
+    let answers = scan.readers.ask(&scan.shape.range_checksum_query(range)).await?;
     let mut sums: Vec<(u64, Option<String>)> = Vec::new();
     for row in answers.iter().filter_map(|answer| answer.rows.first()) {
         sums.push((row.get(0)?, row.get(1)?));
@@ -126,10 +126,10 @@ async fn narrow(scan: &mut Scan<'_>, range: Range, first_look: Look) -> Result<(
             Some(look) => look,
             None => {
                 scan.readers.rest().await;
-                look(scan, &range).await?
+                checksum_range(scan, &range).await?
             }
         };
-        if equal || rows <= LISTED && suspects::list(scan, Selection::Range(&range)).await? {
+        if equal || rows <= MAX_ROWS_TO_LIST && suspects::list(scan, Selection::Range(&range)).await? {
             continue;
         }
         match key_at(scan, node, &range, (rows / 2).clamp(1, MOST_ROWS)).await? {

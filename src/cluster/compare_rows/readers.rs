@@ -9,11 +9,11 @@ use crate::cluster::{ClusterError, Connector, Node, Rows, Session};
 use crate::join::join_all;
 
 /// What `verify::rows` needs of a session, whatever the node's globals say.
-const PREPARE: &str = "SET SESSION time_zone = '+00:00', sql_mode = 'ALLOW_INVALID_DATES', sql_notes = 0, sql_big_selects = 1, \
+const SESSION_SETUP_SQL: &str = "SET SESSION time_zone = '+00:00', sql_mode = 'ALLOW_INVALID_DATES', sql_notes = 0, sql_big_selects = 1, \
     group_concat_max_len = 16777216, wsrep_dirty_reads = 0; SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ";
 
 /// A query that fails on a node that is cut off or cannot catch up.
-const CAUGHT_UP: &str = "SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1";
+const CATCH_UP_QUERY: &str = "SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1";
 
 /// What one node said.
 pub(super) struct Answer {
@@ -45,11 +45,11 @@ struct Opened {
 
 async fn open(connector: &Connector, node: &Node) -> Result<Opened, ClusterError> {
     let mut session = connector.observer(node).await?;
-    session.query_all(&format!("{PREPARE}; {CAUGHT_UP}")).await?;
+    session.query_all(&format!("{SESSION_SETUP_SQL}; {CATCH_UP_QUERY}")).await?;
     let mut round_trip = Duration::MAX;
     for _ in 0..3 {
         let began = Instant::now();
-        session.query(CAUGHT_UP).await?;
+        session.query(CATCH_UP_QUERY).await?;
         round_trip = round_trip.min(began.elapsed());
     }
     let status = session.wsrep_status().await?;
@@ -106,7 +106,10 @@ impl Readers {
     }
 
     /// Runs `sql` unchanged on all nodes.
-    pub(super) async fn each<const N: usize>(&mut self, sql: &str) -> Result<Vec<[Rows; N]>, ClusterError> {
+    pub(super) async fn query_all_verbatim<const N: usize>(
+        &mut self,
+        sql: &str,
+    ) -> Result<Vec<[Rows; N]>, ClusterError> {
         join_all(self.sessions.iter_mut().map(|session| session.query_sets(sql))).await.into_iter().collect()
     }
 
@@ -120,22 +123,22 @@ impl Readers {
         let extra_time = self.extra_time;
         let answers = join_all(self.sessions.iter_mut().map(|session| ask(session, sql, extra_time))).await;
         let answers: Vec<Answer> = answers.into_iter().collect::<Result<_, _>>()?;
-        self.pace.worked(longest(&answers));
+        self.pace.record_work(longest(&answers));
         Ok(answers)
     }
 
     /// As [`Readers::ask`], where a warning is an error.
     pub(super) async fn read(&mut self, sql: &str) -> Result<Vec<Rows>, ClusterError> {
         let answers = self.ask(sql).await?;
-        answers.into_iter().zip(&self.sessions).map(|(answer, session)| trusted(answer, session)).collect()
+        answers.into_iter().zip(&self.sessions).map(|(answer, session)| rows_unless_warned(answer, session)).collect()
     }
 
     /// As [`Readers::read`], on one node.
     pub(super) async fn read_one(&mut self, node: usize, sql: &str) -> Result<Rows, ClusterError> {
         let session = &mut self.sessions[node];
         let answer = ask(session, sql, self.extra_time).await?;
-        self.pace.worked(answer.took);
-        trusted(answer, session)
+        self.pace.record_work(answer.took);
+        rows_unless_warned(answer, session)
     }
 }
 
@@ -161,7 +164,7 @@ async fn ask(session: &mut Session, sql: &str, extra_time: Duration) -> Result<A
     Ok(Answer { rows, warned: after.get::<u64>(1)? > 0, took })
 }
 
-fn trusted(answer: Answer, session: &Session) -> Result<Rows, ClusterError> {
+fn rows_unless_warned(answer: Answer, session: &Session) -> Result<Rows, ClusterError> {
     let what = "it has a warning, so a value may have been cut or converted".to_owned();
     if answer.warned { Err(ClusterError::Shape { node: session.node().to_owned(), what }) } else { Ok(answer.rows) }
 }

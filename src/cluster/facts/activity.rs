@@ -9,9 +9,9 @@ use crate::plan::facts::{Activity, Blocker, Idle, Replica, Seen, Unseen};
 use crate::server_error;
 
 /// A statement's text is cut after this many characters.
-const STATEMENT: usize = 200;
+const MAX_STATEMENT_CHARS: usize = 200;
 /// An applier that waits for so long to run a statement is held up by a session of its node. Seconds.
-const STUCK: u64 = 3;
+const APPLIER_STUCK_SECONDS: u64 = 3;
 
 pub(super) struct Thread {
     id: u64,
@@ -53,9 +53,9 @@ impl Thread {
 
     /// Whether the thread waits for a lock: `Waiting for table metadata lock`, `Waiting for backup lock`, ... An applier with a
     /// TOI statement shows another state, and shows it briefly even when nothing blocks it.
-    fn waits(&self) -> bool {
+    fn waits_for_lock(&self) -> bool {
         self.state.starts_with("Waiting for ") && self.state.ends_with(" lock")
-            || self.state == "Waiting to execute in isolation" && self.seconds >= STUCK
+            || self.state == "Waiting to execute in isolation" && self.seconds >= APPLIER_STUCK_SECONDS
     }
 }
 
@@ -98,7 +98,7 @@ pub(super) struct Glance {
 pub(super) async fn glance(session: &mut Session) -> Result<Glance, ClusterError> {
     let own = u64::from(session.thread_id());
     let threads = parse_threads(&session.query(THREADS).await?, own, &BTreeMap::new())?;
-    let waiting = threads.iter().filter(|thread| thread.waits()).map(|thread| thread.id).collect();
+    let waiting = threads.iter().filter(|thread| thread.waits_for_lock()).map(|thread| thread.id).collect();
     let counts =
         |it: &&Thread| it.is_client() && it.command != "Connect" && it.database.as_deref() != Some(OWN_DATABASE);
     let clients = threads.iter().filter(counts).count() as u64;
@@ -133,11 +133,11 @@ pub(crate) fn signs_query() -> String {
 }
 
 /// Reads the signs of locks from the process list and the open tables.
-pub(super) async fn signs(session: &mut Session) -> Result<Signs, ClusterError> {
+pub(super) async fn read_lock_signs(session: &mut Session) -> Result<Signs, ClusterError> {
     let own = u64::from(session.thread_id());
     let [threads, open] = session.query_sets(&signs_query()).await?;
     let threads = parse_threads(&threads, own, &BTreeMap::new())?;
-    let waiting = threads.iter().filter(|thread| thread.waits()).map(|thread| match thread.is_system() {
+    let waiting = threads.iter().filter(|thread| thread.waits_for_lock()).map(|thread| match thread.is_system() {
         true => Waiting { who: "replication".to_owned(), statement: None, state: thread.state.clone() },
         false => Waiting {
             who: format!("{}@{} (thread {})", thread.user, thread.host, thread.id),
@@ -234,7 +234,7 @@ pub(super) struct OpenTables(BTreeSet<(String, String)>);
 
 impl OpenTables {
     /// Leaves out the tables that were not in use at another look.
-    pub(super) fn keep(&mut self, other: &Self) {
+    pub(super) fn intersect_with(&mut self, other: &Self) {
         self.0.retain(|table| other.0.contains(table));
     }
 
@@ -314,9 +314,9 @@ pub(super) fn session_facts(
             command: thread.command.clone(),
             seconds: thread.seconds,
             transaction_seconds: thread.transaction_seconds,
-            statement: thread.statement.as_ref().map(|text| text.chars().take(STATEMENT).collect()),
+            statement: thread.statement.as_ref().map(|text| text.chars().take(MAX_STATEMENT_CHARS).collect()),
             // A wait that is over at the second look is no sign of a lock that is held.
-            waits_for: (thread.waits() && glance.waiting.contains(&thread.id)).then(|| thread.state.clone()),
+            waits_for: (thread.waits_for_lock() && glance.waiting.contains(&thread.id)).then(|| thread.state.clone()),
             tables: locks.as_ref().ok().map(|locks| tables_of(thread.id, locks)),
         })
         .collect();
@@ -413,7 +413,7 @@ fn blockers(
         }
     }
     // An applier ends whoever is in its way, but not holders of LOCK TABLES. Where the holder is known he is named above.
-    let stuck = |thread: &&Thread| thread.is_system() && thread.waits() && glance.waiting.contains(&thread.id);
+    let stuck = |thread: &&Thread| thread.is_system() && thread.waits_for_lock() && glance.waiting.contains(&thread.id);
     if let Some(applier) = threads.iter().find(stuck).filter(|_| locks.is_err()) {
         let what = format!("a lock that replication waits for ({})", applier.state);
         blockers.push(Blocker { thread_id: None, who: "somebody".to_owned(), what, table: None });
@@ -487,7 +487,7 @@ mod tests {
     fn replication_that_waits_shows_a_lock() {
         let mut applier = thread(2, "system user", "Sleep", None);
         applier.state = "Waiting to execute in isolation".into();
-        assert!(applier.waits() && !Thread { seconds: 1, ..applier }.waits());
+        assert!(applier.waits_for_lock() && !Thread { seconds: 1, ..applier }.waits_for_lock());
         let mut applier = thread(2, "system user", "Sleep", None);
         applier.state = "Waiting for table metadata lock".into();
         let mut client = thread(7, "app", "Query", Some("insert into t values (1)"));

@@ -16,7 +16,7 @@ use crate::verify::SYSTEM_DATABASES;
 const IDLE_SECONDS: u64 = 5;
 
 /// The foreign keys without InnoDB's dictionary, which needs PROCESS. This opens every table.
-const VISIBLE_KEYS: &str = "SELECT constraint_name, delete_rule IN ('CASCADE', 'SET NULL') OR update_rule IN ('CASCADE', \
+const VISIBLE_FOREIGN_KEYS_QUERY: &str = "SELECT constraint_name, delete_rule IN ('CASCADE', 'SET NULL') OR update_rule IN ('CASCADE', \
     'SET NULL'), constraint_schema, table_name, unique_constraint_schema, referenced_table_name \
     FROM information_schema.referential_constraints";
 
@@ -33,13 +33,13 @@ pub(crate) fn table_graph(session: &mut Session) -> BoxFuture<'_, Result<TableGr
         // Before 12.1 an id begins with the database. The four low bits of the type are CASCADE and SET NULL.
         let keys = format!(
             "SELECT SUBSTRING(id, LOCATE('/', id) + 1), type & 15 > 0, {}, {} FROM information_schema.innodb_sys_foreign",
-            filename::decoded("for_name"),
-            filename::decoded("ref_name")
+            filename::decode_name_sql("for_name"),
+            filename::decode_name_sql("ref_name")
         );
         session.send_ahead(&[&names, &keys]).await?;
         let [settings, names] = session.query_sets(&names).await?;
         let keys = match session.query(&keys).await {
-            Err(error) if error.is_denied() => session.query(VISIBLE_KEYS).await?,
+            Err(error) if error.is_denied() => session.query(VISIBLE_FOREIGN_KEYS_QUERY).await?,
             keys => keys?,
         };
         let mut foreign_keys = Vec::new();
@@ -70,7 +70,7 @@ fn server(session: &Session, settings: &Rows) -> Result<Server, ClusterError> {
 
 /// One of these tables that is being written, on any node. A recent write may be the migration's own, so this waits
 /// until it sees another one, or all tables are idle.
-pub(crate) async fn being_written(
+pub(crate) async fn find_table_being_written(
     session: &mut Session,
     tables: &BTreeSet<TableName>,
 ) -> Result<Option<TableName>, ClusterError> {

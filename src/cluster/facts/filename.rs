@@ -5,7 +5,7 @@ use crate::plan::facts::TableName;
 
 /// Two SQL expressions: the database and the table of the InnoDB name in `column`. Only the server has the tables of
 /// that character set, so it does the decoding.
-pub(super) fn decoded(column: &str) -> String {
+pub(super) fn decode_name_sql(column: &str) -> String {
     // A name that Windows reserves, such as `con`, ends in `@@@`.
     let decode = |part: String| {
         format!("CONVERT(CONVERT(BINARY SUBSTRING_INDEX({part}, '@@@', 1) USING filename) USING utf8mb4)")
@@ -15,7 +15,7 @@ pub(super) fn decoded(column: &str) -> String {
     format!("{database}, {table}")
 }
 
-/// Reads the two columns of [`decoded`], from `first` on.
+/// Reads the two columns of [`decode_name_sql`], from `first` on.
 pub(super) fn table(row: &Row<'_>, first: usize) -> Result<TableName, ClusterError> {
     let part = |column: usize| row.get::<Option<String>>(column).map(Option::unwrap_or_default);
     Ok(TableName::new(part(first)?, part(first + 1)?))

@@ -6,12 +6,12 @@ use crate::cluster::{ClusterError, OWN_DATABASE, Session, quote_name};
 use crate::plan::check::filters::{Filters, Traffic};
 
 /// It fails without BINLOG MONITOR, so it comes last in a pipeline.
-pub(crate) const OF_BINLOG: &str = "SHOW MASTER STATUS";
+pub(crate) const BINLOG_FILTERS_QUERY: &str = "SHOW MASTER STATUS";
 
 /// The filters of the binary log, for which 10.11 has no variables. Empty without the privilege, and without a binary
 /// log, although they act on Galera then too.
-pub(crate) async fn of_binlog(session: &mut Session) -> Result<BTreeMap<String, String>, ClusterError> {
-    let rows = match session.query(OF_BINLOG).await {
+pub(crate) async fn read_binlog_filters(session: &mut Session) -> Result<BTreeMap<String, String>, ClusterError> {
+    let rows = match session.query(BINLOG_FILTERS_QUERY).await {
         Err(ClusterError::Server { .. }) => return Ok(BTreeMap::new()),
         rows => rows?,
     };
@@ -23,8 +23,8 @@ pub(crate) async fn of_binlog(session: &mut Session) -> Result<BTreeMap<String, 
 ///
 /// # Errors
 /// When some node would skip it, whichever the default database is.
-pub(crate) async fn enter_unfiltered(session: &mut Session, nodes: &[Filters<'_>]) -> Result<(), ClusterError> {
-    let passes = |database: &str| nodes.iter().all(|filters| filters.pass(Traffic::Ddl(database)));
+pub(crate) async fn use_unfiltered_database(session: &mut Session, nodes: &[Filters<'_>]) -> Result<(), ClusterError> {
+    let passes = |database: &str| nodes.iter().all(|filters| filters.lets_through(Traffic::Ddl(database)));
     if passes("") && passes(OWN_DATABASE) {
         return Ok(());
     }

@@ -18,12 +18,12 @@ use std::time::Duration;
 
 pub(crate) use activity::signs_query;
 pub use activity::{Signs, Waiting};
-pub(crate) use connections::{being_written, table_graph};
+pub(crate) use connections::{find_table_being_written, table_graph};
 pub(crate) use disks::disk_of;
 pub(crate) use inflow::inflow;
 pub(crate) use snapshots::Snapshots;
 pub use tables::{Tables, TablesSeen, tables};
-pub(crate) use tables::{counters, table_ids};
+pub(crate) use tables::{next_auto_increments, table_ids};
 
 use super::{ClusterError, Connector, Node, Session};
 use crate::plan::facts::{NodeFacts, NodeObservation, Unseen};
@@ -75,8 +75,8 @@ fn observation(node: &Node, facts: Result<NodeFacts, ClusterError>) -> NodeObser
 
 /// Measures the rates and the receive queues again, over `sample`; `nodes` are those of [`observe_all`]. A node that does not
 /// answer any more is unseen from then on.
-pub(crate) async fn watch_all(connector: &Connector, nodes: &mut [NodeObservation], sample: Duration) {
-    let watched = connector.observe_all(async |session| node::watch(session, sample).await).await;
+pub(crate) async fn resample_all(connector: &Connector, nodes: &mut [NodeObservation], sample: Duration) {
+    let watched = connector.observe_all(async |session| node::sample_rates_and_queue(session, sample).await).await;
     for (node, watched) in nodes.iter_mut().zip(watched) {
         match (watched, &mut node.facts) {
             (Ok((rates, queue)), Ok(facts)) => (facts.rates, facts.recv_queue) = (rates, queue),
@@ -91,7 +91,7 @@ pub(crate) async fn watch_all(connector: &Connector, nodes: &mut [NodeObservatio
 /// # Errors
 /// When the node cannot be asked.
 pub(crate) async fn signs_of_locks(session: &mut Session) -> Result<Signs, ClusterError> {
-    activity::signs(session).await
+    activity::read_lock_signs(session).await
 }
 
 /// Why a fact is not there, with the GRANT that would show it when a privilege is what is missing.

@@ -74,17 +74,17 @@ const GLOBALS: &[&str] = &[
 ];
 
 /// Variables that are useless as facts, or secret.
-const NOT: &[&str] = &["wsrep_provider_options", "wsrep_sst_auth", "wsrep_notify_cmd"];
+const EXCLUDED_VARIABLES: &[&str] = &["wsrep_provider_options", "wsrep_sst_auth", "wsrep_notify_cmd"];
 
 /// The most polls for whether a table is in use. LOCK TABLES keeps a table in use at every poll.
-const OPEN_LOOKS: usize = 8;
-/// The pause between two polls of [`OPEN_LOOKS`].
-const BETWEEN_OPEN_LOOKS: Duration = Duration::from_millis(3);
+const MAX_OPEN_TABLE_POLLS: usize = 8;
+/// The pause between two polls of [`MAX_OPEN_TABLE_POLLS`].
+const OPEN_TABLE_POLL_INTERVAL: Duration = Duration::from_millis(3);
 
 const GRANTS: &str = "SHOW GRANTS";
 
 /// How far the server's time zone is from UTC, in winter and in summer.
-const OFFSETS: &str = "SELECT CONCAT('UTC ', \
+const UTC_OFFSETS_QUERY: &str = "SELECT CONCAT('UTC ', \
     TIME_FORMAT(TIMEDIFF(CONVERT_TZ('2025-01-15 00:00:00', '+00:00', @@GLOBAL.time_zone), '2025-01-15 00:00:00'), '%H:%i'), '/', \
     TIME_FORMAT(TIMEDIFF(CONVERT_TZ('2025-07-15 00:00:00', '+00:00', @@GLOBAL.time_zone), '2025-07-15 00:00:00'), '%H:%i'))";
 
@@ -96,7 +96,7 @@ pub(super) async fn glance(session: &mut Session) -> Result<NodeFacts, ClusterEr
 }
 
 fn settings_query() -> String {
-    format!("SHOW GLOBAL VARIABLES; {OFFSETS}")
+    format!("SHOW GLOBAL VARIABLES; {UTC_OFFSETS_QUERY}")
 }
 
 async fn settings(session: &mut Session) -> Result<Variables, ClusterError> {
@@ -117,7 +117,7 @@ fn facts(session: &Session, status: &Variables, variables: &Variables) -> Result
         provider_version: provider_version(status.text("wsrep_provider_version")?),
         provider_vendor: status.text("wsrep_provider_vendor")?.to_owned(),
         protocol_version: status.number("wsrep_protocol_version")?,
-        group_protocol: status.maybe("wsrep_protocol_gcs"),
+        group_protocol: status.parse_optional("wsrep_protocol_gcs"),
         node_name: variables.text("wsrep_node_name")?.to_owned(),
         member_uuid: status.get("wsrep_gcomm_uuid").unwrap_or_default().to_owned(),
         server_id: variables.number("server_id")?,
@@ -127,7 +127,7 @@ fn facts(session: &Session, status: &Variables, variables: &Variables) -> Result
         // A node outside of every component says 18446744073709551615.
         conf_id: status.number("wsrep_cluster_conf_id")?,
         cluster_size: size,
-        cluster_weight: status.maybe("wsrep_cluster_weight"),
+        cluster_weight: status.parse_optional("wsrep_cluster_weight"),
         weight: options.get("pc.weight").and_then(|weight| weight.parse().ok()),
         members: status
             .get("wsrep_incoming_addresses")
@@ -139,9 +139,9 @@ fn facts(session: &Session, status: &Variables, variables: &Variables) -> Result
         ready: status.flag("wsrep_ready")?,
         desync: variables.flag("wsrep_desync")?,
         // A node that was voted out does not show it.
-        desync_count: status.maybe("wsrep_desync_count").unwrap_or(0),
+        desync_count: status.parse_optional("wsrep_desync_count").unwrap_or(0),
         last_committed: status.number::<i128>("wsrep_last_committed")?.try_into().unwrap_or(0),
-        cached_downto: status.maybe::<u64>("wsrep_local_cached_downto").filter(|oldest| *oldest < u64::MAX),
+        cached_downto: status.parse_optional::<u64>("wsrep_local_cached_downto").filter(|oldest| *oldest < u64::MAX),
         gcache_bytes: options.get("gcache.size").and_then(|size| bytes(size)),
         recv_queue: status.number("wsrep_local_recv_queue")?,
         send_queue: status.number("wsrep_local_send_queue")?,
@@ -183,7 +183,7 @@ pub(super) fn observe(session: &mut Session, sample: Duration) -> LocalBoxFuture
                 DISKS,
                 GRANTS,
                 purge::VIRTUAL_INDEXES,
-                filters::OF_BINLOG,
+                filters::BINLOG_FILTERS_QUERY,
             ])
             .await?;
         let (first, mut variables) = (status(session).await?, settings(session).await?);
@@ -192,8 +192,8 @@ pub(super) fn observe(session: &mut Session, sample: Duration) -> LocalBoxFuture
         let open_before = activity::open_tables(session).await?;
         let disks = disks::Disks::read(session).await?;
         let (privileges, grants) = privileges(session).await?;
-        let purge_can_stop = purge::can_stop(session).await?;
-        variables.values.extend(filters::of_binlog(session).await?);
+        let purge_can_stop = purge::is_prone_to_stopping(session).await?;
+        variables.values.extend(filters::read_binlog_filters(session).await?);
         let sorts_in = variables.get("innodb_tmpdir").filter(|it| !it.is_empty()).or(variables.get("tmpdir"));
         tokio::time::sleep(sample.saturating_sub(began.elapsed())).await;
         session.send_ahead(&[STATUS, activity::THREADS, activity::OPEN_TABLES]).await?;
@@ -204,17 +204,17 @@ pub(super) fn observe(session: &mut Session, sample: Duration) -> LocalBoxFuture
         let mut glance = activity::glance(session).await?;
         glance.busy |= rates.received > 0.0;
         let mut open = open_before;
-        for look in 0..OPEN_LOOKS {
+        for look in 0..MAX_OPEN_TABLE_POLLS {
             let Ok(tables) = &mut open else { break };
             // Where holders of locks are reported, one more look is enough.
             if look > 0 && (tables.is_empty() || locks.is_ok()) {
                 break;
             }
             if look > 0 {
-                tokio::time::sleep(BETWEEN_OPEN_LOOKS).await;
+                tokio::time::sleep(OPEN_TABLE_POLL_INTERVAL).await;
             }
             match activity::open_tables(session).await? {
-                Ok(now) => tables.keep(&now),
+                Ok(now) => tables.intersect_with(&now),
                 Err(why) => open = Err(why),
             }
         }
@@ -244,7 +244,10 @@ pub(super) fn observe(session: &mut Session, sample: Duration) -> LocalBoxFuture
 }
 
 /// What changes from moment to moment, over a sample of its own.
-pub(super) async fn watch(session: &mut Session, sample: Duration) -> Result<(Rates, u64), ClusterError> {
+pub(super) async fn sample_rates_and_queue(
+    session: &mut Session,
+    sample: Duration,
+) -> Result<(Rates, u64), ClusterError> {
     let began = Instant::now();
     let first = counters(&status(session).await?)?;
     tokio::time::sleep(sample).await;
@@ -287,7 +290,7 @@ impl Variables {
         self.text(name)?.parse().map_err(|_| self.unreadable(name))
     }
 
-    fn maybe<T: std::str::FromStr>(&self, name: &str) -> Option<T> {
+    fn parse_optional<T: std::str::FromStr>(&self, name: &str) -> Option<T> {
         self.get(name)?.parse().ok()
     }
 
@@ -311,7 +314,7 @@ impl Variables {
 fn globals(variables: &Variables) -> BTreeMap<String, String> {
     let wanted = |name: &str| {
         let is_listed = GLOBALS.contains(&name) || Filters::VARIABLES.contains(&name);
-        (name.starts_with("wsrep_") || name.starts_with("innodb_") || is_listed) && !NOT.contains(&name)
+        (name.starts_with("wsrep_") || name.starts_with("innodb_") || is_listed) && !EXCLUDED_VARIABLES.contains(&name)
     };
     variables
         .values

@@ -17,18 +17,18 @@ pub(crate) const VIRTUAL_INDEXES: &str = "SELECT IF(EXISTS (SELECT 1 FROM inform
     EXISTS (SELECT 1 FROM information_schema.innodb_sys_indexes WHERE type & 128), 0)";
 
 /// How long one batch must last to count as endless.
-const STOPPED_FOR: Duration = Duration::from_secs(4);
+const STOPPED_BATCH_TIME: Duration = Duration::from_secs(4);
 /// The same while the node reads pages from disk, for which a healthy batch may be waiting.
-const STOPPED_FOR_BESIDE_READS: Duration = Duration::from_secs(20);
-/// A transaction of this age may be what holds purge back. Younger ones would let it advance within [`STOPPED_FOR`].
-const OLD_SECONDS: u64 = 2;
+const STOPPED_BATCH_TIME_WITH_READS: Duration = Duration::from_secs(20);
+/// A transaction of this age may be what holds purge back. Younger ones would let it advance within [`STOPPED_BATCH_TIME`].
+const OLD_TRANSACTION_SECONDS: u64 = 2;
 
 /// Purge waits for a table that DDL has locked.
 const LONG_DDL: &str = "SELECT 1 FROM information_schema.processlist WHERE id <> CONNECTION_ID() AND time > 0 AND \
     info REGEXP '[[:<:]](ALTER|CREATE|DROP|OPTIMIZE|RENAME|REPAIR|TRUNCATE)[[:space:]]'";
 
 /// False also where the account lacks PROCESS, which the preflight reports.
-pub(crate) async fn can_stop(session: &mut Session) -> Result<bool, ClusterError> {
+pub(crate) async fn is_prone_to_stopping(session: &mut Session) -> Result<bool, ClusterError> {
     if !Quirk::ToiKillsPurge.is_in(session.version()?) {
         return Ok(false);
     }
@@ -41,7 +41,7 @@ pub(crate) async fn can_stop(session: &mut Session) -> Result<bool, ClusterError
 
 /// Whether purge runs and does not advance, and nothing harmless explains that.
 pub(crate) async fn has_stopped(session: &mut Session) -> Result<bool, ClusterError> {
-    if !can_stop(session).await? {
+    if !is_prone_to_stopping(session).await? {
         return Ok(false);
     }
     let (began, first) = (Instant::now(), innodb_status(session).await?);
@@ -52,7 +52,9 @@ pub(crate) async fn has_stopped(session: &mut Session) -> Result<bool, ClusterEr
         if unhindered_position(&now) != Some(position) || !session.query(LONG_DDL).await?.is_empty() {
             return Ok(false);
         }
-        if watched > if pages_read(&now) == pages_read(&first) { STOPPED_FOR } else { STOPPED_FOR_BESIDE_READS } {
+        if watched
+            > if pages_read(&now) == pages_read(&first) { STOPPED_BATCH_TIME } else { STOPPED_BATCH_TIME_WITH_READS }
+        {
             return Ok(true);
         }
     }
@@ -70,7 +72,7 @@ fn unhindered_position(status: &str) -> Option<&str> {
         let age = line.strip_prefix("---TRANSACTION").and_then(|rest| rest.split_once("ACTIVE"));
         let seconds = age.and_then(|(_, rest)| rest.split(' ').find_map(|word| word.parse::<u64>().ok()));
         // The server cuts a long list of transactions.
-        seconds >= Some(OLD_SECONDS) || line.contains("... truncated...") || line == "History list length 0"
+        seconds >= Some(OLD_TRANSACTION_SECONDS) || line.contains("... truncated...") || line == "History list length 0"
     };
     if status.lines().any(explains) {
         return None;

@@ -7,7 +7,7 @@ use tokio::time::sleep;
 use crate::cluster::{ClusterError, Session};
 
 /// Other isolation levels take a new snapshot for each statement.
-const OPEN: &str = "SELECT trx_mysql_thread_id, CAST(trx_started AS CHAR), trx_id, CONCAT(user, '@', host) FROM \
+const OPEN_SNAPSHOTS_QUERY: &str = "SELECT trx_mysql_thread_id, CAST(trx_started AS CHAR), trx_id, CONCAT(user, '@', host) FROM \
     information_schema.innodb_trx JOIN information_schema.processlist ON id = trx_mysql_thread_id WHERE \
     trx_isolation_level IN ('REPEATABLE READ', 'SERIALIZABLE') AND user <> 'system user'";
 
@@ -25,10 +25,10 @@ pub(crate) struct Snapshots(Vec<Transaction>);
 
 impl Snapshots {
     /// InnoDB renews its list of transactions only when nobody has read it for a tenth of a second.
-    pub(crate) const RENEWAL: Duration = Duration::from_millis(105);
+    pub(crate) const TRX_LIST_REFRESH_DELAY: Duration = Duration::from_millis(105);
 
     /// Lists the open snapshots. `session` must be new: only a current list has the transaction that it begins here.
-    pub(crate) async fn open_now(mut session: Session) -> Result<Self, ClusterError> {
+    pub(crate) async fn list_open(mut session: Session) -> Result<Self, ClusterError> {
         const ATTEMPTS: usize = 100;
         let own = u64::from(session.thread_id());
         session
@@ -41,7 +41,7 @@ impl Snapshots {
                 session.close().await;
                 return Ok(Self(open));
             }
-            sleep(Self::RENEWAL).await;
+            sleep(Self::TRX_LIST_REFRESH_DELAY).await;
         }
         Err(ClusterError::Unsupported(format!(
             "{} does not renew information_schema.innodb_trx, because something reads it ten times a second.",
@@ -50,7 +50,7 @@ impl Snapshots {
     }
 
     /// Forgets those that have ended, and describes the others. `ignored` are threads.
-    pub(crate) async fn remaining(
+    pub(crate) async fn describe_still_open(
         &mut self,
         session: &mut Session,
         ignored: &[u64],
@@ -72,7 +72,7 @@ impl Snapshots {
 
 async fn read(session: &mut Session) -> Result<Vec<Transaction>, ClusterError> {
     let mut open = Vec::new();
-    for row in session.query(OPEN).await?.iter() {
+    for row in session.query(OPEN_SNAPSHOTS_QUERY).await?.iter() {
         open.push(Transaction { thread: row.get(0)?, started: row.get(1)?, id: row.get(2)?, account: row.get(3)? });
     }
     Ok(open)

@@ -11,11 +11,11 @@ use crate::cluster::{ClusterError, Connector, Session};
 use crate::server_error;
 
 /// For how long after its last fragment a client is expected to stream again.
-pub(crate) const LATELY: Duration = Duration::from_secs(5);
+pub(crate) const RECENT_STREAMING_WINDOW: Duration = Duration::from_secs(5);
 /// A log that was written so shortly before a plan is watched for another write.
-const JUST_NOW: Duration = Duration::from_secs(2);
+const FRESH_WRITE_WINDOW: Duration = Duration::from_secs(2);
 
-const LOG: &str = "SELECT EXISTS (SELECT 1 FROM mysql.wsrep_streaming_log), \
+const STREAMING_LOG_QUERY: &str = "SELECT EXISTS (SELECT 1 FROM mysql.wsrep_streaming_log), \
     (SELECT GREATEST(0, TIMESTAMPDIFF(SECOND, update_time, NOW())) FROM information_schema.tables \
     WHERE table_schema = 'mysql' AND table_name = 'wsrep_streaming_log')";
 
@@ -37,8 +37,8 @@ pub(crate) enum Sign {
 }
 
 /// What the logs of the nodes say, if no IST barrier has been written for `since_barrier`.
-pub(crate) fn sign(logs: &[Log], since_barrier: Duration) -> Sign {
-    let age = logs.iter().filter_map(|log| log.age).min().filter(|age| *age < LATELY);
+pub(crate) fn sign_of_streaming(logs: &[Log], since_barrier: Duration) -> Sign {
+    let age = logs.iter().filter_map(|log| log.age).min().filter(|age| *age < RECENT_STREAMING_WINDOW);
     let with_fragments = logs.iter().filter(|log| log.has_fragments).count();
     // An open transaction has fragments on all nodes. Old ones on some nodes are what a server bug has left behind.
     if with_fragments > 0 && (with_fragments == logs.len() || age.is_some()) {
@@ -53,7 +53,7 @@ pub(crate) fn sign(logs: &[Log], since_barrier: Duration) -> Sign {
 
 /// For an account that may not read the log, streaming as the server's default stands for an open transaction.
 pub(crate) async fn read_log(observer: &mut Session) -> Result<Log, ClusterError> {
-    match observer.query(LOG).await {
+    match observer.query(STREAMING_LOG_QUERY).await {
         Ok(rows) => {
             let Some(row) = rows.first() else { return Ok(Log::default()) };
             Ok(Log { has_fragments: row.get(0)?, age: row.get::<Option<u64>>(1)?.map(Duration::from_secs) })
@@ -67,7 +67,7 @@ pub(crate) async fn read_log(observer: &mut Session) -> Result<Log, ClusterError
     }
 }
 
-/// Whether clients are streaming now. It takes up to [`JUST_NOW`] where the log has just been written.
+/// Whether clients are streaming now. It takes up to [`FRESH_WRITE_WINDOW`] where the log has just been written.
 pub(crate) async fn is_in_use(connector: &Connector) -> bool {
     let began = Instant::now();
     loop {
@@ -75,9 +75,9 @@ pub(crate) async fn is_in_use(connector: &Connector) -> bool {
         // The preflight reports a node that does not answer.
         let logs =
             Vec::from_iter(connector.observe_all(async |session| read_log(session).await).await.into_iter().flatten());
-        match sign(&logs, watched) {
+        match sign_of_streaming(&logs, watched) {
             Sign::Streamed(_) => return true,
-            Sign::Unclear(age) if age < JUST_NOW => sleep(Duration::from_millis(100)).await,
+            Sign::Unclear(age) if age < FRESH_WRITE_WINDOW => sleep(Duration::from_millis(100)).await,
             Sign::Unclear(_) | Sign::None => return false,
         }
     }
@@ -100,7 +100,7 @@ mod tests {
             ([log(false, Some(3)), log(false, Some(2))], 3, Sign::Streamed(seconds(2))),
             ([log(false, Some(3)), log(false, Some(2))], 2, Sign::Unclear(seconds(2))),
         ] {
-            assert_eq!(sign(&logs, seconds(since_barrier)), expected);
+            assert_eq!(sign_of_streaming(&logs, seconds(since_barrier)), expected);
         }
     }
 }

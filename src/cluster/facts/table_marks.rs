@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 
 use super::filename;
-use crate::cluster::error::server_only;
+use crate::cluster::error::ignore_server_error;
 use crate::cluster::{ClusterError, Session, quote_name, quote_text, snapshot_of};
-use crate::plan::files::footprint::{Marks, TableMarks, definition_marks, mark};
+use crate::plan::files::footprint::{Marks, TableMarks, definition_marks, hash_mark};
 use crate::sql::{TableName, names_secret};
 use crate::verify::{Definition, Object, ObjectKind};
 
 /// How many rows each mark covers. Clients seldom write the first few, and a row change seldom misses all of the many.
-const SAMPLES: [u32; 2] = [20, 5_000];
+const SAMPLE_ROW_COUNTS: [u32; 2] = [20, 5_000];
 
 /// InnoDB's id of each table of a node; of a partitioned one, the lowest.
 #[derive(Debug, Default)]
@@ -22,9 +22,9 @@ impl TableIds {
         let sql = format!(
             "SET STATEMENT wsrep_sync_wait = 1 FOR SELECT table_id, {} FROM information_schema.innodb_sys_tables WHERE \
              name NOT LIKE BINARY '%/FTS\\_0%' ORDER BY 1 DESC",
-            filename::decoded("name")
+            filename::decode_name_sql("name")
         );
-        let Some(rows) = server_only(session.query(&sql).await)? else { return Ok(Self::default()) };
+        let Some(rows) = ignore_server_error(session.query(&sql).await)? else { return Ok(Self::default()) };
         rows.iter().map(|row| Ok((filename::table(&row, 1)?, row.get(0)?))).collect::<Result<_, _>>().map(Self)
     }
 
@@ -56,7 +56,7 @@ pub(crate) async fn table_marks(
         if let Some(Definition::Known { sql, .. }) = seen.table(&table.database, &table.table) {
             marks.definition = definition_marks(sql);
             if *with_rows {
-                marks.rows = server_only(row_marks(session, table).await)?;
+                marks.rows = ignore_server_error(row_marks(session, table).await)?;
             }
         }
         all.push(marks);
@@ -81,11 +81,11 @@ async fn row_marks(session: &mut Session, table: &TableName) -> Result<Marks, Cl
     let sample = |rows: u32| {
         format!("SELECT {rows}{sums} FROM (SELECT 1{values} FROM {} USE INDEX () LIMIT {rows}) s", table.quoted())
     };
-    let sql = format!("SET STATEMENT max_statement_time = 2 FOR {}", SAMPLES.map(sample).join(" UNION ALL "));
+    let sql = format!("SET STATEMENT max_statement_time = 2 FOR {}", SAMPLE_ROW_COUNTS.map(sample).join(" UNION ALL "));
     let mut marks = Marks::new();
     for row in session.query(&sql).await?.iter() {
         for (at, column) in columns.iter().enumerate() {
-            marks.insert(format!("{column} {}", row.get::<u32>(0)?), mark(&row.get::<String>(at + 1)?));
+            marks.insert(format!("{column} {}", row.get::<u32>(0)?), hash_mark(&row.get::<String>(at + 1)?));
         }
     }
     Ok(marks)

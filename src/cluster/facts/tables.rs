@@ -24,7 +24,7 @@ pub enum Tables<'a> {
 /// What InnoDB's dictionary is asked. One look takes tens of milliseconds for 5,000 tables; the same facts from the
 /// standard information_schema open every table (docs/deploy/privileges-and-security.md says what PROCESS is needed for).
 fn dictionary_query() -> String {
-    let [name, child, parent] = ["name", "for_name", "ref_name"].map(filename::decoded);
+    let [name, child, parent] = ["name", "for_name", "ref_name"].map(filename::decode_name_sql);
     format!(
         "SELECT file_size, {name} FROM information_schema.innodb_sys_tablespaces; \
          SELECT {child}, {parent} FROM information_schema.innodb_sys_foreign; \
@@ -80,12 +80,12 @@ pub fn tables<'a>(session: &'a mut Session, which: Tables<'a>) -> LocalBoxFuture
         let dictionary = match session.query_sets(&of_dictionary).await {
             Ok(sets) => Ok(add_dictionary(&mut found, &sets)?),
             Err(error @ ClusterError::Server { .. }) => {
-                without_dictionary(session, which, &mut found).await?;
+                add_without_dictionary(session, which, &mut found).await?;
                 Err(unseen(&error))
             }
             Err(error) => return Err(error),
         };
-        by_partition(session, which, &mut found).await?;
+        add_partition_sizes(session, which, &mut found).await?;
         for facts in found.values_mut() {
             // The marks of an instant change stand in the table's own pages and in no table of information_schema. Only
             // a format that never takes one is known to be free of them.
@@ -142,7 +142,7 @@ fn add_triggers(found: &mut BTreeMap<TableName, TableFacts>, triggers: &Rows) ->
 }
 
 /// The sizes of partitions, of tables that are named: the server opens each of them for it.
-async fn by_partition(
+async fn add_partition_sizes(
     session: &mut Session,
     which: Tables<'_>,
     found: &mut BTreeMap<TableName, TableFacts>,
@@ -203,7 +203,7 @@ fn add_key(found: &mut BTreeMap<TableName, TableFacts>, child: TableName, parent
 }
 
 /// Keys, partitions and primary keys without InnoDB's dictionary: slower, and sizes of files stay unknown.
-async fn without_dictionary(
+async fn add_without_dictionary(
     session: &mut Session,
     which: Tables<'_>,
     found: &mut BTreeMap<TableName, TableFacts>,
@@ -238,8 +238,8 @@ async fn without_dictionary(
 }
 
 /// The next AUTO_INCREMENT value of each table that InnoDB has in memory. `information_schema.tables` would open all tables.
-pub(crate) async fn counters(session: &mut Session) -> Result<Vec<(TableName, u64)>, ClusterError> {
-    let name = filename::decoded("name");
+pub(crate) async fn next_auto_increments(session: &mut Session) -> Result<Vec<(TableName, u64)>, ClusterError> {
+    let name = filename::decode_name_sql("name");
     let sql = format!("SELECT autoinc, {name} FROM information_schema.innodb_sys_tablestats WHERE autoinc > 1");
     session.query(&sql).await?.iter().map(|row| Ok((filename::table(&row, 1)?, row.get(0)?))).collect()
 }
@@ -247,7 +247,7 @@ pub(crate) async fn counters(session: &mut Session) -> Result<Vec<(TableName, u6
 /// InnoDB's ids of a table, one for each partition. Instant changes and RENAME keep them; TRUNCATE and a rebuild do not.
 pub(crate) async fn table_ids(session: &mut Session, table: &TableName) -> Result<Vec<u64>, ClusterError> {
     let mut ids = Vec::new();
-    let name = filename::decoded("name");
+    let name = filename::decode_name_sql("name");
     let sql = format!("SELECT table_id, {name} FROM information_schema.innodb_sys_tables ORDER BY 1");
     for row in session.query(&sql).await?.iter() {
         if filename::table(&row, 1)? == *table {

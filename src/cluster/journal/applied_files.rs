@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Journal, word};
+use super::{Journal, sql_literal};
 use crate::cluster::{ClusterError, quote_text};
 use crate::migration::FileId;
 use crate::plan::files::footprint::Footprint;
@@ -31,10 +31,10 @@ impl Journal {
         let filter = match databases {
             [] => format!(
                 "checksum IN ({}) OR state = 'undone' OR name IN (SELECT name FROM {}.{TABLE} WHERE state = 'partial')",
-                list(checksums.iter().copied()),
+                sql_in_list(checksums.iter().copied()),
                 self.database
             ),
-            _ => format!("db IN ({})", list(databases.iter().map(String::as_str))),
+            _ => format!("db IN ({})", sql_in_list(databases.iter().map(String::as_str))),
         };
         let sql = format!(
             "SELECT db, token, name, checksum, state, in_folder, run, CAST(at AS CHAR(19)) FROM {}.{TABLE} WHERE {filter} ORDER BY db, \
@@ -82,7 +82,7 @@ impl Journal {
     /// When a privilege is missing or no node can be asked.
     pub(crate) async fn create_applied_files(&mut self) -> Result<Option<u64>, ClusterError> {
         let table = format!("{}.{TABLE}", self.database);
-        let limit = self.most_rows_query();
+        let limit = self.write_set_row_limit_query();
         let mut most = self.count(&limit).await?;
         if most.is_none() {
             let create = format!(
@@ -94,7 +94,7 @@ impl Journal {
         Ok(most.filter(|most| *most > 0))
     }
 
-    pub(super) fn most_rows_query(&self) -> String {
+    pub(super) fn write_set_row_limit_query(&self) -> String {
         format!("SELECT @@GLOBAL.wsrep_max_ws_rows WHERE NOT EXISTS (SELECT 1 FROM {}.{TABLE} WHERE 0)", self.database)
     }
 
@@ -108,8 +108,8 @@ impl Journal {
         let sql = format!(
             "SELECT name, run FROM {}.{TABLE} WHERE db IN ({}) AND checksum IN ({}) AND token > {token} AND run <> {} LIMIT 1",
             self.database,
-            list(files.iter().map(|file| file.database.as_str())),
-            list(files.iter().map(|file| file.checksum.as_str())),
+            sql_in_list(files.iter().map(|file| file.database.as_str())),
+            sql_in_list(files.iter().map(|file| file.checksum.as_str())),
             quote_text(mends.as_deref().unwrap_or_default()),
         );
         self.read(&sql).await?.first().map(|row| Ok((row.get(0)?, row.get(1)?))).transpose()
@@ -122,7 +122,7 @@ impl Journal {
         }
         let row = |(place, file): (usize, &PlannedFile)| {
             let [database, name, checksum] = [&file.database, &file.name, &file.checksum].map(|text| quote_text(text));
-            format!("({database}, {place}, {name}, {checksum}, {}, {})", word(file.state), file.in_folder)
+            format!("({database}, {place}, {name}, {checksum}, {}, {})", sql_literal(file.state), file.in_folder)
         };
         self.held += &format!(
             "INSERT IGNORE INTO {db}.{TABLE} (db, place, name, checksum, state, in_folder, token, run, at) WITH f (a, b, c, d, e, g) AS \
@@ -135,6 +135,6 @@ impl Journal {
 }
 
 /// A list for IN, with each text once.
-fn list<'a>(texts: impl Iterator<Item = &'a str>) -> String {
+fn sql_in_list<'a>(texts: impl Iterator<Item = &'a str>) -> String {
     texts.collect::<BTreeSet<_>>().into_iter().map(quote_text).collect::<Vec<_>>().join(", ")
 }

@@ -29,7 +29,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 pub(crate) use applied_files::Ledgers;
-pub(crate) use nested_runs::WITHIN;
+pub(crate) use nested_runs::ENCLOSING_RUN_FIELD;
 pub(crate) use overtaking::Passed;
 pub(crate) use requests::Heard;
 
@@ -44,18 +44,18 @@ use crate::sql::secrets;
 /// How often a write that lost against another transaction is tried again.
 const RETRIES: u32 = 8;
 /// A node that has not let a new session in by then is taken for frozen. Another run takes the lease after 10 s without a beat.
-const GREETS_WITHIN: Duration = Duration::from_secs(4);
+const LOGIN_TIMEOUT: Duration = Duration::from_secs(4);
 /// How long a cluster may take to find its quorum again when a run is being written down.
-const QUORUM_WITHIN: Duration = Duration::from_secs(30);
+const QUORUM_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a write waits for a node that has not caught up with our own last write.
-const LAGGING: Duration = Duration::from_millis(50);
+const LAGGING_NODE_WAIT: Duration = Duration::from_millis(50);
 /// How the journal's sessions are set up. Texts are quoted for a mode without NO_BACKSLASH_ESCAPES; its tables must be
 /// made on every node, and a row that does not fit must be an error, whatever the server's globals say.
 const SETTINGS: &str = "SET SESSION sql_mode = 'STRICT_ALL_TABLES', wsrep_OSU_method = 'TOI', innodb_lock_wait_timeout = 5, \
     lock_wait_timeout = 5";
 
 /// The key under which the journal's sessions are pooled.
-const PURPOSE: &str = "journal";
+const POOL_KEY: &str = "journal";
 
 /// What is known of a run.
 #[derive(Clone, Debug, PartialEq)]
@@ -134,24 +134,28 @@ impl From<ClusterError> for WriteError {
 }
 
 /// A kind or a state as a string of SQL.
-fn word(value: impl Display) -> String {
+fn sql_literal(value: impl Display) -> String {
     quote_text(&value.to_string())
 }
 
 /// Kinds or states as a list for `IN`.
-fn words(values: &[impl Display]) -> String {
-    values.iter().map(word).collect::<Vec<_>>().join(", ")
+fn sql_literal_list(values: &[impl Display]) -> String {
+    values.iter().map(sql_literal).collect::<Vec<_>>().join(", ")
 }
 
 /// The filter of [`Journal::open_run`].
-fn open_runs(kind: Option<RunKind>) -> String {
-    let any = if kind.is_none() { format!("AND kind NOT IN ({})", words(&RunKind::HARMLESS)) } else { String::new() };
-    format!("AND state IN ({}) {any}", words(&RunState::OPEN))
+fn open_runs_filter(kind: Option<RunKind>) -> String {
+    let any = if kind.is_none() {
+        format!("AND kind NOT IN ({})", sql_literal_list(&RunKind::NEEDING_NO_RECOVERY))
+    } else {
+        String::new()
+    };
+    format!("AND state IN ({}) {any}", sql_literal_list(&RunState::OPEN))
 }
 
 /// Six seconds in all. Processes that make the journal together abort each other with every CREATE TABLE, so tries
 /// without a pause would all fall into that burst.
-const PAST_A_BURST: Backoff = Backoff::Doubling(50);
+const DDL_CONFLICT_BACKOFF: Backoff = Backoff::Doubling(50);
 
 /// The journal in the cluster, through one node at a time.
 ///
@@ -191,7 +195,7 @@ impl Journal {
     }
 
     /// The journal as some node knows it now: a moment old, perhaps, but readable while a statement in TOI holds everything up.
-    pub(crate) fn as_known(connector: Connector, database: &str) -> Self {
+    pub(crate) fn with_stale_reads(connector: Connector, database: &str) -> Self {
         Self { causal: false, ..Self::new(connector, database) }
     }
 
@@ -219,11 +223,11 @@ impl Journal {
 
     /// A session with a node that is part of the primary component.
     pub(super) fn session(&mut self) -> BoxFuture<'_, Result<&mut Session, ClusterError>> {
-        self.connected(self.causal)
+        self.ensure_session(self.causal)
     }
 
     /// With `catches_up`, a new session waits for the cluster's writes. A read does that by itself.
-    fn connected(&mut self, catches_up: bool) -> BoxFuture<'_, Result<&mut Session, ClusterError>> {
+    fn ensure_session(&mut self, catches_up: bool) -> BoxFuture<'_, Result<&mut Session, ClusterError>> {
         Box::pin(async move {
             if !self.session.as_ref().is_some_and(Session::is_usable) {
                 self.session = Some(self.connect(catches_up).await?);
@@ -258,7 +262,7 @@ impl Journal {
     /// A session, and whether the node has `read_only`. `None` where the node is not in service.
     async fn connect_to(&self, node: &Node, catches_up: bool) -> Result<Option<(Session, bool)>, ClusterError> {
         const READ_ONLY: &str = "SELECT CONCAT(@@GLOBAL.read_only) NOT IN ('0', 'OFF')";
-        let mut session = match self.connector.kept_for(node, PURPOSE).await {
+        let mut session = match self.connector.take_kept_session(node, POOL_KEY).await {
             Some(session) => session,
             None => log_in(&self.connector, node).await?,
         };
@@ -311,23 +315,23 @@ impl Journal {
 
     /// The rows of one query, as of the last write in the cluster.
     pub(super) async fn read(&mut self, sql: &str) -> Result<Rows, ClusterError> {
-        let sql = self.reading(sql);
+        let sql = self.with_sync_wait(sql);
         let sets = retry!(
             RETRIES,
-            PAST_A_BURST,
+            DDL_CONFLICT_BACKOFF,
             retry!(RETRIES, Backoff::Steady(0), self.read_once(&sql).await?, Err(error) if error.is_not_ready()),
             Err(error) if error.code() == Some(server_error::LOCK_DEADLOCK)
         );
         Ok(sets?.into_iter().next().unwrap_or_default())
     }
 
-    fn reading(&self, sql: &str) -> String {
+    fn with_sync_wait(&self, sql: &str) -> String {
         format!("SET SESSION wsrep_sync_wait = {}; {sql}; SET SESSION wsrep_sync_wait = 0", u8::from(self.causal))
     }
 
     /// The inner error is that of the query.
     async fn read_once(&mut self, sql: &str) -> Result<Result<Vec<Rows>, ClusterError>, ClusterError> {
-        let session = self.connected(false).await?;
+        let session = self.ensure_session(false).await?;
         let sets = session.query_all(sql).await;
         // What follows an error is not run.
         if sets.is_err() && session.is_usable() {
@@ -367,10 +371,10 @@ impl Journal {
     /// somebody dead, or by a run that is being passed, before the runs were looked at; nobody may have held it since.
     pub async fn take(&mut self, run: &str, new: Option<&NewRun>, seen: &LeaseRow) -> Result<Taken, ClusterError> {
         let holder = Holder::this();
-        let sql = self.taking(run, new, seen, &holder);
+        let sql = self.take_lease_sql(run, new, seen, &holder);
         let mut sent = false;
         for _ in 0..RETRIES {
-            let lease = if sent { self.lease_again().await? } else { self.lease().await? };
+            let lease = if sent { self.reread_lease().await? } else { self.lease().await? };
             sent = true;
             // The answer to an earlier try was not heard.
             if lease.holder.as_ref() == Some(&holder) {
@@ -394,17 +398,17 @@ impl Journal {
     }
 
     /// The lease after a transaction whose outcome is not known: whoever gives up then may leave a run open that nobody began.
-    async fn lease_again(&mut self) -> Result<LeaseRow, ClusterError> {
+    async fn reread_lease(&mut self) -> Result<LeaseRow, ClusterError> {
         let since = Instant::now();
         loop {
             match self.lease().await {
-                Err(error) if since.elapsed() > QUORUM_WITHIN => {
+                Err(error) if since.elapsed() > QUORUM_TIMEOUT => {
                     return Err(ClusterError::Unsupported(format!(
                         "The cluster takes no statements since the run was to be written down, so it is unknown whether it was. \
                          `schema status` shows it when the cluster is back, and `schema abort` ends it. {error}"
                     )));
                 }
-                Err(error) if error.is_not_ready() || error.is_connect() || error.outcome_unknown() => {
+                Err(error) if error.is_not_ready() || error.is_connect_failure() || error.outcome_unknown() => {
                     tokio::time::sleep(Duration::from_millis(250)).await;
                 }
                 lease => return lease,
@@ -413,7 +417,7 @@ impl Journal {
     }
 
     /// The transaction that takes the lease. The lease and the run change together or not at all.
-    fn taking(&self, run: &str, new: Option<&NewRun>, seen: &LeaseRow, holder: &Holder) -> String {
+    fn take_lease_sql(&self, run: &str, new: Option<&NewRun>, seen: &LeaseRow, holder: &Holder) -> String {
         let db = &self.database;
         let (token, beat, next) = (seen.token, seen.beat, seen.token + 1);
         let (run, who) = (quote_text(run), quote_text(&holder.to_string()));
@@ -432,18 +436,18 @@ impl Journal {
                     "UPDATE {db}.lease l SET {lease} WHERE {free}; INSERT INTO {db}.run (id, kind, state, title, {column}holder, \
                      token, started) SELECT {run}, {}, 'running', {}, {plan}{who}, token, UTC_TIMESTAMP(6) FROM {db}.lease \
                      WHERE name = 'cluster' AND token = {next} AND holder = {holder}",
-                    word(new.kind),
+                    sql_literal(new.kind),
                     quote_text(&new.title),
                 )
             }
             None => format!(
                 "UPDATE {db}.lease l, {db}.run r SET {lease}, r.state = 'running', r.ended = NULL, r.holder = {who}, r.token = \
                  {next} WHERE {free} AND r.id = {run} AND r.state IN ({})",
-                words(&RunState::OPEN)
+                sql_literal_list(&RunState::OPEN)
             ),
         };
-        let passes = new.is_some_and(|new| new.kind == RunKind::Apply) && seen.may_be_passed();
-        let set_aside = if passes { self.set_aside(seen) } else { String::new() };
+        let passes = new.is_some_and(|new| new.kind == RunKind::Apply) && seen.can_be_overtaken();
+        let set_aside = if passes { self.set_holder_aside_sql(seen) } else { String::new() };
         format!("START TRANSACTION; {set_aside}{change}; COMMIT; {}", LeaseRow::query(db))
     }
 
@@ -455,7 +459,7 @@ impl Journal {
         // A statement in TOI may hold the write up for long. A node that has stopped responding must not.
         let answer = tokio::select! {
             answer = session.query_all(sql) => answer,
-            () = login.frozen(GREETS_WITHIN) => {
+            () = login.wait_until_frozen(LOGIN_TIMEOUT) => {
                 self.try_another_node();
                 return Err(ClusterError::Interrupted { node: login.node.name.clone(), why: "it does not reply".to_owned() });
             }
@@ -477,7 +481,7 @@ impl Journal {
 
     /// One write of the holder: moves the beat, and does `sql` in the same transaction. `sql` must itself do nothing
     /// when the token is another, and may be repeated.
-    async fn fenced(&mut self, token: u64, sql: &str) -> Result<(), WriteError> {
+    async fn write_as_holder(&mut self, token: u64, sql: &str) -> Result<(), WriteError> {
         let held = std::mem::take(&mut self.held);
         let ours = format!("name = 'cluster' AND token = {token}");
         // Between two statements the server can abort the transaction without an error. The beat has not moved then.
@@ -492,18 +496,18 @@ impl Journal {
         for attempt in 0..RETRIES {
             match self.transaction(&statement).await {
                 Ok(row) if row.token == token => {
-                    self.hear(row);
+                    self.note_requests(row);
                     return Ok(());
                 }
                 Ok(row) if row.token > token => return Err(WriteError::Lost(Box::new(row))),
                 // This node has not yet applied the transaction by which we took the lease.
-                Ok(_) => tokio::time::sleep(LAGGING).await,
+                Ok(_) => tokio::time::sleep(LAGGING_NODE_WAIT).await,
                 Err(error) if is_conflict(&error) => last = Some(error),
                 // The statements may be repeated.
                 Err(error) if attempt + 1 < RETRIES => {
                     last = Some(error);
                     self.try_another_node();
-                    tokio::time::sleep(LAGGING).await;
+                    tokio::time::sleep(LAGGING_NODE_WAIT).await;
                 }
                 Err(error) => return Err(error.into()),
             }
@@ -518,7 +522,7 @@ impl Journal {
     /// # Errors
     /// When the lease is another's, or no node takes the write.
     pub async fn beat(&mut self, token: u64) -> Result<(), WriteError> {
-        self.fenced(token, "DO 0").await
+        self.write_as_holder(token, "DO 0").await
     }
 
     /// Writes one row: the step that is about to be done, and the state that it finds.
@@ -526,12 +530,12 @@ impl Journal {
     /// # Errors
     /// As [`Journal::beat`].
     pub async fn write(&mut self, token: u64, run: &str, seq: u64, step: &str, body: &Value) -> Result<(), WriteError> {
-        self.fenced(token, &self.entry(token, run, seq, step, body)).await
+        self.write_as_holder(token, &self.insert_entry_sql(token, run, seq, step, body)).await
     }
 
     /// As [`Journal::write`], but deferred into the transaction of the next write.
     pub(crate) fn write_with_next(&mut self, token: u64, run: &str, seq: u64, step: &str, body: &Value) {
-        self.held = format!("{}; ", self.entry(token, run, seq, step, body));
+        self.held = format!("{}; ", self.insert_entry_sql(token, run, seq, step, body));
     }
 
     /// Replaces the plan of a run, and with it the state, if there is one.
@@ -545,7 +549,8 @@ impl Journal {
         plan: &Value,
         state: Option<&(u64, Value)>,
     ) -> Result<(), WriteError> {
-        let entry = state.map(|(seq, body)| format!("{}; ", self.entry(token, run, *seq, "change_plan", body)));
+        let entry =
+            state.map(|(seq, body)| format!("{}; ", self.insert_entry_sql(token, run, *seq, "change_plan", body)));
         let sql = format!(
             "{}UPDATE {db}.run SET plan = {plan} WHERE id = {run} AND token = {token}",
             entry.unwrap_or_default(),
@@ -553,10 +558,10 @@ impl Journal {
             plan = quote_text(&plan.to_string()),
             run = quote_text(run),
         );
-        self.fenced(token, &sql).await
+        self.write_as_holder(token, &sql).await
     }
 
-    fn entry(&self, token: u64, run: &str, seq: u64, step: &str, body: &Value) -> String {
+    fn insert_entry_sql(&self, token: u64, run: &str, seq: u64, step: &str, body: &Value) -> String {
         format!(
             "INSERT IGNORE INTO {db}.journal (run, seq, token, at, step, body) SELECT {run}, {seq}, token, UTC_TIMESTAMP(6), \
              {step}, {body} FROM {db}.lease WHERE name = 'cluster' AND token = {token}",
@@ -584,17 +589,17 @@ impl Journal {
             "UPDATE {db}.run SET state = {state}, summary = {summary}, ended = UTC_TIMESTAMP(6) WHERE id = {run} AND token = {token}; \
              UPDATE {db}.lease SET {lease} WHERE name = 'cluster' AND token = {token}",
             db = self.database,
-            state = word(state),
+            state = sql_literal(state),
             summary = quote_text(&secrets::masked(&summary.to_string())),
             run = quote_text(run),
         );
-        self.fenced(token, &sql).await
+        self.write_as_holder(token, &sql).await
     }
 
     /// The newest run that is not over, of that kind or of any that somebody has to finish: a calibration that was
     /// killed has changed nothing.
     pub(crate) async fn open_run(&mut self, kind: Option<RunKind>) -> Result<Option<RunRow>, ClusterError> {
-        Ok(self.runs(1, &open_runs(kind), kind).await?.into_iter().next())
+        Ok(self.runs(1, &open_runs_filter(kind), kind).await?.into_iter().next())
     }
 
     /// The run of that id.
@@ -609,7 +614,7 @@ impl Journal {
     }
 
     fn runs_query(&self, limit: u32, filter: &str, kind: Option<RunKind>) -> String {
-        let kind = kind.map_or(String::new(), |kind| format!("AND kind = {}", word(kind)));
+        let kind = kind.map_or(String::new(), |kind| format!("AND kind = {}", sql_literal(kind)));
         format!(
             "SELECT id, kind, state, title, plan, summary, holder, started, ended FROM {}.run WHERE 1 {filter} {kind} ORDER BY \
              started DESC LIMIT {limit}",
@@ -645,7 +650,7 @@ impl Journal {
         );
         let rows = match self.read(&sql).await {
             // Somebody has dropped the table.
-            Err(error) if error.names_nothing() => return Ok(None),
+            Err(error) if error.is_unknown_column_or_table() => return Ok(None),
             read => read?,
         };
         let Some(row) = rows.first() else { return Ok(None) };
@@ -656,7 +661,7 @@ impl Journal {
 
     pub async fn close(mut self) {
         if let Some(session) = self.session.take() {
-            self.connector.keep_for(PURPOSE, session).await;
+            self.connector.keep_for(POOL_KEY, session).await;
         }
     }
 }

@@ -3,7 +3,7 @@
 
 use serde_json::Value;
 
-use super::{Journal, NewRun, RunRow, WriteError, word};
+use super::{Journal, NewRun, RunRow, WriteError, sql_literal};
 use crate::cluster::lease::Holder;
 use crate::cluster::{ClusterError, quote_text};
 use crate::run::RunKind;
@@ -18,19 +18,19 @@ impl Journal {
             "INSERT IGNORE INTO {db}.run (id, kind, state, title, plan, holder, token, started) SELECT {run}, {}, 'running', {}, {}, \
              {}, {token}, UTC_TIMESTAMP(6) FROM {db}.lease WHERE name = 'cluster' AND token = {token}; UPDATE {db}.lease SET run = \
              {run} WHERE name = 'cluster' AND token = {token}",
-            word(new.kind),
+            sql_literal(new.kind),
             quote_text(&new.title),
             quote_text(&new.plan.to_string()),
             quote_text(&Holder::this().to_string()),
             db = self.database,
             run = quote_text(run),
         );
-        self.fenced(token, &sql).await
+        self.write_as_holder(token, &sql).await
     }
 
     /// The runs nested in the run `around`, in order.
     pub(crate) async fn inner_runs(&mut self, around: &str) -> Result<Vec<RunRow>, ClusterError> {
-        let filter = format!("AND JSON_VALUE(plan, '$.{WITHIN}') = {}", quote_text(around));
+        let filter = format!("AND JSON_VALUE(plan, '$.{ENCLOSING_RUN_FIELD}') = {}", quote_text(around));
         let mut runs = self.runs(u32::MAX, &filter, None).await?;
         runs.reverse();
         Ok(runs)
@@ -42,7 +42,7 @@ impl Journal {
             format!("SELECT at, body FROM {}.journal WHERE run = {} ORDER BY seq", self.database, quote_text(run));
         let rows = match self.read(&sql).await {
             // Somebody has dropped the table.
-            Err(error) if error.names_nothing() => return Ok(Vec::new()),
+            Err(error) if error.is_unknown_column_or_table() => return Ok(Vec::new()),
             read => read?,
         };
         let json = |text: String| serde_json::from_str(&text).unwrap_or_default();
@@ -72,7 +72,7 @@ impl Journal {
     }
 
     /// The last runs of `migrate`, newest first, without those that have ended with no change and no effect on earlier ones.
-    pub(crate) async fn starts_of_migrate(&mut self, limit: u32) -> Result<Vec<RunRow>, ClusterError> {
+    pub(crate) async fn recent_migrate_runs(&mut self, limit: u32) -> Result<Vec<RunRow>, ClusterError> {
         let filter =
             "AND (IFNULL(JSON_LENGTH(summary, '$.databases'), 1) > 0 OR summary LIKE '%\"changes_memory\":true%')";
         self.runs(limit, filter, Some(RunKind::Migrate)).await
@@ -80,4 +80,4 @@ impl Journal {
 }
 
 /// The member of a nested run's plan that names the enclosing run.
-pub(crate) const WITHIN: &str = "within";
+pub(crate) const ENCLOSING_RUN_FIELD: &str = "within";

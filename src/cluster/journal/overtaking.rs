@@ -28,7 +28,7 @@ pub(crate) enum Passed {
 
 impl Journal {
     /// The statement that keeps the holder `seen` for its return, if the lease is still as it was seen.
-    pub(super) fn set_aside(&self, seen: &LeaseRow) -> String {
+    pub(super) fn set_holder_aside_sql(&self, seen: &LeaseRow) -> String {
         format!(
             "REPLACE INTO {db}.lease (name, token, beat, run, holder, taken) SELECT 'passed', token, beat, run, holder, taken FROM \
              {db}.lease WHERE name = 'cluster' AND token = {} AND beat = {}; ",
@@ -70,7 +70,7 @@ impl Journal {
     }
 
     /// Moves the heartbeat of the run that was passed with `token`, and takes the lease back for it if nothing is in the way.
-    pub(crate) async fn come_back(&mut self, run: &str, token: u64) -> Result<Passed, ClusterError> {
+    pub(crate) async fn try_reclaim_lease(&mut self, run: &str, token: u64) -> Result<Passed, ClusterError> {
         let db = self.database.clone();
         let aside =
             format!("SELECT token, beat, run, holder FROM {db}.lease WHERE name = 'passed' AND token = {token}");

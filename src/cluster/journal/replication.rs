@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use tokio::time::timeout;
 
-use super::{GREETS_WITHIN, Journal};
-use crate::cluster::facts::filters::{OF_BINLOG, of_binlog};
+use super::{Journal, LOGIN_TIMEOUT};
+use crate::cluster::facts::filters::{BINLOG_FILTERS_QUERY, read_binlog_filters};
 use crate::cluster::lease::Holder;
 use crate::cluster::{ClusterError, Members, Node, Presence, Seat, Session, quote_text};
 use crate::join::join_all;
@@ -17,9 +17,9 @@ use crate::plan::check::filters::{Filters, Traffic, findings};
 use crate::text::shell_word;
 
 const CATCH_UP: &str = "SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1";
-const FILTERS: &str = "SHOW GLOBAL VARIABLES LIKE '%db'";
+const FILTERS_QUERY: &str = "SHOW GLOBAL VARIABLES LIKE '%db'";
 /// How long a node may take to catch up. It is less than a query's timeout, so that a stuck node delays no `abort` much.
-const CATCHES_UP_WITHIN: Duration = Duration::from_secs(5);
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A member of the cluster, and what it has of the journal.
 pub(crate) struct Member {
@@ -42,19 +42,19 @@ impl Journal {
     pub(crate) async fn members(&self) -> Vec<Member> {
         let token = self.token_query();
         let read = async |session: &mut Session| {
-            session.send_ahead(&[crate::wsrep_status::QUERY, FILTERS, &token, OF_BINLOG]).await?;
+            session.send_ahead(&[crate::wsrep_status::QUERY, FILTERS_QUERY, &token, BINLOG_FILTERS_QUERY]).await?;
             let seat = Seat::read(session).await?;
-            let mut variables: BTreeMap<String, String> = session.query(FILTERS).await?.pairs()?;
+            let mut variables: BTreeMap<String, String> = session.query(FILTERS_QUERY).await?.pairs()?;
             let token = number(session, &token).await.unwrap_or_default();
-            variables.extend(of_binlog(session).await?);
+            variables.extend(read_binlog_filters(session).await?);
             Ok((seat, variables, token))
         };
-        let ask = async |node: &Node| timeout(GREETS_WITHIN, self.connector.observe(node, &read)).await.ok()?.ok();
+        let ask = async |node: &Node| timeout(LOGIN_TIMEOUT, self.connector.observe(node, &read)).await.ok()?.ok();
         let (nodes, answers) = (self.connector.nodes(), self.connector.on_every_node(ask).await);
         let view = Members::of(nodes, answers.iter().map(|it| Ok(it.as_ref().and_then(|it| it.0.clone()))).collect());
         let mut members = Vec::new();
         for (node, answer) in nodes.iter().zip(answers).filter(|(node, _)| view.has(&node.name)) {
-            let is_synced = !view.below(Presence::Synced).contains(&node.name.as_str());
+            let is_synced = !view.names_below_presence(Presence::Synced).contains(&node.name.as_str());
             members.extend(answer.map(|(_, variables, token)| Member {
                 node: node.clone(),
                 variables,
@@ -74,12 +74,16 @@ impl Journal {
             let texts = Vec::from_iter(found.iter().map(|it| format!("{} {}", it.saw, it.advice)));
             return Err(ClusterError::NotReplicated(format!("The journal would not replicate. {}", texts.join(" "))));
         }
-        self.see_one_lease(members).await?;
-        if members.iter().any(|member| member.token.is_some()) { self.see_rows_leave(members).await } else { Ok(()) }
+        self.check_same_lease(members).await?;
+        if members.iter().any(|member| member.token.is_some()) {
+            self.check_rows_replicate(members).await
+        } else {
+            Ok(())
+        }
     }
 
     /// Refuses if a filter has kept earlier runs from a node. That node would be voted out at the next write.
-    pub(crate) async fn see_one_lease(&self, members: &[Member]) -> Result<(), ClusterError> {
+    pub(crate) async fn check_same_lease(&self, members: &[Member]) -> Result<(), ClusterError> {
         let Some(newest) = members.iter().max_by_key(|member| member.token) else { return Ok(()) };
         let query = self.token_query();
         for Member { node, .. } in members.iter().filter(|it| it.is_synced && it.token < newest.token) {
@@ -87,7 +91,7 @@ impl Journal {
                 session.query(CATCH_UP).await?;
                 number(session, &query).await
             });
-            if matches!(timeout(CATCHES_UP_WITHIN, read).await, Ok(Ok(token)) if token < newest.token) {
+            if matches!(timeout(CATCH_UP_TIMEOUT, read).await, Ok(Ok(token)) if token < newest.token) {
                 let (name, source) = (shell_word(&self.name), &newest.node.name);
                 return Err(ClusterError::NotReplicated(format!(
                     "Node {} lacks runs that the journal on {source} has, as after binlog_do_db or binlog_ignore_db. \
@@ -101,7 +105,7 @@ impl Journal {
     }
 
     /// Refuses unless `query` works on all members. It names what DDL has just made.
-    pub(super) async fn see_everywhere(&self, members: &[Member], query: &str) -> Result<(), ClusterError> {
+    pub(super) async fn check_query_on_all(&self, members: &[Member], query: &str) -> Result<(), ClusterError> {
         let query = format!("{CATCH_UP}; {query}");
         for Member { node, .. } in members.iter().filter(|member| member.is_synced) {
             match self.connector.observe(node, async |session| session.query_all(&query).await).await {
@@ -120,7 +124,7 @@ impl Journal {
     }
 
     /// On each node whose filters are hidden, inserts and deletes a row in one transaction. That must give a write set.
-    pub(super) async fn see_rows_leave(&self, members: &[Member]) -> Result<(), ClusterError> {
+    pub(super) async fn check_rows_replicate(&self, members: &[Member]) -> Result<(), ClusterError> {
         let stays = async |session: &mut Session| {
             let (database, name) = (&self.database, quote_text(&Holder::this().taking));
             let sql = format!(

@@ -19,7 +19,7 @@ impl Journal {
     }
 
     /// Takes in a row with the holder's own token. A node that lags may show an older one, in which a hold is not yet set.
-    pub(super) fn hear(&self, row: LeaseRow) {
+    pub(super) fn note_requests(&self, row: LeaseRow) {
         if row.beat >= self.heard.borrow().0 {
             self.heard.send_replace((row.beat, row.requests));
         }
@@ -29,13 +29,13 @@ impl Journal {
     ///
     /// # Errors
     /// When the lease is another's, or the node does not answer.
-    pub(crate) async fn look(&mut self, token: u64) -> Result<(), WriteError> {
+    pub(crate) async fn poll_requests(&mut self, token: u64) -> Result<(), WriteError> {
         let row = self.transaction(&LeaseRow::query(&self.database)).await?;
         if row.token > token {
             return Err(WriteError::Lost(Box::new(row)));
         }
         if row.token == token {
-            self.hear(row);
+            self.note_requests(row);
         }
         Ok(())
     }
@@ -44,19 +44,24 @@ impl Journal {
     ///
     /// # Errors
     /// As [`Journal::beat`].
-    pub(crate) async fn say_wait(&mut self, token: u64, wait: Option<&Wait>, hold: bool) -> Result<(), WriteError> {
+    pub(crate) async fn publish_wait(&mut self, token: u64, wait: Option<&Wait>, hold: bool) -> Result<(), WriteError> {
         let requests = if hold { json!({ "pause": true }) } else { json!({}) };
-        self.fenced(token, &self.patch(token, &json!({ "waits": wait, "requests": requests }))).await
+        self.write_as_holder(token, &self.patch_holder_sql(token, &json!({ "waits": wait, "requests": requests })))
+            .await
     }
 
     /// Sets some fields of the [`Requests`] to the holder of this token. Gives the lease as it is afterwards.
     pub(crate) async fn request(&mut self, token: u64, fields: &Value) -> Result<LeaseRow, ClusterError> {
-        let sql = format!("{}; {}", self.patch(token, &json!({ "requests": fields })), LeaseRow::query(&self.database));
+        let sql = format!(
+            "{}; {}",
+            self.patch_holder_sql(token, &json!({ "requests": fields })),
+            LeaseRow::query(&self.database)
+        );
         // The holder's beat may come at the same moment, through another node.
         retry!(RETRIES, Backoff::Steady(50), self.transaction(&sql).await, Err(error) if is_conflict(error))
     }
 
-    fn patch(&self, token: u64, patch: &Value) -> String {
+    fn patch_holder_sql(&self, token: u64, patch: &Value) -> String {
         format!(
             "UPDATE {}.lease SET holder = JSON_MERGE_PATCH(holder, {}) WHERE name = 'cluster' AND token = {token} AND holder IS \
              NOT NULL",

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use super::replication::Member;
-use super::{Journal, PAST_A_BURST, RETRIES, is_conflict};
-use crate::cluster::facts::filters::enter_unfiltered;
+use super::{DDL_CONFLICT_BACKOFF, Journal, RETRIES, is_conflict};
+use crate::cluster::facts::filters::use_unfiltered_database;
 use crate::cluster::{ClusterError, OWN_DATABASE};
 use crate::retry::retry;
 use crate::server_error::GALERA_REPLICATION_NOT_SUPPORTED;
@@ -22,7 +22,7 @@ impl Journal {
     /// # Errors
     /// When a privilege is missing, no node can be asked, or they do not reach all members.
     pub async fn create(&mut self) -> Result<(), ClusterError> {
-        let is_whole = format!("SELECT COUNT(*) FROM {}", self.whole_journal());
+        let is_whole = format!("SELECT COUNT(*) FROM {}", self.all_tables_from_clause());
         if matches!(self.count(&is_whole).await?, Some(1..)) {
             return Ok(());
         }
@@ -31,15 +31,15 @@ impl Journal {
         self.create_database(database, &members).await?;
         self.execute_all(tables).await?;
         // A node that lacks a table is voted out at its first row.
-        self.see_everywhere(&members, &is_whole).await?;
-        self.see_rows_leave(&members).await?;
+        self.check_query_on_all(&members, &is_whole).await?;
+        self.check_rows_replicate(&members).await?;
         self.execute_all(std::slice::from_ref(lease_row)).await
     }
 
     async fn create_database(&mut self, sql: &str, members: &[Member]) -> Result<(), ClusterError> {
-        enter_unfiltered(self.session().await?, &Vec::from_iter(members.iter().map(Member::filters))).await?;
+        use_unfiltered_database(self.session().await?, &Vec::from_iter(members.iter().map(Member::filters))).await?;
         let created = self.execute_all(&[sql.to_owned()]).await;
-        let is_everywhere = self.see_everywhere(members, &format!("SHOW TABLES FROM {}", self.database)).await;
+        let is_everywhere = self.check_query_on_all(members, &format!("SHOW TABLES FROM {}", self.database)).await;
         match created {
             // A DBA may have made it beforehand.
             Err(error) if error.code() == Some(GALERA_REPLICATION_NOT_SUPPORTED) => is_everywhere.map_err(|_| {
@@ -85,11 +85,11 @@ impl Journal {
     }
 
     pub(super) fn version_query(&self) -> String {
-        format!("SELECT IFNULL(MAX(number), 1) FROM {}.version, {}", self.database, self.whole_journal())
+        format!("SELECT IFNULL(MAX(number), 1) FROM {}.version, {}", self.database, self.all_tables_from_clause())
     }
 
     /// A FROM clause that gives one row if all of version 1 is there, and fails if a table is missing.
-    fn whole_journal(&self) -> String {
+    fn all_tables_from_clause(&self) -> String {
         format!(
             "{db}.lease WHERE name = 'cluster' AND NOT EXISTS (SELECT 1 FROM {db}.run WHERE 0) AND NOT EXISTS (SELECT 1 FROM \
              {db}.journal WHERE 0)",
@@ -100,13 +100,13 @@ impl Journal {
     /// Runs statements that may be repeated, and that another process may be running at the same time.
     pub(in crate::cluster) async fn execute_all(&mut self, statements: &[String]) -> Result<(), ClusterError> {
         for statement in statements {
-            retry!(RETRIES, PAST_A_BURST, self.execute_at_home(statement).await, Err(error) if is_conflict(error))?;
+            retry!(RETRIES, DDL_CONFLICT_BACKOFF, self.execute_in_journal_db(statement).await, Err(error) if is_conflict(error))?;
         }
         Ok(())
     }
 
     /// A replica with `replicate_do_db` takes DDL by its default database, and would get rows for a table that it lacks.
-    async fn execute_at_home(&mut self, statement: &str) -> Result<(), ClusterError> {
+    async fn execute_in_journal_db(&mut self, statement: &str) -> Result<(), ClusterError> {
         let enter = format!("USE {}", self.database);
         let session = self.session().await?;
         if !statement.starts_with("CREATE DATABASE") {

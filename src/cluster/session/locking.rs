@@ -43,7 +43,7 @@ impl LockingSession {
     ) -> Result<Vec<Rows>, ClusterError> {
         let sql = format!("SET SESSION wait_timeout = {}; {sql}", idle.min(DEAD_AFTER).as_secs().max(1));
         self.0.pipeline.clear();
-        match self.0.script(&sql, limit).await? {
+        match self.0.run_until_error(&sql, limit).await? {
             (_, Some(error)) => Err(error),
             (sets, None) => Ok(sets),
         }

@@ -93,7 +93,7 @@ impl Session {
         }
     }
 
-    pub(super) fn introduce(&mut self, version: String, account: String) {
+    pub(super) fn set_version_and_account(&mut self, version: String, account: String) {
         self.version = version;
         self.account = account;
     }
@@ -182,28 +182,28 @@ impl Session {
     /// # Errors
     /// As [`Session::query`]. Some statements cannot be run in this way (1295), on old servers more than on new ones.
     pub async fn one(&mut self, sql: &str, limit: Duration) -> Result<Rows, ClusterError> {
-        Ok(self.query_all_within(&Self::as_one(sql), limit).await?.into_iter().next().unwrap_or_default())
+        Ok(self.query_all_within(&Self::single_statement_sql(sql), limit).await?.into_iter().next().unwrap_or_default())
     }
 
     /// What [`Session::one`] sends.
-    pub(crate) fn as_one(sql: &str) -> String {
+    pub(crate) fn single_statement_sql(sql: &str) -> String {
         format!("EXECUTE IMMEDIATE {}", hex_text(sql))
     }
 
     /// The rows of one query that may read much: the server itself ends it after `limit`, whatever the session's own limit is
-    /// ([`ClusterError::is_too_late`]).
+    /// ([`ClusterError::is_statement_timeout`]).
     ///
     /// # Errors
     /// As [`Session::query`].
     pub async fn ask(&mut self, sql: &str, limit: Duration) -> Result<Rows, ClusterError> {
         /// Extra time on the client, so that the server's answer comes first.
-        const GRACE: Duration = Duration::from_secs(5);
+        const CLIENT_TIMEOUT_GRACE: Duration = Duration::from_secs(5);
         // 0 would be no limit.
         let seconds = limit.as_secs_f64().max(0.001);
         // The clock starts with the outer statement.
         let limited =
             format!("SET STATEMENT max_statement_time = {seconds:.3} FOR EXECUTE IMMEDIATE {}", hex_text(sql));
-        Ok(self.query_all_within(&limited, limit + GRACE).await?.into_iter().next().unwrap_or_default())
+        Ok(self.query_all_within(&limited, limit + CLIENT_TIMEOUT_GRACE).await?.into_iter().next().unwrap_or_default())
     }
 
     /// The rows of one query with bound values.
@@ -349,7 +349,11 @@ impl Session {
     }
 
     /// Runs statements up to the first error. Returns the results before it, and that error.
-    fn script<'a>(&'a mut self, sql: &'a str, limit: Duration) -> BoxFuture<'a, Result<UpToError, ClusterError>> {
+    fn run_until_error<'a>(
+        &'a mut self,
+        sql: &'a str,
+        limit: Duration,
+    ) -> BoxFuture<'a, Result<UpToError, ClusterError>> {
         Box::pin(async move {
             self.way_back.take_if(|_| !is_read_only(sql));
             let (node, mut sets) = (Arc::clone(&self.node), Vec::new());
@@ -376,7 +380,7 @@ impl Session {
         let answer = tokio::select! {
             answer = within(limit, work(&mut conn.client)) => answer,
             // What may take as long as it likes is watched by whoever sent it.
-            () = self.login.frozen(self.login.timeouts.connect), if limit.is_some() => {
+            () = self.login.wait_until_frozen(self.login.timeouts.connect), if limit.is_some() => {
                 return Err(self.interrupted("it does not reply".to_owned()));
             }
         };

@@ -15,11 +15,11 @@ use crate::cluster::{ClusterError, Rows};
 use crate::server_error;
 
 /// The column of the result that stands after each statement's own.
-const END: &str = "galera_schema_end";
+const END_MARKER_COLUMN: &str = "galera_schema_end";
 /// How long the answer to a query may wait for its caller.
-const FRESH: Duration = Duration::from_millis(250);
+const MAX_ANSWER_AGE: Duration = Duration::from_millis(250);
 /// How long a plugin that was not loaded is assumed to be still missing.
-const STILL_MISSING: Duration = Duration::from_secs(5);
+const MISSING_PLUGIN_TTL: Duration = Duration::from_secs(5);
 
 pub(super) type Answer = Result<Vec<Rows>, ClusterError>;
 
@@ -42,7 +42,7 @@ impl MissingPlugins {
     fn error(&self, node: &str, sql: &str) -> Option<ClusterError> {
         let all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         all.get(&(node.to_owned(), sql.to_owned()))
-            .filter(|(_, at)| at.elapsed() < STILL_MISSING)
+            .filter(|(_, at)| at.elapsed() < MISSING_PLUGIN_TTL)
             .map(|(error, _)| error.clone())
     }
 
@@ -81,13 +81,14 @@ impl Session {
             while !rest.is_empty() {
                 let known: Vec<Option<ClusterError>> = rest.iter().map(|sql| missing.error(self.node(), sql)).collect();
                 let sent = rest.iter().zip(&known).filter(|(_, known)| known.is_none());
-                let script: String = sent.map(|(sql, _)| format!("{sql}\n; SELECT 1 AS {END};")).collect();
+                let script: String =
+                    sent.map(|(sql, _)| format!("{sql}\n; SELECT 1 AS {END_MARKER_COLUMN};")).collect();
                 let (sets, mut error) = if script.is_empty() {
                     Default::default()
                 } else {
-                    self.script(&script, self.login.timeouts.query).await?
+                    self.run_until_error(&script, self.login.timeouts.query).await?
                 };
-                let mut results = sets.split_inclusive(|rows| rows.has_column(END));
+                let mut results = sets.split_inclusive(|rows| rows.has_column(END_MARKER_COLUMN));
                 let mut goes_on: &[&str] = &[];
                 for (at, (sql, known)) in rest.iter().zip(known).enumerate() {
                     let sql = (*sql).to_owned();
@@ -95,8 +96,10 @@ impl Session {
                         waiting.push((sql, Err(known)));
                         continue;
                     }
-                    if let Some((_, own)) =
-                        results.next().and_then(<[Rows]>::split_last).filter(|(end, _)| end.has_column(END))
+                    if let Some((_, own)) = results
+                        .next()
+                        .and_then(<[Rows]>::split_last)
+                        .filter(|(end, _)| end.has_column(END_MARKER_COLUMN))
                     {
                         waiting.push((sql, Ok(own.to_vec())));
                         continue;
@@ -115,7 +118,7 @@ impl Session {
                 }
                 rest = goes_on;
             }
-            let stale_at = statements.iter().all(|sql| is_read_only(sql)).then(|| Instant::now() + FRESH);
+            let stale_at = statements.iter().all(|sql| is_read_only(sql)).then(|| Instant::now() + MAX_ANSWER_AGE);
             self.pipeline = Pipeline { waiting, stale_at };
             Ok(())
         })

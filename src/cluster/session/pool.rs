@@ -12,7 +12,7 @@ use super::Session;
 use super::pipeline::MissingPlugins;
 
 /// A session that has waited for longer is not used again: its node may have restarted.
-const FRESH: Duration = Duration::from_secs(5);
+const MAX_IDLE_TIME: Duration = Duration::from_secs(5);
 
 #[derive(Debug)]
 struct Idle {
@@ -38,27 +38,27 @@ pub(in crate::cluster) struct WayBack {
     purpose: String,
 }
 
-fn locked(shared: &Shared) -> MutexGuard<'_, Option<Vec<Idle>>> {
+fn lock_idle_sessions(shared: &Shared) -> MutexGuard<'_, Option<Vec<Idle>>> {
     shared.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Pool {
     pub(in crate::cluster) fn open(&self) {
-        locked(&self.idle).get_or_insert_default();
+        lock_idle_sessions(&self.idle).get_or_insert_default();
     }
 
     /// Ends the idle sessions, and keeps none from now on.
     pub(in crate::cluster) async fn close(&self) {
-        let idle = locked(&self.idle).take().unwrap_or_default();
+        let idle = lock_idle_sessions(&self.idle).take().unwrap_or_default();
         join_all(idle.into_iter().map(|idle| idle.session.disconnect())).await;
     }
 
     /// A session with that node which is set up for that purpose.
     pub(in crate::cluster) async fn take(&self, node: &str, purpose: &str) -> Option<Session> {
         let (found, stale) = {
-            let mut all = locked(&self.idle);
+            let mut all = lock_idle_sessions(&self.idle);
             let all = all.as_mut()?;
-            let stale: Vec<Idle> = all.extract_if(.., |idle| idle.since.elapsed() > FRESH).collect();
+            let stale: Vec<Idle> = all.extract_if(.., |idle| idle.since.elapsed() > MAX_IDLE_TIME).collect();
             let at = all.iter().position(|idle| idle.session.node() == node && idle.purpose == purpose);
             (at.map(|at| all.remove(at).session), stale)
         };
@@ -68,7 +68,7 @@ impl Pool {
 
     /// What a new session may take over from the others: nothing, unless sessions are kept.
     pub(in crate::cluster) fn missing_plugins(&self) -> MissingPlugins {
-        if locked(&self.idle).is_some() { self.missing_plugins.clone() } else { MissingPlugins::default() }
+        if lock_idle_sessions(&self.idle).is_some() { self.missing_plugins.clone() } else { MissingPlugins::default() }
     }
 
     pub(in crate::cluster) fn way_back(&self, purpose: &str) -> WayBack {
@@ -80,7 +80,7 @@ impl WayBack {
     /// Keeps the session. Returns it where none is kept.
     pub(super) fn keep(self, session: Session) -> Option<Session> {
         let Some(pool) = self.pool.upgrade() else { return Some(session) };
-        match locked(&pool).as_mut() {
+        match lock_idle_sessions(&pool).as_mut() {
             Some(all) => all.push(Idle { purpose: self.purpose, session, since: Instant::now() }),
             None => return Some(session),
         }

@@ -181,8 +181,9 @@ impl Source<'_> {
         options: &ClientOptions,
     ) -> Result<(Vec<Node>, Option<Address>), ConfigError> {
         if !args.nodes.is_empty() {
-            let nodes = args.nodes.iter().map(|text| typed_node(text)).collect::<Result<Vec<_>, _>>()?;
-            distinct(&nodes).map_err(|(_, message)| ConfigError::typed(format!("--nodes: {message}")))?;
+            let nodes = args.nodes.iter().map(|text| parse_node_arg(text)).collect::<Result<Vec<_>, _>>()?;
+            check_nodes_distinct(&nodes)
+                .map_err(|(_, message)| ConfigError::in_args_or_env(format!("--nodes: {message}")))?;
             return Ok((nodes, None));
         }
         if let Some(node) = &args.node {
@@ -195,7 +196,7 @@ impl Source<'_> {
             let name = node.name.as_ref().map_or_else(|| node.address.get_ref().clone(), |name| name.get_ref().clone());
             nodes.push(Node { name, address });
         }
-        distinct(&nodes).map_err(|(at, message)| self.error(cluster.nodes[at].span(), message))?;
+        check_nodes_distinct(&nodes).map_err(|(at, message)| self.error(cluster.nodes[at].span(), message))?;
         if let (Some(node), false) = (&cluster.node, nodes.is_empty()) {
             return Err(self.error(node.span(), "`node` is for discovery; give either `nodes` or `node`"));
         }
@@ -233,13 +234,13 @@ impl Source<'_> {
                 if *named { (from_options, from_environment) } else { (from_environment, from_options) };
             first.or(second).unwrap_or_default()
         };
-        let origin = self.origin(cluster, args, options, &password);
+        let origin = self.credentials_origin(cluster, args, options, &password);
         let user = given.or_else(|| options.user.clone()).or_else(|| self.environment.user.clone());
         Ok(Login { user: user.unwrap_or_default(), password, origin })
     }
 
     /// Where user and password were found, for a person whose login is refused.
-    fn origin(
+    fn credentials_origin(
         &self,
         cluster: &file::Cluster,
         args: &ConnectionArgs,
@@ -278,7 +279,7 @@ impl Source<'_> {
         };
         let ca = args.tls_ca.clone().or_else(|| cluster.ca.as_ref().map(|path| self.resolve(path)));
         let mode = match (&args.tls, &cluster.tls) {
-            (Some(word), _) => known(word).map_err(|why| ConfigError::typed(format!("--tls: {why}")))?,
+            (Some(word), _) => known(word).map_err(|why| ConfigError::in_args_or_env(format!("--tls: {why}")))?,
             (None, Some(word)) => {
                 known(word.get_ref()).map_err(|why| self.error(word.span(), format!("`tls`: {why}")))?
             }
@@ -297,7 +298,7 @@ impl Source<'_> {
         )
         .map_err(|why| self.error(cluster.cert.as_ref().or(cluster.key.as_ref()).map_or(0..0, Text::span), why))?;
         let from_options = pair(options.cert.clone(), options.key.clone())
-            .map_err(|why| ConfigError::typed(format!("Option file: {why}")))?;
+            .map_err(|why| ConfigError::in_args_or_env(format!("Option file: {why}")))?;
         let typed = args.tls_cert.clone().zip(args.tls_key.clone());
         Ok(Tls { mode, ca: ca.or_else(|| options.ca.clone()), identity: typed.or(from_file).or(from_options) })
     }
@@ -306,13 +307,13 @@ impl Source<'_> {
         let default = Timeouts::default();
         let connect = match &args.connect_timeout {
             Some(text) => {
-                units::duration(text).map_err(|why| ConfigError::typed(format!("--connect-timeout: {why}")))?
+                units::duration(text).map_err(|why| ConfigError::in_args_or_env(format!("--connect-timeout: {why}")))?
             }
             None => self.duration("connect_timeout", cluster.connect_timeout.as_ref(), default.connect)?,
         };
         let query = self.duration("query_timeout", cluster.query_timeout.as_ref(), default.query)?;
         if connect.is_zero() || query.is_zero() {
-            return Err(ConfigError::typed("A timeout of 0 would stop everything at once."));
+            return Err(ConfigError::in_args_or_env("A timeout of 0 would stop everything at once."));
         }
         Ok(Timeouts { connect, query })
     }
@@ -436,17 +437,17 @@ fn is_same(one: &SecretString, other: &SecretString) -> bool {
 }
 
 /// `HOST[:PORT]` or `NAME=HOST[:PORT]`; without a name, the text itself is the name.
-fn typed_node(text: &str) -> Result<Node, ConfigError> {
+fn parse_node_arg(text: &str) -> Result<Node, ConfigError> {
     let (name, address) = text.split_once('=').unwrap_or((text, text));
-    let address = address.parse().map_err(|error| ConfigError::typed(format!("--nodes: {error}")))?;
+    let address = address.parse().map_err(|error| ConfigError::in_args_or_env(format!("--nodes: {error}")))?;
     if name.trim().is_empty() {
-        return Err(ConfigError::typed(format!("--nodes: `{text}` has no name before the =")));
+        return Err(ConfigError::in_args_or_env(format!("--nodes: `{text}` has no name before the =")));
     }
     Ok(Node { name: name.trim().to_owned(), address })
 }
 
 /// Names and addresses must identify the nodes. The error holds the index of the second one.
-fn distinct(nodes: &[Node]) -> Result<(), (usize, String)> {
+fn check_nodes_distinct(nodes: &[Node]) -> Result<(), (usize, String)> {
     let (mut names, mut addresses) = (BTreeSet::new(), BTreeSet::new());
     for (at, node) in nodes.iter().enumerate() {
         if node.name.is_empty() || node.name.contains(char::is_control) {

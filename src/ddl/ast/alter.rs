@@ -143,7 +143,7 @@ pub enum PartitionOp {
 
 impl PartitionOp {
     /// Whether the rows of the other table that it names are read, to see that they belong into the partition.
-    pub(crate) fn reads_the_other(&self) -> bool {
+    pub(crate) fn reads_other_table(&self) -> bool {
         matches!(self, Self::Exchange { validation: true, .. } | Self::ConvertFromTable { validation: true, .. })
     }
 
@@ -284,7 +284,7 @@ pub enum Operation {
 
 impl Operation {
     /// The column that MODIFY or CHANGE redefines: its name before, and the new definition.
-    pub(crate) fn redefined(&self) -> Option<(&Ident, &ColumnDef)> {
+    pub(crate) fn redefined_column(&self) -> Option<(&Ident, &ColumnDef)> {
         match self {
             Self::ModifyColumn { column, .. } => Some((&column.name, column)),
             Self::ChangeColumn { old, column, .. } => Some((old, column)),

@@ -36,12 +36,12 @@ impl ExprFacts {
     }
 
     /// Whether nothing but the clock makes it volatile.
-    pub(crate) fn is_moment(&self) -> bool {
-        !self.variables && !self.subquery && self.volatile_functions().all(|name| Function::Clock.has(name))
+    pub(crate) fn is_volatile_by_clock_only(&self) -> bool {
+        !self.variables && !self.subquery && self.volatile_functions().all(|name| Function::Clock.applies_to(name))
     }
 
     /// The functions that make it volatile, in lower case.
     pub(crate) fn volatile_functions(&self) -> impl Iterator<Item = &str> {
-        self.functions.iter().map(String::as_str).filter(|name| Function::Volatile.has(name))
+        self.functions.iter().map(String::as_str).filter(|name| Function::Volatile.applies_to(name))
     }
 }

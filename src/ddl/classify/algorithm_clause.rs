@@ -38,7 +38,7 @@ pub(super) fn with_guard(text: &str, place: InsertAt, guard: &AddedClauses) -> S
 }
 
 /// Where more clauses can be written in an ALTER TABLE.
-pub(super) fn place(alter: &AlterTable, append: Append) -> InsertAt {
+pub(super) fn insertion_point(alter: &AlterTable, append: Append) -> InsertAt {
     let orders = alter.operations().any(|operation| matches!(operation, Operation::OrderBy(_)));
     match alter.clauses.first().filter(|_| orders) {
         Some(first) => InsertAt::Before(first.span.start),
@@ -47,28 +47,37 @@ pub(super) fn place(alter: &AlterTable, append: Append) -> InsertAt {
     }
 }
 
-/// As [`place`]; `None` beside a clause that takes neither ALGORITHM nor LOCK.
-fn place_if_any(alter: &AlterTable) -> Option<InsertAt> {
+/// As [`insertion_point`]; `None` beside a clause that takes neither ALGORITHM nor LOCK.
+fn insertion_point_if_any(alter: &AlterTable) -> Option<InsertAt> {
     use Operation as O;
     let takes_none = |it: &O| matches!(it, O::Partition(_) | O::DiscardTablespace | O::ImportTablespace | O::Opaque);
-    if alter.operations().any(takes_none) { None } else { Some(place(alter, alter.append?)) }
+    if alter.operations().any(takes_none) { None } else { Some(insertion_point(alter, alter.append?)) }
 }
 
 /// The ALTER TABLE `text` with this LOCK in the place of its own; `None` where it takes none.
 pub(crate) fn with_lock(text: &str, alter: &AlterTable, lock: Lock) -> Option<String> {
     if alter.lock.is_none() {
-        return Some(with_guard(text, place_if_any(alter)?, &AddedClauses { algorithm: None, lock: Some(lock) }));
+        return Some(with_guard(
+            text,
+            insertion_point_if_any(alter)?,
+            &AddedClauses { algorithm: None, lock: Some(lock) },
+        ));
     }
     let written = alter.clauses.iter().filter(|clause| matches!(clause.operation, Operation::Lock(_)));
     Some(spliced(text, written.map(|clause| (clause.span.range(), format!("LOCK={}", lock.keyword())))))
 }
 
 /// The statement with this ALGORITHM and this LOCK; `None` where it takes none, or says one itself.
-pub(crate) fn in_this_way(text: &str, dialect: Dialect, algorithm: Algorithm, lock: Lock) -> Option<String> {
+pub(crate) fn with_algorithm_and_lock(
+    text: &str,
+    dialect: Dialect,
+    algorithm: Algorithm,
+    lock: Lock,
+) -> Option<String> {
     let statement = crate::ddl::parse(text, dialect);
     let place = match &statement.body {
         Body::AlterTable(alter) if alter.algorithm.is_none() && alter.lock.is_none() && !alter.online => {
-            place_if_any(alter)?
+            insertion_point_if_any(alter)?
         }
         Body::CreateIndex(index) if index.algorithm.is_none() && index.lock.is_none() => InsertAt::After(index.append),
         _ => return None,
@@ -89,7 +98,10 @@ mod tests {
             ("ALTER TABLE t ORDER BY a", "ALTER TABLE t ALGORITHM=INSTANT, LOCK=NONE, ORDER BY a"),
             ("CREATE INDEX i ON t (a)", "CREATE INDEX i ON t (a) ALGORITHM=INSTANT LOCK=NONE"),
         ] {
-            assert_eq!(in_this_way(sql, dialect, Algorithm::Instant, Lock::None).as_deref(), Some(expected));
+            assert_eq!(
+                with_algorithm_and_lock(sql, dialect, Algorithm::Instant, Lock::None).as_deref(),
+                Some(expected)
+            );
         }
     }
 }

@@ -13,11 +13,11 @@ pub(super) struct Decision {
 }
 
 pub(super) fn decide(mut known: Known, version: ServerVersion) -> Decision {
-    follow(&mut known, version);
+    add_facts_from_rules(&mut known, version);
     let certain_algorithm = most_expensive(RULES, |rule| rule.holds(known, version));
-    let algorithm = most_expensive(RULES, |rule| rule.possible(known, version));
+    let algorithm = most_expensive(RULES, |rule| rule.may_hold(known, version));
     let asked =
-        |rule: &Rule<_>, holds: bool| if holds { rule.holds(known, version) } else { rule.possible(known, version) };
+        |rule: &Rule<_>, holds: bool| if holds { rule.holds(known, version) } else { rule.may_hold(known, version) };
     let lock_of = |algorithm: Algorithm, holds: bool| {
         LOCKS
             .iter()
@@ -55,11 +55,11 @@ pub(super) fn decide(mut known: Known, version: ServerVersion) -> Decision {
 }
 
 /// Adds the facts that the tables of rules themselves yield.
-fn follow(known: &mut Known, version: ServerVersion) {
+fn add_facts_from_rules(known: &mut Known, version: ServerVersion) {
     for rule in INSTANT_BLOCKERS {
         if rule.holds(*known, version) {
             known.insert(Fact::InstantBlocked);
-        } else if rule.possible(*known, version) {
+        } else if rule.may_hold(*known, version) {
             known.allow(Fact::InstantBlocked);
         }
     }

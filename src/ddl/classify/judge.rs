@@ -1,6 +1,6 @@
 //! One statement, judged.
 
-use super::algorithm_clause::{AddedClauses, InsertAt, place, with_guard};
+use super::algorithm_clause::{AddedClauses, InsertAt, insertion_point, with_guard};
 use super::decide::{self, decide};
 use super::gather::{Change, gather, gather_unknown, reads_defaults};
 use super::system_time::{self, Cut};
@@ -44,17 +44,17 @@ pub fn judge(statement: &Statement, text: &str, applied: &Applied, profile: &Ser
     if !applied.problems.is_empty() {
         // Which way the server would take does not matter then.
         let problems = applied.problems.iter().map(|refusal| Reason::new(refusal.code, refusal.text.clone()));
-        return Judgement { reasons: problems.collect(), ..plain(None, Moves::Nothing, text) };
+        return Judgement { reasons: problems.collect(), ..plain_judgement(None, Moves::Nothing, text) };
     }
-    let profile = &*profile.within(statement, text);
-    let mut judgement = work(statement, text, applied, profile);
+    let profile = &*profile.with_statement_variables(statement, text);
+    let mut judgement = judge_server_work(statement, text, applied, profile);
     let lost = losses(statement, text, applied.before.as_deref(), applied.after.as_deref(), profile);
     judgement.destroys = lost.into_iter().map(|(_, loss)| loss).collect();
     judgement
 }
 
 /// What the server does.
-fn work(statement: &Statement, text: &str, applied: &Applied, profile: &ServerProfile) -> Judgement {
+fn judge_server_work(statement: &Statement, text: &str, applied: &Applied, profile: &ServerProfile) -> Judgement {
     let before = applied.before.as_deref();
     match &statement.body {
         Body::AlterTable(alter) => {
@@ -65,14 +65,14 @@ fn work(statement: &Statement, text: &str, applied: &Applied, profile: &ServerPr
             }) {
                 // InnoDB cannot optimize single partitions: the whole table is rebuilt, whichever are named.
                 if matches!(&**operation, PartitionOp::Optimize(_)) && before.is_none_or(Table::is_innodb) {
-                    return optimize(statement, text, applied, profile);
+                    return judge_optimize(statement, text, applied, profile);
                 }
-                return maintenance(operation, text, statement, before);
+                return judge_partition_op(operation, text, statement, before);
             }
             let history = system_time::cut(&operations, before, text);
             // The server takes neither ALGORITHM nor LOCK here, and moves nothing.
             if history == Some(Cut::Kept) {
-                return plain(Some(Algorithm::Instant), Moves::Nothing, text);
+                return plain_judgement(Some(Algorithm::Instant), Moves::Nothing, text);
             }
             // The table gets a new identity, as in a rebuild, but no row is moved.
             if operations.iter().any(|operation| matches!(operation, Operation::DiscardTablespace)) {
@@ -80,21 +80,24 @@ fn work(statement: &Statement, text: &str, applied: &Applied, profile: &ServerPr
                     "tablespace-discarded",
                     "The server deletes the table's file and gives the table a new identity, as in a rebuild. It moves no row.",
                 );
-                return Judgement { reasons: vec![why], ..plain(Some(Algorithm::Inplace), Moves::Nothing, text) };
+                return Judgement {
+                    reasons: vec![why],
+                    ..plain_judgement(Some(Algorithm::Inplace), Moves::Nothing, text)
+                };
             }
             if operations.iter().any(|operation| matches!(operation, Operation::ImportTablespace)) {
-                return plain(Some(Algorithm::Instant), Moves::Nothing, text);
+                return plain_judgement(Some(Algorithm::Instant), Moves::Nothing, text);
             }
             let requested = Requested {
                 algorithm: alter.algorithm.as_deref(),
                 lock: alter.lock.as_deref().or(alter.online.then_some("NONE")),
-                place: alter.append.map(|append| place(alter, append)),
+                place: alter.append.map(|append| insertion_point(alter, append)),
             };
-            let mut judgement = altered(statement, text, applied, &operations, alter.ignore, &requested, profile);
+            let mut judgement = judge_alter(statement, text, applied, &operations, alter.ignore, &requested, profile);
             if history == Some(Cut::Unknown) {
                 judgement.certain = false;
                 text.clone_into(&mut judgement.execute);
-                judgement.reasons.push(Reason::new(ReasonCode::MissingFact, system_time::UNKNOWN));
+                judgement.reasons.push(Reason::new(ReasonCode::MissingFact, system_time::UNKNOWN_CUT_REASON));
             }
             judgement
         }
@@ -114,19 +117,30 @@ fn work(statement: &Statement, text: &str, applied: &Applied, profile: &ServerPr
                 lock: index.lock.as_deref(),
                 place: Some(InsertAt::After(index.append)),
             };
-            altered(statement, text, applied, &operations, false, &requested, profile)
+            judge_alter(statement, text, applied, &operations, false, &requested, profile)
         }
         Body::DropIndex(index) => {
             let operation = Operation::DropKey { if_exists: index.if_exists, name: index.name.clone() };
-            let mut judgement = altered(statement, text, applied, &[&operation], false, &Requested::default(), profile);
+            let mut judgement =
+                judge_alter(statement, text, applied, &[&operation], false, &Requested::default(), profile);
             judgement.lock = None;
             judgement
         }
-        Body::Maintenance(_) if statement.kind == Kind::OptimizeTable => optimize(statement, text, applied, profile),
-        Body::Opaque if matches!(statement.kind, Kind::AlterTable | Kind::CreateIndex | Kind::DropIndex) => {
-            altered(statement, text, &Applied::default(), &[&Operation::Opaque], false, &Requested::default(), profile)
+        Body::Maintenance(_) if statement.kind == Kind::OptimizeTable => {
+            judge_optimize(statement, text, applied, profile)
         }
-        _ => other(statement, text, before),
+        Body::Opaque if matches!(statement.kind, Kind::AlterTable | Kind::CreateIndex | Kind::DropIndex) => {
+            judge_alter(
+                statement,
+                text,
+                &Applied::default(),
+                &[&Operation::Opaque],
+                false,
+                &Requested::default(),
+                profile,
+            )
+        }
+        _ => judge_other_statement(statement, text, before),
     }
 }
 
@@ -139,7 +153,7 @@ struct Requested<'a> {
 }
 
 /// ALTER TABLE and what works like it.
-fn altered(
+fn judge_alter(
     statement: &Statement,
     text: &str,
     applied: &Applied,
@@ -159,7 +173,7 @@ fn altered(
         }
         _ => gather_unknown(operations, profile, ignore),
     };
-    demands(&mut known, requested, profile);
+    note_copy_demand(&mut known, requested, profile);
     let mut decision = decide(known, profile.version);
     // A weaker lock than the cheap way takes is not always refused: the server may go the expensive way with it.
     let weaker = requested.lock.and_then(lock_named).is_some_and(|written| written < decision.lock);
@@ -192,12 +206,12 @@ fn altered(
         ));
     }
     if let Some(why) = (applied.before.as_deref().zip(applied.after.as_deref()))
-        .and_then(|(before, after)| too_long(before, after, decision.algorithm))
+        .and_then(|(before, after)| why_key_too_long(before, after, decision.algorithm))
     {
         reasons.push(Reason::new(ReasonCode::RefusedByServer, why));
     }
     if !decision.certain {
-        reasons.push(missing(statement, applied, decision.algorithm));
+        reasons.push(unknown_definition_reason(statement, applied, decision.algorithm));
     }
     let by_variable = profile.default_algorithm().filter(|_| requested.algorithm.is_none());
     let written = requested.algorithm.or(by_variable).and_then(algorithm_named);
@@ -270,16 +284,18 @@ fn altered(
 }
 
 /// Why a table in an old row format does not take a key. A rebuild ends that format, and with it the limit (measured).
-fn too_long(before: &Table, after: &Table, algorithm: Algorithm) -> Option<String> {
+fn why_key_too_long(before: &Table, after: &Table, algorithm: Algorithm) -> Option<String> {
     /// In REDUNDANT and COMPACT. Source: DICT_ANTELOPE_MAX_INDEX_COL_LEN.
-    const LONGEST: u64 = 767;
+    const ANTELOPE_MAX_KEY_PART_BYTES: u64 = 767;
     let format = before.old_format.as_deref().filter(|format| matches!(*format, "REDUNDANT" | "COMPACT"))?;
-    let is_long = |table: &Table, key: &Key| table.longest_part(key).is_some_and(|(bytes, _)| bytes > LONGEST);
+    let is_long = |table: &Table, key: &Key| {
+        table.longest_part(key).is_some_and(|(bytes, _)| bytes > ANTELOPE_MAX_KEY_PART_BYTES)
+    };
     let was_long = |key: &Key| before.keys.iter().any(|old| old.id == key.id && is_long(before, old));
     let mut keys = after.keys.iter().filter(|key| key.kind != KeyType::Fulltext && algorithm <= Algorithm::Nocopy);
     let (bytes, column) = after.longest_part(keys.find(|key| is_long(after, key) && !was_long(key))?)?;
     Some(format!(
-        "The key would hold {bytes} bytes of `{}`. The table was made when ROW_FORMAT={format} was the default, which allows {LONGEST}. \
+        "The key would hold {bytes} bytes of `{}`. The table was made when ROW_FORMAT={format} was the default, which allows {ANTELOPE_MAX_KEY_PART_BYTES}. \
          Run ALTER TABLE `{}` FORCE first, or write FORCE into the same ALTER TABLE: that gives it today's format.",
         column.name, before.name
     ))
@@ -302,7 +318,7 @@ fn adds_key(known: Known) -> bool {
 
 /// ALGORITHM=COPY, from the statement or from the variable (ignored from 11.5 on, MDEV-33655). In the statement, only
 /// INPLACE counts for more than the variable (measured).
-fn demands(known: &mut Known, requested: &Requested<'_>, profile: &ServerProfile) {
+fn note_copy_demand(known: &mut Known, requested: &Requested<'_>, profile: &ServerProfile) {
     let written = requested.algorithm == Some("COPY");
     known.insert_if(written || copies_by_default(profile) && requested.algorithm != Some("INPLACE"), Fact::DemandsCopy);
 }
@@ -329,7 +345,7 @@ pub(crate) fn is_of_an_unknown_table(reason: &Reason) -> bool {
 
 const GIVE_A_DUMP: &str = "Give a dump with --schema, or a cluster.";
 
-fn missing(statement: &Statement, applied: &Applied, algorithm: Algorithm) -> Reason {
+fn unknown_definition_reason(statement: &Statement, applied: &Applied, algorithm: Algorithm) -> Reason {
     let table = statement.objects.first().map_or_else(|| "the table".to_owned(), |object| object.qualified(None));
     let what = match applied.before.as_deref() {
         None if statement.operations().iter().any(|operation| retypes(operation)) => {
@@ -364,10 +380,10 @@ fn retypes(operation: &Operation) -> bool {
     )
 }
 
-fn maintenance(operation: &PartitionOp, text: &str, statement: &Statement, before: Option<&Table>) -> Judgement {
+fn judge_partition_op(operation: &PartitionOp, text: &str, statement: &Statement, before: Option<&Table>) -> Judgement {
     let algorithm = partition::algorithm(operation, before);
     let moves = partition::moves(operation, algorithm, before);
-    let mut judgement = plain(Some(algorithm), moves, text);
+    let mut judgement = plain_judgement(Some(algorithm), moves, text);
     judgement.reasons = vec![match algorithm {
         _ if moves == Moves::Reads => Reason::new(
             "reads-rows",
@@ -385,14 +401,14 @@ fn maintenance(operation: &PartitionOp, text: &str, statement: &Statement, befor
     }];
     if before.is_none() && algorithm == Algorithm::Copy {
         judgement.certain = false;
-        judgement.reasons.push(missing(statement, &Applied::default(), algorithm));
+        judgement.reasons.push(unknown_definition_reason(statement, &Applied::default(), algorithm));
     }
-    judgement.reasons.splice(0..0, rows_leave(operation, statement));
+    judgement.reasons.splice(0..0, moved_rows_reason(operation, statement));
     judgement
 }
 
 /// Rows that are in another table afterwards. Nothing is lost, and yet an application no longer finds them.
-fn rows_leave(operation: &PartitionOp, statement: &Statement) -> Option<Reason> {
+fn moved_rows_reason(operation: &PartitionOp, statement: &Statement) -> Option<Reason> {
     let own = statement.objects.first()?.qualified(None);
     let text = match operation {
         PartitionOp::Exchange { partition, table, .. } => format!(
@@ -418,32 +434,32 @@ fn rows_leave(operation: &PartitionOp, statement: &Statement) -> Option<Reason> 
 }
 
 /// OPTIMIZE TABLE, and OPTIMIZE PARTITION of an InnoDB table: mysql_recreate_table() in sql/sql_table.cc.
-fn optimize(statement: &Statement, text: &str, applied: &Applied, profile: &ServerProfile) -> Judgement {
+fn judge_optimize(statement: &Statement, text: &str, applied: &Applied, profile: &ServerProfile) -> Judgement {
     let Some(table) = applied.before.as_deref().filter(|table| !table.incomplete) else {
-        let mut judgement = plain(Some(Algorithm::Copy), Moves::Rows, text);
+        let mut judgement = plain_judgement(Some(Algorithm::Copy), Moves::Rows, text);
         judgement.certain = false;
-        judgement.reasons.push(missing(statement, applied, Algorithm::Copy));
+        judgement.reasons.push(unknown_definition_reason(statement, applied, Algorithm::Copy));
         return judgement;
     };
     // Engines other than InnoDB sort and pack in place, under a lock; it is a rebuild all the same.
     if !table.is_innodb() {
-        return plain(Some(Algorithm::Inplace), Moves::Rows, text);
+        return plain_judgement(Some(Algorithm::Inplace), Moves::Rows, text);
     }
     if table.versioning.is_some() && !profile.keeps_history {
         let why = Reason::new(
             "history-refused",
             "The table is system-versioned, and with system_versioning_alter_history=ERROR the server does not rebuild it: it reports an error, and nothing is done.",
         );
-        return Judgement { reasons: vec![why], ..plain(Some(Algorithm::Instant), Moves::Nothing, text) };
+        return Judgement { reasons: vec![why], ..plain_judgement(Some(Algorithm::Instant), Moves::Nothing, text) };
     }
     let operation = Operation::Force;
     let change = Change { before: table, after: table, operations: &[&operation], profile, ignore: false };
     let mut known = gather(&change);
     known.insert_if(reads_defaults(table), Fact::ChangesStoredExpression);
-    plain(Some(decide(known, profile.version).algorithm), Moves::Rows, text)
+    plain_judgement(Some(decide(known, profile.version).algorithm), Moves::Rows, text)
 }
 
-fn plain(algorithm: Option<Algorithm>, moves: Moves, text: &str) -> Judgement {
+fn plain_judgement(algorithm: Option<Algorithm>, moves: Moves, text: &str) -> Judgement {
     let reasons = algorithm.map(decide::headline).into_iter().collect();
     Judgement { algorithm, lock: None, moves, reasons, certain: true, execute: text.to_owned(), destroys: Vec::new() }
 }
@@ -454,7 +470,7 @@ fn reads_all(statement: &Statement) -> bool {
 }
 
 /// Statements for which algorithm and lock are no notions.
-fn other(statement: &Statement, text: &str, before: Option<&Table>) -> Judgement {
+fn judge_other_statement(statement: &Statement, text: &str, before: Option<&Table>) -> Judgement {
     let (moves, why) = match statement.kind {
         Kind::CreateTable => match &statement.body {
             Body::CreateTable(create) if matches!(create.source, Some(crate::ddl::ast::CreateSource::Query(_))) => (
@@ -490,5 +506,5 @@ fn other(statement: &Statement, text: &str, before: Option<&Table>) -> Judgement
         Kind::RepairTable => (Moves::Rows, Reason::new("rebuild", "The table may be rebuilt.")),
         _ => (Moves::Nothing, Reason::new("no-table-data", "It touches no table's rows.")),
     };
-    Judgement { reasons: vec![why], ..plain(None, moves, text) }
+    Judgement { reasons: vec![why], ..plain_judgement(None, moves, text) }
 }

@@ -52,10 +52,10 @@ mod system_time;
 mod tests;
 pub(crate) mod type_change;
 
-pub(crate) use algorithm_clause::{in_this_way, with_lock};
+pub(crate) use algorithm_clause::{with_algorithm_and_lock, with_lock};
 pub use data_movement::Moves;
 pub(crate) use gather::plain_text;
 pub(crate) use judge::is_of_an_unknown_table;
 pub use judge::{Judgement, judge};
-pub(crate) use no_effect::without_effect;
+pub(crate) use no_effect::no_effect_reasons;
 pub(crate) use type_change::{TypeChange, compare};

@@ -9,7 +9,7 @@ use crate::reason_code::ReasonCode;
 
 /// Says so of WAIT, ONLINE and DESC where they do nothing, and of a format that the table has. `before` is the table, where it
 /// is known.
-pub(crate) fn without_effect(statement: &Statement, before: Option<&Table>, profile: &ServerProfile) -> Vec<Reason> {
+pub(crate) fn no_effect_reasons(statement: &Statement, before: Option<&Table>, profile: &ServerProfile) -> Vec<Reason> {
     let mut reasons = Vec::new();
     if let (Body::AlterTable(alter), Some(table)) = (&statement.body, before)
         && alter.operations().any(
@@ -79,7 +79,7 @@ mod tests {
             ("10.11.19", "ALTER TABLE t ADD KEY (a DESC)", None),
         ] {
             let profile = ServerProfile::of(version.parse().unwrap());
-            let found = without_effect(&crate::ddl::parse(sql, profile.settings.dialect), None, &profile);
+            let found = no_effect_reasons(&crate::ddl::parse(sql, profile.settings.dialect), None, &profile);
             assert_eq!(found.first().map(|reason| reason.code.as_str()), expected, "{sql}");
         }
     }
@@ -97,7 +97,8 @@ mod tests {
             ("t", "COMMENT='DYNAMIC'", false),
         ] {
             let statement = crate::ddl::parse(&format!("ALTER TABLE {table} {option}"), profile.settings.dialect);
-            let found = without_effect(&statement, catalog.table(None, table).table().map(|table| &**table), &profile);
+            let found =
+                no_effect_reasons(&statement, catalog.table(None, table).table().map(|table| &**table), &profile);
             assert_eq!(found.iter().any(|reason| reason.is(ReasonCode::FormatAsBefore)), needless, "{table} {option}");
         }
     }

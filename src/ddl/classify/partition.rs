@@ -38,7 +38,7 @@ pub(super) fn algorithm(operation: &PartitionOp, before: Option<&Table>) -> Algo
         | PartitionOp::ConvertFromTable { .. }
         | PartitionOp::Analyze { .. }
         | PartitionOp::Check(_)
-        // Not of InnoDB, which rebuilds the table: see `judge::optimize`.
+        // Not of InnoDB, which rebuilds the table: see `judge::judge_optimize`.
         | PartitionOp::Optimize(_)
         | PartitionOp::Repair(_) => Algorithm::Instant,
     }
@@ -48,11 +48,11 @@ pub(super) fn algorithm(operation: &PartitionOp, before: Option<&Table>) -> Algo
 ///
 /// Sources: sql_partition_admin.cc, exchange and convert read each row of the table to see that it belongs into the
 /// partition (measured on 10.11.19); ha_partition.cc, where InnoDB has neither OPTIMIZE nor REPAIR of a partition: the first
-/// rebuilds and analyses the whole table, see `judge::optimize`, the second is not done.
+/// rebuilds and analyses the whole table, see `judge::judge_optimize`, the second is not done.
 pub(super) fn moves(operation: &PartitionOp, algorithm: Algorithm, before: Option<&Table>) -> Moves {
     match operation {
         _ if algorithm == Algorithm::Copy => Moves::Partitions,
-        _ if operation.reads_the_other() => Moves::Reads,
+        _ if operation.reads_other_table() => Moves::Reads,
         PartitionOp::Analyze { persistent: true, .. } | PartitionOp::Check(_) => Moves::Reads,
         PartitionOp::Optimize(_) => Moves::Partitions,
         PartitionOp::Repair(_) if before.is_none_or(|table| !table.is_innodb()) => Moves::Rows,

@@ -15,7 +15,7 @@ pub(super) enum Cut {
 }
 
 /// Why [`Cut::Unknown`] is taken for a copy.
-pub(super) const UNKNOWN: &str = "The partitions keep their interval. Whether it also begins at the same moment as \
+pub(super) const UNKNOWN_CUT_REASON: &str = "The partitions keep their interval. Whether it also begins at the same moment as \
                                   before depends on the time zone and the day, and only then is the table copied, so \
                                   the worst case is assumed: COPY.";
 

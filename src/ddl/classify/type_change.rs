@@ -55,12 +55,12 @@ pub(crate) fn compare(before: &Table, old: &Column, new: &Column, redundant: boo
             {
                 TypeChange::Stored
             } else {
-                collation(before, old, new, BlockingKeys::Primary)
+                collation_change(before, old, new, BlockingKeys::Primary)
             }
         }
-        BaseType::VarChar => varchar(before, old, new, redundant),
-        BaseType::VarBinary => length(a.length, b.length, a.length, b.length, redundant),
-        _ if a.base.is_text() && !same_charset => collation(before, old, new, BlockingKeys::Any),
+        BaseType::VarChar => varchar_change(before, old, new, redundant),
+        BaseType::VarBinary => length_change(a.length, b.length, a.length, b.length, redundant),
+        _ if a.base.is_text() && !same_charset => collation_change(before, old, new, BlockingKeys::Any),
         _ if a.base.is_geometry() => stored_unless(a.srid == b.srid),
         _ => TypeChange::Same,
     }
@@ -80,23 +80,29 @@ fn same_member(a: &str, b: &str, collation: Option<&str>) -> bool {
     a == b || (by_case && a.is_ascii() && a.eq_ignore_ascii_case(b))
 }
 
-fn varchar(before: &Table, old: &Column, new: &Column, redundant: bool) -> TypeChange {
+fn varchar_change(before: &Table, old: &Column, new: &Column, redundant: bool) -> TypeChange {
     let (a, b) = (&old.data_type, &new.data_type);
     let bytes = |data_type: &ColumnType| {
         data_type.length.map(|length| length * bytes_per_character(data_type.charset.as_deref()))
     };
     if a.charset == b.charset && a.collation == b.collation {
-        return length(a.length, b.length, bytes(a), bytes(b), redundant);
+        return length_change(a.length, b.length, bytes(a), bytes(b), redundant);
     }
     if b.length < a.length || bytes(b) < bytes(a) {
         return TypeChange::Stored;
     }
-    collation(before, old, new, BlockingKeys::Primary).max(length(a.length, b.length, bytes(a), bytes(b), redundant))
+    collation_change(before, old, new, BlockingKeys::Primary).max(length_change(
+        a.length,
+        b.length,
+        bytes(a),
+        bytes(b),
+        redundant,
+    ))
 }
 
 /// A VARCHAR may grow where the number of length bytes need not change: up to 255 bytes one is enough, and InnoDB
 /// keeps two as soon as the column may be longer than 127 (MDEV-15563).
-fn length(
+fn length_change(
     old: Option<u64>,
     new: Option<u64>,
     old_bytes: Option<u64>,
@@ -128,7 +134,7 @@ enum BlockingKeys {
 }
 
 /// Another collation or character set over the same bytes.
-fn collation(before: &Table, old: &Column, new: &Column, forbidden: BlockingKeys) -> TypeChange {
+fn collation_change(before: &Table, old: &Column, new: &Column, forbidden: BlockingKeys) -> TypeChange {
     let (a, b) = (&old.data_type, &new.data_type);
     let (Some(old_set), Some(new_set)) = (a.charset.as_deref(), b.charset.as_deref()) else {
         return TypeChange::Stored;

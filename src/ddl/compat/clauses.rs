@@ -1,6 +1,6 @@
 //! What clauses say that the tables before and after do not, and what they say alone.
 
-use super::sides::{Sides, UNTIL};
+use super::sides::{Sides, UNTIL_ALL_CHANGED};
 use crate::ddl::Flow::{Conditional, Differs, Lost, Ok};
 use crate::ddl::ast::{Operation, PartitionMethod, PartitionOp, PartitionValues};
 use crate::ddl::model::Table;
@@ -8,19 +8,26 @@ use crate::reason_code::{self, ReasonCode};
 use crate::sql::{Dialect, ServerVersion, TokenKind, tokens};
 
 /// Clauses whose effect on rows is not seen by holding two tables against each other.
-pub(super) fn beside_tables(sides: &mut Sides, operations: &[&Operation], before: Option<&Table>, text: &str) {
+pub(super) fn judge_beyond_table_diff(
+    sides: &mut Sides,
+    operations: &[&Operation],
+    before: Option<&Table>,
+    text: &str,
+) {
     for operation in operations {
         match operation {
-            Operation::Opaque => sides.never(Lost, Lost, "not-understood", "A clause was not understood."),
+            Operation::Opaque => sides.forbid_rolling(Lost, Lost, "not-understood", "A clause was not understood."),
             Operation::DiscardTablespace | Operation::ImportTablespace => {
-                sides.never(Lost, Lost, "tablespace", "The files of a table belong to one node.");
+                sides.forbid_rolling(Lost, Lost, "tablespace", "The files of a table belong to one node.");
             }
-            Operation::RemovePartitioning => left_behind(sides, before),
+            Operation::RemovePartitioning => judge_rows_without_partition(sides, before),
             Operation::PartitionBy(partitioning) => {
-                left_behind(sides, before);
+                judge_rows_without_partition(sides, before);
                 let catch_all = partitioning.partitions.iter().any(|partition| match &partition.values {
                     Some(PartitionValues::MaxValue | PartitionValues::Default) => true,
-                    Some(PartitionValues::LessThan(span) | PartitionValues::In(span)) => takes_the_rest(span.of(text)),
+                    Some(PartitionValues::LessThan(span) | PartitionValues::In(span)) => {
+                        is_catch_all_partition(span.of(text))
+                    }
                     _ => false,
                 });
                 let ranges = matches!(
@@ -31,14 +38,14 @@ pub(super) fn beside_tables(sides: &mut Sides, operations: &[&Operation], before
                         | PartitionMethod::ListColumns(_)
                 );
                 if ranges && !catch_all {
-                    sides.flows(Conditional, Ok);
-                    sides.condition(
+                    sides.restrict_flows(Conditional, Ok);
+                    sides.add_condition(
                         "rows-in-partitions",
-                        format!("Nothing writes a row that no partition takes, {UNTIL}."),
+                        format!("Nothing writes a row that no partition takes, {UNTIL_ALL_CHANGED}."),
                     );
                 }
             }
-            Operation::Partition(operation) => partition(sides, operation, before),
+            Operation::Partition(operation) => judge_partition_op(sides, operation, before),
             _ => {}
         }
     }
@@ -46,7 +53,7 @@ pub(super) fn beside_tables(sides: &mut Sides, operations: &[&Operation], before
 
 /// Whether the values of a partition, `(10, MAXVALUE)` or `LESS THAN MAXVALUE`, take every row that the partitions before
 /// it do not. With several columns, the first one counts: a row of (11, 0) is not below (10, MAXVALUE).
-fn takes_the_rest(values: &str) -> bool {
+fn is_catch_all_partition(values: &str) -> bool {
     let tokens = tokens(values, Dialect::new(ServerVersion::new(10, 6, 0)));
     let heads = ["VALUES", "LESS", "THAN", "IN"];
     let first = tokens
@@ -56,27 +63,27 @@ fn takes_the_rest(values: &str) -> bool {
 }
 
 /// Rows that the old partitions do not take, and that whatever replaces them does.
-fn left_behind(sides: &mut Sides, before: Option<&Table>) {
+fn judge_rows_without_partition(sides: &mut Sides, before: Option<&Table>) {
     let every_row = match before {
         Some(table) => table.partitioning.as_ref().is_none_or(|by| {
             // HASH and KEY name no values.
             by.partitions.iter().all(|one| one.values.is_none())
-                || by.partitions.iter().filter_map(|one| one.values.as_deref()).any(takes_the_rest)
+                || by.partitions.iter().filter_map(|one| one.values.as_deref()).any(is_catch_all_partition)
         }),
         None => false,
     };
     if !every_row {
-        sides.flows(Ok, Conditional);
-        sides.condition(
+        sides.restrict_flows(Ok, Conditional);
+        sides.add_condition(
             "rows-in-partitions",
             format!(
-                "Nothing writes a row that the old partitions do not take, {UNTIL}: unchanged nodes are lost on it."
+                "Nothing writes a row that the old partitions do not take, {UNTIL_ALL_CHANGED}: unchanged nodes are lost on it."
             ),
         );
     }
 }
 
-fn partition(sides: &mut Sides, operation: &PartitionOp, before: Option<&Table>) {
+fn judge_partition_op(sides: &mut Sides, operation: &PartitionOp, before: Option<&Table>) {
     match operation {
         PartitionOp::Add { partitions, .. } => {
             let hashed = before.and_then(|table| table.partitioning.as_ref()).is_some_and(|by| {
@@ -86,8 +93,8 @@ fn partition(sides: &mut Sides, operation: &PartitionOp, before: Option<&Table>)
                 )
             });
             if !hashed && partitions.iter().any(|one| one.values.is_some()) {
-                sides.flows(Ok, Conditional);
-                sides.condition("new-partition-unused", format!("Nothing writes a row that only the new partition takes, {UNTIL}: unchanged nodes are lost on it."));
+                sides.restrict_flows(Ok, Conditional);
+                sides.add_condition("new-partition-unused", format!("Nothing writes a row that only the new partition takes, {UNTIL_ALL_CHANGED}: unchanged nodes are lost on it."));
             }
         }
         PartitionOp::Coalesce(_)
@@ -99,10 +106,12 @@ fn partition(sides: &mut Sides, operation: &PartitionOp, before: Option<&Table>)
         PartitionOp::Reorganize { partitions, .. } => {
             // Hash partitions are named by number only, and take every row.
             if partitions.iter().any(|one| one.values.is_some()) {
-                sides.flows(Conditional, Conditional);
-                sides.condition(
+                sides.restrict_flows(Conditional, Conditional);
+                sides.add_condition(
                     "rows-in-partitions",
-                    format!("Nothing writes a row that the old or the new partitions do not take, {UNTIL}."),
+                    format!(
+                        "Nothing writes a row that the old or the new partitions do not take, {UNTIL_ALL_CHANGED}."
+                    ),
                 );
             }
         }
@@ -113,7 +122,7 @@ fn partition(sides: &mut Sides, operation: &PartitionOp, before: Option<&Table>)
         | PartitionOp::ConvertFromTable { .. }
         | PartitionOp::Discard(_)
         | PartitionOp::Import(_) => {
-            sides.never(
+            sides.forbid_rolling(
                 Lost,
                 Lost,
                 "partition-gone",
@@ -124,36 +133,42 @@ fn partition(sides: &mut Sides, operation: &PartitionOp, before: Option<&Table>)
 }
 
 /// Clauses without a table: what can be said of any table, else the worst.
-pub(super) fn alone(sides: &mut Sides, operations: &[&Operation], text: &str) {
-    beside_tables(sides, operations, None, text);
+pub(super) fn judge_without_table(sides: &mut Sides, operations: &[&Operation], text: &str) {
+    judge_beyond_table_diff(sides, operations, None, text);
     for operation in operations {
         match operation {
-            Operation::AddColumn { column, position: None, .. } => alone_added(sides, column),
-            Operation::AddKey(key) if key.key_type.is_unique() => new_unique_key(sides),
+            Operation::AddColumn { column, position: None, .. } => judge_add_without_table(sides, column),
+            Operation::AddKey(key) if key.key_type.is_unique() => require_no_duplicates(sides),
             Operation::DropPrimaryKey { .. } => {
-                sides.flows(Ok, Conditional);
-                sides.condition("no-duplicates", format!("Nothing writes a duplicate of the primary key, {UNTIL}."));
-                single_writer(sides);
+                sides.restrict_flows(Ok, Conditional);
+                sides.add_condition(
+                    "no-duplicates",
+                    format!("Nothing writes a duplicate of the primary key, {UNTIL_ALL_CHANGED}."),
+                );
+                require_single_writer(sides);
             }
             Operation::DropKey { name, .. } => {
-                sides.flows(Ok, Conditional);
-                sides.condition(
+                sides.restrict_flows(Ok, Conditional);
+                sides.add_condition(
                     "no-duplicates",
                     format!(
-                        "If key `{}` is unique, nothing writes a duplicate of it, {UNTIL}; the table is not known.",
+                        "If key `{}` is unique, nothing writes a duplicate of it, {UNTIL_ALL_CHANGED}; the table is not known.",
                         name.value
                     ),
                 );
-                single_writer(sides);
+                require_single_writer(sides);
             }
             Operation::AddCheck(_) => {
-                sides.flows(Conditional, Ok);
-                sides.condition("rows-satisfy-check", format!("Every row satisfies the check, {UNTIL}."));
+                sides.restrict_flows(Conditional, Ok);
+                sides.add_condition(
+                    "rows-satisfy-check",
+                    format!("Every row satisfies the check, {UNTIL_ALL_CHANGED}."),
+                );
             }
             Operation::RenameColumn { from, to, .. } => {
-                sides.condition(
+                sides.add_condition(
                     reason_code::RENAMED_COLUMN_UNUSED,
-                    format!("Nothing names `{}` or `{}`, {UNTIL}.", from.value, to.value),
+                    format!("Nothing names `{}` or `{}`, {UNTIL_ALL_CHANGED}.", from.value, to.value),
                 );
             }
             Operation::AddKey(_)
@@ -173,7 +188,7 @@ pub(super) fn alone(sides: &mut Sides, operations: &[&Operation], text: &str) {
             | Operation::DiscardTablespace
             | Operation::ImportTablespace => {}
             Operation::Option(option) if option.name != "engine" => {}
-            _ => sides.never(
+            _ => sides.forbid_rolling(
                 Lost,
                 Lost,
                 ReasonCode::MissingFact.as_str(),
@@ -183,21 +198,21 @@ pub(super) fn alone(sides: &mut Sides, operations: &[&Operation], text: &str) {
     }
 }
 
-fn new_unique_key(sides: &mut Sides) {
-    sides.flows(Conditional, Ok);
-    sides.condition("no-duplicates", format!("Nothing writes a duplicate of the new key, {UNTIL}."));
-    single_writer(sides);
+fn require_no_duplicates(sides: &mut Sides) {
+    sides.restrict_flows(Conditional, Ok);
+    sides.add_condition("no-duplicates", format!("Nothing writes a duplicate of the new key, {UNTIL_ALL_CHANGED}."));
+    require_single_writer(sides);
 }
 
 /// A unique key that comes or goes may change the places of others, by which conflicts are noticed.
-fn single_writer(sides: &mut Sides) {
-    sides.condition(
+fn require_single_writer(sides: &mut Sides) {
+    sides.add_condition(
         "single-writer",
-        format!("Only one node is written to, {UNTIL}: conflicting writes on changed and unchanged nodes may not be noticed."),
+        format!("Only one node is written to, {UNTIL_ALL_CHANGED}: conflicting writes on changed and unchanged nodes may not be noticed."),
     );
 }
 
-fn alone_added(sides: &mut Sides, column: &crate::ddl::ast::ColumnDef) {
+fn judge_add_without_table(sides: &mut Sides, column: &crate::ddl::ast::ColumnDef) {
     use crate::ddl::ast::DefaultValue;
     let own_value = match &column.default {
         Some(DefaultValue::Now(_)) => true,
@@ -205,7 +220,7 @@ fn alone_added(sides: &mut Sides, column: &crate::ddl::ast::ColumnDef) {
         _ => false,
     };
     if own_value || column.on_update.is_some() || column.auto_increment {
-        sides.never(
+        sides.forbid_rolling(
             Differs,
             Differs,
             "filled-by-each-node",
@@ -213,7 +228,7 @@ fn alone_added(sides: &mut Sides, column: &crate::ddl::ast::ColumnDef) {
         );
     } else if let Some(generated) = &column.generated {
         if generated.expr.facts.is_volatile() {
-            sides.never(
+            sides.forbid_rolling(
                 Differs,
                 Differs,
                 "computed-by-each-node",
@@ -221,16 +236,19 @@ fn alone_added(sides: &mut Sides, column: &crate::ddl::ast::ColumnDef) {
             );
         }
     } else {
-        sides.condition(
+        sides.add_condition(
             reason_code::NEW_COLUMN_UNUSED,
-            format!("Nothing writes `{}`, {UNTIL}: rows that reach unchanged nodes lose it.", column.name.value),
+            format!(
+                "Nothing writes `{}`, {UNTIL_ALL_CHANGED}: rows that reach unchanged nodes lose it.",
+                column.name.value
+            ),
         );
     }
     if column.key.is_some() {
-        new_unique_key(sides);
+        require_no_duplicates(sides);
     }
     if column.references.is_some() {
-        sides.never(
+        sides.forbid_rolling(
             Differs,
             Differs,
             ReasonCode::MissingFact.as_str(),

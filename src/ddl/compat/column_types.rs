@@ -75,18 +75,18 @@ enum Holds {
 }
 
 /// Families that the server converts into each other, where `slave_type_conversions` allows it.
-const CONVERTED: &[(Family, Family, Holds)] =
+const CONVERTIBLE_FAMILIES: &[(Family, Family, Holds)] =
     &[(Family::Decimal, Family::Real, Holds::Other), (Family::Date, Family::DateTime, Holds::More)];
 
 /// Character sets whose first 128 characters are ASCII in one byte, so that ASCII text has the same bytes in them all.
-const ASCII_BELOW: &[&str] = &[
+const ASCII_COMPATIBLE_CHARSETS: &[&str] = &[
     "armscii8", "ascii", "big5", "cp1250", "cp1251", "cp1256", "cp1257", "cp850", "cp852", "cp866", "cp932", "dec8",
     "eucjpms", "euckr", "gb2312", "gbk", "geostd8", "greek", "hebrew", "hp8", "keybcs2", "koi8r", "koi8u", "latin1",
     "latin2", "latin5", "latin7", "macce", "macroman", "sjis", "tis620", "ujis", "utf8mb3", "utf8mb4",
 ];
 
 /// Character sets with the same bytes for all characters of the first.
-const EXTENDED: &[(&str, &str)] =
+const CHARSET_SUPERSETS: &[(&str, &str)] =
     &[("utf8mb3", "utf8mb4"), ("ascii", "latin1"), ("ascii", "utf8mb3"), ("ascii", "utf8mb4"), ("gb2312", "gbk")];
 
 const fn family(base: &BaseType) -> Family {
@@ -133,37 +133,37 @@ const fn family(base: &BaseType) -> Family {
 pub(super) fn compare(old: &ColumnType, new: &ColumnType) -> Values {
     let (a, b) = (family(&old.base), family(&new.base));
     if a != b {
-        return other_family(old, new, a, b);
+        return compare_across_families(old, new, a, b);
     }
     match a {
         Family::Integer => {
             let (from, to) = (old.base.integer_bytes(), new.base.integer_bytes());
-            within(from != to, [size(from, to), sign(old, new)])
+            values_within_limits(from != to, [size_limit(from, to), sign_limit(old, new)])
         }
-        Family::Decimal => decimal(old, new),
+        Family::Decimal => compare_decimals(old, new),
         Family::Real => {
             let wide = |base: &BaseType| u64::from(*base == BaseType::Double);
             let (from, to) = (wide(&old.base), wide(&new.base));
-            within(from != to, [size(from, to), sign(old, new)])
+            values_within_limits(from != to, [size_limit(from, to), sign_limit(old, new)])
         }
         Family::Bit => {
             let (from, to) = (old.length.unwrap_or(1), new.length.unwrap_or(1));
-            within(from != to, [size(from, to), None])
+            values_within_limits(from != to, [size_limit(from, to), None])
         }
-        Family::Text => text(old, new),
-        Family::Enum | Family::Set => members(old, new),
+        Family::Text => compare_strings(old, new),
+        Family::Enum | Family::Set => compare_members(old, new),
         Family::Time | Family::DateTime | Family::Timestamp => {
             let (from, to) = (old.decimals.unwrap_or(0), new.decimals.unwrap_or(0));
             // An event says nothing of a precision of 0, and is then read with the wrong length (MDEV-17394).
             if from != to && (from == 0 || to == 0) {
                 return Values::Refused;
             }
-            within(from != to, [size(u64::from(from), u64::from(to)), None])
+            values_within_limits(from != to, [size_limit(u64::from(from), u64::from(to)), None])
         }
         Family::Geometry => match (&old.base, &new.base) {
             (from, to) if from == to => Values::Same,
-            (_, BaseType::Geometry) => within(false, [Some(Limit::Old), None]),
-            (BaseType::Geometry, _) => within(false, [Some(Limit::New), None]),
+            (_, BaseType::Geometry) => values_within_limits(false, [Some(Limit::Old), None]),
+            (BaseType::Geometry, _) => values_within_limits(false, [Some(Limit::New), None]),
             _ => Values::Garbled,
         },
         Family::Fixed(_) if old.base != new.base => Values::Garbled,
@@ -173,22 +173,22 @@ pub(super) fn compare(old: &ColumnType, new: &ColumnType) -> Values {
     }
 }
 
-fn other_family(old: &ColumnType, new: &ColumnType, a: Family, b: Family) -> Values {
+fn compare_across_families(old: &ColumnType, new: &ColumnType, a: Family, b: Family) -> Values {
     let bytes = |of: &ColumnType| (of.base == BaseType::Binary).then_some(of.length.unwrap_or(1));
     match (a, b) {
-        (Family::Fixed(n), Family::Text) if bytes(new) == Some(n) => within(false, [Some(Limit::Old)]),
-        (Family::Text, Family::Fixed(n)) if bytes(old) == Some(n) => within(false, [Some(Limit::New)]),
-        _ => match CONVERTED.iter().find(|(from, to, _)| (*from, *to) == (a, b) || (*from, *to) == (b, a)) {
-            Some((.., Holds::Other)) => within(true, [Some(Limit::Old), Some(Limit::New)]),
-            Some((from, _, Holds::More)) if *from == a => within(true, [Some(Limit::Old)]),
-            Some((.., Holds::More)) => within(true, [Some(Limit::New)]),
+        (Family::Fixed(n), Family::Text) if bytes(new) == Some(n) => values_within_limits(false, [Some(Limit::Old)]),
+        (Family::Text, Family::Fixed(n)) if bytes(old) == Some(n) => values_within_limits(false, [Some(Limit::New)]),
+        _ => match CONVERTIBLE_FAMILIES.iter().find(|(from, to, _)| (*from, *to) == (a, b) || (*from, *to) == (b, a)) {
+            Some((.., Holds::Other)) => values_within_limits(true, [Some(Limit::Old), Some(Limit::New)]),
+            Some((from, _, Holds::More)) if *from == a => values_within_limits(true, [Some(Limit::Old)]),
+            Some((.., Holds::More)) => values_within_limits(true, [Some(Limit::New)]),
             None => Values::Refused,
         },
     }
 }
 
 /// Each limit counts once.
-fn within<const N: usize>(window: bool, found: [Option<Limit>; N]) -> Values {
+fn values_within_limits<const N: usize>(window: bool, found: [Option<Limit>; N]) -> Values {
     let mut limits = Vec::new();
     for limit in found.into_iter().flatten() {
         if !limits.contains(&limit) {
@@ -199,7 +199,7 @@ fn within<const N: usize>(window: bool, found: [Option<Limit>; N]) -> Values {
 }
 
 /// The limit of the smaller of two sizes.
-fn size(old: u64, new: u64) -> Option<Limit> {
+fn size_limit(old: u64, new: u64) -> Option<Limit> {
     match old.cmp(&new) {
         std::cmp::Ordering::Less => Some(Limit::Old),
         std::cmp::Ordering::Greater => Some(Limit::New),
@@ -208,26 +208,26 @@ fn size(old: u64, new: u64) -> Option<Limit> {
 }
 
 /// An unsigned value that does not fit the signed type of its size arrives as another, whatever the sizes are.
-fn sign(old: &ColumnType, new: &ColumnType) -> Option<Limit> {
+fn sign_limit(old: &ColumnType, new: &ColumnType) -> Option<Limit> {
     (old.unsigned != new.unsigned).then_some(Limit::Sign)
 }
 
-fn decimal(old: &ColumnType, new: &ColumnType) -> Values {
+fn compare_decimals(old: &ColumnType, new: &ColumnType) -> Values {
     let digits = |t: &ColumnType| {
         let after = u64::from(t.decimals.unwrap_or(0));
         (t.length.unwrap_or(10).saturating_sub(after), after)
     };
     let (from, to) = (digits(old), digits(new));
-    within(from != to, [size(from.0, to.0), size(from.1, to.1), sign(old, new)])
+    values_within_limits(from != to, [size_limit(from.0, to.0), size_limit(from.1, to.1), sign_limit(old, new)])
 }
 
 /// Strings: an event shows the bytes that a column takes. Where these are alike nothing is refused.
-fn text(old: &ColumnType, new: &ColumnType) -> Values {
-    let Ok(set) = characters(old, new) else { return Values::Garbled };
+fn compare_strings(old: &ColumnType, new: &ColumnType) -> Values {
+    let Ok(set) = charset_limit(old, new) else { return Values::Garbled };
     let (from, to) = (capacity(old), capacity(new));
     // TEXT and BLOB of a size are one type to an event, and so are CHAR and BINARY, VARCHAR and VARBINARY.
     let window = event_type(&old.base) != event_type(&new.base) || from.1 != to.1;
-    let (letters, bytes) = (size(from.0, to.0), size(from.1, to.1));
+    let (letters, bytes) = (size_limit(from.0, to.0), size_limit(from.1, to.1));
     let pads = |of: &ColumnType| matches!(of.base, BaseType::Char | BaseType::Binary);
     // CHAR loses trailing blanks, and BINARY gets trailing zeros.
     let blanks = match (pads(old), pads(new)) {
@@ -236,11 +236,11 @@ fn text(old: &ColumnType, new: &ColumnType) -> Values {
         (true, true) if old.base != new.base => Some(Limit::New),
         _ => None,
     };
-    within(window, [letters, bytes, blanks, set])
+    values_within_limits(window, [letters, bytes, blanks, set])
 }
 
 /// Whether the same bytes are the same characters: `Err` where not even letters of ASCII are.
-fn characters(old: &ColumnType, new: &ColumnType) -> Result<Option<Limit>, ()> {
+fn charset_limit(old: &ColumnType, new: &ColumnType) -> Result<Option<Limit>, ()> {
     let (Some(a), Some(b)) = (old.charset.as_deref(), new.charset.as_deref()) else {
         // Bytes are text in any character set, but not the other way round.
         return Ok(match (old.base.has_charset(), new.base.has_charset()) {
@@ -252,13 +252,17 @@ fn characters(old: &ColumnType, new: &ColumnType) -> Result<Option<Limit>, ()> {
     if a == b {
         return Ok(None);
     }
-    if EXTENDED.contains(&(a, b)) {
+    if CHARSET_SUPERSETS.contains(&(a, b)) {
         return Ok(Some(Limit::Old));
     }
-    if EXTENDED.contains(&(b, a)) {
+    if CHARSET_SUPERSETS.contains(&(b, a)) {
         return Ok(Some(Limit::New));
     }
-    if ASCII_BELOW.contains(&a) && ASCII_BELOW.contains(&b) { Ok(Some(Limit::Ascii)) } else { Err(()) }
+    if ASCII_COMPATIBLE_CHARSETS.contains(&a) && ASCII_COMPATIBLE_CHARSETS.contains(&b) {
+        Ok(Some(Limit::Ascii))
+    } else {
+        Err(())
+    }
 }
 
 /// What stands in the event for a string type.
@@ -270,7 +274,7 @@ const fn event_type(base: &BaseType) -> u8 {
     }
 }
 
-fn members(old: &ColumnType, new: &ColumnType) -> Values {
+fn compare_members(old: &ColumnType, new: &ColumnType) -> Values {
     let window = old.member_bytes() != new.member_bytes();
     if old.members == new.members {
         return Values::Same;
@@ -286,7 +290,7 @@ fn members(old: &ColumnType, new: &ColumnType) -> Values {
     let common = common_members(old, new);
     let new_ones = (common < new.members.len()).then_some(Limit::OldMembers);
     let gone = (common < old.members.len()).then_some(Limit::NewMembers);
-    within(window, [new_ones, gone])
+    values_within_limits(window, [new_ones, gone])
 }
 
 /// How many members have the same numbers, from the first on.
@@ -296,15 +300,15 @@ fn common_members(old: &ColumnType, new: &ColumnType) -> usize {
 
 /// A condition that is true of values of `column` (quoted already) which keep not to `limit`. `None`: nothing can be
 /// asked.
-pub(super) fn beyond(limit: Limit, column: &str, old: &ColumnType, new: &ColumnType) -> Option<String> {
+pub(super) fn beyond_limit_sql(limit: Limit, column: &str, old: &ColumnType, new: &ColumnType) -> Option<String> {
     match limit {
-        Limit::Old => does_not_fit(column, old, new),
-        Limit::New => does_not_fit(column, new, old),
+        Limit::Old => does_not_fit_sql(column, old, new),
+        Limit::New => does_not_fit_sql(column, new, old),
         Limit::Sign => {
             let bits = 8 * old.base.integer_bytes().min(new.base.integer_bytes());
             old.base.is_integer().then(|| format!("{column} NOT BETWEEN 0 AND {}", (1_u128 << (bits - 1)) - 1))
         }
-        Limit::Ascii => Some(not_ascii(column, old, new)),
+        Limit::Ascii => Some(not_ascii_sql(column, old, new)),
         Limit::OldMembers | Limit::NewMembers => {
             let common = common_members(old, new);
             let highest = if old.base == BaseType::Set { (1_u128 << common) - 1 } else { common as u128 };
@@ -315,7 +319,7 @@ pub(super) fn beyond(limit: Limit, column: &str, old: &ColumnType, new: &ColumnT
 
 /// A condition that is true of text in `column` with other bytes than those of ASCII. A pattern would say the same and take five
 /// times as long. What the other type's node holds is in the other character set, and the question must be good for both.
-fn not_ascii(column: &str, old: &ColumnType, new: &ColumnType) -> String {
+fn not_ascii_sql(column: &str, old: &ColumnType, new: &ColumnType) -> String {
     // Nothing is converted from ascii to ascii, not even what is none.
     let either = [old, new].iter().any(|side| side.charset.as_deref() == Some("ascii"));
     let text = if either { format!("CONVERT({column} USING utf8mb4)") } else { column.to_owned() };
@@ -323,7 +327,7 @@ fn not_ascii(column: &str, old: &ColumnType, new: &ColumnType) -> String {
 }
 
 /// A condition that is true of values of `column` which type `narrow` cannot hold.
-pub(super) fn does_not_fit(column: &str, narrow: &ColumnType, wide: &ColumnType) -> Option<String> {
+pub(super) fn does_not_fit_sql(column: &str, narrow: &ColumnType, wide: &ColumnType) -> Option<String> {
     match &narrow.base {
         base if base.is_integer() && wide.base.is_integer() => {
             let (least, most) = narrow.integer_range();
@@ -344,7 +348,7 @@ pub(super) fn does_not_fit(column: &str, narrow: &ColumnType, wide: &ColumnType)
             Some(format!("MICROSECOND({column}) % {step} <> 0"))
         }
         base if family(base) == Family::Text => {
-            let both = [too_long(column, narrow, wide), unknown_characters(column, narrow, wide)];
+            let both = [too_long_sql(column, narrow, wide), unknown_characters_sql(column, narrow, wide)];
             let both: Vec<String> = both.into_iter().flatten().collect();
             (!both.is_empty()).then(|| both.join(" OR "))
         }
@@ -353,7 +357,7 @@ pub(super) fn does_not_fit(column: &str, narrow: &ColumnType, wide: &ColumnType)
 }
 
 /// A condition that is true of text in `column` which is longer than type `narrow`; `None` where none can be.
-pub(super) fn too_long(column: &str, narrow: &ColumnType, wide: &ColumnType) -> Option<String> {
+pub(super) fn too_long_sql(column: &str, narrow: &ColumnType, wide: &ColumnType) -> Option<String> {
     let (characters, bytes) = capacity(narrow);
     let counted = |of: &ColumnType| of.base.has_charset() && !of.base.is_text();
     if !counted(narrow) {
@@ -366,9 +370,9 @@ pub(super) fn too_long(column: &str, narrow: &ColumnType, wide: &ColumnType) -> 
 }
 
 /// A condition that is true of text in `column` with characters which only the larger of two character sets has.
-pub(super) fn unknown_characters(column: &str, narrow: &ColumnType, wide: &ColumnType) -> Option<String> {
+pub(super) fn unknown_characters_sql(column: &str, narrow: &ColumnType, wide: &ColumnType) -> Option<String> {
     match (narrow.charset.as_deref(), wide.charset.as_deref()) {
-        (Some(a), Some(b)) if EXTENDED.contains(&(a, b)) => {
+        (Some(a), Some(b)) if CHARSET_SUPERSETS.contains(&(a, b)) => {
             Some(format!("BINARY CONVERT(CONVERT({column} USING {a}) USING {b}) <> BINARY {column}"))
         }
         _ => None,
@@ -441,9 +445,9 @@ mod tests {
             (Limit::Ascii, &varchar, &ascii, "BINARY CONVERT(CONVERT(`c` USING utf8mb4) USING ascii) <> BINARY `c`"),
             (Limit::New, &mb4, &mb3, "BINARY CONVERT(CONVERT(`c` USING utf8mb3) USING utf8mb4) <> BINARY `c`"),
         ] {
-            assert_eq!(beyond(limit, "`c`", old, new).as_deref(), Some(expected));
+            assert_eq!(beyond_limit_sql(limit, "`c`", old, new).as_deref(), Some(expected));
         }
         // As many characters: that the other has more bytes for them, no value shows.
-        assert_eq!(beyond(Limit::New, "`c`", &mb4, &varchar), None);
+        assert_eq!(beyond_limit_sql(Limit::New, "`c`", &mb4, &varchar), None);
     }
 }

@@ -1,7 +1,7 @@
 //! One column before and after: what both sides make of its values.
 
 use super::column_types::{self, Limit, Values};
-use super::sides::{Sides, UNTIL};
+use super::sides::{Sides, UNTIL_ALL_CHANGED};
 use super::{guard, keys};
 use crate::ddl::Flow;
 use crate::ddl::Flow::{Conditional, Differs, Lost, Ok};
@@ -63,45 +63,47 @@ const LIMITS: &[(Limit, Flow, Flow, &str, &str)] = &[
 pub(super) fn compare(sides: &mut Sides, old: &Column, new: &Column, profile: &ServerProfile) {
     let name = &new.name;
     if !old.name.eq_ignore_ascii_case(name) {
-        sides.condition(
+        sides.add_condition(
             reason_code::RENAMED_COLUMN_UNUSED,
             format!(
-                "Each node knows one of the names `{}` and `{name}` only, so nothing names the column, {UNTIL}.",
+                "Each node knows one of the names `{}` and `{name}` only, so nothing names the column, {UNTIL_ALL_CHANGED}.",
                 old.name
             ),
         );
     }
     if old.compressed.is_some() != new.compressed.is_some() {
-        compression(sides, old, new, profile);
+        judge_compression(sides, old, new, profile);
     }
-    generated(sides, old, new, profile);
+    judge_generated(sides, old, new, profile);
     if old.nullable && !new.nullable {
-        sides.flows(Conditional, Ok);
+        sides.restrict_flows(Conditional, Ok);
         let text = format!(
-            "Nothing writes NULL to `{name}`, {UNTIL}: a changed node keeps another value, and the change fails on the next node."
+            "Nothing writes NULL to `{name}`, {UNTIL_ALL_CHANGED}: a changed node keeps another value, and the change fails on the next node."
         );
-        sides.guarded("no-nulls", text, guard::nulls(old, new));
+        sides.add_guarded_condition("no-nulls", text, guard::null_guards(old, new));
     } else if !old.nullable && new.nullable {
-        sides.flows(Ok, Conditional);
-        let text = format!("Nothing writes NULL to `{name}`, {UNTIL}: unchanged nodes keep another value instead.");
-        sides.guarded("no-nulls", text, guard::nulls(old, new));
+        sides.restrict_flows(Ok, Conditional);
+        let text = format!(
+            "Nothing writes NULL to `{name}`, {UNTIL_ALL_CHANGED}: unchanged nodes keep another value instead."
+        );
+        sides.add_guarded_condition("no-nulls", text, guard::null_guards(old, new));
     }
     if new.auto_increment && !old.auto_increment {
-        sides.flows(Conditional, Ok);
-        sides.condition(
+        sides.restrict_flows(Conditional, Ok);
+        sides.add_condition(
             "no-zeros",
             format!("No row holds 0 in `{name}`: it would be numbered by each node for itself."),
         );
     }
-    kind_of_value(sides, old, new, profile);
+    judge_type_change(sides, old, new, profile);
 }
 
 /// With and without COMPRESSED are two types in a row event. Those of one length cross where conversions are allowed.
-fn compression(sides: &mut Sides, old: &Column, new: &Column, profile: &ServerProfile) {
+fn judge_compression(sides: &mut Sides, old: &Column, new: &Column, profile: &ServerProfile) {
     if old.data_type == new.data_type {
-        converted(sides, profile);
+        require_conversion_window(sides, profile);
     } else {
-        sides.never(
+        sides.forbid_rolling(
             Lost,
             Lost,
             "column-compression",
@@ -110,37 +112,37 @@ fn compression(sides: &mut Sides, old: &Column, new: &Column, profile: &ServerPr
     }
 }
 
-fn generated(sides: &mut Sides, old: &Column, new: &Column, profile: &ServerProfile) {
+fn judge_generated(sides: &mut Sides, old: &Column, new: &Column, profile: &ServerProfile) {
     match (&old.generated, &new.generated) {
         (None, None) => {}
         (Some(a), Some(b)) => {
             let stored = a.kind == GeneratedKind::Stored || b.kind == GeneratedKind::Stored;
             let same = crate::ddl::classify::plain_text(&a.text) == crate::ddl::classify::plain_text(&b.text);
             if !same && stored {
-                sides.never(
+                sides.forbid_rolling(
                     Differs,
                     Differs,
                     "computed-by-each-node",
                     format!("`{}` is stored, and computed differently before and after.", new.name),
                 );
             } else if !same {
-                sides.condition(
+                sides.add_condition(
                     "generated-column-unused",
-                    format!("Nothing reads `{}`, {UNTIL}: nodes compute it differently.", new.name),
+                    format!("Nothing reads `{}`, {UNTIL_ALL_CHANGED}: nodes compute it differently.", new.name),
                 );
             }
         }
         (Some(from), None)
             if from.kind == GeneratedKind::Stored && Quirk::AppliersTakeStored.is_in(profile.version) =>
         {
-            sides.flows(Ok, Conditional);
-            unused(sides, new);
+            sides.restrict_flows(Ok, Conditional);
+            require_column_unused(sides, new);
         }
         (None, Some(to)) if to.kind == GeneratedKind::Stored && Quirk::AppliersComputeStored.is_in(profile.version) => {
-            sides.flows(Conditional, Ok);
-            unused(sides, new);
+            sides.restrict_flows(Conditional, Ok);
+            require_column_unused(sides, new);
         }
-        _ => sides.never(
+        _ => sides.forbid_rolling(
             Differs,
             Differs,
             "generated-column",
@@ -151,7 +153,7 @@ fn generated(sides: &mut Sides, old: &Column, new: &Column, profile: &ServerProf
 
 /// Generated columns that are kept, and whose expression stays. Each node computes them anew when it changes, and takes them
 /// from row events afterwards: a row written in between holds the old result on some nodes and the new one on others.
-pub(super) fn recomputed(sides: &mut Sides, before: &Table, after: &Table) {
+pub(super) fn judge_recomputed_columns(sides: &mut Sides, before: &Table, after: &Table) {
     let is_unique = |column: &Column| after.keys.iter().any(|key| key.kind.is_unique() && key.has_column(column.id));
     let kept = after.columns.iter().filter(|new| new.generated.is_some() && (!new.is_virtual() || is_unique(new)));
     for column in kept.filter(|new| before.column_by_id(new.id).is_some()) {
@@ -166,7 +168,7 @@ pub(super) fn recomputed(sides: &mut Sides, before: &Table, after: &Table) {
                 "`{}` is computed and kept, and may get another value when `{}` changes.",
                 column.name, input.name
             );
-            sides.never(Differs, Differs, "computed-by-each-node", text);
+            sides.forbid_rolling(Differs, Differs, "computed-by-each-node", text);
         }
     }
 }
@@ -183,20 +185,20 @@ fn reads_alike(old: &Column, new: &Column) -> bool {
         || (varying(a) && varying(b) || listed) && keys::same_collation(old, new)
 }
 
-fn unused(sides: &mut Sides, new: &Column) {
-    sides.condition(
+fn require_column_unused(sides: &mut Sides, new: &Column) {
+    sides.add_condition(
         "generated-column-unused",
-        format!("Nothing reads or writes `{}`, {UNTIL}: it is computed on one side only.", new.name),
+        format!("Nothing reads or writes `{}`, {UNTIL_ALL_CHANGED}: it is computed on one side only.", new.name),
     );
 }
 
-fn kind_of_value(sides: &mut Sides, old: &Column, new: &Column, profile: &ServerProfile) {
+fn judge_type_change(sides: &mut Sides, old: &Column, new: &Column, profile: &ServerProfile) {
     let name = &new.name;
     let (a, b) = (&old.data_type, &new.data_type);
     match column_types::compare(a, b) {
         Values::Same => {}
-        Values::Within { window, limits } => within(sides, old, new, profile, window, &limits),
-        Values::Refused => sides.never(
+        Values::Within { window, limits } => require_values_within_limits(sides, old, new, profile, window, &limits),
+        Values::Refused => sides.forbid_rolling(
             Lost,
             Lost,
             "incompatible-type",
@@ -204,7 +206,7 @@ fn kind_of_value(sides: &mut Sides, old: &Column, new: &Column, profile: &Server
         ),
         // The values of a virtual column are computed on every node and never cross, though its type is compared like any other.
         Values::Garbled if new.is_virtual() => {}
-        Values::Garbled => sides.never(
+        Values::Garbled => sides.forbid_rolling(
             Differs,
             Differs,
             "different-meaning",
@@ -214,19 +216,26 @@ fn kind_of_value(sides: &mut Sides, old: &Column, new: &Column, profile: &Server
 }
 
 /// Rows cross in a conversion window only.
-fn converted(sides: &mut Sides, profile: &ServerProfile) {
-    sides.flows(Conditional, Conditional);
+fn require_conversion_window(sides: &mut Sides, profile: &ServerProfile) {
+    sides.restrict_flows(Conditional, Conditional);
     if profile.conversions() != (true, true) {
         sides.window = true;
         let text = "slave_type_conversions is set to ALL_NON_LOSSY,ALL_LOSSY on all nodes while the change rolls, and restored \
                     afterwards; without it rows are refused and nodes are lost.";
-        sides.guarded("conversion-window", text, Some(Vec::new()));
+        sides.add_guarded_condition("conversion-window", text, Some(Vec::new()));
     }
 }
 
-fn within(sides: &mut Sides, old: &Column, new: &Column, profile: &ServerProfile, window: bool, limits: &[Limit]) {
+fn require_values_within_limits(
+    sides: &mut Sides,
+    old: &Column,
+    new: &Column,
+    profile: &ServerProfile,
+    window: bool,
+    limits: &[Limit],
+) {
     if window {
-        converted(sides, profile);
+        require_conversion_window(sides, profile);
     }
     if new.is_virtual() {
         return;
@@ -235,15 +244,20 @@ fn within(sides: &mut Sides, old: &Column, new: &Column, profile: &ServerProfile
         let Some((_, old_to_new, new_to_old, code, text)) = LIMITS.iter().find(|(known, ..)| known == limit) else {
             continue;
         };
-        sides.flows(*old_to_new, *new_to_old);
+        sides.restrict_flows(*old_to_new, *new_to_old);
         let text = text
             .replace("{name}", &new.name)
             .replace("{old}", &old.data_type.to_string())
             .replace("{new}", &new.data_type.to_string());
-        sides.guarded(code, format!("{text} This holds {UNTIL}."), guard::limit(*limit, old, new));
+        sides.add_guarded_condition(
+            code,
+            format!("{text} This holds {UNTIL_ALL_CHANGED}."),
+            guard::limit_guards(*limit, old, new),
+        );
         // A node knows one of two names only, so no query could be asked of all.
         if old.name.eq_ignore_ascii_case(&new.name)
-            && let Some(misfit) = column_types::beyond(*limit, &quote(&new.name), &old.data_type, &new.data_type)
+            && let Some(misfit) =
+                column_types::beyond_limit_sql(*limit, &quote(&new.name), &old.data_type, &new.data_type)
         {
             sides.misfits.push((*limit, misfit));
         }

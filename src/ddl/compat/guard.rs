@@ -5,7 +5,7 @@
 //! part of a value without any error, the trigger keeps the same part.
 
 use super::column_types::{self, Limit};
-use super::guard_tables::{self, KeyGuard, ParentGuard, is_written};
+use super::guard_tables::{self, KeyGuard, ParentGuard, is_client_written};
 use super::preparation::Preparation;
 use super::rejected_writes::{Rejection, Writes};
 use super::render::{qualified, type_of};
@@ -93,7 +93,7 @@ pub enum Fault {
 
 impl Fault {
     /// SQLSTATE, the server's number for it, and its words.
-    fn words(&self) -> (&'static str, u16, String) {
+    fn server_error_parts(&self) -> (&'static str, u16, String) {
         match self {
             Self::Null(column) => ("23000", server_error::BAD_NULL_ERROR, format!("Column '{column}' cannot be null")),
             Self::Range(column) => {
@@ -125,8 +125,8 @@ impl Guard {
             | Self::KeepInZone { .. }
             | Self::Unused { .. }
             | Self::Fence { .. } => None,
-            Self::Key(key) => Some(key.table()),
-            Self::Parent(parent) => Some(parent.table()),
+            Self::Key(key) => Some(key.table_definition()),
+            Self::Parent(parent) => Some(parent.table_definition()),
         }
     }
 
@@ -148,7 +148,7 @@ impl Guard {
         let own = |moment, sql| Piece { parent: None, moment, local: false, sql };
         match self {
             Self::Refuse { when, fault, late } => {
-                let (state, code, words) = fault.words();
+                let (state, code, words) = fault.server_error_parts();
                 let sql = format!("IF {when} THEN {} END IF;", refusal(state, code, &words));
                 // AFTER triggers see only rows that were written, as they were written: none that IGNORE or an upsert skips.
                 let mut pieces = vec![own("AFTER INSERT", sql.clone()), own("AFTER UPDATE", sql.clone())];
@@ -191,13 +191,17 @@ impl Guard {
             }
             Self::Key(key) => {
                 let moments = ["AFTER INSERT", "AFTER UPDATE", "AFTER DELETE"];
-                let before = ["BEFORE INSERT", "BEFORE UPDATE"].into_iter().zip(key.before(table));
-                before.chain(moments.into_iter().zip(key.after(table))).map(|(moment, sql)| own(moment, sql)).collect()
+                let before = ["BEFORE INSERT", "BEFORE UPDATE"].into_iter().zip(key.before_trigger_bodies(table));
+                before
+                    .chain(moments.into_iter().zip(key.after_trigger_bodies(table)))
+                    .map(|(moment, sql)| own(moment, sql))
+                    .collect()
             }
             Self::Parent(key) => {
                 let moments = ["AFTER INSERT", "AFTER UPDATE", "BEFORE DELETE"];
-                let ours = moments.into_iter().zip(key.child(table)).map(|(moment, sql)| own(moment, sql));
-                let theirs = ["BEFORE UPDATE", "BEFORE DELETE"].into_iter().zip(key.parent());
+                let ours =
+                    moments.into_iter().zip(key.child_trigger_bodies(table)).map(|(moment, sql)| own(moment, sql));
+                let theirs = ["BEFORE UPDATE", "BEFORE DELETE"].into_iter().zip(key.parent_trigger_bodies());
                 let theirs =
                     theirs.map(|(moment, sql)| Piece { parent: Some(key.parent.clone()), moment, local: false, sql });
                 ours.chain(theirs).collect()
@@ -212,7 +216,7 @@ impl Guard {
 }
 
 /// What keeps a new column to its default. `None` where every row has to give it a value.
-pub(super) fn unused(new: &Column) -> Option<Vec<Guard>> {
+pub(super) fn unused_column_guards(new: &Column) -> Option<Vec<Guard>> {
     let default = match &new.default {
         ColumnDefault::Literal(text) => text.clone(),
         ColumnDefault::None | ColumnDefault::Null if new.nullable => "NULL".to_owned(),
@@ -224,10 +228,10 @@ pub(super) fn unused(new: &Column) -> Option<Vec<Guard>> {
 
 /// What keeps NULL out of a column that takes it before the change or after it, and not both. `None` where a row that does
 /// not name the column could not be distinguished from one that says NULL.
-pub(super) fn nulls(old: &Column, new: &Column) -> Option<Vec<Guard>> {
+pub(super) fn null_guards(old: &Column, new: &Column) -> Option<Vec<Guard>> {
     let strict = if old.nullable { new } else { old };
     let fills = !matches!(strict.default, ColumnDefault::None | ColumnDefault::Null);
-    if !is_written(old, new) || (fills && old.default != new.default) {
+    if !is_client_written(old, new) || (fills && old.default != new.default) {
         return None;
     }
     let when = format!("NEW.{} IS NULL", quote(&new.name));
@@ -243,13 +247,14 @@ pub(crate) fn preparation(
     applied: &Applied,
     dialect: Dialect,
 ) -> Option<Preparation> {
-    let apart = super::references::apart(statement, text, applied, dialect);
+    let apart = super::references::split_off_foreign_key(statement, text, applied, dialect);
     if let Some(apart) = apart.or_else(|| super::preparation::virtual_columns_first(statement, text, applied)) {
         return Some(apart);
     }
     let (before, after) = (applied.before.as_deref()?, applied.after.as_deref()?);
     let default = |old: &Column| {
-        let new = after.column_by_id(old.id).filter(|new| old.nullable && !new.nullable && is_written(old, new))?;
+        let new =
+            after.column_by_id(old.id).filter(|new| old.nullable && !new.nullable && is_client_written(old, new))?;
         match &new.default {
             ColumnDefault::Literal(text) if old.default != new.default => {
                 Some(format!("ALTER COLUMN {} SET DEFAULT {text}", quote(&old.name)))
@@ -298,24 +303,24 @@ pub(crate) fn preparation(
 }
 
 /// What keeps a column to values that both types hold. `None` where no trigger can.
-pub(super) fn limit(limit: Limit, old: &Column, new: &Column) -> Option<Vec<Guard>> {
+pub(super) fn limit_guards(limit: Limit, old: &Column, new: &Column) -> Option<Vec<Guard>> {
     let name = new.name.clone();
     let value = format!("NEW.{}", quote(&name));
     let (a, b) = (&old.data_type, &new.data_type);
     if old.auto_increment && new.auto_increment && old.name.eq_ignore_ascii_case(&name) && a.base.is_integer() {
-        let when = column_types::beyond(limit, &value, a, b)?;
+        let when = column_types::beyond_limit_sql(limit, &value, a, b)?;
         return Some(vec![Guard::Refuse { when, fault: Fault::Range(name), late: true }]);
     }
-    if !is_written(old, new) {
+    if !is_client_written(old, new) {
         return None;
     }
     let beyond = |fault: Fault| {
-        let when = column_types::beyond(limit, &value, a, b)?;
+        let when = column_types::beyond_limit_sql(limit, &value, a, b)?;
         Some(vec![Guard::Refuse { when, fault, late: false }])
     };
     match limit {
-        Limit::Old => narrower(a, b, &name, &value),
-        Limit::New => narrower(b, a, &name, &value),
+        Limit::Old => narrowing_guards(a, b, &name, &value),
+        Limit::New => narrowing_guards(b, a, &name, &value),
         Limit::Sign => beyond(Fault::Range(name)),
         Limit::OldMembers | Limit::NewMembers => beyond(Fault::Member(name)),
         Limit::Ascii => beyond(Fault::NotAscii(name)),
@@ -323,12 +328,12 @@ pub(super) fn limit(limit: Limit, old: &Column, new: &Column) -> Option<Vec<Guar
 }
 
 /// What `narrow` makes of values that `wide` holds.
-fn narrower(narrow: &ColumnType, wide: &ColumnType, name: &str, value: &str) -> Option<Vec<Guard>> {
+fn narrowing_guards(narrow: &ColumnType, wide: &ColumnType, name: &str, value: &str) -> Option<Vec<Guard>> {
     use BaseType as B;
     let refuse =
         |when: String, fault: fn(String) -> Fault| Guard::Refuse { when, fault: fault(name.to_owned()), late: false };
     let keep = |part: String| Guard::Keep { column: name.to_owned(), part };
-    let unfit = || column_types::does_not_fit(value, narrow, wide);
+    let unfit = || column_types::does_not_fit_sql(value, narrow, wide);
     match (&narrow.base, &wide.base) {
         (a, b) if a.is_integer() && b.is_integer() => Some(vec![refuse(unfit()?, Fault::Range)]),
         (B::Bit, B::Bit) => Some(vec![refuse(unfit()?, Fault::Length)]),
@@ -354,9 +359,9 @@ fn narrower(narrow: &ColumnType, wide: &ColumnType, name: &str, value: &str) -> 
             if (*a == B::Char) != (*b == B::Char) {
                 guards.push(keep(format!("TRIM(TRAILING ' ' FROM {value})")));
             }
-            guards.extend(column_types::too_long(value, narrow, wide).map(|when| refuse(when, Fault::Length)));
+            guards.extend(column_types::too_long_sql(value, narrow, wide).map(|when| refuse(when, Fault::Length)));
             guards.extend(
-                column_types::unknown_characters(value, narrow, wide).map(|when| refuse(when, Fault::Character)),
+                column_types::unknown_characters_sql(value, narrow, wide).map(|when| refuse(when, Fault::Character)),
             );
             Some(guards)
         }
@@ -365,7 +370,12 @@ fn narrower(narrow: &ColumnType, wide: &ColumnType, name: &str, value: &str) -> 
 }
 
 /// What keeps rows to a check that only changed nodes have. `None` where its text cannot be said of `NEW`.
-pub(super) fn check(check: &Check, before: &Table, after: &Table, dialect: Dialect) -> Option<Vec<Guard>> {
+pub(super) fn check_constraint_guards(
+    check: &Check,
+    before: &Table,
+    after: &Table,
+    dialect: Dialect,
+) -> Option<Vec<Guard>> {
     // What a parent's row changes here passes no trigger.
     let by_parents = |id: &_| {
         use ReferentialAction::{Cascade, SetDefault, SetNull};
@@ -376,22 +386,22 @@ pub(super) fn check(check: &Check, before: &Table, after: &Table, dialect: Diale
     };
     let is_named = |id: &_| {
         let (old, new) = (before.column_by_id(*id)?, after.column_by_id(*id)?);
-        (is_written(old, new) && !by_parents(id)).then_some(())
+        (is_client_written(old, new) && !by_parents(id)).then_some(())
     };
     check.columns.iter().map(is_named).collect::<Option<Vec<()>>>()?;
-    let text = of_new(&check.text, after, dialect)?;
+    let text = qualify_columns_with_new(&check.text, after, dialect)?;
     Some(vec![Guard::Refuse { when: format!("NOT ({text})"), fault: Fault::Check(check.name.clone()), late: false }])
 }
 
 /// An expression with `NEW.` before each column. Words that may be either a column or a part of the grammar leave it undone.
-fn of_new(text: &str, table: &Table, dialect: Dialect) -> Option<String> {
-    const UNITS: [&str; 5] = ["INTERVAL", "CAST", "CONVERT", "EXTRACT", "SELECT"];
+fn qualify_columns_with_new(text: &str, table: &Table, dialect: Dialect) -> Option<String> {
+    const AMBIGUOUS_SYNTAX_WORDS: [&str; 5] = ["INTERVAL", "CAST", "CONVERT", "EXTRACT", "SELECT"];
     let tokens = tokens(text, dialect);
     let is_column = |name: &str| table.columns.iter().any(|column| column.name.eq_ignore_ascii_case(name));
     let is_punct = |at: Option<usize>, mark| {
         at.and_then(|at| tokens.get(at)).is_some_and(|token| token.kind == TokenKind::Punct(mark))
     };
-    let grammar = tokens.iter().any(|token| UNITS.iter().any(|unit| token.is_word(text, unit)));
+    let grammar = tokens.iter().any(|token| AMBIGUOUS_SYNTAX_WORDS.iter().any(|unit| token.is_word(text, unit)));
     let mut rewritten = String::with_capacity(text.len() + 32);
     let mut from = 0;
     for (at, token) in tokens.iter().enumerate() {

@@ -12,15 +12,15 @@ use crate::sql::{quote_name as quote, quote_text};
 
 /// Declares a variable with the text of the statement that runs the trigger: nothing else shows a trigger IGNORE or ON DUPLICATE
 /// KEY. Only a statement that would be rejected gets here, and where the text is missing or unclear, it still is.
-const CLIENT_TEXT: &str = "DECLARE `guard text` LONGTEXT CHARACTER SET latin1 DEFAULT (SELECT CONVERT(info_binary USING latin1) \
+const DECLARE_CLIENT_TEXT: &str = "DECLARE `guard text` LONGTEXT CHARACTER SET latin1 DEFAULT (SELECT CONVERT(info_binary USING latin1) \
                            FROM information_schema.processlist WHERE id = CONNECTION_ID());";
 
 /// What may stand before the verb of a statement: comments, and SET STATEMENT .. FOR.
-const PREAMBLE: &str =
+const PREAMBLE_REGEX: &str =
     "(?is)^([[:space:]]|/[*].*?[*]/|(-- |#).*?(?m:$)|SET[[:space:]]+STATEMENT.*?[[:<:]]FOR[[:>:]])*+";
 
 /// What may stand between two words. An executable comment counts as its content.
-const BLANKS: &str = "([[:space:]]|/[*]M?![0-9]*|[*]/|/[*].*?[*]/|(-- |#).*?(?m:$))+";
+const BLANKS_REGEX: &str = "([[:space:]]|/[*]M?![0-9]*|[*]/|/[*].*?[*]/|(-- |#).*?(?m:$))+";
 
 /// A column of a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -91,7 +91,7 @@ fn parts(key: &Key, before: &Table, after: &Table, of: &Table) -> Option<Vec<Gua
 }
 
 /// What makes the writers of a key notice each other although their nodes certify it differently.
-pub(super) fn touch(key: &Key, before: &Table, after: &Table) -> Option<KeyGuard> {
+pub(super) fn certification_guard(key: &Key, before: &Table, after: &Table) -> Option<KeyGuard> {
     if is_changed_by_parents(before) || is_changed_by_parents(after) {
         return None;
     }
@@ -100,7 +100,7 @@ pub(super) fn touch(key: &Key, before: &Table, after: &Table) -> Option<KeyGuard
 
 /// What refuses a second row of a key that only changed nodes have. Each row that is written asks for others, so the nodes
 /// without it need another key for that.
-pub(super) fn once(key: &Key, before: &Table, after: &Table) -> Option<KeyGuard> {
+pub(super) fn uniqueness_guard(key: &Key, before: &Table, after: &Table) -> Option<KeyGuard> {
     if is_changed_by_parents(before) || is_changed_by_parents(after) || !is_indexed(before, key) {
         return None;
     }
@@ -138,13 +138,13 @@ fn begins_with(table: &Table, columns: &[ColumnId]) -> bool {
 }
 
 /// What refuses rows without a parent where only changed nodes have the foreign key.
-pub(super) fn parent(key: &ForeignKey, before: &Table, after: &Table) -> Option<ParentGuard> {
+pub(super) fn foreign_key_guard(key: &ForeignKey, before: &Table, after: &Table) -> Option<ParentGuard> {
     if !begins_with(before, &key.columns) || is_changed_by_parents(before) {
         return None;
     }
     let part = |id: &_| {
         let (old, new) = (before.column_by_id(*id)?, after.column_by_id(*id)?);
-        (is_written(old, new) && old.data_type == new.data_type)
+        (is_client_written(old, new) && old.data_type == new.data_type)
             .then(|| GuardedColumn { name: new.name.clone(), kind: type_of(new) })
     };
     let database = key.parent_database.clone().or_else(|| before.database.clone());
@@ -170,7 +170,7 @@ pub(super) fn parent(key: &ForeignKey, before: &Table, after: &Table) -> Option<
 }
 
 /// `a = b AND ..` over the columns, with `left` and `right` before them.
-fn pairs(parts: &[GuardedColumn], left: &str, equals: &str, right: &str) -> String {
+fn column_comparisons_sql(parts: &[GuardedColumn], left: &str, equals: &str, right: &str) -> String {
     let pair = |part: &GuardedColumn| format!("{left}{0} {equals} {right}{0}", quote(&part.name));
     parts.iter().map(pair).collect::<Vec<_>>().join(" AND ")
 }
@@ -180,63 +180,68 @@ fn list(parts: &[GuardedColumn], before: &str) -> String {
 }
 
 /// True where no column of the key is NULL: no key holds such a row to anything.
-fn is_whole(parts: &[GuardedColumn], row: &str) -> String {
+fn no_null_parts_sql(parts: &[GuardedColumn], row: &str) -> String {
     parts.iter().map(|part| format!("{row}.{} IS NOT NULL", quote(&part.name))).collect::<Vec<_>>().join(" AND ")
 }
 
 /// True of the row `guarded` that has the values of `row` in these columns.
-fn is_row(columns: &[String], row: &str) -> String {
+fn same_row_sql(columns: &[String], row: &str) -> String {
     columns.iter().map(|column| format!("guarded.{0} = {row}.{0}", quote(column))).collect::<Vec<_>>().join(" AND ")
 }
 
 impl KeyGuard {
     /// The columns and keys of its table.
-    pub(super) fn table(&self) -> String {
+    pub(super) fn table_definition(&self) -> String {
         let columns: Vec<String> =
             self.parts.iter().map(|part| format!("{} {} NOT NULL", quote(&part.name), part.kind)).collect();
         format!("{}, `guard n` INT NOT NULL, PRIMARY KEY ({})", columns.join(", "), list(&self.parts, ""))
     }
 
-    fn count(&self, table: &str, row: &str) -> String {
+    fn increment_count_sql(&self, table: &str, row: &str) -> String {
         format!(
             "INSERT INTO {table} VALUES ({}, 1) ON DUPLICATE KEY UPDATE `guard n` = `guard n` + 1;",
             list(&self.parts, &format!("{row}."))
         )
     }
 
-    fn enter(&self, table: &str) -> String {
-        let count = self.count(table, "NEW");
+    fn enter_new_key_sql(&self, table: &str) -> String {
+        let count = self.increment_count_sql(table, "NEW");
         let Some(Once { table: own, identity, .. }) = &self.once else {
-            return format!("IF {} THEN {count} END IF;", is_whole(&self.parts, "NEW"));
+            return format!("IF {} THEN {count} END IF;", no_null_parts_sql(&self.parts, "NEW"));
         };
         format!(
             "IF {} THEN {count} IF (SELECT `guard n` FROM {table} WHERE {}) > 1 OR EXISTS (SELECT 1 FROM {own} guarded WHERE {} AND \
              NOT ({})) THEN {} END IF; END IF;",
-            is_whole(&self.parts, "NEW"),
-            pairs(&self.parts, "", "=", "NEW."),
-            pairs(&self.parts, "guarded.", "=", "NEW."),
-            is_row(identity, "NEW"),
+            no_null_parts_sql(&self.parts, "NEW"),
+            column_comparisons_sql(&self.parts, "", "=", "NEW."),
+            column_comparisons_sql(&self.parts, "guarded.", "=", "NEW."),
+            same_row_sql(identity, "NEW"),
             refusal("23000", server_error::DUP_ENTRY, &format!("Duplicate entry for key '{}'", self.key))
         )
     }
 
-    fn leave(&self, table: &str) -> String {
+    fn leave_old_key_sql(&self, table: &str) -> String {
         if self.once.is_none() {
-            return format!("IF {} THEN {} END IF;", is_whole(&self.parts, "OLD"), self.count(table, "OLD"));
+            return format!(
+                "IF {} THEN {} END IF;",
+                no_null_parts_sql(&self.parts, "OLD"),
+                self.increment_count_sql(table, "OLD")
+            );
         }
         // A row from before the triggers has none here. Writing one anyway makes other nodes apply this change first.
         format!(
             "IF {} THEN INSERT INTO {table} VALUES ({}, 0) ON DUPLICATE KEY UPDATE `guard n` = `guard n` - 1; END IF;",
-            is_whole(&self.parts, "OLD"),
+            no_null_parts_sql(&self.parts, "OLD"),
             list(&self.parts, "OLD.")
         )
     }
 
     /// What is done before a row is written and changed, so that upserts and IGNORE work as if the node had the key: a duplicate
     /// gets the primary key of the row that it duplicates, and the server meets that row by itself.
-    pub(super) fn before(&self, table: &str) -> Vec<String> {
+    pub(super) fn before_trigger_bodies(&self, table: &str) -> Vec<String> {
         let Some(Once { table: own, identity, unique: Some(unique) }) = &self.once else { return Vec::new() };
-        let duplicate = format!("FROM {own} guarded WHERE {}", pairs(&self.parts, "guarded.", "=", "NEW."));
+        let duplicate =
+            format!("FROM {own} guarded WHERE {}", column_comparisons_sql(&self.parts, "guarded.", "=", "NEW."));
         let redirect = |when: &str, duplicate: &str, allowed: &str| {
             let take = identity.iter().map(|column| {
                 format!("NEW.{0} = (SELECT guarded.{0} {duplicate} LIMIT 1 LOCK IN SHARE MODE)", quote(column))
@@ -245,14 +250,14 @@ impl KeyGuard {
             // of one key then queue at its row in the guard's table, for the same reason.
             format!(
                 "IF {when} THEN BEGIN DECLARE `guard met` INT; SELECT COUNT(*) INTO `guard met` {duplicate}; IF `guard met` THEN \
-                 BEGIN {CLIENT_TEXT} IF {allowed} THEN INSERT INTO {table} VALUES ({}, 1) ON DUPLICATE KEY UPDATE `guard n` = \
+                 BEGIN {DECLARE_CLIENT_TEXT} IF {allowed} THEN INSERT INTO {table} VALUES ({}, 1) ON DUPLICATE KEY UPDATE `guard n` = \
                  `guard n`; IF EXISTS (SELECT 1 {duplicate} LOCK IN SHARE MODE) THEN SET {}; END IF; END IF; END; END IF; END; \
                  END IF;",
                 list(&self.parts, "NEW."),
                 take.collect::<Vec<_>>().join(", "),
             )
         };
-        let lenient = quote_text(&format!("{PREAMBLE}INSERT.*[[:<:]](IGNORE|DUPLICATE)[[:>:]]"));
+        let lenient = quote_text(&format!("{PREAMBLE_REGEX}INSERT.*[[:<:]](IGNORE|DUPLICATE)[[:>:]]"));
         // VALUES() would give the other row's key. The process list cuts a text at 65,535 bytes.
         let reads_key =
             identity.iter().flat_map(|name| ["VALUES(", "VALUE(", "."].map(|head| format!("{head}{name})")));
@@ -265,17 +270,18 @@ impl KeyGuard {
         let not_upsert =
             format!("`guard text` NOT LIKE '%DUPLICATE%' OR {}", reads_key.collect::<Vec<_>>().join(" AND "));
         // A conflict in a key that all nodes have comes first.
-        let free =
-            unique.iter().map(|key| format!("NOT EXISTS (SELECT 1 FROM {own} guarded WHERE {})", is_row(key, "NEW")));
+        let free = unique
+            .iter()
+            .map(|key| format!("NOT EXISTS (SELECT 1 FROM {own} guarded WHERE {})", same_row_sql(key, "NEW")));
         let insert = format!("LENGTH(`guard text`) < 65000 AND `guard text` REGEXP {lenient} AND ({not_upsert})");
         let insert = format!("{insert} AND {}", free.collect::<Vec<_>>().join(" AND "));
         let update = format!(
             "`guard text` REGEXP {}",
-            quote_text(&format!("{PREAMBLE}UPDATE[[:space:]]+(LOW_PRIORITY[[:space:]]+)?IGNORE[[:>:]]"))
+            quote_text(&format!("{PREAMBLE_REGEX}UPDATE[[:space:]]+(LOW_PRIORITY[[:space:]]+)?IGNORE[[:>:]]"))
         );
-        let whole = is_whole(&self.parts, "NEW");
-        let moved = format!("{whole} AND NOT ({})", pairs(&self.parts, "OLD.", "<=>", "NEW."));
-        let other = format!("{duplicate} AND NOT ({})", is_row(identity, "OLD"));
+        let whole = no_null_parts_sql(&self.parts, "NEW");
+        let moved = format!("{whole} AND NOT ({})", column_comparisons_sql(&self.parts, "OLD.", "<=>", "NEW."));
+        let other = format!("{duplicate} AND NOT ({})", same_row_sql(identity, "OLD"));
         vec![redirect(&whole, &duplicate, &insert), redirect(&moved, &other, &update)]
     }
 
@@ -298,15 +304,15 @@ impl KeyGuard {
     }
 
     /// What is done after a row is written, changed, and deleted.
-    pub(super) fn after(&self, table: &str) -> [String; 3] {
-        let (enter, leave) = (self.enter(table), self.leave(table));
-        let moved = format!("NOT ({})", pairs(&self.parts, "OLD.", "<=>", "NEW."));
+    pub(super) fn after_trigger_bodies(&self, table: &str) -> [String; 3] {
+        let (enter, leave) = (self.enter_new_key_sql(table), self.leave_old_key_sql(table));
+        let moved = format!("NOT ({})", column_comparisons_sql(&self.parts, "OLD.", "<=>", "NEW."));
         let changed = match &self.once {
             // The trigger also runs for a row that UPDATE IGNORE has skipped (10.11.19).
             Some(Once { table: own, identity, .. }) => format!(
                 "IF {moved} AND NOT EXISTS (SELECT 1 FROM {own} guarded WHERE {} AND {}) THEN {leave} {enter} END IF;",
-                is_row(identity, "OLD"),
-                pairs(&self.parts, "guarded.", "<=>", "OLD.")
+                same_row_sql(identity, "OLD"),
+                column_comparisons_sql(&self.parts, "guarded.", "<=>", "OLD.")
             ),
             None => format!("{leave} IF {moved} THEN {enter} END IF;"),
         };
@@ -316,7 +322,7 @@ impl KeyGuard {
 
 impl ParentGuard {
     /// The columns and keys of its table. No row stays in it: to write one asks for the parent as the foreign key would.
-    pub(super) fn table(&self) -> String {
+    pub(super) fn table_definition(&self) -> String {
         let columns: Vec<String> =
             self.parts.iter().map(|part| format!("{} {}", quote(&part.name), part.kind)).collect();
         let parents: Vec<String> = self.parent_columns.iter().map(|column| quote(column)).collect();
@@ -330,35 +336,40 @@ impl ParentGuard {
     }
 
     /// What is done after a row of the child is written and changed, and before it is deleted.
-    pub(super) fn child(&self, table: &str) -> [String; 3] {
+    pub(super) fn child_trigger_bodies(&self, table: &str) -> [String; 3] {
         let text = "Cannot add or update a child row: a foreign key constraint fails";
         let code = server_error::NO_REFERENCED_ROW_2;
         // Nodes that apply changes side by side must delete the child before its parent. They know that the two belong together
         // when the child's change touches the parent, too.
-        let left = self.ask(table, "OLD", Handler::HadNoParent);
-        let entered = self.ask(table, "NEW", Handler::FailInstead { code, signal: &refusal("23000", code, text) });
-        let moved = format!("NOT ({})", pairs(&self.parts, "OLD.", "<=>", "NEW."));
+        let left = self.check_parent_sql(table, "OLD", Handler::HadNoParent);
+        let entered =
+            self.check_parent_sql(table, "NEW", Handler::FailInstead { code, signal: &refusal("23000", code, text) });
+        let moved = format!("NOT ({})", column_comparisons_sql(&self.parts, "OLD.", "<=>", "NEW."));
         [entered.clone(), format!("IF {moved} THEN {left} {entered} END IF;"), left]
     }
 
     /// Asks for the parent of a row as the foreign key would. A row may be its own parent.
-    fn ask(&self, table: &str, row: &str, handler: Handler<'_>) -> String {
-        let own = if self.is_of_itself() { format!(" AND NOT ({})", self.is_its_own(row)) } else { String::new() };
+    fn check_parent_sql(&self, table: &str, row: &str, handler: Handler<'_>) -> String {
+        let own = if self.is_self_referencing() {
+            format!(" AND NOT ({})", self.is_own_parent_sql(row))
+        } else {
+            String::new()
+        };
         format!(
             "IF {}{own} THEN BEGIN {handler} INSERT INTO {table} ({}) VALUES ({}); DELETE FROM {table} WHERE `guard n` = \
              LAST_INSERT_ID(); END; END IF;",
-            is_whole(&self.parts, row),
+            no_null_parts_sql(&self.parts, row),
             list(&self.parts, ""),
             list(&self.parts, &format!("{row}."))
         )
     }
 
-    fn is_of_itself(&self) -> bool {
+    fn is_self_referencing(&self) -> bool {
         self.child == self.quoted
     }
 
     /// Whether a row names itself as its parent.
-    fn is_its_own(&self, row: &str) -> String {
+    fn is_own_parent_sql(&self, row: &str) -> String {
         let both = self.parts.iter().zip(&self.parent_columns);
         let same = both.map(|(own, parent)| format!("{row}.{} <=> {row}.{}", quote(&own.name), quote(parent)));
         same.collect::<Vec<_>>().join(" AND ")
@@ -366,11 +377,11 @@ impl ParentGuard {
 
     /// What is done before a row of the parent is changed, and deleted. The rows of now are asked, and not those that the
     /// transaction saw first.
-    pub(super) fn parent(&self) -> [String; 2] {
+    pub(super) fn parent_trigger_bodies(&self) -> [String; 2] {
         let both = self.parts.iter().zip(&self.parent_columns);
         let mut theirs: Vec<String> =
             both.map(|(own, parent)| format!("{} = OLD.{}", quote(&own.name), quote(parent))).collect();
-        if self.is_of_itself() {
+        if self.is_self_referencing() {
             let itself = self.parent_columns.iter().map(|column| format!("{0} = OLD.{0}", quote(column)));
             theirs.push(format!("NOT ({})", itself.collect::<Vec<_>>().join(" AND ")));
         }
@@ -384,10 +395,11 @@ impl ParentGuard {
             // The children go first, in row events of their own, so that no node has anything left to cascade. With IGNORE the
             // parent might stay after all.
             let action = cascade.map_or(refused.clone(), |cascade| {
-                let ignores =
-                    quote_text(&format!("{PREAMBLE}DELETE({BLANKS}(LOW_PRIORITY|QUICK))*{BLANKS}IGNORE[[:>:]]"));
+                let ignores = quote_text(&format!(
+                    "{PREAMBLE_REGEX}DELETE({BLANKS_REGEX}(LOW_PRIORITY|QUICK))*{BLANKS_REGEX}IGNORE[[:>:]]"
+                ));
                 format!(
-                    "BEGIN {CLIENT_TEXT} IF `guard text` NOT REGEXP {ignores} THEN {cascade} WHERE \
+                    "BEGIN {DECLARE_CLIENT_TEXT} IF `guard text` NOT REGEXP {ignores} THEN {cascade} WHERE \
                      {theirs}; ELSE {refused} END IF; END;"
                 )
             });
@@ -450,7 +462,7 @@ impl ParentGuard {
 }
 
 /// A column that a trigger can name on every node, and whose value is the client's.
-pub(super) fn is_written(old: &Column, new: &Column) -> bool {
+pub(super) fn is_client_written(old: &Column, new: &Column) -> bool {
     let given = |column: &Column| column.generated.is_none() && !column.auto_increment;
     old.name.eq_ignore_ascii_case(&new.name) && given(old) && given(new)
 }

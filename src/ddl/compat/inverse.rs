@@ -33,7 +33,8 @@ pub(super) const SIMPLE_OPTIONS: &[&str] = &[
 ];
 
 /// Those of them that take no DEFAULT: 0 removes them.
-pub(super) const ZERO_IS_NONE: &[&str] = &["avg_row_length", "checksum", "delay_key_write", "max_rows", "min_rows"];
+pub(super) const OPTIONS_RESET_BY_ZERO: &[&str] =
+    &["avg_row_length", "checksum", "delay_key_write", "max_rows", "min_rows"];
 
 /// Clauses that lead from one form of a table to the one before.
 pub(super) struct Inverse<'a> {
@@ -52,11 +53,11 @@ impl<'a> Inverse<'a> {
     /// From `after` to `before`, without partitions. A column is the same one in both where it has the same id.
     pub(super) fn of(before: &'a Table, after: &'a Table, moved: &'a [Key]) -> Self {
         let mut inverse = Self { before, after, moved, clauses: Vec::new(), lost: Vec::new(), destroys: Vec::new() };
-        inverse.find();
+        inverse.collect_clauses();
         inverse
     }
 
-    fn find(&mut self) {
+    fn collect_clauses(&mut self) {
         if self.after.versioning.is_some() && self.before.versioning.is_none() {
             self.clauses.push("DROP SYSTEM VERSIONING".to_owned());
             self.lost.push("the history that was collected meanwhile goes".to_owned());
@@ -64,10 +65,10 @@ impl<'a> Inverse<'a> {
         }
         self.drop_constraints();
         let renamed = self.drop_keys();
-        self.columns();
+        self.restore_columns();
         self.add_keys(&renamed);
         self.add_constraints();
-        self.options();
+        self.restore_options();
         let (before, after) = (self.before, self.after);
         if before.versioning.is_some() && after.versioning.is_none() {
             self.clauses.push("ADD SYSTEM VERSIONING".to_owned());
@@ -111,7 +112,7 @@ impl<'a> Inverse<'a> {
     }
 
     /// A key's own size in blocks stays when the table's goes, so all keys are made anew then.
-    fn keeps(&self, old: &Key, new: &Key) -> bool {
+    fn can_keep_key(&self, old: &Key, new: &Key) -> bool {
         self.before.options.key_block_size == self.after.options.key_block_size
             && !self.moved.contains(old)
             && old.kind == new.kind
@@ -130,17 +131,19 @@ impl<'a> Inverse<'a> {
         let mut renamed = Vec::new();
         for key in &after.keys {
             let clause = match before.key(&key.name) {
-                Some(old) if self.keeps(old, key) => {
+                Some(old) if self.can_keep_key(old, key) => {
                     let word = if old.ignored { "IGNORED" } else { "NOT IGNORED" };
                     (old.ignored != key.ignored).then(|| format!("ALTER KEY {} {word}", quote(&key.name)))
                 }
-                None => match before.keys.iter().find(|old| self.keeps(old, key) && after.key(&old.name).is_none()) {
-                    Some(old) => {
-                        renamed.push(old.id);
-                        Some(format!("RENAME KEY {} TO {}", quote(&key.name), quote(&old.name)))
+                None => {
+                    match before.keys.iter().find(|old| self.can_keep_key(old, key) && after.key(&old.name).is_none()) {
+                        Some(old) => {
+                            renamed.push(old.id);
+                            Some(format!("RENAME KEY {} TO {}", quote(&key.name), quote(&old.name)))
+                        }
+                        None => Some(drop_key(key)),
                     }
-                    None => Some(drop_key(key)),
-                },
+                }
                 Some(_) => Some(drop_key(key)),
             };
             self.clauses.extend(clause);
@@ -156,13 +159,13 @@ impl<'a> Inverse<'a> {
             self.clauses.push(format!("ADD PERIOD FOR {} ({start}, {end})", quote(&period.name)));
         }
         for key in before.keys.iter().filter(|key| !renamed.contains(&key.id)) {
-            if !after.key(&key.name).is_some_and(|new| self.keeps(key, new)) {
+            if !after.key(&key.name).is_some_and(|new| self.can_keep_key(key, new)) {
                 self.clauses.push(format!("ADD {}", render::key(before, key)));
             }
         }
     }
 
-    fn columns(&mut self) {
+    fn restore_columns(&mut self) {
         let (before, after) = (self.before, self.after);
         let shown = |column: &&Column| column.visibility != Visibility::System;
         for column in after
@@ -180,7 +183,7 @@ impl<'a> Inverse<'a> {
         }
         // Those at the beginning that the statement has not touched stay where they are.
         let first = before.columns_apart_from(after).next().and_then(|column| before.column_index(column.id));
-        let same = before.columns.shared_with(&after.columns).min(first.unwrap_or(usize::MAX));
+        let same = before.columns.shared_prefix_len(&after.columns).min(first.unwrap_or(usize::MAX));
         // The columns that have not got their place yet, in their present order.
         let kept =
             after.columns.starting_at(same).filter(shown).filter(|column| before.column_by_id(column.id).is_some());
@@ -235,7 +238,7 @@ impl<'a> Inverse<'a> {
         (!place.is_empty() || !same_definition()).then(|| format!("MODIFY COLUMN {}{place}", definition(before, old)))
     }
 
-    fn options(&mut self) {
+    fn restore_options(&mut self) {
         let (a, b) = (&self.before.options, &self.after.options);
         let clauses = &mut self.clauses;
         if !a.engine.eq_ignore_ascii_case(&b.engine) {
@@ -261,7 +264,7 @@ impl<'a> Inverse<'a> {
         for name in SIMPLE_OPTIONS {
             let (old, new) = (a.others.get(*name), b.others.get(*name));
             if old != new {
-                let none = if ZERO_IS_NONE.contains(name) { "0" } else { "DEFAULT" };
+                let none = if OPTIONS_RESET_BY_ZERO.contains(name) { "0" } else { "DEFAULT" };
                 clauses.push(format!("{}={}", name.to_ascii_uppercase(), old.map_or(none, String::as_str)));
             }
         }

@@ -7,7 +7,7 @@
 use super::column_types::{self, Values};
 use super::guard::Guard;
 use super::guard_tables::{self, KeyGuard};
-use super::sides::{Sides, UNTIL};
+use super::sides::{Sides, UNTIL_ALL_CHANGED};
 use crate::ddl::Flow::{Conditional, Ok};
 use crate::ddl::ast::BaseType;
 use crate::ddl::model::{Column, ForeignKey, Key, Table};
@@ -20,26 +20,30 @@ fn same(a: &Key, b: &Key) -> bool {
 pub(super) fn compare(sides: &mut Sides, before: &Table, after: &Table) {
     let unique = |key: &&Key| key.kind.is_unique();
     // A key that stays over values which are equal otherwise than before is another key.
-    let stays = |old: &Key, new: &Key| same(old, new) && same_letters(old, before, after);
+    let stays = |old: &Key, new: &Key| same(old, new) && keeps_key_collations(old, before, after);
     let gone = before.keys.iter().filter(unique).filter(|old| !after.keys.iter().any(|new| stays(old, new)));
     let come = after.keys.iter().filter(unique).filter(|new| !before.keys.iter().any(|old| stays(old, new)));
-    for key in come.filter(|key| !forbidden_anyway(key, before, after)) {
-        sides.flows(Conditional, Ok);
+    for key in come.filter(|key| !is_uniqueness_implied(key, before, after)) {
+        sides.restrict_flows(Conditional, Ok);
         let text = format!(
-            "Nothing writes a duplicate of key `{}`, {UNTIL}: an unchanged node accepts it, and the changed ones are lost.",
+            "Nothing writes a duplicate of key `{}`, {UNTIL_ALL_CHANGED}: an unchanged node accepts it, and the changed ones are lost.",
             key.name
         );
-        sides.guarded("no-duplicates", text, guard_tables::once(key, before, after).map(|key| vec![Guard::Key(key)]));
+        sides.add_guarded_condition(
+            "no-duplicates",
+            text,
+            guard_tables::uniqueness_guard(key, before, after).map(|key| vec![Guard::Key(key)]),
+        );
     }
-    for key in gone.filter(|key| !forbidden_anyway(key, before, after)) {
-        sides.flows(Ok, Conditional);
-        sides.condition("no-duplicates", format!("Nothing writes a duplicate of key `{}`, {UNTIL}: a changed node accepts it, and the unchanged ones are lost.", key.name));
+    for key in gone.filter(|key| !is_uniqueness_implied(key, before, after)) {
+        sides.restrict_flows(Ok, Conditional);
+        sides.add_condition("no-duplicates", format!("Nothing writes a duplicate of key `{}`, {UNTIL_ALL_CHANGED}: a changed node accepts it, and the unchanged ones are lost.", key.name));
     }
-    certification(sides, before, after);
+    judge_certification(sides, before, after);
 }
 
 /// Whether both forms of the table have a unique key that forbids every duplicate of `key`, and means the same by it.
-fn forbidden_anyway(key: &Key, before: &Table, after: &Table) -> bool {
+fn is_uniqueness_implied(key: &Key, before: &Table, after: &Table) -> bool {
     if key.without_overlaps.is_some() {
         return false;
     }
@@ -59,7 +63,7 @@ fn same_values(key: &Key, before: &Table, after: &Table) -> bool {
 }
 
 /// Whether two values of a key that are equal before are equal after, as far as collations decide it.
-fn same_letters(key: &Key, before: &Table, after: &Table) -> bool {
+fn keeps_key_collations(key: &Key, before: &Table, after: &Table) -> bool {
     key.parts.iter().all(|part| match (before.column_by_id(part.column), after.column_by_id(part.column)) {
         (Some(old), Some(new)) => {
             matches!(old.data_type.base, BaseType::Enum | BaseType::Set) || same_collation(old, new)
@@ -81,35 +85,35 @@ pub(super) fn same_collation(old: &Column, new: &Column) -> bool {
 }
 
 /// Asks for a single writer where changed and unchanged nodes certify the same row by different keys.
-fn certification(sides: &mut Sides, before: &Table, after: &Table) {
-    if !same_rows_key(before, after) {
-        unnoticed(sides, "rows", "that write the same row", None);
+fn judge_certification(sides: &mut Sides, before: &Table, after: &Table) {
+    if !same_row_identity(before, after) {
+        require_single_writer(sides, "rows", "that write the same row", None);
     }
     for (place, old) in before.keys.iter().enumerate().filter(|(_, key)| key.kind.is_unique()) {
         let Some(now) = after.keys.iter().position(|new| same(old, new)) else { continue };
         if place != now || !same_values(old, before, after) {
-            unnoticed(
+            require_single_writer(
                 sides,
                 &format!("key `{}`", old.name),
                 &format!("that write the same value of key `{}`", old.name),
-                guard_tables::touch(old, before, after),
+                guard_tables::certification_guard(old, before, after),
             );
         }
     }
 }
 
 /// Whether rows are found by the same columns before and after.
-pub(super) fn same_rows_key(before: &Table, after: &Table) -> bool {
+pub(super) fn same_row_identity(before: &Table, after: &Table) -> bool {
     let rows = |table: &Table| table.clustered_key().map(|key| key.parts.clone());
     rows(before) == rows(after)
 }
 
-fn unnoticed(sides: &mut Sides, what: &str, which: &str, guard: Option<KeyGuard>) {
+fn require_single_writer(sides: &mut Sides, what: &str, which: &str, guard: Option<KeyGuard>) {
     let text = format!(
-        "Only one node is written to, {UNTIL}: changed and unchanged nodes certify {what} differently, so transactions of both \
+        "Only one node is written to, {UNTIL_ALL_CHANGED}: changed and unchanged nodes certify {what} differently, so transactions of both \
          {which} do not notice each other, and a node may be lost."
     );
-    sides.guarded("single-writer", text, guard.map(|key| vec![Guard::Key(key)]));
+    sides.add_guarded_condition("single-writer", text, guard.map(|key| vec![Guard::Key(key)]));
 }
 
 /// Whether a value has the same bytes in a key before and after.
@@ -146,23 +150,23 @@ pub(super) fn compare_foreign(sides: &mut Sides, before: &Table, after: &Table) 
     let gone = before.foreign_keys.iter().filter(|old| !after.foreign_keys.iter().any(|new| same(old, new)));
     for (key, added) in come.map(|key| (key, true)).chain(gone.map(|key| (key, false))) {
         let guard = || {
-            let guard = guard_tables::parent(key, before, after).filter(|_| added)?;
+            let guard = guard_tables::foreign_key_guard(key, before, after).filter(|_| added)?;
             Some(vec![Guard::Parent(guard)])
         };
         if key.cascades() {
-            sides.flows(Conditional, Conditional);
+            sides.restrict_flows(Conditional, Conditional);
             let text = format!(
-                "Nothing deletes a row of `{}` or changes its key, {UNTIL}: foreign key `{}` changes rows only on nodes that have it.",
+                "Nothing deletes a row of `{}` or changes its key, {UNTIL_ALL_CHANGED}: foreign key `{}` changes rows only on nodes that have it.",
                 key.parent_table, key.name
             );
-            sides.guarded("parents-unchanged", text, guard());
+            sides.add_guarded_condition("parents-unchanged", text, guard());
         }
         let (flows, who) = if added { ((Conditional, Ok), "an unchanged") } else { ((Ok, Conditional), "a changed") };
-        sides.flows(flows.0, flows.1);
+        sides.restrict_flows(flows.0, flows.1);
         let text = format!(
-            "Nothing writes a row without a parent in `{}`, {UNTIL}: {who} node accepts it, and the others are lost.",
+            "Nothing writes a row without a parent in `{}`, {UNTIL_ALL_CHANGED}: {who} node accepts it, and the others are lost.",
             key.parent_table
         );
-        sides.guarded("no-orphans", text, guard());
+        sides.add_guarded_condition("no-orphans", text, guard());
     }
 }

@@ -79,28 +79,28 @@ pub fn rolling(statement: &Statement, text: &str, applied: &Applied, profile: &S
         Body::AlterTable(alter) => {
             let operations: Vec<&Operation> = alter.operations().collect();
             if alter.ignore {
-                sides.never(
+                sides.forbid_rolling(
                     Flow::Lost,
                     Flow::Lost,
                     "ignore",
                     "ALTER IGNORE deletes rows, and each node would choose its own.",
                 );
             }
-            altered(&mut sides, text, applied, &operations, profile);
+            judge_alter(&mut sides, text, applied, &operations, profile);
         }
         Body::CreateIndex(index) => {
             let operation = Operation::AddKey(Box::new(index.key.clone()));
-            altered(&mut sides, text, applied, &[&operation], profile);
+            judge_alter(&mut sides, text, applied, &[&operation], profile);
         }
         Body::DropIndex(index) => {
             let operation = Operation::DropKey { if_exists: index.if_exists, name: index.name.clone() };
-            altered(&mut sides, text, applied, &[&operation], profile);
+            judge_alter(&mut sides, text, applied, &[&operation], profile);
         }
-        _ => whole(&mut sides, statement),
+        _ => judge_other_statement(&mut sides, statement),
     }
     newer_servers::judge(&mut sides, profile);
     let table = applied.before.as_deref();
-    let asked = |counts: fn(Limit) -> bool| table.and_then(|table| guard(table, &sides.misfits, counts));
+    let asked = |counts: fn(Limit) -> bool| table.and_then(|table| misfit_rows_query(table, &sides.misfits, counts));
     let window = sides
         .window
         .then(|| Window { setting: "ALL_NON_LOSSY,ALL_LOSSY", guards: asked(|_| true).into_iter().collect() });
@@ -118,20 +118,20 @@ pub fn rolling(statement: &Statement, text: &str, applied: &Applied, profile: &S
 
 /// The question for all that does not fit, in one reading of the table: a roll asks it at every look, and the table may be
 /// large.
-fn guard(table: &Table, misfits: &[(Limit, String)], counts: fn(Limit) -> bool) -> Option<String> {
+fn misfit_rows_query(table: &Table, misfits: &[(Limit, String)], counts: fn(Limit) -> bool) -> Option<String> {
     let name = qualified(table.database.as_deref(), &table.name);
     let counted = misfits.iter().filter(|(limit, _)| counts(*limit));
     let any = counted.map(|(_, misfit)| format!("({misfit})")).collect::<Vec<_>>().join(" OR ");
     (!any.is_empty()).then(|| format!("SELECT 1 FROM {name} WHERE {any} LIMIT 1"))
 }
 
-fn altered(sides: &mut Sides, text: &str, applied: &Applied, operations: &[&Operation], profile: &ServerProfile) {
+fn judge_alter(sides: &mut Sides, text: &str, applied: &Applied, operations: &[&Operation], profile: &ServerProfile) {
     match (applied.before.as_deref(), applied.after.as_deref()) {
         (Some(before), Some(after)) => {
             tables::compare(sides, before, after, profile);
-            clauses::beside_tables(sides, operations, Some(before), text);
+            clauses::judge_beyond_table_diff(sides, operations, Some(before), text);
         }
-        _ => clauses::alone(sides, operations, text),
+        _ => clauses::judge_without_table(sides, operations, text),
     }
 }
 
@@ -141,7 +141,7 @@ fn drops_kept_only(statement: &Statement) -> bool {
 }
 
 /// Statements other than changes of one table.
-fn whole(sides: &mut Sides, statement: &Statement) {
+fn judge_other_statement(sides: &mut Sides, statement: &Statement) {
     use Flow::{Lost, Ok};
     use Kind as K;
     let (old_to_new, new_to_old, code, text) = match statement.kind {
@@ -183,5 +183,5 @@ fn whole(sides: &mut Sides, statement: &Statement) {
             "It must come into force on all nodes at once, and in total order isolation it is cheap.",
         ),
     };
-    sides.never(old_to_new, new_to_old, code, text);
+    sides.forbid_rolling(old_to_new, new_to_old, code, text);
 }

@@ -14,10 +14,10 @@ pub(super) fn judge(sides: &mut Sides, profile: &ServerProfile) {
     let renames = sides.conditions.iter().any(|condition| condition.code == RENAMED_COLUMN_UNUSED);
     if renames && profile.full_row_metadata && Quirk::AppliersMatchNames.is_in(profile.version) {
         let text = "With binlog_row_metadata=FULL this server finds columns by name, so the values of a renamed one would not arrive.";
-        return sides.never(Flow::Lost, Flow::Lost, "columns-by-name", text);
+        return sides.forbid_rolling(Flow::Lost, Flow::Lost, "columns-by-name", text);
     }
     let text = "Rows cross between the two definitions as they do on 11.8. That was not tested on this version.";
-    sides.condition(UNTESTED_VERSION, text);
+    sides.add_condition(UNTESTED_VERSION, text);
 }
 
 #[cfg(test)]

@@ -11,7 +11,12 @@ use crate::sql::{Dialect, quote_name as quote, spliced, tokens};
 ///
 /// Key and foreign key are stand-ins at first, so that the foreign key comes to all nodes at once. The written one then takes their
 /// place, which can roll without guards, and makes its own key: only that one gives way to a later key.
-pub(super) fn apart(statement: &Statement, text: &str, applied: &Applied, dialect: Dialect) -> Option<Preparation> {
+pub(super) fn split_off_foreign_key(
+    statement: &Statement,
+    text: &str,
+    applied: &Applied,
+    dialect: Dialect,
+) -> Option<Preparation> {
     let Body::AlterTable(alter) = &statement.body else { return None };
     let (before, after) = (applied.before.as_deref()?, applied.after.as_deref()?);
     let is_null = |name: &str| {

@@ -31,12 +31,12 @@ pub(crate) fn definition(table: &Table, column: &Column) -> String {
         && checks.iter().any(of_json);
     if is_json {
         checks.retain(|text| !of_json(text));
-        return with_type(column, "JSON") + &written(&checks);
+        return definition_without_checks(column, "JSON") + &check_clauses(&checks);
     }
-    with_type(column, &type_of(column)) + &written(&checks)
+    definition_without_checks(column, &type_of(column)) + &check_clauses(&checks)
 }
 
-fn written(checks: &[&str]) -> String {
+fn check_clauses(checks: &[&str]) -> String {
     checks.iter().map(|text| format!(" CHECK ({text})")).collect()
 }
 
@@ -47,7 +47,7 @@ pub(crate) fn own_checks<'a>(table: &'a Table, column: &Column) -> Vec<&'a str> 
 }
 
 /// A column's definition without its checks.
-fn with_type(column: &Column, written: &str) -> String {
+fn definition_without_checks(column: &Column, written: &str) -> String {
     let data_type = &column.data_type;
     let mut sql = format!("{} {written}", quote(&column.name));
     if let Some(method) = &column.compressed {

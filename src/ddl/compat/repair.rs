@@ -1,6 +1,6 @@
 //! The ALTER TABLE statements that give a node's table the definition of the other nodes.
 
-use super::inverse::{Inverse, ZERO_IS_NONE};
+use super::inverse::{Inverse, OPTIONS_RESET_BY_ZERO};
 use super::render::qualified;
 use crate::ddl::ast::Body;
 use crate::ddl::model::{Catalog, HiddenDocId, Key, Settings, Table};
@@ -67,6 +67,6 @@ fn as_shown(table: &Table) -> Table {
     table.hidden_doc_id = HiddenDocId::Unknown;
     table.foreign_keys.sort_by(|a, b| a.name.cmp(&b.name));
     table.checks.sort_by_key(|check| check.column.map(|_| check.name.clone()));
-    table.options.others.retain(|name, value| value != "0" || !ZERO_IS_NONE.contains(&name.as_str()));
+    table.options.others.retain(|name, value| value != "0" || !OPTIONS_RESET_BY_ZERO.contains(&name.as_str()));
     table
 }

@@ -41,18 +41,18 @@ impl Sides {
     }
 
     /// Rows cross like this at best.
-    pub(super) fn flows(&mut self, old_to_new: Flow, new_to_old: Flow) {
+    pub(super) fn restrict_flows(&mut self, old_to_new: Flow, new_to_old: Flow) {
         self.old_to_new = self.old_to_new.max(old_to_new);
         self.new_to_old = self.new_to_old.max(new_to_old);
     }
 
     /// A condition that only the application can keep.
-    pub(super) fn condition(&mut self, code: &str, text: impl Into<String>) {
-        self.guarded(code, text, None);
+    pub(super) fn add_condition(&mut self, code: &str, text: impl Into<String>) {
+        self.add_guarded_condition(code, text, None);
     }
 
     /// A condition that these guards keep; `None` where there are none for it. One without any is kept by the run itself.
-    pub(super) fn guarded(&mut self, code: &str, text: impl Into<String>, guards: Option<Vec<Guard>>) {
+    pub(super) fn add_guarded_condition(&mut self, code: &str, text: impl Into<String>, guards: Option<Vec<Guard>>) {
         match guards {
             Some(guards) => {
                 for guard in guards {
@@ -72,8 +72,8 @@ impl Sides {
     }
 
     /// Not at all, for this reason.
-    pub(super) fn never(&mut self, old_to_new: Flow, new_to_old: Flow, code: &str, text: impl Into<String>) {
-        self.flows(old_to_new, new_to_old);
+    pub(super) fn forbid_rolling(&mut self, old_to_new: Flow, new_to_old: Flow, code: &str, text: impl Into<String>) {
+        self.restrict_flows(old_to_new, new_to_old);
         let text = text.into();
         if self.seen.insert(format!("never\0{code}\0{text}")) {
             self.why.push(Reason::new(code, text));
@@ -111,4 +111,4 @@ fn merged(conditions: &[Condition]) -> Vec<Condition> {
 }
 
 /// How long a condition has to hold.
-pub(super) const UNTIL: &str = "until all nodes have changed";
+pub(super) const UNTIL_ALL_CHANGED: &str = "until all nodes have changed";

@@ -130,7 +130,7 @@ impl TableDiff {
             (with_keys(&self.present, &self.present_keys), with_keys(&self.wanted, &self.wanted_keys));
         let mut clauses = clauses(&present, &wanted);
         let added = self.wanted_keys.iter().filter(|key| !self.present_keys.contains(key));
-        clauses.extend(self.keeping_indexes(&Vec::from_iter(added.cloned())));
+        clauses.extend(self.index_keeping_clauses(&Vec::from_iter(added.cloned())));
         let mut clauses = clauses.join(",\n  ");
         let mut apart = None;
         match &self.partitions {
@@ -149,14 +149,14 @@ impl TableDiff {
     }
 
     /// The ALTER TABLE that adds these foreign keys.
-    pub(crate) fn adding(&self, keys: &[ForeignKey]) -> String {
+    pub(crate) fn add_foreign_keys_sql(&self, keys: &[ForeignKey]) -> String {
         let added = keys.iter().map(|key| format!("ADD {}", render::foreign_key(&self.wanted, key)));
-        self.alter(&Vec::from_iter(added.chain(self.keeping_indexes(keys))).join(",\n  "))
+        self.alter(&Vec::from_iter(added.chain(self.index_keeping_clauses(keys))).join(",\n  "))
     }
 
     /// The server may once have made an index for a foreign key. It would replace that by one with the name of a new key on the same
     /// columns, unless the index is renamed to its own name.
-    fn keeping_indexes(&self, added: &[ForeignKey]) -> impl Iterator<Item = String> {
+    fn index_keeping_clauses(&self, added: &[ForeignKey]) -> impl Iterator<Item = String> {
         let is_at_stake = |index: &&Key| {
             let is_for = |key: &ForeignKey| index.parts.iter().map(|part| &part.column).eq(&key.columns);
             index.kind == KeyType::Index
@@ -195,14 +195,14 @@ fn clauses(present: &Table, wanted: &Table) -> Vec<String> {
 
 /// The clause that touches only the partitions that change: ADD at the end, or REORGANIZE within the same range.
 fn changed_partitions(had: &str, wanted: &str) -> Option<String> {
-    fn read(text: &str) -> Option<(&str, Vec<&str>)> {
+    fn split_scheme_and_partitions(text: &str) -> Option<(&str, Vec<&str>)> {
         let (scheme, list) = text.strip_suffix(')')?.split_once("\n(")?;
         (list.contains(" VALUES ") && !text.contains("SUBPARTITION")).then(|| (scheme, list.split(",\n ").collect()))
     }
     fn bound<'t>(list: &[&'t str]) -> Option<&'t str> {
         list.last()?.split_once(" VALUES LESS THAN ")?.1.split(" ENGINE = ").next()
     }
-    let ((scheme, old), (new_scheme, new)) = (read(had)?, read(wanted)?);
+    let ((scheme, old), (new_scheme, new)) = (split_scheme_and_partitions(had)?, split_scheme_and_partitions(wanted)?);
     if scheme != new_scheme {
         return None;
     }

@@ -4,7 +4,7 @@
 //! server's source (section 4 there) and judged on the safe side.
 
 use super::guard::Guard;
-use super::sides::{Sides, UNTIL};
+use super::sides::{Sides, UNTIL_ALL_CHANGED};
 use super::{columns, guard, keys};
 use crate::ddl::Flow::{Conditional, Differs, Lost, Ok};
 use crate::ddl::KEPT_PREFIX;
@@ -19,7 +19,7 @@ use crate::sql::Function;
 /// Holds two forms of a table against each other.
 pub(super) fn compare(sides: &mut Sides, before: &Table, after: &Table, profile: &ServerProfile) {
     if before.incomplete || after.incomplete {
-        sides.never(
+        sides.forbid_rolling(
             Lost,
             Lost,
             ReasonCode::MissingFact.as_str(),
@@ -27,32 +27,32 @@ pub(super) fn compare(sides: &mut Sides, before: &Table, after: &Table, profile:
         );
     }
     if !before.name.eq_ignore_ascii_case(&after.name) || before.database != after.database {
-        sides.never(Lost, Lost, "table-renamed", "Rows name their table; under another name they find none.");
+        sides.forbid_rolling(Lost, Lost, "table-renamed", "Rows name their table; under another name they find none.");
     }
     if converts_behind_a_fence(before, after) {
-        sides.flows(Conditional, Conditional);
-        let text = format!("The application does not write to {} {UNTIL}.", before.name);
-        return sides.guarded("no-writes", text, Some(vec![Guard::Fence { table: before.name.clone() }]));
+        sides.restrict_flows(Conditional, Conditional);
+        let text = format!("The application does not write to {} {UNTIL_ALL_CHANGED}.", before.name);
+        return sides.add_guarded_condition("no-writes", text, Some(vec![Guard::Fence { table: before.name.clone() }]));
     }
     if !before.is_innodb() || !after.is_innodb() {
-        sides.never(Differs, Differs, "not-innodb", "Only InnoDB's rows are replicated.");
+        sides.forbid_rolling(Differs, Differs, "not-innodb", "Only InnoDB's rows are replicated.");
     }
-    in_order(sides, before, after, profile);
-    columns::recomputed(sides, before, after);
-    computed_on_one_side(sides, before, after);
+    judge_columns_by_position(sides, before, after, profile);
+    columns::judge_recomputed_columns(sides, before, after);
+    judge_one_sided_generated(sides, before, after);
     keys::compare(sides, before, after);
     keys::compare_foreign(sides, before, after);
-    checks(sides, before, after, profile);
+    judge_checks(sides, before, after, profile);
     if before.versioning.is_some() != after.versioning.is_some() {
-        sides.never(
+        sides.forbid_rolling(
             Ok,
             Lost,
             "system-versioning",
             "With and without system versioning a table's rows have different columns and keys.",
         );
     }
-    if !profile.full_row_image && !keys::same_rows_key(before, after) {
-        sides.never(
+    if !profile.full_row_image && !keys::same_row_identity(before, after) {
+        sides.forbid_rolling(
             Lost,
             Lost,
             "row-image",
@@ -77,7 +77,7 @@ fn converts_behind_a_fence(before: &Table, after: &Table) -> bool {
 }
 
 /// Generated columns that only one form of the table has, and that its appliers get wrong.
-fn computed_on_one_side(sides: &mut Sides, before: &Table, after: &Table) {
+fn judge_one_sided_generated(sides: &mut Sides, before: &Table, after: &Table) {
     for (table, other, is_new) in [(after, before, true), (before, after, false)] {
         for column in table.columns.apart_from(&other.columns).filter(|column| other.column_by_id(column.id).is_none())
         {
@@ -91,29 +91,29 @@ fn computed_on_one_side(sides: &mut Sides, before: &Table, after: &Table) {
                     let text = format!(
                         "Changed nodes would compute `{name}` in their own time zone, and not in the client's."
                     );
-                    sides.never(to_changed, to_unchanged, "computed-by-each-node", text);
+                    sides.forbid_rolling(to_changed, to_unchanged, "computed-by-each-node", text);
                 }
             } else if table.keys.iter().any(|key| key.parts.iter().any(|part| part.column == column.id)) {
                 let text =
                     format!("Rows from nodes without the virtual column `{name}` would corrupt the index on it.");
-                sides.never(to_changed, to_unchanged, "virtual-index", text);
+                sides.forbid_rolling(to_changed, to_unchanged, "virtual-index", text);
             }
         }
     }
 }
 
-fn in_order(sides: &mut Sides, before: &Table, after: &Table, profile: &ServerProfile) {
+fn judge_columns_by_position(sides: &mut Sides, before: &Table, after: &Table, profile: &ServerProfile) {
     let shared = before.columns.len().min(after.columns.len());
     let hashed = |table: &Table| table.keys.iter().any(|key| key.long_hash);
     if (hashed(before) || hashed(after)) && before.columns.len() != after.columns.len() {
-        sides.never(
+        sides.forbid_rolling(
             Lost,
             Lost,
             "column-order",
             "The hidden column of a unique key over long text comes after the others, so its position changes.",
         );
     }
-    let same = before.columns.shared_with(&after.columns);
+    let same = before.columns.shared_prefix_len(&after.columns);
     for (old, new) in before.columns.starting_at(same).zip(after.columns.starting_at(same)) {
         if old.id == new.id {
             columns::compare(sides, old, new, profile);
@@ -123,25 +123,28 @@ fn in_order(sides: &mut Sides, before: &Table, after: &Table, profile: &ServerPr
             "Rows are matched column by column in their order: `{}` of an unchanged node would meet `{}` of a changed one.",
             old.name, new.name
         );
-        sides.never(Lost, Lost, "column-order", text);
+        sides.forbid_rolling(Lost, Lost, "column-order", text);
         return;
     }
     for new in after.columns.starting_at(shared) {
-        added(sides, before, new, profile);
+        judge_added_column(sides, before, new, profile);
     }
     for old in before.columns.starting_at(shared) {
         // No client names a column that was dropped before.
         if !old.name.starts_with(KEPT_PREFIX) {
-            sides.condition(
+            sides.add_condition(
                 reason_code::DROPPED_COLUMN_UNUSED,
-                format!("Nothing reads or writes `{}`, {UNTIL}: rows from changed nodes come without it.", old.name),
+                format!(
+                    "Nothing reads or writes `{}`, {UNTIL_ALL_CHANGED}: rows from changed nodes come without it.",
+                    old.name
+                ),
             );
         }
         if fills_a_value(old) {
-            refilled(sides, before, old);
+            judge_dropped_with_default(sides, before, old);
         }
         if before.clustered_key().is_none() {
-            sides.never(
+            sides.forbid_rolling(
                 Ok,
                 Lost,
                 "rows-not-found",
@@ -160,11 +163,11 @@ fn fills_a_value(column: &Column) -> bool {
 }
 
 /// A column that goes, and whose default is not NULL: every row from changed nodes has that one value on unchanged ones.
-fn refilled(sides: &mut Sides, before: &Table, old: &Column) {
+fn judge_dropped_with_default(sides: &mut Sides, before: &Table, old: &Column) {
     let unique = before.unique_keys_within(&[old.id]).next().map(|key| &key.name);
     let child = before.foreign_keys.iter().find(|key| key.columns.contains(&old.id)).map(|key| &key.name);
     if let Some(key) = unique.or(child) {
-        sides.never(
+        sides.forbid_rolling(
             Ok,
             Lost,
             "default-breaks-key",
@@ -176,13 +179,13 @@ fn refilled(sides: &mut Sides, before: &Table, old: &Column) {
     }
 }
 
-fn added(sides: &mut Sides, before: &Table, new: &Column, profile: &ServerProfile) {
+fn judge_added_column(sides: &mut Sides, before: &Table, new: &Column, profile: &ServerProfile) {
     if new.visibility == Visibility::System {
         return;
     }
     if let Some(generated) = &new.generated {
-        if generated.functions.iter().any(|function| Function::Volatile.has(function)) {
-            sides.never(
+        if generated.functions.iter().any(|function| Function::Volatile.applies_to(function)) {
+            sides.forbid_rolling(
                 Differs,
                 Differs,
                 "computed-by-each-node",
@@ -192,7 +195,7 @@ fn added(sides: &mut Sides, before: &Table, new: &Column, profile: &ServerProfil
         let compares_computed =
             Quirk::AppliersCompareVirtual.is_in(profile.version) && generated.kind != GeneratedKind::Stored;
         if compares_computed && before.clustered_key().is_none() {
-            sides.never(
+            sides.forbid_rolling(
                 Lost,
                 Ok,
                 "rows-not-found",
@@ -205,7 +208,7 @@ fn added(sides: &mut Sides, before: &Table, new: &Column, profile: &ServerProfil
         return;
     }
     if new.auto_increment {
-        sides.never(
+        sides.forbid_rolling(
             Differs,
             Differs,
             "numbered-by-each-node",
@@ -219,7 +222,7 @@ fn added(sides: &mut Sides, before: &Table, new: &Column, profile: &ServerProfil
         ColumnDefault::None | ColumnDefault::Null | ColumnDefault::Literal(_) => false,
     };
     if own_value || new.on_update_now {
-        sides.never(
+        sides.forbid_rolling(
             Differs,
             Differs,
             "filled-by-each-node",
@@ -235,7 +238,7 @@ fn added(sides: &mut Sides, before: &Table, new: &Column, profile: &ServerProfil
         && !Quirk::AppliersFillLongDefaults.is_in(profile.version)
         && matches!(new.default, ColumnDefault::Literal(_) | ColumnDefault::Expression { .. })
     {
-        sides.never(
+        sides.forbid_rolling(
             Differs,
             Ok,
             "default-not-filled",
@@ -246,11 +249,11 @@ fn added(sides: &mut Sides, before: &Table, new: &Column, profile: &ServerProfil
         );
         return;
     }
-    let text = format!("Nothing writes `{}`, {UNTIL}: rows that reach unchanged nodes lose it.", new.name);
-    sides.guarded(reason_code::NEW_COLUMN_UNUSED, text, guard::unused(new));
+    let text = format!("Nothing writes `{}`, {UNTIL_ALL_CHANGED}: rows that reach unchanged nodes lose it.", new.name);
+    sides.add_guarded_condition(reason_code::NEW_COLUMN_UNUSED, text, guard::unused_column_guards(new));
 }
 
-fn checks(sides: &mut Sides, before: &Table, after: &Table, profile: &ServerProfile) {
+fn judge_checks(sides: &mut Sides, before: &Table, after: &Table, profile: &ServerProfile) {
     let plain = crate::ddl::classify::plain_text;
     let come = after.checks.iter().filter(|new| !before.checks.iter().any(|old| plain(&old.text) == plain(&new.text)));
     for check in come {
@@ -259,17 +262,24 @@ fn checks(sides: &mut Sides, before: &Table, after: &Table, profile: &ServerProf
         if only_new {
             continue;
         }
-        sides.flows(Conditional, Ok);
+        sides.restrict_flows(Conditional, Ok);
         let text = format!(
-            "Every row satisfies `{}`, {UNTIL}: unchanged nodes accept others, and the change fails on the next node.",
+            "Every row satisfies `{}`, {UNTIL_ALL_CHANGED}: unchanged nodes accept others, and the change fails on the next node.",
             check.name
         );
-        sides.guarded("rows-satisfy-check", text, guard::check(check, before, after, profile.settings.dialect));
+        sides.add_guarded_condition(
+            "rows-satisfy-check",
+            text,
+            guard::check_constraint_guards(check, before, after, profile.settings.dialect),
+        );
     }
     let periods =
         |table: &Table| table.periods.iter().map(|period| period.name.to_ascii_lowercase()).collect::<Vec<_>>();
     if periods(before) != periods(after) {
-        sides.flows(Conditional, Ok);
-        sides.condition("rows-satisfy-check", format!("In every row the period begins before it ends, {UNTIL}."));
+        sides.restrict_flows(Conditional, Ok);
+        sides.add_condition(
+            "rows-satisfy-check",
+            format!("In every row the period begins before it ends, {UNTIL_ALL_CHANGED}."),
+        );
     }
 }

@@ -90,7 +90,7 @@ const fn quirk(quirk: Quirk) -> Bug {
     Bug { id: quirk.entry().source, text: quirk.entry().text, found_in: FoundIn::Quirk(quirk) }
 }
 
-const fn of_provider(id: &'static str, text: &'static str, fixed_in: u16) -> Bug {
+const fn provider_bug(id: &'static str, text: &'static str, fixed_in: u16) -> Bug {
     Bug { id, text, found_in: FoundIn::ProvidersBefore(fixed_in) }
 }
 
@@ -245,12 +245,12 @@ pub const BUGS: &[Bug] = &[
         "Nodes crash while Galera 3 and Galera 4 stand side by side.",
         &[v(10, 4, 27), v(10, 5, 18), v(10, 6, 11)],
     ),
-    of_provider(
+    provider_bug(
         "MDEV-31517",
         "An error in a configuration file makes the node ask for an SST when it next starts; check the files before the start (`check_config`).",
         25,
     ),
-    of_provider("galera 26.4.27", "An IST can arrive without all its write sets, and the node then needs an SST.", 27),
+    provider_bug("galera 26.4.27", "An IST can arrive without all its write sets, and the node then needs an SST.", 27),
 ];
 
 /// The fault of that number.

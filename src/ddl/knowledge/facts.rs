@@ -307,7 +307,7 @@ impl Known {
     }
 
     /// What is not known to hold does not.
-    pub(crate) const fn trust(&mut self) {
+    pub(crate) const fn rule_out_the_rest(&mut self) {
         self.possible = self.holds;
     }
 

@@ -29,33 +29,33 @@ pub(crate) fn features(statement: &Statement, text: &str, dialect: Dialect) -> V
     };
     match &statement.body {
         Body::CreateTable(create) => {
-            create.columns.iter().for_each(|column| of_column(column, &mut add));
+            create.columns.iter().for_each(|column| add_column_features(column, &mut add));
             for option in create.options.iter().filter(|option| option.name == "collate") {
-                of_collation(option.span, &option.value, &mut add);
+                add_collation_features(option.span, &option.value, &mut add);
             }
             for key in &create.keys {
-                of_key(key, &mut add);
+                add_key_features(key, &mut add);
             }
         }
-        Body::CreateIndex(create) => of_key(&create.key, &mut add),
+        Body::CreateIndex(create) => add_key_features(&create.key, &mut add),
         Body::AlterTable(alter) => {
             for clause in &alter.clauses {
                 let span = clause.span;
                 match &clause.operation {
                     Operation::AddColumn { column, .. }
                     | Operation::ModifyColumn { column, .. }
-                    | Operation::ChangeColumn { column, .. } => of_column(column, &mut add),
+                    | Operation::ChangeColumn { column, .. } => add_column_features(column, &mut add),
                     Operation::RenameColumn { .. } => add(span, "RENAME COLUMN", Some(Quirk::RenameClauses.since())),
                     Operation::RenameKey { .. } => add(span, "RENAME INDEX", Some(Quirk::RenameClauses.since())),
                     Operation::AlterKey { .. } => {
                         add(span, "ALTER INDEX .. IGNORED", Some(Quirk::IgnoredIndexes.since()))
                     }
-                    Operation::AddKey(key) => of_key(key, &mut add),
+                    Operation::AddKey(key) => add_key_features(key, &mut add),
                     Operation::Option(option) if option.name == "collate" => {
-                        of_collation(option.span, &option.value, &mut add);
+                        add_collation_features(option.span, &option.value, &mut add);
                     }
                     Operation::ConvertCharset { collation: Some(collation), .. } => {
-                        of_collation(span, collation, &mut add);
+                        add_collation_features(span, collation, &mut add);
                     }
                     Operation::Partition(op) => {
                         if let PartitionOp::ConvertToTable { .. } | PartitionOp::ConvertFromTable { .. } = &**op {
@@ -74,22 +74,22 @@ pub(crate) fn features(statement: &Statement, text: &str, dialect: Dialect) -> V
         }
         Body::Database(database) => {
             for option in database.options.iter().filter(|option| option.name == "collate") {
-                of_collation(option.span, &option.value, &mut add);
+                add_collation_features(option.span, &option.value, &mut add);
             }
         }
         _ => {}
     }
     if matches!(statement.kind.class(), Class::Ddl | Class::Dml | Class::Query) {
-        seen.extend(arrow(text, dialect));
-        seen.extend(cast_as_json(text, dialect));
-        seen.extend(alias_of_delete(text, dialect));
-        seen.extend(is_json(text, dialect));
-        seen.extend(named_key_algorithm(text, dialect));
+        seen.extend(find_json_arrow(text, dialect));
+        seen.extend(find_cast_as_json(text, dialect));
+        seen.extend(find_delete_alias(text, dialect));
+        seen.extend(find_is_json(text, dialect));
+        seen.extend(find_named_key_algorithm(text, dialect));
     }
     seen
 }
 
-fn of_column(column: &ColumnDef, add: &mut impl FnMut(Span, &str, Option<ServerVersion>)) {
+fn add_column_features(column: &ColumnDef, add: &mut impl FnMut(Span, &str, Option<ServerVersion>)) {
     let (name, since) = match column.data_type.name {
         BaseType::Uuid => ("type UUID", Quirk::UuidType.since()),
         BaseType::Inet4 => ("type INET4", Quirk::Inet4Type.since()),
@@ -101,11 +101,11 @@ fn of_column(column: &ColumnDef, add: &mut impl FnMut(Span, &str, Option<ServerV
         add(column.data_type.span, name, Some(since));
     }
     if let Some(collation) = &column.data_type.collation {
-        of_collation(column.data_type.span, collation, add);
+        add_collation_features(column.data_type.span, collation, add);
     }
 }
 
-fn of_collation(span: Span, name: &str, add: &mut impl FnMut(Span, &str, Option<ServerVersion>)) {
+fn add_collation_features(span: Span, name: &str, add: &mut impl FnMut(Span, &str, Option<ServerVersion>)) {
     let lower = name.to_ascii_lowercase();
     if lower.contains("_0900_") {
         add(span, &format!("collation {lower}"), Some(Quirk::MysqlCollations.since()));
@@ -114,7 +114,7 @@ fn of_collation(span: Span, name: &str, add: &mut impl FnMut(Span, &str, Option<
     }
 }
 
-fn of_key(key: &KeyDef, add: &mut impl FnMut(Span, &str, Option<ServerVersion>)) {
+fn add_key_features(key: &KeyDef, add: &mut impl FnMut(Span, &str, Option<ServerVersion>)) {
     if key.key_type == KeyType::Vector {
         add(key.span, "VECTOR index", Some(Quirk::VectorType.since()));
     }
@@ -129,7 +129,7 @@ fn of_key(key: &KeyDef, add: &mut impl FnMut(Span, &str, Option<ServerVersion>))
 }
 
 /// `DELETE FROM t AS a WHERE ..`, which names one table. Source: the manual's page on DELETE; MDEV-33988.
-fn alias_of_delete(text: &str, dialect: Dialect) -> Option<Feature> {
+fn find_delete_alias(text: &str, dialect: Dialect) -> Option<Feature> {
     let mut tokens = Lexer::new(text, dialect).filter(|token| token.kind.is_significant()).peekable();
     tokens.next().filter(|first| first.is_word(text, "DELETE"))?;
     let is = |token: &Token, words: &[&str]| words.iter().any(|word| token.is_word(text, word));
@@ -154,7 +154,7 @@ fn alias_of_delete(text: &str, dialect: Dialect) -> Option<Feature> {
 }
 
 /// `IS [NOT] JSON`. One is enough to say so.
-fn is_json(text: &str, dialect: Dialect) -> Option<Feature> {
+fn find_is_json(text: &str, dialect: Dialect) -> Option<Feature> {
     (text.contains("JSON") || text.contains("json")).then_some(())?;
     let mut tokens = tokens(text, dialect);
     tokens.retain(|token| !token.is_word(text, "NOT"));
@@ -164,7 +164,7 @@ fn is_json(text: &str, dialect: Dialect) -> Option<Feature> {
 }
 
 /// `PARTITION BY KEY ALGORITHM = CRC32C`, also for subpartitions.
-fn named_key_algorithm(text: &str, dialect: Dialect) -> Option<Feature> {
+fn find_named_key_algorithm(text: &str, dialect: Dialect) -> Option<Feature> {
     (text.contains("PARTITION") || text.contains("partition")).then_some(())?;
     let mut tokens = tokens(text, dialect);
     tokens.retain(|token| token.kind != TokenKind::Punct(b'=') && !token.is_word(text, "LINEAR"));
@@ -175,7 +175,7 @@ fn named_key_algorithm(text: &str, dialect: Dialect) -> Option<Feature> {
 }
 
 /// MySQL's `CAST(.. AS JSON)`. One is enough to say so.
-fn cast_as_json(text: &str, dialect: Dialect) -> Option<Feature> {
+fn find_cast_as_json(text: &str, dialect: Dialect) -> Option<Feature> {
     let has = |word: &str| text.contains(word);
     if !has("JSON)") && !has("json)") {
         return None;
@@ -203,7 +203,7 @@ fn cast_as_json(text: &str, dialect: Dialect) -> Option<Feature> {
 }
 
 /// MySQL's `column->'$.path'`, which MariaDB does not read. One is enough to say so.
-fn arrow(text: &str, dialect: Dialect) -> Option<Feature> {
+fn find_json_arrow(text: &str, dialect: Dialect) -> Option<Feature> {
     text.contains("->").then_some(())?;
     let tokens = tokens(text, dialect);
     let is = |index: usize, byte: u8| tokens.get(index).is_some_and(|token| token.kind == TokenKind::Punct(byte));

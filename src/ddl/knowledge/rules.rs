@@ -100,7 +100,7 @@ impl<T: Copy> Rule<T> {
     }
 
     /// Whether the rule may hold on `version`, because something is not known.
-    pub(crate) fn possible(&self, known: Known, version: ServerVersion) -> bool {
+    pub(crate) fn may_hold(&self, known: Known, version: ServerVersion) -> bool {
         self.applies(known.possible, known.holds, version)
     }
 

@@ -31,8 +31,8 @@ pub fn fit(old: &ColumnType, new: &ColumnType) -> Fit {
         return Fit::Whole;
     }
     if let Some(to) = NumberRange::of(new) {
-        return match NumberRange::of(old).or_else(|| NumberRange::printed(old)) {
-            Some(from) => from.into(to),
+        return match NumberRange::of(old).or_else(|| NumberRange::of_temporal(old)) {
+            Some(from) => from.fit_into(to),
             None if is_string(&old.base) && new.base == BaseType::Decimal => Fit::Cut,
             // A member becomes its number.
             None if matches!(old.base, BaseType::Enum | BaseType::Set) => Fit::Cut,
@@ -40,7 +40,7 @@ pub fn fit(old: &ColumnType, new: &ColumnType) -> Fit {
         };
     }
     if is_temporal(&new.base) {
-        return temporal(old, new);
+        return fit_into_temporal(old, new);
     }
     if !new.members.is_empty() {
         // A number becomes the member at that position.
@@ -52,7 +52,7 @@ pub fn fit(old: &ColumnType, new: &ColumnType) -> Fit {
         return refused_if(old.members.is_empty() || gone || from_set);
     }
     if is_string(&new.base) {
-        return string(old, new);
+        return fit_into_string(old, new);
     }
     let wider = (&old.base, &new.base) == (&BaseType::Inet4, &BaseType::Inet6);
     let same_bytes = old.base == BaseType::Binary && bytes_of(&new.base).is_some_and(|bytes| Some(bytes) == old.length);
@@ -75,7 +75,7 @@ struct NumberRange {
 }
 
 /// Beyond every number of a type with a known range.
-const ANY: i128 = i128::MAX;
+const UNBOUNDED: i128 = i128::MAX;
 
 impl NumberRange {
     const fn whole(low: i128, high: i128) -> Self {
@@ -84,8 +84,8 @@ impl NumberRange {
 
     fn of(data_type: &ColumnType) -> Option<Self> {
         let floating = |bits: u32| Self {
-            low: if data_type.unsigned { 0 } else { -ANY },
-            high: ANY,
+            low: if data_type.unsigned { 0 } else { -UNBOUNDED },
+            high: UNBOUNDED,
             decimals: data_type.decimals.filter(|_| data_type.length.is_some()),
             bits: Some(bits),
         };
@@ -101,7 +101,7 @@ impl NumberRange {
             BaseType::Decimal => {
                 let decimals = data_type.decimals.unwrap_or(0);
                 let digits = u32::try_from(data_type.length.unwrap_or(10)).unwrap_or(u32::MAX).saturating_sub(decimals);
-                let high = 10_i128.checked_pow(digits).map_or(ANY, |next| next - 1);
+                let high = 10_i128.checked_pow(digits).map_or(UNBOUNDED, |next| next - 1);
                 let low = if data_type.unsigned { 0 } else { -high };
                 Self { low, high, decimals: Some(decimals), bits: None }
             }
@@ -110,7 +110,7 @@ impl NumberRange {
     }
 
     /// Dates and times as numbers: 20201231235959.
-    fn printed(data_type: &ColumnType) -> Option<Self> {
+    fn of_temporal(data_type: &ColumnType) -> Option<Self> {
         let decimals = data_type.decimals.or(Some(0));
         let (low, high) = match data_type.base {
             BaseType::Date => (0, 99_991_231),
@@ -121,7 +121,7 @@ impl NumberRange {
         Some(Self { low, high, decimals, bits: None })
     }
 
-    fn into(self, to: Self) -> Fit {
+    fn fit_into(self, to: Self) -> Fit {
         let decimals = match (self.decimals, to.decimals) {
             (_, None) => true,
             (None, Some(_)) => false,
@@ -149,7 +149,7 @@ const fn is_temporal(base: &BaseType) -> bool {
     matches!(base, BaseType::Date | BaseType::DateTime | BaseType::Timestamp | BaseType::Time)
 }
 
-fn temporal(old: &ColumnType, new: &ColumnType) -> Fit {
+fn fit_into_temporal(old: &ColumnType, new: &ColumnType) -> Fit {
     use BaseType::{Date, DateTime, Time, Timestamp};
     if is_string(&old.base) {
         return Fit::Cut;
@@ -172,10 +172,10 @@ const fn is_string(base: &BaseType) -> bool {
     base.is_text_or_blob() || base.is_sized_string()
 }
 
-fn string(old: &ColumnType, new: &ColumnType) -> Fit {
+fn fit_into_string(old: &ColumnType, new: &ColumnType) -> Fit {
     let (characters, bytes) = capacity(new);
     if !is_string(&old.base) {
-        return refused_if(longest(old).is_none_or(|longest| characters < longest || bytes < longest));
+        return refused_if(max_text_length(old).is_none_or(|longest| characters < longest || bytes < longest));
     }
     let (old_characters, old_bytes) = capacity(old);
     let shorter = if counts_characters(&new.base) {
@@ -210,7 +210,7 @@ const fn counts_characters(base: &BaseType) -> bool {
 }
 
 /// The most characters that a value takes as a text; `None` where that is not known.
-fn longest(data_type: &ColumnType) -> Option<u64> {
+fn max_text_length(data_type: &ColumnType) -> Option<u64> {
     let fraction = data_type.decimals.filter(|decimals| *decimals > 0).map_or(0, |decimals| u64::from(decimals) + 1);
     let member = |member: &String| member.chars().count() as u64;
     Some(match &data_type.base {

@@ -216,7 +216,7 @@ pub fn losses(
             });
             let mut found = AlterLosses { alter, before, after, profile, added: added.collect() }.losses();
             if let Some((_, first)) = found.iter_mut().find(|(_, loss)| loss.is_added_again()) {
-                first.keep = modify_instead::in_one(alter, text);
+                first.keep = modify_instead::statement_with_modify(alter, text);
             }
             found
         }
@@ -288,10 +288,14 @@ impl AlterLosses<'_> {
 
     fn of_clause(&self, clause: &Clause) -> Vec<Lost> {
         match &clause.operation {
-            Operation::DropColumn { name, .. } => self.dropped(&name.value).into_iter().collect(),
-            Operation::ModifyColumn { column, .. } => self.redefined(&column.name.value, column).into_iter().collect(),
-            Operation::ChangeColumn { old, column, .. } => self.redefined(&old.value, column).into_iter().collect(),
-            Operation::ConvertCharset { .. } => self.converted(),
+            Operation::DropColumn { name, .. } => self.of_dropped_column(&name.value).into_iter().collect(),
+            Operation::ModifyColumn { column, .. } => {
+                self.of_redefined_column(&column.name.value, column).into_iter().collect()
+            }
+            Operation::ChangeColumn { old, column, .. } => {
+                self.of_redefined_column(&old.value, column).into_iter().collect()
+            }
+            Operation::ConvertCharset { .. } => self.of_charset_conversion(),
             Operation::DropSystemVersioning if self.before.is_none_or(|table| table.versioning.is_some()) => {
                 vec![Lost::History]
             }
@@ -306,7 +310,7 @@ impl AlterLosses<'_> {
         }
     }
 
-    fn dropped(&self, name: &str) -> Option<Lost> {
+    fn of_dropped_column(&self, name: &str) -> Option<Lost> {
         if let Some(before) = self.before.filter(|table| !table.incomplete) {
             // Nothing of its own is in a column that is computed, nor in one that is not there.
             before.column(name).filter(|column| column.generated.is_none() && !column.row_start && !column.row_end)?;
@@ -316,22 +320,25 @@ impl AlterLosses<'_> {
         Some(Lost::Column { column: name.to_owned(), then })
     }
 
-    fn redefined(&self, old: &str, column: &ColumnDef) -> Option<Lost> {
+    fn of_redefined_column(&self, old: &str, column: &ColumnDef) -> Option<Lost> {
         let old = self.before?.column(old)?;
-        self.changed(old, self.after?.column(&column.name.value)?)
+        self.of_changed_column(old, self.after?.column(&column.name.value)?)
     }
 
     /// CONVERT TO CHARACTER SET: every column that no other clause redefines.
-    fn converted(&self) -> Vec<Lost> {
+    fn of_charset_conversion(&self) -> Vec<Lost> {
         let (Some(before), Some(after)) = (self.before, self.after) else { return Vec::new() };
         let redefined = |old: &Column| {
-            self.alter.operations().filter_map(Operation::redefined).any(|(name, _)| same_name(&name.value, &old.name))
+            self.alter
+                .operations()
+                .filter_map(Operation::redefined_column)
+                .any(|(name, _)| same_name(&name.value, &old.name))
         };
         let kept = before.columns.iter().filter(|old| !redefined(old));
-        kept.filter_map(|old| self.changed(old, after.column_by_id(old.id)?)).collect()
+        kept.filter_map(|old| self.of_changed_column(old, after.column_by_id(old.id)?)).collect()
     }
 
-    fn changed(&self, old: &Column, new: &Column) -> Option<Lost> {
+    fn of_changed_column(&self, old: &Column, new: &Column) -> Option<Lost> {
         if new.generated.is_some() {
             let then = Instead::Computed;
             return old.generated.is_none().then(|| Lost::Column { column: old.name.clone(), then });

@@ -13,21 +13,21 @@ impl Loss {
 
     /// Looks at a statement after the one that drops a column. Where it adds the column again, the loss says so, and which
     /// statement would keep the values. `text` is what `later` was parsed from, `database` the default database there.
-    pub(crate) fn look_at(&mut self, later: &Statement, text: &str, database: Option<&str>) {
+    pub(crate) fn note_if_added_again(&mut self, later: &Statement, text: &str, database: Option<&str>) {
         let (Body::AlterTable(alter), Lost::Column { column, then }) = (&later.body, &mut self.lost) else { return };
         let same_table = self.table.as_ref().is_some_and(|table| *table == alter.table.name.value)
             && self.database.as_deref().or(database) == alter.table.database_or(database);
         if *then != Instead::Nothing || !same_table {
             return;
         }
-        let Some(clause) = adds(alter, column) else { return };
+        let Some(clause) = clause_adding_column(alter, column) else { return };
         *then = Instead::EmptyColumn;
         let table = alter.table.span().of(text);
         self.keep = modify(clause, text).map(|modify| format!("ALTER TABLE {table} {modify}"));
     }
 }
 
-fn adds<'a>(alter: &'a AlterTable, name: &str) -> Option<&'a Clause> {
+fn clause_adding_column<'a>(alter: &'a AlterTable, name: &str) -> Option<&'a Clause> {
     alter.clauses.iter().find(|clause| match &clause.operation {
         Operation::AddColumn { column, .. } => same_name(&column.name.value, name),
         _ => false,
@@ -35,11 +35,11 @@ fn adds<'a>(alter: &'a AlterTable, name: &str) -> Option<&'a Clause> {
 }
 
 /// More clauses than this are no column that a tool has changed.
-const MOST: usize = 64;
+const MAX_CLAUSES: usize = 64;
 
 /// The whole statement with MODIFY in the place of DROP and ADD; `None` where the two are not the same change.
-pub(super) fn in_one(alter: &AlterTable, text: &str) -> Option<String> {
-    if alter.clauses.len() > MOST {
+pub(super) fn statement_with_modify(alter: &AlterTable, text: &str) -> Option<String> {
+    if alter.clauses.len() > MAX_CLAUSES {
         return None;
     }
     let dropped = |name: &str| {
@@ -51,7 +51,7 @@ pub(super) fn in_one(alter: &AlterTable, text: &str) -> Option<String> {
     let mut clauses = Vec::new();
     for clause in &alter.clauses {
         match &clause.operation {
-            Operation::DropColumn { name, .. } if adds(alter, &name.value).is_some() => {}
+            Operation::DropColumn { name, .. } if clause_adding_column(alter, &name.value).is_some() => {}
             Operation::AddColumn { column, .. } if dropped(&column.name.value) => clauses.push(modify(clause, text)?),
             // In `ADD (a INT, b INT)` a column's text is no clause.
             Operation::AddColumn { .. } if !clause.begins_with_add(text) => {

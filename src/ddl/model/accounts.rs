@@ -81,7 +81,7 @@ impl Catalog {
     }
 
     /// Whether there is a user or a role; `None` when unknown.
-    pub(crate) fn account(&self, name: &str) -> Option<bool> {
+    pub(crate) fn has_account(&self, name: &str) -> Option<bool> {
         let there = self.accounts.contains(name);
         (there || self.all_accounts).then_some(there)
     }

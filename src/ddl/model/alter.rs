@@ -5,7 +5,7 @@
 
 use std::collections::HashSet;
 
-use super::build::{PendingKey, foreign, json_check, numbered, partition};
+use super::build::{PendingKey, json_check, numbered_partitions, partition, pending_foreign_key};
 use super::column::same_name;
 use super::{Column, ColumnDefault, ColumnId, HiddenDocId, Partition, Settings, Table, Visibility, charset, resolve};
 use crate::ddl::Refusal;
@@ -14,9 +14,9 @@ use crate::ddl::ast::{
 };
 
 /// What lets a clause pass where there is nothing to do.
-pub(crate) const PASSES: &str = "IF EXISTS skips what does not exist.";
+pub(crate) const IF_EXISTS_HINT: &str = "IF EXISTS skips what does not exist.";
 /// The same for a clause that makes something.
-pub(super) const KEEPS: &str = "IF NOT EXISTS keeps what is there.";
+pub(super) const IF_NOT_EXISTS_HINT: &str = "IF NOT EXISTS keeps what is there.";
 
 /// What a table becomes.
 pub(super) struct Altered {
@@ -53,14 +53,14 @@ pub(super) fn alter(
     let table = before.clone();
     let mut work = Alteration { before, table, settings, text, inherited, converted: None, problems: Vec::new() };
     let operations: Vec<&Operation> = alter.operations().collect();
-    work.options(&operations);
-    work.drops(&operations);
-    let defs = work.columns(&operations);
-    work.put_back();
-    work.keys(&operations, &defs);
-    work.rest(&operations);
+    work.apply_options(&operations);
+    work.apply_drops(&operations);
+    let defs = work.apply_columns(&operations);
+    work.rebind_keys_to_readded();
+    work.apply_keys(&operations, &defs);
+    work.add_checks_and_periods(&operations);
     work.table.settle(defs.iter().copied());
-    work.partitions(&operations);
+    work.apply_partitions(&operations);
     work.table.hidden_doc_id = work.hidden_doc_id(&operations);
     Altered { table: work.table, problems: work.problems }
 }
@@ -71,7 +71,7 @@ impl<'a> Alteration<'a> {
     }
 
     /// Table options come first: new columns inherit the new character set.
-    fn options(&mut self, operations: &[&Operation]) {
+    fn apply_options(&mut self, operations: &[&Operation]) {
         let charset_of = |table: &Table| (table.options.charset.clone(), table.options.collation.clone());
         let mut written: Vec<TableOption> = Vec::new();
         for operation in operations {
@@ -120,7 +120,7 @@ impl<'a> Alteration<'a> {
         (self.table.options.charset, self.table.options.collation) = (charset, collation);
     }
 
-    fn drops(&mut self, operations: &[&Operation]) {
+    fn apply_drops(&mut self, operations: &[&Operation]) {
         for operation in operations {
             match operation {
                 Operation::DropColumn { if_exists, name } => match self.before.column(&name.value) {
@@ -129,7 +129,9 @@ impl<'a> Alteration<'a> {
                     }
                     Some(column) => self.drop_column(column.id),
                     None if *if_exists => {}
-                    None => self.problem(name, format!("There is no column `{}` to drop. {}", name.value, PASSES)),
+                    None => {
+                        self.problem(name, format!("There is no column `{}` to drop. {}", name.value, IF_EXISTS_HINT))
+                    }
                 },
                 Operation::DropPrimaryKey { if_exists } => {
                     self.table.keys.retain(|key| key.kind != KeyType::Primary);
@@ -143,13 +145,18 @@ impl<'a> Alteration<'a> {
                     match found {
                         Some(id) => self.table.keys.retain(|key| key.id != id),
                         None if *if_exists => {}
-                        None => self.problem(name, format!("There is no key `{}` to drop. {}", name.value, PASSES)),
+                        None => {
+                            self.problem(name, format!("There is no key `{}` to drop. {}", name.value, IF_EXISTS_HINT))
+                        }
                     }
                 }
                 Operation::DropForeignKey { if_exists, name } => {
                     self.table.foreign_keys.retain(|key| !same_name(&key.name, &name.value));
                     if self.before.foreign_key(&name.value).is_none() && !if_exists {
-                        self.problem(name, format!("There is no foreign key `{}` to drop. {}", name.value, PASSES));
+                        self.problem(
+                            name,
+                            format!("There is no foreign key `{}` to drop. {}", name.value, IF_EXISTS_HINT),
+                        );
                     }
                 }
                 Operation::DropConstraint { if_exists, name } => self.drop_constraint(*if_exists, name),
@@ -187,7 +194,7 @@ impl<'a> Alteration<'a> {
     }
 
     /// Keys of a column that was dropped and added again stay, and hold the new one: the server finds it by name.
-    fn put_back(&mut self) {
+    fn rebind_keys_to_readded(&mut self) {
         let table = &self.table;
         let new = |old: ColumnId| match table.column_by_id(old) {
             Some(column) => Some(column.id),
@@ -239,19 +246,19 @@ impl<'a> Alteration<'a> {
             || self.before.checks.iter().any(|check| check.column.is_none() && same_name(&check.name, name))
             || self.before.key(name).is_some_and(|key| key.kind.is_unique());
         if before == count(&self.table) && !went && !if_exists {
-            let text = format!("There is no constraint `{name}` to drop. {}", PASSES);
+            let text = format!("There is no constraint `{name}` to drop. {}", IF_EXISTS_HINT);
             self.problem(written, text);
         }
     }
 
     /// A column by its name before the statement, if it is still there.
-    fn old(&self, name: &str) -> Option<ColumnId> {
+    fn column_by_old_name(&self, name: &str) -> Option<ColumnId> {
         let id = self.before.column(name)?.id;
         self.table.column_by_id(id).map(|column| column.id)
     }
 
     /// Changes, renames and adds columns. Returns the definitions that made columns, for their keys and checks.
-    fn columns<'o>(&mut self, operations: &[&'o Operation]) -> Vec<&'o ColumnDef> {
+    fn apply_columns<'o>(&mut self, operations: &[&'o Operation]) -> Vec<&'o ColumnDef> {
         let mut placed: Vec<Placed<'o>> = Vec::new();
         let mut defs: Vec<&'o ColumnDef> = Vec::new();
         let mut defined: HashSet<String> = HashSet::new();
@@ -260,7 +267,7 @@ impl<'a> Alteration<'a> {
                 Operation::ModifyColumn { if_exists, column, position }
                 | Operation::ChangeColumn { if_exists, column, position, .. } => {
                     defined.insert(column.name.value.to_lowercase());
-                    let old = operation.redefined().map_or(&column.name, |(old, _)| old);
+                    let old = operation.redefined_column().map_or(&column.name, |(old, _)| old);
                     let found = self.redefine(old, column, *if_exists, position.as_ref(), &mut placed);
                     defs.extend(found.then_some(&**column));
                 }
@@ -272,11 +279,11 @@ impl<'a> Alteration<'a> {
                     if (was || again) && *if_not_exists {
                         continue;
                     }
-                    let taken = self.old(&column.name.value).is_some()
+                    let taken = self.column_by_old_name(&column.name.value).is_some()
                         && !operations.iter().any(|other| renames(other, &column.name.value));
                     if taken {
                         let name = &column.name;
-                        let text = format!("There is a column `{}` already. {}", name.value, KEEPS);
+                        let text = format!("There is a column `{}` already. {}", name.value, IF_NOT_EXISTS_HINT);
                         self.problem(name, text);
                         continue;
                     }
@@ -285,7 +292,7 @@ impl<'a> Alteration<'a> {
                     placed.push(Placed { column: made, position: position.as_ref() });
                     defs.push(column);
                 }
-                Operation::RenameColumn { if_exists, from, to } => match self.old(&from.value) {
+                Operation::RenameColumn { if_exists, from, to } => match self.column_by_old_name(&from.value) {
                     Some(id) => {
                         if let Some(column) = self.table.columns.find_mut(|column| column.id == id) {
                             column.name.clone_from(&to.value);
@@ -300,7 +307,7 @@ impl<'a> Alteration<'a> {
                     }
                     None if *if_exists => {}
                     None => {
-                        let text = format!("There is no column `{}` to rename. {}", from.value, PASSES);
+                        let text = format!("There is no column `{}` to rename. {}", from.value, IF_EXISTS_HINT);
                         self.problem(from, text);
                     }
                 },
@@ -344,7 +351,7 @@ impl<'a> Alteration<'a> {
         placed: &mut Vec<Placed<'o>>,
     ) -> bool {
         let old = written.value.as_str();
-        let Some(id) = self.old(old) else {
+        let Some(id) = self.column_by_old_name(old) else {
             // A column that the same statement adds can be changed too.
             // It keeps its name (measured).
             let same = same_name(old, &def.name.value);
@@ -354,7 +361,7 @@ impl<'a> Alteration<'a> {
                 return true;
             }
             if !if_exists {
-                self.problem(written, format!("There is no column `{old}` to change. {}", PASSES));
+                self.problem(written, format!("There is no column `{old}` to change. {}", IF_EXISTS_HINT));
             }
             return false;
         };
@@ -385,7 +392,7 @@ impl<'a> Alteration<'a> {
 
     fn set_default(&mut self, written: &Ident, if_exists: bool, value: ColumnDefault, placed: &mut [Placed<'_>]) {
         let name = written.value.as_str();
-        let id = self.old(name);
+        let id = self.column_by_old_name(name);
         let added = placed.iter_mut().map(|added| &mut added.column).find(|column| same_name(&column.name, name));
         match id.and_then(|id| self.table.columns.find_mut(|column| column.id == id)).or(added) {
             Some(column) => column.default = value,
@@ -412,7 +419,7 @@ impl<'a> Alteration<'a> {
         columns.insert(at, column);
     }
 
-    fn keys(&mut self, operations: &[&Operation], defs: &[&ColumnDef]) {
+    fn apply_keys(&mut self, operations: &[&Operation], defs: &[&ColumnDef]) {
         let mut pending: Vec<(u32, PendingKey<'_>)> = Vec::new();
         // What the same statement has added before counts for IF NOT EXISTS (measured).
         let (mut added, mut constraints) = (HashSet::new(), HashSet::new());
@@ -425,7 +432,7 @@ impl<'a> Alteration<'a> {
                 Operation::AddColumn { if_not_exists: true, column, .. }
                     if !defs.iter().any(|def| std::ptr::eq(*def, &**column)) =>
                 {
-                    let Some(id) = self.old(&column.name.value) else { continue };
+                    let Some(id) = self.column_by_old_name(&column.name.value) else { continue };
                     let name = if column.key == Some(ColumnKey::Primary) { "PRIMARY" } else { &column.name.value };
                     if let Some(key) = column.key.filter(|_| self.table.key(name).is_none()) {
                         pending.push((column.span.start, PendingKey::Column(id, key)));
@@ -448,7 +455,7 @@ impl<'a> Alteration<'a> {
                         !constraints.insert(name.value.to_lowercase()) || self.table.foreign_key(&name.value).is_some()
                     });
                     if !(taken && key.if_not_exists) {
-                        pending.push((key.span.start, foreign(key)));
+                        pending.push((key.span.start, pending_foreign_key(key)));
                     }
                 }
                 Operation::RenameKey { if_exists, from, to } => {
@@ -459,7 +466,7 @@ impl<'a> Alteration<'a> {
                         // It went with its column, and not by its own name (measured).
                         None if id.is_some() && !operations.iter().any(|other| drops_key(other, &from.value)) => {}
                         None => {
-                            let text = format!("There is no key `{}` to rename. {}", from.value, PASSES);
+                            let text = format!("There is no key `{}` to rename. {}", from.value, IF_EXISTS_HINT);
                             self.problem(from, text);
                         }
                     }
@@ -468,7 +475,7 @@ impl<'a> Alteration<'a> {
                     match self.table.keys.iter_mut().find(|key| same_name(&key.name, &name.value)) {
                         Some(key) => key.ignored = *ignored,
                         None if *if_exists => {}
-                        None => self.problem(name, format!("There is no key `{}`. {}", name.value, PASSES)),
+                        None => self.problem(name, format!("There is no key `{}`. {}", name.value, IF_EXISTS_HINT)),
                     }
                 }
                 _ => {}
@@ -483,7 +490,7 @@ impl<'a> Alteration<'a> {
         }
     }
 
-    fn rest(&mut self, operations: &[&Operation]) {
+    fn add_checks_and_periods(&mut self, operations: &[&Operation]) {
         for operation in operations {
             match operation {
                 Operation::AddCheck(check) => {
@@ -500,18 +507,18 @@ impl<'a> Alteration<'a> {
         }
     }
 
-    fn partitions(&mut self, operations: &[&Operation]) {
+    fn apply_partitions(&mut self, operations: &[&Operation]) {
         for operation in operations {
             match operation {
                 Operation::PartitionBy(by) => self.table.partitioning = Some(self.table.partitioning(by, self.text)),
                 Operation::RemovePartitioning => self.table.partitioning = None,
-                Operation::Partition(op) => self.partition_op(op),
+                Operation::Partition(op) => self.apply_partition_op(op),
                 _ => {}
             }
         }
     }
 
-    fn partition_op(&mut self, op: &PartitionOp) {
+    fn apply_partition_op(&mut self, op: &PartitionOp) {
         let text = self.text;
         let history = self.table.partitioning.as_ref().is_some_and(|by| by.text.starts_with("SYSTEM_TIME"));
         let Some(partitions) = self.table.partitioning.as_mut().map(|by| &mut by.partitions) else {
@@ -525,7 +532,7 @@ impl<'a> Alteration<'a> {
                 // The current partition of SYSTEM_TIME stays last, and is not counted.
                 let current = partitions.pop_if(|_| history);
                 let from = u32::try_from(partitions.len()).unwrap_or(u32::MAX);
-                new.extend(numbered(from, count.unwrap_or(0)));
+                new.extend(numbered_partitions(from, count.unwrap_or(0)));
                 partitions.extend(new);
                 partitions.extend(current);
             }

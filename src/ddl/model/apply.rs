@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::alter::{self, KEEPS, PASSES};
+use super::alter::{self, IF_EXISTS_HINT, IF_NOT_EXISTS_HINT};
 use super::catalog::{Catalog, Database, Lookup, Object};
 use super::column::same_name;
 use super::{HiddenDocId, Settings, Table};
@@ -14,11 +14,11 @@ use crate::ddl::ast::{
 
 /// More columns, keys or clauses than this are not modelled, so that a hostile text costs no time: a server takes 4096
 /// columns and 64 keys.
-const MOST: usize = 4300;
+const MAX_MODELLED_PARTS: usize = 4300;
 /// The same of keys that one statement adds. Each is held against every other one.
-const MOST_KEYS: usize = 256;
+const MAX_ADDED_KEYS: usize = 256;
 /// So many parts of tables are copied by LIKE at most: some 50 MB.
-const MOST_COPIED: usize = 250_000;
+const MAX_PARTS_COPIED_BY_LIKE: usize = 250_000;
 
 /// The table that a statement acts on, before and after it.
 #[derive(Clone, Debug, Default)]
@@ -72,10 +72,10 @@ impl Catalog {
                 for name in &drop.names {
                     let database = self.fold(&name.name.value).into_owned();
                     if !drop.if_exists && self.has_database(&database) == Some(false) {
-                        let text = format!("There is no database `{}`. {PASSES}", name.name.value);
+                        let text = format!("There is no database `{}`. {IF_EXISTS_HINT}", name.name.value);
                         problems.push(Refusal::does_not_fit(name.span(), text));
                     }
-                    self.drop_unnamed(&database);
+                    self.drop_unqualified_tables(&database);
                     self.databases.insert(database, Database { complete: true, ..Database::default() });
                 }
                 Applied { problems, ..Applied::default() }
@@ -100,7 +100,7 @@ impl Catalog {
             _ => match statement.objects.first() {
                 // A statement on a table that was not understood leaves it in an unknown state.
                 Some(table) if statement.kind == Kind::AlterTable => {
-                    let before = self.known(table, database);
+                    let before = self.known_table(table, database);
                     self.forget(table, database);
                     Applied { before, ..Applied::default() }
                 }
@@ -110,22 +110,22 @@ impl Catalog {
     }
 
     /// The tables of a dump without USE belong to the default database, and go with it.
-    fn drop_unnamed(&mut self, dropped: &str) {
+    fn drop_unqualified_tables(&mut self, dropped: &str) {
         if self.default_database.as_deref().is_some_and(|default| self.fold(default) == dropped) {
             self.databases.remove("");
         }
     }
 
-    fn known(&self, name: &ObjectName, database: Option<&str>) -> Option<Arc<Table>> {
+    fn known_table(&self, name: &ObjectName, database: Option<&str>) -> Option<Arc<Table>> {
         self.table(name.database_or(database), &name.name.value).table().cloned()
     }
 
     fn unchanged(&self, name: &ObjectName, database: Option<&str>) -> Applied {
-        let table = self.known(name, database);
-        Applied { before: table.clone(), after: table, problems: self.absent(name, database) }
+        let table = self.known_table(name, database);
+        Applied { before: table.clone(), after: table, problems: self.refusals_if_absent(name, database) }
     }
 
-    fn absent(&self, name: &ObjectName, database: Option<&str>) -> Vec<Refusal> {
+    fn refusals_if_absent(&self, name: &ObjectName, database: Option<&str>) -> Vec<Refusal> {
         match self.table(name.database_or(database), &name.name.value) {
             Lookup::Absent => {
                 vec![Refusal::does_not_fit(
@@ -138,7 +138,7 @@ impl Catalog {
     }
 
     /// The objects of the database in which a name is kept.
-    fn home(&mut self, name: &ObjectName, database: Option<&str>) -> &mut Database {
+    fn database_of_mut(&mut self, name: &ObjectName, database: Option<&str>) -> &mut Database {
         let database = name.database_or(database).unwrap_or_default();
         let database = self.fold(database).into_owned();
         let object = self.fold(&name.name.value);
@@ -160,7 +160,7 @@ impl Catalog {
         if let Object::Table(table) = &object {
             self.note_parents(table);
         }
-        self.home(name, database).objects.insert(key, object);
+        self.database_of_mut(name, database).objects.insert(key, object);
         Applied::default()
     }
 
@@ -198,7 +198,7 @@ impl Catalog {
 
     fn forget(&mut self, name: &ObjectName, database: Option<&str>) {
         let key = self.fold(&name.name.value).into_owned();
-        let home = self.home(name, database);
+        let home = self.database_of_mut(name, database);
         home.complete = false;
         home.objects.remove(&key);
     }
@@ -214,16 +214,16 @@ impl Catalog {
 
     fn create_table(&mut self, create: &CreateTable, text: &str, database: Option<&str>) -> Applied {
         let name = &create.table;
-        let exists = self.known(name, database).filter(|_| !create.or_replace && !create.temporary);
+        let exists = self.known_table(name, database).filter(|_| !create.or_replace && !create.temporary);
         if create.or_replace {
-            self.home(name, database).lost_triggers = true;
+            self.database_of_mut(name, database).lost_triggers = true;
         }
         if exists.is_some() && create.if_not_exists {
             return Applied { before: exists.clone(), after: exists, problems: Vec::new() };
         }
         // A dump may hold a stand-in for a view before the view, or a table twice: the later one counts.
         let mut applied = self.new_table(create, text, database);
-        let problem = exists.map(|table| format!("The table {} is there already. {KEEPS}", table.name));
+        let problem = exists.map(|table| format!("The table {} is there already. {IF_NOT_EXISTS_HINT}", table.name));
         applied.problems.extend(problem.map(|text| Refusal::does_not_fit(name.span(), text)));
         applied
     }
@@ -231,14 +231,14 @@ impl Catalog {
     fn new_table(&mut self, create: &CreateTable, text: &str, database: Option<&str>) -> Applied {
         let name = &create.table;
         if let Some(CreateSource::Like(source)) = &create.source {
-            let Some(source) = self.known(source, database) else {
+            let Some(source) = self.known_table(source, database) else {
                 self.forget(name, database);
                 return Applied::default();
             };
             let partitions = source.partitioning.as_ref().map_or(0, |by| by.partitions.len());
             self.copied += partitions + source.keys.len() + source.checks.len();
             // A few bytes copy much, and no migration does so for long. What the table holds is then unknown.
-            if self.copied > MOST_COPIED {
+            if self.copied > MAX_PARTS_COPIED_BY_LIKE {
                 self.forget(name, database);
                 return Applied::default();
             }
@@ -254,7 +254,7 @@ impl Catalog {
             return Applied { after: Some(self.put_table(name, table, database)), ..Applied::default() };
         }
         let elements = [create.columns.len(), create.keys.len(), create.foreign_keys.len(), create.checks.len()];
-        if elements.iter().sum::<usize>() > MOST {
+        if elements.iter().sum::<usize>() > MAX_MODELLED_PARTS {
             self.forget(name, database);
             return Applied::default();
         }
@@ -267,33 +267,33 @@ impl Catalog {
         table.supposed = create.if_not_exists && !create.temporary && unknown();
         table.charset_assumed =
             self.settings.charset_assumed && !named && home.is_none_or(|database| database.charset.is_none());
-        let before = if create.or_replace { self.known(name, database) } else { None };
+        let before = if create.or_replace { self.known_table(name, database) } else { None };
         Applied { before, after: Some(self.put_table(name, table, database)), problems: Vec::new() }
     }
 
     fn alter_table(&mut self, alter: &AlterTable, text: &str, database: Option<&str>) -> Applied {
         let name = &alter.table;
-        let Some(before) = self.known(name, database) else {
-            let problems = if alter.if_exists { Vec::new() } else { self.absent(name, database) };
+        let Some(before) = self.known_table(name, database) else {
+            let problems = if alter.if_exists { Vec::new() } else { self.refusals_if_absent(name, database) };
             self.forget_renamed(alter, database);
             return Applied { problems, ..Applied::default() };
         };
         let is_key = |operation: &&Operation| matches!(operation, Operation::AddKey(_) | Operation::AddForeignKey(_));
-        if alter.clauses.len() > MOST || alter.operations().filter(is_key).count() > MOST_KEYS {
+        if alter.clauses.len() > MAX_MODELLED_PARTS || alter.operations().filter(is_key).count() > MAX_ADDED_KEYS {
             self.forget(name, database);
             return Applied { before: Some(before), ..Applied::default() };
         }
         let (charset, collation) = self.charset(name.database_or(database));
         let inherited = (charset.as_deref(), collation.as_deref());
         let mut altered = alter::alter(&before, alter, text, inherited, &self.settings);
-        if !before.is_sure() {
+        if !before.is_fully_known() {
             // What is missing here may be there.
             altered.problems.clear();
         }
         // CONVERT TO gives each text column a definition of its own, in a few bytes.
         self.copied += altered.table.columns.made_since(&before.columns);
         let mut applied = Applied { before: Some(before), after: None, problems: altered.problems };
-        if self.copied > MOST_COPIED {
+        if self.copied > MAX_PARTS_COPIED_BY_LIKE {
             self.forget(name, database);
             return applied;
         }
@@ -337,8 +337,8 @@ impl Catalog {
     }
 
     fn create_index(&mut self, create: &CreateIndex, database: Option<&str>) -> Applied {
-        let Some(before) = self.known(&create.table, database) else {
-            return Applied { problems: self.absent(&create.table, database), ..Applied::default() };
+        let Some(before) = self.known_table(&create.table, database) else {
+            return Applied { problems: self.refusals_if_absent(&create.table, database), ..Applied::default() };
         };
         let mut table = (*before).clone();
         let mut problems = Vec::new();
@@ -356,27 +356,32 @@ impl Catalog {
         table.settle_keys();
         // The key of a foreign key may have given way, and left its name.
         if table.keys.iter().any(|key| Some(key.id) == taken) {
-            problems
-                .insert(0, Refusal::does_not_fit(create.key.span, format!("There is a key `{name}` already. {KEEPS}")));
+            problems.insert(
+                0,
+                Refusal::does_not_fit(
+                    create.key.span,
+                    format!("There is a key `{name}` already. {IF_NOT_EXISTS_HINT}"),
+                ),
+            );
         }
         if table.needs_doc_id() {
             table.hidden_doc_id = HiddenDocId::There;
         }
-        if !before.is_sure() {
+        if !before.is_fully_known() {
             problems.clear();
         }
         Applied { before: Some(before), after: Some(self.put_table(&create.table, table, database)), problems }
     }
 
     fn drop_index(&mut self, drop: &DropIndex, database: Option<&str>) -> Applied {
-        let Some(before) = self.known(&drop.table, database) else {
-            return Applied { problems: self.absent(&drop.table, database), ..Applied::default() };
+        let Some(before) = self.known_table(&drop.table, database) else {
+            return Applied { problems: self.refusals_if_absent(&drop.table, database), ..Applied::default() };
         };
         let mut table = (*before).clone();
         table.keys.retain(|key| !same_name(&key.name, &drop.name.value));
         let mut problems = Vec::new();
-        if table.keys.len() == before.keys.len() && !drop.if_exists && before.is_sure() {
-            let text = format!("There is no key `{}` to drop. {PASSES}", drop.name.value);
+        if table.keys.len() == before.keys.len() && !drop.if_exists && before.is_fully_known() {
+            let text = format!("There is no key `{}` to drop. {IF_EXISTS_HINT}", drop.name.value);
             problems.push(Refusal::does_not_fit(drop.name.span, text));
         }
         Applied { before: Some(before), after: Some(self.put_table(&drop.table, table, database)), problems }
@@ -386,15 +391,15 @@ impl Catalog {
         let mut applied = Applied::default();
         for (index, name) in drop.names.iter().enumerate() {
             if !drop.if_exists && !drop.temporary {
-                applied.problems.extend(self.absent(name, database));
+                applied.problems.extend(self.refusals_if_absent(name, database));
             }
-            let before = self.known(name, database);
+            let before = self.known_table(name, database);
             if index == 0 {
                 applied.before.clone_from(&before);
             }
             // DROP TEMPORARY never drops a table of the same name that is not.
             if !drop.temporary || before.is_some_and(|table| table.temporary) {
-                self.home(name, database).lost_triggers = true;
+                self.database_of_mut(name, database).lost_triggers = true;
                 self.put(name, Object::Gone, database);
             }
         }
@@ -402,8 +407,8 @@ impl Catalog {
     }
 
     fn rename(&mut self, from: &ObjectName, to: &ObjectName, if_exists: bool, database: Option<&str>) -> Applied {
-        let old = self.known(from, database);
-        let mut problems = if if_exists { Vec::new() } else { self.absent(from, database) };
+        let old = self.known_table(from, database);
+        let mut problems = if if_exists { Vec::new() } else { self.refusals_if_absent(from, database) };
         let stays = self.fold(&from.name.value) == self.fold(&to.name.value)
             && from.database_or(database).map(|name| self.fold(name))
                 == to.database_or(database).map(|name| self.fold(name));
@@ -421,7 +426,7 @@ impl Catalog {
         }
         let moved = {
             let key = self.fold(&from.name.value).into_owned();
-            self.home(from, database).objects.insert(key, Object::Gone)
+            self.database_of_mut(from, database).objects.insert(key, Object::Gone)
         };
         let Some(before) = old else {
             match moved {
@@ -505,7 +510,7 @@ impl Catalog {
         let inherited = (self.settings.charset.as_deref(), self.settings.collation.as_deref());
         let resolved = super::charset::resolve(charset, collation, inherited, &self.settings);
         if def.or_replace {
-            self.drop_unnamed(&name);
+            self.drop_unqualified_tables(&name);
             self.databases.remove(&name);
         }
         let known = self.databases.contains_key(&name);

@@ -86,7 +86,7 @@ impl Table {
             table.pend_column_keys(def, &mut pending);
         }
         pending.extend(create.keys.iter().map(|key| (key.span.start, PendingKey::Key(key))));
-        pending.extend(create.foreign_keys.iter().map(|key| (key.span.start, foreign(key))));
+        pending.extend(create.foreign_keys.iter().map(|key| (key.span.start, pending_foreign_key(key))));
         pending.sort_by_key(|(at, _)| *at);
         for (_, key) in pending {
             table.incomplete |= table.add_pending(key, settings).is_err();
@@ -123,7 +123,7 @@ impl Table {
         self.settle_checks();
         for def in defs {
             let Some(expr) = def.generated.as_ref().map(|generated| &generated.expr) else { continue };
-            let columns = self.ids(expr);
+            let columns = self.column_ids_in(expr);
             let column = self.columns.find_mut(|column| same_name(&column.name, &def.name.value));
             if let Some(generated) = column.and_then(|column| column.generated.as_mut()) {
                 generated.columns = columns;
@@ -132,7 +132,7 @@ impl Table {
     }
 
     /// The columns that an expression reads.
-    pub(super) fn ids(&self, expr: &Expr) -> Vec<ColumnId> {
+    pub(super) fn column_ids_in(&self, expr: &Expr) -> Vec<ColumnId> {
         expr.facts.columns.iter().filter_map(|name| self.column(&name.value)).map(|column| column.id).collect()
     }
 
@@ -272,7 +272,7 @@ impl Table {
         let written = check.name.as_ref().map(|name| name.value.clone());
         // An unnamed one gets its name when all others are known.
         let name = own.or(written).unwrap_or_default();
-        let columns = self.ids(&check.expr);
+        let columns = self.column_ids_in(&check.expr);
         self.checks.push(Check { name, text: check.expr.span.of(text).to_owned(), columns, column });
     }
 
@@ -344,7 +344,7 @@ impl Table {
         if partitions.is_empty() {
             let system_time = matches!(by.method, PartitionMethod::SystemTime(_));
             let count = by.count.unwrap_or(if system_time { 2 } else { 1 });
-            partitions = numbered(0, count);
+            partitions = numbered_partitions(0, count);
             if let (true, Some(last)) = (system_time, partitions.last_mut()) {
                 "pn".clone_into(&mut last.name);
             }
@@ -371,7 +371,7 @@ impl Table {
             (list, ids)
         };
         let with = |word: String, (list, ids): (String, Vec<ColumnId>)| (format!("{word} ({list})"), ids);
-        let by_expr = |expr: &Expr| (expr.span.of(text).to_owned(), self.ids(expr));
+        let by_expr = |expr: &Expr| (expr.span.of(text).to_owned(), self.column_ids_in(expr));
         match method {
             PartitionMethod::Hash { linear: l, expr } => with(format!("{}HASH", linear(*l)), by_expr(expr)),
             PartitionMethod::Key { linear: l, columns, algorithm } => {
@@ -398,7 +398,7 @@ impl Table {
 }
 
 /// A foreign key of CREATE TABLE or ADD.
-pub(super) fn foreign(key: &ForeignKeyDef) -> PendingKey<'_> {
+pub(super) fn pending_foreign_key(key: &ForeignKeyDef) -> PendingKey<'_> {
     let columns = key.columns.iter().map(|column| column.value.as_str()).collect();
     PendingKey::ForeignKey(key.written_name(), columns, &key.references)
 }
@@ -422,7 +422,7 @@ pub(super) fn partition(def: &PartitionDef, text: &str) -> Partition {
 }
 
 /// `p0`, `p1`, ..
-pub(super) fn numbered(from: u32, count: u32) -> Vec<Partition> {
+pub(super) fn numbered_partitions(from: u32, count: u32) -> Vec<Partition> {
     // The server allows 8192 partitions; more in a text are an error there, and no reason for much memory here.
     let names = (from..from.saturating_add(count.min(8192))).map(|number| format!("p{number}"));
     names.map(|name| Partition { name, ..Partition::default() }).collect()

@@ -114,11 +114,11 @@ impl Catalog {
     }
 
     /// Notes what a server was seen to leave after a statement: it counts for those that [`Self::run`] follows after it.
-    pub(crate) fn correct(&mut self, statement: &str, table: Table) {
+    pub(crate) fn note_correction(&mut self, statement: &str, table: Table) {
         self.left.entry(statement.to_owned()).or_default().push(table.into());
     }
 
-    pub(crate) fn take_corrections(&mut self, statement: &str) {
+    pub(crate) fn apply_corrections(&mut self, statement: &str) {
         for table in self.left.get(statement).cloned().unwrap_or_default() {
             self.insert(table);
         }
@@ -135,7 +135,7 @@ impl Catalog {
         let name = self.fold(name);
         let named = self.databases.get(&*self.fold(database));
         let object = named.and_then(|database| database.objects.get(&*name)).or_else(|| match database {
-            "" => self.only_one(&name),
+            "" => self.find_in_any_database(&name),
             _ => self.databases.get("")?.objects.get(&*name),
         });
         match object {
@@ -165,7 +165,7 @@ impl Catalog {
     }
 
     /// Whether a database is known to be there, by what it holds.
-    pub(crate) fn is_read(&self, database: &str) -> bool {
+    pub(crate) fn is_known_to_exist(&self, database: &str) -> bool {
         let holds = |home: &str| {
             self.databases.get(home).is_some_and(|home| home.objects.values().any(|object| *object != Object::Gone))
         };
@@ -196,7 +196,7 @@ impl Catalog {
     }
 
     /// What these names stand for, to be put back.
-    pub(crate) fn keep(&self, names: &[ObjectName], database: Option<&str>) -> Checkpoint {
+    pub(crate) fn checkpoint_names(&self, names: &[ObjectName], database: Option<&str>) -> Checkpoint {
         let mut kept = Vec::new();
         for name in names {
             let database = name.database_or(database).unwrap_or_default();
@@ -230,7 +230,7 @@ impl Catalog {
     }
 
     /// Without any database in the question, a name that stands in one database only is meant.
-    fn only_one(&self, name: &str) -> Option<&Object> {
+    fn find_in_any_database(&self, name: &str) -> Option<&Object> {
         let named = self.databases.iter().filter(|(database, _)| !database.is_empty());
         let mut found = named.filter_map(|(_, database)| database.objects.get(name));
         let first = found.next()?;

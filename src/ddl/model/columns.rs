@@ -82,13 +82,13 @@ impl Columns {
     }
 
     /// How many columns at the beginning are the very ones that `other` has there.
-    pub(crate) fn shared_with(&self, other: &Self) -> usize {
+    pub(crate) fn shared_prefix_len(&self, other: &Self) -> usize {
         self.0.iter().zip(&other.0).take_while(|(own, theirs)| own.is_shared_with(theirs)).count()
     }
 
     /// The columns in order, without those at both ends that `other` shares. A statement changes a few of a thousand.
     pub(crate) fn apart_from(&self, other: &Self) -> ColumnIter<'_> {
-        let start = self.shared_with(other);
+        let start = self.shared_prefix_len(other);
         let (own, theirs) = (&self.0[start..], &other.0[start..]);
         let end =
             own.iter().rev().zip(theirs.iter().rev()).take_while(|(own, theirs)| own.is_shared_with(theirs)).count();
@@ -130,7 +130,7 @@ impl Columns {
 
     /// How many columns were made or copied since this list was cloned from `origin`.
     pub(super) fn made_since(&self, origin: &Self) -> usize {
-        self.0[self.shared_with(origin)..].iter().filter(|shared| Arc::strong_count(&shared.column) == 1).count()
+        self.0[self.shared_prefix_len(origin)..].iter().filter(|shared| Arc::strong_count(&shared.column) == 1).count()
     }
 
     pub(super) fn push(&mut self, column: Column) {

@@ -22,7 +22,7 @@ impl Table {
                 let text = format!("The key names the column `{}`, which does not exist.", part.column.value);
                 return Err(Refusal::does_not_fit(part.span, text));
             };
-            let prefix = part.prefix.filter(|prefix| prefix_counts(column, *prefix));
+            let prefix = part.prefix.filter(|prefix| is_effective_prefix(column, *prefix));
             // The other kinds have no order, and a hash neither.
             let ordered = kind.is_ordinary() && def.using() != Some(IndexType::Hash);
             parts.push(KeyPart { column: column.id, prefix, descending: part.descending && ordered });
@@ -202,7 +202,7 @@ impl Table {
 }
 
 /// Whether a written prefix is one: the server forgets a prefix as long as the column.
-fn prefix_counts(column: &Column, prefix: u64) -> bool {
+fn is_effective_prefix(column: &Column, prefix: u64) -> bool {
     !column.data_type.base.is_sized_string() || column.data_type.length.is_none_or(|length| prefix < length)
 }
 

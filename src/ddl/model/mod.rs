@@ -34,7 +34,7 @@ mod tests;
 mod types;
 
 pub(super) use accounts::accounts;
-pub(super) use alter::PASSES;
+pub(super) use alter::IF_EXISTS_HINT;
 pub use apply::Applied;
 pub(crate) use build::engine_name;
 pub use catalog::{Catalog, Database, Lookup, Object};

@@ -283,7 +283,7 @@ impl Table {
     }
 
     /// Whether the table is what stands here, and nothing else.
-    pub(crate) fn is_sure(&self) -> bool {
+    pub(crate) fn is_fully_known(&self) -> bool {
         !self.incomplete && !self.supposed
     }
 

@@ -18,7 +18,7 @@ impl Cursor<'_> {
         }
         let alone = append.is_none();
         while !self.at_end() {
-            if self.are(&["PARTITION", "BY"]) || self.are(&["REMOVE", "PARTITIONING"]) {
+            if self.is_phrase(&["PARTITION", "BY"]) || self.is_phrase(&["REMOVE", "PARTITIONING"]) {
                 self.partitioning(&mut clauses);
                 continue;
             }
@@ -58,7 +58,10 @@ impl Cursor<'_> {
 
     /// Whether a clause may end here: table options stand next to each other, and PARTITION BY after all.
     fn ends_clause(&self) -> bool {
-        self.at_end() || self.is_punct(b',') || self.are(&["PARTITION", "BY"]) || self.are(&["REMOVE", "PARTITIONING"])
+        self.at_end()
+            || self.is_punct(b',')
+            || self.is_phrase(&["PARTITION", "BY"])
+            || self.is_phrase(&["REMOVE", "PARTITIONING"])
     }
 
     fn partitioning(&mut self, clauses: &mut Vec<Clause>) {
@@ -273,7 +276,7 @@ impl Cursor<'_> {
         if self.eat_all(&["SYSTEM", "VERSIONING"]) {
             return Some(Operation::DropSystemVersioning);
         }
-        if self.are(&["PERIOD", "FOR"]) || self.are(&["PERIOD", "IF", "EXISTS", "FOR"]) {
+        if self.is_phrase(&["PERIOD", "FOR"]) || self.is_phrase(&["PERIOD", "IF", "EXISTS", "FOR"]) {
             self.bump();
             let if_exists = self.if_exists();
             self.expect("FOR")?;

@@ -10,7 +10,7 @@ impl Cursor<'_> {
     pub(super) fn column_def(&mut self) -> Option<ColumnDef> {
         let mark = self.mark();
         let name = self.field()?;
-        let data_type = if self.is_generated() { untyped(self.offset()) } else { self.data_type()? };
+        let data_type = if self.at_generated_clause() { untyped(self.offset()) } else { self.data_type()? };
         let serial = data_type.name == BaseType::Serial;
         let mut column = ColumnDef {
             name,
@@ -27,8 +27,8 @@ impl Cursor<'_> {
         Some(column)
     }
 
-    fn is_generated(&self) -> bool {
-        self.is("AS") && self.punct_at(1, b'(') || self.are(&["GENERATED", "ALWAYS"])
+    fn at_generated_clause(&self) -> bool {
+        self.is("AS") && self.punct_at(1, b'(') || self.is_phrase(&["GENERATED", "ALWAYS"])
     }
 
     fn attribute(&mut self, column: &mut ColumnDef) -> Option<()> {

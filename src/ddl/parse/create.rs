@@ -14,7 +14,7 @@ pub(super) struct CreateHead {
     pub(super) temporary: bool,
 }
 
-const QUERY: &[&str] = &["SELECT", "VALUES", "WITH", "TABLE"];
+const QUERY_START_WORDS: &[&str] = &["SELECT", "VALUES", "WITH", "TABLE"];
 
 impl Cursor<'_> {
     /// From what follows TABLE on.
@@ -53,7 +53,7 @@ impl Cursor<'_> {
     /// `((SELECT ..` and `(SELECT ..`, but not `(select INT)`, which cannot be: SELECT is reserved.
     pub(super) fn is_query_in_parens(&self) -> bool {
         let depth = (0..).take_while(|ahead| self.punct_at(*ahead, b'(')).take(64).count();
-        QUERY[..3].iter().any(|word| self.word(depth).eq_ignore_ascii_case(word))
+        QUERY_START_WORDS[..3].iter().any(|word| self.word(depth).eq_ignore_ascii_case(word))
             // A column may be called `values` or `with` only in quotes.
             && !self.punct_at(depth + 1, b',')
     }
@@ -102,7 +102,7 @@ impl Cursor<'_> {
                 break;
             }
         }
-        if self.are(&["PARTITION", "BY"]) {
+        if self.is_phrase(&["PARTITION", "BY"]) {
             let mark = self.mark();
             create.partition_by = self.partition_by();
             if create.partition_by.is_none() {
@@ -112,7 +112,7 @@ impl Cursor<'_> {
         }
         self.eat_any(&["IGNORE", "REPLACE"]);
         let written_as = self.eat("AS");
-        if self.is_any(QUERY) || self.is_query_in_parens() || written_as && self.is_punct(b'(') {
+        if self.is_any(QUERY_START_WORDS) || self.is_query_in_parens() || written_as && self.is_punct(b'(') {
             create.source = Some(CreateSource::Query(self.rest()));
         }
     }
@@ -259,7 +259,7 @@ impl Cursor<'_> {
     }
 
     /// The body, or `Opaque` where it was not understood to its end.
-    pub(super) fn whole<T>(&self, read: Option<T>, body: impl FnOnce(T) -> Body) -> Body {
+    pub(super) fn body_or_opaque<T>(&self, read: Option<T>, body: impl FnOnce(T) -> Body) -> Body {
         match read {
             Some(read) if self.at_end() => body(read),
             _ => Body::Opaque,

@@ -159,10 +159,12 @@ pub(super) fn facts(text: &str, dialect: crate::sql::Dialect, tokens: &[Token]) 
                     predicate_end += usize::from(choice.iter().any(|it| word(predicate_end, it)));
                 }
             }
-            TokenKind::Quoted if called => call(&mut facts, &token.text(text).to_ascii_lowercase().replace('`', "")),
+            TokenKind::Quoted if called => {
+                note_function(&mut facts, &token.text(text).to_ascii_lowercase().replace('`', ""))
+            }
             TokenKind::Quoted if !punct(index + 1, b'.') => {
                 let value = crate::sql::unquote(token.text(text), token.kind, dialect).into_owned();
-                column(&mut facts, Ident { value, span: token.span });
+                note_column(&mut facts, Ident { value, span: token.span });
             }
             TokenKind::Word => {
                 let name = token.text(text);
@@ -177,17 +179,17 @@ pub(super) fn facts(text: &str, dialect: crate::sql::Dialect, tokens: &[Token]) 
                         || next.kind == TokenKind::Number && name.starts_with('_')
                 });
                 if called && (!keyword || is_one_of(name, &["MOD", "VALUE"])) && !typed {
-                    call(&mut facts, &name.to_ascii_lowercase());
+                    note_function(&mut facts, &name.to_ascii_lowercase());
                     in_sequence = is_one_of(name, &["NEXTVAL", "LASTVAL", "SETVAL"]);
                 } else if keyword || typed || charset || introducer || punct(index + 1, b'.') {
-                } else if !dotted && Function::Bare.has(name) {
-                    call(&mut facts, &name.to_ascii_lowercase());
+                } else if !dotted && Function::Bare.applies_to(name) {
+                    note_function(&mut facts, &name.to_ascii_lowercase());
                 } else if !dotted && is_unit(text, tokens, index) {
                 } else if is_one_of(name, &["NEXT", "PREVIOUS"]) && word(index + 1, "VALUE") {
-                    call(&mut facts, "nextval");
+                    note_function(&mut facts, "nextval");
                     in_sequence = word(index + 2, "FOR");
                 } else {
-                    column(&mut facts, Ident { value: name.to_owned(), span: token.span });
+                    note_column(&mut facts, Ident { value: name.to_owned(), span: token.span });
                 }
             }
             _ => {}
@@ -196,14 +198,14 @@ pub(super) fn facts(text: &str, dialect: crate::sql::Dialect, tokens: &[Token]) 
     facts
 }
 
-fn call(facts: &mut ExprFacts, name: &str) {
+fn note_function(facts: &mut ExprFacts, name: &str) {
     // As columns below.
     if !facts.functions.iter().take(64).any(|known| known == name) {
         facts.functions.push(name.to_owned());
     }
 }
 
-fn column(facts: &mut ExprFacts, name: Ident) {
+fn note_column(facts: &mut ExprFacts, name: Ident) {
     // Names in a long expression are compared with the first few only, so that time stays linear.
     let known = facts.columns.iter().take(64).any(|known| known.value.eq_ignore_ascii_case(&name.value));
     if !known {
@@ -256,7 +258,7 @@ impl Cursor<'_> {
 
     /// `(expression)`, without its parentheses.
     pub(super) fn expr_in_parens(&mut self) -> Option<Expr> {
-        let inside = self.parens()?;
+        let inside = self.skip_parens()?;
         Some(Expr { span: inside.span, facts: facts(self.text, self.dialect, self.inside(&inside)) })
     }
 
@@ -267,7 +269,7 @@ impl Cursor<'_> {
             return None;
         }
         if self.is_punct(b'(') {
-            self.parens()?;
+            self.skip_parens()?;
         }
         Some(self.expr_from(mark))
     }
@@ -276,7 +278,7 @@ impl Cursor<'_> {
     pub(super) fn default_value(&mut self) -> Option<DefaultValue> {
         let mark = self.mark();
         if self.is_punct(b'(') {
-            let inside = self.parens()?;
+            let inside = self.skip_parens()?;
             let tokens = self.inside(&inside);
             let expr = Expr { span: inside.span, facts: facts(self.text, self.dialect, tokens) };
             let now = matches!(tokens, [word, ..] if word.kind == TokenKind::Word && is_one_of(word.text(self.text), NOW))
@@ -309,7 +311,7 @@ impl Cursor<'_> {
             self.bump();
         }
         if self.is_punct(b'(') {
-            return self.parens().map(|_| ());
+            return self.skip_parens().map(|_| ());
         }
         let token = self.bump()?;
         match token.kind {
@@ -354,7 +356,7 @@ impl Cursor<'_> {
             self.ident()?;
         }
         if self.is_punct(b'(') {
-            self.parens()?;
+            self.skip_parens()?;
         }
         Some(())
     }

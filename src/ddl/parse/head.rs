@@ -39,12 +39,12 @@ impl Cursor<'_> {
                 let _ = self.eat_all(&["DROP", "STORAGE"]) || self.eat_all(&["REUSE", "STORAGE"]);
                 let wait = self.lock_wait();
                 let objects = table.iter().cloned().collect();
-                (Kind::TruncateTable, objects, self.whole(table, |table| Body::TruncateTable { table, wait }))
+                (Kind::TruncateTable, objects, self.body_or_opaque(table, |table| Body::TruncateTable { table, wait }))
             }
             b"OPTIMIZE" | b"ANALYZE" | b"CHECK" | b"REPAIR" | b"CHECKSUM" => self.maintenance(&upper),
             b"USE" => {
                 let name = self.ident();
-                (Kind::Use, Vec::new(), self.whole(name, Body::Use))
+                (Kind::Use, Vec::new(), self.body_or_opaque(name, Body::Use))
             }
             b"SET" => self.set(),
             b"INSTALL" => head(if self.is("SONAME") { Kind::InstallSoname } else { Kind::InstallPlugin }),
@@ -65,7 +65,7 @@ impl Cursor<'_> {
     fn other(&mut self, word: &[u8]) -> Read {
         let kind = match word {
             b"SELECT" | b"VALUES" | b"TABLE" => Kind::Query,
-            b"WITH" => self.with_kind(),
+            b"WITH" => self.kind_after_ctes(),
             b"INSERT" | b"UPDATE" | b"DELETE" | b"REPLACE" | b"IMPORT" => Kind::Dml,
             b"LOAD" if self.is("INDEX") => Kind::LoadIndex,
             b"LOAD" => Kind::Dml,
@@ -90,7 +90,7 @@ impl Cursor<'_> {
             b"BACKUP" => Kind::Backup,
             b"CHANGE" => Kind::ChangeMaster,
             b"BINLOG" => Kind::Binlog,
-            b"GRANT" => return (Kind::Grant, self.granted().into_iter().collect(), Body::Head),
+            b"GRANT" => return (Kind::Grant, self.grant_target().into_iter().collect(), Body::Head),
             b"REVOKE" => Kind::Revoke,
             b"PREPARE" => Kind::Prepare,
             b"EXECUTE" => Kind::Execute,
@@ -107,12 +107,12 @@ impl Cursor<'_> {
     }
 
     /// The table or view that GRANT names and that has to be there: a right to create it can be given before.
-    fn granted(&mut self) -> Option<ObjectName> {
+    fn grant_target(&mut self) -> Option<ObjectName> {
         while !self.eat("ON") {
             if self.at_end() || self.is_any(&["CREATE", "ALL", "PROXY", "TO"]) {
                 return None;
             }
-            if !self.is_punct(b'(') || self.parens().is_none() {
+            if !self.is_punct(b'(') || self.skip_parens().is_none() {
                 self.bump();
             }
         }
@@ -121,10 +121,10 @@ impl Cursor<'_> {
     }
 
     /// WITH .. SELECT, WITH .. UPDATE: what follows the last common table expression.
-    fn with_kind(&mut self) -> Kind {
+    fn kind_after_ctes(&mut self) -> Kind {
         while !self.at_end() {
             if self.is_punct(b'(') {
-                if self.parens().is_none() {
+                if self.skip_parens().is_none() {
                     break;
                 }
             } else if self.is_any(&["UPDATE", "DELETE", "INSERT", "REPLACE"]) {
@@ -142,7 +142,7 @@ impl Cursor<'_> {
         let of_account = match () {
             () if self.is("PASSWORD") && !self.punct_at(1, b'.') => Some(Kind::SetPassword),
             () if self.is("ROLE") => Some(Kind::SetRole),
-            () if self.are(&["DEFAULT", "ROLE"]) => Some(Kind::SetDefaultRole),
+            () if self.is_phrase(&["DEFAULT", "ROLE"]) => Some(Kind::SetDefaultRole),
             () => None,
         };
         let mark = self.mark();
@@ -151,7 +151,7 @@ impl Cursor<'_> {
             while !self.at_clause_end() {
                 if self.eat("FOR") {
                     own = self.is("CURRENT_USER");
-                } else if !self.is_punct(b'(') || self.parens().is_none() {
+                } else if !self.is_punct(b'(') || self.skip_parens().is_none() {
                     self.bump();
                 }
             }
@@ -194,7 +194,7 @@ impl Cursor<'_> {
             if all && !cursor.eat("ALL") {
                 for word in ["COLUMNS", "INDEXES"] {
                     if cursor.eat(word) && !cursor.eat("ALL") {
-                        cursor.parens()?;
+                        cursor.skip_parens()?;
                     }
                 }
             }
@@ -206,7 +206,8 @@ impl Cursor<'_> {
             self.bump();
         }
         let objects = tables.clone().unwrap_or_default();
-        let body = self.whole(tables, |tables| Body::Maintenance(Maintenance { local, tables, persistent, wait }));
+        let body =
+            self.body_or_opaque(tables, |tables| Body::Maintenance(Maintenance { local, tables, persistent, wait }));
         (kind, objects, body)
     }
 
@@ -226,7 +227,7 @@ impl Cursor<'_> {
             Some(Rename { from, to: cursor.object_name()? })
         });
         let objects = renames.iter().flatten().map(|rename| rename.from.clone()).collect();
-        (Kind::RenameTable, objects, self.whole(renames, |renames| Body::RenameTable { if_exists, renames }))
+        (Kind::RenameTable, objects, self.body_or_opaque(renames, |renames| Body::RenameTable { if_exists, renames }))
     }
 
     fn alter(&mut self) -> Read {
@@ -239,7 +240,7 @@ impl Cursor<'_> {
         if self.eat("TABLE") {
             let alter = self.alter_table(online, ignore);
             let objects = alter.iter().map(|alter| alter.table.clone()).collect();
-            return (Kind::AlterTable, objects, self.whole(alter, |alter| Body::AlterTable(Box::new(alter))));
+            return (Kind::AlterTable, objects, self.body_or_opaque(alter, |alter| Body::AlterTable(Box::new(alter))));
         }
         self.attributes();
         let create = CreateHead { or_replace: true, temporary: false };
@@ -248,16 +249,16 @@ impl Cursor<'_> {
             () if self.eat("SEQUENCE") => self.sequence_statement(Kind::AlterSequence, CreateHead::default()),
             () if self.eat_any(&["DATABASE", "SCHEMA"]) => {
                 let database = self.database(CreateHead::default(), true);
-                self.read(Kind::AlterDatabase, database, |database| (Vec::new(), Body::Database(database)))
+                self.finish_statement(Kind::AlterDatabase, database, |database| (Vec::new(), Body::Database(database)))
             }
-            () if self.eat("PROCEDURE") => self.named(Kind::AlterProcedure),
-            () if self.eat("FUNCTION") => self.named(Kind::AlterFunction),
-            () if self.eat("EVENT") => self.named(Kind::AlterEvent),
-            () if self.eat("SERVER") => self.named(Kind::AlterServer),
+            () if self.eat("PROCEDURE") => self.name_only_statement(Kind::AlterProcedure),
+            () if self.eat("FUNCTION") => self.name_only_statement(Kind::AlterFunction),
+            () if self.eat("EVENT") => self.name_only_statement(Kind::AlterEvent),
+            () if self.eat("SERVER") => self.name_only_statement(Kind::AlterServer),
             () if self.eat("USER") => head(Kind::AlterUser),
-            () if self.eat("TABLESPACE") => self.named(Kind::AlterTablespace),
-            () if self.eat_all(&["LOGFILE", "GROUP"]) => self.named(Kind::AlterLogfileGroup),
-            () if self.eat("CATALOG") => self.named(Kind::AlterCatalog),
+            () if self.eat("TABLESPACE") => self.name_only_statement(Kind::AlterTablespace),
+            () if self.eat_all(&["LOGFILE", "GROUP"]) => self.name_only_statement(Kind::AlterLogfileGroup),
+            () if self.eat("CATALOG") => self.name_only_statement(Kind::AlterCatalog),
             () => (Kind::Unknown, Vec::new(), Body::Opaque),
         }
     }
@@ -284,7 +285,7 @@ impl Cursor<'_> {
         self.bump();
         if self.is_punct(b'(') {
             let mark = self.mark();
-            if self.parens().is_none() {
+            if self.skip_parens().is_none() {
                 self.reset(mark);
             }
         } else if let Some(host) = self.peek(0).filter(|token| token.kind == TokenKind::Variable) {
@@ -305,13 +306,13 @@ impl Cursor<'_> {
         match () {
             () if self.eat("TABLE") => {
                 let table = self.create_table(create);
-                self.read(Kind::CreateTable, table, |table| {
+                self.finish_statement(Kind::CreateTable, table, |table| {
                     (vec![table.table.clone()], Body::CreateTable(Box::new(table)))
                 })
             }
-            () if self.is_any(&["INDEX", "UNIQUE", "FULLTEXT", "SPATIAL"]) || self.are(&["VECTOR", "INDEX"]) => {
+            () if self.is_any(&["INDEX", "UNIQUE", "FULLTEXT", "SPATIAL"]) || self.is_phrase(&["VECTOR", "INDEX"]) => {
                 let index = self.create_index(create);
-                self.read(Kind::CreateIndex, index, |index| {
+                self.finish_statement(Kind::CreateIndex, index, |index| {
                     (vec![index.table.clone()], Body::CreateIndex(Box::new(index)))
                 })
             }
@@ -319,32 +320,36 @@ impl Cursor<'_> {
             () if self.eat("SEQUENCE") => self.sequence_statement(Kind::CreateSequence, create),
             () if self.eat_any(&["DATABASE", "SCHEMA"]) => {
                 let database = self.database(create, false);
-                self.read(Kind::CreateDatabase, database, |database| (Vec::new(), Body::Database(database)))
+                self.finish_statement(Kind::CreateDatabase, database, |database| (Vec::new(), Body::Database(database)))
             }
             () if self.eat("TRIGGER") => self.trigger(),
-            () if self.eat("PROCEDURE") => self.named(Kind::CreateProcedure),
-            () if self.eat("FUNCTION") => self.named(Kind::CreateFunction),
-            () if self.eat_all(&["PACKAGE", "BODY"]) => self.named(Kind::CreatePackageBody),
-            () if self.eat("PACKAGE") => self.named(Kind::CreatePackage),
-            () if self.eat("EVENT") => self.named(Kind::CreateEvent),
-            () if self.eat("SERVER") => self.named(Kind::CreateServer),
+            () if self.eat("PROCEDURE") => self.name_only_statement(Kind::CreateProcedure),
+            () if self.eat("FUNCTION") => self.name_only_statement(Kind::CreateFunction),
+            () if self.eat_all(&["PACKAGE", "BODY"]) => self.name_only_statement(Kind::CreatePackageBody),
+            () if self.eat("PACKAGE") => self.name_only_statement(Kind::CreatePackage),
+            () if self.eat("EVENT") => self.name_only_statement(Kind::CreateEvent),
+            () if self.eat("SERVER") => self.name_only_statement(Kind::CreateServer),
             () if self.eat("USER") => head(Kind::CreateUser),
             () if self.eat("ROLE") => head(Kind::CreateRole),
-            () if self.eat("TABLESPACE") || self.eat_all(&["UNDO", "TABLESPACE"]) => self.named(Kind::CreateTablespace),
-            () if self.eat_all(&["LOGFILE", "GROUP"]) => self.named(Kind::CreateLogfileGroup),
-            () if self.eat("CATALOG") => self.named(Kind::CreateCatalog),
+            () if self.eat("TABLESPACE") || self.eat_all(&["UNDO", "TABLESPACE"]) => {
+                self.name_only_statement(Kind::CreateTablespace)
+            }
+            () if self.eat_all(&["LOGFILE", "GROUP"]) => self.name_only_statement(Kind::CreateLogfileGroup),
+            () if self.eat("CATALOG") => self.name_only_statement(Kind::CreateCatalog),
             () => (Kind::Unknown, Vec::new(), Body::Opaque),
         }
     }
 
     fn view_statement(&mut self, kind: Kind, head: CreateHead) -> Read {
         let view = self.view(head);
-        self.read(kind, view, |view| (vec![view.view.clone()], Body::View(Box::new(view))))
+        self.finish_statement(kind, view, |view| (vec![view.view.clone()], Body::View(Box::new(view))))
     }
 
     fn sequence_statement(&mut self, kind: Kind, head: CreateHead) -> Read {
         let sequence = self.sequence(head);
-        self.read(kind, sequence, |sequence| (vec![sequence.sequence.clone()], Body::Sequence(Box::new(sequence))))
+        self.finish_statement(kind, sequence, |sequence| {
+            (vec![sequence.sequence.clone()], Body::Sequence(Box::new(sequence)))
+        })
     }
 
     /// A trigger's name, and its table.
@@ -360,7 +365,7 @@ impl Cursor<'_> {
     }
 
     /// `[IF [NOT] EXISTS] name`, and nothing more is read.
-    fn named(&mut self, kind: Kind) -> Read {
+    fn name_only_statement(&mut self, kind: Kind) -> Read {
         let _ = self.if_not_exists() || self.if_exists();
         let name = match self.peek(0) {
             // Servers may be named by a string.
@@ -382,23 +387,23 @@ impl Cursor<'_> {
             () if self.eat_any(&["DATABASE", "SCHEMA"]) => Kind::DropDatabase,
             () if self.eat("INDEX") => {
                 let index = self.drop_index();
-                return self.read(Kind::DropIndex, index, |index| {
+                return self.finish_statement(Kind::DropIndex, index, |index| {
                     (vec![index.table.clone()], Body::DropIndex(Box::new(index)))
                 });
             }
-            () if self.eat("TRIGGER") => return self.named(Kind::DropTrigger),
-            () if self.eat("PROCEDURE") => return self.named(Kind::DropProcedure),
-            () if self.eat("FUNCTION") => return self.named(Kind::DropFunction),
-            () if self.eat_all(&["PACKAGE", "BODY"]) => return self.named(Kind::DropPackageBody),
-            () if self.eat("PACKAGE") => return self.named(Kind::DropPackage),
-            () if self.eat("EVENT") => return self.named(Kind::DropEvent),
-            () if self.eat("SERVER") => return self.named(Kind::DropServer),
+            () if self.eat("TRIGGER") => return self.name_only_statement(Kind::DropTrigger),
+            () if self.eat("PROCEDURE") => return self.name_only_statement(Kind::DropProcedure),
+            () if self.eat("FUNCTION") => return self.name_only_statement(Kind::DropFunction),
+            () if self.eat_all(&["PACKAGE", "BODY"]) => return self.name_only_statement(Kind::DropPackageBody),
+            () if self.eat("PACKAGE") => return self.name_only_statement(Kind::DropPackage),
+            () if self.eat("EVENT") => return self.name_only_statement(Kind::DropEvent),
+            () if self.eat("SERVER") => return self.name_only_statement(Kind::DropServer),
             () if self.eat("USER") => return head(Kind::DropUser),
             () if self.eat("ROLE") => return head(Kind::DropRole),
             () if self.eat("PREPARE") => return head(Kind::Deallocate),
-            () if self.eat("TABLESPACE") => return self.named(Kind::DropTablespace),
-            () if self.eat_all(&["LOGFILE", "GROUP"]) => return self.named(Kind::DropLogfileGroup),
-            () if self.eat("CATALOG") => return self.named(Kind::DropCatalog),
+            () if self.eat("TABLESPACE") => return self.name_only_statement(Kind::DropTablespace),
+            () if self.eat_all(&["LOGFILE", "GROUP"]) => return self.name_only_statement(Kind::DropLogfileGroup),
+            () if self.eat("CATALOG") => return self.name_only_statement(Kind::DropCatalog),
             () => return (Kind::Unknown, Vec::new(), Body::Opaque),
         };
         let if_exists = self.if_exists();
@@ -408,10 +413,15 @@ impl Cursor<'_> {
         let wait = wait.or_else(|| self.lock_wait());
         let objects = if kind == Kind::DropDatabase { Vec::new() } else { names.clone().unwrap_or_default() };
         let drop = names.map(|names| DropObjects { temporary, if_exists, names, wait });
-        (kind, objects, self.whole(drop, Body::Drop))
+        (kind, objects, self.body_or_opaque(drop, Body::Drop))
     }
 
-    fn read<T>(&self, kind: Kind, read: Option<T>, parts: impl FnOnce(T) -> (Vec<ObjectName>, Body)) -> Read {
+    fn finish_statement<T>(
+        &self,
+        kind: Kind,
+        read: Option<T>,
+        parts: impl FnOnce(T) -> (Vec<ObjectName>, Body),
+    ) -> Read {
         let end = self.at_end();
         let (objects, body) = read.map_or_else(|| (Vec::new(), Body::Opaque), parts);
         (kind, objects, if end { body } else { Body::Opaque })

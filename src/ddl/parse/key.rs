@@ -23,7 +23,7 @@ impl Cursor<'_> {
     pub(super) fn is_element(&self) -> bool {
         self.is_any(&["INDEX", "KEY", "UNIQUE", "PRIMARY", "FULLTEXT", "SPATIAL", "FOREIGN", "CONSTRAINT", "CHECK"])
             || self.is("VECTOR") && (Quirk::ReservesVector.is_in(self.dialect.version) || self.is_any_at(1, INDEX))
-            || self.are(&["PERIOD", "FOR"])
+            || self.is_phrase(&["PERIOD", "FOR"])
     }
 
     pub(super) fn element(&mut self) -> Option<Element> {
@@ -207,7 +207,7 @@ impl Cursor<'_> {
                 self.eat_any(&["FULL", "PARTIAL", "SIMPLE"]);
             } else if self.eat_all(&["ON", "DELETE"]) {
                 on_delete = Some(self.referential_action()?);
-            } else if self.are(&["ON", "UPDATE"]) && !self.word(2).eq_ignore_ascii_case("CURRENT_TIMESTAMP") {
+            } else if self.is_phrase(&["ON", "UPDATE"]) && !self.word(2).eq_ignore_ascii_case("CURRENT_TIMESTAMP") {
                 self.eat_all(&["ON", "UPDATE"]);
                 on_update = Some(self.referential_action()?);
             } else {

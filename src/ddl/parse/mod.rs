@@ -56,7 +56,7 @@ impl Cursor<'_> {
     /// `SET STATEMENT a = 1, b = 2 FOR`, if the statement begins with it.
     fn set_statement(&mut self) -> Vec<Assignment> {
         let mut all = Vec::new();
-        while self.are(&["SET", "STATEMENT"]) {
+        while self.is_phrase(&["SET", "STATEMENT"]) {
             let mark = self.mark();
             self.bump();
             self.bump();
@@ -111,7 +111,7 @@ impl Cursor<'_> {
         let mark = self.mark();
         while !self.at_clause_end() && !self.is_any(until) && !self.is_punct(b';') {
             if self.is_punct(b'(') {
-                self.parens()?;
+                self.skip_parens()?;
             } else {
                 self.bump();
             }

@@ -4,7 +4,7 @@ use crate::ddl::ast::TableOption;
 use crate::sql::Cursor;
 
 /// Options whose `=` may be left out and whose value is one word, string or number.
-const SIMPLE: &[&str] = &[
+const SIMPLE_OPTIONS: &[&str] = &[
     "AUTO_INCREMENT",
     "AVG_ROW_LENGTH",
     "CHECKSUM",
@@ -34,7 +34,7 @@ const SIMPLE: &[&str] = &[
 ];
 
 /// Options whose value is a text of the user's: its case is kept.
-const FREE: &[&str] =
+const FREE_TEXT_OPTIONS: &[&str] =
     &["comment", "connection", "data_directory", "engine", "index_directory", "password", "tablespace"];
 
 impl Cursor<'_> {
@@ -45,7 +45,7 @@ impl Cursor<'_> {
             self.reset(mark);
             return None;
         };
-        let value = if FREE.contains(&name.as_str()) { value } else { value.to_ascii_lowercase() };
+        let value = if FREE_TEXT_OPTIONS.contains(&name.as_str()) { value } else { value.to_ascii_lowercase() };
         Some(TableOption { span: self.span_from(mark), name, value })
     }
 
@@ -69,7 +69,7 @@ impl Cursor<'_> {
         }
         if self.eat("UNION") {
             self.eat_equal();
-            let inside = self.parens()?;
+            let inside = self.skip_parens()?;
             return named("union", Some(inside.span.of(self.text).to_owned()));
         }
         if self.eat("STORAGE") {
@@ -78,7 +78,7 @@ impl Cursor<'_> {
             }
             return named("storage", self.option_value());
         }
-        if self.is_any(SIMPLE) {
+        if self.is_any(SIMPLE_OPTIONS) {
             let name = self.ident()?.value.to_ascii_lowercase();
             let equal = self.eat_equal();
             let known = match name.as_str() {

@@ -74,14 +74,14 @@ impl Cursor<'_> {
                 while !self.at_clause_end() && !self.is_punct(b'(') && !self.is_any(&["PARTITIONS", "SUBPARTITION"]) {
                     if self.is_any(&["STARTS", "INTERVAL"]) && self.punct_at(1, b'(') {
                         self.bump();
-                        self.parens()?;
+                        self.skip_parens()?;
                     } else if self.is_any(&["AS", "SELECT", "IGNORE", "REPLACE"]) {
                         break;
                     } else {
                         self.bump();
                         // A call, such as STARTS TIMESTAMP('..').
                         if self.is_punct(b'(') && !self.partition_list_follows() {
-                            self.parens()?;
+                            self.skip_parens()?;
                         }
                     }
                 }
@@ -125,13 +125,13 @@ impl Cursor<'_> {
             if self.eat("MAXVALUE") {
                 return Some(Some(PartitionValues::MaxValue));
             }
-            let inside = self.parens()?;
+            let inside = self.skip_parens()?;
             let maximum = inside.span.of(self.text).eq_ignore_ascii_case("maxvalue");
             let values = if maximum { PartitionValues::MaxValue } else { PartitionValues::LessThan(inside.span) };
             return Some(Some(values));
         }
         if self.eat_all(&["VALUES", "IN"]) {
-            return Some(Some(PartitionValues::In(self.parens()?.span)));
+            return Some(Some(PartitionValues::In(self.skip_parens()?.span)));
         }
         Some(match () {
             () if self.eat("DEFAULT") => Some(PartitionValues::Default),

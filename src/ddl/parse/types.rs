@@ -173,7 +173,7 @@ impl Cursor<'_> {
                 })?;
             }
             BaseType::Other(_) => {
-                self.parens()?;
+                self.skip_parens()?;
             }
             _ => {
                 self.expect_punct(b'(')?;

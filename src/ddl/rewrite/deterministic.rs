@@ -43,7 +43,11 @@ pub(crate) fn own_values(
 ) -> Option<OwnValues> {
     let Body::AlterTable(alter) = &statement.body else { return None };
     let maker = Maker { alter, text, before, after, dialect, zone };
-    maker.deduplicated().or_else(|| maker.numbered()).or_else(|| maker.filled()).or_else(|| maker.replaced())
+    maker
+        .own_deduplication()
+        .or_else(|| maker.own_row_numbers())
+        .or_else(|| maker.own_defaults())
+        .or_else(|| maker.own_null_timestamps())
 }
 
 /// Whether an expression reads the clock with digits after the second, as `NOW(6)` does.
@@ -51,7 +55,7 @@ pub(crate) fn reads_fraction(expression: &str, dialect: Dialect) -> bool {
     let seen: Vec<&str> = tokens(expression, dialect).iter().map(|token| token.text(expression)).collect();
     seen.windows(3).any(|three| {
         let digits = three[2].parse::<u32>().is_ok_and(|digits| digits > 0);
-        Function::Clock.has(three[0]) && three[1] == "(" && digits
+        Function::Clock.applies_to(three[0]) && three[1] == "(" && digits
     })
 }
 
@@ -73,7 +77,7 @@ enum Fill {
 }
 
 impl Maker<'_> {
-    fn added(&self) -> impl Iterator<Item = (Span, &ColumnDef)> {
+    fn added_columns(&self) -> impl Iterator<Item = (Span, &ColumnDef)> {
         self.alter.clauses.iter().filter_map(|clause| match &clause.operation {
             Operation::AddColumn { column, .. } => Some((clause.span, &**column)),
             _ => None,
@@ -98,40 +102,43 @@ impl Maker<'_> {
     }
 
     /// ALTER IGNORE keeps the first of several duplicates, in a table which has no order of its own.
-    fn deduplicated(&self) -> Option<OwnValues> {
+    fn own_deduplication(&self) -> Option<OwnValues> {
         let is_new = |key: &Key| key.kind.is_unique() && self.before.keys.iter().all(|old| old.id != key.id);
         let chooses = self.alter.ignore && self.after.keys.iter().any(is_new);
         let why = "The table has no primary key, so each node would keep another one of the duplicates. Add ORDER BY with \
                    all of its columns, or delete the duplicates first and leave out IGNORE.";
-        (chooses && self.before.clustered_key().is_none() && !self.sorted())
+        (chooses && self.before.clustered_key().is_none() && !self.has_order_by())
             .then(|| OwnValues { why: Reason::new(ReasonCode::RowsDiffer, why), instead: None })
     }
 
     /// A new column that numbers the rows of a table which has no order of its own.
-    fn numbered(&self) -> Option<OwnValues> {
-        if self.before.clustered_key().is_some() || self.sorted() {
+    fn own_row_numbers(&self) -> Option<OwnValues> {
+        if self.before.clustered_key().is_some() || self.has_order_by() {
             return None;
         }
-        let (clause, column) = self.added().find(|(_, column)| column.auto_increment)?;
+        let (clause, column) = self.added_columns().find(|(_, column)| column.auto_increment)?;
         let name = &column.name.value;
         let why = format!(
             "The table has no primary key, so each node would number its rows in `{name}` in an order of its own, and \
              the same number would mean different rows."
         );
-        Some(OwnValues { why: Reason::new(ReasonCode::RowsDiffer, why), instead: self.numbered_alike(clause, column) })
+        Some(OwnValues {
+            why: Reason::new(ReasonCode::RowsDiffer, why),
+            instead: self.deterministic_numbering(clause, column),
+        })
     }
 
-    fn sorted(&self) -> bool {
+    fn has_order_by(&self) -> bool {
         self.alter.operations().any(|operation| matches!(operation, Operation::OrderBy(_)))
     }
 
     /// Rows are numbered as they are sorted, by all of their columns. Servers only sort where no key decides on the order, so the
     /// primary key comes afterwards. Texts may sort alike and differ: a hash of them decides then.
-    fn numbered_alike(&self, clause: Span, column: &ColumnDef) -> Option<DeterministicRewrite> {
+    fn deterministic_numbering(&self, clause: Span, column: &ColumnDef) -> Option<DeterministicRewrite> {
         const ORDER: &str = "galera_schema_order";
         const HASH: &str = "galera_schema_hash";
         let new = self.column(column)?;
-        if clause.start == column.span.start || self.before.versioning.is_some() || self.filled().is_some() {
+        if clause.start == column.span.start || self.before.versioning.is_some() || self.own_defaults().is_some() {
             return None;
         }
         let kept = || self.before.columns.iter().filter(|column| !column.is_virtual());
@@ -171,19 +178,19 @@ impl Maker<'_> {
     }
 
     /// New columns with a default that differs from node to node.
-    fn filled(&self) -> Option<OwnValues> {
+    fn own_defaults(&self) -> Option<OwnValues> {
         let fills: Vec<(&ColumnDef, Fill)> =
-            self.added().filter_map(|(_, column)| Some((column, self.fill(column)?))).collect();
+            self.added_columns().filter_map(|(_, column)| Some((column, self.fill(column)?))).collect();
         let (first, _) = fills.first()?;
         let why = format!(
             "Each node would compute `{}` for the rows that are there by itself, and the nodes' rows would differ.",
             first.name.value
         );
-        Some(OwnValues { why: Reason::new(ReasonCode::RowsDiffer, why), instead: self.filled_alike(&fills) })
+        Some(OwnValues { why: Reason::new(ReasonCode::RowsDiffer, why), instead: self.deterministic_backfill(&fills) })
     }
 
     /// A TIMESTAMP that loses NULL: the server puts the time of the change in its place, whatever the default is.
-    fn replaced(&self) -> Option<OwnValues> {
+    fn own_null_timestamps(&self) -> Option<OwnValues> {
         let replaces = |new: &'_ Column| {
             let is_strict = new.data_type.base == BaseType::Timestamp && !new.nullable;
             self.before.column_by_id(new.id).filter(|old| is_strict && old.nullable)
@@ -194,7 +201,7 @@ impl Maker<'_> {
         for old in &columns {
             let name = quote_name(&old.name);
             let mut set = vec![format!("{name} = CURRENT_TIMESTAMP({})", old.data_type.decimals.unwrap_or(0))];
-            set.extend(untouched(self.before, &[old]));
+            set.extend(keep_on_update_assignments(self.before, &[old]));
             statements.push(format!("UPDATE {} SET {} WHERE {name} IS NULL", self.table(), set.join(", ")));
         }
         statements.push(self.text.to_owned());
@@ -218,7 +225,7 @@ impl Maker<'_> {
                 own.then_some(Fill::Moment(expr.span))
             }
             DefaultValue::Expression(expr) => {
-                let own = !expr.facts.is_moment() || self.has_fraction(expr);
+                let own = !expr.facts.is_volatile_by_clock_only() || self.has_fraction(expr);
                 (own && expr.facts.is_volatile()).then_some(Fill::Rows(expr.span))
             }
             DefaultValue::Null | DefaultValue::Literal(_) => None,
@@ -235,7 +242,7 @@ impl Maker<'_> {
         reads_fraction(expr.span.of(self.text), self.dialect)
     }
 
-    fn filled_alike(&self, fills: &[(&ColumnDef, Fill)]) -> Option<DeterministicRewrite> {
+    fn deterministic_backfill(&self, fills: &[(&ColumnDef, Fill)]) -> Option<DeterministicRewrite> {
         let table = self.table();
         let (mut places, mut defaults, mut values, mut strict) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
         let mut filled = Vec::new();
@@ -275,7 +282,7 @@ impl Maker<'_> {
                 return None;
             }
             let mut set: Vec<String> = values.iter().map(|name| format!("{name} = DEFAULT")).collect();
-            set.extend(untouched(self.after, &filled));
+            set.extend(keep_on_update_assignments(self.after, &filled));
             statements.push(format!("UPDATE {table} SET {} WHERE {first} IS NULL", set.join(", ")));
         }
         if !strict.is_empty() {
@@ -312,7 +319,7 @@ impl Maker<'_> {
 
 /// Assignments that keep the columns which an UPDATE of `set` would give the time. ALTER TABLE does not touch them, and neither
 /// may what runs in its place.
-fn untouched(table: &Table, set: &[&Column]) -> Vec<String> {
+fn keep_on_update_assignments(table: &Table, set: &[&Column]) -> Vec<String> {
     let touched =
         table.columns.iter().filter(|column| column.on_update_now && set.iter().all(|one| one.id != column.id));
     touched.map(|column| format!("{0} = {0}", quote_name(&column.name))).collect()

@@ -26,7 +26,7 @@ pub(crate) fn append_members(
     let mut sql = text.to_owned();
     let mut wanted = Vec::new();
     for clause in alter.clauses.iter().rev() {
-        let Some((old, column)) = clause.operation.redefined() else { continue };
+        let Some((old, column)) = clause.operation.redefined_column() else { continue };
         let old = &before.column(&old.value)?.data_type;
         let new = &after.column(&column.name.value)?.data_type;
         let same_kind = old.base == new.base && matches!(old.base, BaseType::Enum | BaseType::Set);

@@ -31,7 +31,7 @@ use crate::sql::{Dialect, TokenKind, quote_name, quote_text, replaced, tokens, u
 const LONGEST_NAME: usize = 64;
 /// The longest comments that the server takes, in characters: of a column, and of a table.
 const LONGEST_COMMENTS: (usize, usize) = (1024, 2048);
-const NO_ROOM: &str = "has a comment so long that nothing can be noted beside it";
+const COMMENT_TOO_LONG_REASON: &str = "has a comment so long that nothing can be noted beside it";
 
 /// The term of a drop: when it was planned, and until when what it drops is kept.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -72,13 +72,17 @@ pub struct Label {
     pub checks: Vec<String>,
 }
 
-const BEGINS: &str = "Dropped, kept until ";
+const KEPT_COMMENT_PREFIX: &str = "Dropped, kept until ";
 
 impl fmt::Display for Label {
     /// As it stands in the comment: without quotes and backslashes, so that every `sql_mode` reads it alike.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Term { dropped, until } = self.term;
-        write!(f, "{BEGINS}{until}. `schema restore` brings it back: dropped={dropped} name={}", coded(&self.name))?;
+        write!(
+            f,
+            "{KEPT_COMMENT_PREFIX}{until}. `schema restore` brings it back: dropped={dropped} name={}",
+            percent_encode(&self.name)
+        )?;
         if self.no_default {
             f.write_str(" default=none")?;
         }
@@ -86,10 +90,10 @@ impl fmt::Display for Label {
             f.write_str(" invisible=yes")?;
         }
         if !self.comment.is_empty() {
-            write!(f, " comment={}", coded(&self.comment))?;
+            write!(f, " comment={}", percent_encode(&self.comment))?;
         }
         for (word, all) in [("key", &self.foreign_keys), ("index", &self.indexes), ("check", &self.checks)] {
-            all.iter().try_for_each(|one| write!(f, " {word}={}", coded(one)))?;
+            all.iter().try_for_each(|one| write!(f, " {word}={}", percent_encode(one)))?;
         }
         Ok(())
     }
@@ -98,10 +102,10 @@ impl fmt::Display for Label {
 impl Label {
     /// Reads a comment; `None` where it is none of these.
     pub fn read(comment: &str) -> Option<Self> {
-        let (until, rest) = comment.strip_prefix(BEGINS)?.split_once(". ")?;
+        let (until, rest) = comment.strip_prefix(KEPT_COMMENT_PREFIX)?.split_once(". ")?;
         let (_, words) = rest.split_once(": ")?;
         let all = |key: &str| -> Vec<String> {
-            words.split(' ').filter_map(|word| word.strip_prefix(key)?.strip_prefix('=')).map(decoded).collect()
+            words.split(' ').filter_map(|word| word.strip_prefix(key)?.strip_prefix('=')).map(percent_decode).collect()
         };
         let one = |key: &str| all(key).into_iter().next();
         Some(Self {
@@ -118,7 +122,7 @@ impl Label {
 }
 
 /// Without spaces, quotes, backslashes and control characters.
-fn coded(text: &str) -> String {
+fn percent_encode(text: &str) -> String {
     let mut coded = String::with_capacity(text.len());
     for character in text.chars() {
         if character.is_ascii_control() || matches!(character, ' ' | '%' | '\'' | '"' | '\\') {
@@ -130,7 +134,7 @@ fn coded(text: &str) -> String {
     coded
 }
 
-fn decoded(text: &str) -> String {
+fn percent_decode(text: &str) -> String {
     let mut parts = text.split('%');
     let mut decoded = parts.next().unwrap_or_default().to_owned();
     for part in parts {
@@ -228,7 +232,7 @@ pub(crate) fn kept_name(name: &str, term: Term, number: usize) -> String {
     format!("{head}{}", name.chars().take(room).collect::<String>()).trim_end().to_owned()
 }
 
-/// The clause of ALTER TABLE that keeps a column in the place of the one that drops it. [`release`] gives those that go
+/// The clause of ALTER TABLE that keeps a column in the place of the one that drops it. [`key_and_check_clauses`] gives those that go
 /// with it.
 ///
 /// # Errors
@@ -284,16 +288,16 @@ pub(crate) fn keep_column(
             .collect(),
     };
     let default = if no_default {
-        stand_in(column, !own_checks(table, column).is_empty()).ok_or("is of a type that has no default")?
+        stand_in_default(column, !own_checks(table, column).is_empty()).ok_or("is of a type that has no default")?
     } else {
         column.default.clone()
     };
     let comment = label.to_string();
     if comment.chars().count() > LONGEST_COMMENTS.0 {
-        return Err(NO_ROOM);
+        return Err(COMMENT_TOO_LONG_REASON);
     }
     let kept = Column { default, visibility: Visibility::Invisible, comment, ..column.clone() };
-    Ok(format!("CHANGE COLUMN {} {}", quote_name(&column.name), under_name(table, &kept, &name, dialect)))
+    Ok(format!("CHANGE COLUMN {} {}", quote_name(&column.name), renamed_definition(table, &kept, &name, dialect)))
 }
 
 /// The checks that read a column and do not stand in its definition.
@@ -304,18 +308,21 @@ fn checks_of<'t>(table: &'t Table, column: &Column) -> impl Iterator<Item = &'t 
 
 /// Whether a check is sure to pass where its column is NULL: it only compares the column, or its length, with constants.
 fn passes_null(check: &str, column: &str, dialect: Dialect) -> bool {
-    const WORDS: [&str; 8] = ["AND", "OR", "NOT", "BETWEEN", "IN", "LIKE", "CHAR_LENGTH", "OCTET_LENGTH"];
+    const NULL_PROPAGATING_WORDS: [&str; 8] =
+        ["AND", "OR", "NOT", "BETWEEN", "IN", "LIKE", "CHAR_LENGTH", "OCTET_LENGTH"];
     let parts = tokens(check, dialect);
     let is_null_safe =
         parts.windows(3).any(|three| three.iter().zip(b"<=>").all(|(token, sign)| token.is_punct(*sign)));
     let mut names = parts.iter().filter(|token| token.is_name() || token.kind == TokenKind::Variable);
     !is_null_safe
-        && names.all(|token| token.is_any(check, &WORDS) || same_name(&token.unquoted(check, dialect), column))
+        && names.all(|token| {
+            token.is_any(check, &NULL_PROPAGATING_WORDS) || same_name(&token.unquoted(check, dialect), column)
+        })
 }
 
 /// The clauses that leave a table with kept columns the indexes and checks that the real drop leaves. `kept` is the table
 /// after the statement without these clauses, `dropped` after the statement as it was written.
-pub(crate) fn release(kept: &Table, dropped: &Table, columns: &[&Column]) -> Vec<String> {
+pub(crate) fn key_and_check_clauses(kept: &Table, dropped: &Table, columns: &[&Column]) -> Vec<String> {
     let holds_one = |one: &&Key| columns.iter().any(|column| one.has_column(column.id));
     let (gone, shrunk): (Vec<&Key>, Vec<&Key>) =
         kept.keys.iter().filter(holds_one).partition(|one| dropped.key(&one.name).is_none());
@@ -330,7 +337,7 @@ pub(crate) fn release(kept: &Table, dropped: &Table, columns: &[&Column]) -> Vec
 
 /// What rows get in a column without a default that they do not name: the moment where it is one, else what the server
 /// gives the rows that are there when such a column is added.
-fn stand_in(column: &Column, json: bool) -> Option<ColumnDefault> {
+fn stand_in_default(column: &Column, json: bool) -> Option<ColumnDefault> {
     let literal = |text: &str| Some(ColumnDefault::Literal(text.to_owned()));
     match &column.data_type.base {
         BaseType::LongText if json => literal("'null'"),
@@ -349,7 +356,7 @@ fn stand_in(column: &Column, json: bool) -> Option<ColumnDefault> {
 }
 
 /// A column's definition under another name, which its own checks have then as well.
-fn under_name(table: &Table, column: &Column, name: &str, dialect: Dialect) -> String {
+fn renamed_definition(table: &Table, column: &Column, name: &str, dialect: Dialect) -> String {
     let mut table = table.clone();
     for check in table.checks.iter_mut().filter(|check| check.column == Some(column.id)) {
         let parts = tokens(&check.text, dialect);
@@ -384,7 +391,7 @@ pub(crate) fn keep_table(table: &Table, database: &str, term: Term, number: usiz
     let kept = quote_name(&kept_name(&table.name, term, number));
     let comment = label.to_string();
     if comment.chars().count() > LONGEST_COMMENTS.1 {
-        return Err(NO_ROOM);
+        return Err(COMMENT_TOO_LONG_REASON);
     }
     Ok(format!("ALTER TABLE {database}.{name} {keys}COMMENT {}, RENAME TO {database}.{kept}", quote_text(&comment)))
 }
@@ -402,12 +409,16 @@ pub fn restored(kept: &Kept, table: &Table, name: Option<&str>, dialect: Dialect
     // The default that it got stays: whoever does not name the column yet goes on writing.
     let visibility = if label.invisible { Visibility::Invisible } else { Visibility::Visible };
     let back = Column { visibility, comment: label.comment.clone(), ..column.clone() };
-    Some(format!("{head} CHANGE COLUMN {} {}", quote_name(&column.name), under_name(table, &back, name, dialect)))
+    Some(format!(
+        "{head} CHANGE COLUMN {} {}",
+        quote_name(&column.name),
+        renamed_definition(table, &back, name, dialect)
+    ))
 }
 
 /// What gives a column its indexes back once it is restored: a statement, and the indexes that a person must add. An index
 /// waits for the last of its columns, and never takes the place of another one.
-pub(crate) fn indexes_again(
+pub(crate) fn restore_indexes_sql(
     kept: &Kept,
     table: &Table,
     name: Option<&str>,
@@ -439,7 +450,7 @@ pub(crate) fn indexes_again(
 }
 
 /// The statement that gives a table the foreign keys back that it had; `None` where it had none.
-pub(crate) fn foreign_keys_again(kept: &Kept, name: Option<&str>) -> Option<String> {
+pub(crate) fn restore_foreign_keys_sql(kept: &Kept, name: Option<&str>) -> Option<String> {
     let Kept { database, label, .. } = kept;
     let keys: Vec<String> = label.foreign_keys.iter().map(|key| format!("ADD {key}")).collect();
     let table = format!("{}.{}", quote_name(database), quote_name(name.unwrap_or(&label.name)));
@@ -537,7 +548,7 @@ mod tests {
             assert!(error.contains(why), "{definition}: {error}");
         }
         let comment = format!("c INT COMMENT '{}'", "x".repeat(1000));
-        assert_eq!(kept(&comment), Err(NO_ROOM));
+        assert_eq!(kept(&comment), Err(COMMENT_TOO_LONG_REASON));
         for definition in ["c INT UNIQUE", "c INT CHECK (c > 5)", "c JSON NOT NULL", "c ENUM('a', 'b') NOT NULL"] {
             assert!(
                 kept(definition).unwrap().contains(" INVISIBLE COMMENT 'Dropped, kept until 2026-12-26"),

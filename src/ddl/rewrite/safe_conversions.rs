@@ -26,7 +26,7 @@ impl Conversion {
         Self { value, assignable: true, irregular: None }
     }
 
-    fn unless(self, condition: impl Into<Option<String>>) -> Self {
+    fn irregular_if(self, condition: impl Into<Option<String>>) -> Self {
         let irregular = match (self.irregular, condition.into()) {
             (Some(one), Some(other)) => Some(format!("{one} OR {other}")),
             (one, other) => one.or(other),
@@ -48,15 +48,15 @@ pub fn conversion(old: &ColumnType, new: &ColumnType, column: &str) -> Option<Co
         T::Date | T::DateTime | T::Timestamp | T::Time => to_time(old, new, column),
         T::Year if old.base.is_integer() && new.length != Some(2) => Some(
             Conversion::of(format!("{column} + 0"))
-                .unless(format!("{column} <> 0 AND {column} NOT BETWEEN 1901 AND 2155")),
+                .irregular_if(format!("{column} <> 0 AND {column} NOT BETWEEN 1901 AND 2155")),
         ),
         T::Bit if old.base.is_integer() || old.base == T::Bit => {
             let (number, most) = (stored(old, column), (1_u128 << new.length.unwrap_or(1).min(64)) - 1);
-            Some(Conversion::of(number.clone()).unless(format!("{number} NOT BETWEEN 0 AND {most}")))
+            Some(Conversion::of(number.clone()).irregular_if(format!("{number} NOT BETWEEN 0 AND {most}")))
         }
         T::Uuid | T::Inet4 | T::Inet6 if is_text(&old.base) || old.base == T::Binary => {
             let cast = format!("CAST({column} AS {})", new.base.name());
-            Some(Conversion::of(stored(new, &cast)).unless(format!("{cast} IS NULL")))
+            Some(Conversion::of(stored(new, &cast)).irregular_if(format!("{cast} IS NULL")))
         }
         _ => None,
     }?;
@@ -128,7 +128,7 @@ pub(crate) fn may_be_misprinted(column: &Column) -> bool {
 }
 
 /// The words of `sql_mode` that change neither the conversions of this list nor how their SQL is read.
-const MODES: &[&str] = &[
+const HARMLESS_SQL_MODES: &[&str] = &[
     "ALLOW_INVALID_DATES",
     "ANSI",
     "ANSI_QUOTES",
@@ -165,7 +165,7 @@ pub(crate) fn mode_words(sql_mode: &str) -> Option<Vec<&str>> {
 
 /// A word of the `sql_mode` under which the list was not refereed.
 pub(crate) fn unlisted_mode(sql_mode: &str) -> Option<&str> {
-    mode_words(sql_mode)?.into_iter().find(|word| !MODES.contains(word))
+    mode_words(sql_mode)?.into_iter().find(|word| !HARMLESS_SQL_MODES.contains(word))
 }
 
 /// CHAR, VARCHAR and the TEXTs.
@@ -237,7 +237,7 @@ fn to_number(old: &ColumnType, new: &ColumnType, column: &str) -> Option<Convers
     };
     let may_not_fit = was_float || fit(old, new) != Fit::Whole;
     let negative = (new.unsigned && may_not_fit).then(|| format!("{number} < 0"));
-    Some(Conversion::of(value).unless(junk).unless(outside.filter(|_| may_not_fit)).unless(negative))
+    Some(Conversion::of(value).irregular_if(junk).irregular_if(outside.filter(|_| may_not_fit)).irregular_if(negative))
 }
 
 /// Whether an assignment prints a value of this type as ALTER TABLE does; `None` for types that are not on the list.
@@ -269,23 +269,23 @@ fn to_text(old: &ColumnType, new: &ColumnType, column: &str) -> Option<Conversio
     };
     let value = if new.base == T::Char { format!("RTRIM({text})") } else { text.clone() };
     // The server does not know the blanks of wide characters that it may cut.
-    let too_long = too_long(old, new, if is_wide(old) { &text } else { &value });
-    Some(Conversion { assignable, ..Conversion::of(value) }.unless(lost).unless(too_long))
+    let too_long = too_long_sql(old, new, if is_wide(old) { &text } else { &value });
+    Some(Conversion { assignable, ..Conversion::of(value) }.irregular_if(lost).irregular_if(too_long))
 }
 
 fn to_bytes(old: &ColumnType, new: &ColumnType, column: &str) -> Option<Conversion> {
     let is_own_bytes = old.base == T::Uuid && new.base == T::Binary && new.length == Some(16);
     let assignable = is_own_bytes || prints_alike(old)?;
     let bytes = format!("CAST({column} AS BINARY)");
-    let too_long = too_long(old, new, &bytes);
+    let too_long = too_long_sql(old, new, &bytes);
     let value = match new.base {
         T::Binary => format!("CAST({bytes} AS BINARY({}))", new.length.unwrap_or(1)),
         _ => bytes,
     };
-    Some(Conversion { assignable, ..Conversion::of(value) }.unless(too_long))
+    Some(Conversion { assignable, ..Conversion::of(value) }.irregular_if(too_long))
 }
 
-fn too_long(old: &ColumnType, new: &ColumnType, value: &str) -> Option<String> {
+fn too_long_sql(old: &ColumnType, new: &ColumnType, value: &str) -> Option<String> {
     let is_plain = !old.zerofill && !is_wide(old) && !is_wide(new) && !matches!(old.base, T::Float | T::Double);
     let counts_characters = matches!(new.base, T::Char | T::VarChar);
     if is_plain && fit(old, new) == Fit::Whole && (counts_characters || old.charset == new.charset) {
@@ -318,7 +318,7 @@ fn to_members(old: &ColumnType, new: &ColumnType, column: &str) -> Option<Conver
             format!("BIT_COUNT({places}) <> IF(LENGTH({column}) = 0, 0, {named})")
         }
     };
-    Some(found.unless(missing).unless(lost.irregular))
+    Some(found.irregular_if(missing).irregular_if(lost.irregular))
 }
 
 /// The place of a text among the members of an ENUM, or the bits of those members of a SET that it names; 0 for none.
@@ -340,7 +340,7 @@ fn as_member(new: &ColumnType, column: &str) -> String {
 }
 
 fn to_time(old: &ColumnType, new: &ColumnType, column: &str) -> Option<Conversion> {
-    const CLOCK: &str = "[0-9]{1,2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,6})?";
+    const TIME_OF_DAY_REGEX: &str = "[0-9]{1,2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,6})?";
     let decimals = new.decimals.unwrap_or(0);
     let junk = match (&old.base, &new.base) {
         (T::Timestamp, T::Timestamp) => {
@@ -350,10 +350,10 @@ fn to_time(old: &ColumnType, new: &ColumnType, column: &str) -> Option<Conversio
             )));
         }
         (T::Date | T::DateTime | T::Timestamp, _) | (T::Time, T::Time) => None,
-        (base, T::Time) if is_text(base) => Some(format!("{column} NOT REGEXP '^-?{CLOCK}$'")),
-        (base, _) if is_text(base) => {
-            Some(format!("{column} NOT REGEXP '^([0-9]{{8}}|[0-9]{{4}}-[0-9]{{1,2}}-[0-9]{{1,2}}([ T]{CLOCK})?)$'"))
-        }
+        (base, T::Time) if is_text(base) => Some(format!("{column} NOT REGEXP '^-?{TIME_OF_DAY_REGEX}$'")),
+        (base, _) if is_text(base) => Some(format!(
+            "{column} NOT REGEXP '^([0-9]{{8}}|[0-9]{{4}}-[0-9]{{1,2}}-[0-9]{{1,2}}([ T]{TIME_OF_DAY_REGEX})?)$'"
+        )),
         (base, T::Date | T::DateTime) if base.is_integer() => {
             Some(format!("LENGTH({column} + 0) NOT IN (8, 14) OR {column} < 0"))
         }
@@ -367,17 +367,16 @@ fn to_time(old: &ColumnType, new: &ColumnType, column: &str) -> Option<Conversio
     // `IS NULL` would also hold for the zero date of a NOT NULL column.
     let invalid = format!("CONCAT({cast}) IS NULL");
     let found = match new.base {
-        T::Timestamp => {
-            Conversion::of(format!("IF({cast} = 0, 0.000000, {})", stored(new, &cast))).unless(no_timestamp(&cast))
-        }
+        T::Timestamp => Conversion::of(format!("IF({cast} = 0, 0.000000, {})", stored(new, &cast)))
+            .irregular_if(not_a_timestamp_sql(&cast)),
         _ => Conversion::of(cast),
     };
-    Some(found.unless(junk).unless(invalid))
+    Some(found.irregular_if(junk).irregular_if(invalid))
 }
 
 /// The condition for a DATETIME that no TIMESTAMP holds in the session's zone: too early, too late, or in the hour that is left
 /// out when clocks go forward.
-pub(crate) fn no_timestamp(time: &str) -> String {
+pub(crate) fn not_a_timestamp_sql(time: &str) -> String {
     format!("{time} <> 0 AND NOT (FROM_UNIXTIME(NULLIF(UNIX_TIMESTAMP({time}), 0)) <=> {time})")
 }
 

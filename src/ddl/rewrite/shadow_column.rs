@@ -61,12 +61,12 @@ pub(crate) fn shadow_columns(
     if changed.is_empty() || !applied.problems.is_empty() {
         return None;
     }
-    let objection = against_statement(statement, alter, before, profile)
-        .or_else(|| changed.iter().find_map(|(old, new)| against_column((before, old), (after, new))));
-    Some(objection.map_or_else(|| shadowed(before, after, &changed, profile), Err))
+    let objection = why_statement_unfit(statement, alter, before, profile)
+        .or_else(|| changed.iter().find_map(|(old, new)| why_column_unfit((before, old), (after, new))));
+    Some(objection.map_or_else(|| build_shadow_columns(before, after, &changed, profile), Err))
 }
 
-fn against_statement(
+fn why_statement_unfit(
     statement: &Statement,
     alter: &AlterTable,
     table: &Table,
@@ -94,19 +94,21 @@ fn against_statement(
     Some(why.to_owned())
 }
 
-fn against_column((before, old): (&Table, &Column), (after, new): (&Table, &Column)) -> Option<String> {
+fn why_column_unfit((before, old): (&Table, &Column), (after, new): (&Table, &Column)) -> Option<String> {
     let why = if old.name != new.name {
         // The triggers name it, before and after.
         "gets another name. Rename it in a statement of its own"
     } else if may_be_misprinted(old) {
         "has a member or a default that SHOW CREATE TABLE may not print as it is"
     } else {
-        bound(before, old).or_else(|| bound(after, new)).or_else(|| unlike(old, new))?
+        why_irreplaceable(before, old)
+            .or_else(|| why_irreplaceable(after, new))
+            .or_else(|| why_writes_incompatible(old, new))?
     };
     Some(format!("`{}` {why}", old.name))
 }
 
-fn shadowed(
+fn build_shadow_columns(
     before: &Table,
     after: &Table,
     changed: &[(&Column, &Column)],
@@ -163,12 +165,17 @@ fn shadowed(
         swap: alter(swap),
         drop: alter(drop),
     };
-    ends_alike([&found.add, &found.swap, &found.drop], before, after, profile)?;
+    check_same_result([&found.add, &found.swap, &found.drop], before, after, profile)?;
     Ok(found)
 }
 
 /// Sees that the statements change definitions only, and leave the table that is wanted.
-fn ends_alike(texts: [&String; 3], before: &Table, after: &Table, profile: &ServerProfile) -> Result<(), String> {
+fn check_same_result(
+    texts: [&String; 3],
+    before: &Table,
+    after: &Table,
+    profile: &ServerProfile,
+) -> Result<(), String> {
     let mut catalog = Catalog::of(before.clone(), profile.settings.clone());
     let mut end = None;
     for (sql, verb) in texts.into_iter().zip(["add", "rename", "drop"]) {
@@ -184,7 +191,7 @@ fn ends_alike(texts: [&String; 3], before: &Table, after: &Table, profile: &Serv
 }
 
 /// What of the table rests on a column, or is special about it, so that no other column can take its place.
-fn bound(table: &Table, column: &Column) -> Option<&'static str> {
+fn why_irreplaceable(table: &Table, column: &Column) -> Option<&'static str> {
     let read = table.checks.iter().any(|check| check.columns.contains(&column.id))
         || table.columns.iter().any(|other| {
             let default = matches!(&other.default, ColumnDefault::Expression { columns, .. }
@@ -209,7 +216,7 @@ fn bound(table: &Table, column: &Column) -> Option<&'static str> {
 
 /// Why a client's write would not do for both columns. It may leave the column out whichever of the two types it has, and the
 /// same text must be the same value of both: a number becomes the member of an ENUM that has this place.
-fn unlike(old: &Column, new: &Column) -> Option<&'static str> {
+fn why_writes_incompatible(old: &Column, new: &Column) -> Option<&'static str> {
     let by_place = |column: &Column| matches!(column.data_type.base, BaseType::Enum | BaseType::Set);
     let number = |column: &Column| column.data_type.base.is_numeric();
     let mixed = by_place(old) && number(new) || number(old) && by_place(new);
@@ -229,7 +236,7 @@ fn unlike(old: &Column, new: &Column) -> Option<&'static str> {
     let retyped = old.data_type.base != new.data_type.base && !by_place(old) && !by_place(new);
     let must_be_named = |column: &Column| !column.nullable && column.default == ColumnDefault::None;
     let takes_plain = |column: &Column, other: &Column| match amount(other) {
-        Some(amount) => holds(&column.data_type, amount),
+        Some(amount) => type_holds_number(&column.data_type, amount),
         None => has_none(other) && column.nullable,
     };
     let defaults = old.default == new.default
@@ -247,7 +254,7 @@ fn unlike(old: &Column, new: &Column) -> Option<&'static str> {
 }
 
 /// Whether a type surely takes a number.
-fn holds(data_type: &ColumnType, amount: f64) -> bool {
+fn type_holds_number(data_type: &ColumnType, amount: f64) -> bool {
     let digits = format!("{:.0}", amount.abs()).len() as u64;
     let room = match &data_type.base {
         base if base.is_integer() => data_type.integer_range().1.to_string().len() as u64 - 1,

@@ -13,7 +13,7 @@ use crate::ddl::{Judgement, Moves, ServerProfile, judge};
 use crate::sql::{Dialect, tokens, unquote};
 
 /// More clauses than this are not taken apart: who writes so many has a reason, and every order is judged.
-const MOST: usize = 16;
+const MAX_CLAUSES_TO_SPLIT: usize = 16;
 
 #[derive(Clone, Debug)]
 pub struct SplitPart {
@@ -68,20 +68,20 @@ pub fn split(
         let next = joined.remove(at + 1);
         joined[at].extend(next);
         match whole.parts(&joined) {
-            Some(parts) if weight(&parts) <= weight(&best) => (groups, best) = (joined, parts),
+            Some(parts) if total_cost(&parts) <= total_cost(&best) => (groups, best) = (joined, parts),
             _ => at += 1,
         }
     }
-    let cheaper = weight(&best) < work(judgement, statement);
+    let cheaper = total_cost(&best) < statement_cost(judgement, statement);
     if best.len() > 1 && cheaper { best } else { Vec::new() }
 }
 
 /// What the parts cost, in rows read or written: only good for comparing them.
-fn weight(parts: &[SplitPart]) -> u32 {
-    parts.iter().map(|part| work(&part.judgement, &part.statement)).sum()
+fn total_cost(parts: &[SplitPart]) -> u32 {
+    parts.iter().map(|part| statement_cost(&part.judgement, &part.statement)).sum()
 }
 
-fn work(judgement: &Judgement, statement: &Statement) -> u32 {
+fn statement_cost(judgement: &Judgement, statement: &Statement) -> u32 {
     use crate::ddl::Algorithm as A;
     match (judgement.moves, judgement.algorithm) {
         (Moves::Nothing, _) => 0,
@@ -138,7 +138,8 @@ fn groups<'a>(alter: &'a AlterTable, text: &str, profile: &ServerProfile) -> Opt
         return None;
     }
     let clauses: Vec<&Clause> = alter.clauses.iter().collect();
-    if !(2..=MOST).contains(&clauses.len()) || !clauses.iter().all(|clause| stands_alone(clause, text)) {
+    if !(2..=MAX_CLAUSES_TO_SPLIT).contains(&clauses.len()) || !clauses.iter().all(|clause| stands_alone(clause, text))
+    {
         return None;
     }
     let dialect = profile.settings.dialect;
@@ -150,8 +151,8 @@ fn groups<'a>(alter: &'a AlterTable, text: &str, profile: &ServerProfile) -> Opt
     let mut group: Vec<usize> = (0..clauses.len()).collect();
     for one in 0..clauses.len() {
         for other in one + 1..clauses.len() {
-            let keys = keys_stay && on_keys(&clauses[one].operation) && on_keys(&clauses[other].operation);
-            if keys || names[one].tied(&names[other]) {
+            let keys = keys_stay && affects_keys(&clauses[one].operation) && affects_keys(&clauses[other].operation);
+            if keys || names[one].is_tied_to(&names[other]) {
                 let (from, to) = (group[other], group[one]);
                 group.iter_mut().filter(|number| **number == from).for_each(|number| *number = to);
             }
@@ -204,7 +205,7 @@ fn stands_alone(clause: &Clause, text: &str) -> bool {
     }
 }
 
-const fn on_keys(operation: &Operation) -> bool {
+const fn affects_keys(operation: &Operation) -> bool {
     matches!(operation, Operation::AddKey(_) | Operation::AddForeignKey(_) | Operation::DropColumn { .. })
         || ties_keys(operation)
 }
@@ -270,7 +271,7 @@ impl ClauseNames {
 
     /// Whether two clauses speak of the same column or key, so that only the server knows what they mean together. A
     /// column that one adds and the other uses is no such case: it is there first.
-    fn tied(&self, other: &Self) -> bool {
+    fn is_tied_to(&self, other: &Self) -> bool {
         let uses = |one: &Self, other: &Self| !one.adds_column && !one.columns.is_disjoint(&other.words);
         !self.columns.is_disjoint(&other.columns)
             || !self.keys.is_disjoint(&other.keys)

@@ -9,7 +9,7 @@ use crate::ddl::model::{Column, Table, Visibility, bytes_per_character, lone_col
 use crate::sql::ServerVersion;
 
 /// Types that other databases have, and what to write instead. Sorted.
-const ELSEWHERE: &[(&str, &str)] = &[
+const OTHER_DBMS_TYPES: &[(&str, &str)] = &[
     ("autoincrement", "INT AUTO_INCREMENT PRIMARY KEY"),
     ("bigserial", "BIGINT AUTO_INCREMENT"),
     ("bpchar", "CHAR"),
@@ -36,10 +36,10 @@ const ELSEWHERE: &[(&str, &str)] = &[
 ];
 
 /// Types are known of all versions before this; later ones may have more.
-const FIRST_UNKNOWN: ServerVersion = ServerVersion::new(13, 0, 0);
+const FIRST_UNKNOWN_VERSION: ServerVersion = ServerVersion::new(13, 0, 0);
 
 /// Words that stand where a type was forgotten. Sorted.
-const NO_TYPE: &[&str] = &[
+const WORDS_AFTER_MISSING_TYPE: &[&str] = &[
     "after",
     "as",
     "auto_increment",
@@ -57,22 +57,23 @@ const NO_TYPE: &[&str] = &[
 ];
 
 /// What the server's parser says of definitions, before it looks at any table.
-pub(super) fn written(scene: &Scene<'_>, definitions: &[&ColumnDef], found: &mut Vec<Refusal>) {
+pub(super) fn check_as_written(scene: &Scene<'_>, definitions: &[&ColumnDef], found: &mut Vec<Refusal>) {
     for def in definitions {
         let name = &def.name.value;
         let mut refuse = |span, text: String| found.push(Refusal::does_not_fit(span, text));
         if let BaseType::Other(word) = &def.data_type.name {
-            if let Ok(index) = ELSEWHERE.binary_search_by(|(other, _)| (*other).cmp(word)) {
-                let text = format!("MariaDB has no type {}; it is {}.", word.to_uppercase(), ELSEWHERE[index].1);
+            if let Ok(index) = OTHER_DBMS_TYPES.binary_search_by(|(other, _)| (*other).cmp(word)) {
+                let text = format!("MariaDB has no type {}; it is {}.", word.to_uppercase(), OTHER_DBMS_TYPES[index].1);
                 refuse(def.data_type.span, text);
-            } else if NO_TYPE.binary_search(&word.as_str()).is_ok() || word.is_empty() && !def.row_start && !def.row_end
+            } else if WORDS_AFTER_MISSING_TYPE.binary_search(&word.as_str()).is_ok()
+                || word.is_empty() && !def.row_start && !def.row_end
             {
                 refuse(def.data_type.span, format!("`{name}` has no type. Write it after the name."));
-            } else if !word.is_empty() && scene.profile.version < FIRST_UNKNOWN && !word.starts_with("test_") {
+            } else if !word.is_empty() && scene.profile.version < FIRST_UNKNOWN_VERSION && !word.starts_with("test_") {
                 refuse(def.data_type.span, format!("MariaDB has no type {}.", word.to_uppercase()));
             }
         }
-        if let Some(text) = size(&def.data_type) {
+        if let Some(text) = why_size_invalid(&def.data_type) {
             refuse(def.data_type.span, format!("`{name}`: {text}"));
         }
         let nullless = def.nullable == Some(false) || def.key == Some(ColumnKey::Primary);
@@ -83,7 +84,7 @@ pub(super) fn written(scene: &Scene<'_>, definitions: &[&ColumnDef], found: &mut
             if !matches!(def.default, None | Some(DefaultValue::Null)) {
                 refuse(def.span, format!("`{name}` is AUTO_INCREMENT, and takes no DEFAULT besides."));
             }
-            if !counts(&def.data_type.name) {
+            if !allows_auto_increment(&def.data_type.name) {
                 refuse(def.data_type.span, format!("`{name}` is AUTO_INCREMENT, which only whole numbers can be."));
             }
         }
@@ -98,7 +99,7 @@ pub(super) fn written(scene: &Scene<'_>, definitions: &[&ColumnDef], found: &mut
             refuse(update.span, format!("`{name}`: ON UPDATE is for DATETIME and TIMESTAMP."));
         }
         if let Some(update) = &def.on_update
-            && let (Some(digits), Some(column)) = (digits(update.span.of(scene.text)), def.data_type.length)
+            && let (Some(digits), Some(column)) = (fractional_digits(update.span.of(scene.text)), def.data_type.length)
             && digits > 0
             && digits < column
         {
@@ -108,17 +109,17 @@ pub(super) fn written(scene: &Scene<'_>, definitions: &[&ColumnDef], found: &mut
             );
             found.push(Refusal::does_not_fit(update.span, text));
         }
-        expressions::written(scene, def, found);
+        expressions::check_as_written(scene, def, found);
     }
 }
 
 /// The 3 of `CURRENT_TIMESTAMP(3)`.
-fn digits(now: &str) -> Option<u64> {
+fn fractional_digits(now: &str) -> Option<u64> {
     now.split_once('(')?.1.trim_end_matches(')').trim().parse().ok()
 }
 
 /// Whether AUTO_INCREMENT is taken.
-fn counts(name: &BaseType) -> bool {
+fn allows_auto_increment(name: &BaseType) -> bool {
     use BaseType as T;
     matches!(
         name,
@@ -136,7 +137,7 @@ fn counts(name: &BaseType) -> bool {
 }
 
 /// What is wrong with the numbers in a type's parentheses. Source: Column_definition::check() in sql/field.cc; measured.
-fn size(data_type: &DataType) -> Option<String> {
+fn why_size_invalid(data_type: &DataType) -> Option<String> {
     use BaseType as T;
     let length = data_type.length.unwrap_or(0);
     let decimals = data_type.decimals.map(u64::from);
@@ -166,7 +167,7 @@ fn size(data_type: &DataType) -> Option<String> {
 }
 
 /// The definitions that the statement really makes, as they stand in `after`.
-pub(super) fn defined(
+pub(super) fn check_in_table(
     scene: &Scene<'_>,
     definitions: &[&ColumnDef],
     before: Option<&Table>,
@@ -178,30 +179,36 @@ pub(super) fn defined(
         let Some(column) = after.column(&def.name.value) else { continue };
         let known = ResolvedColumn { column, charset: charset(def, column, after) };
         let old = before.and_then(|table| table.column_by_id(column.id));
-        definition(scene, def, known, old, found);
-        expressions::defined(scene, def, after, found);
+        check_definition(scene, def, known, old, found);
+        expressions::check_in_table(scene, def, after, found);
     }
 }
 
 /// The same for an unknown table: what fits no table at all.
-pub(super) fn anywhere(scene: &Scene<'_>, definitions: &[&ColumnDef], found: &mut Vec<Refusal>) {
+pub(super) fn check_without_table(scene: &Scene<'_>, definitions: &[&ColumnDef], found: &mut Vec<Refusal>) {
     for def in definitions {
         names::of_table_or_column(&def.name, "column", found);
         let column = lone_column(def, &scene.profile.settings, scene.text);
         let charset = charset_written(def).then_some(column.data_type.charset.as_deref()).flatten();
-        definition(scene, def, ResolvedColumn { column: &column, charset }, None, found);
+        check_definition(scene, def, ResolvedColumn { column: &column, charset }, None, found);
     }
 }
 
 /// SET DEFAULT.
-pub(super) fn defaults(scene: &Scene<'_>, operations: &[&Operation], after: &Table, found: &mut Vec<Refusal>) {
+pub(super) fn check_set_defaults(
+    scene: &Scene<'_>,
+    operations: &[&Operation],
+    after: &Table,
+    found: &mut Vec<Refusal>,
+) {
     for operation in operations {
         let Operation::SetDefault { column: name, default, .. } = operation else { continue };
         let Some(column) = after.column(&name.value) else { continue };
         let refused = match default {
             DefaultValue::Literal(expr) if !column.auto_increment => {
                 let written = expr.span.of(scene.text);
-                values::misfits(&column.data_type, written, scene.profile).then(|| no_value(written, column))
+                values::misfits(&column.data_type, written, scene.profile)
+                    .then(|| invalid_default_message(written, column))
             }
             DefaultValue::Null if !column.nullable && !column.auto_increment => {
                 Some(format!("`{}` cannot be NULL, and DEFAULT NULL says that it is.", column.name))
@@ -212,7 +219,7 @@ pub(super) fn defaults(scene: &Scene<'_>, operations: &[&Operation], after: &Tab
     }
 }
 
-fn no_value(written: &str, column: &Column) -> String {
+fn invalid_default_message(written: &str, column: &Column) -> String {
     let data_type = &column.data_type;
     let many = data_type.members.len() > 10;
     let shown = if many { data_type.base.name().to_owned() } else { data_type.to_string() };
@@ -235,7 +242,7 @@ fn charset_written(def: &ColumnDef) -> bool {
     def.data_type.charset.is_some() || def.data_type.collation.is_some()
 }
 
-fn definition(
+fn check_definition(
     scene: &Scene<'_>,
     def: &ColumnDef,
     known: ResolvedColumn<'_>,
@@ -249,7 +256,7 @@ fn definition(
     if let Some(DefaultValue::Literal(expr)) = &def.default
         && values::misfits(data_type, expr.span.of(scene.text), scene.profile)
     {
-        refuse(expr.span, no_value(expr.span.of(scene.text), column));
+        refuse(expr.span, invalid_default_message(expr.span.of(scene.text), column));
     }
     let bytes = known.charset.map_or(1, |charset| bytes_per_character(Some(charset)));
     let longest = 65_532 / bytes;

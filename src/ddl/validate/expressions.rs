@@ -8,7 +8,7 @@ use crate::sql::{Dialect, Function, Token, TokenKind, tokens};
 
 /// Functions of other databases, which no definition can have made as a stored function either, and what to call
 /// instead. Sorted.
-const ELSEWHERE: &[(&str, &str)] = &[
+const OTHER_DBMS_FUNCTIONS: &[(&str, &str)] = &[
     ("bin_to_uuid", "a column of type UUID"),
     ("gen_random_uuid", "UUID()"),
     ("getdate", "CURRENT_TIMESTAMP"),
@@ -23,7 +23,7 @@ const ELSEWHERE: &[(&str, &str)] = &[
 ];
 
 /// Why, and what to write instead.
-pub(super) const SPACES: &str =
+pub(super) const CHAR_PADDING_ADVICE: &str =
     "it is CHAR, and the session decides whether the spaces at its end count. Read RTRIM(column), or make it VARCHAR.";
 
 /// Where an expression stands.
@@ -61,38 +61,38 @@ fn of_column(def: &ColumnDef) -> impl Iterator<Item = (&Expr, ExpressionUse)> {
 }
 
 /// What the parser says of the expressions of a column.
-pub(super) fn written(scene: &Scene<'_>, def: &ColumnDef, found: &mut Vec<Refusal>) {
+pub(super) fn check_as_written(scene: &Scene<'_>, def: &ColumnDef, found: &mut Vec<Refusal>) {
     for (expr, place) in of_column(def) {
-        calls(scene, expr, place, found);
+        check_calls(scene, expr, place, found);
     }
 }
 
 /// What a check of the table calls and reads, and its name.
 pub(super) fn of_check(scene: &Scene<'_>, check: &CheckDef, table: &Table, found: &mut Vec<Refusal>) {
-    calls(scene, &check.expr, ExpressionUse::Check, found);
-    reads(&check.expr, ExpressionUse::Check, table, found);
-    check.name.iter().for_each(|name| names::name(name, "check", found));
+    check_calls(scene, &check.expr, ExpressionUse::Check, found);
+    check_columns_read(&check.expr, ExpressionUse::Check, table, found);
+    check.name.iter().for_each(|name| names::check_name(name, "check", found));
 }
 
-fn calls(scene: &Scene<'_>, expr: &Expr, place: ExpressionUse, found: &mut Vec<Refusal>) {
+fn check_calls(scene: &Scene<'_>, expr: &Expr, place: ExpressionUse, found: &mut Vec<Refusal>) {
     if expr.facts.subquery {
         found.push(Refusal::does_not_fit(expr.span, format!("{} holds no subquery.", capital(place.name()))));
         return;
     }
     let is_stored = matches!(place, ExpressionUse::Check | ExpressionUse::Stored);
     for function in &expr.facts.functions {
-        if let Ok(index) = ELSEWHERE.binary_search_by(|(name, _)| (*name).cmp(function)) {
+        if let Ok(index) = OTHER_DBMS_FUNCTIONS.binary_search_by(|(name, _)| (*name).cmp(function)) {
             let text = format!(
                 "MariaDB has no function {}(), and {} calls none of one's own. Use {}.",
                 function.to_uppercase(),
                 place.name(),
-                ELSEWHERE[index].1
+                OTHER_DBMS_FUNCTIONS[index].1
             );
             found.push(Refusal::does_not_fit(expr.span, text));
-        } else if Function::NotInDefinitions.has(function) {
+        } else if Function::NotInDefinitions.applies_to(function) {
             let text = format!("{} does not take {}().", capital(place.name()), function.to_uppercase());
             found.push(Refusal::does_not_fit(expr.span, text));
-        } else if is_stored && Function::NotStored.has(function) {
+        } else if is_stored && Function::NotStored.applies_to(function) {
             let text = format!(
                 "{} does not take {}, which another moment or session would answer otherwise.",
                 capital(place.name()),
@@ -116,15 +116,19 @@ fn capital(text: &str) -> String {
 }
 
 /// What the expressions of a column read, where the table is known.
-pub(super) fn defined(scene: &Scene<'_>, def: &ColumnDef, after: &Table, found: &mut Vec<Refusal>) {
+pub(super) fn check_in_table(scene: &Scene<'_>, def: &ColumnDef, after: &Table, found: &mut Vec<Refusal>) {
     let stored = def.generated.as_ref().filter(|generated| generated.kind == GeneratedKind::Stored);
-    let padded = after.column(&def.name.value).and_then(|column| padded(scene, column, after));
+    let padded = after.column(&def.name.value).and_then(|column| padded_char_source(scene, column, after));
     if let (Some(generated), Some(read)) = (stored, padded) {
-        let text = format!("{} does not read `{}` so: {SPACES}", capital(ExpressionUse::Stored.name()), read.name);
+        let text = format!(
+            "{} does not read `{}` so: {CHAR_PADDING_ADVICE}",
+            capital(ExpressionUse::Stored.name()),
+            read.name
+        );
         found.push(Refusal::does_not_fit(generated.expr.span, text));
     }
     for (expr, place) in of_column(def) {
-        reads(expr, place, after, found);
+        check_columns_read(expr, place, after, found);
         let itself = expr.facts.columns.iter().any(|column| same_name(&column.value, &def.name.value));
         if itself && place != ExpressionUse::Check {
             found.push(Refusal::does_not_fit(expr.span, format!("`{}` reads itself.", def.name.value)));
@@ -142,9 +146,9 @@ pub(super) fn defined(scene: &Scene<'_>, def: &ColumnDef, after: &Table, found: 
 /// its `sql_mode` to say (`PAD_CHAR_TO_FULL_LENGTH`), so the server neither stores nor indexes such a value, whatever
 /// the mode is; only a CHAR that copies the column is taken. Only calls of the functions that were measured are judged:
 /// an operator may compare without the spaces.
-pub(super) fn padded<'t>(scene: &Scene<'_>, column: &Column, table: &'t Table) -> Option<&'t Column> {
+pub(super) fn padded_char_source<'t>(scene: &Scene<'_>, column: &Column, table: &'t Table) -> Option<&'t Column> {
     let generated = column.generated.as_ref()?;
-    let measured = |function: &String| Function::SeesSpaces.has(function);
+    let measured = |function: &String| Function::SeesSpaces.applies_to(function);
     let copied = generated.functions.is_empty() && column.data_type.base == BaseType::Char;
     if copied || !generated.functions.iter().all(measured) || !only_calls(generated, scene.profile.settings.dialect) {
         return None;
@@ -185,7 +189,7 @@ fn computed_later(column: &str, read: &str, table: &Table) -> bool {
     }
 }
 
-fn reads(expr: &Expr, place: ExpressionUse, after: &Table, found: &mut Vec<Refusal>) {
+fn check_columns_read(expr: &Expr, place: ExpressionUse, after: &Table, found: &mut Vec<Refusal>) {
     for name in &expr.facts.columns {
         match after.column(&name.value) {
             None => {

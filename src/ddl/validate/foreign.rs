@@ -23,7 +23,7 @@ impl Child<'_> {
         format!("`{}` of {table}", self.key.name)
     }
 
-    fn drop(&self, scene: &Scene<'_>) -> String {
+    fn drop_key_sql(&self, scene: &Scene<'_>) -> String {
         format!("ALTER TABLE {} DROP FOREIGN KEY `{}`", name(scene, self.table), self.key.name)
     }
 }
@@ -66,14 +66,14 @@ impl<'a> Scene<'a> {
         catalog
             .tables()
             .map(|table| &**table)
-            .filter(|table| !table.foreign_keys.is_empty() && !table.temporary && table.is_sure())
+            .filter(|table| !table.foreign_keys.is_empty() && !table.temporary && table.is_fully_known())
             .flat_map(of)
             .collect()
     }
 }
 
 /// What refers to tables that the statement drops, empties or replaces. `scene` is before it.
-pub(super) fn in_the_way(scene: &Scene<'_>) -> Vec<Refusal> {
+pub(super) fn blocking_references(scene: &Scene<'_>) -> Vec<Refusal> {
     if !scene.profile.foreign_key_checks {
         return Vec::new();
     }
@@ -91,7 +91,7 @@ pub(super) fn in_the_way(scene: &Scene<'_>) -> Vec<Refusal> {
                 "{} cannot be {verb}: the foreign key {} refers to it. First: {}",
                 name.qualified(scene.database),
                 child.label(scene),
-                child.drop(scene)
+                child.drop_key_sql(scene)
             );
             found.push(Refusal::does_not_fit(name.span(), text));
         }
@@ -116,11 +116,11 @@ pub(super) fn in_the_way(scene: &Scene<'_>) -> Vec<Refusal> {
 pub(super) fn of_create(scene: &Scene<'_>, create: &CreateTable, table: &Table, found: &mut Vec<Refusal>) {
     for def in &create.columns {
         if let Some(references) = &def.references {
-            check(scene, None, &[&def.name], references, table, table, found);
+            check_against_parent(scene, None, &[&def.name], references, table, table, found);
         }
     }
     for def in &create.foreign_keys {
-        key(scene, def, None, table, found);
+        check_definition(scene, def, None, table, found);
     }
 }
 
@@ -134,10 +134,10 @@ pub(super) fn of_alter(
 ) {
     for operation in operations {
         match operation {
-            Operation::AddForeignKey(def) => key(scene, def, Some(before), after, found),
+            Operation::AddForeignKey(def) => check_definition(scene, def, Some(before), after, found),
             Operation::AddColumn { column, .. } => {
                 if let Some(references) = &column.references {
-                    check(scene, None, &[&column.name], references, before, after, found);
+                    check_against_parent(scene, None, &[&column.name], references, before, after, found);
                 }
             }
             _ => {}
@@ -145,17 +145,29 @@ pub(super) fn of_alter(
     }
 }
 
-fn key(scene: &Scene<'_>, def: &ForeignKeyDef, before: Option<&Table>, table: &Table, found: &mut Vec<Refusal>) {
+fn check_definition(
+    scene: &Scene<'_>,
+    def: &ForeignKeyDef,
+    before: Option<&Table>,
+    table: &Table,
+    found: &mut Vec<Refusal>,
+) {
     if let Some(name) = def.written_name() {
-        names::name(name, "foreign key", found);
-        duplicate(scene, name, before, table, found);
+        names::check_name(name, "foreign key", found);
+        check_duplicate_name(scene, name, before, table, found);
     }
     let columns: Vec<&Ident> = def.columns.iter().collect();
-    check(scene, Some(def), &columns, &def.references, before.unwrap_or(table), table, found);
+    check_against_parent(scene, Some(def), &columns, &def.references, before.unwrap_or(table), table, found);
 }
 
 /// InnoDB keeps the names of foreign keys by database, and takes a new one before the old one is gone.
-fn duplicate(scene: &Scene<'_>, name: &Ident, before: Option<&Table>, table: &Table, found: &mut Vec<Refusal>) {
+fn check_duplicate_name(
+    scene: &Scene<'_>,
+    name: &Ident,
+    before: Option<&Table>,
+    table: &Table,
+    found: &mut Vec<Refusal>,
+) {
     if !table.is_innodb() || !scene.profile.foreign_key_checks {
         return;
     }
@@ -185,7 +197,7 @@ fn duplicate(scene: &Scene<'_>, name: &Ident, before: Option<&Table>, table: &Ta
 
 /// A new foreign key against its parent. `own` is the table in which a parent of the same name is looked for: as it was
 /// before ALTER TABLE. Source: dict_foreign_find_index() and cmp_cols_are_equal() in InnoDB; measured.
-fn check(
+fn check_against_parent(
     scene: &Scene<'_>,
     def: Option<&ForeignKeyDef>,
     columns: &[&Ident],
@@ -214,7 +226,7 @@ fn check(
         }
         return;
     };
-    if let Some(text) = actions(references, &children, table) {
+    if let Some(text) = why_actions_invalid(references, &children, table) {
         return refuse(text);
     }
     if let Some(twice) = columns.iter().enumerate().find_map(|(index, name)| {
@@ -238,7 +250,7 @@ fn check(
         }
         Lookup::Unknown => return,
     };
-    if !parent.is_sure() {
+    if !parent.is_fully_known() {
         return;
     }
     if table.temporary || parent.temporary {
@@ -268,7 +280,7 @@ fn check(
     }
     let sure = !table.charset_assumed && !parent.charset_assumed;
     for (child, parent) in children.iter().zip(&parents) {
-        if let Some(why) = differ(&child.data_type, &parent.data_type, sure) {
+        if let Some(why) = why_types_incompatible(&child.data_type, &parent.data_type, sure) {
             return refuse(format!(
                 "`{}` is {} and refers to `{}` of {shown}, which is {}: {why}",
                 child.name,
@@ -295,7 +307,7 @@ fn begins_with(key: &Key, columns: &[ColumnId]) -> bool {
 }
 
 /// What an action would write into columns that do not take it.
-fn actions(references: &References, children: &[&Column], table: &Table) -> Option<String> {
+fn why_actions_invalid(references: &References, children: &[&Column], table: &Table) -> Option<String> {
     use ReferentialAction::{Cascade, SetDefault, SetNull};
     let (delete, update) = (references.on_delete, references.on_update);
     let nulls = delete == Some(SetNull) || update == Some(SetNull);
@@ -357,7 +369,7 @@ fn stored(data_type: &ColumnType) -> Stored {
 }
 
 /// Why values of two types cannot be compared by a foreign key; `None` where they can, or where that is not known.
-fn differ(child: &ColumnType, parent: &ColumnType, sure: bool) -> Option<&'static str> {
+fn why_types_incompatible(child: &ColumnType, parent: &ColumnType, sure: bool) -> Option<&'static str> {
     if child.base.is_text_or_blob() || parent.base.is_text_or_blob() {
         return Some("no foreign key takes TEXT or BLOB.");
     }
@@ -394,7 +406,12 @@ struct ChangedTable<'a> {
 }
 
 /// What the foreign keys have against a change of their tables.
-pub(super) fn existing(scene: &Scene<'_>, applied: &Applied, operations: &[&Operation], found: &mut Vec<Refusal>) {
+pub(super) fn check_existing_keys(
+    scene: &Scene<'_>,
+    applied: &Applied,
+    operations: &[&Operation],
+    found: &mut Vec<Refusal>,
+) {
     let (Some(before), Some(after)) = (applied.before.as_deref(), applied.after.as_deref()) else { return };
     let children = scene.children(before);
     if !before.is_innodb() || before.foreign_keys.is_empty() && children.is_empty() {
@@ -423,21 +440,23 @@ pub(super) fn existing(scene: &Scene<'_>, applied: &Applied, operations: &[&Oper
         let what = if after.is_innodb() { "partitions" } else { "another engine" };
         let text = format!(
             "A table with foreign keys, or one that they refer to, gets no {what}. First, in a statement of its own: {}",
-            child.drop(scene)
+            child.drop_key_sql(scene)
         );
         found.push(Refusal::does_not_fit(None, text));
         return;
     }
     for key in before.foreign_keys.iter().filter(|key| !change.drops(key)) {
         let child = Child { table: before, key };
-        found.extend(change.against(&child, &key.columns, true).map(|text| Refusal::does_not_fit(None, text)));
+        found.extend(
+            change.why_change_refused(&child, &key.columns, true).map(|text| Refusal::does_not_fit(None, text)),
+        );
     }
     for child in &children {
         let own = scene.same_table(child.table, before);
         let ids: Option<Vec<ColumnId>> =
             child.key.parent_columns.iter().map(|name| Some(before.column(name)?.id)).collect();
         if let Some(ids) = ids.filter(|_| !own || !change.drops(child.key)) {
-            found.extend(change.against(child, &ids, false).map(|text| Refusal::does_not_fit(None, text)));
+            found.extend(change.why_change_refused(child, &ids, false).map(|text| Refusal::does_not_fit(None, text)));
         }
     }
 }
@@ -448,9 +467,9 @@ impl ChangedTable<'_> {
     }
 
     /// What a foreign key has against the change of its columns in this table, as the child or as the parent.
-    fn against(&self, child: &Child<'_>, ids: &[ColumnId], own: bool) -> Option<String> {
+    fn why_change_refused(&self, child: &Child<'_>, ids: &[ColumnId], own: bool) -> Option<String> {
         let label = child.label(self.scene);
-        let way = child.drop(self.scene);
+        let way = child.drop_key_sql(self.scene);
         let checked = self.scene.profile.foreign_key_checks;
         for id in ids {
             let old = self.before.column_by_id(*id)?;

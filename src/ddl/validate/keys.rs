@@ -18,7 +18,7 @@ pub(super) fn of_create(scene: &Scene<'_>, create: &CreateTable, table: &Table, 
             let text = format!("The key names the column `{}`, which does not exist.", part.column.value);
             found.push(Refusal::does_not_fit(part.span, text));
         }
-        key(scene, def, table, found);
+        check_key(scene, def, table, found);
     }
     create.checks.iter().for_each(|check| expressions::of_check(scene, check, table, found));
 }
@@ -33,13 +33,13 @@ pub(super) fn of_alter(
 ) {
     for operation in operations {
         match operation {
-            Operation::AddKey(def) => key(scene, def, after, found),
+            Operation::AddKey(def) => check_key(scene, def, after, found),
             Operation::AddColumn { column, .. }
             | Operation::ModifyColumn { column, .. }
             | Operation::ChangeColumn { column, .. } => of_column(scene, column, after, found),
             Operation::AddCheck(check) => expressions::of_check(scene, check, after, found),
             Operation::RenameKey { from, to, .. } => {
-                names::name(to, "key", found);
+                names::check_name(to, "key", found);
                 for name in [from, to].into_iter().filter(|name| same_name(&name.value, "PRIMARY")) {
                     let text = "The primary key is always called PRIMARY, and no other key is.";
                     found.push(Refusal::does_not_fit(name.span, text));
@@ -82,13 +82,13 @@ fn of_column(scene: &Scene<'_>, def: &ColumnDef, table: &Table, found: &mut Vec<
     let Some(kind) = def.key else { return };
     let key_type = if kind == ColumnKey::Primary { KeyType::Primary } else { KeyType::Unique };
     let part = KeyPart { span: def.name.span, column: def.name.clone(), prefix: None, descending: false };
-    parts(scene, key_type, &[part], table, found);
+    check_key_parts(scene, key_type, &[part], table, found);
 }
 
 /// A key that is written by itself.
-pub(super) fn key(scene: &Scene<'_>, def: &KeyDef, table: &Table, found: &mut Vec<Refusal>) {
+pub(super) fn check_key(scene: &Scene<'_>, def: &KeyDef, table: &Table, found: &mut Vec<Refusal>) {
     if def.key_type != KeyType::Primary {
-        def.written_name().into_iter().for_each(|name| of_key(name, table, found));
+        def.written_name().into_iter().for_each(|name| check_key_name(name, table, found));
     }
     for option in &def.options {
         match option {
@@ -104,11 +104,11 @@ pub(super) fn key(scene: &Scene<'_>, def: &KeyDef, table: &Table, found: &mut Ve
             _ => {}
         }
     }
-    parts(scene, def.key_type, &def.parts, table, found);
+    check_key_parts(scene, def.key_type, &def.parts, table, found);
 }
 
-fn of_key(name: &Ident, table: &Table, found: &mut Vec<Refusal>) {
-    names::name(name, "key", found);
+fn check_key_name(name: &Ident, table: &Table, found: &mut Vec<Refusal>) {
+    names::check_name(name, "key", found);
     let taken = name.value.is_empty()
         || same_name(&name.value, "PRIMARY")
         || table.is_innodb() && same_name(&name.value, "GEN_CLUST_INDEX");
@@ -117,7 +117,7 @@ fn of_key(name: &Ident, table: &Table, found: &mut Vec<Refusal>) {
     }
 }
 
-fn parts(scene: &Scene<'_>, kind: KeyType, parts: &[KeyPart], table: &Table, found: &mut Vec<Refusal>) {
+fn check_key_parts(scene: &Scene<'_>, kind: KeyType, parts: &[KeyPart], table: &Table, found: &mut Vec<Refusal>) {
     if parts.len() > 32 {
         let text = format!("The key has {} columns; 32 are allowed.", parts.len());
         found.push(Refusal::does_not_fit(parts[0].span, text));
@@ -128,23 +128,28 @@ fn parts(scene: &Scene<'_>, kind: KeyType, parts: &[KeyPart], table: &Table, fou
             found.push(Refusal::does_not_fit(part.span, text));
         }
         let Some(column) = table.column(&part.column.value) else { continue };
-        if let Some(text) = wrong(kind, part, column) {
+        if let Some(text) = why_part_invalid(kind, part, column) {
             found.push(Refusal::does_not_fit(part.span, text));
-        } else if let Some(read) = expressions::padded(scene, column, table) {
-            let text = format!("No key holds `{}`, which reads `{}`: {}", column.name, read.name, expressions::SPACES);
+        } else if let Some(read) = expressions::padded_char_source(scene, column, table) {
+            let text = format!(
+                "No key holds `{}`, which reads `{}`: {}",
+                column.name,
+                read.name,
+                expressions::CHAR_PADDING_ADVICE
+            );
             found.push(Refusal::does_not_fit(part.span, text));
         }
     }
     if found.is_empty() {
         found.extend(
-            length(scene, kind, parts, table)
+            why_too_long(scene, kind, parts, table)
                 .map(|text| Refusal::does_not_fit(parts.first().map(|part| part.span), text)),
         );
     }
 }
 
 /// Why a column cannot be a part of such a key. Source: mysql_prepare_create_table() in sql/sql_table.cc; measured.
-fn wrong(kind: KeyType, part: &KeyPart, column: &Column) -> Option<String> {
+fn why_part_invalid(kind: KeyType, part: &KeyPart, column: &Column) -> Option<String> {
     let (name, data_type) = (&column.name, &column.data_type);
     let base = &data_type.base;
     let sized = base.is_sized_string();
@@ -204,14 +209,14 @@ fn prefix_passes(data_type: &ColumnType, prefix: u64) -> bool {
         | B::Year
         | B::Uuid
         | B::Inet4
-        | B::Inet6 => prefix == rows::fixed(data_type),
+        | B::Inet6 => prefix == rows::fixed_type_bytes(data_type),
         _ => true,
     }
 }
 
 /// Why a key is too long. A unique key that is too long is kept as a hash, and other keys hold as much of a single long
 /// column as fits.
-fn length(scene: &Scene<'_>, kind: KeyType, parts: &[KeyPart], table: &Table) -> Option<String> {
+fn why_too_long(scene: &Scene<'_>, kind: KeyType, parts: &[KeyPart], table: &Table) -> Option<String> {
     if !kind.is_ordinary() || scene.profile.page_size != 16_384 {
         return None;
     }
@@ -227,7 +232,7 @@ fn length(scene: &Scene<'_>, kind: KeyType, parts: &[KeyPart], table: &Table) ->
     for part in parts {
         let column = table.column(&part.column.value)?;
         let base = &column.data_type.base;
-        let least = held(table, part, column);
+        let least = min_part_bytes(table, part, column);
         let whole = part.prefix.is_none() && (base.is_text_or_blob());
         // With another character set it may be longer, and become a hash.
         hashed |= whole || base.has_charset() && sure_charset(table, &column.data_type).is_none();
@@ -249,7 +254,7 @@ fn length(scene: &Scene<'_>, kind: KeyType, parts: &[KeyPart], table: &Table) ->
 }
 
 /// At least how many bytes of a column a key holds.
-fn held(table: &Table, part: &KeyPart, column: &Column) -> u64 {
+fn min_part_bytes(table: &Table, part: &KeyPart, column: &Column) -> u64 {
     let data_type = &column.data_type;
     let width = match sure_charset(table, data_type) {
         Some(charset) if data_type.base.has_charset() => bytes_per_character(Some(charset)),
@@ -259,6 +264,6 @@ fn held(table: &Table, part: &KeyPart, column: &Column) -> u64 {
         ref base if base.is_sized_string() => part.prefix.or(data_type.length).unwrap_or(1) * width,
         BaseType::TinyText | BaseType::TinyBlob if part.prefix.is_none() => 0,
         ref base if base.is_text_or_blob() => part.prefix.map_or(3072, |prefix| prefix * width),
-        _ => rows::fixed(data_type).max(1),
+        _ => rows::fixed_type_bytes(data_type).max(1),
     }
 }

@@ -59,7 +59,7 @@ impl Catalog {
         database: Option<&str>,
         profile: &ServerProfile,
     ) -> Applied {
-        let profile = &*profile.within(statement, text);
+        let profile = &*profile.with_statement_variables(statement, text);
         let default = database.map(str::to_owned).or_else(|| self.default_database.clone());
         let default = default.as_deref();
         let scene = Scene { statement, text, database: default, catalog: self, profile };
@@ -70,8 +70,8 @@ impl Catalog {
         }
         let named = found.is_empty();
         if named {
-            found = foreign::in_the_way(&scene);
-            partitions::maintained(&scene, &mut found);
+            found = foreign::blocking_references(&scene);
+            partitions::check_maintenance(&scene, &mut found);
             versioning::refusals(&scene, &mut found);
             names::of_statement(statement, &mut found);
             triggers::refusals(&scene, &mut found);
@@ -79,19 +79,19 @@ impl Catalog {
         if !found.is_empty() && matches!(statement.body, Body::Head | Body::Database(_)) {
             return Applied { problems: found, ..Applied::default() };
         }
-        let makes = makes(&scene);
-        let kept = self.keep(&statement.touched(), default);
+        let makes = is_sure_to_create(&scene);
+        let kept = self.checkpoint_names(&statement.touched(), default);
         let mut applied = self.apply(statement, text, database);
         if named {
             found.append(&mut applied.problems);
             let scene = Scene { statement, text, database: default, catalog: self, profile };
-            definitions(&scene, makes, &applied, &mut found);
+            check_definitions(&scene, makes, &applied, &mut found);
         }
         if !found.is_empty() {
             self.put_back(kept);
             applied.after.clone_from(&applied.before);
         } else {
-            self.take_corrections(text);
+            self.apply_corrections(text);
         }
         // Several clauses may have the same mistake.
         found.dedup_by(|next, one| next.text == one.text);
@@ -101,7 +101,7 @@ impl Catalog {
 }
 
 /// Whether the statement is sure to make what it defines, if nothing is wrong with it.
-fn makes(scene: &Scene<'_>) -> bool {
+fn is_sure_to_create(scene: &Scene<'_>) -> bool {
     match &scene.statement.body {
         Body::CreateTable(create) => {
             !create.if_not_exists || create.or_replace || scene.table(&create.table) == Lookup::Absent
@@ -111,29 +111,29 @@ fn makes(scene: &Scene<'_>) -> bool {
 }
 
 /// What is wrong with what the statement defines.
-fn definitions(scene: &Scene<'_>, makes: bool, applied: &Applied, found: &mut Vec<Refusal>) {
+fn check_definitions(scene: &Scene<'_>, makes: bool, applied: &Applied, found: &mut Vec<Refusal>) {
     match &scene.statement.body {
         Body::CreateTable(create) => {
             let definitions: Vec<&ColumnDef> = create.columns.iter().collect();
-            columns::written(scene, &definitions, found);
-            options::written(scene, &create.options, found);
+            columns::check_as_written(scene, &definitions, found);
+            options::check_as_written(scene, &create.options, found);
             let whole = create.unknown.is_empty() && create.source.is_none();
             let Some(table) = applied.after.as_deref().filter(|_| makes && whole && found.is_empty()) else { return };
-            columns::defined(scene, &definitions, None, table, found);
+            columns::check_in_table(scene, &definitions, None, table, found);
             keys::of_create(scene, create, table, found);
             foreign::of_create(scene, create, table, found);
-            create.partition_by.iter().for_each(|by| partitions::partitioned(scene, by, table, found));
+            create.partition_by.iter().for_each(|by| partitions::check_partition_by(scene, by, table, found));
             options::of_table(scene, &create.options, table, found);
             if found.is_empty() {
-                table::flaws(scene, None, table, found);
+                table::check_new_flaws(scene, None, table, found);
             }
         }
         Body::AlterTable(alter) => {
             let definitions: Vec<&ColumnDef> = alter.operations().filter_map(Operation::definition).collect();
-            columns::written(scene, &definitions, found);
+            columns::check_as_written(scene, &definitions, found);
             let options: Vec<TableOption> = alter.operations().filter_map(table_option).cloned().collect();
-            options::written(scene, &options, found);
-            options::converted(alter, found);
+            options::check_as_written(scene, &options, found);
+            options::check_convert_charset(alter, found);
             let opaque = alter.operations().any(|operation| matches!(operation, Operation::Opaque));
             if opaque || !found.is_empty() {
                 return;
@@ -143,37 +143,38 @@ fn definitions(scene: &Scene<'_>, makes: bool, applied: &Applied, found: &mut Ve
                     let sure = |operation: &&Operation| !is_conditional(operation);
                     let definitions: Vec<&ColumnDef> =
                         alter.operations().filter(sure).filter_map(Operation::definition).collect();
-                    columns::anywhere(scene, &definitions, found);
+                    columns::check_without_table(scene, &definitions, found);
                 }
                 return;
             };
-            if !before.is_sure() {
+            if !before.is_fully_known() {
                 return;
             }
-            let acting: Vec<&Operation> = alter.operations().filter(|operation| acts(operation, before)).collect();
+            let acting: Vec<&Operation> =
+                alter.operations().filter(|operation| has_effect(operation, before)).collect();
             let definitions: Vec<&ColumnDef> = acting.iter().copied().filter_map(Operation::definition).collect();
             names::of_alter(&acting, before, after, found);
-            columns::defined(scene, &definitions, Some(before), after, found);
-            columns::defaults(scene, &acting, after, found);
+            columns::check_in_table(scene, &definitions, Some(before), after, found);
+            columns::check_set_defaults(scene, &acting, after, found);
             keys::of_alter(scene, &acting, before, after, found);
             foreign::of_alter(scene, &acting, before, after, found);
             partitions::of_alter(scene, &acting, after, found);
             options::of_table(scene, &options, after, found);
-            rest(scene, &acting, applied, found);
+            check_clauses_together(scene, &acting, applied, found);
         }
         Body::CreateIndex(create) => {
             let (Some(before), Some(after)) = (applied.before.as_deref(), applied.after.as_deref()) else { return };
             let key = Operation::AddKey(Box::new(create.key.clone()));
-            let whole = before.is_sure() && create.unknown.is_empty();
-            if whole && found.is_empty() && (create.or_replace || acts(&key, before)) {
-                keys::key(scene, &create.key, after, found);
-                rest(scene, &[], applied, found);
+            let whole = before.is_fully_known() && create.unknown.is_empty();
+            if whole && found.is_empty() && (create.or_replace || has_effect(&key, before)) {
+                keys::check_key(scene, &create.key, after, found);
+                check_clauses_together(scene, &[], applied, found);
             }
         }
         Body::DropIndex(drop) => {
-            let whole = drop.unknown.is_empty() && applied.before.as_ref().is_some_and(|table| table.is_sure());
+            let whole = drop.unknown.is_empty() && applied.before.as_ref().is_some_and(|table| table.is_fully_known());
             if whole && found.is_empty() {
-                rest(scene, &[], applied, found);
+                check_clauses_together(scene, &[], applied, found);
             }
         }
         Body::Sequence(sequence) => sequences::refusals(scene, sequence, found),
@@ -182,12 +183,12 @@ fn definitions(scene: &Scene<'_>, makes: bool, applied: &Applied, found: &mut Ve
 }
 
 /// What shows only when the clauses are taken together, and they are right by themselves.
-fn rest(scene: &Scene<'_>, operations: &[&Operation], applied: &Applied, found: &mut Vec<Refusal>) {
+fn check_clauses_together(scene: &Scene<'_>, operations: &[&Operation], applied: &Applied, found: &mut Vec<Refusal>) {
     if found.is_empty() {
-        foreign::existing(scene, applied, operations, found);
+        foreign::check_existing_keys(scene, applied, operations, found);
     }
     if let Some(after) = applied.after.as_deref().filter(|_| found.is_empty()) {
-        table::flaws(scene, applied.before.as_deref(), after, found);
+        table::check_new_flaws(scene, applied.before.as_deref(), after, found);
     }
 }
 
@@ -223,7 +224,7 @@ fn is_conditional(operation: &Operation) -> bool {
 }
 
 /// Whether a clause does anything to this table.
-fn acts(operation: &Operation, before: &Table) -> bool {
+fn has_effect(operation: &Operation, before: &Table) -> bool {
     let column = |name: &Ident| before.column(&name.value).is_some();
     if !is_conditional(operation) {
         return true;

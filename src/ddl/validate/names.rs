@@ -7,20 +7,20 @@ use crate::ddl::ast::{Body, ColumnPosition, Ident, Operation, Statement};
 use crate::ddl::model::{Table, same_name};
 
 /// The longest name of a table, column, key or constraint, in characters.
-const LONGEST: usize = 64;
+const MAX_NAME_CHARS: usize = 64;
 
 /// What is wrong with a new name, whatever it names.
-pub(super) fn name(name: &Ident, what: &str, found: &mut Vec<Refusal>) {
+pub(super) fn check_name(name: &Ident, what: &str, found: &mut Vec<Refusal>) {
     let length = name.value.chars().count();
-    if length > LONGEST {
-        let text = format!("The name of the {what} has {length} characters; {LONGEST} are allowed.");
+    if length > MAX_NAME_CHARS {
+        let text = format!("The name of the {what} has {length} characters; {MAX_NAME_CHARS} are allowed.");
         found.push(Refusal::does_not_fit(name.span, text));
     }
 }
 
 /// The same for a table or a column, which has to have a name that does not end with a space.
 pub(super) fn of_table_or_column(written: &Ident, what: &str, found: &mut Vec<Refusal>) {
-    name(written, what, found);
+    check_name(written, what, found);
     if written.value.is_empty() || written.value.ends_with(' ') {
         let text = format!("`{}` is no name for a {what}: it is empty, or ends with a space.", written.value);
         found.push(Refusal::does_not_fit(written.span, text));
@@ -64,7 +64,7 @@ fn claim(operation: &Operation) -> Option<(Claim, &Ident)> {
         Operation::DropColumn { name, .. } => Some((Claim::Drop, name)),
         Operation::SetDefault { column, .. } | Operation::DropDefault { column, .. } => Some((Claim::Default, column)),
         Operation::RenameColumn { from, .. } => Some((Claim::Rename, from)),
-        _ => operation.redefined().map(|(old, _)| (Claim::Define, old)),
+        _ => operation.redefined_column().map(|(old, _)| (Claim::Define, old)),
     }
 }
 
@@ -124,11 +124,11 @@ pub(super) fn of_alter(operations: &[&Operation], before: &Table, after: &Table,
             found.push(Refusal::does_not_fit(name.span, format!("The {what} `{}` is dropped twice.", name.value)));
         }
     }
-    positions(operations, after, found);
+    check_after_clauses(operations, after, found);
 }
 
 /// AFTER names a column that is there by then.
-fn positions(operations: &[&Operation], after: &Table, found: &mut Vec<Refusal>) {
+fn check_after_clauses(operations: &[&Operation], after: &Table, found: &mut Vec<Refusal>) {
     let mut last_added: HashMap<String, usize> = HashMap::new();
     for (index, operation) in operations.iter().enumerate() {
         if let Operation::AddColumn { column, .. } = operation {

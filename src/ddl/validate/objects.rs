@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use super::{Scene, is_conditional};
 use crate::ddl::Refusal;
 use crate::ddl::ast::{Body, CreateSource, Kind, ObjectName, Operation, Statement};
-use crate::ddl::model::{Lookup, PASSES, accounts};
+use crate::ddl::model::{IF_EXISTS_HINT, Lookup, accounts};
 use crate::sql::{Span, tokens};
 
 /// What a name stands for, in a message.
@@ -33,7 +33,7 @@ pub(super) fn refusals(scene: &Scene<'_>) -> Vec<Refusal> {
             let moves = alter.operations().all(|operation| matches!(operation, Operation::RenameTable(_)));
             match lookup {
                 Lookup::View => refuse(&alter.table, format!("{} is a view, and no table.", shown(&alter.table))),
-                Lookup::Sequence if !moves && alter.operations().any(of_columns) => {
+                Lookup::Sequence if !moves && alter.operations().any(changes_columns_or_keys) => {
                     refuse(
                         &alter.table,
                         format!("{} is a sequence, which has the columns that it has.", shown(&alter.table)),
@@ -42,11 +42,11 @@ pub(super) fn refusals(scene: &Scene<'_>) -> Vec<Refusal> {
                 _ => {}
             }
         }
-        Body::CreateIndex(create) => no_table(scene, &create.table, &mut refuse),
+        Body::CreateIndex(create) => refuse_non_table(scene, &create.table, &mut refuse),
         // A sequence has no keys, and IF EXISTS skips that.
         Body::DropIndex(drop) if drop.if_exists && kind(scene.table(&drop.table)) == Some("a sequence") => {}
-        Body::DropIndex(drop) => no_table(scene, &drop.table, &mut refuse),
-        Body::TruncateTable { table, .. } => no_table(scene, table, &mut refuse),
+        Body::DropIndex(drop) => refuse_non_table(scene, &drop.table, &mut refuse),
+        Body::TruncateTable { table, .. } => refuse_non_table(scene, table, &mut refuse),
         Body::CreateTable(create) if !create.temporary => {
             // The table model says so of tables.
             let other = kind(scene.table(&create.table)).filter(|other| *other != "a table");
@@ -73,7 +73,7 @@ pub(super) fn refusals(scene: &Scene<'_>) -> Vec<Refusal> {
                 if !seen.insert(shown(name)) {
                     refuse(name, format!("{} is named twice.", shown(name)));
                 } else if !drop.if_exists {
-                    dropped(scene, name, &mut refuse);
+                    check_drop_target(scene, name, &mut refuse);
                 }
             }
         }
@@ -102,7 +102,7 @@ pub(super) fn refusals(scene: &Scene<'_>) -> Vec<Refusal> {
                     Some("a sequence") => {}
                     Some(other) => refuse(name, format!("{} is {other}, and no sequence.", shown(name))),
                     None if old == Lookup::Absent && !sequence.if_clause => {
-                        refuse(name, format!("The sequence {} does not exist. {PASSES}", shown(name)));
+                        refuse(name, format!("The sequence {} does not exist. {IF_EXISTS_HINT}", shown(name)));
                     }
                     None => {}
                 }
@@ -120,13 +120,13 @@ pub(super) fn refusals(scene: &Scene<'_>) -> Vec<Refusal> {
             {
                 refuse(name, format!("The table {} does not exist.", shown(name)));
             }
-            program(scene, &mut refuse);
-            account(scene, &mut found);
+            check_stored_program(scene, &mut refuse);
+            check_account(scene, &mut found);
         }
         Body::Database(def)
             if scene.statement.kind == Kind::CreateDatabase && !def.or_replace && !def.if_not_exists =>
         {
-            if let Some(name) = def.name.as_ref().filter(|name| scene.catalog.is_read(&name.value)) {
+            if let Some(name) = def.name.as_ref().filter(|name| scene.catalog.is_known_to_exist(&name.value)) {
                 let text = format!("There is a database {} already. IF NOT EXISTS skips that.", name.value);
                 found.push(Refusal::does_not_fit(name.span, text));
             }
@@ -137,7 +137,7 @@ pub(super) fn refusals(scene: &Scene<'_>) -> Vec<Refusal> {
 }
 
 /// Whether a clause is about columns or keys, and sure to do something.
-fn of_columns(operation: &Operation) -> bool {
+fn changes_columns_or_keys(operation: &Operation) -> bool {
     let passes = is_conditional(operation) && !matches!(operation, Operation::AddKey(_));
     !passes
         && matches!(
@@ -149,14 +149,14 @@ fn of_columns(operation: &Operation) -> bool {
         )
 }
 
-fn no_table(scene: &Scene<'_>, name: &ObjectName, refuse: &mut impl FnMut(&ObjectName, String)) {
+fn refuse_non_table(scene: &Scene<'_>, name: &ObjectName, refuse: &mut impl FnMut(&ObjectName, String)) {
     if let Some(other) = kind(scene.table(name)).filter(|other| *other != "a table") {
         refuse(name, format!("{} is {other}, and no table.", name.qualified(scene.database)));
     }
 }
 
 /// A name that DROP is given, of the kind that it asks for.
-fn dropped(scene: &Scene<'_>, name: &ObjectName, refuse: &mut impl FnMut(&ObjectName, String)) {
+fn check_drop_target(scene: &Scene<'_>, name: &ObjectName, refuse: &mut impl FnMut(&ObjectName, String)) {
     let wanted = match scene.statement.kind {
         Kind::DropView => "a view",
         Kind::DropSequence => "a sequence",
@@ -165,8 +165,10 @@ fn dropped(scene: &Scene<'_>, name: &ObjectName, refuse: &mut impl FnMut(&Object
     };
     let shown = name.qualified(scene.database);
     match (scene.table(name), wanted) {
-        (Lookup::Absent, "a view") => refuse(name, format!("The view {shown} does not exist. {PASSES}")),
-        (Lookup::Absent, "a sequence") => refuse(name, format!("The sequence {shown} does not exist. {PASSES}")),
+        (Lookup::Absent, "a view") => refuse(name, format!("The view {shown} does not exist. {IF_EXISTS_HINT}")),
+        (Lookup::Absent, "a sequence") => {
+            refuse(name, format!("The sequence {shown} does not exist. {IF_EXISTS_HINT}"))
+        }
         (other, wanted) => {
             // DROP TABLE takes sequences, too.
             let taken = |other: &&str| *other == wanted || (*other, wanted) == ("a sequence", "a table");
@@ -178,14 +180,14 @@ fn dropped(scene: &Scene<'_>, name: &ObjectName, refuse: &mut impl FnMut(&Object
 }
 
 /// Whether IF [NOT] EXISTS or OR REPLACE stands before a name.
-fn is_spared(scene: &Scene<'_>, name: Span) -> bool {
+fn has_existence_clause(scene: &Scene<'_>, name: Span) -> bool {
     let head = scene.text.get(..name.start as usize).unwrap_or_default();
     let words = tokens(head, scene.profile.settings.dialect);
     words.iter().any(|word| word.is_word(head, "EXISTS") || word.is_word(head, "REPLACE"))
 }
 
 /// Users and roles.
-fn account(scene: &Scene<'_>, found: &mut Vec<Refusal>) {
+fn check_account(scene: &Scene<'_>, found: &mut Vec<Refusal>) {
     let kind = scene.statement.kind;
     let wanted = match kind {
         Kind::CreateUser | Kind::CreateRole => false,
@@ -193,15 +195,15 @@ fn account(scene: &Scene<'_>, found: &mut Vec<Refusal>) {
         _ => return,
     };
     let named = accounts(kind, scene.text, scene.profile.settings.dialect);
-    if named.first().is_none_or(|first| is_spared(scene, first.span)) {
+    if named.first().is_none_or(|first| has_existence_clause(scene, first.span)) {
         return;
     }
     for account in named {
         // CURRENT_USER is whoever asks.
-        if scene.catalog.account(&account.name) == Some(!wanted) && !account.name.starts_with("CURRENT_USER") {
+        if scene.catalog.has_account(&account.name) == Some(!wanted) && !account.name.starts_with("CURRENT_USER") {
             let shown = account.name.trim_end_matches('@');
             let text = if wanted {
-                format!("There is no {shown}. {PASSES}")
+                format!("There is no {shown}. {IF_EXISTS_HINT}")
             } else {
                 format!("There is {shown} already. IF NOT EXISTS skips that.")
             };
@@ -211,7 +213,7 @@ fn account(scene: &Scene<'_>, found: &mut Vec<Refusal>) {
 }
 
 /// Triggers, routines and events.
-fn program(scene: &Scene<'_>, refuse: &mut impl FnMut(&ObjectName, String)) {
+fn check_stored_program(scene: &Scene<'_>, refuse: &mut impl FnMut(&ObjectName, String)) {
     let Statement { kind, objects, .. } = scene.statement;
     let Some(name) = objects.first() else { return };
     let shown = name.qualified(scene.database);
@@ -227,10 +229,10 @@ fn program(scene: &Scene<'_>, refuse: &mut impl FnMut(&ObjectName, String)) {
         Kind::CreateEvent => (None, "event"),
         _ => return,
     };
-    let spared = is_spared(scene, name.span());
+    let spared = has_existence_clause(scene, name.span());
     match dropped {
         Some(made) if !spared && there(made) == Some(false) => {
-            refuse(name, format!("The {word} {shown} does not exist. {PASSES}"));
+            refuse(name, format!("The {word} {shown} does not exist. {IF_EXISTS_HINT}"));
         }
         None if !spared && there(*kind) == Some(true) => {
             refuse(name, format!("There is a {word} {shown} already. CREATE OR REPLACE changes it."));

@@ -37,9 +37,9 @@ const ENGINES: &[&str] = &[
 ];
 
 /// What engines other than InnoDB define is not known here; these are the options that it defines itself.
-const OF_INNODB: &[&str] = &["encrypted", "encryption_key_id", "page_compressed", "page_compression_level"];
+const INNODB_OPTIONS: &[&str] = &["encrypted", "encryption_key_id", "page_compressed", "page_compression_level"];
 /// Options that every engine takes.
-const OF_ALL: &[&str] = &[
+const COMMON_OPTIONS: &[&str] = &[
     "auto_increment",
     "avg_row_length",
     "charset",
@@ -71,7 +71,7 @@ const OF_ALL: &[&str] = &[
 ];
 
 /// What the parser says of options, before it looks at any table.
-pub(super) fn written(scene: &Scene<'_>, options: &[TableOption], found: &mut Vec<Refusal>) {
+pub(super) fn check_as_written(scene: &Scene<'_>, options: &[TableOption], found: &mut Vec<Refusal>) {
     for option in options {
         match option.name.as_str() {
             "engine" => {
@@ -127,7 +127,7 @@ pub(super) fn written(scene: &Scene<'_>, options: &[TableOption], found: &mut Ve
 }
 
 /// CONVERT TO CHARACTER SET.
-pub(super) fn converted(alter: &AlterTable, found: &mut Vec<Refusal>) {
+pub(super) fn check_convert_charset(alter: &AlterTable, found: &mut Vec<Refusal>) {
     for clause in &alter.clauses {
         if let Operation::ConvertCharset { charset, collation } = &clause.operation {
             let text = charset_misfits(Some(charset), collation.as_deref());
@@ -164,7 +164,7 @@ pub(super) fn of_table(scene: &Scene<'_>, written: &[TableOption], after: &Table
     let option = |name: &str| written.iter().rev().find(|option| option.name == name);
     for unknown in written.iter().filter(|option| {
         let name = option.name.as_str();
-        !OF_INNODB.contains(&name) && !OF_ALL.contains(&name)
+        !INNODB_OPTIONS.contains(&name) && !COMMON_OPTIONS.contains(&name)
     }) {
         if !scene.profile.has_mode("IGNORE_BAD_TABLE_OPTIONS") {
             let text = format!("InnoDB has no option {}.", unknown.name.to_uppercase());

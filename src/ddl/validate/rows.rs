@@ -6,13 +6,13 @@ use crate::ddl::ast::BaseType;
 use crate::ddl::model::{Column, ColumnType, Table, bytes_per_character};
 
 /// The longest row of any engine, in bytes. Texts and blobs count as the pointers to them.
-const ROW: u64 = 65_535;
+const MAX_ROW_BYTES: u64 = 65_535;
 /// What of a row InnoDB keeps in a page of 16 KiB.
-const PAGE_ROW: u64 = 8_126;
+const MAX_IN_PAGE_ROW_BYTES: u64 = 8_126;
 
 /// Says where the least that a row can come to is too long. Sources: pack_fields() in sql/unireg.cc,
 /// dict_index_t::rec_potentially_too_big() in InnoDB; measured.
-pub(super) fn sizes(table: &Table, profile: &ServerProfile, flaws: &mut Vec<String>) {
+pub(super) fn check_row_size(table: &Table, profile: &ServerProfile, flaws: &mut Vec<String>) {
     let long = |column: &Column| column.data_type.base == BaseType::VarChar && column.data_type.length > Some(16_383);
     if !profile.is_strict() && table.columns.iter().any(long) {
         // They become TEXT.
@@ -25,14 +25,14 @@ pub(super) fn sizes(table: &Table, profile: &ServerProfile, flaws: &mut Vec<Stri
     let (mut nullable, mut row_bytes, mut page_bytes) = (0_u64, 0, 0);
     for column in table.columns.iter().filter(|column| !column.is_virtual()) {
         nullable += u64::from(column.nullable);
-        row_bytes += in_row(table, column);
-        page_bytes += in_page(table, column, pointer);
+        row_bytes += min_bytes_in_row(table, column);
+        page_bytes += min_bytes_in_page(table, column, pointer);
     }
     let nulls = nullable.div_ceil(8);
     let row = nulls + row_bytes;
-    if row > ROW {
+    if row > MAX_ROW_BYTES {
         flaws.push(format!(
-            "The longest row would have {row} bytes; {ROW} are allowed. Make long columns TEXT or BLOB."
+            "The longest row would have {row} bytes; {MAX_ROW_BYTES} are allowed. Make long columns TEXT or BLOB."
         ));
         return;
     }
@@ -41,15 +41,15 @@ pub(super) fn sizes(table: &Table, profile: &ServerProfile, flaws: &mut Vec<Stri
     }
     let header = 5 + 13 + if table.primary_key().is_some() { 0 } else { 6 };
     let row = header + nulls + page_bytes;
-    if row > PAGE_ROW {
+    if row > MAX_IN_PAGE_ROW_BYTES {
         flaws.push(format!(
-            "InnoDB would keep {row} bytes of a row in its page; {PAGE_ROW} fit. Make columns of up to 255 bytes fewer, or TEXT."
+            "InnoDB would keep {row} bytes of a row in its page; {MAX_IN_PAGE_ROW_BYTES} fit. Make columns of up to 255 bytes fewer, or TEXT."
         ));
     }
 }
 
 /// Bytes of a character, as few as they can be and as many.
-fn width(table: &Table, data_type: &ColumnType) -> (u64, u64) {
+fn char_width_range(table: &Table, data_type: &ColumnType) -> (u64, u64) {
     if !data_type.base.has_charset() {
         return (1, 1);
     }
@@ -60,9 +60,9 @@ fn width(table: &Table, data_type: &ColumnType) -> (u64, u64) {
 }
 
 /// At least how many bytes a column takes in the server's own row.
-fn in_row(table: &Table, column: &Column) -> u64 {
+fn min_bytes_in_row(table: &Table, column: &Column) -> u64 {
     let data_type = &column.data_type;
-    let (least, _) = width(table, data_type);
+    let (least, _) = char_width_range(table, data_type);
     let length = data_type.length.unwrap_or(0);
     match data_type.base {
         BaseType::Char | BaseType::Binary => length * least,
@@ -74,27 +74,27 @@ fn in_row(table: &Table, column: &Column) -> u64 {
         BaseType::Text | BaseType::Blob => 10,
         BaseType::MediumText | BaseType::MediumBlob => 11,
         BaseType::LongText | BaseType::LongBlob => 12,
-        _ => fixed(data_type),
+        _ => fixed_type_bytes(data_type),
     }
 }
 
 /// At least how many bytes InnoDB keeps of a column in the page.
-fn in_page(table: &Table, column: &Column, pointer: u64) -> u64 {
+fn min_bytes_in_page(table: &Table, column: &Column, pointer: u64) -> u64 {
     let data_type = &column.data_type;
-    let (least, most) = width(table, data_type);
+    let (least, most) = char_width_range(table, data_type);
     let length = data_type.length.unwrap_or(0);
     let (shortest, longest) = match data_type.base {
         BaseType::Char if most > 1 && least > 1 => (length * least, length * most),
         BaseType::Char | BaseType::Binary if length <= 255 && most == 1 => return length,
         BaseType::Char | BaseType::VarChar | BaseType::VarBinary | BaseType::Binary => (length * least, length * most),
         ref base if base.is_text_or_blob() => (pointer, u64::MAX),
-        _ => return fixed(data_type),
+        _ => return fixed_type_bytes(data_type),
     };
     1 + if longest > 255 { shortest.min(pointer) } else { shortest }
 }
 
 /// At least how many bytes a value takes of a type whose values take as many each.
-pub(super) fn fixed(data_type: &ColumnType) -> u64 {
+pub(super) fn fixed_type_bytes(data_type: &ColumnType) -> u64 {
     let length = data_type.length.unwrap_or(0);
     let decimals = u64::from(data_type.decimals.unwrap_or(0));
     // Nine digits take four bytes.

@@ -8,31 +8,31 @@ use crate::ddl::ast::KeyType;
 use crate::ddl::model::{Column, ColumnDefault, ColumnId, Key, Table, Visibility, same_name};
 
 /// What is wrong with `after` and was not with `before`: what a table has lived with is no reason to refuse a change.
-pub(super) fn flaws(scene: &Scene<'_>, before: Option<&Table>, after: &Table, found: &mut Vec<Refusal>) {
-    let mut new = of(scene, before, after);
+pub(super) fn check_new_flaws(scene: &Scene<'_>, before: Option<&Table>, after: &Table, found: &mut Vec<Refusal>) {
+    let mut new = flaws_of(scene, before, after);
     if let Some(before) = before.filter(|_| !new.is_empty()) {
-        let old = of(scene, None, before);
+        let old = flaws_of(scene, None, before);
         new.retain(|flaw| !old.contains(flaw));
     }
     found.extend(new.into_iter().map(|text| Refusal::does_not_fit(None, text)));
 }
 
-fn of(scene: &Scene<'_>, before: Option<&Table>, table: &Table) -> Vec<String> {
+fn flaws_of(scene: &Scene<'_>, before: Option<&Table>, table: &Table) -> Vec<String> {
     let mut flaws = Vec::new();
-    columns(before, table, &mut flaws);
-    counter(table, &mut flaws);
-    keys(table, &mut flaws);
-    deadly(table, &mut flaws);
+    check_columns(before, table, &mut flaws);
+    check_auto_increment(table, &mut flaws);
+    check_keys(table, &mut flaws);
+    check_crash_on_insert(table, &mut flaws);
     if let Some(before) = before.filter(|before| before.columns.apart_from(&table.columns).len() > 0) {
-        readers(before, table, &mut flaws);
+        check_dropped_column_readers(before, table, &mut flaws);
     }
-    partitioned(table, &mut flaws);
-    engine(table, &mut flaws);
-    rows::sizes(table, scene.profile, &mut flaws);
+    check_partitioning(table, &mut flaws);
+    check_engine_limits(table, &mut flaws);
+    rows::check_row_size(table, scene.profile, &mut flaws);
     flaws
 }
 
-fn columns(before: Option<&Table>, table: &Table, flaws: &mut Vec<String>) {
+fn check_columns(before: Option<&Table>, table: &Table, flaws: &mut Vec<String>) {
     // As a rule one column is new, and it is quicker to look for its name than to collect all.
     let is_alone = |new: &Column| table.columns.named(&new.name).count() == 1;
     let changed = before.map(|before| table.columns.apart_from(&before.columns));
@@ -52,7 +52,7 @@ fn columns(before: Option<&Table>, table: &Table, flaws: &mut Vec<String>) {
 }
 
 /// The AUTO_INCREMENT column: one, and the first of a key.
-fn counter(table: &Table, flaws: &mut Vec<String>) {
+fn check_auto_increment(table: &Table, flaws: &mut Vec<String>) {
     let counters: Vec<&Column> = table.columns.iter().filter(|column| column.auto_increment).collect();
     let Some(counter) = counters.first() else { return };
     if let [first, second, ..] = counters.as_slice() {
@@ -77,7 +77,7 @@ fn counter(table: &Table, flaws: &mut Vec<String>) {
 }
 
 /// A table whose first INSERT crashes the server, and in a cluster every server (measured on 10.11.19 and 11.8.9; no issue is known).
-fn deadly(table: &Table, flaws: &mut Vec<String>) {
+fn check_crash_on_insert(table: &Table, flaws: &mut Vec<String>) {
     let mut before = table.columns.iter().take_while(|column| !same_name(&column.name, "FTS_DOC_ID"));
     let fulltext = table.is_innodb() && table.keys.iter().any(|key| key.kind == KeyType::Fulltext);
     if fulltext
@@ -92,7 +92,7 @@ fn deadly(table: &Table, flaws: &mut Vec<String>) {
     }
 }
 
-fn keys(table: &Table, flaws: &mut Vec<String>) {
+fn check_keys(table: &Table, flaws: &mut Vec<String>) {
     if table.keys.iter().filter(|key| key.kind == KeyType::Primary).count() > 1 {
         flaws.push("There is a primary key already. DROP PRIMARY KEY in the same statement makes room.".to_owned());
     }
@@ -116,7 +116,7 @@ fn keys(table: &Table, flaws: &mut Vec<String>) {
 }
 
 /// What reads a column that the statement drops.
-fn readers(before: &Table, table: &Table, flaws: &mut Vec<String>) {
+fn check_dropped_column_readers(before: &Table, table: &Table, flaws: &mut Vec<String>) {
     // A column that is dropped and added again is found by its name.
     let gone = |id: ColumnId| {
         let name = &before.column_by_id(id)?.name;
@@ -159,13 +159,13 @@ fn readers(before: &Table, table: &Table, flaws: &mut Vec<String>) {
     }
 }
 
-fn partitioned(table: &Table, flaws: &mut Vec<String>) {
+fn check_partitioning(table: &Table, flaws: &mut Vec<String>) {
     let Some(by) = &table.partitioning else { return };
     if !table.foreign_keys.is_empty() {
         flaws.push("A table with partitions has no foreign keys.".to_owned());
     }
     let name = |id: &ColumnId| table.column_by_id(*id).map(|column| column.name.as_str());
-    flaws.extend(partitions::unfit(by, table));
+    flaws.extend(partitions::why_column_type_unfit(by, table));
     let unique = |key: &&Key| key.kind.is_unique() && !key.long_hash;
     for key in table.keys.iter().filter(unique) {
         let lacks = |id: &&ColumnId| !key.has_column(**id);
@@ -183,7 +183,7 @@ fn partitioned(table: &Table, flaws: &mut Vec<String>) {
     }
 }
 
-fn engine(table: &Table, flaws: &mut Vec<String>) {
+fn check_engine_limits(table: &Table, flaws: &mut Vec<String>) {
     let large = |column: &&Column| {
         let base = &column.data_type.base;
         base.is_text_or_blob() || base.is_geometry()

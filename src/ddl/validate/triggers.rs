@@ -18,7 +18,7 @@ pub(super) fn refusals(scene: &Scene<'_>, found: &mut Vec<Refusal>) {
     // Since 12.0 a trigger can have several; what there is then depends on the event.
     let [event] = &*events else { return };
     let after = head.iter().any(|token| is(Some(token), "AFTER"));
-    let known = scene.table(table).table().filter(|table| table.is_sure());
+    let known = scene.table(table).table().filter(|table| table.is_fully_known());
     for index in head.len()..all.len().saturating_sub(2) {
         let row = &all[index];
         let (new, old) = (is(Some(row), "NEW"), is(Some(row), "OLD"));

@@ -12,7 +12,7 @@ pub(super) fn refusals(scene: &Scene<'_>, found: &mut Vec<Refusal>) {
         Body::TruncateTable { table, .. } => table,
         _ => return,
     };
-    let Some(known) = scene.table(table).table().filter(|table| table.is_sure()) else { return };
+    let Some(known) = scene.table(table).table().filter(|table| table.is_fully_known()) else { return };
     let versioned = known.versioning.is_some();
     let Body::AlterTable(alter) = &scene.statement.body else {
         if versioned {

@@ -21,14 +21,14 @@ use super::response::{Form, Kind, MORE_RESULTS, Response};
 use super::{Change, EndpointState, Lock, Registration, Request, Waiting, dry_run};
 use crate::ddl::ast::ObjectName;
 use crate::dml::{Name, SessionUse, with_row_count};
-use crate::plan::{ONE_TRANSACTION, OWN_SESSION, is_unreplicated, locked_tables};
+use crate::plan::{MAX_ROWS_PER_TRANSACTION, OWN_SESSION_VARIABLE, is_unreplicated, locked_tables};
 use crate::server_error;
 use crate::sql::{self, Dialect, TableName, TokenKind, hex_text, quote_name};
-use crate::wire::{Greeting, HEAD, Login, Message, Wire, converse, error, log_in, packets};
+use crate::wire::{Greeting, HEADER_BYTES, Login, Message, Wire, error, packets, relay_auth_exchange, relay_login};
 
 /// How often a client that understands it gets a sign that its statement is still running, and the node that the session lives:
 /// the node would end one that waits for too long.
-const STILL_AT_IT: Duration = Duration::from_secs(5);
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The commands of the protocol that matter here.
 mod command {
@@ -47,13 +47,13 @@ mod command {
     pub(super) const BULK_EXECUTE: u8 = 0xFA;
     pub(super) const SET_OPTION: u8 = 0x1B;
     /// STATISTICS, PROCESS_KILL, DEBUG, PING, STMT_RESET.
-    pub(super) const ONE_PACKET: [u8; 5] = [0x09, 0x0C, 0x0D, 0x0E, 0x1A];
+    pub(super) const ONE_PACKET_REPLY_COMMANDS: [u8; 5] = [0x09, 0x0C, 0x0D, 0x0E, 0x1A];
     /// BINLOG_DUMP, TABLE_DUMP, REGISTER_SLAVE, BINLOG_DUMP_GTID.
     pub(super) const REPLICATION: [u8; 4] = [0x12, 0x13, 0x15, 0x1E];
 }
 
-const FILE_BESIDE: &str = "LOAD DATA LOCAL stands in one command with a schema change or a large change of rows. Nothing was run. Send it alone.";
-const FOR_ONE_NODE: &str = "Only one node would run what stands in a comment /*!99997 .. */. Leave it out.";
+const LOAD_DATA_NOT_ALONE: &str = "LOAD DATA LOCAL stands in one command with a schema change or a large change of rows. Nothing was run. Send it alone.";
+const ONE_NODE_COMMENT_REFUSAL: &str = "Only one node would run what stands in a comment /*!99997 .. */. Leave it out.";
 const CLIENT_GONE: &str = "The tool has closed its connection during a change, perhaps at a timeout of its own. The change is \
     finished all the same, and the tool's next start skips it.";
 
@@ -89,7 +89,7 @@ struct Client {
 /// Serves a client to its end.
 pub(super) async fn serve(wire: Wire, shared: EndpointState) -> io::Result<()> {
     let mut wire = wire;
-    shared.is_open(false).await;
+    shared.wait_until_admitted(false).await;
     let mut node = match Wire::connect(&shared.node.address).await {
         Ok(node) => node,
         Err(why) => {
@@ -97,7 +97,7 @@ pub(super) async fn serve(wire: Wire, shared: EndpointState) -> io::Result<()> {
             return wire.send(&error(0, server_error::CONNECTION_FAILED, "HY000", &text)).await;
         }
     };
-    let login = log_in(&mut wire, &mut node, &shared.encryption, Some(&shared.tls_offer)).await?;
+    let login = relay_login(&mut wire, &mut node, &shared.encryption, Some(&shared.tls_offer)).await?;
     let Login::Accepted(greeting, agreed, proof) = login else { return Ok(()) };
     shared.note_password(proof);
     let Greeting { version, thread, .. } = greeting;
@@ -108,7 +108,7 @@ pub(super) async fn serve(wire: Wire, shared: EndpointState) -> io::Result<()> {
     let (mode, database) = (column(0), column(1));
     shared.note_login(&database);
     if let Some(server) = &shared.throwaway {
-        backend = dry_run::move_to(server, backend, &database, &shared.requests).await?;
+        backend = dry_run::move_to_throwaway(server, backend, &database, &shared.requests).await?;
     }
     let Ok(version) = version.parse() else {
         return wire.send(&error(1, server_error::HANDSHAKE_ERROR, "08S01", "The node is not a MariaDB server.")).await;
@@ -132,7 +132,7 @@ pub(super) async fn serve(wire: Wire, shared: EndpointState) -> io::Result<()> {
         has_long_data: false,
         hears_progress: agreed.hears_progress,
     };
-    let ended = client.talk().await;
+    let ended = client.serve_commands().await;
     client.wire.close().await;
     client.backend.lock().await.wire.close().await;
     if client.is_fenced {
@@ -142,10 +142,10 @@ pub(super) async fn serve(wire: Wire, shared: EndpointState) -> io::Result<()> {
 }
 
 impl Client {
-    async fn talk(&mut self) -> io::Result<()> {
+    async fn serve_commands(&mut self) -> io::Result<()> {
         loop {
             let in_transaction = self.backend.lock().await.is_in_transaction();
-            self.registration.note(in_transaction);
+            self.registration.note_transaction_state(in_transaction);
             if !in_transaction {
                 self.savepoints.clear();
             }
@@ -158,8 +158,8 @@ impl Client {
             loop {
                 tokio::select! {
                     biased;
-                    () = self.shared.is_open(in_transaction) => break,
-                    () = sleep(STILL_AT_IT) => self.backend.lock().await.keep_alive().await?,
+                    () = self.shared.wait_until_admitted(in_transaction) => break,
+                    () = sleep(KEEP_ALIVE_INTERVAL) => self.backend.lock().await.keep_alive().await?,
                 }
             }
             let Some(code) = message.payload.first().copied() else { continue };
@@ -170,32 +170,33 @@ impl Client {
                 command::EXECUTE | command::BULK_EXECUTE => self.execute(&message).await?,
                 command::CLOSE => {
                     self.prepared.close(&message.payload);
-                    self.pass(&message, Kind::Silent).await?;
+                    self.relay_command(&message, Kind::Silent).await?;
                 }
                 command::LONG_DATA => {
                     self.has_long_data = true;
-                    self.pass(&message, Kind::Silent).await?;
+                    self.relay_command(&message, Kind::Silent).await?;
                 }
-                command::FIELD_LIST => self.pass(&message, Kind::Fields).await?,
-                command::FETCH => self.pass(&message, Kind::Rows).await?,
-                command::PROCESS_INFO => self.pass(&message, Kind::Results).await?,
+                command::FIELD_LIST => self.relay_command(&message, Kind::Fields).await?,
+                command::FETCH => self.relay_command(&message, Kind::Rows).await?,
+                command::PROCESS_INFO => self.relay_command(&message, Kind::Results).await?,
                 command::CHANGE_USER => {
                     let mut backend = self.backend.lock().await;
                     backend.wire.send(&message.packets()).await?;
                     if !matches!(
-                        converse(&mut self.wire, &mut backend.wire, 0, self.shared.encryption.proven).await?,
+                        relay_auth_exchange(&mut self.wire, &mut backend.wire, 0, self.shared.encryption.proven)
+                            .await?,
                         Ok(true)
                     ) {
                         return Ok(());
                     }
                     backend.status = 0;
                     drop(backend);
-                    self.begin_anew();
+                    self.reset_session_state();
                 }
                 command::RESET => {
-                    self.pass(&message, Kind::One).await?;
-                    self.begin_anew();
-                    self.after().await?;
+                    self.relay_command(&message, Kind::One).await?;
+                    self.reset_session_state();
+                    self.report_commit_and_unlock().await?;
                 }
                 command::SET_OPTION => {
                     let mut backend = self.backend.lock().await;
@@ -208,11 +209,13 @@ impl Client {
                     self.wire.send(&reply.bytes).await?;
                 }
                 command::INIT_DB => {
-                    self.pass(&message, Kind::One).await?;
+                    self.relay_command(&message, Kind::One).await?;
                     self.database = None;
                     self.database().await?;
                 }
-                one if command::ONE_PACKET.contains(&one) => self.pass(&message, Kind::One).await?,
+                one if command::ONE_PACKET_REPLY_COMMANDS.contains(&one) => {
+                    self.relay_command(&message, Kind::One).await?
+                }
                 one if command::REPLICATION.contains(&one) => {
                     let text = "This endpoint does not send binary logs. Connect the replica to a node.";
                     self.wire.send(&error(1, server_error::NOT_SUPPORTED_YET, "42000", text)).await?;
@@ -222,7 +225,7 @@ impl Client {
         }
     }
 
-    fn begin_anew(&mut self) {
+    fn reset_session_state(&mut self) {
         self.prepared = Prepared::default();
         self.dialect = self.initial;
         self.wrote = false;
@@ -242,7 +245,7 @@ impl Client {
     }
 
     /// What a statement that is about to run does to the session, as far as it matters later.
-    fn follow(&mut self, text: &str, asked: &Intent) {
+    fn track_session_effects(&mut self, text: &str, asked: &Intent) {
         self.follow_writes(text, asked);
         if *asked == Intent::Call {
             self.shared.note_call();
@@ -263,10 +266,10 @@ impl Client {
     async fn query(&mut self, message: &Message) -> io::Result<()> {
         let bytes = &message.payload[1..];
         let text = readable(bytes);
-        if sql::is_for_one_node(&text) {
+        if sql::has_one_node_comment(&text) {
             return self
                 .wire
-                .send(&error(message.next_number(), server_error::SYNTAX_ERROR, "42000", FOR_ONE_NODE))
+                .send(&error(message.next_number(), server_error::SYNTAX_ERROR, "42000", ONE_NODE_COMMENT_REFUSAL))
                 .await;
         }
         let several = self.backend.lock().await.agreed.several;
@@ -282,7 +285,7 @@ impl Client {
             let place = statement.offset..statement.offset + statement.text.len();
             parts.push((Part { text: statement.text, bytes: &bytes[place] }, found));
         }
-        let suspect = parts.iter().any(|(part, asked)| !self.suspects(part.text, asked).is_empty());
+        let suspect = parts.iter().any(|(part, asked)| !self.maybe_unreplicated_tables(part.text, asked).is_empty());
         let plain = |asked: &Intent| {
             !matches!(
                 asked,
@@ -303,7 +306,7 @@ impl Client {
             }
             if let Some(query) = without_socket(part.text, self.dialect) {
                 let message = Message { number: 0, payload: [&[command::QUERY], query.as_bytes()].concat() };
-                return self.pass(&message, Kind::Results).await;
+                return self.relay_command(&message, Kind::Results).await;
             }
         }
         let passes = !looks_back
@@ -312,34 +315,35 @@ impl Client {
             && parts.iter().all(|(part, asked)| plain(asked) && !may_hold_ddl(part.text, asked, self.dialect));
         // If several statements may not be sent at once, the node reports that itself.
         if passes || (parts.len() > 1 && !several) {
-            parts.iter().for_each(|(part, asked)| self.follow(part.text, asked));
-            self.pass(message, Kind::Results).await?;
-            return self.after().await;
+            parts.iter().for_each(|(part, asked)| self.track_session_effects(part.text, asked));
+            self.relay_command(message, Kind::Results).await?;
+            return self.report_commit_and_unlock().await;
         }
         if has_file {
             return self
                 .wire
-                .send(&error(message.next_number(), server_error::NOT_SUPPORTED_YET, "42000", FILE_BESIDE))
+                .send(&error(message.next_number(), server_error::NOT_SUPPORTED_YET, "42000", LOAD_DATA_NOT_ALONE))
                 .await;
         }
         let count = parts.len();
         let mut number = message.next_number();
         for (at, (part, asked)) in parts.into_iter().enumerate() {
-            let expected = self.expect(part.text, &asked, if part.is_exact() { &[] } else { part.bytes }).await?;
-            let mut reply = match self.done_before(expected.as_ref()).await? {
+            let expected =
+                self.describe_write(part.text, &asked, if part.is_utf8() { &[] } else { part.bytes }).await?;
+            let mut reply = match self.reply_if_done_before(expected.as_ref()).await? {
                 Some(reply) => reply,
                 None => {
-                    self.announce(expected.as_ref(), &asked).await;
+                    self.journal_commit_intent(expected.as_ref(), &asked).await;
                     let reply = self.run(&part, asked, &mut number).await?;
-                    self.ran(expected, reply).await?
+                    self.note_write_outcome(expected, reply).await?
                 }
             };
             let goes_on = at + 1 < count && reply.error.is_none();
             if goes_on {
                 reply.add_status(MORE_RESULTS);
             }
-            self.after().await?;
-            self.wire.send(&reply.counted_from(&mut number)).await?;
+            self.report_commit_and_unlock().await?;
+            self.wire.send(&reply.renumbered_packets(&mut number)).await?;
             if !goes_on {
                 break;
             }
@@ -349,58 +353,58 @@ impl Client {
 
     /// Passes LOAD DATA LOCAL on, unless an earlier command has completed it.
     async fn load_file(&mut self, message: &Message, text: &str, asked: &Intent) -> io::Result<()> {
-        let expected = self.expect(text, asked, &[]).await?;
-        if let Some(reply) = self.done_before(expected.as_ref()).await? {
-            return self.wire.send(&reply.counted_from(&mut message.next_number())).await;
+        let expected = self.describe_write(text, asked, &[]).await?;
+        if let Some(reply) = self.reply_if_done_before(expected.as_ref()).await? {
+            return self.wire.send(&reply.renumbered_packets(&mut message.next_number())).await;
         }
-        self.announce(expected.as_ref(), asked).await;
-        self.follow(text, asked);
-        self.pass(message, Kind::Results).await?;
+        self.journal_commit_intent(expected.as_ref(), asked).await;
+        self.track_session_effects(text, asked);
+        self.relay_command(message, Kind::Results).await?;
         if !self.backend.lock().await.has_failed {
-            self.ran(expected, Reply::done()).await?;
+            self.note_write_outcome(expected, Reply::done()).await?;
         }
-        self.after().await
+        self.report_commit_and_unlock().await
     }
 
     /// Runs one statement whose answer is read here.
     async fn run(&mut self, part: &Part<'_>, asked: Intent, number: &mut u8) -> io::Result<Reply> {
-        if let Some(refusal) = self.stays_on_one_node(part.text, &asked).await? {
+        if let Some(refusal) = self.refuse_unreplicated_write(part.text, &asked).await? {
             return Ok(refusal);
         }
-        let row_count = self.backend.lock().await.row_count.take().filter(|_| part.is_exact());
+        let row_count = self.backend.lock().await.row_count.take().filter(|_| part.is_utf8());
         let replaced =
             row_count.map(|rows| with_row_count(part.text, self.dialect, i64::try_from(rows).unwrap_or(i64::MAX)));
         let command = [&[command::QUERY][..], replaced.as_ref().map_or(part.bytes, String::as_bytes)].concat();
         if let Intent::Bulk(tables) = &asked {
-            return self.bulk(part, tables, &command, number).await;
+            return self.run_bulk_change(part, tables, &command, number).await;
         }
-        let is_alone = self.locks.is_none() && part.is_exact() && self.backend.lock().await.autocommits();
+        let is_alone = self.locks.is_none() && part.is_utf8() && self.backend.lock().await.autocommits();
         if is_alone && asked == Intent::Call && replaced.is_none() {
-            let reply = self.change(part.text, true, number).await?;
-            self.follow(part.text, &asked);
+            let reply = self.run_change(part.text, true, number).await?;
+            self.track_session_effects(part.text, &asked);
             return Ok(reply);
         }
         if let Some(refusal) = self.objection_to_ddl(part.text, &asked).await {
             return Ok(refusal);
         }
         if is_alone && self.executes_row_change(&asked).await? {
-            self.follow(part.text, &Intent::Rows);
+            self.track_session_effects(part.text, &Intent::Rows);
             return self.backend.lock().await.until_committed(replaced.as_deref().unwrap_or(part.text)).await;
         }
         if asked == Intent::Lock {
-            self.before_lock(part.text).await?;
+            self.fence_before_lock(part.text).await?;
         }
-        self.follow(part.text, &asked);
+        self.track_session_effects(part.text, &asked);
         let mut database = None;
         let inner = match asked {
-            Intent::Change(_) if !part.is_exact() => {
-                return Ok(not_exact());
+            Intent::Change(_) if !part.is_utf8() => {
+                return Ok(not_utf8_refusal());
             }
             Intent::Change(tables) => Some((part.text.to_owned(), tables)),
             Intent::Prepare { name, text: of } => {
                 if let Some(text) = self.value(&of).await? {
                     let database = self.value("DATABASE()").await?;
-                    self.prepared.name(name, PreparedText { text, database });
+                    self.prepared.keep_named(name, PreparedText { text, database });
                 }
                 None
             }
@@ -413,9 +417,9 @@ impl Client {
         };
         match inner {
             // What was no UTF-8 has lost letters.
-            Some((inner, _)) if inner.contains(char::REPLACEMENT_CHARACTER) => Ok(not_exact()),
+            Some((inner, _)) if inner.contains(char::REPLACEMENT_CHARACTER) => Ok(not_utf8_refusal()),
             Some((inner, tables)) if !self.is_temporary(&tables).await? => {
-                self.change_in(database, &inner, number).await
+                self.run_change_in_database(database, &inner, number).await
             }
             _ => self.backend.lock().await.command(&command, Kind::Results).await,
         }
@@ -459,7 +463,7 @@ impl Client {
     }
 
     /// The tables that a row change writes to, as far as their names are those of unreplicated ones.
-    fn suspects(&self, text: &str, asked: &Intent) -> Vec<Name> {
+    fn maybe_unreplicated_tables(&self, text: &str, asked: &Intent) -> Vec<Name> {
         let names = super::locked(&self.shared.unreplicated);
         if names.is_empty() || !matches!(asked, Intent::Rows | Intent::Bulk(_)) {
             return Vec::new();
@@ -469,8 +473,8 @@ impl Client {
     }
 
     /// The refusal of a row change whose rows the other nodes would not get.
-    async fn stays_on_one_node(&mut self, text: &str, asked: &Intent) -> io::Result<Option<Reply>> {
-        for (database, table) in self.suspects(text, asked) {
+    async fn refuse_unreplicated_write(&mut self, text: &str, asked: &Intent) -> io::Result<Option<Reply>> {
+        for (database, table) in self.maybe_unreplicated_tables(text, asked) {
             let home = database.as_deref().map_or_else(|| "DATABASE()".to_owned(), hex_text);
             let engine = format!(
                 "engine FROM information_schema.tables WHERE table_schema = {home} AND table_name = {} AND table_type <> 'TEMPORARY'",
@@ -491,12 +495,12 @@ impl Client {
     }
 
     /// Has the engine keep other writers out of the tables that the session is about to lock for writing.
-    async fn before_lock(&mut self, text: &str) -> io::Result<()> {
+    async fn fence_before_lock(&mut self, text: &str) -> io::Result<()> {
         if !sql::tokens(text, self.dialect).iter().any(|token| token.is_word(text, "WRITE")) {
             return Ok(());
         }
         // LOCK TABLES does the first two itself. The triggers of the fence would wait for what they release.
-        for sql in ["UNLOCK TABLES", "COMMIT", &format!("SET {OWN_SESSION} = 1")] {
+        for sql in ["UNLOCK TABLES", "COMMIT", &format!("SET {OWN_SESSION_VARIABLE} = 1")] {
             self.backend.lock().await.ask(sql).await?;
         }
         let database = self.value("DATABASE()").await?;
@@ -518,7 +522,7 @@ impl Client {
         match classify(&text, self.dialect) {
             Intent::Change(tables) => Some((text, tables)),
             other => {
-                self.follow(&text, &other);
+                self.track_session_effects(&text, &other);
                 None
             }
         }
@@ -551,25 +555,31 @@ impl Client {
 
     /// Runs a change of rows as it is. One that is large, or that loses against clients on other nodes, is run by the engine
     /// instead, if nothing else was written in its transaction.
-    async fn bulk(&mut self, part: &Part<'_>, tables: &[Name], command: &[u8], number: &mut u8) -> io::Result<Reply> {
-        let alone = !self.wrote && self.locks.is_none() && part.is_exact();
+    async fn run_bulk_change(
+        &mut self,
+        part: &Part<'_>,
+        tables: &[Name],
+        command: &[u8],
+        number: &mut u8,
+    ) -> io::Result<Reply> {
+        let alone = !self.wrote && self.locks.is_none() && part.is_utf8();
         if alone
             && !self.backend.lock().await.is_in_transaction()
-            && self.expected_rows(part.text).await? > ONE_TRANSACTION
+            && self.expected_rows(part.text).await? > MAX_ROWS_PER_TRANSACTION
             && self.is_for_any_session(part.text, tables).await?
         {
-            return self.change(part.text, true, number).await;
+            return self.run_change(part.text, true, number).await;
         }
-        self.follow(part.text, &Intent::Rows);
+        self.track_session_effects(part.text, &Intent::Rows);
         let begun = self.backend.lock().await.is_in_transaction();
         let reply = self.backend.lock().await.command(command, Kind::Results).await?;
-        if !reply.has_lost() {
+        if !reply.has_lost_conflict() {
             return Ok(reply);
         }
         // The server has rolled the whole transaction back.
-        self.follow("ROLLBACK", &Intent::Rollback);
+        self.track_session_effects("ROLLBACK", &Intent::Rollback);
         if alone && self.is_for_any_session(part.text, tables).await? {
-            let mut instead = self.change(part.text, true, number).await?;
+            let mut instead = self.run_change(part.text, true, number).await?;
             if begun && instead.error.is_none() {
                 // What comes next belongs to the client's transaction.
                 let mut backend = self.backend.lock().await;
@@ -597,13 +607,18 @@ impl Client {
     /// How many rows the server expects to look at.
     async fn expected_rows(&mut self, text: &str) -> io::Result<u64> {
         /// The place of `rows` in the answer to EXPLAIN.
-        const ROWS: usize = 8;
+        const EXPLAIN_ROWS_COLUMN: usize = 8;
         let rows = self.backend.lock().await.values(&format!("EXPLAIN {text}")).await?;
-        Ok(rows.iter().filter_map(|row| row.get(ROWS)?.as_ref()?.parse().ok()).max().unwrap_or(0))
+        Ok(rows.iter().filter_map(|row| row.get(EXPLAIN_ROWS_COLUMN)?.as_ref()?.parse().ok()).max().unwrap_or(0))
     }
 
     /// Has a schema change run that was prepared in this database. The server keeps that with the text, whatever USE came since.
-    async fn change_in(&mut self, database: Option<String>, text: &str, number: &mut u8) -> io::Result<Reply> {
+    async fn run_change_in_database(
+        &mut self,
+        database: Option<String>,
+        text: &str,
+        number: &mut u8,
+    ) -> io::Result<Reply> {
         let now = if database.is_some() { self.value("DATABASE()").await? } else { None };
         let Some((then, now)) = database.zip(now).filter(|(then, now)| then != now) else {
             return self.change_schema(text, number).await;
@@ -618,7 +633,7 @@ impl Client {
     }
 
     /// Has a change planned and run, and waits for the answer.
-    async fn change(&mut self, text: &str, of_rows: bool, number: &mut u8) -> io::Result<Reply> {
+    async fn run_change(&mut self, text: &str, of_rows: bool, number: &mut u8) -> io::Result<Reply> {
         let closing = || {
             Reply::refusal(server_error::SERVER_SHUTDOWN, "08S01", "The endpoint is closing. Run the command again.")
         };
@@ -627,7 +642,7 @@ impl Client {
             self.backend.lock().await.ask("UNLOCK TABLES").await?;
         }
         self.writes.by_engine = true;
-        let Freed { sql, charset, needs_own_session } = self.freed(text).await?;
+        let Freed { sql, charset, needs_own_session } = self.session_independent_ddl(text).await?;
         let change = Change {
             of_rows,
             writes: if of_rows { Vec::new() } else { self.take_writes() },
@@ -639,7 +654,7 @@ impl Client {
         };
         // A request that cannot be sent is dropped, which ends the wait below.
         let _ = self.shared.requests.send(Request::Change(change));
-        let (mut next, mut is_there) = (Instant::now() + STILL_AT_IT, true);
+        let (mut next, mut is_there) = (Instant::now() + KEEP_ALIVE_INTERVAL, true);
         loop {
             tokio::select! {
                 heard = self.wire.fill(), if is_there && self.wire.unread().is_empty() => {
@@ -663,9 +678,9 @@ impl Client {
                     return Ok(answer);
                 }
                 () = sleep_until(next) => {
-                    next = Instant::now() + STILL_AT_IT;
+                    next = Instant::now() + KEEP_ALIVE_INTERVAL;
                     if self.hears_progress && is_there {
-                        self.wire.send(&progress(*number)).await?;
+                        self.wire.send(&progress_packet(*number)).await?;
                         *number = number.wrapping_add(1);
                     }
                     // The session may be the one that runs the change.
@@ -679,19 +694,23 @@ impl Client {
 
     /// PREPARE passes, and the text is remembered.
     async fn prepare(&mut self, message: &Message) -> io::Result<()> {
-        if sql::is_for_one_node(&readable(&message.payload[1..])) {
+        if sql::has_one_node_comment(&readable(&message.payload[1..])) {
             self.prepared.forget_last();
-            return self.wire.send(&error(1, server_error::SYNTAX_ERROR, "42000", FOR_ONE_NODE)).await;
+            return self.wire.send(&error(1, server_error::SYNTAX_ERROR, "42000", ONE_NODE_COMMENT_REFUSAL)).await;
         }
         let reply = self.backend.lock().await.command(&message.payload, Kind::Prepared).await?;
         if reply.error.is_none()
-            && let Some(number) = reply.bytes.get(HEAD + 1..HEAD + 5).and_then(|four| four.try_into().ok())
+            && let Some(number) =
+                reply.bytes.get(HEADER_BYTES + 1..HEADER_BYTES + 5).and_then(|four| four.try_into().ok())
         {
             let text = String::from_utf8_lossy(&message.payload[1..]).into_owned();
             let is_change = matches!(classify(&text, self.dialect), Intent::Change(_) | Intent::Bulk(_));
             let database = if is_change { self.value("DATABASE()").await? } else { None };
             // After the number of the statement, those of its columns and its parameters.
-            let parameters = reply.bytes.get(HEAD + 7..HEAD + 9).map_or(0, |two| u16::from_le_bytes([two[0], two[1]]));
+            let parameters = reply
+                .bytes
+                .get(HEADER_BYTES + 7..HEADER_BYTES + 9)
+                .map_or(0, |two| u16::from_le_bytes([two[0], two[1]]));
             self.prepared.keep(u32::from_le_bytes(number), parameters.into(), PreparedText { text, database });
         } else {
             self.prepared.forget_last();
@@ -707,55 +726,55 @@ impl Client {
         // What was no UTF-8 has lost letters.
         let is_exact = text.as_ref().is_none_or(|text| !text.contains(char::REPLACEMENT_CHARACTER));
         if matches!(found, Intent::Change(_)) && !is_exact {
-            return self.wire.send(&not_exact().counted_from(&mut message.next_number())).await;
+            return self.wire.send(&not_utf8_refusal().renumbered_packets(&mut message.next_number())).await;
         }
-        if let Some(refusal) = self.stays_on_one_node(text.as_deref().unwrap_or_default(), &found).await? {
-            return self.wire.send(&refusal.counted_from(&mut message.next_number())).await;
+        if let Some(refusal) = self.refuse_unreplicated_write(text.as_deref().unwrap_or_default(), &found).await? {
+            return self.wire.send(&refusal.renumbered_packets(&mut message.next_number())).await;
         }
         if let (Some(text), Intent::Change(tables)) = (&text, &found)
             && !self.is_temporary(tables).await?
         {
             let mut number = message.next_number();
-            let reply = self.change_in(database, text, &mut number).await?;
-            return self.wire.send(&reply.counted_from(&mut number)).await;
+            let reply = self.run_change_in_database(database, text, &mut number).await?;
+            return self.wire.send(&reply.renumbered_packets(&mut number)).await;
         }
         let text = text.unwrap_or_default();
         let is_bulk = matches!(found, Intent::Bulk(_)) && is_exact && self.value("DATABASE()").await? == database;
         // The values come after the command and the statement's number. Long ones were sent ahead, and are not known here.
         let values = message.payload.get(5..).filter(|_| !std::mem::take(&mut self.has_long_data));
         let expected = match values {
-            Some(values) => self.expect(&text, &found, values).await?,
+            Some(values) => self.describe_write(&text, &found, values).await?,
             None => None,
         };
         if expected.is_none() && !is_bulk {
-            self.follow(&text, &found);
-            self.pass(message, Kind::Results).await?;
-            return self.after().await;
+            self.track_session_effects(&text, &found);
+            self.relay_command(message, Kind::Results).await?;
+            return self.report_commit_and_unlock().await;
         }
         let mut number = message.next_number();
-        let done = self.done_before(expected.as_ref()).await?;
+        let done = self.reply_if_done_before(expected.as_ref()).await?;
         if done.is_none() {
-            self.announce(expected.as_ref(), &found).await;
+            self.journal_commit_intent(expected.as_ref(), &found).await;
         }
         let reply = match (done, &found) {
             (Some(reply), _) => reply,
             (None, Intent::Bulk(tables)) if is_bulk => {
                 let part = Part { text: &text, bytes: text.as_bytes() };
-                let reply = self.bulk(&part, tables, &message.payload, &mut number).await?;
-                self.ran(expected, reply).await?
+                let reply = self.run_bulk_change(&part, tables, &message.payload, &mut number).await?;
+                self.note_write_outcome(expected, reply).await?
             }
             (None, _) => {
-                self.follow(&text, &found);
+                self.track_session_effects(&text, &found);
                 let reply = self.backend.lock().await.command(&message.payload, Kind::Results).await?;
-                self.ran(expected, reply).await?
+                self.note_write_outcome(expected, reply).await?
             }
         };
-        self.after().await?;
-        self.wire.send(&reply.counted_from(&mut number)).await
+        self.report_commit_and_unlock().await?;
+        self.wire.send(&reply.renumbered_packets(&mut number)).await
     }
 
     /// Reports when rows that the client wrote are there to stay, and when it has given its locks back.
-    async fn after(&mut self) -> io::Result<()> {
+    async fn report_commit_and_unlock(&mut self) -> io::Result<()> {
         if self.is_fenced && self.locks.is_none() {
             self.fence(Vec::new()).await;
         }
@@ -771,7 +790,7 @@ impl Client {
     }
 
     /// Passes a command to the node, and its answer back, as they are.
-    async fn pass(&mut self, message: &Message, kind: Kind) -> io::Result<()> {
+    async fn relay_command(&mut self, message: &Message, kind: Kind) -> io::Result<()> {
         let mut backend = self.backend.lock().await;
         backend.row_count = None;
         backend.wire.send(&message.packets()).await?;
@@ -806,7 +825,7 @@ async fn lock_again(backend: &mut BackendConnection, locks: &str, dialect: Diale
     Ok(())
 }
 
-fn not_exact() -> Reply {
+fn not_utf8_refusal() -> Reply {
     Reply::refusal(
         server_error::INVALID_CHARACTER_STRING,
         "HY000",
@@ -830,7 +849,7 @@ struct Part<'a> {
 
 impl Part<'_> {
     /// Whether the statement was sent in UTF-8.
-    fn is_exact(&self) -> bool {
+    fn is_utf8(&self) -> bool {
         self.text.as_bytes() == self.bytes
     }
 }
@@ -847,7 +866,7 @@ fn readable(bytes: &[u8]) -> String {
 }
 
 /// What a server says while a long statement runs: an error with a number that is none, and how far it is.
-fn progress(number: u8) -> Vec<u8> {
+fn progress_packet(number: u8) -> Vec<u8> {
     let text = b"schema change";
     let mut payload = vec![0xFF, 0xFF, 0xFF, 1, 1, 1, 0, 0, 0, text.len() as u8];
     payload.extend_from_slice(text);

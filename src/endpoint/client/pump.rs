@@ -2,12 +2,12 @@
 
 use std::io;
 
-use crate::endpoint::backend::LOOK;
+use crate::endpoint::backend::PEEK_BYTES;
 use crate::endpoint::response::{Response, ResponseState};
-use crate::wire::{HEAD, Wire, read_head};
+use crate::wire::{HEADER_BYTES, Wire, read_head};
 
 /// How much a client may send ahead while it waits for an answer.
-const AHEAD: usize = 1 << 20;
+const MAX_READ_AHEAD_BYTES: usize = 1 << 20;
 
 /// Passes an answer on while it comes in, however long it is.
 pub(super) async fn pump(node: &mut Wire, client: &mut Wire, answer: &mut Response) -> io::Result<()> {
@@ -25,9 +25,9 @@ pub(super) async fn pump(node: &mut Wire, client: &mut Wire, answer: &mut Respon
             }
             let next = &bytes[passed..];
             let Some((length, _)) = read_head(next) else { break };
-            let Some(seen) = next.get(HEAD..HEAD + length.min(LOOK)) else { break };
+            let Some(seen) = next.get(HEADER_BYTES..HEADER_BYTES + length.min(PEEK_BYTES)) else { break };
             step = answer.packet(seen, length);
-            passed += HEAD;
+            passed += HEADER_BYTES;
             rest = length;
         }
         if passed > 0 {
@@ -52,7 +52,7 @@ pub(super) async fn pump(node: &mut Wire, client: &mut Wire, answer: &mut Respon
         // Whoever has gone waits for nothing.
         tokio::select! {
             filled = node.fill() => filled?,
-            heard = client.fill(), if client.unread().len() < AHEAD => heard?,
+            heard = client.fill(), if client.unread().len() < MAX_READ_AHEAD_BYTES => heard?,
         }
     }
 }

@@ -10,7 +10,8 @@ use crate::endpoint::Reply;
 use crate::server_error;
 use crate::sql::{Dialect, Span, TokenKind, is_invisible, spliced, tokens};
 
-const MIXED: &str = "This statement names both temporary and other tables, and was not run. Send one for each kind.";
+const MIXES_TEMPORARY_TABLES: &str =
+    "This statement names both temporary and other tables, and was not run. Send one for each kind.";
 const READS_TEMPORARY: &str = "It reads a temporary table. Create the table first, and fill it with INSERT .. SELECT.";
 const NOT_IN_CHARSET: &str = "Its text does not fit the session's character set. Run SET NAMES utf8mb4 first.";
 
@@ -28,20 +29,20 @@ impl Client {
     pub(super) async fn change_schema(&mut self, text: &str, number: &mut u8) -> io::Result<Reply> {
         let tree = parse(text, self.dialect);
         let listed = crate::endpoint::classify::listed_tables(&tree);
-        let [first, .., last] = &listed[..] else { return self.change(text, false, number).await };
+        let [first, .., last] = &listed[..] else { return self.run_change(text, false, number).await };
         let (mut temporary, mut lasting) = (Vec::new(), Vec::new());
         for table in &listed {
             let is_temporary = self.is_temporary(std::slice::from_ref(table)).await?;
             if is_temporary { &mut temporary } else { &mut lasting }.push(table.span().of(text));
         }
         if temporary.is_empty() {
-            return self.change(text, false, number).await;
+            return self.run_change(text, false, number).await;
         }
         if tree.kind != Kind::DropTable {
-            return Ok(Reply::refusal(server_error::NOT_SUPPORTED_YET, "42000", MIXED));
+            return Ok(Reply::refusal(server_error::NOT_SUPPORTED_YET, "42000", MIXES_TEMPORARY_TABLES));
         }
         let rest = spliced(text, [(first.span().to(last.span()).range(), lasting.join(", "))]);
-        let reply = self.change(&rest, false, number).await?;
+        let reply = self.run_change(&rest, false, number).await?;
         // The server drops what it can of a list, also if a table is missing or has children.
         let goes_on = [server_error::BAD_TABLE_ERROR, server_error::ROW_IS_REFERENCED_2];
         if reply.error.as_ref().is_none_or(|error| goes_on.contains(&error.code)) {
@@ -55,7 +56,7 @@ impl Client {
     }
 
     /// Gives DDL on tables as the server reads it, in UTF-8. A stored program records its character set, so it stays.
-    pub(super) async fn freed(&mut self, text: &str) -> io::Result<Freed> {
+    pub(super) async fn session_independent_ddl(&mut self, text: &str) -> io::Result<Freed> {
         let mut freed = Freed { sql: text.to_owned(), charset: None, needs_own_session: None };
         let tree = parse(text, self.dialect);
         if self.reads_temporary(&tree, text).await? {
@@ -64,7 +65,7 @@ impl Client {
         let is_of_tables = matches!(tree.body, Body::Maintenance(_))
             || matches!(tree.kind, Kind::AlterTable | Kind::CreateTable | Kind::CreateIndex | Kind::DropIndex)
             || matches!(tree.kind, Kind::DropTable | Kind::RenameTable | Kind::TruncateTable);
-        let places = if is_of_tables { read_in_charset(text, self.dialect) } else { Vec::new() };
+        let places = if is_of_tables { charset_dependent_spans(text, self.dialect) } else { Vec::new() };
         if places.is_empty() {
             return Ok(freed);
         }
@@ -119,7 +120,7 @@ impl Client {
 }
 
 /// The names and literals whose meaning depends on `character_set_client`. `_utf8mb4'ü'` and `N'ü'` have their own.
-fn read_in_charset(text: &str, dialect: Dialect) -> Vec<Span> {
+fn charset_dependent_spans(text: &str, dialect: Dialect) -> Vec<Span> {
     let (mut places, mut follows_introducer) = (Vec::new(), false);
     for token in tokens(text, dialect) {
         let written = token.text(text);

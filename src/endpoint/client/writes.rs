@@ -17,11 +17,11 @@ use crate::server_error;
 use crate::sql::{self, Dialect, TokenKind, has_secret_keyword};
 
 /// How many row changes of one session are recorded one by one. Each costs a commit, which would double the time of a restore.
-const MOST: usize = 2_000;
+const MAX_RECORDED_WRITES: usize = 2_000;
 /// How long a client waits for its record. The engine may be busy with another client's change.
 const RECORDED_WITHIN: Duration = Duration::from_secs(1);
 /// What a server says to a row change that has run before, on tables that later statements have changed.
-const OUTDATED: [u16; 6] = [
+const OUTDATED_WRITE_ERRORS: [u16; 6] = [
     server_error::BAD_FIELD_ERROR,
     server_error::DUP_ENTRY,
     server_error::NO_DEFAULT_FOR_FIELD,
@@ -54,7 +54,7 @@ impl Client {
     /// Whether the answer to a statement waits until the journal has what it commits.
     pub(super) fn is_recorded(&self, asked: &Intent) -> bool {
         match asked {
-            Intent::Rows | Intent::Bulk(_) => self.writes.count < MOST,
+            Intent::Rows | Intent::Bulk(_) => self.writes.count < MAX_RECORDED_WRITES,
             Intent::Commit => !self.writes.pending.is_empty(),
             _ => false,
         }
@@ -83,8 +83,14 @@ impl Client {
     }
 
     /// Describes a statement that may change rows, for its record. `values` are those of a prepared statement.
-    pub(super) async fn expect(&mut self, text: &str, asked: &Intent, values: &[u8]) -> io::Result<Option<Expected>> {
-        let Some(inner) = self.row_change_in(text, asked).await?.filter(|_| self.writes.count < MOST) else {
+    pub(super) async fn describe_write(
+        &mut self,
+        text: &str,
+        asked: &Intent,
+        values: &[u8],
+    ) -> io::Result<Option<Expected>> {
+        let Some(inner) = self.row_change_in(text, asked).await?.filter(|_| self.writes.count < MAX_RECORDED_WRITES)
+        else {
             return Ok(None);
         };
         let change = dml::change(&inner, self.dialect);
@@ -102,7 +108,7 @@ impl Client {
         let digest = digest(&inner, self.dialect, if has_secret_keyword(&inner) { &[] } else { values });
         let verdict = self.shared.replay().verdict(&database, &digest);
         let doubt = match () {
-            () if self.writes.count == MOST => Some(Doubt::LastRecorded),
+            () if self.writes.count == MAX_RECORDED_WRITES => Some(Doubt::LastRecorded),
             () if sets_variables(&inner, asked, self.dialect) => Some(Doubt::NeedsResult),
             () => None,
         };
@@ -135,7 +141,7 @@ impl Client {
     }
 
     /// The answer to a row change that must not run: the one that an earlier command got, or a refusal.
-    pub(super) async fn done_before(&mut self, expected: Option<&Expected>) -> io::Result<Option<Reply>> {
+    pub(super) async fn reply_if_done_before(&mut self, expected: Option<&Expected>) -> io::Result<Option<Reply>> {
         let Some(Expected { write, text, verdict, .. }) = expected else { return Ok(None) };
         let place = match *verdict {
             Verdict::Done(place) => place,
@@ -156,7 +162,7 @@ impl Client {
 
     /// Has the journal note what the next statement commits, so that a kill at that moment leaves a doubt and not a gap. Writes of
     /// constants go without, because loops over rows consist of them.
-    pub(super) async fn announce(&mut self, expected: Option<&Expected>, asked: &Intent) {
+    pub(super) async fn journal_commit_intent(&mut self, expected: Option<&Expected>, asked: &Intent) {
         let commits = match asked {
             Intent::Commit | Intent::Change(_) => self.writes.pending.clone(),
             _ if self.backend.lock().await.autocommits() => Vec::from_iter(expected.map(|it| it.write.clone())),
@@ -168,22 +174,24 @@ impl Client {
     }
 
     /// Notes how a row change has ended. Returns the answer for the client.
-    pub(super) async fn ran(&mut self, expected: Option<Expected>, reply: Reply) -> io::Result<Reply> {
+    pub(super) async fn note_write_outcome(&mut self, expected: Option<Expected>, reply: Reply) -> io::Result<Reply> {
         let Some(Expected { write, verdict, after, .. }) = expected else { return Ok(reply) };
         let reply = match write.sql.as_ref().filter(|_| self.shared.throwaway.is_some() && !self.writes.by_engine) {
-            Some(sql) => self.backend.lock().await.without_parents(sql, reply).await?,
+            Some(sql) => self.backend.lock().await.retry_if_parent_missing(sql, reply).await?,
             None => reply,
         };
         self.writes.pending.truncate(after);
         let is_repeating = self.shared.replay().is_repeating(&write.database);
         match (&reply.error, verdict) {
-            (Some(error), Verdict::DoneIfRefused(place)) if is_repeating && OUTDATED.contains(&error.code) => {
+            (Some(error), Verdict::DoneIfRefused(place))
+                if is_repeating && OUTDATED_WRITE_ERRORS.contains(&error.code) =>
+            {
                 return self.answer_again(&write, place).await;
             }
             (Some(_), _) => self.tell_engine(|waiting| Request::Failed(write, waiting)).await,
             (None, _) => {
                 let digest = write.digest.as_deref().unwrap_or_default();
-                self.shared.replay().ran(&write.database, digest, verdict, Ran::Rows(&write.tables));
+                self.shared.replay().note_statement_ran(&write.database, digest, verdict, Ran::Rows(&write.tables));
                 let ((rows, id), doubt) = match reply.counts() {
                     Some(counts) => (counts, write.doubt),
                     None => ((0, 0), Some(Doubt::NeedsResult)),
@@ -199,13 +207,13 @@ impl Client {
         let Write { rows, id, .. } = {
             let mut replay = self.shared.replay();
             replay.skipped_writes += 1;
-            replay.repeated(&write.database, place).unwrap_or_default()
+            replay.skip_as_continuation(&write.database, place).unwrap_or_default()
         };
         let mut backend = self.backend.lock().await;
         if id > 0 {
             backend.ask(&format!("SET SESSION last_insert_id = {id}")).await?;
         }
-        let mut reply = backend.changed(rows, rows, id);
+        let mut reply = backend.row_change_reply(rows, rows, id);
         reply.add_status(backend.state());
         Ok(reply)
     }
@@ -253,7 +261,7 @@ fn sets_variables(text: &str, asked: &Intent, dialect: Dialect) -> bool {
 
 /// Whether what a row change leaves depends on the rows that it finds, beyond which of them its condition takes.
 fn reads_rows(text: &str, change: &Change, dialect: Dialect) -> bool {
-    const VALUES: &[&str] = &["CURRENT_TIMESTAMP", "DEFAULT", "FALSE", "NULL", "TRUE"];
+    const VALUE_KEYWORDS: &[&str] = &["CURRENT_TIMESTAMP", "DEFAULT", "FALSE", "NULL", "TRUE"];
     let tokens = sql::tokens(text, dialect);
     if tokens.iter().any(|token| token.is_any(text, &["SELECT", "JOIN", "LIMIT"])) {
         return true;
@@ -267,7 +275,8 @@ fn reads_rows(text: &str, change: &Change, dialect: Dialect) -> bool {
         // `VALUES(n)` is the value that the INSERT lists.
         let is_listed = at >= 2 && assignments[at - 2].is_any(text, &["VALUE", "VALUES"]);
         let is_assigned = assignments.get(at + 1).is_some_and(|next| next.is_punct(b'=') || next.is_punct(b'.'));
-        assignments[at].is_name() && !(assignments[at].is_any(text, VALUES) || is_called || is_listed || is_assigned)
+        assignments[at].is_name()
+            && !(assignments[at].is_any(text, VALUE_KEYWORDS) || is_called || is_listed || is_assigned)
     };
     (0..assignments.len()).any(is_column) || assignments.iter().any(|token| token.is_any(text, &["CASE", "IF"]))
 }

@@ -54,7 +54,7 @@ pub enum Doubt {
 
 impl Doubt {
     /// Whether one answer holds for all statements that have this doubt.
-    pub(super) fn is_of_all(self) -> bool {
+    pub(super) fn shares_one_answer(self) -> bool {
         matches!(self, Self::OtherCommand | Self::SchemaChanged | Self::TableRecreated)
     }
 }

@@ -91,7 +91,7 @@ impl Queried {
     }
 
     /// Whether the tool may learn from this write, at its next start, how far it has come.
-    fn is_note(&self, write: &Write) -> bool {
+    fn is_progress_note(&self, write: &Write) -> bool {
         // Format 2 recorded neither tables nor a digest.
         let is_unknown = write.tables.is_empty() && write.digest.is_none() && !self.tables.is_empty();
         is_unknown || write.tables.iter().any(|table| self.has(write, table))
@@ -109,16 +109,16 @@ struct Sequence {
 }
 
 impl Sequence {
-    fn is_note(one: &Completed, queried: &Queried) -> bool {
-        !one.is_after_stop && one.write.as_ref().is_some_and(|write| queried.is_note(write))
+    fn is_progress_note(one: &Completed, queried: &Queried) -> bool {
+        !one.is_after_stop && one.write.as_ref().is_some_and(|write| queried.is_progress_note(write))
     }
 
     /// For each completed statement, whether a write to a version table has followed it.
-    fn noted(&self, queried: &Queried) -> Vec<bool> {
+    fn followed_by_note(&self, queried: &Queried) -> Vec<bool> {
         let (mut noted, mut from) = (vec![false; self.memory.completed.len()], usize::MAX);
         for (at, one) in self.memory.completed.iter().enumerate().rev() {
             noted[at] = from <= at;
-            if Self::is_note(one, queried) {
+            if Self::is_progress_note(one, queried) {
                 from = from.min(one.notes_from);
             }
         }
@@ -127,9 +127,9 @@ impl Sequence {
 
     /// Whether the tool has yet to send a pending statement again.
     fn is_behind(&self, queried: &Queried) -> bool {
-        let noted = self.noted(queried);
+        let noted = self.followed_by_note(queried);
         let is_pending = |(at, one): (usize, &Completed)| {
-            one.digest.is_some() && !one.is_after_stop && !noted[at] && !Self::is_note(one, queried)
+            one.digest.is_some() && !one.is_after_stop && !noted[at] && !Self::is_progress_note(one, queried)
         };
         let mut left = self.memory.completed.iter().enumerate().filter(|(at, _)| !self.passed.contains(at));
         !self.has_diverged && left.any(is_pending)
@@ -157,13 +157,13 @@ impl Sequence {
         let is_same = |at: &usize| completed[*at].digest.as_deref() == Some(digest) && !self.passed.contains(at);
         let same: Vec<usize> = (0..completed.len()).filter(is_same).collect();
         let first = *same.first()?;
-        let (noted, is_behind) = (self.noted(queried), self.is_behind(queried));
+        let (noted, is_behind) = (self.followed_by_note(queried), self.is_behind(queried));
         let at = same.into_iter().find(|at| !noted[*at]).unwrap_or(first);
         let (one, place) = (&completed[at], MemoryIndex { memory, at });
         if one.undone || one.write.as_ref().is_some_and(|write| self.is_bookkeeping(write, queried)) {
             return Some(Verdict::DoneIfRefused(place));
         }
-        let may_be_new = (noted[at] || Self::is_note(one, queried)) && !is_behind;
+        let may_be_new = (noted[at] || Self::is_progress_note(one, queried)) && !is_behind;
         let doubt = match one.doubt {
             _ if !is_own => Doubt::OtherCommand,
             // Somebody has cleaned up after the failed step, so the server decides what is left to do.
@@ -182,7 +182,7 @@ impl Sequence {
     }
 
     /// A new statement has run. Once the tool is beyond the place where it stopped, nothing is a repetition.
-    fn moves_on(&mut self, digest: &str, is_schema: bool, queried: &Queried) {
+    fn note_new_statement(&mut self, digest: &str, is_schema: bool, queried: &Queried) {
         let is_behind = self.is_behind(queried);
         match &self.memory.stop {
             Some(stop) if stop.digest == digest => self.forget(|_| true),
@@ -221,7 +221,7 @@ impl Replay {
         self.queried.is_complete = false;
     }
 
-    fn own(&self, database: &str) -> impl Iterator<Item = &Sequence> {
+    fn own_sequences(&self, database: &str) -> impl Iterator<Item = &Sequence> {
         self.sequences.get(database).into_iter().flatten().filter(|sequence| sequence.memory.is_own)
     }
 
@@ -240,18 +240,18 @@ impl Replay {
     }
 
     /// Whether the tool may learn from this write, at its next start, how far it has come.
-    pub(crate) fn is_note(&self, write: &Write) -> bool {
-        self.queried.is_note(write)
+    pub(crate) fn is_progress_note(&self, write: &Write) -> bool {
+        self.queried.is_progress_note(write)
     }
 
     /// Whether the tool has yet to send a pending statement again.
     pub(crate) fn is_behind(&self, database: &str) -> bool {
-        self.own(database).any(|sequence| sequence.is_behind(&self.queried))
+        self.own_sequences(database).any(|sequence| sequence.is_behind(&self.queried))
     }
 
     /// Whether the tool has sent a completed schema change again.
     pub(crate) fn is_repeating(&self, database: &str) -> bool {
-        self.own(database).any(|it| it.passed.iter().any(|at| it.memory.completed[*at].write.is_none()))
+        self.own_sequences(database).any(|it| it.passed.iter().any(|at| it.memory.completed[*at].write.is_none()))
     }
 
     /// What to do with a statement of this digest. The command's own memory is asked first.
@@ -267,15 +267,15 @@ impl Replay {
     }
 
     /// The completed statement has come again, and that shows nothing about the others. Returns its row change, if it is one.
-    pub(crate) fn pass(&mut self, database: &str, place: MemoryIndex) -> Option<Write> {
+    pub(crate) fn skip_completed(&mut self, database: &str, place: MemoryIndex) -> Option<Write> {
         let sequence = self.sequence(database, place)?;
         sequence.passed.insert(place.at);
         sequence.memory.completed.get(place.at)?.write.clone()
     }
 
-    /// Like [`Self::pass`], for a statement which shows that this command continues the one that completed it.
-    pub(crate) fn repeated(&mut self, database: &str, place: MemoryIndex) -> Option<Write> {
-        let write = self.pass(database, place);
+    /// Like [`Self::skip_completed`], for a statement which shows that this command continues the one that completed it.
+    pub(crate) fn skip_as_continuation(&mut self, database: &str, place: MemoryIndex) -> Option<Write> {
+        let write = self.skip_completed(database, place);
         let memory = &mut self.sequence(database, place)?.memory;
         if !std::mem::replace(&mut memory.is_own, true) {
             let command = memory.command.clone();
@@ -287,12 +287,12 @@ impl Replay {
     }
 
     /// A statement with this verdict has run.
-    pub(crate) fn ran(&mut self, database: &str, digest: &str, verdict: Verdict, ran: Ran<'_>) {
+    pub(crate) fn note_statement_ran(&mut self, database: &str, digest: &str, verdict: Verdict, ran: Ran<'_>) {
         if let Verdict::Done(place) | Verdict::DoneIfRefused(place) | Verdict::InDoubt(place, _) = verdict {
-            self.pass(database, place);
+            self.skip_completed(database, place);
         }
         let is_bookkeeping = match ran {
-            Ran::Rows(tables) => tables.iter().any(|table| self.is_of_the_tool(database, table)),
+            Ran::Rows(tables) => tables.iter().any(|table| self.is_tool_table(database, table)),
             Ran::Preparation { .. } => true,
             Ran::Schema { .. } => false,
         };
@@ -306,7 +306,7 @@ impl Replay {
             }
             let is_stop = sequence.memory.stop.as_ref().is_some_and(|stop| stop.digest == digest);
             if sequence.memory.is_own && is_new && (is_stop || !is_bookkeeping) {
-                sequence.moves_on(digest, is_schema, &self.queried);
+                sequence.note_new_statement(digest, is_schema, &self.queried);
                 self.progressed.insert(database.to_owned());
             }
         }
@@ -315,8 +315,8 @@ impl Replay {
     }
 
     /// Whether the tool has queried the table before its first change, in this start or an earlier one. A repair may not query it.
-    fn is_of_the_tool(&self, database: &str, table: &String) -> bool {
-        let mut earlier = self.own(database).flat_map(|it| &it.memory.completed).flat_map(|one| &one.write);
+    fn is_tool_table(&self, database: &str, table: &String) -> bool {
+        let mut earlier = self.own_sequences(database).flat_map(|it| &it.memory.completed).flat_map(|one| &one.write);
         self.queried.has(&Write::default(), table)
             || earlier.any(|write| write.was_queried && write.tables.contains(table))
     }
@@ -335,7 +335,7 @@ impl Replay {
         let replaces_it =
             |other: &Completed| other.write.is_none() && other.tables.iter().any(|it| one.tables.contains(it));
         match doubt {
-            Doubt::Noted if !sequence.noted(&self.queried)[place.at] => Some(Answer::PassOver),
+            Doubt::Noted if !sequence.followed_by_note(&self.queried)[place.at] => Some(Answer::PassOver),
             Doubt::Noted if one.write.is_none() && later.iter().any(replaces_it) => Some(Answer::PassOver),
             Doubt::Noted => Some(Answer::RunAgain).filter(|_| !sequence.memory.may_end_in_failure_mark),
             Doubt::TableRecreated => Some(Answer::RunAgain),
@@ -345,8 +345,8 @@ impl Replay {
     }
 
     /// Applies a person's answer to the other statements that have the same doubt, where it holds for them too.
-    pub(crate) fn answered(&mut self, database: &str, place: MemoryIndex, doubt: Doubt, answer: Answer) {
-        let Some(sequence) = self.sequence(database, place).filter(|_| doubt.is_of_all()) else { return };
+    pub(crate) fn apply_answer(&mut self, database: &str, place: MemoryIndex, doubt: Doubt, answer: Answer) {
+        let Some(sequence) = self.sequence(database, place).filter(|_| doubt.shares_one_answer()) else { return };
         let shares_it = |one: &Completed| doubt == Doubt::OtherCommand || one.doubt == Some(doubt);
         match answer {
             Answer::RunAgain => sequence.forget(shares_it),

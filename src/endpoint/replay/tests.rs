@@ -40,17 +40,17 @@ fn outcomes(memory: Memory, sent: &str) -> String {
     replay.note_read(["version".to_owned()]);
     let mut outcome = |text: &str| match replay.verdict("", text) {
         Verdict::Done(place) => {
-            replay.repeated("", place);
+            replay.skip_as_continuation("", place);
             "pass".to_owned()
         }
         Verdict::InDoubt(place, doubt) => {
-            replay.answered("", place, doubt, Answer::PassOver);
-            replay.repeated("", place);
+            replay.apply_answer("", place, doubt, Answer::PassOver);
+            replay.skip_as_continuation("", place);
             format!("{doubt:?}")
         }
         verdict => {
             let tables = tables(text);
-            replay.ran(
+            replay.note_statement_ran(
                 "",
                 text,
                 verdict,

@@ -24,7 +24,7 @@ use super::runtime::open_run::refuse_open;
 use super::runtime::pacer::Pacer;
 use super::{Listener, Signals};
 use crate::cluster::Connector;
-use crate::cluster::journal::{Journal, NewRun, WITHIN};
+use crate::cluster::journal::{ENCLOSING_RUN_FIELD, Journal, NewRun};
 use crate::config::Settings;
 use crate::engine::runtime::away::kept_out::KeptOut;
 use crate::failure::Failure;
@@ -99,25 +99,25 @@ async fn start(
     let run_plan = RunPlan::of(&plan);
     let mut new = NewRun { kind: RunKind::Apply, title: plan.title(), plan: resume::withheld::stored(&plan) };
     pacing.store(&mut new.plan);
-    let footprint = footprint::before(&plan, connector).await;
+    let footprint = footprint::footprint_before_run(&plan, connector).await;
     if let Some(footprint) = &footprint {
         new.plan[Footprint::FIELD] = json!(footprint);
     }
     let pacer = Pacer::new(pacing)?;
-    let sender = request.client.as_ref().map(|client| client.node()).or(plan.first_to_get_it());
+    let sender = request.client.as_ref().map(|client| client.node()).or(plan.target_node());
     let (nodes, is_part) = (Nodes::new(connector.clone(), settings, &plan.nodes, sender)?, around.is_some());
     request.aside.iter().for_each(|(node, thread)| nodes.clients.disregard(node, *thread));
     let (mut spare, mut kept_out) = (None, Vec::new());
     let writer = match around {
         Some(around) => {
-            new.plan[WITHIN] = around.run().into();
+            new.plan[ENCLOSING_RUN_FIELD] = around.run().into();
             around.begin_inner(new).await.map_err(|error| Failure::refused(format!("{error} Nothing was changed.")))?
         }
         None => {
             let may_begin = async |journal: &mut Journal| applied_files::may_begin(journal, &plan.files).await;
             let log_in = async {
                 if plan.passes.first().is_some_and(|pass| pass.method == Method::Rows) && !plan.rolls() {
-                    spare = nodes.on_writer().await.ok();
+                    spare = nodes.writer_session().await.ok();
                 }
             };
             let take_lease = async {
@@ -133,7 +133,7 @@ async fn start(
     let mut run = ActiveRun::new(connector, fleet, writer, sink);
     run.record(plan.nodes.clone(), segments(&plan), &settings.notify).await;
     if is_part {
-        run.reporter.recorder.is_part();
+        run.reporter.recorder.mark_as_nested();
     }
     let mut executor = Executor::new(Context { request, pacer, ..Context::new(run, &plan, nodes) });
     executor.cx.session.spare = spare;

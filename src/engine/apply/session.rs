@@ -6,10 +6,10 @@
 
 use std::time::Duration;
 
-use super::context::migration_session::{MigrationSession, not_kept};
+use super::context::migration_session::{MigrationSession, text_not_journaled_error};
 use super::context::{Context, failed_by};
 use crate::cluster::{ClusterError, Session, quote_name};
-use crate::plan::{OWN_SESSION, Plan, PlannedStatement};
+use crate::plan::{OWN_SESSION_VARIABLE, Plan, PlannedStatement};
 use crate::run::{Answer, Fault, FaultKind};
 use crate::server_error;
 use crate::sql::hex_text;
@@ -22,7 +22,7 @@ const SAVED_COLUMNS: &str =
 impl MigrationSession {
     /// The queries `then` are sent ahead.
     async fn new(cx: &Context<'_>, mut session: Session, then: &[&str]) -> Result<Self, ClusterError> {
-        let own = format!("SET {OWN_SESSION} = 1");
+        let own = format!("SET {OWN_SESSION_VARIABLE} = 1");
         session.send_ahead(&[&[own.as_str()][..], then].concat()).await?;
         session.query(&own).await?;
         Ok(Self {
@@ -37,9 +37,9 @@ impl MigrationSession {
     }
 
     /// Opens a separate session with the default database and the settings of a statement.
-    pub(crate) async fn beside(cx: &Context<'_>, statement: &PlannedStatement) -> Result<Self, ClusterError> {
-        let mut new = Self::new(cx, cx.nodes.on_writer().await?, &[]).await?;
-        new.enter(statement.source.database.as_ref()).await?;
+    pub(crate) async fn open_separate(cx: &Context<'_>, statement: &PlannedStatement) -> Result<Self, ClusterError> {
+        let mut new = Self::new(cx, cx.nodes.writer_session().await?, &[]).await?;
+        new.use_database(statement.source.database.as_ref()).await?;
         for sql in &statement.source.session {
             new.set(sql).await?;
         }
@@ -81,7 +81,7 @@ impl MigrationSession {
         }
         let open = Self::restore(cx).await?;
         // A drain must not wait for the migration's own session.
-        cx.request.aside.push((cx.name(cx.nodes.writer), u64::from(open.session.thread_id())));
+        cx.request.aside.push((cx.node_name(cx.nodes.writer), u64::from(open.session.thread_id())));
         Ok(open)
     }
 
@@ -92,10 +92,10 @@ impl MigrationSession {
     async fn restore(cx: &mut Context<'_>) -> Result<Self, ClusterError> {
         let plan = cx.plan;
         if let Some(last) = cx.statements().last().filter(|_| is_of_format_2(plan)) {
-            return Self::beside(cx, last).await;
+            return Self::open_separate(cx, last).await;
         }
-        if is_saved(cx) {
-            cx.own_table(SAVED, SAVED_COLUMNS).await?;
+        if must_save_variables(cx) {
+            cx.ensure_helper_table(SAVED, SAVED_COLUMNS).await?;
         }
         let (table, run) = (table(cx), hex_text(cx.run.id()));
         let saved = format!(
@@ -103,14 +103,14 @@ impl MigrationSession {
         );
         // The spare session may have been lost while the run waited.
         let mut new = if let Some(spare) = cx.session.spare.take()
-            && spare.node() == cx.name(cx.nodes.writer)
+            && spare.node() == cx.node_name(cx.nodes.writer)
             && let Ok(new) = Self::new(cx, spare, &[&saved]).await
         {
             new
         } else {
-            Self::new(cx, cx.nodes.on_writer().await?, &[&saved]).await?
+            Self::new(cx, cx.nodes.writer_session().await?, &[&saved]).await?
         };
-        let Some((done, row_count, script)) = new.saved(&saved).await? else {
+        let Some((done, row_count, script)) = new.read_saved_state(&saved).await? else {
             if let Some(script) = &cx.request.values {
                 new.session.query(script).await?;
             }
@@ -118,11 +118,11 @@ impl MigrationSession {
         };
         new.advance(plan, done, done).await?;
         let script = script.or_else(|| cx.session.secret.get(&done).cloned());
-        new.session.query(&script.ok_or_else(not_kept)?).await?;
+        new.session.query(&script.ok_or_else(text_not_journaled_error)?).await?;
         Ok(Self { row_count, ..new })
     }
 
-    async fn saved(&mut self, sql: &str) -> Result<Option<(usize, i64, Option<String>)>, ClusterError> {
+    async fn read_saved_state(&mut self, sql: &str) -> Result<Option<(usize, i64, Option<String>)>, ClusterError> {
         match self.session.query(sql).await {
             Err(error) if error.code() == Some(server_error::NO_SUCH_TABLE) => Ok(None),
             rows => rows?.first().map(|row| Ok((row.get(0)?, row.get(1)?, row.get(2)?))).transpose(),
@@ -131,7 +131,7 @@ impl MigrationSession {
 
     /// Saves the session's variables if a later statement may need them. This joins the open transaction, if there is one.
     pub(crate) async fn save(&mut self, cx: &mut Context<'_>) -> Result<(), ClusterError> {
-        if !is_saved(cx) || self.done == usize::MAX {
+        if !must_save_variables(cx) || self.done == usize::MAX {
             return Ok(());
         }
         let values = self.values().await?;
@@ -145,16 +145,20 @@ impl MigrationSession {
     }
 
     /// Runs the session steps (SETs and queries) that precede a statement, and selects its database.
-    pub(crate) async fn reach(&mut self, cx: &Context<'_>, statement: &PlannedStatement) -> Result<(), ClusterError> {
+    pub(crate) async fn run_steps_before(
+        &mut self,
+        cx: &Context<'_>,
+        statement: &PlannedStatement,
+    ) -> Result<(), ClusterError> {
         let before = cx.pass.checked_sub(1).and_then(|pass| cx.plan.passes.get(pass));
         let passed = before.and_then(|pass| pass.statements.last()).copied().unwrap_or(0);
         self.advance(cx.plan, statement.index, passed).await?;
-        self.enter(statement.source.database.as_ref()).await
+        self.use_database(statement.source.database.as_ref()).await
     }
 }
 
 /// Runs the migration's SETs and queries that precede a DDL statement now, because they may read the old schema.
-pub(crate) async fn before_change(cx: &mut Context<'_>) -> Result<(), Answer> {
+pub(crate) async fn run_steps_before_ddl(cx: &mut Context<'_>) -> Result<(), Answer> {
     let Some(&last) = cx.statements().last() else { return Ok(()) };
     let is_pending = |one: &PlannedStatement| one.source.steps.iter().any(|step| !step.constant);
     let done = cx.session.open.as_ref().map_or(0, |open| open.done);
@@ -163,7 +167,7 @@ pub(crate) async fn before_change(cx: &mut Context<'_>) -> Result<(), Answer> {
     }
     let reached = async {
         let mut open = MigrationSession::take(cx).await?;
-        open.reach(cx, last).await?;
+        open.run_steps_before(cx, last).await?;
         open.save(cx).await?;
         open.put_back(cx);
         Ok::<_, ClusterError>(())
@@ -174,7 +178,7 @@ pub(crate) async fn before_change(cx: &mut Context<'_>) -> Result<(), Answer> {
 }
 
 /// Runs the migration's SETs and queries after its last statement. One may check a condition that calls for more statements.
-pub(crate) async fn finish(cx: &mut Context<'_>) -> Result<(), ClusterError> {
+pub(crate) async fn run_trailing_steps(cx: &mut Context<'_>) -> Result<(), ClusterError> {
     let plan = cx.plan;
     let passed = plan.passes.last().and_then(|pass| pass.statements.last()).copied().unwrap_or(0);
     if plan.statements.iter().any(|one| one.index > passed && one.source.steps.iter().any(|step| !step.constant)) {
@@ -191,8 +195,8 @@ pub(crate) async fn close(cx: &mut Context<'_>, for_good: bool) {
         session.close().await;
     }
     if for_good
-        && is_saved(cx)
-        && let Ok(mut session) = cx.nodes.on_writer().await
+        && must_save_variables(cx)
+        && let Ok(mut session) = cx.nodes.writer_session().await
     {
         // A failure is ignored: a leftover row does no harm.
         let sql = format!("DELETE FROM {} WHERE run = {}", table(cx), hex_text(cx.run.id()));
@@ -202,7 +206,7 @@ pub(crate) async fn close(cx: &mut Context<'_>, for_good: bool) {
 }
 
 /// Whether session variables must be saved, because a statement may need a value that an earlier one computed.
-pub(crate) fn is_saved(cx: &Context<'_>) -> bool {
+pub(crate) fn must_save_variables(cx: &Context<'_>) -> bool {
     let carries = |one: &PlannedStatement| {
         one.source.steps.iter().any(|step| !step.constant && step.sql.contains('@'))
             || one.rows().is_some_and(|rows| rows.needs_session)

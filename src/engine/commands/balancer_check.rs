@@ -23,7 +23,7 @@ use crate::plan::check::{Verdict, faults_of};
 use crate::run::{Outcome, RunKind, RunState};
 
 /// How long the empty node stays drained: long enough for a health check or a monitor to undo the drain.
-const HOLD: Duration = Duration::from_secs(6);
+const DRAIN_HOLD_TIME: Duration = Duration::from_secs(6);
 /// How often `balancer check` confirms the drain while it keeps the node out of rotation.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -92,11 +92,11 @@ pub(crate) async fn test_drain(
     agree: &dyn Fn(&str, &str) -> Result<(), Failure>,
     sink: &mut dyn Listener,
 ) -> Result<DrainTest, Failure> {
-    let connector = Connector::open(settings).await?.showing(sink.recorder());
+    let connector = Connector::open(settings).await?.with_progress(sink.recorder());
     // An interrupted balancer check is no obstacle: its node is put back below.
     refuse_open(&connector, settings, |open| open.kind == RunKind::BalancerCheck).await?;
     let mut fleet = Fleet::open(&settings.balancers, connector.nodes(), settings.policy.min_serving)?;
-    if let Some(text) = fleet.consent() {
+    if let Some(text) = fleet.why_consent_is_needed() {
         return Err(Failure::refused(format!("There is nothing to test. {text}")));
     }
     let nodes: Vec<String> = connector.nodes().iter().map(|node| node.name.clone()).collect();
@@ -118,7 +118,7 @@ pub(crate) async fn test_drain(
     let command = "balancer check";
     run.reporter.report(Event::RunStarted { command, title, statements: 0, passes: 0, nodes, target: None });
     let seen = DrainTest { node, before, ..DrainTest::default() };
-    let seen = there_and_back(&mut run, &settings.policy, seen, &mut signals).await;
+    let seen = drain_and_readmit(&mut run, &settings.policy, seen, &mut signals).await;
     let (state, outcome, text) = match &seen {
         Ok(seen) => (RunState::Done, Outcome::Done, seen.sentences().join(" ")),
         // The node is not back in rotation, so the run stays open and blocks other runs.
@@ -147,14 +147,14 @@ pub(crate) async fn test_drain(
     seen
 }
 
-async fn there_and_back(
+async fn drain_and_readmit(
     run: &mut ActiveRun<'_>,
     policy: &Policy,
     mut seen: DrainTest,
     signals: &mut Signals,
 ) -> Result<DrainTest, Failure> {
     let mut saved = run.fleet.remember(&seen.node).await?;
-    write_down(run, &saved).await?;
+    journal_balancer_state(run, &saved).await?;
     let lost = run.writer.lost();
     let drained = tokio::select! {
         drained = hold_empty(run, &mut saved, policy, &mut seen) => drained,
@@ -162,7 +162,7 @@ async fn there_and_back(
         _ = lost => Err(Failure::new(ExitCode::Undone, "Another run has taken the lease.")),
     };
     let started = Instant::now();
-    if let Err(error) = drain::put_back(run, &saved).await {
+    if let Err(error) = drain::admit_when_ready(run, &saved).await {
         let mut failure = Failure::new(ExitCode::Unknown, format!("{} is not back in service. {error}", saved.node));
         failure.hints.extend(drained.err().map(|first| first.message));
         failure.hints.extend(error.left.into_iter().chain(error.hints));
@@ -175,7 +175,7 @@ async fn there_and_back(
     Ok(seen)
 }
 
-/// Drains the node, waits until it is empty, and checks for [`HOLD`] that it stays so.
+/// Drains the node, waits until it is empty, and checks for [`DRAIN_HOLD_TIME`] that it stays so.
 async fn hold_empty(
     run: &mut ActiveRun<'_>,
     saved: &mut FleetSaved,
@@ -188,21 +188,21 @@ async fn hold_empty(
     let mut session = run.connector.observer(run.connector.node(&saved.node)?).await?;
     let emptied = drain::wait_until_empty(run, saved, Some(&mut session), Vec::new(), policy).await?;
     session.close().await;
-    write_down(run, saved).await?;
+    journal_balancer_state(run, saved).await?;
     drain::report_drained(run, &saved.node, started, &emptied);
     seen.empty_seconds = emptied.took.as_secs_f64();
     (seen.closed_idle, seen.closed_busy, seen.repaired) = (emptied.closed_idle, emptied.closed_busy, emptied.repaired);
-    run.connector.waits_for(format!(
+    run.connector.report_wait(format!(
         "{} stays out for {} s, to see whether something undoes the drain",
         saved.node,
-        HOLD.as_secs()
+        DRAIN_HOLD_TIME.as_secs()
     ));
     let held = Instant::now();
-    while held.elapsed() < HOLD {
+    while held.elapsed() < DRAIN_HOLD_TIME {
         tokio::time::sleep(POLL_INTERVAL).await;
         let repaired = run.fleet.still_empty(saved).await?.repaired;
         if !repaired.is_empty() {
-            write_down(run, saved).await?;
+            journal_balancer_state(run, saved).await?;
         }
         seen.repaired.extend(repaired);
     }
@@ -211,7 +211,7 @@ async fn hold_empty(
 }
 
 /// Journals the balancer state to restore, so that another process can do it if this one dies.
-async fn write_down(run: &mut ActiveRun<'_>, saved: &FleetSaved) -> Result<(), Failure> {
+async fn journal_balancer_state(run: &mut ActiveRun<'_>, saved: &FleetSaved) -> Result<(), Failure> {
     let written = run.writer.write("drain", &json!({ "saved": saved })).await;
     written.map_err(|error| Failure::unobservable(error.to_string()))
 }
@@ -233,7 +233,7 @@ async fn put_back_what_another_left(
         })?;
         fleet.give_up(gone, &[&saved])?;
         fleet.is_that_of(&saved)?;
-        drain::ready(connector, &saved).await?;
+        drain::resync_and_wait_ready(connector, &saved).await?;
         fleet.admit(&saved).await?;
         let text = format!("{} was left drained by an interrupted test. It is back in rotation as before.", saved.node);
         report_without_run(Event::Hint { node: None, text }, sink);

@@ -13,24 +13,24 @@ use crate::cluster::{ClusterError, Connector, Session, quote_name, quote_text};
 use crate::config::Settings;
 use crate::engine::runtime::journal_writer::JournalWriter;
 use crate::engine::runtime::signals::Signals;
-use crate::engine::scratch::session::alone;
+use crate::engine::scratch::session::disable_replication;
 use crate::failure::Failure;
 use crate::join::join_all;
 use crate::plan::{Costs, Timing, Timings};
 use crate::run::{RunKind, RunState};
 
 /// Rows of the table with short rows: about 20 MB, several times as many as one sort in memory holds.
-const SHORT: u32 = 200_000;
+const SHORT_ROW_COUNT: u32 = 200_000;
 /// Rows of the table with long rows: about 20 MB as well.
-const LONG: u32 = 40_000;
+const LONG_ROW_COUNT: u32 = 40_000;
 /// The longest that one statement may take.
-const LIMIT: Duration = Duration::from_secs(60);
+const STATEMENT_TIMEOUT: Duration = Duration::from_secs(60);
 /// The unqualified names of the scratch tables.
 const TABLES: [&str; 3] = ["calibration", "calibration_long", "calibration_empty"];
 /// The number of measuring rounds. The median counts, because a busy machine is slow only at times.
 const ROUNDS: usize = 3;
 /// After this time no new round begins.
-const ENOUGH: Duration = Duration::from_secs(12);
+const MEASURING_TIME_BUDGET: Duration = Duration::from_secs(12);
 
 /// Measures the nodes' DDL speed and saves it in the journal. Takes 5 to 30 s, and 100 MB of disk on each node meanwhile.
 ///
@@ -70,7 +70,7 @@ pub async fn calibrate(connector: &Connector, settings: &Settings) -> Result<Cos
         Err(error) => costs.and(Err(Failure::from(error))).map_err(|failure: Failure| {
             failure.hint(format!(
                 "Scratch tables may be left; on each node: SET SESSION wsrep_on=OFF; {};",
-                remove(&database)
+                drop_tables_sql(&database)
             ))
         }),
     }
@@ -89,10 +89,10 @@ async fn drop_tables(
     } else {
         sessions
     };
-    on_all(&mut { sessions }, &remove(database)).await.map(|_| ())
+    time_on_all_nodes(&mut { sessions }, &drop_tables_sql(database)).await.map(|_| ())
 }
 
-fn remove(database: &str) -> String {
+fn drop_tables_sql(database: &str) -> String {
     format!("DROP TABLE IF EXISTS {}", TABLES.map(|table| format!("{database}.{table}")).join(", "))
 }
 
@@ -101,7 +101,7 @@ async fn open_sessions(connector: &Connector) -> Result<Vec<Session>, ClusterErr
     let made = connector
         .on_every_node(async |node| {
             let mut session = connector.session(node).await?;
-            alone(&mut session).await?;
+            disable_replication(&mut session).await?;
             session.query("SET SESSION unique_checks = 1").await?;
             Ok(session)
         })
@@ -110,10 +110,10 @@ async fn open_sessions(connector: &Connector) -> Result<Vec<Session>, ClusterErr
 }
 
 /// Runs a statement on all nodes at once, and returns the seconds that the slowest one took.
-async fn on_all(sessions: &mut [Session], sql: &str) -> Result<f64, ClusterError> {
+async fn time_on_all_nodes(sessions: &mut [Session], sql: &str) -> Result<f64, ClusterError> {
     let each = sessions.iter_mut().map(async |session| {
         let began = Instant::now();
-        session.execute(sql, Some(LIMIT)).await?;
+        session.execute(sql, Some(STATEMENT_TIMEOUT)).await?;
         Ok(began.elapsed().as_secs_f64())
     });
     join_all(each).await.into_iter().try_fold(0.0, |slowest: f64, one: Result<f64, ClusterError>| Ok(slowest.max(one?)))
@@ -121,54 +121,57 @@ async fn on_all(sessions: &mut [Session], sql: &str) -> Result<f64, ClusterError
 
 async fn measure(connector: &Connector, database: &str, sessions: &mut Vec<Session>) -> Result<Timings, ClusterError> {
     *sessions = open_sessions(connector).await?;
-    on_all(sessions, &remove(database)).await?;
+    time_on_all_nodes(sessions, &drop_tables_sql(database)).await?;
     let [short, long, empty] = TABLES.map(|table| format!("{database}.{table}"));
     let text = Timings::TEXT;
     // Eight pseudo-words, from a vocabulary about as large as a language's.
     let words: Vec<String> = (1..=8).map(|word| format!("SUBSTR(MD5(seq), {}, 4)", word * 4 - 3)).collect();
-    for (table, rows, filler) in [(&short, SHORT, 0), (&long, LONG, 400)] {
+    for (table, rows, filler) in [(&short, SHORT_ROW_COUNT, 0), (&long, LONG_ROW_COUNT, 400)] {
         let create = format!(
             "CREATE TABLE {table} (id INT PRIMARY KEY, a INT, b VARCHAR({text}), c VARCHAR(400)) ENGINE=InnoDB \
              CHARACTER SET latin1 SELECT seq AS id, CRC32(seq) % 1000000007 AS a, CONCAT_WS(' ', {}) AS b, \
              REPEAT('x', {filler}) AS c FROM {database}.seq_1_to_{rows}",
             words.join(", ")
         );
-        on_all(sessions, &create).await?;
+        time_on_all_nodes(sessions, &create).await?;
     }
-    on_all(sessions, &format!("CREATE TABLE {empty} (id INT PRIMARY KEY) ENGINE=InnoDB")).await?;
-    let tables =
-        [(&short, SHORT, data_bytes(sessions, &short).await?), (&long, LONG, data_bytes(sessions, &long).await?)];
+    time_on_all_nodes(sessions, &format!("CREATE TABLE {empty} (id INT PRIMARY KEY) ENGINE=InnoDB")).await?;
+    let tables = [
+        (&short, SHORT_ROW_COUNT, data_bytes(sessions, &short).await?),
+        (&long, LONG_ROW_COUNT, data_bytes(sessions, &long).await?),
+    ];
     // The first statement flushes the writes still pending from filling the tables.
     for (table, ..) in tables {
-        on_all(sessions, &format!("ALTER TABLE {table} FORCE")).await?;
+        time_on_all_nodes(sessions, &format!("ALTER TABLE {table} FORCE")).await?;
     }
     let began = Instant::now();
     let mut rounds = Vec::new();
-    while rounds.len() < ROUNDS && (rounds.is_empty() || began.elapsed() < ENOUGH) {
+    while rounds.len() < ROUNDS && (rounds.is_empty() || began.elapsed() < MEASURING_TIME_BUDGET) {
         let mut timings = Timings::default();
-        on_all(sessions, &format!("ALTER TABLE {empty} FORCE")).await?;
-        timings.empty.seconds = on_all(sessions, &format!("ALTER TABLE {empty} FORCE")).await?;
-        timings.brief.seconds = on_all(sessions, &format!("ALTER TABLE {empty} ADD COLUMN c INT")).await?;
-        on_all(sessions, &format!("ALTER TABLE {empty} DROP COLUMN c")).await?;
+        time_on_all_nodes(sessions, &format!("ALTER TABLE {empty} FORCE")).await?;
+        timings.empty.seconds = time_on_all_nodes(sessions, &format!("ALTER TABLE {empty} FORCE")).await?;
+        timings.brief.seconds = time_on_all_nodes(sessions, &format!("ALTER TABLE {empty} ADD COLUMN c INT")).await?;
+        time_on_all_nodes(sessions, &format!("ALTER TABLE {empty} DROP COLUMN c")).await?;
         for (at, (table, rows, bytes)) in tables.into_iter().enumerate() {
             let timing = |seconds| Timing { rows: rows.into(), bytes, seconds };
             let copy = format!("ALTER TABLE {table} FORCE, ALGORITHM=COPY");
             let add_a = format!("ALTER TABLE {table} ADD KEY a (a)");
             timings.rebuild[at] =
-                timing(on_all(sessions, &format!("ALTER TABLE {table} FORCE, ALGORITHM=INPLACE")).await?);
-            timings.copy[at] = timing(on_all(sessions, &copy).await?);
-            timings.key[at] = timing(on_all(sessions, &add_a).await?);
+                timing(time_on_all_nodes(sessions, &format!("ALTER TABLE {table} FORCE, ALGORITHM=INPLACE")).await?);
+            timings.copy[at] = timing(time_on_all_nodes(sessions, &copy).await?);
+            timings.key[at] = timing(time_on_all_nodes(sessions, &add_a).await?);
             if at == 0 {
-                timings.text_key = timing(on_all(sessions, &format!("ALTER TABLE {table} ADD KEY b (b)")).await?);
-                timings.keyed_copy = timing(on_all(sessions, &copy).await?);
-                on_all(sessions, &format!("ALTER TABLE {table} DROP KEY a, DROP KEY b")).await?;
+                timings.text_key =
+                    timing(time_on_all_nodes(sessions, &format!("ALTER TABLE {table} ADD KEY b (b)")).await?);
+                timings.keyed_copy = timing(time_on_all_nodes(sessions, &copy).await?);
+                time_on_all_nodes(sessions, &format!("ALTER TABLE {table} DROP KEY a, DROP KEY b")).await?;
             } else {
-                on_all(sessions, &format!("ALTER TABLE {table} DROP KEY a")).await?;
+                time_on_all_nodes(sessions, &format!("ALTER TABLE {table} DROP KEY a")).await?;
                 timings.fulltext =
-                    timing(on_all(sessions, &format!("ALTER TABLE {table} ADD FULLTEXT KEY f (b)")).await?);
-                on_all(sessions, &format!("ALTER TABLE {table} DROP KEY f")).await?;
+                    timing(time_on_all_nodes(sessions, &format!("ALTER TABLE {table} ADD FULLTEXT KEY f (b)")).await?);
+                time_on_all_nodes(sessions, &format!("ALTER TABLE {table} DROP KEY f")).await?;
                 // Rebuild to remove the hidden column that the FULLTEXT key has left.
-                on_all(sessions, &format!("ALTER TABLE {table} FORCE")).await?;
+                time_on_all_nodes(sessions, &format!("ALTER TABLE {table} FORCE")).await?;
             }
         }
         rounds.push(timings);

@@ -1,7 +1,7 @@
 //! Finds the application's objects that would fail without this program's account, or whose definer is gone already.
 
 use crate::cluster::{ClusterError, Connector, Session};
-use crate::engine::usage::first;
+use crate::engine::usage::first_usable_session;
 use crate::groups::grouped;
 use crate::plan::accounts::AccountKind;
 use crate::plan::facts::Definer;
@@ -20,7 +20,7 @@ const OBJECTS: &str = "SELECT definer, CONCAT(kind, ' ', db, '.', name) FROM (
 
 /// What the account may not see is left out.
 pub(crate) async fn definers(connector: &Connector) -> Vec<Definer> {
-    let Ok(mut session) = first(connector).await else { return Vec::new() };
+    let Ok(mut session) = first_usable_session(connector).await else { return Vec::new() };
     let found = read(&mut session).await;
     session.close().await;
     found.unwrap_or_default()

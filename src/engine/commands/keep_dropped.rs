@@ -6,15 +6,15 @@
 
 use crate::cluster::{ClusterError, Connector, quote_name};
 use crate::ddl::model::ColumnDefault;
-use crate::ddl::{KEPT_PREFIX, Kept, ServerProfile, foreign_keys_again, indexes_again, restored};
-use crate::engine::usage::{defined, first};
+use crate::ddl::{KEPT_PREFIX, Kept, ServerProfile, restore_foreign_keys_sql, restore_indexes_sql, restored};
+use crate::engine::usage::{catalog_with_children, first_usable_session};
 use crate::failure::Failure;
 use crate::plan::facts::TableName;
 use crate::text::shell_word;
 
 /// All kept columns and tables, the most recently dropped first.
 pub async fn kept(connector: &Connector) -> Result<Vec<Kept>, ClusterError> {
-    let mut session = first(connector).await?;
+    let mut session = first_usable_session(connector).await?;
     let like = format!("LIKE '{}%'", KEPT_PREFIX.replace('_', "\\_"));
     let tables = format!(
         "SELECT table_schema, table_name, NULL, table_comment FROM information_schema.tables WHERE table_name {like}"
@@ -53,12 +53,16 @@ pub struct Restoring {
 ///
 /// # Errors
 /// The name is taken (exit 3), or the cluster cannot be asked (exit 4).
-pub(crate) async fn restoring(connector: &Connector, kept: &Kept, name: Option<&str>) -> Result<Restoring, Failure> {
+pub(crate) async fn build_restore_sql(
+    connector: &Connector,
+    kept: &Kept,
+    name: Option<&str>,
+) -> Result<Restoring, Failure> {
     let unseen = |error: ClusterError| Failure::unobservable(format!("{error}"));
-    let mut session = first(connector).await.map_err(unseen)?;
+    let mut session = first_usable_session(connector).await.map_err(unseen)?;
     let profile = ServerProfile::of(session.version().map_err(unseen)?);
     let today = TableName::new(&kept.database, &kept.table);
-    let catalog = defined(&mut session, &today, &profile).await.map_err(unseen)?;
+    let catalog = catalog_with_children(&mut session, &today, &profile).await.map_err(unseen)?;
     let wanted = name.unwrap_or(&kept.label.name);
     let table = catalog.table(Some(&today.database), &today.table).table().cloned();
     let taken = match (&kept.column, &table) {
@@ -98,7 +102,7 @@ pub(crate) async fn restoring(connector: &Connector, kept: &Kept, name: Option<&
             ));
         }
     }
-    let (indexes, left) = indexes_again(kept, &table, name, profile.settings.dialect);
+    let (indexes, left) = restore_indexes_sql(kept, &table, name, profile.settings.dialect);
     sql.extend(indexes.map(|indexes| format!(";\n{indexes}")));
     if !left.is_empty() {
         notes.push(format!(
@@ -112,7 +116,7 @@ pub(crate) async fn restoring(connector: &Connector, kept: &Kept, name: Option<&
             today.quoted()
         ));
     }
-    if let Some(sql) = foreign_keys_again(kept, name) {
+    if let Some(sql) = restore_foreign_keys_sql(kept, name) {
         notes.push(format!(
             "Its foreign keys went with the drop. Once its rows have their parents, this adds them: {sql}"
         ));

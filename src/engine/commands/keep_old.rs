@@ -13,13 +13,13 @@ use crate::engine::planner::{self, absent};
 use crate::engine::runtime::away::kept_out::KeptOut;
 use crate::engine::runtime::journal_writer::JournalWriter;
 pub(crate) use crate::engine::shadow_table::old_tables::revertible_swaps;
-use crate::engine::shadow_table::old_tables::{failing_writes, obstacle};
+use crate::engine::shadow_table::old_tables::{failing_writes, why_not_revertible};
 use crate::failure::{ExitCode, Failure};
 use crate::plan::RevertibleSwap;
 use crate::run::{Outcome, RunKind, RunState};
 
 /// The table swaps whose originals are kept, filtered by `is_wanted`. Each comes with the reason if it cannot be swapped back.
-pub(crate) async fn judged(
+pub(crate) async fn kept_swaps_with_obstacles(
     connector: &Connector,
     settings: &Settings,
     is_wanted: impl Fn(&RevertibleSwap) -> bool,
@@ -27,7 +27,7 @@ pub(crate) async fn judged(
     let mut judged = Vec::new();
     // A journal that cannot be read is reported by the caller, which reads it too.
     for swap in revertible_swaps(connector, settings).await.unwrap_or_default().into_iter().filter(is_wanted) {
-        let obstacle = obstacle(connector, &swap).await;
+        let obstacle = why_not_revertible(connector, &swap).await;
         let fault = failing_writes(connector, &swap).await;
         let unseen = obstacle.as_ref().err().map(ToString::to_string);
         judged.push((RevertibleSwap { fault, unseen, ..swap }, obstacle.ok().flatten()));
@@ -42,7 +42,7 @@ pub(crate) async fn purge(
     settings: &Settings,
     note: impl Fn(&str),
 ) -> Result<(), Failure> {
-    let away = absent::known(connector, settings).await;
+    let away = absent::known_absent_nodes(connector, settings).await;
     if !away.is_empty()
         && let Some(refusal) = planner::failure(&[absent::needs_consent(&away)])
     {
@@ -64,7 +64,7 @@ pub(crate) async fn purge(
     for swap in swaps {
         dropped = dropped.and(drop_old_tables(&mut Sender::Alone(&mut nodes), None, writer.database(), swap).await);
     }
-    nodes.leave().await;
+    nodes.close_observers().await;
     let (state, summary) = match &dropped {
         Ok(()) => (RunState::Done, json!({ "outcome": Outcome::Done })),
         Err(error) => (RunState::Failed, json!({ "text": error.to_string() })),

@@ -94,14 +94,15 @@ async fn on_node(session: &mut Session, journal: &str) -> Result<Vec<Leftover>, 
 
 /// The foreign keys of the application's tables that have a temporary name.
 async fn foreign_keys(session: &mut Session) -> Result<Vec<Leftover>, ClusterError> {
-    const ANY: &str = "SELECT 1 FROM information_schema.innodb_sys_foreign WHERE LOCATE('galera_', id) > 0 LIMIT 1";
+    const ANY_TEMPORARY_KEY_QUERY: &str =
+        "SELECT 1 FROM information_schema.innodb_sys_foreign WHERE LOCATE('galera_', id) > 0 LIMIT 1";
     const TABLES: &str = "SELECT DISTINCT constraint_schema, table_name FROM information_schema.referential_constraints \
                           WHERE LOCATE(?, constraint_name) > 0 AND LOCATE('galera_schema_', table_name) <> 1";
     const MIRRORED: &str = "SELECT event_object_table FROM information_schema.triggers WHERE trigger_schema = ? AND \
                             LOCATE(?, action_statement) > 0 LIMIT 1";
     let (mut found, marker) = (Vec::new(), KeyNames::InOrder.marker());
     // Ask InnoDB first, which answers at once: listing constraints opens every table.
-    if session.query(ANY).await.is_ok_and(|rows| rows.is_empty()) {
+    if session.query(ANY_TEMPORARY_KEY_QUERY).await.is_ok_and(|rows| rows.is_empty()) {
         return Ok(found);
     }
     for row in session.query_with(TABLES, (marker,)).await?.iter() {

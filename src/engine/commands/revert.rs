@@ -2,15 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use crate::cluster::journal::{Journal, RunRow, WITHIN};
+use crate::cluster::journal::{ENCLOSING_RUN_FIELD, Journal, RunRow};
 use crate::cluster::{Connector, snapshot};
 use crate::engine::migrate::choose_node;
 use crate::engine::runtime::open_run::plan_of;
-use crate::engine::runtime::past_runs::{PROGRAMS_LEFT, program_digests, program_name, results};
+use crate::engine::runtime::past_runs::{PROGRAM_DIGESTS_KEY, program_digests, program_name, results};
 use crate::failure::Failure;
 use crate::plan::facts::TableName;
 use crate::plan::files::planned::PlannedFile;
-use crate::plan::{Plan, PlannedStatement, Revert, RevertibleSwap, SwapBack, left_by};
+use crate::plan::{Plan, PlannedStatement, Revert, RevertibleSwap, SwapBack, definitions_left_by};
 use crate::run::{RunKind, RunState, StatementState};
 use crate::verify::Scope;
 
@@ -38,7 +38,7 @@ impl<'r> Past<'r> {
         let Some(plan) = plan_of(row) else {
             return Err(Failure::refused(format!("The plan of run {} cannot be read. Nothing was changed.", row.id)));
         };
-        let results = results(journal, row).await?.into_iter().filter(|result| result.state.stays());
+        let results = results(journal, row).await?.into_iter().filter(|result| result.state.has_left_change());
         let stays: Vec<_> = results.map(|result| (result.index, result.state == StatementState::Applied)).collect();
         Ok((!stays.is_empty()).then_some(Self { row, plan, stays }))
     }
@@ -92,7 +92,7 @@ impl Past<'_> {
     }
 
     async fn changed_programs(&self, connector: &Connector) -> Result<Vec<String>, Failure> {
-        let Some(left) = self.row.summary.get(PROGRAMS_LEFT) else { return Ok(Vec::new()) };
+        let Some(left) = self.row.summary.get(PROGRAM_DIGESTS_KEY) else { return Ok(Vec::new()) };
         let node = choose_node(connector, None).await?;
         let mut now = connector.observe(&node, async |session| program_digests(session, &self.plan).await).await?;
         let mut changed = Vec::new();
@@ -109,7 +109,7 @@ impl Past<'_> {
     }
 
     async fn changed_tables(&self, connector: &Connector) -> Result<Vec<String>, Failure> {
-        let left = left_by(&self.statements());
+        let left = definitions_left_by(&self.statements());
         if left.is_empty() {
             return Ok(Vec::new());
         }
@@ -129,7 +129,7 @@ impl Past<'_> {
     }
 
     /// Builds the revert of this run. For the swaps in `kept`, the original table is swapped back instead of running an inverse.
-    pub(crate) fn reverting(&self, kept: &[RevertibleSwap]) -> Reverting {
+    pub(crate) fn build_revert(&self, kept: &[RevertibleSwap]) -> Reverting {
         let swapped_back: Vec<usize> = kept.iter().flat_map(|swap| swap.statements.clone()).collect();
         let revert = Revert::of(&self.plan, &self.statements(), &swapped_back);
         let back =
@@ -153,7 +153,7 @@ fn refuse(past: &Past<'_>, later: &[Past<'_>], is_named: bool) -> Result<(), Fai
         let hint = format!("To revert the revert, name it: `schema revert {id}`.");
         return Err(refused(format!("The last run is the revert of run {first}.")).hint(hint).next("schema history"));
     }
-    if past.row.plan.get(WITHIN).is_some() {
+    if past.row.plan.get(ENCLOSING_RUN_FIELD).is_some() {
         let text = format!("Run {id} is a step of a migration tool, whose version table would still list it.");
         return Err(refused(text).hint("Run the tool's own down migration through `schema migrate`."));
     }

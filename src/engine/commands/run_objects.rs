@@ -22,7 +22,10 @@ struct RunObject {
 }
 
 /// A paragraph on the objects of the open schema change. Empty if there is none.
-pub(crate) async fn described(connector: &Connector, settings: &Settings) -> Result<String, ClusterError> {
+pub(crate) async fn describe_open_run_objects(
+    connector: &Connector,
+    settings: &Settings,
+) -> Result<String, ClusterError> {
     let mut journal = Journal::new(connector.clone(), &settings.journal.database);
     let run = journal.open_run(Some(RunKind::Apply)).await?;
     journal.close().await;

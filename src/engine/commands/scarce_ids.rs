@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use crate::cluster::facts::counters;
+use crate::cluster::facts::next_auto_increments;
 use crate::cluster::{ClusterError, Connector, Session};
 use crate::ddl::model::{BaseType, ColumnType};
-use crate::engine::shadow_table::family::migration;
+use crate::engine::shadow_table::family::type_change_statements;
 use crate::engine::shadow_table::surroundings::definition;
 use crate::plan::facts::{ScarceIds, TableName};
 
@@ -13,7 +13,7 @@ use crate::plan::facts::{ScarceIds, TableName};
 pub(crate) async fn scarce_ids(connector: &Connector) -> Vec<ScarceIds> {
     let mut highest: BTreeMap<TableName, u64> = BTreeMap::new();
     for (table, next) in
-        connector.observe_all(async |session| counters(session).await).await.into_iter().flatten().flatten()
+        connector.observe_all(async |session| next_auto_increments(session).await).await.into_iter().flatten().flatten()
     {
         let known = highest.entry(table).or_default();
         *known = next.max(*known);
@@ -59,7 +59,9 @@ async fn examine(
                 largest,
                 // Galera gives each node every third value in a cluster of three, also when only one node writes.
                 rows_left: largest.saturating_sub(next) / nodes.max(1),
-                migration: migration(session, &[(table.clone(), column.name.clone(), wide)], &[]).await?.join("; ")
+                migration: type_change_statements(session, &[(table.clone(), column.name.clone(), wide)], &[])
+                    .await?
+                    .join("; ")
                     + ";",
             });
         }

@@ -12,7 +12,7 @@ use crate::plan::{Method, Plan, PlannedStatement};
 use crate::verify::{Object, ObjectKind, SchemaSnapshot, Scope};
 
 /// The most objects that the error message names.
-const NAMED: usize = 5;
+const MAX_OBJECTS_IN_MESSAGE: usize = 5;
 
 /// The definitions on one node before a command.
 pub struct Baseline {
@@ -25,7 +25,7 @@ impl Baseline {
     /// Reads the definitions on a node. `None` if that fails; the command then runs without the bypass check.
     pub async fn read(connector: &Connector, settings: &Settings, node: &Node) -> Option<Self> {
         let scope = Scope { exclude: vec![settings.journal.database.clone()], ..Scope::default() };
-        let before = look(connector, node, &scope).await?;
+        let before = take_schema_snapshot(connector, node, &scope).await?;
         Some(Self { node: node.clone(), scope, before })
     }
 
@@ -36,7 +36,7 @@ impl Baseline {
             return None;
         }
         let scope = Scope { databases: seen.databases.iter().cloned().collect(), ..self.scope.clone() };
-        let after = look(connector, &self.node, &scope).await?;
+        let after = take_schema_snapshot(connector, &self.node, &scope).await?;
         let all: BTreeSet<&Object> = self.before.objects.keys().chain(after.objects.keys()).collect();
         let unexplained: Vec<String> = all
             .into_iter()
@@ -45,9 +45,11 @@ impl Baseline {
             .filter(|object| !plans.iter().any(|plan| plan.statements.iter().any(|one| may_change(plan, one, object))))
             .map(ToString::to_string)
             .collect();
-        let more =
-            unexplained.len().checked_sub(NAMED + 1).map_or_else(String::new, |more| format!(" and {} more", more + 1));
-        let names = unexplained.iter().take(NAMED).map(String::as_str).collect::<Vec<_>>().join(", ");
+        let more = unexplained
+            .len()
+            .checked_sub(MAX_OBJECTS_IN_MESSAGE + 1)
+            .map_or_else(String::new, |more| format!(" and {} more", more + 1));
+        let names = unexplained.iter().take(MAX_OBJECTS_IN_MESSAGE).map(String::as_str).collect::<Vec<_>>().join(", ");
         let text = format!(
             "The schema has changed past the endpoint while the command ran, without any plan or check: {names}{more}."
         );
@@ -57,7 +59,7 @@ impl Baseline {
     }
 }
 
-async fn look(connector: &Connector, node: &Node, scope: &Scope) -> Option<SchemaSnapshot> {
+async fn take_schema_snapshot(connector: &Connector, node: &Node, scope: &Scope) -> Option<SchemaSnapshot> {
     let read = connector.observe(node, async |session| {
         session.query("SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1").await?;
         snapshot(session, scope).await

@@ -7,7 +7,9 @@ use super::record::Entry;
 use super::refusal::{self, ClientError, ErrorSource, RefusalKind};
 use super::resent::Resent;
 use super::shortcut::Shortcut;
-use super::tool_session::{ClientAccount, ToolSession, gone, optimized, triggers_ask_who, values_of};
+use super::tool_session::{
+    ClientAccount, ToolSession, broken_session_failure, optimize_table_reply, triggers_use_session_identity, values_of,
+};
 use super::{Migration, unreplicated_names, without_run};
 use crate::ddl::ast::Kind;
 use crate::endpoint::replay::{Answer, Stop, Verdict};
@@ -33,7 +35,7 @@ use crate::run::{Ending, Outcome};
 use crate::sql::without_secrets;
 
 /// The timeout for row checks in the first, quick plan of a statement.
-const QUICK_CHECKS: Duration = Duration::from_secs(1);
+const QUICK_ROW_CHECK_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Migration<'_> {
     /// Plans and runs what a client asks for. The answer is for the client.
@@ -79,18 +81,18 @@ impl Migration<'_> {
         signals: &mut Signals,
     ) -> Result<Reply, ClientError> {
         let sql = change.sql.as_str();
-        let session = match begin(change).await? {
+        let session = match read_session_and_commit(change).await? {
             Ok(session) => session,
             Err(refused) => return Ok(refused),
         };
         self.record_writes(change.writes.clone(), endpoint).await;
         if let Some(command) = &mut self.command {
-            command.databases.insert(session.home().to_owned());
+            command.databases.insert(session.default_database().to_owned());
         }
-        let home = session.home();
+        let home = session.default_database();
         let resent = Resent::of(home, sql, change.dialect, endpoint);
         if let Verdict::Done(_) = resent.verdict {
-            return Ok(done_before(&resent, sink));
+            return Ok(skip_completed_statement(&resent, sink));
         }
         // A statement that an earlier attempt has run needs a full plan: if the server would now refuse it, it is skipped.
         let shortcut = if resent.verdict == Verdict::New {
@@ -99,40 +101,41 @@ impl Migration<'_> {
             None
         };
         if let Some(reply) = shortcut {
-            return Ok(self.has_run(reply, &resent, false, change, &session));
+            return Ok(self.note_schema_change(reply, &resent, false, change, &session));
         }
-        let (id, mut in_doubt) = (statement_id(home, sql, change.dialect), resent.in_doubt());
+        let (id, mut in_doubt) = (statement_id(home, sql, change.dialect), resent.doubtful_repetition());
         let Planned { plan, findings, profile, .. } = loop {
             let planned = self.plan(endpoint, &session, sql, &id).await?;
             if let Some(rejected) = refusal::rejected_by_server(&planned.plan) {
                 if resent.verdict != Verdict::New {
-                    return Ok(done_before(&resent, sink));
+                    return Ok(skip_completed_statement(&resent, sink));
                 }
-                match refusal::for_the_server(sql, change.dialect, rejected) {
+                match refusal::server_error_source(sql, change.dialect, rejected) {
                     Some(ErrorSource::Server(text)) => {
                         // A statement takes its locks before it fails.
                         let request = speller::Request::of_migration(&text, &rejected.source);
                         return Ok(self.send_without_run(request, &planned.plan, change, endpoint).await?);
                     }
-                    Some(ErrorSource::Nobody(number)) => return Err(refusal::as_a_server(rejected, number)),
+                    Some(ErrorSource::Nobody(number)) => return Err(refusal::server_style_error(rejected, number)),
                     None => {}
                 }
                 if let Some(why) = change.needs_own_session {
-                    return Err(refusal::in_another_session(why));
+                    return Err(refusal::session_dependent_error(why));
                 }
             }
             if let Some(repetition) =
                 in_doubt.take().filter(|_| !planned.plan.passes.is_empty() || planned.plan.refused().next().is_some())
             {
-                match self.settle(&repetition, endpoint, sink, signals).await? {
-                    Answer::PassOver => return Ok(done_before(&resent, sink)),
+                match self.decide_skip_or_rerun(&repetition, endpoint, sink, signals).await? {
+                    Answer::PassOver => return Ok(skip_completed_statement(&resent, sink)),
                     // The cluster may have changed while the person thought.
                     Answer::RunAgain => continue,
                 }
             }
             let shown = planned.plan.shown();
             let question = Question::of(&id, sql, &shown, &shown.statements);
-            let mut question = question.ok_or_else(|| refusal::of_plan(&shown, sql, session.database.as_deref()))?;
+            let mut question =
+                question.ok_or_else(|| refusal::refused_plan_error(&shown, sql, session.database.as_deref()))?;
             self.locks.check().await;
             self.add_own_conditions(&mut question, &shown, change.backend.lock().await.thread());
             if question.conditions.is_empty() {
@@ -140,11 +143,11 @@ impl Migration<'_> {
             }
             // Everything was already accepted and the statement is still refused, so do not ask again.
             if question.answers().all(|answer| self.terms.accepted.contains(&answer)) {
-                return Err(refusal::of_plan(&shown, sql, session.database.as_deref()));
+                return Err(refusal::refused_plan_error(&shown, sql, session.database.as_deref()));
             }
             if !self.is_accepted(&question, sink, signals).await {
                 let retry = self.terms.next([&question], &endpoint.seen());
-                return Err(refusal::unanswered(&question, retry, sql, session.database.as_deref()));
+                return Err(refusal::unanswered_error(&question, retry, sql, session.database.as_deref()));
             }
             // The cluster may have changed while the person thought, so the statement is planned anew.
             self.terms.accepted.extend(question.answers());
@@ -155,7 +158,10 @@ impl Migration<'_> {
         self.warn(&plan, &findings, sink);
         let changes_nothing = plan.passes.is_empty();
         let (version, home) = (plan.server_version.clone(), &self.settings.journal.database);
-        self.shortcut.get_or_insert_with(|| Shortcut::new(NewTables::new(profile, version), home)).speller.forget();
+        self.shortcut
+            .get_or_insert_with(|| Shortcut::new(NewTables::new(profile, version), home))
+            .speller
+            .invalidate_graph();
         let reply = if changes_nothing {
             // The plan has no pass, but the client expects the server's answer.
             let source = plan.statements.last().map(|statement| &statement.source);
@@ -164,13 +170,13 @@ impl Migration<'_> {
         } else {
             self.run(plan, change, endpoint, ToolRequest::default(), sink, signals).await?
         };
-        Ok(self.has_run(reply, &resent, changes_nothing, change, &session))
+        Ok(self.note_schema_change(reply, &resent, changes_nothing, change, &session))
     }
 
     /// Reports the warnings of a plan, because nobody sees the plan itself.
     fn warn(&mut self, plan: &Plan, findings: &[Finding], sink: &mut dyn Listener) {
         for Finding { check, saw, advice, .. } in
-            [warnings::of_checks(findings), warnings::of_statements(plan)].concat()
+            [warnings::check_warnings(findings), warnings::statement_warnings(plan)].concat()
         {
             let text = format!("{} [{check}]", format!("{saw} {advice}").trim_end());
             if self.warned.insert(text.clone()) {
@@ -191,7 +197,7 @@ impl Migration<'_> {
     }
 
     /// Tracks a successful schema change, for skipping repeats and for knowing which tables are new. Passes `reply` through.
-    fn has_run(
+    fn note_schema_change(
         &mut self,
         reply: Reply,
         resent: &Resent<'_>,
@@ -200,7 +206,7 @@ impl Migration<'_> {
         session: &ToolSession,
     ) -> Reply {
         if reply.error.is_none() {
-            resent.has_run(changed_nothing);
+            resent.note_run(changed_nothing);
             self.shortcut
                 .iter_mut()
                 .for_each(|it| it.tables.follow(&change.sql, change.dialect, session.database.as_deref()));
@@ -210,7 +216,7 @@ impl Migration<'_> {
 
     /// Adds the conditions that the plan does not know: a table lock that cannot be fenced, and a roll without a balancer.
     fn add_own_conditions(&self, question: &mut Question, plan: &Plan, thread: u32) {
-        if let Some(why) = self.locks.unfenced(thread).filter(|_| !plan.accepts(LOCK_RELEASED)) {
+        if let Some(why) = self.locks.why_not_fenced(thread).filter(|_| !plan.accepts(LOCK_RELEASED)) {
             let text = "The session has locked tables, and other writers cannot be kept out during this change.";
             question.add(LOCK_RELEASED, format!("{text} {why}"));
         }
@@ -247,19 +253,20 @@ impl Migration<'_> {
         if let Some(carried) = self.carried.take() {
             // Do not accept unchecked rows in the quick plan: slow row checks are left to the full plan.
             let accepted = request.accepted.iter().filter(|code| *code != ROWS_UNCHECKED).cloned().collect();
-            let quick = Request { carried: Some(carried), accepted, check_timeout: QUICK_CHECKS, ..request.clone() };
+            let quick =
+                Request { carried: Some(carried), accepted, check_timeout: QUICK_ROW_CHECK_TIMEOUT, ..request.clone() };
             let mut planned = planner::plan(self.connector, self.settings, &quick).await?;
             (planned.plan.accepted, planned.plan.check_timeout) =
                 (request.accepted.clone(), Some(request.check_timeout));
             // Methods other than TOI depend on the clients' write load, which only the full plan measures.
-            if is_brief(&planned.plan) {
+            if runs_wholly_in_toi(&planned.plan) {
                 self.carried = Some(carried);
                 return Ok(planned);
             }
         }
         let mut planned = planner::plan(self.connector, self.settings, &request).await?;
         planned.findings.extend(on_readers(&planned.plan, &[], self.connector).await);
-        self.carried = planned.plan.rates.filter(|_| is_brief(&planned.plan)).map(|rates| Carried { rates });
+        self.carried = planned.plan.rates.filter(|_| runs_wholly_in_toi(&planned.plan)).map(|rates| Carried { rates });
         // Force TOI only as the last resort: a roll may have become possible since the stall was accepted.
         let may_stall = request.wanted == Override::Auto && self.terms.for_one(id).any(|code| code == WRITE_STALL);
         if may_stall && planned.plan.refused().next().is_some() {
@@ -279,7 +286,7 @@ impl Migration<'_> {
     ) -> Result<Reply, ClientError> {
         let sql = change.sql.as_str();
         // Committing the client's transaction is harmless here: it has at most read.
-        let session = match begin(change).await? {
+        let session = match read_session_and_commit(change).await? {
             Ok(session) => session,
             Err(refused) => return Ok(refused),
         };
@@ -288,28 +295,29 @@ impl Migration<'_> {
         }
         let (account, values) = {
             let mut backend = change.backend.lock().await;
-            (ClientAccount::read(&mut backend).await?, values_of(&mut backend).await.map_err(gone)?)
+            (ClientAccount::read(&mut backend).await?, values_of(&mut backend).await.map_err(broken_session_failure)?)
         };
-        let planned = self.plan(endpoint, &session, sql, &statement_id(session.home(), sql, change.dialect)).await?;
+        let planned =
+            self.plan(endpoint, &session, sql, &statement_id(session.default_database(), sql, change.dialect)).await?;
         let only_rows = planned.plan.passes.iter().all(|pass| pass.method == Method::Rows);
         if planned.plan.passes.is_empty()
             || !only_rows
             || planned.plan.refused().next().is_some()
             || planner::failure(&planned.findings).is_some()
-            || account.may(&planned.plan).is_err()
-            || triggers_ask_who(self.connector, endpoint.node(), &planned.plan).await?
+            || account.check_privileges(&planned.plan).is_err()
+            || triggers_use_session_identity(self.connector, endpoint.node(), &planned.plan).await?
         {
-            return Ok(change.backend.lock().await.ask(sql).await.map_err(gone)?);
+            return Ok(change.backend.lock().await.ask(sql).await.map_err(broken_session_failure)?);
         }
         self.warn(&planned.plan, &planned.findings, sink);
         let request = ToolRequest { values: Some(values.script), ..ToolRequest::default() };
         let left = request.rows_left.clone();
-        let reply = self.run(planned.plan, change, endpoint, request, sink, signals).await?.recorded();
+        let reply = self.run(planned.plan, change, endpoint, request, sink, signals).await?.marked_recorded();
         let Some(left) = left.take().filter(|_| reply.error.is_none()) else { return Ok(reply) };
         let mut backend = change.backend.lock().await;
-        backend.ask(&left.values.script).await.map_err(gone)?;
+        backend.ask(&left.values.script).await.map_err(broken_session_failure)?;
         let id = if left.values.last_id == values.last_id { 0 } else { left.values.last_id };
-        Ok(backend.changed(left.changed, left.matched, id).recorded())
+        Ok(backend.row_change_reply(left.changed, left.matched, id).marked_recorded())
     }
 
     /// Runs a CALL in the client's session. If it only changes rows, and not too many, it is retried on conflicts with clients.
@@ -319,10 +327,16 @@ impl Migration<'_> {
         session: &ToolSession,
         endpoint: &Endpoint,
     ) -> Result<Reply, ClientError> {
-        let planned =
-            self.plan(endpoint, session, &change.sql, &statement_id(session.home(), &change.sql, change.dialect)).await;
+        let planned = self
+            .plan(
+                endpoint,
+                session,
+                &change.sql,
+                &statement_id(session.default_database(), &change.sql, change.dialect),
+            )
+            .await;
         if let Ok(planned) = &planned {
-            without_run::check_written(self.connector, self.settings, endpoint, &planned.plan).await?;
+            without_run::refuse_hanging_ddl(self.connector, self.settings, endpoint, &planned.plan).await?;
         }
         let call = planned.as_ref().ok().and_then(|planned| planned.plan.statements.last());
         let may_repeat = call.is_some_and(|call| {
@@ -335,17 +349,24 @@ impl Migration<'_> {
         let mut backend = change.backend.lock().await;
         let reply =
             if may_repeat { backend.until_committed(&change.sql).await } else { backend.ask(&change.sql).await };
-        Ok(reply.map_err(gone)?)
+        Ok(reply.map_err(broken_session_failure)?)
     }
 
     /// Refuses a CALL or a block whose DDL could hang the cluster. The client's transaction stays open.
-    pub(super) async fn inspect(&mut self, change: &Change, endpoint: &Endpoint) -> Result<(), Failure> {
+    pub(super) async fn refuse_hanging_ddl(&mut self, change: &Change, endpoint: &Endpoint) -> Result<(), Failure> {
         let Ok(session) = ToolSession::read(&mut *change.backend.lock().await, "DO 0").await? else { return Ok(()) };
         match self
-            .plan(endpoint, &session, &change.sql, &statement_id(session.home(), &change.sql, change.dialect))
+            .plan(
+                endpoint,
+                &session,
+                &change.sql,
+                &statement_id(session.default_database(), &change.sql, change.dialect),
+            )
             .await
         {
-            Ok(planned) => without_run::check_written(self.connector, self.settings, endpoint, &planned.plan).await,
+            Ok(planned) => {
+                without_run::refuse_hanging_ddl(self.connector, self.settings, endpoint, &planned.plan).await
+            }
             // The server has a better error for what cannot be planned.
             Err(_) => Ok(()),
         }
@@ -366,10 +387,10 @@ impl Migration<'_> {
         // Check the client's privileges for what our account will run. For the rest, the server checks the client's own session.
         let by_the_run = !at_once || plan.statements.iter().any(|statement| statement.effect.kind.is_of_trigger());
         if by_the_run && let Some(why) = change.needs_own_session {
-            return Err(refusal::in_another_session(why));
+            return Err(refusal::session_dependent_error(why));
         }
         if by_the_run && !change.of_rows {
-            ClientAccount::read(&mut *change.backend.lock().await).await?.may(&plan)?;
+            ClientAccount::read(&mut *change.backend.lock().await).await?.check_privileges(&plan)?;
         }
         // Why the run's account may not send a statement in the client's place.
         let mut objection = None;
@@ -377,8 +398,8 @@ impl Migration<'_> {
             it.drops_node_by_node() || it.reasons.iter().any(|reason| reason.is(ReasonCode::ConnectedTables))
         };
         if at_once && plan.statements.iter().any(is_respelled) {
-            let denial = ClientAccount::read(&mut *change.backend.lock().await).await?.may(&plan).err();
-            objection = denial.or(change.needs_own_session.map(refusal::in_another_session));
+            let denial = ClientAccount::read(&mut *change.backend.lock().await).await?.check_privileges(&plan).err();
+            objection = denial.or(change.needs_own_session.map(refusal::session_dependent_error));
             client.is_entitled = objection.is_none();
         }
         let mut rebuilt = Vec::new();
@@ -389,25 +410,25 @@ impl Migration<'_> {
         }
         if !at_once && !change.of_rows {
             let asker = change.backend.lock().await.thread();
-            endpoint.close_doors(asker).await;
+            endpoint.pause_sessions(asker).await;
         }
         let request = ToolRequest { client: at_once.then(|| client.clone()), takes_errors: change.of_rows, ..request };
         let ended = self.apply(plan, endpoint, request, sink, signals).await;
-        endpoint.open_doors();
+        endpoint.resume_sessions();
         let ending = ended?;
         match client.answer() {
             _ if ending.outcome == Outcome::Done && !rebuilt.is_empty() => {
-                Ok(optimized(&mut *change.backend.lock().await, &rebuilt).await?)
+                Ok(optimize_table_reply(&mut *change.backend.lock().await, &rebuilt).await?)
             }
             None if ending.outcome.is_final()
                 && ending.outcome != Outcome::Done
                 && ending.text.contains(CLUSTER_HANG) =>
             {
-                Err(objection.unwrap_or_else(|| refusal::of_run(ending, change.of_rows)))
+                Err(objection.unwrap_or_else(|| refusal::incomplete_run_error(ending, change.of_rows)))
             }
             answer if ending.outcome == Outcome::Done => Ok(answer.unwrap_or_else(Reply::done)),
             Some(answer) if answer.error.is_some() && ending.outcome.is_final() => Ok(answer),
-            _ => Err(refusal::of_run(ending, change.of_rows)),
+            _ => Err(refusal::incomplete_run_error(ending, change.of_rows)),
         }
     }
 
@@ -431,7 +452,7 @@ impl Migration<'_> {
         let around = self.command.as_mut().map(|command| &mut command.writer);
         let ended = apply_for(plan.clone(), self.connector, self.settings, request, around, sink, signals).await;
         match unreplicated_names(self.connector, endpoint.node(), Some(&tables)).await {
-            Ok(names) => endpoint.beware_of(names),
+            Ok(names) => endpoint.add_unreplicated_tables(names),
             Err(error) => tracing::warn!("The engines of the changed tables could not be read: {error}"),
         }
         let ending = ended?;
@@ -439,7 +460,7 @@ impl Migration<'_> {
             self.halted = Some(format!("An earlier schema change of this command is not finished: {}", ending.text));
         }
         if let Some(command) = &mut self.command {
-            command.has_run(plan, ending.outcome == Outcome::Done);
+            command.note_run(plan, ending.outcome == Outcome::Done);
         }
         Ok(ending)
     }
@@ -447,14 +468,14 @@ impl Migration<'_> {
 
 /// Reads the client's session settings, and commits its open transaction as the DDL would. The inner `Err` is the server's reply
 /// if the commit fails, or if the statement does not parse; the transaction then stays open.
-pub(super) async fn begin(change: &Change) -> Result<Result<ToolSession, Reply>, Failure> {
+pub(super) async fn read_session_and_commit(change: &Change) -> Result<Result<ToolSession, Reply>, Failure> {
     let mut backend = change.backend.lock().await;
     let mut session = ToolSession::read(&mut backend, if change.of_rows { "DO 0" } else { &change.sql }).await?;
     if let Ok(session) = &mut session {
         session.add_collation(&mut backend, change).await?;
     }
     if session.is_ok() && backend.is_in_transaction() {
-        let committed = backend.ask("COMMIT").await.map_err(gone)?;
+        let committed = backend.ask("COMMIT").await.map_err(broken_session_failure)?;
         if committed.error.is_some() {
             return Ok(Err(committed));
         }
@@ -463,13 +484,13 @@ pub(super) async fn begin(change: &Change) -> Result<Result<ToolSession, Reply>,
 }
 
 /// Whether all of a plan runs in TOI.
-fn is_brief(plan: &Plan) -> bool {
+fn runs_wholly_in_toi(plan: &Plan) -> bool {
     plan.statements.iter().all(|statement| statement.idle || statement.method() == Method::Toi)
 }
 
 /// Reports that a statement is skipped, and replies OK. An earlier command completed it, but ended before the tool noted that.
-fn done_before(resent: &Resent<'_>, sink: &mut dyn Listener) -> Reply {
-    resent.is_passed_over();
+fn skip_completed_statement(resent: &Resent<'_>, sink: &mut dyn Listener) -> Reply {
+    resent.note_skipped();
     let text = "An earlier command has completed this statement, and did not come to its end. It is not run again.";
     report_without_run(Event::Hint { node: None, text: text.to_owned() }, sink);
     Reply::done()

@@ -13,9 +13,9 @@ use crate::sql::without_secrets;
 
 /// The codes of `--accept` for the two answers.
 const RUN_AGAIN: &str = "run-again";
-const PASS_OVER: &str = "pass-over";
+const SKIP_CODE: &str = "pass-over";
 
-fn explained(doubt: Doubt) -> &'static str {
+fn explain_doubt(doubt: Doubt) -> &'static str {
     match doubt {
         Doubt::Noted => {
             "An earlier start has run this same statement. The tool may have noted that step as done, and mean a new one."
@@ -52,7 +52,7 @@ pub(super) fn question(repetition: &Repetition, endpoint: &Endpoint) -> Question
     Question {
         id: endpoint.replay().doubt_id(&repetition.database, repetition.place),
         statement: one_line(&without_secrets(&repetition.sql)),
-        conditions: vec![(RUN_AGAIN.to_owned(), explained(repetition.doubt).to_owned())],
+        conditions: vec![(RUN_AGAIN.to_owned(), explain_doubt(repetition.doubt).to_owned())],
     }
 }
 
@@ -61,7 +61,7 @@ impl Terms {
     pub(super) fn answer_to(&self, question: &Question) -> Option<Answer> {
         self.for_one(&question.id).chain(self.for_all()).find_map(|code| match code {
             RUN_AGAIN => Some(Answer::RunAgain),
-            PASS_OVER => Some(Answer::PassOver),
+            SKIP_CODE => Some(Answer::PassOver),
             _ => None,
         })
     }
@@ -69,7 +69,7 @@ impl Terms {
 
 impl Migration<'_> {
     /// Decides whether a repeated statement is skipped or rerun, by `--accept` or by asking. Without an answer it is refused.
-    pub(super) async fn settle(
+    pub(super) async fn decide_skip_or_rerun(
         &mut self,
         repetition: &Repetition,
         endpoint: &Endpoint,
@@ -82,14 +82,14 @@ impl Migration<'_> {
             given => given,
         };
         if let Some(answer) = answer {
-            endpoint.replay().answered(database, *place, *doubt, answer);
+            endpoint.replay().apply_answer(database, *place, *doubt, answer);
             return Ok(answer);
         }
         self.record(Entry { refused: true, ..Entry::default() }).await;
         let likely = endpoint.replay().likely_answer(database, *place, *doubt);
         let accept = |code: &str| format!("{code}@{}", question.id);
-        let next = likely.map(|answer| accept(if answer == Answer::RunAgain { RUN_AGAIN } else { PASS_OVER }));
-        let next = next.map(|answer| self.terms.next_with(&[answer], &endpoint.seen()));
-        Err(refusal::in_doubt(&question, [accept(RUN_AGAIN), accept(PASS_OVER)], next))
+        let next = likely.map(|answer| accept(if answer == Answer::RunAgain { RUN_AGAIN } else { SKIP_CODE }));
+        let next = next.map(|answer| self.terms.command_line_accepting(&[answer], &endpoint.seen()));
+        Err(refusal::in_doubt_error(&question, [accept(RUN_AGAIN), accept(SKIP_CODE)], next))
     }
 }

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use super::change::begin;
+use super::change::read_session_and_commit;
 use super::doubt;
 use super::history::{CommandLine, History};
 use super::question::{Question, Terms, statement_id};
 use super::resent::Resent;
 use super::throwaway::{ROWS, ThrowawayServer};
-use super::tool_session::{ToolSession, gone};
+use super::tool_session::{ToolSession, broken_session_failure};
 use crate::cluster::{Connector, Session, quote_name};
 use crate::config::{Node, Settings};
 use crate::ddl::{Algorithm, Loss};
@@ -23,7 +23,7 @@ use crate::sql::without_secrets;
 use crate::text::seconds;
 
 /// The most consecutive row changes of the same tables that are planned. More are a loop over rows, and add nothing.
-const ALIKE: usize = 20;
+const MAX_SIMILAR_ROW_CHANGES: usize = 20;
 
 /// A statement that the tool has sent and the throwaway server has accepted.
 struct Sent {
@@ -124,11 +124,11 @@ impl<'a> DryRun<'a> {
                 self.server.show_only(self.connector, endpoint.node(), databases).await
             }
             Request::Wrote(writes, _client) => {
-                self.wrote(&writes);
+                self.note_writes(&writes);
                 Ok(())
             }
             Request::Repeats(repetition, client) => {
-                let _ = client.send(Ok(self.settle(&repetition, endpoint)));
+                let _ = client.send(Ok(self.decide_skip_or_rerun(&repetition, endpoint)));
                 Ok(())
             }
             Request::Commits(..) | Request::Failed(..) | Request::Lock(..) | Request::Inspect(_) => Ok(()),
@@ -138,21 +138,21 @@ impl<'a> DryRun<'a> {
     }
 
     /// Decides by `--accept` whether a repeated statement is rerun. Without an answer it is skipped, and the question is reported.
-    fn settle(&mut self, repetition: &Repetition, endpoint: &Endpoint) -> Answer {
+    fn decide_skip_or_rerun(&mut self, repetition: &Repetition, endpoint: &Endpoint) -> Answer {
         let question = doubt::question(repetition, endpoint);
         let given = self.terms.answer_to(&question);
         self.doubts.extend(given.is_none().then_some(question));
         let answer = given.unwrap_or(Answer::PassOver);
-        endpoint.replay().answered(&repetition.database, repetition.place, repetition.doubt, answer);
+        endpoint.replay().apply_answer(&repetition.database, repetition.place, repetition.doubt, answer);
         answer
     }
 
-    fn wrote(&mut self, writes: &[Write]) {
+    fn note_writes(&mut self, writes: &[Write]) {
         for write in writes {
             write.tables.iter().for_each(|table| *self.written.entry(table.clone()).or_default() += write.rows);
             let alike = self.alike.entry(write.tables.clone()).or_default();
             *alike += 1;
-            if *alike > ALIKE {
+            if *alike > MAX_SIMILAR_ROW_CHANGES {
                 continue;
             }
             let Some(sql) = write.sql.clone() else {
@@ -166,38 +166,41 @@ impl<'a> DryRun<'a> {
     }
 
     async fn change(&mut self, change: &Change, endpoint: &Endpoint) -> Result<Reply, Failure> {
-        let session = match begin(change).await? {
+        let session = match read_session_and_commit(change).await? {
             Ok(session) => session,
             Err(refused) => return Ok(refused),
         };
-        self.wrote(&change.writes);
-        let (sql, home) = (change.sql.as_str(), session.home());
+        self.note_writes(&change.writes);
+        let (sql, home) = (change.sql.as_str(), session.default_database());
         // Look up only DDL among the statements of earlier attempts: the endpoint has already done so for row changes.
         let resent = (!change.of_rows).then(|| Resent::of(home, sql, change.dialect, endpoint));
         let known = resent.as_ref().filter(|resent| resent.verdict != Verdict::New);
         let pass_over = |resent: &Resent<'_>| {
-            resent.is_passed_over();
+            resent.note_skipped();
             Ok(Reply::done())
         };
         if let Some(resent) = known.filter(|resent| matches!(resent.verdict, Verdict::Done(_))) {
             return pass_over(resent);
         }
         let mut backend = change.backend.lock().await;
-        let reply = backend.ask(sql).await.map_err(gone)?;
-        let reply = backend.without_parents(sql, reply).await.map_err(gone)?;
+        let reply = backend.ask(sql).await.map_err(broken_session_failure)?;
+        let reply = backend.retry_if_parent_missing(sql, reply).await.map_err(broken_session_failure)?;
         if reply.error.is_some() {
             return known.map_or(Ok(reply), pass_over);
         }
         if let Some(resent) = &resent {
-            if resent.in_doubt().is_some_and(|repetition| self.settle(&repetition, endpoint) == Answer::PassOver) {
+            if resent
+                .doubtful_repetition()
+                .is_some_and(|repetition| self.decide_skip_or_rerun(&repetition, endpoint) == Answer::PassOver)
+            {
                 return pass_over(resent);
             }
-            resent.has_run(false);
+            resent.note_run(false);
         }
         let id = (!change.of_rows).then(|| statement_id(home, sql, change.dialect));
         self.sent.push(Sent { sql: sql.to_owned(), session, id, written: self.written.clone() });
         self.alike.clear();
-        Ok(reply.recorded())
+        Ok(reply.marked_recorded())
     }
 
     /// Takes the throwaway server down, and plans what the tool has sent.
@@ -207,7 +210,8 @@ impl<'a> DryRun<'a> {
     pub async fn end(self) -> Result<Forecast, Failure> {
         let Self { connector, settings, terms, server, doubts, sent, unseen, failure, .. } = self;
         failure.map_or(Ok(()), Err)?;
-        let mut forecast = Forecast { doubts, limits: limits(&server.missing, unseen), ..Forecast::default() };
+        let mut forecast =
+            Forecast { doubts, limits: forecast_caveats(&server.missing, unseen), ..Forecast::default() };
         drop(server);
         if sent.is_empty() {
             return Ok(forecast);
@@ -280,7 +284,7 @@ impl Forecast {
                 {
                     question.add(DATA_LOSS, loss.to_string());
                 }
-                for rows in statements.iter().filter_map(|one| unweighed_rows(one, &sent.written)) {
+                for rows in statements.iter().filter_map(|one| rows_missed_by_estimate(one, &sent.written)) {
                     let text = format!(
                         "The tool writes {rows} rows to the table before, which the plan has not weighed. If no method fits the policy \
                          then, all writes of the cluster wait for this statement."
@@ -301,15 +305,15 @@ impl Forecast {
 }
 
 /// The number of rows that the tool wrote to the statement's table, if the plan chose TOI assuming far fewer.
-fn unweighed_rows(statement: &PlannedStatement, written: &BTreeMap<String, u64>) -> Option<u64> {
+fn rows_missed_by_estimate(statement: &PlannedStatement, written: &BTreeMap<String, u64>) -> Option<u64> {
     /// Fewer rows add little to what any statement takes.
-    const MANY: u64 = 1_000;
+    const MIN_SIGNIFICANT_ROWS: u64 = 1_000;
     let rows = *written.get(&statement.table()?.table.to_lowercase())?;
     let works_on_rows = statement.method() == Method::Toi && statement.algorithm > Some(Algorithm::Instant);
-    (works_on_rows && rows >= MANY && statement.estimate.rows.unwrap_or(0) < rows / 2).then_some(rows)
+    (works_on_rows && rows >= MIN_SIGNIFICANT_ROWS && statement.estimate.rows.unwrap_or(0) < rows / 2).then_some(rows)
 }
 
-fn limits(missing: &[String], unseen: usize) -> Vec<String> {
+fn forecast_caveats(missing: &[String], unseen: usize) -> Vec<String> {
     let mut limits = vec![
         format!(
             "Only the first {ROWS} rows of each table were copied. The tool may send other statements on all rows."
@@ -335,7 +339,7 @@ mod tests {
         for (clause, rows, counts) in [("FORCE", 5_000, true), ("FORCE", 500, false), ("ADD a INT", 5_000, false)] {
             let plan = plan(&format!("CREATE TABLE n (id INT PRIMARY KEY); ALTER TABLE n {clause}"));
             let written = BTreeMap::from([("n".to_owned(), rows)]);
-            assert_eq!(unweighed_rows(&plan.statements[1], &written), counts.then_some(rows), "{clause}");
+            assert_eq!(rows_missed_by_estimate(&plan.statements[1], &written), counts.then_some(rows), "{clause}");
         }
     }
 }

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::record::{Header, Start, Summary, cast_doubt, home};
-use super::still_applied::{made_after, stands};
+use super::record::{Header, Start, Summary, cast_doubt, default_database};
+use super::still_applied::{are_still_applied, tables_created_after};
 use crate::cluster::Connector;
 use crate::cluster::journal::Journal;
 use crate::config::Settings;
@@ -12,7 +12,7 @@ use crate::failure::Failure;
 use crate::plan::Plan;
 
 /// The most earlier runs of `migrate` that are read from the journal. Those that have changed nothing do not count.
-const EARLIER: u32 = 1_000;
+const MAX_EARLIER_RUNS: u32 = 1_000;
 
 /// Identifies the migration tool's command line, so that earlier attempts with the same one are found in the journal.
 #[derive(Clone, Debug)]
@@ -58,14 +58,14 @@ impl History {
             let plans: Vec<Plan> = starts
                 .iter()
                 .flat_map(|start| start.confirmed_plans())
-                .filter(|plan| home(plan) == database)
+                .filter(|plan| default_database(plan) == database)
                 .cloned()
                 .collect();
             let mut memory = Memory { is_own: command == own.digest, command, ..Memory::default() };
             starts.iter().for_each(|start| start.append(&database, &mut memory));
             let later = found.starts[..places[places.len() - 1]].iter().flat_map(Start::writes);
             memory.written_since.extend(later.filter(|it| it.database == database).flat_map(|it| it.tables.clone()));
-            if stands(connector, &plans, last.summary.left_by_database.get(&database)).await? {
+            if are_still_applied(connector, &plans, last.summary.left_by_database.get(&database)).await? {
                 doubt_recreated(connector, &database, &mut memory, &last.until).await?;
             } else if memory.is_own {
                 cast_doubt(&mut memory.completed, Doubt::SchemaChanged);
@@ -89,7 +89,7 @@ async fn doubt_recreated(
 ) -> Result<(), Failure> {
     let written: BTreeSet<&String> =
         memory.completed.iter().flat_map(|one| &one.write).flat_map(|it| &it.tables).collect();
-    let recreated = made_after(connector, database, &written, since).await?;
+    let recreated = tables_created_after(connector, database, &written, since).await?;
     for one in memory.completed.iter_mut().filter(|one| one.write.is_some()) {
         if one.tables.iter().any(|table| recreated.contains(table)) {
             one.doubt = Some(Doubt::TableRecreated);
@@ -116,7 +116,7 @@ impl Unfinished {
         let mut closed_titles = BTreeSet::<Key>::new();
         // `heirs`: the later command that took over a command's progress. `ended`: commands closed everywhere (journal format 2).
         let (mut heirs, mut ended) = (BTreeMap::<Key, String>::new(), BTreeSet::<String>::new());
-        for run in journal.starts_of_migrate(EARLIER).await?.iter().filter(|run| run.id != own_run) {
+        for run in journal.recent_migrate_runs(MAX_EARLIER_RUNS).await?.iter().filter(|run| run.id != own_run) {
             let summary: Summary = serde_json::from_value(run.summary.clone()).unwrap_or_default();
             let header: Header = serde_json::from_value(run.plan.clone()).unwrap_or_default();
             let by_title = || if run.title == own.title { own.digest.clone() } else { run.title.clone() };

@@ -8,7 +8,7 @@ use crate::config::Settings;
 use crate::engine::apply::context::fence::Fence;
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::sender::Sender;
-use crate::engine::apply::watch::write_watch::plain_mode;
+use crate::engine::apply::watch::write_watch::empty_sql_mode_setup;
 use crate::ordering::NodeDdl;
 use crate::plan::Strategy;
 use crate::plan::Watch;
@@ -56,7 +56,7 @@ impl TableLocks {
         let fenced = async {
             let mut nodes = all_nodes(connector, settings)?;
             let fenced = self.fence_off(&mut nodes, thread, tables, may_fence).await;
-            nodes.leave().await;
+            nodes.close_observers().await;
             fenced
         };
         if let Err(error) = fenced.await {
@@ -94,7 +94,9 @@ impl TableLocks {
             let mut on = Vec::from_iter(0..if is_fenced { 0 } else { nodes.len() });
             loop {
                 let creates = |node: &usize| {
-                    Vec::from_iter(watch.triggers.iter().map(|it| NodeDdl::new(*node, &plain_mode(), &it.create)))
+                    Vec::from_iter(
+                        watch.triggers.iter().map(|it| NodeDdl::new(*node, &empty_sql_mode_setup(), &it.create)),
+                    )
                 };
                 let list = Vec::from_iter(on.iter().flat_map(creates));
                 match Sender::Alone(nodes).on_each_node_unbarred(&list, None).await.map_err(ClusterError::from) {
@@ -136,7 +138,7 @@ impl TableLocks {
         if let Err(error) = Sender::Alone(&mut nodes).on_each_node_unbarred(&list, None).await {
             tracing::warn!("The triggers of a fence could not be dropped: {}", ClusterError::from(error));
         }
-        nodes.leave().await;
+        nodes.close_observers().await;
     }
 
     /// Removes the fences of all sessions.
@@ -154,7 +156,7 @@ impl TableLocks {
     }
 
     /// Why the tables that this session has locked could not be fenced, if so.
-    pub(super) fn unfenced(&self, thread: u32) -> Option<&str> {
+    pub(super) fn why_not_fenced(&self, thread: u32) -> Option<&str> {
         self.failed.get(&thread).map(String::as_str)
     }
 

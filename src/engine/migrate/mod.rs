@@ -72,7 +72,7 @@ pub use history::CommandLine;
 use history::History;
 use locks::TableLocks;
 pub use question::{Question, Terms};
-use record::{Entry, Header, Summary, home};
+use record::{Entry, Header, Summary, default_database};
 use refusal::{ClientError, RefusalKind};
 use shortcut::Shortcut;
 pub(crate) use unreplicated::unreplicated_names;
@@ -84,7 +84,7 @@ use super::runtime::node_state::provider;
 use super::runtime::notify::{News, message, send};
 use super::runtime::reporter::{Listener, report_without_run};
 use super::{Signals, Way, now};
-use crate::cluster::journal::{NewRun, RunRow, WITHIN};
+use crate::cluster::journal::{ENCLOSING_RUN_FIELD, NewRun, RunRow};
 use crate::cluster::{ClusterError, Connector};
 use crate::config::{Address, Node, Settings};
 use crate::endpoint::replay::Stop;
@@ -154,8 +154,8 @@ struct Command {
 }
 
 impl Command {
-    fn has_run(&mut self, plan: Plan, is_done: bool) {
-        self.databases.insert(home(&plan).to_owned());
+    fn note_run(&mut self, plan: Plan, is_done: bool) {
+        self.databases.insert(default_database(&plan).to_owned());
         self.known_writes.clear();
         if is_done { &mut self.plans } else { &mut self.failed }.push(plan);
     }
@@ -268,8 +268,8 @@ impl<'a> Migration<'a> {
                 Err(failure) => return Err(failure),
             };
             match JournalWriter::find_run(connector, settings, RunKind::Apply).await {
-                Ok(Some(found)) if found.run.plan.get(WITHIN).is_some() => {
-                    finish(connector, settings, &found.run, sink, signals).await?;
+                Ok(Some(found)) if found.run.plan.get(ENCLOSING_RUN_FIELD).is_some() => {
+                    resume_interrupted_run(connector, settings, &found.run, sink, signals).await?;
                     continue;
                 }
                 Ok(Some(_)) => return Err(failure),
@@ -317,8 +317,8 @@ impl<'a> Migration<'a> {
     /// Fails if another run is open, before service mode begins to listen. A run that an earlier `migrate` left half-way is finished.
     pub async fn may_serve(&self, sink: &mut dyn Listener, signals: &mut Signals) -> Result<(), Failure> {
         let found = JournalWriter::find_run(self.connector, self.settings, RunKind::Apply).await?;
-        if let Some(found) = found.filter(|found| found.run.plan.get(WITHIN).is_some()) {
-            finish(self.connector, self.settings, &found.run, sink, signals).await?;
+        if let Some(found) = found.filter(|found| found.run.plan.get(ENCLOSING_RUN_FIELD).is_some()) {
+            resume_interrupted_run(self.connector, self.settings, &found.run, sink, signals).await?;
         }
         super::may_begin(self.connector, self.settings).await
     }
@@ -344,7 +344,7 @@ impl<'a> Migration<'a> {
     }
 
     /// Journals whose recorded progress this run has taken over, and in which databases `--forget` has discarded it.
-    async fn record_memories(&mut self, endpoint: &Endpoint) {
+    async fn record_inherited_progress(&mut self, endpoint: &Endpoint) {
         let Some(command) = &mut self.command else { return };
         let used = endpoint.seen().databases.into_iter().chain(command.databases.iter().cloned());
         let cleaned: Vec<String> =
@@ -364,7 +364,7 @@ impl<'a> Migration<'a> {
         sink: &mut dyn Listener,
         signals: &mut Signals,
     ) -> Option<Ended> {
-        self.record_memories(endpoint).await;
+        self.record_inherited_progress(endpoint).await;
         let change = match request {
             Request::Change(change) => change,
             Request::Commits(commits, _client) => {
@@ -377,7 +377,7 @@ impl<'a> Migration<'a> {
                 return None;
             }
             Request::Repeats(repetition, client) => {
-                let answer = self.settle(&repetition, endpoint, sink, signals).await;
+                let answer = self.decide_skip_or_rerun(&repetition, endpoint, sink, signals).await;
                 let _ = client.send(answer.map_err(|error| self.refuse(error, sink)));
                 let refusal = if self.is_service() { self.refusal.take() } else { None };
                 return refusal.map(|refusal| Ended { refusal: Some(refusal.failure), ..Ended::default() });
@@ -392,7 +392,7 @@ impl<'a> Migration<'a> {
                 return None;
             }
             Request::Inspect(change) => {
-                let inspected = self.inspect(&change, endpoint).await;
+                let inspected = self.refuse_hanging_ddl(&change, endpoint).await;
                 change.answer(inspected.map_or_else(|failure| self.refuse(failure.into(), sink), |()| Reply::done()));
                 return None;
             }
@@ -458,7 +458,7 @@ impl<'a> Migration<'a> {
         sink: &mut dyn Listener,
         signals: &mut Signals,
     ) -> Ended {
-        self.record_memories(endpoint).await;
+        self.record_inherited_progress(endpoint).await;
         // A failure is kept in `unverified`.
         let _ = self.verify_shortcuts(sink).await;
         let refusal = self.refusal.take().filter(|_| exit_code != 0).map(|error| self.with_advice(error, endpoint));
@@ -485,8 +485,8 @@ impl<'a> Migration<'a> {
         // After a failure, fingerprint the changed objects. Not if a run stopped half-way, since it will change them further.
         for database in command.databases.iter().filter(|_| exit_code != 0 && self.halted.is_none()) {
             let plans: Vec<&Plan> =
-                self.earlier.iter().chain(&command.plans).filter(|plan| home(plan) == database).collect();
-            let left = still_applied::left_now(self.connector, &plans).await;
+                self.earlier.iter().chain(&command.plans).filter(|plan| default_database(plan) == database).collect();
+            let left = still_applied::current_fingerprints(self.connector, &plans).await;
             summary.left_by_database.extend(left.ok().map(|left| (database.clone(), left)));
         }
         match summary.goes_on {
@@ -540,7 +540,7 @@ impl<'a> Migration<'a> {
     async fn record_writes(&mut self, mut writes: Vec<Write>, endpoint: &Endpoint) {
         for write in &mut writes {
             let mut replay = endpoint.replay();
-            write.was_queried = !write.tables.is_empty() && replay.is_note(write);
+            write.was_queried = !write.tables.is_empty() && replay.is_progress_note(write);
             replay.note_written(write);
         }
         let Some(command) = &mut self.command else { return };
@@ -569,7 +569,7 @@ impl<'a> Migration<'a> {
 }
 
 /// Resumes the run that an interrupted `migrate` command has left open.
-async fn finish(
+async fn resume_interrupted_run(
     connector: &Connector,
     settings: &Settings,
     run: &RunRow,

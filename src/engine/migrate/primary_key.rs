@@ -2,7 +2,7 @@
 //! in another may stop between the two. The old key is then put back, and the next start drops it again.
 
 use super::Migration;
-use super::record::home;
+use super::record::default_database;
 use crate::cluster::facts::{Tables, tables};
 use crate::ddl::ast::Operation;
 use crate::endpoint::Endpoint;
@@ -35,7 +35,7 @@ impl Migration<'_> {
     ) -> Vec<String> {
         let Some(command) = self.command.as_ref().filter(|_| self.halted.is_none()) else { return Vec::new() };
         let dropped = command.plans.iter().enumerate().filter_map(|(at, plan)| {
-            let is_noted = at < command.noted.get(home(plan)).copied().unwrap_or(0);
+            let is_noted = at < command.noted.get(default_database(plan)).copied().unwrap_or(0);
             Some((drops_key(plan)?.table()?, plan.clone(), is_noted))
         });
         let mut said = Vec::new();
@@ -74,7 +74,7 @@ impl Migration<'_> {
         let Some(sql) = whole.and_then(|statement| statement.rollback.as_ref()?.sql.clone()) else {
             return Err(Failure::refused("The statement that dropped it cannot be rolled back."));
         };
-        let database = Some(home(dropped).to_owned()).filter(|name| !name.is_empty());
+        let database = Some(default_database(dropped).to_owned()).filter(|name| !name.is_empty());
         // Consent to the statement covers its rollback, as in any run.
         let wanted = if dropped.accepts(WRITE_STALL) { dropped.wanted } else { self.terms.wanted };
         let request = Request {

@@ -42,10 +42,10 @@ impl Terms {
                 answers.push(answer);
             }
         }
-        self.next_with(&answers, seen)
+        self.command_line_accepting(&answers, seen)
     }
 
-    pub(super) fn next_with(&self, answers: &[String], seen: &Seen) -> String {
+    pub(super) fn command_line_accepting(&self, answers: &[String], seen: &Seen) -> String {
         let (head, tail) = (self.command_line)(seen);
         let accept = if answers.is_empty() { String::new() } else { format!(" --accept {}", answers.join(",")) };
         format!("{head}{accept}{tail}")

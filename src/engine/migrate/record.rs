@@ -17,7 +17,7 @@ use crate::run::RunState;
 use crate::sql::tokens;
 
 /// Exit codes from this value up mean that a signal ended the command.
-const SIGNAL: i32 = 128;
+const FIRST_SIGNAL_EXIT_CODE: i32 = 128;
 
 /// What a run of `migrate` stores in the journal's `plan` field, since it has no plan of its own.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -100,7 +100,7 @@ pub(super) struct Start {
 }
 
 /// The default database that a tool sent a plan's statement with.
-pub(super) fn home(plan: &Plan) -> &str {
+pub(super) fn default_database(plan: &Plan) -> &str {
     plan.statements.last().and_then(|last| last.source.database.as_deref()).unwrap_or_default()
 }
 
@@ -138,15 +138,15 @@ impl Start {
         let written = self.writes().map(|write| &write.database);
         let changed = self.entries.iter().flat_map(|entry| &entry.changed);
         let named = written.chain(changed).chain(self.summary.databases.iter().flatten()).map(String::as_str);
-        self.plans.iter().map(home).chain(named).map(ToOwned::to_owned).collect()
+        self.plans.iter().map(default_database).chain(named).map(ToOwned::to_owned).collect()
     }
 
     fn was_killed(&self) -> bool {
-        self.summary.exit_code.is_none_or(|code| (SIGNAL..u8::MAX.into()).contains(&code))
+        self.summary.exit_code.is_none_or(|code| (FIRST_SIGNAL_EXIT_CODE..u8::MAX.into()).contains(&code))
     }
 
     /// The index of the entry that ended the attempt: a refusal for lack of consent, or else the last error, as tools ignore some.
-    fn stop(&self) -> Option<usize> {
+    fn stopping_entry_index(&self) -> Option<usize> {
         let of_the_tool = self.plans.iter().filter(|plan| !plan.rolls_back).count();
         let is_final = |entry: &Entry| entry.refused && entry.done >= of_the_tool;
         let needs_consent = |entry: &Entry| is_final(entry) && entry.stop.as_ref().is_some_and(|it| it.needs_consent);
@@ -156,11 +156,11 @@ impl Start {
 
     /// Adds to `memory` the statements and writes that this attempt completed in a database, in their order, and where it stopped.
     pub(super) fn append(&self, database: &str, memory: &mut Memory) {
-        let (own_from, stop) = (memory.completed.len(), self.stop());
+        let (own_from, stop) = (memory.completed.len(), self.stopping_entry_index());
         let mut plans = self.plans.iter();
         let mut append_runs = |up_to: usize, memory: &mut Memory| {
             let missing = up_to.saturating_sub(self.plans.len() - plans.len());
-            for plan in plans.by_ref().take(missing).filter(|plan| home(plan) == database) {
+            for plan in plans.by_ref().take(missing).filter(|plan| default_database(plan) == database) {
                 self.append_run(plan, memory);
             }
         };
@@ -188,7 +188,7 @@ impl Start {
             }
         }
         append_runs(usize::MAX, memory);
-        if self.ends_unconfirmed && self.plans.last().is_some_and(|plan| home(plan) == database) {
+        if self.ends_unconfirmed && self.plans.last().is_some_and(|plan| default_database(plan) == database) {
             memory.completed.last_mut().into_iter().for_each(|last| last.doubt = Some(Doubt::Unconfirmed));
         }
         let has_gone_on =

@@ -19,15 +19,15 @@ const MAX_ERROR_LENGTH: usize = 500;
 type Number = (u16, &'static str);
 
 /// ER_ALTER_OPERATION_NOT_SUPPORTED: the statement is refused as written.
-const NOT_SO: Number = (1845, "0A000");
+const ER_REFUSED_AS_WRITTEN: Number = (1845, "0A000");
 /// ER_LOCK_WAIT_TIMEOUT: the statement is refused for now.
-const NOT_NOW: Number = (1205, "HY000");
+const ER_REFUSED_FOR_NOW: Number = (1205, "HY000");
 /// ER_TABLEACCESS_DENIED_ERROR.
-pub(super) const NOT_ALLOWED: Number = (1142, "42000");
-pub(super) const NEEDS_TRUST: Number = (server_error::BINLOG_CREATE_ROUTINE_NEED_SUPER, "HY000");
-const DUPLICATE: Number = (1062, "23000");
-const ORPHAN: Number = (1452, "23000");
-const OTHER: Number = (1105, "HY000");
+pub(super) const ER_TABLE_ACCESS_DENIED: Number = (1142, "42000");
+pub(super) const ER_ROUTINE_NEEDS_SUPER: Number = (server_error::BINLOG_CREATE_ROUTINE_NEED_SUPER, "HY000");
+const ER_DUP_ENTRY: Number = (1062, "23000");
+const ER_NO_REFERENCED_ROW: Number = (1452, "23000");
+const ER_UNKNOWN_ERROR: Number = (1105, "HY000");
 
 /// A refusal with the error number and SQLSTATE that the client gets.
 #[derive(Debug)]
@@ -50,7 +50,7 @@ pub(super) enum RefusalKind {
 
 impl From<Failure> for ClientError {
     fn from(failure: Failure) -> Self {
-        let number = if failure.code == ExitCode::Refused { NOT_NOW } else { OTHER };
+        let number = if failure.code == ExitCode::Refused { ER_REFUSED_FOR_NOW } else { ER_UNKNOWN_ERROR };
         Self::new(number, failure)
     }
 }
@@ -98,7 +98,7 @@ pub(super) enum ErrorSource {
 }
 
 /// Chooses how to give the client the server's usual error for a statement that is sure to fail. `None` if there is no safe way.
-pub(super) fn for_the_server(sql: &str, dialect: Dialect, statement: &PlannedStatement) -> Option<ErrorSource> {
+pub(super) fn server_error_source(sql: &str, dialect: Dialect, statement: &PlannedStatement) -> Option<ErrorSource> {
     use Kind as K;
     let tree = crate::ddl::parse(sql, dialect);
     let with_algorithm = |append: crate::ddl::ast::Append| {
@@ -154,17 +154,17 @@ pub(super) fn for_the_server(sql: &str, dialect: Dialect, statement: &PlannedSta
 }
 
 /// An error with the plan's reason as its text, and the number that the server would have given.
-pub(super) fn as_a_server(statement: &PlannedStatement, number: Number) -> ClientError {
+pub(super) fn server_style_error(statement: &PlannedStatement, number: Number) -> ClientError {
     ClientError::new(number, Failure::refused(statement.why()))
 }
 
 /// The error for a statement that the plan refuses whatever is accepted.
-pub(super) fn of_plan(shown: &Plan, sql: &str, database: Option<&str>) -> ClientError {
+pub(super) fn refused_plan_error(shown: &Plan, sql: &str, database: Option<&str>) -> ClientError {
     let has = |code: &str| shown.refused().flat_map(|refused| &refused.reasons).any(|reason| reason.code == code);
     let number = match () {
-        () if has("rows-duplicates") => DUPLICATE,
-        () if has("rows-orphans") => ORPHAN,
-        () => NOT_SO,
+        () if has("rows-duplicates") => ER_DUP_ENTRY,
+        () if has("rows-orphans") => ER_NO_REFERENCED_ROW,
+        () => ER_REFUSED_AS_WRITTEN,
     };
     let why = shown.refused().next().map(PlannedStatement::why).unwrap_or_default();
     let failure = Failure::refused(format!("This schema change is refused, and nothing was changed. {why}"));
@@ -172,9 +172,9 @@ pub(super) fn of_plan(shown: &Plan, sql: &str, database: Option<&str>) -> Client
 }
 
 /// The error for a statement that would do something else in the session of a rehearsal or a run.
-pub(super) fn in_another_session(why: &str) -> ClientError {
+pub(super) fn session_dependent_error(why: &str) -> ClientError {
     let text = format!("Another session cannot try or run this schema change. Nothing was changed. {why}");
-    ClientError::new(NOT_SO, Failure::refused(text))
+    ClientError::new(ER_REFUSED_AS_WRITTEN, Failure::refused(text))
 }
 
 fn plan_command(sql: &str, database: Option<&str>) -> String {
@@ -183,7 +183,7 @@ fn plan_command(sql: &str, database: Option<&str>) -> String {
 }
 
 /// The error for a statement whose conditions nobody has accepted. `retry` is the command line that retries with `--accept`.
-pub(super) fn unanswered(question: &Question, retry: String, sql: &str, database: Option<&str>) -> ClientError {
+pub(super) fn unanswered_error(question: &Question, retry: String, sql: &str, database: Option<&str>) -> ClientError {
     let failure =
         Failure::refused(format!("This schema change needs your answer, and was not run: `{}`.", question.statement));
     let conditions = question.conditions.iter().map(|(code, text)| format!("{text} [{code}]"));
@@ -194,22 +194,26 @@ pub(super) fn unanswered(question: &Question, retry: String, sql: &str, database
     } else {
         failure.next(retry)
     };
-    ClientError { kind: RefusalKind::NeedsConsent, ..ClientError::new(NOT_SO, failure) }
+    ClientError { kind: RefusalKind::NeedsConsent, ..ClientError::new(ER_REFUSED_AS_WRITTEN, failure) }
 }
 
 /// The error for a statement that may have run already. It offers both `--accept` values; `next` retries with the likelier one.
-pub(super) fn in_doubt(question: &Question, [run_again, pass_over]: [String; 2], next: Option<String>) -> ClientError {
+pub(super) fn in_doubt_error(
+    question: &Question,
+    [run_again, pass_over]: [String; 2],
+    next: Option<String>,
+) -> ClientError {
     let failure =
         Failure::refused(format!("This statement may have run already, and was not run: `{}`.", question.statement));
     let failure = question.conditions.iter().map(|(_, text)| text.clone()).fold(failure, Failure::hint);
     let failure =
         failure.hint(format!("Start the tool again with `--accept {pass_over}`, or with `--accept {run_again}`."));
     let failure = next.into_iter().fold(failure, Failure::next);
-    ClientError { kind: RefusalKind::InDoubt, ..ClientError::new(NOT_SO, failure) }
+    ClientError { kind: RefusalKind::InDoubt, ..ClientError::new(ER_REFUSED_AS_WRITTEN, failure) }
 }
 
 /// The error for a run that did not complete. It keeps the server's error number, if there was one.
-pub(super) fn of_run(ending: Ending, of_rows: bool) -> ClientError {
+pub(super) fn incomplete_run_error(ending: Ending, of_rows: bool) -> ClientError {
     let left = ending.left.first().map_or("Nothing was changed.", String::as_str);
     let text =
         if of_rows && ending.outcome.is_final() { format!("{} {left}", ending.text) } else { ending.text.clone() };
@@ -243,7 +247,7 @@ mod tests {
             lacks_node: false,
             statements: Vec::new(),
         };
-        let error = of_run(ending, true).reply().error.unwrap();
+        let error = incomplete_run_error(ending, true).reply().error.unwrap();
         assert_eq!((error.code, error.state.as_str()), (1062, "23000"));
     }
 

@@ -32,24 +32,24 @@ impl<'a> Resent<'a> {
         Self { endpoint, database, sql, digest, kind: tree.kind, names, is_conditional, verdict }
     }
 
-    pub(super) fn in_doubt(&self) -> Option<Repetition> {
+    pub(super) fn doubtful_repetition(&self) -> Option<Repetition> {
         let Verdict::InDoubt(place, doubt) = self.verdict else { return None };
         Some(Repetition { database: self.database.to_owned(), sql: self.sql.to_owned(), place, doubt })
     }
 
-    pub(super) fn is_passed_over(&self) {
+    pub(super) fn note_skipped(&self) {
         if let Verdict::Done(place) | Verdict::DoneIfRefused(place) | Verdict::InDoubt(place, _) = self.verdict {
             let mut replay = self.endpoint.replay();
             if self.is_conditional {
-                replay.pass(self.database, place)
+                replay.skip_completed(self.database, place)
             } else {
-                replay.repeated(self.database, place)
+                replay.skip_as_continuation(self.database, place)
             };
         }
     }
 
     /// Tells the endpoint that the statement has run. A no-op (`changed_nothing`) does not count as progress of the migration.
-    pub(super) fn has_run(&self, changed_nothing: bool) {
+    pub(super) fn note_run(&self, changed_nothing: bool) {
         let created =
             self.names.first().filter(|_| self.kind == Kind::CreateTable && !changed_nothing).map(String::as_str);
         let ran = match self.kind {
@@ -57,6 +57,6 @@ impl<'a> Resent<'a> {
             Kind::TruncateTable => Ran::Rows(&self.names),
             _ => Ran::Schema { created },
         };
-        self.endpoint.replay().ran(self.database, &self.digest, self.verdict, ran);
+        self.endpoint.replay().note_statement_ran(self.database, &self.digest, self.verdict, ran);
     }
 }

@@ -9,14 +9,14 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use super::record::Entry;
-use super::tool_session::{ToolSession, gone};
+use super::tool_session::{ToolSession, broken_session_failure};
 use super::{Migration, without_run};
 use crate::cluster::{Connector, Node, Session, catch_up, snapshot};
 use crate::ddl::ast::Kind;
 use crate::endpoint::{Change, Endpoint, Reply};
 use crate::engine::apply::safeguard::speller::{Request, Speller};
 use crate::engine::apply::sender::blockers::is_clear;
-use crate::engine::runtime::fingerprint::{Objects, objects};
+use crate::engine::runtime::fingerprint::{Objects, affected_objects};
 use crate::engine::runtime::reporter::{Listener, report_without_run};
 use crate::event::Event;
 use crate::failure::{ExitCode, Failure};
@@ -27,10 +27,10 @@ use crate::sql::without_secrets;
 use crate::verify::{Scope, compare};
 
 /// How long a batch of statements may go on before the nodes' definitions are compared.
-const LONGEST_ROW: Duration = Duration::from_secs(10);
+const MAX_UNVERIFIED_BATCH_TIME: Duration = Duration::from_secs(10);
 
 /// Asks whether the client's session replicates DDL in TOI, with no statement timeout that could interrupt it.
-const REPLICATES: &str =
+const REPLICATES_IN_TOI_QUERY: &str =
     "SELECT @@SESSION.wsrep_on AND @@SESSION.wsrep_OSU_method = 'TOI' AND @@SESSION.max_statement_time = 0";
 
 /// The state of the fast path. It runs no preflight, so it is available only after another statement has passed one.
@@ -58,22 +58,27 @@ impl Migration<'_> {
         sink: &mut dyn Listener,
     ) -> Result<Option<Reply>, Failure> {
         let plan = self.plan_of_shortcut(change, session);
-        if plan.is_none() || self.shortcut.as_ref().is_some_and(|it| it.verified_at.elapsed() > LONGEST_ROW) {
+        if plan.is_none()
+            || self.shortcut.as_ref().is_some_and(|it| it.verified_at.elapsed() > MAX_UNVERIFIED_BATCH_TIME)
+        {
             self.verify_shortcuts(sink).await?;
         }
         let Some((plan, statement)) = plan.as_ref().and_then(|plan| Some((plan, plan.statements.last()?))) else {
             return Ok(None);
         };
-        let (connector, table, objects) = (self.connector, statement.table(), objects(&[statement]));
+        let (connector, table, objects) = (self.connector, statement.table(), affected_objects(&[statement]));
         let counted = table.as_ref().filter(|_| statement.effect.kind != Kind::CreateTable);
         let (is_recorded, is_tiny, is_clear, replicates) = tokio::join!(
             self.record(Entry { sends: Some(plan.for_journal()), ..Entry::default() }),
             is_tiny(connector, endpoint.node(), counted),
             all_nodes_are_clear(connector, &objects),
-            async { change.backend.lock().await.values(REPLICATES).await },
+            async { change.backend.lock().await.values(REPLICATES_IN_TOI_QUERY).await },
         );
         let is_clear = is_clear || become_clear(connector, &objects).await;
-        let may_send = is_recorded && is_tiny && is_clear && replicates.map_err(gone)? == [[Some("1".to_owned())]];
+        let may_send = is_recorded
+            && is_tiny
+            && is_clear
+            && replicates.map_err(broken_session_failure)? == [[Some("1".to_owned())]];
         let reply = match &mut self.shortcut {
             Some(shortcut) if may_send => {
                 let request = Request::of_migration(&change.sql, &statement.source);
@@ -84,7 +89,7 @@ impl Migration<'_> {
         if reply.as_ref().is_none_or(|reply| reply.error.is_some()) {
             self.record(Entry { not_sent: true, ..Entry::default() }).await;
         } else if let Some((command, shortcut)) = self.command.as_mut().zip(self.shortcut.as_mut()) {
-            command.has_run(plan.clone(), true);
+            command.note_run(plan.clone(), true);
             shortcut.unverified.0.extend(table);
             shortcut.unverified.1 += 1;
         }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::choose_node;
 use crate::cluster::{Connector, quote_name, quote_text, snapshot};
 use crate::ddl::ast::{Body, KeyType, Kind, ObjectName, Operation, Statement};
-use crate::engine::runtime::fingerprint::objects;
+use crate::engine::runtime::fingerprint::affected_objects;
 use crate::failure::Failure;
 use crate::plan::facts::TableName;
 use crate::plan::{Method, Plan, PlannedStatement};
@@ -25,13 +25,13 @@ enum Expected {
 /// Objects with the fingerprints of their definitions; `None` for an object that does not exist.
 pub(super) type Left = Vec<(TableName, Option<String>)>;
 
-async fn look(connector: &Connector, scope: &Scope) -> Result<SchemaSnapshot, Failure> {
+async fn take_schema_snapshot(connector: &Connector, scope: &Scope) -> Result<SchemaSnapshot, Failure> {
     let node = choose_node(connector, None).await?;
     Ok(connector.observe(&node, async |session| snapshot(session, scope).await).await?)
 }
 
 /// The current fingerprints of the objects that these plans change.
-pub(super) async fn left_now(connector: &Connector, plans: &[&Plan]) -> Result<Left, Failure> {
+pub(super) async fn current_fingerprints(connector: &Connector, plans: &[&Plan]) -> Result<Left, Failure> {
     let statements: Vec<&PlannedStatement> = plans.iter().flat_map(|plan| &plan.statements).collect();
     let changes = statements.iter().filter(|statement| !statement.idle && statement.rows().is_none());
     let names: BTreeSet<&TableName> =
@@ -39,30 +39,34 @@ pub(super) async fn left_now(connector: &Connector, plans: &[&Plan]) -> Result<L
     if names.is_empty() {
         return Ok(Vec::new());
     }
-    let seen = look(connector, &objects(&statements).scope).await?;
+    let seen = take_schema_snapshot(connector, &affected_objects(&statements).scope).await?;
     Ok(names
         .into_iter()
-        .map(|name| (name.clone(), named(&seen, name).next().and_then(Definition::fingerprint)))
+        .map(|name| (name.clone(), definitions_named(&seen, name).next().and_then(Definition::fingerprint)))
         .collect())
 }
 
 /// Whether the objects are still as these plans left them; if not, the statements must run again. `left` holds the fingerprints
 /// taken afterwards. A killed command took none, so the plans' predictions are used.
-pub(super) async fn stands(connector: &Connector, plans: &[Plan], left: Option<&Left>) -> Result<bool, Failure> {
+pub(super) async fn are_still_applied(
+    connector: &Connector,
+    plans: &[Plan],
+    left: Option<&Left>,
+) -> Result<bool, Failure> {
     let Some(dialect) = plans.last().map(Plan::dialect) else { return Ok(true) };
     if let Some(left) = left {
-        return Ok(left_now(connector, &plans.iter().collect::<Vec<_>>())
+        return Ok(current_fingerprints(connector, &plans.iter().collect::<Vec<_>>())
             .await?
             .iter()
             .all(|now| left.iter().find(|(name, _)| *name == now.0).is_none_or(|then| then == now)));
     }
     let statements: Vec<&PlannedStatement> = plans.iter().flat_map(|plan| &plan.statements).collect();
-    let seen = look(connector, &objects(&statements).scope).await?;
-    Ok(left_by(&statements, dialect).iter().all(|(name, left)| is_so(&seen, name, left)))
+    let seen = take_schema_snapshot(connector, &affected_objects(&statements).scope).await?;
+    Ok(expected_after(&statements, dialect).iter().all(|(name, left)| is_as_expected(&seen, name, left)))
 }
 
 /// Those of `tables` (in lower case) that were created or rebuilt after `time` (UTC). An empty `database` searches all.
-pub(super) async fn made_after(
+pub(super) async fn tables_created_after(
     connector: &Connector,
     database: &str,
     tables: &BTreeSet<&String>,
@@ -83,15 +87,15 @@ pub(super) async fn made_after(
     Ok(connector.observe(&node, async |session| session.query(&sql).await?.column()).await?)
 }
 
-fn named<'a>(seen: &'a SchemaSnapshot, name: &'a TableName) -> impl Iterator<Item = &'a Definition> {
+fn definitions_named<'a>(seen: &'a SchemaSnapshot, name: &'a TableName) -> impl Iterator<Item = &'a Definition> {
     // A server may keep names in lower case.
     let same = |one: &str, other: &str| one.eq_ignore_ascii_case(other);
     let is_it = move |object: &Object| same(&object.database, &name.database) && same(&object.name, &name.table);
     seen.objects.iter().filter(move |(object, _)| is_it(object)).map(|(_, definition)| definition)
 }
 
-fn is_so(seen: &SchemaSnapshot, name: &TableName, left: &Expected) -> bool {
-    let mut found = named(seen, name);
+fn is_as_expected(seen: &SchemaSnapshot, name: &TableName, left: &Expected) -> bool {
+    let mut found = definitions_named(seen, name);
     match left {
         Expected::There(parts) => found.any(|now| match now {
             Definition::Known { sql, .. } => {
@@ -104,7 +108,7 @@ fn is_so(seen: &SchemaSnapshot, name: &TableName, left: &Expected) -> bool {
     }
 }
 
-fn left_by(statements: &[&PlannedStatement], dialect: Dialect) -> BTreeMap<TableName, Expected> {
+fn expected_after(statements: &[&PlannedStatement], dialect: Dialect) -> BTreeMap<TableName, Expected> {
     use Kind as K;
     let mut left = BTreeMap::new();
     for statement in statements.iter().filter(|statement| !statement.idle && statement.rows().is_none()) {
@@ -205,13 +209,13 @@ mod tests {
             statement("create_view", "CREATE VIEW v AS SELECT 1", &[]),
         ];
         let view = (TableName::new("a", "v"), Expected::There(Vec::new()));
-        assert_eq!(left_by(&rebuilt.iter().collect::<Vec<_>>(), dialect), BTreeMap::from([view]));
+        assert_eq!(expected_after(&rebuilt.iter().collect::<Vec<_>>(), dialect), BTreeMap::from([view]));
         let renamed = [
             statement("create_table", "CREATE TABLE n (id INT)", &["n"]),
             statement("alter_table", "ALTER TABLE n RENAME TO m", &["m"]),
         ];
         assert_eq!(
-            left_by(&renamed.iter().collect::<Vec<_>>(), dialect),
+            expected_after(&renamed.iter().collect::<Vec<_>>(), dialect),
             BTreeMap::from([(TableName::new("a", "m"), Expected::Defined("x".to_owned()))])
         );
     }

@@ -38,7 +38,7 @@ fn not_started(error: impl std::fmt::Display) -> Failure {
 impl ThrowawayServer {
     /// Starts the server with the global settings of a cluster node.
     pub(super) async fn start(connector: &Connector, node: &Node) -> Result<Self, Failure> {
-        connector.waits_for("starting a throwaway server");
+        connector.report_wait("starting a throwaway server");
         let sandbox = throwaway_server("dry-run", Some((connector, node))).await?;
         // The user name is unguessable, which keeps other local users out.
         let user = format!("tool{}", crate::cluster::lease::Holder::this().taking);
@@ -82,7 +82,7 @@ impl ThrowawayServer {
         if databases.is_empty() {
             return Ok(());
         }
-        connector.waits_for("copying definitions and first rows to the throwaway server");
+        connector.report_wait("copying definitions and first rows to the throwaway server");
         let mut real = connector.observer(node).await?;
         real.query("SET SESSION wsrep_sync_wait = 1").await?;
         let (dialect, schema) =

@@ -1,12 +1,12 @@
 //! The session of a migration tool: its settings, its variables, and what its account may do.
 
-use super::refusal::{ClientError, NEEDS_TRUST, NOT_ALLOWED};
+use super::refusal::{ClientError, ER_ROUTINE_NEEDS_SUPER, ER_TABLE_ACCESS_DENIED};
 use crate::cluster::{Connector, Session, quote_name};
 use crate::config::Node;
 use crate::ddl::ast::{Body, CreateSource};
 use crate::ddl::parse;
 use crate::endpoint::{BackendConnection, Change, Reply, Texts};
-use crate::engine::apply::context::saved_values::{NAMES, SavedValues};
+use crate::engine::apply::context::saved_values::{SavedValues, VARIABLE_NAMES_QUERY};
 use crate::failure::Failure;
 use crate::plan::{Grant, Plan, Right, When};
 use crate::sql::{TableName, hex_text, tokens};
@@ -49,7 +49,7 @@ impl ToolSession {
              VARIABLE_NAME IN ({}) AND SESSION_VALUE <> GLOBAL_VALUE ORDER BY 1",
             names.join(", ")
         );
-        let answers = backend.read(sql, &["SELECT DATABASE()", &settings]).await.map_err(gone)?;
+        let answers = backend.read(sql, &["SELECT DATABASE()", &settings]).await.map_err(broken_session_failure)?;
         Ok(answers.map(|mut answers| {
             let settings = answers.pop().unwrap_or_default().iter().filter_map(|row| setting(row)).collect();
             Self { database: answers.into_iter().flatten().flatten().flatten().next(), settings }
@@ -72,7 +72,9 @@ impl ToolSession {
             _ => return Ok(()),
         };
         let sql = format!("SELECT QUOTE(@@collation_connection) FROM DUAL WHERE {matters}");
-        if let Some(collation) = backend.values(&sql).await.map_err(gone)?.into_iter().flatten().flatten().next() {
+        if let Some(collation) =
+            backend.values(&sql).await.map_err(broken_session_failure)?.into_iter().flatten().flatten().next()
+        {
             self.settings.push(("collation_connection".to_owned(), collation));
         }
         Ok(())
@@ -92,7 +94,7 @@ impl ToolSession {
     }
 
     /// The default database, or an empty string. It is the key under which a command's progress is recorded.
-    pub(super) fn home(&self) -> &str {
+    pub(super) fn default_database(&self) -> &str {
         self.database.as_deref().unwrap_or_default()
     }
 }
@@ -105,7 +107,7 @@ fn setting(row: &[Option<String>]) -> Option<(String, String)> {
 
 /// Captures a client session's user variables, `LAST_INSERT_ID()` and connection collation.
 pub(super) async fn values_of(backend: &mut BackendConnection) -> std::io::Result<SavedValues> {
-    let names = backend.values(NAMES).await?;
+    let names = backend.values(VARIABLE_NAMES_QUERY).await?;
     let mut values = SavedValues::of(&names, &backend.values(&SavedValues::query(&names)).await?);
     if let Some(collation) =
         backend.values("SELECT @@collation_connection").await?.into_iter().flatten().flatten().next()
@@ -116,11 +118,17 @@ pub(super) async fn values_of(backend: &mut BackendConnection) -> std::io::Resul
 }
 
 /// Whether a trigger on the plan's tables calls USER(), CONNECTION_ID() or the like. These differ in the run's session.
-pub(super) async fn triggers_ask_who(connector: &Connector, node: &Node, plan: &Plan) -> Result<bool, Failure> {
+pub(super) async fn triggers_use_session_identity(
+    connector: &Connector,
+    node: &Node,
+    plan: &Plan,
+) -> Result<bool, Failure> {
     const BODIES: &str = "SELECT action_statement FROM information_schema.triggers WHERE event_object_schema = ? AND event_object_table = ?";
-    const WHO: &[&str] = &["CONNECTION_ID", "SESSION_USER", "SYSTEM_USER", "USER"];
+    const SESSION_IDENTITY_FUNCTIONS: &[&str] = &["CONNECTION_ID", "SESSION_USER", "SYSTEM_USER", "USER"];
     let asks = |body: &str| {
-        tokens(body, plan.dialect()).windows(2).any(|two| two[0].is_any(body, WHO) && two[1].is_punct(b'('))
+        tokens(body, plan.dialect())
+            .windows(2)
+            .any(|two| two[0].is_any(body, SESSION_IDENTITY_FUNCTIONS) && two[1].is_punct(b'('))
     };
     let look = async |session: &mut Session| {
         for table in plan.statements.iter().flat_map(|statement| &statement.effect.names) {
@@ -136,7 +144,10 @@ pub(super) async fn triggers_ask_who(connector: &Connector, node: &Node, plan: &
 }
 
 /// The rows with which the server answers OPTIMIZE TABLE, for a plan that has rebuilt the tables in another way.
-pub(super) async fn optimized(backend: &mut BackendConnection, tables: &[TableName]) -> Result<Reply, Failure> {
+pub(super) async fn optimize_table_reply(
+    backend: &mut BackendConnection,
+    tables: &[TableName],
+) -> Result<Reply, Failure> {
     const NOTE: &str = "Table does not support optimize, doing recreate + analyze instead";
     let rows = tables.iter().map(|name| {
         let [whole, database, table] = [&name.to_string(), &name.database, &name.table].map(|text| hex_text(text));
@@ -146,10 +157,10 @@ pub(super) async fn optimized(backend: &mut BackendConnection, tables: &[TableNa
              UNION ALL SELECT {whole}, 'optimize', 'status', 'OK'"
         )
     });
-    backend.ask(&Vec::from_iter(rows).join(" UNION ALL ")).await.map_err(gone)
+    backend.ask(&Vec::from_iter(rows).join(" UNION ALL ")).await.map_err(broken_session_failure)
 }
 
-pub(super) fn gone(error: std::io::Error) -> Failure {
+pub(super) fn broken_session_failure(error: std::io::Error) -> Failure {
     Failure::unobservable(format!("The client's session with its node broke: {error}."))
 }
 
@@ -163,9 +174,10 @@ pub(super) struct ClientAccount {
 impl ClientAccount {
     pub(super) async fn read(backend: &mut BackendConnection) -> Result<Self, Failure> {
         // With ANSI_QUOTES the server would print the names in other quotes.
-        let grants: Texts = backend.values("SET STATEMENT sql_mode = '' FOR SHOW GRANTS").await.map_err(gone)?;
+        let grants: Texts =
+            backend.values("SET STATEMENT sql_mode = '' FOR SHOW GRANTS").await.map_err(broken_session_failure)?;
         let who = backend.values("SELECT @@GLOBAL.log_bin_trust_function_creators, CURRENT_USER()").await;
-        let who = who.map_err(gone)?.pop().unwrap_or_default();
+        let who = who.map_err(broken_session_failure)?.pop().unwrap_or_default();
         let column = |at: usize| who.get(at).cloned().flatten().unwrap_or_default();
         let grants = grants.iter().flatten().flatten().filter_map(|line| Grant::read(line)).collect();
         Ok(Self { trusted: column(0) == "1", account: column(1), grants })
@@ -180,7 +192,7 @@ impl ClientAccount {
     }
 
     /// Checks that the client has the privileges for the plan: `schema` must not do for it what it could not do itself.
-    pub(super) fn may(&self, plan: &Plan) -> Result<(), ClientError> {
+    pub(super) fn check_privileges(&self, plan: &Plan) -> Result<(), ClientError> {
         let allowed = |right: &Right| self.grants.iter().any(|grant| grant.allows(&right.privilege, &right.on));
         let mut needs = plan.statements.iter().flat_map(|statement| &statement.effect.needs);
         let lacking =
@@ -190,12 +202,12 @@ impl ClientAccount {
             let text = "While log_bin_trust_function_creators is OFF, only an account with SUPER may create triggers and \
                         functions. Nothing was changed.";
             let next = "SET GLOBAL log_bin_trust_function_creators = ON, on every node";
-            return Err(ClientError::new(NEEDS_TRUST, Failure::refused(text).next(next)));
+            return Err(ClientError::new(ER_ROUTINE_NEEDS_SUPER, Failure::refused(text).next(next)));
         }
         let what = format!("{} ON {}", need.any[0].privilege, need.any[0].on);
         let failure = Failure::refused(format!("The account of this session lacks {what}. Nothing was changed."));
         let (user, host) = self.account.rsplit_once('@').unwrap_or((&self.account, "%"));
         let next = format!("GRANT {what} TO {}@{}", quote_name(user), quote_name(host));
-        Err(ClientError::new(NOT_ALLOWED, failure.next(next)))
+        Err(ClientError::new(ER_TABLE_ACCESS_DENIED, failure.next(next)))
     }
 }

@@ -1,7 +1,7 @@
 //! Sends DDL that gets no run, in its safe spelling: that of the fast path, one that fails or changes nothing, and
 //! that of a procedure.
 
-use super::tool_session::gone;
+use super::tool_session::broken_session_failure;
 use crate::cluster::{Connector, Session};
 use crate::config::Settings;
 use crate::endpoint::{Change, Endpoint, Reply};
@@ -28,14 +28,14 @@ pub(super) async fn send(
 ) -> Result<Result<Reply, Failure>, Failure> {
     let node = endpoint.node();
     let client = ClientSession::new(&node.name, change.backend.clone());
-    let mut next = connector.observe(node, async |observer| speller.order(observer, request).await).await;
+    let mut next = connector.observe(node, async |observer| speller.spell_safely(observer, request).await).await;
     loop {
         let ordered = match next {
             Ok(ordered) => ordered,
             Err(error) => return Ok(Err(error.into())),
         };
         let reply = match ordered.form() {
-            None => Some(change.backend.lock().await.ask(&ordered.sql()).await.map_err(gone)?),
+            None => Some(change.backend.lock().await.ask(&ordered.sql()).await.map_err(broken_session_failure)?),
             Some(Form::Steps { .. }) => None,
             Some(Form::Statement(_)) => match client.execute(&ordered).await {
                 Err(NotDone::Failed(error)) if error.code().is_none() => return Err(error.into()),
@@ -43,28 +43,29 @@ pub(super) async fn send(
             },
         };
         if let Some(reply) = reply {
-            speller.follow(request, reply.error.is_none());
+            speller.update_graph(request, reply.error.is_none());
             return Ok(Ok(reply));
         }
-        next = connector.observe(node, async |observer| speller.as_written(observer, ordered, "").await).await;
+        next =
+            connector.observe(node, async |observer| speller.fall_back_to_written(observer, ordered, "").await).await;
     }
 }
 
 /// Refuses the plan of a CALL or a block if its DDL could hang the cluster. The server runs that as it is written.
-pub(super) async fn check_written(
+pub(super) async fn refuse_hanging_ddl(
     connector: &Connector,
     settings: &Settings,
     endpoint: &Endpoint,
     plan: &Plan,
 ) -> Result<(), Failure> {
-    const WHY: &str = "It stands in a procedure or a block, which `schema apply` can run safely.";
+    const IN_PROCEDURE_REASON: &str = "It stands in a procedure or a block, which `schema apply` can run safely.";
     let mut speller = speller(settings, plan);
     let check = async |observer: &mut Session| {
         for source in plan.statements.iter().map(|statement| &statement.source) {
             let request = Request::of_migration(&source.sql, source);
-            let ordered = speller.order(observer, request).await?;
-            speller.as_written(observer, ordered, WHY).await?;
-            speller.follow(request, true);
+            let ordered = speller.spell_safely(observer, request).await?;
+            speller.fall_back_to_written(observer, ordered, IN_PROCEDURE_REASON).await?;
+            speller.update_graph(request, true);
         }
         Ok(())
     };

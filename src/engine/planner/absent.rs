@@ -19,7 +19,7 @@ use crate::plan::check::{Finding, Verdict};
 
 const CHECK: &str = "away";
 /// How long the balancers may take to answer. The barrier protects a node also if nobody knew of it.
-const PATIENCE: Duration = Duration::from_secs(2);
+const BALANCER_TIMEOUT: Duration = Duration::from_secs(2);
 /// How many runs are searched for earlier members. Those in TOI alone may have run without a node, unasked.
 const RUNS: usize = 100;
 
@@ -27,7 +27,7 @@ const RUNS: usize = 100;
 pub(super) async fn note(connector: &Connector, settings: &Settings, plan: &mut Plan) {
     plan.without = names(connector, true);
     plan.away = match may_need_barrier(plan) {
-        true => known(connector, settings).await,
+        true => known_absent_nodes(connector, settings).await,
         false => names(connector, false),
     };
 }
@@ -43,10 +43,12 @@ fn names(connector: &Connector, are_gone: bool) -> Vec<String> {
 }
 
 /// The nodes that the configuration, a balancer or a recent run knows, and that are neither members nor given up.
-pub(crate) async fn known(connector: &Connector, settings: &Settings) -> Vec<String> {
+pub(crate) async fn known_absent_nodes(connector: &Connector, settings: &Settings) -> Vec<String> {
     let mut found = names(connector, false);
     // The sources have different names for one node, so each counts only for as many as it knows beyond the others.
-    for source in [of_runs(connector, settings).await, of_balancers(connector, settings).await] {
+    for source in
+        [absent_known_to_runs(connector, settings).await, absent_known_to_balancers(connector, settings).await]
+    {
         let counted = [names(connector, true), found.clone()].concat();
         let more = source.len().saturating_sub(counted.len());
         found.extend(source.into_iter().filter(|name| !counted.contains(name)).take(more));
@@ -54,9 +56,9 @@ pub(crate) async fn known(connector: &Connector, settings: &Settings) -> Vec<Str
     found
 }
 
-async fn of_balancers(connector: &Connector, settings: &Settings) -> Vec<String> {
+async fn absent_known_to_balancers(connector: &Connector, settings: &Settings) -> Vec<String> {
     let Ok(fleet) = away::fleet(&settings.balancers, connector, 0) else { return Vec::new() };
-    let views = tokio::time::timeout(PATIENCE, fleet.observe()).await.unwrap_or_default();
+    let views = tokio::time::timeout(BALANCER_TIMEOUT, fleet.observe()).await.unwrap_or_default();
     let of_each = views.into_iter().filter_map(|(_, view)| view.ok()).map(|view| {
         // Beside a list of all nodes, a server that has never answered is a spare place.
         let nodes = view.down.into_iter().filter(|server| settings.nodes.is_empty() || !server.is_unused);
@@ -65,7 +67,7 @@ async fn of_balancers(connector: &Connector, settings: &Settings) -> Vec<String>
     of_each.max_by_key(BTreeSet::len).into_iter().flatten().collect()
 }
 
-async fn of_runs(connector: &Connector, settings: &Settings) -> Vec<String> {
+async fn absent_known_to_runs(connector: &Connector, settings: &Settings) -> Vec<String> {
     let sql = format!(
         "SELECT JSON_EXTRACT(plan, '$.nodes'), JSON_EXTRACT(plan, '$.without') FROM {}.run WHERE kind = 'apply' ORDER BY id \
          DESC LIMIT {RUNS}",
@@ -79,7 +81,7 @@ async fn of_runs(connector: &Connector, settings: &Settings) -> Vec<String> {
     let Some(node) = connector.nodes().first() else { return Vec::new() };
     // There may be no journal yet, or the account may only plan.
     let runs = connector.observe(node, read).await.unwrap_or_default();
-    missed(runs, &Vec::from_iter(connector.nodes().iter().map(|node| node.name.clone())))
+    former_members(runs, &Vec::from_iter(connector.nodes().iter().map(|node| node.name.clone())))
 }
 
 struct PastRun {
@@ -88,7 +90,7 @@ struct PastRun {
 }
 
 /// The nodes that are no `members`, of the latest run that had more. Runs before one with `--gone-node` do not count.
-fn missed(latest_first: Vec<PastRun>, members: &[String]) -> Vec<String> {
+fn former_members(latest_first: Vec<PastRun>, members: &[String]) -> Vec<String> {
     for PastRun { nodes, without } in latest_first {
         if let more @ 1.. = nodes.len().saturating_sub(members.len()) {
             return nodes.into_iter().filter(|name| !members.contains(name)).take(more).collect();
@@ -126,7 +128,7 @@ pub(crate) fn needs_consent(away: &[String]) -> Finding {
     let advice = format!(
         "Bring it back first, or add `{}`. It can then join only by a full state transfer (SST), which copies all data \
          and can take hours.",
-        away::flags(away)
+        away::gone_node_flags(away)
     );
     Finding { node: away.first().cloned(), ..Finding::new(CHECK, Verdict::Unseen, saw, advice) }
 }
@@ -138,7 +140,7 @@ mod tests {
     fn missed_of(runs: &[(&str, &str)], members: &str) -> String {
         let list = |names: &str| Vec::from_iter(names.split_whitespace().map(str::to_owned));
         let runs = runs.iter().map(|(nodes, without)| PastRun { nodes: list(nodes), without: list(without) });
-        missed(runs.collect(), &list(members)).join(" ")
+        former_members(runs.collect(), &list(members)).join(" ")
     }
 
     #[test]

@@ -6,7 +6,7 @@ use crate::plan::Plan;
 use crate::plan::facts::{NodeFacts, TableName};
 
 /// Settings whose change makes a plan stale: they decide what statements do.
-const RESTS_ON: &[&str] = &[
+const BASIS_SETTINGS: &[&str] = &[
     "alter_algorithm",
     "binlog_row_image",
     "default_storage_engine",
@@ -21,13 +21,13 @@ const RESTS_ON: &[&str] = &[
 ];
 
 /// The named facts whose change makes a plan stale. Table sizes are left out: growth matters only if it changes a method.
-pub(super) fn rests_on(
+pub(super) fn basis_facts(
     plan: &Plan,
     server: &NodeFacts,
     definitions: &BTreeMap<TableName, String>,
 ) -> Vec<(String, String)> {
     let settings =
-        RESTS_ON.iter().filter_map(|name| Some((format!("setting {name}"), server.global(name)?.to_owned())));
+        BASIS_SETTINGS.iter().filter_map(|name| Some((format!("setting {name}"), server.global(name)?.to_owned())));
     let tables = definitions.iter().map(|(table, definition)| (format!("table {table}"), definition.clone()));
     let statements = plan.statements.iter().flat_map(|statement| {
         let index = statement.index;
@@ -43,6 +43,6 @@ pub(super) fn rests_on(
         ("cluster".to_owned(), server.cluster_uuid.clone()),
         ("nodes".to_owned(), nodes.join(", ")),
     ];
-    let policy = plan.policy.in_words().map(|(name, value)| (format!("policy {name}"), value));
+    let policy = plan.policy.settings_as_text().map(|(name, value)| (format!("policy {name}"), value));
     whole.into_iter().chain(policy).chain(settings).chain(tables).chain(statements).collect()
 }

@@ -15,7 +15,7 @@ use crate::plan::{Rates, Rolling, WriteLoad, check};
 /// How long write and flow control rates are sampled: short because every plan waits for it, but enough to see a stall.
 const SAMPLE: Duration = Duration::from_millis(40);
 /// The longer sample taken before a plan is refused for flow control. One pause of a few milliseconds fills the short one.
-const LONGER: Duration = Duration::from_millis(500);
+const LONG_RATE_SAMPLE_TIME: Duration = Duration::from_millis(500);
 
 /// The observed state of all nodes, and the speeds used for estimates.
 pub(super) struct ClusterState {
@@ -34,19 +34,19 @@ impl ClusterState {
         patience: Duration,
         carried: Option<Carried>,
     ) -> Result<Self, Failure> {
-        connector.waits_for("looking at the nodes");
+        connector.report_wait("looking at the nodes");
         let (nodes, rates, ()) = match carried {
             // No extra sampling time: the queries take long enough to reveal flow control.
             Some(Carried { rates }) => (observe(connector, Duration::ZERO, patience).await, rates, ()),
             None => tokio::join!(
                 observe(connector, SAMPLE, patience),
                 rates::learn(connector, settings),
-                database::clean(connector)
+                database::drop_orphaned_databases(connector)
             ),
         };
         reference(&nodes)?;
         // Heavy writes lengthen a node's catch-up. A quiet sample promises nothing, so it never shortens the estimate.
-        let rates = Rates { catch_up: rates.catch_up.min(1.0 / WriteLoad::of(&nodes).share()), ..rates };
+        let rates = Rates { catch_up: rates.catch_up.min(1.0 / WriteLoad::of(&nodes).apply_time_fraction()), ..rates };
         Ok(Self { order: roll_order(&nodes, None), quietest: quietest(&nodes), nodes, rates })
     }
 }
@@ -54,19 +54,19 @@ impl ClusterState {
 /// Observes all nodes, sampling rates for at least `sample`. A strained cluster is sampled again, for up to `patience`.
 pub(crate) async fn observe(connector: &Connector, sample: Duration, patience: Duration) -> Vec<NodeObservation> {
     let mut nodes = facts::observe_all(connector, sample).await;
-    calm(connector, &mut nodes, patience).await;
+    resample_until_calm(connector, &mut nodes, patience).await;
     nodes
 }
 
 /// Samples the nodes again, for longer, until they are no longer strained or `patience` has passed.
-async fn calm(connector: &Connector, nodes: &mut [NodeObservation], patience: Duration) {
+async fn resample_until_calm(connector: &Connector, nodes: &mut [NodeObservation], patience: Duration) {
     let begun = Instant::now();
     while check::is_strained(nodes) {
-        facts::watch_all(connector, nodes, LONGER).await;
+        facts::resample_all(connector, nodes, LONG_RATE_SAMPLE_TIME).await;
         if begun.elapsed() >= patience {
             break;
         }
-        connector.waits_for("waiting for the nodes to catch up");
+        connector.report_wait("waiting for the nodes to catch up");
     }
 }
 
@@ -80,7 +80,7 @@ pub(super) fn reference(nodes: &[NodeObservation]) -> Result<&NodeFacts, Failure
 }
 
 /// The smallest buffer pool of all nodes, in bytes.
-pub(super) fn memory(nodes: &[NodeObservation]) -> Option<f64> {
+pub(super) fn smallest_buffer_pool(nodes: &[NodeObservation]) -> Option<f64> {
     let pools =
         nodes.iter().filter_map(|node| node.facts.as_ref().ok()?.global("innodb_buffer_pool_size")?.parse().ok());
     pools.reduce(f64::min)
@@ -91,7 +91,7 @@ fn nobody_answers(nodes: &[NodeObservation]) -> Failure {
     unseen_nodes(nodes).into_iter().fold(failure, |failure, (names, why)| failure.hint(format!("{names}: {why}.")))
 }
 
-pub(super) fn unseen(error: ClusterError) -> Failure {
+pub(super) fn unobservable_failure(error: ClusterError) -> Failure {
     Failure::unobservable(format!("{error} Nothing was changed."))
 }
 

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use crate::cluster::facts::{being_written, table_graph};
+use crate::cluster::facts::{find_table_being_written, table_graph};
 use crate::cluster::{Connector, Node};
 use crate::ddl::Reason;
 use crate::ddl::ast::Kind;
 use crate::lint::in_plan::server_bug;
 use crate::ordering::{CLUSTER_HANG, Ddl, TableGraph, hang_warning};
-use crate::plan::check::may;
+use crate::plan::check::has_privilege;
 use crate::plan::facts::{NodeFacts, NodeObservation, TableName, seen_nodes};
 use crate::plan::{Analysis, Hang, Level, Method, Named, Plan, SWAP_BACK_TABLE_PREFIX};
 use crate::quirk::Quirk;
@@ -39,7 +39,7 @@ pub(super) fn annotate(mut graph: TableGraph, nodes: &[NodeObservation], analyse
             let connections = &mut analysis.methods.connections;
             let unordered = graph.locks(&ddl).unordered;
             connections.tables = graph.connected(&ddl);
-            if let Some(spelling) = graph.renaming_away(&ddl, 0) {
+            if let Some(spelling) = graph.spell_as_rename_away(&ddl, 0) {
                 let removed = graph.removed_by(&ddl);
                 connections.can_rename_away =
                     seen_nodes(nodes).all(|(_, facts)| may_rename_away(facts, &removed, &spelling.named));
@@ -77,7 +77,7 @@ pub(super) fn name_old_server(plan: &mut Plan, analyses: &[Analysis]) {
 
 /// Whether the account may rename the tables `removed` away, name the others, and drop outside of replication.
 fn may_rename_away(facts: &NodeFacts, removed: &BTreeSet<TableName>, named: &BTreeSet<TableName>) -> bool {
-    let has = |privileges: &[&str], on: Level| privileges.iter().all(|privilege| may(facts, privilege, &on));
+    let has = |privileges: &[&str], on: Level| privileges.iter().all(|privilege| has_privilege(facts, privilege, &on));
     removed.iter().all(|table| has(&["ALTER", "CREATE", "DROP", "INSERT"], Level::Database(table.database.clone())))
         && named.iter().all(|table| has(&["CREATE", "INSERT", "SELECT"], Level::Table(table.clone())))
         && has(&["SUPER"], Level::Everything)
@@ -86,7 +86,7 @@ fn may_rename_away(facts: &NodeFacts, removed: &BTreeSet<TableName>, named: &BTr
 }
 
 /// Rules out the chosen method where it could hang the cluster now. Returns whether the plan must be built again.
-pub(super) async fn rule_out(
+pub(super) async fn rule_out_hanging_methods(
     connector: &Connector,
     node: &Node,
     may_roll: bool,
@@ -105,7 +105,9 @@ pub(super) async fn rule_out(
         if exposed.is_empty() || connections.hang.is_some() {
             continue;
         }
-        if let Ok(Some(table)) = connector.observe(node, async |session| being_written(session, exposed).await).await {
+        if let Ok(Some(table)) =
+            connector.observe(node, async |session| find_table_being_written(session, exposed).await).await
+        {
             let reason = Reason::new(CLUSTER_HANG, hang_warning(&table));
             connections.hang = Some(Hang { method: planned.method(), reason, may_roll });
             ruled_out = true;

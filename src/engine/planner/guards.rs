@@ -8,12 +8,12 @@ use crate::config::Settings;
 use crate::ddl::{Guard, Reason, rejections};
 use crate::engine::usage::digests;
 use crate::plan::facts::{NodeObservation, TableName, seen_nodes};
-use crate::plan::{Analysis, Level, SchemaSoFar, TableGuards, is_among, rejected_on, replicates_by_text};
+use crate::plan::{Analysis, Level, SchemaSoFar, TableGuards, is_rejected_write, rejecting_table, replicates_by_text};
 use crate::usage::known_columns;
-use crate::usage::shown;
+use crate::usage::query_for_display;
 
 /// By statement: why no guard triggers can be created for it. Each is judged on the schema that the earlier statements leave.
-pub(super) async fn unguardable(
+pub(super) async fn why_unguardable(
     connector: &Connector,
     node: &Node,
     nodes: &[NodeObservation],
@@ -42,7 +42,7 @@ pub(super) async fn unguardable(
                 )
             }));
             let objection = match lacking {
-                None => changed_by_others(connector, node, &schema, &parents).await,
+                None => why_cascades_bypass_guards(connector, node, &schema, &parents).await,
                 some => some,
             };
             found.extend(objection.map(|reason| (analysis.index, reason)));
@@ -53,7 +53,7 @@ pub(super) async fn unguardable(
 }
 
 /// Why guard triggers would miss changes to these tables: a cascading foreign key changes their rows, on each node by itself.
-async fn changed_by_others(
+async fn why_cascades_bypass_guards(
     connector: &Connector,
     node: &Node,
     schema: &SchemaSoFar,
@@ -100,7 +100,7 @@ pub(super) async fn annotate(
             .rolling
             .rejections
             .iter()
-            .filter_map(|one| Some(rejected_on(one, own?).table.to_lowercase()));
+            .filter_map(|one| Some(rejecting_table(one, own?).table.to_lowercase()));
         each.collect()
     };
     let names: BTreeSet<String> = analyses.iter().flat_map(of_analysis).collect();
@@ -115,10 +115,10 @@ pub(super) async fn annotate(
     for analysis in analyses {
         let Some(own) = analysis.effect.tables.first() else { continue };
         for rejection in &mut analysis.methods.rolling.rejections {
-            let table = rejected_on(rejection, own);
+            let table = rejecting_table(rejection, own);
             let queries = digests.seen.iter().map(|(_, query)| query);
-            let found = queries.filter(|query| is_among(query, &rejection.writes, &table, &known, dialect));
-            let found: BTreeSet<String> = found.map(|query| shown(&query.text, dialect)).collect();
+            let found = queries.filter(|query| is_rejected_write(query, &rejection.writes, &table, &known, dialect));
+            let found: BTreeSet<String> = found.map(|query| query_for_display(&query.text, dialect)).collect();
             rejection.seen = Some(found.into_iter().collect());
         }
     }

@@ -13,7 +13,7 @@ const ROUNDS: usize = 4;
 
 /// Finds the statements that keep an object instead of dropping it, and rehearses them on empty copies. The original DROP stays
 /// if the server refuses it, refuses the replacement, or needs a more expensive algorithm for that.
-pub(super) async fn kept(
+pub(super) async fn find_keeping_rewrites(
     connector: &Connector,
     node: &Node,
     settings: &Settings,

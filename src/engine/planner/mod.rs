@@ -34,7 +34,7 @@ pub(crate) use files::corrected::corrects_open_run;
 pub use preflight::{failure, readiness};
 pub use rehearse::{Rehearsed, rehearse};
 pub(super) use row_checks::samples;
-pub(super) use row_count::{ChunkCandidate, children_of_row, count_matched, rows_examined};
+pub(super) use row_count::{ChunkCandidate, child_count_sql, count_matched, rows_examined};
 pub(crate) use writer::find_writer;
 
 use std::collections::BTreeMap;
@@ -211,7 +211,7 @@ pub fn plan<'a>(
         let database = database.as_deref();
 
         request.texts.iter().for_each(|text| text.collect_secrets(way, planning.profile.settings.dialect));
-        secrets::spare(request.texts.iter().map(|text| text.name.as_str()).chain(database));
+        secrets::unmask_object_names(request.texts.iter().map(|text| text.name.as_str()).chain(database));
         let Selected { texts, files, findings } = planning.select(request).await?;
         if texts.is_empty() && files.once.is_some() {
             return Ok(Planned {
@@ -231,11 +231,11 @@ pub fn plan<'a>(
         let analyzer = Analyzer { programs: &programs, ..analyzer };
         let kept = planning.keep_dropped(&analyzer, &tables).await?;
         let analyze = |catalog: &mut Catalog| {
-            analyzer.rewritten(catalog, &planning.situation(&tables.sizes), &kept).map_err(unreadable)
+            analyzer.analyze_with_rewrites(catalog, &planning.situation(&tables.sizes), &kept).map_err(unreadable)
         };
         let analyses = analyze(&mut tables.catalog)?;
         if analyses.statements.is_empty() {
-            may_be_empty(&texts, way, &analyses.files)?;
+            check_empty_plan_allowed(&texts, way, &analyses.files)?;
             let plan = planning.only_records(PlannedFiles::default(), analyses.files);
             return Ok(Planned { plan, findings, losses_alone: BTreeMap::new(), profile: planning.profile });
         }
@@ -320,15 +320,15 @@ fn decide<'a>(
         let Rehearsed { mut analyses, refused, finding } = rehearsed;
         tables.findings.extend(finding);
         let mut obstacles = planning.query_rows(&tables, &mut analyses, refused).await;
-        planning.find_users(&mut tables, &mut analyses, &mut obstacles).await;
+        planning.find_dependents(&mut tables, &mut analyses, &mut obstacles).await;
         planning.check_nodes(&tables, &mut analyses, &mut obstacles).await?;
         let losses_alone =
             analyses.iter().map(|analysis| (analysis.index, analysis.judgement.destroys.clone())).collect();
         let mut staying: Option<Finding> = None;
         loop {
             let mut plan = planning.choose_methods(&tables, analyses.clone(), &obstacles, can_drain).await;
-            plan.take_files(files.clone());
-            plan.take_summaries(read_as.clone());
+            plan.store_files(files.clone());
+            plan.store_summaries(read_as.clone());
             planning.keep_old_texts(&mut plan).await;
             planning.order_and_seal(&tables, &mut plan).await;
             let mut findings = planning.preflight(&tables, &plan).await?;
@@ -361,7 +361,7 @@ pub(crate) fn only_comments(Request { texts, way, once, .. }: &Request) -> bool 
     let is_comment = |text: &Text| {
         let mut statements = 0;
         // The highest version number makes every versioned executable comment count as a statement.
-        let read = text.each(*way, Dialect::new(ServerVersion::new(99, 99, 99)), |_| {
+        let read = text.visit_statements(*way, Dialect::new(ServerVersion::new(99, 99, 99)), |_| {
             statements += 1;
             Ok(())
         });
@@ -376,7 +376,7 @@ fn is_blank(text: &Text) -> bool {
 
 /// Accepts texts without a statement to run if they hold only comments, or what their framework skips. Any other empty plan is a
 /// usage error (exit 2): a wrong file, a broken pipe, the wrong direction.
-pub(crate) fn may_be_empty(texts: &[Text], way: Direction, files: &[FileSummary]) -> Result<(), Failure> {
+pub(crate) fn check_empty_plan_allowed(texts: &[Text], way: Direction, files: &[FileSummary]) -> Result<(), Failure> {
     let names: Vec<&str> = texts.iter().map(|text| text.name.as_str()).collect();
     let names = names.join(", ");
     Err(match (files.iter().any(|file| file.other_way > 0), way) {

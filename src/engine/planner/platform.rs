@@ -32,12 +32,12 @@ pub(super) async fn findings(connector: &Connector, settings: &Settings, fleet: 
             found.push(Finding { node: Some(name.clone()), ..refusal(Hazard { saw, advice }) });
         }
     }
-    found.extend(other_pods(connector, fleet).await);
+    found.extend(find_mismatched_pods(connector, fleet).await);
     found
 }
 
 /// Refuses each node whose pod has another IP address: the Kubernetes context may be wrong, as staging often has the same pod names.
-pub(crate) async fn other_pods(connector: &Connector, fleet: &Fleet) -> Vec<Finding> {
+pub(crate) async fn find_mismatched_pods(connector: &Connector, fleet: &Fleet) -> Vec<Finding> {
     let mut found = Vec::new();
     for (name, of_pod) in fleet.hazards().await.unwrap_or_default().pod_addresses {
         let Ok(node) = connector.node(&name) else { continue };
@@ -55,9 +55,10 @@ pub(crate) async fn other_pods(connector: &Connector, fleet: &Fleet) -> Vec<Find
 
 /// A node's IP addresses, as configured and as in its wsrep settings. Host names in the latter could resolve to another pod here.
 async fn addresses(connector: &Connector, node: &Node) -> Result<Vec<IpAddr>, ClusterError> {
-    const OWN: &str = "SELECT CONCAT_WS(';', @@wsrep_node_address, @@wsrep_node_incoming_address, \
+    const NODE_ADDRESSES_QUERY: &str = "SELECT CONCAT_WS(';', @@wsrep_node_address, @@wsrep_node_incoming_address, \
         SUBSTRING_INDEX(SUBSTRING_INDEX(@@wsrep_provider_options, 'base_host = ', -1), ';', 1))";
-    let own: Option<String> = connector.observe(node, async |session| session.query(OWN).await?.scalar()).await?;
+    let own: Option<String> =
+        connector.observe(node, async |session| session.query(NODE_ADDRESSES_QUERY).await?.scalar()).await?;
     let literal =
         |text: &str| text.parse::<SocketAddr>().map(|it| it.ip()).or(text.trim_matches(['[', ']']).parse()).ok();
     let mut all = Vec::from_iter(own.unwrap_or_default().split(';').filter_map(literal));

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::cluster_state::{rolling, unseen};
+use super::cluster_state::{rolling, unobservable_failure};
 use super::writer;
 use crate::cluster::{ClusterError, Connector, Session, facts};
 use crate::config::Settings;
@@ -16,10 +16,10 @@ use crate::plan::facts::{CopyFacts, NodeObservation, TableFacts, TableName, seen
 use crate::plan::{Plan, Situation, build, check};
 
 /// How long the write rate is sampled to estimate the catch-up after a long RSU statement. The usual sample is too short.
-const WRITES: Duration = Duration::from_secs(2);
+const WRITE_RATE_SAMPLE_TIME: Duration = Duration::from_secs(2);
 
 /// Gathers the remaining facts, and runs the preflight checks of a stage.
-pub(super) async fn checked(
+pub(super) async fn run_stage_checks(
     stage: Stage,
     connector: &Connector,
     settings: &Settings,
@@ -28,13 +28,13 @@ pub(super) async fn checked(
     (tables, sizes): (&[TableName], BTreeMap<TableName, TableFacts>),
 ) -> Result<Vec<Finding>, Failure> {
     let copying = match plan.statements.iter().any(|statement| statement.copy().is_some()) {
-        true => Some(copying(connector, nodes, plan, sizes).await.map_err(unseen)?),
+        true => Some(gather_copy_facts(connector, nodes, plan, sizes).await.map_err(unobservable_failure)?),
         false => None,
     };
     let mut nodes = Cow::Borrowed(nodes);
     if check::long_turn(plan).is_some() {
-        connector.waits_for("watching how much is written");
-        facts::watch_all(connector, nodes.to_mut(), WRITES).await;
+        connector.report_wait("watching how much is written");
+        facts::resample_all(connector, nodes.to_mut(), WRITE_RATE_SAMPLE_TIME).await;
     }
     if plan.rolls() && seen_nodes(&nodes).any(|(_, facts)| !facts.idle.is_empty()) {
         let monitors = writer::monitors(connector, settings).await;
@@ -45,7 +45,7 @@ pub(super) async fn checked(
     let balancers = settings.balancers.len();
     let input = CheckInput { nodes: &nodes, plan, balancers, tables, leaving: None, copying: copying.as_ref() };
     let mut findings = check::run(stage, &input);
-    findings.extend(check::filters::of_plan(&nodes, &settings.journal.database, plan));
+    findings.extend(check::filters::findings_for_plan(&nodes, &settings.journal.database, plan));
     findings.extend(triggers_beside_streaming(connector, plan).await);
     Ok(findings)
 }
@@ -64,7 +64,7 @@ async fn triggers_beside_streaming(connector: &Connector, plan: &Plan) -> Option
 }
 
 /// The extra facts for the preflight of pt-osc: the tool's version, and leftovers of earlier copies.
-async fn copying(
+async fn gather_copy_facts(
     connector: &Connector,
     nodes: &[NodeObservation],
     plan: &Plan,
@@ -112,7 +112,7 @@ pub fn readiness(nodes: &[NodeObservation], settings: &Settings) -> Vec<Finding>
     let balancers = settings.balancers.len();
     let input = CheckInput { nodes, plan: &plan, balancers, tables: &[], leaving: None, copying: None };
     let mut findings = check::run(Stage::Plan, &input);
-    findings.extend(check::filters::of_plan(nodes, &settings.journal.database, &plan));
+    findings.extend(check::filters::findings_for_plan(nodes, &settings.journal.database, &plan));
     // Any change may need a roll, so also warn if taking a node out would endanger the quorum.
     for name in &names {
         let leaves = CheckInput { leaving: Some(name), ..input };

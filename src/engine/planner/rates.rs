@@ -19,7 +19,7 @@ const RUNS: u32 = 40;
 /// The DDL speeds of the last calibration, or else the defaults, corrected by recent runs. An unreadable journal counts as empty.
 pub(super) async fn learn(connector: &Connector, settings: &Settings) -> Rates {
     // Read without `wsrep_sync_wait`: a running TOI statement would block that, and past runs do not change.
-    let mut journal = Journal::as_known(connector.clone(), &settings.journal.database);
+    let mut journal = Journal::with_stale_reads(connector.clone(), &settings.journal.database);
     let runs = journal.history(RUNS).await.unwrap_or_default();
     journal.close().await;
     let calibrated = runs.iter().filter(|run| run.kind == RunKind::Calibrate).find_map(of_calibration);
@@ -38,14 +38,17 @@ pub(super) async fn delays(
     plan: &Plan,
 ) -> Delays {
     /// A longer wait is that for somebody's DDL.
-    const LONGEST: Duration = Duration::from_secs(1);
+    const COMMIT_PROBE_TIMEOUT: Duration = Duration::from_secs(1);
     /// The seconds of work that are worth the measurement.
-    const WORTH_IT: f64 = 0.1;
+    const MIN_WORK_SECONDS: f64 = 0.1;
     let work: f64 = plan.statements.iter().map(|it| it.estimate.chunk_seconds).sum();
     let (mut commits, mut contentions) = (Vec::new(), Vec::new());
-    for node in seen_nodes(nodes).filter_map(|(name, _)| connector.node(name).ok()).filter(|_| work > WORTH_IT).take(3)
+    for node in
+        seen_nodes(nodes).filter_map(|(name, _)| connector.node(name).ok()).filter(|_| work > MIN_WORK_SECONDS).take(3)
     {
-        commits.extend(timeout(LONGEST, connector.observe(node, commit_wait)).await.ok().and_then(Result::ok));
+        commits.extend(
+            timeout(COMMIT_PROBE_TIMEOUT, connector.observe(node, commit_wait)).await.ok().and_then(Result::ok),
+        );
         contentions.extend(connector.observe(node, contention).await.ok().flatten());
     }
     commits.sort_unstable();

@@ -11,11 +11,11 @@ use crate::usage::known_columns;
 use crate::usage::{Finder, MatchingQuery, Thing, Use, Wanted};
 
 /// The codes of the conditions under which a roll is safe only if no query uses a certain column meanwhile.
-const UNUSED: &[&str] =
+const UNUSED_COLUMN_CODES: &[&str] =
     &[reason_code::DROPPED_COLUMN_UNUSED, reason_code::NEW_COLUMN_UNUSED, reason_code::RENAMED_COLUMN_UNUSED];
 
 /// The most queries that are listed for one statement.
-const MOST: usize = 3;
+const MAX_QUERIES_LISTED: usize = 3;
 
 /// Warns of recent queries that use what a statement drops or renames, and lists them in a roll's "column is unused" conditions.
 pub(super) async fn annotate(
@@ -39,7 +39,7 @@ pub(super) async fn annotate(
                 .compatibility
                 .conditions
                 .iter()
-                .any(|condition| UNUSED.contains(&condition.code.as_str()))
+                .any(|condition| UNUSED_COLUMN_CODES.contains(&condition.code.as_str()))
             {
                 let table = analysis.effect.tables.first();
                 things.extend(
@@ -70,7 +70,7 @@ pub(super) async fn annotate(
             analysis.judgement.reasons.push(Reason::new("queries-use-it", summary.clone()));
         }
         for condition in &mut analysis.methods.rolling.compatibility.conditions {
-            if UNUSED.contains(&condition.code.as_str()) {
+            if UNUSED_COLUMN_CODES.contains(&condition.code.as_str()) {
                 condition.text = format!("{} {summary}", condition.text);
             }
         }
@@ -84,12 +84,16 @@ fn summary(found: &[MatchingQuery], digests: &Digests) -> String {
         let since = since.map(|since| format!(" since {}", time(since))).unwrap_or_default();
         return format!("No query that uses it was seen{since}, which is no proof.");
     }
-    let each = found.iter().take(MOST).map(|found| {
+    let each = found.iter().take(MAX_QUERIES_LISTED).map(|found| {
         let last = found.last.map(|last| format!("last {}, ", time(last))).unwrap_or_default();
         let may = if found.how == Use::May { "maybe, " } else { "" };
         format!("`{}` ({may}{last}{})", found.text, found.source)
     });
-    let more = if found.len() > MOST { format!("; and {} more", found.len() - MOST) } else { String::new() };
+    let more = if found.len() > MAX_QUERIES_LISTED {
+        format!("; and {} more", found.len() - MAX_QUERIES_LISTED)
+    } else {
+        String::new()
+    };
     format!(
         "Queries that were seen lately use it: {}{more}. `schema uses NAME` shows all.",
         each.collect::<Vec<_>>().join("; ")

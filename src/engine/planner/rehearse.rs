@@ -43,7 +43,7 @@ pub async fn rehearse(
         let finding = Finding { brief: Some("No rehearsal, because of --read-only.".into()), ..finding(saw, advice) };
         return Ok(Rehearsed { analyses, refused: BTreeMap::new(), finding: Some(finding) });
     }
-    connector.waits_for("trying the statements on empty copies of their tables");
+    connector.report_wait("trying the statements on empty copies of their tables");
     let mut corrected = before.clone();
     let mut others: BTreeMap<String, String> = BTreeMap::new();
     let mut shown = RehearsalResults::new();
@@ -55,12 +55,12 @@ pub async fn rehearse(
             }
         };
         let found: Vec<(String, Table)> =
-            analyses.iter().filter_map(|analysis| other(analysis, &shown, before)).collect();
+            analyses.iter().filter_map(|analysis| mispredicted_definition(analysis, &shown, before)).collect();
         let known = others.len();
         for (sql, table) in found {
             let name = format!("{}.{}", table.database.as_deref().unwrap_or_default(), table.name);
             if others.insert(sql.clone(), name).is_none() {
-                corrected.correct(&sql, table);
+                corrected.note_correction(&sql, table);
             }
         }
         if others.len() == known {
@@ -80,7 +80,7 @@ pub async fn rehearse(
             analysis.take_server_choice(way);
         }
         if let Some(table) = others.get(&analysis.source.sql).filter(|_| !analysis.backfill.filled) {
-            analysis.leaves_other(table);
+            analysis.report_other_definition(table);
         }
         // Skip tables partitioned by time: their STARTS clause depends on when they are created.
         let lasting = seen.leaves.into_iter().filter(|(_, create)| !create.contains(" STARTS TIMESTAMP"));
@@ -96,9 +96,15 @@ pub async fn rehearse(
 
 /// The statement's SQL and the table definition that its rehearsal produced, if the offline rules predicted another one.
 /// They predict none for CREATE TABLE .. SELECT.
-fn other(analysis: &Analysis, shown: &RehearsalResults, catalog: &Catalog) -> Option<(String, Table)> {
-    let foreseen =
-        analysis.after.as_deref().filter(|table| (table.is_sure() || analysis.backfill.filled) && analysis.fits())?;
+fn mispredicted_definition(
+    analysis: &Analysis,
+    shown: &RehearsalResults,
+    catalog: &Catalog,
+) -> Option<(String, Table)> {
+    let foreseen = analysis
+        .after
+        .as_deref()
+        .filter(|table| (table.is_fully_known() || analysis.backfill.filled) && analysis.fits())?;
     let seen = shown.get(&analysis.index)?;
     let (name, create) = seen.leaves.iter().find(|(name, _)| name.table == foreseen.name)?;
     let left = Table::shown(create, &name.database, &catalog.settings, foreseen)?;

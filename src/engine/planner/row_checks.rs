@@ -9,17 +9,17 @@ use crate::cluster::{ClusterError, Connector, Rows, Session};
 use crate::config::Node;
 use crate::ddl::Reason;
 use crate::engine::scratch::session;
-use crate::plan::{Analysis, DataCheck, Keyless, Plan, ROWS_UNCHECKED, Values, beyond_reading};
+use crate::plan::{Analysis, DataCheck, Keyless, Plan, ROWS_UNCHECKED, Values, side_effect};
 use crate::reason_code::ReasonCode;
 
 /// The reason code for values that fit only one of the two schemas. It rules out a roll, but no other method.
 const MISFIT: &str = "rows-misfit";
 
 /// How many row checks run concurrently. Each may scan a table larger than memory, and concurrent scans share the disk reads.
-const AT_ONCE: usize = 3;
+const MAX_CONCURRENT_CHECKS: usize = 3;
 
 /// The time for a row check that only informs, or that the run repeats.
-const GLANCE: Duration = Duration::from_secs(2);
+const BRIEF_CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Makes each value that the statement would alter a reason to refuse it.
 pub(super) fn demand_exact_values(analysis: &mut Analysis) {
@@ -39,17 +39,22 @@ pub(super) async fn name_altered_values(connector: &Connector, node: &Node, anal
             continue;
         }
         let settings = (&*analysis, Some(analysis.source.session.as_slice()));
-        let text = match question(connector, node, &check.some(), settings, Instant::now() + GLANCE).await {
-            Ok(rows) if !rows.is_empty() => format!("There are {}, such as {}.", check.what, samples(&rows)),
-            Err(error) if error.is_too_late() => format!("There may be {}. This finds them: {}", check.what, check.all),
-            _ => continue,
-        };
+        let text =
+            match query_until_deadline(connector, node, &check.some(), settings, Instant::now() + BRIEF_CHECK_TIMEOUT)
+                .await
+            {
+                Ok(rows) if !rows.is_empty() => format!("There are {}, such as {}.", check.what, samples(&rows)),
+                Err(error) if error.is_statement_timeout() => {
+                    format!("There may be {}. This finds them: {}", check.what, check.all)
+                }
+                _ => continue,
+            };
         analysis.notes.push(Reason::new(ReasonCode::ValuesChange, text));
     }
 }
 
 /// Runs a statement's row checks. Returns the reasons why it would fail by any method, and a reason against rolling it.
-pub(super) async fn ask(
+pub(super) async fn run_row_checks(
     connector: &Connector,
     node: &Node,
     analysis: &Analysis,
@@ -58,41 +63,46 @@ pub(super) async fn ask(
     let end = Instant::now() + wish.check_timeout;
     let guard = analysis.methods.rolling.misfits.as_deref().filter(|_| wish.wanted.may_roll());
     // A check that contains the user's expressions runs only if they have no side effects.
-    let does = |check: &DataCheck| beyond_reading(&check.all, analysis.dialect);
+    let does = |check: &DataCheck| side_effect(&check.all, analysis.dialect);
     let checks =
         analysis.data.data_checks.iter().filter(|check| does(check).is_none()).map(|check| (Some(check), check.some()));
     let questions: Vec<(Option<&DataCheck>, String)> =
         guard.map(|guard| (None, guard.to_owned())).into_iter().chain(checks).collect();
     let answers: Vec<Result<Rows, ClusterError>> = stream::iter(questions.iter().map(async |(check, sql)| {
         let settings = check.filter(|check| check.as_written).map(|_| analysis.source.session.as_slice());
-        question(connector, node, sql, (analysis, settings), end).await
+        query_until_deadline(connector, node, sql, (analysis, settings), end).await
     }))
-    .buffered(AT_ONCE)
+    .buffered(MAX_CONCURRENT_CHECKS)
     .collect()
     .await;
     let accepted = wish.accepted.iter().any(|code| code == ROWS_UNCHECKED);
     let (mut found, mut misfit) = (Vec::new(), None);
     for check in analysis.data.data_checks.iter().filter(|_| !accepted) {
-        found.extend(does(check).map(|does| unasked(check, &format!("the question {does}"))));
+        found.extend(does(check).map(|does| unanswerable_check_reason(check, &format!("the question {does}"))));
     }
     for ((check, sql), answer) in questions.into_iter().zip(answers) {
         match (check, answer) {
             (_, Ok(rows)) if rows.is_empty() => {}
             // An earlier statement creates the column or table. The run checks it once it exists.
-            (None, Err(error)) if error.names_nothing() => {}
-            (None, Ok(_)) => misfit = Some(cannot_cross(&sql)),
+            (None, Err(error)) if error.is_unknown_column_or_table() => {}
+            (None, Ok(_)) => misfit = Some(truncation_reason(&sql)),
             (Some(check), Ok(rows)) => match &check.blind {
-                None => found.push(in_the_way(check, &rows)),
+                None => found.push(offending_rows_reason(check, &rows)),
                 Some(why) if accepted => tracing::warn!("{}: {why}", check.code.as_str()),
-                Some(why) => found.push(unasked(check, why)),
+                Some(why) => found.push(unanswerable_check_reason(check, why)),
             },
             (_, Err(error)) if accepted => {
                 tracing::warn!("{}: {error}", check.map_or(MISFIT, |check| check.code.as_str()))
             }
             (None, Err(error)) => {
-                misfit = Some(unchecked("values that only one of the two schemas can hold", &sql, &error, wish))
+                misfit = Some(unfinished_check_reason(
+                    "values that only one of the two schemas can hold",
+                    &sql,
+                    &error,
+                    wish,
+                ))
             }
-            (Some(check), Err(error)) => found.push(unchecked(&check.what, &sql, &error, wish)),
+            (Some(check), Err(error)) => found.push(unfinished_check_reason(&check.what, &sql, &error, wish)),
         }
     }
     (found, misfit)
@@ -119,7 +129,9 @@ pub(super) async fn rule_out_copies(
                 _ if planned.is_decided_by(ReasonCode::SwapBack) => continue,
                 (_, None) => continue,
                 (Some(shadow), _) => shadow.irregular.clone(),
-                (_, Some((before, after))) if planned.method().swaps() => Values { before, after }.irregular(),
+                (_, Some((before, after))) if planned.method().swaps() => {
+                    Values { before, after }.irregular_value_checks()
+                }
                 _ => continue,
             };
         let now = Instant::now();
@@ -127,10 +139,13 @@ pub(super) async fn rule_out_copies(
         let is_first =
             plan.statements.iter().find(|it| it.touches_cluster()).is_some_and(|it| it.index == planned.index);
         let tables = if is_first { planned.shadow_tables() } else { &[] };
-        let ties = Vec::from_iter(tables.iter().filter_map(|table| table.rows.ties("TRUE")));
-        let orphans = tables.iter().flat_map(|table| &table.orphans).chain(&ties).map(|check| (check, now + GLANCE));
+        let ties = Vec::from_iter(tables.iter().filter_map(|table| table.rows.too_many_ties_check("TRUE")));
+        let orphans =
+            tables.iter().flat_map(|table| &table.orphans).chain(&ties).map(|check| (check, now + BRIEF_CHECK_TIMEOUT));
         for (check, end) in orphans.chain(checks.iter().map(|check| (check, now + wish.check_timeout))) {
-            let rows = question(connector, node, &check.sql, (analysis, Some(&analysis.source.session)), end).await;
+            let rows =
+                query_until_deadline(connector, node, &check.sql, (analysis, Some(&analysis.source.session)), end)
+                    .await;
             let Some(rows) = rows.ok().filter(|rows| !rows.is_empty()) else { continue };
             let found = format!("{}, such as {}", check.what, samples(&rows));
             let text = format!("There are {found}. Fix them first. Some of them: {}", check.sql);
@@ -160,8 +175,9 @@ async fn count_ties(connector: &Connector, node: &Node, plan: &Plan, analyses: &
         // Without any answer the index stays, and the run checks it.
         let mut most: u64 = 0;
         for sql in Keyless::largest_group_queries(&table.rows.parts) {
-            if let Ok(count) =
-                connector.observe(node, async |session| session.ask(&sql, GLANCE).await?.scalar::<u64>()).await
+            if let Ok(count) = connector
+                .observe(node, async |session| session.ask(&sql, BRIEF_CHECK_TIMEOUT).await?.scalar::<u64>())
+                .await
             {
                 most = count.unwrap_or(0);
                 break;
@@ -176,7 +192,7 @@ async fn count_ties(connector: &Connector, node: &Node, plan: &Plan, analyses: &
 }
 
 /// Runs one row check until the deadline `end`. With `settings`, the migration's SETs are applied first.
-async fn question(
+async fn query_until_deadline(
     connector: &Connector,
     node: &Node,
     sql: &str,
@@ -189,7 +205,7 @@ async fn question(
             // name.
             session.query("SET SESSION sql_mode = @@GLOBAL.sql_mode").await?;
             for set in settings {
-                let _ = session::set(session, set, analysis.dialect, analysis.source.database.as_deref()).await?;
+                let _ = session::apply_set(session, set, analysis.dialect, analysis.source.database.as_deref()).await?;
             }
         }
         session.ask(sql, end.saturating_duration_since(Instant::now())).await
@@ -198,7 +214,7 @@ async fn question(
 }
 
 /// The reason against a roll when existing values would be truncated while the two schemas coexist.
-fn cannot_cross(guard: &str) -> Reason {
+fn truncation_reason(guard: &str) -> Reason {
     let text = format!(
         "Some values fit only one of the two schemas. During a roll, a write to such a row would store another \
          value on the other nodes. Fix these rows, or use a method that changes all nodes at once. The query that \
@@ -207,14 +223,14 @@ fn cannot_cross(guard: &str) -> Reason {
     Reason::new(MISFIT, text)
 }
 
-fn in_the_way(check: &DataCheck, rows: &Rows) -> Reason {
+fn offending_rows_reason(check: &DataCheck, rows: &Rows) -> Reason {
     let text =
         format!("There are {}, such as {}. Fix them first. All of them: {}", check.what, samples(rows), check.all);
     Reason::new(format!("rows-{}", check.code.as_str()), text)
 }
 
 /// The reason for a row check that today's rows cannot answer.
-fn unasked(check: &DataCheck, why: &str) -> Reason {
+fn unanswerable_check_reason(check: &DataCheck, why: &str) -> Reason {
     let text = format!(
         "It is unknown whether there will be {}, because {why}, and today's rows cannot show it. Run the \
          statements before it first and plan the rest then, or add --accept {ROWS_UNCHECKED}.",
@@ -223,8 +239,8 @@ fn unasked(check: &DataCheck, why: &str) -> Reason {
     Reason::new(ROWS_UNCHECKED, text)
 }
 
-fn unchecked(what: &str, sql: &str, error: &ClusterError, wish: &Choices) -> Reason {
-    let why = if error.is_too_late() {
+fn unfinished_check_reason(what: &str, sql: &str, error: &ClusterError, wish: &Choices) -> Reason {
+    let why = if error.is_statement_timeout() {
         format!("it did not end within {} s", wish.check_timeout.as_secs_f64())
     } else {
         error.to_string().trim_end_matches('.').to_owned()

@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::cluster_state::{ClusterState, memory, profile, reference, rolling, unseen};
+use super::cluster_state::{ClusterState, profile, reference, rolling, smallest_buffer_pool, unobservable_failure};
 use super::files::{Selected, Selector};
 use super::programs::{dependents, old_texts};
 use super::rehearse::{Rehearsed, rehearse};
@@ -28,13 +28,13 @@ use crate::plan::check::{Finding, Stage, Verdict};
 use crate::plan::facts::{NodeFacts, TableFacts, TableName, seen_nodes};
 use crate::plan::files::planned::PlannedFiles;
 use crate::plan::files::tenants;
-use crate::plan::roll_order::BYPASS;
+use crate::plan::roll_order::BYPASS_CHECK;
 use crate::plan::script::spellings::note_spellings;
-use crate::plan::setup_notes::NAME_ACCOUNT;
+use crate::plan::setup_notes::CHANGE_ACCOUNT_ADVICE;
 use crate::plan::{
     Analysis, Analyzer, Keeping, NO_BALANCER, Named, PURGE_STOPS, Plan, PlannedStatement, RevertibleSwap, Situation,
-    TableGuards, UnqualifiedName, WantedWatch, accounts, build, defer_row_checks, keep_what_runs, name_definer,
-    note_batch_starts,
+    TableGuards, UnqualifiedName, WantedWatch, accounts, build, defer_row_checks, drop_refused_advice,
+    note_batch_starts, note_implicit_definer,
 };
 use crate::reason_code::{ReasonCode, RowDefect};
 use crate::text::shell_word;
@@ -80,10 +80,10 @@ impl<'a> Planning<'a> {
         let read_only = seen_nodes(&cluster.nodes).find(|(_, facts)| accounts::is_read_only(facts));
         let read_only = read_only.map(|(_, facts)| facts.account.clone()).filter(|_| !to_run);
         if settings.changed_by_another && !to_run || read_only.is_some() {
-            accounts::as_changer(&mut cluster.nodes);
+            accounts::assume_change_privileges(&mut cluster.nodes);
         }
         let server = reference(&cluster.nodes)?.clone();
-        let (profile, quietest) = (profile(&server), connector.node(&cluster.quietest).map_err(unseen)?);
+        let (profile, quietest) = (profile(&server), connector.node(&cluster.quietest).map_err(unobservable_failure)?);
         let read_only_account = read_only.filter(|_| !settings.changed_by_another);
         let journal = quote_name(&settings.journal.database);
         let revertible_swaps =
@@ -112,7 +112,7 @@ impl<'a> Planning<'a> {
     /// A plan without statements, which only records files as applied.
     pub(super) fn only_records(&self, files: PlannedFiles, read_as: Vec<FileSummary>) -> Plan {
         let mut plan = Plan { files, read_as, ..build(Vec::new(), &self.situation(&BTreeMap::new())) };
-        plan.seal(basis::rests_on(&plan, &self.server, &BTreeMap::new()));
+        plan.seal(basis::basis_facts(&plan, &self.server, &BTreeMap::new()));
         plan
     }
 
@@ -133,13 +133,15 @@ impl<'a> Planning<'a> {
         if let Some(unqualified) = &named.unqualified {
             return Err(self.without_database(unqualified).await);
         }
-        self.connector.waits_for("reading the tables concerned");
+        self.connector.report_wait("reading the tables concerned");
         Ok(tables::read_tables(self.connector, &named, &self.profile, database).await)
     }
 
     /// Finds replacements for the migration's drops that keep the column or table under a hidden name, for `restore`.
     pub(super) async fn keep_dropped(&self, analyzer: &Analyzer<'_>, tables: &KnownTables) -> Result<Keeping, Failure> {
-        keep_dropped::kept(self.connector, self.quietest, self.settings, analyzer, tables).await.map_err(unreadable)
+        keep_dropped::find_keeping_rewrites(self.connector, self.quietest, self.settings, analyzer, tables)
+            .await
+            .map_err(unreadable)
     }
 
     /// The planning inputs without obstacles. They suffice for rewrites: rows and privileges block a split statement as they do
@@ -155,7 +157,7 @@ impl<'a> Planning<'a> {
             wanted: self.choices.wanted,
             accepted: self.choices.accepted,
             sizes,
-            memory: memory(&self.cluster.nodes),
+            memory: smallest_buffer_pool(&self.cluster.nodes),
             revertible_swaps: self.revertible_swaps.as_deref().unwrap_or_default(),
             swaps_back: self.choices.swaps_back,
             ..Situation::new(&self.server.version_text, &self.settings.policy, &self.settings.journal.database)
@@ -167,7 +169,7 @@ impl<'a> Planning<'a> {
         if self.choices.carried.is_some() {
             return Ok(BTreeMap::new());
         }
-        syntax::check(self.connector, self.quietest, analyses).await.map_err(unseen)
+        syntax::check(self.connector, self.quietest, analyses).await.map_err(unobservable_failure)
     }
 
     /// Runs the statements on empty copies of their tables. They are analyzed `anew` where that corrects a definition.
@@ -218,7 +220,7 @@ impl<'a> Planning<'a> {
         let mut obstacles = Obstacles::default();
         let situation = self.situation(&tables.sizes);
         for analysis in analyses.iter_mut().filter(|it| it.is_valid_change()) {
-            self.connector.waits_for(format!("checking whether statement {} can run on the rows", analysis.index));
+            self.connector.report_wait(format!("checking whether statement {} can run on the rows", analysis.index));
             if self.choices.keeps_values {
                 row_checks::demand_exact_values(analysis);
             }
@@ -228,7 +230,8 @@ impl<'a> Planning<'a> {
                 analysis.data.altered_values.clear();
                 analysis.methods.rolling.misfits = None;
             }
-            let (found, misfit) = row_checks::ask(self.connector, self.quietest, analysis, &self.choices).await;
+            let (found, misfit) =
+                row_checks::run_row_checks(self.connector, self.quietest, analysis, &self.choices).await;
             if found.is_empty() {
                 row_checks::name_altered_values(self.connector, self.quietest, analysis).await;
             }
@@ -244,7 +247,7 @@ impl<'a> Planning<'a> {
     }
 
     /// Finds the stored programs and recent queries that use what the migration takes away.
-    pub(super) async fn find_users(
+    pub(super) async fn find_dependents(
         &self,
         tables: &mut KnownTables,
         analyses: &mut [Analysis],
@@ -263,16 +266,16 @@ impl<'a> Planning<'a> {
     ) -> Result<(), Failure> {
         let (connector, all) = (self.connector, &self.cluster.nodes);
         let found = unreplicated::obstacles(connector, self.quietest, all, tables, analyses, &self.choices).await;
-        for (index, reason) in found.map_err(unseen)? {
+        for (index, reason) in found.map_err(unobservable_failure)? {
             obstacles.of_statements.entry(index).or_default().push(reason);
         }
-        if let Some(analysis) = virtual_index::first(all, analyses)
+        if let Some(analysis) = virtual_index::first_risky_statement(all, analyses)
             && !self.choices.accepted.iter().any(|code| code == PURGE_STOPS)
         {
             obstacles.of_statements.entry(analysis.index).or_default().push(virtual_index::obstacle());
         }
         guards::annotate(connector, self.settings, all, tables, analyses).await;
-        obstacles.unguardable = guards::unguardable(connector, self.quietest, all, tables, analyses).await;
+        obstacles.unguardable = guards::why_unguardable(connector, self.quietest, all, tables, analyses).await;
         let watched = analyses.iter().flat_map(|analysis| &analysis.backfill.watches).map(WantedWatch::table);
         let objection = |table: &TableName| seen_nodes(all).find_map(|(_, facts)| TableGuards::objection(table, facts));
         obstacles.no_triggers = watched.filter_map(|table| Some((table.clone(), objection(table)?))).collect();
@@ -311,7 +314,8 @@ impl<'a> Planning<'a> {
             )
             .await
                 || row_checks::rule_out_copies(connector, self.quietest, &plan, &mut analyses, &self.choices).await
-                || connections::rule_out(connector, self.quietest, may_roll, &plan, &mut analyses).await
+                || connections::rule_out_hanging_methods(connector, self.quietest, may_roll, &plan, &mut analyses)
+                    .await
                 || self.rehearse_swaps(tables, &mut plan, &mut analyses).await;
             // pt-osc is slow to start, so look for it only if a statement could use it.
             let copies =
@@ -324,16 +328,16 @@ impl<'a> Planning<'a> {
             }
             plan = build(analyses.clone(), &situation);
         }
-        shadow_table::family::advise(connector, self.quietest, &mut plan).await;
+        shadow_table::family::suggest_rewritten_file(connector, self.quietest, &mut plan).await;
         shadow_table::preflight::warn(&mut plan, nodes, account);
-        keep_what_runs(&mut plan, |wanted, accepted| {
+        drop_refused_advice(&mut plan, |wanted, accepted| {
             build(analyses.clone(), &Situation { wanted, accepted, ..situation })
         });
         warn_in(&mut plan, &tables.before, &self.settings.lint);
         connections::name_old_server(&mut plan, &analyses);
         plan.pauses_purge = seen_nodes(nodes).any(|(_, facts)| facts.purge_can_stop)
-            || virtual_index::first(nodes, &analyses).is_some();
-        name_definer(&mut plan, account);
+            || virtual_index::first_risky_statement(nodes, &analyses).is_some();
+        note_implicit_definer(&mut plan, account);
         let is_connected = analyses.iter().any(|it| !it.methods.connections.tables.is_empty());
         if let Some(graph) = &tables.graph
             && (is_connected || plan.statements.iter().any(PlannedStatement::drops_node_by_node))
@@ -379,8 +383,8 @@ impl<'a> Planning<'a> {
 
     /// Orders the nodes so that the one taking the clients' writes comes last, then hashes the plan and the facts it depends on.
     pub(super) async fn order_and_seal(&self, tables: &KnownTables, plan: &mut Plan) {
-        let parts = basis::rests_on(plan, &self.server, &tables.definitions);
-        writer::place(self.connector, self.settings, &self.cluster.nodes, plan).await;
+        let parts = basis::basis_facts(plan, &self.server, &tables.definitions);
+        writer::assign_writer_and_order(self.connector, self.settings, &self.cluster.nodes, plan).await;
         Box::pin(absent::note(self.connector, self.settings, plan)).await;
         plan.seal(parts);
     }
@@ -388,10 +392,11 @@ impl<'a> Planning<'a> {
     /// Checks what must hold before the plan may run.
     pub(super) async fn preflight(&self, tables: &KnownTables, plan: &Plan) -> Result<Vec<Finding>, Failure> {
         let Self { connector, settings, .. } = self;
-        connector.waits_for("checking what must hold before a change");
+        connector.report_wait("checking what must hold before a change");
         let concerned = (tables.named.as_slice(), tables.sizes.clone());
         let mut findings =
-            preflight::checked(self.choices.stage, connector, settings, plan, &self.cluster.nodes, concerned).await?;
+            preflight::run_stage_checks(self.choices.stage, connector, settings, plan, &self.cluster.nodes, concerned)
+                .await?;
         // A node that is away explains other findings, such as that on quorum.
         findings.splice(..0, absent::finding(plan));
         findings.extend_from_slice(&tables.findings);
@@ -407,7 +412,7 @@ impl<'a> Planning<'a> {
         if let Some(account) = &self.read_only_account {
             let saw = format!("{account} is read-only. Running this plan needs an account that may change the schema.");
             let brief = Some("This account is read-only, and cannot run the plan. See `schema status`.".into());
-            findings.push(Finding { brief, ..Finding::new("privileges", Verdict::Warned, saw, NAME_ACCOUNT) });
+            findings.push(Finding { brief, ..Finding::new("privileges", Verdict::Warned, saw, CHANGE_ACCOUNT_ADVICE) });
         }
         Ok(findings)
     }
@@ -416,7 +421,7 @@ impl<'a> Planning<'a> {
     pub(super) async fn staying_clients(&self, plan: &Plan, findings: &[Finding]) -> Option<Finding> {
         let failed = Vec::from_iter(findings.iter().filter(|finding| finding.verdict >= Verdict::Failed));
         if !failed.is_empty() {
-            return failed.into_iter().find(|finding| finding.check == BYPASS).cloned();
+            return failed.into_iter().find(|finding| finding.check == BYPASS_CHECK).cloned();
         }
         let Choices { stage, carried, aside, .. } = self.choices;
         let to_run = stage == Stage::BeforeRun && carried.is_none() && plan.refused().next().is_none();

@@ -2,21 +2,21 @@
 
 use std::collections::BTreeMap;
 
-use crate::cluster::{ClusterError, Connector, Rows, quote_name, server_only};
+use crate::cluster::{ClusterError, Connector, Rows, ignore_server_error, quote_name};
 use crate::config::Node;
 use crate::ddl::Reason;
 use crate::ddl::ast::Kind;
-use crate::engine::scratch::session::{reads_alike, set};
+use crate::engine::scratch::session::{apply_set, has_same_dialect};
 use crate::plan::{Analysis, StatementRole};
 use crate::reason_code::ReasonCode;
 use crate::sql::hex_text;
 
 /// Errors that depend on the SQL text alone: a syntax error, an unknown data type, character set or collation, or a collation of
 /// another character set.
-const OF_THE_TEXT: [u16; 5] = [1064, 4161, 1115, 1273, 1253];
+const SQL_TEXT_ERROR_CODES: [u16; 5] = [1064, 4161, 1115, 1273, 1253];
 
 /// A longer statement is a dump's INSERT and is not checked: its PREPARE would not fit into a packet.
-const LONGEST: usize = 4_000_000;
+const MAX_CHECKED_SQL_BYTES: usize = 4_000_000;
 
 /// Has a node PREPARE every statement, and returns the syntax errors by statement number. A statement that PREPARE does not
 /// support (error 1295) was parsed all the same. Other errors concern tables and privileges, which other checks cover.
@@ -35,45 +35,49 @@ pub(super) async fn check(
             // Select the database, or the parser stops at the first unqualified name. If this plan has yet to create it, the
             // parser stops there all the same, with an error that is no syntax error.
             if let Some(name) = &database {
-                server_only(session.query(&format!("USE {}", quote_name(name))).await)?;
+                ignore_server_error(session.query(&format!("USE {}", quote_name(name))).await)?;
             }
         }
         let sql = match analysis.role {
             // The offline rules have already found a problem, and explain it better.
             _ if !analysis.problems.is_empty() => continue,
-            StatementRole::Change => reads(analysis),
+            StatementRole::Change => prepare_sql(analysis),
             // The server prepares no EXECUTE.
             StatementRole::Rows if analysis.effect.kind == Kind::Execute => continue,
-            StatementRole::Rows if analysis.source.sql.len() < LONGEST => reads(analysis),
+            StatementRole::Rows if analysis.source.sql.len() < MAX_CHECKED_SQL_BYTES => prepare_sql(analysis),
             // sql_mode and character sets decide how the statements after them are read.
             StatementRole::Session => {
                 read_as = None;
-                let reason =
-                    match set(&mut session, analysis.to_try(), analysis.dialect, analysis.source.database.as_deref())
-                        .await
-                    {
-                        Ok(done) => done.err().map(|does| {
-                            let text = format!(
-                                "It {does}, so the plan cannot try it. Do it in an INSERT, an UPDATE or a procedure."
-                            );
-                            Reason::new("query-refused", text)
-                        }),
-                        Err(error) => answer(analysis, Err(error))?,
-                    };
+                let reason = match apply_set(
+                    &mut session,
+                    analysis.trial_sql(),
+                    analysis.dialect,
+                    analysis.source.database.as_deref(),
+                )
+                .await
+                {
+                    Ok(done) => done.err().map(|does| {
+                        let text = format!(
+                            "It {does}, so the plan cannot try it. Do it in an INSERT, an UPDATE or a procedure."
+                        );
+                        Reason::new("query-refused", text)
+                    }),
+                    Err(error) => refusal_if_syntax_error(analysis, Err(error))?,
+                };
                 unreadable.extend(reason.map(|reason| (analysis.index, reason)));
                 continue;
             }
             // An unknown statement is most likely a typing error, and the server's message says where it is.
-            StatementRole::Unsupported(_) if analysis.effect.kind == Kind::Unknown => reads(analysis),
+            StatementRole::Unsupported(_) if analysis.effect.kind == Kind::Unknown => prepare_sql(analysis),
             StatementRole::Rows | StatementRole::LeftOut(_) | StatementRole::Unsupported(_) => continue,
         };
-        if read_as != Some(analysis.dialect) && !reads_alike(&mut session, analysis.dialect).await? {
-            unreadable.insert(analysis.index, read_otherwise());
+        if read_as != Some(analysis.dialect) && !has_same_dialect(&mut session, analysis.dialect).await? {
+            unreadable.insert(analysis.index, unknown_sql_mode_refusal());
             // The following statements would be misread too.
             break;
         }
         read_as = Some(analysis.dialect);
-        if let Some(reason) = answer(analysis, session.query(&sql).await)? {
+        if let Some(reason) = refusal_if_syntax_error(analysis, session.query(&sql).await)? {
             unreadable.insert(analysis.index, reason);
         }
     }
@@ -82,29 +86,32 @@ pub(super) async fn check(
 }
 
 /// Turns the result of a PREPARE into a refusal if it is a syntax error. Other server errors are ignored.
-fn answer(analysis: &Analysis, answer: Result<Rows, ClusterError>) -> Result<Option<Reason>, ClusterError> {
+fn refusal_if_syntax_error(
+    analysis: &Analysis,
+    answer: Result<Rows, ClusterError>,
+) -> Result<Option<Reason>, ClusterError> {
     match answer {
-        Err(ClusterError::Server { code, message, .. }) if OF_THE_TEXT.contains(&code) => {
+        Err(ClusterError::Server { code, message, .. }) if SQL_TEXT_ERROR_CODES.contains(&code) => {
             Ok(Some(syntax_error(analysis, &message)))
         }
-        answer => server_only(answer).map(|_| None),
+        answer => ignore_server_error(answer).map(|_| None),
     }
 }
 
 /// The refusal for a file whose `sql_mode` only the server can evaluate, and which changes how quotes are parsed.
-fn read_otherwise() -> Reason {
+fn unknown_sql_mode_refusal() -> Reason {
     let text = "The server would read its quotes differently from what the file implies. Write the settings out: SET sql_mode = \
                 'MODE,MODE', and SET NAMES utf8mb4.";
     Reason::new("setting-refused", text)
 }
 
-fn reads(analysis: &Analysis) -> String {
+fn prepare_sql(analysis: &Analysis) -> String {
     // A hex literal needs no escaping, so the statement arrives unchanged in any `sql_mode`.
     format!("PREPARE galera_schema_reads FROM {}", hex_text(&analysis.source.sql))
 }
 
 fn syntax_error(analysis: &Analysis, message: &str) -> Reason {
-    let (line, column) = place(analysis, message);
+    let (line, column) = error_line_and_column(analysis, message);
     let near =
         near(message).map_or_else(String::new, |near| format!(" near `{}`", near.lines().next().unwrap_or(near)));
     // The first sentence says what is wrong; what follows it repeats the text.
@@ -115,7 +122,7 @@ fn syntax_error(analysis: &Analysis, message: &str) -> Reason {
 
 /// The 1-based line and column in the file for the server's `.. near 'TEXT' at line N`. N counts from the statement's first line;
 /// TEXT starts at the error and is cut after 80 characters.
-fn place(analysis: &Analysis, message: &str) -> (usize, usize) {
+fn error_line_and_column(analysis: &Analysis, message: &str) -> (usize, usize) {
     let Some(near) = near(message) else { return (analysis.source.line, analysis.column) };
     let number = message.rsplit(" at line ").next().and_then(|tail| tail.trim().parse::<usize>().ok()).unwrap_or(1);
     let line = analysis.source.sql.lines().nth(number - number.min(1)).unwrap_or_default();

@@ -10,9 +10,9 @@ use crate::cluster::{ClusterError, Connector, Node, Session, quote_name};
 use crate::ddl::Reason;
 use crate::ddl::ast::{BaseType, Kind};
 use crate::ddl::model::{Column, Table};
-use crate::plan::facts::{NodeObservation, TableName, on_nodes, seen_nodes};
+use crate::plan::facts::{NodeObservation, TableName, format_node_groups, seen_nodes};
 use crate::plan::{
-    Analysis, ROWS_UNCHECKED, SchemaSoFar, StatementRole, against_wsrep_mode, is_unreplicated, not_replicated,
+    Analysis, ROWS_UNCHECKED, SchemaSoFar, StatementRole, is_unreplicated, not_replicated, why_wsrep_mode_refuses,
     zones_differ,
 };
 use crate::text::shell_word;
@@ -38,7 +38,7 @@ pub(super) async fn obstacles(
     if server.global("wsrep_mode").is_some_and(|modes| !modes.is_empty()) {
         let mut schema = SchemaSoFar::new(&seen.before, &[]);
         for analysis in analyses {
-            found.extend(against_wsrep_mode(analysis, &schema, server).map(|why| (analysis.index, why)));
+            found.extend(why_wsrep_mode_refuses(analysis, &schema, server).map(|why| (analysis.index, why)));
             schema.follow(analysis);
         }
     }
@@ -68,7 +68,7 @@ pub(super) async fn obstacles(
         {
             found.push((analysis.index, not_replicated(name, &engine, server)));
         }
-        for name in taken_over(analysis, &schema) {
+        for name in copied_source_tables(analysis, &schema) {
             let today = seen.before.table(Some(&name.database), &name.table).table();
             let Some(table) = today.filter(|table| is_unreplicated(&table.options.engine)) else { continue };
             if !SYSTEM_DATABASES.contains(&name.database.as_str()) && compared.insert(name.clone()) {
@@ -94,7 +94,7 @@ pub(super) async fn obstacles(
 }
 
 /// The existing tables whose rows a statement copies or converts into a replicated table.
-fn taken_over(analysis: &Analysis, schema: &SchemaSoFar) -> Vec<TableName> {
+fn copied_source_tables(analysis: &Analysis, schema: &SchemaSoFar) -> Vec<TableName> {
     if analysis.role == StatementRole::Rows || analysis.backfill.filled {
         return analysis
             .effect
@@ -112,7 +112,7 @@ fn taken_over(analysis: &Analysis, schema: &SchemaSoFar) -> Vec<TableName> {
 
 /// Compares a table's checksum on all nodes. Returns a reason if the rows differ, or could not be compared.
 async fn differences(connector: &Connector, name: &TableName, table: &Table, choices: &Choices<'_>) -> Option<Reason> {
-    connector.waits_for(format!("comparing the rows of {name} on all nodes"));
+    connector.report_wait(format!("comparing the rows of {name} on all nodes"));
     let sql = checksum(name, table);
     let ask = async |session: &mut Session| session.ask(&sql, choices.check_timeout).await?.scalar::<String>();
     let mut sums: BTreeMap<String, Vec<&str>> = BTreeMap::new();
@@ -135,7 +135,7 @@ async fn differences(connector: &Connector, name: &TableName, table: &Table, cho
              on the node that has the right rows: mariadb-dump --no-create-info {} {}. Then truncate it, convert it to \
              InnoDB, and load the dump.",
             table.options.engine,
-            on_nodes(&sums),
+            format_node_groups(&sums),
             shell_word(&name.database),
             shell_word(&name.table)
         );

@@ -10,7 +10,7 @@ use crate::plan::{Analysis, PURGE_STOPS};
 use crate::quirk::Quirk;
 
 /// The statement after which a killed purge thread would begin to do harm.
-pub(super) fn first<'a>(nodes: &[NodeObservation], analyses: &'a [Analysis]) -> Option<&'a Analysis> {
+pub(super) fn first_risky_statement<'a>(nodes: &[NodeObservation], analyses: &'a [Analysis]) -> Option<&'a Analysis> {
     let has_bug = seen_nodes(nodes).any(|(_, facts)| Quirk::ToiKillsPurge.is_in(facts.version));
     if !has_bug || seen_nodes(nodes).any(|(_, facts)| facts.purge_can_stop) {
         return None;

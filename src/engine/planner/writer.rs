@@ -9,7 +9,7 @@ use crate::balancer::{Client, Fleet, Traffic, by_user_and_host};
 use crate::cluster::{ClusterError, Connector, Node, Session};
 use crate::config::Settings;
 use crate::engine::runtime::away;
-use crate::engine::runtime::pools::{staying, writing};
+use crate::engine::runtime::pools::{clients_that_stay, writing_clients};
 use crate::engine::runtime::process_list::ProcessList;
 use crate::join::join_all;
 use crate::plan::check::Finding;
@@ -17,7 +17,7 @@ use crate::plan::facts::NodeObservation;
 use crate::plan::{AfterDrainTimeout, Method, NO_BALANCER, Override, Plan, Writer, roll_order};
 
 /// The timeout for the balancers. It can be short: only a roll needs them, and it asks again.
-const PATIENCE: Duration = Duration::from_secs(2);
+const BALANCER_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long client connections and commits are sampled.
 const SAMPLE: Duration = Duration::from_millis(500);
 
@@ -27,12 +27,12 @@ fn fleet(connector: &Connector, settings: &Settings) -> Option<Fleet> {
 
 async fn traffic(fleet: Option<&Fleet>) -> Traffic {
     let Some(fleet) = fleet else { return Traffic::default() };
-    timeout(PATIENCE, fleet.traffic()).await.ok().and_then(Result::ok).unwrap_or_default()
+    timeout(BALANCER_TIMEOUT, fleet.traffic()).await.ok().and_then(Result::ok).unwrap_or_default()
 }
 
 pub(super) async fn balancers_work(connector: &Connector, settings: &Settings) -> bool {
     let Some(fleet) = fleet(connector, settings) else { return false };
-    fleet.consent().is_none() && fleet.check().await.is_ok()
+    fleet.why_consent_is_needed().is_none() && fleet.check().await.is_ok()
 }
 
 /// The one node that takes the clients' writes.
@@ -46,7 +46,12 @@ pub(crate) async fn find_writer(
 }
 
 /// Sets the plan's writer (the node that takes the clients' writes), and the order in which a roll changes the nodes.
-pub(super) async fn place(connector: &Connector, settings: &Settings, nodes: &[NodeObservation], plan: &mut Plan) {
+pub(super) async fn assign_writer_and_order(
+    connector: &Connector,
+    settings: &Settings,
+    nodes: &[NodeObservation],
+    plan: &mut Plan,
+) {
     // TOI cannot conflict with clients' row writes, so the balancers need not be asked for the writer.
     plan.writer = match plan.passes.iter().all(|pass| pass.method == Method::Toi) {
         true => roll_order::writer(nodes, None, false),
@@ -60,14 +65,14 @@ pub(super) async fn findings(connector: &Connector, settings: &Settings, plan: &
     let Some(fleet) = fleet(connector, settings).filter(|_| plan.rolls()) else { return Vec::new() };
     let mut found = platform::findings(connector, settings, &fleet).await;
     found.extend(of_clients(connector, &fleet, plan).await);
-    found.extend(roll_order::moves(plan));
+    found.extend(roll_order::writer_move_finding(plan));
     found
 }
 
 /// The users of the balancers' health checks; none if a balancer does not answer.
 pub(super) async fn monitors(connector: &Connector, settings: &Settings) -> Vec<String> {
     let Some(fleet) = fleet(connector, settings) else { return Vec::new() };
-    timeout(PATIENCE, fleet.monitors()).await.ok().and_then(Result::ok).unwrap_or_default()
+    timeout(BALANCER_TIMEOUT, fleet.monitors()).await.ok().and_then(Result::ok).unwrap_or_default()
 }
 
 /// The finding for clients that would not leave a drained node. A plan that is `to_run` watches them until they have
@@ -81,11 +86,11 @@ pub(super) async fn staying_clients(
 ) -> Option<Finding> {
     let (fleet, policy) = (fleet(connector, settings)?, &plan.policy);
     // Without a balancer, a person moves the clients when a node's turn comes.
-    if policy.move_pools || fleet.consent().is_some() {
+    if policy.move_pools || fleet.why_consent_is_needed().is_some() {
         return None;
     }
     // The run reports a balancer that does not answer.
-    let monitors = timeout(PATIENCE, fleet.monitors()).await.ok()?.ok()?;
+    let monitors = timeout(BALANCER_TIMEOUT, fleet.monitors()).await.ok()?.ok()?;
     let moves_sessions = traffic(Some(&fleet)).await.moves_sessions;
     let only_waits = policy.after_drain_timeout == AfterDrainTimeout::Stop;
     let is_proof = to_run && only_waits;
@@ -94,10 +99,12 @@ pub(super) async fn staying_clients(
     let watches_all = only_waits && plan.wanted != Override::Rsu && !plan.accepts(NO_BALANCER);
     // The kept session of a rehearsal would count as a client.
     connector.close_kept_sessions().await;
-    connector.waits_for("watching whether the clients renew their connections");
+    connector.report_wait("watching whether the clients renew their connections");
     let on_node = async |node: &Node| {
         if moves_sessions {
-            return staying(async || fleet.attached(&node.name).await, policy, time).await.unwrap_or_default();
+            return clients_that_stay(async || fleet.attached(&node.name).await, policy, time)
+                .await
+                .unwrap_or_default();
         }
         if !watches_all && plan.writer.as_ref().is_none_or(|writer| writer.node != node.name) {
             return Vec::new();
@@ -105,27 +112,29 @@ pub(super) async fn staying_clients(
         let look = async |session: &mut Session| {
             let ours = aside.iter().filter(|(at, _)| *at == node.name).map(|(_, thread)| *thread).collect();
             let mut list = ProcessList::new(session, ours, monitors.clone(), &policy.ignore_users);
-            staying(async || writing(&mut list).await, policy, time).await
+            clients_that_stay(async || writing_clients(&mut list).await, policy, time).await
         };
         connector.observe(node, look).await.unwrap_or_default()
     };
     let each = join_all(connector.nodes().iter().map(on_node)).await;
     let nodes = connector.nodes().iter().zip(&each).filter(|(_, clients)| !clients.is_empty());
     let (nodes, all) = (Vec::from_iter(nodes.map(|(node, _)| node.name.as_str())), each.concat());
-    let advice = if moves_sessions { roll_order::UNPIN_SESSIONS } else { roll_order::MOVE_POOLS };
-    (!all.is_empty()).then(|| roll_order::stay(plan, &nodes, (all.len(), &by_user_and_host(&all)), is_proof, advice))
+    let advice = if moves_sessions { roll_order::PINNED_SESSION_ADVICE } else { roll_order::POOL_ADVICE };
+    (!all.is_empty()).then(|| {
+        roll_order::staying_clients_finding(plan, &nodes, (all.len(), &by_user_and_host(&all)), is_proof, advice)
+    })
 }
 
 async fn of_clients(connector: &Connector, fleet: &Fleet, plan: &Plan) -> Vec<Finding> {
     // This first request also shows whether the balancers answer at all.
-    let monitors = timeout(PATIENCE, fleet.monitors()).await.ok().and_then(Result::ok);
+    let monitors = timeout(BALANCER_TIMEOUT, fleet.monitors()).await.ok().and_then(Result::ok);
     let Some(monitors) = monitors else { return Vec::new() };
     let of_node = async |node: &Node| {
         let look = async |session: &mut Session| {
             let mut others = monitors.clone();
             // Sessions of our own account are no clients, such as the one that holds the lease of `schema migrate`.
             others.extend(session.account().split('\'').nth(1).map(ToOwned::to_owned));
-            bypass(session, fleet, plan, others).await
+            detect_balancer_bypass(session, fleet, plan, others).await
         };
         connector.observe(node, look).await.unwrap_or_default()
     };
@@ -133,7 +142,7 @@ async fn of_clients(connector: &Connector, fleet: &Fleet, plan: &Plan) -> Vec<Fi
 }
 
 /// Detects clients that bypass the balancers, by comparing a node's process list with their counts. `others` are users to ignore.
-async fn bypass(
+async fn detect_balancer_bypass(
     session: &mut Session,
     fleet: &Fleet,
     plan: &Plan,
@@ -141,7 +150,7 @@ async fn bypass(
 ) -> Result<Option<Finding>, ClusterError> {
     let node = session.node().to_owned();
     let mut list = ProcessList::new(session, Vec::new(), others, &plan.policy.ignore_users);
-    let before = writing(&mut list).await?;
+    let before = writing_clients(&mut list).await?;
     if before.is_empty() {
         return Ok(None);
     }
@@ -149,17 +158,17 @@ async fn bypass(
     let Some(counted) = counted.filter(|counted| *counted < before.len() as u64) else { return Ok(None) };
     // A connection that was there before and after the balancers' count must be in it.
     sleep(SAMPLE).await;
-    let mut after = writing(&mut list).await?;
+    let mut after = writing_clients(&mut list).await?;
     after.retain(|client| before.iter().any(|earlier| earlier.id == client.id));
     let Some(more) = (after.len() as u64).checked_sub(counted).filter(|more| *more > 0) else { return Ok(None) };
     let has_worked =
         |client: &Client| before.iter().any(|then| then.id == client.id && then.query_id != client.query_id);
-    let write = counted == 0 && after.iter().any(has_worked) && is_written(session).await?;
-    Ok(Some(roll_order::bypass(plan, &node, (more, &by_user_and_host(&after)), write)))
+    let write = counted == 0 && after.iter().any(has_worked) && has_client_writes(session).await?;
+    Ok(Some(roll_order::bypass_finding(plan, &node, (more, &by_user_and_host(&after)), write)))
 }
 
 /// Whether clients of a node commit writes.
-async fn is_written(session: &mut Session) -> Result<bool, ClusterError> {
+async fn has_client_writes(session: &mut Session) -> Result<bool, ClusterError> {
     let before = session.wsrep_status().await?.number("wsrep_replicated");
     sleep(SAMPLE).await;
     Ok(session.wsrep_status().await?.number("wsrep_replicated") != before)

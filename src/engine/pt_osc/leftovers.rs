@@ -7,7 +7,7 @@ use crate::cluster::{ClusterError, Session, quote_name, quote_text};
 use crate::plan::TableCopy;
 
 /// The number of named locks by which sessions of pt-osc identify themselves. The tool opens two sessions.
-const SESSIONS: usize = 4;
+const SESSION_LOCK_COUNT: usize = 4;
 
 /// The names of the original table, and of the tables and locks that one pt-osc run creates.
 #[derive(Clone, Debug)]
@@ -39,11 +39,11 @@ impl Names {
     /// The SQL with which each pt-osc session takes a named lock, so that it can be found and killed later.
     pub(crate) fn register(&self) -> String {
         let locks: Vec<String> =
-            (1..=SESSIONS).map(|number| format!("GET_LOCK('{}.{number}', 0)", self.lock)).collect();
+            (1..=SESSION_LOCK_COUNT).map(|number| format!("GET_LOCK('{}.{number}', 0)", self.lock)).collect();
         format!("DO {}", locks.join(" OR "))
     }
 
-    pub(crate) fn full(&self, table: &str) -> String {
+    pub(crate) fn qualified_name(&self, table: &str) -> String {
         format!("{}.{}", quote_name(&self.database), quote_name(table))
     }
 
@@ -51,9 +51,9 @@ impl Names {
     pub(crate) fn swap(&self) -> String {
         format!(
             "RENAME TABLE {table} TO {old}, {new} TO {table}",
-            table = self.full(&self.table),
-            old = self.full(&self.old),
-            new = self.full(&self.new)
+            table = self.qualified_name(&self.table),
+            old = self.qualified_name(&self.old),
+            new = self.qualified_name(&self.new)
         )
     }
 }
@@ -72,7 +72,7 @@ pub(crate) struct Traces {
 }
 
 impl Traces {
-    pub(crate) fn none(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         *self == Self::default()
     }
 
@@ -84,7 +84,7 @@ impl Traces {
 /// Finds the sessions, triggers and tables of this pt-osc run on a node.
 pub(crate) async fn traces(session: &mut Session, names: &Names) -> Result<Traces, ClusterError> {
     let locks: Vec<String> =
-        (1..=SESSIONS).map(|number| format!("SELECT IS_USED_LOCK('{}.{number}')", names.lock)).collect();
+        (1..=SESSION_LOCK_COUNT).map(|number| format!("SELECT IS_USED_LOCK('{}.{number}')", names.lock)).collect();
     let sql = format!(
         "{}; SELECT table_name FROM information_schema.tables WHERE table_schema = {database} AND table_name IN ({}, {}); \
          SELECT trigger_name FROM information_schema.triggers WHERE event_object_schema = {database} AND event_object_table = {} AND \

@@ -88,8 +88,8 @@ impl Tool {
             .args(arguments)
             .arg("--plugin")
             .arg(plugin.path())
-            .env("SCHEMA_COPIED_COLUMNS", list(values.places()))
-            .env("SCHEMA_STAMPED_KEY", list(values.stamped_key()))
+            .env("SCHEMA_COPIED_COLUMNS", list(values.copied_positions()))
+            .env("SCHEMA_STAMPED_KEY", list(values.key_and_on_update_positions()))
             .arg(format!("F=/dev/stdin,{dsn}"))
             // With PTDEBUG the tool prints passwords, and MYSQL_PWD is one.
             .env_remove("PTDEBUG")
@@ -129,7 +129,7 @@ impl Tool {
         let line = self.lines.recv().await?;
         tracing::debug!("{COPY_TOOL}: {line}");
         self.plugin.take_if(|_| line.starts_with("Created plugin"));
-        let said = said(&line);
+        let said = parse_output_line(&line);
         if let Output::Line(line) = &said
             && is_unusual(line)
         {
@@ -153,7 +153,7 @@ impl Tool {
     }
 }
 
-fn said(line: &str) -> Output {
+fn parse_output_line(line: &str) -> Output {
     let stands = |place: &str| line.strip_prefix(place).and_then(|id| id.parse().ok()).filter(|id| *id > 0);
     if let Some(process) = stands("Before the first row: ") {
         return Output::BeforeRows(process);
@@ -182,8 +182,9 @@ fn said(line: &str) -> Output {
 
 /// Whether an output line may explain a failure, as opposed to the tool's routine messages.
 fn is_unusual(line: &str) -> bool {
-    const USUAL: &[&str] = &["Not dropping", "DROP ", "Operation, tries", "  ", "No slaves", "Not checking"];
-    !line.trim().is_empty() && !USUAL.iter().any(|usual| line.starts_with(usual))
+    const ROUTINE_LINE_PREFIXES: &[&str] =
+        &["Not dropping", "DROP ", "Operation, tries", "  ", "No slaves", "Not checking"];
+    !line.trim().is_empty() && !ROUTINE_LINE_PREFIXES.iter().any(|usual| line.starts_with(usual))
 }
 
 #[cfg(test)]
@@ -215,7 +216,7 @@ mod tests {
             ("2026-11-21T06:11:05 Copying approximately 1045953 rows...", None),
             ("Copied rows OK.", None),
         ] {
-            let percent = match said(line) {
+            let percent = match parse_output_line(line) {
                 Output::Copied(percent) => Some(percent),
                 _ => None,
             };
@@ -225,7 +226,7 @@ mod tests {
             ("Pausing because Threads_running=27.", "The copy pauses because Threads_running is too high."),
             ("Pausing because PXC Flow Control is active", "The copy pauses because PXC Flow Control is active."),
         ] {
-            assert!(matches!(said(line), Output::Pauses(text) if text == why), "{line}");
+            assert!(matches!(parse_output_line(line), Output::Pauses(text) if text == why), "{line}");
         }
     }
 }

@@ -41,7 +41,7 @@ impl<'a> ActiveRun<'a> {
         recorder.begin(nodes, segments, notify);
         recorder.keep_sql(&self.connector.sql_log);
         self.sampler = Some(Sampler::start(&self.connector, recorder));
-        self.writer.record(recorder.clone()).await;
+        self.writer.start_saving_progress(recorder.clone()).await;
     }
 
     /// Closes the sessions that sample the cluster's health.

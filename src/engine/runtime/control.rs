@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use super::journal_writer::FoundRun;
-use super::open_run::{held, plan_of, recorded};
+use super::open_run::{lease_held_refusal, plan_of, recorded_state};
 use crate::cluster::journal::Journal;
 use crate::cluster::lease::{DEAD_AFTER, Holder, LeaseRow};
 use crate::cluster::{ClusterError, Connector};
@@ -57,11 +57,11 @@ impl Control {
     }
 
     /// The run, if it waits at a checkpoint.
-    pub(crate) async fn waiting(&mut self) -> Result<Option<FoundRun>, ClusterError> {
-        if self.lease.waits.is_none() { Ok(None) } else { self.found().await }
+    pub(crate) async fn paused_run(&mut self) -> Result<Option<FoundRun>, ClusterError> {
+        if self.lease.waits.is_none() { Ok(None) } else { self.read_open_run().await }
     }
 
-    async fn found(&mut self) -> Result<Option<FoundRun>, ClusterError> {
+    async fn read_open_run(&mut self) -> Result<Option<FoundRun>, ClusterError> {
         let Some(run) = self.journal.open_run(None).await? else { return Ok(None) };
         let last = self.journal.last_entry(&run.id).await?;
         Ok(Some(FoundRun { run, last }))
@@ -71,20 +71,20 @@ impl Control {
     ///
     /// # Errors
     /// When the run is of a kind or a version that takes no requests (exit 3), or the journal cannot be written (exit 4).
-    pub(crate) async fn ask(mut self, fields: &Value) -> Result<Option<Reached>, Failure> {
+    pub(crate) async fn send_request(mut self, fields: &Value) -> Result<Option<Reached>, Failure> {
         let kind = self.journal.run(&self.run).await?.map(|run| run.kind);
         let has_checkpoints = matches!(kind, Some(RunKind::Apply | RunKind::Upgrade | RunKind::Migrate));
         if !(has_checkpoints && self.lease.holder.as_ref().is_some_and(|holder| holder.takes_requests)) {
             let why =
                 "Only `apply`, `migrate` and `upgrade` can be paused or throttled, and not those of earlier versions.";
-            return Err(held(&mut self.journal, &self.lease).await.hint(why));
+            return Err(lease_held_refusal(&mut self.journal, &self.lease).await.hint(why));
         }
         let asked = self.journal.request(self.lease.token, fields).await?;
         // The holder reads the requests with every heartbeat, so the next beat confirms this one.
         let Some(lease) = self.next_beat(asked.beat).await? else { return Ok(None) };
-        let found = self.found().await?;
-        let state = found.and_then(|FoundRun { run, last }| recorded(&plan_of(&run)?, last.as_ref()));
-        let meanwhile = state.map(|(_, state)| state.meanwhile()).unwrap_or_default();
+        let found = self.read_open_run().await?;
+        let state = found.and_then(|FoundRun { run, last }| recorded_state(&plan_of(&run)?, last.as_ref()));
+        let meanwhile = state.map(|(_, state)| state.in_force_while_waiting()).unwrap_or_default();
         self.journal.close().await;
         Ok(Some(Reached { run: self.run, has_ended: lease.run.is_none(), waits: lease.waits, meanwhile }))
     }
@@ -93,7 +93,7 @@ impl Control {
     pub(crate) async fn stop(mut self) -> Result<(), ClusterError> {
         let mut lease =
             Some(self.journal.request(self.lease.token, &json!({ "stop": Holder::this().to_string() })).await?);
-        self.journal.connector().waits_for(format!("waiting for {} to stop", self.lease.who()));
+        self.journal.connector().report_wait(format!("waiting for {} to stop", self.lease.who()));
         while let Some(last) = lease {
             lease = self.next_beat(last.beat).await?;
         }

@@ -18,19 +18,19 @@ use crate::plan::Policy;
 /// The interval for polling whether a node is ready.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// How long a returning node may take to become ready, if the policy sets no limit.
-const READY_WITHIN: Duration = Duration::from_secs(15);
+const DEFAULT_READY_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Stops the balancers from sending new sessions to a node. Not cancel-safe: a balancer's state would be unknown.
 pub(crate) async fn drain(run: &ActiveRun<'_>, saved: &FleetSaved) -> Result<(), Error> {
     run.connector.close_kept_sessions().await;
-    run.writer.avoid(Some(&saved.node)).await;
+    run.writer.avoid_node(Some(&saved.node)).await;
     run.fleet.drain(saved).await?;
     run.reporter.report(Event::DrainStarted { node: saved.node.clone() });
     if saved.drains_by_desync() {
         let unset =
             |error: ClusterError| Error::new(Trouble::Unreachable, format!("node {}", saved.node), error.to_string());
         desync(&run.connector, &saved.node, true).await.map_err(unset)?;
-        run.connector.waits_for(format!("{} is desynced, and its readiness probe has to fail", saved.node));
+        run.connector.report_wait(format!("{} is desynced, and its readiness probe has to fail", saved.node));
         run.fleet.wait_until_unready(&saved.node).await?;
     }
     Ok(())
@@ -102,11 +102,11 @@ pub(crate) async fn keep_drained(run: &mut ActiveRun<'_>, saved: &mut FleetSaved
 pub(crate) struct Ready(());
 
 /// Why a node must not have clients now; `None` when it may.
-async fn unfit(connector: &Connector, name: &str) -> Result<Option<&'static str>, ClusterError> {
+async fn why_not_ready(connector: &Connector, name: &str) -> Result<Option<&'static str>, ClusterError> {
     let now = connector.observe(connector.node(name)?, provider).await?;
     // A node that sees most of the others need not wait for the answer of one that hangs.
     let sees_most = 2 * now.cluster_size > connector.nodes().len() as u64;
-    if now.primary && !sees_most && Members::read(connector).await.is_apart(name) {
+    if now.primary && !sees_most && Members::read(connector).await.is_in_other_component(name) {
         return Ok(Some("it is a cluster of its own, and the other nodes do not count it"));
     }
     Ok(match (now.primary, now.ready, now.state) {
@@ -126,7 +126,7 @@ pub(crate) async fn wait_until_ready(
 ) -> Result<Ready, String> {
     let deadline = Instant::now() + within;
     loop {
-        let why = match unfit(connector, name).await {
+        let why = match why_not_ready(connector, name).await {
             Ok(None) => return Ok(Ready(())),
             Ok(Some(why)) => why.to_owned(),
             Err(error) => error.to_string(),
@@ -140,10 +140,10 @@ pub(crate) async fn wait_until_ready(
 }
 
 /// Ends a drain's desync and waits for the node to be ready, with the default timeout and a balancer error on failure.
-pub(crate) async fn ready(connector: &Connector, saved: &FleetSaved) -> Result<Ready, Error> {
+pub(crate) async fn resync_and_wait_ready(connector: &Connector, saved: &FleetSaved) -> Result<Ready, Error> {
     let name = &saved.node;
     resync(connector, saved).await;
-    let ready = wait_until_ready(connector, name, READY_WITHIN, async || ()).await;
+    let ready = wait_until_ready(connector, name, DEFAULT_READY_TIMEOUT, async || ()).await;
     ready.map_err(|why| Error::new(Trouble::Refused, format!("node {name}"), why))
 }
 
@@ -152,7 +152,7 @@ pub(crate) async fn admit(run: &mut ActiveRun<'_>, saved: &FleetSaved, _: Ready)
     run.fleet.admit(saved).await?;
     run.fleet.wait_until_served(saved).await?;
     run.drain_was_lost = false;
-    run.writer.avoid(None).await;
+    run.writer.avoid_node(None).await;
     if let Some(sampler) = &run.sampler {
         sampler.let_in(&saved.node);
     }
@@ -160,8 +160,8 @@ pub(crate) async fn admit(run: &mut ActiveRun<'_>, saved: &FleetSaved, _: Ready)
 }
 
 /// Waits until the node is ready, and admits it.
-pub(crate) async fn put_back(run: &mut ActiveRun<'_>, saved: &FleetSaved) -> Result<(), Error> {
-    let ready = ready(&run.connector, saved).await?;
+pub(crate) async fn admit_when_ready(run: &mut ActiveRun<'_>, saved: &FleetSaved) -> Result<(), Error> {
+    let ready = resync_and_wait_ready(&run.connector, saved).await?;
     admit(run, saved, ready).await
 }
 

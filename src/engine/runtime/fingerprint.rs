@@ -3,7 +3,7 @@
 use crate::cluster::{ClusterError, Session, snapshot};
 use crate::ddl::SHADOW_COLUMN_PREFIX;
 use crate::ddl::ast::Kind;
-use crate::ordering::AWAITING_DROP;
+use crate::ordering::AWAITING_DROP_PREFIX;
 use crate::plan::facts::TableName;
 use crate::plan::{OLD_TABLE_PREFIX, PlannedStatement, SHADOW_TABLE_PREFIX, SWAP_BACK_TABLE_PREFIX};
 use crate::verify::{Definition, Object, ObjectKind, SchemaSnapshot, Scope};
@@ -44,7 +44,7 @@ fn is_on_users(kind: Kind) -> bool {
 }
 
 /// The objects that these statements affect. If one names no table, or may touch more than it names, its whole database counts.
-pub(crate) fn objects(statements: &[&PlannedStatement]) -> Objects {
+pub(crate) fn affected_objects(statements: &[&PlannedStatement]) -> Objects {
     let mut tables: Vec<TableName> = Vec::new();
     let mut databases: Vec<String> = Vec::new();
     let mut wide = false;
@@ -104,7 +104,7 @@ pub(super) fn fingerprint_of(
             || objects.temporary.iter().all(|(database, name)| *database != object.database || *name != object.name)
     });
     snapshot.objects.retain(|object, _| {
-        ![SWAP_BACK_TABLE_PREFIX, AWAITING_DROP].iter().any(|prefix| object.name.starts_with(prefix))
+        ![SWAP_BACK_TABLE_PREFIX, AWAITING_DROP_PREFIX].iter().any(|prefix| object.name.starts_with(prefix))
     });
     for table in &objects.hiding {
         let object = Object::new(ObjectKind::Table, &table.database, &table.table);
@@ -114,7 +114,7 @@ pub(super) fn fingerprint_of(
         }
     }
     if objects.has_shadow_tables {
-        without_handover(&mut snapshot);
+        strip_swap_objects(&mut snapshot);
     }
     snapshot.fingerprint().ok_or_else(|| {
         ClusterError::Unsupported(format!(
@@ -124,7 +124,7 @@ pub(super) fn fingerprint_of(
 }
 
 /// Removes from a snapshot what a shadow table swap changes temporarily: helper tables, triggers and foreign keys.
-fn without_handover(snapshot: &mut SchemaSnapshot) {
+fn strip_swap_objects(snapshot: &mut SchemaSnapshot) {
     let is_temporary = |name: &str| name.starts_with(SHADOW_TABLE_PREFIX) || name.starts_with(OLD_TABLE_PREFIX);
     snapshot.objects.retain(|object, _| object.kind != ObjectKind::Trigger && !is_temporary(&object.name));
     let is_foreign_key = |line: &&str| line.trim_start().starts_with("CONSTRAINT ") && line.contains(" FOREIGN KEY (");
@@ -156,13 +156,14 @@ mod tests {
     fn names_may_hold_dots() {
         for (database, table) in [("a.b", "t"), ("a", "b.t"), ("a", "t")] {
             let names = [TableName::new(database, table)];
-            assert_eq!(objects(&[&statement("create_view", &names)]).tables, names);
+            assert_eq!(affected_objects(&[&statement("create_view", &names)]).tables, names);
         }
     }
 
     #[test]
     fn every_database_of_a_statement_is_compared() {
-        let scope = objects(&[&statement("drop_table", &[TableName::new("a", "t"), TableName::new("b", "t")])]).scope;
+        let scope =
+            affected_objects(&[&statement("drop_table", &[TableName::new("a", "t"), TableName::new("b", "t")])]).scope;
         assert!(scope.has_database("a") && scope.has_database("b") && !scope.has_database("c"));
     }
 

@@ -13,7 +13,7 @@ use sha2::{Digest, Sha256};
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tokio::time::{Instant, MissedTickBehavior, interval_at, timeout};
 
-use super::open_run::{held, left};
+use super::open_run::{lease_held_refusal, unattended_run_refusal};
 use super::overtaking;
 use super::recorder::Recorder;
 use crate::balancer::Permit;
@@ -27,9 +27,9 @@ use crate::run::pacing::{Requests, Wait};
 use crate::run::{RunKind, RunState};
 
 /// How often the recorder is asked for progress to write to the journal.
-const KEEP: Duration = Duration::from_secs(1);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 /// How long the end of a run waits for its last progress record to be written.
-const LAST_PART: Duration = Duration::from_secs(2);
+const FINAL_PROGRESS_TIMEOUT: Duration = Duration::from_secs(2);
 /// The interval for polling the heartbeat of another lease holder.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -138,7 +138,7 @@ pub struct FoundRun {
 
 impl FoundRun {
     /// The failure (exit 7) for a stopped run whose journal entries are gone, so that its effects are unknown.
-    pub(crate) fn has_lost_its_steps(&self) -> Option<Failure> {
+    pub(crate) fn lost_steps_failure(&self) -> Option<Failure> {
         (self.last.is_none() && !self.run.summary.is_null()).then(|| {
             let text = format!("The journal has lost the steps of run {}: what it has done is not known.", self.run.id);
             Failure::new(ExitCode::Unknown, text)
@@ -174,15 +174,15 @@ impl JournalWriter {
         // The runs of `migrate` do not begin here, and their quiet moments need the table `version`.
         let needs_latest = is_change || new.kind == RunKind::Migrate;
         if is_change {
-            journal.ahead_of_change().await.map_err(|error| unusable(&error, settings))?;
+            journal.prefetch_for_lease_take().await.map_err(|error| unusable_journal_failure(&error, settings))?;
         }
         let created = if needs_latest { journal.create_latest().await } else { journal.create().await };
-        created.map_err(|error| unusable(&error, settings))?;
+        created.map_err(|error| unusable_journal_failure(&error, settings))?;
         let run = new_id();
         loop {
             let first = journal.lease().await?;
-            let passes = is_change && first.may_be_passed();
-            let seen = if passes { first } else { free_lease(&mut journal, first).await? };
+            let passes = is_change && first.can_be_overtaken();
+            let seen = if passes { first } else { wait_for_free_lease(&mut journal, first).await? };
             if passes {
                 overtaking::refuse_conflict(&mut journal, &seen, &new.plan).await?;
             } else if new.kind != RunKind::Lock
@@ -192,14 +192,14 @@ impl JournalWriter {
                 if journal.settled_lease().await? != seen {
                     continue;
                 }
-                return Err(left(&mut journal, open).await?);
+                return Err(unattended_run_refusal(&mut journal, open).await?);
             }
             may_begin(&mut journal).await?;
             match journal.take(&run, Some(&new), &seen).await? {
                 Taken::Ours(token) => return Ok(Self::start(journal, run, token, 0)),
                 // The paused run's heartbeat changed the lease row since it was read. Try again.
-                Taken::Held(lease) if passes && lease.may_be_passed() => {}
-                Taken::Held(lease) => return Err(held(&mut journal, &lease).await),
+                Taken::Held(lease) if passes && lease.can_be_overtaken() => {}
+                Taken::Held(lease) => return Err(lease_held_refusal(&mut journal, &lease).await),
                 // Another run came and went, and may have left something open.
                 Taken::Moved => {}
             }
@@ -223,7 +223,7 @@ impl JournalWriter {
             let seen = lease_or_wait(&mut journal).await?;
             // Read the run again: the previous lease holder may have finished it.
             let Some(run) = journal.open_run(Some(kind)).await? else { return Ok(None) };
-            Box::pin(async { journal.see_one_lease(&journal.members().await).await }).await?;
+            Box::pin(async { journal.check_same_lease(&journal.members().await).await }).await?;
             match journal.take(&run.id, None, &seen).await? {
                 Taken::Ours(token) => {
                     // Read the last entry only now: until we held the lease, somebody else could write.
@@ -231,7 +231,7 @@ impl JournalWriter {
                     let seq = last.as_ref().map_or(0, |entry| entry.seq);
                     return Ok(Some((Self::start(journal, run.id.clone(), token, seq), FoundRun { run, last })));
                 }
-                Taken::Held(lease) => return Err(held(&mut journal, &lease).await),
+                Taken::Held(lease) => return Err(lease_held_refusal(&mut journal, &lease).await),
                 Taken::Moved => {}
             }
         }
@@ -259,7 +259,7 @@ impl JournalWriter {
         let (orders, inbox) = mpsc::channel(8);
         let (loss, lost) = watch::channel(None);
         let (heard, look) = (journal.requests(), Arc::default());
-        tokio::spawn(keep(journal, (run.clone(), token), inbox, Arc::clone(&look), loss));
+        tokio::spawn(run_journal_task(journal, (run.clone(), token), inbox, Arc::clone(&look), loss));
         Self { run, around: None, database, token, seq, files: Vec::new(), orders, lost, heard, look }
     }
 
@@ -267,7 +267,7 @@ impl JournalWriter {
     pub(crate) async fn begin_inner(&mut self, new: NewRun) -> Result<Self, JournalError> {
         let run = new_id();
         let begun = run.clone();
-        self.ask(|done| Order::Begin { run: begun, new, done }).await?;
+        self.send_write_order(|done| Order::Begin { run: begun, new, done }).await?;
         Ok(Self {
             run,
             around: Some(self.run.clone()),
@@ -300,7 +300,7 @@ impl JournalWriter {
     pub async fn write(&mut self, step: &str, body: &Value) -> Result<(), JournalError> {
         self.seq += 1;
         let (run, seq, step, body) = (self.run.clone(), self.seq, step.to_owned(), body.clone());
-        self.ask(|done| Order::Write { run, seq, step, body, done }).await
+        self.send_write_order(|done| Order::Write { run, seq, step, body, done }).await
     }
 
     /// Queues a journal entry without waiting, for entries that no action depends on. The order of entries is kept.
@@ -317,12 +317,12 @@ impl JournalWriter {
     pub(crate) async fn change_plan(&mut self, plan: Value, body: Option<Value>) -> Result<(), JournalError> {
         self.seq += 1;
         let (run, entry) = (self.run.clone(), body.map(|body| (self.seq, body)));
-        self.ask(|done| Order::ChangePlan { run, plan, entry, done }).await
+        self.send_write_order(|done| Order::ChangePlan { run, plan, entry, done }).await
     }
 
     /// Starts saving the recorder's progress in the journal, best effort. Returns once its table exists, so that the run's own
     /// statements do not meet that CREATE TABLE.
-    pub(crate) async fn record(&self, recorder: Recorder) {
+    pub(crate) async fn start_saving_progress(&self, recorder: Recorder) {
         self.order(|done| Order::Record { run: self.run.clone(), recorder, done }).await;
     }
 
@@ -332,22 +332,22 @@ impl JournalWriter {
     }
 
     /// Reads the pause, stop and throttle requests now. On failure, the previous ones stay in force.
-    pub(crate) async fn look(&self) {
+    pub(crate) async fn refresh_requests(&self) {
         self.order(|done| Order::Look { done }).await;
     }
 
     /// Makes the journal task read pause, stop and throttle requests, without waiting for it.
-    pub(crate) fn look_soon(&self) {
+    pub(crate) fn refresh_requests_soon(&self) {
         self.look.notify_one();
     }
 
     /// Writes into the lease why the run waits, or that it no longer does. With `hold`, it is paused until `schema resume`.
-    pub(crate) async fn say_wait(&mut self, wait: Option<Wait>, hold: bool) -> Result<(), JournalError> {
-        self.ask(|done| Order::SayWait { wait, hold, done }).await
+    pub(crate) async fn write_wait_reason(&mut self, wait: Option<Wait>, hold: bool) -> Result<(), JournalError> {
+        self.send_write_order(|done| Order::SayWait { wait, hold, done }).await
     }
 
     /// Routes journal writes away from this node. `None` allows all nodes again.
-    pub(crate) async fn avoid(&self, node: Option<&str>) {
+    pub(crate) async fn avoid_node(&self, node: Option<&str>) {
         self.order(|done| Order::Avoid { node: node.map(str::to_owned), done }).await;
     }
 
@@ -377,7 +377,7 @@ impl JournalWriter {
         let (run, around, summary) = (self.run.clone(), self.around.clone(), summary.clone());
         let last = last.map(|body| (self.seq, body));
         let files = std::mem::take(&mut self.files);
-        self.ask(|done| Order::Finish { run, around, state, summary, last, files, done }).await
+        self.send_write_order(|done| Order::Finish { run, around, state, summary, last, files, done }).await
     }
 
     /// Closes a run that a person has ended by hand.
@@ -409,14 +409,14 @@ impl JournalWriter {
 
     /// A callback that confirms by a heartbeat that the lease is still ours. If no node answers, it counts as held.
     pub(crate) fn permit(&self) -> Permit {
-        self.beating(|beat| !matches!(beat, Some(Err(WriteError::Lost(_)))))
+        self.heartbeat_permit(|beat| !matches!(beat, Some(Err(WriteError::Lost(_)))))
     }
 
     pub(crate) fn heartbeat(&self) -> Heartbeat {
-        Heartbeat { is_written: self.beating(|beat| matches!(beat, Some(Ok(())))), is_not_lost: self.permit() }
+        Heartbeat { is_written: self.heartbeat_permit(|beat| matches!(beat, Some(Ok(())))), is_not_lost: self.permit() }
     }
 
-    fn beating(&self, is_held: fn(Option<Result<(), WriteError>>) -> bool) -> Permit {
+    fn heartbeat_permit(&self, is_held: fn(Option<Result<(), WriteError>>) -> bool) -> Permit {
         // Hold only a weak sender, so that the journal task ends when the writer is dropped.
         let (orders, lost) = (self.orders.downgrade(), self.lost.clone());
         Arc::new(move || {
@@ -429,7 +429,7 @@ impl JournalWriter {
         })
     }
 
-    async fn ask(
+    async fn send_write_order(
         &mut self,
         order: impl FnOnce(oneshot::Sender<Result<(), WriteError>>) -> Order,
     ) -> Result<(), JournalError> {
@@ -438,7 +438,7 @@ impl JournalWriter {
         }
         match self.order(order).await {
             Some(Ok(())) => Ok(()),
-            Some(Err(WriteError::Lost(lease))) => Err(JournalError::Lost(lost_to(&lease))),
+            Some(Err(WriteError::Lost(lease))) => Err(JournalError::Lost(lease_lost_message(&lease))),
             Some(Err(WriteError::Cluster(error))) => Err(JournalError::Unwritable(error.to_string())),
             None => Err(JournalError::Unwritable("the task that writes the journal has ended".to_owned())),
         }
@@ -453,7 +453,7 @@ impl JournalWriter {
 }
 
 /// The task that owns the journal's session.
-async fn keep(
+async fn run_journal_task(
     mut journal: Journal,
     (own_run, mut token): (String, u64),
     mut inbox: mpsc::Receiver<Order>,
@@ -462,7 +462,7 @@ async fn keep(
 ) {
     let mut beats = interval_at(Instant::now() + BEAT, BEAT);
     beats.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut parts = interval_at(Instant::now() + KEEP, KEEP);
+    let mut parts = interval_at(Instant::now() + PROGRESS_INTERVAL, PROGRESS_INTERVAL);
     parts.set_missed_tick_behavior(MissedTickBehavior::Delay);
     // For nested runs, this is the inner run's recorder.
     let mut recorder: Option<(String, Recorder)> = None;
@@ -501,17 +501,17 @@ async fn keep(
                     beats.reset();
                     (journal.beat(token).await, Some(done))
                 }
-                Some(Order::Look { done }) => (journal.look(token).await, Some(done)),
+                Some(Order::Look { done }) => (journal.poll_requests(token).await, Some(done)),
                 Some(Order::SayWait { wait, hold, done }) => {
                     beats.reset();
-                    let said = journal.say_wait(token, wait.as_ref(), hold).await;
+                    let said = journal.publish_wait(token, wait.as_ref(), hold).await;
                     waits = wait.is_some() || waits && said.is_err();
                     (said, Some(done))
                 }
                 Some(Order::Write { run, seq, step, body, done }) => {
                     beats.reset();
                     // Clear the paused state first: an interrupted run cleans up next, and must not lend its lease meanwhile.
-                    let mut written = if waits { journal.say_wait(token, None, false).await } else { Ok(()) };
+                    let mut written = if waits { journal.publish_wait(token, None, false).await } else { Ok(()) };
                     if written.is_ok() {
                         waits = false;
                         written = journal.write(token, &run, seq, &step, &body).await;
@@ -531,7 +531,7 @@ async fn keep(
                         failed => (failed, Some(done)),
                     };
                     if let Some((of, recorder)) = recorder.take() {
-                        let _ = timeout(LAST_PART, recorder.write(&mut journal, &of, &mut part, true)).await;
+                        let _ = timeout(FINAL_PROGRESS_TIMEOUT, recorder.write(&mut journal, &of, &mut part, true)).await;
                     }
                     (outcome, done)
                 }
@@ -540,7 +540,7 @@ async fn keep(
                     journal.record_with_next(token, &run, &files);
                     let outcome = journal.finish(token, &run, None, state, &summary).await;
                     if let Some((of, recorder)) = &recorder {
-                        let _ = timeout(LAST_PART, recorder.write(&mut journal, of, &mut part, true)).await;
+                        let _ = timeout(FINAL_PROGRESS_TIMEOUT, recorder.write(&mut journal, of, &mut part, true)).await;
                     }
                     // The program may end as soon as it has the answer.
                     journal.close().await;
@@ -558,15 +558,15 @@ async fn keep(
                 }
                 continue;
             }
-            () = look.notified() => match journal.look(token).await {
+            () = look.notified() => match journal.poll_requests(token).await {
                 // Ignore the error: the next heartbeat reports it, and switches to another node.
                 Err(WriteError::Cluster(_)) => continue,
                 seen => (seen, None),
             },
         };
         if let (Err(WriteError::Lost(lease)), _) = &outcome {
-            match if waits { journal.come_back(&own_run, token).await } else { Ok(Passed::Never) } {
-                Ok(Passed::Never) => drop(loss.send(Some(lost_to(lease)))),
+            match if waits { journal.try_reclaim_lease(&own_run, token).await } else { Ok(Passed::Never) } {
+                Ok(Passed::Never) => drop(loss.send(Some(lease_lost_message(lease)))),
                 Ok(Passed::Back(next)) => token = next,
                 // The next heartbeat asks again.
                 Ok(Passed::Still) | Err(_) => {}
@@ -584,7 +584,7 @@ async fn keep(
     }
 }
 
-fn lost_to(lease: &LeaseRow) -> String {
+fn lease_lost_message(lease: &LeaseRow) -> String {
     match &lease.run {
         Some(run) => format!("The lease was taken over by {} for run {run}; this run stops here.", lease.who()),
         None => "The lease was taken over, and given back since; this run stops here.".to_owned(),
@@ -594,16 +594,18 @@ fn lost_to(lease: &LeaseRow) -> String {
 /// Returns the lease once it is free or its holder has proved dead. Refuses if the holder's heartbeat moves.
 async fn lease_or_wait(journal: &mut Journal) -> Result<LeaseRow, Failure> {
     let first = journal.settled_lease().await?;
-    free_lease(journal, first).await
+    wait_for_free_lease(journal, first).await
 }
 
 /// Like [`lease_or_wait`], for a lease that was just read.
-async fn free_lease(journal: &mut Journal, first: LeaseRow) -> Result<LeaseRow, Failure> {
+async fn wait_for_free_lease(journal: &mut Journal, first: LeaseRow) -> Result<LeaseRow, Failure> {
     if first.is_free() {
         return Ok(first);
     }
     let since = Instant::now();
-    journal.connector().waits_for(format!("checking whether {}, which holds the lease, is still running", first.who()));
+    journal
+        .connector()
+        .report_wait(format!("checking whether {}, which holds the lease, is still running", first.who()));
     tracing::info!("The lease is held by {}; checking whether it is still running.", first.who());
     while since.elapsed() < DEAD_AFTER {
         tokio::time::sleep(POLL_INTERVAL).await;
@@ -612,13 +614,13 @@ async fn free_lease(journal: &mut Journal, first: LeaseRow) -> Result<LeaseRow, 
             return Ok(now);
         }
         if now != first {
-            return Err(held(journal, &now).await);
+            return Err(lease_held_refusal(journal, &now).await);
         }
     }
     Ok(first)
 }
 
-fn unusable(error: &ClusterError, settings: &Settings) -> Failure {
+fn unusable_journal_failure(error: &ClusterError, settings: &Settings) -> Failure {
     if let ClusterError::NotReplicated(_) = error {
         return error.clone().into();
     }

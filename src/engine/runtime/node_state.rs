@@ -46,7 +46,7 @@ async fn read_provider(session: &mut Session) -> Result<Provider, ClusterError> 
         desync_count: status.number("wsrep_desync_count"),
         last_committed: status.number("wsrep_last_committed"),
         recv_queue: status.number("wsrep_local_recv_queue"),
-        aborted: status.aborted(),
+        aborted: status.aborted_transactions(),
         ready: status.is_ready(),
         primary: status.text("wsrep_cluster_status") == "Primary",
         cluster_size: status.number("wsrep_cluster_size"),
@@ -84,22 +84,22 @@ const APPLIER: &str = "system user";
 
 /// A SQL condition on the process list that matches DDL, or statements that begin with one of `words`. Leading comments and SET
 /// STATEMENT .. FOR are skipped.
-pub(crate) fn changes_or(words: &[&str]) -> String {
-    const CHANGES: &str = "alter|create|drop|rename|optimize|truncate|repair";
-    const BEFORE: &str =
+pub(crate) fn ddl_condition_or(words: &[&str]) -> String {
+    const DDL_VERBS: &str = "alter|create|drop|rename|optimize|truncate|repair";
+    const STATEMENT_PREFIX_PATTERN: &str =
         "[[:space:]]|/[*].*?[*]/|/[*]M?![0-9]*|set[[:space:]]+statement[[:space:]].*?[[:space:]]for[[:space:]]";
     let words: String = words.iter().map(|word| format!("|{word}")).collect();
-    format!("INFO REGEXP '(?s)^({BEFORE})*({CHANGES}{words})[[:space:]]'")
+    format!("INFO REGEXP '(?s)^({STATEMENT_PREFIX_PATTERN})*({DDL_VERBS}{words})[[:space:]]'")
 }
 
 /// The query for DDL that other sessions are running. An applier that works on a TOI statement shows its text and the command
 /// `Sleep` (seen on 10.11.19). One that has not reached it shows nothing.
-fn busy_query() -> String {
-    RunningStatement::query(&format!("({EXECUTING} OR USER = '{APPLIER}') AND {}", changes_or(&[])))
+fn running_ddl_query() -> String {
+    RunningStatement::query(&format!("({EXECUTING} OR USER = '{APPLIER}') AND {}", ddl_condition_or(&[])))
 }
 
-async fn busy(session: &mut Session, objects: &Objects) -> Result<Option<Busy>, ClusterError> {
-    let running = RunningStatement::read(session, &busy_query()).await?;
+async fn running_ddl_on(session: &mut Session, objects: &Objects) -> Result<Option<Busy>, ClusterError> {
+    let running = RunningStatement::read(session, &running_ddl_query()).await?;
     let on_objects = running.iter().find(|it| objects.tables.iter().any(|table| names(&it.sql, &table.table)));
     Ok(on_objects.map(|it| Busy { text: format!("{} is running.", it.describe()), applied: it.user == APPLIER }))
 }
@@ -118,7 +118,7 @@ pub(crate) struct Look {
 impl Look {
     /// Whether the node is stuck after rejoining while desynced. It accepts no statements until `wsrep_desync` is OFF (seen on
     /// 10.11.19), and no DDL runs there that this would disturb.
-    pub(crate) fn is_deaf(&self) -> bool {
+    pub(crate) fn is_stuck_desynced(&self) -> bool {
         self.provider.desync && !self.provider.ready && self.busy.is_none()
     }
 }
@@ -133,7 +133,7 @@ pub(crate) async fn read_node(
         *observer = Some(connector.observer(node).await?);
     }
     let Some(session) = observer else { return Err(ClusterError::Unusable { node: node.name.clone() }) };
-    let mut queries = vec![SETTINGS.to_owned(), wsrep_status::QUERY.to_owned(), busy_query()];
+    let mut queries = vec![SETTINGS.to_owned(), wsrep_status::QUERY.to_owned(), running_ddl_query()];
     queries.extend(snapshot_queries(&objects.scope));
     session.send_ahead(&queries.iter().map(String::as_str).collect::<Vec<_>>()).await?;
     let provider = read_provider(session).await?;
@@ -142,13 +142,13 @@ pub(crate) async fn read_node(
         return Err(ClusterError::Unsupported(text));
     }
     // Read the process list first: a statement that ends in between then shows either as running or in the definitions.
-    let (busy, definitions) = (busy(session, objects).await?, snapshot(session, &objects.scope).await?);
+    let (busy, definitions) = (running_ddl_on(session, objects).await?, snapshot(session, &objects.scope).await?);
     let schema = fingerprint_of(definitions.clone(), objects, session.node())?;
     Ok(Look { provider, schema, definitions, busy, obstacle: None })
 }
 
 /// Picks one node for each distinct schema, preferring nodes that are Synced.
-pub(crate) fn one_of_each(looks: &[Result<Look, ClusterError>]) -> Vec<usize> {
+pub(crate) fn one_node_per_schema(looks: &[Result<Look, ClusterError>]) -> Vec<usize> {
     let level = |look: &Look| look.provider.state == 4 && !look.provider.desync;
     let mut chosen: BTreeMap<&str, usize> = BTreeMap::new();
     for (node, look) in looks.iter().enumerate() {
@@ -186,7 +186,7 @@ mod tests {
             (vec![node("old", 4), away(), node("new", 4)], vec![0, 2]),
             (vec![away()], vec![]),
         ] {
-            let mut found = one_of_each(&looks);
+            let mut found = one_node_per_schema(&looks);
             found.sort_unstable();
             assert_eq!(found, asked);
         }

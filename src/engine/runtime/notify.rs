@@ -15,7 +15,7 @@ use crate::run::RunKind;
 use crate::sql::secrets;
 
 /// The longest notification text. The whole message must fit into the pipe's buffer.
-const TEXT: usize = 4_000;
+const MAX_TEXT_LEN: usize = 4_000;
 
 /// The kind of event that a notification reports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,7 +51,7 @@ pub(crate) fn message(news: News, progress: &RunProgress, text: &str) -> Value {
         "run": progress.run,
         "command": progress.command,
         "title": progress.title,
-        "text": text.chars().take(TEXT).collect::<String>(),
+        "text": text.chars().take(MAX_TEXT_LEN).collect::<String>(),
         "outcome": end.map(|end| &end.outcome),
         "exit_code": end.map(|end| end.exit_code),
         "next": next,

@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::hang::find_hang;
 use super::upgrade_record::UpgradeRecord;
-use crate::cluster::journal::{Journal, JournalEntry, RunRow, WITHIN};
+use crate::cluster::journal::{ENCLOSING_RUN_FIELD, Journal, JournalEntry, RunRow};
 use crate::cluster::lease::{DEAD_AFTER, LeaseRow};
 use crate::cluster::{ClusterError, Connector};
 use crate::config::Settings;
@@ -21,7 +21,7 @@ use crate::upgrade::taken_out;
 /// The interval for polling the lease's heartbeat.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The timeout for reading the journal with `wsrep_sync_wait`. A TOI statement blocks such reads, and heartbeats too.
-const PATIENCE: Duration = Duration::from_secs(3);
+const SYNC_READ_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The run that is open, and whether a process is working on it. `None` where there is none, or no journal yet.
 pub(crate) fn open_run<'a>(
@@ -37,8 +37,8 @@ pub async fn cut_off(connector: &Connector, settings: &Settings, run: &str) -> R
     let mut left = None;
     if let Some(run) = journal.run(run).await?.filter(|run| run.state == RunState::Running) {
         let lease = journal.lease_of(&run.id).await?;
-        let life = life(connector, &mut journal, &run, lease).await;
-        left = Some(described(&mut journal, run, life).await?).filter(|run| run.life == Life::Dead);
+        let life = probe_liveness(connector, &mut journal, &run, lease).await;
+        left = Some(load_run_details(&mut journal, run, life).await?).filter(|run| run.life == Life::Dead);
     }
     journal.close().await;
     Ok(left)
@@ -53,14 +53,14 @@ async fn find_open_run(
     let database = &settings.journal.database;
     let mut journal = Journal::new(connector.clone(), database);
     journal.open().await?;
-    let found = match timeout(PATIENCE, found(&mut journal, rivals)).await {
+    let found = match timeout(SYNC_READ_TIMEOUT, read_run_and_lease(&mut journal, rivals)).await {
         Ok(Ok(Some((run, lease)))) => {
-            let life = life(connector, &mut journal, &run, lease).await;
-            Ok(Some(described(&mut journal, run, life).await?))
+            let life = probe_liveness(connector, &mut journal, &run, lease).await;
+            Ok(Some(load_run_details(&mut journal, run, life).await?))
         }
         Ok(found) => found.map(|_| None),
         // A TOI statement, probably the run's own, blocks synchronised reads. Read without waiting instead.
-        Err(_) => as_known(connector, settings, rivals).await,
+        Err(_) => open_run_without_waiting(connector, settings, rivals).await,
     };
     journal.close().await;
     found
@@ -71,16 +71,20 @@ pub(crate) async fn open_run_in_hang(
     connector: &Connector,
     settings: &Settings,
 ) -> Result<Option<OpenRun>, ClusterError> {
-    as_known(connector, settings, true).await
+    open_run_without_waiting(connector, settings, true).await
 }
 
 /// The open run as one node knows it, without waiting for write sets or for a heartbeat.
-async fn as_known(connector: &Connector, settings: &Settings, rivals: bool) -> Result<Option<OpenRun>, ClusterError> {
-    let mut journal = Journal::as_known(connector.clone(), &settings.journal.database);
-    let run = match found(&mut journal, rivals).await? {
+async fn open_run_without_waiting(
+    connector: &Connector,
+    settings: &Settings,
+    rivals: bool,
+) -> Result<Option<OpenRun>, ClusterError> {
+    let mut journal = Journal::with_stale_reads(connector.clone(), &settings.journal.database);
+    let run = match read_run_and_lease(&mut journal, rivals).await? {
         Some((run, lease)) => {
-            let life = if holds(&lease, &run) { Life::Alive } else { at_rest(&run) };
-            Some(described(&mut journal, run, life).await?)
+            let life = if holds(&lease, &run) { Life::Alive } else { stopped_or_died(&run) };
+            Some(load_run_details(&mut journal, run, life).await?)
         }
         None => None,
     };
@@ -108,10 +112,10 @@ pub(crate) async fn refuse_open(
 }
 
 /// The refusal (exit 3) for a command that finds the lease held by a live process.
-pub(crate) async fn held(journal: &mut Journal, lease: &LeaseRow) -> Failure {
+pub(crate) async fn lease_held_refusal(journal: &mut Journal, lease: &LeaseRow) -> Failure {
     let id = lease.run.as_deref().unwrap_or_default();
     let described = match journal.run(id).await {
-        Ok(Some(run)) => described(journal, run, Life::Alive).await.ok(),
+        Ok(Some(run)) => load_run_details(journal, run, Life::Alive).await.ok(),
         _ => None,
     };
     let refusal = described.map(|open| open.refusal());
@@ -125,14 +129,14 @@ pub(crate) async fn held(journal: &mut Journal, lease: &LeaseRow) -> Failure {
 }
 
 /// The refusal (exit 3) for a command that finds an open run on which no process is working.
-pub(crate) async fn left(journal: &mut Journal, run: RunRow) -> Result<Failure, ClusterError> {
-    let life = at_rest(&run);
-    Ok(described(journal, run, life).await?.refusal())
+pub(crate) async fn unattended_run_refusal(journal: &mut Journal, run: RunRow) -> Result<Failure, ClusterError> {
+    let life = stopped_or_died(&run);
+    Ok(load_run_details(journal, run, life).await?.refusal())
 }
 
-async fn found(journal: &mut Journal, rivals: bool) -> Result<Option<(RunRow, LeaseRow)>, ClusterError> {
+async fn read_run_and_lease(journal: &mut Journal, rivals: bool) -> Result<Option<(RunRow, LeaseRow)>, ClusterError> {
     if rivals {
-        journal.ahead_of_search().await?;
+        journal.prefetch_for_run_search().await?;
     }
     if !journal.exists().await? {
         return Ok(None);
@@ -151,26 +155,26 @@ async fn found(journal: &mut Journal, rivals: bool) -> Result<Option<(RunRow, Le
 
 /// Whether the lease row names this run, or its enclosing run, as holder. Does not wait for a heartbeat to prove it alive.
 fn holds(lease: &LeaseRow, run: &RunRow) -> bool {
-    let around = run.plan.get(WITHIN).and_then(Value::as_str).filter(|_| run.state == RunState::Running);
+    let around = run.plan.get(ENCLOSING_RUN_FIELD).and_then(Value::as_str).filter(|_| run.state == RunState::Running);
     let ids = [Some(run.id.as_str()), around];
     lease.run.as_deref().is_some_and(|holder| ids.contains(&Some(holder))) && !lease.is_gone()
 }
 
 /// Whether a run without a live process was stopped in order or died.
-fn at_rest(run: &RunRow) -> Life {
+fn stopped_or_died(run: &RunRow) -> Life {
     // A run that ends records its outcome, so one that is still marked running has died.
     if run.state == RunState::Running { Life::Dead } else { Life::Stopped }
 }
 
 /// Finds out whether the run's process is alive, by watching its heartbeat.
-async fn life(connector: &Connector, journal: &mut Journal, run: &RunRow, first: LeaseRow) -> Life {
+async fn probe_liveness(connector: &Connector, journal: &mut Journal, run: &RunRow, first: LeaseRow) -> Life {
     if !holds(&first, run) {
-        return at_rest(run);
+        return stopped_or_died(run);
     }
     let since = Instant::now();
     while since.elapsed() < DEAD_AFTER {
         sleep(POLL_INTERVAL).await;
-        match timeout(PATIENCE, journal.lease_of(&run.id)).await {
+        match timeout(SYNC_READ_TIMEOUT, journal.lease_of(&run.id)).await {
             Ok(Ok(now)) if now == first => {}
             // The heartbeat has moved, or a TOI statement blocks both it and this read.
             _ => return Life::Alive,
@@ -180,15 +184,15 @@ async fn life(connector: &Connector, journal: &mut Journal, run: &RunRow, first:
     if find_hang(connector).await.is_some() { Life::Alive } else { Life::Dead }
 }
 
-async fn described(journal: &mut Journal, run: RunRow, life: Life) -> Result<OpenRun, ClusterError> {
+async fn load_run_details(journal: &mut Journal, run: RunRow, life: Life) -> Result<OpenRun, ClusterError> {
     let last = journal.last_entry(&run.id).await?;
     let plan = plan_of(&run);
-    let recorded = plan.as_ref().and_then(|plan| recorded(plan, last.as_ref()));
+    let recorded = plan.as_ref().and_then(|plan| recorded_state(plan, last.as_ref()));
     let waits = if life == Life::Alive { journal.lease_of(&run.id).await.ok().and_then(|it| it.waits) } else { None };
     Ok(OpenRun {
         waits,
         standing: recorded.as_ref().map(|(plan, state)| Standing::of(plan, state)),
-        guarded: plan.as_ref().zip(recorded).map(|(plan, (_, state))| guarded(plan, &state)).unwrap_or_default(),
+        guarded: plan.as_ref().zip(recorded).map(|(plan, (_, state))| guarded_tables(plan, &state)).unwrap_or_default(),
         out_of_service: last.as_ref().map(|last| out_of_service(&run, last)).unwrap_or_default(),
         lease_held: life == Life::Alive,
         life,
@@ -203,14 +207,14 @@ async fn described(journal: &mut Journal, run: RunRow, life: Life) -> Result<Ope
 }
 
 /// The state of an `apply` run as its `last` journal entry records it, with the state machine's view of `plan`.
-pub(super) fn recorded(plan: &Plan, last: Option<&JournalEntry>) -> Option<(RunPlan, State)> {
+pub(super) fn recorded_state(plan: &Plan, last: Option<&JournalEntry>) -> Option<(RunPlan, State)> {
     let plan = RunPlan::of(plan);
     let state = Record::in_entry(&last?.body).ok()?.state(&plan);
     Some((plan, state))
 }
 
 /// The tables that have guard triggers of the run, according to its last journal entry.
-fn guarded(plan: &Plan, state: &State) -> Vec<String> {
+fn guarded_tables(plan: &Plan, state: &State) -> Vec<String> {
     let Some(pass) = plan.passes.get(state.pass).filter(|_| state.method.guards().is_there()) else {
         return Vec::new();
     };

@@ -3,9 +3,9 @@
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::open_run::{held, open_run, plan_of, recorded, refuse_open};
+use super::open_run::{lease_held_refusal, open_run, plan_of, recorded_state, refuse_open};
 use crate::cluster::Connector;
-use crate::cluster::journal::{Journal, WITHIN};
+use crate::cluster::journal::{ENCLOSING_RUN_FIELD, Journal};
 use crate::cluster::lease::LeaseRow;
 use crate::config::Settings;
 use crate::failure::Failure;
@@ -30,26 +30,32 @@ pub(crate) async fn may_begin_or_overtake(connector: &Connector, settings: &mut 
 pub(crate) async fn refuse_early(plan: &Plan, connector: &Connector, settings: &Settings) -> Result<(), Failure> {
     let mut journal = Journal::new(connector.clone(), &settings.journal.database);
     let lease = journal.lease().await?;
-    let checked = if lease.may_be_passed() { check(&mut journal, &lease, Some(plan)).await } else { Ok(()) };
+    let checked =
+        if lease.can_be_overtaken() { require_may_overtake(&mut journal, &lease, Some(plan)).await } else { Ok(()) };
     journal.close().await;
     checked
 }
 
 /// Refuses (exit 3) unless `plan`, in the journal's JSON form, may run while the holder of `lease` is paused.
 pub(super) async fn refuse_conflict(journal: &mut Journal, lease: &LeaseRow, plan: &Value) -> Result<(), Failure> {
-    check(journal, lease, Plan::deserialize(plan).ok().as_ref()).await
+    require_may_overtake(journal, lease, Plan::deserialize(plan).ok().as_ref()).await
 }
 
-async fn check(journal: &mut Journal, lease: &LeaseRow, plan: Option<&Plan>) -> Result<(), Failure> {
+async fn require_may_overtake(journal: &mut Journal, lease: &LeaseRow, plan: Option<&Plan>) -> Result<(), Failure> {
     // Never overtake a run under `schema migrate`: its migration tool expects the schema to stay as it has read it.
-    let run = journal.run(lease.run.as_deref().unwrap_or_default()).await?.filter(|run| run.plan.get(WITHIN).is_none());
+    let run = journal
+        .run(lease.run.as_deref().unwrap_or_default())
+        .await?
+        .filter(|run| run.plan.get(ENCLOSING_RUN_FIELD).is_none());
     let Some((plan, (waiting, run))) = plan.zip(run.and_then(|run| Some((plan_of(&run)?, run)))) else {
-        return Err(held(journal, lease).await);
+        return Err(lease_held_refusal(journal, lease).await);
     };
     let last = journal.last_entry(&run.id).await?;
-    let is_mid_roll = recorded(&waiting, last.as_ref()).is_some_and(|(_, state)| state.mixed());
+    let is_mid_roll = recorded_state(&waiting, last.as_ref()).is_some_and(|(_, state)| state.has_mixed_schemas());
     match obstacle_to_overtaking(plan, &waiting, is_mid_roll) {
-        Some(why) => Err(held(journal, lease).await.hint(format!("This migration cannot pass it: {why}"))),
+        Some(why) => {
+            Err(lease_held_refusal(journal, lease).await.hint(format!("This migration cannot pass it: {why}")))
+        }
         None => Ok(()),
     }
 }

@@ -22,7 +22,7 @@ use crate::run::pacing::{Calendar, Gate, PacedStep, Pacing, Reason, Requests, Wa
 /// How often pause and throttle requests are read while chunks run or the run waits.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// How long a passed replica lag check stays valid. `Seconds_Behind_Master` has whole seconds, so more polling gains little.
-const LAG: Duration = Duration::from_millis(500);
+const LAG_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// How often idle sessions are used, so that neither a server nor a firewall ends them.
 const KEEP_ALIVE: Duration = Duration::from_secs(30);
 /// Caps the work time from which a throttle's rest is computed. Anything longer was not a single chunk.
@@ -82,7 +82,7 @@ impl Pacer {
     }
 
     /// The pacer for a resumed run, from the pacing in its stored plan. Fails (exit 3) if this version cannot read that.
-    pub(crate) fn stored(plan: &Value, ignore_window: bool) -> Result<Self, Failure> {
+    pub(crate) fn for_resumed_run(plan: &Value, ignore_window: bool) -> Result<Self, Failure> {
         let unread = |error| Failure::refused(format!("The window and holds of the run cannot be read: {error}."));
         let pacing = Pacing::stored(plan).map_err(unread)?;
         Self::new(Pacing { window: pacing.window.filter(|_| !ignore_window), ..pacing })
@@ -94,17 +94,17 @@ impl Pacer {
     }
 
     /// Whether the run would have to wait or stop before this step, according to the requests read last.
-    pub(crate) fn is_shut(&mut self, run: &ActiveRun<'_>, step: &PacedStep) -> bool {
-        self.gate.look(step, &run.writer.requests(), Timestamp::now()).is_some()
+    pub(crate) fn must_wait_or_stop(&mut self, run: &ActiveRun<'_>, step: &PacedStep) -> bool {
+        self.gate.reason_to_wait(step, &run.writer.requests(), Timestamp::now()).is_some()
     }
 
     /// Sleeps after a backfill chunk for as long as the throttle demands. `schema pause` cuts the sleep short.
-    pub(crate) async fn rest(&mut self, run: &ActiveRun<'_>) {
+    pub(crate) async fn sleep_for_throttle(&mut self, run: &ActiveRun<'_>) {
         let (began, work) = (Instant::now(), self.passed.map_or(Duration::ZERO, |passed| passed.elapsed()));
         loop {
-            self.refresh(run);
+            self.poll_requests(run);
             let requests = run.writer.requests();
-            let left = self.pacing.rest(&requests, work.min(LONGEST_CHUNK)).saturating_sub(began.elapsed());
+            let left = self.pacing.throttle_sleep(&requests, work.min(LONGEST_CHUNK)).saturating_sub(began.elapsed());
             if left.is_zero() || requests.pause {
                 return;
             }
@@ -113,11 +113,11 @@ impl Pacer {
     }
 
     pub(crate) fn is_throttled(&self, run: &ActiveRun<'_>) -> bool {
-        !self.pacing.rest(&run.writer.requests(), LONGEST_CHUNK).is_zero()
+        !self.pacing.throttle_sleep(&run.writer.requests(), LONGEST_CHUNK).is_zero()
     }
 
     /// Waits until the step may begin. `meanwhile` is called often, and told when sessions must be kept alive.
-    pub(crate) async fn pass(
+    pub(crate) async fn wait_at_checkpoint(
         &mut self,
         run: &mut ActiveRun<'_>,
         step: &PacedStep,
@@ -133,16 +133,16 @@ impl Pacer {
         loop {
             let requests = run.writer.requests();
             let requests = Requests { ignore_window: requests.ignore_window || !wait_reasons.schedule, ..requests };
-            let closed = || run.reporter.is_unheard().then(|| "Stopped because its output was closed.".to_owned());
+            let closed = || run.reporter.is_sink_gone().then(|| "Stopped because its output was closed.".to_owned());
             let hangup = self.hangup.cause().or_else(closed).filter(|_| wait_reasons.hangup);
-            match hangup.map(Reason::Stop).or_else(|| self.gate.look(step, &requests, Timestamp::now())) {
+            match hangup.map(Reason::Stop).or_else(|| self.gate.reason_to_wait(step, &requests, Timestamp::now())) {
                 Some(Reason::Stop(cause)) => return Passage::Stop(cause),
                 Some(reason) => {
                     may_be_passed = true;
                     self.announce(run, step, &reason, &mut said).await;
                 }
                 // Clear the paused state in the lease before going on. That fails while another run has borrowed the lease.
-                None if may_be_passed => match run.writer.say_wait(None, false).await {
+                None if may_be_passed => match run.writer.write_wait_reason(None, false).await {
                     Ok(()) => {
                         may_be_passed = false;
                         if let Some(seconds) = said.take().map(|(_, since)| since.elapsed().as_secs_f64()) {
@@ -152,17 +152,17 @@ impl Pacer {
                         continue;
                     }
                     Err(error) => {
-                        run.reporter.waiting(&match error {
+                        run.reporter.report_waiting(&match error {
                             JournalError::Lost(_) => "Another run has passed this one, and has not ended.".to_owned(),
                             JournalError::Unwritable(_) => error.to_string(),
                         });
                         sleep(POLL_INTERVAL).await;
                     }
                 },
-                None => match self.lagging(&run.connector, &requests, wait_reasons).await {
-                    Some(why) => {
-                        run.reporter.waiting(&format!("{why} `schema throttle --max-replica-lag 0` stops waiting."))
-                    }
+                None => match self.replica_wait_reason(&run.connector, &requests, wait_reasons).await {
+                    Some(why) => run
+                        .reporter
+                        .report_waiting(&format!("{why} `schema throttle --max-replica-lag 0` stops waiting.")),
                     None => break,
                 },
             }
@@ -172,7 +172,7 @@ impl Pacer {
             if keeps_alive {
                 kept_alive = Instant::now();
             }
-            self.refresh(run);
+            self.poll_requests(run);
             sleep(POLL_INTERVAL / 4).await;
         }
         self.passed = Some(Instant::now());
@@ -197,11 +197,11 @@ impl Pacer {
         // Close pooled sessions, which would be stale after the wait.
         run.connector.close_kept_sessions().await;
         let is_hold = matches!(reason, Reason::Hold(_));
-        if let Err(error) = run.writer.say_wait(Some(wait.clone()), is_hold).await {
-            return run.reporter.waiting(&format!("{} {error}", wait.text));
+        if let Err(error) = run.writer.write_wait_reason(Some(wait.clone()), is_hold).await {
+            return run.reporter.report_waiting(&format!("{} {error}", wait.text));
         }
         if is_hold {
-            self.gate.holds_before(step);
+            self.gate.record_hold_before(step);
         }
         let until = if let Reason::Window(opens) = reason { Some(opens.to_string()) } else { None };
         let next = until.is_none().then_some("`schema resume` lets it go on.");
@@ -213,22 +213,22 @@ impl Pacer {
     }
 
     /// Reads pause, stop and throttle requests in the background, at most once in [`POLL_INTERVAL`], and not on the first call.
-    fn refresh(&mut self, run: &ActiveRun<'_>) {
+    fn poll_requests(&mut self, run: &ActiveRun<'_>) {
         if self.looked.get_or_insert_with(Instant::now).elapsed() >= POLL_INTERVAL {
             self.looked = Some(Instant::now());
-            run.writer.look_soon();
+            run.writer.refresh_requests_soon();
         }
     }
 
     /// Why the run must wait for a replica, if it must. A replica that cannot be asked counts as lagging.
-    async fn lagging(
+    async fn replica_wait_reason(
         &mut self,
         connector: &Connector,
         requests: &Requests,
         wait_reasons: WaitReasons,
     ) -> Option<String> {
         let limit = self.pacing.lag_limit(requests).filter(|_| wait_reasons.lag)?;
-        if self.in_time.is_some_and(|seen| seen.elapsed() < LAG) {
+        if self.in_time.is_some_and(|seen| seen.elapsed() < LAG_CHECK_INTERVAL) {
             return None;
         }
         let asked = async {
@@ -236,7 +236,7 @@ impl Pacer {
                 Some(replicas) => replicas,
                 None => Replicas::find(connector, &self.pacing.replicas).await?,
             };
-            self.replicas.insert(replicas).behind(connector, limit).await
+            self.replicas.insert(replicas).describe_first_lagging(connector, limit).await
         };
         let why = asked.await.unwrap_or_else(|error| Some(format!("The lag of a replica is unknown: {error}")));
         match why {
@@ -259,9 +259,10 @@ fn calendar(pacing: &Pacing) -> Result<Option<Calendar>, Failure> {
 }
 
 /// Whether the maintenance window is open now. True if there is none.
-pub(crate) fn is_open(pacing: &Pacing) -> bool {
+pub(crate) fn is_window_open(pacing: &Pacing) -> bool {
     let now = Timestamp::now();
-    let is_open = |calendar: Calendar| calendar.room_for(now, 0.0).is_some_and(|opening| opening.from <= now);
+    let is_open =
+        |calendar: Calendar| calendar.first_opening_with_room(now, 0.0).is_some_and(|opening| opening.from <= now);
     calendar(pacing).ok().flatten().is_none_or(is_open)
 }
 
@@ -288,7 +289,7 @@ pub(crate) async fn findings(
     let Some(limit) = pacing.lag_limit(&Requests::default()) else { return Ok(found) };
     let asked = async {
         let mut replicas = Replicas::find(connector, &pacing.replicas).await?;
-        replicas.behind(connector, limit).await.map(|why| (replicas.names().join(", "), why))
+        replicas.describe_first_lagging(connector, limit).await.map(|why| (replicas.names().join(", "), why))
     };
     let (verdict, saw, advice) = match asked.await {
         Ok((names, _)) if names.is_empty() => (

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::open_run::{plan_of, recorded};
+use super::open_run::{plan_of, recorded_state};
 use crate::cluster::journal::{Journal, RunRow};
 use crate::cluster::{ClusterError, Session, snapshot_of};
 use crate::plan::Plan;
@@ -20,7 +20,7 @@ pub(crate) async fn results(journal: &mut Journal, run: &RunRow) -> Result<Vec<S
         return Ok(sent.map(|index| StatementResult { index: *index, state: StatementState::Applied }).collect());
     }
     let last = journal.last_entry(&run.id).await?;
-    let Some((run_plan, state)) = recorded(&plan, last.as_ref()) else { return Ok(Vec::new()) };
+    let Some((run_plan, state)) = recorded_state(&plan, last.as_ref()) else { return Ok(Vec::new()) };
     let mut results = state.results(&run_plan);
     // What a person has done by hand about the last pass is unknown.
     let by_hand = plan.passes.get(state.pass).filter(|_| run.state == RunState::Forgotten);
@@ -46,15 +46,15 @@ pub(crate) async fn unfinished(journal: &mut Journal, run: &RunRow) -> Result<Op
     }
     let end = journal.last_entry(&run.id).await?.filter(|entry| entry.step == "end");
     let Some(plan) = plan_of(run) else { return Ok(None) };
-    let state = recorded(&plan, end.as_ref()).filter(|(plan, state)| state.is_between_statements(plan));
+    let state = recorded_state(&plan, end.as_ref()).filter(|(plan, state)| state.is_between_statements(plan));
     Ok(state.and_then(|(run_plan, state)| {
-        let next = state.results(&run_plan).into_iter().find(|result| !result.state.stays())?.index;
+        let next = state.results(&run_plan).into_iter().find(|result| !result.state.has_left_change())?.index;
         Some(Unfinished { records: records(&plan, state.reached()), plan, next })
     }))
 }
 
 /// The field of a run's summary that holds the [`program_digests`] at its end.
-pub(crate) const PROGRAMS_LEFT: &str = "programs_left";
+pub(crate) const PROGRAM_DIGESTS_KEY: &str = "programs_left";
 
 /// A digest of each view, trigger, routine and event that a revert of the plan would replace, by [`program_name`].
 /// It is `None` for one that does not exist.
@@ -68,7 +68,7 @@ pub(crate) async fn program_digests(
     let digest = |object: &Object| {
         let Definition::Known { sql, .. } = now.objects.get(object)? else { return None };
         // A later run and its revert spell the head of a CREATE otherwise. Only one node knows an event's status.
-        let sql = Declared::parse(sql, plan.dialect()).map_or_else(|| sql.clone(), |it| it.on_trial());
+        let sql = Declared::parse(sql, plan.dialect()).map_or_else(|| sql.clone(), |it| it.scratch_statement());
         Definition::Known { context: Vec::new(), sql }.fingerprint()
     };
     Ok(objects.iter().map(|object| (program_name(object), digest(object))).collect())

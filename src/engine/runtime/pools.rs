@@ -14,14 +14,14 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const SAMPLE: Duration = Duration::from_millis(1500);
 
 /// A node's clients, without read-only accounts and ignored users.
-pub(crate) async fn writing(list: &mut ProcessList<'_>) -> Result<Vec<Client>, ClusterError> {
+pub(crate) async fn writing_clients(list: &mut ProcessList<'_>) -> Result<Vec<Client>, ClusterError> {
     let mut clients = list.read().await?;
     clients.retain(|client| !client.bystander);
     Ok(clients)
 }
 
 /// The current clients that are still connected after `time`, except those that a drain would close as unused.
-pub(crate) async fn staying<E>(
+pub(crate) async fn clients_that_stay<E>(
     mut list: impl AsyncFnMut() -> Result<Vec<Client>, E>,
     policy: &Policy,
     time: Duration,
@@ -38,10 +38,10 @@ pub(crate) async fn staying<E>(
 }
 
 /// The users and hosts that keep pooled connections on any node, as text; `None` if there are none.
-pub(crate) async fn on_any_node(connector: &Connector, policy: &Policy) -> Option<String> {
+pub(crate) async fn describe_pool_users(connector: &Connector, policy: &Policy) -> Option<String> {
     let look = async |session: &mut Session| {
         let mut list = ProcessList::new(session, Vec::new(), Vec::new(), &policy.ignore_users);
-        staying(async || writing(&mut list).await, policy, SAMPLE).await
+        clients_that_stay(async || writing_clients(&mut list).await, policy, SAMPLE).await
     };
     let all: Vec<Client> = connector.observe_all(look).await.into_iter().flatten().flatten().collect();
     (!all.is_empty()).then(|| by_user_and_host(&all))

@@ -53,7 +53,7 @@ impl<'a> ProcessList<'a> {
         Self { session, ours, monitors, bystanders, asked: 0 }
     }
 
-    async fn is_bystander(&mut self, user: &str) -> Result<bool, ClusterError> {
+    async fn is_read_only_user(&mut self, user: &str) -> Result<bool, ClusterError> {
         if !self.bystanders.contains_key(user) {
             self.bystanders.insert(user.to_owned(), only_reads(self.session, user).await?);
         }
@@ -76,7 +76,7 @@ impl<'a> ProcessList<'a> {
                 let user: String = row.get("USER")?;
                 clients.push(Client {
                     id,
-                    bystander: self.is_bystander(&user).await?,
+                    bystander: self.is_read_only_user(&user).await?,
                     user,
                     host: row.get("HOST")?,
                     command: row.get("COMMAND")?,
@@ -134,8 +134,14 @@ impl<'a> ProcessList<'a> {
 
     /// Kills the clients whose transaction or statement has only just begun. Longer ones may finish, since they would lose more.
     async fn close_those_in_short_transactions(&mut self, clients: &[Client]) -> Result<usize, ClusterError> {
-        const LONG: &str = "SELECT trx_mysql_thread_id FROM information_schema.INNODB_TRX WHERE trx_started <= NOW() - INTERVAL 2 SECOND";
-        let long = self.session.query(LONG).await?.iter().map(|row| row.get(0)).collect::<Result<Vec<u64>, _>>()?;
+        const LONG_TRANSACTIONS_QUERY: &str = "SELECT trx_mysql_thread_id FROM information_schema.INNODB_TRX WHERE trx_started <= NOW() - INTERVAL 2 SECOND";
+        let long = self
+            .session
+            .query(LONG_TRANSACTIONS_QUERY)
+            .await?
+            .iter()
+            .map(|row| row.get(0))
+            .collect::<Result<Vec<u64>, _>>()?;
         let is_short = |client: &&Client| {
             !long.contains(&client.id) && (client.command == "Sleep" || client.since < Duration::from_secs(1))
         };
@@ -155,7 +161,7 @@ impl<'a> ProcessList<'a> {
         Ok(closed)
     }
 
-    fn trouble(&self, error: &ClusterError) -> Error {
+    fn unreachable_error(&self, error: &ClusterError) -> Error {
         Error::new(Trouble::Unreachable, format!("node {}", self.session.node()), error.to_string())
     }
 }
@@ -186,28 +192,28 @@ impl Clients for ProcessList<'_> {
     fn list(&mut self) -> Pending<'_, Vec<Client>> {
         Box::pin(async move {
             let result = self.read().await;
-            result.map_err(|error| self.trouble(&error))
+            result.map_err(|error| self.unreachable_error(&error))
         })
     }
 
     fn close_idle<'a>(&'a mut self, idle: &'a [Client]) -> Pending<'a, usize> {
         Box::pin(async move {
             let result = self.close_those_still_idle(idle).await;
-            result.map_err(|error| self.trouble(&error))
+            result.map_err(|error| self.unreachable_error(&error))
         })
     }
 
     fn close_busy<'a>(&'a mut self, clients: &'a [Client]) -> Pending<'a, usize> {
         Box::pin(async move {
             let result = self.close_those_in_short_transactions(clients).await;
-            result.map_err(|error| self.trouble(&error))
+            result.map_err(|error| self.unreachable_error(&error))
         })
     }
 
     fn close_all<'a>(&'a mut self, clients: &'a [Client]) -> Pending<'a, usize> {
         Box::pin(async move {
             let result = self.close(clients).await;
-            result.map_err(|error| self.trouble(&error))
+            result.map_err(|error| self.unreachable_error(&error))
         })
     }
 }

@@ -19,15 +19,15 @@ use crate::report::track::{Chunk, Meter, Note, Reading, RunProgress, Segment, no
 use crate::run::Outcome;
 use crate::run::hang::Hang;
 
-/// How often a run writes its status to the journal. The interval grows to `SAY_SELDOM` as the run gets longer.
-const SAY: Duration = Duration::from_secs(2);
-const SAY_SELDOM: Duration = Duration::from_secs(10);
+/// How often a run writes its status to the journal. The interval grows to `MAX_STATUS_INTERVAL` as the run gets longer.
+const MIN_STATUS_INTERVAL: Duration = Duration::from_secs(2);
+const MAX_STATUS_INTERVAL: Duration = Duration::from_secs(10);
 /// How long a run may wait before a person is notified.
-const PATIENCE: Duration = Duration::from_secs(30);
+const WAIT_BEFORE_NOTIFYING: Duration = Duration::from_secs(30);
 /// How many health samples are written to the journal together.
-const POINTS: usize = 10;
+const SAMPLES_PER_BATCH: usize = 10;
 /// The longest time that health samples are buffered before they are written.
-const KEEP: Duration = Duration::from_secs(60);
+const MAX_SAMPLE_BUFFER_TIME: Duration = Duration::from_secs(60);
 
 /// Holds what a run has reported so far. Clones share it.
 #[derive(Clone, Debug, Default)]
@@ -54,7 +54,7 @@ struct Inner {
     announced: Option<(&'static str, String)>,
     /// The run is nested in another one, which sends the start and end notifications.
     part: bool,
-    /// What the run is waiting for, and since when. After [`PATIENCE`], a person is notified.
+    /// What the run is waiting for, and since when. After [`WAIT_BEFORE_NOTIFYING`], a person is notified.
     waits: Option<(String, Instant)>,
     /// The run of `migrate` that holds the lease. It has no events of its own.
     enclosing: Option<RunProgress>,
@@ -126,12 +126,12 @@ impl Inner {
     }
 
     /// Notes that the run is waiting. A new text for a wait in progress keeps its start time.
-    fn waits(&mut self, text: String) {
+    fn note_wait(&mut self, text: String) {
         let since = self.waits.take().map_or_else(Instant::now, |(_, since)| since);
         self.waits = Some((text, since));
     }
 
-    fn goes_on(&mut self) {
+    fn end_wait(&mut self) {
         self.waits = None;
         self.progress.needs_person = self.hang.is_some();
     }
@@ -143,12 +143,12 @@ impl Recorder {
         self.inner().end_row_changes();
     }
 
-    /// Notes that `command` is about to begin a run, so that [`Recorder::not_begun`] can notify if it fails before.
-    pub(crate) fn announce(&self, command: &'static str, settings: &Settings) {
+    /// Notes that `command` is about to begin a run, so that [`Recorder::notify_if_not_begun`] can notify if it fails before.
+    pub(crate) fn note_upcoming_run(&self, command: &'static str, settings: &Settings) {
         self.inner().announced = Some((command, settings.notify.clone()));
     }
 
-    /// Notes a run that notifies of its own start and end, so that [`Recorder::not_begun`] sends nothing.
+    /// Notes a run that notifies of its own start and end, so that [`Recorder::notify_if_not_begun`] sends nothing.
     pub(crate) fn begin_enclosing(&self, progress: &RunProgress, notify: &str) {
         let mut inner = self.inner();
         inner.announced = None;
@@ -189,12 +189,12 @@ impl Recorder {
     }
 
     /// Notes that a node is out of service at the run's end, so that the last notification asks for a person.
-    pub(crate) fn lacks_node(&self) {
+    pub(crate) fn note_node_out_of_service(&self) {
         self.inner().progress.lacks_node = true;
     }
 
     /// Sends the notification for a command that failed before its run began. Does nothing otherwise.
-    pub(crate) fn not_begun(&self, failure: &Failure) {
+    pub(crate) fn notify_if_not_begun(&self, failure: &Failure) {
         let Some((command, notify)) = self.inner().announced.take() else { return };
         let mut progress = before_run(command);
         // Include the hints, because the recipient has not seen the terminal.
@@ -233,12 +233,12 @@ impl Recorder {
     }
 
     /// Marks the run as nested in another one, which sends the start and end notifications.
-    pub(crate) fn is_part(&self) {
+    pub(crate) fn mark_as_nested(&self) {
         self.inner().part = true;
     }
 
     /// Restores the statement durations measured before the run was resumed.
-    pub(crate) fn took(&self, took: Vec<(usize, f64)>) {
+    pub(crate) fn restore_durations(&self, took: Vec<(usize, f64)>) {
         self.inner().progress.took = took;
     }
 
@@ -259,42 +259,42 @@ impl Recorder {
         match &event.event {
             Event::RunStarted { title, .. } => inner.notify(News::Started, title),
             Event::RunFinished { text, .. } | Event::Upgrade { event: UpgradeEvent::RunFinished { .. }, text, .. } => {
-                inner.goes_on();
+                inner.end_wait();
                 inner.notify(News::Finished, text);
             }
-            Event::Waiting { text } => inner.waits(text.clone()),
+            Event::Waiting { text } => inner.note_wait(text.clone()),
             Event::Paused { reason, text, .. } if reason == "hold" => {
-                inner.goes_on();
+                inner.end_wait();
                 inner.progress.needs_person = true;
                 inner.notify(News::Waiting, text);
             }
             Event::DrainStarted { .. } => {
                 let text = inner.progress.doing.clone();
-                inner.goes_on();
-                inner.waits(text);
+                inner.end_wait();
+                inner.note_wait(text);
             }
             Event::DrainProgress { .. } | Event::Check { .. } | Event::Hint { .. } => {}
-            _ => inner.goes_on(),
+            _ => inner.end_wait(),
         }
     }
 
     /// Records that the run waits for the user's answer to `question`; `None` once it is answered.
-    pub(crate) fn asks(&self, question: Option<&str>) {
+    pub(crate) fn set_pending_question(&self, question: Option<&str>) {
         let mut inner = self.inner();
-        inner.goes_on();
+        inner.end_wait();
         if let Some(question) = question {
             question.clone_into(&mut inner.progress.doing);
-            inner.waits(question.to_owned());
+            inner.note_wait(question.to_owned());
         }
     }
 
     /// Stores the latest health sample of a node.
-    pub(crate) fn reading(&self, node: &str, reading: Reading) {
+    pub(crate) fn store_reading(&self, node: &str, reading: Reading) {
         self.inner().meter.read(node, now(), reading);
     }
 
     /// Called once a second: closes that second's health sample, and notifies if a wait has lasted too long.
-    pub(crate) fn second(&self) {
+    pub(crate) fn tick_second(&self) {
         let mut inner = self.inner();
         let millis = inner.committing.map_or(0, |since| millis(since.elapsed()));
         inner.meter.committed(millis);
@@ -303,7 +303,7 @@ impl Recorder {
             progress.beat(pulse);
         }
         if !inner.progress.needs_person
-            && let Some((text, _)) = inner.waits.clone().filter(|(_, since)| since.elapsed() > PATIENCE)
+            && let Some((text, _)) = inner.waits.clone().filter(|(_, since)| since.elapsed() > WAIT_BEFORE_NOTIFYING)
         {
             inner.progress.needs_person = true;
             inner.notify(News::Waiting, &text);
@@ -322,15 +322,15 @@ impl Recorder {
     }
 
     /// The status and the next batch of the record, if it is time to write them. `last` forces both.
-    fn due(&self, last: bool) -> Option<(RunProgress, Option<Chunk>)> {
+    fn take_due_batch(&self, last: bool) -> Option<(RunProgress, Option<Chunk>)> {
         let mut inner = self.inner();
         let since = |at: Option<Instant>| at.map_or(Duration::MAX, |at| at.elapsed());
         let length = Duration::try_from_secs_f64(now() - inner.progress.began).unwrap_or_default();
-        let pause = (length / 600).clamp(SAY, SAY_SELDOM);
+        let pause = (length / 600).clamp(MIN_STATUS_INTERVAL, MAX_STATUS_INTERVAL);
         let sent = inner.sql_log.take();
         let news = !sent.is_empty() || !inner.notes.is_empty() || !inner.checks.is_empty();
         let points = inner.meter.waiting();
-        let full = points >= POINTS || (points > 0 && since(inner.kept) > KEEP);
+        let full = points >= SAMPLES_PER_BATCH || (points > 0 && since(inner.kept) > MAX_SAMPLE_BUFFER_TIME);
         if !(last || news || full || since(inner.written) > pause) {
             return None;
         }
@@ -347,7 +347,7 @@ impl Recorder {
 
     /// Writes the status and the record to the journal if they are due. `number` is the sequence number of the next batch.
     pub(crate) async fn write(&self, journal: &mut Journal, run: &str, number: &mut u64, last: bool) {
-        let Some((progress, chunk)) = self.due(last) else { return };
+        let Some((progress, chunk)) = self.take_due_batch(last) else { return };
         let now = serde_json::to_string(&progress).unwrap_or_default();
         let body = chunk.as_ref().and_then(|chunk| serde_json::to_string(chunk).ok());
         let part = body.as_deref().map(|body| (*number, body));
@@ -383,12 +383,12 @@ mod tests {
         recorder.begin(vec!["n1".to_owned()], Vec::new(), "");
         let report = |event| recorder.event(&Stamped { v: 1, ts: String::new(), run: "r".into(), at: 0.0, event });
         let needed = || {
-            recorder.second();
+            recorder.tick_second();
             recorder.progress().needs_person
         };
         report(Event::DrainStarted { node: "n1".into() });
         assert!(!needed());
-        let long_ago = Instant::now().checked_sub(PATIENCE * 2).unwrap();
+        let long_ago = Instant::now().checked_sub(WAIT_BEFORE_NOTIFYING * 2).unwrap();
         recorder.inner().waits.as_mut().unwrap().1 = long_ago;
         report(Event::DrainProgress { node: "n1".into(), sessions: None, clients: 3 });
         assert!(needed());
@@ -409,8 +409,8 @@ mod tests {
     #[test]
     fn news_and_the_end_are_written_at_once() {
         let recorder = Recorder::default();
-        let notes = |last| recorder.due(last).and_then(|(_, chunk)| chunk).map(|chunk| chunk.notes.len());
-        assert!(matches!(recorder.due(false), Some((_, None))), "at first only the status is due");
+        let notes = |last| recorder.take_due_batch(last).and_then(|(_, chunk)| chunk).map(|chunk| chunk.notes.len());
+        assert!(matches!(recorder.take_due_batch(false), Some((_, None))), "at first only the status is due");
         recorder.event(&stamped("r", 0.0, Event::Waiting { text: "The copy pauses.".into() }));
         assert_eq!([false, false, true].map(notes), [Some(1), None, Some(0)]);
     }

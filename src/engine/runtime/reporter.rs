@@ -13,7 +13,7 @@ use crate::plan::check::{Finding, Verdict};
 use crate::run::Outcome;
 
 /// The interval at which an unchanged waiting message is repeated.
-const WAITING_AGAIN: Duration = Duration::from_secs(10);
+const WAIT_REPEAT_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The receiver of a run's events, such as the terminal.
 pub trait Listener: EventSink {
@@ -60,8 +60,8 @@ impl<'a> Reporter<'a> {
     }
 
     /// Reports what the run waits for: when it is something new, and now and then.
-    pub(crate) fn waiting(&mut self, why: &str) {
-        let known = self.waiting.as_ref().is_some_and(|(text, at)| text == why && at.elapsed() < WAITING_AGAIN);
+    pub(crate) fn report_waiting(&mut self, why: &str) {
+        let known = self.waiting.as_ref().is_some_and(|(text, at)| text == why && at.elapsed() < WAIT_REPEAT_INTERVAL);
         if !known {
             self.waiting = Some((why.to_owned(), Instant::now()));
             self.report(Event::Waiting { text: why.to_owned() });
@@ -69,18 +69,18 @@ impl<'a> Reporter<'a> {
     }
 
     /// Awaits work that has no progress to show, and says every few seconds that it goes on.
-    pub(crate) async fn during<T>(&mut self, what: &str, work: impl Future<Output = T>) -> T {
+    pub(crate) async fn report_while_awaiting<T>(&mut self, what: &str, work: impl Future<Output = T>) -> T {
         const INTERVAL: Duration = Duration::from_secs(5);
         let (mut work, began) = (std::pin::pin!(work), Instant::now());
         loop {
             match tokio::time::timeout(INTERVAL, &mut work).await {
                 Ok(done) => return done,
-                Err(_) => self.waiting(&format!("{what}, for {} s now.", began.elapsed().as_secs())),
+                Err(_) => self.report_waiting(&format!("{what}, for {} s now.", began.elapsed().as_secs())),
             }
         }
     }
 
-    pub(crate) fn is_unheard(&self) -> bool {
+    pub(crate) fn is_sink_gone(&self) -> bool {
         self.sink.borrow().is_gone()
     }
 

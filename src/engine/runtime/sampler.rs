@@ -16,7 +16,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The pause before reconnecting to a node that did not answer.
 const RECONNECT_PAUSE: Duration = Duration::from_secs(5);
 /// How long the end of a run waits for the sessions to be closed politely.
-const FAREWELL: Duration = Duration::from_millis(500);
+const CLOSE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The thread ids of the sampling sessions, so that a drain does not count them as clients.
 #[derive(Debug, Default)]
@@ -43,10 +43,10 @@ impl Sampler {
             .iter()
             .map(|node| {
                 let (connector, node, recorder) = (connector.clone(), node.clone(), recorder.clone());
-                tokio::spawn(ask(connector, node, recorder, Arc::clone(&sessions), stopped.clone()))
+                tokio::spawn(keep_sampling_node(connector, node, recorder, Arc::clone(&sessions), stopped.clone()))
             })
             .collect();
-        tasks.push(tokio::spawn(count(recorder.clone(), stopped)));
+        tasks.push(tokio::spawn(tick_recorder(recorder.clone(), stopped)));
         Self { sessions, stop, tasks }
     }
 
@@ -64,7 +64,7 @@ impl Sampler {
 
     pub(crate) async fn stop(mut self) {
         let _ = self.stop.send(true);
-        let deadline = Instant::now() + FAREWELL;
+        let deadline = Instant::now() + CLOSE_TIMEOUT;
         for task in &mut self.tasks {
             let _ = tokio::time::timeout_at(deadline, task).await;
         }
@@ -82,19 +82,19 @@ fn lock(sessions: &Mutex<Sessions>) -> MutexGuard<'_, Sessions> {
 }
 
 /// Ticks the recorder once a second until stopped.
-async fn count(recorder: Recorder, mut stopped: watch::Receiver<bool>) {
+async fn tick_recorder(recorder: Recorder, mut stopped: watch::Receiver<bool>) {
     let mut seconds = interval(POLL_INTERVAL);
     seconds.set_missed_tick_behavior(MissedTickBehavior::Skip);
     loop {
         tokio::select! {
             _ = stopped.changed() => return,
-            _ = seconds.tick() => recorder.second(),
+            _ = seconds.tick() => recorder.tick_second(),
         }
     }
 }
 
 /// Samples one node until stopped, reconnecting after errors.
-async fn ask(
+async fn keep_sampling_node(
     connector: Connector,
     node: Node,
     recorder: Recorder,
@@ -151,7 +151,7 @@ async fn watch_node(
         let seconds = (next.at - last.at).as_secs_f64().max(0.001);
         // The subtraction saturates, because the server's counters may have been reset between two samples.
         let paused = next.paused.saturating_sub(last.paused) as f64 / 1e9;
-        recorder.reading(
+        recorder.store_reading(
             node,
             Reading {
                 writes: next.writes.saturating_sub(last.writes) as f64 / seconds,
@@ -185,6 +185,6 @@ mod tests {
     async fn the_end_waits_for_no_full_second() {
         let (stop, stopped) = watch::channel(false);
         stop.send(true).unwrap();
-        assert!(count(Recorder::default(), stopped).now_or_never().is_some());
+        assert!(tick_recorder(Recorder::default(), stopped).now_or_never().is_some());
     }
 }

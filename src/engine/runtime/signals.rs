@@ -89,7 +89,7 @@ impl Halt {
     }
 
     /// Waits until a halt is requested, and returns its cause.
-    pub(crate) async fn asked(&self) -> String {
+    pub(crate) async fn wait_for_request(&self) -> String {
         let _ = self.0.subscribe().wait_for(Option::is_some).await;
         self.0.send_replace(None).unwrap_or_default()
     }
@@ -109,7 +109,7 @@ impl Stop {
     }
 
     /// Waits until a stop is requested.
-    pub(crate) async fn asked(&self) {
+    pub(crate) async fn wait_for_request(&self) {
         self.wake.notified().await;
     }
 }

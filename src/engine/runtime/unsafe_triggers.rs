@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::cluster::{ClusterError, Connector, Session};
-use crate::ddl::handler::unsafe_handler::{OF_MIRROR, OF_WATCH};
+use crate::ddl::handler::unsafe_handler::{MIRROR_HANDLER, WATCH_HANDLER};
 use crate::plan::GUARD_PREFIX;
 use crate::sql::TableName;
 
@@ -11,8 +11,8 @@ use crate::sql::TableName;
 pub(crate) async fn on_node(session: &mut Session) -> Result<Vec<(TableName, String)>, ClusterError> {
     let sql = format!(
         "SELECT trigger_schema, event_object_table, trigger_name FROM information_schema.triggers WHERE \
-         LEFT(trigger_name, {}) = '{GUARD_PREFIX}' AND (LOCATE('{OF_MIRROR}', action_statement) OR \
-         LOCATE('{OF_WATCH}', action_statement))",
+         LEFT(trigger_name, {}) = '{GUARD_PREFIX}' AND (LOCATE('{MIRROR_HANDLER}', action_statement) OR \
+         LOCATE('{WATCH_HANDLER}', action_statement))",
         GUARD_PREFIX.len()
     );
     let rows = session.query(&sql).await?;

@@ -3,8 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::session::{LIMIT, has_safe_engines, unreplicated};
-use crate::cluster::{ClusterError, Connector, Session, quote_name, quote_text, server_only};
+use super::session::{TRIAL_STATEMENT_TIMEOUT, has_safe_engines, unreplicated};
+use crate::cluster::{ClusterError, Connector, Session, ignore_server_error, quote_name, quote_text};
 use crate::ddl::ast::DatabaseDef;
 use crate::ddl::model::Settings;
 use crate::plan::facts::TableName;
@@ -13,7 +13,7 @@ use crate::sql::{Dialect, Token, replaced, tokens};
 use crate::verify::SCRATCH_PREFIX;
 
 /// Drops the scratch databases of killed processes. Each name contains the id of the session that created it.
-pub(crate) async fn clean(connector: &Connector) {
+pub(crate) async fn drop_orphaned_databases(connector: &Connector) {
     if connector.is_read_only() {
         return;
     }
@@ -39,7 +39,7 @@ pub(crate) async fn clean(connector: &Connector) {
         }
         Ok::<_, ClusterError>(())
     });
-    for error in left.await.into_iter().filter_map(Result::err).filter(|error| !error.is_connect()) {
+    for error in left.await.into_iter().filter_map(Result::err).filter(|error| !error.is_connect_failure()) {
         tracing::info!("The scratch databases of an earlier plan could not be searched. {error}");
     }
 }
@@ -51,7 +51,7 @@ async fn drop_database(session: &mut Session, name: &str) -> Result<(), ClusterE
 }
 
 /// Tables with more partitions get no scratch copy: each partition is a file, so it would take too long.
-const PARTITIONS: usize = 64;
+const MAX_PARTITIONS: usize = 64;
 
 /// How closely a scratch copy matches the real table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -95,7 +95,7 @@ impl ScratchDatabase {
                    LOWER(schema_name) NOT IN ('information_schema', 'performance_schema')";
         for row in session.query(sql).await?.iter() {
             let (database, charset, collation): (String, String, String) = (row.get(0)?, row.get(1)?, row.get(2)?);
-            scratch.name(&database);
+            scratch.assign_scratch_name(&database);
             scratch.defaults.insert(scratch.fold(&database), format!(" CHARACTER SET {charset} COLLATE {collation}"));
         }
         Ok(scratch)
@@ -107,7 +107,7 @@ impl ScratchDatabase {
     }
 
     /// The scratch name of a database. It gets one if it has none.
-    fn name(&mut self, database: &str) -> String {
+    fn assign_scratch_name(&mut self, database: &str) -> String {
         let database = self.fold(database);
         if let Some(scratch) = self.names.get(&database) {
             return scratch.clone();
@@ -119,7 +119,7 @@ impl ScratchDatabase {
     }
 
     /// The scratch name of a database, if it was passed to `add`.
-    pub(crate) fn of(&self, database: &str) -> Option<&String> {
+    pub(crate) fn scratch_name_of(&self, database: &str) -> Option<&String> {
         let database = self.fold(database);
         self.names.get(&database).filter(|_| self.wanted.contains(&database))
     }
@@ -140,7 +140,7 @@ impl ScratchDatabase {
         if !self.wanted.insert(self.fold(database)) {
             return Ok(());
         }
-        let scratch = self.name(database);
+        let scratch = self.assign_scratch_name(database);
         let defaults = self.defaults.get(&self.fold(database)).cloned().or_else(|| may_be_made.then(String::new));
         if let Some(defaults) = defaults {
             session.query(&format!("CREATE OR REPLACE DATABASE {}{defaults}", quote_name(&scratch))).await?;
@@ -149,18 +149,18 @@ impl ScratchDatabase {
     }
 
     /// The statement that gives a new database's scratch database its character set and collation, which tables inherit.
-    pub(super) fn with_defaults_of(&self, new: &DatabaseDef) -> Option<String> {
+    pub(super) fn charset_defaults_sql(&self, new: &DatabaseDef) -> Option<String> {
         let name = &new.name.as_ref()?.value;
         let inherited = new.options.iter().filter(|it| it.name == "charset" || it.name == "collate");
         let options = String::from_iter(inherited.map(|it| format!(" {} {}", it.name, quote_name(&it.value))));
         if options.is_empty() || self.defaults.contains_key(&self.fold(name)) {
             return None;
         }
-        Some(format!("ALTER DATABASE {}{options}", quote_name(self.of(name)?)))
+        Some(format!("ALTER DATABASE {}{options}", quote_name(self.scratch_name_of(name)?)))
     }
 
     /// Drops the scratch databases and closes the session. An interrupted session may still be running a statement, so its
-    /// databases are left for a later [`clean`].
+    /// databases are left for a later [`drop_orphaned_databases`].
     pub(crate) async fn end(&self, mut session: Session) -> Result<(), ClusterError> {
         self.drop_all(&mut session).await?;
         session.close().await;
@@ -179,39 +179,48 @@ impl ScratchDatabase {
 
     /// Copies a table, view or sequence into the scratch database, without rows.
     pub(crate) async fn copy_one(&self, session: &mut Session, name: &TableName) -> Result<Likeness, ClusterError> {
-        self.copied(session, name, false).await
+        self.copy_definition(session, name, false).await
     }
 
     /// Copies one definition. `is_plain` means that an enclosing copy has already cleared `sql_mode` and `foreign_key_checks`.
-    async fn copied(&self, session: &mut Session, name: &TableName, is_plain: bool) -> Result<Likeness, ClusterError> {
+    async fn copy_definition(
+        &self,
+        session: &mut Session,
+        name: &TableName,
+        is_plain: bool,
+    ) -> Result<Likeness, ClusterError> {
         /// The errors for a missing table or database.
-        const ABSENT: [u16; 2] = [server_error::NO_SUCH_TABLE, server_error::BAD_DB_ERROR];
-        let Some(scratch) = self.of(&name.database) else { return Ok(Likeness::None) };
-        let shown = match shown(session, &show(&name.database, &name.table)).await {
+        const MISSING_OBJECT_ERRORS: [u16; 2] = [server_error::NO_SUCH_TABLE, server_error::BAD_DB_ERROR];
+        let Some(scratch) = self.scratch_name_of(&name.database) else { return Ok(Likeness::None) };
+        let shown = match read_definition(session, &show_create_sql(&name.database, &name.table)).await {
             Ok(shown) => shown,
-            Err(ClusterError::Server { code, .. }) if ABSENT.contains(&code) => return Ok(Likeness::Same),
+            Err(ClusterError::Server { code, .. }) if MISSING_OBJECT_ERRORS.contains(&code) => {
+                return Ok(Likeness::Same);
+            }
             Err(ClusterError::Server { .. }) => return Ok(Likeness::None),
             Err(error) => return Err(error),
         };
         // A copy must not write files in places of the real table's, nor reach other servers.
         let dialect = Dialect { ansi_quotes: false, ..self.settings.dialect };
         let elsewhere = ["DATA DIRECTORY", "INDEX DIRECTORY", "CONNECTION="].iter().any(|word| shown.contains(word));
-        if !has_safe_engines(&shown, dialect) || elsewhere || partitions(&shown) > PARTITIONS {
+        if !has_safe_engines(&shown, dialect) || elsewhere || partitions(&shown) > MAX_PARTITIONS {
             return Ok(Likeness::None);
         }
         // Cut a MERGE table's UNION, its last option: the member tables are not copied, and it serves as well without them.
         let alone = shown.rfind(" UNION=(").filter(|_| shown.contains(") ENGINE=MRG_MyISAM"));
         let create = match crate::cluster::exact_table(session, name, &shown[..alone.unwrap_or(shown.len())]).await {
             Err(ClusterError::Server { .. }) => return Ok(Likeness::None),
-            exact => self.renamed(&exact?, dialect),
+            exact => self.with_scratch_names(&exact?, dialect),
         };
         // Empty `sql_mode` matches the backquotes of SHOW CREATE. Foreign key checks are off, as tables come in any order.
-        const PLAIN: &str = "SET @galera_schema_mode = @@sql_mode; SET @galera_schema_checks = @@foreign_key_checks; \
+        const CLEAR_MODE_AND_FK_CHECKS: &str = "SET @galera_schema_mode = @@sql_mode; SET @galera_schema_checks = @@foreign_key_checks; \
                              SET SESSION sql_mode = '', foreign_key_checks = 0";
-        const BACK: &str = "SET SESSION sql_mode = @galera_schema_mode, foreign_key_checks = @galera_schema_checks";
-        let (plain, back) = if is_plain { ("DO 0", "DO 0") } else { (PLAIN, BACK) };
+        const RESTORE_MODE_AND_FK_CHECKS: &str =
+            "SET SESSION sql_mode = @galera_schema_mode, foreign_key_checks = @galera_schema_checks";
+        let (plain, back) =
+            if is_plain { ("DO 0", "DO 0") } else { (CLEAR_MODE_AND_FK_CHECKS, RESTORE_MODE_AND_FK_CHECKS) };
         let enter = format!("{plain}; USE {}", quote_name(scratch));
-        session.send_ahead(&[&enter, &create, &self.show(name), back]).await?;
+        session.send_ahead(&[&enter, &create, &self.show_create_copy_sql(name), back]).await?;
         session.query_all(&enter).await?;
         let likeness = self.make_copy(session, name, &create, &shown).await?;
         session.query(back).await?;
@@ -232,7 +241,7 @@ impl ScratchDatabase {
             made => made,
         };
         match made {
-            Ok(()) => match self.shown(session, name).await {
+            Ok(()) => match self.read_copy_definition(session, name).await {
                 Ok(copy) if copy == shown => Ok(Likeness::Same),
                 Ok(_) => Ok(Likeness::Reworded),
                 // A MERGE table whose member tables were not copied.
@@ -243,7 +252,7 @@ impl ScratchDatabase {
                 if !shown.starts_with("CREATE TABLE") {
                     // The view cannot be copied, so create a placeholder that at least takes its name.
                     let view = format!("CREATE VIEW {} AS SELECT 1", quote_name(&name.table));
-                    server_only(session.query(&view).await)?;
+                    ignore_server_error(session.query(&view).await)?;
                 }
                 Ok(Likeness::None)
             }
@@ -259,17 +268,17 @@ impl ScratchDatabase {
         name: &TableName,
         keys: &[String],
     ) -> Result<bool, ClusterError> {
-        let Some(scratch) = self.of(&name.database) else { return Ok(false) };
-        let Ok(plain) = self.shown(session, name).await else { return Ok(false) };
-        let Some(create) = by_foreign_keys(&plain, keys) else { return Ok(false) };
+        let Some(scratch) = self.scratch_name_of(&name.database) else { return Ok(false) };
+        let Ok(plain) = self.read_copy_definition(session, name).await else { return Ok(false) };
+        let Some(create) = with_implicit_keys(&plain, keys) else { return Ok(false) };
         let dialect = Dialect { ansi_quotes: false, ..self.settings.dialect };
         session.query(&format!("USE {}", quote_name(scratch))).await?;
         for create in [&create, &plain] {
-            let replace = self.renamed(create, dialect).replacen("CREATE", "CREATE OR REPLACE", 1);
-            server_only(
+            let replace = self.with_scratch_names(create, dialect).replacen("CREATE", "CREATE OR REPLACE", 1);
+            ignore_server_error(
                 session.query(&format!("SET STATEMENT sql_mode = '', foreign_key_checks = 0 FOR {replace}")).await,
             )?;
-            if self.shown(session, name).await.is_ok_and(|copy| copy == plain) {
+            if self.read_copy_definition(session, name).await.is_ok_and(|copy| copy == plain) {
                 return Ok(*create != plain);
             }
         }
@@ -284,7 +293,7 @@ impl ScratchDatabase {
         database: &str,
         trigger: &str,
     ) -> Result<bool, ClusterError> {
-        let Some(scratch) = self.of(database) else { return Ok(false) };
+        let Some(scratch) = self.scratch_name_of(database) else { return Ok(false) };
         let show = format!("SHOW CREATE TRIGGER {}.{}", quote_name(database), quote_name(trigger));
         let rows = match session.query(&show).await {
             Err(ClusterError::Server { .. }) => return Ok(false),
@@ -292,7 +301,7 @@ impl ScratchDatabase {
         };
         let Some(row) = rows.first() else { return Ok(false) };
         let (mode, create): (String, Option<String>) = (row.get(1)?, row.get(2)?);
-        let create = self.renamed(&create.unwrap_or_default(), self.settings.dialect.with_sql_mode(&mode));
+        let create = self.with_scratch_names(&create.unwrap_or_default(), self.settings.dialect.with_sql_mode(&mode));
         let mode = format!(
             "USE {}; SET @galera_schema_mode = @@sql_mode; SET SESSION sql_mode = {}",
             quote_name(scratch),
@@ -301,23 +310,30 @@ impl ScratchDatabase {
         session.query_all(&mode).await?;
         let made = session.query(&create).await;
         let is_broken = made.as_ref().is_err_and(|error| error.code() == Some(server_error::BAD_FIELD_ERROR));
-        server_only(made)?;
+        ignore_server_error(made)?;
         session.query("SET SESSION sql_mode = @galera_schema_mode").await?;
         Ok(is_broken)
     }
 
     /// What SHOW CREATE TABLE prints of a scratch table, in the names of the real databases.
-    pub(crate) async fn shown(&self, session: &mut Session, name: &TableName) -> Result<String, ClusterError> {
-        Ok(self.real(&shown(session, &self.show(name)).await?))
+    pub(crate) async fn read_copy_definition(
+        &self,
+        session: &mut Session,
+        name: &TableName,
+    ) -> Result<String, ClusterError> {
+        Ok(self.with_real_names(&read_definition(session, &self.show_create_copy_sql(name)).await?))
     }
 
     /// The SHOW CREATE TABLE statement for a table's scratch copy.
-    pub(crate) fn show(&self, name: &TableName) -> String {
-        show(self.of(&name.database).map_or(name.database.as_str(), String::as_str), &name.table)
+    pub(crate) fn show_create_copy_sql(&self, name: &TableName) -> String {
+        show_create_sql(
+            self.scratch_name_of(&name.database).map_or(name.database.as_str(), String::as_str),
+            &name.table,
+        )
     }
 
     /// Replaces scratch database names in a text by the real names.
-    pub(crate) fn real(&self, text: &str) -> String {
+    pub(crate) fn with_real_names(&self, text: &str) -> String {
         let mut parts = text.split(&self.prefix);
         let mut real = parts.next().unwrap_or_default().to_owned();
         for part in parts {
@@ -354,17 +370,19 @@ impl ScratchDatabase {
         let mut asked = BTreeSet::new();
         loop {
             let answer = match copying {
-                true => session.query_all_within(sql, LIMIT).await.map(|_| ()),
-                false => session.one(sql, LIMIT).await.map(|_| ()),
+                true => session.query_all_within(sql, TRIAL_STATEMENT_TIMEOUT).await.map(|_| ()),
+                false => session.one(sql, TRIAL_STATEMENT_TIMEOUT).await.map(|_| ()),
             };
             let Err(error) = answer else { return Ok(()) };
             let ClusterError::Server { code: server_error::NO_SUCH_TABLE, message, .. } = &error else {
                 return Err(error);
             };
-            let Some(name) = self.missing(message).filter(|name| asked.insert(name.clone())) else { return Err(error) };
+            let Some(name) = self.missing_table_in(message).filter(|name| asked.insert(name.clone())) else {
+                return Err(error);
+            };
             let rows = session.query("SELECT DATABASE()").await?;
             let current = rows.iter().next().map(|row| row.get::<Option<String>>(0)).transpose()?.flatten();
-            Box::pin(self.copied(session, &name, copying)).await?;
+            Box::pin(self.copy_definition(session, &name, copying)).await?;
             if let Some(database) = current {
                 session.query(&format!("USE {}", quote_name(&database))).await?;
             }
@@ -372,15 +390,15 @@ impl ScratchDatabase {
     }
 
     /// The real name of the table in the error `Table 'scratch.s' doesn't exist`.
-    fn missing(&self, message: &str) -> Option<TableName> {
+    fn missing_table_in(&self, message: &str) -> Option<TableName> {
         let (scratch, table) = message.split('\'').nth(1)?.split_once('.')?;
-        let database = self.real(scratch);
+        let database = self.with_real_names(scratch);
         (database != scratch).then(|| TableName::new(&database, table))
     }
 
     /// The databases that the SQL uses as qualifiers, and those of them that also occur unqualified and so may be a table or
     /// alias.
-    pub(crate) fn named(&self, sql: &str, dialect: Dialect) -> (BTreeSet<String>, BTreeSet<String>) {
+    pub(crate) fn qualifying_databases(&self, sql: &str, dialect: Dialect) -> (BTreeSet<String>, BTreeSet<String>) {
         let tokens = tokens(sql, dialect);
         let (mut before, mut elsewhere) = (BTreeSet::new(), BTreeSet::new());
         for (at, token) in tokens.iter().enumerate().filter(|(_, token)| token.is_name()) {
@@ -398,7 +416,7 @@ impl ScratchDatabase {
     }
 
     /// Replaces real database names in SQL by their scratch names.
-    pub(crate) fn renamed(&self, sql: &str, dialect: Dialect) -> String {
+    pub(crate) fn with_scratch_names(&self, sql: &str, dialect: Dialect) -> String {
         let tokens = tokens(sql, dialect);
         replaced(sql, &tokens, |at, token| {
             if !is_qualifier(&tokens, at) {
@@ -425,7 +443,7 @@ fn partitions(shown: &str) -> usize {
     named.max(1) * counted.max().unwrap_or(1)
 }
 
-fn show(database: &str, table: &str) -> String {
+fn show_create_sql(database: &str, table: &str) -> String {
     // `sql_mode` affects the quotes and what is printed at all; the time zone affects TIMESTAMP defaults.
     format!(
         "SET STATEMENT sql_mode = '', sql_quote_show_create = 1, time_zone = DEFAULT FOR SHOW CREATE TABLE {}.{}",
@@ -434,14 +452,14 @@ fn show(database: &str, table: &str) -> String {
     )
 }
 
-async fn shown(session: &mut Session, show: &str) -> Result<String, ClusterError> {
+async fn read_definition(session: &mut Session, show: &str) -> Result<String, ClusterError> {
     let rows = session.query(show).await?;
     Ok(rows.iter().next().map(|row| row.get::<String>(1)).transpose()?.unwrap_or_default())
 }
 
 /// Rewrites SHOW CREATE TABLE output so that the foreign keys create `keys` implicitly. `None` if a key has no foreign key.
 /// Relies on the server printing one element per line.
-fn by_foreign_keys(shown: &str, keys: &[String]) -> Option<String> {
+fn with_implicit_keys(shown: &str, keys: &[String]) -> Option<String> {
     let end = shown.rfind("\n) ENGINE=")?;
     let mut lines: Vec<String> = shown[..end].lines().map(|line| line.trim_end_matches(',').to_owned()).collect();
     for key in keys.iter().map(|key| quote_name(key)) {

@@ -5,8 +5,8 @@
 use std::collections::BTreeSet;
 
 use super::database::ScratchDatabase;
-use super::session::on_trial;
-use crate::cluster::{ClusterError, Connector, Node, Session, quote_name, server_only};
+use super::session::open_trial_session;
+use crate::cluster::{ClusterError, Connector, Node, Session, ignore_server_error, quote_name};
 use crate::ddl::ast::KeyType;
 use crate::ddl::model::{Catalog, Key, Table};
 use crate::plan::facts::TableName;
@@ -31,7 +31,7 @@ pub(crate) async fn find(
     if tables.is_empty() {
         return Ok(Vec::new());
     }
-    let mut session = on_trial(connector, node).await?;
+    let mut session = open_trial_session(connector, node).await?;
     // Today's `sql_mode` may refuse the definition of an old table.
     session.query("SET SESSION sql_mode = ''").await?;
     let mut scratch = ScratchDatabase::new(&mut session, &catalog.settings).await?;
@@ -40,8 +40,9 @@ pub(crate) async fn find(
         for (table, keys) in &tables {
             let name = TableName::new(table.database.clone().unwrap_or_default(), &table.name);
             scratch.add(&mut session, &name.database, false).await?;
-            let Some(database) = scratch.of(&name.database) else { continue };
-            let replaced = replaced(&mut session, &TableName::new(database, &name.table), &name, table, keys).await?;
+            let Some(database) = scratch.scratch_name_of(&name.database) else { continue };
+            let replaced =
+                probe_implicit_keys(&mut session, &TableName::new(database, &name.table), &name, table, keys).await?;
             found.push((name, replaced));
         }
         Ok::<(), ClusterError>(())
@@ -61,7 +62,7 @@ fn may_be_implicit(table: &Table, key: &Key, columns: &BTreeSet<String>) -> bool
 }
 
 /// The indexes among `keys` that are implicit: they vanish from an empty copy of the table when an equal index is added.
-async fn replaced(
+async fn probe_implicit_keys(
     session: &mut Session,
     copy: &TableName,
     real: &TableName,
@@ -75,7 +76,7 @@ async fn replaced(
     });
     let copy = copy.quoted();
     session.query(&format!("CREATE TABLE {copy} LIKE {}", real.quoted())).await?;
-    server_only(session.query(&format!("ALTER TABLE {copy} {}", again.collect::<Vec<_>>().join(", "))).await)?;
+    ignore_server_error(session.query(&format!("ALTER TABLE {copy} {}", again.collect::<Vec<_>>().join(", "))).await)?;
     let left = session.query(&format!("SHOW INDEX FROM {copy}")).await?;
     let left: Vec<String> = left.iter().map(|row| row.get("Key_name")).collect::<Result<_, _>>()?;
     Ok(keys.iter().map(|key| key.name.clone()).filter(|name| !left.contains(name)).collect())

@@ -9,11 +9,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use futures_util::future::LocalBoxFuture;
 
 use super::database::{Likeness, ScratchDatabase};
-use super::session::{SQL_MODE, evaluate, has_safe_engines, on_trial, reads_alike, still_on_trial};
-use crate::cluster::{ClusterError, Connector, Node, Session, quote_name, server_only, without_missing_tables};
+use super::session::{
+    SQL_MODE, evaluate, has_safe_engines, has_same_dialect, open_trial_session, restore_trial_settings,
+};
+use crate::cluster::{ClusterError, Connector, Node, Session, ignore_server_error, quote_name, without_missing_tables};
 use crate::ddl::ast::{Body, Kind};
 use crate::ddl::model::Settings;
-use crate::ddl::{Algorithm, Lock, Moves, Reason, in_this_way, parse};
+use crate::ddl::{Algorithm, Lock, Moves, Reason, parse, with_algorithm_and_lock};
 use crate::failure::sentence;
 use crate::plan::facts::{TableFacts, TableName};
 use crate::plan::{Analysis, Level, ServerChoice, StatementRole};
@@ -23,7 +25,7 @@ use crate::sql::{Dialect, hex_text};
 use crate::verify::{Object, ObjectKind};
 
 /// The errors with which the server rejects the requested ALGORITHM or LOCK, because the statement needs a more expensive one.
-const NEEDS_MORE: [u16; 2] =
+const ALGORITHM_OR_LOCK_ERRORS: [u16; 2] =
     [server_error::ALTER_OPERATION_NOT_SUPPORTED, server_error::ALTER_OPERATION_NOT_SUPPORTED_REASON];
 
 /// Errors that are not the statement's fault: full disks, locks, privileges, limits and settings of the node; the
@@ -51,7 +53,7 @@ pub(crate) type RehearsalResults = BTreeMap<usize, RehearsalResult>;
 ///
 /// # Errors
 /// When the account may not do that, or the node does not answer. Nothing but scratch databases was touched; what could not
-/// be dropped is dropped by the next [`super::database::clean`].
+/// be dropped is dropped by the next [`super::database::drop_orphaned_databases`].
 pub(crate) async fn run_on_copies(
     connector: &Connector,
     node: &Node,
@@ -59,18 +61,18 @@ pub(crate) async fn run_on_copies(
     tables: &BTreeMap<TableName, TableFacts>,
     settings: &Settings,
 ) -> Result<RehearsalResults, ClusterError> {
-    let purpose = purpose(analyses);
+    let purpose = session_pool_key(analyses);
     let kept = match &purpose {
-        Some(purpose) => connector.kept_for(node, purpose).await,
+        Some(purpose) => connector.take_kept_session(node, purpose).await,
         None => None,
     };
     let is_set = kept.is_some();
     let mut session = match kept {
         Some(session) => session,
-        None => on_trial(connector, node).await?,
+        None => open_trial_session(connector, node).await?,
     };
     let mut rehearsal = Rehearsal { is_set, ..Rehearsal::new(&mut session, settings).await? };
-    let played = rehearsal.all(&mut session, analyses, tables).await;
+    let played = rehearsal.copy_and_play(&mut session, analyses, tables).await;
     rehearsal.scratch.drop_all(&mut session).await?;
     match purpose.filter(|_| played.is_ok()) {
         Some(purpose) => connector.keep_for(&purpose, session).await,
@@ -81,12 +83,12 @@ pub(crate) async fn run_on_copies(
 
 /// The key under which the rehearsal's session is pooled for reuse. `None` unless all SETs come first and do not affect how
 /// tables are copied.
-fn purpose(analyses: &[Analysis]) -> Option<String> {
-    const HARMLESS: [&str; 3] = ["SET foreign_key_checks = ", "SET sql_mode = ", "SET unique_checks = "];
+fn session_pool_key(analyses: &[Analysis]) -> Option<String> {
+    const HARMLESS_SET_PREFIXES: [&str; 3] = ["SET foreign_key_checks = ", "SET sql_mode = ", "SET unique_checks = "];
     let is_set = |analysis: &&Analysis| analysis.role == StatementRole::Session;
     let sets: Vec<&str> = analyses.iter().take_while(is_set).map(|analysis| analysis.source.sql.as_str()).collect();
     let is_harmless = |sql: &&str| {
-        let value = HARMLESS.iter().find_map(|head| sql.strip_prefix(head));
+        let value = HARMLESS_SET_PREFIXES.iter().find_map(|head| sql.strip_prefix(head));
         value.is_some_and(|value| value.chars().all(|char| char.is_ascii_alphanumeric() || "'_,".contains(char)))
     };
     let serves = sets.len() == analyses.iter().filter(is_set).count() && sets.iter().all(is_harmless);
@@ -136,7 +138,7 @@ impl Rehearsal {
         })
     }
 
-    async fn all(
+    async fn copy_and_play(
         &mut self,
         session: &mut Session,
         analyses: &[Analysis],
@@ -156,10 +158,10 @@ impl Rehearsal {
             for analysis in analyses {
                 if analysis.source.database != database {
                     database.clone_from(&analysis.source.database);
-                    if let Some(scratch) = database.as_ref().and_then(|name| self.scratch.of(name)) {
+                    if let Some(scratch) = database.as_ref().and_then(|name| self.scratch.scratch_name_of(name)) {
                         let enter = format!("USE {}", quote_name(scratch));
                         session.send_ahead(&[&enter, SQL_MODE]).await?;
-                        server_only(session.query(&enter).await)?;
+                        ignore_server_error(session.query(&enter).await)?;
                     }
                 }
                 if analysis.role != StatementRole::Session && !self.follow_dialect(session, analysis).await? {
@@ -169,27 +171,27 @@ impl Rehearsal {
                 }
                 if analysis.effect.kind == Kind::CreateDatabase
                     && let Body::Database(new) = &parse(&analysis.source.sql, analysis.dialect).body
-                    && let Some(sql) = self.scratch.with_defaults_of(new)
+                    && let Some(sql) = self.scratch.charset_defaults_sql(new)
                 {
-                    server_only(session.query(&sql).await)?;
+                    ignore_server_error(session.query(&sql).await)?;
                 }
                 match analysis.role {
                     StatementRole::Session if self.is_set => {}
-                    StatementRole::Session => self.set(session, analysis).await?,
+                    StatementRole::Session => self.apply_set(session, analysis).await?,
                     StatementRole::Change if self.unlike.contains(&analysis.index) => {}
                     StatementRole::Change
                         if is_rehearsed(analysis.effect.kind, &analysis.source.sql, analysis.dialect) =>
                     {
-                        self.statement(session, analysis).await?
+                        self.rehearse_statement(session, analysis).await?
                     }
                     StatementRole::Change if changes_no_table(analysis.effect.kind) => {
                         self.routines.extend(analysis.effect.object.as_ref().map(|name| name.to_lowercase()));
                     }
                     StatementRole::Change => {
-                        self.read(session, analysis).await?;
+                        self.check_syntax(session, analysis).await?;
                         self.lost = true;
                     }
-                    StatementRole::Rows => self.rows(session, analysis).await?,
+                    StatementRole::Rows => self.explain_row_change(session, analysis).await?,
                     StatementRole::LeftOut(_) => {}
                     // The plan refuses this statement but goes on as if it had run, so its tables' copies are unreliable.
                     StatementRole::Unsupported(_) => {
@@ -223,7 +225,7 @@ impl Rehearsal {
         let mut databases: BTreeSet<String> = wanted.iter().map(|table| table.database.clone()).collect();
         for analysis in analyses {
             databases.extend(analysis.source.database.clone());
-            databases.extend(self.scratch.named(&analysis.source.sql, analysis.dialect).0);
+            databases.extend(self.scratch.qualifying_databases(&analysis.source.sql, analysis.dialect).0);
         }
         let makes = analyses.iter().any(|analysis| analysis.effect.kind == Kind::CreateDatabase);
         for database in &databases {
@@ -279,12 +281,12 @@ impl Rehearsal {
     }
 
     /// Applies a SET of the migration to the rehearsal's session. It may change how later statements are parsed.
-    async fn set(&mut self, session: &mut Session, analysis: &Analysis) -> Result<(), ClusterError> {
+    async fn apply_set(&mut self, session: &mut Session, analysis: &Analysis) -> Result<(), ClusterError> {
         if has_safe_engines(&analysis.source.sql, analysis.dialect) {
-            server_only(
-                evaluate(session, analysis.to_try(), analysis.dialect, analysis.source.database.as_deref()).await,
+            ignore_server_error(
+                evaluate(session, analysis.trial_sql(), analysis.dialect, analysis.source.database.as_deref()).await,
             )?;
-            still_on_trial(session).await?;
+            restore_trial_settings(session).await?;
         }
         self.mode = None;
         Ok(())
@@ -292,7 +294,7 @@ impl Rehearsal {
 
     /// Whether the session's `sql_mode` parses the statement in the dialect in which it was analyzed.
     async fn follow_dialect(&mut self, session: &mut Session, analysis: &Analysis) -> Result<bool, ClusterError> {
-        if self.mode != Some(analysis.dialect) && reads_alike(session, analysis.dialect).await? {
+        if self.mode != Some(analysis.dialect) && has_same_dialect(session, analysis.dialect).await? {
             self.mode = Some(analysis.dialect);
             self.dialect = analysis.dialect;
         }
@@ -300,53 +302,56 @@ impl Rehearsal {
     }
 
     /// Only checks the syntax of a statement that cannot be rehearsed because it works on the real table's files.
-    async fn read(&mut self, session: &mut Session, analysis: &Analysis) -> Result<(), ClusterError> {
+    async fn check_syntax(&mut self, session: &mut Session, analysis: &Analysis) -> Result<(), ClusterError> {
         // Skip a CONNECTION option: it holds a password, and the server logs what it parses.
         if !matches!(analysis.effect.kind, Kind::AlterTable | Kind::CreateTable)
-            || names(&analysis.source.sql, &["CONNECTION"])
+            || contains_any_word(&analysis.source.sql, &["CONNECTION"])
         {
             return Ok(());
         }
         match session.query(&format!("PREPARE galera_schema FROM {}", hex_text(&analysis.source.sql))).await {
             Err(error) if error.code() == Some(server_error::PARSE_ERROR) => {
-                self.refused(session, analysis, error).await
+                self.record_refusal(session, analysis, error).await
             }
-            answer => server_only(answer).map(drop),
+            answer => ignore_server_error(answer).map(drop),
         }
     }
 
-    async fn statement(&mut self, session: &mut Session, analysis: &Analysis) -> Result<(), ClusterError> {
-        let sql = self.scratch.renamed(&analysis.source.sql, self.dialect);
-        match self.cheapest(session, analysis, &sql).await {
+    async fn rehearse_statement(&mut self, session: &mut Session, analysis: &Analysis) -> Result<(), ClusterError> {
+        let sql = self.scratch.with_scratch_names(&analysis.source.sql, self.dialect);
+        match self.run_cheapest_way(session, analysis, &sql).await {
             Ok(way) => {
-                let leaves = self.left(session, analysis).await?;
+                let leaves = self.definitions_after(session, analysis).await?;
                 self.shown.insert(analysis.index, RehearsalResult { refused: None, way, leaves });
                 Ok(())
             }
-            Err(error) => self.refused(session, analysis, error).await,
+            Err(error) => self.record_refusal(session, analysis, error).await,
         }
     }
 
     /// Runs a statement with the cheapest ALGORITHM and LOCK that the server accepts, and returns them. `None` if there is no
     /// choice.
-    async fn cheapest(
+    async fn run_cheapest_way(
         &self,
         session: &mut Session,
         analysis: &Analysis,
         sql: &str,
     ) -> Result<Option<ServerChoice>, ClusterError> {
-        let shows: Vec<String> = self.to_show(analysis).map(|name| self.scratch.show(name)).collect();
+        let shows: Vec<String> =
+            self.reliably_copied_tables(analysis).map(|name| self.scratch.show_create_copy_sql(name)).collect();
         let shows = shows.iter().map(String::as_str);
         let Some(rules) = analysis.judgement.algorithm else {
-            session.send_ahead(&[Session::as_one(sql).as_str()].into_iter().chain(shows).collect::<Vec<_>>()).await?;
+            session
+                .send_ahead(&[Session::single_statement_sql(sql).as_str()].into_iter().chain(shows).collect::<Vec<_>>())
+                .await?;
             return self.scratch.run(session, sql, false).await.map(|()| None);
         };
         // A table copy raises `Handler_read_rnd_next` even on an empty table, which is how it is detected.
         let mut way = ServerChoice { algorithm: Algorithm::Instant, lock: Some(Lock::None) };
         while let Some(lock) = way.lock
-            && let Some(text) = in_this_way(sql, self.dialect, way.algorithm, lock)
+            && let Some(text) = with_algorithm_and_lock(sql, self.dialect, way.algorithm, lock)
         {
-            let one = Session::as_one(&text);
+            let one = Session::single_statement_sql(&text);
             session
                 .send_ahead(&[ROWS_READ, &one, ROWS_READ].into_iter().chain(shows.clone()).collect::<Vec<_>>())
                 .await?;
@@ -359,8 +364,8 @@ impl Rehearsal {
                     }
                     return Ok(Some(way));
                 }
-                Err(ClusterError::Server { code, message, .. }) if NEEDS_MORE.contains(&code) => {
-                    let Some(next) = next(way, &message) else { break };
+                Err(ClusterError::Server { code, message, .. }) if ALGORITHM_OR_LOCK_ERRORS.contains(&code) => {
+                    let Some(next) = next_way_to_try(way, &message) else { break };
                     way = next;
                 }
                 // Run the statement as written, so that the error is not about the added clauses.
@@ -376,7 +381,7 @@ impl Rehearsal {
     }
 
     /// The statement's tables whose scratch copies reliably show the resulting definition.
-    fn to_show<'a>(&'a self, analysis: &'a Analysis) -> impl Iterator<Item = &'a TableName> {
+    fn reliably_copied_tables<'a>(&'a self, analysis: &'a Analysis) -> impl Iterator<Item = &'a TableName> {
         use Kind as K;
         let defines = matches!(analysis.effect.kind, K::AlterTable | K::CreateTable | K::CreateIndex | K::DropIndex);
         let shows = defines && !self.is_unsure(analysis);
@@ -384,10 +389,14 @@ impl Rehearsal {
     }
 
     /// How the tables of a statement are defined after it.
-    async fn left(&self, session: &mut Session, analysis: &Analysis) -> Result<Vec<(TableName, String)>, ClusterError> {
+    async fn definitions_after(
+        &self,
+        session: &mut Session,
+        analysis: &Analysis,
+    ) -> Result<Vec<(TableName, String)>, ClusterError> {
         let mut left = Vec::new();
-        for name in self.to_show(analysis) {
-            match self.scratch.shown(session, name).await {
+        for name in self.reliably_copied_tables(analysis) {
+            match self.scratch.read_copy_definition(session, name).await {
                 Ok(create) => left.push((name.clone(), create)),
                 // The statement has renamed the table.
                 Err(ClusterError::Server { .. }) => {}
@@ -398,32 +407,35 @@ impl Rehearsal {
     }
 
     /// Checks with EXPLAIN that the tables and columns of a row change exist. Nothing is executed.
-    async fn rows(&mut self, session: &mut Session, analysis: &Analysis) -> Result<(), ClusterError> {
+    async fn explain_row_change(&mut self, session: &mut Session, analysis: &Analysis) -> Result<(), ClusterError> {
         /// The errors for a wrong table, a wrong column, or a wrong number of values.
-        const NAMES: [u16; 5] = [1146, 1054, 1109, 1110, 1136];
+        const NAME_OR_COUNT_ERRORS: [u16; 5] = [1146, 1054, 1109, 1110, 1136];
         /// A longer statement is not checked: it has few tables and many values.
-        const LONGEST: usize = 100_000;
-        if analysis.effect.kind != Kind::Dml || self.is_unsure(analysis) || analysis.source.sql.len() > LONGEST {
+        const MAX_EXPLAINED_SQL_LEN: usize = 100_000;
+        if analysis.effect.kind != Kind::Dml
+            || self.is_unsure(analysis)
+            || analysis.source.sql.len() > MAX_EXPLAINED_SQL_LEN
+        {
             return Ok(());
         }
-        let sql = format!("EXPLAIN {}", self.scratch.renamed(&analysis.source.sql, self.dialect));
+        let sql = format!("EXPLAIN {}", self.scratch.with_scratch_names(&analysis.source.sql, self.dialect));
         match self.scratch.run(session, &sql, false).await {
-            Err(error) if error.code().is_some_and(|code| NAMES.contains(&code)) => {
-                self.refused(session, analysis, error).await
+            Err(error) if error.code().is_some_and(|code| NAME_OR_COUNT_ERRORS.contains(&code)) => {
+                self.record_refusal(session, analysis, error).await
             }
-            answer => server_only(answer).map(drop),
+            answer => ignore_server_error(answer).map(drop),
         }
     }
 
     /// Records the server's error as a refusal, unless the node or the scratch setup caused it.
-    async fn refused(
+    async fn record_refusal(
         &mut self,
         session: &mut Session,
         analysis: &Analysis,
         error: ClusterError,
     ) -> Result<(), ClusterError> {
         /// Errors for a missing or duplicate database, table, column, key, parent table or trigger. An inexact copy may cause them.
-        const NAMES: [u16; 19] = [
+        const MISSING_OR_DUPLICATE_ERRORS: [u16; 19] = [
             1005, 1049, 1050, 1051, 1054, 1060, 1061, 1072, 1091, 1146, 1176, 1215, 1347, 1356, 1359, 1360, 1822, 1824,
             4092,
         ];
@@ -431,12 +443,14 @@ impl Rehearsal {
         let of_the_copies = match code {
             server_error::SP_DOES_NOT_EXIST => self.has_routine(session, &message).await?,
             // A table or alias has the name of a database, so the rewrite to scratch names may have caused the error.
-            _ if !self.scratch.named(&analysis.source.sql, self.dialect).1.is_empty() => true,
-            code if self.lacks_view && analysis.effect.kind == Kind::CreateView => NAMES.contains(&code),
-            code => NAMES.contains(&code) && self.is_unsure(analysis),
+            _ if !self.scratch.qualifying_databases(&analysis.source.sql, self.dialect).1.is_empty() => true,
+            code if self.lacks_view && analysis.effect.kind == Kind::CreateView => {
+                MISSING_OR_DUPLICATE_ERRORS.contains(&code)
+            }
+            code => MISSING_OR_DUPLICATE_ERRORS.contains(&code) && self.is_unsure(analysis),
         };
         if !of_the_copies && !NODE_ERRORS.contains(&code) {
-            let message = self.scratch.real(&message);
+            let message = self.scratch.with_real_names(&message);
             let text = sentence(format!("The server refuses this statement with error {code}: {message}"));
             let reason = Reason::new(ReasonCode::RefusedByServer, text);
             self.shown.insert(analysis.index, RehearsalResult { refused: Some(reason), ..RehearsalResult::default() });
@@ -458,7 +472,7 @@ impl Rehearsal {
         // `FUNCTION scratch.f does not exist`
         let named = message.split(' ').nth(1).and_then(|name| name.split_once('.'));
         let Some((scratch, name)) = named else { return Ok(true) };
-        let database = self.scratch.real(scratch);
+        let database = self.scratch.with_real_names(scratch);
         if database == scratch {
             return Ok(false);
         }
@@ -471,7 +485,7 @@ impl Rehearsal {
 }
 
 /// The ALGORITHM and LOCK to try after `way`, from the server's error: `.. Try ALGORITHM=COPY`, `.. Try LOCK=SHARED`.
-fn next(way: ServerChoice, message: &str) -> Option<ServerChoice> {
+fn next_way_to_try(way: ServerChoice, message: &str) -> Option<ServerChoice> {
     let (_, tried) = message.rsplit_once("Try ")?;
     let algorithms = [Algorithm::Nocopy, Algorithm::Inplace, Algorithm::Copy];
     let named = |word: &str, value: &str| tried.starts_with(&format!("{word}={value}"));
@@ -539,11 +553,12 @@ pub(crate) fn is_rehearsed(kind: Kind, sql: &str, dialect: Dialect) -> bool {
             | K::DropTrigger
     );
     // ALTER TABLE ignores a table-level DIRECTORY option (`Sql_cmd_alter_table::execute` in the server's source).
-    let placed = names(sql, &["DIRECTORY"]) && (kind != K::AlterTable || names(sql, &["PARTITION"]));
-    scratch && !placed && has_safe_engines(sql, dialect) && !names(sql, &["CONNECTION", "TABLESPACE"])
+    let placed =
+        contains_any_word(sql, &["DIRECTORY"]) && (kind != K::AlterTable || contains_any_word(sql, &["PARTITION"]));
+    scratch && !placed && has_safe_engines(sql, dialect) && !contains_any_word(sql, &["CONNECTION", "TABLESPACE"])
 }
 
-fn names(sql: &str, words: &[&str]) -> bool {
+fn contains_any_word(sql: &str, words: &[&str]) -> bool {
     let upper = sql.to_ascii_uppercase();
     words.iter().any(|word| upper.contains(word))
 }
@@ -574,11 +589,11 @@ mod tests {
                 Lock::Shared,
             ),
         ] {
-            assert_eq!(next(first, message), Some(ServerChoice { algorithm, lock: Some(lock) }));
+            assert_eq!(next_way_to_try(first, message), Some(ServerChoice { algorithm, lock: Some(lock) }));
         }
         let copy = ServerChoice { algorithm: Algorithm::Copy, lock: Some(Lock::Shared) };
-        assert_eq!(next(copy, "ALGORITHM=COPY is not supported. Try ALGORITHM=INPLACE"), None);
-        assert_eq!(next(first, "That is not supported"), None);
+        assert_eq!(next_way_to_try(copy, "ALGORITHM=COPY is not supported. Try ALGORITHM=INPLACE"), None);
+        assert_eq!(next_way_to_try(first, "That is not supported"), None);
     }
 
     #[test]

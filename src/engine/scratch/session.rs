@@ -5,38 +5,38 @@ use std::time::Duration;
 
 use super::lock_free;
 use crate::cluster::{ClusterError, Connector, Node, Rows, Session, quote_text};
-use crate::plan::beyond_reading;
-use crate::sql::{AS_SENT, Cursor, Dialect, TableName, UNSAFE_CHARSETS, hex_text, tokens};
+use crate::plan::side_effect;
+use crate::sql::{Cursor, Dialect, RESET_CHARSET_SQL, TableName, UNSAFE_CHARSETS, hex_text, tokens};
 use crate::verify::SYSTEM_DATABASES;
 
 /// How long one statement may take; on empty tables it takes milliseconds.
-pub(crate) const LIMIT: Duration = Duration::from_secs(5);
+pub(crate) const TRIAL_STATEMENT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Opens a session with replication and binary log off, and a lock wait timeout of one second.
 pub(crate) async fn unreplicated(connector: &Connector, node: &Node) -> Result<Session, ClusterError> {
     let mut session = connector.session(node).await?;
-    session.query_all(&format!("SET SESSION lock_wait_timeout = 1; {ALONE}")).await?;
+    session.query_all(&format!("SET SESSION lock_wait_timeout = 1; {DISABLE_REPLICATION_SQL}")).await?;
     Ok(session)
 }
 
 /// Opens an unreplicated session for trying SQL out, with a statement timeout in the server.
-pub(crate) async fn on_trial(connector: &Connector, node: &Node) -> Result<Session, ClusterError> {
+pub(crate) async fn open_trial_session(connector: &Connector, node: &Node) -> Result<Session, ClusterError> {
     let mut session = connector.session(node).await?;
     session.query_all(&format!("SET SESSION lock_wait_timeout = 1; {}", trial_settings())).await?;
     Ok(session)
 }
 
 /// Restores the safety settings of a trial session, after a SET of the migration may have changed them.
-pub(crate) async fn still_on_trial(session: &mut Session) -> Result<(), ClusterError> {
+pub(crate) async fn restore_trial_settings(session: &mut Session) -> Result<(), ClusterError> {
     session.query_all(&trial_settings()).await.map(drop)
 }
 
 fn trial_settings() -> String {
-    let engines = ENGINES.iter().map(|engine| quote_text(engine)).collect::<Vec<_>>().join(", ");
+    let engines = SAFE_ENGINES.iter().map(|engine| quote_text(engine)).collect::<Vec<_>>().join(", ");
     format!(
-        "{AS_SENT}; COMMIT; {ALONE}; SET SESSION max_statement_time = {}; SET SESSION default_storage_engine = \
+        "{RESET_CHARSET_SQL}; COMMIT; {DISABLE_REPLICATION_SQL}; SET SESSION max_statement_time = {}; SET SESSION default_storage_engine = \
          IF(@@default_storage_engine IN ({engines}), @@default_storage_engine, 'InnoDB')",
-        LIMIT.as_secs()
+        TRIAL_STATEMENT_TIMEOUT.as_secs()
     )
 }
 
@@ -47,39 +47,39 @@ pub(crate) async fn evaluate(
     dialect: Dialect,
     database: Option<&str>,
 ) -> Result<Result<(), String>, ClusterError> {
-    let statements = match only_reading(session, sql, dialect, database, false).await? {
+    let statements = match read_only_statements(session, sql, dialect, database, false).await? {
         Ok(statements) => statements,
         Err(does) => return Ok(Err(does)),
     };
     for statement in statements {
-        session.one(&statement, 2 * LIMIT).await?;
+        session.one(&statement, 2 * TRIAL_STATEMENT_TIMEOUT).await?;
     }
     Ok(Ok(()))
 }
 
 /// The statements by which a plan evaluates migration SQL on real tables: they change nothing, and lock no row. The
 /// inner `Err` names the side effect that forbids it. `in_block`: they will stand in BEGIN .. END.
-pub(super) async fn only_reading(
+pub(super) async fn read_only_statements(
     session: &mut Session,
     sql: &str,
     dialect: Dialect,
     database: Option<&str>,
     in_block: bool,
 ) -> Result<Result<Vec<String>, String>, ClusterError> {
-    Ok(match beyond_reading_here(session, sql, dialect, database).await? {
+    Ok(match find_side_effect(session, sql, dialect, database).await? {
         Some(does) => Err(does),
         None => lock_free::statements(sql, dialect, in_block).ok_or_else(|| "locks rows".to_owned()),
     })
 }
 
 /// Describes the SQL's possible side effects, following the server's views and stored functions. `None` if it only reads.
-async fn beyond_reading_here(
+async fn find_side_effect(
     session: &mut Session,
     sql: &str,
     dialect: Dialect,
     database: Option<&str>,
 ) -> Result<Option<String>, ClusterError> {
-    if let Some(does) = beyond_reading(sql, dialect) {
+    if let Some(does) = side_effect(sql, dialect) {
         return Ok(Some(does));
     }
     // Views may read views.
@@ -97,7 +97,7 @@ async fn beyond_reading_here(
             let plain = Dialect { ansi_quotes: false, no_backslash_escapes: false, oracle: false, ..dialect };
             let does = match definition.is_empty() {
                 true => Some("may do what the account cannot see".to_owned()),
-                false => beyond_reading(&definition, plain),
+                false => side_effect(&definition, plain),
             };
             if let Some(does) = does {
                 return Ok(Some(format!("reads the view `{name}`, which {does}")));
@@ -163,23 +163,23 @@ fn tables_read(sql: &str, dialect: Dialect, home: &str) -> Vec<(String, String)>
 
 /// Applies a migration's SET as the run will: with a timeout, and returning to UTF-8. The inner `Err` says why it is unsafe: it
 /// has side effects, or selects a character set in which the server would misread quotes.
-pub(crate) async fn set(
+pub(crate) async fn apply_set(
     session: &mut Session,
     sql: &str,
     dialect: Dialect,
     database: Option<&str>,
 ) -> Result<Result<(), String>, ClusterError> {
-    session.query(&format!("SET SESSION max_statement_time = {}", LIMIT.as_secs())).await?;
+    session.query(&format!("SET SESSION max_statement_time = {}", TRIAL_STATEMENT_TIMEOUT.as_secs())).await?;
     if let Err(does) = evaluate(session, sql, dialect, database).await? {
         return Ok(Err(does));
     }
-    let apart = reads_letters_apart(session).await?;
-    session.query(AS_SENT).await?;
+    let apart = has_safe_charset(session).await?;
+    session.query(RESET_CHARSET_SQL).await?;
     Ok(if apart { Ok(()) } else { Err("has the server read letters as quotes".to_owned()) })
 }
 
 /// Whether the session's character set is safe: no multi-byte character can contain the byte of a backslash or a quote.
-async fn reads_letters_apart(session: &mut Session) -> Result<bool, ClusterError> {
+async fn has_safe_charset(session: &mut Session) -> Result<bool, ClusterError> {
     let charset: Option<String> = session.query("SELECT @@SESSION.character_set_client").await?.scalar()?;
     Ok(charset.is_some_and(|charset| !UNSAFE_CHARSETS.contains(&charset.as_str())))
 }
@@ -187,21 +187,21 @@ async fn reads_letters_apart(session: &mut Session) -> Result<bool, ClusterError
 pub(crate) const SQL_MODE: &str = "SELECT @@SESSION.sql_mode";
 
 /// Whether the session's `sql_mode` parses quotes and names as `dialect` does.
-pub(crate) async fn reads_alike(session: &mut Session, dialect: Dialect) -> Result<bool, ClusterError> {
+pub(crate) async fn has_same_dialect(session: &mut Session, dialect: Dialect) -> Result<bool, ClusterError> {
     let mode: String = session.query(SQL_MODE).await?.scalar()?.unwrap_or_default();
     Ok(dialect.with_sql_mode(&mode) == dialect)
 }
 
 /// Turns replication and the binary log off for a session, so that its writes stay on its node.
-pub(crate) async fn alone(session: &mut Session) -> Result<(), ClusterError> {
-    session.query_all(ALONE).await.map(drop)
+pub(crate) async fn disable_replication(session: &mut Session) -> Result<(), ClusterError> {
+    session.query_all(DISABLE_REPLICATION_SQL).await.map(drop)
 }
 
 /// Turns replication and the binary log off. Both must hold before any write; an error in either stops the rest of the query.
-const ALONE: &str = "SET SESSION wsrep_on = OFF; SET SESSION sql_log_bin = 0";
+const DISABLE_REPLICATION_SQL: &str = "SET SESSION wsrep_on = OFF; SET SESSION sql_log_bin = 0";
 
 /// Engines whose tables keep nothing outside of their database.
-const ENGINES: &[&str] = &[
+const SAFE_ENGINES: &[&str] = &[
     "INNODB",
     "MYISAM",
     "ARIA",
@@ -216,10 +216,10 @@ const ENGINES: &[&str] = &[
     "DEFAULT",
 ];
 /// Engines that may keep data outside their database. They are recognised even without `=`, as in `ENGINE CONNECT`.
-const ELSEWHERE: &[&str] =
+const EXTERNAL_DATA_ENGINES: &[&str] =
     &["CONNECT", "SPIDER", "FEDERATED", "FEDERATEDX", "S3", "OQGRAPH", "SPHINX", "MROONGA", "COLUMNSTORE"];
 
-/// Whether the SQL names only engines in [`ENGINES`]. With another one, a scratch table could share the real table's file or
+/// Whether the SQL names only engines in [`SAFE_ENGINES`]. With another one, a scratch table could share the real table's file or
 /// remote table.
 pub(crate) fn has_safe_engines(sql: &str, dialect: Dialect) -> bool {
     let tokens = tokens(sql, dialect);
@@ -232,14 +232,14 @@ pub(crate) fn has_safe_engines(sql: &str, dialect: Dialect) -> bool {
         let Some(value) = tokens.get(at + 1 + usize::from(is_set)) else { return true };
         let engine = value.unquoted(sql, dialect).to_ascii_uppercase();
         // Without `=`, the word may be a column named `engine`, so only known external engines are rejected.
-        if is_set { ENGINES.contains(&engine.as_str()) } else { !ELSEWHERE.contains(&engine.as_str()) }
+        if is_set { SAFE_ENGINES.contains(&engine.as_str()) } else { !EXTERNAL_DATA_ENGINES.contains(&engine.as_str()) }
     })
 }
 
 /// Whether evaluating the statement's expressions has no side effects. False for views, which may call any function.
 pub(crate) async fn only_reads(session: &mut Session, sql: &str, tables: &[TableName]) -> bool {
     /// A longer statement is a dump's INSERT, and is not examined.
-    const LONGEST: usize = 1_000_000;
+    const MAX_EXAMINED_SQL_LEN: usize = 1_000_000;
     let views = tables.iter().map(|name| {
         let (database, table) = (hex_text(&name.database), hex_text(&name.table));
         format!(
@@ -251,5 +251,5 @@ pub(crate) async fn only_reads(session: &mut Session, sql: &str, tables: &[Table
     let (Ok([mode, views @ ..]), Ok(version)) = (sets.as_deref(), session.version()) else { return false };
     let Ok(Some(mode)) = mode.scalar::<String>() else { return false };
     let dialect = Dialect::new(version).with_sql_mode(&mode);
-    sql.len() <= LONGEST && beyond_reading(sql, dialect).is_none() && views.iter().all(Rows::is_empty)
+    sql.len() <= MAX_EXAMINED_SQL_LEN && side_effect(sql, dialect).is_none() && views.iter().all(Rows::is_empty)
 }

@@ -4,21 +4,21 @@
 use std::collections::BTreeMap;
 
 use super::rehearsal::{NODE_ERRORS, Rehearsal};
-use super::session::{LIMIT, on_trial};
+use super::session::{TRIAL_STATEMENT_TIMEOUT, open_trial_session};
 use crate::cluster::{ClusterError, Connector, Node, Session};
 use crate::ddl::model::Settings;
 use crate::engine::shadow_table::own_triggers::table_with_later_triggers;
-use crate::engine::shadow_table::sequence::{Halt, Sequence, Site, enter};
+use crate::engine::shadow_table::sequence::{Halt, Sequence, Site, session_setup_for};
 use crate::failure::sentence;
 use crate::ordering::NodeDdl;
 use crate::plan::facts::{TableFacts, TableName};
-use crate::plan::script::line::{EACH_CHUNK, Route, ScriptLine, any_key};
-use crate::plan::script::passes::{desync, emptied};
+use crate::plan::script::line::{CHUNK_BOUNDS_NOTE, Route, ScriptLine, placeholder_bound};
+use crate::plan::script::passes::{desync, empty_trigger_statement};
 use crate::plan::{Analysis, CopyStage, CopyStep, Method, Plan, ShadowTable};
 use crate::run::Answer;
 use crate::server_error;
 use crate::sql::{Dialect, SessionSetup, hex_text};
-use crate::verify::indexes::PAUSE;
+use crate::verify::indexes::PAUSE_APPLIERS_SQL;
 
 /// Finds the first swap that fails. Returns the place of its first statement in `analyses`, and a sentence on why.
 /// The swaps before it get their scripts.
@@ -37,12 +37,12 @@ pub(crate) async fn first_failure(
     let firsts: Vec<usize> = (0..plan.statements.len()).filter(is_copy).collect();
     let Some(last) = firsts.last() else { return Ok(None) };
     let mut site = Copies {
-        sender: on_trial(connector, node).await?,
+        sender: open_trial_session(connector, node).await?,
         observer: connector.observer(node).await?,
         script: Vec::new(),
         why: "",
     };
-    let mut session = on_trial(connector, node).await?;
+    let mut session = open_trial_session(connector, node).await?;
     let mut rehearsal = Rehearsal::new(&mut session, settings).await?;
     let found = async {
         rehearsal.copy(&mut session, &analyses[..end_of_swap(plan, *last)], tables).await?;
@@ -56,18 +56,22 @@ pub(crate) async fn first_failure(
                     format!("The trigger `{trigger}` names a column that is gone. Fix it first."),
                 )));
             }
-            let Some(tables) = on_copies(&rehearsal, plan.statements[first].shadow_tables(), analyses[first].dialect)
+            let Some(tables) =
+                shadow_tables_for_copies(&rehearsal, plan.statements[first].shadow_tables(), analyses[first].dialect)
             else {
                 continue;
             };
             let sequence =
                 Sequence { tables: &tables, migration_setup: settings_of(&mut session).await?, definer: None };
             if let Some(why) = Box::pin(play(&sequence, &mut site)).await.or_else(objection)? {
-                return Ok(Some((first, rehearsal.scratch.real(&why))));
+                return Ok(Some((first, rehearsal.scratch.with_real_names(&why))));
             }
             let real = |line: ScriptLine| ScriptLine {
-                setup: line.setup.without(&sequence.migration_setup).renamed(|text| rehearsal.scratch.real(text)),
-                sql: rehearsal.scratch.real(&line.sql),
+                setup: line
+                    .setup
+                    .without(&sequence.migration_setup)
+                    .renamed(|text| rehearsal.scratch.with_real_names(text)),
+                sql: rehearsal.scratch.with_real_names(&line.sql),
                 ..line
             };
             plan.statements[first].rehearsal.swap = site.script.drain(..).map(real).collect();
@@ -101,17 +105,21 @@ fn broken_trigger<'r>(rehearsal: &'r Rehearsal, plan: &Plan, first: usize) -> Op
 }
 
 /// The same shadow tables for the empty copies. `None` if one of their tables has no true copy.
-fn on_copies(rehearsal: &Rehearsal, tables: &[ShadowTable], dialect: Dialect) -> Option<Vec<ShadowTable>> {
+fn shadow_tables_for_copies(
+    rehearsal: &Rehearsal,
+    tables: &[ShadowTable],
+    dialect: Dialect,
+) -> Option<Vec<ShadowTable>> {
     let mut tables = tables.to_vec();
     for table in &mut tables {
         for name in table.table_names() {
             if !rehearsal.is_sure_of(name) {
                 return None;
             }
-            name.database = rehearsal.scratch.of(&name.database)?.clone();
+            name.database = rehearsal.scratch.scratch_name_of(&name.database)?.clone();
         }
         for alter in &mut table.alters {
-            *alter = rehearsal.scratch.renamed(alter, dialect);
+            *alter = rehearsal.scratch.with_scratch_names(alter, dialect);
         }
     }
     Some(tables)
@@ -138,13 +146,13 @@ async fn play(sequence: &Sequence<'_>, site: &mut Copies) -> Result<Option<Strin
         }
         site.script.extend(rolls.then(|| desync(false)));
     }
-    let handover = sequence.record(site, copied).await?;
+    let handover = sequence.begin_handover(site, copied).await?;
     site.why = "Moves triggers and foreign keys to the shadow table.";
     sequence.move_triggers(site, &handover).await?;
     sequence.move_keys(site, &handover).await?;
     sequence.prove_prepared(site, &handover).await?;
     site.why = "The swap.";
-    site.everywhere(&enter(&sequence.tables[0].table), &sequence.rename()).await?;
+    site.everywhere(&session_setup_for(&sequence.tables[0].table), &sequence.swap_rename_sql()).await?;
     site.why = "Restores the names of triggers and foreign keys, and cleans up.";
     sequence.finish(site, &handover).await?;
     Ok(sequence.difference(site, &handover).await?)
@@ -186,18 +194,21 @@ impl Copies {
         // A run takes a new session for each statement.
         self.sender.query("SET NAMES utf8mb4, sql_mode = DEFAULT, time_zone = DEFAULT, foreign_key_checks = 1").await?;
         self.sender.query_all(&format!("DO 0{setup}")).await?;
-        self.sender.execute(sql, Some(LIMIT)).await?;
-        self.script.push(ScriptLine::new(route, self.why, sql).under(setup));
+        self.sender.execute(sql, Some(TRIAL_STATEMENT_TIMEOUT)).await?;
+        self.script.push(ScriptLine::new(route, self.why, sql).with_setup(setup));
         Ok(())
     }
 
     fn note_backfill(&mut self, setup: &SessionSetup, table: &ShadowTable) {
-        let (rows, bound) = (&table.rows, any_key(&table.rows.parts));
+        let (rows, bound) = (&table.rows, placeholder_bound(&table.rows.parts));
         let range = rows.rows_to_copy(Some(&bound), &bound, &[]);
         let chunk = if rows.keyless.is_some() { rows.insert_missing(&range) } else { vec![rows.insert_all(&range)] };
         let why = "Copies the rows. Then checksums prove that both tables are equal.";
-        self.script
-            .extend(chunk.iter().map(|sql| ScriptLine::new(Route::Rows, why, sql).under(setup).later(EACH_CHUNK)));
+        self.script.extend(
+            chunk.iter().map(|sql| {
+                ScriptLine::new(Route::Rows, why, sql).with_setup(setup).with_run_time_note(CHUNK_BOUNDS_NOTE)
+            }),
+        );
     }
 
     /// Runs the DDL of a step, and notes what a run sends besides.
@@ -205,7 +216,7 @@ impl Copies {
         match step {
             CopyStep::Begin => {
                 self.why = "Gives the table its new cascades first.";
-                sequence.link_early(self).await?;
+                sequence.add_cascades_to_originals(self).await?;
             }
             CopyStep::Mirror(table) => {
                 self.why = "Makes the empty shadow table.";
@@ -217,14 +228,15 @@ impl Copies {
             CopyStep::LinkToItself(table, link) => {
                 self.why = "Adds a foreign key to the table itself.";
                 sequence.link_to_itself(self, table, link).await?;
-                let missed = link.missed_cascades(&table.shadow());
+                let missed = link.missed_cascades_repair(&table.shadow());
                 self.script.extend(missed.map(|sql| ScriptLine::new(Route::Rows, self.why, &sql)));
             }
             CopyStep::BuildIndexes(table, late) => {
                 self.why = "Builds the indexes of the shadow table.";
-                self.send(Route::Rsu, &sequence.migration_setup, &late.build(&table.shadow())).await?;
-                let line = ScriptLine::new(Route::Local, "Pauses the drained node while they are read.", PAUSE);
-                self.script.push(line.later("It is left out with `verify_rows = \"never\"`."));
+                self.send(Route::Rsu, &sequence.migration_setup, &late.build_statement(&table.shadow())).await?;
+                let line =
+                    ScriptLine::new(Route::Local, "Pauses the drained node while they are read.", PAUSE_APPLIERS_SQL);
+                self.script.push(line.with_run_time_note("It is left out with `verify_rows = \"never\"`."));
             }
             CopyStep::CarryCounter(table) => {
                 // The counter of an empty copy says nothing about that of the run.
@@ -233,7 +245,9 @@ impl Copies {
                 self.script.truncate(known);
                 let sql = format!("ALTER TABLE {} AUTO_INCREMENT = ?", table.shadow().quoted());
                 let line = ScriptLine::new(Route::Local, "Carries the counter over.", &sql);
-                self.script.extend(table.keeps_counter.then(|| line.later("The table's counter, if it is ahead.")));
+                self.script.extend(
+                    table.keeps_counter.then(|| line.with_run_time_note("The table's counter, if it is ahead.")),
+                );
             }
             CopyStep::CarryStatistics(table) => {
                 let why = "Gives the shadow table statistics. Those in `mysql`.`*_stats` are copied too.";
@@ -269,7 +283,11 @@ impl Site for Copies {
                 && let Some(table) =
                     table_with_later_triggers(&mut self.observer, &trigger.database, &trigger.table).await?
             {
-                self.script.push(ScriptLine::new(Route::Local, self.why, &emptied(&trigger.quoted(), &table.quoted())));
+                self.script.push(ScriptLine::new(
+                    Route::Local,
+                    self.why,
+                    &empty_trigger_statement(&trigger.quoted(), &table.quoted()),
+                ));
             }
             self.send(Route::Local, &ddl.setup, &ddl.sql).await?;
         }

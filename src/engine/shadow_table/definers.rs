@@ -2,15 +2,15 @@
 
 use std::fmt;
 
-use super::own_triggers::of_application;
+use super::own_triggers::list_application_triggers;
 use crate::cluster::{ClusterError, Session};
 use crate::plan::{Grant, Level, ShadowTable};
 use crate::server_error;
 use crate::sql::quote_account;
 
-pub(super) const TO_MIRROR: &[&str] = &["DELETE", "INSERT", "SELECT", "TRIGGER", "UPDATE"];
+pub(super) const MIRROR_PRIVILEGES: &[&str] = &["DELETE", "INSERT", "SELECT", "TRIGGER", "UPDATE"];
 /// During the swap, the application's triggers stand on temporary tables, and test whether one exists.
-const TO_STAND_IN: &[&str] = &["SELECT", "TRIGGER"];
+const STAND_IN_PRIVILEGES: &[&str] = &["SELECT", "TRIGGER"];
 
 /// What is wrong with a definer.
 pub(super) enum Unfit {
@@ -38,14 +38,14 @@ pub(super) async fn objection(
     for table in tables {
         let database = &table.table.database;
         if let Some(definer) = of_mirrors
-            && let Some(why) = unfit(session, definer, database, TO_MIRROR).await?
+            && let Some(why) = why_definer_unfit(session, definer, database, MIRROR_PRIVILEGES).await?
         {
             return Ok(Some(format!(
                 "The definer of the mirror triggers, {definer}, {why}. Roles do not count. `definer` in [policy] names another."
             )));
         }
-        for (trigger, definer) in of_application(session, &table.table, &table.tag).await? {
-            if let Some(why) = unfit(session, &definer, database, TO_STAND_IN).await? {
+        for (trigger, definer) in list_application_triggers(session, &table.table, &table.tag).await? {
+            if let Some(why) = why_definer_unfit(session, &definer, database, STAND_IN_PRIVILEGES).await? {
                 return Ok(Some(format!("The definer of the trigger `{}`, {definer}, {why}.", trigger.name)));
             }
         }
@@ -54,7 +54,7 @@ pub(super) async fn objection(
 }
 
 /// Checks a definer's privileges on a whole database. A user's roles do not count, because none is active in a trigger.
-pub(super) async fn unfit(
+pub(super) async fn why_definer_unfit(
     session: &mut Session,
     definer: &str,
     database: &str,

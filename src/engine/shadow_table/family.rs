@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::surroundings::{definition, exact_definition, modelled};
+use super::surroundings::{definition, exact_definition, read_catalog_and_table};
 use crate::cluster::facts::{Tables, tables};
 use crate::cluster::{ClusterError, Connector, Node, Session, quote_name};
 use crate::ddl::model::{Column, ColumnType, same_name};
@@ -16,12 +16,12 @@ use crate::sql::without_secrets;
 pub(crate) type NewType = (TableName, String, ColumnType);
 
 /// If foreign keys forbid changes of type, gives the first of them the whole file as it can run, one statement a line.
-pub(crate) async fn advise(connector: &Connector, node: &Node, plan: &mut Plan) {
-    let Some(first) = plan.statements.iter().position(is_tied) else { return };
+pub(crate) async fn suggest_rewritten_file(connector: &Connector, node: &Node, plan: &mut Plan) {
+    let Some(first) = plan.statements.iter().position(is_blocked_by_foreign_key) else { return };
     let source = &plan.statements[first].source;
     let is_beside = |it: &&PlannedStatement| (&it.source.file, &it.source.tenant) == (&source.file, &source.tenant);
     let file = Vec::from_iter(plan.statements.iter().filter(is_beside));
-    if let Ok(Some(script)) = connector.observe(node, async |session| whole_file(session, &file).await).await {
+    if let Ok(Some(script)) = connector.observe(node, async |session| rewritten_file(session, &file).await).await {
         let text =
             format!("Change both sides in one migration. Its plan says whether any writes are blocked:\n{script}");
         plan.statements[first].alternatives.insert(0, Reason::new(ReasonCode::ChangeTogether, text));
@@ -29,14 +29,14 @@ pub(crate) async fn advise(connector: &Connector, node: &Node, plan: &mut Plan) 
 }
 
 /// Errors 1832 and 1833, as the server or the rules word them.
-fn is_tied(statement: &PlannedStatement) -> bool {
+fn is_blocked_by_foreign_key(statement: &PlannedStatement) -> bool {
     statement.method() == Method::Refuse
         && ["used in a foreign key", "cannot get another type"].iter().any(|words| statement.why().contains(words))
 }
 
-async fn whole_file(session: &mut Session, file: &[&PlannedStatement]) -> Result<Option<String>, ClusterError> {
+async fn rewritten_file(session: &mut Session, file: &[&PlannedStatement]) -> Result<Option<String>, ClusterError> {
     let (mut changes, mut tied) = (Vec::new(), Vec::new());
-    for (at, statement) in file.iter().enumerate().filter(|(_, it)| is_tied(it)) {
+    for (at, statement) in file.iter().enumerate().filter(|(_, it)| is_blocked_by_foreign_key(it)) {
         let Some(table) = statement.table() else { continue };
         let Some(own) = new_types(session, &table, &statement.source.sql).await? else { return Ok(None) };
         changes.extend(own.into_iter().map(|(column, to)| (table.clone(), column, to)));
@@ -44,7 +44,7 @@ async fn whole_file(session: &mut Session, file: &[&PlannedStatement]) -> Result
     }
     let (Some(&first), Some(&last), false) = (tied.first(), tied.last(), changes.is_empty()) else { return Ok(None) };
     let mut texts = Vec::from_iter(file.iter().map(|it| without_secrets(&it.source.sql).into_owned()));
-    let together = migration(session, &changes, &texts[first..=last]).await?;
+    let together = type_change_statements(session, &changes, &texts[first..=last]).await?;
     texts.splice(first..=last, together);
     Ok(Some(texts.join(";\n") + ";"))
 }
@@ -56,7 +56,7 @@ async fn new_types(
     table: &TableName,
     written: &str,
 ) -> Result<Option<Vec<(String, ColumnType)>>, ClusterError> {
-    let (mut catalog, before) = modelled(session, table).await?;
+    let (mut catalog, before) = read_catalog_and_table(session, table).await?;
     let mut apply = |sql: &str| catalog.apply(&parse(sql, catalog.settings.dialect), sql, Some(&table.database)).after;
     for key in &before.foreign_keys {
         apply(&format!("ALTER TABLE {} DROP FOREIGN KEY {}", table.quoted(), quote_name(&key.name)));
@@ -69,7 +69,7 @@ async fn new_types(
 
 /// SQL that drops the foreign keys on the columns in `changes`, changes the types on both sides, and adds the keys again. `written`,
 /// the user's own statements, replace the generated ones for these columns.
-pub(crate) async fn migration(
+pub(crate) async fn type_change_statements(
     session: &mut Session,
     changes: &[NewType],
     written: &[String],

@@ -3,7 +3,7 @@
 use serde::Deserialize;
 
 use super::definers::{self, Unfit};
-use super::own_triggers::{has_mirrors, listed};
+use super::own_triggers::{has_mirrors, list_triggers};
 use crate::cluster::facts::{inflow, table_ids};
 use crate::cluster::{ClusterError, Connector, Session, quote_name, snapshot};
 use crate::config::Settings;
@@ -12,7 +12,7 @@ use crate::plan::{OldTable, RevertibleSwap};
 use crate::text::thousands;
 use crate::verify::Scope;
 
-pub(crate) const PAST_THE_MIRROR: &str =
+pub(crate) const UNMIRRORED_ROWS_WARNING: &str =
     "Rows may have come by replication or from a binary log since, and those fire no trigger.";
 
 /// The swaps that keep their old tables, oldest first. `journal` is the quoted name of the journal's database.
@@ -67,8 +67,11 @@ pub(crate) async fn revertible_swaps(
 ///
 /// # Errors
 /// A node cannot be read. That is no reason to give an old table up.
-pub(crate) async fn obstacle(connector: &Connector, swap: &RevertibleSwap) -> Result<Option<String>, ClusterError> {
-    let found = connector.observe_all(async |session| obstacle_on(session, swap).await).await;
+pub(crate) async fn why_not_revertible(
+    connector: &Connector,
+    swap: &RevertibleSwap,
+) -> Result<Option<String>, ClusterError> {
+    let found = connector.observe_all(async |session| why_not_revertible_on(session, swap).await).await;
     if let Some(why) = found.into_iter().find_map(Result::transpose) {
         return why.map(Some);
     }
@@ -84,12 +87,12 @@ pub(crate) async fn obstacle(connector: &Connector, swap: &RevertibleSwap) -> Re
     Ok(None)
 }
 
-async fn obstacle_on(session: &mut Session, swap: &RevertibleSwap) -> Result<Option<String>, ClusterError> {
+async fn why_not_revertible_on(session: &mut Session, swap: &RevertibleSwap) -> Result<Option<String>, ClusterError> {
     session.query("SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1").await?;
     for OldTable { back, definition, inflow: at_swap, .. } in &swap.tables {
         let (table, node) = (&back.table, session.node().to_owned());
         let is_mirrored = has_mirrors(session, back).await?;
-        let unfit = if exists(session, &back.unfit()).await? { back.unfit() } else { back.closed_log() };
+        let unfit = if exists(session, &back.unfit_log()).await? { back.unfit_log() } else { back.closed_unfit_log() };
         if !(is_mirrored && exists(session, &back.shadow()).await? && exists(session, &unfit).await?) {
             return Ok(Some(format!("Node {node} lacks the old table of {table}, or its triggers.")));
         }
@@ -97,7 +100,7 @@ async fn obstacle_on(session: &mut Session, swap: &RevertibleSwap) -> Result<Opt
             return Ok(Some(format!("Somebody has altered {table} since.")));
         }
         if inflow(session).await?.has_moved_since(at_swap) {
-            return Ok(Some(PAST_THE_MIRROR.to_owned()));
+            return Ok(Some(UNMIRRORED_ROWS_WARNING.to_owned()));
         }
         let count = session.query(&format!("SELECT COUNT(*) FROM {}", unfit.quoted())).await?.scalar::<u64>()?;
         if let Some(count @ 1..) = count {
@@ -114,9 +117,11 @@ async fn obstacle_on(session: &mut Session, swap: &RevertibleSwap) -> Result<Opt
 pub(crate) async fn failing_writes(connector: &Connector, swap: &RevertibleSwap) -> Option<String> {
     let look = async |session: &mut Session| {
         for OldTable { back, .. } in &swap.tables {
-            let triggers = listed(session, &back.table).await?;
+            let triggers = list_triggers(session, &back.table).await?;
             let Some((_, definer)) = triggers.iter().find(|(it, _)| it.name.contains(&back.tag)) else { continue };
-            match definers::unfit(session, definer, &back.table.database, definers::TO_MIRROR).await? {
+            match definers::why_definer_unfit(session, definer, &back.table.database, definers::MIRROR_PRIVILEGES)
+                .await?
+            {
                 None | Some(Unfit::Unseen) => {}
                 Some(why) => return Ok(Some(format!("The definer of the mirror triggers, {definer}, {why}."))),
             }

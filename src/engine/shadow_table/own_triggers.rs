@@ -6,7 +6,7 @@ use sha2::{Digest, Sha256};
 use crate::cluster::{ClusterError, Session, quote_name, quote_text};
 use crate::ddl::rewrite::safe_conversions::is_name;
 use crate::plan::facts::TableName;
-pub(crate) use crate::plan::script::passes::EMPTIED;
+pub(crate) use crate::plan::script::passes::EMPTY_TRIGGER_BODY;
 use crate::plan::{GUARD_PREFIX, ShadowTable};
 use crate::sql::{Dialect, SessionSetup, Token, tokens};
 
@@ -26,14 +26,14 @@ pub(crate) struct OwnTrigger {
 
 /// Whether a table has its mirror triggers on a node. One that was [`EMPTIED`] has another event.
 pub(crate) async fn has_mirrors(session: &mut Session, table: &ShadowTable) -> Result<bool, ClusterError> {
-    let there = listed(session, &table.table).await?;
+    let there = list_triggers(session, &table.table).await?;
     let mut mirrors = table.rows.mirrors.iter();
     Ok(mirrors
         .all(|mirror| there.iter().any(|(it, _)| it.name == mirror.trigger && it.moment.ends_with(&mirror.event))))
 }
 
 /// The triggers of a table, in the order in which they fire, each with its definer.
-pub(crate) async fn listed(
+pub(crate) async fn list_triggers(
     session: &mut Session,
     table: &TableName,
 ) -> Result<Vec<(OwnTrigger, String)>, ClusterError> {
@@ -47,12 +47,12 @@ pub(crate) async fn listed(
 
 /// The mirror triggers and stand-ins of `table` that stand on `on`, in the order in which they are dropped. The mirror of
 /// DELETE is last: [`EMPTIED`], it alone would still look like a mirror.
-pub(crate) async fn temporary(
+pub(crate) async fn temporary_trigger_names(
     session: &mut Session,
     table: &ShadowTable,
     on: &TableName,
 ) -> Result<Vec<String>, ClusterError> {
-    let names = listed(session, on).await?.into_iter().rev().map(|(trigger, _)| trigger.name);
+    let names = list_triggers(session, on).await?.into_iter().rev().map(|(trigger, _)| trigger.name);
     Ok(names.filter(|name| name.contains(&table.tag)).collect())
 }
 
@@ -62,9 +62,9 @@ pub(crate) async fn table_of(
     database: &str,
     trigger: &str,
 ) -> Result<Option<String>, ClusterError> {
-    const TABLE: &str = "SELECT event_object_table FROM information_schema.triggers WHERE trigger_schema = ? AND \
+    const TRIGGER_TABLE_QUERY: &str = "SELECT event_object_table FROM information_schema.triggers WHERE trigger_schema = ? AND \
                          BINARY trigger_name = ? LIMIT 1";
-    session.query_with(TABLE, (database, trigger)).await?.scalar()
+    session.query_with(TRIGGER_TABLE_QUERY, (database, trigger)).await?.scalar()
 }
 
 /// The table of a trigger, unless the server loads that trigger last of all on the table.
@@ -80,21 +80,21 @@ pub(crate) async fn table_with_later_triggers(
 
 /// The trigger that the server parses last when it opens a table.
 pub(crate) async fn last_loaded(session: &mut Session, table: &TableName) -> Result<Option<String>, ClusterError> {
-    const LAST: &str = "SELECT trigger_name FROM information_schema.triggers WHERE event_object_schema = ? AND \
+    const LAST_LOADED_QUERY: &str = "SELECT trigger_name FROM information_schema.triggers WHERE event_object_schema = ? AND \
         event_object_table = ? ORDER BY FIELD(event_manipulation, 'DELETE', 'UPDATE', 'INSERT'), action_timing, \
         action_order DESC LIMIT 1";
-    session.query_with(LAST, (&table.database, &table.table)).await?.scalar()
+    session.query_with(LAST_LOADED_QUERY, (&table.database, &table.table)).await?.scalar()
 }
 
-/// The statement for a trigger that fires before `next`. The body needs a blank of its own (see [`preceding`]).
-pub(crate) fn create(head: &str, next: Option<&OwnTrigger>, body: &str) -> String {
+/// The statement for a trigger that fires before `next`. The body needs a blank of its own (see [`precedes_clause`]).
+pub(crate) fn create_trigger_sql(head: &str, next: Option<&OwnTrigger>, body: &str) -> String {
     let blank = if body.starts_with(char::is_whitespace) { "" } else { " " };
-    format!("CREATE OR REPLACE {head}{}{blank}{body}", preceding(next))
+    format!("CREATE OR REPLACE {head}{}{blank}{body}", precedes_clause(next))
 }
 
 /// What follows `FOR EACH ROW` in a trigger that fires before `next`. The server stores the text without it. Under
 /// IGNORE_SPACE a blank after `ROW` would stay.
-pub(crate) fn preceding(next: Option<&OwnTrigger>) -> String {
+pub(crate) fn precedes_clause(next: Option<&OwnTrigger>) -> String {
     next.map(|next| format!("/**/PRECEDES {}", quote_name(&next.name))).unwrap_or_default()
 }
 
@@ -104,23 +104,23 @@ pub(crate) async fn database_collation(session: &mut Session, database: &str) ->
     Ok(session.query_with(COLLATION, (database,)).await?.scalar()?.unwrap_or_default())
 }
 
-/// Like [`listed`], without this program's temporary triggers. `tag` is that of the shadow table.
-pub(super) async fn of_application(
+/// Like [`list_triggers`], without this program's temporary triggers. `tag` is that of the shadow table.
+pub(super) async fn list_application_triggers(
     session: &mut Session,
     table: &TableName,
     tag: &str,
 ) -> Result<Vec<(OwnTrigger, String)>, ClusterError> {
-    let mut all = listed(session, table).await?;
+    let mut all = list_triggers(session, table).await?;
     all.retain(|(it, _)| !it.name.contains(tag) && !it.name.starts_with(GUARD_PREFIX));
     Ok(all)
 }
 
 /// Records the application's triggers of a table. The inner error is a sentence on why one of them cannot be moved.
-pub(super) async fn own(
+pub(super) async fn record_own_triggers(
     session: &mut Session,
     table: &ShadowTable,
 ) -> Result<Result<Vec<OwnTrigger>, String>, ClusterError> {
-    let triggers = of_application(session, &table.table, &table.tag).await?;
+    let triggers = list_application_triggers(session, &table.table, &table.tag).await?;
     let are_names_ascii = table.table.table.is_ascii() && triggers.iter().all(|(it, _)| it.name.is_ascii());
     let mut found = Vec::new();
     for (trigger, _) in triggers {

@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 
 use super::definers;
 use super::old_tables::exists;
-use super::own_triggers::temporary;
+use super::own_triggers::temporary_trigger_names;
 use super::surroundings::Surroundings;
 use crate::cluster::{ClusterError, Connector, Node, Session};
 use crate::ddl::Reason;
 use crate::ordering::TableGraph;
-use crate::plan::check::may;
+use crate::plan::check::has_privilege;
 use crate::plan::facts::{NodeFacts, NodeObservation, TableName, seen_nodes};
 use crate::plan::{Analysis, Level, Plan, ShadowTable, TableGuards};
 use crate::reason_code::ReasonCode;
@@ -29,12 +29,13 @@ pub(crate) async fn rule_out(
     for (planned, analysis) in plan.statements.iter().zip(analyses).filter(|(it, _)| !it.shadow_tables().is_empty()) {
         let tables = planned.shadow_tables();
         let connected = graph.map(|graph| ShadowTable::connected(tables, graph)).unwrap_or_default();
-        let mut objection =
-            seen_nodes(nodes).find_map(|(_, facts)| tables.iter().find_map(|table| lacking(table, &connected, facts)));
+        let mut objection = seen_nodes(nodes)
+            .find_map(|(_, facts)| tables.iter().find_map(|table| why_unusable_on_node(table, &connected, facts)));
         if objection.is_none() {
             // An error is left to the run, which reads the same before it begins.
             let definer = plan.policy.definer.as_deref().or(account);
-            let read = connector.observe(node, async |session| against_moving(session, tables, definer).await).await;
+            let read =
+                connector.observe(node, async |session| why_cannot_carry_over(session, tables, definer).await).await;
             objection = read.ok().flatten();
         }
         if let Some(why) = objection {
@@ -46,7 +47,7 @@ pub(crate) async fn rule_out(
 }
 
 /// A sentence on why the triggers or children of the tables cannot be carried over. `definer` is that of the mirrors.
-pub(crate) async fn against_moving(
+pub(crate) async fn why_cannot_carry_over(
     session: &mut Session,
     tables: &[ShadowTable],
     definer: Option<&str>,
@@ -61,17 +62,17 @@ pub(crate) async fn against_moving(
 pub(crate) async fn leftover(session: &mut Session, tables: &[ShadowTable]) -> Result<Option<String>, ClusterError> {
     const ADVICE: &str = "is left over from another run. `schema purge --leftovers` removes it.";
     for table in tables {
-        for name in [table.old(), table.rescued()] {
+        for name in [table.swap_evidence_table(), table.rescue_table()] {
             if exists(session, &name).await? {
                 return Ok(Some(format!("The table {name} is left over from a swap. Check it, and drop it.")));
             }
         }
-        for name in [table.shadow(), table.retired()] {
+        for name in [table.shadow(), table.original_after_swap()] {
             if exists(session, &name).await? {
                 return Ok(Some(format!("The table {name} {ADVICE}")));
             }
         }
-        if let Some(name) = temporary(session, table, &table.table).await?.first() {
+        if let Some(name) = temporary_trigger_names(session, table, &table.table).await?.first() {
             return Ok(Some(format!("The trigger `{name}` {ADVICE}")));
         }
     }
@@ -87,7 +88,8 @@ pub(crate) fn warn(plan: &mut Plan, nodes: &[NodeObservation], account: Option<&
         always.push(Reason::new(ReasonCode::SnapshotIsolation, text));
     }
     let histograms = Level::Table(TableName::new("mysql", "column_stats"));
-    if !seen_nodes(nodes).all(|(_, facts)| ["DELETE", "INSERT", "SELECT"].iter().all(|it| may(facts, it, &histograms)))
+    if !seen_nodes(nodes)
+        .all(|(_, facts)| ["DELETE", "INSERT", "SELECT"].iter().all(|it| has_privilege(facts, it, &histograms)))
     {
         let text = "If the table has histograms, collect them again afterwards. Carrying them over needs DELETE, INSERT \
                     and SELECT on mysql.table_stats, column_stats and index_stats.";
@@ -112,7 +114,7 @@ pub(crate) fn warn(plan: &mut Plan, nodes: &[NodeObservation], account: Option<&
 }
 
 /// Why the account cannot make a shadow table on this node, or why its triggers would miss writes.
-fn lacking(shadow: &ShadowTable, connected: &BTreeSet<TableName>, facts: &NodeFacts) -> Option<String> {
+fn why_unusable_on_node(shadow: &ShadowTable, connected: &BTreeSet<TableName>, facts: &NodeFacts) -> Option<String> {
     if let Some(reason) = TableGuards::objection(&shadow.table, facts) {
         return Some(format!("It needs triggers. {}", reason.text));
     }
@@ -127,6 +129,6 @@ fn lacking(shadow: &ShadowTable, connected: &BTreeSet<TableName>, facts: &NodeFa
     needed.extend(["SUPER", "SET USER"].map(|privilege| (privilege, Level::Everything)));
     needed.extend(facts.is_on("read_only").then_some(("READ_ONLY ADMIN", Level::Everything)));
     needed.extend(facts.is_on("log_bin").then_some(("BINLOG ADMIN", Level::Everything)));
-    let (privilege, on) = needed.into_iter().find(|(privilege, on)| !may(facts, privilege, on))?;
+    let (privilege, on) = needed.into_iter().find(|(privilege, on)| !has_privilege(facts, privilege, on))?;
     Some(format!("The account lacks {privilege} ON {on}."))
 }

@@ -34,7 +34,7 @@ impl Surroundings {
             Err(why) => return Ok(Err(why)),
         };
         for shadow in shadows {
-            match own_triggers::own(session, shadow).await? {
+            match own_triggers::record_own_triggers(session, shadow).await? {
                 Ok(own) => found.triggers.push(own),
                 Err(why) => return Ok(Err(why)),
             }
@@ -73,22 +73,29 @@ pub(super) async fn show_create(session: &mut Session, table: &TableName) -> Res
 /// A table's current definition, parsed from SHOW CREATE TABLE.
 pub(crate) async fn definition(session: &mut Session, table: &TableName) -> Result<Arc<Table>, ClusterError> {
     let create = show_create(session, table).await?;
-    Ok(model(session, table, &create)?.1)
+    Ok(parse_catalog_and_table(session, table, &create)?.1)
 }
 
 /// Like [`definition`], for a caller that restates columns.
 pub(crate) async fn exact_definition(session: &mut Session, table: &TableName) -> Result<Arc<Table>, ClusterError> {
-    Ok(modelled(session, table).await?.1)
+    Ok(read_catalog_and_table(session, table).await?.1)
 }
 
 /// A table exactly as the node has it now, and a schema model that holds only this table.
-pub(super) async fn modelled(session: &mut Session, table: &TableName) -> Result<(Catalog, Arc<Table>), ClusterError> {
+pub(super) async fn read_catalog_and_table(
+    session: &mut Session,
+    table: &TableName,
+) -> Result<(Catalog, Arc<Table>), ClusterError> {
     let printed = show_create(session, table).await?;
     let create = exact_table(session, table, &printed).await?;
-    model(session, table, &create)
+    parse_catalog_and_table(session, table, &create)
 }
 
-fn model(session: &Session, table: &TableName, create: &str) -> Result<(Catalog, Arc<Table>), ClusterError> {
+fn parse_catalog_and_table(
+    session: &Session,
+    table: &TableName,
+    create: &str,
+) -> Result<(Catalog, Arc<Table>), ClusterError> {
     let settings = Settings::of(session.version()?);
     let tree = parse(create, settings.dialect);
     let mut catalog = Catalog::new(settings);

@@ -10,7 +10,7 @@ use super::observe::Everything;
 use super::schema_fingerprint::Fingerprints;
 
 /// Variables that may hold secrets.
-const SECRET: &[&str] = &["wsrep_sst_auth", "ssl_passphrase", "password", "secret"];
+const SECRET_VARIABLES: &[&str] = &["wsrep_sst_auth", "ssl_passphrase", "password", "secret"];
 
 /// The folder that holds the support files of one upgrade run.
 pub(super) struct Bundle {
@@ -51,7 +51,7 @@ impl Bundle {
         log: &Result<String, String>,
     ) -> Result<PathBuf, String> {
         let file = self.dir.join(format!("{node}-{moment}.json"));
-        let hidden = |name: &str| SECRET.iter().any(|secret| name.contains(secret));
+        let hidden = |name: &str| SECRET_VARIABLES.iter().any(|secret| name.contains(secret));
         let variables: serde_json::Map<String, Value> = said
             .variables
             .iter()

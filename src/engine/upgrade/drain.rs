@@ -12,14 +12,14 @@ use crate::engine::runtime::drain;
 use crate::event::UpgradeEvent;
 use crate::failure::sentence;
 use crate::plan::AfterDrainTimeout;
-use crate::upgrade::{BALANCERS, StepResult};
+use crate::upgrade::{BALANCERS_NOTE_KEY, StepResult};
 
 /// How long a balancer may be unreachable, as during a reload or restart.
-const UNSEEN: Duration = Duration::from_secs(10);
+const BALANCER_OUTAGE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The retry interval for an unreachable balancer.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The key of the journal note with the balancer state that a node was given back.
-const ADMITTED: &str = "admitted";
+const ADMITTED_NOTE_KEY: &str = "admitted";
 
 impl Runner<'_> {
     /// Drains the node in all balancers, and waits for its sessions to end.
@@ -37,7 +37,7 @@ impl Runner<'_> {
             }
             None => {
                 let saved = self.run.fleet.remember(name).await.map_err(|error| error.to_string())?;
-                self.remember(name, BALANCERS, json!(saved)).await?;
+                self.write_note(name, BALANCERS_NOTE_KEY, json!(saved)).await?;
                 saved
             }
         };
@@ -46,7 +46,7 @@ impl Runner<'_> {
         self.held = Some(name.to_owned());
         let policy = &self.settings.policy;
         // If some clients bypass the balancers, the process list cannot tell them apart, so only the balancers' counts are used.
-        let unlisted = self.run.fleet.consent().is_some();
+        let unlisted = self.run.fleet.why_consent_is_needed().is_some();
         let mut session = if unlisted {
             self.hint(name, "Clients that do not come through a load balancer will see the server stop.");
             None
@@ -79,7 +79,7 @@ impl Runner<'_> {
         if self.run.fleet.labels().next().is_none() {
             return Ok(());
         }
-        let saved = match self.saved(name).or_else(|| self.noted(name, ADMITTED)) {
+        let saved = match self.saved_balancer_state(name).or_else(|| self.read_note(name, ADMITTED_NOTE_KEY)) {
             Some(saved) => saved,
             None => self.run.fleet.remember(name).await.map_err(|error| error.to_string())?,
         };
@@ -89,8 +89,8 @@ impl Runner<'_> {
 
     /// A node that has crashed after its return would get clients as soon as it starts, whether or not it has joined.
     pub(super) async fn drain_again(&mut self, name: &str) {
-        if self.saved(name).is_none()
-            && self.noted::<Value>(name, ADMITTED).is_some()
+        if self.saved_balancer_state(name).is_none()
+            && self.read_note::<Value>(name, ADMITTED_NOTE_KEY).is_some()
             && let Err(why) = self.drain_at_once(name).await
         {
             self.hint(name, format!("It could not be drained again: {why}"));
@@ -101,7 +101,7 @@ impl Runner<'_> {
     /// server. `answers` says whether the node's server is up.
     pub(super) async fn hold_drain(&mut self, name: &str, answers: bool) -> Result<(), String> {
         let begun = Instant::now();
-        while let Some(saved) = self.saved(name) {
+        while let Some(saved) = self.saved_balancer_state(name) {
             let watch = match self.run.fleet.extend(&saved).await {
                 Ok(mut saved) => {
                     self.keep_snapshot(name, &saved).await?;
@@ -122,7 +122,7 @@ impl Runner<'_> {
                     }
                     break;
                 }
-                Err(error) if error.trouble == Trouble::Unreachable && begun.elapsed() < UNSEEN => {
+                Err(error) if error.trouble == Trouble::Unreachable && begun.elapsed() < BALANCER_OUTAGE_TIMEOUT => {
                     sleep(POLL_INTERVAL).await
                 }
                 // Some balancers report a stopped server only as down, not as drained. Check again once it is back.
@@ -146,12 +146,12 @@ impl Runner<'_> {
         let begun = Instant::now();
         match self.snapshot(name).await? {
             Some(saved) => {
-                drain::put_back(&mut self.run, &saved).await.map_err(|error| error.to_string())?;
-                self.remember(name, ADMITTED, json!(saved)).await?;
-                self.forget(name).await;
+                drain::admit_when_ready(&mut self.run, &saved).await.map_err(|error| error.to_string())?;
+                self.write_note(name, ADMITTED_NOTE_KEY, json!(saved)).await?;
+                self.clear_saved_state(name).await;
             }
             None => {
-                let out = self.missing_in(name).await?;
+                let out = self.balancers_missing_node(name).await?;
                 if !out.is_empty() {
                     return Err(format!(
                         "{name} gets no sessions from {}, and the journal does not hold what was there before. Put it back by hand, then resume.",
@@ -167,40 +167,44 @@ impl Runner<'_> {
     /// Puts a node back in rotation whose turn was abandoned before its server stopped.
     pub(super) async fn put_back(&mut self, node: &str) -> StepResult {
         // If a balancer is unreachable, use the saved state, so that the others are still restored.
-        let saved = self.snapshot(node).await.unwrap_or_else(|_| self.saved(node));
+        let saved = self.snapshot(node).await.unwrap_or_else(|_| self.saved_balancer_state(node));
         if let Some(saved) = saved {
             self.touched = true;
-            if let Err(error) = drain::put_back(&mut self.run, &saved).await {
+            if let Err(error) = drain::admit_when_ready(&mut self.run, &saved).await {
                 let left = error.left.iter().map(|left| format!(" {}", sentence(left))).collect::<String>();
                 let reason = sentence(format!("{node} could not be put back: {error}")) + &left;
                 return StepResult::Failed { reason, serving: false };
             }
-            self.forget(node).await;
+            self.clear_saved_state(node).await;
         }
         self.report(UpgradeEvent::PutBack, node, format!("{node} is back in service, as it was."));
         StepResult::Done { note: String::new(), seconds_milli: 0 }
     }
 
     /// Clears the node's saved balancer state from the journal, so that a later drain does not mistake it for its own.
-    async fn forget(&mut self, node: &str) {
-        if let Err(why) = self.remember(node, BALANCERS, Value::Null).await {
+    async fn clear_saved_state(&mut self, node: &str) {
+        if let Err(why) = self.write_note(node, BALANCERS_NOTE_KEY, Value::Null).await {
             self.hint(node, format!("Its return could not be written to the journal: {why}"));
         }
     }
 
     /// The node's balancer state from before its drain, extended by balancers that were configured since.
     async fn snapshot(&mut self, name: &str) -> Result<Option<FleetSaved>, String> {
-        let Some(saved) = self.saved(name) else { return Ok(None) };
+        let Some(saved) = self.saved_balancer_state(name) else { return Ok(None) };
         let extended = self.run.fleet.extend(&saved).await.map_err(|error| error.to_string())?;
         self.keep_snapshot(name, &extended).await?;
         Ok(Some(extended))
     }
 
     async fn keep_snapshot(&mut self, name: &str, now: &FleetSaved) -> Result<(), String> {
-        if self.saved(name).as_ref() == Some(now) { Ok(()) } else { self.remember(name, BALANCERS, json!(now)).await }
+        if self.saved_balancer_state(name).as_ref() == Some(now) {
+            Ok(())
+        } else {
+            self.write_note(name, BALANCERS_NOTE_KEY, json!(now)).await
+        }
     }
 
-    fn saved(&self, node: &str) -> Option<FleetSaved> {
-        self.noted(node, BALANCERS)
+    fn saved_balancer_state(&self, node: &str) -> Option<FleetSaved> {
+        self.read_note(node, BALANCERS_NOTE_KEY)
     }
 }

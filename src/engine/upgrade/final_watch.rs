@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use tokio::time::sleep;
 
 use super::runner::Runner;
-use super::steps::ERROR_LOG;
+use super::steps::ERROR_LOG_ACCEPT_CODE;
 use crate::cluster::facts::glance_all;
 use crate::event::UpgradeEvent;
 use crate::plan::check::faults;
@@ -47,7 +47,7 @@ impl Runner<'_> {
         if time.is_zero() {
             return StepResult::Done { note: String::new(), seconds_milli: 0 };
         }
-        let paused = paused_part(&first, &last, begun.elapsed());
+        let paused = flow_control_fraction(&first, &last, begun.elapsed());
         let mut words = vec![
             format!("flow control paused writes for {:.1} % of the time", paused * 100.0),
             format!("the longest receive queue was {longest_queue}"),
@@ -57,7 +57,7 @@ impl Runner<'_> {
         }
         let mut unread = Vec::new();
         for node in self.connector.nodes() {
-            let log = match self.log(&node.name).await {
+            let log = match self.read_error_log(&node.name).await {
                 Ok(log) => log,
                 Err(why) => {
                     unread.push(format!("the log of {} could not be read ({why})", node.name));
@@ -66,10 +66,10 @@ impl Runner<'_> {
             };
             let bad: Vec<_> = read_log(&log).bad.into_iter().filter(|bad| bad.severity == Severity::Stop).collect();
             if let Some(line) = bad.first()
-                && !self.plan.accepts(ERROR_LOG)
+                && !self.plan.accepts(ERROR_LOG_ACCEPT_CODE)
             {
                 let reason = format!(
-                    "The error log of {} says: {} ({}). If that is settled, resume with `--accept {ERROR_LOG}`.",
+                    "The error log of {} says: {} ({}). If that is settled, resume with `--accept {ERROR_LOG_ACCEPT_CODE}`.",
                     node.name, line.meaning, line.line
                 );
                 return StepResult::Failed { reason, serving: true };
@@ -92,7 +92,7 @@ impl Runner<'_> {
 }
 
 /// The part of the time for which flow control held writes back, on the node where it was longest.
-fn paused_part(first: &[NodeObservation], last: &[NodeObservation], time: Duration) -> f64 {
+fn flow_control_fraction(first: &[NodeObservation], last: &[NodeObservation], time: Duration) -> f64 {
     let parts = seen_nodes(last).filter_map(|(name, facts)| {
         let since = facts.counters.since(&seen_node(first, name)?.counters, time.as_secs_f64());
         Some(since.flow_control_paused)

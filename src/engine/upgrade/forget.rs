@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::timers::TIMERS;
+use super::timers::TIMERS_NOTE_KEY;
 use crate::balancer::Fleet;
 use crate::cluster::Connector;
 use crate::cluster::facts::glance_all;
@@ -13,7 +13,7 @@ use crate::failure::Failure;
 use crate::plan::check::faults;
 use crate::plan::facts::NodeObservation;
 use crate::run::RunKind;
-use crate::upgrade::{Entry, UpgradePlan, is_shortened, note, timers_as_option};
+use crate::upgrade::{Entry, UpgradePlan, is_shortened, last_note, timers_as_option};
 
 /// Closes the open upgrade: every node must be a healthy member, in rotation, with its own timers. Which version each
 /// runs does not matter. Changes nothing but the journal. `None` when no upgrade is open; otherwise the run's id.
@@ -27,7 +27,7 @@ pub async fn forget(connector: &Connector, settings: &Settings) -> Result<Option
     };
     let UpgradeRecord { plan, entries: record } = UpgradeRecord::read(&found.run, found.last.as_ref());
     let nodes = glance_all(connector).await;
-    if let Some(wrong) = wrong(&nodes, &fleet, plan.as_ref(), &record).await {
+    if let Some(wrong) = why_cannot_close(&nodes, &fleet, plan.as_ref(), &record).await {
         let wrong = Failure::refused(format!("The run cannot be closed. {wrong}")).next("schema upgrade resume");
         return Err(writer.leave_open(&found.run, wrong).await);
     }
@@ -36,7 +36,7 @@ pub async fn forget(connector: &Connector, settings: &Settings) -> Result<Option
 }
 
 /// The first reason why the upgrade cannot be closed: an unhealthy node, one out of rotation, or timers not restored.
-async fn wrong(
+async fn why_cannot_close(
     nodes: &[NodeObservation],
     fleet: &Fleet,
     plan: Option<&UpgradePlan>,
@@ -46,13 +46,13 @@ async fn wrong(
         return Some(fault.saw);
     }
     for node in nodes {
-        let as_found = |balancer: &String| plan.is_some_and(|plan| plan.found_out_of(balancer, &node.node));
-        match fleet.out_of(&node.node).await {
+        let as_found = |balancer: &String| plan.is_some_and(|plan| plan.was_out_of_rotation(balancer, &node.node));
+        match fleet.balancers_not_routing_to(&node.node).await {
             Ok(out) if out.iter().all(as_found) => {}
             Ok(_) => return Some(format!("Node {} is out of rotation.", node.node)),
             Err(error) => return Some(error.to_string()),
         }
-        let own: BTreeMap<String, String> = note(record, &node.node, TIMERS).unwrap_or_default();
+        let own: BTreeMap<String, String> = last_note(record, &node.node, TIMERS_NOTE_KEY).unwrap_or_default();
         let mut now = node.facts.iter().flat_map(|facts| &facts.provider_options);
         if now.any(|(name, value)| own.contains_key(name) && is_shortened(name, value)) {
             return Some(format!(

@@ -107,7 +107,7 @@ impl Hosts {
     }
 
     /// Makes the `{join_options}` placeholder empty.
-    pub(super) fn without_join_options(&mut self) {
+    pub(super) fn clear_join_options(&mut self) {
         self.join_options = "";
     }
 
@@ -118,7 +118,7 @@ impl Hosts {
     }
 
     /// Whether this command is configured in `[upgrade]`.
-    pub(super) fn is_given(&self, command: Command) -> bool {
+    pub(super) fn is_configured(&self, command: Command) -> bool {
         self.commands.contains_key(&command)
     }
 
@@ -129,15 +129,17 @@ impl Hosts {
 
     fn template(&self, command: Command) -> Option<Template> {
         let own = || match command {
-            Command::Stop => Some(script(&["stop"])),
-            Command::Reboot => Some(script(&["reboot"])),
-            Command::Start => Some(script(&["start", self.join_options])),
-            Command::UpgradeTables => Some(script(&["upgrade_tables"])),
+            Command::Stop => Some(script_command(&["stop"])),
+            Command::Reboot => Some(script_command(&["reboot"])),
+            Command::Start => Some(script_command(&["start", self.join_options])),
+            Command::UpgradeTables => Some(script_command(&["upgrade_tables"])),
             _ if !self.uses_packages() => None,
-            Command::Prepare => Some(script(&["prepare", &self.version])),
-            Command::Install => Some(script(&["install", &self.version])),
-            Command::CheckConfig if self.is_given(Command::Start) => Some(script(&["check_config", "own-start"])),
-            Command::CheckConfig => Some(script(&["check_config"])),
+            Command::Prepare => Some(script_command(&["prepare", &self.version])),
+            Command::Install => Some(script_command(&["install", &self.version])),
+            Command::CheckConfig if self.is_configured(Command::Start) => {
+                Some(script_command(&["check_config", "own-start"]))
+            }
+            Command::CheckConfig => Some(script_command(&["check_config"])),
             Command::Configure | Command::Offered | Command::Log => None,
         };
         self.commands.get(&command).cloned().or_else(own)
@@ -155,13 +157,13 @@ impl Hosts {
     }
 
     /// Runs an action of `host.sh`.
-    pub(super) async fn act(&self, node: &str, arguments: &[&str]) -> Finished {
-        self.shell.run(&script(arguments), self.values(node), self.limit, |_| {}).await
+    pub(super) async fn run_script_action(&self, node: &str, arguments: &[&str]) -> Finished {
+        self.shell.run(&script_command(arguments), self.values(node), self.limit, |_| {}).await
     }
 
     /// What the package manager has, by its present lists or by `fresh` ones.
     pub(super) async fn versions(&self, node: &str, fresh: bool) -> Finished {
-        let command = script(&["versions", if fresh { "fresh" } else { "present" }]);
+        let command = script_command(&["versions", if fresh { "fresh" } else { "present" }]);
         self.shell.run(&command, self.values(node), LISTS_TIMEOUT, |_| {}).await
     }
 
@@ -175,7 +177,7 @@ impl Hosts {
         tries_provider: bool,
     ) -> Finished {
         let trial = if tries_provider { "try-provider" } else { "" };
-        let unit = if self.is_given(Command::Stop) && self.is_given(Command::Start) { "" } else { "mariadb" };
+        let unit = if self.is_configured(Command::Stop) && self.is_configured(Command::Start) { "" } else { "mariadb" };
         self.query_host(node, as_root_if_allowed(INSPECT, &[pid_file, datadir, plugins, unit, trial])).await
     }
 
@@ -192,7 +194,7 @@ impl Hosts {
         self.query_host(node, as_root_if_allowed(r#"cd "$1" && rm -f grastate.dat gvwstate.dat"#, &[folder])).await
     }
 
-    pub(super) async fn boot(&self, node: &str) -> Result<Boot, String> {
+    pub(super) async fn read_boot(&self, node: &str) -> Result<Boot, String> {
         let look = format!("sed s/^/boot=/ {BOOT_ID} && cat /proc/[0-9]*/comm 2> /dev/null | sort -u");
         let finished = self.query_host(node, as_root_if_allowed(&look, &[])).await;
         let printed = finished.stdout();
@@ -206,9 +208,9 @@ impl Hosts {
 
     /// Runs the reboot command, unless the boot `from` has ended already.
     pub(super) async fn reboot(&self, node: &str, from: &str) -> Finished {
-        if !self.is_given(Command::Start) {
+        if !self.is_configured(Command::Start) {
             // If this fails, writes only stall for longer when the node joins.
-            self.act(node, &["before_reboot", self.join_options]).await;
+            self.run_script_action(node, &["before_reboot", self.join_options]).await;
         }
         let command = self.template(Command::Reboot).map(|it| it.for_shell(self.values(node))).unwrap_or_default();
         let once = Template::literal(format!("grep -qxF {} {BOOT_ID} || exit 0; {command}", quote(from)));
@@ -216,11 +218,11 @@ impl Hosts {
     }
 
     /// The end of the node's error log. `log_error` is that variable's value when the server last answered.
-    pub(super) async fn log(&self, node: &str, log_error: Option<&str>) -> Result<String, String> {
+    pub(super) async fn read_error_log(&self, node: &str, log_error: Option<&str>) -> Result<String, String> {
         let finished = if self.has(Command::Log) {
             self.run(node, Command::Log, |_| {}).await
         } else if let Some(path) = log_error.filter(|_| self.uses_packages()) {
-            self.shell.run(&script(&["log", path]), self.values(node), READ_TIMEOUT, |_| {}).await
+            self.shell.run(&script_command(&["log", path]), self.values(node), READ_TIMEOUT, |_| {}).await
         } else {
             let command = match log_error {
                 Some("") => "journalctl -u mariadb --no-pager -o cat -n 5000".to_owned(),
@@ -244,7 +246,7 @@ impl Hosts {
 }
 
 /// The command that runs an action of the script as root. `sudo` must not ask: nobody could answer.
-fn script(arguments: &[&str]) -> Template {
+fn script_command(arguments: &[&str]) -> Template {
     let arguments: Vec<String> = arguments.iter().map(|argument| quote(argument)).collect();
     let as_root = r#"if [ "$(id -u)" = 0 ]; then set --; else set -- sudo -n; fi; exec "$@" sh -c"#;
     Template::literal(format!("{as_root} {} host.sh {}", quote(SCRIPT), arguments.join(" ")))

@@ -6,18 +6,18 @@ use serde_json::json;
 use tokio::time::sleep;
 
 use super::hosts::Command;
-use super::runner::{APART, Runner};
+use super::runner::{APART_NOTE_KEY, Runner};
 use crate::cluster::Members;
 
 /// How long the nodes' views may differ while a member joins or leaves.
-const VIEWS_AGREE: Duration = Duration::from_secs(3);
+const VIEW_AGREEMENT_TIMEOUT: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 impl Runner<'_> {
-    pub(super) async fn require_counted(&self, name: &str) -> Result<(), String> {
+    pub(super) async fn require_membership(&self, name: &str) -> Result<(), String> {
         let begun = Instant::now();
-        while !Members::read(self.connector).await.others_count(name) {
-            if begun.elapsed() > VIEWS_AGREE {
+        while !Members::read(self.connector).await.is_in_majority_with_peer(name) {
+            if begun.elapsed() > VIEW_AGREEMENT_TIMEOUT {
                 return Err(format!("The other nodes do not count {name} as a member."));
             }
             sleep(POLL_INTERVAL).await;
@@ -29,14 +29,16 @@ impl Runner<'_> {
     /// what to tell the operator.
     pub(super) async fn isolate_if_apart(&mut self, name: &str) -> Option<String> {
         for _ in 0..5 {
-            if !Members::read(self.connector).await.is_apart(name) {
+            if !Members::read(self.connector).await.is_in_other_component(name) {
                 return None;
             }
             sleep(POLL_INTERVAL).await;
         }
-        self.run.writer.avoid(Some(name)).await;
+        self.run.writer.avoid_node(Some(name)).await;
         let mut text = format!("{name} has become a cluster of its own.");
-        for why in [self.remember(name, APART, json!(true)).await.err(), self.drain_at_once(name).await.err()] {
+        for why in
+            [self.write_note(name, APART_NOTE_KEY, json!(true)).await.err(), self.drain_at_once(name).await.err()]
+        {
             text.extend(why.map(|why| format!(" {why}")));
         }
         let stopped = self.command(name, Command::Stop).await;
@@ -51,10 +53,10 @@ impl Runner<'_> {
 
     /// A node that was apart has numbered write sets of its own. An IST would skip as many of the cluster's.
     pub(super) async fn force_sst_if_apart(&self, name: &str) -> Result<(), String> {
-        if self.noted::<bool>(name, APART).is_none() {
+        if self.read_note::<bool>(name, APART_NOTE_KEY).is_none() {
             return Ok(());
         }
-        let own = self.before(name).unwrap_or_default();
+        let own = self.settings_before_stop(name).unwrap_or_default();
         let folder = own.provider_options.get("base_dir").map_or("/var/lib/mysql", String::as_str);
         let removed = self.hosts.remove_galera_state(name, folder).await;
         if !removed.succeeded() {

@@ -96,8 +96,8 @@ use crate::plan::facts::seen_nodes;
 use crate::run::pacing::{self, Pacing};
 use crate::run::{Direction, OpenRun, Outcome, RunKind, RunState};
 use crate::upgrade::{
-    BALANCERS, Entry, Machine, ProviderVersion, Step, Target, UpgradePlan, evicts, left_open, newest_provider, note,
-    provider_to_restore,
+    BALANCERS_NOTE_KEY, Entry, Machine, ProviderVersion, Step, Target, UpgradePlan, has_auto_evict, last_note,
+    newest_provider, nodes_maybe_out_of_service, provider_to_restore,
 };
 use hosts::Hosts;
 use runner::Runner;
@@ -166,7 +166,7 @@ impl<'a> Upgrader<'a> {
     ///
     /// # Errors
     /// When the window's time zone is unknown (exit 2).
-    pub(crate) async fn pacing(&self, plan: &UpgradePlan, pacing: &Pacing) -> Result<Vec<Finding>, Failure> {
+    pub(crate) async fn pacing_findings(&self, plan: &UpgradePlan, pacing: &Pacing) -> Result<Vec<Finding>, Failure> {
         let away = self.settings.upgrade.expected_away.as_secs_f64();
         let steps: Vec<_> = plan.turns().iter().map(|turn| pacing::PacedStep::upgrade_of(&turn.node, away)).collect();
         pacer::findings(pacing, &steps, &self.connector).await
@@ -218,8 +218,8 @@ impl<'a> Upgrader<'a> {
             around.inventory = read.map_err(|error| error.to_string());
         }
         if let Some(run) = survey.last_upgrade.as_ref().filter(|run| run.is_open()) {
-            around.half_done = left_open(&survey.record, &run.node_names());
-            if takes_over(survey, options) {
+            around.half_done = nodes_maybe_out_of_service(&survey.record, &run.node_names());
+            if retargets_open_upgrade(survey, options) {
                 around.open_run = Ok(None);
             }
         }
@@ -247,7 +247,7 @@ impl<'a> Upgrader<'a> {
         refuse_open(&self.connector, self.settings, may_take_over).await?;
         let survey = self.survey(options).await?;
         let open = survey.last_upgrade.as_ref().is_some_and(RunRow::is_open);
-        if open && !takes_over(&survey, options) {
+        if open && !retargets_open_upgrade(&survey, options) {
             refuse_open(&self.connector, self.settings, |_| false).await?;
         }
         let mut plan = self.plan_from(&survey, options).await?;
@@ -256,12 +256,12 @@ impl<'a> Upgrader<'a> {
         refuse(&plan)?;
         if plan.is_done() && !open {
             let provider = plan.target.provider.as_ref().map_or(String::new(), |it| format!(" with provider {it}"));
-            let is_unchecked = survey.around.wants_newest && self.hosts.is_given(hosts::Command::Offered);
+            let is_unchecked = survey.around.wants_newest && self.hosts.is_configured(hosts::Command::Offered);
             let lists =
                 if is_unchecked { " Your `offered` command names it: are its package lists fresh?" } else { "" };
             return Ok(format!("Every node already runs {}{provider}. Nothing was done.{lists}\n", plan.target));
         }
-        let findings = self.pacing(&plan, &options.pacing).await?;
+        let findings = self.pacing_findings(&plan, &options.pacing).await?;
         if let Some(failure) = super::planner::failure(&findings) {
             return Err(failure);
         }
@@ -275,18 +275,18 @@ impl<'a> Upgrader<'a> {
             })?;
             // Keep only the notes, such as the saved balancer state. The new plan already says where each node stands.
             let record = UpgradeRecord::read(&found.run, found.last.as_ref()).entries;
-            if let Err(error) = self.balancers_of(&record, &options.gone) {
+            if let Err(error) = self.require_drained_balancers(&record, &options.gone) {
                 return Err(writer.leave_open(&found.run, error).await);
             }
             (
                 writer,
                 record
                     .into_iter()
-                    .filter(|entry| matches!(entry, Entry::Note { key, .. } if key != runner::REBOOT))
+                    .filter(|entry| matches!(entry, Entry::Note { key, .. } if key != runner::REBOOT_NOTE_KEY))
                     .collect(),
             )
         } else {
-            self.balancers_of(&[], &options.gone)?;
+            self.require_drained_balancers(&[], &options.gone)?;
             let mut new = NewRun { kind: RunKind::Upgrade, title: plan.title(), plan: json!(plan) };
             options.pacing.store(&mut new.plan);
             (JournalWriter::begin(&self.connector, self.settings, new).await?, Vec::new())
@@ -316,10 +316,10 @@ impl<'a> Upgrader<'a> {
             );
         };
         let UpgradeRecord { plan, entries: record } = UpgradeRecord::read(&found.run, found.last.as_ref());
-        if let Err(error) = self.balancers_of(&record, &options.gone) {
+        if let Err(error) = self.require_drained_balancers(&record, &options.gone) {
             return Err(writer.leave_open(&found.run, error).await);
         }
-        let pacer = match Pacer::stored(&found.run.plan, options.ignore_window) {
+        let pacer = match Pacer::for_resumed_run(&found.run.plan, options.ignore_window) {
             Ok(pacer) => pacer,
             Err(failure) => return Err(writer.leave_open(&found.run, failure).await),
         };
@@ -335,18 +335,19 @@ impl<'a> Upgrader<'a> {
         plan.accepted.extend(options.accept.iter().cloned());
         let order =
             Vec::from_iter(plan.nodes.iter().map(|node| node.name.clone()).filter(|it| plan.target.includes(it)));
-        let seen = runner::observed(&self.connector, &self.hosts, &plan.target, &record).await;
+        let seen = runner::observe_node_progress(&self.connector, &self.hosts, &plan.target, &record).await;
         let machine = Machine::resume(plan.turns(), &order, &record, &seen, true);
         self.drive(writer, plan, record, (machine, pacer), options, sink).await
     }
 
     /// Checks that every balancer in which the run has drained a node is still configured, or declared `gone`. Balancers added
     /// since need no check: they are drained too.
-    fn balancers_of(&mut self, record: &[Entry], gone: &[String]) -> Result<(), Error> {
+    fn require_drained_balancers(&mut self, record: &[Entry], gone: &[String]) -> Result<(), Error> {
         let nodes = self.connector.nodes().iter();
-        let saved: Vec<FleetSaved> = nodes.filter_map(|node| note(record, &node.name, BALANCERS)).collect();
+        let saved: Vec<FleetSaved> =
+            nodes.filter_map(|node| last_note(record, &node.name, BALANCERS_NOTE_KEY)).collect();
         self.fleet.give_up(gone, &saved.iter().collect::<Vec<_>>())?;
-        saved.iter().try_for_each(|saved| self.fleet.has_all_of(saved))
+        saved.iter().try_for_each(|saved| self.fleet.check_saved_are_configured(saved))
     }
 
     async fn drive(
@@ -360,8 +361,8 @@ impl<'a> Upgrader<'a> {
     ) -> Result<String, Failure> {
         self.hosts.set_version(&plan.target.text);
         let nodes = glance_all(&self.connector).await;
-        if seen_nodes(&nodes).any(|(_, facts)| evicts(&facts.provider_options)) {
-            self.hosts.without_join_options();
+        if seen_nodes(&nodes).any(|(_, facts)| has_auto_evict(&facts.provider_options)) {
+            self.hosts.clear_join_options();
         }
         let run = ActiveRun::new(&self.connector, self.fleet, writer, sink);
         let runner = Runner::new(self.settings, &self.connector, &self.hosts, run, plan, record, pacer)?;
@@ -371,7 +372,7 @@ impl<'a> Upgrader<'a> {
 }
 
 /// Whether the command gives an open upgrade another target. That is also the way out of a rollback that cannot end.
-fn takes_over(survey: &Survey, options: &Options) -> bool {
+fn retargets_open_upgrade(survey: &Survey, options: &Options) -> bool {
     let asked = options.to.as_deref().and_then(|to| Target::parse(to).ok());
     options.rollback || asked.zip(survey.last_plan.as_ref()).is_some_and(|(to, plan)| to.version != plan.target.version)
 }
@@ -443,8 +444,8 @@ pub fn refuse(plan: &UpgradePlan) -> Result<(), Failure> {
         let accept = if check.acceptable { format!(" (--accept {})", check.code) } else { String::new() };
         failure = failure.hint(format!("{}: {}{accept}", check.code, check.text));
     }
-    if plan.obstacles().any(|check| check.code == crate::upgrade::READ_ONLY_CHANGES) {
-        let all = plan.checks.iter().filter(|check| check.code == crate::upgrade::SETTINGS_CHANGE);
+    if plan.obstacles().any(|check| check.code == crate::upgrade::READ_ONLY_CHANGES_CODE) {
+        let all = plan.checks.iter().filter(|check| check.code == crate::upgrade::SETTINGS_CHANGE_CODE);
         failure = all.map(|check| check.text.clone()).fold(failure, Failure::hint);
     }
     Err(failure.next("schema upgrade plan"))
@@ -462,6 +463,6 @@ pub(crate) fn report_end(code: ExitCode, text: &str, sink: &mut dyn EventSink) {
 }
 
 /// Whether the node is out of service during this step.
-fn takes_out(step: Step) -> bool {
+fn is_out_of_service_during(step: Step) -> bool {
     (Step::Drain..=Step::CatchUp).contains(&step)
 }

@@ -13,7 +13,7 @@ use crate::upgrade::{Inventory, NextStart, Protocols, Variable};
 use crate::verify::SYSTEM_DATABASES;
 
 /// Computes each node's rates from its counters and those of an `earlier` observation, taken `apart` ago.
-pub(super) fn rate(nodes: &mut [NodeObservation], earlier: &[NodeObservation], apart: Duration) {
+pub(super) fn compute_rates(nodes: &mut [NodeObservation], earlier: &[NodeObservation], apart: Duration) {
     for node in nodes {
         if let (Ok(now), Some(before)) = (&mut node.facts, seen_node(earlier, &node.node)) {
             now.rates = now.counters.since(&before.counters, apart.as_secs_f64());
@@ -22,7 +22,7 @@ pub(super) fn rate(nodes: &mut [NodeObservation], earlier: &[NodeObservation], a
 }
 
 /// By node: the variables that a file or the command line sets, in lower case. A node that does not say is left out.
-pub(super) async fn configured(connector: &Connector) -> BTreeMap<String, BTreeSet<String>> {
+pub(super) async fn configured_variables(connector: &Connector) -> BTreeMap<String, BTreeSet<String>> {
     const CONFIGURED: &str = "SELECT VARIABLE_NAME FROM information_schema.SYSTEM_VARIABLES WHERE GLOBAL_VALUE_ORIGIN \
                               IN ('CONFIG', 'COMMAND-LINE')";
     let asked = connector
@@ -61,10 +61,10 @@ pub(super) async fn next_start(connector: &Connector, hosts: &Hosts, node: &Node
 
 async fn variables(session: &mut Session) -> Result<Vec<Variable>, ClusterError> {
     // SYSTEM_VARIABLES cuts long values, such as the provider's options.
-    const ALL: &str = "SELECT LOWER(VARIABLE_NAME), IFNULL(IF(VARIABLE_NAME = 'WSREP_PROVIDER_OPTIONS', \
+    const VARIABLES_QUERY: &str = "SELECT LOWER(VARIABLE_NAME), IFNULL(IF(VARIABLE_NAME = 'WSREP_PROVIDER_OPTIONS', \
         @@wsrep_provider_options, GLOBAL_VALUE), ''), GLOBAL_VALUE_ORIGIN, IFNULL(DEFAULT_VALUE, '') \
         FROM information_schema.SYSTEM_VARIABLES WHERE VARIABLE_SCOPE <> 'SESSION ONLY' ORDER BY 1";
-    let rows = session.query(ALL).await?;
+    let rows = session.query(VARIABLES_QUERY).await?;
     rows.iter()
         .map(|row| Ok(Variable { name: row.get(0)?, value: row.get(1)?, origin: row.get(2)?, default: row.get(3)? }))
         .collect()
@@ -78,8 +78,9 @@ pub(super) async fn protocols(connector: &Connector) -> Protocols {
 
 /// The arbitrators' names. There are none for a user who may not read them.
 pub(super) async fn arbitrators(connector: &Connector) -> Vec<String> {
-    const NAMES: &str = "SELECT node_name FROM mysql.wsrep_cluster_members WHERE node_incoming_address = ''";
-    let answers = connector.observe_all(async |session| session.query(NAMES).await?.column()).await;
+    const ARBITRATOR_NAMES_QUERY: &str =
+        "SELECT node_name FROM mysql.wsrep_cluster_members WHERE node_incoming_address = ''";
+    let answers = connector.observe_all(async |session| session.query(ARBITRATOR_NAMES_QUERY).await?.column()).await;
     answers.into_iter().flatten().next().unwrap_or_default()
 }
 
@@ -96,15 +97,17 @@ pub(super) async fn needed_files(
     node: &Node,
     to: ServerVersion,
 ) -> Result<Vec<String>, ClusterError> {
-    const OF_GALERA: &str = "SELECT SUBSTRING_INDEX(@@wsrep_provider, '/', -1) UNION SELECT CONCAT('wsrep_sst_', @@wsrep_sst_method) \
+    const GALERA_FILES_QUERY: &str = "SELECT SUBSTRING_INDEX(@@wsrep_provider, '/', -1) UNION SELECT CONCAT('wsrep_sst_', @@wsrep_sst_method) \
         UNION SELECT 'wsrep_sst_common' UNION SELECT 'mariadb-backup' FROM DUAL WHERE @@wsrep_sst_method = 'mariabackup'";
     // In a tablespace's `flag`, bit 4 marks full_crc32, with the algorithm in bits 5 to 7. Otherwise bit 16 says only "compressed".
-    const OF_COMPRESSION: &str = "WITH known (number, name) AS (VALUES (2, 'lz4'), (3, 'lzo'), (4, 'lzma'), (5, 'bzip2'), (6, 'snappy')) \
+    const COMPRESSION_FILES_QUERY: &str = "WITH known (number, name) AS (VALUES (2, 'lz4'), (3, 'lzo'), (4, 'lzma'), (5, 'bzip2'), (6, 'snappy')) \
         SELECT CONCAT('provider_', known.name, '.so') FROM known WHERE known.name = @@innodb_compression_algorithm OR EXISTS (SELECT 1 FROM \
         information_schema.innodb_sys_tablespaces WHERE IF(flag & 16, flag >> 5 & 7 = number, flag & 65536 AND EXISTS (SELECT 1 FROM \
         information_schema.global_status WHERE variable_name = UPPER(CONCAT('innodb_have_', known.name)) AND variable_value = 'ON')))";
     let mut files = plugins(connector, node).await?;
-    for sql in [OF_GALERA].into_iter().chain(Quirk::CompressionPlugins.is_in(to).then_some(OF_COMPRESSION)) {
+    for sql in
+        [GALERA_FILES_QUERY].into_iter().chain(Quirk::CompressionPlugins.is_in(to).then_some(COMPRESSION_FILES_QUERY))
+    {
         let rows = connector.observe(node, async |session| session.query(sql).await).await?;
         files.extend(rows.iter().map(|row| row.get(0)).collect::<Result<Vec<String>, _>>()?);
     }
@@ -130,7 +133,7 @@ pub(super) async fn inventory(connector: &Connector, node: &Node) -> Result<Inve
         versioned_tables: versioned.column()?,
         names: names.iter().map(|row| Ok((row.get(0)?, row.get(1)?))).collect::<Result<_, ClusterError>>()?,
         plugins: plugins(connector, node).await?,
-        variables: everything(connector, node).await?.variables,
+        variables: variables_and_status(connector, node).await?.variables,
     })
 }
 
@@ -141,7 +144,7 @@ pub(super) struct Everything {
     pub(super) status: BTreeMap<String, String>,
 }
 
-pub(super) async fn everything(connector: &Connector, node: &Node) -> Result<Everything, ClusterError> {
+pub(super) async fn variables_and_status(connector: &Connector, node: &Node) -> Result<Everything, ClusterError> {
     let read = async |session: &mut Session| {
         Ok(Everything {
             variables: session.query("SHOW GLOBAL VARIABLES").await?.pairs()?,

@@ -9,16 +9,16 @@ use super::steps::StepNote;
 use crate::event::UpgradeEvent;
 use crate::host::Outcome;
 use crate::sql::ServerVersion;
-use crate::upgrade::CAN_START;
+use crate::upgrade::CAN_START_CODE;
 
 /// The exit status with which `host.sh` says that a check is not possible on this host.
 const NOT_CHECKED: Outcome = Outcome::Failed(3);
 /// The exit status with which `host.sh` says that the node would work, but the host would lose commands.
 const LOSES_COMMANDS: Outcome = Outcome::Failed(4);
 /// The `--accept` code that upgrades a host although the new packages lack programs that it has today.
-const LOST_COMMANDS: &str = "lost-commands";
+const LOST_COMMANDS_ACCEPT_CODE: &str = "lost-commands";
 /// The key of the journal note with the options that switch a node's Galera on, and the words that choose its option files.
-const GALERA: &str = "galera";
+const GALERA_OPTIONS_NOTE_KEY: &str = "galera";
 
 impl Runner<'_> {
     /// Prepares the node's host. Before the first node stops, prepares all hosts: a failure on the last one would leave mixed
@@ -37,17 +37,17 @@ impl Runner<'_> {
     /// Looks again at what the plan has looked at: a turn may come days later, or in a process on another host.
     async fn check_next_start(&mut self, name: &str) -> StepNote {
         if self.plan.target.reboot {
-            self.hosts.boot(name).await?.refuse_own(name)?;
+            self.hosts.read_boot(name).await?.refuse_own_host(name)?;
         }
         let next = observe::next_start(self.connector, self.hosts, self.node(name)?).await;
-        if !next.obstacles.is_empty() && !self.plan.accepts(CAN_START) {
+        if !next.obstacles.is_empty() && !self.plan.accepts(CAN_START_CODE) {
             let why = next.obstacles.join("; ");
-            return Err(format!("{name} would not come back: {why}. Fix that, or add `--accept {CAN_START}`."));
+            return Err(format!("{name} would not come back: {why}. Fix that, or add `--accept {CAN_START_CODE}`."));
         }
         if !next.galera_options.is_empty() {
-            self.remember(name, GALERA, json!([next.galera_options, next.choosers])).await?;
+            self.write_note(name, GALERA_OPTIONS_NOTE_KEY, json!([next.galera_options, next.choosers])).await?;
         }
-        match self.not_agreed(name, &next.changes) {
+        match self.unaccepted_changes(name, &next.changes) {
             Some((changes, accept)) => Err(format!(
                 "A restart of {name} would change {changes}, which the plan has not shown. Fix its option files, or add \
                  `{accept}`."
@@ -58,7 +58,9 @@ impl Runner<'_> {
 
     /// Refuses to start a node whose option files have lost Galera since its stop. It would take writes that no other node gets.
     pub(super) async fn require_galera(&self, name: &str) -> Result<(), String> {
-        let Some([options, choosers]) = self.noted::<[Vec<String>; 2]>(name, GALERA) else { return Ok(()) };
+        let Some([options, choosers]) = self.read_note::<[Vec<String>; 2]>(name, GALERA_OPTIONS_NOTE_KEY) else {
+            return Ok(());
+        };
         let finished = self.hosts.require_galera(name, &options, &choosers).await;
         if finished.succeeded() {
             return Ok(());
@@ -78,7 +80,7 @@ impl Runner<'_> {
             (&["provider", "keep"], node.provider.clone(), self.plan.provider_for(name).is_some()),
         ] {
             let (Some(old), true) = (old, is_replaced) else { continue };
-            let kept = self.hosts.act(name, &[action, &[old.as_str()]].concat()).await;
+            let kept = self.hosts.run_script_action(name, &[action, &[old.as_str()]].concat()).await;
             if !kept.succeeded() && kept.outcome != NOT_CHECKED {
                 self.hint(name, format!("The packages of {old} could not be kept for a rollback: {}.", kept.why()));
             }
@@ -101,9 +103,9 @@ impl Runner<'_> {
                 format!("{} is at hand after {seconds:.1} s.", target.text),
             );
         }
-        if !self.hosts.is_given(Command::Start) {
-            let options = if self.hosts.is_given(Command::Configure) { "configured-later" } else { "final" };
-            let tried = self.hosts.act(name, &["try_start", options]).await;
+        if !self.hosts.is_configured(Command::Start) {
+            let options = if self.hosts.is_configured(Command::Configure) { "configured-later" } else { "final" };
+            let tried = self.hosts.run_script_action(name, &["try_start", options]).await;
             if !tried.succeeded() {
                 return Err(refused("The server could not be started again", tried.why()));
             }
@@ -123,8 +125,8 @@ impl Runner<'_> {
         if installs {
             self.prove_packages(name).await.map_err(|why| refused("The packages are not accepted", why))?;
         }
-        if !target.restart && !self.hosts.is_given(Command::UpgradeTables) {
-            let login = self.hosts.act(name, &["try_login"]).await;
+        if !target.restart && !self.hosts.is_configured(Command::UpgradeTables) {
+            let login = self.hosts.run_script_action(name, &["try_login"]).await;
             if !login.succeeded() {
                 return Err(refused("mariadb-upgrade could not run as root", login.why()));
             }
@@ -139,14 +141,16 @@ impl Runner<'_> {
         let needed = observe::needed_files(self.connector, self.node(name)?, target.version).await;
         let needed = needed.map_err(|error| error.to_string())?;
         let arguments = Vec::from_iter(["prove", &target.text].into_iter().chain(needed.iter().map(String::as_str)));
-        let proof = self.hosts.act(name, &arguments).await;
+        let proof = self.hosts.run_script_action(name, &arguments).await;
         for package in proof.stdout().lines().filter_map(|line| line.strip_prefix("added=")) {
             self.hint(name, format!("It also gets the package {package}, for files that it has or needs today."));
         }
         match proof.outcome {
             _ if proof.succeeded() => Ok(()),
-            LOSES_COMMANDS if self.plan.accepts(LOST_COMMANDS) => Ok(()),
-            LOSES_COMMANDS => Err(format!("{}. If nothing calls them, add `--accept {LOST_COMMANDS}`", proof.why())),
+            LOSES_COMMANDS if self.plan.accepts(LOST_COMMANDS_ACCEPT_CODE) => Ok(()),
+            LOSES_COMMANDS => {
+                Err(format!("{}. If nothing calls them, add `--accept {LOST_COMMANDS_ACCEPT_CODE}`", proof.why()))
+            }
             _ => {
                 Err(format!("{}. With an `install` command of your own in [upgrade], this is not checked", proof.why()))
             }
@@ -157,7 +161,7 @@ impl Runner<'_> {
     async fn try_configuration(&self, name: &str) -> Result<(), String> {
         let unchecked =
             |why: &str| self.hint(name, format!("Its configuration is checked only after its stop: {why}."));
-        if self.hosts.is_given(Command::Configure) {
+        if self.hosts.is_configured(Command::Configure) {
             unchecked("`configure` changes it then");
             return Ok(());
         }
@@ -167,7 +171,7 @@ impl Runner<'_> {
             true => ("try_new", target.text.clone()),
             false => ("try_installed", target.version.to_string()),
         };
-        let tried = self.hosts.act(name, &[action, &version, &plugins.join(";")]).await;
+        let tried = self.hosts.run_script_action(name, &[action, &version, &plugins.join(";")]).await;
         if tried.outcome == NOT_CHECKED {
             unchecked("the new server does not run from its unpacked packages");
             return Ok(());

@@ -5,40 +5,40 @@ use std::time::{Duration, Instant};
 use serde_json::json;
 use tokio::time::{sleep, timeout};
 
-use super::runner::{REBOOT, Reboot, Runner};
+use super::runner::{REBOOT_NOTE_KEY, Reboot, Runner};
 use super::steps::StepNote;
 use crate::event::{Event, UpgradeEvent};
 use crate::host::Outcome;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// A reboot can end its own command with any status. It has failed only if the old boot still answers after this time.
-const GOING_DOWN: Duration = Duration::from_secs(10);
+const HOST_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Runner<'_> {
     pub(super) async fn reboot(&mut self, name: &str) -> StepNote {
         let begun = Instant::now();
-        let Reboot { from, is_ordered } = match self.noted(name, REBOOT) {
+        let Reboot { from, is_ordered } = match self.read_note(name, REBOOT_NOTE_KEY) {
             Some(reboot) => reboot,
-            None => Reboot { from: self.hosts.boot(name).await?.id, is_ordered: false },
+            None => Reboot { from: self.hosts.read_boot(name).await?.id, is_ordered: false },
         };
         let note = |is_ordered| json!(Reboot { from: from.clone(), is_ordered });
         if !is_ordered
-            && let Ok(boot) = self.hosts.boot(name).await
+            && let Ok(boot) = self.hosts.read_boot(name).await
             && boot.id == from
         {
-            boot.refuse_own(name)?;
+            boot.refuse_own_host(name)?;
             // The server may start with its host.
             self.require_galera(name).await?;
             self.hold_drain(name, false).await?;
             self.shorten_timers().await?;
-            self.remember(name, REBOOT, note(false)).await?;
+            self.write_note(name, REBOOT_NOTE_KEY, note(false)).await?;
             self.order_reboot(name, &from).await?;
-            self.remember(name, REBOOT, note(true)).await?;
+            self.write_note(name, REBOOT_NOTE_KEY, note(true)).await?;
         }
         self.run.reporter.report(Event::Waiting { text: format!("The host of {name} reboots.") });
         let limit = self.settings.upgrade.command_timeout;
-        if timeout(limit, self.new_boot(name, &from)).await.is_err() {
-            self.remember(name, REBOOT, note(false)).await?;
+        if timeout(limit, self.wait_for_new_boot(name, &from)).await.is_err() {
+            self.write_note(name, REBOOT_NOTE_KEY, note(false)).await?;
             return Err(format!(
                 "The host of {name} shows no new boot after {} s (`command_timeout`). Look at its console, then resume.",
                 limit.as_secs()
@@ -53,12 +53,14 @@ impl Runner<'_> {
         // The command's connection may never learn that its host is gone.
         let finished = tokio::select! {
             finished = self.hosts.reboot(name, from) => finished,
-            () = self.new_boot(name, from) => return Ok(()),
+            () = self.wait_for_new_boot(name, from) => return Ok(()),
         };
-        if finished.outcome == Outcome::Succeeded || timeout(GOING_DOWN, self.new_boot(name, from)).await.is_ok() {
+        if finished.outcome == Outcome::Succeeded
+            || timeout(HOST_SHUTDOWN_TIMEOUT, self.wait_for_new_boot(name, from)).await.is_ok()
+        {
             return Ok(());
         }
-        match self.hosts.boot(name).await {
+        match self.hosts.read_boot(name).await {
             Ok(boot) if boot.id == from => Err(format!(
                 "The reboot command failed on {name}: {}. Fix it, or reboot the host yourself. Then resume.",
                 finished.why()
@@ -67,10 +69,10 @@ impl Runner<'_> {
         }
     }
 
-    async fn new_boot(&self, name: &str, from: &str) {
+    async fn wait_for_new_boot(&self, name: &str, from: &str) {
         loop {
             sleep(POLL_INTERVAL).await;
-            if self.hosts.boot(name).await.is_ok_and(|boot| boot.id != from) {
+            if self.hosts.read_boot(name).await.is_ok_and(|boot| boot.id != from) {
                 return;
             }
         }

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use tokio::time::sleep;
 
 use super::hosts::Command;
-use super::runner::{APART, REBOOT, Reboot, Runner};
+use super::runner::{APART_NOTE_KEY, REBOOT_NOTE_KEY, Reboot, Runner};
 use super::steps::StepNote;
 use crate::cluster::facts::glance_all;
 use crate::event::UpgradeEvent;
@@ -19,9 +19,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The interval for reading the error log. It is longer, because each read runs a command on the host.
 const LOG_EVERY: Duration = Duration::from_secs(2);
 /// How long the error log of an ended server must stay unchanged before its start counts as failed.
-const GONE_FOR_GOOD: Duration = Duration::from_secs(4);
+const LOG_QUIET_BEFORE_FAILED: Duration = Duration::from_secs(4);
 /// How long the other nodes may take to see that a node has left.
-const OTHERS_SEE: Duration = Duration::from_secs(30);
+const LEAVE_NOTICED_TIMEOUT: Duration = Duration::from_secs(30);
 /// How many of a failed command's last lines are shown.
 const SHOWN_LINES: usize = 20;
 
@@ -57,7 +57,7 @@ impl Runner<'_> {
         // The stop command may return before the server has stopped.
         let mut is_reported = false;
         while self.look_at(name).await.facts.is_ok() {
-            if begun.elapsed() > finished.took + GONE_FOR_GOOD && !std::mem::replace(&mut is_reported, true) {
+            if begun.elapsed() > finished.took + LOG_QUIET_BEFORE_FAILED && !std::mem::replace(&mut is_reported, true) {
                 self.hint(
                     name,
                     "Its server still answers. Does `stop` in [upgrade] stop this one? The run waits for that.",
@@ -87,7 +87,7 @@ impl Runner<'_> {
             if faults.is_empty() && left {
                 return Ok(());
             }
-            if begun.elapsed() > OTHERS_SEE {
+            if begun.elapsed() > LEAVE_NOTICED_TIMEOUT {
                 let still = if left { "" } else { " They still count it as a member." };
                 return Err(format!(
                     "The rest of the cluster is not healthy without {name}.{still} {}",
@@ -154,7 +154,7 @@ impl Runner<'_> {
         self.shorten_timers().await?;
         self.force_sst_if_apart(name).await?;
         // A server that somebody had started before its reboot has taken the run past that step.
-        if self.plan.target.reboot && self.noted::<Reboot>(name, REBOOT).is_none() {
+        if self.plan.target.reboot && self.read_note::<Reboot>(name, REBOOT_NOTE_KEY).is_none() {
             self.reboot(name).await?;
         }
         let begun = Instant::now();
@@ -170,7 +170,7 @@ impl Runner<'_> {
             }
         };
         if !finished.succeeded() {
-            let log = self.bad_lines(name).await;
+            let log = self.error_log_summary(name).await;
             return Err(format!("The start command failed on {name}: {}.{log}", finished.why()));
         }
         let seconds = begun.elapsed().as_secs_f64();
@@ -190,12 +190,12 @@ impl Runner<'_> {
                 break;
             }
             if begun.elapsed() > self.settings.upgrade.join_timeout {
-                let log = self.bad_lines(name).await;
+                let log = self.error_log_summary(name).await;
                 return Err(format!("{name} did not come back in time. {}{log}", sentences(&faults_of(&node))));
             }
             if read_at.elapsed() > LOG_EVERY {
                 read_at = Instant::now();
-                if let Ok(log) = self.log(name).await {
+                if let Ok(log) = self.read_error_log(name).await {
                     let unchanged_for = match &last_log {
                         Some((since, text)) if *text == log => since.elapsed(),
                         _ => {
@@ -204,8 +204,8 @@ impl Runner<'_> {
                         }
                     };
                     let reading = read_log(&log);
-                    let ended = was_shut_down(&log) || stop_lines(&reading).next().is_some();
-                    if node.facts.is_err() && ended && unchanged_for > GONE_FOR_GOOD {
+                    let ended = was_shut_down(&log) || fatal_log_lines(&reading).next().is_some();
+                    if node.facts.is_err() && ended && unchanged_for > LOG_QUIET_BEFORE_FAILED {
                         return Err(format!("The server of {name} has ended.{}", log_summary(&reading)));
                     }
                     self.report_reading(name, &reading, begun);
@@ -213,14 +213,14 @@ impl Runner<'_> {
             }
             sleep(POLL_INTERVAL).await;
         }
-        self.require_counted(name).await?;
+        self.require_membership(name).await?;
         // A service manager's start lasts through the state transfer.
         let seconds = self.started_at.take().unwrap_or(begun).elapsed().as_secs_f64();
-        if self.noted::<bool>(name, APART).is_some() {
-            self.remember(name, APART, serde_json::Value::Null).await?;
+        if self.read_note::<bool>(name, APART_NOTE_KEY).is_some() {
+            self.write_note(name, APART_NOTE_KEY, serde_json::Value::Null).await?;
         }
         self.adopt_timers(name).await?;
-        let reading = self.log(name).await.map(|log| read_log(&log));
+        let reading = self.read_error_log(name).await.map(|log| read_log(&log));
         let (how, write_sets) = match reading.as_ref().ok().and_then(|reading| reading.join) {
             Some(Join::NothingMissed) => ("incremental", Some(0)),
             Some(Join::Incremental { write_sets }) => ("incremental", write_sets),
@@ -261,20 +261,20 @@ impl Runner<'_> {
 
     /// Runs a host command. Its output goes to the events and to the node's log in the bundle.
     pub(super) async fn command(&self, name: &str, command: Command) -> Finished {
-        let finished = self.hosts.run(name, command, |output| self.pass_on(name, output)).await;
+        let finished = self.hosts.run(name, command, |output| self.report_and_log_output(name, output)).await;
         self.show_if_failed(name, &finished);
         finished
     }
 
     /// Like [`Self::command`], for an action of `host.sh`.
     pub(super) async fn action(&self, name: &str, arguments: &[&str]) -> Finished {
-        let finished = self.hosts.act(name, arguments).await;
-        finished.output.iter().for_each(|output| self.pass_on(name, output));
+        let finished = self.hosts.run_script_action(name, arguments).await;
+        finished.output.iter().for_each(|output| self.report_and_log_output(name, output));
         self.show_if_failed(name, &finished);
         finished
     }
 
-    fn pass_on(&self, name: &str, output: &Output) {
+    fn report_and_log_output(&self, name: &str, output: &Output) {
         self.report(UpgradeEvent::Output { stderr: output.error }, name, as_on_terminal(output));
         if let Err(error) = self.bundle.log(name, as_on_terminal(output)) {
             tracing::info!("A command's output could not be logged: {error}");
@@ -296,7 +296,7 @@ impl Runner<'_> {
     }
 
     async fn report_progress(&self, name: &str, begun: Instant) {
-        if let Ok(log) = self.log(name).await {
+        if let Ok(log) = self.read_error_log(name).await {
             self.report_reading(name, &read_log(&log), begun);
         }
     }
@@ -310,8 +310,8 @@ impl Runner<'_> {
         self.report(kind, name, text);
     }
 
-    async fn bad_lines(&self, name: &str) -> String {
-        match self.log(name).await {
+    async fn error_log_summary(&self, name: &str) -> String {
+        match self.read_error_log(name).await {
             Ok(log) => log_summary(&read_log(&log)),
             Err(_) => String::new(),
         }
@@ -327,13 +327,13 @@ fn has_joined(facts: &NodeFacts) -> bool {
     facts.ready && facts.cluster_status == "Primary" && matches!(facts.state, NodeState::Joined | NodeState::Synced)
 }
 
-fn stop_lines(reading: &LogReading) -> impl Iterator<Item = &crate::upgrade::BadLine> {
+fn fatal_log_lines(reading: &LogReading) -> impl Iterator<Item = &crate::upgrade::BadLine> {
     reading.bad.iter().filter(|bad| bad.severity == Severity::Stop)
 }
 
 /// The first bad lines, as a sentence to be appended.
 fn log_summary(reading: &LogReading) -> String {
-    let mut worst: Vec<&crate::upgrade::BadLine> = stop_lines(reading).collect();
+    let mut worst: Vec<&crate::upgrade::BadLine> = fatal_log_lines(reading).collect();
     if worst.is_empty() {
         worst = reading.bad.iter().collect();
     }

@@ -12,7 +12,7 @@ use tokio::sync::watch;
 use super::bundle::Bundle;
 use super::hosts::Hosts;
 use super::schema_fingerprint::Fingerprints;
-use super::{Confirm, finished, observe, takes_out};
+use super::{Confirm, finished, is_out_of_service_during, observe};
 use crate::cluster::facts::{glance, glance_all};
 use crate::cluster::{Connector, Members, Node};
 use crate::config::Settings;
@@ -27,20 +27,21 @@ use crate::plan::facts::{NodeObservation, Unseen, nodes_by};
 use crate::report::track::upgrade_segments;
 use crate::run::{Direction, RunState, pacing};
 use crate::upgrade::{
-    BALANCERS, Effect, Ending, Entry, Event, Machine, Observed, OwnSettings, Runs, Step, StepResult, Target,
-    UpgradePlan, compact, note, taken_out,
+    BALANCERS_NOTE_KEY, Effect, Ending, Entry, Event, Machine, Observed, OwnSettings, Runs, Step, StepResult, Target,
+    UpgradePlan, compact, last_note, taken_out,
 };
 
 /// The checks whose warnings a run repeats, because with `--yes` nobody has seen the plan.
-const REPEATED: [&str; 6] = ["members", "provider", "can-start", "settings-change", "package-lists", "way-back"];
+const CHECKS_TO_WARN_AGAIN: [&str; 6] =
+    ["members", "provider", "can-start", "settings-change", "package-lists", "way-back"];
 /// The key of the journal note with a node's settings before it was stopped.
-pub(super) const BEFORE: &str = "before";
+pub(super) const OLD_SETTINGS_NOTE_KEY: &str = "before";
 /// The key of the journal note with the objects that differed between nodes before a node's turn. Verification ignores them.
-pub(super) const DIFFERED: &str = "differed";
+pub(super) const SCHEMA_DIFF_NOTE_KEY: &str = "differed";
 /// The key of the journal note on a node that was a cluster of its own, and has not rejoined since.
-pub(super) const APART: &str = "apart";
+pub(super) const APART_NOTE_KEY: &str = "apart";
 /// The key of the journal note with a node's [`Reboot`].
-pub(super) const REBOOT: &str = "reboot";
+pub(super) const REBOOT_NOTE_KEY: &str = "reboot";
 
 #[derive(Serialize, Deserialize)]
 pub(super) struct Reboot {
@@ -101,7 +102,7 @@ impl<'a> Runner<'a> {
         record: Vec<Entry>,
         pacer: Pacer,
     ) -> Result<Self, Failure> {
-        let (signals, cause) = listen()?;
+        let (signals, cause) = listen_for_stop_signals()?;
         Ok(Self {
             settings,
             connector,
@@ -147,7 +148,7 @@ impl<'a> Runner<'a> {
         for check in &self.plan.checks {
             let kind = UpgradeEvent::Check { code: check.code.clone(), finding: check.verdict };
             self.report_all(kind, format!("{}: {}", check.code, check.text));
-            if check.verdict == Verdict::Warned && REPEATED.contains(&check.code.as_str()) {
+            if check.verdict == Verdict::Warned && CHECKS_TO_WARN_AGAIN.contains(&check.code.as_str()) {
                 self.run.reporter.hint(None, check.text.clone());
             }
         }
@@ -165,9 +166,11 @@ impl<'a> Runner<'a> {
                 }
                 Effect::Record(entry) => self.write(entry).await.map(|()| Event::Recorded).map_err(Broken::Journal),
                 Effect::Ask { node } => self.before_node(&mut machine, &node, confirm).await,
-                Effect::Perform { node, step } => self.interruptible(&mut machine, Some((node, step)), watch).await,
+                Effect::Perform { node, step } => {
+                    self.run_interruptible_step(&mut machine, Some((node, step)), watch).await
+                }
                 Effect::PutBack { node } => Ok(Event::Did(self.put_back(&node).await)),
-                Effect::Watch => self.interruptible(&mut machine, None, watch).await,
+                Effect::Watch => self.run_interruptible_step(&mut machine, None, watch).await,
             };
             match done {
                 Ok(event) => effect = machine.on(event),
@@ -176,7 +179,7 @@ impl<'a> Runner<'a> {
         };
         match ending {
             Ok(ending) => self.finish(ending).await,
-            Err(broken) => Err(self.broken(broken, &machine).await),
+            Err(broken) => Err(self.end_broken_run(broken, &machine).await),
         }
     }
 
@@ -201,8 +204,8 @@ impl<'a> Runner<'a> {
 
     async fn checkpoint(&mut self, node: &str) -> Result<Passage, Broken> {
         let step = pacing::PacedStep::upgrade_of(node, self.settings.upgrade.expected_away.as_secs_f64());
-        self.run.writer.look().await;
-        if self.pacer.is_shut(&self.run, &step) {
+        self.run.writer.refresh_requests().await;
+        if self.pacer.must_wait_or_stop(&self.run, &step) {
             // Restore the timers for the pause. The next node's turn shortens them again.
             self.restore_timers().await;
         }
@@ -215,7 +218,7 @@ impl<'a> Runner<'a> {
             biased;
             Ok(_) = signals.wait_for(|heard| *heard > 0) => Ok(Passage::Stop(cause.borrow().clone())),
             text = lost => Err(Broken::Journal(JournalError::Lost(text))),
-            passage = self.pacer.pass(&mut self.run, &step, wait_reasons, async |_| ()) => Ok(passage),
+            passage = self.pacer.wait_at_checkpoint(&mut self.run, &step, wait_reasons, async |_| ()) => Ok(passage),
         }
     }
 
@@ -223,18 +226,18 @@ impl<'a> Runner<'a> {
     async fn ask(&mut self, node: &str, confirm: Confirm) -> Result<Event, Broken> {
         let mut signals = self.signals.clone();
         let question = format!("Go on with node {node}?");
-        self.run.reporter.recorder.asks(Some(&question));
+        self.run.reporter.recorder.set_pending_question(Some(&question));
         let answer = tokio::select! {
             yes = confirm(&question) => Ok(Event::Answered(yes)),
             Ok(_) = signals.wait_for(|heard| *heard > 0) => Ok(Event::Answered(false)),
             text = self.run.writer.lost() => Err(Broken::Journal(JournalError::Lost(text))),
         };
-        self.run.reporter.recorder.asks(None);
+        self.run.reporter.recorder.set_pending_question(None);
         answer
     }
 
     /// Runs one step, or the final watch if `what` is `None`. A second signal or the loss of the lease abandons it.
-    async fn interruptible(
+    async fn run_interruptible_step(
         &mut self,
         machine: &mut Machine,
         what: Option<(String, Step)>,
@@ -278,7 +281,7 @@ impl<'a> Runner<'a> {
         Box::pin(async move {
             let begun = Instant::now();
             self.report(UpgradeEvent::StepStarted { step }, node, step.name());
-            self.run.writer.avoid(takes_out(step).then_some(node)).await;
+            self.run.writer.avoid_node(is_out_of_service_during(step).then_some(node)).await;
             if step == Step::Start {
                 self.drain_again(node).await;
             }
@@ -288,7 +291,7 @@ impl<'a> Runner<'a> {
             let out = (Step::Stop..=Step::CatchUp).contains(&step) && step != Step::Reboot;
             let look = self.held.as_deref() != Some(node) || matches!(step, Step::Start | Step::UpgradeTables);
             let held = if out && look { self.hold_drain(node, step > Step::Start).await } else { Ok(()) };
-            let held = if held.is_ok() && step > Step::Join { self.require_counted(node).await } else { held };
+            let held = if held.is_ok() && step > Step::Join { self.require_membership(node).await } else { held };
             let outcome = match step {
                 _ if held.is_err() => held.map(|()| String::new()),
                 Step::Check => self.check(node).await,
@@ -301,13 +304,13 @@ impl<'a> Runner<'a> {
                 Step::Reboot => self.reboot(node).await,
                 Step::Start => self.start(node).await,
                 Step::Join => self.join(node).await,
-                Step::ReadLog => self.read_log(node).await,
+                Step::ReadLog => self.check_error_log(node).await,
                 Step::UpgradeTables => self.upgrade_tables(node).await,
                 Step::Verify => self.verify(node).await,
                 Step::CatchUp => self.catch_up(node).await,
                 Step::Admit => self.admit(node).await,
                 Step::Settle => self.settle(node).await,
-                Step::Health => self.health(node).await,
+                Step::Health => self.check_health_after_turn(node).await,
             };
             let took = begun.elapsed().as_secs_f64();
             *self.seconds.entry(node.to_owned()).or_default().entry(step.name()).or_default() += took;
@@ -316,13 +319,13 @@ impl<'a> Runner<'a> {
                     StepResult::Done { note, seconds_milli: u64::try_from(begun.elapsed().as_millis()).unwrap_or(0) }
                 }
                 Err(reason) => {
-                    let is_ours = step >= Step::Stop || self.noted::<Value>(node, BALANCERS).is_some();
+                    let is_ours = step >= Step::Stop || self.read_note::<Value>(node, BALANCERS_NOTE_KEY).is_some();
                     let apart = if is_ours { self.isolate_if_apart(node).await } else { None };
                     let serving = apart.is_none() && faults_of(&self.look_at(node).await).is_empty();
                     let reason = apart.unwrap_or(reason);
                     if step >= Step::Stop {
-                        let log = self.log(node).await;
-                        let _ = self.keep_state(node, "failed", None, &log).await;
+                        let log = self.read_error_log(node).await;
+                        let _ = self.save_state_to_bundle(node, "failed", None, &log).await;
                     }
                     self.report(UpgradeEvent::StepFailed { step }, node, reason.clone());
                     self.failed_at = Some(node.to_owned());
@@ -332,13 +335,13 @@ impl<'a> Runner<'a> {
         })
     }
 
-    /// The value that `remember` has stored in the journal for this node and key.
-    pub(super) fn noted<T: serde::de::DeserializeOwned>(&self, node: &str, key: &str) -> Option<T> {
-        note(&self.record, node, key)
+    /// The value that `write_note` has stored in the journal for this node and key.
+    pub(super) fn read_note<T: serde::de::DeserializeOwned>(&self, node: &str, key: &str) -> Option<T> {
+        last_note(&self.record, node, key)
     }
 
     /// Stores a value for this node and key in the journal, where a resumed run finds it.
-    pub(super) async fn remember(&mut self, node: &str, key: &str, value: Value) -> Result<(), String> {
+    pub(super) async fn write_note(&mut self, node: &str, key: &str, value: Value) -> Result<(), String> {
         let entry = Entry::Note { node: node.to_owned(), key: key.to_owned(), value };
         self.write(entry).await.map_err(|error| error.to_string())
     }
@@ -372,26 +375,26 @@ impl<'a> Runner<'a> {
     }
 
     /// The node's own settings, as they were before it was stopped.
-    pub(super) fn before(&self, node: &str) -> Option<OwnSettings> {
-        self.noted(node, BEFORE)
+    pub(super) fn settings_before_stop(&self, node: &str) -> Option<OwnSettings> {
+        self.read_note(node, OLD_SETTINGS_NOTE_KEY)
     }
 
     /// Writes a node's variables, status, schema fingerprints and log into the support bundle.
-    pub(super) async fn keep_state(
+    pub(super) async fn save_state_to_bundle(
         &self,
         name: &str,
         moment: &str,
         schema: Option<&Fingerprints>,
         log: &Result<String, String>,
     ) -> Result<PathBuf, String> {
-        let said = observe::everything(self.connector, self.node(name)?).await.unwrap_or_default();
+        let said = observe::variables_and_status(self.connector, self.node(name)?).await.unwrap_or_default();
         self.bundle.write(name, &said, moment, schema, log)
     }
 
     /// The end of the node's error log.
-    pub(super) async fn log(&self, node: &str) -> Result<String, String> {
-        let path = self.before(node).and_then(|own| own.file("log_error"));
-        self.hosts.log(node, path.as_deref()).await
+    pub(super) async fn read_error_log(&self, node: &str) -> Result<String, String> {
+        let path = self.settings_before_stop(node).and_then(|own| own.file("log_error"));
+        self.hosts.read_error_log(node, path.as_deref()).await
     }
 
     pub(super) fn report(&self, event: UpgradeEvent, node: &str, text: impl Into<String>) {
@@ -431,7 +434,7 @@ impl<'a> Runner<'a> {
                 let is_mixed = nodes_by(&glance_all(self.connector).await, |node| node.version.to_string()).len() > 1;
                 let mixed = if is_mixed { "; the nodes run different versions" } else { "" };
                 let message = format!("The {noun} stopped between two nodes{mixed}. {reason}");
-                (RunState::Stopped, Some(resumable(&self.plan, message)))
+                (RunState::Stopped, Some(resumable_failure(&self.plan, message)))
             }
             Ending::StoppedWithout { node, step, reason } => {
                 let message = format!(
@@ -439,7 +442,7 @@ impl<'a> Runner<'a> {
                     step.name()
                 );
                 let look = format!("The collected state is in {}.", self.bundle.dir().display());
-                (RunState::Stopped, Some(resumable(&self.plan, message).hint(look)))
+                (RunState::Stopped, Some(resumable_failure(&self.plan, message).hint(look)))
             }
         };
         let out = match &ending {
@@ -454,7 +457,7 @@ impl<'a> Runner<'a> {
             "node": out.as_ref().or(self.failed_at.as_ref()),
             "out": out,
             "wall_seconds": wall,
-            "parts": self.parts(wall).json(),
+            "parts": self.time_breakdown(wall).json(),
             "seconds": self.seconds,
             "joins": self.joins,
             "reason": failure.as_ref().map(|failure| failure.message.clone()),
@@ -464,8 +467,11 @@ impl<'a> Runner<'a> {
         let done =
             if noun == "upgrade" { "Every node is upgraded.".to_owned() } else { format!("The {noun} is done.") };
         let text = failure.as_ref().map_or(&done, |failure| &failure.message);
-        let times =
-            [("seconds", json!(self.seconds)), ("wall_seconds", json!(wall)), ("parts", self.parts(wall).json())];
+        let times = [
+            ("seconds", json!(self.seconds)),
+            ("wall_seconds", json!(wall)),
+            ("parts", self.time_breakdown(wall).json()),
+        ];
         let times = times.map(|(name, value)| (name.to_owned(), value)).into_iter().collect();
         self.run.reporter.report(finished(state, code, text, times));
         if let Err(error) = closed {
@@ -477,7 +483,7 @@ impl<'a> Runner<'a> {
         }
     }
 
-    async fn broken(mut self, broken: Broken, machine: &Machine) -> Failure {
+    async fn end_broken_run(mut self, broken: Broken, machine: &Machine) -> Failure {
         let position = match machine.position() {
             Some((node, step)) => format!("It stood at `{}` of node {node}, which may be out of service.", step.name()),
             None => "Every node had been upgraded.".to_owned(),
@@ -490,18 +496,18 @@ impl<'a> Runner<'a> {
                 let summary =
                     json!({ "outcome": "stopped", "exit_code": code, "node": out, "out": out, "reason": reason });
                 let _ = self.run.writer.finish(RunState::Stopped, &summary).await;
-                resumable(&self.plan, reason).hint("A command on a host may still be running.")
+                resumable_failure(&self.plan, reason).hint("A command on a host may still be running.")
             }
             Broken::Journal(JournalError::Lost(text)) => {
                 Failure::new(ExitCode::Resumable, format!("{text} {position}")).next("schema upgrade status")
             }
-            Broken::Journal(error) => resumable(&self.plan, format!("{error} {position}")),
+            Broken::Journal(error) => resumable_failure(&self.plan, format!("{error} {position}")),
         };
         self.run.reporter.report(finished(RunState::Stopped, failure.code, &failure.message, Map::new()));
         failure
     }
 
-    fn parts(&self, wall: f64) -> Parts {
+    fn time_breakdown(&self, wall: f64) -> Parts {
         let sum = |steps: &[Step]| -> f64 {
             let of = |node: &BTreeMap<&str, f64>| steps.iter().filter_map(|step| node.get(step.name())).sum::<f64>();
             self.seconds.values().map(of).sum()
@@ -542,7 +548,7 @@ impl<'a> Runner<'a> {
                 of("join"),
             );
         }
-        let _ = writeln!(text, "\n{}", self.parts(wall).sentence());
+        let _ = writeln!(text, "\n{}", self.time_breakdown(wall).sentence());
         if let Some(watched) = &self.watched {
             let _ = writeln!(text, "{watched}");
         }
@@ -601,7 +607,7 @@ impl Parts {
     }
 }
 
-fn resumable(plan: &UpgradePlan, message: String) -> Failure {
+fn resumable_failure(plan: &UpgradePlan, message: String) -> Failure {
     let failure = Failure::new(ExitCode::Resumable, message).next("schema upgrade resume");
     match plan.direction {
         _ if plan.has_rollback() => {
@@ -613,7 +619,7 @@ fn resumable(plan: &UpgradePlan, message: String) -> Failure {
 }
 
 /// Whether each node is down, has all that its stop is for, or has not. A resumed run starts from this.
-pub(super) async fn observed(
+pub(super) async fn observe_node_progress(
     connector: &Connector,
     hosts: &Hosts,
     target: &Target,
@@ -625,15 +631,15 @@ pub(super) async fn observed(
             seen.insert(node, Observed::Down);
             continue;
         };
-        let lacks_reboot = match note::<Reboot>(record, &node, REBOOT) {
-            Some(reboot) => hosts.boot(&node).await.is_ok_and(|boot| boot.id == reboot.from),
+        let lacks_reboot = match last_note::<Reboot>(record, &node, REBOOT_NOTE_KEY) {
+            Some(reboot) => hosts.read_boot(&node).await.is_ok_and(|boot| boot.id == reboot.from),
             None => target.reboot,
         };
         // Whoever has started such a node by hand may have let it join by IST.
-        let lacks_sst = note::<bool>(record, &node, APART).is_some();
-        let observed = match target.runs_on(&facts.version_text) {
+        let lacks_sst = last_note::<bool>(record, &node, APART_NOTE_KEY).is_some();
+        let observed = match target.compare_with_running(&facts.version_text) {
             // The step that waits for it to join takes it out.
-            _ if members.is_apart(&node) && !taken_out(record, std::slice::from_ref(&node)).is_empty() => {
+            _ if members.is_in_other_component(&node) && !taken_out(record, std::slice::from_ref(&node)).is_empty() => {
                 Observed::OnTarget
             }
             _ if lacks_reboot || lacks_sst || target.replaces_provider(&facts.provider_version) => Observed::OnOther,
@@ -647,7 +653,7 @@ pub(super) async fn observed(
 }
 
 /// Counts the signals that ask to stop, and keeps the last one's cause.
-fn listen() -> Result<(watch::Receiver<u8>, watch::Receiver<String>), Failure> {
+fn listen_for_stop_signals() -> Result<(watch::Receiver<u8>, watch::Receiver<String>), Failure> {
     let mut signals = Signals::listen()?;
     let ((count, counted), (cause, known)) = (watch::channel(0_u8), watch::channel(String::new()));
     tokio::spawn(async move {

@@ -12,8 +12,8 @@ use crate::cluster::{ClusterError, Connector, Session};
 use crate::server_error;
 
 /// The queries for user objects: each selects the object's name, then everything that must agree. System schemas are left out,
-/// because an upgrade may change them; `SYSTEM` covers the accounts.
-const USERS: &[(&str, &str)] = &[
+/// because an upgrade may change them; `REPLICATED_SYSTEM_TABLES` covers the accounts.
+const USER_OBJECT_QUERIES: &[(&str, &str)] = &[
     (
         "table",
         "SELECT CONCAT(TABLE_SCHEMA, '.', TABLE_NAME), TABLE_TYPE, ENGINE, ROW_FORMAT, TABLE_COLLATION, CREATE_OPTIONS FROM \
@@ -76,12 +76,12 @@ const SCHEMA_COLUMNS: [&str; 6] =
     ["TABLE_SCHEMA", "TRIGGER_SCHEMA", "ROUTINE_SCHEMA", "CONSTRAINT_SCHEMA", "EVENT_SCHEMA", "SCHEMA_NAME"];
 
 /// Tables of `mysql` whose rows are replicated as statements and must agree on all nodes.
-const SYSTEM: &[&str] =
+const REPLICATED_SYSTEM_TABLES: &[&str] =
     &["global_priv", "db", "tables_priv", "columns_priv", "procs_priv", "proxies_priv", "roles_mapping", "servers"];
 
 /// The account columns that must agree even across series. `mariadb-upgrade` adds columns and rights, and changes system
 /// accounts.
-const SYSTEM_OF_ANY_SERIES: &[(&str, &str)] = &[
+const CROSS_SERIES_ACCOUNT_COLUMNS: &[(&str, &str)] = &[
     ("global_priv", "User, Host, JSON_VALUE(Priv, '$.plugin'), JSON_VALUE(Priv, '$.authentication_string')"),
     ("db", "User, Host, Db, Select_priv, Insert_priv, Update_priv, Delete_priv"),
     ("tables_priv", "User, Host, Db, Table_name"),
@@ -106,20 +106,20 @@ pub(super) async fn read(connector: &Connector, across_series: bool) -> Result<V
 
 async fn read_session(session: &mut Session, across_series: bool) -> Result<Fingerprints, ClusterError> {
     let mut hashes: BTreeMap<String, Sha256> = BTreeMap::new();
-    for (kind, sql) in USERS {
+    for (kind, sql) in USER_OBJECT_QUERIES {
         let column = SCHEMA_COLUMNS.iter().find(|column| sql.contains(*column)).unwrap_or(&SCHEMA_COLUMNS[0]);
         let sql = format!(
             "{sql} WHERE {column} NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema') ORDER BY 1, 2, 3, 4"
         );
-        add(&mut hashes, session, kind, &sql).await?;
+        hash_query_rows(&mut hashes, session, kind, &sql).await?;
     }
     let (tables, filter) = match across_series {
-        true => (SYSTEM_OF_ANY_SERIES.to_vec(), "WHERE User <> 'mariadb.sys'"),
-        false => (SYSTEM.iter().map(|table| (*table, "t.*")).collect(), ""),
+        true => (CROSS_SERIES_ACCOUNT_COLUMNS.to_vec(), "WHERE User <> 'mariadb.sys'"),
+        false => (REPLICATED_SYSTEM_TABLES.iter().map(|table| (*table, "t.*")).collect(), ""),
     };
     for (table, columns) in tables {
         let sql = format!("SELECT 'mysql.{table}', {columns} FROM mysql.{table} t {filter} ORDER BY 1, 2, 3, 4");
-        match add(&mut hashes, session, "rows of", &sql).await {
+        match hash_query_rows(&mut hashes, session, "rows of", &sql).await {
             Ok(()) => {}
             // No such table in this version, or no privilege for it.
             Err(error)
@@ -132,7 +132,7 @@ async fn read_session(session: &mut Session, across_series: bool) -> Result<Fing
     Ok(hashes.into_iter().map(|(name, hash)| (name, hex(hash))).collect())
 }
 
-async fn add(
+async fn hash_query_rows(
     hashes: &mut BTreeMap<String, Sha256>,
     session: &mut Session,
     kind: &str,
@@ -165,6 +165,6 @@ pub(super) fn differing(all: &[(String, Fingerprints)]) -> Vec<String> {
     names.into_iter().filter(differs).cloned().collect()
 }
 
-pub(super) fn of(all: Vec<(String, Fingerprints)>, node: &str) -> Fingerprints {
+pub(super) fn fingerprints_of_node(all: Vec<(String, Fingerprints)>, node: &str) -> Fingerprints {
     all.into_iter().find(|(name, _)| name == node).map(|(_, objects)| objects).unwrap_or_default()
 }

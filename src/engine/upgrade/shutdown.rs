@@ -11,24 +11,24 @@ use tokio::time::sleep;
 use super::runner::Runner;
 use crate::host::quote;
 use crate::plan::facts::NodeObservation;
-use crate::upgrade::{End, OwnSettings, Process, end, read_log};
+use crate::upgrade::{End, OwnSettings, Process, read_log, shutdown_outcome};
 
 /// The interval for polling the error log and the process.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How long an observation must stay the same before it is trusted, because the log lags behind events.
-const CERTAIN: Duration = Duration::from_secs(4);
+const STABLE_BEFORE_TRUSTED: Duration = Duration::from_secs(4);
 /// How long to wait for the log's clean shutdown line, if the process is invisible and the log does not reach back to the last
 /// start.
-const UNSEEN: Duration = Duration::from_secs(30);
+const SHUTDOWN_LINE_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl Runner<'_> {
     /// The server's process id, from its error log or else its pid file.
     pub(super) async fn process_id(&self, name: &str, node: &NodeObservation) -> Option<u32> {
-        let named = self.log(name).await.ok().and_then(|log| read_log(&log).process);
+        let named = self.read_error_log(name).await.ok().and_then(|log| read_log(&log).process);
         if named.is_some() {
             return named;
         }
-        let own = node.facts.as_ref().ok().map(OwnSettings::of).or_else(|| self.before(name))?;
+        let own = node.facts.as_ref().ok().map(OwnSettings::of).or_else(|| self.settings_before_stop(name))?;
         let path = own.file("pid_file").filter(|file| !file.is_empty())?;
         let read = self.hosts.query_host(name, format!("cat -- {}", quote(&path))).await;
         if read.succeeded() { read.stdout().trim().parse().ok() } else { None }
@@ -36,9 +36,9 @@ impl Runner<'_> {
 
     /// Whether the server has ended, judged by its error log and its process. `process` is its last known process id.
     pub(super) async fn end_of(&self, name: &str, process: Option<u32>) -> End {
-        let log = self.log(name).await.ok();
+        let log = self.read_error_log(name).await.ok();
         let named = log.as_deref().and_then(|log| read_log(log).process).or(process);
-        end(log.as_deref(), self.process(name, named).await)
+        shutdown_outcome(log.as_deref(), self.process(name, named).await)
     }
 
     /// Whether the host shows this process as a server.
@@ -62,7 +62,7 @@ impl Runner<'_> {
             if last.replace(seen) != Some(seen) {
                 since = Instant::now();
             }
-            let certain = since.elapsed() > CERTAIN;
+            let certain = since.elapsed() > STABLE_BEFORE_TRUSTED;
             let late = Instant::now() > deadline;
             match seen {
                 End::Clean => return Ok(()),
@@ -74,14 +74,14 @@ impl Runner<'_> {
                     self.hint(name, "Its process is gone. The error log does not show whether it stopped cleanly.");
                     return Ok(());
                 }
-                End::Crashed if certain => return Err(not_clean(name)),
-                End::Pending if late => return Err(not_clean(name)),
+                End::Crashed if certain => return Err(unclean_shutdown_message(name)),
+                End::Pending if late => return Err(unclean_shutdown_message(name)),
                 End::Lives if late => {
                     return Err(format!(
                         "The server of {name} still runs after its stop command. Nothing was installed."
                     ));
                 }
-                End::Unknown if late || since.elapsed() > UNSEEN => {
+                End::Unknown if late || since.elapsed() > SHUTDOWN_LINE_TIMEOUT => {
                     return Err(format!(
                         "It is unknown whether the server of {name} has stopped: its error log does not say so, and \
                          its process is not visible on its host. Nothing was installed. Give [upgrade] a `log` command \
@@ -94,7 +94,7 @@ impl Runner<'_> {
     }
 }
 
-fn not_clean(name: &str) -> String {
+fn unclean_shutdown_message(name: &str) -> String {
     format!(
         "The error log of {name} does not say that its server was shut down to the end. Start it again with the old \
          binaries before anything is installed."

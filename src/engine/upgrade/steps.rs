@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use serde_json::json;
 use tokio::time::sleep;
 
-use super::runner::{BEFORE, DIFFERED, Runner};
+use super::runner::{OLD_SETTINGS_NOTE_KEY, Runner, SCHEMA_DIFF_NOTE_KEY};
 use super::{observe, schema_fingerprint};
 use crate::cluster::facts::glance_all;
 use crate::event::{Event, UpgradeEvent};
@@ -15,25 +15,25 @@ use crate::plan::check::{faults, faults_of, sentences};
 use crate::plan::facts::{NodeFacts, NodeObservation, seen_node, seen_nodes};
 use crate::run::Direction;
 use crate::upgrade::{
-    OwnSettings, Process, ProviderVersion, READ_ONLY_CHANGES, Runs, SETTINGS_CHANGE, SettingChange, Severity,
-    TransferForecast, changed_variables, forecast, needs_what_fails, quorum_without, read_log,
+    OwnSettings, Process, ProviderVersion, READ_ONLY_CHANGES_CODE, Runs, SETTINGS_CHANGE_CODE, SettingChange, Severity,
+    TransferForecast, changed_variables, forecast, may_need_sst_across_series, quorum_without, read_log,
 };
 
 /// How long to wait for a transient state to end, such as a donor or a node that catches up.
-const PASSING: Duration = Duration::from_secs(30);
+const TRANSIENT_STATE_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long to wait for an unreachable node. It is short: a network hiccup passes quickly, and a dead server not at all.
-const SILENT: Duration = Duration::from_secs(10);
+const UNREACHABLE_NODE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The interval for polling a node's state.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// A node's downtime is estimated as the previous node's times this factor.
-const AWAY_MARGIN: f64 = 1.5;
+const DOWNTIME_ESTIMATE_FACTOR: f64 = 1.5;
 
 /// Settings whose defaults differ between series.
-const OF_THE_SERIES: [&str; 2] = ["character_set_server", "collation_server"];
+const SERIES_DEPENDENT_SETTINGS: [&str; 2] = ["character_set_server", "collation_server"];
 
 /// The `--accept` codes for what was found on a restarted node. They end with that node's turn.
-pub(super) const ERROR_LOG: &str = "error-log";
-const SCHEMA_DIFFERS: &str = "schema-differs";
+pub(super) const ERROR_LOG_ACCEPT_CODE: &str = "error-log";
+const SCHEMA_DIFFERS_ACCEPT_CODE: &str = "schema-differs";
 
 /// What a step notes in the journal, or why it failed.
 pub(super) type StepNote = Result<String, String>;
@@ -43,11 +43,11 @@ impl Runner<'_> {
     pub(super) async fn check(&mut self, node: &str) -> StepNote {
         let mut nodes = self.wait_healthy().await?;
         if let Some((when, earlier)) = self.last_look.take() {
-            observe::rate(&mut nodes, &earlier, when.elapsed());
+            observe::compute_rates(&mut nodes, &earlier, when.elapsed());
         }
-        let away = self
-            .away
-            .map_or(self.settings.upgrade.expected_away.as_secs_f64(), |away| away.as_secs_f64() * AWAY_MARGIN);
+        let away = self.away.map_or(self.settings.upgrade.expected_away.as_secs_f64(), |away| {
+            away.as_secs_f64() * DOWNTIME_ESTIMATE_FACTOR
+        });
         let planned = self.plan.nodes.iter().find(|planned| planned.name == node);
         let (expected, window) = match forecast(&nodes, node, away) {
             (TransferForecast::Unknown, _) => {
@@ -70,7 +70,7 @@ impl Runner<'_> {
         self.last_look = Some((Instant::now(), nodes));
         refused?;
         let target = self.plan.target.version;
-        if needs_what_fails(expected, from, target) {
+        if may_need_sst_across_series(expected, from, target) {
             return Err(format!(
                 "{node} may need an SST to come back, and an SST between its version and {target} \
                  does not work. Raise gcache.size on the other nodes, or continue when there are fewer writes."
@@ -85,14 +85,15 @@ impl Runner<'_> {
         let Ok(facts) = &node.facts else { return Err(sentences(&faults_of(&node))) };
         let all = schema_fingerprint::read(self.connector, self.plan.changes_series()).await?;
         let differed = schema_fingerprint::differing(&all);
-        let mine = schema_fingerprint::of(all, name);
+        let mine = schema_fingerprint::fingerprints_of_node(all, name);
         if !differed.is_empty() {
             self.hint(name, format!("The nodes differ already before this node's turn, in {}.", list(&differed)));
         }
-        self.remember(name, BEFORE, json!(OwnSettings::of(facts))).await?;
-        self.variables = observe::everything(self.connector, self.node(name)?).await.ok().map(|said| said.variables);
-        self.remember(name, DIFFERED, json!(differed)).await?;
-        let log = self.log(name).await;
+        self.write_note(name, OLD_SETTINGS_NOTE_KEY, json!(OwnSettings::of(facts))).await?;
+        self.variables =
+            observe::variables_and_status(self.connector, self.node(name)?).await.ok().map(|said| said.variables);
+        self.write_note(name, SCHEMA_DIFF_NOTE_KEY, json!(differed)).await?;
+        let log = self.read_error_log(name).await;
         if let Err(why) = &log {
             let process = self.process_id(name, &node).await;
             if self.process(name, process).await != Process::Lives {
@@ -104,14 +105,14 @@ impl Runner<'_> {
             }
             self.hint(name, format!("Its error log cannot be read ({why}), so it will be unknown how it comes back."));
         }
-        let file = self.keep_state(name, "before", Some(&mine), &log).await?;
+        let file = self.save_state_to_bundle(name, "before", Some(&mine), &log).await?;
         self.report(UpgradeEvent::StateCaptured, name, format!("Its state is in {}.", file.display()));
         Ok(String::new())
     }
 
     /// Checks that the node's error log has no fatal lines since its start.
-    pub(super) async fn read_log(&mut self, name: &str) -> StepNote {
-        let log = match self.log(name).await {
+    pub(super) async fn check_error_log(&mut self, name: &str) -> StepNote {
+        let log = match self.read_error_log(name).await {
             Ok(log) => log,
             Err(why) => {
                 self.hint(name, sentence(format!("Its error log could not be read: {why}")));
@@ -129,10 +130,10 @@ impl Runner<'_> {
             .filter(|bad| bad.severity == Severity::Stop)
             .map(|bad| format!("{} ({})", bad.meaning, bad.line))
             .collect();
-        if !worst.is_empty() && !self.plan.accepts(ERROR_LOG) {
+        if !worst.is_empty() && !self.plan.accepts(ERROR_LOG_ACCEPT_CODE) {
             let worst = worst.join("; ");
             return Err(format!(
-                "The error log of {name} says: {worst}. If that is settled, resume with `--accept {ERROR_LOG}`."
+                "The error log of {name} says: {worst}. If that is settled, resume with `--accept {ERROR_LOG_ACCEPT_CODE}`."
             ));
         }
         let other = if reading.bad.is_empty() { "" } else { "other " };
@@ -145,7 +146,7 @@ impl Runner<'_> {
         let node = self.look_at(name).await;
         let Ok(facts) = &node.facts else { return Err(sentences(&faults_of(&node))) };
         let target = &self.plan.target;
-        if target.runs_on(&facts.version_text) == Runs::No {
+        if target.compare_with_running(&facts.version_text) == Runs::No {
             let runs = &facts.version_text;
             return Err(format!(
                 "{name} runs {runs}, not {target}. Fix the commands of [upgrade], or take all nodes there with \
@@ -162,13 +163,13 @@ impl Runner<'_> {
         self.show_variables(name).await;
         self.verify_settings(name, facts)?;
         let mine = self.verify_schema(name).await?;
-        let log = self.log(name).await;
+        let log = self.read_error_log(name).await;
         // The node is healthy, so a failure to write the bundle must not keep it out of service.
-        if let Err(why) = self.keep_state(name, "after", Some(&mine), &log).await {
+        if let Err(why) = self.save_state_to_bundle(name, "after", Some(&mine), &log).await {
             self.hint(name, why);
         }
         let provider = facts.provider_version.as_str();
-        let schema = if self.plan.accepts(SCHEMA_DIFFERS) { "" } else { "; its schema is as before" };
+        let schema = if self.plan.accepts(SCHEMA_DIFFERS_ACCEPT_CODE) { "" } else { "; its schema is as before" };
         let text = format!("It runs {target} with provider {provider}{schema}.");
         let kind = UpgradeEvent::Verified { version: facts.version_text.clone(), provider: provider.to_owned() };
         self.report(kind, name, text);
@@ -213,7 +214,7 @@ impl Runner<'_> {
     /// Reports which variables changed across the restart. They may hold secrets, so the old values are not in the journal.
     async fn show_variables(&mut self, name: &str) {
         let Ok(node) = self.node(name) else { return };
-        let text = match (self.variables.take(), observe::everything(self.connector, node).await) {
+        let text = match (self.variables.take(), observe::variables_and_status(self.connector, node).await) {
             (Some(before), Ok(after)) => match changed_variables(&before, &after.variables).as_slice() {
                 [] => "No variable has changed.".to_owned(),
                 changed => format!("Changed: {}.", changed.join("; ")),
@@ -224,7 +225,7 @@ impl Runner<'_> {
     }
 
     fn verify_settings(&self, name: &str, facts: &NodeFacts) -> Result<(), String> {
-        let Some(before) = self.before(name) else {
+        let Some(before) = self.settings_before_stop(name) else {
             self.hint(name, "Its settings before the upgrade are not known, so they were not compared.");
             return Ok(());
         };
@@ -232,7 +233,8 @@ impl Runner<'_> {
         for found in before.changes(&OwnSettings::of(facts)) {
             match (&found.before, &found.after) {
                 // These defaults differ between series, and the plan has announced that.
-                (Some(_), Some(_)) if self.plan.changes_series() && OF_THE_SERIES.contains(&found.name.as_str()) => {}
+                (Some(_), Some(_))
+                    if self.plan.changes_series() && SERIES_DEPENDENT_SETTINGS.contains(&found.name.as_str()) => {}
                 (Some(_), Some(_)) => changed.push(found),
                 (Some(a), None) => {
                     self.hint(name, format!("{} (it was `{a}`) does not exist in this version.", found.name))
@@ -240,7 +242,7 @@ impl Runner<'_> {
                 _ => {}
             }
         }
-        let Some((changes, accept)) = self.not_agreed(name, &changed) else { return Ok(()) };
+        let Some((changes, accept)) = self.unaccepted_changes(name, &changed) else { return Ok(()) };
         Err(format!(
             "Settings of {name} have changed, which the plan has not shown: {changes}. To keep them, run \
              `schema upgrade resume {accept}`. Otherwise fix its option files, stop its server, and resume."
@@ -248,16 +250,16 @@ impl Runner<'_> {
     }
 
     /// The changes that need consent and have none, in words, and the options that give it.
-    pub(super) fn not_agreed(&self, name: &str, changes: &[SettingChange]) -> Option<(String, String)> {
+    pub(super) fn unaccepted_changes(&self, name: &str, changes: &[SettingChange]) -> Option<(String, String)> {
         let shown = self.plan.node(name).map_or(&[][..], |node| &node.changes);
         let (mut words, mut options) = (Vec::new(), BTreeSet::new());
         for change in changes {
             // New settings are what a restart is for.
             let is_agreed = self.plan.target.restart || shown.iter().any(|shown| shown.name == change.name);
             let code = if change.loses_read_only() {
-                READ_ONLY_CHANGES
+                READ_ONLY_CHANGES_CODE
             } else if change.matters_to_cluster() && !is_agreed {
-                SETTINGS_CHANGE
+                SETTINGS_CHANGE_CODE
             } else {
                 continue;
             };
@@ -271,20 +273,20 @@ impl Runner<'_> {
 
     /// Checks that the schemas of all nodes differ no more than before. Retries briefly, in case DDL is still replicating.
     async fn verify_schema(&self, name: &str) -> Result<schema_fingerprint::Fingerprints, String> {
-        let differed: Vec<String> = self.noted(name, DIFFERED).unwrap_or_default();
+        let differed: Vec<String> = self.read_note(name, SCHEMA_DIFF_NOTE_KEY).unwrap_or_default();
         let mut last = Vec::new();
         for _ in 0..10 {
             let all = schema_fingerprint::read(self.connector, self.plan.changes_series()).await?;
             last = schema_fingerprint::differing(&all);
             last.retain(|object| !differed.contains(object));
-            if last.is_empty() || self.plan.accepts(SCHEMA_DIFFERS) {
-                return Ok(schema_fingerprint::of(all, name));
+            if last.is_empty() || self.plan.accepts(SCHEMA_DIFFERS_ACCEPT_CODE) {
+                return Ok(schema_fingerprint::fingerprints_of_node(all, name));
             }
             sleep(3 * POLL_INTERVAL).await;
         }
         Err(format!(
             "The nodes no longer have the same schema since the restart of {name}: {}. `schema verify --users` shows how. \
-             Fix that and resume, or resume with `--accept {SCHEMA_DIFFERS}`.",
+             Fix that and resume, or resume with `--accept {SCHEMA_DIFFERS_ACCEPT_CODE}`.",
             list(&last)
         ))
     }
@@ -319,9 +321,9 @@ impl Runner<'_> {
     }
 
     /// The balancers that send the node no sessions although they did when the plan was made.
-    pub(super) async fn missing_in(&self, name: &str) -> Result<Vec<String>, String> {
-        let mut out = self.run.fleet.out_of(name).await.map_err(|error| error.to_string())?;
-        out.retain(|balancer| !self.plan.found_out_of(balancer, name));
+    pub(super) async fn balancers_missing_node(&self, name: &str) -> Result<Vec<String>, String> {
+        let mut out = self.run.fleet.balancers_not_routing_to(name).await.map_err(|error| error.to_string())?;
+        out.retain(|balancer| !self.plan.was_out_of_rotation(balancer, name));
         Ok(out)
     }
 
@@ -337,7 +339,7 @@ impl Runner<'_> {
                 if !faults.is_empty() {
                     return Err(format!("{name} did not stay healthy once it served. {}", sentences(&faults)));
                 }
-                self.require_counted(name).await?;
+                self.require_membership(name).await?;
             }
         }
         self.report(UpgradeEvent::Settled, name, "It served without trouble.");
@@ -345,14 +347,14 @@ impl Runner<'_> {
     }
 
     /// Checks after a node's turn that the cluster is healthy and the node is in rotation.
-    pub(super) async fn health(&mut self, name: &str) -> StepNote {
+    pub(super) async fn check_health_after_turn(&mut self, name: &str) -> StepNote {
         let nodes = self.wait_healthy().await?;
-        let out = self.missing_in(name).await?;
+        let out = self.balancers_missing_node(name).await?;
         if !out.is_empty() {
             return Err(format!("{} sends no sessions to {name}.", out.join(" and ")));
         }
         self.last_look = Some((Instant::now(), nodes));
-        self.plan.accepted.retain(|code| code != ERROR_LOG && code != SCHEMA_DIFFERS);
+        self.plan.accepted.retain(|code| code != ERROR_LOG_ACCEPT_CODE && code != SCHEMA_DIFFERS_ACCEPT_CODE);
         self.report(UpgradeEvent::Healthy, name, "The whole cluster is healthy.");
         Ok(String::new())
     }
@@ -366,7 +368,11 @@ impl Runner<'_> {
             if faults.is_empty() {
                 return Ok(nodes);
             }
-            let limit = if seen_nodes(&nodes).count() < nodes.len() { SILENT } else { PASSING };
+            let limit = if seen_nodes(&nodes).count() < nodes.len() {
+                UNREACHABLE_NODE_TIMEOUT
+            } else {
+                TRANSIENT_STATE_TIMEOUT
+            };
             if begun.elapsed() > limit || self.is_stopping() {
                 return Err(format!("The cluster is not healthy. {}", sentences(&faults)));
             }

@@ -25,7 +25,7 @@ use crate::upgrade::{Entry, Packages, ProviderVersion, Surroundings, Target, Upg
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Marks the host name in a command's output, to which a login shell may add text of its own.
-const HOST: &str = "schema-host=";
+const HOST_NAME_MARKER: &str = "schema-host=";
 
 pub(super) struct Survey {
     pub(super) nodes: Vec<NodeObservation>,
@@ -47,10 +47,10 @@ pub(super) async fn gather(
     options: &Options,
 ) -> Survey {
     let installs = !options.restart || options.provider;
-    connector.waits_for("looking at the nodes, their hosts and the load balancers");
+    connector.report_wait("looking at the nodes, their hosts and the load balancers");
     let (nodes, configured, runs, open_run) = tokio::join!(
-        rated(connector),
-        observe::configured(connector),
+        observe_with_rates(connector),
+        observe::configured_variables(connector),
         runs(settings, connector),
         open_run(connector, settings),
     );
@@ -60,11 +60,12 @@ pub(super) async fn gather(
     let answering = connector.nodes().iter().filter(|node| seen_node(&nodes, &node.name).is_some());
     let looks = answering.map(|node| async { (node.name.clone(), observe::next_start(connector, hosts, node).await) });
     let next_starts = BTreeMap::from_iter(join_all(looks).await);
-    let unit_drops_options = !hosts.is_given(Command::Start) && next_starts.values().any(|it| it.ignores_join_options);
+    let unit_drops_options =
+        !hosts.is_configured(Command::Start) && next_starts.values().any(|it| it.ignores_join_options);
     let mut boots = BTreeMap::new();
     if options.reboot {
         for node in &nodes {
-            boots.insert(node.node.clone(), hosts.boot(&node.node).await);
+            boots.insert(node.node.clone(), hosts.read_boot(&node.node).await);
         }
     }
     let Runs { runs, record, last_plan } = runs;
@@ -80,13 +81,13 @@ pub(super) async fn gather(
         .filter_map(|node| Some((node.name.clone(), ProviderVersion::read(node.provider.as_deref()?)?)))
         .collect();
     let open_run = open_run
-        .map(|open| open.map(|open| format!("{} {}", open.what(), open.way_on())))
+        .map(|open| open.map(|open| format!("{} {}", open.what(), open.resume_advice())))
         .map_err(|error| error.to_string());
     let around = Surroundings {
         backup_age,
         backup_max_age: settings.upgrade.backup_max_age.as_secs(),
         open_run,
-        has_balancer: fleet.consent().is_none(),
+        has_balancer: fleet.why_consent_is_needed().is_none(),
         balancer_trouble: balancers.trouble,
         out_of_service: balancers.out_of_service,
         last: balancers.last,
@@ -103,7 +104,7 @@ pub(super) async fn gather(
         min_serving: settings.policy.min_serving,
         quick_timers: settings.upgrade.quick_timers,
         start_takes_join_options: hosts.start_takes_join_options() && !unit_drops_options,
-        configures: hosts.is_given(Command::Configure),
+        configures: hosts.is_configured(Command::Configure),
         has_own_install: !hosts.uses_packages(),
         next_starts,
         packages: host.packages,
@@ -119,12 +120,12 @@ pub(super) async fn gather(
 }
 
 /// Observes all nodes twice, to compute their rates.
-async fn rated(connector: &Connector) -> Vec<NodeObservation> {
+async fn observe_with_rates(connector: &Connector) -> Vec<NodeObservation> {
     let earlier = glance_all(connector).await;
     let begun = tokio::time::Instant::now();
     tokio::time::sleep(SAMPLE_INTERVAL).await;
     let mut now = glance_all(connector).await;
-    observe::rate(&mut now, &earlier, begun.elapsed());
+    observe::compute_rates(&mut now, &earlier, begun.elapsed());
     now
 }
 
@@ -188,10 +189,12 @@ struct HostFacts {
 async fn look_at_hosts(hosts: &Hosts, nodes: &[NodeObservation], installs: bool) -> HostFacts {
     let looks = nodes.iter().map(|node| async {
         let data = node.facts.as_ref().ok().and_then(|facts| facts.global("datadir")).unwrap_or("/var/lib/mysql");
-        let disk = hosts.query_host(&node.node, format!("echo {HOST}$(uname -n); df -Pk -- {}", quote(data))).await;
+        let disk = hosts
+            .query_host(&node.node, format!("echo {HOST_NAME_MARKER}$(uname -n); df -Pk -- {}", quote(data)))
+            .await;
         let (mut offered, mut listed) = (None, None);
         let is_reached = !matches!(disk.outcome, Outcome::NotReached(_));
-        if is_reached && hosts.is_given(Command::Offered) {
+        if is_reached && hosts.is_configured(Command::Offered) {
             offered = Some(hosts.run(&node.node, Command::Offered, |_| {}).await);
         }
         if is_reached && hosts.uses_packages() {
@@ -204,7 +207,7 @@ async fn look_at_hosts(hosts: &Hosts, nodes: &[NodeObservation], installs: bool)
         if let Outcome::NotReached(_) | Outcome::TimedOut(_) = disk.outcome {
             facts.trouble.insert(name.clone(), format!("{}.", disk.why()));
         } else {
-            let host = disk.stdout().lines().find_map(|line| line.strip_prefix(HOST).map(str::to_owned));
+            let host = disk.stdout().lines().find_map(|line| line.strip_prefix(HOST_NAME_MARKER).map(str::to_owned));
             facts.names.extend(host.map(|host| (name.clone(), host)));
             facts.free_bytes.extend(free_bytes(&disk).map(|free| (name.clone(), free)));
         }
@@ -269,7 +272,7 @@ async fn backup_age(settings: &Settings) -> Option<Result<u64, String>> {
         return Some(Err(format!("the `backup` command failed: {}.", finished.why())));
     }
     let text = finished.stdout();
-    let made = moment(text.trim()).ok_or_else(|| {
+    let made = parse_unix_time(text.trim()).ok_or_else(|| {
         format!(
             "`{}` is not a time. The `backup` command must print seconds since 1970, or 2026-01-31T02:00:00Z.",
             text.trim()
@@ -297,7 +300,7 @@ fn file_age(file: &Path) -> Result<u64, String> {
 }
 
 /// Seconds since 1970 for a number, a time stamp with its zone, or a local date and time.
-fn moment(text: &str) -> Option<i64> {
+fn parse_unix_time(text: &str) -> Option<i64> {
     if let Ok(seconds) = text.parse::<i64>() {
         return Some(seconds);
     }
@@ -314,11 +317,11 @@ mod tests {
 
     #[test]
     fn reads_the_times_that_backup_tools_write() {
-        assert_eq!(moment("1767225600"), Some(1_767_225_600));
-        assert_eq!(moment("2026-01-01T00:00:00Z"), Some(1_767_225_600));
-        assert_eq!(moment("2026-01-01 00:00:00+00:00"), Some(1_767_225_600));
-        assert!(moment("2026-01-01 00:00:00").is_some());
-        assert_eq!(moment("yesterday"), None);
+        assert_eq!(parse_unix_time("1767225600"), Some(1_767_225_600));
+        assert_eq!(parse_unix_time("2026-01-01T00:00:00Z"), Some(1_767_225_600));
+        assert_eq!(parse_unix_time("2026-01-01 00:00:00+00:00"), Some(1_767_225_600));
+        assert!(parse_unix_time("2026-01-01 00:00:00").is_some());
+        assert_eq!(parse_unix_time("yesterday"), None);
     }
 
     #[test]

@@ -12,10 +12,12 @@ use super::runner::Runner;
 use crate::cluster::{ClusterError, quote_text};
 use crate::event::UpgradeEvent;
 use crate::server_error;
-use crate::upgrade::{evicts, shortened, slow_timers, timers_as_option, timers_as_variables, timers_of_files};
+use crate::upgrade::{
+    has_auto_evict, shortest_timers_option, slow_timers, timers_as_option, timers_as_variables, timers_of_files,
+};
 
 /// The key of the journal note that holds a node's original timers.
-pub(super) const TIMERS: &str = "timers";
+pub(super) const TIMERS_NOTE_KEY: &str = "timers";
 
 impl Runner<'_> {
     /// Shortens the timers of all running nodes before one leaves or rejoins. The original values are journalled first. An
@@ -29,23 +31,23 @@ impl Runner<'_> {
             let name = node.name.as_str();
             let now = self.look_at(name).await.facts.ok().map(|facts| facts.provider_options);
             // For the node that is down, use the journal: it may be started with options that are not its own.
-            let before = || self.before(name).map(|own| own.provider_options);
+            let before = || self.settings_before_stop(name).map(|own| own.provider_options);
             let Some(own) = now.clone().or_else(before) else { continue };
-            if evicts(&own) {
+            if has_auto_evict(&own) {
                 return Ok(());
             }
-            if self.noted::<Value>(name, TIMERS).is_none() {
+            if self.read_note::<Value>(name, TIMERS_NOTE_KEY).is_none() {
                 let slow = slow_timers(&own);
                 if slow.is_empty() {
                     continue;
                 }
-                self.remember(name, TIMERS, json!(slow)).await?;
+                self.write_note(name, TIMERS_NOTE_KEY, json!(slow)).await?;
             }
             let slow = now.as_ref().map(slow_timers).unwrap_or_default();
             if slow.is_empty() {
                 continue;
             }
-            match self.set_provider_options(name, &shortened(slow.keys())).await {
+            match self.set_provider_options(name, &shortest_timers_option(slow.keys())).await {
                 Ok(()) => changed.push(name.to_owned()),
                 Err(error) => self.hint(name, format!("Its timers could not be shortened: {error}")),
             }
@@ -59,8 +61,10 @@ impl Runner<'_> {
 
     /// After its restart a node's own timers are those of its option files, whatever it ran before.
     pub(super) async fn adopt_timers(&mut self, name: &str) -> Result<(), String> {
-        let (Some(before), Ok(now)) = (self.before(name), self.look_at(name).await.facts) else { return Ok(()) };
-        if !self.settings.upgrade.quick_timers || evicts(&before.provider_options) {
+        let (Some(before), Ok(now)) = (self.settings_before_stop(name), self.look_at(name).await.facts) else {
+            return Ok(());
+        };
+        if !self.settings.upgrade.quick_timers || has_auto_evict(&before.provider_options) {
             return Ok(());
         }
         let next = observe::next_start(self.connector, self.hosts, self.node(name)?).await;
@@ -68,11 +72,11 @@ impl Runner<'_> {
         if next.unknown.is_some() {
             // The old values stand in for those that the run's own hide.
             files = before.provider_options;
-            files.extend(self.noted::<BTreeMap<String, String>>(name, TIMERS).unwrap_or_default());
+            files.extend(self.read_note::<BTreeMap<String, String>>(name, TIMERS_NOTE_KEY).unwrap_or_default());
         }
         files.extend(slow_timers(&now.provider_options));
         let own = timers_of_files(&files);
-        self.remember(name, TIMERS, if own.is_empty() { Value::Null } else { json!(own) }).await
+        self.write_note(name, TIMERS_NOTE_KEY, if own.is_empty() { Value::Null } else { json!(own) }).await
     }
 
     /// Restores every node's original timers. An unreachable node keeps its journal note, so that a later `resume` tries again.
@@ -80,7 +84,7 @@ impl Runner<'_> {
         let mut changed = Vec::new();
         for node in self.connector.nodes() {
             let name = node.name.as_str();
-            let Some(own) = self.noted(name, TIMERS) else { continue };
+            let Some(own) = self.read_note(name, TIMERS_NOTE_KEY) else { continue };
             let option = timers_as_option(&own);
             if self.look_at(name).await.facts.is_err() {
                 continue;
@@ -88,7 +92,7 @@ impl Runner<'_> {
             match self.set_provider_options(name, &option).await {
                 Ok(()) => {
                     changed.push(name.to_owned());
-                    if let Err(error) = self.remember(name, TIMERS, Value::Null).await {
+                    if let Err(error) = self.write_note(name, TIMERS_NOTE_KEY, Value::Null).await {
                         self.hint(
                             name,
                             format!("The reset of its timers could not be written to the journal: {error}"),

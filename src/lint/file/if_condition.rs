@@ -6,13 +6,16 @@ use super::statement::Unit;
 use crate::sql::{Token, TokenKind, tokens};
 
 /// A condition is looked for in so many bytes before its statement.
-const LONGEST: usize = 1000;
+const MAX_LOOKBACK_BYTES: usize = 1000;
 
 impl ParsedFile<'_> {
     /// The type that a column has where the statement runs, by a condition such as
     /// `IF EXISTS (SELECT .. WHERE column_name = 'a' AND data_type = 'text') THEN`. In lower case.
     pub(crate) fn required_type(&self, unit: &Unit<'_>, column: &str) -> Option<String> {
-        let before = self.text.get(unit.offset.saturating_sub(LONGEST)..unit.offset).filter(|_| unit.by == By::Body)?;
+        let before = self
+            .text
+            .get(unit.offset.saturating_sub(MAX_LOOKBACK_BYTES)..unit.offset)
+            .filter(|_| unit.by == By::Body)?;
         let text = &before[before.rfind(';').map_or(0, |end| end + 1)..];
         let all = tokens(text, unit.dialect);
         let [_, exists, condition @ .., then] = &all[all.iter().rposition(|token| token.is_word(text, "IF"))?..] else {

@@ -24,13 +24,13 @@ pub enum NameChange {
     Drops,
     /// The trigger of that name goes away.
     DropsTrigger,
-    /// From here on a table has a column of that name, see [`column`].
+    /// From here on a table has a column of that name, see [`column_key`].
     MakesColumn,
     /// The same, and until rows are written it holds NULL in each of them.
     MakesNulls,
     /// The column of that name may hold something else than NULL from here on.
     FillsNulls,
-    /// The column of that name goes away, see [`column`].
+    /// The column of that name goes away, see [`column_key`].
     DropsColumn,
     /// The table of that name loses its primary key.
     DropsPrimaryKey,
@@ -39,7 +39,7 @@ pub enum NameChange {
 }
 
 /// How a column is named here.
-pub(crate) fn column(table: &ObjectName, column: &str) -> String {
+pub(crate) fn column_key(table: &ObjectName, column: &str) -> String {
     format!("{}.{column}", table.name.value)
 }
 
@@ -56,12 +56,12 @@ pub(crate) struct NameChanges {
 
 impl NameChanges {
     /// The changes of a file that comes right after others of the same migration.
-    pub(crate) fn in_piece(nulls: &HashSet<String>, filled: &HashSet<String>) -> Self {
+    pub(crate) fn continuing_migration(nulls: &HashSet<String>, filled: &HashSet<String>) -> Self {
         Self { places: HashMap::default(), nulls: nulls.clone(), filled: filled.clone() }
     }
 
-    /// The columns that hold NULL in every row after the way up, unless rows were written. In lower case, see [`column`].
-    pub(crate) fn nulls(&self) -> HashSet<String> {
+    /// The columns that hold NULL in every row after the way up, unless rows were written. In lower case, see [`column_key`].
+    pub(crate) fn all_null_columns(&self) -> HashSet<String> {
         let made =
             self.places.keys().filter(|(change, way, _)| (*change, *way) == (NameChange::MakesNulls, Direction::Up));
         made.map(|(.., name)| name).chain(&self.nulls).filter(|name| !self.ends_nulls(name)).cloned().collect()
@@ -76,29 +76,31 @@ impl NameChanges {
 
     /// Whether the migration has added the column without a value, and perhaps filled it since.
     pub(crate) fn began_empty(&self, name: &str, moment: Moment) -> bool {
-        self.before(NameChange::MakesNulls, name, moment)
+        self.is_done_before(NameChange::MakesNulls, name, moment)
             || moment.direction == Direction::Up && self.filled.contains(&name.to_lowercase())
     }
 
     /// Whether a statement before this moment does it, on the same way.
-    pub(crate) fn before(&self, change: NameChange, name: &str, moment: Moment) -> bool {
-        self.place(change, name, moment).is_some_and(|(first, _)| first < moment.statement)
+    pub(crate) fn is_done_before(&self, change: NameChange, name: &str, moment: Moment) -> bool {
+        self.first_and_last_statement(change, name, moment).is_some_and(|(first, _)| first < moment.statement)
             || change == NameChange::MakesNulls
                 && moment.direction == Direction::Up
                 && self.nulls.contains(&name.to_lowercase())
     }
 
     /// Whether a statement after this moment does it, on the same way.
-    pub(crate) fn after(&self, change: NameChange, name: &str, moment: Moment) -> bool {
-        self.place(change, name, moment).is_some_and(|(_, last)| last > moment.statement)
+    pub(crate) fn is_done_after(&self, change: NameChange, name: &str, moment: Moment) -> bool {
+        self.first_and_last_statement(change, name, moment).is_some_and(|(_, last)| last > moment.statement)
     }
 
     /// The number of the statement that does it last, where that stands before this moment.
     pub(crate) fn last_before(&self, change: NameChange, name: &str, moment: Moment) -> Option<usize> {
-        self.place(change, name, moment).map(|(_, last)| last).filter(|last| *last < moment.statement)
+        self.first_and_last_statement(change, name, moment)
+            .map(|(_, last)| last)
+            .filter(|last| *last < moment.statement)
     }
 
-    fn place(&self, change: NameChange, name: &str, moment: Moment) -> Option<(usize, usize)> {
+    fn first_and_last_statement(&self, change: NameChange, name: &str, moment: Moment) -> Option<(usize, usize)> {
         self.places.get(&(change, moment.direction, name.to_lowercase())).copied()
     }
 
@@ -125,7 +127,7 @@ impl NameChanges {
                     self.note(NameChange::GivesKey, &alter.table.name.value, moment);
                 }
                 for operation in alter.operations() {
-                    self.clause(&alter.table, operation, moment);
+                    self.apply_clause(&alter.table, operation, moment);
                 }
             }
             Body::Opaque => {
@@ -148,18 +150,18 @@ impl NameChanges {
         }
     }
 
-    fn clause(&mut self, table: &ObjectName, operation: &Operation, moment: Moment) {
+    fn apply_clause(&mut self, table: &ObjectName, operation: &Operation, moment: Moment) {
         match operation {
             Operation::ModifyColumn { column: changed, .. } | Operation::ChangeColumn { column: changed, .. }
                 if !holds_nulls(changed) =>
             {
-                self.note(NameChange::FillsNulls, &column(table, &changed.name.value), moment);
+                self.note(NameChange::FillsNulls, &column_key(table, &changed.name.value), moment);
             }
             Operation::DropPrimaryKey { .. } => self.note(NameChange::DropsPrimaryKey, &table.name.value, moment),
             Operation::AddKey(key) if key.key_type == KeyType::Primary => {
                 self.note(NameChange::AddsPrimaryKey, &table.name.value, moment);
                 for part in &key.parts {
-                    self.note(NameChange::FillsNulls, &column(table, &part.column.value), moment);
+                    self.note(NameChange::FillsNulls, &column_key(table, &part.column.value), moment);
                 }
             }
             _ => {}
@@ -168,10 +170,10 @@ impl NameChanges {
             Operation::RenameTable(to) => return self.note(NameChange::MakesTable, &to.name.value, moment),
             Operation::AddColumn { column: added, if_not_exists, .. } => {
                 if holds_nulls(added) {
-                    self.note(NameChange::MakesNulls, &column(table, &added.name.value), moment);
+                    self.note(NameChange::MakesNulls, &column_key(table, &added.name.value), moment);
                 }
                 if *if_not_exists {
-                    self.note(NameChange::FillsNulls, &column(table, &added.name.value), moment);
+                    self.note(NameChange::FillsNulls, &column_key(table, &added.name.value), moment);
                 }
                 (None, Some(&added.name))
             }
@@ -184,7 +186,7 @@ impl NameChanges {
         };
         for (change, name) in [(NameChange::DropsColumn, drops), (NameChange::MakesColumn, makes)] {
             if let Some(name) = name {
-                self.note(change, &column(table, &name.value), moment);
+                self.note(change, &column_key(table, &name.value), moment);
             }
         }
     }

@@ -12,16 +12,16 @@ use std::sync::Arc;
 use foldhash::{HashMap, HashSet};
 
 use crate::sql::{
-    Cursor, Dialect, Lexer, ProcedureHead, ProgramStatement, Span, Statement, Token, TokenKind, body, closing,
-    comma_separated, find_word, tokens, up_to, word_separated,
+    Cursor, Dialect, Lexer, ProcedureHead, ProgramStatement, Span, Statement, Token, TokenKind, body,
+    closing_paren_index, comma_separated, find_word, tokens, up_to, word_separated,
 };
 
 /// So many values are followed of one expression, so many statements of one file, and so many calls within calls: a hostile
 /// text must not cost time.
 const MOST_VALUES: usize = 16;
 const MOST_STATEMENTS: usize = 2000;
-const DEEPEST: usize = 16;
-const LONGEST: usize = 100_000;
+const MAX_DEPTH: usize = 16;
+const MAX_TEXT_LEN: usize = 100_000;
 
 /// Texts that stand in no file, because they are put together. Statements borrow from here.
 pub(crate) type Texts = OnceCell<Vec<String>>;
@@ -54,7 +54,10 @@ pub(crate) struct Executed<'a> {
 }
 
 /// The statements of a file and those that they run, in the order in which they run.
-pub(crate) fn with_inner<'a>(statements: impl Iterator<Item = Statement<'a>>, texts: &'a Texts) -> Vec<Executed<'a>> {
+pub(crate) fn with_nested_statements<'a>(
+    statements: impl Iterator<Item = Statement<'a>>,
+    texts: &'a Texts,
+) -> Vec<Executed<'a>> {
     let statements: Vec<Statement<'a>> = statements.collect();
     let mut interpreter = Interpreter::default();
     if statements.iter().any(runs_others) {
@@ -100,13 +103,13 @@ fn is_block(first: Token, text: &str) -> bool {
 }
 
 /// Whether a text begins as statements do that change tables, rows, or how they replicate.
-fn changes(text: &str, dialect: Dialect) -> bool {
-    const WORDS: &[&str] = &[
+fn begins_with_change_verb(text: &str, dialect: Dialect) -> bool {
+    const CHANGE_VERBS: &[&str] = &[
         "ALTER", "CREATE", "DELETE", "DROP", "FLUSH", "INSERT", "LOAD", "OPTIMIZE", "RENAME", "REPLACE", "SET",
         "TRUNCATE", "UPDATE",
     ];
     let mut tokens = Lexer::new(text, dialect).significant();
-    tokens.next().is_some_and(|first| first.is_any(text, WORDS))
+    tokens.next().is_some_and(|first| first.is_any(text, CHANGE_VERBS))
         // A variable of the user's own changes nothing.
         && !tokens.next().is_some_and(|next| next.kind == TokenKind::Variable && !next.text(text).starts_with("@@"))
 }
@@ -185,7 +188,7 @@ impl<'a> Interpreter<'a> {
     fn follow(&mut self, source: &SourceText<'a>, locals: &mut Bindings<'a>, depth: usize) {
         let text = source.text;
         let Some(first) = first_word(text, source.dialect) else { return };
-        if depth > DEEPEST || self.found.len() >= MOST_STATEMENTS {
+        if depth > MAX_DEPTH || self.found.len() >= MOST_STATEMENTS {
             return;
         }
         if is_block(first, text) {
@@ -215,7 +218,7 @@ impl<'a> Interpreter<'a> {
             Some(ProgramStatement::Call { name, arguments, .. }) => self.call(source, name, &arguments, locals, depth),
             _ if first.is_word(text, "SET") => comma_separated(rest).for_each(|part| self.assign(source, part, locals)),
             _ if first.is_word(text, "SELECT") => self.select(source, rest, locals),
-            _ if first.is_word(text, "CREATE") => self.remember(source, &tokens),
+            _ if first.is_word(text, "CREATE") => self.define_procedure(source, &tokens),
             _ => {}
         }
     }
@@ -230,7 +233,7 @@ impl<'a> Interpreter<'a> {
             &here[..end(here)]
         });
         let text = text[..end(&text)].to_owned();
-        if !written || !changes(&text, source.dialect) {
+        if !written || !begins_with_change_verb(&text, source.dialect) {
             return;
         }
         let place = call.filter(|_| here.is_none()).unwrap_or(place);
@@ -245,7 +248,7 @@ impl<'a> Interpreter<'a> {
         for span in statements {
             let (text, place) = (span.of(source.text), source.place(*span));
             let inner = SourceText { text, offset: place.start, ..source.clone() };
-            if changes(text, source.dialect) && self.seen.insert((place.clone(), String::new())) {
+            if begins_with_change_verb(text, source.dialect) && self.seen.insert((place.clone(), String::new())) {
                 let (database, dialect) = (source.database.clone(), source.dialect);
                 let (number, here) = (self.number, Some(text));
                 self.found.push(InnerStatement { number, here, made: None, place, by: By::Body, database, dialect });
@@ -255,7 +258,7 @@ impl<'a> Interpreter<'a> {
     }
 
     /// CREATE PROCEDURE: it runs when it is called.
-    fn remember(&mut self, source: &SourceText<'a>, tokens: &[Token]) {
+    fn define_procedure(&mut self, source: &SourceText<'a>, tokens: &[Token]) {
         let Some(head) = ProcedureHead::read(&mut Cursor::new(source.text, source.dialect, tokens)) else { return };
         let parameters = head.parameters.iter().map(|parameter| source.name(parameter.name)).collect();
         let procedure = Procedure { source: source.clone(), parameters, statements: body(source.text, source.dialect) };
@@ -336,10 +339,10 @@ impl<'a> Interpreter<'a> {
             let named = matches!(last.kind, TokenKind::Word | TokenKind::Quoted | TokenKind::Variable);
             value(source.name(if named { *last } else { *first }), false)
         };
-        if depth > DEEPEST {
+        if depth > MAX_DEPTH {
             return unknown();
         }
-        if first.is_punct(b'(') && closing(tokens) + 1 == tokens.len() {
+        if first.is_punct(b'(') && closing_paren_index(tokens) + 1 == tokens.len() {
             return of(&tokens[1..tokens.len() - 1]);
         }
         if first.is_word(text, "SELECT") {
@@ -369,7 +372,7 @@ impl<'a> Interpreter<'a> {
             }
             [one] if one.is_word(text, "NULL") => Vec::new(),
             [one] => locals.get(&source.name(*one)).cloned().unwrap_or_else(unknown),
-            [name, arguments @ ..] if closing(arguments) + 1 == arguments.len() && arguments.len() > 1 => {
+            [name, arguments @ ..] if closing_paren_index(arguments) + 1 == arguments.len() && arguments.len() > 1 => {
                 let arguments = &arguments[1..arguments.len() - 1];
                 let is = |words: &[&str]| name.is_any(text, words);
                 if is(&["IF", "IFNULL", "COALESCE", "NVL"]) {
@@ -378,7 +381,7 @@ impl<'a> Interpreter<'a> {
                 }
                 if is(&["CONCAT", "CONCAT_WS"]) {
                     let parts: Vec<PossibleValues<'a>> = comma_separated(arguments).map(of).collect();
-                    return joined(&parts, &place, is(&["CONCAT_WS"]));
+                    return possible_concatenations(&parts, &place, is(&["CONCAT_WS"]));
                 }
                 match &source.database {
                     Some(database) if is(&["DATABASE", "SCHEMA"]) => value(database.as_ref().to_owned(), false),
@@ -391,7 +394,11 @@ impl<'a> Interpreter<'a> {
 }
 
 /// Every way to put the parts together; where they are separated, the first one goes between the others.
-fn joined<'a>(parts: &[PossibleValues<'a>], place: &Range<usize>, separated: bool) -> PossibleValues<'a> {
+fn possible_concatenations<'a>(
+    parts: &[PossibleValues<'a>],
+    place: &Range<usize>,
+    separated: bool,
+) -> PossibleValues<'a> {
     let (separator, parts) = match parts.split_first() {
         Some((first, rest)) if separated => (first.first().map_or("", |value| value.text.as_str()), rest),
         _ => ("", parts),
@@ -401,7 +408,8 @@ fn joined<'a>(parts: &[PossibleValues<'a>], place: &Range<usize>, separated: boo
     for (number, part) in parts.iter().enumerate() {
         let between = if number > 0 { separator } else { "" };
         let pairs = all.iter().flat_map(|one| part.iter().map(move |next| (one, next)));
-        let fits = |(one, next): &(&PossibleValue<'a>, &PossibleValue<'a>)| one.text.len() + next.text.len() <= LONGEST;
+        let fits =
+            |(one, next): &(&PossibleValue<'a>, &PossibleValue<'a>)| one.text.len() + next.text.len() <= MAX_TEXT_LEN;
         let longer = pairs.filter(fits).take(MOST_VALUES).map(|(one, next)| PossibleValue {
             text: format!("{}{between}{}", one.text, next.text),
             here: None,
@@ -423,7 +431,7 @@ mod tests {
     fn inner(text: &str) -> Vec<(String, String)> {
         let texts = Texts::default();
         let statements = split(text, &Dialect::new(ServerVersion::new(10, 11, 19)));
-        let all = with_inner(statements.statements(), &texts);
+        let all = with_nested_statements(statements.statements(), &texts);
         all.into_iter()
             .filter(|runs| runs.by != By::Itself)
             .map(|runs| {

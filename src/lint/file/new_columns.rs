@@ -10,10 +10,18 @@ use crate::dml::Reach;
 
 impl ParsedFile<'_> {
     /// Whether a column held this value in every row when the file added it, before this statement. `None` stands for NULL.
-    pub(crate) fn began_with(&self, unit: &Unit<'_>, table: &ObjectName, name: &Ident, value: Option<&str>) -> bool {
+    pub(crate) fn was_added_with_value(
+        &self,
+        unit: &Unit<'_>,
+        table: &ObjectName,
+        name: &Ident,
+        value: Option<&str>,
+    ) -> bool {
         match value {
-            None => self.column_before(unit, NameChange::MakesNulls, table, &name.value),
-            Some(value) => self.added(unit, table, name).is_some_and(|(_, default)| default == value),
+            None => self.column_done_before(unit, NameChange::MakesNulls, table, &name.value),
+            Some(value) => {
+                self.adding_statement_and_value(unit, table, name).is_some_and(|(_, default)| default == value)
+            }
         }
     }
 
@@ -29,7 +37,7 @@ impl ParsedFile<'_> {
             if !change.columns.iter().flatten().any(|column| same_name(column, &name.value)) {
                 continue;
             }
-            if !other.literals().is_some_and(|values| values.iter().any(|(column, _)| is_it(column))) {
+            if !other.assigned_literals().is_some_and(|values| values.iter().any(|(column, _)| is_it(column))) {
                 return false;
             }
             // It must change every row with NULL. A statement in a block may not run.
@@ -37,7 +45,7 @@ impl ParsedFile<'_> {
             if reach.is_some_and(|(reach, tables)| reach == Reach::All && tables.len() == 1) && other.by == By::Itself {
                 let since =
                     self.units_before(unit).rev().take_while(|one| one.moment.statement > other.moment.statement);
-                return !since.into_iter().any(Unit::writes_unseen);
+                return !since.into_iter().any(Unit::may_write_any_table);
             }
         }
         false
@@ -46,16 +54,16 @@ impl ParsedFile<'_> {
     /// Whether the statement gives columns only the values that they have in every row since the file added them.
     pub(crate) fn changes_nothing(&self, unit: &Unit<'_>) -> bool {
         let tables = unit.written();
-        let (Some(values), [table]) = (unit.literals(), tables.as_slice()) else { return false };
+        let (Some(values), [table]) = (unit.assigned_literals(), tables.as_slice()) else { return false };
         values.iter().all(|(name, value)| {
-            let added = self.added(unit, table, name).filter(|(_, default)| default == value);
+            let added = self.adding_statement_and_value(unit, table, name).filter(|(_, default)| default == value);
             added.is_some_and(|(statement, _)| self.last_written(unit, table).is_none_or(|last| last < statement))
         })
     }
 
     /// The number of the file's ADD COLUMN, and the value that it gives every row.
-    fn added(&self, unit: &Unit<'_>, table: &ObjectName, name: &Ident) -> Option<(usize, String)> {
-        let at = self.column_made(unit, table, name)?;
+    fn adding_statement_and_value(&self, unit: &Unit<'_>, table: &ObjectName, name: &Ident) -> Option<(usize, String)> {
+        let at = self.statement_adding_column(unit, table, name)?;
         let made = &self.units[at];
         let default = made.ast.operations().into_iter().find_map(|operation| match operation {
             // IF NOT EXISTS may find another column.

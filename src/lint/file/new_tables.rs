@@ -35,7 +35,7 @@ pub(crate) struct NewTables {
 
 impl NewTables {
     /// The tables of a file that comes right after others of the same migration.
-    pub(crate) fn after(just_made: &HashSet<String>) -> Self {
+    pub(crate) fn continuing_migration(just_made: &HashSet<String>) -> Self {
         Self { entries: HashMap::default(), just_made: just_made.clone() }
     }
 

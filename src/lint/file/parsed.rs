@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use foldhash::{HashMap, HashSet};
 
-use super::name_changes::{NameChange, NameChanges, column};
-use super::nested_statements::{By, Executed, Texts, with_inner};
+use super::name_changes::{NameChange, NameChanges, column_key};
+use super::nested_statements::{By, Executed, Texts, with_nested_statements};
 use super::new_tables::{Moment, NewTables};
 use super::statement::Unit;
 use super::version_rows::names_a_version;
@@ -23,7 +23,7 @@ use crate::lint::context::Context;
 use crate::lint::cost::{Cheaper, StatementCost, cost};
 use crate::lint::findings::finding::Edit;
 use crate::lint::history::{FileHistory, History, TableEffect, seed_tables};
-use crate::lint::row_queries::{DataQuery, ask};
+use crate::lint::row_queries::{DataQuery, failing_rows_query};
 use crate::lint::stall::Wait;
 use crate::lint::stats::TableSize;
 use crate::migration::{Direction, Migration};
@@ -97,11 +97,12 @@ impl<'a> ParsedFile<'a> {
         let statements = migration.script().statements();
         let ours = statements.filter(|statement| migration.direction(statement.offset) != Direction::Elsewhere);
         let read = |statement: Executed<'a>| (ddl::parse(statement.text, statement.dialect), statement);
-        let mut statements: Vec<(Statement, Executed<'a>)> = with_inner(ours, texts).into_iter().map(read).collect();
+        let mut statements: Vec<(Statement, Executed<'a>)> =
+            with_nested_statements(ours, texts).into_iter().map(read).collect();
         let mut parts = (Vec::new(), NewTables::default(), NameChanges::default());
         // Others may wait for their turn, so nothing is done in it that can be done before or after it.
         let (mut may_block_instant, mut is_first) = (true, true);
-        let mut listed = seed_tables::names(&statements);
+        let mut listed = seed_tables::names_in_row_changes(&statements);
         let mut emptied = HashSet::default();
         let mut surroundings = Catalog::new(context.settings());
         let writes = |tag: &Range<usize>| migration.direction(tag.start) == Direction::Up;
@@ -143,27 +144,27 @@ impl<'a> ParsedFile<'a> {
     }
 
     /// The file's own statements, without those inside of them.
-    pub(crate) fn own(&self) -> impl Iterator<Item = (usize, &Unit<'a>)> {
+    pub(crate) fn top_level_units(&self) -> impl Iterator<Item = (usize, &Unit<'a>)> {
         self.places.own.iter().filter_map(|at| Some((*at, self.units.get(*at)?)))
     }
 
     /// The number of the statement that a byte of the file belongs to: the inner one, where one stands inside of another.
     pub(crate) fn unit_at(&self, offset: usize) -> Option<usize> {
-        self.among(&self.places.inner, offset).or_else(|| self.own_at(offset))
+        self.unit_among_at(&self.places.inner, offset).or_else(|| self.top_level_unit_at(offset))
     }
 
     /// The same, of the file's own statements.
-    pub(crate) fn own_at(&self, offset: usize) -> Option<usize> {
-        self.among(&self.places.own, offset)
+    pub(crate) fn top_level_unit_at(&self, offset: usize) -> Option<usize> {
+        self.unit_among_at(&self.places.own, offset)
     }
 
     /// The last of the file's own statements that begins before a byte of the file.
-    pub(crate) fn own_before(&self, offset: usize) -> Option<&Unit<'a>> {
+    pub(crate) fn top_level_unit_before(&self, offset: usize) -> Option<&Unit<'a>> {
         let after = self.places.own.partition_point(|at| self.units[*at].offset <= offset);
         self.units.get(*self.places.own.get(after.checked_sub(1)?)?)
     }
 
-    fn among(&self, numbers: &[usize], offset: usize) -> Option<usize> {
+    fn unit_among_at(&self, numbers: &[usize], offset: usize) -> Option<usize> {
         let after = numbers.partition_point(|at| self.units[*at].offset <= offset);
         let at = *numbers.get(after.checked_sub(1)?)?;
         self.units[at].whole().contains(&offset).then_some(at)
@@ -189,14 +190,14 @@ impl<'a> ParsedFile<'a> {
     }
 
     /// Whether all rows that the files put into the table are written out in them. A program may add others.
-    pub(crate) fn is_listed(&self, table: &ObjectName) -> bool {
+    pub(crate) fn has_only_literal_rows(&self, table: &ObjectName) -> bool {
         self.listed.contains(&table.name.value.to_lowercase())
     }
 
     /// Whether the table holds no more rows than the file writes out: it was empty, and got no others since.
     pub(crate) fn has_few_rows(&self, unit: &Unit<'_>, table: &ObjectName) -> bool {
         self.row_changes(unit, table).fold(false, |few, change| change.empties || few && !change.copies)
-            && !self.units_before(unit).any(Unit::writes_unseen)
+            && !self.units_before(unit).any(Unit::may_write_any_table)
     }
 
     /// What the file does to rows of the table before this statement, on its way.
@@ -205,13 +206,13 @@ impl<'a> ParsedFile<'a> {
         unit: &Unit<'_>,
         table: &ObjectName,
     ) -> impl DoubleEndedIterator<Item = &RowChange> {
-        let all = self.rows().get(&table.name.value.to_lowercase()).map_or(&[][..], Vec::as_slice);
+        let all = self.row_changes_by_table().get(&table.name.value.to_lowercase()).map_or(&[][..], Vec::as_slice);
         let before = all.partition_point(|change| change.moment.statement < unit.moment.statement);
         let way = unit.direction;
         all[..before].iter().filter(move |change| change.moment.direction == way)
     }
 
-    fn rows(&self) -> &HashMap<String, Vec<RowChange>> {
+    fn row_changes_by_table(&self) -> &HashMap<String, Vec<RowChange>> {
         self.rows.get_or_init(|| {
             let mut rows: HashMap<String, Vec<RowChange>> = HashMap::default();
             for unit in &self.units {
@@ -221,7 +222,7 @@ impl<'a> ParsedFile<'a> {
                 let copies = unit.dml().is_some_and(|dml| dml.verb.inserts() && !unit.lists_rows(dml));
                 for table in tables {
                     let changes = rows.entry(table.name.value.to_lowercase()).or_default();
-                    changes.push(RowChange { moment: unit.moment, empties, copies, columns: unit.assigned() });
+                    changes.push(RowChange { moment: unit.moment, empties, copies, columns: unit.assigned_columns() });
                 }
             }
             rows
@@ -230,12 +231,12 @@ impl<'a> ParsedFile<'a> {
 
     /// Whether a statement before this one does that to the name.
     pub(crate) fn done_before(&self, unit: &Unit<'_>, change: NameChange, name: &Ident) -> bool {
-        self.name_changes.before(change, &name.value, unit.moment)
+        self.name_changes.is_done_before(change, &name.value, unit.moment)
     }
 
     /// Whether a statement after this one does that to the name.
     pub(crate) fn done_after(&self, unit: &Unit<'_>, change: NameChange, name: &Ident) -> bool {
-        self.name_changes.after(change, &name.value, unit.moment)
+        self.name_changes.is_done_after(change, &name.value, unit.moment)
     }
 
     /// Whether a statement after this one makes a table or a view of that name.
@@ -246,18 +247,24 @@ impl<'a> ParsedFile<'a> {
     }
 
     /// Whether a statement before this one does that to the column.
-    pub(crate) fn column_before(&self, unit: &Unit<'_>, change: NameChange, table: &ObjectName, name: &str) -> bool {
-        self.name_changes.before(change, &column(table, name), unit.moment)
+    pub(crate) fn column_done_before(
+        &self,
+        unit: &Unit<'_>,
+        change: NameChange,
+        table: &ObjectName,
+        name: &str,
+    ) -> bool {
+        self.name_changes.is_done_before(change, &column_key(table, name), unit.moment)
     }
 
     /// Whether the migration has added the column without a value, and perhaps filled it since.
     pub(crate) fn began_empty(&self, unit: &Unit<'_>, table: &ObjectName, name: &Ident) -> bool {
-        self.name_changes.began_empty(&column(table, &name.value), unit.moment)
+        self.name_changes.began_empty(&column_key(table, &name.value), unit.moment)
     }
 
     /// The number of the statement before this one that has made the column.
-    pub(crate) fn column_made(&self, unit: &Unit<'_>, table: &ObjectName, name: &Ident) -> Option<usize> {
-        self.name_changes.last_before(NameChange::MakesColumn, &column(table, &name.value), unit.moment)
+    pub(crate) fn statement_adding_column(&self, unit: &Unit<'_>, table: &ObjectName, name: &Ident) -> Option<usize> {
+        self.name_changes.last_before(NameChange::MakesColumn, &column_key(table, &name.value), unit.moment)
     }
 
     /// The number of the last statement before this one that changes rows of the table.
@@ -266,8 +273,14 @@ impl<'a> ParsedFile<'a> {
     }
 
     /// Whether a statement after this one does that to the column.
-    pub(crate) fn column_after(&self, unit: &Unit<'_>, change: NameChange, table: &ObjectName, name: &str) -> bool {
-        self.name_changes.after(change, &column(table, name), unit.moment)
+    pub(crate) fn column_done_after(
+        &self,
+        unit: &Unit<'_>,
+        change: NameChange,
+        table: &ObjectName,
+        name: &str,
+    ) -> bool {
+        self.name_changes.is_done_after(change, &column_key(table, name), unit.moment)
     }
 
     /// ALTER TABLE statements of tables that hold rows already.
@@ -302,7 +315,7 @@ impl<'a> ParsedFile<'a> {
             if !works || self.is_empty(unit, table) || !unit.refusals.is_empty() {
                 return None;
             }
-            cost(&unit.ast, unit.sql, unit.known())
+            cost(&unit.ast, unit.sql, unit.table_knowledge())
         });
         cost.as_ref()
     }
@@ -363,24 +376,28 @@ impl<'a> ParsedFile<'a> {
         if harmless || self.is_empty(unit, table) {
             return None;
         }
-        let mut question = ask(code, &unit.ast, clause, unit.sql, unit.known())?;
-        let (columns, parent) = asked(clause, &unit.ast.body);
-        let changed = self.changed(unit, table, &columns);
-        let makes = |column: &Ident| self.column_before(unit, NameChange::MakesColumn, table, &column.value);
+        let mut question = failing_rows_query(code, &unit.ast, clause, unit.sql, unit.table_knowledge())?;
+        let (columns, parent) = queried_columns_and_parent(clause, &unit.ast.body);
+        let changed = self.last_write_to_columns(unit, table, &columns);
+        let makes = |column: &Ident| self.column_done_before(unit, NameChange::MakesColumn, table, &column.value);
         // What a key of before held had other columns than those that the file makes.
         let old: Vec<&Ident> = columns.iter().copied().filter(|column| !makes(column)).collect();
-        let since = self.changed(unit, table, &old).map_or(0, |statement| statement + 1);
+        let since = self.last_write_to_columns(unit, table, &old).map_or(0, |statement| statement + 1);
         // Rows that lose their parent are no longer what the key of before allowed.
         let parents = parent.and_then(|parent| self.row_changes(unit, parent).next_back());
         let since = since.max(parents.map_or(0, |change| change.moment.statement + 1));
-        if matches!(code, RowDefect::Duplicates | RowDefect::Orphans) && self.was_in_force(unit, table, clause, since) {
+        if matches!(code, RowDefect::Duplicates | RowDefect::Orphans)
+            && self.is_implied_by_earlier_key(unit, table, clause, since)
+        {
             return None;
         }
         // The file makes what the question is about, or changes it.
         question.late = changed.is_some()
             || self.done_before(unit, NameChange::MakesTable, &table.name)
             || columns.iter().any(|column| makes(column))
-            || parent.is_some_and(|parent| self.changed(unit, parent, &[]).is_some() || self.is_new(unit, parent));
+            || parent.is_some_and(|parent| {
+                self.last_write_to_columns(unit, parent, &[]).is_some() || self.is_new(unit, parent)
+            });
         let grows = !old.is_empty() && old.len() < columns.len();
         let unchanged = since == 0 && grows && unit.before.is_none();
         question.widens = code == RowDefect::Duplicates && unchanged && replaces_primary_key(unit, clause, &old);
@@ -388,7 +405,7 @@ impl<'a> ParsedFile<'a> {
     }
 
     /// The last statement before this one that writes other values into one of the columns, or into any where none is named.
-    fn changed(&self, unit: &Unit<'_>, table: &ObjectName, columns: &[&Ident]) -> Option<usize> {
+    fn last_write_to_columns(&self, unit: &Unit<'_>, table: &ObjectName, columns: &[&Ident]) -> Option<usize> {
         let one_of = |changed: &Vec<String>| {
             columns.is_empty() || columns.iter().any(|column| changed.contains(&column.value.to_lowercase()))
         };
@@ -399,7 +416,13 @@ impl<'a> ParsedFile<'a> {
 
     /// Whether a key that was there at statement `since` or later allows no row that the new key would fail on. As a rule
     /// the file has just dropped it, to write it in another way.
-    fn was_in_force(&self, unit: &Unit<'_>, table: &ObjectName, clause: Option<&Clause>, since: usize) -> bool {
+    fn is_implied_by_earlier_key(
+        &self,
+        unit: &Unit<'_>,
+        table: &ObjectName,
+        clause: Option<&Clause>,
+        since: usize,
+    ) -> bool {
         let states = self.units[since..unit.moment.statement].iter().filter(|other| other.direction == unit.direction);
         let key = added_key(clause, &unit.ast.body);
         let (Some(now), Some(after)) = (&unit.before, &unit.after) else {
@@ -441,15 +464,15 @@ impl<'a> ParsedFile<'a> {
 
     /// Whether the file changes rows of the table.
     pub(crate) fn writes_rows(&self, table: &ObjectName) -> bool {
-        self.rows()
+        self.row_changes_by_table()
             .get(&table.name.value.to_lowercase())
             .is_some_and(|changes| changes.iter().any(|change| !change.empties))
     }
 
     /// Whether the file itself added the column before this statement, and it holds nothing but NULL.
     pub(crate) fn holds_nulls(&self, unit: &Unit<'_>, table: &ObjectName, name: &Ident) -> bool {
-        self.column_before(unit, NameChange::MakesNulls, table, &name.value)
-            && !self.column_before(unit, NameChange::FillsNulls, table, &name.value)
+        self.column_done_before(unit, NameChange::MakesNulls, table, &name.value)
+            && !self.column_done_before(unit, NameChange::FillsNulls, table, &name.value)
             && !(self.writes_rows(table) && self.written_since(unit, table, name))
     }
 
@@ -473,9 +496,9 @@ impl<'a> ParsedFile<'a> {
     /// are the bytes that a character may take.
     pub(crate) fn column_by_charset<'u>(&self, unit: &'u Unit<'_>, widths: &[u64]) -> Option<&'u Column> {
         let (before, after) = (unit.before.as_ref()?, unit.after.as_ref()?);
-        unit.operations().find_map(Operation::redefined)?;
+        unit.operations().find_map(Operation::redefined_column)?;
         let gets_another = |old: &Column| {
-            let mut redefined = unit.operations().filter_map(Operation::redefined);
+            let mut redefined = unit.operations().filter_map(Operation::redefined_column);
             redefined.any(|(name, column)| same_name(&name.value, &old.name) && names_charset(column))
         };
         before.columns.iter().find(|old| {
@@ -489,7 +512,7 @@ impl<'a> ParsedFile<'a> {
 
     /// The edit that puts cheaper statements into the place of one, where nothing can go wrong with it: the table is known, no
     /// comment is lost, a semicolon parts statements, and the framework takes several from one file.
-    pub(crate) fn replace(&self, unit: &Unit<'_>, cheaper: &Cheaper) -> Option<Edit> {
+    pub(crate) fn edit_to_cheaper(&self, unit: &Unit<'_>, cheaper: &Cheaper) -> Option<Edit> {
         let whole = unit.whole();
         let parted = self.migration.code.get(whole.end..)?.trim_start().starts_with(';');
         // A server takes such a file for one statement unless it was asked not to.
@@ -517,7 +540,10 @@ impl<'a> ParsedFile<'a> {
 }
 
 /// The columns that a question to the rows is about, and the table of their parents.
-fn asked<'s>(clause: Option<&'s Clause>, body: &'s Body) -> (Vec<&'s Ident>, Option<&'s ObjectName>) {
+fn queried_columns_and_parent<'s>(
+    clause: Option<&'s Clause>,
+    body: &'s Body,
+) -> (Vec<&'s Ident>, Option<&'s ObjectName>) {
     match clause.map(|clause| &clause.operation) {
         Some(Operation::AddForeignKey(key)) => (key.columns.iter().collect(), Some(&key.references.table)),
         Some(Operation::AddCheck(check)) => (check.expr.facts.columns.iter().collect(), None),
@@ -541,7 +567,7 @@ fn replaces_primary_key(unit: &Unit<'_>, clause: Option<&Clause>, old: &[&Ident]
     let is_old = |name: &Ident| old.iter().any(|old| same_name(&old.value, &name.value));
     clause.is_some_and(|clause| adds_primary_key(&clause.operation))
         && unit.operations().any(drops_primary_key)
-        && !unit.operations().filter_map(Operation::redefined).any(|(_, column)| is_old(&column.name))
+        && !unit.operations().filter_map(Operation::redefined_column).any(|(_, column)| is_old(&column.name))
 }
 
 /// Whether a foreign key of `before` asks for the same parents as a new one of `after`.
@@ -564,8 +590,10 @@ fn follow<'a>(
     file_history: &mut FileHistory<'_>,
 ) -> (Vec<Unit<'a>>, NewTables, NameChanges) {
     let piece = &file_history.history.piece;
-    let (mut tables, mut name_changes) =
-        (NewTables::after(&piece.tables), NameChanges::in_piece(&piece.nulls, &piece.filled));
+    let (mut tables, mut name_changes) = (
+        NewTables::continuing_migration(&piece.tables),
+        NameChanges::continuing_migration(&piece.nulls, &piece.filled),
+    );
     let mut profile = Arc::new(context.profile());
     let mut units: Vec<Unit<'a>> = Vec::with_capacity(statements.len());
     for (ast, statement) in statements {
@@ -590,7 +618,7 @@ fn follow<'a>(
                 profile.set(&assignment.name, assignment.value.of(statement.text));
             }
         }
-        let profile = match profile.within(&ast, statement.text) {
+        let profile = match profile.with_statement_variables(&ast, statement.text) {
             Cow::Borrowed(_) => Arc::clone(&profile),
             Cow::Owned(own) => Arc::new(own),
         };

@@ -36,11 +36,11 @@ impl Unit<'_> {
         }
         let words = Cursor::new(self.sql, self.dialect, self.tokens());
         let into = words.find_phrase(&["INTO", "TABLE"]).filter(|_| words.is("LOAD"))?;
-        tables_in(&words.ahead()[into + 2..], self.sql, self.dialect).into_iter().next()
+        tables_in(&words.remaining_tokens()[into + 2..], self.sql, self.dialect).into_iter().next()
     }
 
     /// Whether it may write any row of any table: CALL, LOAD DATA.
-    pub(crate) fn writes_unseen(&self) -> bool {
+    pub(crate) fn may_write_any_table(&self) -> bool {
         self.ast.kind == Kind::Call || self.ast.kind == Kind::Dml && self.dml().is_none()
     }
 
@@ -55,19 +55,19 @@ impl Unit<'_> {
         self.reach(dml, &|_, _, _| false)
     }
 
-    fn update(&self) -> Option<Clauses<'_>> {
+    fn update_clauses(&self) -> Option<Clauses<'_>> {
         self.dml().filter(|head| head.verb == Verb::Update)?;
         Clauses::read(Verb::Update, self.sql, self.dialect, self.tokens())
     }
 
     /// The columns, in lower case, to which an UPDATE gives values. `None` for other statements, which may change any.
-    pub(crate) fn assigned(&self) -> Option<Vec<String>> {
-        self.update()?.assigned()
+    pub(crate) fn assigned_columns(&self) -> Option<Vec<String>> {
+        self.update_clauses()?.assigned_columns()
     }
 
     /// The columns and their values, where an UPDATE gives each column one that is written out.
-    pub(crate) fn literals(&self) -> Option<Vec<(Ident, String)>> {
-        self.update()?.literals()
+    pub(crate) fn assigned_literals(&self) -> Option<Vec<(Ident, String)>> {
+        self.update_clauses()?.literal_assignments()
     }
 
     /// Whether it deletes every row of a table.
@@ -79,7 +79,7 @@ impl Unit<'_> {
 
     /// The tables whose rows the statement may change.
     pub fn written(&self) -> Vec<ObjectName> {
-        let Some(update) = self.update() else {
+        let Some(update) = self.update_clauses() else {
             return self.dml().map(|head| head.table.clone()).into_iter().collect();
         };
         let mut tables = update.table_names();

@@ -10,7 +10,7 @@ use crate::ddl::ast::{AlterTable, Body, Clause, Ident, ObjectName, Operation, St
 use crate::ddl::model::Table;
 use crate::ddl::{Algorithm, Refusal, ServerProfile, parse};
 use crate::dml::Head;
-use crate::lint::cost::{Before, Cheaper, StatementCost, alone, cheaper, cost, judged};
+use crate::lint::cost::{Before, Cheaper, StatementCost, cheaper, cost, judged, with_only_clause};
 use crate::lint::history::known_columns::Earlier;
 use crate::lint::history::unique_keys::Unique;
 use crate::migration::Direction;
@@ -80,7 +80,7 @@ pub struct Unit<'a> {
 
 impl Unit<'_> {
     /// What is known of its table.
-    pub(crate) fn known(&self) -> Before<'_> {
+    pub(crate) fn table_knowledge(&self) -> Before<'_> {
         Before { table: self.before.as_ref(), columns: &self.earlier, profile: &self.profile }
     }
 
@@ -99,28 +99,29 @@ impl Unit<'_> {
 
     /// What one clause costs, as if it stood alone.
     pub(crate) fn clause_cost(&self, clause: &Clause) -> Option<StatementCost> {
-        cost(&alone(&self.ast, clause)?, self.sql, self.known())
+        cost(&with_only_clause(&self.ast, clause)?, self.sql, self.table_knowledge())
     }
 
     /// A cheaper way to the same table.
     pub(crate) fn cheaper(&self) -> Option<Cheaper> {
-        cheaper(&self.ast, self.sql, self.known())
+        cheaper(&self.ast, self.sql, self.table_knowledge())
     }
 
     /// Its table before and after it. One that is not known has the columns of which the files before say what they were, and others
     /// that the statement leaves as they are.
-    pub(crate) fn tables(&self) -> Option<&(Arc<Table>, Arc<Table>)> {
+    pub(crate) fn table_before_and_after(&self) -> Option<&(Arc<Table>, Arc<Table>)> {
         let tables = self.tables.get_or_init(|| match &self.before {
             Some(before) => Some((Arc::clone(before), Arc::clone(self.after.as_ref()?))),
             None if self.earlier.is_empty() => None,
-            None => judged(&self.ast, self.sql, self.known()).and_then(|one| one.applied.before.zip(one.applied.after)),
+            None => judged(&self.ast, self.sql, self.table_knowledge())
+                .and_then(|one| one.applied.before.zip(one.applied.after)),
         });
         tables.as_ref()
     }
 
     /// Another statement in its place, ready to be copied, if that one changes the definition only.
-    pub(crate) fn instant(&self, sql: &str) -> Option<String> {
-        let cost = cost(&parse(sql, self.dialect), sql, self.known())?;
+    pub(crate) fn suggestion_if_instant(&self, sql: &str) -> Option<String> {
+        let cost = cost(&parse(sql, self.dialect), sql, self.table_knowledge())?;
         (cost.algorithm == Algorithm::Instant && self.is_as_written()).then(|| format!("{sql};"))
     }
 

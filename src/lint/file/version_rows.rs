@@ -7,15 +7,15 @@ use crate::sql::TokenKind;
 impl Unit<'_> {
     /// Whether the row says how far the schema has come. Migration tools write one beside every change, and nothing is half
     /// done when it is missing.
-    pub(crate) fn keeps_version(&self, head: &Head) -> bool {
+    pub(crate) fn records_schema_version(&self, head: &Head) -> bool {
         let table = &head.table.name.value;
         let lower = table.to_lowercase();
         let short = || self.sql.len() < 200 && !self.sql.to_ascii_lowercase().contains("select");
         let sets_version = || match head.verb {
             Verb::Insert | Verb::Replace => true,
-            Verb::Update => {
-                self.literals().is_some_and(|set| set.iter().all(|(name, _)| last_word(&name.value) == "version"))
-            }
+            Verb::Update => self
+                .assigned_literals()
+                .is_some_and(|set| set.iter().all(|(name, _)| last_word(&name.value) == "version")),
             Verb::Delete => false,
         };
         // `UPDATE jiveVersion SET majorVersion = 2`: a short statement about a table that is called after the application.
@@ -97,7 +97,9 @@ mod tests {
             ("UPDATE feedback_history SET a = 1", false),
             ("UPDATE users SET note = 'migration' WHERE id = 1", false),
         ] {
-            with_units(sql, |units| assert_eq!(units[0].keeps_version(units[0].dml().unwrap()), keeps, "{sql}"));
+            with_units(sql, |units| {
+                assert_eq!(units[0].records_schema_version(units[0].dml().unwrap()), keeps, "{sql}")
+            });
         }
     }
 }

@@ -26,9 +26,9 @@ use crate::sql::LineIndex;
 type ProblemKey = (usize, Problem);
 
 /// Keeps one finding for each problem of a statement.
-pub(crate) fn choose(file: &ParsedFile<'_>, findings: &mut Vec<Finding>) {
+pub(crate) fn keep_one_per_problem(file: &ParsedFile<'_>, findings: &mut Vec<Finding>) {
     let is_mistyped = |finding: &Finding| finding.about == Some(Problem::Mistyped);
-    let statement = |finding: &Finding| file.own_at(finding.span.start);
+    let statement = |finding: &Finding| file.top_level_unit_at(finding.span.start);
     let mistyped: HashSet<usize> =
         findings.iter().filter(|finding| is_mistyped(finding)).filter_map(statement).collect();
     findings.retain(|finding| is_mistyped(finding) || statement(finding).is_none_or(|at| !mistyped.contains(&at)));
@@ -39,7 +39,7 @@ pub(crate) fn choose(file: &ParsedFile<'_>, findings: &mut Vec<Finding>) {
     let mut best: HashMap<ProblemKey, usize> = HashMap::default();
     let mut beside: HashMap<ProblemKey, Vec<&'static str>> = HashMap::default();
     for (index, finding) in findings.iter().enumerate() {
-        let Some(matter) = matter(file, finding, finding.about) else { continue };
+        let Some(matter) = problem_key(file, finding, finding.about) else { continue };
         let chosen = best.entry(matter).or_insert(index);
         if *chosen == index {
             continue;
@@ -49,7 +49,7 @@ pub(crate) fn choose(file: &ParsedFile<'_>, findings: &mut Vec<Finding>) {
     }
     let mut index = 0;
     findings.retain_mut(|finding| {
-        let matter = matter(file, finding, finding.about);
+        let matter = problem_key(file, finding, finding.about);
         let stays = matter.is_none_or(|matter| best.get(&matter) == Some(&index));
         if stays {
             finding.beside = matter.and_then(|matter| beside.remove(&matter)).unwrap_or_default();
@@ -60,10 +60,10 @@ pub(crate) fn choose(file: &ParsedFile<'_>, findings: &mut Vec<Finding>) {
 }
 
 /// Drops findings whose problem another finding also reports. That finding inherits the severity.
-pub(crate) fn absorb(file: &ParsedFile<'_>, findings: &mut Vec<Finding>) {
+pub(crate) fn drop_covered_findings(file: &ParsedFile<'_>, findings: &mut Vec<Finding>) {
     let mut mentions: HashMap<ProblemKey, usize> = HashMap::default();
     for (index, finding) in findings.iter().enumerate() {
-        if let Some(matter) = matter(file, finding, finding.mentions) {
+        if let Some(matter) = problem_key(file, finding, finding.mentions) {
             let mentioning = mentions.entry(matter).or_insert(index);
             if finding.instead.is_some() && findings[*mentioning].instead.is_none() {
                 *mentioning = index;
@@ -73,7 +73,7 @@ pub(crate) fn absorb(file: &ParsedFile<'_>, findings: &mut Vec<Finding>) {
     let mut needless = vec![false; findings.len()];
     for index in 0..findings.len() {
         let finding = &findings[index];
-        let mentioning = matter(file, finding, finding.about).and_then(|matter| mentions.get(&matter).copied());
+        let mentioning = problem_key(file, finding, finding.about).and_then(|matter| mentions.get(&matter).copied());
         // What to write instead is worth a finding of its own.
         let Some(mentioning) =
             mentioning.filter(|mentioning| finding.instead.is_none() || findings[*mentioning].instead.is_some())
@@ -105,7 +105,7 @@ pub(crate) fn absorb(file: &ParsedFile<'_>, findings: &mut Vec<Finding>) {
 }
 
 /// Merges findings that say the same about several columns of a statement into the first, which names the others.
-pub(crate) fn gather(file: &ParsedFile<'_>, findings: &mut Vec<Finding>) {
+pub(crate) fn merge_across_columns(file: &ParsedFile<'_>, findings: &mut Vec<Finding>) {
     let mut firsts: HashMap<(usize, &'static str, Severity), usize> = HashMap::default();
     let mut others: HashMap<usize, Vec<String>> = HashMap::default();
     let mut kept: Vec<Finding> = Vec::with_capacity(findings.len());
@@ -132,8 +132,12 @@ pub(crate) fn gather(file: &ParsedFile<'_>, findings: &mut Vec<Finding>) {
         kept.push(finding);
     }
     for (first, names) in others {
-        let more = if names.len() > NAMED { format!(" and {} others", names.len() - NAMED) } else { String::new() };
-        let names = names[..names.len().min(NAMED)].join(", ");
+        let more = if names.len() > MAX_OTHERS_NAMED {
+            format!(" and {} others", names.len() - MAX_OTHERS_NAMED)
+        } else {
+            String::new()
+        };
+        let names = names[..names.len().min(MAX_OTHERS_NAMED)].join(", ");
         kept[first].message.push_str(&format!("{OTHER_COLUMNS}{names}{more}."));
     }
     *findings = kept;
@@ -142,10 +146,10 @@ pub(crate) fn gather(file: &ParsedFile<'_>, findings: &mut Vec<Finding>) {
 const OTHER_COLUMNS: &str = " The same goes for ";
 
 /// So many other columns or lines are named.
-const NAMED: usize = 12;
+const MAX_OTHERS_NAMED: usize = 12;
 
 /// A message without the names in it, and without what else is particular to one place: lists of columns, and numbers.
-fn alike(message: &str) -> (String, Vec<u8>) {
+fn message_pattern(message: &str) -> (String, Vec<u8>) {
     let message = message.split(OTHER_COLUMNS).next().unwrap_or_default();
     let named = message.split('`').step_by(2).collect::<Vec<_>>().join("`");
     let lists = named.split('(').enumerate();
@@ -160,13 +164,13 @@ fn alike(message: &str) -> (String, Vec<u8>) {
 }
 
 /// So many lines are written out of what to write instead.
-const LONGEST: usize = 10;
+const MAX_REWRITE_LINES: usize = 10;
 /// Stands for those that are not.
-const LIKEWISE: &str = "-- the others in the same way";
+const OMITTED_LINES_COMMENT: &str = "-- the others in the same way";
 
 /// Among findings which only say that writes wait for a table, the one with the longest wait gets the places of the others. Returns which
 /// ones are needless then. `same` records that they differ in more than names.
-fn once_for_a_table(findings: &mut [Finding], same: &mut HashMap<usize, bool>) -> HashSet<usize> {
+fn merge_stalls_per_table(findings: &mut [Finding], same: &mut HashMap<usize, bool>) -> HashSet<usize> {
     let mut longest: HashMap<_, usize> = HashMap::default();
     let mut all = Vec::new();
     for (index, finding) in findings.iter().enumerate() {
@@ -198,7 +202,7 @@ fn once_for_a_table(findings: &mut [Finding], same: &mut HashMap<usize, bool>) -
 
 /// Merges findings that say the same about several places, columns or tables into the first, which names the others. It has the
 /// questions and the rewrites of all.
-pub(crate) fn fold(text: &str, findings: &mut Vec<Finding>) {
+pub(crate) fn merge_across_places(text: &str, findings: &mut Vec<Finding>) {
     let mut firsts: HashMap<_, (usize, String)> = HashMap::default();
     let mut kept: Vec<Finding> = Vec::with_capacity(findings.len());
     // Whether only names differ in the others.
@@ -206,8 +210,11 @@ pub(crate) fn fold(text: &str, findings: &mut Vec<Finding>) {
     let mut counts: HashMap<&str, usize> = HashMap::default();
     findings.iter().for_each(|finding| *counts.entry(finding.rule).or_default() += 1);
     for mut finding in findings.drain(..) {
-        let (named, plain) =
-            if finding.depends || counts[finding.rule] == 1 { Default::default() } else { alike(&finding.message) };
+        let (named, plain) = if finding.depends || counts[finding.rule] == 1 {
+            Default::default()
+        } else {
+            message_pattern(&finding.message)
+        };
         // What to write instead for one table is nothing for another one.
         match firsts.entry((finding.rule, finding.severity, finding.back, finding.instead.is_some(), plain)) {
             Entry::Occupied(first) => {
@@ -219,11 +226,11 @@ pub(crate) fn fold(text: &str, findings: &mut Vec<Finding>) {
                 first.also.extend(finding.take_places());
                 first.asks.extend(finding.asks);
                 if let (Some(all), Some(more)) = (&mut first.instead, finding.instead) {
-                    if all.ends_with(LIKEWISE) {
+                    if all.ends_with(OMITTED_LINES_COMMENT) {
                         continue;
                     }
-                    let fits = all.lines().count() + more.lines().count() < LONGEST;
-                    all.extend(["\n", if fits { &more } else { LIKEWISE }]);
+                    let fits = all.lines().count() + more.lines().count() < MAX_REWRITE_LINES;
+                    all.extend(["\n", if fits { &more } else { OMITTED_LINES_COMMENT }]);
                 }
             }
             Entry::Vacant(none) => {
@@ -233,14 +240,14 @@ pub(crate) fn fold(text: &str, findings: &mut Vec<Finding>) {
             }
         }
     }
-    let needless = once_for_a_table(&mut kept, &mut others);
+    let needless = merge_stalls_per_table(&mut kept, &mut others);
     let lines = LazyCell::new(|| LineIndex::new(text));
     for (first, same) in others {
         name_others(&mut kept[first], same, &|span| lines.line(span.start));
     }
     for finding in kept.iter_mut().filter(|finding| !finding.asks.is_empty()) {
-        let more = if finding.asks.len() > NAMED { " Ask the same about the others." } else { "" };
-        finding.asks.truncate(NAMED);
+        let more = if finding.asks.len() > MAX_OTHERS_NAMED { " Ask the same about the others." } else { "" };
+        finding.asks.truncate(MAX_OTHERS_NAMED);
         let advice = advice(&finding.asks) + more;
         finding.help = Some(finding.help.take().map_or_else(|| advice.clone(), |help| format!("{help} {advice}")));
     }
@@ -276,7 +283,7 @@ fn name_others(finding: &mut Finding, same: bool, line: &dyn Fn(&Range<usize>) -
     }
     // Every table that loses rows must be named.
     let loses = find(finding.rule).is_some_and(|rule| rule.group == Group::Data);
-    let most = if loses { usize::MAX } else { NAMED };
+    let most = if loses { usize::MAX } else { MAX_OTHERS_NAMED };
     let more = if places.len() > most { format!(", and {} others", places.len() - most) } else { String::new() };
     let named = places[..places.len().min(most)].join(", ");
     let much = if same { "The" } else { "Much the" };
@@ -289,6 +296,6 @@ fn name_others(finding: &mut Finding, same: bool, line: &dyn Fn(&Range<usize>) -
     finding.message = format!("{} {others}", sentence(&finding.message));
 }
 
-fn matter(file: &ParsedFile<'_>, finding: &Finding, problem: Option<Problem>) -> Option<ProblemKey> {
+fn problem_key(file: &ParsedFile<'_>, finding: &Finding, problem: Option<Problem>) -> Option<ProblemKey> {
     Some((file.unit_at(finding.span.start)?, problem?))
 }

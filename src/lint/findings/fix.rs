@@ -38,7 +38,7 @@ pub(crate) fn fix_in(
             return (fixed.edits > 0).then_some(fixed);
         }
         let next = spliced(&fixed.text, edits.iter().map(|edit| (edit.range.clone(), &edit.text)));
-        if !reads_alike(&fixed.text, &next, context) {
+        if !has_same_statements(&fixed.text, &next, context) {
             return None;
         }
         fixed = Fixed { text: next, edits: fixed.edits + edits.len() };
@@ -63,7 +63,7 @@ fn disjoint(findings: &[Finding]) -> Vec<&Edit> {
 
 /// Whether both texts are the same statements as far as their kinds and objects go, and none is less understood. One ALTER
 /// TABLE may have become several.
-fn reads_alike(before: &str, after: &str, context: &Context) -> bool {
+fn has_same_statements(before: &str, after: &str, context: &Context) -> bool {
     use crate::ddl::ast::{Body, Kind};
     let outline = |text: &str| -> Vec<(Kind, Vec<String>, bool)> {
         let migration = Migration::read(MigrationFile::new("", text), context.dialect());

@@ -9,12 +9,12 @@ use super::finding::{Elsewhere, Finding, LintedFile, Severity};
 use super::fingerprint::fingerprints;
 use crate::lint::rule::Rule;
 use crate::lint::rules::{CLUSTER_STALL, EXPLICIT_ALGORITHM, FOREIGN_KEY_PARENT, MIXED_DML_DDL, NOT_READ};
-use crate::migration::{is_versioned, names_its_version, stands_alone, version_of};
+use crate::migration::{is_unordered, is_versioned, names_its_version, version_of};
 
 /// Drops what other files make needless: the word of another database that a program replaces, and ways back that say what their ways up
 /// do.
 pub fn drop_needless(files: &mut [LintedFile]) {
-    replaced_on_the_way(files);
+    fold_repeated_foreign_words(files);
     fold_down_migrations(files);
 }
 
@@ -28,7 +28,7 @@ pub fn name_others(files: &mut [LintedFile]) {
                 continue;
             }
             let name = |Elsewhere { path, .. }: &Elsewhere| format!("`{}`", path.strip_prefix(folder).unwrap_or(path));
-            let names: Vec<String> = elsewhere.iter().take(NAMED).map(name).collect();
+            let names: Vec<String> = elsewhere.iter().take(MAX_FILES_NAMED).map(name).collect();
             let more = match elsewhere.len() - names.len() {
                 0 => String::new(),
                 more => format!(", and {more} more"),
@@ -39,7 +39,7 @@ pub fn name_others(files: &mut [LintedFile]) {
 }
 
 /// So many other files are named.
-const NAMED: usize = 4;
+const MAX_FILES_NAMED: usize = 4;
 
 /// Many migrations may change unknown columns. This is reported on the last, which can still be edited. For people only:
 /// programs show each statement that may copy its table.
@@ -109,7 +109,7 @@ fn fold_down_migrations(files: &mut [LintedFile]) {
 const MANY_FILES: usize = 3;
 
 /// A word of another database in file after file has run all the same: the program that sends the files changes it.
-fn replaced_on_the_way(files: &mut [LintedFile]) {
+fn fold_repeated_foreign_words(files: &mut [LintedFile]) {
     let foreign = |finding: &Finding| finding.foreign.filter(|_| finding.severity != Severity::Warning);
     let mut seen: HashMap<&'static str, usize> = HashMap::default();
     for file in &*files {
@@ -139,7 +139,7 @@ fn replaced_on_the_way(files: &mut [LintedFile]) {
 }
 
 /// What is the same for every file: how a schema is written, and what is not known of it.
-const ONCE: &[(&Rule, Severity)] = &[
+const RULES_REPORTED_ONCE: &[(&Rule, Severity)] = &[
     (&EXPLICIT_ALGORITHM, Severity::Info),
     (&FOREIGN_KEY_PARENT, Severity::Info),
     (&MIXED_DML_DDL, Severity::Info),
@@ -157,10 +157,10 @@ pub fn fold_repeated(files: &mut [LintedFile]) {
     for number in order {
         let file = &files[number];
         // What is repeated after all versions runs again.
-        let may_repeat = versioned[number] || stands_alone(&file.path);
+        let may_repeat = versioned[number] || is_unordered(&file.path);
         let is_reported =
             |matter: &FindingKey| reported.get(matter).copied().filter(|_| may_repeat || matter.3.is_empty());
-        let matters: Vec<Vec<FindingKey>> = file.findings.iter().map(|finding| matters(file, finding)).collect();
+        let matters: Vec<Vec<FindingKey>> = file.findings.iter().map(|finding| finding_keys(file, finding)).collect();
         // Looked up before its own are added: twice in one file are two.
         let homes = matters.iter().map(|all| all.iter().map(is_reported).collect::<Option<Vec<_>>>()?.first().copied());
         let homes: Vec<Option<(usize, usize)>> = homes.collect();
@@ -191,9 +191,10 @@ pub fn fold_repeated(files: &mut [LintedFile]) {
 type FindingKey = (&'static str, bool, String, String);
 
 /// Each place of a finding.
-fn matters(file: &LintedFile, finding: &Finding) -> Vec<FindingKey> {
-    let once = ONCE.iter().any(|(rule, severity)| rule.id == finding.rule && *severity == finding.severity)
-        || finding.depends && finding.severity == Severity::Info;
+fn finding_keys(file: &LintedFile, finding: &Finding) -> Vec<FindingKey> {
+    let once =
+        RULES_REPORTED_ONCE.iter().any(|(rule, severity)| rule.id == finding.rule && *severity == finding.severity)
+            || finding.depends && finding.severity == Severity::Info;
     if once {
         return vec![(finding.rule, false, String::new(), String::new())];
     }

@@ -36,12 +36,12 @@ impl EarlierColumns {
             Body::AlterTable(alter) => return self.alter(alter, text, database, by),
             Body::RenameTable { renames, .. } => {
                 for rename in renames {
-                    self.rename(&place(&rename.from, database), place(&rename.to, database));
+                    self.rename(&table_key(&rename.from, database), table_key(&rename.to, database));
                 }
             }
             Body::Drop(drop) => {
                 for name in &drop.names {
-                    self.0.remove(&place(name, database));
+                    self.0.remove(&table_key(name, database));
                 }
             }
             _ => {}
@@ -57,7 +57,7 @@ impl EarlierColumns {
 
     fn alter(&mut self, alter: &AlterTable, text: &str, database: Option<&str>, by: Option<By>) -> Earlier {
         let mut earlier = Earlier::default();
-        let table = place(&alter.table, database);
+        let table = table_key(&alter.table, database);
         let columns = self.0.entry(table.clone()).or_default();
         for operation in alter.operations() {
             let (old, new) = match operation {
@@ -94,7 +94,7 @@ impl EarlierColumns {
             }
         }
         let renamed = alter.operations().find_map(|operation| match operation {
-            Operation::RenameTable(to) => Some(place(to, database)),
+            Operation::RenameTable(to) => Some(table_key(to, database)),
             _ => None,
         });
         if let Some(to) = renamed {
@@ -105,6 +105,6 @@ impl EarlierColumns {
 }
 
 /// The name under which what files say of a table is kept.
-pub(crate) fn place(table: &ObjectName, database: Option<&str>) -> String {
+pub(crate) fn table_key(table: &ObjectName, database: Option<&str>) -> String {
     table.qualified(database).to_lowercase()
 }

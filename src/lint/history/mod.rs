@@ -184,7 +184,7 @@ impl History {
             first,
             hazard,
             meant_table,
-            ..self.on_tables(context, ast, statement, profile, judged)
+            ..self.apply_to_catalog(context, ast, statement, profile, judged)
         };
         if followed.applied.before.is_some() || !followed.applied.problems.is_empty() {
             return followed;
@@ -213,7 +213,7 @@ impl History {
         self.catalog.tables().map(|it| &it.name).find(|known| strsim::osa_distance(known, name) == 1).cloned()
     }
 
-    fn on_tables(
+    fn apply_to_catalog(
         &mut self,
         context: &Context,
         ast: &Statement,
@@ -226,10 +226,10 @@ impl History {
             return TableEffect::default();
         }
         if context.among_others {
-            self.borrow(context, ast, database);
+            self.import_schema_tables(context, ast, database);
         }
         if statement.by != By::Itself {
-            if self.has_all(ast, database) {
+            if self.adds_only_what_exists(ast, database) {
                 // What this conditional statement creates exists already, so its condition is assumed to skip it.
                 return TableEffect::default();
             }
@@ -244,7 +244,8 @@ impl History {
             if statement.by == By::Itself && (misfits || changes_unknown_column(ast, applied.before.as_deref())) {
                 (applied.before, applied.after) = (None, None);
             }
-            applied.problems = if judged { anywhere(context, ast, text, database, profile) } else { Vec::new() };
+            applied.problems =
+                if judged { table_independent_refusals(context, ast, text, database, profile) } else { Vec::new() };
             if statement.by == By::Body && judged && !self.any_doubted && applied.problems.is_empty() {
                 // A condition asks whether the column is there, and not for the keys that it is a part of.
                 if let (Some(before), Some(after)) = (&applied.before, &applied.after) {
@@ -258,7 +259,7 @@ impl History {
         if applied.problems.is_empty() {
             return applied.into();
         }
-        if let Some(repaired) = self.repaired(&applied, statement, profile) {
+        if let Some(repaired) = self.apply_without_foreign_word(&applied, statement, profile) {
             applied.after = repaired.after;
             self.foreign_words.0 = true;
             let trust = if self.foreign_words.1 && !self.newest { Trust::Repaired } else { Trust::Certain };
@@ -274,30 +275,45 @@ impl History {
         if !self.past {
             return applied.into();
         }
-        let certain = anywhere(context, ast, text, database, profile);
+        let certain = table_independent_refusals(context, ast, text, database, profile);
         if applied.problems.iter().all(|problem| certain.iter().any(|other| other.text == problem.text)) {
             return applied.into();
         }
-        self.misfit(ast, text, database, applied)
+        self.judge_refused_statement(ast, text, database, applied)
     }
 
     /// What the statement does once a word of another database is replaced, where nothing else is wrong with it: the tables
     /// after it are known all the same.
-    fn repaired(&mut self, refused: &Applied, statement: &Executed<'_>, profile: &ServerProfile) -> Option<Applied> {
-        const WORD: &str = "AUTOINCREMENT";
-        if !refused.problems.iter().all(|problem| problem.foreign == Some(WORD)) {
+    fn apply_without_foreign_word(
+        &mut self,
+        refused: &Applied,
+        statement: &Executed<'_>,
+        profile: &ServerProfile,
+    ) -> Option<Applied> {
+        const SQLITE_AUTOINCREMENT: &str = "AUTOINCREMENT";
+        if !refused.problems.iter().all(|problem| problem.foreign == Some(SQLITE_AUTOINCREMENT)) {
             return None;
         }
         let upper = statement.text.to_ascii_uppercase();
-        let text =
-            spliced(statement.text, upper.match_indices(WORD).map(|(at, _)| (at..at + WORD.len(), "AUTO_INCREMENT")));
+        let text = spliced(
+            statement.text,
+            upper
+                .match_indices(SQLITE_AUTOINCREMENT)
+                .map(|(at, _)| (at..at + SQLITE_AUTOINCREMENT.len(), "AUTO_INCREMENT")),
+        );
         let ast = crate::ddl::parse(&text, statement.dialect);
         let applied = self.catalog.run(&ast, &text, statement.database.as_deref(), profile);
         applied.problems.is_empty().then_some(applied)
     }
 
     /// Either the statement is wrong, or the tables are others than the files before make believe.
-    fn misfit(&mut self, ast: &Statement, text: &str, database: Option<&str>, refused: Applied) -> TableEffect {
+    fn judge_refused_statement(
+        &mut self,
+        ast: &Statement,
+        text: &str,
+        database: Option<&str>,
+        refused: Applied,
+    ) -> TableEffect {
         self.misfits += 1;
         self.doubt(ast);
         let mut applied = refused;
@@ -320,7 +336,7 @@ impl History {
     }
 
     /// Whether the table has every column and key already that a statement adds, and the statement does nothing else.
-    fn has_all(&self, ast: &Statement, database: Option<&str>) -> bool {
+    fn adds_only_what_exists(&self, ast: &Statement, database: Option<&str>) -> bool {
         let Some(name) = ast.objects.first() else { return false };
         let Lookup::Known(table) = self.catalog.table(name.database_or(database), &name.name.value) else {
             return false;
@@ -369,13 +385,13 @@ impl History {
 
     /// Takes tables from `--schema` that the files before do not know, when they are named: it may hold thousands. It may be
     /// older or younger than the file.
-    fn borrow(&mut self, context: &Context, ast: &Statement, database: Option<&str>) {
+    fn import_schema_tables(&mut self, context: &Context, ast: &Statement, database: Option<&str>) {
         let Some(schema) = &context.schema else { return };
         if matches!(&ast.body, Body::CreateTable(create) if !create.if_not_exists) {
             return;
         }
         for name in &ast.objects {
-            if take(&mut self.catalog, schema, name, database) {
+            if copy_table(&mut self.catalog, schema, name, database) {
                 self.doubted.insert(name.name.value.to_lowercase());
             }
         }
@@ -398,11 +414,11 @@ fn is_about_keys(ast: &Statement) -> bool {
 /// Whether a statement changes a column that the table does not have.
 fn changes_unknown_column(ast: &Statement, table: Option<&Table>) -> bool {
     let lacks = |name: &str| table.is_some_and(|table| table.column(name).is_none());
-    ast.operations().into_iter().filter_map(Operation::redefined).any(|(old, _)| lacks(&old.value))
+    ast.operations().into_iter().filter_map(Operation::redefined_column).any(|(old, _)| lacks(&old.value))
 }
 
 /// What a server has against a statement whatever its tables are.
-fn anywhere(
+fn table_independent_refusals(
     context: &Context,
     ast: &Statement,
     text: &str,
@@ -413,7 +429,7 @@ fn anywhere(
 }
 
 /// Copies a table that is known in one catalog only.
-fn take(to: &mut Catalog, from: &Catalog, name: &ObjectName, database: Option<&str>) -> bool {
+fn copy_table(to: &mut Catalog, from: &Catalog, name: &ObjectName, database: Option<&str>) -> bool {
     let database = name.database_or(database);
     let Lookup::Known(table) = from.table(database, &name.name.value) else { return false };
     let unknown = to.table(database, &name.name.value) == Lookup::Unknown;
@@ -459,10 +475,11 @@ impl<'c> FileHistory<'c> {
         let back = self.back.get_or_insert_with(|| Catalog::new(self.context.settings()));
         let known = [Some(&self.history.catalog), self.context.schema.as_ref()];
         for name in &ast.objects {
-            known.into_iter().flatten().any(|from| take(back, from, name, database));
+            known.into_iter().flatten().any(|from| copy_table(back, from, name, database));
         }
         let mut applied = back.apply(ast, text, database);
-        applied.problems = if judged { anywhere(self.context, ast, text, database, profile) } else { Vec::new() };
+        applied.problems =
+            if judged { table_independent_refusals(self.context, ast, text, database, profile) } else { Vec::new() };
         applied.into()
     }
 

@@ -41,7 +41,7 @@ impl Listed {
 }
 
 /// What changes of rows name before they write rows out, in lower case.
-pub(crate) fn names(statements: &[(Statement, Executed<'_>)]) -> HashSet<String> {
+pub(crate) fn names_in_row_changes(statements: &[(Statement, Executed<'_>)]) -> HashSet<String> {
     let changes = statements.iter().filter(|(ast, _)| ast.kind == Kind::Dml);
     let names = changes.flat_map(|(_, Executed { text, dialect, .. })| {
         let tokens = Lexer::new(text, *dialect).take_while(|token| !token.is_word(text, "VALUES"));

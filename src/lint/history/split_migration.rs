@@ -17,7 +17,7 @@ pub(crate) struct SplitMigration {
     pub(crate) tables: HashSet<String>,
     /// Those that they have emptied, and not written since.
     pub(crate) emptied: HashSet<String>,
-    /// The columns that they have made and nothing has filled since, as [`NameChanges::nulls`] names them.
+    /// The columns that they have made and nothing has filled since, as [`NameChanges::all_null_columns`] names them.
     pub(crate) nulls: HashSet<String>,
     /// Those that were filled since.
     pub(crate) filled: HashSet<String>,
@@ -26,7 +26,7 @@ pub(crate) struct SplitMigration {
 impl SplitMigration {
     /// The next file begins.
     pub(crate) fn begin(&mut self, path: &str) {
-        let shares = shared(path);
+        let shares = shared_migration_prefix(path);
         if self.shares != shares {
             *self = Self { shares, ..Self::default() };
         }
@@ -68,7 +68,8 @@ impl SplitMigration {
             }
         }
         let is_filled = |name: &String| name.split_once('.').is_some_and(|(table, _)| written.contains(table));
-        let (filled, nulls): (HashSet<_>, HashSet<_>) = name_changes.nulls().into_iter().partition(is_filled);
+        let (filled, nulls): (HashSet<_>, HashSet<_>) =
+            name_changes.all_null_columns().into_iter().partition(is_filled);
         self.nulls = nulls;
         self.filled.extend(filled);
         self.filled.retain(|name| !name_changes.ends_nulls(name));
@@ -77,10 +78,10 @@ impl SplitMigration {
 
 /// What the files share: `20191100000008000003_a.up.sql` is the fourth of 20191100000008. Its way back stands between it and the
 /// fifth. Empty where the name has no such number.
-fn shared(path: &str) -> String {
+fn shared_migration_prefix(path: &str) -> String {
     /// A date and a time.
-    const MOMENT: usize = 14;
+    const TIMESTAMP_DIGITS: usize = 14;
     let name = path.rsplit('/').next().unwrap_or(path);
     let digits = name.bytes().take_while(u8::is_ascii_digit).count();
-    if digits > MOMENT { name[..MOMENT].to_owned() } else { String::new() }
+    if digits > TIMESTAMP_DIGITS { name[..TIMESTAMP_DIGITS].to_owned() } else { String::new() }
 }

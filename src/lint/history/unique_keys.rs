@@ -2,12 +2,12 @@
 
 use foldhash::HashMap;
 
-use super::known_columns::place;
+use super::known_columns::table_key;
 use crate::ddl::ast::{Body, Class, Ident, KeyDef, KeyType, Operation, Statement};
 use crate::ddl::model::same_name;
 
 /// No table has more keys.
-const MOST: usize = 64;
+const MAX_KEYS_PER_TABLE: usize = 64;
 
 /// The name under which a primary key is kept.
 const PRIMARY: &str = "primary";
@@ -55,9 +55,9 @@ impl UniqueKeys {
         let touched = statement.touched();
         let (Some(table), Class::Ddl) = (touched.first(), statement.kind.class()) else { return Vec::new() };
         for other in &touched[1..] {
-            self.0.remove(&place(other, database));
+            self.0.remove(&table_key(other, database));
         }
-        let keys = self.0.entry(place(table, database)).or_default();
+        let keys = self.0.entry(table_key(table, database)).or_default();
         let before = keys.values().cloned().collect();
         match &statement.body {
             Body::AlterTable(alter) => {
@@ -92,7 +92,7 @@ fn add(keys: &mut HashMap<String, Unique>, key: &KeyDef, certain: bool) {
         _ => None,
     };
     // IF NOT EXISTS may find another one.
-    let known = certain && !key.if_not_exists && key.without_overlaps.is_none() && keys.len() < MOST;
+    let known = certain && !key.if_not_exists && key.without_overlaps.is_none() && keys.len() < MAX_KEYS_PER_TABLE;
     if let Some(name) = name.filter(|_| known) {
         keys.insert(name, Unique::of(key));
     }

@@ -12,7 +12,7 @@ pub(crate) const RULE: Rule = Rule::new("add-column-with-index", Group::Stall, S
 
 fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
     for (unit, alter) in file.alters() {
-        let Some((column, index)) = pair(alter) else { continue };
+        let Some((column, index)) = added_column_and_index(alter) else { continue };
         let Some(wait) = file.wait(unit).filter(|_| file.cost(unit).is_some_and(StatementCost::is_rebuild)) else {
             continue;
         };
@@ -33,13 +33,13 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
             .help(format!(
                 "Write two statements, the column first: then it costs some milliseconds, and only the index is built.{refused}"
             ))
-            .fix(cheaper.as_ref().and_then(|cheaper| file.replace(unit, cheaper)))
+            .fix(cheaper.as_ref().and_then(|cheaper| file.edit_to_cheaper(unit, cheaper)))
             .instead(cheaper.map(|cheaper| cheaper.text()));
     }
 }
 
 /// The last column and the first index that are added, where nothing else makes the statement expensive.
-pub(super) fn pair(alter: &AlterTable) -> Option<(&ColumnDef, &Clause)> {
+pub(super) fn added_column_and_index(alter: &AlterTable) -> Option<(&ColumnDef, &Clause)> {
     let mut column = None;
     let mut index = None;
     for clause in &alter.clauses {
@@ -72,7 +72,7 @@ pub(super) fn pair(alter: &AlterTable) -> Option<(&ColumnDef, &Clause)> {
 #[cfg(test)]
 mod tests {
     use crate::lint::Severity;
-    use crate::lint::testing::{known_finds, known_ok, lint_finds, lint_ok};
+    use crate::lint::testing::{lint_finds, lint_finds_with_schema, lint_ok, lint_ok_with_schema};
 
     #[test]
     fn one_finding_with_the_two_statements_to_write() {
@@ -82,13 +82,13 @@ mod tests {
         let unknown = lint_finds(sql, "add-column-with-index");
         assert_eq!((unknown.severity, unknown.instead.as_deref()), (Severity::Warning, Some(apart)));
         assert_eq!(unknown.fix, None, "on a table that nobody knows two statements may cost more than one");
-        let known = known_finds("CREATE TABLE t (id INT PRIMARY KEY)", sql, "add-column-with-index");
+        let known = lint_finds_with_schema("CREATE TABLE t (id INT PRIMARY KEY)", sql, "add-column-with-index");
         assert_eq!(known.fix.map(|edit| edit.text + ";").as_deref(), Some(apart));
         lint_ok(apart.split('\n').next().unwrap());
         let modified =
             lint_finds("ALTER TABLE t ADD COLUMN a INT NULL, MODIFY b INT NOT NULL, ADD INDEX a (a)", unknown.rule);
         assert!(modified.help.unwrap().contains("refuses"));
-        known_ok(
+        lint_ok_with_schema(
             "CREATE TABLE t (id INT PRIMARY KEY, a INT, KEY a (a))",
             "ALTER TABLE t DROP INDEX a, ALGORITHM=NOCOPY",
         );

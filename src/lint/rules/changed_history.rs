@@ -1,7 +1,7 @@
 //! Changes to a history of migrations that `schema apply` and the frameworks refuse, or that make databases differ.
 
 use crate::lint::{Finding, Group, Rule, Settings, Severity};
-use crate::migration::{Rank, histories, is_versioned, undone_by};
+use crate::migration::{Rank, histories, is_versioned, paths_it_would_undo};
 
 pub(super) const RULE: Rule = Rule::new("changed-history", Group::Migration, Severity::Warning)
     .page(include_str!("../../../docs/rules/changed-history.md"));
@@ -23,7 +23,7 @@ pub(crate) fn changed_history(files: &[(&str, Change)], settings: &Settings) -> 
         let mut versions = Vec::from_iter(steps.iter().map(|step| (step.file, Rank::of(paths[step.file]))));
         versions.retain(|(at, rank)| {
             is_versioned(paths[*at])
-                && undone_by(paths[*at]).is_empty()
+                && paths_it_would_undo(paths[*at]).is_empty()
                 && !(rank.repeats || rank.is_down || rank.is_baseline)
         });
         let last_old = versions.iter().rfind(|(at, _)| matches!(files[*at].1, Change::None | Change::Edited));

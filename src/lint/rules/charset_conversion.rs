@@ -56,13 +56,13 @@ fn keys_grow(unit: &Unit<'_>) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use crate::lint::testing::known_finds;
+    use crate::lint::testing::lint_finds_with_schema;
 
     #[test]
     fn longer_characters_make_longer_keys() {
         let says = |charset: &str, sql: &str| {
             let table = format!("CREATE TABLE t (a VARCHAR(200) PRIMARY KEY) CHARACTER SET {charset}");
-            known_finds(&table, sql, "charset-conversion").message.contains("no longer fit")
+            lint_finds_with_schema(&table, sql, "charset-conversion").message.contains("no longer fit")
         };
         assert!(says("latin1", "ALTER TABLE t CONVERT TO CHARACTER SET utf8mb4"));
         assert!(!says("utf8mb4", "ALTER TABLE t CONVERT TO CHARACTER SET utf8mb4 COLLATE utf8mb4_bin"));

@@ -12,7 +12,7 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
     for (unit, alter, clause) in file.clauses() {
         let check = match &clause.operation {
             Operation::AddCheck(check) => Some(&**check),
-            operation => operation.redefined().and_then(|(_, column)| column.check.as_ref()),
+            operation => operation.redefined_column().and_then(|(_, column)| column.check.as_ref()),
         };
         let Some(check) = check else { continue };
         let Some(question) = file.ask(unit, Some(clause), RowDefect::Violations) else { continue };

@@ -27,12 +27,12 @@ use crate::plan::Job;
 use crate::reason_code::ReasonCode;
 
 pub(crate) const RULE: Rule = Rule::new("cluster-stall", Group::Stall, Severity::Error)
-    .on_the_way_down()
+    .also_for_down_migrations()
     .needs_context()
     .page(include_str!("../../../docs/rules/cluster-stall.md"))
     .check(check);
 
-const APPEND: &str = "Write new members after the old ones: then only the definition changes.";
+const APPEND_MEMBERS_HELP: &str = "Write new members after the old ones: then only the definition changes.";
 
 fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
     for unit in &file.units {
@@ -45,9 +45,9 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
         };
         let Some(wait) = file.wait(unit) else {
             if may_take_long(file, unit) {
-                may_copy(file, unit, &table, sink);
+                report_possible_copy(file, unit, &table, sink);
             } else {
-                copies_in_some_charsets(file, unit, &table, sink);
+                report_charset_copy(file, unit, &table, sink);
             }
             continue;
         };
@@ -60,8 +60,8 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
             Moves::Rows => format!("{table} is rebuilt"),
         };
         let why = if cost.moves == Moves::Rows { cost.why() } else { String::new() };
-        let in_vain = in_vain(unit);
-        let unless = match made_anew(unit).filter(|_| cost.moves == Moves::Keys) {
+        let in_vain = useless_options_note(unit);
+        let unless = match recreated_index_condition(unit).filter(|_| cost.moves == Moves::Keys) {
             Some(keys) => format!(" Nothing is built if {keys} today."),
             None if cost.algorithm == Algorithm::Copy && file.depends_on_charset(unit) && !changes_type(unit) => {
                 " That depends on the character set, which no file names.".to_owned()
@@ -70,17 +70,17 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
         };
         // That has to be said of each statement, and so has a better way to write it.
         let may_fail = cost.reasons.iter().any(|reason| reason.is(ReasonCode::NotNull));
-        let or_copies = or_copies(file, unit);
-        let appended = appended(unit);
+        let or_copies = possible_copy_note(file, unit);
+        let appended = sql_with_members_appended(unit);
         let (why, can_append) = match appended {
             None if inserts_members(unit) => (String::new(), true),
             Some(_) => (" New members stand between old ones, so every row gets other numbers.".to_owned(), true),
             None => (why, false),
         };
         let message = format!("Every write of the cluster waits while {does}.{why}{unless}{or_copies}{in_vain} {wait}");
-        let report = sink.report(blame(file, unit), message).stalls(wait);
+        let report = sink.report(costliest_clause_span(file, unit), message).stalls(wait);
         if can_append {
-            report.help(APPEND).instead(appended.map(|sql| format!("{sql};")));
+            report.help(APPEND_MEMBERS_HELP).instead(appended.map(|sql| format!("{sql};")));
         } else if !may_fail {
             report.waits(Some(wait));
         }
@@ -89,7 +89,7 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
 
 /// What must be true of the indexes that the statement drops and makes again, where their current form is unknown: the server
 /// compares them.
-fn made_anew(unit: &Unit<'_>) -> Option<String> {
+fn recreated_index_condition(unit: &Unit<'_>) -> Option<String> {
     let (mut dropped, mut added) = (Vec::new(), Vec::new());
     for operation in unit.operations().filter(|_| unit.before.is_none()) {
         match operation {
@@ -118,7 +118,7 @@ fn changes_type(unit: &Unit<'_>) -> bool {
 /// The same where only the column's definition is known, from the files before.
 fn inserts_members(unit: &Unit<'_>) -> bool {
     unit.operations().any(|operation| {
-        let Some((old, column)) = operation.redefined() else { return false };
+        let Some((old, column)) = operation.redefined_column() else { return false };
         let Some(earlier) = unit.earlier.get(&old.value.to_lowercase()) else { return false };
         let before = crate::ddl::parse(&format!("ALTER TABLE t ADD c {earlier}"), unit.dialect);
         let members = |column: &ColumnDef| -> Vec<String> {
@@ -136,15 +136,15 @@ fn inserts_members(unit: &Unit<'_>) -> bool {
 }
 
 /// The statement with new members of an ENUM or SET after the old ones, where that is cheaper.
-fn appended(unit: &Unit<'_>) -> Option<String> {
-    unit.operations().find_map(Operation::redefined)?;
+fn sql_with_members_appended(unit: &Unit<'_>) -> Option<String> {
+    unit.operations().find_map(Operation::redefined_column)?;
     let applied = Applied { before: unit.before.clone(), after: unit.after.clone(), ..Applied::default() };
     let judgement = judge(&unit.ast, unit.sql, &applied, &unit.profile);
     append_members(&unit.ast, unit.sql, &applied, &judgement, &unit.profile).map(|(sql, _)| sql)
 }
 
 /// The first clause that is as expensive as the whole statement; else its head.
-fn blame(file: &ParsedFile<'_>, unit: &Unit<'_>) -> Range<usize> {
+fn costliest_clause_span(file: &ParsedFile<'_>, unit: &Unit<'_>) -> Range<usize> {
     let (Body::AlterTable(alter), Some(whole)) = (&unit.ast.body, file.cost(unit)) else { return unit.head() };
     if let [only] = &alter.clauses[..] {
         return unit.range(only.span);
@@ -162,7 +162,7 @@ fn blame(file: &ParsedFile<'_>, unit: &Unit<'_>) -> Range<usize> {
 }
 
 /// What the author wrote against a stall, and what does not help in total order isolation.
-fn in_vain(unit: &Unit<'_>) -> String {
+fn useless_options_note(unit: &Unit<'_>) -> String {
     let (lock, wait) = match &unit.ast.body {
         Body::AlterTable(alter) => (alter.online || alter.lock.as_deref() == Some("NONE"), alter.wait),
         Body::CreateIndex(create) => (create.lock.as_deref() == Some("NONE"), None),
@@ -180,7 +180,7 @@ fn in_vain(unit: &Unit<'_>) -> String {
 }
 
 /// MODIFY or CHANGE of columns whose old definitions are not known. The worst one decides.
-fn may_copy(file: &ParsedFile<'_>, unit: &Unit<'_>, table: &str, sink: &mut Sink) {
+fn report_possible_copy(file: &ParsedFile<'_>, unit: &Unit<'_>, table: &str, sink: &mut Sink) {
     let retyped = restated(unit).find_map(|one| {
         let old = file.required_type(unit, &one.old.value)?;
         is_stored_differently(&old, &one.column.data_type.name).then_some((one, old))
@@ -191,7 +191,7 @@ fn may_copy(file: &ParsedFile<'_>, unit: &Unit<'_>, table: &str, sink: &mut Sink
         sink.report(unit.range(one.clause.span), message).stalls(wait).waits(Some(wait));
         return;
     }
-    let judged = restated(unit).map(|one| (likely(one.old, one.column), one));
+    let judged = restated(unit).map(|one| (severity_of_possible_copy(one.old, one.column), one));
     let Some((severity, Restated { clause, old, column })) = judged.min_by_key(|(severity, _)| Reverse(*severity))
     else {
         return;
@@ -233,11 +233,14 @@ fn is_stored_differently(old: &str, new: &BaseType) -> bool {
 
 /// A change that is cheap in the character set that new tables have, where the files do not say that the table has it. Servers
 /// before 11.6 default to latin1, and copy the table for VARCHAR(255) to VARCHAR(1000).
-fn copies_in_some_charsets(file: &ParsedFile<'_>, unit: &Unit<'_>, table: &str, sink: &mut Sink) {
+fn report_charset_copy(file: &ParsedFile<'_>, unit: &Unit<'_>, table: &str, sink: &mut Sink) {
     /// Bytes of a character in latin1, utf8mb3 and utf8mb4.
-    const USUAL: &[u64] = &[1, 3, 4];
+    const USUAL_BYTES_PER_CHAR: &[u64] = &[1, 3, 4];
     let Body::AlterTable(alter) = &unit.ast.body else { return };
-    let Some(column) = file.column_by_charset(unit, USUAL).filter(|_| !file.is_small(unit) && !guarded(alter)) else {
+    let Some(column) = file
+        .column_by_charset(unit, USUAL_BYTES_PER_CHAR)
+        .filter(|_| !file.is_small(unit) && !has_algorithm_guard(alter))
+    else {
         return;
     };
     let message = format!(
@@ -253,7 +256,7 @@ fn copies_in_some_charsets(file: &ParsedFile<'_>, unit: &Unit<'_>, table: &str, 
 }
 
 /// What else the server may have to do where a statement builds an index, and redefines an unknown column.
-pub(super) fn or_copies(file: &ParsedFile<'_>, unit: &Unit<'_>) -> String {
+pub(super) fn possible_copy_note(file: &ParsedFile<'_>, unit: &Unit<'_>) -> String {
     let builds = file.cost(unit).is_some_and(|cost| cost.moves == Moves::Keys) && may_take_long(file, unit);
     restated(unit).next().filter(|_| builds).map_or(String::new(), |one| {
         format!(
@@ -264,7 +267,7 @@ pub(super) fn or_copies(file: &ParsedFile<'_>, unit: &Unit<'_>) -> String {
 }
 
 /// How likely it is that a column gets a definition for which every row is rewritten.
-fn likely(old: &Ident, column: &ColumnDef) -> Severity {
+fn severity_of_possible_copy(old: &Ident, column: &ColumnDef) -> Severity {
     // As a rule a VARCHAR is redefined to make it longer. That is cheap where its length is kept in one byte before and after.
     let bytes = match column.data_type.name {
         BaseType::VarChar => column.data_type.length.map(|length| length.saturating_mul(4)),
@@ -281,7 +284,7 @@ fn likely(old: &Ident, column: &ColumnDef) -> Severity {
 pub(super) fn may_take_long(file: &ParsedFile<'_>, unit: &Unit<'_>) -> bool {
     let Body::AlterTable(alter) = &unit.ast.body else { return false };
     let unknown = file.cost(unit).is_some_and(|cost| !cost.known) && !file.is_small(unit);
-    unknown && restated(unit).next().is_some() && !guarded(alter)
+    unknown && restated(unit).next().is_some() && !has_algorithm_guard(alter)
 }
 
 /// A column that is redefined.
@@ -294,20 +297,20 @@ struct Restated<'u> {
 /// The redefined columns whose old definition is in no file.
 fn restated<'u>(unit: &'u Unit<'_>) -> impl Iterator<Item = Restated<'u>> {
     let clauses = unit.alter().into_iter().flat_map(|alter| &alter.clauses);
-    let all =
-        clauses.filter_map(|clause| clause.operation.redefined().map(|(old, column)| Restated { clause, old, column }));
+    let all = clauses
+        .filter_map(|clause| clause.operation.redefined_column().map(|(old, column)| Restated { clause, old, column }));
     all.filter(|one| !unit.earlier.contains_key(&one.old.value.to_lowercase()))
 }
 
 /// An ALGORITHM that makes the server refuse what would be expensive.
-fn guarded(alter: &AlterTable) -> bool {
+fn has_algorithm_guard(alter: &AlterTable) -> bool {
     matches!(alter.algorithm.as_deref(), Some("INSTANT" | "NOCOPY"))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::lint::testing::{known_finds, known_ok, lint_finds, lint_ok};
+    use crate::lint::testing::{lint_finds, lint_finds_with_schema, lint_ok, lint_ok_with_schema};
 
     #[test]
     fn severity_follows_what_happens_and_how_large_the_table_is() {
@@ -357,8 +360,8 @@ mod tests {
         }
         lint_ok("ALTER TABLE t MODIFY data MEDIUMBLOB NOT NULL, ALGORITHM=INSTANT");
         let table = "CREATE TABLE t (id INT PRIMARY KEY, data BLOB NOT NULL)";
-        known_finds(table, "ALTER TABLE t MODIFY data MEDIUMBLOB NOT NULL", "cluster-stall");
-        known_ok(table, "ALTER TABLE t MODIFY data BLOB NOT NULL COMMENT 'x'");
+        lint_finds_with_schema(table, "ALTER TABLE t MODIFY data MEDIUMBLOB NOT NULL", "cluster-stall");
+        lint_ok_with_schema(table, "ALTER TABLE t MODIFY data BLOB NOT NULL COMMENT 'x'");
     }
 
     #[test]
@@ -394,14 +397,14 @@ mod tests {
             ("ALTER TABLE t MODIFY a TEXT CHARACTER SET utf8", false),
             ("ALTER TABLE t MODIFY a VARCHAR(200), MODIFY b BIGINT", false),
         ] {
-            let found = known_finds(table, sql, "cluster-stall");
+            let found = lint_finds_with_schema(table, sql, "cluster-stall");
             assert_eq!(found.message.contains("character set"), depends, "{found:?}");
         }
         // One byte holds the length in latin1 only.
         let table = "CREATE TABLE t (id INT PRIMARY KEY, a VARCHAR(200))";
-        let found = known_finds(table, "ALTER TABLE t MODIFY a VARCHAR(300)", "cluster-stall");
+        let found = lint_finds_with_schema(table, "ALTER TABLE t MODIFY a VARCHAR(300)", "cluster-stall");
         assert!(found.message.contains("today's character set of `a`"), "{found:?}");
-        known_ok(&format!("{table} CHARACTER SET utf8mb4"), "ALTER TABLE t MODIFY a VARCHAR(300)");
+        lint_ok_with_schema(&format!("{table} CHARACTER SET utf8mb4"), "ALTER TABLE t MODIFY a VARCHAR(300)");
     }
 
     #[test]
@@ -420,7 +423,7 @@ mod tests {
         let table = "CREATE TABLE t (id INT PRIMARY KEY, a INT); CREATE TABLE u (id INT PRIMARY KEY, a INT)";
         let sql =
             "CREATE INDEX a ON t (a);\nALTER TABLE t MODIFY a BIGINT;\nDROP INDEX a ON t;\nCREATE INDEX b ON t (a, id)";
-        let found = known_finds(table, sql, "cluster-stall");
+        let found = lint_finds_with_schema(table, sql, "cluster-stall");
         assert!(found.message.contains("copied row by row"), "{found:?}");
         assert!(found.message.ends_with("Much the same in lines 1, 4."), "{found:?}");
         let stalls = |sql: &str| {

@@ -26,8 +26,8 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
         let stays = |table: &Table| {
             let column = table.column(&old.value)?;
             Some(match &unit.after {
-                Some(after) => follows(table, after, column),
-                None => stands(table, column, position),
+                Some(after) => has_same_predecessor(table, after, column),
+                None => is_at_position(table, column, position),
             })
         };
         if unit.before.as_deref().and_then(stays) != Some(false) {
@@ -53,7 +53,7 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
 }
 
 /// Whether a column comes after the same one as before. Another clause may have renamed that.
-fn follows(before: &Table, after: &Table, column: &Column) -> bool {
+fn has_same_predecessor(before: &Table, after: &Table, column: &Column) -> bool {
     let one_before = |table: &Table, other: &Table| {
         let at = table.column_index(column.id)?;
         let ids: Vec<_> = table.columns.iter().take(at).map(|one| one.id).collect();
@@ -63,7 +63,7 @@ fn follows(before: &Table, after: &Table, column: &Column) -> bool {
 }
 
 /// Whether a column stands there already.
-fn stands(table: &Table, column: &Column, position: &ColumnPosition) -> bool {
+fn is_at_position(table: &Table, column: &Column, position: &ColumnPosition) -> bool {
     let index = table.column_index(column.id).unwrap_or_default();
     match (index.checked_sub(1).and_then(|before| table.columns.get(before)), position) {
         (Some(before), ColumnPosition::After(after)) => same_name(&before.name, &after.value),
@@ -74,12 +74,12 @@ fn stands(table: &Table, column: &Column, position: &ColumnPosition) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use crate::lint::testing::known_finds;
+    use crate::lint::testing::lint_finds_with_schema;
 
     #[test]
     fn another_name_is_said_alone() {
         let table = "CREATE TABLE t (id INT PRIMARY KEY, a INT, b INT)";
-        known_finds(table, "ALTER TABLE t MODIFY b INT AFTER id, ALGORITHM=INSTANT", "column-order");
-        known_finds(table, "ALTER TABLE t CHANGE b c INT AFTER id, ALGORITHM=INSTANT", "rename-column");
+        lint_finds_with_schema(table, "ALTER TABLE t MODIFY b INT AFTER id, ALGORITHM=INSTANT", "column-order");
+        lint_finds_with_schema(table, "ALTER TABLE t CHANGE b c INT AFTER id, ALGORITHM=INSTANT", "rename-column");
     }
 }

@@ -46,7 +46,7 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
         };
         let start = unit.range(column.span).end;
         let span = start..unit.range(clause.span).end.max(start);
-        if let Some(sql) = instant_at_the_end(unit, alter, column) {
+        if let Some(sql) = sql_without_position(unit, alter, column) {
             let (column, table) = (quoted(&column.name), unit.quoted(&alter.table));
             let text = format!(
                 "{column} goes {place}. For that {table} is rebuilt while every write of the cluster waits. {wait}"
@@ -69,9 +69,9 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
 const HELP: &str = "Leave FIRST or AFTER out: the column goes to the end.";
 
 /// The statement without the place of its one new column, where only the place makes it expensive.
-fn instant_at_the_end(unit: &Unit<'_>, alter: &AlterTable, column: &ColumnDef) -> Option<String> {
+fn sql_without_position(unit: &Unit<'_>, alter: &AlterTable, column: &ColumnDef) -> Option<String> {
     let sql = unit.sql.get(..column.span.end as usize).filter(|_| alter.clauses.len() == 1)?;
-    unit.instant(sql)
+    unit.suggestion_if_instant(sql)
 }
 
 fn visible(table: &Table) -> impl Iterator<Item = &Column> {
@@ -105,7 +105,8 @@ mod tests {
     #[test]
     fn a_place_that_causes_the_rebuild_is_one_finding() {
         let table = "CREATE TABLE t (id INT PRIMARY KEY, a INT, v INT AS (a + 1) VIRTUAL)";
-        let found = crate::lint::testing::known_finds(table, "ALTER TABLE t ADD b INT AFTER id", "column-position");
+        let found =
+            crate::lint::testing::lint_finds_with_schema(table, "ALTER TABLE t ADD b INT AFTER id", "column-position");
         assert_eq!(found.instead.as_deref(), Some("ALTER TABLE t ADD b INT;"));
     }
 }

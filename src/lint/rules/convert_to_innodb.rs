@@ -3,14 +3,14 @@
 //! Where the definition of the table is not known, the message says "if": on a table that is InnoDB already the statement is a
 //! needless rebuild.
 
-use super::non_innodb_engine::LOCAL;
+use super::non_innodb_engine::UNREPLICATED_ENGINES;
 use crate::ddl::ast::ObjectName;
 use crate::lint::clauses::engine_option;
 use crate::lint::{Group, ParsedFile, Problem, Rule, Severity, Sink};
 use crate::sql::quote_name;
 
 pub(super) const RULE: Rule = Rule::new("convert-to-innodb", Group::Galera, Severity::Error)
-    .on_the_way_down()
+    .also_for_down_migrations()
     .needs_context()
     .page(include_str!("../../../docs/rules/convert-to-innodb.md"))
     .check(check);
@@ -21,7 +21,7 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
             continue;
         }
         let engine = unit.before.as_ref().map(|table| table.options.engine.to_ascii_lowercase());
-        if engine.as_ref().is_some_and(|engine| !LOCAL.contains(&engine.as_str())) {
+        if engine.as_ref().is_some_and(|engine| !UNREPLICATED_ENGINES.contains(&engine.as_str())) {
             continue;
         }
         let table = unit.quoted(&alter.table);
@@ -44,12 +44,12 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
             .severity(if engine.is_some() { Severity::Error } else { Severity::Warning })
             .mentions(Problem::Stall)
             .help("Copy the rows into a new table, on the node that has them. Rows that are written into InnoDB replicate.")
-            .instead(Some(format!("{only_if}{}", copied(&alter.table))));
+            .instead(Some(format!("{only_if}{}", copy_and_swap_sql(&alter.table))));
     }
 }
 
 /// Measured: so every node has the rows.
-fn copied(table: &ObjectName) -> String {
+fn copy_and_swap_sql(table: &ObjectName) -> String {
     let name = |suffix: &str| {
         let database = table.database.as_ref().map(|name| format!("{}.", quote_name(&name.value))).unwrap_or_default();
         format!("{database}{}", quote_name(&format!("{}{suffix}", table.name.value)))
@@ -64,7 +64,7 @@ fn copied(table: &ObjectName) -> String {
 #[cfg(test)]
 mod tests {
     use crate::lint::Severity;
-    use crate::lint::testing::{found, known_finds, lint_finds};
+    use crate::lint::testing::{found, lint_finds, lint_finds_with_schema};
 
     const RULE: &str = "convert-to-innodb";
 
@@ -72,7 +72,7 @@ mod tests {
     fn rows_of_other_engines_stay_where_they_are() {
         let sql = "ALTER TABLE t ENGINE=InnoDB";
         assert_eq!(
-            known_finds("CREATE TABLE t (id INT PRIMARY KEY) ENGINE=MyISAM", sql, RULE).severity,
+            lint_finds_with_schema("CREATE TABLE t (id INT PRIMARY KEY) ENGINE=MyISAM", sql, RULE).severity,
             Severity::Error
         );
         assert_eq!(lint_finds(sql, RULE).severity, Severity::Warning);

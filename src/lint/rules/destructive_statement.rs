@@ -13,7 +13,7 @@ use crate::ddl::ast::{Body, Kind, ObjectName};
 use crate::ddl::{Loss, Lost};
 use crate::dml::Reach;
 use crate::lint::{Group, NameChange, ParsedFile, Problem, Rule, Severity, Sink, Unit};
-use crate::migration::{is_versioned, stands_alone};
+use crate::migration::{is_unordered, is_versioned};
 
 pub(super) const RULE: Rule = Rule::new("destructive-statement", Group::Data, Severity::Warning)
     .page(include_str!("../../../docs/rules/destructive-statement.md"))
@@ -26,10 +26,10 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
         return;
     }
     let mut remade = Vec::new();
-    let copied = LazyCell::new(|| copied(file));
-    let versions = LazyCell::new(|| versions(file));
+    let copied = LazyCell::new(|| copied_tables(file));
+    let versions = LazyCell::new(|| filled_version_tables(file));
     // A file that no framework runs after others makes an installation from its start when it drops what it makes.
-    let severity = if stands_alone(file.path) { Severity::Info } else { RULE.severity };
+    let severity = if is_unordered(file.path) { Severity::Info } else { RULE.severity };
     for unit in &file.units {
         for (place, loss) in file.losses(unit) {
             match loss.lost {
@@ -45,17 +45,18 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
                         }
                         _ if stands_for_a_view(file, unit, &loss) || went_with_its_database(file, unit) => {}
                         // Where the whole history is at hand, there is no such table yet.
-                        _ if unit.never_named && (is_made_anew(file, unit, &loss) || makes_room(file, unit)) => {}
-                        _ if is_made_anew(file, unit, &loss)
+                        _ if unit.never_named
+                            && (is_table_recreated(file, unit, &loss) || is_initial_cleanup(file, unit)) => {}
+                        _ if is_table_recreated(file, unit, &loss)
                             && loss.table.as_ref().is_some_and(|name| versions.contains(name)) => {}
-                        _ if is_made_anew(file, unit, &loss) => remade.push((unit.direction, place, loss)),
+                        _ if is_table_recreated(file, unit, &loss) => remade.push((unit.direction, place, loss)),
                         _ => {
                             let table = format!("`{}`", loss.table.as_deref().unwrap_or_default());
                             sink.report(place, loss.to_string()).help(HELP).table(table);
                         }
                     }
                 }
-                Lost::Database if makes_it_again(file, unit) => {
+                Lost::Database if is_database_recreated(file, unit) => {
                     sink.report(place, format!("{loss} An empty one takes its place.")).severity(severity).help(HELP);
                 }
                 Lost::Misfits if unit.before.is_none() && !adds_conditions(unit) => {}
@@ -84,17 +85,17 @@ fn uninstalls(file: &ParsedFile<'_>) -> bool {
     let mut parts = file.path.rsplit('/');
     let (name, folder) = (parts.next().unwrap_or_default(), parts.next().unwrap_or_default());
     let is_called = matches!(folder, "drop" | "uninstall") || name.starts_with("uninstall.");
-    is_called && stands_alone(file.path)
+    is_called && is_unordered(file.path)
 }
 
 /// Tables that say which migration ran last, and that the file fills.
-fn versions(file: &ParsedFile<'_>) -> HashSet<String> {
+fn filled_version_tables(file: &ParsedFile<'_>) -> HashSet<String> {
     let filled = file.units.iter().filter_map(|unit| Some((unit, unit.dml()?)));
-    filled.filter(|(unit, dml)| unit.keeps_version(dml)).map(|(_, dml)| dml.table.name.value.clone()).collect()
+    filled.filter(|(unit, dml)| unit.records_schema_version(dml)).map(|(_, dml)| dml.table.name.value.clone()).collect()
 }
 
 /// Whether the statement stands where a history makes its first tables. With IF EXISTS it is about an older installation.
-fn makes_room(file: &ParsedFile<'_>, unit: &Unit<'_>) -> bool {
+fn is_initial_cleanup(file: &ParsedFile<'_>, unit: &Unit<'_>) -> bool {
     let makes = |other: &Unit<'_>| other.ast.kind == Kind::CreateTable;
     matches!(&unit.ast.body, Body::Drop(drop) if drop.if_exists)
         && file.is_first
@@ -104,7 +105,7 @@ fn makes_room(file: &ParsedFile<'_>, unit: &Unit<'_>) -> bool {
 }
 
 /// Tables, in lower case, whose rows a query of the file copies elsewhere: where that stands, and whether it takes all of them.
-fn copied(file: &ParsedFile<'_>) -> HashMap<String, (usize, bool)> {
+fn copied_tables(file: &ParsedFile<'_>) -> HashMap<String, (usize, bool)> {
     let mut copied = HashMap::default();
     for unit in &file.units {
         let Some((reach, tables)) = unit.copies() else { continue };
@@ -147,13 +148,13 @@ fn stands_for_a_view(file: &ParsedFile<'_>, unit: &Unit<'_>, loss: &Loss) -> boo
 }
 
 /// Whether the database that goes is created later in the file.
-fn makes_it_again(file: &ParsedFile<'_>, unit: &Unit<'_>) -> bool {
+fn is_database_recreated(file: &ParsedFile<'_>, unit: &Unit<'_>) -> bool {
     let later = file.units.iter().filter(|other| other.offset > unit.offset && other.direction == unit.direction);
     later.filter(|other| other.ast.kind == Kind::CreateDatabase).any(|other| database(other) == database(unit))
 }
 
 /// Whether the table that goes is created later in the file.
-fn is_made_anew(file: &ParsedFile<'_>, unit: &Unit<'_>, loss: &Loss) -> bool {
+fn is_table_recreated(file: &ParsedFile<'_>, unit: &Unit<'_>, loss: &Loss) -> bool {
     let gone = |name: &&ObjectName| Some(&name.name.value) == loss.table.as_ref();
     unit.ast.objects.iter().find(gone).is_some_and(|name| file.done_after(unit, NameChange::MakesTable, &name.name))
 }
@@ -161,7 +162,7 @@ fn is_made_anew(file: &ParsedFile<'_>, unit: &Unit<'_>, loss: &Loss) -> bool {
 /// Whether an ALTER TABLE has clauses that rows may not satisfy. A new type of a column may do that as well, where a unique key
 /// is on it.
 fn adds_conditions(unit: &Unit<'_>) -> bool {
-    unit.operations().any(|operation| operation.redefined().is_none_or(|(_, column)| column.key.is_some()))
+    unit.operations().any(|operation| operation.redefined_column().is_none_or(|(_, column)| column.key.is_some()))
 }
 
 #[cfg(test)]

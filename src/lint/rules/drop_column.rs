@@ -22,11 +22,11 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
             later.find_re_added(file, at, &mut loss);
             let (Lost::Column { column, then }, Some(table)) = (&loss.lost, unit.ast.objects.first()) else { continue };
             // This file added it, so nothing depends on it.
-            if file.column_before(unit, NameChange::MakesColumn, table, column) {
+            if file.column_done_before(unit, NameChange::MakesColumn, table, column) {
                 continue;
             }
             let replaced = *then != Instead::Nothing
-                || file.column_after(unit, NameChange::MakesColumn, table, column)
+                || file.column_done_after(unit, NameChange::MakesColumn, table, column)
                 || renames_to(unit, column);
             // The file has changed rows, so it may have kept the values in another column.
             if replaced && file.writes_rows(table) {
@@ -93,7 +93,7 @@ impl Added {
         let Some(places) = self.0.get(&column.to_lowercase()) else { return };
         let next = places.get(places.partition_point(|place| *place <= at)).map(|place| &file.units[*place]);
         if let Some(next) = next.filter(|next| next.direction == file.units[at].direction) {
-            loss.look_at(&next.ast, next.sql, next.database.as_deref());
+            loss.note_if_added_again(&next.ast, next.sql, next.database.as_deref());
         }
     }
 }

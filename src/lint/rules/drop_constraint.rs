@@ -9,7 +9,7 @@ use crate::lint::{Edit, Group, ParsedFile, Rule, Severity, Sink};
 use crate::sql::Span;
 
 pub(super) const RULE: Rule = Rule::new("drop-constraint", Group::Migration, Severity::Error)
-    .on_the_way_down()
+    .also_for_down_migrations()
     .needs_context()
     .page(include_str!("../../../docs/rules/drop-constraint.md"))
     .check(check);

@@ -12,7 +12,7 @@ pub(super) const RULE: Rule = Rule::new("enum-reorder", Group::Data, Severity::E
 
 fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
     for (unit, alter, clause) in file.clauses() {
-        let Some((old, column)) = clause.operation.redefined() else { continue };
+        let Some((old, column)) = clause.operation.redefined_column() else { continue };
         let (Some(before), Some(after)) = (&unit.before, &unit.after) else { continue };
         let (Some(before), Some(after)) = (before.column(&old.value), after.column(&column.name.value)) else {
             continue;
@@ -51,16 +51,16 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
 
 #[cfg(test)]
 mod tests {
-    use crate::lint::testing::{known_finds, known_ok};
+    use crate::lint::testing::{lint_finds_with_schema, lint_ok_with_schema};
 
     #[test]
     fn the_members_are_told_to_be_appended() {
         let table = "CREATE TABLE t (id INT PRIMARY KEY, e ENUM('a','b') NOT NULL)";
-        let found = known_finds(table, "ALTER TABLE t MODIFY e ENUM('a','n','b') NOT NULL", "enum-reorder");
+        let found = lint_finds_with_schema(table, "ALTER TABLE t MODIFY e ENUM('a','n','b') NOT NULL", "enum-reorder");
         let appended = "ALTER TABLE t MODIFY e ENUM('a', 'b', 'n') NOT NULL, ALGORITHM=INSTANT;";
         assert_eq!(found.instead.as_deref(), Some(appended));
-        known_ok(table, appended);
-        let removed = known_finds(table, "ALTER TABLE t MODIFY e ENUM('a') NOT NULL", "enum-reorder");
+        lint_ok_with_schema(table, appended);
+        let removed = lint_finds_with_schema(table, "ALTER TABLE t MODIFY e ENUM('a') NOT NULL", "enum-reorder");
         assert!(removed.message.contains("fails if a row has 'b'"), "{removed:?}");
     }
 }

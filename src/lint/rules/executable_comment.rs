@@ -7,7 +7,7 @@ use std::ops::Range;
 
 use crate::ddl;
 use crate::ddl::ast::Class;
-use crate::lint::context::OLDEST;
+use crate::lint::context::OLDEST_MAINTAINED_VERSION;
 use crate::lint::{Group, ParsedFile, Rule, Severity, Sink, Unit};
 use crate::sql::{Lexer, TokenKind};
 
@@ -17,15 +17,15 @@ pub(super) const RULE: Rule = Rule::new("executable-comment", Group::Migration, 
     .check(check);
 
 /// MariaDB 5.5 and everything younger runs comments up to this number; mysqldump writes such.
-const RUN_BY_ALL: u32 = 50_700;
+const MAX_VERSION_RUN_BY_ALL: u32 = 50_700;
 /// The most bytes of a comment that a finding points at.
-const LONGEST: usize = 60;
+const MAX_UNDERLINED_BYTES: usize = 60;
 
 fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
     // A dump sets variables of its session in such comments, which leaves nothing behind on the node.
     let lasts = |unit: &&Unit<'_>| matches!(unit.ast.kind.class(), Class::Ddl | Class::Dml);
     for unit in file.units.iter().filter(lasts) {
-        for span in opened(unit).into_iter().filter(|_| unit.is_as_written()) {
+        for span in executable_comment_spans(unit).into_iter().filter(|_| unit.is_as_written()) {
             report(file, unit.offset + span.start..unit.offset + span.end, sink);
         }
     }
@@ -42,11 +42,11 @@ fn skipped(file: &ParsedFile<'_>) -> Vec<Range<usize>> {
     let dialect = file.context.dialect();
     let lasts = |comment: &Range<usize>| {
         let text = &file.text[comment.clone()];
-        if file.own_at(comment.start).is_some() || !begins(text) {
+        if file.top_level_unit_at(comment.start).is_some() || !starts_executable_comment(text) {
             return false;
         }
         // After the last word of a statement it belongs to that.
-        let last = file.own_before(comment.start);
+        let last = file.top_level_unit_before(comment.start);
         let between = last.and_then(|unit| file.text.get(unit.whole().end..comment.start));
         if between.is_some_and(|between| between.trim().is_empty()) {
             return true;
@@ -59,12 +59,12 @@ fn skipped(file: &ParsedFile<'_>) -> Vec<Range<usize>> {
 }
 
 fn report(file: &ParsedFile<'_>, span: Range<usize>, sink: &mut Sink) {
-    if let Some((message, help)) = judge(file, &file.text[span.clone()]) {
+    if let Some((message, help)) = message_and_help(file, &file.text[span.clone()]) {
         sink.report(span, message).help(help);
     }
 }
 
-fn begins(text: &str) -> bool {
+fn starts_executable_comment(text: &str) -> bool {
     text.starts_with("/*!") || text.starts_with("/*M!")
 }
 
@@ -74,11 +74,11 @@ fn contains_any(text: &str) -> bool {
 
 /// The start of a long comment, which is all that a finding underlines.
 fn beginning(text: &str, span: Range<usize>) -> Range<usize> {
-    span.start..crate::text::char_boundary(text, span.end.min(span.start + LONGEST))
+    span.start..crate::text::char_boundary(text, span.end.min(span.start + MAX_UNDERLINED_BYTES))
 }
 
 /// The executable comments of a statement, also those that its version skips.
-fn opened(unit: &Unit<'_>) -> Vec<Range<usize>> {
+fn executable_comment_spans(unit: &Unit<'_>) -> Vec<Range<usize>> {
     // Hardly a statement has one, and reading tokens is slow.
     if !contains_any(unit.sql) {
         return Vec::new();
@@ -92,7 +92,7 @@ fn opened(unit: &Unit<'_>) -> Vec<Range<usize>> {
                     last.end = token.span.range().end;
                 }
             }
-            TokenKind::Comment | TokenKind::CommentMark if begins(text) => {
+            TokenKind::Comment | TokenKind::CommentMark if starts_executable_comment(text) => {
                 found.push(token.span.range());
             }
             _ => {}
@@ -102,12 +102,12 @@ fn opened(unit: &Unit<'_>) -> Vec<Range<usize>> {
 }
 
 /// What there is to say about a comment, and what to do.
-fn judge(file: &ParsedFile<'_>, comment: &str) -> Option<(String, &'static str)> {
+fn message_and_help(file: &ParsedFile<'_>, comment: &str) -> Option<(String, &'static str)> {
     let mariadb = comment.starts_with("/*M!");
     let rest = comment.trim_start_matches(['/', '*', 'M', '!']);
     let digits = rest.bytes().take(6).take_while(u8::is_ascii_digit).count();
     let number: u32 = rest[..digits].parse().ok().filter(|_| digits >= 5)?;
-    if !mariadb && (RUN_BY_ALL..=99_999).contains(&number) {
+    if !mariadb && (MAX_VERSION_RUN_BY_ALL..=99_999).contains(&number) {
         return Some((
             format!(
                 "Every MariaDB skips this: comments with numbers from 50700 to 99999 (here {number}) are for MySQL."
@@ -117,7 +117,7 @@ fn judge(file: &ParsedFile<'_>, comment: &str) -> Option<(String, &'static str)>
     }
     let help = "Write the statement for the version that you run.";
     match file.context.version {
-        _ if number <= OLDEST.comment_number() => None,
+        _ if number <= OLDEST_MAINTAINED_VERSION.comment_number() => None,
         Some(version) if version.comment_number() >= number => None,
         Some(version) => Some((format!("MariaDB {version} skips this: it is for {number} and later."), help)),
         None => Some((

@@ -7,7 +7,7 @@ use foldhash::HashSet;
 
 use crate::ddl::Algorithm;
 use crate::ddl::ast::Operation;
-use crate::lint::cost::guard;
+use crate::lint::cost::algorithm_insertion;
 use crate::lint::{Edit, Group, ParsedFile, Problem, Rule, Severity, Sink};
 
 pub(crate) const RULE: Rule = Rule::new("explicit-algorithm", Group::Stall, Severity::Info)
@@ -25,7 +25,7 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
         }
         // What is expensive is said by other rules, and naming the ALGORITHM does not make it cheap.
         let Some(cost) = file.cost(unit).filter(|cost| cost.algorithm == Algorithm::Instant) else { continue };
-        let Some((at, text)) = guard(alter, cost.algorithm) else { continue };
+        let Some((at, text)) = algorithm_insertion(alter, cost.algorithm) else { continue };
         let table = unit.quoted(&alter.table);
         if cost.known && file.depends_on_charset(unit) {
             continue;
@@ -54,11 +54,11 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
 
 #[cfg(test)]
 mod tests {
-    use crate::lint::testing::{known_ok, lint_finds};
+    use crate::lint::testing::{lint_finds, lint_ok_with_schema};
 
     #[test]
     fn a_note_at_most_and_once_for_a_file() {
         lint_finds("ALTER TABLE t ADD COLUMN a INT NULL; ALTER TABLE u ADD COLUMN a INT NULL", "explicit-algorithm");
-        known_ok("CREATE TABLE t (id INT PRIMARY KEY)", "ALTER TABLE t ADD COLUMN a INT NULL");
+        lint_ok_with_schema("CREATE TABLE t (id INT PRIMARY KEY)", "ALTER TABLE t ADD COLUMN a INT NULL");
     }
 }

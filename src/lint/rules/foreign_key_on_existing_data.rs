@@ -41,15 +41,15 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
             let Some(wait) = wait else { continue };
             let is_added = |name: &Ident| {
                 let adds = |it: &Operation| matches!(it, Operation::AddColumn { column, .. } if same_name(&column.name.value, &name.value));
-                file.column_before(unit, NameChange::MakesNulls, &alter.table, &name.value)
+                file.column_done_before(unit, NameChange::MakesNulls, &alter.table, &name.value)
                     || alter.operations().any(adds)
             };
             let new = columns.iter().find(|column| is_added(column));
             let (name, is_new) =
                 (new.or(columns.first()).map(|column| quoted(column)).unwrap_or_default(), new.is_some());
-            let stays_in_force = duplicate(unit, &columns).is_some()
+            let stays_in_force = existing_foreign_key(unit, &columns).is_some()
                 || alter.operations().any(|operation| matches!(operation, Operation::DropForeignKey { .. }));
-            let duplicate = duplicate(unit, &columns).map_or(String::new(), |name| {
+            let duplicate = existing_foreign_key(unit, &columns).map_or(String::new(), |name| {
                 format!(" The foreign key `{name}` on the same columns stays in force beside it.")
             });
             let why = if is_new { "is new and NULL in every row" } else { "had such a key before" };
@@ -70,7 +70,7 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
                 .help(
                     "Without the check only the definition changes, and an index is built; no row can lack its parent.",
                 )
-                .instead(unchecked(unit, alter, clause));
+                .instead(sql_without_check(unit, alter, clause));
             continue;
         };
         let wait = wait.map_or(String::new(), |wait| {
@@ -81,12 +81,12 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
             .mentions(Problem::Stall)
             .help("Without a check nothing is copied, and none is needed where all rows have a parent.")
             .asks([question])
-            .instead(unchecked(unit, alter, clause));
+            .instead(sql_without_check(unit, alter, clause));
     }
 }
 
 /// The foreign key that the columns have already, and keep.
-fn duplicate<'u>(unit: &'u Unit<'_>, columns: &[&Ident]) -> Option<&'u str> {
+fn existing_foreign_key<'u>(unit: &'u Unit<'_>, columns: &[&Ident]) -> Option<&'u str> {
     let (before, after) = (unit.before.as_deref()?, unit.after.as_deref()?);
     let columns: Vec<_> = columns.iter().map(|name| Some(after.column(&name.value)?.id)).collect::<Option<_>>()?;
     let stays = |old: &&ForeignKey| after.foreign_keys.iter().any(|key| key.name == old.name);
@@ -100,11 +100,11 @@ pub(super) fn copies_for_the_check(unit: &Unit<'_>, alter: &AlterTable) -> bool 
         Operation::AddColumn { column, .. } => column.references.is_some(),
         _ => false,
     });
-    unit.profile.foreign_key_checks && key.is_some_and(|clause| unchecked(unit, alter, clause).is_some())
+    unit.profile.foreign_key_checks && key.is_some_and(|clause| sql_without_check(unit, alter, clause).is_some())
 }
 
 /// The same without the check, where the statement adds nothing besides but columns and keys.
-fn unchecked(unit: &Unit<'_>, alter: &AlterTable, clause: &Clause) -> Option<String> {
+fn sql_without_check(unit: &Unit<'_>, alter: &AlterTable, clause: &Clause) -> Option<String> {
     let head = unit.sql.get(..alter.clauses.first()?.span.start as usize)?;
     let without_check = |sql: String| format!("SET STATEMENT foreign_key_checks=0 FOR {sql};");
     match (&clause.operation, alter.clauses.as_slice()) {

@@ -37,7 +37,7 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
         }
         let Some(references) = references.into_iter().find(|references| {
             let itself = references.table.name.value.eq_ignore_ascii_case(&table.name.value);
-            !itself && (acts(references.on_delete) || acts(references.on_update))
+            !itself && (writes_to_child(references.on_delete) || writes_to_child(references.on_update))
         }) else {
             continue;
         };
@@ -48,7 +48,7 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
         let message = format!(
             "{} a row of {} also changes rows of {}, on every node: if both tables are written on several nodes, appliers \
              and sessions collide there.",
-            if acts(references.on_delete) { "Deleting" } else { "Changing the key of" },
+            if writes_to_child(references.on_delete) { "Deleting" } else { "Changing the key of" },
             unit.quoted(&references.table),
             unit.quoted(table)
         );
@@ -60,7 +60,7 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
 }
 
 /// Whether a write to the parent writes to the child.
-fn acts(action: Option<ReferentialAction>) -> bool {
+fn writes_to_child(action: Option<ReferentialAction>) -> bool {
     matches!(action, Some(ReferentialAction::Cascade | ReferentialAction::SetNull))
 }
 

@@ -3,5 +3,5 @@
 use crate::lint::{Group, Rule, Severity};
 
 pub(crate) const RULE: Rule = Rule::new("ignore-without-reason", Group::Lint, Severity::Warning)
-    .on_the_way_down()
+    .also_for_down_migrations()
     .page(include_str!("../../../docs/rules/ignore-without-reason.md"));

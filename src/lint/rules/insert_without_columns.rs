@@ -22,7 +22,7 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
     for unit in &file.units {
         let Some(dml) = unit.dml().filter(|dml| dml.verb.inserts()) else { continue };
         let Some(next) = dml.next else { continue };
-        if let (Some(table), Some(values)) = (&unit.before, values(unit, next)) {
+        if let (Some(table), Some(values)) = (&unit.before, first_row_value_count(unit, next)) {
             let columns = table.columns.iter().filter(|column| column.visibility == Visibility::Visible).count();
             if values != columns && values > 0 && table.versioning.is_none() {
                 let message = format!(
@@ -44,7 +44,7 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
             continue;
         }
         // Once for a table is enough.
-        if !reported.insert(dml.table.qualified(unit.database.as_deref())) || unit.keeps_version(dml) {
+        if !reported.insert(dml.table.qualified(unit.database.as_deref())) || unit.records_schema_version(dml) {
             continue;
         }
         let message = format!(
@@ -56,7 +56,7 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
 }
 
 /// How many values the first row of VALUES has.
-fn values(unit: &Unit<'_>, next: Token) -> Option<usize> {
+fn first_row_value_count(unit: &Unit<'_>, next: Token) -> Option<usize> {
     if !next.is_any(unit.sql, &["VALUES", "VALUE"]) {
         return None;
     }

@@ -11,7 +11,7 @@ pub(super) const RULE: Rule = Rule::new("instant-blocked", Group::Stall, Severit
     .check(check);
 
 /// The reasons of the classification that lie in the table and not in the statement.
-const IN_THE_TABLE: &[ReasonCode] =
+const TABLE_CAUSED_REASONS: &[ReasonCode] =
     &[ReasonCode::InstantFulltext, ReasonCode::InstantIndexedVirtual, ReasonCode::InstantCompressed];
 
 fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
@@ -19,7 +19,7 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
         let Some(clause) = alter.clauses.iter().find(|clause| changes_columns(&clause.operation)) else { continue };
         // Only a known table shows that.
         let Some(cost) = file.cost(unit).filter(|cost| cost.known && cost.moves == Moves::Rows) else { continue };
-        let Some(reason) = cost.reasons.iter().find(|reason| reason.is_any(IN_THE_TABLE)) else {
+        let Some(reason) = cost.reasons.iter().find(|reason| reason.is_any(TABLE_CAUSED_REASONS)) else {
             continue;
         };
         let Some(wait) = file.wait(unit) else { continue };

@@ -49,7 +49,7 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
         }
         let place = (unit.direction, alter.table.qualified(unit.database.as_deref()));
         if let Some(chain) = open.get(&place).map(|at| &mut chains[*at]) {
-            let joined = joined(chain.units[0], chain.joined.as_ref(), unit, alter);
+            let joined = join_with_next(chain.units[0], chain.joined.as_ref(), unit, alter);
             // Where the tables are known, it is known as well whether one statement can do the work of both.
             if unit.before.is_none() || joined.is_some() {
                 chain.units.push(unit);
@@ -58,7 +58,7 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
             }
         }
         open.insert(place, chains.len());
-        let joined = is_free(alter).then(|| JoinedAlter { sql: unit.sql.to_owned(), names: names(alter) });
+        let joined = is_joinable(alter).then(|| JoinedAlter { sql: unit.sql.to_owned(), names: names(alter) });
         chains.push(Chain { units: vec![unit], joined });
     }
     for Chain { units, joined } in chains {
@@ -94,7 +94,7 @@ pub(super) fn with_key_dropped(file: &ParsedFile<'_>, unit: &Unit<'_>) -> Option
     let (before, after) = (first.alter()?, unit.alter()?);
     let same = first.before.as_ref()?.name == unit.before.as_ref()?.name;
     let alone = JoinedAlter { sql: first.sql.to_owned(), names: names(before) };
-    let joined = joined(first, Some(&alone), unit, after).filter(|_| same && is_free(before))?;
+    let joined = join_with_next(first, Some(&alone), unit, after).filter(|_| same && is_joinable(before))?;
     Some(format!("{};", joined.sql))
 }
 
@@ -105,7 +105,7 @@ fn makes_key(file: &ParsedFile<'_>, unit: &Unit<'_>) -> bool {
     keys.any(|clause| file.ask(unit, Some(clause), RowDefect::Duplicates).is_some())
 }
 
-fn is_free(alter: &AlterTable) -> bool {
+fn is_joinable(alter: &AlterTable) -> bool {
     alter.algorithm.is_none()
         && alter.lock.is_none()
         && !alter.ignore
@@ -117,7 +117,7 @@ fn names(alter: &AlterTable) -> HashSet<String> {
 }
 
 /// One statement that does the work of those before it and of one more, where it is certain to.
-fn joined(
+fn join_with_next(
     first: &Unit<'_>,
     before: Option<&JoinedAlter>,
     second: &Unit<'_>,
@@ -131,7 +131,7 @@ fn joined(
     }
     // The server changes a column or a key once in a statement.
     let names = names(after);
-    if !is_free(after) || !before.names.is_disjoint(&names) {
+    if !is_joinable(after) || !before.names.is_disjoint(&names) {
         return None;
     }
     let clauses = second.sql.get(after.clauses.first()?.span.start as usize..)?;

@@ -19,8 +19,8 @@ pub(super) const RULE: Rule = Rule::new("known-server-bug", Group::Migration, Se
 
 fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
     if !file.context.runs_through_schema {
-        hangs(file, sink);
-        online_copies(file, sink);
+        report_hangs(file, sink);
+        report_online_copies(file, sink);
     }
     let Some(version) = file.context.version else { return };
     let bugs: Vec<_> = known_bugs(version).collect();
@@ -31,7 +31,9 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
     for unit in &file.units {
         for bug in &bugs {
             // The way out is another release: once for a file is enough. A plan chooses the statement by its method.
-            if !meets(bug.id, file, unit) || !(file.context.is_for_plan || reported.insert((bug.id, unit.direction))) {
+            if !can_hit_bug(bug.id, file, unit)
+                || !(file.context.is_for_plan || reported.insert((bug.id, unit.direction)))
+            {
                 continue;
             }
             let fixed: Vec<String> = bug.fixed_in().iter().map(ToString::to_string).collect();
@@ -42,7 +44,7 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
                 "MDEV-24956" => Severity::Info,
                 _ => Severity::Warning,
             };
-            sink.report(unit.head(), format!("MariaDB {} has {}: {}", named(version), bug.id, bug.text))
+            sink.report(unit.head(), format!("MariaDB {} has {}: {}", version_label(version), bug.id, bug.text))
                 .severity(severity)
                 .help(match fixed.as_slice() {
                     [] => "No release without it is known.".to_owned(),
@@ -53,7 +55,7 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
 }
 
 /// DDL that the server does not order against the writes to connected tables (docs/troubleshooting/hangs.md).
-fn hangs(file: &ParsedFile<'_>, sink: &mut Sink) {
+fn report_hangs(file: &ParsedFile<'_>, sink: &mut Sink) {
     for unit in file.units.iter().filter(|unit| !unit.of_new_table && unit.refusals.is_empty()) {
         let Some(hazard) = &unit.hazard else { continue };
         if unit.ast.objects.last().is_some_and(|table| unit.ast.kind == Kind::CreateTrigger && file.is_new(unit, table))
@@ -69,7 +71,7 @@ fn hangs(file: &ParsedFile<'_>, sink: &mut Sink) {
 }
 
 /// A copy of a partitioned table under LOCK=NONE keeps writes that were rolled back (docs/troubleshooting/hangs.md).
-fn online_copies(file: &ParsedFile<'_>, sink: &mut Sink) {
+fn report_online_copies(file: &ParsedFile<'_>, sink: &mut Sink) {
     if file.context.version.is_none_or(|version| !Quirk::CopiesOnline.is_in(version)) {
         return;
     }
@@ -90,7 +92,7 @@ fn online_copies(file: &ParsedFile<'_>, sink: &mut Sink) {
 }
 
 /// Which statements can meet which fault. The faults themselves stand in `ddl::knowledge`.
-fn meets(bug: &str, file: &ParsedFile<'_>, unit: &Unit<'_>) -> bool {
+fn can_hit_bug(bug: &str, file: &ParsedFile<'_>, unit: &Unit<'_>) -> bool {
     let kind = unit.ast.kind;
     let operation = |wanted: fn(&Operation) -> bool| unit.operations().any(wanted);
     match bug {
@@ -136,7 +138,7 @@ fn may_fill_a_page(table: &Table) -> bool {
 }
 
 /// A series, where no more than that was named.
-pub(super) fn named(version: ServerVersion) -> String {
+pub(super) fn version_label(version: ServerVersion) -> String {
     if version.is_series() { format!("{}.{}", version.major, version.minor) } else { version.to_string() }
 }
 

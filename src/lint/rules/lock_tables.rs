@@ -4,7 +4,7 @@ use crate::ddl::ast::{Kind, ObjectName};
 use crate::lint::{Group, ParsedFile, Rule, Severity, Sink, Unit};
 
 pub(super) const RULE: Rule = Rule::new("lock-tables", Group::Galera, Severity::Warning)
-    .on_the_way_down()
+    .also_for_down_migrations()
     .page(include_str!("../../../docs/rules/lock-tables.md"))
     .check(check);
 

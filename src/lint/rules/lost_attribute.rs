@@ -29,7 +29,7 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
         }
         let table = unit.quoted(&alter.table);
         let says = |column: &Redefined<'_>| format!("`{}` of {table} loses {}.", column.before.name, column.loss());
-        let Some((wait, instead)) = file.wait(unit).zip(cheap_with_not_null(unit, &columns)) else {
+        let Some((wait, instead)) = file.wait(unit).zip(sql_keeping_not_null(unit, &columns)) else {
             for column in &columns {
                 sink.report(unit.range(column.written.span), says(column)).column(&column.before.name).help(HELP);
             }
@@ -52,7 +52,7 @@ fn redefined<'u>(
     table: &ObjectName,
     operation: &'u Operation,
 ) -> Option<Redefined<'u>> {
-    let (old, written) = operation.redefined()?;
+    let (old, written) = operation.redefined_column()?;
     let (before, after) =
         (unit.before.as_ref()?.column(&old.value)?, unit.after.as_ref()?.column(&written.name.value)?);
     // If nothing else changes, the removal is probably intended, and only a plan still names it.
@@ -89,7 +89,7 @@ impl Redefined<'_> {
 }
 
 /// The statement with NOT NULL and DEFAULT written out, where it then changes the definition only.
-fn cheap_with_not_null(unit: &Unit<'_>, columns: &[Redefined<'_>]) -> Option<String> {
+fn sql_keeping_not_null(unit: &Unit<'_>, columns: &[Redefined<'_>]) -> Option<String> {
     let mut sql = unit.sql.to_owned();
     for Redefined { before, written, lost, .. } in columns.iter().rev() {
         let words = lost.iter().map(|lost| match (*lost, &before.default) {
@@ -101,7 +101,7 @@ fn cheap_with_not_null(unit: &Unit<'_>, columns: &[Redefined<'_>]) -> Option<Str
         let open = written.check.is_none() && written.references.is_none();
         sql.insert_str(written.span.end as usize, &words.collect::<Option<String>>().filter(|_| open)?);
     }
-    unit.instant(&sql)
+    unit.suggestion_if_instant(&sql)
 }
 
 /// Whether one of the ALTER TABLE statements that follow at once gives the column a default again.
@@ -126,7 +126,7 @@ fn is_dropped_later(file: &ParsedFile<'_>, unit: &Unit<'_>, table: &ObjectName, 
     let is_table =
         |other: &Unit<'_>| other.ast.objects.first().is_some_and(|name| same_name(&name.name.value, &table.name.value));
     let later = file.units[unit.moment.statement + 1..].iter().filter(|other| other.direction == unit.direction);
-    file.column_after(unit, NameChange::DropsColumn, table, &column.value)
+    file.column_done_after(unit, NameChange::DropsColumn, table, &column.value)
         && later.filter(|other| is_table(other)).any(|other| other.operations().any(drops))
 }
 
@@ -148,7 +148,7 @@ fn lost(before: &Column, after: &Column, written: &ColumnDef) -> Vec<&'static st
 
 #[cfg(test)]
 mod tests {
-    use crate::lint::testing::{found, known_finds};
+    use crate::lint::testing::{found, lint_finds_with_schema};
 
     #[test]
     fn what_modify_does_not_name_is_lost() {
@@ -197,7 +197,7 @@ mod tests {
     #[test]
     fn a_rebuild_for_a_forgotten_not_null_is_the_same_problem() {
         let table = "CREATE TABLE t (id INT PRIMARY KEY, a VARCHAR(10) NOT NULL DEFAULT 'x') CHARSET utf8mb4";
-        let found = known_finds(table, "ALTER TABLE t MODIFY a VARCHAR(20) AFTER id", "lost-attribute");
+        let found = lint_finds_with_schema(table, "ALTER TABLE t MODIFY a VARCHAR(20) AFTER id", "lost-attribute");
         assert_eq!(found.instead.unwrap(), "ALTER TABLE t MODIFY a VARCHAR(20) NOT NULL DEFAULT 'x' AFTER id;");
     }
 }

@@ -11,19 +11,19 @@ pub(super) const RULE: Rule = Rule::new("missing-primary-key", Group::Galera, Se
     .check(check);
 
 /// What follows. Where the table has another key, or gets one later, replication finds rows by that. Measured on 10.11.19.
-const WHAT: &str = "the other nodes may have to search the whole table for every row that changes, and may hold the rows in another order";
+const NO_KEY_CONSEQUENCE: &str = "the other nodes may have to search the whole table for every row that changes, and may hold the rows in another order";
 
 fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
     for unit in &file.units {
         match &unit.ast.body {
-            Body::CreateTable(create) => created(file, unit, create, sink),
-            Body::AlterTable(alter) if !file.is_new(unit, &alter.table) => dropped(file, unit, alter, sink),
+            Body::CreateTable(create) => check_create_table(file, unit, create, sink),
+            Body::AlterTable(alter) if !file.is_new(unit, &alter.table) => check_dropped_key(file, unit, alter, sink),
             _ => {}
         }
     }
 }
 
-fn created(file: &ParsedFile<'_>, unit: &Unit<'_>, create: &CreateTable, sink: &mut Sink) {
+fn check_create_table(file: &ParsedFile<'_>, unit: &Unit<'_>, create: &CreateTable, sink: &mut Sink) {
     // What was not understood may hold the key; so may the table or the query that it is made from.
     let elsewhere = create.temporary || create.source.is_some() || !create.unknown.is_empty() || unit.unfinished;
     if elsewhere || create.columns.is_empty() || identifies_rows(create) {
@@ -32,13 +32,13 @@ fn created(file: &ParsedFile<'_>, unit: &Unit<'_>, create: &CreateTable, sink: &
     if file.done_after(unit, NameChange::GivesKey, &create.table.name) || names_a_version(&create.table.name.value) {
         return;
     }
-    sink.report(unit.head(), format!("{} has no primary key: {WHAT}.", unit.quoted(&create.table)))
+    sink.report(unit.head(), format!("{} has no primary key: {NO_KEY_CONSEQUENCE}.", unit.quoted(&create.table)))
         .about(Problem::NoKey)
         .help("Declare a PRIMARY KEY; for a table of pairs, over both columns.");
 }
 
 /// DROP PRIMARY KEY without another one.
-fn dropped(file: &ParsedFile<'_>, unit: &Unit<'_>, alter: &AlterTable, sink: &mut Sink) {
+fn check_dropped_key(file: &ParsedFile<'_>, unit: &Unit<'_>, alter: &AlterTable, sink: &mut Sink) {
     let drops = |operation: &Operation| match operation {
         Operation::DropPrimaryKey { .. } => true,
         Operation::DropKey { name, .. } => name.value.eq_ignore_ascii_case("primary"),
@@ -64,7 +64,8 @@ fn dropped(file: &ParsedFile<'_>, unit: &Unit<'_>, alter: &AlterTable, sink: &mu
     }
     let unless = if unit.after.is_some() { "" } else { "Unless a unique key over NOT NULL columns is left, " };
     let wait = file.wait_text(unit, "It is copied row by row for this while every write of the cluster waits.");
-    let message = format!("{unless}{} has no primary key from then on: {WHAT}.{wait}", unit.quoted(&alter.table));
+    let message =
+        format!("{unless}{} has no primary key from then on: {NO_KEY_CONSEQUENCE}.{wait}", unit.quoted(&alter.table));
     sink.report(unit.range(clause.span), message)
         .severity(if unless.is_empty() { Severity::Error } else { Severity::Warning })
         .mentions(Problem::Stall)
@@ -94,7 +95,7 @@ fn identifies_rows(create: &CreateTable) -> bool {
 #[cfg(test)]
 mod tests {
     use crate::lint::Severity;
-    use crate::lint::testing::{found, known_finds, lint_finds};
+    use crate::lint::testing::{found, lint_finds, lint_finds_with_schema};
 
     const RULE: &str = "missing-primary-key";
 
@@ -102,7 +103,7 @@ mod tests {
     fn a_key_that_goes_needs_another_one() {
         assert_eq!(lint_finds("ALTER TABLE t DROP PRIMARY KEY", RULE).severity, Severity::Warning);
         let sql = "ALTER TABLE t DROP PRIMARY KEY";
-        assert_eq!(known_finds("CREATE TABLE t (id INT PRIMARY KEY)", sql, RULE).severity, Severity::Error);
+        assert_eq!(lint_finds_with_schema("CREATE TABLE t (id INT PRIMARY KEY)", sql, RULE).severity, Severity::Error);
         for (schema, sql) in [
             ("CREATE TABLE t (id INT PRIMARY KEY, a INT NOT NULL UNIQUE)", sql),
             ("", "ALTER TABLE t DROP PRIMARY KEY, ADD PRIMARY KEY (a)"),

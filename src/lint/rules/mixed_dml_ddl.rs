@@ -34,7 +34,8 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
     let begins =
         |unit: &Unit<'_>| unit.tokens().first().is_some_and(|token| token.is_any(unit.sql, &["BEGIN", "START"]));
     let transaction = transaction.last().filter(|unit| begins(unit));
-    let of_an_old_table = |unit: &Unit<'_>, dml: &Head| !file.is_new(unit, &dml.table) && !unit.keeps_version(dml);
+    let of_an_old_table =
+        |unit: &Unit<'_>, dml: &Head| !file.is_new(unit, &dml.table) && !unit.records_schema_version(dml);
     let changes = || up().filter_map(|unit| Some((unit, unit.dml()?))).filter(|(unit, dml)| of_an_old_table(unit, dml));
     let Some(first) = changes().next() else {
         if let Some(transaction) = transaction {
@@ -51,7 +52,7 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
         let has = |word: &str| unit.sql.len() < 100_000 && unit.sql.to_ascii_uppercase().contains(word);
         has("ON DUPLICATE KEY UPDATE")
             || has("INSERT IGNORE")
-            || unit.literals().is_some()
+            || unit.assigned_literals().is_some()
             || change(unit.sql, unit.dialect).is_some_and(|change| change.may_run_twice())
     };
     // A second run stops at such a row as it stops at a schema change.

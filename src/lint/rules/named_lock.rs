@@ -4,16 +4,17 @@ use crate::ddl::ast::{Class, Kind};
 use crate::lint::{Group, ParsedFile, Rule, Severity, Sink};
 
 pub(super) const RULE: Rule = Rule::new("named-lock", Group::Galera, Severity::Warning)
-    .on_the_way_down()
+    .also_for_down_migrations()
     .page(include_str!("../../../docs/rules/named-lock.md"))
     .check(check);
 
 fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
     // In a stored program it is a lock on which the application relies.
-    const STORED: &[Kind] =
+    const STORED_PROGRAM_KINDS: &[Kind] =
         &[Kind::CreateProcedure, Kind::CreateFunction, Kind::CreateTrigger, Kind::CreateEvent, Kind::CreatePackageBody];
-    let asks =
-        |kind: Kind| matches!(kind.class(), Class::Query | Class::Dml | Class::Session) || STORED.contains(&kind);
+    let asks = |kind: Kind| {
+        matches!(kind.class(), Class::Query | Class::Dml | Class::Session) || STORED_PROGRAM_KINDS.contains(&kind)
+    };
     for unit in file.units.iter().filter(|unit| asks(unit.ast.kind)) {
         // Most statements name no lock, and looking at tokens is slow.
         if !contains_ignoring_case(unit.sql, "get_lock") {

@@ -13,26 +13,26 @@ pub(super) const RULE: Rule = Rule::new("non-innodb-engine", Group::Galera, Seve
     .check(check);
 
 /// Engines that hold rows of their own and do not replicate them.
-pub(super) const LOCAL: &[&str] =
+pub(super) const UNREPLICATED_ENGINES: &[&str] =
     &["aria", "archive", "csv", "heap", "memory", "mrg_myisam", "myisam", "rocksdb", "s3", "tokudb"];
 /// Engines that a MariaDB server does not have, so that, without NO_ENGINE_SUBSTITUTION, another takes their place.
-const ABSENT: &[&str] = &["bdb", "berkeleydb", "falcon", "isam", "ndb", "ndbcluster"];
+const UNAVAILABLE_ENGINES: &[&str] = &["bdb", "berkeleydb", "falcon", "isam", "ndb", "ndbcluster"];
 
 fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
     for unit in &file.units {
-        altered(file, unit, sink);
+        check_existing_engine(file, unit, sink);
         match &unit.ast.body {
             // A dump makes such a table in the place of each view, and drops it later.
             Body::CreateTable(create)
                 if !create.temporary && !file.done_after(unit, NameChange::Drops, &create.table.name) =>
             {
                 for option in create.options.iter().filter(|option| option.name == "engine") {
-                    judge(file, unit, &unit.quoted(&create.table), option, sink);
+                    check_engine_option(file, unit, &unit.quoted(&create.table), option, sink);
                 }
             }
             Body::AlterTable(alter) => {
                 for option in alter.operations().filter_map(engine_option) {
-                    judge(file, unit, &unit.quoted(&alter.table), option, sink);
+                    check_engine_option(file, unit, &unit.quoted(&alter.table), option, sink);
                 }
             }
             _ => {}
@@ -41,7 +41,7 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
 }
 
 /// A table that has such an engine already. It is reported once, where the files first make or change it.
-fn altered(file: &ParsedFile<'_>, unit: &Unit<'_>, sink: &mut Sink) {
+fn check_existing_engine(file: &ParsedFile<'_>, unit: &Unit<'_>, sink: &mut Sink) {
     let Some(table) = unit.before.as_ref().filter(|table| !table.temporary) else { return };
     // Dumps switch the keys off before they fill a table.
     let changes = match &unit.ast.body {
@@ -74,14 +74,14 @@ fn altered(file: &ParsedFile<'_>, unit: &Unit<'_>, sink: &mut Sink) {
 
 /// Whether rows of the table are in no write set.
 pub(super) fn is_local(table: &Table) -> bool {
-    LOCAL.contains(&table.options.engine.to_ascii_lowercase().as_str())
+    UNREPLICATED_ENGINES.contains(&table.options.engine.to_ascii_lowercase().as_str())
 }
 
-fn judge(file: &ParsedFile<'_>, unit: &Unit<'_>, table: &str, option: &TableOption, sink: &mut Sink) {
+fn check_engine_option(file: &ParsedFile<'_>, unit: &Unit<'_>, table: &str, option: &TableOption, sink: &mut Sink) {
     let engine = option.value.to_ascii_lowercase();
     let span = unit.range(option.span);
     let help = "Write ENGINE=InnoDB instead.";
-    if LOCAL.contains(&engine.as_str()) {
+    if UNREPLICATED_ENGINES.contains(&engine.as_str()) {
         // An ALGORITHM that the server ignores is a problem of its own.
         let wait = file.wait(unit).filter(|_| unit.alter().is_some_and(|alter| alter.algorithm.is_none()));
         let which = if wait.is_some() { "This and most" } else { "Most" };
@@ -94,7 +94,7 @@ fn judge(file: &ParsedFile<'_>, unit: &Unit<'_>, table: &str, option: &TableOpti
         if wait.is_some() {
             draft.mentions(Problem::Stall);
         }
-    } else if ABSENT.contains(&engine.as_str()) {
+    } else if UNAVAILABLE_ENGINES.contains(&engine.as_str()) {
         let message = format!("MariaDB has no engine {}, and {table} gets the server's default one.", option.value);
         sink.report(span, message).severity(Severity::Warning).help(help);
     }

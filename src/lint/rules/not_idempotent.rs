@@ -17,15 +17,15 @@ pub(super) const RULE: Rule = Rule::new("not-idempotent", Group::Migration, Seve
 fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
     for unit in &file.units {
         if file.migration.repeats(unit.offset) && !undone_before(file, unit) {
-            repeated(unit, sink);
+            check_repeatable_statement(unit, sink);
         }
     }
-    retried(file, sink);
+    check_retry_after_failure(file, sink);
 }
 
 /// A file that the framework runs again as a matter of course.
-fn repeated(unit: &Unit<'_>, sink: &mut Sink) {
-    let Some(again) = once_only(unit) else { return };
+fn check_repeatable_statement(unit: &Unit<'_>, sink: &mut Sink) {
+    let Some(again) = missing_idempotent_clause(unit) else { return };
     let fix =
         matches!(unit.ast.kind, Kind::CreateView | Kind::CreateTrigger | Kind::CreateProcedure | Kind::CreateFunction)
             .then(|| or_replace(unit))
@@ -37,7 +37,7 @@ fn repeated(unit: &Unit<'_>, sink: &mut Sink) {
 }
 
 /// A file with several schema changes, of which a later one may fail on the rows that are there.
-fn retried(file: &ParsedFile<'_>, sink: &mut Sink) {
+fn check_retry_after_failure(file: &ParsedFile<'_>, sink: &mut Sink) {
     let changes = |unit: &&Unit<'_>| {
         let itself = unit.by == By::Itself && !file.migration.repeats(unit.offset);
         unit.direction == Direction::Up && unit.ast.kind.class() == Class::Ddl && itself
@@ -48,15 +48,16 @@ fn retried(file: &ParsedFile<'_>, sink: &mut Sink) {
         Body::CreateIndex(create) => !file.is_new(unit, &create.table),
         _ => false,
     });
-    if altering.next().and_then(once_only).is_none() {
+    if altering.next().and_then(missing_idempotent_clause).is_none() {
         return;
     }
     // Another finding says already which statement belongs into a file of its own.
-    let asked: Vec<(&Unit<'_>, bool)> = altering.filter_map(|unit| Some((unit, asks_rows(file, unit)?))).collect();
+    let asked: Vec<(&Unit<'_>, bool)> =
+        altering.filter_map(|unit| Some((unit, row_check_is_late(file, unit)?))).collect();
     let Some((failing, _)) = asked.first().filter(|_| asked.iter().all(|(_, late)| !late)) else { return };
     let line = LineIndex::new(file.text).line(failing.offset);
     let before = file.units.iter().filter(changes).take_while(|unit| unit.offset < failing.offset);
-    let again: Vec<_> = before.filter_map(|unit| Some((unit, once_only(unit)?))).collect();
+    let again: Vec<_> = before.filter_map(|unit| Some((unit, missing_idempotent_clause(unit)?))).collect();
     let Some((first, write)) = again.first() else { return };
     let or_write = if again.len() == 1 { format!(", or write {write}") } else { String::new() };
     let message = format!(
@@ -68,7 +69,7 @@ fn retried(file: &ParsedFile<'_>, sink: &mut Sink) {
 }
 
 /// Whether rows that are there are likely to make the statement fail; true inside where they can only be asked once the file has begun.
-fn asks_rows(file: &ParsedFile<'_>, unit: &Unit<'_>) -> Option<bool> {
+fn row_check_is_late(file: &ParsedFile<'_>, unit: &Unit<'_>) -> Option<bool> {
     let asked = |clause, code| file.ask(unit, clause, code).filter(|question| !question.widens);
     let Body::AlterTable(alter) = &unit.ast.body else {
         return asked(None, RowDefect::Duplicates).map(|question| question.late);
@@ -87,7 +88,7 @@ fn asks_rows(file: &ParsedFile<'_>, unit: &Unit<'_>) -> Option<bool> {
 }
 
 /// What would let the statement run twice; `None` where it can already, or where nothing would.
-fn once_only(unit: &Unit<'_>) -> Option<&'static str> {
+fn missing_idempotent_clause(unit: &Unit<'_>) -> Option<&'static str> {
     match &unit.ast.body {
         Body::CreateTable(create) if !create.or_replace && !create.if_not_exists => Some("CREATE TABLE IF NOT EXISTS"),
         Body::View(view) if unit.ast.kind == Kind::CreateView && !view.or_replace && !view.if_not_exists => {

@@ -14,9 +14,9 @@ pub(super) const RULE: Rule = Rule::new("not-null-without-default", Group::Compa
 fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
     for (unit, alter, clause) in file.clauses() {
         let Some(column) = unknown_to_application(file, unit, alter, clause) else { continue };
-        let fails = fails_on_null(file, unit, alter, clause);
+        let fails = null_failure_message(file, unit, alter, clause);
         let question = fails.as_ref().and_then(|_| file.ask(unit, Some(clause), RowDefect::Nulls));
-        let fails = fails.or_else(|| rebuilds(file, unit, clause)).map(|fails| format!(" {fails}"));
+        let fails = fails.or_else(|| rebuild_cost_note(file, unit, clause)).map(|fails| format!(" {fails}"));
         let message = format!(
             "The running application does not know {} of {}, and its INSERTs fail without a value for it.{}",
             quoted(&column.name),
@@ -34,8 +34,8 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
 }
 
 /// What NOT NULL costs where the file has filled the column, or the table is not known.
-fn rebuilds(file: &ParsedFile<'_>, unit: &Unit<'_>, clause: &Clause) -> Option<String> {
-    clause.operation.redefined()?;
+fn rebuild_cost_note(file: &ParsedFile<'_>, unit: &Unit<'_>, clause: &Clause) -> Option<String> {
+    clause.operation.redefined_column()?;
     file.cost(unit)?.reasons.iter().find(|reason| reason.is(ReasonCode::NotNull))?;
     let wait = file.wait(unit)?;
     Some(format!(
@@ -67,7 +67,7 @@ pub(super) fn unknown_to_application<'c>(
         || column.on_update.is_some() && column.data_type.name == BaseType::Timestamp;
     // An application that has written the column before writes it still.
     let again = || {
-        file.column_before(unit, NameChange::DropsColumn, &alter.table, &column.name.value)
+        file.column_done_before(unit, NameChange::DropsColumn, &alter.table, &column.name.value)
             || alter.operations().any(|other| match other {
                 Operation::DropColumn { name, .. } => name.value.eq_ignore_ascii_case(&column.name.value),
                 _ => false,
@@ -77,13 +77,13 @@ pub(super) fn unknown_to_application<'c>(
 }
 
 /// What happens where the clause forbids a NULL that rows may have, in sentences.
-pub(super) fn fails_on_null(
+pub(super) fn null_failure_message(
     file: &ParsedFile<'_>,
     unit: &Unit<'_>,
     alter: &AlterTable,
     clause: &Clause,
 ) -> Option<String> {
-    let (old, column) = clause.operation.redefined()?;
+    let (old, column) = clause.operation.redefined_column()?;
     // For an unknown table, `cluster-stall` says what would happen.
     let was_nullable = unit.before.as_ref()?.column(&old.value)?.nullable;
     if !was_nullable

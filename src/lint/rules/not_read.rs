@@ -8,7 +8,7 @@
 use crate::lint::{Group, ParsedFile, Rule, Severity, Sink};
 
 pub(crate) const RULE: Rule = Rule::new("not-read", Group::Migration, Severity::Error)
-    .on_the_way_down()
+    .also_for_down_migrations()
     .page(include_str!("../../../docs/rules/not-read.md"))
     .check(check);
 

@@ -5,7 +5,7 @@ use crate::lint::{Group, ParsedFile, Rule, Severity, Sink, Unit};
 use crate::sql::first_words;
 
 pub(super) const RULE: Rule = Rule::new("not-understood", Group::Migration, Severity::Error)
-    .on_the_way_down()
+    .also_for_down_migrations()
     .page(include_str!("../../../docs/rules/not-understood.md"))
     .check(check);
 

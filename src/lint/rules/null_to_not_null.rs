@@ -2,7 +2,7 @@
 //!
 //! Without the old definition, `cluster-stall` says "if".
 
-use super::not_null_without_default::{fails_on_null, unknown_to_application};
+use super::not_null_without_default::{null_failure_message, unknown_to_application};
 use crate::lint::{Group, ParsedFile, Problem, Rule, Severity, Sink};
 use crate::reason_code::RowDefect;
 
@@ -13,12 +13,12 @@ pub(super) const RULE: Rule = Rule::new("null-to-not-null", Group::Compatibility
 
 fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
     for (unit, alter, clause) in file.clauses() {
-        let Some((old, column)) = clause.operation.redefined() else { continue };
+        let Some((old, column)) = clause.operation.redefined_column() else { continue };
         // `not-null-without-default` says both.
         if unknown_to_application(file, unit, alter, clause).is_some() {
             continue;
         }
-        let Some(fails) = fails_on_null(file, unit, alter, clause) else { continue };
+        let Some(fails) = null_failure_message(file, unit, alter, clause) else { continue };
         sink.report(unit.range(column.span), fails)
             .mentions(Problem::Stall)
             .column(&old.value)

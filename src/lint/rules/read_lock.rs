@@ -5,7 +5,7 @@ use crate::lint::{Group, ParsedFile, Rule, Severity, Sink};
 use crate::sql::Cursor;
 
 pub(super) const RULE: Rule = Rule::new("read-lock", Group::Galera, Severity::Error)
-    .on_the_way_down()
+    .also_for_down_migrations()
     .page(include_str!("../../../docs/rules/read-lock.md"))
     .check(check);
 

@@ -23,7 +23,7 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
         }
         // No application knows a column that this file has added, or one whose name says which file ran last.
         if names_a_version(&alter.table.name.value)
-            || file.column_before(unit, NameChange::MakesColumn, &alter.table, &from.value)
+            || file.column_done_before(unit, NameChange::MakesColumn, &alter.table, &from.value)
             || has_new_name(file, unit, &alter.table)
         {
             continue;
@@ -64,7 +64,7 @@ fn is_added_again(file: &ParsedFile<'_>, unit: &Unit<'_>, alter: &AlterTable, na
     let adds = |alter: &AlterTable| alter.operations().any(|operation| adds_column(operation, name));
     let same = |other: &AlterTable| same_name(&other.table.name.value, &alter.table.name.value);
     adds(alter)
-        || file.column_after(unit, NameChange::MakesColumn, &alter.table, &name.value)
+        || file.column_done_after(unit, NameChange::MakesColumn, &alter.table, &name.value)
             && file.alters().any(|(other, later)| other.offset > unit.offset && same(later) && adds(later))
 }
 

@@ -6,7 +6,7 @@ use crate::lint::{Group, ParsedFile, Rule, Severity, Sink, Unit};
 use crate::quirk::Quirk;
 
 pub(super) const RULE: Rule = Rule::new("replication-switch", Group::Galera, Severity::Error)
-    .on_the_way_down()
+    .also_for_down_migrations()
     .page(include_str!("../../../docs/rules/replication-switch.md"))
     .check(check);
 

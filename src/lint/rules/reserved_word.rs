@@ -2,7 +2,7 @@
 
 use crate::ddl::ast::{Body, Ident, Operation};
 use crate::ddl::knowledge::reserved_since;
-use crate::lint::context::OLDEST;
+use crate::lint::context::OLDEST_MAINTAINED_VERSION;
 use crate::lint::{Edit, Group, ParsedFile, Rule, Severity, Sink, Unit};
 
 pub(super) const RULE: Rule = Rule::new("reserved-word", Group::Migration, Severity::Error)
@@ -59,7 +59,7 @@ fn judge(file: &ParsedFile<'_>, unit: &Unit<'_>, name: &Ident, sink: &mut Sink) 
             Severity::Info,
             format!("{upper} becomes a reserved word in MariaDB {series}; then this is a syntax error."),
         ),
-        None if since <= OLDEST => (
+        None if since <= OLDEST_MAINTAINED_VERSION => (
             Severity::Error,
             format!("{upper} is a reserved word in MariaDB: without backticks this is a syntax error."),
         ),

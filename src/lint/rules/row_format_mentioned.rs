@@ -40,12 +40,12 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
 
 #[cfg(test)]
 mod tests {
-    use crate::lint::testing::{known_finds, lint_finds};
+    use crate::lint::testing::{lint_finds, lint_finds_with_schema};
 
     #[test]
     fn a_format_that_the_table_has_is_told_apart() {
         let sql = "ALTER TABLE t ROW_FORMAT = DYNAMIC";
-        let message = |schema: &str| known_finds(schema, sql, "row-format-mentioned").message;
+        let message = |schema: &str| lint_finds_with_schema(schema, sql, "row-format-mentioned").message;
         let named = message("CREATE TABLE t (id INT PRIMARY KEY) ROW_FORMAT=DYNAMIC");
         assert!(named.contains("`t` has ROW_FORMAT = DYNAMIC already"));
         assert!(message("CREATE TABLE t (id INT PRIMARY KEY)").contains("even if"));

@@ -22,17 +22,18 @@ pub(crate) const RULE: Rule = Rule::new("server-refuses", Group::Migration, Seve
     .check(check);
 
 /// Kinds of refusals that have rules of their own.
-const ELSEWHERE: &[ReasonCode] = &[ReasonCode::NotInVersion, ReasonCode::ReservedWord, ReasonCode::SequenceCache];
+const CODES_WITH_OWN_RULE: &[ReasonCode] =
+    &[ReasonCode::NotInVersion, ReasonCode::ReservedWord, ReasonCode::SequenceCache];
 
 fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
-    parents_come_later(file, sink);
+    report_late_parents(file, sink);
     for unit in &file.units {
         if let Some(meant) = &unit.meant_table {
             let message = format!("No file creates {}. Is `{meant}` meant?", unit.quoted_table());
             sink.report(unit.head(), message).severity(Severity::Warning);
         }
         let mut reported = HashSet::default();
-        let ours = unit.refusals.iter().filter(|refusal| !ELSEWHERE.contains(&refusal.code));
+        let ours = unit.refusals.iter().filter(|refusal| !CODES_WITH_OWN_RULE.contains(&refusal.code));
         for refusal in ours.filter(|refusal| reported.insert(&refusal.text)) {
             let span = refusal.span.map_or_else(|| unit.head(), |span| unit.range(span));
             if unit.trust != Trust::ByOrder {
@@ -52,20 +53,20 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
             sink.report(unit.head(), "Galera has no XA transactions.").help("Write START TRANSACTION and COMMIT.");
         }
         if let Some(cost) = file.cost(unit).filter(|cost| cost.refused) {
-            way(file, unit, cost, sink);
+            check_algorithm_and_lock(file, unit, cost, sink);
         }
     }
 }
 
 /// Foreign keys to a table that the file creates only afterwards. A tool may have switched the checks off.
-fn parents_come_later(file: &ParsedFile<'_>, sink: &mut Sink) {
+fn report_late_parents(file: &ParsedFile<'_>, sink: &mut Sink) {
     let mut first_named: HashMap<String, &Unit<'_>> = HashMap::default();
-    for (_, unit) in file.own() {
+    for (_, unit) in file.top_level_units() {
         for name in unit.ast.touched() {
             first_named.entry(name.qualified(unit.database.as_deref())).or_insert(unit);
         }
     }
-    for (_, unit) in file.own().filter(|(_, it)| it.profile.foreign_key_checks && it.refusals.is_empty()) {
+    for (_, unit) in file.top_level_units().filter(|(_, it)| it.profile.foreign_key_checks && it.refusals.is_empty()) {
         let Body::CreateTable(create) = &unit.ast.body else { continue };
         let in_columns = create.columns.iter().filter_map(|column| column.references.as_ref());
         for key in in_columns.chain(create.foreign_keys.iter().map(|key| &key.references)) {
@@ -81,7 +82,7 @@ fn parents_come_later(file: &ParsedFile<'_>, sink: &mut Sink) {
 }
 
 /// An ALGORITHM or a LOCK that the table does not allow.
-fn way(file: &ParsedFile<'_>, unit: &Unit<'_>, cost: &StatementCost, sink: &mut Sink) {
+fn check_algorithm_and_lock(file: &ParsedFile<'_>, unit: &Unit<'_>, cost: &StatementCost, sink: &mut Sink) {
     let Some(reason) = cost.reasons.iter().find(|reason| reason.is(ReasonCode::RefusedByServer)) else { return };
     let severity = if cost.known { Severity::Error } else { Severity::Warning };
     let report = sink.report(unit.head(), reason.text.clone()).severity(severity);
@@ -96,12 +97,13 @@ fn way(file: &ParsedFile<'_>, unit: &Unit<'_>, cost: &StatementCost, sink: &mut 
 
 #[cfg(test)]
 mod tests {
-    use crate::lint::testing::{found, known_finds, lint_finds};
+    use crate::lint::testing::{found, lint_finds, lint_finds_with_schema};
 
     #[test]
     fn what_is_refused_stops_no_writes() {
         let table = "CREATE TABLE t (id INT PRIMARY KEY, a INT)";
-        let copies = known_finds(table, "ALTER TABLE t MODIFY a BIGINT, ALGORITHM=INSTANT", "server-refuses");
+        let copies =
+            lint_finds_with_schema(table, "ALTER TABLE t MODIFY a BIGINT, ALGORITHM=INSTANT", "server-refuses");
         assert!(copies.help.unwrap().contains("every write"));
         let both = lint_finds("ALTER TABLE t ADD COLUMN a INT, ADD INDEX a (a), ALGORITHM=INSTANT", "server-refuses");
         assert_eq!(both.instead.unwrap().lines().count(), 2);

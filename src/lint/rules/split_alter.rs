@@ -9,7 +9,7 @@ pub(crate) const RULE: Rule = Rule::new("split-alter", Group::Stall, Severity::W
 
 fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
     for (unit, alter) in file.alters() {
-        if alter.clauses.len() < 2 || super::add_column_with_index::pair(alter).is_some() {
+        if alter.clauses.len() < 2 || super::add_column_with_index::added_column_and_index(alter).is_some() {
             continue;
         }
         let Some(wait) = file.wait(unit) else { continue };
@@ -22,19 +22,20 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
         sink.report(unit.head(), message)
             .stalls(wait)
             .help("Write them as statements of their own.")
-            .fix(file.replace(unit, &cheaper))
+            .fix(file.edit_to_cheaper(unit, &cheaper))
             .instead(Some(cheaper.text()));
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use crate::lint::testing::{known_finds, lint_finds};
+    use crate::lint::testing::{lint_finds, lint_finds_with_schema};
 
     #[test]
     fn only_what_gets_cheaper_is_told_to_be_split() {
         let texts = "CREATE TABLE t (id INT PRIMARY KEY, a TEXT, b TEXT)";
-        let found = known_finds(texts, "ALTER TABLE t ADD FULLTEXT a (a), ADD FULLTEXT b (b)", "split-alter");
+        let found =
+            lint_finds_with_schema(texts, "ALTER TABLE t ADD FULLTEXT a (a), ADD FULLTEXT b (b)", "split-alter");
         assert_eq!(found.instead.unwrap().lines().count(), 2);
         // The copy stays whatever is done with the column.
         lint_finds("ALTER TABLE t ADD COLUMN a INT NULL, ADD COLUMN s INT AS (id + 1) STORED", "cluster-stall");

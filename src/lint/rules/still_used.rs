@@ -33,7 +33,7 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
             let places: Vec<&str> =
                 home.map_or_else(|| databases.iter().copied().chain([""]).collect(), |home| vec![home]);
             let table = |database: &&str| lower(&TableName::new(*database, &removed.table.name.value));
-            let wanted: Vec<Wanted> = places.iter().map(|place| removed.thing(&table(place))).collect();
+            let wanted: Vec<Wanted> = places.iter().map(|place| removed.wanted_dependency(&table(place))).collect();
             let mut known = Known::new();
             if let Some(before) = &unit.before {
                 let columns: BTreeSet<String> =
@@ -66,7 +66,7 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
 }
 
 impl Removed<'_> {
-    fn thing(&self, table: &TableName) -> Wanted {
+    fn wanted_dependency(&self, table: &TableName) -> Wanted {
         let thing = match self.member {
             None => Thing::Table(table.clone()),
             Some(("column", name)) => Thing::column(table, &name.value),
@@ -88,8 +88,8 @@ fn removed<'u>(file: &ParsedFile<'_>, unit: &'u Unit<'_>) -> Vec<Removed<'u>> {
     match &unit.ast.body {
         Body::AlterTable(alter) if !file.is_new(unit, &alter.table) => {
             let moved = |name: &Ident| {
-                file.column_before(unit, NameChange::MakesColumn, &alter.table, &name.value)
-                    || file.column_after(unit, NameChange::MakesColumn, &alter.table, &name.value)
+                file.column_done_before(unit, NameChange::MakesColumn, &alter.table, &name.value)
+                    || file.column_done_after(unit, NameChange::MakesColumn, &alter.table, &name.value)
             };
             let clauses = alter.clauses.iter().filter_map(|clause| {
                 let member = match &clause.operation {

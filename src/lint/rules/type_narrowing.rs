@@ -12,14 +12,14 @@ pub(super) const RULE: Rule = Rule::new("type-narrowing", Group::Data, Severity:
 
 fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
     for (unit, alter, clause) in file.clauses() {
-        let Some((old, column)) = clause.operation.redefined() else { continue };
+        let Some((old, column)) = clause.operation.redefined_column() else { continue };
         // NULL fits into every type.
-        if file.column_after(unit, NameChange::DropsColumn, &alter.table, &column.name.value)
+        if file.column_done_after(unit, NameChange::DropsColumn, &alter.table, &column.name.value)
             || file.holds_nulls(unit, &alter.table, old)
         {
             continue;
         }
-        let Some((before, after)) = unit.tables() else { continue };
+        let Some((before, after)) = unit.table_before_and_after() else { continue };
         let (Some(before), Some(after)) = (before.column(&old.value), after.column(&column.name.value)) else {
             continue;
         };
@@ -29,7 +29,7 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
         if !members && fit != Fit::Whole {
             let codes = [RowDefect::TooLong, RowDefect::OutOfRange];
             let question = codes.into_iter().find_map(|code| file.ask(unit, Some(clause), code));
-            if let Some((from, to)) = only_longer(&before.data_type, &after.data_type) {
+            if let Some((from, to)) = widened_text_charsets(&before.data_type, &after.data_type) {
                 let message = format!(
                     "Letters of `{}` of {} may take more bytes in {to} than in {from}: the statement fails if a value no longer \
                      fits into {}.",
@@ -76,7 +76,7 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
 }
 
 /// The character sets of a TEXT that stays what it is, where the new one has every character of the old one, in more bytes.
-fn only_longer<'t>(old: &'t ColumnType, new: &'t ColumnType) -> Option<(&'t str, &'t str)> {
+fn widened_text_charsets<'t>(old: &'t ColumnType, new: &'t ColumnType) -> Option<(&'t str, &'t str)> {
     let (from, to) = old.charset.as_deref().zip(new.charset.as_deref())?;
     let longer = bytes_per_character(Some(from)) == 1 && to.starts_with("utf");
     (old.base == new.base && old.base.is_text() && longer).then_some((from, to))

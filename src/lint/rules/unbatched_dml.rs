@@ -24,7 +24,7 @@ const FEW_ROWS: u64 = 10_000;
 const MANY_ROWS: u64 = 1_000_000;
 
 /// Databases of the server's own, whose tables are small.
-const SMALL: &[&str] = &["information_schema", "mysql", "performance_schema", "sys"];
+const SYSTEM_DATABASES: &[&str] = &["information_schema", "mysql", "performance_schema", "sys"];
 
 fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
     for unit in &file.units {
@@ -39,7 +39,7 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
             sink.report(unit.up_to(table.span()), text).severity(Severity::Info).help(help);
         }
         let Some(dml) = unit.dml() else { continue };
-        let holds = |table: &_, name: &Ident, value: Option<&str>| file.began_with(unit, table, name, value);
+        let holds = |table: &_, name: &Ident, value: Option<&str>| file.was_added_with_value(unit, table, name, value);
         let Some((reach, tables)) = unit.reach(dml, &holds) else { continue };
         // Rows of such a table are in no write set.
         if unit.before.as_deref().is_some_and(is_local) {
@@ -53,9 +53,12 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
         };
         let small = |table: &crate::ddl::ast::ObjectName| {
             table.name.value.eq_ignore_ascii_case("dual")
-                || table.database.as_ref().is_some_and(|name| SMALL.contains(&name.value.to_lowercase().as_str()))
+                || table
+                    .database
+                    .as_ref()
+                    .is_some_and(|name| SYSTEM_DATABASES.contains(&name.value.to_lowercase().as_str()))
         };
-        if reach == Reach::Some || !matters || tables.iter().all(small) || unit.keeps_version(dml) {
+        if reach == Reach::Some || !matters || tables.iter().all(small) || unit.records_schema_version(dml) {
             continue;
         }
         if file.changes_nothing(unit)
@@ -71,7 +74,7 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
         }
         let severity = match (reach, rows) {
             (Reach::All, Some(rows)) if rows >= MANY_ROWS => Severity::Error,
-            (_, None) if tables.iter().all(|table| file.is_listed(table)) => Severity::Info,
+            (_, None) if tables.iter().all(|table| file.has_only_literal_rows(table)) => Severity::Info,
             (Reach::All, _) | (_, Some(_)) => Severity::Warning,
             _ => Severity::Info,
         };

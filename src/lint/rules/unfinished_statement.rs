@@ -3,7 +3,7 @@
 use crate::lint::{Group, ParsedFile, Rule, Severity, Sink};
 
 pub(super) const RULE: Rule = Rule::new("unfinished-statement", Group::Migration, Severity::Error)
-    .on_the_way_down()
+    .also_for_down_migrations()
     .page(include_str!("../../../docs/rules/unfinished-statement.md"))
     .check(check);
 

@@ -4,7 +4,7 @@
 //! Where a primary key only gets a column that the file has added, this is a note: the old key usually prevented the same
 //! duplicates.
 
-use super::cluster_stall::or_copies;
+use super::cluster_stall::possible_copy_note;
 use super::join_alters::with_key_dropped;
 use crate::ddl::Moves;
 use crate::ddl::ast::{Body, Clause, ColumnKey, Ident, KeyType, ObjectName, Operation};
@@ -95,10 +95,10 @@ fn report(file: &ParsedFile<'_>, unit: &Unit<'_>, key: &AddedKey<'_>, sink: &mut
             };
             format!(
                 " To find out, the server {work} while every write of the cluster waits.{} {wait}",
-                or_copies(file, unit)
+                possible_copy_note(file, unit)
             )
         });
-        let unless = replaces(unit, key).map_or(String::new(), |name| {
+        let unless = recreated_key(unit, key).map_or(String::new(), |name| {
             format!(" They cannot if {} is unique on the same columns today.", quoted(name))
         });
         let or_null = if nulls.is_some() { ", or if one of them is NULL" } else { "" };
@@ -112,7 +112,10 @@ fn report(file: &ParsedFile<'_>, unit: &Unit<'_>, key: &AddedKey<'_>, sink: &mut
     let again = is_primary && file.done_before(unit, NameChange::DropsPrimaryKey, &key.table.name);
     questions.iter_mut().for_each(|question| question.late &= !again);
     if again
-        && key.columns.iter().any(|column| file.column_before(unit, NameChange::MakesColumn, key.table, &column.value))
+        && key
+            .columns
+            .iter()
+            .any(|column| file.column_done_before(unit, NameChange::MakesColumn, key.table, &column.value))
     {
         // Before the file the column is not there to be asked.
         questions.clear();
@@ -131,7 +134,7 @@ fn report(file: &ParsedFile<'_>, unit: &Unit<'_>, key: &AddedKey<'_>, sink: &mut
 }
 
 /// The key that the statement drops and makes again, where its current form is unknown.
-fn replaces<'u>(unit: &Unit<'_>, key: &AddedKey<'u>) -> Option<&'u Ident> {
+fn recreated_key<'u>(unit: &Unit<'_>, key: &AddedKey<'u>) -> Option<&'u Ident> {
     let Operation::AddKey(new) = &key.clause?.operation else { return None };
     let name = new.written_name().filter(|_| unit.before.is_none())?;
     let drops = |operation: &Operation| matches!(operation, Operation::DropKey { name: old, .. } if same_name(&old.value, &name.value));
@@ -141,7 +144,7 @@ fn replaces<'u>(unit: &Unit<'_>, key: &AddedKey<'u>) -> Option<&'u Ident> {
 #[cfg(test)]
 mod tests {
     use crate::lint::Severity;
-    use crate::lint::testing::{found, known_finds, lint_finds, lint_ok};
+    use crate::lint::testing::{found, lint_finds, lint_finds_with_schema, lint_ok};
 
     const RULE: &str = "unique-on-existing-data";
 
@@ -152,7 +155,7 @@ mod tests {
         assert_eq!(lint_finds("ALTER IGNORE TABLE t ADD UNIQUE (a)", RULE).severity, Severity::Error);
         lint_finds("CREATE UNIQUE INDEX a ON t (a)", RULE);
         let table = "CREATE TABLE t (id INT PRIMARY KEY, a INT NULL)";
-        let nulls = known_finds(table, "ALTER TABLE t DROP PRIMARY KEY, ADD PRIMARY KEY (a)", RULE);
+        let nulls = lint_finds_with_schema(table, "ALTER TABLE t DROP PRIMARY KEY, ADD PRIMARY KEY (a)", RULE);
         assert!(nulls.help.unwrap().ends_with("SELECT `id` FROM `t` WHERE `a` IS NULL LIMIT 5;"));
     }
 

@@ -7,7 +7,7 @@ use crate::lint::{Group, ParsedFile, Problem, Rule, Severity, Sink};
 use crate::migration::Cause;
 
 pub(super) const RULE: Rule = Rule::new("unreadable", Group::Migration, Severity::Error)
-    .on_the_way_down()
+    .also_for_down_migrations()
     .page(include_str!("../../../docs/rules/unreadable.md"))
     .check(check);
 

@@ -3,5 +3,5 @@
 use crate::lint::{Group, Rule, Severity};
 
 pub(crate) const RULE: Rule = Rule::new("unused-ignore", Group::Lint, Severity::Warning)
-    .on_the_way_down()
+    .also_for_down_migrations()
     .page(include_str!("../../../docs/rules/unused-ignore.md"));

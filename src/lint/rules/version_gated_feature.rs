@@ -4,10 +4,10 @@
 //! series have it. Without it, only features that are younger than the oldest maintained series (10.6), or that no MariaDB has,
 //! are reported.
 
-use super::known_server_bug::named;
+use super::known_server_bug::version_label;
 use crate::ddl::ast::{Body, KeyDef, Operation};
 use crate::ddl::knowledge::{Feature, features};
-use crate::lint::context::OLDEST;
+use crate::lint::context::OLDEST_MAINTAINED_VERSION;
 use crate::lint::{Group, ParsedFile, Rule, Severity, Sink, Unit};
 use crate::quirk::Quirk;
 use crate::sql::ServerVersion;
@@ -18,7 +18,7 @@ pub(super) const RULE: Rule = Rule::new("version-gated-feature", Group::Migratio
     .check(check);
 
 /// The first stable release of a series has at most this number.
-const STABLE: u16 = 4;
+const MAX_FIRST_STABLE_PATCH: u16 = 4;
 
 fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
     for unit in &file.units {
@@ -33,20 +33,22 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
             };
             match file.context.version {
                 // The exact release of the series was not given; some releases lack features that were added late.
-                Some(version) if version.is_series() && version.series() == since.series() && since.patch <= STABLE => {
-                }
+                Some(version)
+                    if version.is_series()
+                        && version.series() == since.series()
+                        && since.patch <= MAX_FIRST_STABLE_PATCH => {}
                 Some(version) if version.is_series() && version.series() == since.series() => {
                     sink.report(range, format!("Releases before {since} have no {name}; they fail here."))
                         .severity(Severity::Warning);
                 }
                 Some(version) if version < since => {
-                    let text = format!("MariaDB {} has no {name}: it came with {since}.", named(version));
+                    let text = format!("MariaDB {} has no {name}: it came with {since}.", version_label(version));
                     let report = sink.report(range, text);
                     if let Some(instead) = instead {
                         report.help(format!("Write {instead}"));
                     }
                 }
-                None if since > OLDEST => {
+                None if since > OLDEST_MAINTAINED_VERSION => {
                     let keep = if unit.dml().is_some() { "" } else { " and keep another schema" };
                     let message = format!("{name} needs MariaDB {since}; older nodes of the cluster fail here{keep}.");
                     sink.report(range, message)
@@ -81,13 +83,13 @@ fn keys<'u>(unit: &'u Unit<'_>) -> Box<dyn Iterator<Item = &'u KeyDef> + 'u> {
 
 #[cfg(test)]
 mod tests {
-    use crate::lint::testing::{known_finds, lint_finds, lint_ok};
+    use crate::lint::testing::{lint_finds, lint_finds_with_schema, lint_ok};
 
     #[test]
     fn one_table_has_no_alias_in_an_old_delete() {
         let table = "CREATE TABLE t (id INT PRIMARY KEY)";
         for sql in ["DELETE FROM t a WHERE a.id = 1", "DELETE IGNORE FROM d.t AS a WHERE a.id = 1"] {
-            let found = known_finds(table, sql, "version-gated-feature");
+            let found = lint_finds_with_schema(table, sql, "version-gated-feature");
             assert!(found.help.unwrap().starts_with("Write DELETE a FROM "), "{sql}");
         }
         lint_ok(

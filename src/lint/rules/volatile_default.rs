@@ -49,7 +49,7 @@ fn check(file: &ParsedFile<'_>, sink: &mut Sink) {
                     .help("Add the column with a constant or NULL, and set this default in a second statement.");
             }
             Some(DefaultValue::Expression(expr)) if expr.facts.is_volatile() => {
-                let severity = if expr.facts.is_moment() { Severity::Warning } else { Severity::Error };
+                let severity = if expr.facts.is_volatile_by_clock_only() { Severity::Warning } else { Severity::Error };
                 differs(sink, expr.span, severity);
             }
             _ if column.auto_increment && own().is_some() => differs(sink, column.span, Severity::Error),

@@ -24,7 +24,7 @@ pub(crate) fn script_config(path: &str, text: &str, reading: &Reading) -> Script
         if line.is_empty() || line.starts_with(['#', '!']) {
             continue;
         }
-        if let Err((cause, why)) = config.take(line, text, reading) {
+        if let Err((cause, why)) = config.apply_setting(line, text, reading) {
             config.fault.get_or_insert(Obstacle::new(0..0, cause, format!("Line {} of {path}.conf {why}", number + 1)));
         }
     }
@@ -32,7 +32,7 @@ pub(crate) fn script_config(path: &str, text: &str, reading: &Reading) -> Script
 }
 
 impl ScriptConfig {
-    fn take(&mut self, line: &str, text: &str, reading: &Reading) -> Result<(), (Cause, String)> {
+    fn apply_setting(&mut self, line: &str, text: &str, reading: &Reading) -> Result<(), (Cause, String)> {
         let (key, value) = line.split_once(['=', ':']).map_or((line, ""), |(key, value)| (key.trim(), value.trim()));
         let unknown =
             || (Cause::Text, format!("is not understood: `{key}` may decide what runs. Correct or remove it."));

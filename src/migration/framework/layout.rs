@@ -61,15 +61,21 @@ pub(crate) struct Rollback {
     pub(crate) missing: Vec<Obstacle>,
 }
 
-const MAY_BE_DOWN: &str = "This comment may begin the down migration, and statements stand after it. If they undo the change, write \
+const POSSIBLE_DOWN_MARK: &str = "This comment may begin the down migration, and statements stand after it. If they undo the change, write \
                            `-- migrate:down` in its place. If they belong to the change, add `--framework plain`.";
-const MISSPELT: &str = "This comment may be meant to begin the down migration, but it is not the mark of the file's framework. Write \
+const MISSPELT_DOWN_MARK: &str = "This comment may be meant to begin the down migration, but it is not the mark of the file's framework. Write \
                         that mark, or another comment.";
-const TWO_FRAMEWORKS: &str = "This mark is not of the framework that the file's name or first mark shows, and the two disagree on \
+const CONFLICTING_FRAMEWORK_MARK: &str = "This mark is not of the framework that the file's name or first mark shows, and the two disagree on \
                               what runs. Name the framework: `--framework NAME`.";
 
 impl Layout {
-    pub(crate) fn begin(&mut self, line: Range<usize>, direction: Direction, repeats: bool, doubt: Option<Obstacle>) {
+    pub(crate) fn begin_section(
+        &mut self,
+        line: Range<usize>,
+        direction: Direction,
+        repeats: bool,
+        doubt: Option<Obstacle>,
+    ) {
         self.turns.push((line.clone(), Turn::Own(Section { start: line.start, direction, repeats, doubt })));
     }
 
@@ -91,14 +97,14 @@ impl Layout {
             sections.push(match turn {
                 Turn::Own(section) => section.clone(),
                 Turn::Foreign(other) if *other != direction => {
-                    Section { direction: *other, ..doubt(Cause::Text, TWO_FRAMEWORKS) }
+                    Section { direction: *other, ..doubt(Cause::Text, CONFLICTING_FRAMEWORK_MARK) }
                 }
                 Turn::Words(other) if is_between(line.start) => {
                     by_words |= *other == Direction::Down;
                     next(*other, None)
                 }
                 Turn::MayBeDown if direction == Direction::Up && is_between(line.start) => {
-                    doubt(Cause::Guess, if is_marked { MISSPELT } else { MAY_BE_DOWN })
+                    doubt(Cause::Guess, if is_marked { MISSPELT_DOWN_MARK } else { POSSIBLE_DOWN_MARK })
                 }
                 _ => continue,
             });
@@ -115,7 +121,7 @@ impl Rollback {
         for range in &self.texts {
             bytes[range.clone()].copy_from_slice(&text.as_bytes()[range.clone()]);
         }
-        cut(&mut bytes, &self.cuts);
+        write_delimiters(&mut bytes, &self.cuts);
         String::from_utf8(bytes).unwrap_or_default()
     }
 }
@@ -125,7 +131,7 @@ pub(crate) const BREAKPOINT: &str = "--> statement-breakpoint";
 
 /// The text with what only a framework understands blanked out, so that the rest reads as SQL. A delimiter stands in the
 /// place of lines at which a framework begins something new.
-pub(crate) fn code<'a>(text: &'a str, cuts: &[Cut], blank: &[Range<usize>]) -> Cow<'a, str> {
+pub(crate) fn plain_sql<'a>(text: &'a str, cuts: &[Cut], blank: &[Range<usize>]) -> Cow<'a, str> {
     let breakpoints: Vec<usize> = memchr::memmem::find_iter(text.as_bytes(), BREAKPOINT).collect();
     if cuts.is_empty() && blank.is_empty() && breakpoints.is_empty() {
         return Cow::Borrowed(text);
@@ -138,12 +144,12 @@ pub(crate) fn code<'a>(text: &'a str, cuts: &[Cut], blank: &[Range<usize>]) -> C
         bytes[start..start + BREAKPOINT.len()].fill(b' ');
         bytes[start] = b';';
     }
-    cut(&mut bytes, cuts);
+    write_delimiters(&mut bytes, cuts);
     // Whole characters were replaced, so this is still UTF-8.
     String::from_utf8(bytes).map_or(Cow::Borrowed(text), Cow::Owned)
 }
 
-fn cut(bytes: &mut [u8], cuts: &[Cut]) {
+fn write_delimiters(bytes: &mut [u8], cuts: &[Cut]) {
     let mut in_force = ";";
     for (line, delimiter) in cuts {
         let place = &mut bytes[line.clone()];

@@ -31,7 +31,7 @@ impl Line<'_> {
     }
 
     /// Whether it goes on without a space (`--changeset`, `-----`). Frameworks drop such a line; a server would read two minus signs.
-    pub(crate) fn is_glued(&self) -> bool {
+    pub(crate) fn lacks_space_after_dashes(&self) -> bool {
         let next = self.text.strip_prefix("--").and_then(|rest| rest.chars().next());
         // `5\n--3` is a sum.
         next.is_some_and(|next| !next.is_whitespace() && !next.is_ascii_digit() && !matches!(next, '(' | '@' | '.'))
@@ -71,7 +71,7 @@ fn find_quoted(text: &str, dialect: Dialect, lines: &mut [Line<'_>]) {
         }
         line.is_quoted = last.start < line.start && line.start < last.end;
         // A glued comment may hold an apostrophe, so reading begins anew after it.
-        if line.is_glued() && !line.is_quoted {
+        if line.lacks_space_after_dashes() && !line.is_quoted {
             from = line.span().end;
             (lexer, last) = (Lexer::new(&text[from..], dialect), from..from);
         }
@@ -80,10 +80,12 @@ fn find_quoted(text: &str, dialect: Dialect, lines: &mut [Line<'_>]) {
 
 /// Where a line comment holds what an editor shows as the end of a line, with text after it. A server reads on to the next LF, and
 /// so takes that text for a part of the comment.
-pub(crate) fn false_end(text: &str, lines: &[Line<'_>], dialect: Dialect) -> Option<Range<usize>> {
-    const ENDS: [char; 3] = ['\r', '\u{2028}', '\u{2029}'];
+pub(crate) fn false_comment_end(text: &str, lines: &[Line<'_>], dialect: Dialect) -> Option<Range<usize>> {
+    const FALSE_LINE_ENDS: [char; 3] = ['\r', '\u{2028}', '\u{2029}'];
     let is_alone = |at: usize| text.as_bytes().get(at + 1) != Some(&b'\n');
-    if !memchr::memchr_iter(b'\r', text.as_bytes()).any(is_alone) && !text.contains(ENDS[1]) && !text.contains(ENDS[2])
+    if !memchr::memchr_iter(b'\r', text.as_bytes()).any(is_alone)
+        && !text.contains(FALSE_LINE_ENDS[1])
+        && !text.contains(FALSE_LINE_ENDS[2])
     {
         return None;
     }
@@ -91,7 +93,7 @@ pub(crate) fn false_end(text: &str, lines: &[Line<'_>], dialect: Dialect) -> Opt
     let comments = comments.filter(|span| text[span.clone()].starts_with("--") || text[span.clone()].starts_with('#'));
     let glued = lines.iter().filter(|line| !line.is_quoted).map(Line::span);
     let end = |span: Range<usize>| {
-        let (at, end) = text[span.clone()].trim_end().match_indices(ENDS).next()?;
+        let (at, end) = text[span.clone()].trim_end().match_indices(FALSE_LINE_ENDS).next()?;
         Some(span.start + at..span.start + at + end.len())
     };
     comments.chain(glued).filter_map(end).min_by_key(|span| span.start)

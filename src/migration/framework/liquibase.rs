@@ -9,13 +9,13 @@ use super::lines::Line;
 use super::{Evidence, marks};
 use crate::migration::{Cause, Direction, Obstacle};
 
-const BY_LIQUIBASE: &str = "Let Liquibase print the SQL (`liquibase update-sql`), and apply that.";
+const USE_UPDATE_SQL_ADVICE: &str = "Let Liquibase print the SQL (`liquibase update-sql`), and apply that.";
 const NO_ROLLBACK: &str =
     "This changeset has no `--rollback`. Add one; `--rollback empty` says that nothing is to be undone.";
-const ELSEWHERE: &str = "Another changeset undoes this one. Let Liquibase print the SQL (`liquibase rollback-sql`), \
+const ROLLBACK_IN_OTHER_CHANGESET: &str = "Another changeset undoes this one. Let Liquibase print the SQL (`liquibase rollback-sql`), \
                          and apply that.";
 const MALFORMED: &str = "This is no mark that Liquibase takes, so it is not clear which statements run. Correct it.";
-const BEFORE_FIRST: &str = "Statements stand before the first changeset, and Liquibase would skip them. Begin the file with \
+const SQL_BEFORE_FIRST_CHANGESET: &str = "Statements stand before the first changeset, and Liquibase would skip them. Begin the file with \
                             `--liquibase formatted sql`, or add `--framework plain`.";
 
 /// Whether a line is the one that begins a changelog.
@@ -75,16 +75,17 @@ impl Changeset {
         let (_, after_author) = rest.split_once(':').filter(|_| rest.starts_with(char::is_whitespace))?;
         let mut changeset = Self { line, ..Self::default() };
         for word in words(after_author).get(1..)? {
-            if let Err((cause, why)) = changeset.take(word) {
+            if let Err((cause, why)) = changeset.apply_attribute(word) {
                 changeset.doubt.get_or_insert(Obstacle::new(changeset.line.clone(), cause, why));
             }
         }
         Some(changeset)
     }
 
-    fn take(&mut self, word: &str) -> Result<(), (Cause, String)> {
-        let unknown =
-            |cause| (cause, format!("The attribute `{word}` of this changeset is not understood. {BY_LIQUIBASE}"));
+    fn apply_attribute(&mut self, word: &str) -> Result<(), (Cause, String)> {
+        let unknown = |cause| {
+            (cause, format!("The attribute `{word}` of this changeset is not understood. {USE_UPDATE_SQL_ADVICE}"))
+        };
         let (key, value) = word.split_once(':').unwrap_or((word, ""));
         let value = value.trim_matches('"');
         // A value from elsewhere is no mistake.
@@ -105,7 +106,7 @@ impl Changeset {
             "runwith" if value.eq_ignore_ascii_case("jdbc") => {}
             "context" | "contexts" | "contextfilter" | "labels" | "runwith" | "runwithspoolfile" => {
                 let why = format!(
-                    "Only Liquibase knows whether and how this changeset runs: it has `{word}`. {BY_LIQUIBASE}"
+                    "Only Liquibase knows whether and how this changeset runs: it has `{word}`. {USE_UPDATE_SQL_ADVICE}"
                 );
                 return Err((Cause::Condition, why));
             }
@@ -116,10 +117,10 @@ impl Changeset {
         Ok(())
     }
 
-    fn end(self, layout: &mut Layout, of_all: Option<&Obstacle>) {
+    fn add_to_layout(self, layout: &mut Layout, of_all: Option<&Obstacle>) {
         let direction = if self.is_skipped { Direction::Elsewhere } else { Direction::Up };
         let doubt = self.doubt.or_else(|| of_all.cloned()).filter(|_| !self.is_skipped);
-        layout.begin(self.line.clone(), direction, self.repeats, doubt);
+        layout.begin_section(self.line.clone(), direction, self.repeats, doubt);
         let or_usual = |delimiter: Option<String>| (self.line.clone(), delimiter.unwrap_or_else(|| ";".to_owned()));
         layout.cuts.push(or_usual(self.delimiter));
         layout.rollback.cuts.push(or_usual(self.rollback_delimiter));
@@ -135,7 +136,7 @@ impl Changeset {
             return;
         }
         if written.starts_with("changeset") {
-            layout.rollback.missing.push(Obstacle::new(sql.clone(), Cause::Text, ELSEWHERE));
+            layout.rollback.missing.push(Obstacle::new(sql.clone(), Cause::Text, ROLLBACK_IN_OTHER_CHANGESET));
         }
         layout.rollback.texts.push(sql);
     }
@@ -189,11 +190,14 @@ pub(crate) fn layout(text: &str, lines: &[Line<'_>], evidence: Evidence) -> Layo
         let Some((word, rest)) = directive(line).filter(|_| !is_ignored(&layout, line.start)) else { continue };
         let span = line.span();
         let fault = |why: &str| Obstacle::new(span.clone(), Cause::Text, why);
-        let condition = |what: &str| Obstacle::new(span.clone(), Cause::Condition, format!("{what} {BY_LIQUIBASE}"));
+        let condition =
+            |what: &str| Obstacle::new(span.clone(), Cause::Condition, format!("{what} {USE_UPDATE_SQL_ADVICE}"));
         match word.as_str() {
-            "changeset" if line.is_quoted => layout.faults.push(fault(marks::QUOTED)),
+            "changeset" if line.is_quoted => layout.faults.push(fault(marks::QUOTED_MARK)),
             "changeset" => match Changeset::read(span.clone(), rest) {
-                Some(next) => open.replace(next).into_iter().for_each(|done| done.end(&mut layout, of_all.as_ref())),
+                Some(next) => {
+                    open.replace(next).into_iter().for_each(|done| done.add_to_layout(&mut layout, of_all.as_ref()))
+                }
                 None => layout.faults.push(fault(MALFORMED)),
             },
             "ignorelines" => match ignored(text, &lines[number..], rest) {
@@ -212,7 +216,7 @@ pub(crate) fn layout(text: &str, lines: &[Line<'_>], evidence: Evidence) -> Layo
             "include" | "includeall" if rest.contains("file:") || rest.contains("path:") => {
                 layout.faults.push(condition("This line includes other files."));
             }
-            "property" => property(rest, &mut layout),
+            "property" => record_property(rest, &mut layout),
             _ => {}
         }
     }
@@ -220,11 +224,13 @@ pub(crate) fn layout(text: &str, lines: &[Line<'_>], evidence: Evidence) -> Layo
     let (direction, doubt) = match (&open, evidence) {
         (None, Evidence::Header) => (Direction::Up, Some(Obstacle::new(0..0, Cause::Text, NO_CHANGESET))),
         (None, _) => (Direction::Up, of_all.clone()),
-        (Some(_), Evidence::Marks) => (Direction::Up, Some(Obstacle::new(0..0, Cause::Text, BEFORE_FIRST))),
+        (Some(_), Evidence::Marks) => {
+            (Direction::Up, Some(Obstacle::new(0..0, Cause::Text, SQL_BEFORE_FIRST_CHANGESET)))
+        }
         (Some(_), _) => (Direction::Elsewhere, None),
     };
-    open.into_iter().for_each(|done| done.end(&mut layout, of_all.as_ref()));
-    layout.begin(0..0, direction, false, doubt);
+    open.into_iter().for_each(|done| done.add_to_layout(&mut layout, of_all.as_ref()));
+    layout.begin_section(0..0, direction, false, doubt);
     layout.turns.rotate_right(1);
     let foreign = lines.iter().filter(|line| !line.is_quoted && evidence != Evidence::Setting);
     layout.turns.extend(foreign.filter_map(|line| match marks::read(line)? {
@@ -252,7 +258,7 @@ fn ignored(text: &str, lines: &[Line<'_>], argument: &str) -> Option<Range<usize
 }
 
 /// Notes `--property name:N value:V`. The first value of a name counts. One that depends on a context must be given.
-fn property(rest: &str, layout: &mut Layout) {
+fn record_property(rest: &str, layout: &mut Layout) {
     let rest = rest.replace(": ", ":");
     let (mut name, mut value, mut is_certain) = (None, None, true);
     for (key, written) in rest.split_whitespace().map(|word| word.split_once(':').unwrap_or((word, ""))) {

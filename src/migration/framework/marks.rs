@@ -30,9 +30,9 @@ pub(crate) enum Mark {
     Unknown,
 }
 
-const UNKNOWN: &str = "This migration mark is unknown, so it is not clear which statements run. Correct it. If it is an ordinary \
+const UNKNOWN_MARK: &str = "This migration mark is unknown, so it is not clear which statements run. Correct it. If it is an ordinary \
                        comment, add `--framework plain`.";
-pub(super) const QUOTED: &str = "This migration mark stands within a quote or a block comment, and the framework would divide the \
+pub(super) const QUOTED_MARK: &str = "This migration mark stands within a quote or a block comment, and the framework would divide the \
                                  file there. Close what is open before it, or remove it.";
 
 /// The mark that a line is, and whose.
@@ -95,17 +95,19 @@ pub(crate) fn layout(
     let (has_up, has_down) = (has(Direction::Up), has(Direction::Down));
     let mut layout = Layout::default();
     match (up_mark(framework), framework) {
-        (None, _) => layout.begin(0..0, direction, repeats, None),
+        (None, _) => layout.begin_section(0..0, direction, repeats, None),
         // These skip what stands before their first mark.
-        (_, Framework::SqlMigrate | Framework::Play) if has_up => layout.begin(0..0, Direction::Elsewhere, false, None),
+        (_, Framework::SqlMigrate | Framework::Play) if has_up => {
+            layout.begin_section(0..0, Direction::Elsewhere, false, None)
+        }
         // People part their files with this mark alone.
-        (_, Framework::Dbmate) if !has_up && has_down => layout.begin(0..0, Direction::Up, false, None),
+        (_, Framework::Dbmate) if !has_up && has_down => layout.begin_section(0..0, Direction::Up, false, None),
         (Some(mark), _) => {
             let why = format!(
                 "The file is read as {}'s, and statements stand before `{mark}`. Write that mark first.",
                 framework.title()
             );
-            layout.begin(0..0, Direction::Up, false, Some(Obstacle::new(0..0, Cause::Text, why)));
+            layout.begin_section(0..0, Direction::Up, false, Some(Obstacle::new(0..0, Cause::Text, why)));
         }
     }
     let reads_words = framework == Framework::Comments || evidence == Evidence::None;
@@ -113,25 +115,25 @@ pub(crate) fn layout(
     for (line, mark) in marks {
         let span = line.span();
         match mark {
-            Some((owner, mark)) if owner == framework => follow(&mut layout, line, mark, text.len()),
+            Some((owner, mark)) if owner == framework => apply_mark(&mut layout, line, mark, text.len()),
             _ if line.is_quoted => {}
             Some((_, Mark::Turn(way))) if evidence != Evidence::Setting => {
                 layout.turns.push((span, Turn::Foreign(way)))
             }
-            None if reads_words => layout.turns.extend(in_words(line).map(|turn| (span, turn))),
-            None if lacks_down && matches!(in_words(line), Some(Turn::Words(Direction::Down))) => {
+            None if reads_words => layout.turns.extend(turn_in_plain_words(line).map(|turn| (span, turn))),
+            None if lacks_down && matches!(turn_in_plain_words(line), Some(Turn::Words(Direction::Down))) => {
                 layout.turns.push((span, Turn::MayBeDown));
             }
             _ => {}
         }
     }
     if lacks_down && let Some(span) = misplaced_down(framework, text) {
-        layout.faults.push(Obstacle::new(span, Cause::Text, MISPLACED));
+        layout.faults.push(Obstacle::new(span, Cause::Text, MISPLACED_DOWN_MARK));
     }
     layout
 }
 
-const MISPLACED: &str =
+const MISPLACED_DOWN_MARK: &str =
     "This mark begins the down migration only on a line of its own, after `-- `. Here all that follows would run.";
 
 /// Where the words of the down mark stand in a text that has no such mark: after a statement, or in another kind of comment.
@@ -153,14 +155,14 @@ const fn up_mark(framework: Framework) -> Option<&'static str> {
     })
 }
 
-fn follow(layout: &mut Layout, line: &Line<'_>, mark: Mark, length: usize) {
+fn apply_mark(layout: &mut Layout, line: &Line<'_>, mark: Mark, length: usize) {
     let span = line.span();
     match mark {
         Mark::Harmless => {}
-        _ if line.is_quoted => layout.faults.push(Obstacle::new(span, Cause::Text, QUOTED)),
-        Mark::Unknown => layout.faults.push(Obstacle::new(span, Cause::Text, UNKNOWN)),
+        _ if line.is_quoted => layout.faults.push(Obstacle::new(span, Cause::Text, QUOTED_MARK)),
+        Mark::Unknown => layout.faults.push(Obstacle::new(span, Cause::Text, UNKNOWN_MARK)),
         Mark::Turn(way) => {
-            layout.begin(span.clone(), way, false, None);
+            layout.begin_section(span.clone(), way, false, None);
             layout.cuts.push((span, ";".to_owned()));
         }
         Mark::Boundary => layout.cuts.push((span, ";".to_owned())),
@@ -192,7 +194,7 @@ const FILLERS: &[&str] = &[
 ];
 
 /// A comment that is made of nothing but a word for a direction, or that begins with one for the way back.
-fn in_words(line: &Line<'_>) -> Option<Turn> {
+fn turn_in_plain_words(line: &Line<'_>) -> Option<Turn> {
     let lower = line.text.starts_with("--").then(|| line.words())?;
     let mut direction = None;
     let mut others = 0;

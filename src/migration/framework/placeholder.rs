@@ -55,7 +55,7 @@ impl Scene<'_> {
     /// Finds the placeholders and their values.
     pub(crate) fn placeholders(&self) -> Placeholders {
         let mut found = Placeholders::default();
-        let mut place_of = places(self.code, self.dialect);
+        let mut place_of = quoting_lookup(self.code, self.dialect);
         // Placeholders of other programs in strings and comments that have a value, and those in code, as they are written.
         let (mut quoted, mut bare, mut bare_names) = (Vec::new(), HashSet::default(), HashSet::default());
         for (span, form) in self.forms() {
@@ -120,8 +120,8 @@ impl Scene<'_> {
     fn forms(&self) -> impl Iterator<Item = (Range<usize>, Form<'_>)> {
         let text = self.text;
         let special: Vec<_> = match self.framework {
-            Framework::Play => of_play(text),
-            _ => self.layout.variables.iter().flat_map(|range| of_goose(text, range.clone())).collect(),
+            Framework::Play => play_forms(text),
+            _ => self.layout.variables.iter().flat_map(|range| goose_forms(text, range.clone())).collect(),
         };
         let mut special = special.into_iter().peekable();
         let mut usual = find(text).peekable();
@@ -146,7 +146,7 @@ pub(super) fn value_of<'v>(values: &'v BTreeMap<String, String>, name: &str) -> 
 }
 
 /// Says of rising offsets what they stand in. The text is read only as far as it is asked about.
-fn places(code: &str, dialect: Dialect) -> impl FnMut(usize) -> Quoting {
+fn quoting_lookup(code: &str, dialect: Dialect) -> impl FnMut(usize) -> Quoting {
     let all = std::iter::once(()).flat_map(move |()| sql::split(code, &dialect).statements()).flat_map(|statement| {
         let offset = statement.offset;
         let tokens = Lexer::new(statement.text, statement.dialect).significant();
@@ -170,14 +170,14 @@ fn name_length(text: &str) -> usize {
 }
 
 /// After ENVSUB ON goose reads `$NAME`, `${NAME}` and `${NAME:-default}`, and `$$` and `\$` as a dollar sign.
-fn of_goose(text: &str, within: Range<usize>) -> Vec<(Range<usize>, Form<'_>)> {
+fn goose_forms(text: &str, within: Range<usize>) -> Vec<(Range<usize>, Form<'_>)> {
     let (mut forms, mut at) = (Vec::new(), within.start);
     while let Some(found) = text[at..within.end].find(['$', '\\']) {
         let (start, rest) = (at + found, &text[at + found..within.end]);
         let (length, form) = match rest.as_bytes() {
             [b'\\', b'\\', ..] => (2, None),
             [_, b'$', ..] => (2, Some(Form::Escape("$"))),
-            [b'$', b'{', ..] => match rest.bytes().take(LONGEST).position(|byte| byte == b'}') {
+            [b'$', b'{', ..] => match rest.bytes().take(MAX_PLACEHOLDER_LENGTH).position(|byte| byte == b'}') {
                 Some(end) => {
                     let inner = &rest[2..end];
                     let (name, operator) = inner.split_at(name_length(inner));
@@ -207,10 +207,10 @@ fn of_goose(text: &str, within: Range<usize>) -> Vec<(Range<usize>, Form<'_>)> {
 }
 
 /// No placeholder is longer, with its default.
-const LONGEST: usize = 300;
+const MAX_PLACEHOLDER_LENGTH: usize = 300;
 
 /// Play reads `;;` as a semicolon, and `$evolutions{{{name}}}` as a placeholder unless `!` stands before it.
-fn of_play(text: &str) -> Vec<(Range<usize>, Form<'_>)> {
+fn play_forms(text: &str) -> Vec<(Range<usize>, Form<'_>)> {
     const OPENING: &str = "$evolutions{{{";
     let mut forms: Vec<_> = text.match_indices(";;").map(|(at, _)| (at..at + 2, Form::Escape(";"))).collect();
     for (at, _) in text.match_indices(OPENING) {
@@ -235,7 +235,7 @@ pub(super) fn find(text: &str) -> impl Iterator<Item = (Range<usize>, &str)> {
         let (before, rest) = (&text[..brace], &text[brace + 1..]);
         if text[brace..].starts_with('%') {
             let begins_name = before.is_empty() || before.ends_with(['\n', ' ', '\t', '`', '.', '(', ',']);
-            let name = (brace >= after && begins_name).then(|| between_signs(rest)).flatten()?;
+            let name = (brace >= after && begins_name).then(|| name_between_percents(rest)).flatten()?;
             let since = &before[counted..];
             let line = since.rfind('\n').map_or(since, |end| &since[end..]);
             is_open = (is_open && line.len() == since.len()) ^ (line.matches('\'').count() % 2 == 1);
@@ -270,7 +270,7 @@ pub(super) fn find(text: &str) -> impl Iterator<Item = (Range<usize>, &str)> {
 }
 
 /// `PREFIX%`: capital letters, which no calculation with `%` has on both sides of it.
-fn between_signs(rest: &str) -> Option<&str> {
+fn name_between_percents(rest: &str) -> Option<&str> {
     let length = rest.bytes().take(65).position(|byte| !byte.is_ascii_uppercase() && byte != b'_')?;
     (length > 2 && rest[length..].starts_with('%')).then_some(&rest[..length])
 }

@@ -1,7 +1,7 @@
 //! The two clauses that give ALTER TABLE the keys of other tables. The server skips both.
 
 use super::conditions::{can_open, has_foreign_key, table_has};
-use super::form::{ABSENT, Spelling, Trial, inserted, joined, replaced_default};
+use super::form::{ABSENT_NAME, Spelling, Trial, insert_at_offsets, join_per_table, replaced_default};
 use crate::ddl::ast::{AlterTable, Operation};
 use crate::ordering::graph::{TableGraph, Tables};
 use crate::ordering::statement::Ddl;
@@ -12,34 +12,40 @@ impl TableGraph {
     pub(super) fn alter(&self, ddl: &Ddl, alter: &AlterTable, unordered: &Tables, is_own: bool) -> Option<Spelling> {
         // Beside a new index, a skipped foreign key would make the server copy the table. Offline, no name of one is sure.
         if !alter.operations().any(|it| may_add_index(ddl, it)) && !self.server.ignores_databases {
-            if is_own && let Some(key) = moved_foreign_key(alter) {
-                return self.by_foreign_key(ddl, alter, key, unordered);
+            if is_own && let Some(key) = added_or_dropped_foreign_key(alter) {
+                return self.spell_with_foreign_key(ddl, alter, key, unordered);
             }
             let table = ddl.name(&alter.table);
             let mut names = self.foreign_keys.iter().filter(|key| key.child == table).map(|key| &key.name);
             if let Some(key) = names.find(|name| !name.is_empty() && name.is_ascii()) {
-                return Some(self.by_foreign_key(ddl, alter, key, unordered)?.provided(has_foreign_key(&table, key)));
+                return Some(
+                    self.spell_with_foreign_key(ddl, alter, key, unordered)?
+                        .with_precondition(has_foreign_key(&table, key)),
+                );
             }
         }
-        (!Quirk::LosesTableList.is_in(self.server.dialect.version)).then(|| self.by_column(ddl, alter, unordered))?
+        (!Quirk::LosesTableList.is_in(self.server.dialect.version))
+            .then(|| self.spell_with_skipped_column(ddl, alter, unordered))?
     }
 
     /// Repeats the name of one of the table's foreign keys under IF NOT EXISTS. That gives keys on every server, and
     /// does not open the other tables.
-    fn by_foreign_key(&self, ddl: &Ddl, alter: &AlterTable, key: &str, unordered: &Tables) -> Option<Spelling> {
+    fn spell_with_foreign_key(&self, ddl: &Ddl, alter: &AlterTable, key: &str, unordered: &Tables) -> Option<Spelling> {
         let key = quote_name(key);
-        let skipped =
-            |table: String| format!("ADD FOREIGN KEY IF NOT EXISTS {key} ({ABSENT}) REFERENCES {table} ({ABSENT})");
-        let sql = self.with_clause(ddl, alter, &joined(unordered, skipped, ", "))?;
+        let skipped = |table: String| {
+            format!("ADD FOREIGN KEY IF NOT EXISTS {key} ({ABSENT_NAME}) REFERENCES {table} ({ABSENT_NAME})")
+        };
+        let sql = self.with_clause(ddl, alter, &join_per_table(unordered, skipped, ", "))?;
         Some(
             Spelling { is_checked_late: true, ..Spelling::statement(sql, unordered.clone()) }
-                .provided(can_open(unordered)),
+                .with_precondition(can_open(unordered)),
         )
     }
 
     /// Adds a column that the server skips, after its parser has put the default's tables into the statement's list.
-    fn by_column(&self, ddl: &Ddl, alter: &AlterTable, unordered: &Tables) -> Option<Spelling> {
-        let skipped = |tables: &Tables| format!("MODIFY IF EXISTS {ABSENT} INT {} DEFAULT 0", replaced_default(tables));
+    fn spell_with_skipped_column(&self, ddl: &Ddl, alter: &AlterTable, unordered: &Tables) -> Option<Spelling> {
+        let skipped =
+            |tables: &Tables| format!("MODIFY IF EXISTS {ABSENT_NAME} INT {} DEFAULT 0", replaced_default(tables));
         // A skipped clause leaves a flag behind while the statement defines other columns. It must be one of theirs.
         let clause = match alter.operations().find(|it| matches!(it, Operation::AddColumn { .. })) {
             Some(added) => {
@@ -51,16 +57,16 @@ impl TableGraph {
         let mut spelling = Spelling::statement(self.with_clause(ddl, alter, &clause)?, unordered.clone());
         let table = ddl.name(&alter.table);
         spelling.trials.push(Trial::Clause {
-            accepted: self.server.for_first_node(&skipped(unordered)),
+            accepted: self.server.comment_for_first_node(&skipped(unordered)),
             misses_table: self
                 .server
-                .for_first_node(&skipped(&Tables::from([TableName::new(&table.database, ABSENT)]))),
+                .comment_for_first_node(&skipped(&Tables::from([TableName::new(&table.database, ABSENT_NAME)]))),
         });
         if alter.operations().any(|it| it.definition().is_some()) {
             return Some(spelling);
         }
         // A system-versioned table refuses a clause for a column before it would skip it.
-        Some(spelling.provided(table_has(&table, "table_type = 'BASE TABLE'")))
+        Some(spelling.with_precondition(table_has(&table, "table_type = 'BASE TABLE'")))
     }
 
     /// The statement with one more clause. `None` where the grammar takes none, as beside most partition clauses.
@@ -72,7 +78,7 @@ impl TableGraph {
             None if append.comma => (append.at, format!(", {clause}")),
             None => (append.at, clause.to_owned()),
         };
-        Some(inserted(&ddl.sql, [(at, self.server.for_first_node(&text))]))
+        Some(insert_at_offsets(&ddl.sql, [(at, self.server.comment_for_first_node(&text))]))
     }
 }
 
@@ -82,7 +88,7 @@ fn may_add_index(ddl: &Ddl, clause: &Operation) -> bool {
 }
 
 /// The name of a foreign key that the statement adds or drops.
-fn moved_foreign_key(alter: &AlterTable) -> Option<&str> {
+fn added_or_dropped_foreign_key(alter: &AlterTable) -> Option<&str> {
     let name = alter.operations().find_map(|clause| match clause {
         Operation::AddForeignKey(key) => key.written_name(),
         Operation::DropForeignKey { if_exists: false, name } => Some(name),

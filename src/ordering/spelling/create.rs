@@ -1,7 +1,7 @@
 //! Gives CREATE TABLE the keys of other tables, by a default that the column's own default replaces.
 
 use super::conditions::can_open;
-use super::form::{Spelling, inserted, replaced_default};
+use super::form::{Spelling, insert_at_offsets, replaced_default};
 use crate::ddl::ast::{BaseType, ColumnDef, CreateTable, DefaultValue};
 use crate::ordering::graph::{TableGraph, Tables};
 use crate::ordering::statement::Ddl;
@@ -12,8 +12,8 @@ impl TableGraph {
         let naming = replaced_default(unordered);
         match create.columns.iter().find_map(|column| second_default(ddl, column, &naming)) {
             Some((at, default)) if create.source.is_none() => {
-                let sql = inserted(&ddl.sql, [(at, self.server.for_first_node(&default))]);
-                Some(Spelling::statement(sql, unordered.clone()).provided(can_open(unordered)))
+                let sql = insert_at_offsets(&ddl.sql, [(at, self.server.comment_for_first_node(&default))]);
+                Some(Spelling::statement(sql, unordered.clone()).with_precondition(can_open(unordered)))
             }
             _ if self.tables.contains(&ddl.name(&create.table)) => None,
             // An applier may have to wait for a new table, but cannot have locked it first.

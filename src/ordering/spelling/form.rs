@@ -1,12 +1,12 @@
 //! What a spelling consists of.
 
-use super::comments::for_servers;
+use super::comments::comment_for_all_servers;
 use crate::ordering::graph::Tables;
 use crate::ordering::statement::Ddl;
 use crate::sql::{TableName, hex_text, quote_text, spliced};
 
 /// A name that no table and no column has.
-pub(super) const ABSENT: &str = "galera_schema_absent";
+pub(super) const ABSENT_NAME: &str = "galera_schema_absent";
 
 /// SQL that can stand in for a statement, and cannot hang the cluster.
 #[derive(Clone, Debug)]
@@ -70,19 +70,22 @@ impl Spelling {
         }
     }
 
-    pub(super) fn provided(mut self, condition: String) -> Self {
+    pub(super) fn with_precondition(mut self, condition: String) -> Self {
         self.trials.push(Trial::Condition(condition));
         self
     }
 
     /// Gives a single statement these settings on every server. It must begin as `written` does.
-    pub(super) fn under(mut self, written: &Ddl, settings: &str) -> Self {
+    pub(super) fn with_settings(mut self, written: &Ddl, settings: &str) -> Self {
         if let Form::Statement(sql) = &mut self.form {
             *sql = match written.tree.set_statement.last() {
                 // Of two SET STATEMENT, only the second counts.
-                Some(last) => inserted(sql, [(last.value.end, format!(" {} ", for_servers(&format!(", {settings}"))))]),
+                Some(last) => insert_at_offsets(
+                    sql,
+                    [(last.value.end, format!(" {} ", comment_for_all_servers(&format!(", {settings}"))))],
+                ),
                 // From capitals, Debezium cuts out all up to the last FOR, which may be that of FOREIGN.
-                None => format!("{} {sql}", for_servers(&format!("set statement {settings} for"))),
+                None => format!("{} {sql}", comment_for_all_servers(&format!("set statement {settings} for"))),
             };
         }
         self
@@ -100,14 +103,14 @@ impl Spelling {
 /// A default that names the tables. It is invalid, but a second DEFAULT replaces it before the server checks it.
 pub(super) fn replaced_default(tables: &Tables) -> String {
     // A join would take no more than 61 tables.
-    format!("DEFAULT ({})", joined(tables, |table| format!("SELECT 1 FROM {table}"), " UNION "))
+    format!("DEFAULT ({})", join_per_table(tables, |table| format!("SELECT 1 FROM {table}"), " UNION "))
 }
 
 /// One piece of SQL for each table, made from its quoted name.
-pub(super) fn joined(tables: &Tables, piece: impl Fn(String) -> String, between: &str) -> String {
+pub(super) fn join_per_table(tables: &Tables, piece: impl Fn(String) -> String, between: &str) -> String {
     tables.iter().map(TableName::quoted).map(piece).collect::<Vec<_>>().join(between)
 }
 
-pub(super) fn inserted<const N: usize>(sql: &str, texts: [(u32, String); N]) -> String {
+pub(super) fn insert_at_offsets<const N: usize>(sql: &str, texts: [(u32, String); N]) -> String {
     spliced(sql, texts.map(|(at, text)| (at as usize..at as usize, text))).trim_end().to_owned()
 }

@@ -42,11 +42,11 @@ mod rename;
 mod single;
 mod written_out;
 
-pub(crate) use self::comments::for_servers;
+pub(crate) use self::comments::comment_for_all_servers;
 pub(super) use self::conditions::table_has;
 pub(crate) use self::form::{Form, Spelling, Trial};
 use self::removal::Disposal;
-pub(crate) use self::removal::{AWAITING_DROP, DISCARDED};
+pub(crate) use self::removal::{AWAITING_DROP_PREFIX, DISCARDED_PREFIX};
 use super::graph::{TableGraph, Tables};
 use super::statement::Ddl;
 use crate::ddl::ast::{Body, Kind};
@@ -61,29 +61,31 @@ impl TableGraph {
             (Body::Maintenance(it), Kind::OptimizeTable) if !it.local => self.optimize(ddl),
             (Body::TruncateTable { table, .. }, _) => self.truncate(ddl, &ddl.name(table), Disposal::InToi),
             (Body::Drop(drop), Kind::DropTable) => self.drop_table(ddl, drop.if_exists, Disposal::InToi),
-            _ => self.single(ddl, unordered, is_own),
+            _ => self.spell_as_one_statement(ddl, unordered, is_own),
         }
     }
 
     /// The other tables on which the statement's spelling takes locks, or ends transactions.
     pub(crate) fn connected(&self, ddl: &Ddl) -> Tables {
         let locks = self.locks(ddl);
-        let spelling = self.renaming_away(ddl, 0).or_else(|| self.spelling(ddl, &locks.unordered, false));
+        let spelling = self.spell_as_rename_away(ddl, 0).or_else(|| self.spelling(ddl, &locks.unordered, false));
         let named = spelling.map(|spelling| spelling.named);
         &locks.connected | &named.unwrap_or_default()
     }
 
     /// InnoDB optimizes a table by a rebuild and ANALYZE.
     fn optimize(&self, ddl: &Ddl) -> Option<Spelling> {
-        const NOTE: &str = "Table does not support optimize, doing recreate + analyze instead";
+        const OPTIMIZE_RECREATE_NOTE: &str = "Table does not support optimize, doing recreate + analyze instead";
         let (mut parts, mut rows) = (Vec::new(), Vec::new());
         for table in ddl.tree.objects.iter().map(|name| ddl.name(name)) {
             let rebuilds = table_has(&table, "engine = 'InnoDB' AND NOT @@innodb_optimize_fulltext_only");
-            let alter = ddl.instead(&format!("ALTER TABLE {} FORCE", table.quoted()));
-            parts.push(self.single(&alter, &self.locks(&alter).unordered, true)?.provided(rebuilds));
+            let alter = ddl.with_other_sql(&format!("ALTER TABLE {} FORCE", table.quoted()));
+            parts.push(
+                self.spell_as_one_statement(&alter, &self.locks(&alter).unordered, true)?.with_precondition(rebuilds),
+            );
             parts.push(Spelling::plain(format!("ANALYZE TABLE {}", table.quoted())));
             let name = quote_text(&table.to_string());
-            for (kind, text) in [("note", NOTE), ("status", "OK")] {
+            for (kind, text) in [("note", OPTIMIZE_RECREATE_NOTE), ("status", "OK")] {
                 rows.push(format!(
                     "SELECT {name} AS `Table`, 'optimize' AS Op, '{kind}' AS Msg_type, '{text}' AS Msg_text"
                 ));

@@ -1,9 +1,9 @@
 //! DROP and TRUNCATE TABLE take no further names. So a RENAME, which does, first moves the table out of the appliers' way.
 
-use super::comments::for_servers;
+use super::comments::comment_for_all_servers;
 use super::conditions::{alters_instantly, table_has};
-use super::form::{Form, Spelling, joined, replaced_default};
-use super::written_out::{READS_AS_PRINTED, written_out};
+use super::form::{Form, Spelling, join_per_table, replaced_default};
+use super::written_out::{READS_AS_PRINTED, copy_definition_and_clauses};
 use crate::ddl::ast::{Body, Kind};
 use crate::ordering::graph::{TableGraph, Tables};
 use crate::ordering::statement::Ddl;
@@ -11,12 +11,12 @@ use crate::quirk::Quirk;
 use crate::sql::{TableName, quote_name};
 
 /// What the name of a table begins with between its RENAME and its DROP. `verify` reports one that is left.
-pub(crate) const DISCARDED: &str = "galera_schema_shadow_discarded_";
+pub(crate) const DISCARDED_PREFIX: &str = "galera_schema_shadow_discarded_";
 /// The same for a table that each node drops by itself.
-pub(crate) const AWAITING_DROP: &str = "galera_schema_shadow_discarded_at_";
+pub(crate) const AWAITING_DROP_PREFIX: &str = "galera_schema_shadow_discarded_at_";
 /// The settings under which a server takes an old definition, which DROP and TRUNCATE do not check. `innodb_strict_mode`
 /// must stay: a replica ignores SET STATEMENT, and gets only those settings that the binary log has for each statement.
-const LENIENT: &str =
+const LENIENT_SETTINGS: &str =
     "sql_mode = ALLOW_INVALID_DATES, check_constraint_checks = 0, foreign_key_checks = 0, sql_notes = 0";
 
 /// What becomes of a table that has been renamed away.
@@ -29,8 +29,8 @@ pub(super) enum Disposal {
 
 impl TableGraph {
     /// The spelling of a DROP or TRUNCATE TABLE that deletes no file, but leaves the rows in tables named
-    /// [`AWAITING_DROP`]. `stamp` must be a new number each time.
-    pub(crate) fn renaming_away(&self, ddl: &Ddl, stamp: u64) -> Option<Spelling> {
+    /// [`AWAITING_DROP_PREFIX`]. `stamp` must be a new number each time.
+    pub(crate) fn spell_as_rename_away(&self, ddl: &Ddl, stamp: u64) -> Option<Spelling> {
         let disposal = Disposal::OnEachNode(stamp);
         match (&ddl.tree.body, ddl.tree.kind) {
             _ if self.removed_by(ddl).is_empty() || !Quirk::RenameIfExists.is_in(self.server.dialect.version) => None,
@@ -60,23 +60,27 @@ impl TableGraph {
         let [name, empty, full] = [table, &empty, &then.spare_name(table, disposal)].map(TableName::quoted);
         let is_copied_whole =
             "engine = 'InnoDB' AND table_type = 'BASE TABLE' AND create_options NOT LIKE '%DIRECTORY%'";
-        let lenient = |sql: String| Spelling::plain(sql.clone()).under(&ddl.instead(&sql), LENIENT);
+        let lenient =
+            |sql: String| Spelling::plain(sql.clone()).with_settings(&ddl.with_other_sql(&sql), LENIENT_SETTINGS);
         let (create, corrections) = match &ddl.definition {
             Some(definition) => {
-                let (body, corrections) = written_out(definition, ddl.dialect.version)?;
-                (lenient(format!("CREATE TABLE {empty} {body}")).provided(READS_AS_PRINTED.to_owned()), corrections)
+                let (body, corrections) = copy_definition_and_clauses(definition, ddl.dialect.version)?;
+                (
+                    lenient(format!("CREATE TABLE {empty} {body}")).with_precondition(READS_AS_PRINTED.to_owned()),
+                    corrections,
+                )
             }
             None => (lenient(format!("CREATE TABLE {empty} LIKE {name}")), ddl.rounded_defaults.clone()?),
         };
         let mut parts = vec![
             on_error(&format!("BEGIN DROP TABLE IF EXISTS {empty}; RESIGNAL; END")),
-            create.provided(table_has(table, is_copied_whole)),
+            create.with_precondition(table_has(table, is_copied_whole)),
         ];
         if !corrections.is_empty() {
             parts.push(lenient(format!("ALTER TABLE {empty} {}", corrections.join(", "))));
         }
-        let swap = ddl.instead(&format!("RENAME TABLE {name} TO {full}, {empty} TO {name}"));
-        parts.push(then.single(&swap, &then.locks(&swap).unordered, true)?);
+        let swap = ddl.with_other_sql(&format!("RENAME TABLE {name} TO {full}, {empty} TO {name}"));
+        parts.push(then.spell_as_one_statement(&swap, &then.locks(&swap).unordered, true)?);
         if let Disposal::InToi = disposal {
             parts.push(Spelling::plain(format!("DROP TABLE {full}")));
         }
@@ -104,15 +108,20 @@ impl TableGraph {
         let unordered = &self.locks(ddl).unordered | &self.locks(&rename).unordered;
         // DROP TABLE leaves a view alone.
         let are_tables = dropped.iter().map(|table| table_has(table, "table_type <> 'VIEW'"));
-        let mut parts = vec![are_tables.fold(self.single(&rename, &unordered, true)?, Spelling::provided)];
+        let mut parts =
+            vec![are_tables.fold(self.spell_as_one_statement(&rename, &unordered, true)?, Spelling::with_precondition)];
         for table in discarded.iter().filter(|table| then.is_child(table)) {
             parts.push(then.drop_foreign_keys(ddl, table, &discarded)?);
         }
         if let Disposal::OnEachNode(_) = disposal {
             let with_keys = dropped.iter().filter(|table| self.is_child(table));
-            return Some(with_keys.map(alters_instantly).fold(Spelling::steps(parts, None), Spelling::provided));
+            return Some(
+                with_keys.map(alters_instantly).fold(Spelling::steps(parts, None), Spelling::with_precondition),
+            );
         }
-        let drop = |tables: &Tables| Spelling::plain(format!("DROP TABLE IF EXISTS {}", joined(tables, |it| it, ", ")));
+        let drop = |tables: &Tables| {
+            Spelling::plain(format!("DROP TABLE IF EXISTS {}", join_per_table(tables, |it| it, ", ")))
+        };
         if self.contenders_by_cascade(&dropped).is_empty() {
             // A replica that filters by table may have run the RENAME for the old names, or skipped it for the new ones.
             parts.extend([drop(&(&discarded | &dropped)), drop(&dropped)]);
@@ -127,34 +136,41 @@ impl TableGraph {
     fn drop_foreign_keys(&self, ddl: &Ddl, table: &TableName, discarded: &Tables) -> Option<Spelling> {
         let keys = self.foreign_keys.iter().filter(|key| key.child == *table);
         let clauses = Vec::from_iter(keys.map(|key| format!("DROP FOREIGN KEY {}", quote_name(&key.name))));
-        let step = ddl.instead(&format!("ALTER TABLE {} {}", table.quoted(), clauses.join(", ")));
+        let step = ddl.with_other_sql(&format!("ALTER TABLE {} {}", table.quoted(), clauses.join(", ")));
         let locks = self.locks(&step);
         let mut alter = self.with_keys(&step, &(&locks.unordered - discarded), true)?;
         // A replica that ignores the table has skipped the RENAME.
-        alter.form = Form::Statement(alter.sql().replacen("TABLE", &format!("TABLE {}", for_servers("IF EXISTS")), 1));
+        alter.form = Form::Statement(alter.sql().replacen(
+            "TABLE",
+            &format!("TABLE {}", comment_for_all_servers("IF EXISTS")),
+            1,
+        ));
         let replace = self.replace_by_stub(table, &(&locks.connected - discarded));
         Some(Spelling::steps(
-            vec![on_error(&replace.under(&step, LENIENT).as_step()), alter.under(&step, LENIENT)],
+            vec![
+                on_error(&replace.with_settings(&step, LENIENT_SETTINGS).as_step()),
+                alter.with_settings(&step, LENIENT_SETTINGS),
+            ],
             None,
         ))
     }
 
     /// Removes a table whose definition no ALTER TABLE takes. That deletes its file in TOI.
     fn replace_by_stub(&self, table: &TableName, connected: &Tables) -> Spelling {
-        let head = for_servers(&format!("CREATE OR REPLACE TABLE {} (id INT PRIMARY KEY", table.quoted()));
+        let head = comment_for_all_servers(&format!("CREATE OR REPLACE TABLE {} (id INT PRIMARY KEY", table.quoted()));
         let names = if connected.is_empty() {
             " ".to_owned()
         } else {
-            self.server.for_first_node(&replaced_default(connected))
+            self.server.comment_for_first_node(&replaced_default(connected))
         };
-        Spelling::plain(format!("{head}{names}{}", for_servers("DEFAULT 0)")))
+        Spelling::plain(format!("{head}{names}{}", comment_for_all_servers("DEFAULT 0)")))
     }
 
     /// A free name in the database of `beside`.
     fn spare_name(&self, beside: &TableName, disposal: Disposal) -> TableName {
         let prefix = match disposal {
-            Disposal::InToi => DISCARDED.to_owned(),
-            Disposal::OnEachNode(stamp) => format!("{AWAITING_DROP}{stamp}_"),
+            Disposal::InToi => DISCARDED_PREFIX.to_owned(),
+            Disposal::OnEachNode(stamp) => format!("{AWAITING_DROP_PREFIX}{stamp}_"),
         };
         let mut number = 1;
         loop {

@@ -1,7 +1,7 @@
 //! Gives RENAME TABLE the keys of other tables, by pairs that IF EXISTS skips.
 
-use super::comments::for_servers;
-use super::form::{ABSENT, Spelling, inserted, joined};
+use super::comments::comment_for_all_servers;
+use super::form::{ABSENT_NAME, Spelling, insert_at_offsets, join_per_table};
 use crate::ddl::ast::Rename;
 use crate::ordering::graph::{TableGraph, Tables};
 use crate::ordering::statement::Ddl;
@@ -29,13 +29,14 @@ impl TableGraph {
             return None;
         }
         let own = self.own_tables(ddl);
-        let mut named = self.named_by_rename(&own);
+        let mut named = self.tables_rename_must_name(&own);
         if !unordered.is_subset(&named) {
-            named = &(&self.named_by_rename(&(&own | unordered)) | unordered) - &own;
+            named = &(&self.tables_rename_must_name(&(&own | unordered)) | unordered) - &own;
         }
         let (first, last) = (&renames.first()?.from, &renames.last()?.to);
-        let absent = TableName::new(ddl.name(first).database, ABSENT).quoted();
-        let pairs = self.server.for_first_node(&joined(&named, |table| format!(", {absent} TO {table}"), ""));
+        let absent = TableName::new(ddl.name(first).database, ABSENT_NAME).quoted();
+        let pairs =
+            self.server.comment_for_first_node(&join_per_table(&named, |table| format!(", {absent} TO {table}"), ""));
         if is_own && if_exists {
             // Its own IF EXISTS stands in a comment, which must stay.
             return Some(Spelling::statement(format!("{}{}", ddl.written, pairs.trim_end()), named));
@@ -43,9 +44,9 @@ impl TableGraph {
         let if_exists = match (if_exists, self.server.ignores_databases) {
             (true, _) => String::new(),
             (false, true) => " IF EXISTS ".to_owned(),
-            (false, false) => for_servers("IF EXISTS") + " ",
+            (false, false) => comment_for_all_servers("IF EXISTS") + " ",
         };
-        let sql = inserted(&ddl.sql, [(first.span().start, if_exists), (last.span().end, pairs)]);
+        let sql = insert_at_offsets(&ddl.sql, [(first.span().start, if_exists), (last.span().end, pairs)]);
         Some(Spelling::statement(sql, named))
     }
 }

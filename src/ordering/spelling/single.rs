@@ -8,16 +8,16 @@ use crate::ordering::statement::Ddl;
 
 impl TableGraph {
     /// The statement with keys for the tables `unordered` too, such that it fails alike on all nodes if it fails.
-    pub(super) fn single(&self, ddl: &Ddl, unordered: &Tables, is_own: bool) -> Option<Spelling> {
+    pub(super) fn spell_as_one_statement(&self, ddl: &Ddl, unordered: &Tables, is_own: bool) -> Option<Spelling> {
         let spelling = self.with_keys(ddl, unordered, is_own)?;
         // A node votes with all conditions of the statement, and only the first one has notes for what it skips.
         let has_own_notes = self.server.votes_on_ddl && !spelling.named.is_empty();
-        Some(if has_own_notes { spelling.under(ddl, "sql_notes = 0") } else { spelling })
+        Some(if has_own_notes { spelling.with_settings(ddl, "sql_notes = 0") } else { spelling })
     }
 
     pub(super) fn with_keys(&self, ddl: &Ddl, unordered: &Tables, is_own: bool) -> Option<Spelling> {
         let as_alter = |sql: String| {
-            let alter = ddl.instead(&sql);
+            let alter = ddl.with_other_sql(&sql);
             self.with_keys(&alter, &self.locks(&alter).unordered, false)
         };
         match &ddl.tree.body {

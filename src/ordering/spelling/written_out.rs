@@ -12,7 +12,7 @@ const TEMPORARY_KEY: &str = "galera_schema_key";
 
 /// What follows the name in the CREATE TABLE of the copy, and the clauses of an ALTER TABLE that must follow. `None` if
 /// the copy could differ from the table, whose exact SHOW CREATE TABLE is `definition`.
-pub(super) fn written_out(definition: &str, version: ServerVersion) -> Option<(String, Vec<String>)> {
+pub(super) fn copy_definition_and_clauses(definition: &str, version: ServerVersion) -> Option<(String, Vec<String>)> {
     let Body::CreateTable(create) = parse(definition, Dialect::new(version)).body else { return None };
     // These depend on a node's time zone, or on `explicit_defaults_for_timestamp`.
     let depends_on_node = |column: &ColumnDef| match &column.default {

@@ -185,7 +185,7 @@ pub struct Analyses {
 
 impl Analysis {
     /// The SQL with which a SET or query is evaluated while planning, when the migration's own functions do not exist yet.
-    pub(crate) fn to_try(&self) -> &str {
+    pub(crate) fn trial_sql(&self) -> &str {
         self.inlined.as_deref().unwrap_or(&self.source.sql)
     }
 
@@ -206,7 +206,7 @@ impl Analysis {
     }
 
     /// The reason codes for which the server would reject the statement.
-    pub(crate) fn refusing(&self) -> Vec<String> {
+    pub(crate) fn refusal_codes(&self) -> Vec<String> {
         let written = self.judgement.refused().map(|reason| reason.code.as_str());
         self.problems.iter().map(|refusal| refusal.code.as_str()).chain(written).map(ToOwned::to_owned).collect()
     }

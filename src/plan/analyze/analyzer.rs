@@ -3,42 +3,46 @@
 use std::collections::BTreeSet;
 
 use super::data_loss;
-use super::dependents::columns;
+use super::dependents::changed_column_names;
 use super::input::Input;
 use super::name_gaps::NameGaps;
-use super::named_objects::{Procedures, databases_dropped, mentions, of_tables, others, read_by, tables_of};
+use super::named_objects::{
+    Procedures, databases_dropped, mentions, names_tables, partition_partner_tables, select_source_tables, tables_of,
+};
 use super::new_triggers::NewTriggers;
 use super::row_origin::Origins;
 use super::session_state::SessionState;
-use super::temporary_tables::in_one_session;
+use super::temporary_tables::why_temporary_refused;
 use super::time_zone::Subject;
 use super::unreplicated_settings::Local;
 use crate::ddl::ast::{Body, CreateSource, Kind, ObjectName, Operation, Scope, Statement};
 use crate::ddl::model::{Applied, Catalog, Column, Lookup};
 use crate::ddl::rewrite::safe_conversions::{is_bytes, is_text};
 use crate::ddl::{
-    Judgement, Moves, OwnValues, Reason, Rollback, ServerProfile, SplitPart, append_members, judge, own_values,
-    preparation, rollback, rolling, split, without_effect,
+    Judgement, Moves, OwnValues, Reason, Rollback, ServerProfile, SplitPart, append_members, judge, no_effect_reasons,
+    own_values, preparation, rollback, rolling, split,
 };
 use crate::dml::{Change, Name, Routine, SessionUse, Verb, change_among};
 use crate::plan::backfill::{self, Protection, RowHistory, Transactions};
 use crate::plan::estimate::work::copied_partitions;
 use crate::plan::facts::TableName;
 use crate::plan::rewrite::constant_functions::ConstantFunctions;
-use crate::plan::rewrite::create_select::{drops_duplicates, filled_apart, filled_with_rows, inherits_inexactly};
+use crate::plan::rewrite::create_select::{
+    may_insert_rows, refuse_ignore_or_replace, refuse_inexact_inheritance, split_create_and_insert,
+};
 use crate::plan::row_checks::round_trip::altered_values;
 use crate::plan::{
     AlterStep, Analysis, DataCheck, DataConcerned, Deletion, Idempotence, Job, Keeps, LateCheck, Link, MethodFacts,
     Parent, PartOf, RowChangeFacts, RowWork, Rows, RowsMet, ScratchResult, SessionStep, ShadowColumn, StatementEffect,
-    StatementRole, StatementSource, TableCopy, Values, WantedWatch, alternatives, beyond_reading, data_checks, lift_at,
-    limits, needs, role, table_copy,
+    StatementRole, StatementSource, TableCopy, Values, WantedWatch, alternatives, data_checks, limits, needs, role,
+    side_effect, table_copy, time_limit_override_offset,
 };
 use crate::sql::{Dialect, Position};
 use crate::usage::Program;
 
 impl Analysis {
     /// Records the tables, privileges and likely size of a row change.
-    fn take_rows(&mut self, change: &Change, database: Option<&str>) {
+    fn record_row_change(&mut self, change: &Change, database: Option<&str>) {
         self.effect.tables = backfill::tables(&change.named, database);
         self.effect.needs = backfill::needs(change, database);
         let changed = backfill::tables(&change.changed, database);
@@ -147,18 +151,18 @@ impl<'c> StatementAnalyzer<'c> {
         if let Some((index, reason)) = self.transactions.never_committed() {
             self.analyses[index - 1].role = StatementRole::Unsupported(reason);
         }
-        backfill::units(&mut self.analyses);
-        backfill::locked(&mut self.analyses, self.history.today());
+        backfill::group_into_transactions(&mut self.analyses);
+        backfill::fence_locked_tables(&mut self.analyses, self.history.today());
         backfill::key_gaps::fence_key_gaps(&mut self.analyses);
         backfill::trigger_gaps::protect(&mut self.analyses, &self.programs);
         self.analyses
     }
 
     /// Parses and analyzes the next statement.
-    pub(crate) fn statement(&mut self, input: Input<'_>) {
+    pub(crate) fn add_statement(&mut self, input: Input<'_>) {
         let Input { file, tenant, position, text, dialect, database, known, part_of, written: users, steps, routine } =
             input;
-        let step = |(database, sql)| self.step(&crate::ddl::parse(sql, dialect), sql, dialect, database);
+        let step = |(database, sql)| self.track_session_step(&crate::ddl::parse(sql, dialect), sql, dialect, database);
         let mut steps: Vec<SessionStep> = steps.into_iter().map(step).collect();
         let tree = crate::ddl::parse(text, dialect);
         let written = Written { file, position, text, dialect, tree: &tree, database };
@@ -175,7 +179,7 @@ impl<'c> StatementAnalyzer<'c> {
         let judged = self.apply(written, &role);
         let mut analysis = self.analyze(written, role, judged);
         // A query whose result is unused still runs, because its failure would end the migration.
-        let is_asked = || matches!(tree.kind, Kind::Query | Kind::Do) && beyond_reading(text, dialect).is_none();
+        let is_asked = || matches!(tree.kind, Kind::Query | Kind::Do) && side_effect(text, dialect).is_none();
         match analysis.role {
             StatementRole::Rows => self.follow_rows(&mut analysis, routine),
             StatementRole::Change => {
@@ -187,11 +191,13 @@ impl<'c> StatementAnalyzer<'c> {
                     // With LIMIT 0 the statement only creates the table, and a separate INSERT fills it.
                     && !text.ends_with(" LIMIT 0")
                 {
-                    self.history.filled(&analysis, query.of(text), self.catalog);
+                    self.history.record_create_select(&analysis, query.of(text), self.catalog);
                 }
             }
-            StatementRole::Session => steps.push(self.step(&tree, text, dialect, database)),
-            StatementRole::LeftOut(_) if is_asked() => steps.push(self.step(&tree, text, dialect, database)),
+            StatementRole::Session => steps.push(self.track_session_step(&tree, text, dialect, database)),
+            StatementRole::LeftOut(_) if is_asked() => {
+                steps.push(self.track_session_step(&tree, text, dialect, database))
+            }
             _ => {}
         }
         analysis.new_trigger = self.triggers.follow(analysis.effect.kind, &analysis.effect.names);
@@ -207,8 +213,8 @@ impl<'c> StatementAnalyzer<'c> {
         let Written { text, dialect, tree, .. } = written;
         let role = role(tree, text, dialect);
         let objection = match role {
-            StatementRole::Session => self.session.against_setting(tree, text, dialect),
-            StatementRole::Change => self.session.against_change(text, dialect),
+            StatementRole::Session => self.session.why_setting_refused(tree, text, dialect),
+            StatementRole::Change => self.session.why_change_refused(text, dialect),
             _ => None,
         };
         objection.map_or(role, StatementRole::Unsupported)
@@ -219,32 +225,38 @@ impl<'c> StatementAnalyzer<'c> {
         let Written { text, dialect, tree, database, .. } = written;
         let name = tree.objects.first();
         let existed = name.is_none_or(|name| self.exists(name, database));
-        self.origins.touch(&tree.touched(), database, self.catalog);
+        self.origins.remember_before_change(&tree.touched(), database, self.catalog);
         let rows = name.map_or(Rows::Unknown, |name| self.origins.of(name, database, self.catalog));
-        let read = read_by(tree, text, database, dialect);
-        let is_only_created = filled_with_rows(text, dialect) == Some(false);
-        let weighs = self.weighs(tree, database, if is_only_created { Some(&[]) } else { read.as_deref() });
+        let read = select_source_tables(tree, text, database, dialect);
+        let is_only_created = may_insert_rows(text, dialect) == Some(false);
+        let weighs =
+            self.cost_setting_tables(tree, database, if is_only_created { Some(&[]) } else { read.as_deref() });
         // DROP, TRUNCATE and CREATE cost so little per row that the estimate ignores rows which the migration has inserted.
         let works_on_rows =
             |_: &&ObjectName| !matches!(tree.kind, Kind::DropTable | Kind::TruncateTable | Kind::CreateTable);
         let filled_from =
-            name.filter(works_on_rows).map(|name| self.origins.inserted(name, database)).unwrap_or_default();
+            name.filter(works_on_rows).map(|name| self.origins.insert_sources(name, database)).unwrap_or_default();
         let applied = self.catalog.run(tree, text, database, &self.profile);
         let judgement = self.judge(written, &applied);
         let watches = match role {
-            StatementRole::Change => {
-                self.history.schema(self.analyses.len() + 1, (tree, text, dialect), &applied, database, self.catalog)
-            }
+            StatementRole::Change => self.history.record_schema_change(
+                self.analyses.len() + 1,
+                (tree, text, dialect),
+                &applied,
+                database,
+                self.catalog,
+            ),
             _ => Vec::new(),
         };
         let is_changed = tables_of(tree, database).iter().any(|table| self.changed.contains(table));
-        let (data_checks, late_checks) = self.questions(written, &applied, &rows, is_changed);
-        let destroys = data_loss::of_today(&judgement.destroys, &applied, &self.origins, database, self.catalog);
+        let (data_checks, late_checks) = self.early_and_late_checks(written, &applied, &rows, is_changed);
+        let destroys =
+            data_loss::losses_of_existing_data(&judgement.destroys, &applied, &self.origins, database, self.catalog);
         let rows_met = RowsMet::of(tree, text, database, &applied, &rows, &self.profile);
         self.origins.follow(tree, database, existed, read);
         let fresh = rows == Rows::Nowhere;
         let empty = fresh && !is_changed;
-        let (drops, keeps, not_kept) = (databases_dropped(tree), Keeps::by(&applied), None);
+        let (drops, keeps, not_kept) = (databases_dropped(tree), Keeps::newly_kept_by(&applied), None);
         let data = DataConcerned {
             weighs,
             filled_from,
@@ -278,7 +290,7 @@ impl<'c> StatementAnalyzer<'c> {
             self.catalog.rebuilt(after);
         }
         if applied.problems.is_empty() {
-            judgement.reasons.extend(without_effect(tree, applied.before.as_deref(), &self.profile));
+            judgement.reasons.extend(no_effect_reasons(tree, applied.before.as_deref(), &self.profile));
         }
         judgement
     }
@@ -287,18 +299,22 @@ impl<'c> StatementAnalyzer<'c> {
         let Written { file, position, text, dialect, tree, database } = written;
         if tree.operations().iter().any(|operation| matches!(operation, Operation::AddColumn { .. })) {
             for at in &self.destructive {
-                self.analyses[*at].data.destroys.iter_mut().for_each(|(loss, _)| loss.look_at(tree, text, database));
+                self.analyses[*at]
+                    .data
+                    .destroys
+                    .iter_mut()
+                    .for_each(|(loss, _)| loss.note_if_added_again(tree, text, database));
             }
         }
-        let own = self.own_values(written, &judged);
+        let own = self.per_node_values(written, &judged);
         let Judged { existed, applied, mut judgement, watches, data } = judged;
         let moves = (!data.empty).then_some(judgement.moves);
         let subject = Subject { tree, text, dialect, database, applied: &applied, moves, catalog: self.catalog };
         let zone = subject.in_zone(self.local.time_zone(), &self.global);
-        let carried = self.local.carried(tree);
+        let carried = self.local.set_statement_prefix(tree);
         judgement.execute.insert_str(0, &carried);
         let copy = self.copy(written, &applied);
-        let session = self.session.before(text, dialect);
+        let session = self.session.sets_to_replay(text, dialect);
         let shadow = ShadowColumn::of(tree, text, &session, &applied, &self.profile, self.makes_trigger);
         let is_database =
             matches!(&tree.body, Body::Database(def) if def.name.is_some()) || tree.kind == Kind::DropDatabase;
@@ -313,31 +329,32 @@ impl<'c> StatementAnalyzer<'c> {
             tables: tables_of(tree, database),
             parents: links.into_iter().map(|link| link.parent).collect(),
             partitions: copied_partitions(tree),
-            parses_texts: parsed_texts(&applied),
+            parses_texts: text_columns_to_parse(&applied),
             operations: tree.clause_summaries(text),
             needs: if is_change { needs(tree, text, dialect, database) } else { Vec::new() },
         };
         let appended = append_members(tree, text, &applied, &judgement, &self.profile);
-        let stays_here = self.local.against(tree).or(zone.against).or_else(|| in_one_session(tree));
-        let stays_here = stays_here.or_else(|| drops_duplicates(tree, text, dialect)).or_else(|| {
-            let read = super::named_objects::read_by(tree, text, database, dialect)?;
+        let stays_here =
+            self.local.why_nodes_would_differ(tree).or(zone.against).or_else(|| why_temporary_refused(tree));
+        let stays_here = stays_here.or_else(|| refuse_ignore_or_replace(tree, text, dialect)).or_else(|| {
+            let read = super::named_objects::select_source_tables(tree, text, database, dialect)?;
             let sources = read.iter().filter_map(|name| self.catalog.table(Some(&name.database), &name.table).table());
-            inherits_inexactly(sources.map(AsRef::as_ref), text, dialect)
+            refuse_inexact_inheritance(sources.map(AsRef::as_ref), text, dialect)
         });
         let methods = MethodFacts {
             saved_method: None,
             saved_index_roll: None,
             is_watched: false,
             carried,
-            lift_at: lift_at(tree),
+            lift_at: time_limit_override_offset(tree),
             connections: Default::default(),
             stays_here: stays_here.or_else(|| own.as_ref().map(|own| own.why.clone())),
             zone_use: zone.uses,
             deterministic: zone
                 .instead
                 .or(own.and_then(|own| own.instead))
-                .or_else(|| filled_apart(tree, text, dialect)),
-            split: parts(tree, text, &applied, &judgement, &self.profile),
+                .or_else(|| split_create_and_insert(tree, text, dialect)),
+            split: split_parts_with_jobs(tree, text, &applied, &judgement, &self.profile),
             rolling: rolling(tree, text, &applied, &self.profile),
             preparation: preparation(tree, text, &applied, dialect),
             alter_step: AlterStep::of(tree, text, &session, &applied, &self.profile),
@@ -360,7 +377,7 @@ impl<'c> StatementAnalyzer<'c> {
             data,
             backfill: RowChangeFacts { filled, watches, ..RowChangeFacts::default() },
             methods,
-            columns: columns(tree),
+            columns: changed_column_names(tree),
             job: Job::of(tree, &applied, &judgement),
             judgement,
             rehearsal: ScratchResult::default(),
@@ -386,7 +403,7 @@ impl<'c> StatementAnalyzer<'c> {
     }
 
     /// The values that each node would compute separately for existing rows, so that the nodes could differ.
-    fn own_values(&self, written: Written<'_>, judged: &Judged) -> Option<OwnValues> {
+    fn per_node_values(&self, written: Written<'_>, judged: &Judged) -> Option<OwnValues> {
         // In a rewritten statement, the UPDATE just before this part has already stored the values.
         let puts = |last: &Analysis| last.role == StatementRole::Rows && last.part_of.written == self.part_of.written;
         if judged.data.empty || self.part_of.of > 1 && self.analyses.last().is_some_and(puts) {
@@ -399,12 +416,18 @@ impl<'c> StatementAnalyzer<'c> {
     /// The request for pt-online-schema-change, or why it cannot run the statement.
     fn copy(&self, written: Written<'_>, applied: &Applied) -> Option<Result<TableCopy, Vec<Reason>>> {
         let Written { text, tree, database, .. } = written;
-        let mut copy =
-            table_copy(tree, text, database, &self.session.before(text, written.dialect), applied, &self.profile)?;
+        let mut copy = table_copy(
+            tree,
+            text,
+            database,
+            &self.session.sets_to_replay(text, written.dialect),
+            applied,
+            &self.profile,
+        )?;
         if let Ok(copy) = &mut copy {
             // These row checks run just before the copy, so they are written for the table as the earlier statements leave it.
             let there = Rows::In(TableName::new(&copy.database, &copy.table), applied.before.clone());
-            let by_then = data_checks_then(written, applied, &there);
+            let by_then = data_checks_at_run_time(written, applied, &there);
             copy.guards = by_then.into_iter().filter(|check| check.blind.is_none()).map(|check| check.some()).collect();
         }
         Some(copy)
@@ -424,14 +447,16 @@ impl<'c> StatementAnalyzer<'c> {
         };
         let read = || change_among(&analysis.source.sql, analysis.dialect, &has_column);
         let change = routine.as_ref().map(Routine::change).or_else(read);
-        let divided = change
-            .as_ref()
-            .map(|change| backfill::divided(change, &analysis.source.sql, analysis.dialect, database, self.catalog));
+        let divided = change.as_ref().map(|change| {
+            backfill::plan_chunks(change, &analysis.source.sql, analysis.dialect, database, self.catalog)
+        });
         analysis.backfill.whole = divided.as_ref().and_then(|divided| divided.as_ref().err().cloned());
         let needs_session = change.as_ref().is_none_or(|change| change.needs_session);
         match &routine {
-            Some(routine) => self.session.computes(routine.sets.clone()),
-            None if needs_session => self.session.computes(SessionUse::of(&analysis.source.sql, analysis.dialect).sets),
+            Some(routine) => self.session.mark_computed(routine.sets.clone()),
+            None if needs_session => {
+                self.session.mark_computed(SessionUse::of(&analysis.source.sql, analysis.dialect).sets)
+            }
             None => {}
         }
         analysis.backfill.rows = Some(RowWork {
@@ -442,12 +467,12 @@ impl<'c> StatementAnalyzer<'c> {
             routine,
             ..RowWork::default()
         });
-        let protection = self.history.rows(analysis, change.as_ref(), self.catalog);
+        let protection = self.history.record_row_change(analysis, change.as_ref(), self.catalog);
         analysis.take_protection(protection);
         if let Some(change) = &change {
-            analysis.take_rows(change, database);
-            analysis.backfill.matched = backfill::matched(change, analysis, self.catalog);
-            analysis.notes.extend(backfill::timestamps::overwritten(analysis, change, self.catalog));
+            analysis.record_row_change(change, database);
+            analysis.backfill.matched = backfill::write_set_rows(change, analysis, self.catalog);
+            analysis.notes.extend(backfill::timestamps::overwritten_column_warnings(analysis, change, self.catalog));
             let has_rows = |it: &Deletion| {
                 matches!(self.origins.at(Some(&it.table.database), &it.table.table, self.catalog), Rows::In(..))
             };
@@ -458,13 +483,14 @@ impl<'c> StatementAnalyzer<'c> {
                     self.origins.insert(analysis.index, table, &read, self.catalog);
                 }
             }
-            analysis.backfill.seeds_ids = analysis.effect.names.iter().any(|table| self.seeds_ids(change, table));
+            analysis.backfill.seeds_ids =
+                analysis.effect.names.iter().any(|table| self.relies_on_auto_increment(change, table));
             self.changed.extend(backfill::tables(&change.changed, database));
         }
     }
 
     /// Whether an INSERT leaves the ids to AUTO_INCREMENT, in a table that the migration has created.
-    fn seeds_ids(&self, change: &Change, table: &TableName) -> bool {
+    fn relies_on_auto_increment(&self, change: &Change, table: &TableName) -> bool {
         let known = |catalog: &Catalog| catalog.table(Some(&table.database), &table.table).table().cloned();
         let is_left_out = |name: &str| change.fills.iter().all(|filled| !filled.eq_ignore_ascii_case(name));
         !change.fills.is_empty()
@@ -474,7 +500,7 @@ impl<'c> StatementAnalyzer<'c> {
     }
 
     /// A statement's row checks. They run while planning, or just before the statement if earlier ones change its rows.
-    fn questions(
+    fn early_and_late_checks(
         &self,
         written: Written<'_>,
         applied: &Applied,
@@ -487,12 +513,12 @@ impl<'c> StatementAnalyzer<'c> {
             return Default::default();
         }
         let (before, strict) = (&applied.before, self.profile.known_strict() != Some(false));
-        let fails = |check: &DataCheck| !check.is_of_a_loss(tree, before.as_deref(), strict);
+        let fails = |check: &DataCheck| !check.finds_silent_data_loss(tree, before.as_deref(), strict);
         if is_changed {
             let there = tree.objects.first().map_or(Rows::Unknown, |name| {
                 Rows::In(TableName::new(home.unwrap_or_default(), &name.name.value), before.clone())
             });
-            let by_then = data_checks_then(written, applied, &there).into_iter();
+            let by_then = data_checks_at_run_time(written, applied, &there).into_iter();
             let asked = by_then.filter(|check| check.blind.is_none() && fails(check));
             return (Vec::new(), asked.map(LateCheck::from).collect());
         }
@@ -506,13 +532,19 @@ impl<'c> StatementAnalyzer<'c> {
     }
 
     /// Tracks the effect of a SET or query on the session, and returns it as a step for the run.
-    fn step(&mut self, tree: &Statement, text: &str, dialect: Dialect, database: Option<&str>) -> SessionStep {
+    fn track_session_step(
+        &mut self,
+        tree: &Statement,
+        text: &str,
+        dialect: Dialect,
+        database: Option<&str>,
+    ) -> SessionStep {
         let assignments = if let Body::Set(assignments) = &tree.body { assignments.as_slice() } else { &[] };
         for assignment in assignments.iter().filter(|one| one.scope != Scope::User) {
             self.profile.set(&assignment.name, assignment.value.of(text));
         }
         self.local.follow(assignments, text, &self.global);
-        self.session.step(tree, text, dialect, database)
+        self.session.track_session_step(tree, text, dialect, database)
     }
 
     fn exists(&self, name: &ObjectName, database: Option<&str>) -> bool {
@@ -520,12 +552,17 @@ impl<'c> StatementAnalyzer<'c> {
     }
 
     /// The present tables that hold the rows that a statement works on. Their sizes set its cost.
-    fn weighs(&self, tree: &Statement, database: Option<&str>, read: Option<&[TableName]>) -> Option<Vec<TableName>> {
+    fn cost_setting_tables(
+        &self,
+        tree: &Statement,
+        database: Option<&str>,
+        read: Option<&[TableName]>,
+    ) -> Option<Vec<TableName>> {
         // A partition operation that validates another table reads only that table.
         let other: Vec<&ObjectName> =
-            others(tree).filter(|(op, _)| op.reads_the_other()).map(|(_, table)| table).collect();
+            partition_partner_tables(tree).filter(|(op, _)| op.reads_other_table()).map(|(_, table)| table).collect();
         let names = if other.is_empty() { tree.objects.iter().collect() } else { other };
-        if names.is_empty() || !of_tables(tree.kind) {
+        if names.is_empty() || !names_tables(tree.kind) {
             return None;
         }
         if let Some(read) = read {
@@ -541,7 +578,7 @@ impl<'c> StatementAnalyzer<'c> {
     }
 }
 
-fn parsed_texts(applied: &Applied) -> Vec<String> {
+fn text_columns_to_parse(applied: &Applied) -> Vec<String> {
     let Some((before, after)) = applied.before.as_deref().zip(applied.after.as_deref()) else { return Vec::new() };
     let keeps_spelling = |column: &Column| is_text(&column.data_type.base) || is_bytes(&column.data_type.base);
     let parsed =
@@ -549,7 +586,7 @@ fn parsed_texts(applied: &Applied) -> Vec<String> {
     parsed.map(|(old, _)| old.name.clone()).collect()
 }
 
-fn parts(
+fn split_parts_with_jobs(
     tree: &Statement,
     text: &str,
     applied: &Applied,
@@ -565,7 +602,7 @@ fn parts(
 }
 
 /// A statement's row checks, written for the tables as the earlier statements leave them.
-fn data_checks_then(written: Written<'_>, applied: &Applied, rows: &Rows) -> Vec<DataCheck> {
+fn data_checks_at_run_time(written: Written<'_>, applied: &Applied, rows: &Rows) -> Vec<DataCheck> {
     let parent = |name: &ObjectName| Parent {
         rows: Rows::In(TableName::new(name.database_or(written.home()).unwrap_or_default(), &name.name.value), None),
         table: None,

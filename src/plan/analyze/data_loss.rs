@@ -44,7 +44,7 @@ impl Destroyed {
 
 /// Keeps the losses that concern existing data, each with the location of its rows: tables and columns that the plan itself
 /// creates hold nothing to lose. `origins` is the state before the statement.
-pub(crate) fn of_today(
+pub(crate) fn losses_of_existing_data(
     losses: &[Loss],
     applied: &Applied,
     origins: &Origins,
@@ -97,7 +97,7 @@ pub(crate) fn lost_collations(tree: &Statement, analysis: &Analysis) -> Option<R
 }
 
 /// Adds the present row counts and sizes to a statement's losses.
-pub(crate) fn measured(losses: Vec<(Loss, Rows)>, situation: &Situation<'_>) -> Vec<Destroyed> {
+pub(crate) fn with_sizes(losses: Vec<(Loss, Rows)>, situation: &Situation<'_>) -> Vec<Destroyed> {
     let sizes = situation.sizes;
     let mut found = Vec::new();
     for (loss, rows) in losses {

@@ -18,10 +18,10 @@ use crate::verify::{Object, ObjectKind};
 pub(crate) const TRIGGER_FAILS: &str = "trigger-fails";
 
 /// Whether a statement may remove or rename something that views, triggers or routines refer to.
-pub(crate) fn takes(tree: &Statement, sql: &str) -> bool {
+pub(crate) fn may_break_dependents(tree: &Statement, sql: &str) -> bool {
     use Kind as K;
     match &tree.body {
-        Body::AlterTable(alter) => return alter.operations().any(clause_takes),
+        Body::AlterTable(alter) => return alter.operations().any(clause_may_break_dependents),
         Body::CreateIndex(create) => return !create.unknown.is_empty(),
         _ => {}
     }
@@ -43,7 +43,7 @@ pub(crate) fn takes(tree: &Statement, sql: &str) -> bool {
 }
 
 /// The columns that a statement adds, drops or renames, by their names before and afterwards.
-pub(crate) fn columns(tree: &Statement) -> Vec<String> {
+pub(crate) fn changed_column_names(tree: &Statement) -> Vec<String> {
     let Body::AlterTable(alter) = &tree.body else { return Vec::new() };
     let mut names = Vec::new();
     for operation in alter.operations() {
@@ -61,7 +61,7 @@ pub(crate) fn columns(tree: &Statement) -> Vec<String> {
 }
 
 /// Whether a clause may break dependent objects. ADD COLUMN counts: it can change what a name in a trigger or view means.
-fn clause_takes(operation: &Operation) -> bool {
+fn clause_may_break_dependents(operation: &Operation) -> bool {
     use Operation as O;
     match operation {
         O::AddColumn { .. } | O::ChangeColumn { .. } | O::ConvertCharset { .. } | O::Opaque => true,
@@ -79,7 +79,7 @@ fn clause_takes(operation: &Operation) -> bool {
 /// The views, triggers, routines and events that the migration breaks, by statement. `before` and `programs` are the tables and
 /// stored programs before the migration.
 pub fn dependents(analyses: &[Analysis], before: &Catalog, programs: &[Program]) -> Vec<Dependent> {
-    Dependencies::after(analyses, before, programs).end()
+    Dependencies::after(analyses, before, programs).broken_dependents()
 }
 
 /// The tables, columns, keys and routines that are gone after the plan, each with the number of the statement that removes it.
@@ -117,12 +117,12 @@ impl Dependencies {
             known: Known::new(),
             lost: BTreeMap::new(),
         };
-        before.tables().for_each(|table| new.learn(table));
+        before.tables().for_each(|table| new.record_columns(table));
         analyses.iter().filter(|analysis| analysis.is_valid_change()).for_each(|analysis| new.follow(analysis));
         new
     }
 
-    fn learn(&mut self, table: &Table) {
+    fn record_columns(&mut self, table: &Table) {
         let default = self.catalog.default_database.clone();
         let database = table.database.clone().or(default).unwrap_or_default();
         if !table.incomplete {
@@ -149,19 +149,19 @@ impl Dependencies {
                 now => now.table().cloned(),
             };
             if let Some(now) = &now {
-                self.learn(now);
+                self.record_columns(now);
             }
             match (was, now) {
-                (Some(was), Some(now)) => self.compare(&lower(&name), &was, &now, analysis.index),
-                (None, None) => self.by_clauses(&lower(&name), &tree, analysis.index),
+                (Some(was), Some(now)) => self.record_losses_by_diff(&lower(&name), &was, &now, analysis.index),
+                (None, None) => self.record_losses_by_clauses(&lower(&name), &tree, analysis.index),
                 _ => {}
             }
         }
-        self.programs_follow(&tree, analysis, database);
+        self.follow_programs(&tree, analysis, database);
     }
 
     /// Records the columns and keys that a table has lost, and a change in its number of visible columns.
-    fn compare(&mut self, name: &TableName, was: &Table, now: &Table, index: usize) {
+    fn record_losses_by_diff(&mut self, name: &TableName, was: &Table, now: &Table, index: usize) {
         let columns = was.columns.iter().filter(|column| now.column(&column.name).is_none());
         let keys = was.keys.iter().filter(|key| now.key(&key.name).is_none());
         let gone = (columns.map(|column| Thing::column(name, &column.name)))
@@ -175,7 +175,7 @@ impl Dependencies {
     }
 
     /// Records lost columns and keys from the statement's clauses alone, for a table whose definition is unknown.
-    fn by_clauses(&mut self, name: &TableName, tree: &Statement, index: usize) {
+    fn record_losses_by_clauses(&mut self, name: &TableName, tree: &Statement, index: usize) {
         let gone = tree.operations().into_iter().filter_map(|operation| match operation {
             Operation::DropColumn { name: column, .. } | Operation::RenameColumn { from: column, .. } => {
                 Some(Thing::column(name, &column.value))
@@ -195,7 +195,7 @@ impl Dependencies {
     }
 
     /// Tracks the views, triggers, routines and events that a statement creates, drops or renames.
-    fn programs_follow(&mut self, tree: &Statement, analysis: &Analysis, database: Option<&str>) {
+    fn follow_programs(&mut self, tree: &Statement, analysis: &Analysis, database: Option<&str>) {
         let names: Vec<TableName> = tree.objects.iter().map(|name| lower(&table_name(name, database))).collect();
         let dropped = match tree.kind {
             Kind::DropView => ObjectKind::View,
@@ -219,10 +219,10 @@ impl Dependencies {
                 }
                 return;
             }
-            Kind::RenameTable | Kind::AlterTable => return self.renamed(tree, database),
+            Kind::RenameTable | Kind::AlterTable => return self.follow_renames(tree, database),
             _ => {
                 let Some(program) = Program::made(tree, &analysis.source.sql, database, self.dialect) else { return };
-                self.replaced(&program, analysis.index);
+                self.record_replaced_view(&program, analysis.index);
                 self.programs.insert(key(&program.object), program);
                 return;
             }
@@ -236,7 +236,7 @@ impl Dependencies {
     }
 
     /// Records the columns that a view loses when it is replaced.
-    fn replaced(&mut self, program: &Program, index: usize) {
+    fn record_replaced_view(&mut self, program: &Program, index: usize) {
         let Some(old) = self.programs.get(&key(&program.object)) else { return };
         if let (Some(was), Some(now)) = (old.columns(), program.columns()) {
             let view = TableName::new(&program.object.database, &program.object.name);
@@ -246,7 +246,7 @@ impl Dependencies {
     }
 
     /// Moves a renamed table's triggers and lost columns to its new name. Also renames views.
-    fn renamed(&mut self, tree: &Statement, database: Option<&str>) {
+    fn follow_renames(&mut self, tree: &Statement, database: Option<&str>) {
         let table = |name: &ObjectName| table_name(name, database);
         let pairs: Vec<(TableName, TableName)> = match &tree.body {
             Body::RenameTable { renames, .. } => {
@@ -303,10 +303,10 @@ impl Dependencies {
         }
     }
 
-    fn end(self) -> Vec<Dependent> {
+    fn broken_dependents(self) -> Vec<Dependent> {
         let mut open: Vec<(Thing, usize, String)> = (self.lost.iter())
             .filter(|(thing, _)| !self.is_there(thing))
-            .map(|(thing, index)| (thing.clone(), *index, words(thing)))
+            .map(|(thing, index)| (thing.clone(), *index, describe(thing)))
             .collect();
         let texts: Vec<(&Object, &Program, String)> =
             self.programs.iter().map(|(key, program)| (key, program, program.text.to_lowercase())).collect();
@@ -347,7 +347,7 @@ impl Dependencies {
     }
 }
 
-fn words(thing: &Thing) -> String {
+fn describe(thing: &Thing) -> String {
     match thing {
         Thing::Table(name) | Thing::Routine(name) => format!("{name}"),
         Thing::Column(table, column) => format!("the column `{column}` of {table}"),
@@ -373,20 +373,20 @@ pub(crate) fn obstacle(dependent: &Dependent) -> Option<Reason> {
 
 /// Warnings about broken dependents: one for those that fail for certain, one for those that may.
 pub(crate) fn warnings(dependents: &[&Dependent]) -> Vec<Reason> {
-    const MOST: usize = 20;
+    const MAX_LISTED_DEPENDENTS: usize = 20;
     let mut reasons = Vec::new();
     for sure in [true, false] {
         let all: Vec<&&Dependent> = dependents.iter().filter(|dependent| dependent.sure == sure).collect();
         if all.is_empty() {
             continue;
         }
-        let named = all.iter().take(MOST).map(|dependent| {
+        let named = all.iter().take(MAX_LISTED_DEPENDENTS).map(|dependent| {
             let Dependent { object, needs, .. } = dependent;
             format!("{} {object} (needs {needs})", object.kind.word().replace('_', " "))
         });
         let mut list = named.collect::<Vec<_>>().join("; ");
-        if all.len() > MOST {
-            list.push_str(&format!("; and {} more", all.len() - MOST));
+        if all.len() > MAX_LISTED_DEPENDENTS {
+            list.push_str(&format!("; and {} more", all.len() - MAX_LISTED_DEPENDENTS));
         }
         let (code, text) = if sure {
             (

@@ -7,15 +7,19 @@ use crate::plan::Idempotence;
 
 impl Idempotence {
     pub(crate) fn of(tree: &Statement, applied: &Applied) -> Self {
-        Self { must_show: must_show(tree, applied), repeatable: repeatable(tree), reaches_others: reaches_others(tree) }
+        Self {
+            must_show: must_change_definition(tree, applied),
+            repeatable: repeatable(tree),
+            reaches_others: may_change_other_objects(tree),
+        }
     }
 }
 
 /// Whether the statement must leave another definition behind when it succeeds. Only where that is certain: something is
 /// added, dropped or renamed, and no IF [NOT] EXISTS allows for it to be done already.
-fn must_show(tree: &Statement, applied: &Applied) -> bool {
+fn must_change_definition(tree: &Statement, applied: &Applied) -> bool {
     let certain = match &tree.body {
-        Body::AlterTable(alter) => !alter.if_exists && alter.operations().any(always_shows),
+        Body::AlterTable(alter) => !alter.if_exists && alter.operations().any(always_changes_definition),
         Body::CreateIndex(create) => !create.key.if_not_exists,
         Body::DropIndex(drop) => !drop.if_exists,
         _ => false,
@@ -40,7 +44,7 @@ fn trades_keys(tree: &Statement) -> bool {
         && any(|op| matches!(op, O::AddKey(_) | O::AddForeignKey(_)))
 }
 
-fn always_shows(operation: &Operation) -> bool {
+fn always_changes_definition(operation: &Operation) -> bool {
     match operation {
         Operation::AddColumn { if_not_exists, .. } => !if_not_exists,
         Operation::AddKey(key) => !key.if_not_exists,
@@ -55,29 +59,30 @@ fn always_shows(operation: &Operation) -> bool {
 /// Whether a statement may be sent again when no definition shows whether it ran. Only definitions and maintenance qualify: a
 /// repeat must not discard rows, swap names back or restart a sequence.
 fn repeatable(tree: &Statement) -> bool {
-    const HEADS: &[&str] = &["alter_", "create_", "drop_", "rename_user", "optimize_", "analyze_", "grant", "revoke"];
+    const REPEATABLE_KIND_PREFIXES: &[&str] =
+        &["alter_", "create_", "drop_", "rename_user", "optimize_", "analyze_", "grant", "revoke"];
     let once = match &tree.body {
         // A second CREATE OR REPLACE would discard the rows written since the first.
         Body::CreateTable(create) => create.or_replace || !create.unknown.is_empty(),
         Body::Sequence(sequence) => sequence.or_replace || tree.kind == Kind::AlterSequence,
         Body::CreateIndex(create) => !create.unknown.is_empty(),
         Body::DropIndex(drop) => !drop.unknown.is_empty(),
-        Body::AlterTable(alter) => alter.operations().any(only_once),
+        Body::AlterTable(alter) => alter.operations().any(is_unsafe_to_repeat),
         Body::Opaque => true,
         _ => false,
     };
-    !once && HEADS.iter().any(|head| tree.kind.name().starts_with(head))
+    !once && REPEATABLE_KIND_PREFIXES.iter().any(|head| tree.kind.name().starts_with(head))
 }
 
 /// Whether the statement may change objects of its database that are not among its tables: a routine, a trigger, or a table under
 /// a new name.
-fn reaches_others(tree: &Statement) -> bool {
+fn may_change_other_objects(tree: &Statement) -> bool {
     let renames = |operation: &&Operation| matches!(operation, Operation::RenameTable(_) | Operation::Opaque);
     !tree.kind.is_on_one_table() || matches!(tree.body, Body::Opaque) || tree.operations().iter().any(renames)
 }
 
 /// Whether a clause is unsafe to repeat, because it discards or moves rows. A second EXCHANGE PARTITION undoes the first.
-fn only_once(operation: &Operation) -> bool {
+fn is_unsafe_to_repeat(operation: &Operation) -> bool {
     use PartitionOp as P;
     match operation {
         Operation::RenameTable(_) | Operation::DiscardTablespace | Operation::ImportTablespace | Operation::Opaque => {

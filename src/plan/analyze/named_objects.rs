@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::dependents::takes;
+use super::dependents::may_break_dependents;
 use super::input::Input;
 use crate::ddl::ast::{Body, CreateSource, Ident, Kind, ObjectName, Operation, PartitionOp, Statement};
 use crate::dml::{Name, Routine, change};
@@ -58,7 +58,7 @@ impl Named {
         }
         self.tables.extend(tables.into_iter().chain(mentions(&tree, text, database, dialect)));
         self.dropped.extend(databases_dropped(&tree));
-        self.takes |= takes(&tree, text) || tree.kind == Kind::DropTrigger;
+        self.takes |= may_break_dependents(&tree, text) || tree.kind == Kind::DropTrigger;
         self.can_hang |= can_hang(tree.kind);
         self.changes_rows |= is_of_rows;
         self.key_columns.extend(key_columns(&tree));
@@ -103,7 +103,7 @@ impl Procedures {
 }
 
 /// The other tables of a statement's partition operations, as in EXCHANGE PARTITION .. WITH TABLE.
-pub(crate) fn others(tree: &Statement) -> impl Iterator<Item = (&PartitionOp, &ObjectName)> {
+pub(crate) fn partition_partner_tables(tree: &Statement) -> impl Iterator<Item = (&PartitionOp, &ObjectName)> {
     tree.operations().into_iter().filter_map(|operation| match operation {
         Operation::Partition(op) => Some((&**op, op.other_table()?)),
         _ => None,
@@ -139,11 +139,11 @@ pub(crate) fn databases_dropped(tree: &Statement) -> Vec<String> {
 
 /// The tables that a statement acts on, each once.
 pub(crate) fn tables_of(tree: &Statement, database: Option<&str>) -> Vec<TableName> {
-    if !of_tables(tree.kind) {
+    if !names_tables(tree.kind) {
         return Vec::new();
     }
     let mut tables = Vec::new();
-    for name in tree.objects.iter().chain(others(tree).map(|(_, table)| table)) {
+    for name in tree.objects.iter().chain(partition_partner_tables(tree).map(|(_, table)| table)) {
         if let Some(database) = name.database_or(database) {
             let table = TableName::new(database, &name.name.value);
             if !tables.contains(&table) {
@@ -155,7 +155,7 @@ pub(crate) fn tables_of(tree: &Statement, database: Option<&str>) -> Vec<TableNa
 }
 
 /// The tables that the query of CREATE TABLE .. SELECT names.
-pub(crate) fn read_by(
+pub(crate) fn select_source_tables(
     tree: &Statement,
     text: &str,
     database: Option<&str>,
@@ -176,7 +176,7 @@ pub(crate) fn mentions(tree: &Statement, text: &str, database: Option<&str>, dia
         (K::CreateTrigger, _) => tree.objects.get(1..).unwrap_or_default(),
         (_, Body::CreateTable(create)) => match &create.source {
             Some(CreateSource::Like(source)) => std::slice::from_ref(source),
-            _ => return read_by(tree, text, database, dialect).unwrap_or_default(),
+            _ => return select_source_tables(tree, text, database, dialect).unwrap_or_default(),
         },
         _ => &[],
     };
@@ -186,7 +186,7 @@ pub(crate) fn mentions(tree: &Statement, text: &str, database: Option<&str>, dia
 /// The first name that needs a database and has none.
 fn unqualified(tree: &Statement, database: Option<&str>) -> Option<String> {
     use Kind as K;
-    let lives_in_one = of_tables(tree.kind)
+    let lives_in_one = names_tables(tree.kind)
         || matches!(
             tree.kind,
             K::CreateView
@@ -216,7 +216,7 @@ fn unqualified(tree: &Statement, database: Option<&str>) -> Option<String> {
 }
 
 /// Whether the objects that this kind of statement names are tables.
-pub(crate) fn of_tables(kind: Kind) -> bool {
+pub(crate) fn names_tables(kind: Kind) -> bool {
     use Kind as K;
     matches!(
         kind,

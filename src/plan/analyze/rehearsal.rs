@@ -30,7 +30,7 @@ impl Analysis {
             return;
         }
         let worst = ServerChoice { algorithm: algorithm.max(played.algorithm), lock: lock.max(played.lock) };
-        self.differs(format!(
+        self.report_server_differs(format!(
             "On an empty copy of the table the server took {}; the rules of this program say {}. The plan counts on {}. \
              Please report the statement and the table.",
             played.words(),
@@ -50,14 +50,14 @@ impl Analysis {
     }
 
     /// Reports that the rehearsal left another table definition than the rules predict. The plan uses the server's.
-    pub(crate) fn leaves_other(&mut self, table: &str) {
-        self.differs(format!(
+    pub(crate) fn report_other_definition(&mut self, table: &str) {
+        self.report_server_differs(format!(
             "On an empty copy the server left another definition of {table} than the rules of this program foresee. The plan \
              counts on the server's. Please report the statement and the table."
         ));
     }
 
-    fn differs(&mut self, text: String) {
+    fn report_server_differs(&mut self, text: String) {
         self.judgement.reasons.insert(0, Reason::new(DIFFERS, text));
     }
 }

@@ -22,7 +22,7 @@ pub enum StatementRole {
 }
 
 /// Session variables that migrations and dumps set, and that touch nothing but the session's own statements.
-const HARMLESS: &[&str] = &[
+const HARMLESS_VARIABLES: &[&str] = &[
     "alter_algorithm",
     "block_encryption_mode",
     "bulk_insert_buffer_size",
@@ -78,7 +78,7 @@ const HARMLESS: &[&str] = &[
 ];
 
 /// Variables that decide whether a statement reaches the other nodes.
-const SWITCHES: &[&str] = &["wsrep_desync", "wsrep_on", "wsrep_osu_method"];
+const REPLICATION_SWITCHES: &[&str] = &["wsrep_desync", "wsrep_on", "wsrep_osu_method"];
 
 /// Maintenance that the server replicates in TOI like DDL, and that a plan may hold.
 const MAINTENANCE: &[Kind] = &[
@@ -96,10 +96,10 @@ const MAINTENANCE: &[Kind] = &[
 pub fn role(statement: &Statement, text: &str, dialect: Dialect) -> StatementRole {
     let refused = |why: Option<Reason>| why.map(StatementRole::Unsupported);
     let own = &statement.set_statement;
-    let wrong = for_one_node(text)
-        .or_else(|| several(text, dialect))
-        .or_else(|| objection(own))
-        .or_else(|| read_otherwise(own, text, dialect));
+    let wrong = refuse_one_node_comment(text)
+        .or_else(|| refuse_multiple_statements(text, dialect))
+        .or_else(|| refuse_disallowed_setting(own))
+        .or_else(|| refuse_parser_mode_change(own, text, dialect));
     if let Some(refusal) = refused(wrong) {
         return refusal;
     }
@@ -108,7 +108,7 @@ pub fn role(statement: &Statement, text: &str, dialect: Dialect) -> StatementRol
             "It changes the account that runs this plan, which could then no longer log in, or have other privileges. \
              Name the account that is meant: FOR 'user'@'host'.",
         )),
-        Class::Ddl => refused(of_program(statement.kind, text, dialect)).unwrap_or(StatementRole::Change),
+        Class::Ddl => refused(refuse_switch_in_program(statement.kind, text, dialect)).unwrap_or(StatementRole::Change),
         Class::Admin if MAINTENANCE.contains(&statement.kind) => StatementRole::Change,
         Class::Session => match (&statement.kind, &statement.body) {
             (Kind::Use, _) => StatementRole::LeftOut("The statements after it are planned with this database."),
@@ -120,41 +120,41 @@ pub fn role(statement: &Statement, text: &str, dialect: Dialect) -> StatementRol
                     "Row changes are committed when they have run, those between BEGIN and COMMIT together.",
                 )
             }
-            (_, Body::Set(assignments)) => {
-                refused(objection(assignments).or_else(|| evaluated(assignments, text, dialect)))
-                    .unwrap_or(StatementRole::Session)
-            }
+            (_, Body::Set(assignments)) => refused(
+                refuse_disallowed_setting(assignments).or_else(|| refuse_set_values(assignments, text, dialect)),
+            )
+            .unwrap_or(StatementRole::Session),
             (Kind::Set, _) => StatementRole::Unsupported(setting_refused(
                 "This SET may affect schema changes in an unknown way. Leave it out, or write each setting in a SET of \
                  its own.",
             )),
-            _ => foreign(statement.kind),
+            _ => unsupported_role(statement.kind),
         },
-        Class::Transaction if statement.kind == Kind::Transaction => of_transaction(text),
+        Class::Transaction if statement.kind == Kind::Transaction => transaction_role(text),
         Class::Transaction if statement.kind != Kind::Xa => StatementRole::LeftOut(
             "A lock holds on one node only. Where the statements after it rely on it, triggers keep writers out on every node.",
         ),
         Class::Dml if statement.kind == Kind::Dml => match text.get(..4) {
-            Some(word) if word.eq_ignore_ascii_case("LOAD") => foreign(statement.kind),
+            Some(word) if word.eq_ignore_ascii_case("LOAD") => unsupported_role(statement.kind),
             _ => StatementRole::Rows,
         },
         Class::Query | Class::Dml
             if matches!(statement.kind, Kind::Query | Kind::Show | Kind::Explain | Kind::Help | Kind::Do) =>
         {
-            match of_query(text, dialect) {
+            match refuse_writing_query(text, dialect) {
                 Some(reason) => StatementRole::Unsupported(reason),
                 None if sets_sequence(text, dialect) => StatementRole::Rows,
                 None if sets_variables(text, dialect) => {
-                    refused(only_read(text, dialect)).unwrap_or(StatementRole::Session)
+                    refused(refuse_side_effect(text, dialect)).unwrap_or(StatementRole::Session)
                 }
                 None => StatementRole::LeftOut("It only reads, and its result is not shown."),
             }
         }
-        _ => foreign(statement.kind),
+        _ => unsupported_role(statement.kind),
     }
 }
 
-fn of_transaction(text: &str) -> StatementRole {
+fn transaction_role(text: &str) -> StatementRole {
     let mut words = text.split_whitespace().map(str::to_ascii_uppercase);
     if words.next().is_some_and(|word| word.starts_with("ROLLBACK")) {
         return StatementRole::Unsupported(Reason::new(
@@ -179,14 +179,14 @@ fn sets_variables(text: &str, dialect: Dialect) -> bool {
 
 /// Keywords of queries that can precede `(` without being a function call.
 #[rustfmt::skip]
-const WORDS: &[&str] = &[
+const NON_FUNCTION_WORDS: &[&str] = &[
     "all", "and", "any", "as", "between", "by", "distinct", "else", "exists", "from", "having", "in", "join", "like",
     "not", "on", "or", "over", "select", "then", "union", "using", "values", "when", "where",
 ];
 
 /// More words that can precede `(` without being a function call: keywords of other statements, and type names.
 #[rustfmt::skip]
-const MORE_WORDS: &[&str] = &[
+const MORE_NON_FUNCTION_WORDS: &[&str] = &[
     "against", "bigint", "case", "columns", "datetime", "dec", "decimal", "div", "double", "except", "float", "group",
     "if", "in", "index", "int", "interval", "is", "key", "limit", "match", "nchar", "numeric", "partition", "regexp",
     "rlike", "row", "set", "signed", "table", "unsigned", "update", "value", "varbinary", "varchar", "with", "xor",
@@ -194,7 +194,7 @@ const MORE_WORDS: &[&str] = &[
 
 /// What a text does besides reading: it calls a stored function, takes a lock or a number of a sequence, waits, or writes
 /// a file. `None` where it only reads, so that it can be evaluated for a plan.
-pub(crate) fn beyond_reading(text: &str, dialect: Dialect) -> Option<String> {
+pub(crate) fn side_effect(text: &str, dialect: Dialect) -> Option<String> {
     let tokens = sql::tokens(text, dialect);
     let token_at = |at: Option<usize>| tokens.get(at?);
     let is = |at, words: &[&str]| token_at(at).is_some_and(|token| token.is_any(text, words));
@@ -210,10 +210,10 @@ pub(crate) fn beyond_reading(text: &str, dialect: Dialect) -> Option<String> {
         // A name in quotes is never that of a built-in function.
         let known = !of_another
             && token.kind == TokenKind::Word
-            && (Function::OneValue.has(&name)
-                || WORDS.contains(&name.as_str())
-                || Function::ReadsOnly.has(&name)
-                || MORE_WORDS.contains(&name.as_str()));
+            && (Function::OneValue.applies_to(&name)
+                || NON_FUNCTION_WORDS.contains(&name.as_str())
+                || Function::ReadsOnly.applies_to(&name)
+                || MORE_NON_FUNCTION_WORDS.contains(&name.as_str()));
         if calls && !known {
             return Some(format!("calls `{name}`"));
         }
@@ -230,8 +230,8 @@ pub(crate) fn beyond_reading(text: &str, dialect: Dialect) -> Option<String> {
     None
 }
 
-fn only_read(text: &str, dialect: Dialect) -> Option<Reason> {
-    let does = beyond_reading(text, dialect)?;
+fn refuse_side_effect(text: &str, dialect: Dialect) -> Option<Reason> {
+    let does = side_effect(text, dialect)?;
     let text =
         format!("It {does}, so the plan cannot try it. Do it in an INSERT, an UPDATE or a procedure, or leave it out.");
     Some(Reason::new("query-refused", text))
@@ -239,7 +239,7 @@ fn only_read(text: &str, dialect: Dialect) -> Option<Reason> {
 
 /// Why the values of a SET are refused: they cannot be evaluated again in each session, or would make the server parse statements
 /// differently from the plan.
-fn evaluated(assignments: &[Assignment], text: &str, dialect: Dialect) -> Option<Reason> {
+fn refuse_set_values(assignments: &[Assignment], text: &str, dialect: Dialect) -> Option<Reason> {
     let charset =
         assignments.iter().filter(|one| matches!(one.name.as_str(), "names" | "character_set_client" | "sql_mode"));
     for one in charset {
@@ -254,18 +254,18 @@ fn evaluated(assignments: &[Assignment], text: &str, dialect: Dialect) -> Option
             )));
         }
     }
-    only_read(text, dialect)
+    refuse_side_effect(text, dialect)
 }
 
 /// Refuses a `/*!99997 .. */` comment: the receiving node runs its content, and the other nodes skip it (10.11.19).
-fn for_one_node(text: &str) -> Option<Reason> {
-    sql::is_for_one_node(text).then(|| {
+fn refuse_one_node_comment(text: &str) -> Option<Reason> {
+    sql::has_one_node_comment(text).then(|| {
         Reason::new("several-statements", "It has a comment /*!99997 .. */, which only one node runs. Leave it out.")
     })
 }
 
 /// Why a query is refused instead of skipped: it writes a file, changes rows, or calls a function that may.
-fn of_query(text: &str, dialect: Dialect) -> Option<Reason> {
+fn refuse_writing_query(text: &str, dialect: Dialect) -> Option<Reason> {
     const VERBS: [&str; 4] = ["DELETE", "INSERT", "REPLACE", "UPDATE"];
     let tokens = sql::tokens(text, dialect);
     let refuse = |text: String| Some(Reason::new("query-refused", text));
@@ -282,7 +282,9 @@ fn of_query(text: &str, dialect: Dialect) -> Option<Reason> {
         }
         let calls = tokens.get(at + 1).is_some_and(|next| next.is_punct(b'('));
         let name = token.unquoted(text, dialect).to_lowercase();
-        let known = Function::OneValue.has(&name) || WORDS.contains(&name.as_str()) || Function::Harmless.has(&name);
+        let known = Function::OneValue.applies_to(&name)
+            || NON_FUNCTION_WORDS.contains(&name.as_str())
+            || Function::Harmless.applies_to(&name);
         if calls && !known {
             return refuse(format!(
                 "It calls `{name}`, which may change rows. Call it in an INSERT or UPDATE, or leave it out."
@@ -297,7 +299,7 @@ fn setting_refused(text: impl Into<String>) -> Reason {
 }
 
 /// Refuses several statements between two delimiters. The server would run them all, and only the first would be checked.
-fn several(text: &str, dialect: Dialect) -> Option<Reason> {
+fn refuse_multiple_statements(text: &str, dialect: Dialect) -> Option<Reason> {
     let count = if text.contains(';') { sql::split(text, &dialect).statements().count() } else { 1 };
     (count > 1).then(|| Reason::new(
         "several-statements",
@@ -309,7 +311,7 @@ fn several(text: &str, dialect: Dialect) -> Option<Reason> {
 }
 
 /// Why the first disallowed assignment of a SET is refused; `None` if all are allowed.
-fn objection(assignments: &[Assignment]) -> Option<Reason> {
+fn refuse_disallowed_setting(assignments: &[Assignment]) -> Option<Reason> {
     assignments.iter().find_map(|assignment| {
         let name = assignment.name.as_str();
         Some(setting_refused(match assignment.scope {
@@ -318,7 +320,7 @@ fn objection(assignments: &[Assignment]) -> Option<Reason> {
                 "SET GLOBAL {name} changes one node only, and for everybody on it; it is not replicated. \
                  Set it on every node by hand, or in the servers' configuration."
             ),
-            Scope::Session if HARMLESS.binary_search(&name).is_ok() => return None,
+            Scope::Session if HARMLESS_VARIABLES.binary_search(&name).is_ok() => return None,
             Scope::Session if name == "autocommit" => {
                 "Row changes run in transactions of `schema`. Write autocommit in a SET of its own, which is left out."
                     .to_owned()
@@ -335,7 +337,7 @@ fn objection(assignments: &[Assignment]) -> Option<Reason> {
 
 /// Refuses a `SET STATEMENT sql_mode` that changes how the text is parsed. The receiving node parses in the session's mode, the
 /// others in the statement's (10.11.19 and 11.8.9: `DEFAULT "x"` was a string on one, an error on the others).
-fn read_otherwise(assignments: &[Assignment], text: &str, dialect: Dialect) -> Option<Reason> {
+fn refuse_parser_mode_change(assignments: &[Assignment], text: &str, dialect: Dialect) -> Option<Reason> {
     let modes = assignments.iter().filter(|one| one.name == "sql_mode").map(|one| one.value.of(text).trim());
     let same = |mode: &str| {
         let plain = mode.strip_prefix(['\'', '"']).and_then(|mode| mode.strip_suffix(['\'', '"']));
@@ -350,9 +352,9 @@ fn read_otherwise(assignments: &[Assignment], text: &str, dialect: Dialect) -> O
     })
 }
 
-/// Refuses a stored program whose body sets one of the [`SWITCHES`]: its caller would then write to one node only. No CALL is
+/// Refuses a stored program whose body sets one of the [`REPLICATION_SWITCHES`]: its caller would then write to one node only. No CALL is
 /// needed for that: events run by themselves, and a query that fills a table may call a function.
-fn of_program(kind: Kind, text: &str, dialect: Dialect) -> Option<Reason> {
+fn refuse_switch_in_program(kind: Kind, text: &str, dialect: Dialect) -> Option<Reason> {
     use Kind as K;
     let is_program = matches!(
         kind,
@@ -371,7 +373,7 @@ fn of_program(kind: Kind, text: &str, dialect: Dialect) -> Option<Reason> {
     )))
 }
 
-/// The first of the [`SWITCHES`] that is set anywhere in a text, or in a text that it quotes, as for EXECUTE IMMEDIATE.
+/// The first of the [`REPLICATION_SWITCHES`] that is set anywhere in a text, or in a text that it quotes, as for EXECUTE IMMEDIATE.
 fn switch_within(text: &str, dialect: Dialect) -> Option<&'static str> {
     let tokens = sql::tokens(text, dialect);
     let mut sets = false;
@@ -391,7 +393,7 @@ fn switch_within(text: &str, dialect: Dialect) -> Option<&'static str> {
                     matches!(tokens.get(at + 1), Some(next) if matches!(next.kind, TokenKind::Punct(b'=' | b':')));
                 let name = value().to_ascii_lowercase();
                 let name = name.rsplit(['.', '@']).next().unwrap_or_default().trim_matches('`');
-                if let Some(switch) = SWITCHES.iter().find(|switch| is_set && **switch == name) {
+                if let Some(switch) = REPLICATION_SWITCHES.iter().find(|switch| is_set && **switch == name) {
                     return Some(switch);
                 }
             }
@@ -420,12 +422,12 @@ pub fn limits(assignments: &[Assignment]) -> Vec<Reason> {
 }
 
 /// The byte offset at which to override a `SET STATEMENT max_statement_time`: after the last setting, because the last one wins.
-pub(crate) fn lift_at(statement: &Statement) -> Option<u32> {
+pub(crate) fn time_limit_override_offset(statement: &Statement) -> Option<u32> {
     let limited = statement.set_statement.iter().any(|one| one.name == "max_statement_time");
     statement.set_statement.last().filter(|_| limited).map(|last| last.value.end)
 }
 
-fn foreign(kind: Kind) -> StatementRole {
+fn unsupported_role(kind: Kind) -> StatementRole {
     let text = match kind.class() {
         Class::Dml => {
             "A stored program or a file decides what it does, so it is unknown here. Write the statements that it runs \
@@ -454,7 +456,7 @@ mod tests {
 
     #[test]
     fn the_list_can_be_searched() {
-        assert!(HARMLESS.is_sorted());
+        assert!(HARMLESS_VARIABLES.is_sorted());
     }
 
     #[test]
@@ -579,7 +581,7 @@ mod tests {
             ("SELECT a INTO DUMPFILE 'f' FROM t", Some("writes a file")),
             ("SELECT other.concat(1)", Some("calls `concat`")),
         ] {
-            assert_eq!(beyond_reading(sql, dialect).as_deref(), expected, "{sql}");
+            assert_eq!(side_effect(sql, dialect).as_deref(), expected, "{sql}");
         }
         for (sql, sets) in [
             ("SELECT @a := 1", true),
@@ -589,7 +591,7 @@ mod tests {
         ] {
             assert_eq!(sets_variables(sql, dialect), sets, "{sql}");
         }
-        assert!(of_query("ANALYZE UPDATE t SET a = 1", dialect).is_some());
-        assert!(of_query("ANALYZE SELECT 1", dialect).is_none());
+        assert!(refuse_writing_query("ANALYZE UPDATE t SET a = 1", dialect).is_some());
+        assert!(refuse_writing_query("ANALYZE SELECT 1", dialect).is_none());
     }
 }

@@ -35,7 +35,7 @@ impl Rows {
     }
 
     /// The origin of one partition's rows: somewhere among these, so a row check cannot select them.
-    fn part(&self) -> Self {
+    fn partition_origin(&self) -> Self {
         match self {
             Self::In(name, _) => Self::Among(vec![name.clone()]),
             other => other.clone(),
@@ -108,19 +108,19 @@ impl Origins {
     }
 
     /// The INSERT .. SELECTs into a table so far, each with a present table that it reads.
-    pub(crate) fn inserted(&self, name: &ObjectName, database: Option<&str>) -> Vec<(usize, TableName)> {
+    pub(crate) fn insert_sources(&self, name: &ObjectName, database: Option<&str>) -> Vec<(usize, TableName)> {
         self.inserted.get(&self.key(name, database)).cloned().unwrap_or_default()
     }
 
     /// Records the origins of these tables before a statement changes `catalog`, which then loses their original definitions.
-    pub(crate) fn touch(&mut self, names: &[ObjectName], database: Option<&str>, catalog: &Catalog) {
+    pub(crate) fn remember_before_change(&mut self, names: &[ObjectName], database: Option<&str>, catalog: &Catalog) {
         for name in names {
             let rows = self.of(name, database, catalog);
             self.moved.insert(self.key(name, database), rows);
         }
     }
 
-    /// Tracks how a statement moves rows; call [`Self::touch`] first. `existed`: its table may have existed before. `read`: the
+    /// Tracks how a statement moves rows; call [`Self::remember_before_change`] first. `existed`: its table may have existed before. `read`: the
     /// source tables of CREATE TABLE .. SELECT.
     pub(crate) fn follow(
         &mut self,
@@ -188,7 +188,7 @@ impl Origins {
         let rows = |name| self.moved.get(&self.key(name, database)).unwrap_or(&Rows::Unknown);
         let (here, there) = match op {
             // The remaining rows are a subset of the old ones, so checking all of the old ones is safe.
-            PartitionOp::ConvertToTable { .. } => (rows(table).clone(), rows(table).part()),
+            PartitionOp::ConvertToTable { .. } => (rows(table).clone(), rows(table).partition_origin()),
             PartitionOp::ConvertFromTable { .. } => (rows(table).mixed(rows(other)), Rows::Nowhere),
             _ => (rows(table).mixed(rows(other)), rows(table).mixed(rows(other))),
         };
@@ -220,7 +220,7 @@ mod tests {
             let tree = parse(sql, settings.dialect);
             let name = tree.objects.first();
             let existed = name.is_none_or(|name| catalog.table(Some("app"), &name.name.value) != Lookup::Absent);
-            origins.touch(&tree.touched(), Some("app"), &catalog);
+            origins.remember_before_change(&tree.touched(), Some("app"), &catalog);
             catalog.apply(&tree, sql, Some("app"));
             origins.follow(&tree, Some("app"), existed, None);
         }

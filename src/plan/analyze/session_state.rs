@@ -37,7 +37,7 @@ fn assignments(tree: &Statement) -> &[Assignment] {
 /// The target of a SET with one assignment, and the variable or literal that it gets.
 type Copied = (String, String);
 
-fn copied(tree: &Statement, text: &str) -> Option<Copied> {
+fn simple_assignment(tree: &Statement, text: &str) -> Option<Copied> {
     let [one] = assignments(tree) else { return None };
     let value = one.value.of(text).to_ascii_lowercase();
     let is_plain = value.chars().all(|char| char.is_ascii_alphanumeric() || "@_',".contains(char));
@@ -67,7 +67,7 @@ impl SessionState {
     }
 
     /// Why a SET cannot run: it gives a setting a value that other sessions could not get.
-    pub(crate) fn against_setting(&self, tree: &Statement, text: &str, dialect: Dialect) -> Option<Reason> {
+    pub(crate) fn why_setting_refused(&self, tree: &Statement, text: &str, dialect: Dialect) -> Option<Reason> {
         let setting = assignments(tree).iter().find(|one| one.scope != Scope::User)?;
         let text = (!self.is_constant(tree, &SessionUse::of(text, dialect)))
             .then(|| format!("The value of {} is computed, and each node needs the same. Write it out.", setting.name));
@@ -75,7 +75,7 @@ impl SessionState {
     }
 
     /// Why a schema change is refused: it has a character that the session's character set would make the server misread.
-    pub(crate) fn against_change(&self, text: &str, dialect: Dialect) -> Option<Reason> {
+    pub(crate) fn why_change_refused(&self, text: &str, dialect: Dialect) -> Option<Reason> {
         let charset = self.charset.as_deref()?;
         let widest = match charset {
             "utf8mb4" => return None,
@@ -92,7 +92,7 @@ impl SessionState {
     }
 
     /// Tracks the effect of a SET or query on the session, and returns it as a step for the run.
-    pub(crate) fn step(
+    pub(crate) fn track_session_step(
         &mut self,
         tree: &Statement,
         text: &str,
@@ -105,7 +105,7 @@ impl SessionState {
             let only_variables = assignments(tree).iter().all(|one| one.scope == Scope::User);
             self.settings_read_variables |= !only_variables && !uses.reads.is_empty();
             self.constant.push((text.to_owned(), only_variables));
-            self.copies.push(copied(tree, text));
+            self.copies.push(simple_assignment(tree, text));
             self.drop_repetition();
             self.computed.retain(|name| !uses.sets.contains(name));
         } else {
@@ -119,13 +119,13 @@ impl SessionState {
     /// and every later statement would otherwise carry them all.
     fn drop_repetition(&mut self) {
         /// The longest repeated run of SETs that is looked for. `mariadb-dump` has nine around a trigger.
-        const LONGEST: usize = 32;
+        const MAX_REPEATED_SETS: usize = 32;
         let all = self.constant.len();
         let repeats = |length: &usize| {
             let (before, last) = self.constant[all - 2 * length..].split_at(*length);
             before == last && is_idempotent(&self.copies[all - length..])
         };
-        if let Some(length) = (1..=LONGEST.min(all / 2)).find(repeats) {
+        if let Some(length) = (1..=MAX_REPEATED_SETS.min(all / 2)).find(repeats) {
             self.constant.truncate(all - length);
             self.copies.truncate(all - length);
         }
@@ -150,12 +150,12 @@ impl SessionState {
     }
 
     /// Marks variables that a row change may set: their values cannot be reproduced in another session.
-    pub(crate) fn computes(&mut self, variables: impl IntoIterator<Item = String>) {
+    pub(crate) fn mark_computed(&mut self, variables: impl IntoIterator<Item = String>) {
         self.computed.extend(variables);
     }
 
     /// The SETs that another session must replay before this statement. User variables are left out where nothing reads them.
-    pub(crate) fn before(&self, text: &str, dialect: Dialect) -> Vec<String> {
+    pub(crate) fn sets_to_replay(&self, text: &str, dialect: Dialect) -> Vec<String> {
         let has_variables = self.constant.iter().any(|(_, only_variables)| *only_variables);
         let all = self.settings_read_variables || has_variables && !SessionUse::of(text, dialect).names.is_empty();
         self.constant.iter().filter(|(_, only_variables)| all || !only_variables).map(|(sql, _)| sql.clone()).collect()
@@ -177,9 +177,9 @@ mod tests {
         ] {
             let mut session = SessionState::default();
             for sql in [block; 4].iter().flat_map(|block| block.split("; ")) {
-                session.step(&crate::ddl::parse(sql, dialect), sql, dialect, None);
+                session.track_session_step(&crate::ddl::parse(sql, dialect), sql, dialect, None);
             }
-            assert_eq!(session.before("DO @a", dialect).len(), kept, "{block}");
+            assert_eq!(session.sets_to_replay("DO @a", dialect).len(), kept, "{block}");
         }
     }
 }

@@ -12,7 +12,7 @@ use crate::plan::facts::TableName;
 use crate::sql::{Dialect, Span, spliced, tokens};
 
 /// Why a temporary table cannot be made as it is written; `None` for all other statements.
-pub(crate) fn in_one_session(tree: &Statement) -> Option<Reason> {
+pub(crate) fn why_temporary_refused(tree: &Statement) -> Option<Reason> {
     let makes = matches!(&tree.body, Body::CreateTable(create) if create.temporary);
     makes.then(|| Reason::new(
         "temporary-table",
@@ -24,7 +24,7 @@ pub(crate) fn in_one_session(tree: &Statement) -> Option<Reason> {
 
 /// The replacements for statements that create and drop temporary tables, and a final DROP of those that are left. `before` is
 /// the schema before the first statement.
-pub(crate) fn instead(analyses: &[Analysis], before: &Catalog) -> Replacements {
+pub(crate) fn temporary_table_replacements(analyses: &[Analysis], before: &Catalog) -> Replacements {
     let dialect = before.settings.dialect;
     let mut found = Replacements::new();
     let mut there: BTreeSet<TableName> = BTreeSet::new();
@@ -43,13 +43,13 @@ pub(crate) fn instead(analyses: &[Analysis], before: &Catalog) -> Replacements {
                 // Force InnoDB: Galera does not replicate the rows of other engines.
                 let engine = create.options.iter().filter(|option| option.name == "engine");
                 let engine = engine.map(|option| (option.span, "ENGINE=InnoDB"));
-                found.insert(written, vec![lasting(&analysis.source.sql, dialect, engine)]);
+                found.insert(written, vec![without_temporary(&analysis.source.sql, dialect, engine)]);
                 there.insert(name.clone());
             }
             Body::Drop(drop) if tree.kind == Kind::DropTable => {
                 let ours = analysis.effect.tables.iter().filter(|name| there.remove(name)).count();
                 if drop.temporary && ours > 0 {
-                    found.insert(written, vec![lasting(&analysis.source.sql, dialect, std::iter::empty())]);
+                    found.insert(written, vec![without_temporary(&analysis.source.sql, dialect, std::iter::empty())]);
                 }
             }
             _ => {}
@@ -67,7 +67,7 @@ pub(crate) fn instead(analyses: &[Analysis], before: &Catalog) -> Replacements {
 }
 
 /// The statement without the word TEMPORARY, and with the replacements in `places` applied.
-fn lasting<'t>(sql: &str, dialect: Dialect, places: impl Iterator<Item = (Span, &'t str)>) -> String {
+fn without_temporary<'t>(sql: &str, dialect: Dialect, places: impl Iterator<Item = (Span, &'t str)>) -> String {
     let word = tokens(sql, dialect).into_iter().find(|token| token.is_word(sql, "TEMPORARY"));
     let mut places: Vec<(Span, &str)> = word.map(|word| (word.span, "")).into_iter().chain(places).collect();
     places.sort_by_key(|(span, _)| span.start);
@@ -91,6 +91,9 @@ mod tests {
             Analyzer { texts: &texts, way: Direction::Up, database: Some("d"), profile: &profile, programs: &[] };
         let parts = Replacements::from([(2, vec!["DROP TABLE a".to_owned(), "DROP TABLE b".to_owned()])]);
         let analyses = analyzer.analyze(&mut before.clone(), &parts).unwrap().statements;
-        assert_eq!(instead(&analyses, &before)[&2], ["DROP TABLE a", "DROP TABLE b", "DROP TABLE IF EXISTS `d`.`tmp`"]);
+        assert_eq!(
+            temporary_table_replacements(&analyses, &before)[&2],
+            ["DROP TABLE a", "DROP TABLE b", "DROP TABLE IF EXISTS `d`.`tmp`"]
+        );
     }
 }

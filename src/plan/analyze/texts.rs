@@ -35,7 +35,7 @@ impl Analyzer<'_> {
     /// The first place that cannot be planned at all: see [`crate::migration::MigrationFile::each`]; and text that is not SQL.
     pub fn analyze(&self, catalog: &mut Catalog, instead: &Replacements) -> Result<Analyses, Unreadable> {
         let mut analyzer = StatementAnalyzer::new(catalog, self.programs, self.profile);
-        let files = self.each(instead, |input| analyzer.statement(input))?;
+        let files = self.visit_statements(instead, |input| analyzer.add_statement(input))?;
         Ok(Analyses { statements: analyzer.end(), files })
     }
 
@@ -46,7 +46,7 @@ impl Analyzer<'_> {
         }
         let (mut count, mut seen) = (0, std::collections::HashSet::new());
         for text in self.texts.iter().filter(|text| seen.insert(text.bytes.as_ptr())) {
-            text.each(self.way, self.profile.settings.dialect, |statement| {
+            text.visit_statements(self.way, self.profile.settings.dialect, |statement| {
                 count += 1;
                 let is_long = |sql: &str| sql.len() > LONGEST_STATEMENT;
                 let why = if count > MOST_STATEMENTS {
@@ -66,27 +66,31 @@ impl Analyzer<'_> {
     /// The tables and databases that the texts name. The statements are only parsed, not judged.
     pub fn named(&self) -> Result<Named, Unreadable> {
         let (mut named, mut procedures) = Default::default();
-        self.each(&Replacements::new(), |input| Named::add(&mut named, input, &mut procedures))?;
+        self.visit_statements(&Replacements::new(), |input| Named::add(&mut named, input, &mut procedures))?;
         Ok(named)
     }
 
     /// Calls `take` for each statement that is to run, after replacements and once for each tenant. Returns the files' summaries.
-    fn each(&self, instead: &Replacements, mut take: impl FnMut(Input<'_>)) -> Result<Vec<FileSummary>, Unreadable> {
+    fn visit_statements(
+        &self,
+        instead: &Replacements,
+        mut take: impl FnMut(Input<'_>),
+    ) -> Result<Vec<FileSummary>, Unreadable> {
         let mut written = 0;
         let mut database = self.database.map(ToOwned::to_owned);
         let mut files: Vec<FileSummary> = Vec::new();
         for text in self.texts {
             database = text.databases.first().cloned().or(database);
-            let file = text.each(self.way, self.profile.settings.dialect, |statement| {
+            let file = text.visit_statements(self.way, self.profile.settings.dialect, |statement| {
                 let kind = crate::ddl::parse(statement.text, statement.dialect).kind;
                 if kind == Kind::Unknown {
-                    return Err(no_sql(&text.name, statement));
+                    return Err(not_sql_error(&text.name, statement));
                 }
                 if let Some(used) = &statement.database {
                     database = Some(used.to_string());
                 }
                 let as_written = Run { database: database.clone(), ..Run::default() };
-                let left_out = || Some(StatementRole::LeftOut(CHANGES_NOTHING));
+                let left_out = || Some(StatementRole::LeftOut(EXPANDED_CALL_SKIP_REASON));
                 let runs: Vec<(&Run, Option<StatementRole>)> = match text.runs.get(&statement.offset) {
                     None => vec![(&as_written, None)],
                     Some(Runs::Unclear(why)) => {
@@ -97,7 +101,7 @@ impl Analyzer<'_> {
                         runs.iter().map(|run| (run, if run.sql.is_none() { left_out() } else { None })).collect()
                     }
                 };
-                let turns = runs.iter().flat_map(|run| turns(text, kind).map(move |tenant| (run, tenant)));
+                let turns = runs.iter().flat_map(|run| tenants_to_run_for(text, kind).map(move |tenant| (run, tenant)));
                 for ((run, known), tenant) in turns {
                     written += 1;
                     let whole = || vec![run.sql.as_deref().unwrap_or(statement.text)];
@@ -137,18 +141,18 @@ impl Analyzer<'_> {
 }
 
 /// The tenants for which a statement runs. They share the session, so a SET runs once for all.
-fn turns(text: &Text, kind: Kind) -> impl Iterator<Item = Option<&str>> {
+fn tenants_to_run_for(text: &Text, kind: Kind) -> impl Iterator<Item = Option<&str>> {
     let mut tenants = text.databases.iter().map(String::as_str);
     std::iter::once(tenants.next()).chain(tenants.filter(move |_| kind != Kind::Set).map(Some))
 }
 
 /// Why a CALL, block or prepared statement is skipped after it was expanded.
-const CHANGES_NOTHING: &str =
+const EXPANDED_CALL_SKIP_REASON: &str =
     "It changes nothing by itself here: no condition in it holds, or others run what it prepares.";
 
 /// The error for text that is not SQL. It could be a settings file with passwords, so it is never sent to a server, and only its
 /// first words are quoted.
-fn no_sql(file: &str, statement: &sql::Statement<'_>) -> Unreadable {
+fn not_sql_error(file: &str, statement: &sql::Statement<'_>) -> Unreadable {
     let begins = sql::first_words(statement.text);
     let why = match begins.as_str() {
         "<<<<<<<" | "=======" | ">>>>>>>" => {
@@ -167,18 +171,18 @@ pub(crate) fn reanalyze(
     profile: &ServerProfile,
 ) -> Vec<Analysis> {
     let mut analyzer = StatementAnalyzer::new(catalog, programs, profile);
-    each_of(plan, profile, |input| analyzer.statement(input));
+    visit_plan_statements(plan, profile, |input| analyzer.add_statement(input));
     analyzer.end()
 }
 
 /// What the statements of a plan name.
 pub(crate) fn named_in_plan(plan: &Plan, profile: &ServerProfile) -> Named {
     let (mut named, mut procedures) = Default::default();
-    each_of(plan, profile, |input| Named::add(&mut named, input, &mut procedures));
+    visit_plan_statements(plan, profile, |input| Named::add(&mut named, input, &mut procedures));
     named
 }
 
-fn each_of(plan: &Plan, profile: &ServerProfile, mut take: impl FnMut(Input<'_>)) {
+fn visit_plan_statements(plan: &Plan, profile: &ServerProfile, mut take: impl FnMut(Input<'_>)) {
     let initial = profile.settings.dialect;
     let mut dialect = initial;
     let mut file = None;
@@ -202,7 +206,7 @@ fn each_of(plan: &Plan, profile: &ServerProfile, mut take: impl FnMut(Input<'_>)
             text,
             dialect,
             database: planned.source.database.as_deref(),
-            known: followed.then_some(StatementRole::LeftOut(CHANGES_NOTHING)),
+            known: followed.then_some(StatementRole::LeftOut(EXPANDED_CALL_SKIP_REASON)),
             part_of: PartOf { written: 0, number: 1, of: 1 },
             written: planned.source.written.as_deref(),
             steps: before.iter().map(|step| (step.database.as_deref(), step.sql.as_str())).collect(),

@@ -4,11 +4,11 @@
 //! `SET STATEMENT time_zone` does, takes it along, but then the zone stays in the applier thread and spoils later statements
 //! of anybody. No other variable stays there (measured on 10.11.19; `tests/live/alike.rs`).
 
-use super::named_objects::read_by;
+use super::named_objects::select_source_tables;
 use crate::ddl::ast::{Body, CreateSource, DefaultValue, Statement};
 use crate::ddl::model::{Applied, Catalog};
 use crate::ddl::{DeterministicRewrite, Moves, Reason, ServerProfile, ZoneUse, has_fixed_moment, zone_use};
-use crate::plan::facts::{NodeObservation, nodes_by, on_nodes};
+use crate::plan::facts::{NodeObservation, format_node_groups, nodes_by};
 use crate::reason_code::ReasonCode;
 use crate::sql::{Dialect, quote_name, spliced, tokens};
 
@@ -42,13 +42,14 @@ pub(crate) struct InZone {
 impl Subject<'_> {
     /// Judges the statement's use of the time zone. `session` is the zone that the migration has set, if it is not the servers'.
     pub(crate) fn in_zone(self, session: Option<&str>, servers: &ServerProfile) -> InZone {
-        let uses = zone_use(self.tree, self.applied, self.moves, self.dialect).or_else(|| self.inherited());
+        let uses =
+            zone_use(self.tree, self.applied, self.moves, self.dialect).or_else(|| self.inherited_zone_default());
         let mut prefixes = self.tree.set_statement.iter().filter(|one| one.name == "time_zone");
         let prefix = prefixes.next_back().map(|one| one.value.of(self.text).trim());
         let own = prefix.map_or(session, |zone| (!servers.is_in_zone(zone)).then_some(zone));
         let (against, instead) = match (&uses, own) {
-            (Some(uses), Some(zone)) => (Some(depends(uses, zone)), self.defaults_apart()),
-            (None, Some(zone)) if prefix.is_some() => (Some(stays_in_applier(zone)), self.without_prefix()),
+            (Some(uses), Some(zone)) => (Some(zone_dependence_reason(uses, zone)), self.split_off_zone_defaults()),
+            (None, Some(zone)) if prefix.is_some() => (Some(applier_keeps_zone_reason(zone)), self.without_prefix()),
             _ => (None, None),
         };
         InZone { uses, against, instead }
@@ -60,8 +61,8 @@ impl Subject<'_> {
     }
 
     /// The zone-dependent default that CREATE TABLE .. SELECT inherits from a source column. The other nodes get it as text.
-    fn inherited(self) -> Option<ZoneUse> {
-        let read = read_by(self.tree, self.text, self.database, self.dialect)?;
+    fn inherited_zone_default(self) -> Option<ZoneUse> {
+        let read = select_source_tables(self.tree, self.text, self.database, self.dialect)?;
         let tables = read.iter().filter_map(|name| self.catalog.table(Some(&name.database), &name.table).table());
         let column = tables.flat_map(|table| &table.columns).find(|column| has_fixed_moment(column))?;
         Some(ZoneUse::of_definition(format!("the default of `{}`", column.name)))
@@ -88,7 +89,7 @@ impl Subject<'_> {
 
     /// Splits a CREATE TABLE with zone-dependent defaults. CREATE cannot run in RSU but ALTER can, so the table is created with
     /// CURRENT_TIMESTAMP defaults, and an ALTER then sets the real ones.
-    fn defaults_apart(self) -> Option<DeterministicRewrite> {
+    fn split_off_zone_defaults(self) -> Option<DeterministicRewrite> {
         let Body::CreateTable(create) = &self.tree.body else { return None };
         if create.source.is_some() || !self.tree.set_statement.is_empty() {
             return None;
@@ -117,7 +118,7 @@ impl Subject<'_> {
     }
 }
 
-fn depends(uses: &ZoneUse, zone: &str) -> Reason {
+fn zone_dependence_reason(uses: &ZoneUse, zone: &str) -> Reason {
     let text = format!(
         "The time zone decides {}. TOI does not carry time_zone = {zone} to the other nodes safely, and they would differ. \
          Run it after SET time_zone = DEFAULT, with its times in the zone of the servers; CONVERT_TZ() in an UPDATE converts \
@@ -127,7 +128,7 @@ fn depends(uses: &ZoneUse, zone: &str) -> Reason {
     Reason::new(ReasonCode::OwnTimeZone, text)
 }
 
-fn stays_in_applier(zone: &str) -> Reason {
+fn applier_keeps_zone_reason(zone: &str) -> Reason {
     let text = format!(
         "SET STATEMENT time_zone = {zone} stays in an applier thread of the other nodes and spoils later statements. Write SET \
          time_zone = {zone} as a statement of its own before it."
@@ -144,7 +145,7 @@ pub(crate) fn zones_differ(uses: &ZoneUse, nodes: &[NodeObservation]) -> Option<
             "The time zone decides {}, and the nodes are in different zones: {}. Give all of them the same \
              default_time_zone in their configuration, and restart them one by one.",
             uses.what,
-            on_nodes(&zones)
+            format_node_groups(&zones)
         );
         Reason::new("time-zones-differ", text)
     })

@@ -13,23 +13,23 @@ use crate::quirk::Quirk;
 
 /// Session settings that TOI does not replicate, each with advice on how to get the same effect on all nodes. `SET STATEMENT` is
 /// replicated with the text, but sets `old_mode` too late for names of character sets (seen on 10.11.19).
-const STAYS: &[(&str, &str)] = &[
+const UNREPLICATED_SETTINGS: &[(&str, &str)] = &[
     ("alter_algorithm", "Write ALGORITHM= into the statement instead."),
-    ("block_encryption_mode", IN_ITS_OWN),
+    ("block_encryption_mode", SET_STATEMENT_ADVICE),
     ("default_storage_engine", "Write ENGINE= into the statement instead."),
-    ("default_week_format", IN_ITS_OWN),
-    ("div_precision_increment", IN_ITS_OWN),
-    ("group_concat_max_len", IN_ITS_OWN),
-    ("innodb_strict_mode", IN_ITS_OWN),
+    ("default_week_format", SET_STATEMENT_ADVICE),
+    ("div_precision_increment", SET_STATEMENT_ADVICE),
+    ("group_concat_max_len", SET_STATEMENT_ADVICE),
+    ("innodb_strict_mode", SET_STATEMENT_ADVICE),
     ("old_alter_table", "Write ALGORITHM= into the statement instead."),
     ("old_mode", "Write out what it stands for instead, such as CHARACTER SET utf8mb3."),
     ("storage_engine", "Write ENGINE= into the statement instead."),
-    ("system_versioning_alter_history", IN_ITS_OWN),
+    ("system_versioning_alter_history", SET_STATEMENT_ADVICE),
     ("time_zone", ""),
 ];
 
 /// The advice for settings that the plan passes on in a SET STATEMENT prefix, unless the statement has one already.
-const IN_ITS_OWN: &str = "Write it into the SET STATEMENT that the statement begins with.";
+const SET_STATEMENT_ADVICE: &str = "Write it into the SET STATEMENT that the statement begins with.";
 
 /// The session settings in force that TOI would not carry to the other nodes.
 #[derive(Clone, Debug, Default)]
@@ -50,8 +50,9 @@ impl Local {
                 let of = value.to_lowercase();
                 let of = of.strip_prefix("@@").map(|of| of.strip_prefix("session.").unwrap_or(of));
                 let variable = assignment.name.to_lowercase();
-                match of.and_then(|of| STAYS.iter().find(|(name, _)| of.strip_prefix("global.").unwrap_or(of) == *name))
-                {
+                match of.and_then(|of| {
+                    UNREPLICATED_SETTINGS.iter().find(|(name, _)| of.strip_prefix("global.").unwrap_or(of) == *name)
+                }) {
                     Some((name, _)) => {
                         let now = self.set.get(name).filter(|_| of == Some(*name)).cloned();
                         self.kept.insert(variable, now);
@@ -60,7 +61,9 @@ impl Local {
                 }
                 continue;
             }
-            let known = STAYS.iter().find(|(name, _)| assignment.scope == Scope::Session && *name == assignment.name);
+            let known = UNREPLICATED_SETTINGS
+                .iter()
+                .find(|(name, _)| assignment.scope == Scope::Session && *name == assignment.name);
             let Some((name, _)) = known else { continue };
             let kept = value.strip_prefix('@').and_then(|name| self.kept.get(&name.to_lowercase())).cloned();
             if let Some(before) = kept {
@@ -68,7 +71,7 @@ impl Local {
                     Some(value) => self.set.insert(name, value),
                     None => self.set.remove(name),
                 };
-            } else if same(name, value, global) {
+            } else if equals_global_value(name, value, global) {
                 self.set.remove(name);
             } else {
                 self.set.insert(name, value.to_owned());
@@ -83,23 +86,26 @@ impl Local {
 
     /// What has to stand before a statement so that all nodes run it with the settings in force: `SET STATEMENT .. FOR `, or
     /// nothing.
-    pub(crate) fn carried(&self, statement: &Statement) -> String {
+    pub(crate) fn set_statement_prefix(&self, statement: &Statement) -> String {
         if !statement.set_statement.is_empty() {
             return String::new();
         }
-        let sent = self.set.iter().filter(|(name, value)| matters(name, statement) && is_sent(name, value, statement));
+        let sent = self
+            .set
+            .iter()
+            .filter(|(name, value)| matters(name, statement) && can_go_in_prefix(name, value, statement));
         let sent: Vec<String> = sent.map(|(name, value)| format!("{name} = {value}")).collect();
         if sent.is_empty() { String::new() } else { format!("SET STATEMENT {} FOR ", sent.join(", ")) }
     }
 
     /// Why a statement would do something else on the node that it is sent to than on the others; `None` when it would not.
-    pub(crate) fn against(&self, statement: &Statement) -> Option<Reason> {
+    pub(crate) fn why_nodes_would_differ(&self, statement: &Statement) -> Option<Reason> {
         let own = |name: &str, value: &str| {
             let written = statement.set_statement.iter().any(|assignment| assignment.name == name);
-            written || (statement.set_statement.is_empty() && is_sent(name, value, statement))
+            written || (statement.set_statement.is_empty() && can_go_in_prefix(name, value, statement))
         };
         let (name, value) = self.set.iter().find(|(name, value)| matters(name, statement) && !own(name, value))?;
-        let instead = STAYS.iter().find(|(known, _)| known == name).map_or("", |(_, instead)| *instead);
+        let instead = UNREPLICATED_SETTINGS.iter().find(|(known, _)| known == name).map_or("", |(_, instead)| *instead);
         let text = format!(
             "SET {name} = {value} holds on the node to which the statement is sent; TOI does not carry it to the others, and \
              they would do something else. {instead}"
@@ -110,14 +116,14 @@ impl Local {
 
 /// Whether a setting can be passed in a SET STATEMENT prefix. A value with a variable cannot: it exists in one session only. Nor
 /// can a setting for CREATE or ALTER EVENT, whose text the server rewrites (`log_event.h`).
-fn is_sent(name: &str, value: &str, statement: &Statement) -> bool {
+fn can_go_in_prefix(name: &str, value: &str, statement: &Statement) -> bool {
     !value.contains('@')
         && !matches!(statement.kind, Kind::CreateEvent | Kind::AlterEvent)
-        && STAYS.iter().any(|(known, instead)| *known == name && *instead == IN_ITS_OWN)
+        && UNREPLICATED_SETTINGS.iter().any(|(known, instead)| *known == name && *instead == SET_STATEMENT_ADVICE)
 }
 
 /// Whether a value is what the servers have anyway.
-fn same(name: &str, value: &str, global: &ServerProfile) -> bool {
+fn equals_global_value(name: &str, value: &str, global: &ServerProfile) -> bool {
     let value = value.trim_matches(['\'', '"']);
     if value.eq_ignore_ascii_case("default") || value.eq_ignore_ascii_case(&format!("@@global.{name}")) {
         return true;

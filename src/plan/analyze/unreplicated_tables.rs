@@ -12,14 +12,14 @@ use crate::plan::{Analysis, StatementRole};
 use crate::usage::{Known, Program, Reading, Uses, lower, uses};
 
 /// Engines with which all nodes see the same rows: replicated ones, none at all, or those of another server.
-const SAME_EVERYWHERE: &[&str] = &["InnoDB", "BLACKHOLE", "SEQUENCE", "FEDERATED", "SPIDER", "S3"];
+const CONSISTENT_ENGINES: &[&str] = &["InnoDB", "BLACKHOLE", "SEQUENCE", "FEDERATED", "SPIDER", "S3"];
 
 /// Longer statements are not searched for calls: they are the INSERTs of a dump, which call nothing.
-const LONGEST: usize = 100_000;
+const MAX_SEARCHED_SQL_BYTES: usize = 100_000;
 
 /// Whether each node keeps rows of its own in a table of this engine.
 pub(crate) fn is_unreplicated(engine: &str) -> bool {
-    !SAME_EVERYWHERE.iter().any(|known| known.eq_ignore_ascii_case(engine))
+    !CONSISTENT_ENGINES.iter().any(|known| known.eq_ignore_ascii_case(engine))
 }
 
 /// The schema as the statements so far leave it.
@@ -57,8 +57,11 @@ impl SchemaSoFar {
     pub(crate) fn written_by(&self, analysis: &Analysis, known: &Known) -> BTreeSet<TableName> {
         let mut found: BTreeSet<TableName> = analysis.effect.names.iter().cloned().collect();
         let reading = Reading { dialect: analysis.dialect, database: analysis.source.database.as_deref(), known };
-        let mut all =
-            if analysis.source.sql.len() > LONGEST { Uses::default() } else { uses(&analysis.source.sql, &reading) };
+        let mut all = if analysis.source.sql.len() > MAX_SEARCHED_SQL_BYTES {
+            Uses::default()
+        } else {
+            uses(&analysis.source.sql, &reading)
+        };
         if all.written.is_empty() {
             all.written.extend(analysis.effect.names.iter().map(|name| (lower(name), Verb::Insert)));
         }

@@ -27,7 +27,7 @@ pub(crate) fn is_never_in_row_format(kind: Kind) -> bool {
 }
 
 /// Why `wsrep_mode` makes the server refuse a statement. `schema` is the state before the statement. Measured on 10.11.19.
-pub(crate) fn against_wsrep_mode(analysis: &Analysis, schema: &SchemaSoFar, server: &NodeFacts) -> Option<Reason> {
+pub(crate) fn why_wsrep_mode_refuses(analysis: &Analysis, schema: &SchemaSoFar, server: &NodeFacts) -> Option<Reason> {
     let refused = |mode: &str, why: String| {
         Some(Reason::new("wsrep-mode", format!("The nodes refuse it, because wsrep_mode has {mode}. {why}")))
     };
@@ -44,7 +44,7 @@ pub(crate) fn against_wsrep_mode(analysis: &Analysis, schema: &SchemaSoFar, serv
         let why = "CREATE TABLE must name a primary key itself, also with LIKE, SELECT or TEMPORARY.";
         return refused("REQUIRED_PRIMARY_KEY", why.to_owned());
     }
-    let (name, engine) = engine(analysis, schema, create).filter(|_| strict)?;
+    let (name, engine) = non_innodb_table(analysis, schema, create).filter(|_| strict)?;
     if server.has_mode(&format!("REPLICATE_{}", engine.to_uppercase())) {
         return None;
     }
@@ -57,7 +57,7 @@ fn names_primary_key(create: &CreateTable) -> bool {
 }
 
 /// A table of the statement that is not InnoDB, and its engine.
-fn engine<'a>(
+fn non_innodb_table<'a>(
     analysis: &'a Analysis,
     schema: &'a SchemaSoFar,
     create: Option<&CreateTable>,

@@ -32,7 +32,7 @@ impl Deletion {
     }
 
     /// The fewest child rows that one transaction must change.
-    pub(crate) fn cascaded_at_once(&self, in_chunks: bool) -> Option<u64> {
+    pub(crate) fn min_cascaded_rows(&self, in_chunks: bool) -> Option<u64> {
         let cascades = self.others.iter().chain([self]).flat_map(|deletion| &deletion.cascades);
         if in_chunks { Some(self.fan_out() - 1) } else { cascades.map(|cascade| cascade.rows).sum() }
     }

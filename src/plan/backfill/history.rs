@@ -16,7 +16,10 @@ use crate::ddl::model::{Applied, Catalog, Column, ColumnDefault, Lookup};
 use crate::dml::{Change, Chunks, KeyKind, UpdateShape, Verb, deletes_only_listed};
 use crate::plan::facts::TableName;
 use crate::plan::watch::moved_columns::ColumnMove;
-use crate::plan::watch::replay::{Backfill, CatchUp, ColumnName, RowChange, changed, filled, is_not_default, replayed};
+use crate::plan::watch::replay::{
+    Backfill, CatchUp, ColumnName, RowChange, changed_condition, non_default_condition, plan_linked_replay,
+    plan_null_replay,
+};
 use crate::plan::watch::wanted::{Purpose, Remover, Replayed, WantedWatch, Writes};
 use crate::plan::{Analysis, FencedSource};
 use crate::sql::{Dialect, abridged, quote_name};
@@ -72,7 +75,7 @@ impl RowHistory {
     }
 
     /// Whether clients may write to a table or column: its name existed before the migration, even if it was reassigned since.
-    fn is_theirs(&self, table: &TableName, column: Option<&str>) -> bool {
+    fn may_clients_write(&self, table: &TableName, column: Option<&str>) -> bool {
         let Some(table) = self.written.get(table).filter(|it| !it.table.starts_with(KEPT_PREFIX)) else { return false };
         match self.today.table(Some(&table.database), &table.table) {
             Lookup::Known(known) => known.incomplete || column.is_none_or(|column| known.column(column).is_some()),
@@ -82,7 +85,12 @@ impl RowHistory {
     }
 
     /// Records a row change, and returns its protection. `catalog` is the schema on which it runs.
-    pub(crate) fn rows(&mut self, analysis: &Analysis, change: Option<&Change>, catalog: &Catalog) -> Protection {
+    pub(crate) fn record_row_change(
+        &mut self,
+        analysis: &Analysis,
+        change: Option<&Change>,
+        catalog: &Catalog,
+    ) -> Protection {
         let named = change.map(|change| tables(&change.named, analysis.source.database.as_deref())).unwrap_or_default();
         self.written.extend(named.iter().map(|name| (lower(name), name.clone())));
         let new = self.row_change(analysis, change, catalog);
@@ -94,11 +102,11 @@ impl RowHistory {
         };
         let undermined = named.iter().find(is_read).cloned();
         let parts = parts.filter(|_| undermined.is_none());
-        let only_where = parts.and_then(|parts| self.unfilled.still_unwritten(&new, parts.shown.as_deref()));
+        let only_where = parts.and_then(|parts| self.unfilled.still_unwritten_condition(&new, parts.shown.as_deref()));
 
-        let mut watches = self.before_removal(analysis.index, &self.overwritten_by(&new, catalog), Some(&new));
-        watches.extend(self.of_target(&new, only_where.is_some()));
-        watches.extend(parts.and_then(|parts| self.of_key(analysis.index, parts)));
+        let mut watches = self.watches_before_removal(analysis.index, &self.overwritten_by(&new, catalog), Some(&new));
+        watches.extend(self.watch_for_target(&new, only_where.is_some()));
+        watches.extend(parts.and_then(|parts| self.watch_for_natural_key(analysis.index, parts)));
         self.unfilled.follow(&new);
         self.changes.push(new);
         Protection { watches, only_where, undermined }
@@ -147,34 +155,42 @@ impl RowHistory {
             sets: shape.as_ref().map(|shape| shape.sets.clone()).unwrap_or_default(),
             is_row_local: change.is_some_and(is_row_local) && footprint.side_effects.is_empty(),
             copies_rows: change.is_some_and(|change| change.verb.inserts() && !change.lists),
-            lists: change.map(|change| self.lists_of(analysis, change, catalog)).unwrap_or_default(),
+            lists: change.map(|change| self.deletion_list_tables(analysis, change, catalog)).unwrap_or_default(),
             footprint,
             backfill: shape
                 .zip(own.filter(|own| !own.incomplete))
                 .and_then(|(shape, own)| Backfill::of(analysis, shape, own)),
-            moved: change.zip(changed.first()).and_then(|(change, into)| self.moved(analysis, change, into, catalog)),
+            moved: change
+                .zip(changed.first())
+                .and_then(|(change, into)| self.column_move(analysis, change, into, catalog)),
             ended: None,
         }
     }
 
-    fn lists_of(&self, analysis: &Analysis, change: &Change, catalog: &Catalog) -> Vec<TableName> {
+    fn deletion_list_tables(&self, analysis: &Analysis, change: &Change, catalog: &Catalog) -> Vec<TableName> {
         let is_list = |name: &&TableName| {
             let table = catalog.table(Some(&name.database), &name.table).table();
             change.verb == Verb::Delete
-                && !self.is_theirs(&lower(name), None)
+                && !self.may_clients_write(&lower(name), None)
                 && table.is_some_and(|table| deletes_only_listed(&analysis.source.sql, analysis.dialect, table))
         };
         tables(&change.named, analysis.source.database.as_deref()).iter().filter(is_list).map(lower).collect()
     }
 
-    fn moved(&self, analysis: &Analysis, change: &Change, into: &TableName, catalog: &Catalog) -> Option<ColumnMove> {
+    fn column_move(
+        &self,
+        analysis: &Analysis,
+        change: &Change,
+        into: &TableName,
+        catalog: &Catalog,
+    ) -> Option<ColumnMove> {
         let (mut moved, target) = (ColumnMove::of(analysis, change, into, catalog)?, lower(into));
-        moved.is_first = self.unfilled.created(&target).is_some() && !self.is_theirs(&target, None);
+        moved.is_first = self.unfilled.creating_statement(&target).is_some() && !self.may_clients_write(&target, None);
         Some(moved)
     }
 
     /// Records the rows that CREATE TABLE .. SELECT copies into `table` by `query`.
-    pub(crate) fn filled(&mut self, analysis: &Analysis, query: &str, catalog: &Catalog) {
+    pub(crate) fn record_create_select(&mut self, analysis: &Analysis, query: &str, catalog: &Catalog) {
         self.written.extend(analysis.mentions.iter().map(|name| (lower(name), name.clone())));
         let known = known_columns(catalog);
         let reading =
@@ -213,14 +229,14 @@ impl RowHistory {
         let whole: BTreeSet<&TableName> =
             destroying.filter(|write| !is_by_columns(write)).map(|(table, _)| table).collect();
         let rows = whole.into_iter().map(|table| Removed::in_place(table.clone(), None));
-        change.places().map(column).chain(rows).collect()
+        change.written_columns().map(column).chain(rows).collect()
     }
 
     /// Blocks client writes until the backfill has filled a new table or column that reuses a name which the application writes to.
-    fn of_target(&self, change: &RowChange, skips_written_rows: bool) -> Option<WantedWatch> {
-        let table = change.tables.first().filter(|table| self.is_theirs(table, None))?;
-        let new_table = self.unfilled.created(table).filter(|_| change.copies_rows);
-        let is_theirs = |((table, column), _): &(&ColumnName, usize)| self.is_theirs(table, Some(column));
+    fn watch_for_target(&self, change: &RowChange, skips_written_rows: bool) -> Option<WantedWatch> {
+        let table = change.tables.first().filter(|table| self.may_clients_write(table, None))?;
+        let new_table = self.unfilled.creating_statement(table).filter(|_| change.copies_rows);
+        let is_theirs = |((table, column), _): &(&ColumnName, usize)| self.may_clients_write(table, Some(column));
         let new_column = self.unfilled.columns_of(change).find(is_theirs).filter(|_| change.verb == Some(Verb::Update));
         let table = self.as_written(table);
         let (from, what) = match (new_table, new_column) {
@@ -235,10 +251,10 @@ impl RowHistory {
     }
 
     /// The watch for a natural primary key. A row whose key a client changes would be passed by the chunks, or met twice.
-    fn of_key(&self, index: usize, parts: &Chunks) -> Option<WantedWatch> {
+    fn watch_for_natural_key(&self, index: usize, parts: &Chunks) -> Option<WantedWatch> {
         let is_surrogate = matches!(parts.key.as_slice(), [only] if only.kind == KeyKind::Number);
-        let update = Some(changed(parts.key.iter().map(|column| &column.name)));
-        (!is_surrogate && self.is_theirs(&lower(&parts.table), None)).then(|| WantedWatch {
+        let update = Some(changed_condition(parts.key.iter().map(|column| &column.name)));
+        (!is_surrogate && self.may_clients_write(&lower(&parts.table), None)).then(|| WantedWatch {
             table: parts.table.clone(),
             from: index,
             until: index,
@@ -250,7 +266,7 @@ impl RowHistory {
 
     /// Records schema change number `index`, and returns the client writes that triggers must watch until it runs. `after` is the
     /// catalog that it leaves.
-    pub(crate) fn schema(
+    pub(crate) fn record_schema_change(
         &mut self,
         index: usize,
         (tree, text, dialect): (&Statement, &str, Dialect),
@@ -263,9 +279,9 @@ impl RowHistory {
         self.written.extend(named.map(|name| (lower(&name), name)));
         let removed = removed_by(tree, applied, home, after, self.written.values());
         let altered = Altered::of(applied, home);
-        let mut watches = self.before_not_null(index, &altered.not_null);
+        let mut watches = self.watches_before_not_null(index, &altered.not_null);
         self.end_backfills(index, &removed, &altered);
-        watches.extend(self.before_removal(index, &removed, None));
+        watches.extend(self.watches_before_removal(index, &removed, None));
         for gone in &removed {
             let is_it = |column: &str| gone.column_name().is_none_or(|name| name.eq_ignore_ascii_case(column));
             self.added.retain(|(table, column), _| gone.table != *table || !is_it(column));
@@ -282,7 +298,7 @@ impl RowHistory {
 
     /// The watches for backfilled columns that become NOT NULL: rows that clients insert after the backfill would have NULL
     /// there.
-    fn before_not_null(&self, until: usize, columns: &BTreeSet<ColumnName>) -> Vec<WantedWatch> {
+    fn watches_before_not_null(&self, until: usize, columns: &BTreeSet<ColumnName>) -> Vec<WantedWatch> {
         // Clients do not know an added column, so their rows get its default.
         let can_be_null =
             |place: &&ColumnName| self.added.get(*place).is_none_or(|it| it.default == ColumnDefault::Null);
@@ -296,7 +312,7 @@ impl RowHistory {
             let watched = Writes { insert: Some(is_null.clone()), update: Some(is_null.clone()), delete: None };
             // A row that the backfill has yet to fill may be updated in its other columns.
             let becomes_null = format!("{is_null} AND OLD.{} IS NOT NULL", quote_name(&place.1));
-            let (from, fenced, replay) = match filled(&self.changes, &self.added, place) {
+            let (from, fenced, replay) = match plan_null_replay(&self.changes, &self.added, place) {
                 Some(CatchUp { from, replay, .. }) => {
                     (from, watched.clone(), Some(Replayed { replay, watched, kept: Writes::default() }))
                 }
@@ -305,7 +321,12 @@ impl RowHistory {
             let (table, purpose) = (self.as_written(&place.0), Purpose::NotNull { column: place.1.clone() });
             Some(WantedWatch { table, from, until, purpose, fenced, replay })
         };
-        columns.iter().filter(|(table, _)| self.is_theirs(table, None)).filter(can_be_null).filter_map(watch).collect()
+        columns
+            .iter()
+            .filter(|(table, _)| self.may_clients_write(table, None))
+            .filter(can_be_null)
+            .filter_map(watch)
+            .collect()
     }
 
     /// Marks the backfills that cannot be replayed after statement `index`.
@@ -317,10 +338,10 @@ impl RowHistory {
                 None => wrote.tables.contains(&gone.table) || wrote.footprint.reads(&gone.table, None).is_some(),
             };
             let is_hit = removed.iter().any(is_named) || altered.retyped.iter().any(|it| wrote.names(it));
-            if wrote.has_ended() || !is_hit && !wrote.places().any(|place| altered.not_null.contains(&place)) {
+            if wrote.has_ended() || !is_hit && !wrote.written_columns().any(|place| altered.not_null.contains(&place)) {
                 continue;
             }
-            let (chain, catch_up) = replayed(&self.changes, &self.added, at);
+            let (chain, catch_up) = plan_linked_replay(&self.changes, &self.added, at);
             if is_hit || catch_up.as_ref().is_some_and(|it| !it.emptied.is_disjoint(&altered.not_null)) {
                 for at in chain {
                     self.changes[at].ended.get_or_insert_with(|| (index, catch_up.clone()));
@@ -331,18 +352,19 @@ impl RowHistory {
 
     /// The watches for what statement `index` removes, from the first row change that has read it. `later` is that statement,
     /// if it is a row change itself.
-    fn before_removal(&self, index: usize, removed: &[Removed], later: Option<&RowChange>) -> Vec<WantedWatch> {
+    fn watches_before_removal(&self, index: usize, removed: &[Removed], later: Option<&RowChange>) -> Vec<WantedWatch> {
         let mut watches: Vec<WantedWatch> = Vec::new();
         for (now, earlier) in removed.iter().flat_map(|now| self.changes.iter().map(move |earlier| (now, earlier))) {
             let gone = self.renames.as_named_at(earlier.statement, now);
             let Some(how) = earlier.footprint.reads(&gone.table, gone.column_name()) else { continue };
-            if !self.is_theirs(&gone.table, gone.column_name()) || is_safe(earlier, &gone, later) {
+            if !self.may_clients_write(&gone.table, gone.column_name()) || is_safe(earlier, &gone, later) {
                 continue;
             }
             let table = self.as_written(&gone.table);
             let (what, fenced) = match &gone.column {
                 Some(column) => {
-                    let (insert, update) = (Some(is_not_default(column)), Some(changed([&column.name])));
+                    let (insert, update) =
+                        (Some(non_default_condition(column)), Some(changed_condition([&column.name])));
                     (format!("`{}` of {table}", column.name), Writes { insert, update, delete: None })
                 }
                 None => (table.to_string(), Writes::all()),
@@ -358,7 +380,7 @@ impl RowHistory {
             };
             let mut from = earlier.statement;
             if let Some((until, Some(catch_up))) = &earlier.ended
-                && self.is_theirs(&catch_up.table, None)
+                && self.may_clients_write(&catch_up.table, None)
                 // Where a whole table moves, the rows that a cascade deletes would come back: it fires no trigger.
                 && (gone.column.is_some() || catch_up.replay.copies.is_none())
             {
@@ -418,7 +440,7 @@ impl RowHistory {
         let is_new = |column: &&Column| before.column_by_id(column.id).is_none() && after.name == before.name;
         for column in after.columns.apart_from(&before.columns).filter(is_new).filter(|column| !column.on_update_now) {
             self.unfilled.add_column(index, &table, column);
-            if !self.is_theirs(&table, Some(&column.name)) {
+            if !self.may_clients_write(&table, Some(&column.name)) {
                 self.added.insert((table.clone(), column.name.to_lowercase()), column.clone());
             }
         }

@@ -63,17 +63,23 @@ impl KeyGap<'_> {
             let purpose = Purpose::KeyGap { key: self.name.to_owned() };
             WantedWatch { table, from, until, purpose, fenced, replay: None }
         };
-        let own = fence(self.table.clone(), Writes { update: changes(&self.columns), delete: None, ..Writes::all() });
+        let own = fence(
+            self.table.clone(),
+            Writes { update: columns_changed_condition(&self.columns), delete: None, ..Writes::all() },
+        );
         let of_parent = self.foreign_key.map(|key| {
             let parent = parent_of(self.table, key);
-            fence(parent, Writes { insert: None, update: changes(&key.parent_columns), ..Writes::all() })
+            fence(
+                parent,
+                Writes { insert: None, update: columns_changed_condition(&key.parent_columns), ..Writes::all() },
+            )
         });
         [own].into_iter().chain(of_parent).collect()
     }
 }
 
 /// The trigger condition for an UPDATE of any of these columns. It compares bytes, because the migration may change a collation.
-fn changes(columns: &[String]) -> Option<String> {
+fn columns_changed_condition(columns: &[String]) -> Option<String> {
     let differs = |name: &String| format!("NOT (BINARY NEW.{0} <=> BINARY OLD.{0})", quote_name(name));
     columns.iter().map(differs).reduce(|any, next| format!("{any} OR {next}"))
 }

@@ -9,7 +9,7 @@ use crate::plan::{Analysis, StatementRole};
 use crate::sql::{Dialect, comma_separated, tokens};
 
 /// Adds a fence for each LOCK TABLES to the last statement under the lock. `today` is the schema before the migration.
-pub(crate) fn locked(analyses: &mut [Analysis], today: &Catalog) {
+pub(crate) fn fence_locked_tables(analyses: &mut [Analysis], today: &Catalog) {
     for start in 0..analyses.len() {
         if analyses[start].effect.kind != Kind::LockTables {
             continue;

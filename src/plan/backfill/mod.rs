@@ -40,6 +40,6 @@ mod transactions;
 pub(super) mod trigger_gaps;
 
 pub(super) use history::{Protection, RowHistory};
-pub(super) use locks::locked;
+pub(super) use locks::fence_locked_tables;
 pub(crate) use locks::locked_tables;
-pub(super) use transactions::{Transactions, divided, matched, needs, tables, units};
+pub(super) use transactions::{Transactions, group_into_transactions, needs, plan_chunks, tables, write_set_rows};

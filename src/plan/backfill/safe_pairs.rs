@@ -18,9 +18,9 @@ pub(super) fn is_safe(earlier: &RowChange, removed: &Removed, later: Option<&Row
         // client come first.
         (_, Some(_)) if earlier.verb == Some(Verb::Delete) && !earlier.footprint.runs_trigger => true,
         // The same in two statements: the first has only listed the keys of the rows that the DELETE removes.
-        (None, Some(later)) if is_list_of(earlier, later) => true,
+        (None, Some(later)) if fills_deletion_list(earlier, later) => true,
         // What was derived from a row is deleted with it, unless the derived values choose the rows that are deleted.
-        (None, Some(later)) => stays_in_its_row && !earlier.places().any(|place| later.reads(&place)),
+        (None, Some(later)) => stays_in_its_row && !earlier.written_columns().any(|place| later.reads(&place)),
         // Both set the same columns, as when old values are mapped to new ones. So no value is kept anywhere else.
         (Some(_), Some(later)) => stays_in_its_row && !earlier.sets.is_empty() && earlier.sets.is_subset(&later.sets),
         // The table is dropped, and with it everything that `earlier` has written.
@@ -32,6 +32,6 @@ pub(super) fn is_safe(earlier: &RowChange, removed: &Removed, later: Option<&Row
     }
 }
 
-fn is_list_of(earlier: &RowChange, later: &RowChange) -> bool {
+fn fills_deletion_list(earlier: &RowChange, later: &RowChange) -> bool {
     earlier.copies_rows && earlier.footprint.written_tables().iter().all(|table| later.lists.contains(table))
 }

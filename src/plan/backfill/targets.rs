@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use crate::ddl::model::Column;
 use crate::plan::facts::TableName;
-use crate::plan::watch::replay::{ColumnName, RowChange, first_value};
+use crate::plan::watch::replay::{ColumnName, RowChange, initial_value};
 use crate::sql::quote_name;
 
 /// The columns and tables that the migration has made and not written yet, each with the number of that statement.
@@ -41,7 +41,7 @@ impl Unfilled {
         if change.sets.is_empty() || change.footprint.runs_trigger || !change.footprint.side_effects.is_empty() {
             change.footprint.written_tables().into_iter().for_each(|table| self.forget(table, None));
         }
-        change.places().for_each(|(table, column)| self.forget(&table, Some(&column)));
+        change.written_columns().for_each(|(table, column)| self.forget(&table, Some(&column)));
     }
 
     /// The unfilled columns that a row change may write, each with the statement that added it.
@@ -53,13 +53,13 @@ impl Unfilled {
     }
 
     /// The statement that created a table which is still empty.
-    pub(super) fn created(&self, table: &TableName) -> Option<usize> {
+    pub(super) fn creating_statement(&self, table: &TableName) -> Option<usize> {
         self.tables.get(table).copied()
     }
 
     /// A WHERE condition that the UPDATE's target columns still hold their initial values, so that it overwrites no client's write.
     /// Without concurrent writes it matches every row. `shown` is the table's name or alias in the UPDATE.
-    pub(super) fn still_unwritten(&self, change: &RowChange, shown: Option<&str>) -> Option<String> {
+    pub(super) fn still_unwritten_condition(&self, change: &RowChange, shown: Option<&str>) -> Option<String> {
         let shown = shown.map_or_else(String::new, |shown| quote_name(shown) + ".");
         let has_first_value = |place: ColumnName| {
             let (_, column) = self.columns.get(&place)?;
@@ -68,9 +68,9 @@ impl Unfilled {
                 let is_integer = column.data_type.base.is_integer() && value.trim_matches('\'').parse::<i64>().is_ok();
                 is_integer || value == "NULL" || value == "''" && column.data_type.base.has_charset()
             };
-            Some(format!("{shown}{} <=> {}", quote_name(&column.name), first_value(column).filter(is_exact)?))
+            Some(format!("{shown}{} <=> {}", quote_name(&column.name), initial_value(column).filter(is_exact)?))
         };
-        let all: Vec<String> = change.places().map(has_first_value).collect::<Option<_>>()?;
+        let all: Vec<String> = change.written_columns().map(has_first_value).collect::<Option<_>>()?;
         (!all.is_empty()).then(|| all.join(" AND "))
     }
 }

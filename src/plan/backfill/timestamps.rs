@@ -7,7 +7,11 @@ use crate::plan::Analysis;
 use crate::reason_code::ReasonCode;
 
 /// A warning for each such column. `catalog` is the schema that the statement meets.
-pub(in crate::plan) fn overwritten(analysis: &Analysis, change: &Change, catalog: &Catalog) -> Vec<Reason> {
+pub(in crate::plan) fn overwritten_column_warnings(
+    analysis: &Analysis,
+    change: &Change,
+    catalog: &Catalog,
+) -> Vec<Reason> {
     let mut warnings = Vec::new();
     for (database, name) in &change.changed {
         let database = database.as_deref().or(analysis.source.database.as_deref());

@@ -62,7 +62,7 @@ impl Transactions {
 }
 
 /// How `change` is chunked on the schema at this point of the migration, or why it cannot be.
-pub(crate) fn divided(
+pub(crate) fn plan_chunks(
     change: &Change,
     text: &str,
     dialect: Dialect,
@@ -120,7 +120,7 @@ pub(crate) fn divided(
 }
 
 /// The rows by which a statement's write set is measured. Empty unless all of them can be counted.
-pub(crate) fn matched(change: &Change, analysis: &Analysis, catalog: &Catalog) -> Vec<MatchedRows> {
+pub(crate) fn write_set_rows(change: &Change, analysis: &Analysis, catalog: &Catalog) -> Vec<MatchedRows> {
     let database = analysis.source.database.as_deref();
     let places: Vec<(&Name, Option<&str>)> = match &change.divisible {
         Ok(divisible) => vec![(&divisible.by, divisible.shown.as_deref())],
@@ -173,10 +173,10 @@ pub(crate) fn needs(change: &Change, database: Option<&str>) -> Vec<Need> {
 }
 
 /// The most statements, and the most bytes of SQL, that are batched into one transaction of small row changes.
-const TOGETHER: (usize, usize) = (200, 1 << 20);
+const MAX_BATCH_COUNT_AND_BYTES: (usize, usize) = (200, 1 << 20);
 
 /// Groups row changes into transactions. Adjacent small ones share one, because each transaction costs a check of all nodes.
-pub(crate) fn units(analyses: &mut [Analysis]) {
+pub(crate) fn group_into_transactions(analyses: &mut [Analysis]) {
     let ends = |analysis: &Analysis| matches!(analysis.role, StatementRole::Change | StatementRole::Unsupported(_));
     for session in analyses.split_mut(ends) {
         let mut last = None;
@@ -185,7 +185,7 @@ pub(crate) fn units(analyses: &mut [Analysis]) {
             let Some(rows) = &mut analysis.backfill.rows else { continue };
             let open = rows.transaction;
             let mut unit = Unit { index, open, few: few && open.is_none() && rows.routine.is_none(), count: 1, length };
-            if let Some(last) = last.take().filter(|last: &Unit| last.takes(&unit)) {
+            if let Some(last) = last.take().filter(|last: &Unit| last.shares_transaction_with(&unit)) {
                 unit = Unit { index: last.index, count: last.count + 1, length: last.length + length, ..unit };
             }
             rows.unit = unit.index;
@@ -209,9 +209,9 @@ struct Unit {
 
 impl Unit {
     /// Whether the next statement belongs to the same transaction.
-    fn takes(&self, next: &Self) -> bool {
+    fn shares_transaction_with(&self, next: &Self) -> bool {
         let begun = self.open.is_some() && self.open == next.open;
-        let small = self.count < TOGETHER.0 && self.length + next.length < TOGETHER.1;
+        let small = self.count < MAX_BATCH_COUNT_AND_BYTES.0 && self.length + next.length < MAX_BATCH_COUNT_AND_BYTES.1;
         begun || (self.few && next.few && small)
     }
 }
@@ -273,7 +273,7 @@ mod tests {
                 catalog.table(Some("d"), table).table().is_some_and(|table| table.column(column).is_some())
             };
             let change = crate::dml::change_among(sql, dialect, &has_column).unwrap();
-            assert_eq!(divided(&change, sql, dialect, Some("d"), &catalog).is_ok(), expected, "{sql}");
+            assert_eq!(plan_chunks(&change, sql, dialect, Some("d"), &catalog).is_ok(), expected, "{sql}");
         }
     }
 }

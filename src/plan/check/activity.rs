@@ -1,20 +1,20 @@
 //! Warns of long transactions on the plan's tables: TOI aborts them with an error, and RSU waits for them.
 
-use super::{AHEAD, Check, CheckInput, Inspect, Notes};
+use super::{Check, CheckInput, Inspect, Notes, STAGES_BEFORE_RUN};
 
 pub(super) const CHECK: Check = Check {
     name: "activity",
     holds: "No long transaction uses the tables concerned.",
-    stages: AHEAD,
+    stages: STAGES_BEFORE_RUN,
     inspect: Inspect::Plan(inspect),
 };
 
 /// The age in seconds from which a transaction is reported.
-const LONG: u64 = 10;
+const LONG_TRANSACTION_SECONDS: u64 = 10;
 
 fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
     let hidden = input.seen().filter_map(|(name, facts)| Some((name, facts.activity.as_ref().err()?)));
-    notes.hidden("Session activity", hidden);
+    notes.report_unreadable("Session activity", hidden);
     for (name, facts) in input.seen() {
         for one in facts.activity.iter().flatten() {
             let age = one.transaction_seconds.unwrap_or(one.seconds);
@@ -26,8 +26,8 @@ fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
                 // The tables that a transaction used before its current statement are not visible.
                 (None, _) => one.transaction_seconds.map(|_| "tables that could not be seen"),
             };
-            if let Some(what) = uses.filter(|_| age >= LONG && active) {
-                let fate = match (input.isolates(), one.tables.is_some()) {
+            if let Some(what) = uses.filter(|_| age >= LONG_TRANSACTION_SECONDS && active) {
+                let fate = match (input.uses_toi(), one.tables.is_some()) {
                     (true, true) => "TOI would end it with error 1213",
                     (true, false) => "TOI would end it with error 1213 if it holds one",
                     (false, _) => "a roll waits for it",

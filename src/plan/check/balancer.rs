@@ -1,12 +1,12 @@
 //! A roll needs a load balancer to drain: clients that stay on a node in RSU hang in COMMIT for the whole DDL
 //! (measured on 10.11.19).
 
-use super::{AHEAD, Check, CheckInput, Inspect, Notes, Verdict};
+use super::{Check, CheckInput, Inspect, Notes, STAGES_BEFORE_RUN, Verdict};
 
 pub(super) const CHECK: Check = Check {
     name: "balancer",
     holds: "A load balancer is configured, or none is needed.",
-    stages: AHEAD,
+    stages: STAGES_BEFORE_RUN,
     inspect: Inspect::Plan(inspect),
 };
 
@@ -14,7 +14,7 @@ pub(super) const CHECK: Check = Check {
 pub(crate) const NO_BALANCER: &str = "no-balancer";
 
 fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
-    if input.rolls() && input.balancers == 0 && !input.plan.accepts(NO_BALANCER) {
+    if input.uses_rsu() && input.balancers == 0 && !input.plan.accepts(NO_BALANCER) {
         notes.add(
             Verdict::Failed,
             None,

@@ -1,14 +1,14 @@
 //! Checks that a statement in RSU gets the same GTID in every node's binary log. Backups and replicas depend on that.
 
-use super::privileges::may;
-use super::{AHEAD, Check, CheckInput, Inspect, Notes, Stage, Verdict};
+use super::privileges::has_privilege;
+use super::{Check, CheckInput, Inspect, Notes, STAGES_BEFORE_RUN, Stage, Verdict};
 use crate::plan::Level;
-use crate::plan::facts::{NodeFacts, nodes_by, on_nodes};
+use crate::plan::facts::{NodeFacts, format_node_groups, nodes_by};
 
 pub(super) const CHECK: Check = Check {
     name: "binlog",
     holds: "Every binary log gets each statement once, under one GTID.",
-    stages: AHEAD,
+    stages: STAGES_BEFORE_RUN,
     inspect: Inspect::Plan(inspect),
 };
 
@@ -22,13 +22,13 @@ fn obstacle(facts: &NodeFacts) -> Option<(Verdict, String, String)> {
         let remedy = "Take it out of wsrep_mode for this run, whose GTIDs are the same on all nodes";
         return Some((Verdict::Failed, "wsrep_mode has DISALLOW_LOCAL_GTID".to_owned(), remedy.to_owned()));
     }
-    (!may(facts, "BINLOG REPLAY", &Level::Everything)).then(|| {
+    (!has_privilege(facts, "BINLOG REPLAY", &Level::Everything)).then(|| {
         (Verdict::Unseen, format!("{account} lacks BINLOG REPLAY"), format!("GRANT BINLOG REPLAY ON *.* TO {account}"))
     })
 }
 
 fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
-    let logging = || input.seen().filter(|(_, facts)| input.rolls() && facts.is_on("log_bin"));
+    let logging = || input.seen().filter(|(_, facts)| input.uses_rsu() && facts.is_on("log_bin"));
     if let Some((verdict, why, remedy)) = logging().find_map(|(_, facts)| obstacle(facts)) {
         // A missing privilege only warns while planning, because the run may use another account.
         let may_go_on = input.plan.accepts(NOT_IN_BINLOG) || verdict == Verdict::Unseen && notes.stage == Stage::Plan;
@@ -48,7 +48,7 @@ fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
             None,
             format!(
                 "server_id differs under wsrep_gtid_mode: {}. The GTIDs of rolled statements will differ in it too.",
-                on_nodes(&ids)
+                format_node_groups(&ids)
             ),
             "Give all nodes one server_id. Until then a replica may not find its position on another node.",
         );

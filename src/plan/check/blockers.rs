@@ -4,13 +4,13 @@
 //! Only the plugin `metadata_lock_info` names every holder. Without it most of them show by other signs; what would not
 //! show is said.
 
-use super::{ALWAYS, Check, CheckInput, Inspect, Notes, Verdict};
+use super::{ALL_STAGES, Check, CheckInput, Inspect, Notes, Verdict};
 use crate::plan::facts::{Activity, NodeFacts};
 
 pub(super) const CHECK: Check = Check {
     name: "blockers",
     holds: "No session has a global lock or a lock on the tables concerned.",
-    stages: ALWAYS,
+    stages: ALL_STAGES,
     inspect: Inspect::Plan(inspect),
 };
 
@@ -19,7 +19,7 @@ fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
     let waits = |name: &str| input.leaving.is_none_or(|leaving| leaving == name);
     let asked = || input.seen().filter(|(name, _)| waits(name));
     let hidden = asked().filter_map(|(name, facts)| Some((name, facts.blockers.as_ref().err()?)));
-    notes.hidden("Whether a backup or a global lock is in force", hidden);
+    notes.report_unreadable("Whether a backup or a global lock is in force", hidden);
     for (name, facts) in asked() {
         for blocker in facts.blockers.iter().flatten() {
             if blocker.table.as_ref().is_some_and(|table| !input.concerns(table)) {
@@ -36,7 +36,7 @@ fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
             );
         }
         if facts.lock_holders.is_err() {
-            signs(input, name, facts, notes);
+            report_hidden_lock_signs(input, name, facts, notes);
             // With BF_ABORT_MARIABACKUP a backup does not desync the node, which is its only sign without `metadata_lock_info`.
             if facts.has_mode("BF_ABORT_MARIABACKUP") {
                 notes.unseen(
@@ -50,11 +50,11 @@ fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
             }
         }
     }
-    half_seen(asked(), notes);
+    report_unseen_holders(asked(), notes);
 }
 
 /// Looks for indirect signs of a lock whose holder is not visible: sessions that wait for it, and tables that are always in use.
-fn signs(input: &CheckInput<'_>, name: &str, facts: &NodeFacts, notes: &mut Notes<'_>) {
+fn report_hidden_lock_signs(input: &CheckInput<'_>, name: &str, facts: &NodeFacts, notes: &mut Notes<'_>) {
     let names_one = |one: &&Activity| one.statement.as_ref().is_some_and(|statement| input.is_named_in(statement));
     for one in facts.activity.iter().flatten().filter(names_one) {
         let Some(state) = &one.waits_for else { continue };
@@ -77,7 +77,7 @@ fn signs(input: &CheckInput<'_>, name: &str, facts: &NodeFacts, notes: &mut Note
 }
 
 /// Reports the nodes on which some lock holders are not visible. This does not block the run.
-fn half_seen<'a>(asked: impl Iterator<Item = (&'a str, &'a NodeFacts)>, notes: &mut Notes<'_>) {
+fn report_unseen_holders<'a>(asked: impl Iterator<Item = (&'a str, &'a NodeFacts)>, notes: &mut Notes<'_>) {
     let half = |(name, facts): (&'a str, &'a NodeFacts)| {
         facts.blockers.as_ref().ok()?;
         Some((name, facts.lock_holders.as_ref().err()?))

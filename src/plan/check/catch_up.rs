@@ -1,6 +1,6 @@
 //! A node applies no write sets while it runs a statement in RSU. Checks that it has the disk to queue them, and can catch up.
 
-use super::{AHEAD, Check, CheckInput, Finding, Inspect, Notes, Verdict};
+use super::{Check, CheckInput, Finding, Inspect, Notes, STAGES_BEFORE_RUN, Verdict};
 use crate::plan::Plan;
 use crate::plan::estimate::catch_up::WriteLoad;
 use crate::plan::estimate::rates::as_f64;
@@ -9,7 +9,7 @@ use crate::text::{seconds, size};
 pub(super) const CHECK: Check = Check {
     name: "catch-up",
     holds: "A node catches up soon after its turn.",
-    stages: AHEAD,
+    stages: STAGES_BEFORE_RUN,
     inspect: Inspect::Plan(inspect),
 };
 
@@ -17,13 +17,16 @@ pub(super) const CHECK: Check = Check {
 const SLOW_CATCH_UP: &str = "slow-catch-up";
 
 /// A node's time in RSU, in seconds, below which this check is skipped: the sampled load may just be a burst.
-const LONG_TURN: f64 = 30.0;
+const LONG_RSU_SECONDS: f64 = 30.0;
 /// The catch-up time, in seconds, from which a warning is given.
-const NOTICEABLE: f64 = 5.0;
+const CATCH_UP_WARNING_SECONDS: f64 = 5.0;
 
-/// The longest time in seconds for which one RSU pass keeps a node from applying write sets; `None` below [`LONG_TURN`].
+/// The longest time in seconds for which one RSU pass keeps a node from applying write sets; `None` below [`LONG_RSU_SECONDS`].
 pub(crate) fn long_turn(plan: &Plan) -> Option<f64> {
-    (0..plan.passes.len()).map(|pass| plan.turn_seconds(pass)).reduce(f64::max).filter(|turn| *turn >= LONG_TURN)
+    (0..plan.passes.len())
+        .map(|pass| plan.node_turn_seconds(pass))
+        .reduce(f64::max)
+        .filter(|turn| *turn >= LONG_RSU_SECONDS)
 }
 
 pub(crate) fn would_never_catch_up(finding: &Finding) -> bool {
@@ -45,7 +48,7 @@ fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
             format!("At {writes}, a node that is out for {} may never catch up.", seconds(away)),
             format!("Run it when less is written. If your nodes apply much faster than that, add `--accept {SLOW_CATCH_UP}`."),
         ),
-        Some(time) if time >= NOTICEABLE || most > 0 => {
+        Some(time) if time >= CATCH_UP_WARNING_SECONDS || most > 0 => {
             let room = if most > 0 { format!(", and up to {} of disk beyond gcache.size", size(most)) } else { String::new() };
             let saw = format!("At {writes}, a node that is out for {} needs about {} to catch up{room}.", seconds(away), seconds(time));
             notes.add(Verdict::Warned, None, saw, "");

@@ -1,6 +1,6 @@
 //! Checks that a table for pt-osc has no triggers or child tables that the copy would lose, and no leftovers of an earlier copy.
 
-use super::{AHEAD, Check, CheckInput, Inspect, Notes, Verdict};
+use super::{Check, CheckInput, Inspect, Notes, STAGES_BEFORE_RUN, Verdict};
 use crate::plan::facts::{TableFacts, TableName};
 use crate::plan::{COPY_TOOL, TableCopy};
 use crate::sql::quote_name as quote;
@@ -8,7 +8,7 @@ use crate::sql::quote_name as quote;
 pub(super) const CHECK: Check = Check {
     name: "copy-table",
     holds: "No copied table has triggers, foreign keys or grants that its copy would lose.",
-    stages: AHEAD,
+    stages: STAGES_BEFORE_RUN,
     inspect: Inspect::Plan(inspect),
 };
 
@@ -34,10 +34,10 @@ fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
             );
             continue;
         };
-        one(&name, copy, table, notes);
+        inspect_table(&name, copy, table, notes);
         let left = facts.leftovers.get(&name).map_or(&[][..], Vec::as_slice);
         if !left.is_empty() {
-            let drops = drops("TABLE", &name.database, left);
+            let drops = drop_statements("TABLE", &name.database, left);
             notes.add(
                 Verdict::Warned,
                 None,
@@ -48,11 +48,11 @@ fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
     }
 }
 
-fn one(name: &TableName, copy: &TableCopy, table: &TableFacts, notes: &mut Notes<'_>) {
+fn inspect_table(name: &TableName, copy: &TableCopy, table: &TableFacts, notes: &mut Notes<'_>) {
     let (left, own): (Vec<String>, Vec<String>) =
         table.triggers.iter().cloned().partition(|trigger| copy.triggers().contains(trigger));
     if !left.is_empty() {
-        let drops = drops("TRIGGER", &name.database, &left);
+        let drops = drop_statements("TRIGGER", &name.database, &left);
         notes.add(
             Verdict::Failed,
             None,
@@ -97,7 +97,7 @@ fn one(name: &TableName, copy: &TableCopy, table: &TableFacts, notes: &mut Notes
 }
 
 /// The statements that drop these objects of a database.
-fn drops(kind: &str, database: &str, names: &[String]) -> String {
+fn drop_statements(kind: &str, database: &str, names: &[String]) -> String {
     let each = names.iter().map(|name| format!("DROP {kind} {}.{};", quote(database), quote(name)));
     each.collect::<Vec<_>>().join(" ")
 }

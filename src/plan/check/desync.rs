@@ -1,9 +1,9 @@
 //! Checks that no node is desynced by another operator, a backup or a dead run.
 
-use super::{ALWAYS, Check, Inspect, Nodes, Notes};
+use super::{ALL_STAGES, Check, Inspect, Nodes, Notes};
 
 pub(super) const CHECK: Check =
-    Check { name: "desync", holds: "No node is desynced.", stages: ALWAYS, inspect: Inspect::Nodes(inspect) };
+    Check { name: "desync", holds: "No node is desynced.", stages: ALL_STAGES, inspect: Inspect::Nodes(inspect) };
 
 fn inspect(nodes: &Nodes<'_>, notes: &mut Notes<'_>) {
     for (name, facts) in nodes.seen() {

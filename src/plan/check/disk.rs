@@ -1,19 +1,19 @@
 //! Checks free disk space: a rebuild or copy writes the table once more, and the receive queue of a node in RSU spills to disk.
 
-use super::{AHEAD, Check, CheckInput, Finding, Inspect, Notes, Verdict};
+use super::{Check, CheckInput, Finding, Inspect, Notes, STAGES_BEFORE_RUN, Verdict};
 use crate::plan::Plan;
-use crate::plan::setup_notes::CHECK_DISK;
+use crate::plan::setup_notes::CHECK_DISK_ADVICE;
 use crate::text::size;
 
 pub(super) const CHECK: Check = Check {
     name: "disk",
     holds: "Every node has room for what the plan writes.",
-    stages: AHEAD,
+    stages: STAGES_BEFORE_RUN,
     inspect: Inspect::Plan(inspect),
 };
 
 /// A need below this many bytes gets no warning where free space is unknown: InnoDB itself writes more within minutes.
-const LITTLE: u64 = 100_000_000;
+const NEGLIGIBLE_BYTES: u64 = 100_000_000;
 
 /// The free disk space, in bytes, that the plan may need on a node.
 pub(super) fn needed(plan: &Plan) -> u64 {
@@ -43,14 +43,14 @@ fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
         }
     }
     if !hidden.is_empty() {
-        let verdict = if needed < LITTLE { Verdict::Limited } else { Verdict::Warned };
+        let verdict = if needed < NEGLIGIBLE_BYTES { Verdict::Limited } else { Verdict::Warned };
         let need = match input.plan.needs().filter(|it| it.only_saves_time).map(|it| it.sort_bytes).max() {
             Some(sorted) => format!("The plan may need {}, up to {} of it under `tmpdir`.", size(needed), size(sorted)),
             None => format!("The plan may need {}.", size(needed)),
         };
         let saw = format!("How much disk is free on {} could not be seen. {need}", hidden.join(", "));
         let brief = Some(format!("Free disk space is unknown. {need}"));
-        notes.findings.push(Finding { brief, ..Finding::new(CHECK.name, verdict, saw, CHECK_DISK) });
+        notes.findings.push(Finding { brief, ..Finding::new(CHECK.name, verdict, saw, CHECK_DISK_ADVICE) });
     }
 }
 

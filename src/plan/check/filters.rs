@@ -33,7 +33,7 @@ impl<'a> Filters<'a> {
     pub(crate) const VARIABLES: [&'static str; 5] =
         ["binlog_do_db", "binlog_ignore_db", "replicate_do_db", "replicate_ignore_db", "replicate_rewrite_db"];
 
-    pub(crate) fn pass(self, traffic: Traffic<'_>) -> bool {
+    pub(crate) fn lets_through(self, traffic: Traffic<'_>) -> bool {
         self.obstacle(traffic).is_none()
     }
 
@@ -69,7 +69,7 @@ impl<'a> Filters<'a> {
 }
 
 /// The filters that stand in the way of the journal, or of the plan.
-pub(crate) fn of_plan(nodes: &[NodeObservation], journal: &str, plan: &Plan) -> Vec<Finding> {
+pub(crate) fn findings_for_plan(nodes: &[NodeObservation], journal: &str, plan: &Plan) -> Vec<Finding> {
     let mut traffic = BTreeSet::from([Traffic::Ddl(journal), Traffic::Rows(journal)]);
     for statement in plan.statements.iter().filter(|statement| statement.touches_cluster()) {
         if statement.method() != Method::Rows {

@@ -1,12 +1,12 @@
 //! Checks that the cluster is not already overloaded: queues are short and flow control is quiet.
 
-use super::{ALWAYS, Check, CheckInput, Inspect, Notes};
+use super::{ALL_STAGES, Check, CheckInput, Inspect, Notes};
 use crate::plan::facts::{NodeFacts, NodeObservation};
 
 pub(super) const CHECK: Check = Check {
     name: "flow-control",
     holds: "Queues are short and flow control is quiet.",
-    stages: ALWAYS,
+    stages: ALL_STAGES,
     inspect: Inspect::Plan(inspect),
 };
 

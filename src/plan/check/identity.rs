@@ -1,11 +1,11 @@
 //! Checks that all nodes are members of the same cluster, and that no node is configured twice.
 
-use super::{ALWAYS, Check, Inspect, Nodes, Notes};
+use super::{ALL_STAGES, Check, Inspect, Nodes, Notes};
 
 pub(super) const CHECK: Check = Check {
     name: "identity",
     holds: "All nodes are members of one cluster.",
-    stages: ALWAYS,
+    stages: ALL_STAGES,
     inspect: Inspect::Nodes(inspect),
 };
 

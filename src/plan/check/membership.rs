@@ -1,11 +1,11 @@
 //! Checks that the configuration names every member. An unlisted node would keep the old schema in RSU, and never be compared.
 
-use super::{ALWAYS, Check, Inspect, Nodes, Notes};
+use super::{ALL_STAGES, Check, Inspect, Nodes, Notes};
 
 pub(super) const CHECK: Check = Check {
     name: "membership",
     holds: "The configuration names every member of the cluster.",
-    stages: ALWAYS,
+    stages: ALL_STAGES,
     inspect: Inspect::Nodes(inspect),
 };
 

@@ -21,8 +21,8 @@ mod osu_method;
 mod pools;
 mod primary;
 mod privileges;
-pub(super) use privileges::lacks;
-pub(crate) use privileges::{may, may_write};
+pub(super) use privileges::missing_privilege;
+pub(crate) use privileges::{has_privilege, may_write};
 mod quorum;
 mod reachable;
 mod rejoin;
@@ -140,12 +140,12 @@ impl<'a> CheckInput<'a> {
     }
 
     /// Whether any node will be taken out of service for RSU.
-    fn rolls(&self) -> bool {
+    fn uses_rsu(&self) -> bool {
         self.leaving.is_some() || self.plan.needs().any(|needs| needs.drains)
     }
 
     /// Whether any DDL runs in TOI, including the steps of a shadow column or of pt-osc.
-    fn isolates(&self) -> bool {
+    fn uses_toi(&self) -> bool {
         self.plan.needs().any(|needs| needs.isolates)
     }
 
@@ -187,7 +187,7 @@ impl Notes<'_> {
     }
 
     /// Reports that `what` could not be read, with one finding for all nodes that share a cause.
-    fn hidden<'a>(&mut self, what: &str, nodes: impl Iterator<Item = (&'a str, &'a Unseen)>) {
+    fn report_unreadable<'a>(&mut self, what: &str, nodes: impl Iterator<Item = (&'a str, &'a Unseen)>) {
         for (unseen, nodes) in grouped(nodes.map(|(node, why)| (why, node))) {
             let only = if let [node] = nodes[..] { Some(node) } else { None };
             let saw = format!("{what} on {} could not be seen: {}.", nodes.join(", "), unseen.why);
@@ -216,8 +216,8 @@ enum Inspect {
     Plan(fn(&CheckInput<'_>, &mut Notes<'_>)),
 }
 
-const ALWAYS: &[Stage] = &[Stage::Plan, Stage::BeforeRun, Stage::BeforeNode];
-const AHEAD: &[Stage] = &[Stage::Plan, Stage::BeforeRun];
+const ALL_STAGES: &[Stage] = &[Stage::Plan, Stage::BeforeRun, Stage::BeforeNode];
+const STAGES_BEFORE_RUN: &[Stage] = &[Stage::Plan, Stage::BeforeRun];
 
 /// All checks, in the order of the report. Those whose failure makes the others moot come first.
 const CHECKS: &[Check] = &[
@@ -270,22 +270,22 @@ pub fn run(stage: Stage, input: &CheckInput<'_>) -> Vec<Finding> {
 /// down.
 pub fn faults(nodes: &[NodeObservation], apart: Option<&str>) -> Vec<Finding> {
     let checks = [reachable::CHECK, identity::CHECK, primary::CHECK, membership::CHECK, synced::CHECK, desync::CHECK];
-    look_at(&checks, Nodes { all: nodes, apart })
+    run_node_checks(&checks, Nodes { all: nodes, apart })
 }
 
 /// What is wrong with one node as a member of its cluster.
 pub(crate) fn faults_of(node: &NodeObservation) -> Vec<Finding> {
     let checks = [reachable::CHECK, identity::CHECK, primary::CHECK, synced::CHECK, desync::CHECK];
-    look_at(&checks, Nodes { all: std::slice::from_ref(node), apart: None })
+    run_node_checks(&checks, Nodes { all: std::slice::from_ref(node), apart: None })
 }
 
 /// The nodes on which DDL would be lost to the others, because GLOBAL `wsrep_OSU_method` is not TOI.
-pub(crate) fn lost_ddl(nodes: &[NodeObservation]) -> Vec<Finding> {
-    look_at(&[osu_method::CHECK], Nodes { all: nodes, apart: None })
+pub(crate) fn osu_method_findings(nodes: &[NodeObservation]) -> Vec<Finding> {
+    run_node_checks(&[osu_method::CHECK], Nodes { all: nodes, apart: None })
 }
 
 /// What these checks of the nodes find wrong.
-fn look_at(checks: &[Check], nodes: Nodes<'_>) -> Vec<Finding> {
+fn run_node_checks(checks: &[Check], nodes: Nodes<'_>) -> Vec<Finding> {
     let mut findings = Vec::new();
     for check in checks {
         let mut notes = Notes { check: check.name, stage: Stage::BeforeRun, findings: &mut findings };
@@ -302,8 +302,8 @@ pub(crate) fn sentences(findings: &[Finding]) -> String {
 }
 
 /// Whether a finding may be transient, so that a run in progress waits instead of stopping.
-pub(crate) fn may_pass(finding: &Finding) -> bool {
-    const PASSING: &[&str] = &[
+pub(crate) fn may_be_transient(finding: &Finding) -> bool {
+    const TRANSIENT_CHECKS: &[&str] = &[
         reachable::CHECK.name,
         primary::CHECK.name,
         membership::CHECK.name,
@@ -312,7 +312,7 @@ pub(crate) fn may_pass(finding: &Finding) -> bool {
         flow_control::CHECK.name,
         blockers::CHECK.name,
     ];
-    PASSING.contains(&finding.check.as_str())
+    TRANSIENT_CHECKS.contains(&finding.check.as_str())
 }
 
 pub fn worst(findings: &[Finding]) -> Verdict {

@@ -1,11 +1,11 @@
 //! Checks that GLOBAL wsrep_OSU_method is TOI everywhere. If left at RSU, the DDL of every new session stays on one node.
 
-use super::{ALWAYS, Check, Inspect, Nodes, Notes};
+use super::{ALL_STAGES, Check, Inspect, Nodes, Notes};
 
 pub(super) const CHECK: Check = Check {
     name: "osu-method",
     holds: "GLOBAL wsrep_OSU_method is TOI on every node.",
-    stages: ALWAYS,
+    stages: ALL_STAGES,
     inspect: Inspect::Nodes(inspect),
 };
 

@@ -2,19 +2,19 @@
 
 use std::collections::BTreeMap;
 
-use super::{AHEAD, Check, CheckInput, Inspect, Notes, Verdict};
+use super::{Check, CheckInput, Inspect, Notes, STAGES_BEFORE_RUN, Verdict};
 use crate::plan::AfterDrainTimeout;
 
 pub(super) const CHECK: Check = Check {
     name: "pools",
     holds: "No idle connection is seen that a drain would close, or wait for in vain.",
-    stages: AHEAD,
+    stages: STAGES_BEFORE_RUN,
     inspect: Inspect::Plan(inspect),
 };
 
 fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
     let policy = &input.plan.policy;
-    if !input.rolls() {
+    if !input.uses_rsu() {
         return;
     }
     if policy.move_pools {

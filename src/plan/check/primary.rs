@@ -1,11 +1,11 @@
 //! Checks that every node is in the primary component and accepts queries.
 
-use super::{ALWAYS, Check, Inspect, Nodes, Notes};
+use super::{ALL_STAGES, Check, Inspect, Nodes, Notes};
 
 pub(super) const CHECK: Check = Check {
     name: "primary",
     holds: "Every node is in the primary component.",
-    stages: ALWAYS,
+    stages: ALL_STAGES,
     inspect: Inspect::Nodes(inspect),
 };
 

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{AHEAD, Check, CheckInput, Inspect, Notes, Stage, Verdict};
+use super::{Check, CheckInput, Inspect, Notes, STAGES_BEFORE_RUN, Stage, Verdict};
 use crate::ddl::ast::Kind;
 use crate::plan::accounts::is_read_only;
 use crate::plan::facts::{NodeFacts, TableName};
@@ -14,12 +14,12 @@ use crate::quirk::Quirk;
 pub(super) const CHECK: Check = Check {
     name: "privileges",
     holds: "The account may do what the plan needs.",
-    stages: AHEAD,
+    stages: STAGES_BEFORE_RUN,
     inspect: Inspect::Plan(inspect),
 };
 
 /// Privileges that SUPER included before 11.0 (MDEV-29668). They have had their own names since 10.5.2 (`privilege.h`).
-const ONCE_SUPER: &[&str] =
+const FORMER_SUPER_PRIVILEGES: &[&str] =
     &["BINLOG ADMIN", "BINLOG REPLAY", "CONNECTION ADMIN", "FEDERATED ADMIN", "REPLICATION SLAVE ADMIN", "SET USER"];
 
 /// Lets an account write on a node with `read_only`. SUPER held it before 10.11.
@@ -27,7 +27,7 @@ const READ_ONLY_ADMIN: &str = "READ_ONLY ADMIN";
 
 /// Whether the tool's account can write on a node, given `read_only`.
 pub(crate) fn may_write(facts: &NodeFacts) -> bool {
-    !facts.is_on("read_only") || may(facts, READ_ONLY_ADMIN, &Level::Everything)
+    !facts.is_on("read_only") || has_privilege(facts, READ_ONLY_ADMIN, &Level::Everything)
 }
 
 /// The privileges that are missing on one level, the nodes, and why they are needed. They are reported in one GRANT, because
@@ -53,13 +53,13 @@ fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
             notes.unseen(name, format!("The account's grants on node {name} could not be read: {}.", unseen.why), "");
             continue;
         }
-        for (privilege, why) in of_the_run(input, facts) {
+        for (privilege, why) in privileges_for_run(input, facts) {
             found.require(name, facts, privilege, &Level::Everything, why);
         }
         let mut made = BTreeSet::new();
         for statement in input.plan.statements.iter().filter(|statement| statement.touches_cluster()) {
-            found.statement(input, name, facts, statement, &made);
-            made.extend(makes(statement));
+            found.require_for_statement(input, name, facts, statement, &made);
+            made.extend(created_routine(statement));
         }
     }
     for ((on, account), lack) in found.missing {
@@ -92,17 +92,17 @@ fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
 
 impl<'a> MissingGrants<'a> {
     fn require(&mut self, node: &'a str, facts: &'a NodeFacts, privilege: &'a str, on: &Level, why: &'static str) {
-        if may(facts, privilege, on) {
+        if has_privilege(facts, privilege, on) {
             return;
         }
-        let former = ONCE_SUPER.contains(&privilege) && !Quirk::SplitsSuper.is_in(facts.version);
+        let former = FORMER_SUPER_PRIVILEGES.contains(&privilege) && !Quirk::SplitsSuper.is_in(facts.version);
         let lack = self.missing.entry((on.clone(), &facts.account)).or_default();
         add(&mut lack.privileges, if former { "SUPER" } else { privilege });
         add(&mut lack.nodes, node);
         add(&mut lack.why, why);
     }
 
-    fn statement(
+    fn require_for_statement(
         &mut self,
         input: &CheckInput<'a>,
         node: &'a str,
@@ -118,7 +118,7 @@ impl<'a> MissingGrants<'a> {
             });
             let holds = match &need.any[..] {
                 [] => facts.may("ALL PRIVILEGES") == Some(true),
-                any => any.iter().any(|right| may(facts, &right.privilege, &right.on)),
+                any => any.iter().any(|right| has_privilege(facts, &right.privilege, &right.on)),
             };
             if own || holds || !applies(&need.when, input, node, facts, statement) {
                 continue;
@@ -138,10 +138,10 @@ impl<'a> MissingGrants<'a> {
             }
         }
         if let Some(copy) = statement.copy() {
-            for (privilege, on) in of_a_copy(copy) {
+            for (privilege, on) in privileges_for_copy(copy) {
                 self.require(node, facts, privilege, &on, " The copying tool needs it.");
             }
-            if untrusted(facts) {
+            if programs_need_super(facts) {
                 self.require(node, facts, "SUPER", &Level::Everything, reason(&When::Untrusted));
             }
         }
@@ -156,30 +156,30 @@ fn add<'a>(list: &mut Vec<&'a str>, item: &'a str) {
 }
 
 /// Whether the account has a privilege on a node of this version.
-pub(crate) fn may(facts: &NodeFacts, privilege: &str, on: &Level) -> bool {
+pub(crate) fn has_privilege(facts: &NodeFacts, privilege: &str, on: &Level) -> bool {
     let was_super = match privilege {
         READ_ONLY_ADMIN => Quirk::SuperWritesReadOnly.is_in(facts.version),
-        _ => Quirk::SuperIncludesParts.is_in(facts.version) && ONCE_SUPER.contains(&privilege),
+        _ => Quirk::SuperIncludesParts.is_in(facts.version) && FORMER_SUPER_PRIVILEGES.contains(&privilege),
     };
     was_super && facts.may("SUPER") == Some(true) || facts.may_on(privilege, on)
 }
 
 /// The missing privilege as `PRIVILEGE ON level`, if the account does not meet `need`. DEFINER needs are ignored.
-pub(crate) fn lacks(facts: &NodeFacts, need: &Need) -> Option<String> {
+pub(crate) fn missing_privilege(facts: &NodeFacts, need: &Need) -> Option<String> {
     let needed = match need.when {
         When::Always => true,
         When::NotBy(_) => false,
-        When::Untrusted | When::UntrustedInLog => untrusted(facts),
+        When::Untrusted | When::UntrustedInLog => programs_need_super(facts),
     };
-    let holds = need.any.iter().any(|right| may(facts, &right.privilege, &right.on));
+    let holds = need.any.iter().any(|right| has_privilege(facts, &right.privilege, &right.on));
     let right = need.any.first().filter(|_| needed && !holds)?;
     Some(format!("{} ON {}{}", right.privilege, right.on, reason(&need.when).trim_end_matches('.')))
 }
 
 /// The global privileges that the run needs on a node beyond those of its statements, each with the reason.
-fn of_the_run(input: &CheckInput<'_>, facts: &NodeFacts) -> Vec<(&'static str, &'static str)> {
+fn privileges_for_run(input: &CheckInput<'_>, facts: &NodeFacts) -> Vec<(&'static str, &'static str)> {
     let mut rights = Vec::new();
-    if input.rolls() {
+    if input.uses_rsu() {
         rights.push(("SUPER", " A roll switches wsrep_desync."));
         if facts.is_on("read_only") {
             rights.push((READ_ONLY_ADMIN, " A roll changes the nodes with read_only too."));
@@ -193,19 +193,19 @@ fn of_the_run(input: &CheckInput<'_>, facts: &NodeFacts) -> Vec<(&'static str, &
     }
     let closes = match input.plan.policy.after_drain_timeout {
         AfterDrainTimeout::Stop => false,
-        AfterDrainTimeout::CloseIdle => input.rolls(),
-        AfterDrainTimeout::CloseAll => input.rolls() || input.isolates(),
+        AfterDrainTimeout::CloseIdle => input.uses_rsu(),
+        AfterDrainTimeout::CloseAll => input.uses_rsu() || input.uses_toi(),
     };
     if closes {
         rights.push(("CONNECTION ADMIN", " The policy closes clients' sessions (after_drain_timeout)."));
-    } else if input.plan.policy.move_pools && input.rolls() {
+    } else if input.plan.policy.move_pools && input.uses_rsu() {
         rights.push(("CONNECTION ADMIN", " The policy closes clients' sessions (move_pools)."));
     }
     rights
 }
 
 /// The privileges for pt-osc. Most are on the whole database, because the new table has no name yet.
-fn of_a_copy(copy: &TableCopy) -> Vec<(&'static str, Level)> {
+fn privileges_for_copy(copy: &TableCopy) -> Vec<(&'static str, Level)> {
     let beside = ["ALTER", "CREATE", "DELETE", "DROP", "INSERT", "SELECT"]
         .map(|privilege| (privilege, Level::Database(copy.database.clone())));
     let mut rights = beside.to_vec();
@@ -216,18 +216,18 @@ fn of_a_copy(copy: &TableCopy) -> Vec<(&'static str, Level)> {
 /// Whether a conditional privilege need applies on this node.
 fn applies(when: &When, input: &CheckInput<'_>, node: &str, facts: &NodeFacts, statement: &PlannedStatement) -> bool {
     // Only the node that receives the statement checks privileges; in TOI that is the writer.
-    let asks = statement.method() == Method::Rsu || input.plan.first_to_get_it().is_none_or(|first| first == node);
+    let asks = statement.method() == Method::Rsu || input.plan.target_node().is_none_or(|first| first == node);
     let logs = || facts.global("log_bin").is_none_or(|value| ["ON", "1"].contains(&value));
     match when {
         When::Always => true,
         When::NotBy(account) => !facts.account.eq_ignore_ascii_case(account),
-        When::Untrusted => asks && untrusted(facts),
-        When::UntrustedInLog => asks && untrusted(facts) && logs(),
+        When::Untrusted => asks && programs_need_super(facts),
+        When::UntrustedInLog => asks && programs_need_super(facts) && logs(),
     }
 }
 
 /// Whether creating triggers and functions needs SUPER. An unread `log_bin_trust_function_creators` counts as OFF.
-fn untrusted(facts: &NodeFacts) -> bool {
+fn programs_need_super(facts: &NodeFacts) -> bool {
     facts.global("log_bin_trust_function_creators").is_none_or(|value| ["OFF", "0"].contains(&value))
 }
 
@@ -240,7 +240,7 @@ fn reason(when: &When) -> &'static str {
 }
 
 /// The routine that a statement makes: its kind in upper case, and `db.name`.
-fn makes(statement: &PlannedStatement) -> Option<(String, String)> {
+fn created_routine(statement: &PlannedStatement) -> Option<(String, String)> {
     use Kind as K;
     let makes = matches!(
         statement.effect.kind,

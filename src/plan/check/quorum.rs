@@ -1,6 +1,6 @@
 //! Checks quorum for RSU: if the node that is out of rotation crashed, the others must still be a majority by weight.
 
-use super::{ALWAYS, Check, CheckInput, Inspect, Notes};
+use super::{ALL_STAGES, Check, CheckInput, Inspect, Notes};
 use crate::plan::stays_primary;
 
 pub(crate) const QUORUM: &str = "quorum";
@@ -8,12 +8,12 @@ pub(crate) const QUORUM: &str = "quorum";
 pub(super) const CHECK: Check = Check {
     name: QUORUM,
     holds: "The cluster keeps quorum with one node out of service.",
-    stages: ALWAYS,
+    stages: ALL_STAGES,
     inspect: Inspect::Plan(inspect),
 };
 
 fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
-    if !input.rolls() {
+    if !input.uses_rsu() {
         return;
     }
     for (name, facts) in input.seen() {

@@ -1,9 +1,9 @@
 //! Checks that every configured node answers. An unreachable node cannot be shown to agree with the others.
 
-use super::{ALWAYS, Check, Inspect, Nodes, Notes};
+use super::{ALL_STAGES, Check, Inspect, Nodes, Notes};
 
 pub(super) const CHECK: Check =
-    Check { name: "reachable", holds: "Every node answers.", stages: ALWAYS, inspect: Inspect::Nodes(inspect) };
+    Check { name: "reachable", holds: "Every node answers.", stages: ALL_STAGES, inspect: Inspect::Nodes(inspect) };
 
 fn inspect(nodes: &Nodes<'_>, notes: &mut Notes<'_>) {
     for node in nodes.iter() {

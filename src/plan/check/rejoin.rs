@@ -1,12 +1,12 @@
 //! A node that restarts during a conversion window has lost `slave_type_conversions`. It applies what it has missed before anybody
 //! can set it again, fails with error 1677, and is voted out (measured on 10.11.19). Only its option file prevents that.
 
-use super::{AHEAD, Check, CheckInput, Inspect, Notes, Verdict};
+use super::{Check, CheckInput, Inspect, Notes, STAGES_BEFORE_RUN, Verdict};
 
 pub(super) const CHECK: Check = Check {
     name: "rejoin",
     holds: "A node that restarts during the run can join again.",
-    stages: AHEAD,
+    stages: STAGES_BEFORE_RUN,
     inspect: Inspect::Plan(inspect),
 };
 

@@ -1,19 +1,19 @@
 //! Warns of asynchronous replicas: each gets an RSU statement only when the node that it reads from runs it.
 
-use super::{AHEAD, Check, CheckInput, Inspect, Notes};
+use super::{Check, CheckInput, Inspect, Notes, STAGES_BEFORE_RUN};
 
 pub(super) const CHECK: Check = Check {
     name: "replicas",
     holds: "No replica reads the binary log of a node that is changed alone.",
-    stages: AHEAD,
+    stages: STAGES_BEFORE_RUN,
     inspect: Inspect::Plan(inspect),
 };
 
 fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
     if input.copies().next().is_some() {
-        copied(input, notes);
+        warn_of_copy_lag(input, notes);
     }
-    if !input.rolls() {
+    if !input.uses_rsu() {
         return;
     }
     for (name, facts) in input.seen() {
@@ -43,7 +43,7 @@ fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
 }
 
 /// Warns that replicas may lag during pt-osc: it writes every row again, and throttles only on the cluster.
-fn copied(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
+fn warn_of_copy_lag(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
     for (name, facts) in input.seen() {
         for replica in facts.replicas.iter().flatten() {
             notes.warn(

@@ -1,13 +1,13 @@
 //! Checks the settings that act only on replicated statements. The rehearsal runs outside of replication, and misses them.
 
-use super::{AHEAD, Check, CheckInput, Inspect, Notes, Verdict};
+use super::{Check, CheckInput, Inspect, Notes, STAGES_BEFORE_RUN, Verdict};
 use crate::plan::analyze::wsrep_mode::{ROW_FORMAT_ONLY, is_never_in_row_format};
 use crate::plan::{Method, PlannedStatement};
 
 pub(super) const CHECK: Check = Check {
     name: "replication",
     holds: "The nodes replicate all that the plan sends.",
-    stages: AHEAD,
+    stages: STAGES_BEFORE_RUN,
     inspect: Inspect::Plan(inspect),
 };
 

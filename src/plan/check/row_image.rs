@@ -1,12 +1,16 @@
 //! Checks for full row images. The rules for replicating between the old and the new schema hold only for whole rows.
 
-use super::{ALWAYS, Check, CheckInput, Inspect, Notes};
+use super::{ALL_STAGES, Check, CheckInput, Inspect, Notes};
 
-pub(super) const CHECK: Check =
-    Check { name: "row-image", holds: "Write sets carry whole rows.", stages: ALWAYS, inspect: Inspect::Plan(inspect) };
+pub(super) const CHECK: Check = Check {
+    name: "row-image",
+    holds: "Write sets carry whole rows.",
+    stages: ALL_STAGES,
+    inspect: Inspect::Plan(inspect),
+};
 
 fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
-    if !input.rolls() {
+    if !input.uses_rsu() {
         return;
     }
     for (name, facts) in input.seen() {

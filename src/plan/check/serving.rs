@@ -1,12 +1,12 @@
 //! Checks that clients always have a node to write to. A node that refuses clients, or does not replicate its writes, is being
 //! worked on by somebody else. `read_only` on standbys is normal.
 
-use super::{ALWAYS, Check, CheckInput, Inspect, Notes, Verdict};
+use super::{ALL_STAGES, Check, CheckInput, Inspect, Notes, Verdict};
 
 pub(super) const CHECK: Check = Check {
     name: "serving",
     holds: "Every node accepts clients and replicates their writes.",
-    stages: ALWAYS,
+    stages: ALL_STAGES,
     inspect: Inspect::Plan(inspect),
 };
 
@@ -20,18 +20,18 @@ const RULES: &[(&str, &[&str], &str)] = &[
 /// The `--accept` code for switching `read_only` off on one standby while the writer is out of rotation.
 const READ_ONLY_LIFTED: &str = "read-only-lifted";
 
-fn read_only(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
+fn inspect_read_only(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
     if input.seen().next().is_some() && input.seen().all(|(_, facts)| facts.is_on("read_only")) {
         let saw = "read_only is ON on every node: none takes writes.";
         return notes.add(Verdict::Failed, None, saw, "Set it to OFF on the writer.");
     }
     for (name, facts) in input.seen() {
-        if facts.global("read_only") == Some("NO_LOCK_NO_ADMIN") && input.rolls() {
+        if facts.global("read_only") == Some("NO_LOCK_NO_ADMIN") && input.uses_rsu() {
             let saw = format!("read_only is NO_LOCK_NO_ADMIN on node {name}, so no account can run DDL there.");
             notes.fail(name, saw, "Set it to NO_LOCK for this run.");
         }
     }
-    let Some(writer) = input.plan.writer.as_ref().filter(|_| input.rolls()) else { return };
+    let Some(writer) = input.plan.writer.as_ref().filter(|_| input.uses_rsu()) else { return };
     if let Some(standby) = writer.read_only_standby.as_ref().filter(|_| !input.plan.accepts(READ_ONLY_LIFTED)) {
         notes.fail(
             standby,
@@ -42,7 +42,7 @@ fn read_only(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
 }
 
 fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
-    read_only(input, notes);
+    inspect_read_only(input, notes);
     for (name, facts) in input.seen() {
         for (global, wanted, means) in RULES {
             // A variable that this server does not have cannot stand in the way.

@@ -2,18 +2,18 @@
 //! different things: `innodb_instant_alter_column_allowed=never` on one node was enough to lose a column there while
 //! the client was sent OK (measured on 10.11.19).
 
-use super::{ALWAYS, Check, CheckInput, Inspect, Notes, Verdict};
-use crate::plan::facts::{nodes_by, on_nodes};
+use super::{ALL_STAGES, Check, CheckInput, Inspect, Notes, Verdict};
+use crate::plan::facts::{format_node_groups, nodes_by};
 
 pub(super) const CHECK: Check = Check {
     name: "settings",
     holds: "Settings that change what DDL does are equal on all nodes.",
-    stages: ALWAYS,
+    stages: ALL_STAGES,
     inspect: Inspect::Plan(inspect),
 };
 
 /// The globals that must be equal on all nodes, because they change a statement's algorithm or result.
-const EQUAL: &[&str] = &[
+const GLOBALS_THAT_MUST_MATCH: &[&str] = &[
     "alter_algorithm",
     "binlog_format",
     "binlog_row_image",
@@ -41,7 +41,7 @@ const EQUAL: &[&str] = &[
 ];
 
 fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
-    for global in EQUAL {
+    for global in GLOBALS_THAT_MUST_MATCH {
         // A variable that no node has is no difference; one that only some have is one.
         let values = nodes_by(input.nodes, |facts| facts.global(global).unwrap_or("not there").to_owned());
         if values.len() > 1 {
@@ -49,7 +49,7 @@ fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
             notes.add(
                 Verdict::Failed,
                 None,
-                format!("{global} differs: {}.", on_nodes(groups)),
+                format!("{global} differs: {}.", format_node_groups(groups)),
                 "Set it to the same value on all nodes: the same statement could do different things on them.",
             );
         }

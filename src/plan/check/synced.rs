@@ -1,9 +1,9 @@
 //! Checks that every node is Synced, including the one that is about to be drained.
 
-use super::{ALWAYS, Check, Inspect, Nodes, Notes};
+use super::{ALL_STAGES, Check, Inspect, Nodes, Notes};
 
 pub(super) const CHECK: Check =
-    Check { name: "synced", holds: "Every node is Synced.", stages: ALWAYS, inspect: Inspect::Nodes(inspect) };
+    Check { name: "synced", holds: "Every node is Synced.", stages: ALL_STAGES, inspect: Inspect::Nodes(inspect) };
 
 fn inspect(nodes: &Nodes<'_>, notes: &mut Notes<'_>) {
     use crate::plan::facts::NodeState;

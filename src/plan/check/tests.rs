@@ -326,7 +326,7 @@ fn only_what_may_pass_by_itself_is_waited_for() {
         [("flow-control", true), ("synced", true), ("quorum", false), ("settings", false), ("row-image", false)]
     {
         assert!(CHECKS.iter().any(|known| known.name == check));
-        assert_eq!(may_pass(&finding(check)), passing, "{check}");
+        assert_eq!(may_be_transient(&finding(check)), passing, "{check}");
     }
 }
 

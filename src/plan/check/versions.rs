@@ -1,7 +1,7 @@
 //! Checks that all nodes run the same server, provider and protocol. A mixed cluster is in the middle of an upgrade.
 //! Also names the bugs of this version that the plan can meet under the nodes' settings.
 
-use super::{ALWAYS, Check, CheckInput, Inspect, Notes, Stage, Verdict, may};
+use super::{ALL_STAGES, Check, CheckInput, Inspect, Notes, Stage, Verdict, has_privilege};
 use crate::plan::facts::NodeFacts;
 use crate::plan::{Level, Method};
 use crate::quirk::Quirk;
@@ -12,7 +12,7 @@ const AUDIT_CRASH: &str = "audit-crash";
 pub(super) const CHECK: Check = Check {
     name: "versions",
     holds: "All nodes run the same versions.",
-    stages: ALWAYS,
+    stages: ALL_STAGES,
     inspect: Inspect::Plan(inspect),
 };
 
@@ -42,13 +42,13 @@ fn inspect(input: &CheckInput<'_>, notes: &mut Notes<'_>) {
 }
 
 fn warn_of_purge(input: &CheckInput<'_>, reference: &NodeFacts, notes: &mut Notes<'_>) {
-    if input.plan.pauses_purge && input.isolates() {
+    if input.plan.pauses_purge && input.uses_toi() {
         let saw = format!(
             "MariaDB {} has MDEV-41450, and a table has an indexed virtual column. So DDL in TOI can stop a node's \
              purge, and fill its memory.",
             reference.version
         );
-        let advice = if ["RELOAD", "LOCK TABLES"].iter().all(|it| may(reference, it, &Level::Everything)) {
+        let advice = if ["RELOAD", "LOCK TABLES"].iter().all(|it| has_privilege(reference, it, &Level::Everything)) {
             "The run prevents that by pausing purge during its statements."
         } else {
             "The run can prevent that only with RELOAD, and LOCK TABLES on the journal's database."

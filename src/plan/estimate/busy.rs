@@ -10,13 +10,13 @@ use crate::reason_code::ReasonCode;
 
 // How often the open transactions fail, as `tests/bench/requests --busy` measures it.
 /// By a statement in TOI, or an eviction.
-const ONCE: f64 = 1.0;
+const FAILURES_PER_TOI: f64 = 1.0;
 /// By a statement that follows another at once.
-const BACK_TO_BACK: f64 = 0.3;
+const FAILURES_PER_FOLLOWING_TOI: f64 = 0.3;
 /// By the start of a mirror and a cut-over.
-const COPY: f64 = 4.0;
+const FAILURES_PER_COPY: f64 = 4.0;
 /// The share of them that fails where the run may wait for the table.
-const BY_WAITING: f64 = 0.1;
+const FAILING_SHARE_IF_WAITING: f64 = 0.1;
 
 /// The connections of a run on a node: its own, and those of a quiet moment besides one for each table.
 const CONNECTIONS: usize = 8;
@@ -65,7 +65,7 @@ impl Traffic {
         for statement in &mut plan.statements {
             let own = BTreeSet::from_iter(contended_tables(statement).filter(|table| graph.has_table(table)).cloned());
             if !own.is_empty()
-                && let Some(why) = self.against_quiet_moment(own.len() + graph.named_by_rename(&own).len())
+                && let Some(why) = self.why_no_quiet_moment(own.len() + graph.tables_rename_must_name(&own).len())
             {
                 let text = format!("{why} Without one, the transactions that are open on its tables get error 1213.");
                 return statement.reasons.push(Reason::new(ReasonCode::NoQuietMoment, text));
@@ -73,7 +73,7 @@ impl Traffic {
         }
     }
 
-    fn against_quiet_moment(&self, tables: usize) -> Option<String> {
+    fn why_no_quiet_moment(&self, tables: usize) -> Option<String> {
         if let Some(node) = self.thread_pools.first() {
             return Some(format!("Node {node} has the thread pool (`thread_handling`), so TOI takes no quiet moment."));
         }
@@ -92,17 +92,18 @@ impl Traffic {
             for statement in plan.statements_of(pass) {
                 let Some(table) = contended_tables(statement).find(|table| self.busy.contains(table)) else { continue };
                 let own = match statement.method() {
-                    Method::Toi if pass < batch_end => BACK_TO_BACK,
-                    Method::Toi => ONCE,
-                    Method::ShadowTable => COPY * statement.shadow_tables().len() as f64,
-                    method if method.swaps() => COPY,
+                    Method::Toi if pass < batch_end => FAILURES_PER_FOLLOWING_TOI,
+                    Method::Toi => FAILURES_PER_TOI,
+                    Method::ShadowTable => FAILURES_PER_COPY * statement.shadow_tables().len() as f64,
+                    method if method.swaps() => FAILURES_PER_COPY,
                     _ => 0.0,
                 };
                 // Temporary triggers come, and go.
-                let triggers =
-                    2.0 * ONCE * (statement.watches.len() + usize::from(statement.guards().is_some())) as f64;
+                let triggers = 2.0
+                    * FAILURES_PER_TOI
+                    * (statement.watches.len() + usize::from(statement.guards().is_some())) as f64;
                 let may_wait = self.writers == 1 && self.thread_pools.is_empty() && !graph.is_read_by_appliers(table);
-                times += (own + triggers) * if may_wait { BY_WAITING } else { 1.0 };
+                times += (own + triggers) * if may_wait { FAILING_SHARE_IF_WAITING } else { 1.0 };
             }
             batch_end = batch_end.max(pass + batch);
         }

@@ -4,9 +4,9 @@ use crate::plan::facts::{NodeObservation, seen_nodes};
 
 /// Write sets that a node applies in a second, where they are small and it has a core to spare. `tests/bench/catch-up`
 /// measures it.
-const WRITE_SETS: f64 = 10_000.0;
+const WRITE_SETS_PER_SECOND: f64 = 10_000.0;
 /// The bytes of write sets that a node applies in a second, where they are large.
-const BYTES: f64 = 20e6;
+const APPLIED_BYTES_PER_SECOND: f64 = 20e6;
 
 /// What the clients of all nodes write in a second.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -23,13 +23,13 @@ impl WriteLoad {
     }
 
     /// The fraction of its time that a node needs to apply this load.
-    pub(crate) fn share(self) -> f64 {
-        (self.write_sets / WRITE_SETS).max(self.bytes / BYTES)
+    pub(crate) fn apply_time_fraction(self) -> f64 {
+        (self.write_sets / WRITE_SETS_PER_SECOND).max(self.bytes / APPLIED_BYTES_PER_SECOND)
     }
 
     /// The seconds that a node needs to catch up after applying nothing for `away` seconds; `None` if it never does.
     pub fn catch_up_seconds(self, away: f64) -> Option<f64> {
-        let share = self.share();
+        let share = self.apply_time_fraction();
         (share < 1.0).then(|| away * share / (1.0 - share))
     }
 }

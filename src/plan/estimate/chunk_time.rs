@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 /// The shares of `max_stall` between which a chunk's work lies. Commits on the other nodes wait while they apply it.
-const OF_MAX_STALL: (u32, u32) = (60, 10);
+const MAX_STALL_DIVISORS: (u32, u32) = (60, 10);
 /// Beyond these bounds `max_stall` has no effect: chunks would be all overhead, or lock their rows for long.
 const MAX_STALL: (Duration, Duration) = (Duration::from_millis(300), Duration::from_secs(1));
 /// Where commits are slow, a chunk may add this share to the time of a client's commit.
-const OF_COMMIT: u32 = 3;
+const COMMIT_TIME_DIVISOR: u32 = 3;
 /// Each chunk in flight takes a connection.
 const MOST_IN_FLIGHT: u32 = 6;
 
@@ -22,7 +22,7 @@ impl ChunkTime {
     /// Each chunk takes several round trips from this machine to the node, so it works for at least one.
     pub(crate) fn new(max_stall: Duration, round_trip: Duration) -> Self {
         let stall = max_stall.clamp(MAX_STALL.0, MAX_STALL.1);
-        let (least, most) = (stall / OF_MAX_STALL.0, stall / OF_MAX_STALL.1);
+        let (least, most) = (stall / MAX_STALL_DIVISORS.0, stall / MAX_STALL_DIVISORS.1);
         Self { bounds: (round_trip.clamp(least, most), most), commit: round_trip }
     }
 
@@ -41,7 +41,7 @@ impl ChunkTime {
     }
 
     pub(crate) fn work(self) -> Duration {
-        (self.commit / OF_COMMIT).clamp(self.bounds.0, self.bounds.1)
+        (self.commit / COMMIT_TIME_DIVISOR).clamp(self.bounds.0, self.bounds.1)
     }
 
     pub(crate) fn commit(self) -> Duration {

@@ -39,45 +39,45 @@ use work::{Job, WorkKind};
 /// Seconds that a statement costs beside its work on one node: a round of group communication, and the slowest of several
 /// nodes. Three idle servers on one machine took 5 to 10 ms for what one does in 3; under load it was 20 to 30 ms
 /// (measured on 10.11.19).
-const EVERYWHERE: f64 = 0.006;
+const CLUSTER_OVERHEAD_SECONDS: f64 = 0.006;
 
 /// The cost of one more tablespace file, as a fraction of the fixed cost, for: metadata only, index build, rebuild, copy.
 /// Measured on tables of 100 and 400 partitions: 0.1 to 0.5, 0.8, 2.8 and 3.2 ms, where a statement on a table of one file took 4
 /// ms for its definition and 7 ms for its work.
-const ONE_MORE_FILE: [f64; 4] = [0.1, 0.12, 0.4, 0.45];
+const EXTRA_FILE_COST_FRACTIONS: [f64; 4] = [0.1, 0.12, 0.4, 0.45];
 
 /// The cost of dropping one more table, as a fraction of the fixed cost. DROP DATABASE with 300 small tables took 2.4 s,
 /// three servers on one busy machine.
-const ONE_MORE_TABLE: f64 = 0.6;
+const EXTRA_TABLE_COST_FRACTION: f64 = 0.6;
 
 /// The extra cost of rows outside the buffer pool, as a multiple of the normal cost, for: index build, rebuild, copy. Measured on
 /// tables of two and eight times the buffer pool, three servers on one disk. Keys are read once and sorted
 /// in files.
-const OUT_OF_MEMORY: [f64; 3] = [2.4, 1.8, 1.8];
+const UNCACHED_COST_FACTORS: [f64; 3] = [2.4, 1.8, 1.8];
 
 /// Seconds for a copy's insert into an index page outside the buffer pool, which is read and soon written back. On a table of
 /// 2 GB with one key of 250 MB and 256 MB of buffer pool that was nearly all of the time.
-const MISSED_PAGE: f64 = 25e-6;
+const PAGE_MISS_SECONDS: f64 = 25e-6;
 
 /// The fraction of the buffer pool that holds index pages while a copy streams rows through it.
-const FOR_KEYS: f64 = 0.5;
+const INDEX_SHARE_OF_BUFFER_POOL: f64 = 0.5;
 
 /// The overhead of an index entry in bytes, and the fill factor of a page that gets random inserts.
-const ENTRY: (f64, f64) = (15.0, 0.75);
+const INDEX_ENTRY_OVERHEAD_AND_FILL: (f64, f64) = (15.0, 0.75);
 
 /// Seconds for a byte of a file that is removed: the file system gives its blocks back, and InnoDB its pages. Measured on
 /// tables of 0.5 and 2 GB, three servers on one disk with ext4.
-const REMOVAL: f64 = 0.5e-9;
+const REMOVAL_SECONDS_PER_BYTE: f64 = 0.5e-9;
 
 /// Bytes of a tablespace file that may hold nothing yet: InnoDB makes room in steps of some MB.
-const SLACK: u64 = 8_000_000;
+const PREALLOCATED_BYTES: u64 = 8_000_000;
 
 /// Statistics count as stale when the file is this many times larger than they say. Some excess is normal: a dropped index or an
 /// interrupted change leaves free space, and InnoDB recounts only when a tenth of the rows have changed.
-const OLD: f64 = 2.5;
+const STALE_STATISTICS_FACTOR: f64 = 2.5;
 
 /// The assumed bytes of a row, keys included, where stale statistics count hardly any rows.
-const LONG_ROW: f64 = 400.0;
+const ASSUMED_ROW_BYTES: f64 = 400.0;
 
 /// Bytes of a row above which much of it may be stored off its page, where building a key does not read it.
 const LONGEST_USUAL_ROW: f64 = 2000.0;
@@ -106,17 +106,18 @@ impl Amount {
         if !Self::statistics_are_old(facts) {
             return Some(Self { rows, data, bytes: all });
         }
-        let file = filled(facts);
+        let file = used_file_bytes(facts);
         let factor = if all > 0.0 { file / all } else { 0.0 };
         let compressed = facts.row_format.as_deref() == Some("Compressed");
         let rows_of_today = data < rows * SHORTEST_ROW && !compressed;
         let counted = if rows_of_today { rows } else { rows * factor };
-        Some(Self { rows: counted.max(file / LONG_ROW), data: (data * factor).max(file / 2.0), bytes: file })
+        Some(Self { rows: counted.max(file / ASSUMED_ROW_BYTES), data: (data * factor).max(file / 2.0), bytes: file })
     }
 
     /// Whether the files of a table are much larger than its statistics say.
     pub(crate) fn statistics_are_old(facts: &TableFacts) -> bool {
-        filled(facts) > OLD * as_f64(facts.data_bytes.unwrap_or(0) + facts.index_bytes.unwrap_or(0))
+        used_file_bytes(facts)
+            > STALE_STATISTICS_FACTOR * as_f64(facts.data_bytes.unwrap_or(0) + facts.index_bytes.unwrap_or(0))
     }
 
     /// A size from rows and total bytes, where the share of the keys is unknown.
@@ -131,8 +132,8 @@ impl Amount {
 }
 
 /// The bytes of a table's files, less the space that InnoDB allocates ahead.
-fn filled(facts: &TableFacts) -> f64 {
-    as_f64(facts.file_bytes.unwrap_or(0).saturating_sub(SLACK * facts.partitions.max(1)))
+fn used_file_bytes(facts: &TableFacts) -> f64 {
+    as_f64(facts.file_bytes.unwrap_or(0).saturating_sub(PREALLOCATED_BYTES * facts.partitions.max(1)))
 }
 
 impl Job {
@@ -140,38 +141,39 @@ impl Job {
     pub fn seconds(&self, amount: Option<Amount>, memory: Option<f64>, rates: &Rates) -> Option<f64> {
         let always = self.overhead(&rates.costs);
         if self.work == WorkKind::Nothing {
-            return Some(always + self.gone * REMOVAL * amount.unwrap_or_default().bytes);
+            return Some(always + self.gone * REMOVAL_SECONDS_PER_BYTE * amount.unwrap_or_default().bytes);
         }
-        Some(always + self.bare(amount?, memory, rates) * rates.factor(self.work))
+        Some(always + self.uncorrected_seconds(amount?, memory, rates) * rates.factor(self.work))
     }
 
     /// Whether the estimate is mostly for ordinary rows in memory. The costs of FULLTEXT keys, disk reads and long values are
     /// only upper bounds: a FULLTEXT key on repeated words took a thirtieth of its estimate (10.11.19).
     pub(super) fn is_typical(&self, amount: Amount, memory: Option<f64>, rates: &Rates) -> bool {
-        let plain = Self { text_share: 0.0, ..*self }.warm(amount, rates);
-        self.bare(amount, memory, rates) <= 1.5 * plain && amount.data <= amount.rows * LONGEST_USUAL_ROW
+        let plain = Self { text_share: 0.0, ..*self }.in_memory_seconds(amount, rates);
+        self.uncorrected_seconds(amount, memory, rates) <= 1.5 * plain && amount.data <= amount.rows * LONGEST_USUAL_ROW
     }
 
     /// The seconds for the work on rows, before the correction from past runs.
-    fn bare(&self, amount: Amount, memory: Option<f64>, rates: &Rates) -> f64 {
-        self.warm(amount, rates) * self.cold(amount, memory) + self.missed(amount, memory)
+    fn uncorrected_seconds(&self, amount: Amount, memory: Option<f64>, rates: &Rates) -> f64 {
+        self.in_memory_seconds(amount, rates) * self.uncached_slowdown(amount, memory)
+            + self.page_miss_seconds(amount, memory)
     }
 
     /// The job's fixed cost in seconds, whatever the number of rows.
     pub(crate) fn overhead(&self, costs: &Costs) -> f64 {
         let (once, more) = match self.work {
-            WorkKind::Nothing => (costs.brief, ONE_MORE_FILE[0]),
-            WorkKind::Keys => (costs.fixed, ONE_MORE_FILE[1]),
-            WorkKind::Rebuild => (costs.fixed, ONE_MORE_FILE[2]),
-            WorkKind::Copy => (costs.fixed, ONE_MORE_FILE[3]),
+            WorkKind::Nothing => (costs.brief, EXTRA_FILE_COST_FRACTIONS[0]),
+            WorkKind::Keys => (costs.fixed, EXTRA_FILE_COST_FRACTIONS[1]),
+            WorkKind::Rebuild => (costs.fixed, EXTRA_FILE_COST_FRACTIONS[2]),
+            WorkKind::Copy => (costs.fixed, EXTRA_FILE_COST_FRACTIONS[3]),
         };
-        let more =
-            more * f64::from(self.files.saturating_sub(1)) + ONE_MORE_TABLE * f64::from(self.tables.saturating_sub(1));
-        EVERYWHERE + once * (1.0 + more)
+        let more = more * f64::from(self.files.saturating_sub(1))
+            + EXTRA_TABLE_COST_FRACTION * f64::from(self.tables.saturating_sub(1));
+        CLUSTER_OVERHEAD_SECONDS + once * (1.0 + more)
     }
 
     /// The seconds for the work on rows if the whole table is in the buffer pool.
-    pub(super) fn warm(&self, amount: Amount, rates: &Rates) -> f64 {
+    pub(super) fn in_memory_seconds(&self, amount: Amount, rates: &Rates) -> f64 {
         let Amount { rows, data, .. } = amount;
         let costs = rates.costs;
         let sorted = costs.key.of(rows * f64::from(self.keys), rows * as_f64(self.key_bytes));
@@ -185,23 +187,24 @@ impl Job {
     }
 
     /// The seconds that a copy loses on random inserts into index pages outside the buffer pool.
-    pub(super) fn missed(&self, amount: Amount, memory: Option<f64>) -> f64 {
+    pub(super) fn page_miss_seconds(&self, amount: Amount, memory: Option<f64>) -> f64 {
         let (WorkKind::Copy, Some(memory)) = (self.work, memory) else { return 0.0 };
         let entries = amount.rows * f64::from(self.keys);
-        let bytes = (amount.rows * as_f64(self.key_bytes) + entries * ENTRY.0) / ENTRY.1;
-        let outside = if bytes > 0.0 { (1.0 - FOR_KEYS * memory / bytes).max(0.0) } else { 0.0 };
-        entries * outside * MISSED_PAGE
+        let bytes = (amount.rows * as_f64(self.key_bytes) + entries * INDEX_ENTRY_OVERHEAD_AND_FILL.0)
+            / INDEX_ENTRY_OVERHEAD_AND_FILL.1;
+        let outside = if bytes > 0.0 { (1.0 - INDEX_SHARE_OF_BUFFER_POOL * memory / bytes).max(0.0) } else { 0.0 };
+        entries * outside * PAGE_MISS_SECONDS
     }
 
     /// The factor by which the job slows down because the table does not fit the buffer pool.
-    fn cold(&self, amount: Amount, memory: Option<f64>) -> f64 {
+    fn uncached_slowdown(&self, amount: Amount, memory: Option<f64>) -> f64 {
         let Some(memory) = memory else { return 1.0 };
         let outside = if amount.bytes > 0.0 { (1.0 - memory / amount.bytes).clamp(0.0, 1.0) } else { 0.0 };
         let factor = match self.work {
             WorkKind::Nothing => return 1.0,
-            WorkKind::Keys => OUT_OF_MEMORY[0],
-            WorkKind::Rebuild => OUT_OF_MEMORY[1],
-            WorkKind::Copy => OUT_OF_MEMORY[2],
+            WorkKind::Keys => UNCACHED_COST_FACTORS[0],
+            WorkKind::Rebuild => UNCACHED_COST_FACTORS[1],
+            WorkKind::Copy => UNCACHED_COST_FACTORS[2],
         };
         1.0 + outside * factor
     }
@@ -220,11 +223,11 @@ pub(crate) fn roll_seconds(ddl_seconds: f64, nodes: usize, rates: &Rates, policy
 
 /// How much longer chunks take than the server's own copy in memory: each is also certified and applied. A page that is
 /// read from disk costs both the same.
-pub(super) const REPLICATED: f64 = 2.5;
+pub(super) const REPLICATED_CHUNK_SLOWDOWN: f64 = 2.5;
 
 /// Seconds of work to change every row of a table, with nearby nodes (`tests/bench/backfill`).
 pub(crate) fn backfill_seconds(amount: Amount, rates: &Rates) -> f64 {
-    REPLICATED * rates.costs.copy.of(amount.rows, amount.data)
+    REPLICATED_CHUNK_SLOWDOWN * rates.costs.copy.of(amount.rows, amount.data)
 }
 
 /// How long writes wait at most, in seconds, while a copying tool runs: the longest gap was 0.12 s under load
@@ -235,9 +238,9 @@ pub(crate) const COPY_STALL_SECONDS: f64 = 0.1;
 /// after chunk, each replicated, with pauses. That was 2.3 times as slow as the server's own copy (870 MB in 68 s, where a copy
 /// inside the server did 30 MB/s; measured).
 pub(crate) fn copy_seconds(job: &Job, amount: Option<Amount>, memory: Option<f64>, rates: &Rates) -> Option<f64> {
-    const SLOWER: f64 = 2.3;
+    const COPY_TOOL_SLOWDOWN: f64 = 2.3;
     let copy = Job { work: WorkKind::Copy, ..*job };
-    Some(1.0 + SLOWER * copy.seconds(amount, memory, rates)?)
+    Some(1.0 + COPY_TOOL_SLOWDOWN * copy.seconds(amount, memory, rates)?)
 }
 
 #[cfg(test)]

@@ -192,7 +192,7 @@ impl Timings {
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Rates {
     pub costs: Costs,
-    /// Correction factors for `costs` from past runs, for: index build, rebuild, copy. Without past runs, [`REAL_TABLES`] after a
+    /// Correction factors for `costs` from past runs, for: index build, rebuild, copy. Without past runs, [`REAL_TABLE_SLOWDOWNS`] after a
     /// calibration, and 1 for the defaults.
     pub factors: [f64; 3],
     /// How many times faster a lagging node applies write sets than the others commit them. At 4, it catches up in a third of the
@@ -222,20 +222,20 @@ pub struct Sample {
 }
 
 /// Samples that took fewer seconds are ignored: they show the server's fixed costs rather than its rate.
-const TELLING: f64 = 0.2;
+const MIN_MEASURED_SECONDS: f64 = 0.2;
 /// Samples predicted at fewer seconds are ignored: their rows are too few to explain whatever time they took.
-const ROWS_AT_ALL: f64 = 0.05;
+const MIN_PREDICTED_SECONDS: f64 = 0.05;
 
 /// The smallest correction factor. A statement that was faster still must have done less work than predicted.
-const FASTEST: f64 = 0.1;
+const MIN_CORRECTION_FACTOR: f64 = 0.1;
 
 /// How much slower real tables are than a calibration shows, for: index build, rebuild, copy. They have more columns, and their
 /// nodes do other work. Measured: 1.0 to 1.6; overestimating is the safer error.
-const REAL_TABLES: [f64; 3] = [1.2, 1.2, 1.35];
+const REAL_TABLE_SLOWDOWNS: [f64; 3] = [1.2, 1.2, 1.35];
 
 impl Rates {
     pub fn calibrated(costs: Costs) -> Self {
-        Self { costs, factors: REAL_TABLES, source: RateSource::Calibrated, ..Self::default() }
+        Self { costs, factors: REAL_TABLE_SLOWDOWNS, source: RateSource::Calibrated, ..Self::default() }
     }
 
     /// These rates, corrected by the samples of past runs (newest last) that were predicted with the same costs. An algorithm
@@ -247,12 +247,14 @@ impl Rates {
             let mut factors: Vec<f64> = samples
                 .iter()
                 .filter(|sample| {
-                    sample.algorithm == algorithm && sample.seconds >= TELLING && sample.predicted >= ROWS_AT_ALL
+                    sample.algorithm == algorithm
+                        && sample.seconds >= MIN_MEASURED_SECONDS
+                        && sample.predicted >= MIN_PREDICTED_SECONDS
                 })
                 .filter(|sample| sample.typical || sample.seconds > usual * sample.predicted)
                 .rev()
                 .take(9)
-                .map(|sample| (sample.seconds / sample.predicted).max(FASTEST))
+                .map(|sample| (sample.seconds / sample.predicted).max(MIN_CORRECTION_FACTOR))
                 .collect();
             factors.sort_by(f64::total_cmp);
             // Take the upper median, so that one lucky run does not shorten estimates.
@@ -312,7 +314,7 @@ mod tests {
         let guessed = |seconds| Sample { typical: false, ..sample(Algorithm::Inplace, 100.0, seconds) };
         assert_eq!(rates.corrected(&[guessed(3.0); 3]), rates);
         assert_eq!(rates.corrected(&[guessed(200.0)]).factors, [2.0; 3]);
-        assert_eq!(rates.corrected(&[sample(Algorithm::Inplace, 100.0, 3.0)]).factors, [FASTEST; 3]);
+        assert_eq!(rates.corrected(&[sample(Algorithm::Inplace, 100.0, 3.0)]).factors, [MIN_CORRECTION_FACTOR; 3]);
     }
 
     #[test]

@@ -11,16 +11,16 @@ use crate::sql::TableName;
 
 /// Round trips of a run, counted on 10.11.19 with 60 ms to each node (`tests/bench/overhead`): to begin and end it, for a
 /// statement in TOI, for a node's turn in a roll, and for a transaction of row changes.
-const RUN: f64 = 10.0;
-const TOI: f64 = 8.0;
-const TURN: f64 = 60.0;
-const TRANSACTION: f64 = 14.0;
+const TRIPS_PER_RUN: f64 = 10.0;
+const TRIPS_PER_TOI_STATEMENT: f64 = 8.0;
+const TRIPS_PER_NODE_TURN: f64 = 60.0;
+const TRIPS_PER_TRANSACTION: f64 = 14.0;
 /// The share of those that wait for the other nodes: commits, DDL and causal reads.
-const REPLICATED: f64 = 0.7;
+const REPLICATED_TRIP_SHARE: f64 = 0.7;
 /// Round trips of a chunk besides its commit: of a backfill, and those of a copy that do not overlap.
-const CHUNK: (u32, u32) = (4, 2);
+const TRIPS_PER_CHUNK: (u32, u32) = (4, 2);
 /// The least cost of a round trip: the server's own work on a survey's queries, or on a commit.
-const LEAST: Duration = Duration::from_millis(2);
+const MIN_ROUND_TRIP: Duration = Duration::from_millis(2);
 
 #[derive(Clone, Copy)]
 pub(crate) struct Delays {
@@ -47,14 +47,15 @@ impl Delays {
         if let Some(window) = self.send_window {
             window.add_to(plan, sizes, self.slowdown(Method::ShadowTable, time));
         }
-        let each = self.round_trip.max(LEAST).as_secs_f64() + REPLICATED * self.commit.as_secs_f64();
-        let (mut once, mut batch_end) = (RUN, 0);
+        let each =
+            self.round_trip.max(MIN_ROUND_TRIP).as_secs_f64() + REPLICATED_TRIP_SHARE * self.commit.as_secs_f64();
+        let (mut once, mut batch_end) = (TRIPS_PER_RUN, 0);
         for (pass, batch) in batch_lengths(plan).into_iter().enumerate() {
             let Some(&first) = plan.statements_of(pass).first() else { continue };
             // A swap may begin with an instant statement. Its time stands beside its first copy.
             let copied = first.shadow_tables().iter().find(|table| !table.is_swap_back());
             let index = copied.map_or(first.index, |table| table.statement);
-            let steps: f64 = plan.steps_of(pass).into_iter().map(|step| of_step(step, index, plan)).sum();
+            let steps: f64 = plan.steps_of(pass).into_iter().map(|step| trips_of_step(step, index, plan)).sum();
             let trips = std::mem::take(&mut once) + if pass < batch_end { 1.0 } else { steps };
             batch_end = batch_end.max(pass + batch);
             let Some(statement) = plan.statements.iter_mut().find(|it| it.index == index) else { continue };
@@ -67,20 +68,22 @@ impl Delays {
         let time = if method == Method::ShadowTable { time.for_copy() } else { time };
         let (alone, percent) = (time.work() + time.commit(), self.throttle.unwrap_or(100).max(1));
         let each = match method {
-            Method::ShadowTable if percent >= 100 => (alone / time.in_flight()).max(CHUNK.1 * self.round_trip),
-            _ => alone + CHUNK.0 * self.round_trip,
+            Method::ShadowTable if percent >= 100 => {
+                (alone / time.in_flight()).max(TRIPS_PER_CHUNK.1 * self.round_trip)
+            }
+            _ => alone + TRIPS_PER_CHUNK.0 * self.round_trip,
         };
         each.div_duration_f64(time.work()).max(1.0) * self.contention * 100.0 / f64::from(percent)
     }
 }
 
 /// The round trips of a step, without its chunks. `first` is the first statement of its pass.
-fn of_step(step: PassStep<'_>, first: usize, plan: &Plan) -> f64 {
+fn trips_of_step(step: PassStep<'_>, first: usize, plan: &Plan) -> f64 {
     match step {
-        PassStep::Toi(_) | PassStep::Swap | PassStep::CleanUp => TOI,
-        PassStep::Drain | PassStep::Copy(CopyStep::BuildIndexes(..)) => TURN * plan.nodes.len() as f64,
-        PassStep::ChangeRows(it) if it.index == first => TRANSACTION,
-        PassStep::Fill | PassStep::Copy(_) => TRANSACTION,
+        PassStep::Toi(_) | PassStep::Swap | PassStep::CleanUp => TRIPS_PER_TOI_STATEMENT,
+        PassStep::Drain | PassStep::Copy(CopyStep::BuildIndexes(..)) => TRIPS_PER_NODE_TURN * plan.nodes.len() as f64,
+        PassStep::ChangeRows(it) if it.index == first => TRIPS_PER_TRANSACTION,
+        PassStep::Fill | PassStep::Copy(_) => TRIPS_PER_TRANSACTION,
         _ => 0.0,
     }
 }

@@ -15,9 +15,9 @@ use crate::sql::TableName;
 /// 10.11.19 with 30 ms between the nodes: 2 MB a second, with a window of 2 and a wait of 50 ms.
 const BYTES_PER_WAIT: f64 = 50_000.0;
 /// A shorter wait is that of busy processors, not of a distance.
-const LEAST_WAIT: Duration = Duration::from_millis(15);
+const MIN_NETWORK_WAIT: Duration = Duration::from_millis(15);
 /// The plan names the setting if it costs a statement so many seconds.
-const WORTH_A_NOTE: f64 = 30.0;
+const MIN_SECONDS_FOR_NOTE: f64 = 30.0;
 
 #[derive(Clone, Copy)]
 pub(crate) struct SendWindow {
@@ -31,7 +31,7 @@ impl SendWindow {
     pub(crate) fn of<'a>(nodes: impl Iterator<Item = &'a NodeFacts>, wait: Duration) -> Option<Self> {
         let messages =
             nodes.filter_map(|node| node.provider_options.get("evs.user_send_window")?.parse().ok()).min()?;
-        (messages > 0 && wait >= LEAST_WAIT).then_some(Self { messages, wait })
+        (messages > 0 && wait >= MIN_NETWORK_WAIT).then_some(Self { messages, wait })
     }
 
     /// Lengthens each copy whose rows cannot be sent in the time of its chunks, which take `slowdown` times their work.
@@ -44,7 +44,7 @@ impl SendWindow {
             let Some(bytes) = bytes.get(&statement.index) else { continue };
             let added = self.added_seconds(*bytes, statement.estimate.chunk_seconds * slowdown);
             statement.estimate.total_seconds = statement.estimate.total_seconds.map(|total| total + added);
-            if added >= WORTH_A_NOTE {
+            if added >= MIN_SECONDS_FOR_NOTE {
                 statement.reasons.push(Reason::new(ReasonCode::SendWindow, self.note(added)));
             }
         }

@@ -22,7 +22,7 @@ impl StallModel {
     /// plan has expected `planned` seconds.
     ///
     /// The worst case may reach twice `max_stall`, so that a table which was just within the policy does not stop the run.
-    pub(crate) fn outgrown<'t>(
+    pub(crate) fn excessive_stall_seconds<'t>(
         &self,
         tables: impl Iterator<Item = &'t TableFacts>,
         planned: f64,

@@ -68,7 +68,7 @@ impl Job {
 
     /// The job of making those secondary keys of a table that `is_made` chooses.
     pub(in crate::plan) fn with_keys(work: WorkKind, table: &Table, is_made: impl Fn(&Key) -> bool) -> Self {
-        let not_text = ROW_HEAD + table.columns.iter().filter_map(fixed).sum::<u64>();
+        let not_text = ROW_HEAD + table.columns.iter().filter_map(fixed_size_bytes).sum::<u64>();
         let mut job = Self { work, not_text, ..Self::default() };
         for key in table.keys.iter().filter(|key| key.kind != KeyType::Primary && is_made(key)) {
             if key.kind == KeyType::Fulltext {
@@ -86,8 +86,8 @@ impl Job {
         let work = match judgement.moves {
             Moves::Nothing => {
                 let before = files(applied.before.as_deref());
-                let files = count(before.max(files(applied.after.as_deref())));
-                return Self { files, gone: gone(statement, before), ..Self::default() };
+                let files = saturating_u32(before.max(files(applied.after.as_deref())));
+                return Self { files, gone: deleted_file_fraction(statement, before), ..Self::default() };
             }
             Moves::Reads => return Self::reading(statement, applied.before.as_deref()),
             Moves::Keys => WorkKind::Keys,
@@ -100,7 +100,7 @@ impl Job {
         let Some(after) = applied.after.as_deref() else {
             let named =
                 |operation: &&Operation| matches!(operation, Operation::AddKey(_) | Operation::AddForeignKey(_));
-            let keys = count(statement.operations().into_iter().filter(named).count()).max(1);
+            let keys = saturating_u32(statement.operations().into_iter().filter(named).count()).max(1);
             return Self { work, keys, key_bytes: u64::from(keys) * USUAL_LENGTH, ..Self::default() };
         };
         let before = applied.before.as_deref();
@@ -127,12 +127,12 @@ impl Job {
         };
         Self {
             work,
-            files: count(files(before).max(files(Some(after))) - untouched + of_text),
-            keys: count(plain.clone().count() + parents),
+            files: saturating_u32(files(before).max(files(Some(after))) - untouched + of_text),
+            keys: saturating_u32(plain.clone().count() + parents),
             gone: 0.0,
             tables: 0,
             key_bytes: plain.map(|key| columns(key, after).map(length).sum::<u64>()).sum(),
-            not_text: ROW_HEAD + after.columns.iter().filter_map(fixed).sum::<u64>(),
+            not_text: ROW_HEAD + after.columns.iter().filter_map(fixed_size_bytes).sum::<u64>(),
             text_share: text,
         }
     }
@@ -143,7 +143,7 @@ const USUAL_COLUMNS: usize = 10;
 /// The cost of reading a row, and of gathering statistics on one column, in equivalent bytes of a key build. On a million rows of
 /// 73 MB with four columns, three servers on one busy machine, EXCHANGE PARTITION took 0.4 s and ANALYZE .. PERSISTENT FOR ALL
 /// 1.0 s, where these costs say 1.0 and 2.2.
-const A_LOOK: [u64; 2] = [40, 20];
+const READ_AND_STATS_COST_BYTES: [u64; 2] = [40, 20];
 
 impl Job {
     /// The job of a statement that reads every row and writes none.
@@ -154,9 +154,10 @@ impl Job {
             Some(table) => table.columns.len(),
             None => USUAL_COLUMNS,
         };
-        let key_bytes = A_LOOK[0] + A_LOOK[1] * u64::from(count(columns));
+        let key_bytes =
+            READ_AND_STATS_COST_BYTES[0] + READ_AND_STATS_COST_BYTES[1] * u64::from(saturating_u32(columns));
         // Each file is only opened, as for a metadata change. That costs a fifth of building keys in it.
-        Self { work: WorkKind::Keys, key_bytes, files: count(files(table)) / 5, ..Self::default() }
+        Self { work: WorkKind::Keys, key_bytes, files: saturating_u32(files(table)) / 5, ..Self::default() }
     }
 }
 
@@ -171,7 +172,7 @@ pub(crate) fn copied_partitions(statement: &Statement) -> Vec<String> {
     }
 }
 
-fn count(items: usize) -> u32 {
+fn saturating_u32(items: usize) -> u32 {
     u32::try_from(items).unwrap_or(u32::MAX)
 }
 
@@ -183,8 +184,8 @@ fn files(table: Option<&Table>) -> usize {
 }
 
 /// The fraction of a table's `files` that DROP or TRUNCATE deletes.
-fn gone(statement: &Statement, files: usize) -> f64 {
-    let of = |names: usize| f64::from(count(names)) / f64::from(count(files.max(1)));
+fn deleted_file_fraction(statement: &Statement, files: usize) -> f64 {
+    let of = |names: usize| f64::from(saturating_u32(names)) / f64::from(saturating_u32(files.max(1)));
     let part = |operation: &Operation| {
         let Operation::Partition(maintenance) = operation else { return 0.0 };
         match maintenance.as_ref() {
@@ -205,12 +206,12 @@ fn columns<'a>(key: &'a Key, table: &'a Table) -> impl Iterator<Item = &'a Colum
 }
 
 fn length(column: &Column) -> u64 {
-    fixed(column).unwrap_or_else(|| column.data_type.length.unwrap_or(USUAL_LENGTH).min(USUAL_LENGTH))
+    fixed_size_bytes(column).unwrap_or_else(|| column.data_type.length.unwrap_or(USUAL_LENGTH).min(USUAL_LENGTH))
 }
 
 /// The fraction of a row's text that the key reads, assuming that each column is filled to its declared length.
 fn text_share(key: &Key, table: &Table) -> f64 {
-    let room = |column: &Column| match fixed(column) {
+    let room = |column: &Column| match fixed_size_bytes(column) {
         Some(_) => 0.0,
         // TEXT and BLOB have no useful declared length, so assume a long value.
         #[allow(clippy::cast_precision_loss, reason = "a share")]
@@ -221,7 +222,7 @@ fn text_share(key: &Key, table: &Table) -> f64 {
 }
 
 /// The size in bytes of a value of a fixed-size type; 0 for a virtual column.
-fn fixed(column: &Column) -> Option<u64> {
+fn fixed_size_bytes(column: &Column) -> Option<u64> {
     use BaseType as T;
     if column.generated.as_ref().is_some_and(|generated| generated.kind == crate::ddl::ast::GeneratedKind::Virtual) {
         return Some(0);

@@ -11,7 +11,7 @@ use crate::plan::PlannedStatement;
 use crate::sql::{Dialect, Statement, may_hold_secret};
 
 /// The placeholder digest for a statement that may hold a secret, which could be guessed from a real digest in the journal.
-const SECRET: &str = "secret";
+const SECRET_DIGEST_PLACEHOLDER: &str = "secret";
 
 /// The digests of a file's statements that have run, if the plan's statements up to number `done` are complete. `planned` are
 /// those of the file. `None` if one statement of the file runs as several, and only some of them are complete.
@@ -40,7 +40,7 @@ fn as_written(statement: &PlannedStatement) -> &str {
 fn digest_of(statement: &PlannedStatement) -> String {
     // The journal has only a comment in the place of a statement with a secret.
     if statement.execute.is_empty() && statement.touches_cluster() {
-        SECRET.to_owned()
+        SECRET_DIGEST_PLACEHOLDER.to_owned()
     } else {
         digest(as_written(statement))
     }
@@ -48,11 +48,11 @@ fn digest_of(statement: &PlannedStatement) -> String {
 
 /// Journals hold these digests, so what goes into them must never change. Line ends and indentation do not count.
 fn digest(sql: &str) -> String {
-    if may_hold_secret(sql) { SECRET.to_owned() } else { hash(sql) }
+    if may_hold_secret(sql) { SECRET_DIGEST_PLACEHOLDER.to_owned() } else { unredacted_digest(sql) }
 }
 
 /// Earlier releases knew fewer secrets, and have stored this for the others.
-fn hash(sql: &str) -> String {
+fn unredacted_digest(sql: &str) -> String {
     let lines: Vec<&str> = sql.lines().map(str::trim).collect();
     hex::encode(&Sha256::digest(lines.join("\n"))[..8])
 }
@@ -81,11 +81,12 @@ pub(crate) struct Mismatch {
 }
 
 /// Finds the statements with the digests `applied` at the beginning of a file.
-pub(crate) fn rest(text: &Text, applied: &[String], dialect: Dialect) -> Result<Rest, Mismatch> {
+pub(crate) fn rest_after_applied(text: &Text, applied: &[String], dialect: Dialect) -> Result<Rest, Mismatch> {
     let (mut walk, mut why, mut is_unrelated) = (Walk { applied, ..Walk::default() }, None, !applied.is_empty());
-    let read = text.each(Direction::Up, dialect, |statement| {
-        is_unrelated &= !applied.contains(&digest(statement.text)) && !applied.contains(&hash(statement.text));
-        why = why.take().or_else(|| walk.step(statement).err());
+    let read = text.visit_statements(Direction::Up, dialect, |statement| {
+        is_unrelated &=
+            !applied.contains(&digest(statement.text)) && !applied.contains(&unredacted_digest(statement.text));
+        why = why.take().or_else(|| walk.skip_or_run(statement).err());
         Ok(())
     });
     let lacks = (!walk.applied.is_empty()).then(|| "A statement that has run is no longer in the file.".to_owned());
@@ -96,7 +97,7 @@ pub(crate) fn rest(text: &Text, applied: &[String], dialect: Dialect) -> Result<
     }
 }
 
-/// The state of [`rest`] between two statements.
+/// The state of [`rest_after_applied`] between two statements.
 #[derive(Default)]
 struct Walk<'a> {
     /// The digests that have yet to be found.
@@ -113,14 +114,14 @@ struct Walk<'a> {
 }
 
 impl Walk<'_> {
-    fn step(&mut self, statement: &Statement<'_>) -> Result<(), String> {
+    fn skip_or_run(&mut self, statement: &Statement<'_>) -> Result<(), String> {
         self.number += 1;
         let kind = crate::ddl::parse(statement.text, statement.dialect).kind;
         let (uses, line) = (SessionUse::of(statement.text, statement.dialect), statement.position.line);
         let (place, own) = (format!("Statement {} (line {line})", self.number), (line, digest(statement.text)));
         let lacks_value = uses.looks_back && !self.has_changed_rows || !uses.reads.is_subset(&self.variables);
         let runs = match self.applied.split_first() {
-            Some((expected, later)) if *expected == own.1 || *expected == hash(statement.text) => {
+            Some((expected, later)) if *expected == own.1 || *expected == unredacted_digest(statement.text) => {
                 (self.applied, self.last) = (later, own);
                 false
             }
@@ -158,13 +159,13 @@ mod tests {
     fn goes_on(applied: &[&str], file: &str) -> Result<String, String> {
         let (dialect, text) = (Dialect::new("10.11.19".parse().unwrap()), Text::new("f.sql", file));
         let applied: Vec<String> = applied.iter().copied().map(digest).collect();
-        let rest = rest(&text, &applied, dialect).map_err(|mismatch| mismatch.why)?;
+        let rest = rest_after_applied(&text, &applied, dialect).map_err(|mismatch| mismatch.why)?;
         let mut runs = Vec::new();
         let collect = |statement: &Statement<'_>| {
             runs.push(statement.text.to_owned());
             Ok(())
         };
-        Text { passed: rest.passed, ..text }.each(Direction::Up, dialect, collect).unwrap();
+        Text { passed: rest.passed, ..text }.visit_statements(Direction::Up, dialect, collect).unwrap();
         Ok(runs.join("; "))
     }
 

@@ -23,7 +23,7 @@ pub(crate) const NOT_RESTORED: &str = "not-restored";
 /// Digests by what they are of. They have 16 bits, so that no value can be guessed from them.
 pub(crate) type Marks = BTreeMap<String, u16>;
 
-pub(crate) fn mark(text: &str) -> u16 {
+pub(crate) fn hash_mark(text: &str) -> u16 {
     let digest = Sha256::digest(text);
     u16::from_be_bytes([digest[0], digest[1]])
 }
@@ -36,7 +36,7 @@ pub(crate) fn definition_marks(create: &str) -> Marks {
         Some((end, _)) => line[..=end].to_owned(),
         None => line.to_owned(),
     };
-    lines.map(|line| (name(line), mark(line))).collect()
+    lines.map(|line| (name(line), hash_mark(line))).collect()
 }
 
 /// One table at one moment.
@@ -112,7 +112,7 @@ impl Footprint {
 
 impl TableFootprint {
     /// Whether the table with this id is the very one that the run left.
-    pub(crate) fn is_left(&self, id: Option<u64>) -> bool {
+    pub(crate) fn is_same_table_as_after(&self, id: Option<u64>) -> bool {
         id.is_some() && id == self.after.id
     }
 
@@ -120,14 +120,15 @@ impl TableFootprint {
         let [existed, was_left, exists] = [&self.before, &self.after, now].map(|it| !it.definition.is_empty());
         match (existed, was_left, exists) {
             // A dump drops only the tables that it holds, so a new one survives a restore.
-            (false, true, _) if self.is_left(now.id) => return Evidence::None,
-            _ if self.is_left(now.id) => return Evidence::Applied,
+            (false, true, _) if self.is_same_table_as_after(now.id) => return Evidence::None,
+            _ if self.is_same_table_as_after(now.id) => return Evidence::Applied,
             (false, true, false) => return Evidence::Missing,
             (true, false, false) => return Evidence::Applied,
             (_, _, false) | (false, false, _) => return Evidence::None,
             (_, _, true) => {}
         }
-        let balance = balance(&self.before.definition, &self.after.definition, &now.definition) + self.row_balance(now);
+        let balance = after_minus_before(&self.before.definition, &self.after.definition, &now.definition)
+            + self.row_balance(now);
         match balance.cmp(&0) {
             Ordering::Greater => Evidence::Applied,
             Ordering::Less if existed => Evidence::Undone,
@@ -143,14 +144,14 @@ impl TableFootprint {
 
     fn row_balance(&self, now: &TableMarks) -> isize {
         match (&self.before.rows, &self.after.rows, &now.rows) {
-            (Some(before), Some(after), Some(now)) => balance(before, after, now),
+            (Some(before), Some(after), Some(now)) => after_minus_before(before, after, now),
             _ => 0,
         }
     }
 }
 
 /// Of the marks that a run has changed: how many more are now as after it than as before it.
-fn balance(before: &Marks, after: &Marks, now: &Marks) -> isize {
+fn after_minus_before(before: &Marks, after: &Marks, now: &Marks) -> isize {
     let names = BTreeSet::from_iter(before.keys().chain(after.keys()));
     let vote =
         |name: &String| isize::from(now.get(name) == after.get(name)) - isize::from(now.get(name) == before.get(name));
@@ -165,7 +166,7 @@ mod tests {
     fn table(id: u64, columns: &str, value: &str) -> TableMarks {
         let lines = String::from_iter(columns.split_whitespace().map(|name| format!("  `{name}` int(11),\n")));
         let create = format!("CREATE TABLE `t` (\n{lines}) ENGINE=InnoDB");
-        let rows = Some(Marks::from([("a".to_owned(), mark(value))]));
+        let rows = Some(Marks::from([("a".to_owned(), hash_mark(value))]));
         if columns.is_empty() {
             return TableMarks::default();
         }

@@ -63,7 +63,7 @@ impl Ledger {
     }
 
     /// For a partly applied file that can be resumed: the run's id, and the digests of the statements that have run.
-    pub(crate) fn goes_on(&self, name: &str) -> Option<(&str, &[String])> {
+    pub(crate) fn resume_point(&self, name: &str) -> Option<(&str, &[String])> {
         let record = self.named(name).filter(|record| record.state == FileState::Partial)?;
         Some((&record.run, record.applied.as_ref()?))
     }
@@ -111,7 +111,7 @@ impl Ledger {
 
     /// The newest record with this file's checksum and name, ignoring leading folders. The checksum matters because names such as
     /// `fix.sql` are reused.
-    pub(crate) fn of_text(&self, id: &FileId) -> Option<&Record> {
+    pub(crate) fn find_by_name_and_checksum(&self, id: &FileId) -> Option<&Record> {
         let records =
             self.records.iter().filter(|(name, _)| same_name(name, &id.name)).flat_map(|(_, records)| records);
         records.filter(|record| record.id.checksum == id.checksum).max_by_key(|record| &record.at)

@@ -12,7 +12,7 @@ pub(crate) fn touch_only_their_own(texts: &[Text], existing: &[String], dialect:
     let existing = BTreeSet::from_iter(existing.iter().map(|name| name.to_lowercase()));
     let (mut own, mut is_so) = (BTreeSet::new(), true);
     texts.iter().all(|text| {
-        let read = text.each(Direction::Up, dialect, |statement| {
+        let read = text.visit_statements(Direction::Up, dialect, |statement| {
             is_so = is_so && stays_within(statement, &mut own).is_some() && own.is_disjoint(&existing);
             Ok(())
         });

@@ -76,15 +76,16 @@ impl<'l> Matched<'l> {
             files.iter().flat_map(|file| [Some(file.id.name.clone()), changelog(&file.id.name)]).flatten().collect();
         let absent = ledger.newest().filter(|record| !names.contains(&record.id.name));
         let absent: Vec<(&Record, Rank)> = absent.map(|record| (record, Rank::of(&record.id.name))).collect();
-        let records =
-            Vec::from_iter(files.iter().map(|file| ledger.named(&file.id.name).or_else(|| renamed(file, &absent))));
+        let records = Vec::from_iter(
+            files.iter().map(|file| ledger.named(&file.id.name).or_else(|| record_before_rename(file, &absent))),
+        );
         let is_new = is_new && !ledger.newest().any(|record| record.in_folder);
         let begins_at = (0..files.len()).rfind(|at| files[*at].rank.is_baseline && (is_new || records[*at].is_some()));
         Self { records, absent, begins_at }
     }
 
     /// Whether a file without a record is never to run here. A baseline file is only for a new database.
-    pub(crate) fn passes_over(&self, at: usize, file: &Candidate<'_>) -> bool {
+    pub(crate) fn is_never_to_run(&self, at: usize, file: &Candidate<'_>) -> bool {
         self.begins_at != Some(at) && (file.rank.is_baseline || self.begins_at.is_some_and(|first| at < first))
     }
 
@@ -96,7 +97,7 @@ impl<'l> Matched<'l> {
     }
 
     /// The record of a missing file with this file's checksum: the same migration under its earlier version number.
-    pub(crate) fn renumbered(&self, file: &Candidate<'_>) -> Option<&'l Record> {
+    pub(crate) fn record_before_renumbering(&self, file: &Candidate<'_>) -> Option<&'l Record> {
         self.missing().find(|record| record.id.checksum == file.id.checksum && !file.repeats())
     }
 }
@@ -115,7 +116,7 @@ impl Target<'_> {
     ///
     /// # Errors
     /// The first file that needs an `--accept` (exit 3).
-    pub(crate) fn of_folder(
+    pub(crate) fn pending_files_of_folder(
         &self,
         files: &[Candidate<'_>],
         taken: &Taken,
@@ -133,15 +134,20 @@ impl Target<'_> {
             let (is_there, is_named) = (taken.files.contains(&at), taken.named == Some(at));
             let runs = match record {
                 Some(record) if record.state == FileState::Partial => {
-                    !is_named && self.partial(file, record).map(|()| true)?
+                    !is_named && self.check_partly_applied(file, record).map(|()| true)?
                 }
                 Some(record) if record.id.checksum == file.id.checksum && !file.runs_always() => continue,
                 Some(_) if file.repeats() => true,
-                Some(record) => self.edited(file, record).map(|()| false)?,
-                None if !is_there && matched.passes_over(at, file) => continue,
+                Some(record) => self.check_edited(file, record).map(|()| false)?,
+                None if !is_there && matched.is_never_to_run(at, file) => continue,
                 None if is_named || is_there && taken.named.is_none() => false,
-                None if matched.renumbered(file).is_some() => {
-                    planned.extend(matched.renumbered(file).map(|record| self.renumbered(file, record)).transpose()?);
+                None if matched.record_before_renumbering(file).is_some() => {
+                    planned.extend(
+                        matched
+                            .record_before_renumbering(file)
+                            .map(|record| self.check_renumbered(file, record))
+                            .transpose()?,
+                    );
                     false
                 }
                 None => {
@@ -150,10 +156,10 @@ impl Target<'_> {
                     let later = later.filter(|last| *last > at).map(|last| files[last].id.name.as_str());
                     // Liquibase runs a new changeset wherever it stands.
                     match later
-                        .or_else(|| later_one(file, &matched.absent))
+                        .or_else(|| applied_file_not_older(file, &matched.absent))
                         .filter(|_| !file.rank.repeats && file.changeset.is_none())
                     {
-                        Some(later) => self.out_of_order(file, later).map(|()| true)?,
+                        Some(later) => self.check_out_of_order(file, later).map(|()| true)?,
                         None => !is_there,
                     }
                 }
@@ -169,37 +175,44 @@ impl Target<'_> {
     pub(crate) fn knows_position(&self, files: &[Candidate<'_>]) -> bool {
         let matched = Matched::of(files, self.ledger, false);
         let replaces_applied = |file: &Candidate<'_>| {
-            matched.renumbered(file).is_some() || file.rank.is_baseline && later_one(file, &matched.absent).is_some()
+            matched.record_before_renumbering(file).is_some()
+                || file.rank.is_baseline && applied_file_not_older(file, &matched.absent).is_some()
         };
         matched.records.first().is_none_or(Option::is_some)
             || matched.records.iter().flatten().any(|record| record.in_folder)
             || files.iter().any(replaces_applied)
-            || follow_the_journal(files, &matched.absent)
+            || are_all_newer_than_applied(files, &matched.absent)
             || self.ledger.is_set_back_to_a_known_file()
             || self.accepted.iter().any(|code| code == NONE_APPLIED)
     }
 
     /// Whether `--once` lets a file run that was named on its own, outside a folder.
-    pub(crate) fn runs_once(&self, file: &Candidate<'_>) -> Result<bool, Failure> {
+    pub(crate) fn may_run_under_once(&self, file: &Candidate<'_>) -> Result<bool, Failure> {
         let has_version = || file.rank.collides(&file.rank) || file.changeset.is_some();
-        match self.ledger.of_text(file.id).or_else(|| self.ledger.named(&file.id.name).filter(|_| has_version())) {
+        match self
+            .ledger
+            .find_by_name_and_checksum(file.id)
+            .or_else(|| self.ledger.named(&file.id.name).filter(|_| has_version()))
+        {
             None => Ok(true),
-            Some(record) if record.state == FileState::Partial => self.partial(file, record).map(|()| true),
+            Some(record) if record.state == FileState::Partial => {
+                self.check_partly_applied(file, record).map(|()| true)
+            }
             Some(record) if record.id.checksum == file.id.checksum => Ok(file.runs_always()),
             Some(_) if file.changeset.is_some() && file.repeats() => Ok(true),
-            Some(record) => self.edited(file, record).map(|()| false),
+            Some(record) => self.check_edited(file, record).map(|()| false),
         }
     }
 
     fn start_over(&self, files: &[Candidate<'_>], taken: &Taken) -> Result<Vec<PlannedFile>, Failure> {
         let text = format!("The journal has files as applied to `{}`, and that has no table.", self.database);
-        self.unless_accepted(START_OVER, &text, "runs all files again")?;
+        self.refuse_unless_accepted(START_OVER, &text, "runs all files again")?;
         let undo = |record: &Record| PlannedFile::new(self.database, &record.id, record.in_folder, FileState::Undone);
-        let anew = Target { ledger: &Ledger::default(), ..*self }.of_folder(files, taken, false)?;
+        let anew = Target { ledger: &Ledger::default(), ..*self }.pending_files_of_folder(files, taken, false)?;
         Ok(self.ledger.newest().map(undo).chain(anew).collect())
     }
 
-    fn partial(&self, file: &Candidate<'_>, record: &Record) -> Result<(), Failure> {
+    fn check_partly_applied(&self, file: &Candidate<'_>, record: &Record) -> Result<(), Failure> {
         if record.applied.is_some() {
             return Ok(());
         }
@@ -209,40 +222,40 @@ impl Target<'_> {
         );
         let by_hand =
             format!("If you have applied the rest by hand, `--baseline {}` records it.", shell_word(file.path));
-        self.unless_accepted(PARTLY_APPLIED, &text, "runs it from its beginning")
+        self.refuse_unless_accepted(PARTLY_APPLIED, &text, "runs it from its beginning")
             .map_err(|failure| failure.hint(by_hand))
     }
 
-    fn edited(&self, file: &Candidate<'_>, record: &Record) -> Result<(), Failure> {
+    fn check_edited(&self, file: &Candidate<'_>, record: &Record) -> Result<(), Failure> {
         let text = format!(
             "`{}` was edited after it was applied to `{}` at {} UTC. Restore it, and put the change into a new file.",
             file.path, self.database, record.at
         );
-        self.unless_accepted(EDITED_FILE, &text, "takes the new text as applied, without running it")
+        self.refuse_unless_accepted(EDITED_FILE, &text, "takes the new text as applied, without running it")
     }
 
     /// Refuses a renumbered file without `--accept`. With it, returns the record that marks the old name as undone.
-    fn renumbered(&self, file: &Candidate<'_>, record: &Record) -> Result<PlannedFile, Failure> {
+    fn check_renumbered(&self, file: &Candidate<'_>, record: &Record) -> Result<PlannedFile, Failure> {
         let text = format!(
             "`{}` has the text of `{}`, which was applied to `{}` at {} UTC and is no longer in the folder.",
             file.path, record.id.name, self.database, record.at
         );
-        let accepted = self.unless_accepted(RENUMBERED_FILE, &text, "takes it as applied under its new name");
+        let accepted = self.refuse_unless_accepted(RENUMBERED_FILE, &text, "takes it as applied under its new name");
         accepted.map_err(|failure| {
             failure.hint("To run these statements a second time, put the old file back beside it.")
         })?;
         Ok(PlannedFile::new(self.database, &record.id, true, FileState::Undone))
     }
 
-    fn out_of_order(&self, file: &Candidate<'_>, later: &str) -> Result<(), Failure> {
+    fn check_out_of_order(&self, file: &Candidate<'_>, later: &str) -> Result<(), Failure> {
         let text = format!(
             "`{}` has not run in `{}`, and is not newer than `{later}`, which has. If it has run in no database yet, give it a newer version.",
             file.path, self.database
         );
-        self.unless_accepted(OUT_OF_ORDER, &text, "runs it now")
+        self.refuse_unless_accepted(OUT_OF_ORDER, &text, "runs it now")
     }
 
-    fn unless_accepted(&self, code: &str, text: &str, then: &str) -> Result<(), Failure> {
+    fn refuse_unless_accepted(&self, code: &str, text: &str, then: &str) -> Result<(), Failure> {
         if self.accepted.iter().any(|accepted| accepted == code) {
             return Ok(());
         }
@@ -251,7 +264,7 @@ impl Target<'_> {
 }
 
 /// The record of a file that has another name now, or lies in another subfolder.
-fn renamed<'a>(file: &Candidate<'_>, absent: &[(&'a Record, Rank)]) -> Option<&'a Record> {
+fn record_before_rename<'a>(file: &Candidate<'_>, absent: &[(&'a Record, Rank)]) -> Option<&'a Record> {
     let is_it = |(record, rank): &&(&Record, Rank)| {
         record.id.checksum == file.id.checksum
             && (rank.collides(&file.rank) || same_name(&record.id.name, &file.id.name))
@@ -260,7 +273,7 @@ fn renamed<'a>(file: &Candidate<'_>, absent: &[(&'a Record, Rank)]) -> Option<&'
 }
 
 /// Whether all files are newer than all that were applied from a folder, as when a folder holds one release at a time.
-fn follow_the_journal(files: &[Candidate<'_>], absent: &[(&Record, Rank)]) -> bool {
+fn are_all_newer_than_applied(files: &[Candidate<'_>], absent: &[(&Record, Rank)]) -> bool {
     let new = Vec::from_iter(files.iter().filter(|file| !file.rank.repeats));
     let old = Vec::from_iter(absent.iter().filter(|(record, rank)| record.in_folder && !rank.repeats));
     let follows = |file: &&Candidate<'_>| {
@@ -271,7 +284,7 @@ fn follow_the_journal(files: &[Candidate<'_>], absent: &[(&Record, Rank)]) -> bo
 }
 
 /// An applied file that is no longer in the folder, and whose version is the same as `file`'s or newer.
-fn later_one<'a>(file: &Candidate<'_>, absent: &[(&'a Record, Rank)]) -> Option<&'a str> {
+fn applied_file_not_older<'a>(file: &Candidate<'_>, absent: &[(&'a Record, Rank)]) -> Option<&'a str> {
     let is_later =
         |rank: &Rank| rank.collides(&file.rank) || rank.compare(&file.rank).is_some_and(|order| order.is_gt());
     absent.iter().find(|(record, rank)| record.in_folder && is_later(rank)).map(|(record, _)| record.id.name.as_str())
@@ -311,7 +324,11 @@ mod tests {
             return Ok("unknown".to_owned());
         }
         let planned = target
-            .of_folder(&files, &baseline.map(Taken::up_to).unwrap_or_default(), options.contains("emptied"))
+            .pending_files_of_folder(
+                &files,
+                &baseline.map(Taken::up_to).unwrap_or_default(),
+                options.contains("emptied"),
+            )
             .map_err(|failure| failure.to_string())?;
         let word = |file: &PlannedFile| match (file.state, &file.file) {
             (FileState::Undone, _) => format!("-{}", file.name),

@@ -17,13 +17,13 @@ use crate::sql::{Dialect, Statement, quote_name};
 pub(crate) const TENANTS_DIFFER: &str = "tenants-differ";
 
 /// The files in the order in which they run for their tenants, with a SET between them that resets the session.
-pub(crate) fn in_turns(texts: Vec<Text>, way: Direction, dialect: Dialect) -> Vec<Text> {
+pub(crate) fn order_with_session_resets(texts: Vec<Text>, way: Direction, dialect: Dialect) -> Vec<Text> {
     let mut turns = Vec::new();
     let mut reset = None;
     for text in texts {
         let mut session = Leftovers::default();
         // What cannot be read is reported when the statements are analyzed.
-        let _ = text.each(way, dialect, |statement| {
+        let _ = text.visit_statements(way, dialect, |statement| {
             session.follow(statement);
             Ok(())
         });
@@ -31,7 +31,7 @@ pub(crate) fn in_turns(texts: Vec<Text>, way: Direction, dialect: Dialect) -> Ve
         for databases in text.databases.chunks(together) {
             turns.extend(reset.take());
             turns.push(Text { databases: databases.to_vec(), ..text.clone() });
-            reset = session.reset().map(|sql| Text::new(format!("after {}", text.name), sql));
+            reset = session.reset_statement().map(|sql| Text::new(format!("after {}", text.name), sql));
         }
     }
     turns
@@ -54,7 +54,7 @@ impl Leftovers {
         let is_shared = match &tree.body {
             Body::Set(assignments) if role(&tree, text, dialect) == StatementRole::Session => {
                 let settings = assignments.iter().filter(|one| one.scope == Scope::Session);
-                self.assignments.extend(settings.map(|one| as_at_login(&one.name)));
+                self.assignments.extend(settings.map(|one| login_value_assignment(&one.name)));
                 // A function or a query may give each tenant another value.
                 !text.contains('(')
             }
@@ -67,14 +67,14 @@ impl Leftovers {
         self.is_of_a_tenant |= !is_shared || statement.database.is_some();
     }
 
-    fn reset(&self) -> Option<String> {
+    fn reset_statement(&self) -> Option<String> {
         let assignments: Vec<&str> = self.assignments.iter().map(String::as_str).collect();
         (!assignments.is_empty()).then(|| format!("SET {}", assignments.join(", ")))
     }
 }
 
 /// The assignment that gives a setting the value which a new session of a run has.
-pub(crate) fn as_at_login(name: &str) -> String {
+pub(crate) fn login_value_assignment(name: &str) -> String {
     match name {
         "max_statement_time" | "sql_safe_updates" => format!("{name} = 0"),
         "wait_timeout" => format!("{name} = 28800"),
@@ -131,7 +131,7 @@ mod tests {
                 text.databases.concat()
             }
         };
-        in_turns(vec![text], Direction::Up, Dialect::new(ServerVersion::new(10, 11, 19)))
+        order_with_session_resets(vec![text], Direction::Up, Dialect::new(ServerVersion::new(10, 11, 19)))
             .into_iter()
             .map(word)
             .collect()

@@ -10,13 +10,13 @@ use crate::reason_code::ReasonCode;
 type Options = (Override, Vec<String>);
 
 /// Removes from refused statements the advice that would be refused too. `replan` plans the migration with other options.
-pub(crate) fn keep_what_runs(plan: &mut Plan, replan: impl Fn(Override, &[String]) -> Plan) {
+pub(crate) fn drop_refused_advice(plan: &mut Plan, replan: impl Fn(Override, &[String]) -> Plan) {
     let given: Options = (plan.wanted, plan.accepted.clone());
     let refused = |plan: &Plan| Vec::from_iter(plan.statements.iter().map(|it| it.method() == Method::Refuse));
     let (before, mut planned) = (refused(plan), HashMap::<Options, Plan>::new());
     for (at, statement) in plan.statements.iter_mut().enumerate().filter(|(at, _)| before[*at]) {
         statement.alternatives.retain_mut(|advice| {
-            let Some(mut options) = advised(advice, &given) else { return true };
+            let Some(mut options) = options_with_advice(advice, &given) else { return true };
             loop {
                 let then = planned.entry(options.clone()).or_insert_with(|| replan(options.0, &options.1));
                 // `--method` holds for the whole migration, so it may get another statement refused.
@@ -35,7 +35,7 @@ pub(crate) fn keep_what_runs(plan: &mut Plan, replan: impl Fn(Override, &[String
 }
 
 /// The `given` options with those that the advice suggests; `None` if it suggests no change.
-fn advised(advice: &Reason, given: &Options) -> Option<Options> {
+fn options_with_advice(advice: &Reason, given: &Options) -> Option<Options> {
     if advice.is(ReasonCode::MethodAuto) {
         return Some((Override::Auto, given.1.clone()));
     }

@@ -14,12 +14,13 @@ pub fn alternatives(
 ) -> Vec<Reason> {
     let alter = match &statement.body {
         Body::AlterTable(alter) => alter,
-        Body::TruncateTable { .. } => return vec![delete_instead(), later()],
-        Body::Drop(_) if statement.kind == Kind::DropTable => return vec![later()],
+        Body::TruncateTable { .. } => return vec![delete_instead_advice(), drop_later_advice()],
+        Body::Drop(_) if statement.kind == Kind::DropTable => return vec![drop_later_advice()],
         _ => return Vec::new(),
     };
-    let mut found: Vec<Reason> = appended.map(at_the_end).into_iter().collect();
-    let in_steps = alter.operations().filter_map(in_steps).map(|text| Reason::new("expand-and-contract", text));
+    let mut found: Vec<Reason> = appended.map(append_members_advice).into_iter().collect();
+    let in_steps =
+        alter.operations().filter_map(expand_contract_advice).map(|text| Reason::new("expand-and-contract", text));
     found.extend(in_steps);
     found.dedup();
     if let Some(copy) = copy {
@@ -71,21 +72,21 @@ pub(crate) fn why_not_online(analysis: &Analysis, situation: &Situation<'_>) -> 
     found
 }
 
-fn delete_instead() -> Reason {
+fn delete_instead_advice() -> Reason {
     let text = "DELETE FROM empties the table without a stall, a large one in chunks. Unlike TRUNCATE it fires triggers \
                 and cascades, and keeps the AUTO_INCREMENT counter.";
     Reason::new("delete-instead", text)
 }
 
 /// The advice to rename a table now and drop it later. Deleting its files stalls just as long then, but at a quiet hour.
-fn later() -> Reason {
+fn drop_later_advice() -> Reason {
     let text = "RENAME TABLE hides the table at once without a long stall. Drop it later, at a quiet hour: the drop \
                 stalls writes as long as now.";
     Reason::new("rename-now-remove-later", text)
 }
 
 /// The advice to append new ENUM or SET members, which leaves the numbers of the old ones unchanged.
-fn at_the_end((sql, judgement): (String, Judgement)) -> Reason {
+fn append_members_advice((sql, judgement): (String, Judgement)) -> Reason {
     let what = match judgement.moves {
         Moves::Nothing => "which changes the definition only",
         _ => "which is cheaper",
@@ -98,7 +99,7 @@ fn at_the_end((sql, judgement): (String, Judgement)) -> Reason {
 }
 
 /// Expand-and-contract advice: how to reach an operation's goal in steps that can each run in RSU or TOI.
-fn in_steps(operation: &Operation) -> Option<&'static str> {
+fn expand_contract_advice(operation: &Operation) -> Option<&'static str> {
     Some(match operation {
         Operation::ModifyColumn { .. } | Operation::ChangeColumn { .. } => {
             "Add a new column at the end with the new definition (metadata only), let the application write both, fill the old \

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::decide::{Decision, copied_beside};
+use super::decide::{Decision, shadow_table_reason};
 use crate::ddl::Reason;
 use crate::ordering::CLUSTER_HANG;
 use crate::plan::{Method, Override};
@@ -10,7 +10,7 @@ use crate::reason_code::ReasonCode;
 use crate::sql::TableName;
 
 /// How many connected tables a plan lists by name.
-const LISTED: usize = 5;
+const MAX_LISTED_TABLES: usize = 5;
 
 #[derive(Clone, Debug, Default)]
 pub struct Connections {
@@ -35,7 +35,7 @@ pub(crate) struct Hang {
 impl Connections {
     /// Replaces a decision that could hang the cluster: by a roll if that needs no consent, by a shadow table if the
     /// cluster cannot make that roll, or else by a refusal. `decide` gives the decision under a `--method`.
-    pub(crate) fn without_hang(
+    pub(crate) fn replace_if_it_could_hang(
         &self,
         mut decision: Decision,
         wanted: Override,
@@ -60,7 +60,7 @@ impl Connections {
                 if copy.method == Method::ShadowTable {
                     let text = format!("{COULD_HANG} {why}, so the table is copied.");
                     return Decision {
-                        reasons: vec![Reason::new(ReasonCode::CannotRoll, text), copied_beside()],
+                        reasons: vec![Reason::new(ReasonCode::CannotRoll, text), shadow_table_reason()],
                         ..copy
                     };
                 }
@@ -74,9 +74,9 @@ impl Connections {
         if method != Method::Toi || self.tables.is_empty() {
             return None;
         }
-        let mut names: Vec<String> = self.tables.iter().take(LISTED).map(ToString::to_string).collect();
-        if self.tables.len() > LISTED {
-            names.push(format!("and {} more", self.tables.len() - LISTED));
+        let mut names: Vec<String> = self.tables.iter().take(MAX_LISTED_TABLES).map(ToString::to_string).collect();
+        if self.tables.len() > MAX_LISTED_TABLES {
+            names.push(format!("and {} more", self.tables.len() - MAX_LISTED_TABLES));
         }
         let text = format!(
             "Foreign keys or triggers connect its table with {}. If the run finds no quiet moment, a transaction that is \

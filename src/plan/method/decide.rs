@@ -97,7 +97,7 @@ pub(crate) const WRITE_STALL: &str = "write-stall";
 pub(crate) const ROLL_UNSAFE: &str = "roll-unsafe";
 
 /// A statement up to this many times as long as the shortest possible one still counts as brief: timings vary by more than that.
-const SHORT: f64 = 1.5;
+const BRIEF_STALL_FACTOR: f64 = 1.5;
 
 pub fn decide(question: &Question) -> Decision {
     // Shadow column and pt-osc both create their column or table in TOI, so a definition in the session's own zone rules them
@@ -116,13 +116,13 @@ pub fn decide(question: &Question) -> Decision {
         Override::Toi => overridden(question, Method::Toi, toi),
         Override::Rsu => overridden(question, Method::Rsu, rsu),
         Override::ShadowTable => match question.shadow_table {
-            Some(Ok(())) => overridden(question, Method::ShadowTable, Suitability::yes(copied_beside())),
-            Some(Err(why)) => no_copy("shadow-table", &[no_shadow_table(why)]),
+            Some(Ok(())) => overridden(question, Method::ShadowTable, Suitability::yes(shadow_table_reason())),
+            Some(Err(why)) => refuse_copy_method("shadow-table", &[no_shadow_table(why)]),
             None => automatic(question, toi, rsu),
         },
         Override::PtOsc => match question.copy {
             Some(Ok(copy)) => overridden(question, Method::PtOsc, copy_verdict(copy)),
-            Some(Err(objections)) => no_copy("pt-osc", objections),
+            Some(Err(objections)) => refuse_copy_method("pt-osc", objections),
             None => automatic(question, toi, rsu),
         },
         Override::Auto => automatic(question, toi, rsu),
@@ -147,7 +147,7 @@ impl Suitability {
         Self { acceptable: false, ..Self::yes(reason) }
     }
 
-    fn under(self, conditions: Vec<Condition>) -> Self {
+    fn with_conditions(self, conditions: Vec<Condition>) -> Self {
         Self { conditions, ..self }
     }
 }
@@ -162,12 +162,12 @@ fn toi_verdict(question: &Question) -> Suitability {
         let text = "The size of the table is not known, so in TOI all writes of the cluster could wait for any length of \
                     time.";
         return Suitability::no(Reason::new(ReasonCode::StallUnknown, text))
-            .under(vec![write_stall("an unknown time")]);
+            .with_conditions(vec![write_stall("an unknown time")]);
     };
     let worst = stall * question.uncertainty;
     // Even a metadata-only change is slow with many partitions or with files to delete. But no policy forbids a statement that is
     // about as short as TOI can be.
-    if question.metadata_only && (worst <= limit || stall <= SHORT * question.shortest) {
+    if question.metadata_only && (worst <= limit || stall <= BRIEF_STALL_FACTOR * question.shortest) {
         let text = "TOI runs it on all nodes at the same point of the replication order. Writes wait for a moment. \
                     Without a quiet moment, transactions and SELECTs on the table fail with error 1213 and must be retried; \
                     the server retries single writes itself, unless wsrep_retry_autocommit is 0.";
@@ -179,14 +179,14 @@ fn toi_verdict(question: &Question) -> Suitability {
         let text = format!("In TOI the cluster's writes wait {wait}; the policy allows {allowed}.");
         return Suitability::yes(Reason::new("stall-within-policy", text));
     }
-    let (worst, allowed) = told_apart(worst, limit);
+    let (worst, allowed) = format_time_and_limit(worst, limit);
     let wait = format!("about {}, at worst {worst}", seconds(stall));
     let text = format!("In TOI all writes of the cluster would wait {wait}; the policy allows {allowed}.");
-    Suitability::no(Reason::new("stall-over-policy", text)).under(vec![write_stall(&wait)])
+    Suitability::no(Reason::new("stall-over-policy", text)).with_conditions(vec![write_stall(&wait)])
 }
 
 /// Formats a time and the limit that it exceeds. Uses milliseconds where rounding would make them look equal.
-fn told_apart(time: f64, limit: f64) -> (String, String) {
+fn format_time_and_limit(time: f64, limit: f64) -> (String, String) {
     match (seconds(time), seconds(limit)) {
         (shown, allowed) if shown != allowed => (shown, allowed),
         _ => (format!("{:.0} ms", (time * 1e3).floor() + 1.0), format!("{:.0} ms", limit * 1e3)),
@@ -227,7 +227,7 @@ fn rsu_verdict(question: &Question) -> Suitability {
             "The old and the new schema are compatible, so RSU changes one node after the other, out of rotation, \
              while the others serve.",
         )),
-        Verdict::Conditional => conditional(question),
+        Verdict::Conditional => conditional_rsu_verdict(question),
         Verdict::Unsafe => {
             let mut all = question.rsu.conditions.clone();
             all.push(Condition {
@@ -237,65 +237,70 @@ fn rsu_verdict(question: &Question) -> Suitability {
                     .to_owned(),
             });
             let text = "RSU is not safe: replication breaks while nodes have different schemas.";
-            Suitability::no(Reason::new("roll-unsafe", text)).under(all)
+            Suitability::no(Reason::new("roll-unsafe", text)).with_conditions(all)
         }
     }
 }
 
 /// Judges RSU that is safe only under conditions. Each must be enforced by guard triggers, or accepted by the user.
-fn conditional(question: &Question) -> Suitability {
+fn conditional_rsu_verdict(question: &Question) -> Suitability {
     let guards = question.unguardable.is_none() && question.policy.allows(Strategy::Guards);
     let kept = |condition: &&Condition| guards && !question.promises.contains(&condition.code);
     let conditions: Vec<Condition> =
         question.rsu.conditions.iter().filter(|condition| !kept(condition)).cloned().collect();
-    let open: Vec<&str> = open_codes(&conditions, question.accepted).collect();
+    let open: Vec<&str> = unaccepted_codes(&conditions, question.accepted).collect();
     if !open.is_empty() {
         let why = question.unguardable.map_or(String::new(), |reason| format!(" {}", reason.text));
         let text = format!("RSU is safe only under conditions that are not accepted yet: {}.{why}", open.join(", "));
-        return Suitability::no(Reason::new(ReasonCode::RollConditionsOpen, text)).under(conditions);
+        return Suitability::no(Reason::new(ReasonCode::RollConditionsOpen, text)).with_conditions(conditions);
     }
-    if open_codes(&question.rsu.conditions, question.accepted).next().is_none() {
+    if unaccepted_codes(&question.rsu.conditions, question.accepted).next().is_none() {
         let text = "RSU is safe under the conditions that you accepted with --accept.";
-        return Suitability::yes(Reason::new("roll-conditions-accepted", text)).under(conditions);
+        return Suitability::yes(Reason::new("roll-conditions-accepted", text)).with_conditions(conditions);
     }
     let accepts = |code: &str| question.accepted.iter().any(|accepted| accepted == code);
     let unasked =
         |one: &&Rejection| one.is_expected() && !accepts(WRITES_REJECTED) && !one.promise.is_some_and(accepts);
     if question.rejections.iter().any(|one| unasked(&one)) {
-        let text =
-            rejected_writes::in_words(question.rejections.iter().filter(unasked), question.roll_seconds.map(seconds));
+        let text = rejected_writes::describe_rejections(
+            question.rejections.iter().filter(unasked),
+            question.roll_seconds.map(seconds),
+        );
         let reason = Reason::new(WRITES_REJECTED, format!("RSU would make valid statements fail. {text}"));
         let condition = Condition { code: WRITES_REJECTED.to_owned(), text };
-        return Suitability::no(reason).under(conditions.into_iter().chain([condition]).collect());
+        return Suitability::no(reason).with_conditions(conditions.into_iter().chain([condition]).collect());
     }
-    const FENCED: &str = "Triggers keep writes out of the table, and the nodes' rows are compared. Then one node after the \
+    const FENCED_ROLL_REASON: &str = "Triggers keep writes out of the table, and the nodes' rows are compared. Then one node after the \
                           other converts the table, and stays in rotation.";
-    const GUARDED: &str = "The old and the new schema are compatible while triggers refuse values that fit only one of them. \
+    const GUARDED_ROLL_REASON: &str = "The old and the new schema are compatible while triggers refuse values that fit only one of them. \
                            So RSU changes one node after the other, out of rotation, while the others serve.";
     let is_fenced = question.rejections.iter().any(|one| one.writes == Writes::All);
-    let mut text = if is_fenced { FENCED } else { GUARDED }.to_owned();
+    let mut text = if is_fenced { FENCED_ROLL_REASON } else { GUARDED_ROLL_REASON }.to_owned();
     if !question.rejections.is_empty() {
         text = format!(
             "{text} {}",
-            rejected_writes::in_words(question.rejections.iter(), question.roll_seconds.map(seconds))
+            rejected_writes::describe_rejections(question.rejections.iter(), question.roll_seconds.map(seconds))
         );
     }
-    Suitability { guarded: true, ..Suitability::yes(Reason::new(ReasonCode::RollGuarded, text)).under(conditions) }
+    Suitability {
+        guarded: true,
+        ..Suitability::yes(Reason::new(ReasonCode::RollGuarded, text)).with_conditions(conditions)
+    }
 }
 
 fn copy_verdict(copy: &TableCopy) -> Suitability {
     let text = "pt-online-schema-change copies the table in chunks while triggers keep the copy up to date. Then one \
                 statement swaps the tables. It takes long and slows every write to the table, but causes no long stall.";
-    Suitability::yes(Reason::new("copied-online", text)).under(copy.conditions())
+    Suitability::yes(Reason::new("copied-online", text)).with_conditions(copy.conditions())
 }
 
-fn filled_beside() -> Reason {
+fn shadow_column_reason() -> Reason {
     let text = "A shadow column of the new type is backfilled while triggers keep it up to date. Then it takes the old column's name. \
                 Only definitions change at once, everywhere.";
     Reason::new("filled-beside", text)
 }
 
-pub(in crate::plan) fn copied_beside() -> Reason {
+pub(in crate::plan) fn shadow_table_reason() -> Reason {
     let text = "A shadow table with the new definition is backfilled while triggers mirror each write into it. Then one RENAME swaps \
                 it in. Triggers and foreign keys stay in force. A write that the new definition cannot hold fails from the start. \
                 Transactions must be retried after 1213, and with innodb_snapshot_isolation after 1020 too.";
@@ -307,7 +312,7 @@ fn no_shadow_table(why: &str) -> Reason {
 }
 
 /// The refusal for a `--method` that copies the table, on a change that it cannot make.
-fn no_copy(method: &str, objections: &[Reason]) -> Decision {
+fn refuse_copy_method(method: &str, objections: &[Reason]) -> Decision {
     let mut reasons = objections.to_vec();
     reasons.push(Reason::new("method-override", format!("--method {method} was given.")));
     Decision { alternatives: vec![leave_out_method()], ..Decision::new(Method::Refuse, reasons) }
@@ -318,17 +323,17 @@ fn leave_out_method() -> Reason {
     Reason::new(ReasonCode::MethodAuto, text)
 }
 
-fn open_codes<'a>(conditions: &'a [Condition], accepted: &'a [String]) -> impl Iterator<Item = &'a str> {
+fn unaccepted_codes<'a>(conditions: &'a [Condition], accepted: &'a [String]) -> impl Iterator<Item = &'a str> {
     conditions.iter().map(|condition| condition.code.as_str()).filter(|code| !accepted.iter().any(|ok| ok == code))
 }
 
 /// Formats these codes as `--accept` options.
-fn accepting(codes: &[String]) -> String {
+fn accept_options(codes: &[String]) -> String {
     codes.iter().map(|code| format!("--accept {code}")).collect::<Vec<_>>().join(" ")
 }
 
 /// Returns `answer`, or a rejection if the policy forbids the strategy `way`.
-fn permitted(question: &Question, way: Strategy, answer: Suitability) -> Suitability {
+fn reject_if_forbidden(question: &Question, way: Strategy, answer: Suitability) -> Suitability {
     if !answer.acceptable || question.policy.allows(way) {
         return answer;
     }
@@ -337,14 +342,15 @@ fn permitted(question: &Question, way: Strategy, answer: Suitability) -> Suitabi
 }
 
 fn automatic(question: &Question, toi: Suitability, rsu: Suitability) -> Decision {
-    let (toi, rsu) = (permitted(question, Strategy::Toi, toi), permitted(question, Strategy::Rsu, rsu));
+    let (toi, rsu) =
+        (reject_if_forbidden(question, Strategy::Toi, toi), reject_if_forbidden(question, Strategy::Rsu, rsu));
     if toi.acceptable {
         return Decision::new(Method::Toi, vec![toi.reason]);
     }
     let can_copy = matches!(question.shadow_table, Some(Ok(())));
     if rsu.acceptable {
         if can_copy && let Some(why) = question.rather_copy {
-            return Decision::new(Method::ShadowTable, vec![toi.reason, why.clone(), copied_beside()]);
+            return Decision::new(Method::ShadowTable, vec![toi.reason, why.clone(), shadow_table_reason()]);
         }
         let mut reasons = vec![toi.reason, rsu.reason];
         // The preflight will refuse this roll, and can only name what the roll lacks.
@@ -357,15 +363,15 @@ fn automatic(question: &Question, toi: Suitability, rsu: Suitability) -> Decisio
     }
     let can_fill = question.shadow_column && question.policy.allows(Strategy::ShadowColumn);
     if can_copy && !(can_fill && question.prefers_shadow_column) {
-        return Decision::new(Method::ShadowTable, vec![toi.reason, rsu.reason, copied_beside()]);
+        return Decision::new(Method::ShadowTable, vec![toi.reason, rsu.reason, shadow_table_reason()]);
     }
     if can_fill {
-        return Decision::new(Method::ShadowColumn, vec![toi.reason, rsu.reason, filled_beside()]);
+        return Decision::new(Method::ShadowColumn, vec![toi.reason, rsu.reason, shadow_column_reason()]);
     }
     let (mut alternatives, mut open) = (Vec::new(), Vec::new());
     if let (Some(Ok(copy)), Some(installed), true) =
         (question.copy, question.copies, question.policy.allows(Strategy::PtOsc))
-        && open_codes(&copy.conditions(), question.accepted).next().is_none()
+        && unaccepted_codes(&copy.conditions(), question.accepted).next().is_none()
     {
         if installed {
             let answer = copy_verdict(copy);
@@ -377,12 +383,15 @@ fn automatic(question: &Question, toi: Suitability, rsu: Suitability) -> Decisio
         alternatives.push(Reason::new(ReasonCode::InstallCopyTool, text));
     }
     if rsu.reason.code == WRITES_REJECTED || rsu.reason.is(ReasonCode::RollConditionsOpen) {
-        let codes: Vec<String> = open_codes(&rsu.conditions, question.accepted).map(ToOwned::to_owned).collect();
+        let codes: Vec<String> = unaccepted_codes(&rsu.conditions, question.accepted).map(ToOwned::to_owned).collect();
         let open_ones = rsu.conditions.iter().filter(|it| codes.contains(&it.code) && it.code != WRITES_REJECTED);
         let stated = String::from_iter(open_ones.map(|condition| format!(" {}", condition.text)));
         alternatives.push(Reason::new(
             "accept-conditions",
-            format!("Roll it with RSU once the application meets the conditions: add {}.{stated}", accepting(&codes)),
+            format!(
+                "Roll it with RSU once the application meets the conditions: add {}.{stated}",
+                accept_options(&codes)
+            ),
         ));
         if question.policy.allows(Strategy::Rsu) {
             open = codes;
@@ -408,7 +417,7 @@ fn automatic(question: &Question, toi: Suitability, rsu: Suitability) -> Decisio
 }
 
 fn overridden(question: &Question, method: Method, answer: Suitability) -> Decision {
-    let open: Vec<String> = open_codes(&answer.conditions, question.accepted).map(ToOwned::to_owned).collect();
+    let open: Vec<String> = unaccepted_codes(&answer.conditions, question.accepted).map(ToOwned::to_owned).collect();
     let wanted = match method {
         Method::Rsu => "rsu",
         Method::ShadowTable => "shadow-table",
@@ -422,7 +431,7 @@ fn overridden(question: &Question, method: Method, answer: Suitability) -> Decis
         if !hopeless {
             alternatives.push(Reason::new(
                 "accept-conditions",
-                format!("To do it anyway, accept each condition by its code: {}.", accepting(&open)),
+                format!("To do it anyway, accept each condition by its code: {}.", accept_options(&open)),
             ));
         }
         alternatives.push(leave_out_method());
@@ -662,7 +671,7 @@ mod tests {
 
     #[test]
     fn a_stall_never_reads_like_the_limit_that_it_exceeds() {
-        assert_eq!(told_apart(0.3204, 0.3), ("321 ms".to_owned(), "300 ms".to_owned()));
-        assert_eq!(told_apart(0.6, 0.3), ("0.6 s".to_owned(), "0.3 s".to_owned()));
+        assert_eq!(format_time_and_limit(0.3204, 0.3), ("321 ms".to_owned(), "300 ms".to_owned()));
+        assert_eq!(format_time_and_limit(0.6, 0.3), ("0.6 s".to_owned(), "0.3 s".to_owned()));
     }
 }

@@ -6,7 +6,7 @@ use sha2::{Digest, Sha256};
 
 use super::temporary_names::GUARD_PREFIX;
 use crate::ddl::{Guard, Reason, parse};
-use crate::plan::check::lacks;
+use crate::plan::check::missing_privilege;
 use crate::plan::facts::{NodeFacts, TableName};
 use crate::plan::{GuardObject, TableGuards, needs};
 use crate::sql::{Dialect, quote_name as quote};
@@ -70,7 +70,8 @@ impl TableGuards {
             return Some(reason(format!("Triggers cannot guarantee them: {why}.")));
         }
         let dialect = Dialect::new(facts.version);
-        let lacking = needs(&parse(&sql, dialect), &sql, dialect, None).iter().find_map(|need| lacks(facts, need))?;
+        let lacking =
+            needs(&parse(&sql, dialect), &sql, dialect, None).iter().find_map(|need| missing_privilege(facts, need))?;
         Some(reason(format!("Triggers could guarantee them, but the account lacks {lacking}.")))
     }
 }

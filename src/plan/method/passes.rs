@@ -28,7 +28,10 @@ pub fn passes<'a>(statements: impl IntoIterator<Item = &'a PlannedStatement>) ->
             pass.statements.push(statement.index);
             continue;
         }
-        if statement.method() == Method::Rsu && !rolling.is_empty() && rolling.iter().all(|one| share(one, statement)) {
+        if statement.method() == Method::Rsu
+            && !rolling.is_empty()
+            && rolling.iter().all(|one| can_share_pass(one, statement))
+        {
             rolling.push(statement);
             if let Some(pass) = passes.last_mut() {
                 pass.statements.push(statement.index);
@@ -44,7 +47,7 @@ pub fn passes<'a>(statements: impl IntoIterator<Item = &'a PlannedStatement>) ->
     passes
 }
 
-fn share(one: &PlannedStatement, other: &PlannedStatement) -> bool {
+fn can_share_pass(one: &PlannedStatement, other: &PlannedStatement) -> bool {
     let apart = match (&one.effect.object, &other.effect.object) {
         (Some(one), Some(other)) => !one.eq_ignore_ascii_case(other),
         // An unknown object may be the same one.

@@ -34,10 +34,10 @@ use crate::usage::{Known, Reading, Seen, lower, uses};
 pub(crate) const WRITES_REJECTED: &str = "writes-rejected";
 
 /// The most queries that a message quotes.
-const MOST: usize = 3;
+const MAX_QUOTED_QUERIES: usize = 3;
 
 /// The table on which the writes are rejected: a foreign key's parent, or else `own`, the table being changed.
-pub(crate) fn rejected_on(rejection: &Rejection, own: &TableName) -> TableName {
+pub(crate) fn rejecting_table(rejection: &Rejection, own: &TableName) -> TableName {
     match &rejection.parent {
         Some((database, name)) => TableName::new(database.as_ref().unwrap_or(&own.database), name),
         None => own.clone(),
@@ -45,7 +45,13 @@ pub(crate) fn rejected_on(rejection: &Rejection, own: &TableName) -> TableName {
 }
 
 /// Whether an observed application query is among the `writes` to `table` that guard triggers would reject.
-pub(crate) fn is_among(seen: &Seen, writes: &Writes, table: &TableName, known: &Known, dialect: Dialect) -> bool {
+pub(crate) fn is_rejected_write(
+    seen: &Seen,
+    writes: &Writes,
+    table: &TableName,
+    known: &Known,
+    dialect: Dialect,
+) -> bool {
     let (sql, table) = (seen.text.as_str(), lower(table));
     let database = seen.database.as_deref().filter(|name| !name.is_empty()).unwrap_or(&table.database);
     let used = uses(sql, &Reading { dialect, database: Some(database), known });
@@ -83,13 +89,16 @@ pub(crate) fn is_among(seen: &Seen, writes: &Writes, table: &TableName, known: &
 }
 
 /// A message that says which application statements the guards reject, and for how long. `duration` is that of RSU.
-pub(crate) fn in_words<'a>(rejections: impl Iterator<Item = &'a Rejection>, duration: Option<String>) -> String {
+pub(crate) fn describe_rejections<'a>(
+    rejections: impl Iterator<Item = &'a Rejection>,
+    duration: Option<String>,
+) -> String {
     let (mut kinds, mut seen) = (Vec::new(), Vec::new());
     for rejection in rejections {
         kinds.push(rejection.text.as_str());
         seen.extend(rejection.seen.iter().flatten().map(|query| format!("`{query}`")));
     }
-    seen.truncate(MOST);
+    seen.truncate(MAX_QUOTED_QUERIES);
     let long = duration.map_or_else(String::new, |duration| format!(" (about {duration})"));
     let seen = if seen.is_empty() { String::new() } else { format!(" Seen lately: {}.", seen.join("; ")) };
     format!("Until all nodes have changed{long}, the guards reject {}.{seen}", kinds.join("; and "))
@@ -128,7 +137,7 @@ mod tests {
             ("UPDATE `t` SET `n` = ? WHERE `id` = ?".to_owned(), Writes::Updating(id()), false),
         ] {
             let seen = Seen { database: Some("d".to_owned()), text, count: 1, last: None };
-            let found = is_among(&seen, &writes, &TableName::new("d", "t"), &Known::default(), dialect);
+            let found = is_rejected_write(&seen, &writes, &TableName::new("d", "t"), &Known::default(), dialect);
             assert_eq!(found, expected, "{writes:?}: {}", seen.text);
         }
     }

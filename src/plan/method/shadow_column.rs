@@ -29,7 +29,7 @@ use crate::ddl::model::{Applied, Table};
 use crate::ddl::{Guard, SHADOW_COLUMN_PREFIX, ServerProfile, ShadowColumns, Shadowed, shadow_columns};
 use crate::dml::{change, parts};
 use crate::plan::facts::TableName;
-use crate::plan::row_checks::rows_with;
+use crate::plan::row_checks::late_check_where;
 use crate::plan::{LateCheck, ShadowColumn, TableGuards};
 use crate::sql::may_hold_secret;
 
@@ -51,11 +51,16 @@ impl ShadowColumn {
             Err("the migration has made a trigger, which the backfill might run for each row".to_owned())
         } else {
             let zone = time_zone(statement, text, session, profile.settings.dialect);
-            found.and_then(|found| Self::by(found, before, profile, zone))
+            found.and_then(|found| Self::of_columns(found, before, profile, zone))
         })
     }
 
-    fn by(found: ShadowColumns, before: &Table, profile: &ServerProfile, zone: Option<String>) -> Result<Self, String> {
+    fn of_columns(
+        found: ShadowColumns,
+        before: &Table,
+        profile: &ServerProfile,
+        zone: Option<String>,
+    ) -> Result<Self, String> {
         let ShadowColumns { columns, add, fill, stale, swap, drop } = found;
         let unread = || "its statements could not be read".to_owned();
         let table = TableName::new(before.database.as_deref().ok_or_else(unread)?, &before.name);
@@ -79,11 +84,13 @@ impl ShadowColumn {
         let triggers = TableGuards::of(&table, &guards, "").ok_or_else(unread)?.triggers;
         let irregular: Vec<LateCheck> = columns
             .iter()
-            .filter_map(|it| Some(rows_with(before, &it.name, irregular_values(&it.name), it.irregular.as_ref()?)))
+            .filter_map(|it| {
+                Some(late_check_where(before, &it.name, irregular_values(&it.name), it.irregular.as_ref()?))
+            })
             .collect();
         let Shadowed { name: column, hidden, .. } = columns.into_iter().next().ok_or_else(unread)?;
         let what = "rows whose shadow column does not hold what ALTER TABLE would store".to_owned();
-        let proof = Some(rows_with(before, &column, what, &stale));
+        let proof = Some(late_check_where(before, &column, what, &stale));
         Ok(Self { table, column, hidden, add, triggers, fill, parts, swap, drop, irregular, proof })
     }
 

@@ -9,7 +9,7 @@ pub(crate) const OLD_TABLE_PREFIX: &str = "galera_schema_old_";
 /// What the name of a trigger begins with that does the work of one of the application's during a swap.
 pub(crate) const STAND_IN_PREFIX: &str = "galera_schema_trigger_";
 /// A user variable that marks the migration's own sessions, so that the run's triggers can tell their writes from those of clients.
-pub(crate) const OWN_SESSION: &str = "@galera_schema_run";
+pub(crate) const OWN_SESSION_VARIABLE: &str = "@galera_schema_run";
 /// Marks the names of an old table that `keep_old` keeps, and of the triggers that keep it current.
 pub(crate) const SWAP_BACK_TAG: &str = "k";
 pub(crate) const SWAP_BACK_TABLE_PREFIX: &str = "galera_schema_shadow_k";

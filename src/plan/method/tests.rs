@@ -91,7 +91,12 @@ fn described(statement: &PlannedStatement) -> Vec<String> {
 fn of_shadow_table(table: &ShadowTable) -> Vec<String> {
     let mut lines = vec![format!("\n-- shadow table of {}, keeps its counter: {}", table.table, table.keeps_counter)];
     lines.extend(table.alters.clone());
-    lines.extend(table.foreign_keys.iter().map(|key| table.key_names.during(KeyStage::Backfill, &key.link).clause()));
+    lines.extend(
+        table
+            .foreign_keys
+            .iter()
+            .map(|key| table.key_names.with_temporary_name(KeyStage::Backfill, &key.link).clause()),
+    );
     lines.extend(table.early.iter().map(|link| format!("-- on the original too\n{}", link.clause())));
     lines.extend(table.restricting.iter().map(|link| format!("-- the original loses {} before the swap", link.name)));
     lines.push(table.rows.settings.clone());

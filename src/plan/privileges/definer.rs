@@ -11,12 +11,12 @@ pub(super) enum Definer {
 }
 
 /// DEFINER is among this many leading tokens, even after `CREATE OR REPLACE ALGORITHM = x`.
-pub(super) const HEAD: usize = 8;
+pub(super) const DEFINER_SEARCH_TOKENS: usize = 8;
 
 /// Whom DEFINER names; `None` where it is not written, or is the current user or role.
 pub(super) fn definer(words: Cursor<'_>) -> Option<Definer> {
-    let at = words.find_phrase(&["DEFINER"]).filter(|at| *at < HEAD)?;
-    let [equals, user, rest @ ..] = &words.ahead()[at + 1..] else { return None };
+    let at = words.find_phrase(&["DEFINER"]).filter(|at| *at < DEFINER_SEARCH_TOKENS)?;
+    let [equals, user, rest @ ..] = &words.remaining_tokens()[at + 1..] else { return None };
     let mut rest = rest.iter();
     if !equals.is_punct(b'=') || user.is_any(words.text, &["CURRENT_USER", "CURRENT_ROLE"]) {
         return None;

@@ -22,7 +22,7 @@ use crate::ddl::ast::{
     Body, CreateSource, CreateTable, Kind, ObjectName, Operation, PartitionOp, References, Statement,
 };
 use crate::sql::{Cursor, Dialect, TableName, tokens};
-use definer::{Definer, HEAD, definer};
+use definer::{DEFINER_SEARCH_TOKENS, Definer, definer};
 
 /// Where a privilege is granted.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -125,32 +125,32 @@ impl NeedsReader<'_> {
         use Kind as K;
         let objects = &tree.objects;
         if matches!(tree.body, Body::Opaque) {
-            self.unsure(Vec::new(), "which of its clauses take more");
+            self.may_need_any_of(Vec::new(), "which of its clauses take more");
         }
         match tree.kind {
             K::AlterTable => self.alter_table(tree),
             K::CreateTable => self.create_table(tree),
-            K::CreateIndex | K::DropIndex => self.all(&["INDEX"], objects),
-            K::TruncateTable => self.all(&["DROP"], objects),
+            K::CreateIndex | K::DropIndex => self.need_on_tables(&["INDEX"], objects),
+            K::TruncateTable => self.need_on_tables(&["DROP"], objects),
             K::RenameTable => {
-                self.all(&["ALTER", "DROP"], objects);
+                self.need_on_tables(&["ALTER", "DROP"], objects);
                 if let Body::RenameTable { renames, .. } = &tree.body {
-                    renames.iter().for_each(|rename| self.table(&["CREATE", "INSERT"], &rename.to));
+                    renames.iter().for_each(|rename| self.need_on_table(&["CREATE", "INSERT"], &rename.to));
                 }
             }
             K::DropTable | K::DropSequence | K::DropView => {
                 // Dropping a temporary table needs no privilege.
                 if !matches!(&tree.body, Body::Drop(drop) if drop.temporary) {
-                    self.all(&["DROP"], objects);
+                    self.need_on_tables(&["DROP"], objects);
                 }
             }
             K::CreateView | K::AlterView => self.view(tree),
             K::CreateSequence => match &tree.body {
                 Body::Sequence(sequence) => self.create(objects, sequence.temporary, sequence.or_replace),
-                _ => self.all(&["CREATE"], objects),
+                _ => self.need_on_tables(&["CREATE"], objects),
             },
-            K::AlterSequence => self.all(&["ALTER"], objects),
-            K::OptimizeTable | K::AnalyzeTable | K::RepairTable => self.all(&["SELECT", "INSERT"], objects),
+            K::AlterSequence => self.need_on_tables(&["ALTER"], objects),
+            K::OptimizeTable | K::AnalyzeTable | K::RepairTable => self.need_on_tables(&["SELECT", "INSERT"], objects),
             K::CreateDatabase | K::AlterDatabase | K::DropDatabase => self.databases(tree),
             K::CreateTrigger | K::DropTrigger => self.trigger(tree),
             K::CreateProcedure | K::CreatePackage | K::CreatePackageBody | K::CreateFunction => {
@@ -162,41 +162,44 @@ impl NeedsReader<'_> {
             | K::DropFunction
             | K::DropPackage
             | K::DropPackageBody => self.routine(tree),
-            K::CreateEvent | K::AlterEvent | K::DropEvent => self.in_database("EVENT", objects),
+            K::CreateEvent | K::AlterEvent | K::DropEvent => self.need_on_database("EVENT", objects),
             K::CreateServer | K::AlterServer | K::DropServer => {
                 self.need(&["FEDERATED ADMIN"], Some(Level::Everything))
             }
-            K::CreateUser | K::CreateRole => self.accounts("INSERT"),
-            K::DropUser | K::DropRole => self.accounts("DELETE"),
-            K::AlterUser | K::RenameUser => self.accounts("UPDATE"),
-            K::InstallPlugin | K::InstallSoname => self.plugin("INSERT"),
-            K::UninstallPlugin | K::UninstallSoname => self.plugin("DELETE"),
+            K::CreateUser | K::CreateRole => self.need_for_accounts("INSERT"),
+            K::DropUser | K::DropRole => self.need_for_accounts("DELETE"),
+            K::AlterUser | K::RenameUser => self.need_for_accounts("UPDATE"),
+            K::InstallPlugin | K::InstallSoname => self.need_for_plugin("INSERT"),
+            K::UninstallPlugin | K::UninstallSoname => self.need_for_plugin("DELETE"),
             // On some versions FLUSH STATUS affects only the session, and needs no privilege.
             K::Flush if self.words.find_phrase(&["STATUS"]).is_some() => {}
             K::Flush => self.need(&["RELOAD"], Some(Level::Everything)),
             K::Grant | K::Revoke => {
                 let all = vec![right("GRANT OPTION", Level::Everything)];
-                self.unsure(all, "what it gives or takes away, which the account must have itself, with GRANT OPTION");
+                self.may_need_any_of(
+                    all,
+                    "what it gives or takes away, which the account must have itself, with GRANT OPTION",
+                );
             }
             K::SetPassword | K::SetDefaultRole => {
                 let all = vec![right("UPDATE", Level::Database("mysql".to_owned()))];
-                self.unsure(all, "whose it is");
+                self.may_need_any_of(all, "whose it is");
             }
-            _ => self.unsure(Vec::new(), "what the server asks for"),
+            _ => self.may_need_any_of(Vec::new(), "what the server asks for"),
         }
     }
 
     fn alter_table(&mut self, tree: &Statement) {
-        let Body::AlterTable(alter) = &tree.body else { return self.all(&["ALTER"], &tree.objects) };
+        let Body::AlterTable(alter) = &tree.body else { return self.need_on_tables(&["ALTER"], &tree.objects) };
         let table = &alter.table;
         if alter.clauses.is_empty() {
-            self.table(&["ALTER"], table);
+            self.need_on_table(&["ALTER"], table);
         }
         for operation in alter.operations() {
             match operation {
                 Operation::Partition(partition) => self.partition(table, partition),
                 other => {
-                    self.table(&["ALTER"], table);
+                    self.need_on_table(&["ALTER"], table);
                     self.clause(table, other);
                 }
             }
@@ -207,80 +210,86 @@ impl NeedsReader<'_> {
     fn clause(&mut self, table: &ObjectName, operation: &Operation) {
         match operation {
             Operation::RenameTable(to) => {
-                self.table(&["DROP"], table);
-                self.table(&["CREATE", "INSERT"], to);
+                self.need_on_table(&["DROP"], table);
+                self.need_on_table(&["CREATE", "INSERT"], to);
             }
-            Operation::AddForeignKey(key) => self.parent(table, &key.references),
+            Operation::AddForeignKey(key) => self.need_on_parent(table, &key.references),
             Operation::AddColumn { column, .. }
             | Operation::ModifyColumn { column, .. }
             | Operation::ChangeColumn { column, .. } => {
                 if let Some(references) = &column.references {
-                    self.parent(table, references);
+                    self.need_on_parent(table, references);
                 }
             }
-            Operation::Opaque => self.unsure(Vec::new(), "whether a clause that was not understood takes more"),
+            Operation::Opaque => {
+                self.may_need_any_of(Vec::new(), "whether a clause that was not understood takes more")
+            }
             _ => {}
         }
     }
 
     fn partition(&mut self, table: &ObjectName, partition: &PartitionOp) {
         use PartitionOp as P;
-        const MOVES: &[&str] = &["ALTER", "DROP", "INSERT", "CREATE"];
+        const MOVE_ROWS_PRIVILEGES: &[&str] = &["ALTER", "DROP", "INSERT", "CREATE"];
         match partition {
-            P::Drop { .. } => self.table(&["ALTER", "DROP"], table),
-            P::Truncate(_) => self.table(&["DROP"], table),
+            P::Drop { .. } => self.need_on_table(&["ALTER", "DROP"], table),
+            P::Truncate(_) => self.need_on_table(&["DROP"], table),
             P::Exchange { table: other, .. } => {
-                self.table(MOVES, table);
-                self.table(MOVES, other);
+                self.need_on_table(MOVE_ROWS_PRIVILEGES, table);
+                self.need_on_table(MOVE_ROWS_PRIVILEGES, other);
             }
             P::ConvertToTable { table: new, .. } => {
-                self.table(&["ALTER", "DROP"], table);
-                self.table(&["CREATE", "INSERT"], new);
+                self.need_on_table(&["ALTER", "DROP"], table);
+                self.need_on_table(&["CREATE", "INSERT"], new);
             }
             P::ConvertFromTable { table: other, .. } => {
-                self.table(&["ALTER", "DROP"], table);
-                self.table(MOVES, other);
+                self.need_on_table(&["ALTER", "DROP"], table);
+                self.need_on_table(MOVE_ROWS_PRIVILEGES, other);
             }
-            P::Analyze { .. } | P::Optimize(_) | P::Repair(_) => self.table(&["SELECT", "INSERT"], table),
+            P::Analyze { .. } | P::Optimize(_) | P::Repair(_) => self.need_on_table(&["SELECT", "INSERT"], table),
             // Any privilege on the table will do.
             P::Check(_) => {}
-            _ => self.table(&["ALTER"], table),
+            _ => self.need_on_table(&["ALTER"], table),
         }
     }
 
     fn create_table(&mut self, tree: &Statement) {
-        let Body::CreateTable(create) = &tree.body else { return self.all(&["CREATE"], &tree.objects) };
+        let Body::CreateTable(create) = &tree.body else { return self.need_on_tables(&["CREATE"], &tree.objects) };
         let CreateTable { table, columns, foreign_keys, .. } = &**create;
         self.create(&tree.objects, create.temporary, create.or_replace);
         match &create.source {
-            Some(CreateSource::Like(other)) => self.table(&["SELECT"], other),
+            Some(CreateSource::Like(other)) => self.need_on_table(&["SELECT"], other),
             Some(CreateSource::Query(_)) => {
                 if !create.temporary {
-                    self.table(&["INSERT"], table);
+                    self.need_on_table(&["INSERT"], table);
                 }
-                self.reads();
+                self.need_select();
             }
             None => {}
         }
         let of_columns = columns.iter().filter_map(|column| column.references.as_ref());
-        foreign_keys.iter().map(|key| &key.references).chain(of_columns).for_each(|parent| self.parent(table, parent));
+        foreign_keys
+            .iter()
+            .map(|key| &key.references)
+            .chain(of_columns)
+            .for_each(|parent| self.need_on_parent(table, parent));
     }
 
     fn create(&mut self, objects: &[ObjectName], temporary: bool, or_replace: bool) {
         match (temporary, or_replace) {
-            (true, _) => self.in_database("CREATE TEMPORARY TABLES", objects),
-            (false, true) => self.all(&["CREATE", "DROP"], objects),
-            (false, false) => self.all(&["CREATE"], objects),
+            (true, _) => self.need_on_database("CREATE TEMPORARY TABLES", objects),
+            (false, true) => self.need_on_tables(&["CREATE", "DROP"], objects),
+            (false, false) => self.need_on_tables(&["CREATE"], objects),
         }
     }
 
     /// Adds the privilege needed on a foreign key's parent. An unqualified parent is looked for in the default database.
-    fn parent(&mut self, child: &ObjectName, references: &References) {
+    fn need_on_parent(&mut self, child: &ObjectName, references: &References) {
         let name = &references.table;
         let Some(database) = name.database_or(self.database).or_else(|| child.database_or(None)) else { return };
         let on = Level::Table(TableName::new(database, &name.name.value));
         let any = ["REFERENCES", "SELECT", "INSERT", "UPDATE", "DELETE"].map(|privilege| right(privilege, on.clone()));
-        self.any(any.to_vec());
+        self.need_any_of(any.to_vec());
     }
 
     fn view(&mut self, tree: &Statement) {
@@ -292,9 +301,9 @@ impl NeedsReader<'_> {
             Level::Table(TableName::new(database, &tree.objects[0].name.value)),
         ];
         for privilege in ["CREATE VIEW", "DROP"].iter().take(1 + usize::from(replaces)) {
-            self.any(levels.iter().map(|on| right(privilege, on.clone())).collect());
+            self.need_any_of(levels.iter().map(|on| right(privilege, on.clone())).collect());
         }
-        self.reads();
+        self.need_select();
     }
 
     fn databases(&mut self, tree: &Statement) {
@@ -327,7 +336,10 @@ impl NeedsReader<'_> {
             (Some(table), _) => self.need(&["TRIGGER"], Some(table)),
             // DROP TRIGGER does not name the trigger's table.
             (None, Some(database)) => {
-                self.unsure(vec![right("TRIGGER", Level::Database(database))], "which table the trigger is of");
+                self.may_need_any_of(
+                    vec![right("TRIGGER", Level::Database(database))],
+                    "which table the trigger is of",
+                );
             }
             (None, None) => {}
         }
@@ -339,8 +351,8 @@ impl NeedsReader<'_> {
         if self.words.find_phrase(&["SONAME"]).is_some() {
             return self.need(&["INSERT"], Some(Level::Database("mysql".to_owned())));
         }
-        self.in_database("CREATE ROUTINE", &tree.objects);
-        if self.words.find_phrase(&["OR", "REPLACE"]).is_some_and(|at| at + 2 <= HEAD) {
+        self.need_on_database("CREATE ROUTINE", &tree.objects);
+        if self.words.find_phrase(&["OR", "REPLACE"]).is_some_and(|at| at + 2 <= DEFINER_SEARCH_TOKENS) {
             self.routine(tree);
         }
         if tree.kind == Kind::CreateFunction {
@@ -363,22 +375,22 @@ impl NeedsReader<'_> {
             // An unqualified function may be a UDF from a shared library.
             any.push(right("DELETE", Level::Database("mysql".to_owned())));
         }
-        self.any(any);
+        self.need_any_of(any);
     }
 
-    fn accounts(&mut self, privilege: &str) {
+    fn need_for_accounts(&mut self, privilege: &str) {
         let mysql = Level::Database("mysql".to_owned());
-        self.any(vec![right("CREATE USER", Level::Everything), right(privilege, mysql)]);
+        self.need_any_of(vec![right("CREATE USER", Level::Everything), right(privilege, mysql)]);
     }
 
-    fn plugin(&mut self, privilege: &str) {
+    fn need_for_plugin(&mut self, privilege: &str) {
         self.need(&[privilege], Some(Level::Table(TableName::new("mysql", "plugin"))));
     }
 
     /// Adds the needs of a statement's query. The query is not analyzed, so only SELECT on `*.*` is certain to be enough.
-    fn reads(&mut self) {
+    fn need_select(&mut self) {
         if self.words.find_phrase(&["FROM"]).is_some() {
-            self.unsure(vec![right("SELECT", Level::Everything)], "what its query reads");
+            self.may_need_any_of(vec![right("SELECT", Level::Everything)], "what its query reads");
         }
     }
 
@@ -386,21 +398,21 @@ impl NeedsReader<'_> {
         let any = vec![right("SET USER", Level::Everything)];
         match definer {
             Definer::Account(account) => self.push(Need { any, when: When::NotBy(account), unsure: None }),
-            Definer::NameOnly => self.unsure(any, "whether the DEFINER is a role that is in force"),
+            Definer::NameOnly => self.may_need_any_of(any, "whether the DEFINER is a role that is in force"),
         }
     }
 
     /// Adds a privilege on the database of the first object.
-    fn in_database(&mut self, privilege: &str, objects: &[ObjectName]) {
+    fn need_on_database(&mut self, privilege: &str, objects: &[ObjectName]) {
         let database = objects.first().and_then(|name| name.database_or(self.database));
         self.need(&[privilege], database.map(|name| Level::Database(name.to_owned())));
     }
 
-    fn all(&mut self, privileges: &[&str], objects: &[ObjectName]) {
-        objects.iter().for_each(|name| self.table(privileges, name));
+    fn need_on_tables(&mut self, privileges: &[&str], objects: &[ObjectName]) {
+        objects.iter().for_each(|name| self.need_on_table(privileges, name));
     }
 
-    fn table(&mut self, privileges: &[&str], name: &ObjectName) {
+    fn need_on_table(&mut self, privileges: &[&str], name: &ObjectName) {
         // Without a database no need is added: the server refuses the statement for that reason anyway.
         let on = name.database_or(self.database).map(|it| Level::Table(TableName::new(it, &name.name.value)));
         self.need(privileges, on);
@@ -409,15 +421,15 @@ impl NeedsReader<'_> {
     fn need(&mut self, privileges: &[&str], on: Option<Level>) {
         let Some(on) = on else { return };
         for privilege in privileges {
-            self.any(vec![right(privilege, on.clone())]);
+            self.need_any_of(vec![right(privilege, on.clone())]);
         }
     }
 
-    fn any(&mut self, any: Vec<Right>) {
+    fn need_any_of(&mut self, any: Vec<Right>) {
         self.push(Need { any, when: When::Always, unsure: None });
     }
 
-    fn unsure(&mut self, any: Vec<Right>, why: &str) {
+    fn may_need_any_of(&mut self, any: Vec<Right>, why: &str) {
         self.push(Need { any, when: When::Always, unsure: Some(why.to_owned()) });
     }
 

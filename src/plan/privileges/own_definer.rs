@@ -9,7 +9,7 @@ use crate::sql::{Cursor, Dialect, tokens};
 use crate::text::first_few;
 
 /// Adds one note for all such objects, at the first. `account` is the one that applies the plan, where that is known.
-pub(crate) fn name_definer(plan: &mut Plan, account: Option<&str>) {
+pub(crate) fn note_implicit_definer(plan: &mut Plan, account: Option<&str>) {
     let dialect = plan.dialect();
     let mut own = Vec::from_iter(plan.statements.iter_mut().filter(|it| runs_as_its_creator(it, dialect)));
     let names = Vec::from_iter(own.iter().filter_map(|it| it.effect.object.clone()));
@@ -49,7 +49,7 @@ mod tests {
             ("CREATE TABLE x (id INT PRIMARY KEY)", false),
         ] {
             let mut plan = crate::plan::tests::plan(sql);
-            name_definer(&mut plan, Some("tool@%"));
+            note_implicit_definer(&mut plan, Some("tool@%"));
             assert_eq!(plan.statements[0].why().contains("tool@% becomes the definer of app.x."), is_named, "{sql}");
         }
     }

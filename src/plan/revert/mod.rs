@@ -5,7 +5,7 @@ mod row_changes;
 
 use std::ops::RangeInclusive;
 
-use old_texts::{Restorations, in_other_zone};
+use old_texts::{Restorations, time_zone_objection};
 use row_changes::is_dropped_anyway;
 
 use super::files::planned::{FileState, PlannedFile};
@@ -18,7 +18,7 @@ use crate::sql::{Dialect, TableName, tokens};
 /// Accepting this code reverts a run of which something cannot come back.
 pub(crate) const PARTIAL_REVERT: &str = "partial-revert";
 /// The name of a revert's SQL in its plan. A text named `revert` would be read as a down migration.
-pub(crate) const REVERT_TEXT: &str = "inverses";
+pub(crate) const REVERT_TEXT_NAME: &str = "inverses";
 
 /// The SQL that undoes a run's applied statements, and what it cannot undo.
 #[derive(Debug, Default)]
@@ -48,15 +48,15 @@ impl Revert {
                 }
             } else if let Some(texts) = &statement.old_texts {
                 restorations.add(texts, dialect);
-                for why in texts.iter().filter_map(in_other_zone) {
+                for why in texts.iter().filter_map(time_zone_objection) {
                     revert.cannot_undo(statement, &why);
                 }
             } else if let Some(rollback) = &statement.rollback {
                 if let Some(sql) = &rollback.sql {
-                    revert.enter_zone(time_zone(statement, dialect));
+                    revert.switch_time_zone(time_zone_sets(statement, dialect));
                     revert.add_inverse(statement, sql, earlier);
                     if !swapped_back.contains(&statement.index) {
-                        revert.name_losses(statement);
+                        revert.note_lost_data(statement);
                     }
                 } else if !rollback.is_needless() {
                     revert.cannot_undo(statement, &rollback.text);
@@ -74,7 +74,7 @@ impl Revert {
     /// An event would keep the time zone of the inverse before it.
     fn restore(&mut self, programs: Vec<String>) {
         if !programs.is_empty() {
-            self.enter_zone(Vec::new());
+            self.switch_time_zone(Vec::new());
             self.sql.extend(programs);
         }
     }
@@ -84,14 +84,14 @@ impl Revert {
         self.stays.push((statement.index, why.to_owned()));
     }
 
-    fn name_losses(&mut self, statement: &PlannedStatement) {
+    fn note_lost_data(&mut self, statement: &PlannedStatement) {
         for destroyed in statement.destroys.iter().filter(|it| !matches!(it.loss.lost, Lost::OldTable { .. })) {
             self.stays.push((statement.index, format!("What it has destroyed does not come back: {destroyed}")));
         }
     }
 
     /// A conversion between TIMESTAMP and DATETIME comes out as before only in the same time zone.
-    fn enter_zone(&mut self, sets: Vec<String>) {
+    fn switch_time_zone(&mut self, sets: Vec<String>) {
         if sets != self.zone {
             if !self.zone.is_empty() {
                 self.sql.push("SET time_zone = DEFAULT".to_owned());
@@ -133,7 +133,7 @@ impl Revert {
         let record = |file: &PlannedFile| {
             let has_beginning = file.applied.as_ref().is_some_and(|earlier| !earlier.is_empty());
             let state = if self.is_incomplete || has_beginning { FileState::Partial } else { FileState::Undone };
-            PlannedFile { file: Some(REVERT_TEXT.to_owned()), state, applied: None, ..file.clone() }
+            PlannedFile { file: Some(REVERT_TEXT_NAME.to_owned()), state, applied: None, ..file.clone() }
         };
         has_run.map(record).collect()
     }
@@ -141,7 +141,7 @@ impl Revert {
 
 /// The definitions that the `applied` statements have left, as far as their rehearsal has shown them, each with the
 /// number of its last statement.
-pub(crate) fn left_by<'p>(applied: &[&'p PlannedStatement]) -> Vec<(usize, &'p LeftTable)> {
+pub(crate) fn definitions_left_by<'p>(applied: &[&'p PlannedStatement]) -> Vec<(usize, &'p LeftTable)> {
     // pt-osc renames constraints, and a swap back brings an old table in. A rehearsal shows neither.
     let is_unforeseen = |it: &&PlannedStatement| it.method() == Method::PtOsc || it.is_decided_by(ReasonCode::SwapBack);
     if applied.iter().any(is_unforeseen) {
@@ -163,7 +163,7 @@ pub(crate) fn left_by<'p>(applied: &[&'p PlannedStatement]) -> Vec<(usize, &'p L
 }
 
 /// The migration's SETs that give the time zone in which a statement has run, with those of user variables before them.
-fn time_zone(statement: &PlannedStatement, dialect: Dialect) -> Vec<String> {
+fn time_zone_sets(statement: &PlannedStatement, dialect: Dialect) -> Vec<String> {
     let names_it = |sql: &String| {
         tokens(sql, dialect).iter().any(|token| token.text(sql).to_ascii_lowercase().ends_with("time_zone"))
     };

@@ -23,7 +23,7 @@ impl<'p> Restorations<'p> {
     /// The statements that can run before the inverses of the `earlier` ones.
     pub(super) fn take_due(&mut self, earlier: &[&PlannedStatement]) -> Vec<String> {
         let mut sql = Vec::new();
-        while let Some(at) = self.0.iter().position(|(_, names)| !self.is_to_come(names, earlier)) {
+        while let Some(at) = self.0.iter().position(|(_, names)| !self.awaits_other_object(names, earlier)) {
             sql.extend(statements(self.0.remove(at).0));
         }
         sql
@@ -34,7 +34,7 @@ impl<'p> Restorations<'p> {
         self.0.into_iter().flat_map(|(text, _)| statements(text))
     }
 
-    fn is_to_come(&self, names: &BTreeSet<String>, earlier: &[&PlannedStatement]) -> bool {
+    fn awaits_other_object(&self, names: &BTreeSet<String>, earlier: &[&PlannedStatement]) -> bool {
         let changes = earlier.iter().filter(|it| it.rows().is_none() && !it.effect.kind.is_of_trigger());
         let changed = changes.flat_map(|it| &it.effect.names).map(|name| &name.table);
         changed.chain(self.0.iter().map(|(text, _)| &text.object.name)).any(|name| names.contains(&name.to_lowercase()))
@@ -42,7 +42,7 @@ impl<'p> Restorations<'p> {
 }
 
 /// Why an event does not come back, if it had another time zone than the servers.
-pub(super) fn in_other_zone(text: &OldText) -> Option<String> {
+pub(super) fn time_zone_objection(text: &OldText) -> Option<String> {
     let (zone, sql) = text.time_zone.as_ref().zip(text.sql.as_ref())?;
     Some(format!(
         "The event {} had time_zone '{zone}', which TOI does not carry to the other nodes. Create it again, with its \

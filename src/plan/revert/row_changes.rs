@@ -21,7 +21,7 @@ pub(super) fn is_dropped_anyway(statement: &PlannedStatement, earlier: &[&Planne
         _ => None,
     };
     tables.iter().all(|table| {
-        let dropped = dropped_of(table, earlier);
+        let dropped = dropped_by_inverses(table, earlier);
         let is_new = |name: &String| {
             dropped.iter().any(|lost| matches!(lost, Lost::Column { column, .. } if same_name(column, name)))
         };
@@ -31,7 +31,7 @@ pub(super) fn is_dropped_anyway(statement: &PlannedStatement, earlier: &[&Planne
 }
 
 /// What the inverses drop of a table. Before a rename or an exchange, its name stood for other rows.
-fn dropped_of<'p>(table: &TableName, earlier: &[&'p PlannedStatement]) -> Vec<&'p Lost> {
+fn dropped_by_inverses<'p>(table: &TableName, earlier: &[&'p PlannedStatement]) -> Vec<&'p Lost> {
     let mut dropped = Vec::new();
     for statement in earlier.iter().filter(|it| it.rows().is_none() && it.effect.names.contains(table)) {
         if statement.effect.names.len() > 1 && !statement.effect.kind.is_of_trigger() {

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::ddl::Reason;
 use crate::ddl::ast::{Kind, Statement};
 use crate::dml::SessionUse;
-use crate::plan::beyond_reading;
+use crate::plan::side_effect;
 use crate::sql::{Cursor, Dialect, body, replaced, tokens};
 
 /// The functions so far that have no parameter, and return one expression that reads no table, variable or clock.
@@ -77,10 +77,8 @@ fn expression(create: &str, dialect: Dialect) -> Option<&str> {
     let branches =
         words.iter().any(|word| word.span.start < only.start && word.is_any(create, &["THEN", "DO", "LOOP", "REPEAT"]));
     let uses = SessionUse::of(expression, dialect);
-    let is_constant = !uses.reads_tables
-        && !uses.is_volatile
-        && !uses.needs_session()
-        && beyond_reading(expression, dialect).is_none();
+    let is_constant =
+        !uses.reads_tables && !uses.is_volatile && !uses.needs_session() && side_effect(expression, dialect).is_none();
     (has_no_parameter && verb.eq_ignore_ascii_case("RETURN") && !branches && is_constant).then_some(expression.trim())
 }
 
@@ -96,7 +94,7 @@ mod tests {
         let profile = ServerProfile::of("10.11.19".parse().unwrap());
         let sql = format!("CREATE FUNCTION {function}; {then}");
         let last = analyzed(sql, "app", &mut Catalog::new(profile.settings.clone()), &profile).pop().unwrap();
-        (!matches!(last.role, StatementRole::Unsupported(_))).then(|| last.to_try().to_owned())
+        (!matches!(last.role, StatementRole::Unsupported(_))).then(|| last.trial_sql().to_owned())
     }
 
     #[test]

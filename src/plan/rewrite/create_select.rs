@@ -7,30 +7,30 @@ use crate::ddl::{DeterministicRewrite, Reason};
 use crate::sql::{Dialect, Span, Token, find_outside, tokens};
 
 /// The definition and the query of a CREATE TABLE .. SELECT.
-fn filled(tree: &Statement) -> Option<(&CreateTable, Span)> {
+fn definition_and_query(tree: &Statement) -> Option<(&CreateTable, Span)> {
     let Body::CreateTable(create) = &tree.body else { return None };
     let Some(CreateSource::Query(query)) = &create.source else { return None };
     Some((create, *query))
 }
 
 /// The IGNORE or REPLACE before the query.
-fn on_duplicates(text: &str, query: Span, dialect: Dialect) -> Option<Token> {
+fn ignore_or_replace_token(text: &str, query: Span, dialect: Dialect) -> Option<Token> {
     let before = tokens(text, dialect).into_iter().take_while(|token| token.span.start < query.start);
     before.filter(|token| !token.is_word(text, "AS")).last().filter(|token| token.is_any(text, &["IGNORE", "REPLACE"]))
 }
 
 /// Splits CREATE TABLE .. SELECT into an empty table and an INSERT. `None` where that is not possible, as when the statement
 /// declares columns of its own.
-pub(crate) fn filled_apart(tree: &Statement, text: &str, dialect: Dialect) -> Option<DeterministicRewrite> {
+pub(crate) fn split_create_and_insert(tree: &Statement, text: &str, dialect: Dialect) -> Option<DeterministicRewrite> {
     /// Clauses after which `LIMIT 0` cannot be appended.
-    const ENDS: [&str; 5] = ["LIMIT", "FETCH", "FOR", "LOCK", "PROCEDURE"];
-    let (create, query) = filled(tree)?;
+    const CLAUSES_BARRING_LIMIT: [&str; 5] = ["LIMIT", "FETCH", "FOR", "LOCK", "PROCEDURE"];
+    let (create, query) = definition_and_query(tree)?;
     let asked = query.of(text);
-    let open = find_outside(&tokens(asked, dialect), |token| token.is_any(asked, &ENDS)).is_some();
+    let open = find_outside(&tokens(asked, dialect), |token| token.is_any(asked, &CLAUSES_BARRING_LIMIT)).is_some();
     if open || !create.columns.is_empty() || create.if_not_exists || asked.starts_with('(') {
         return None;
     }
-    let (head, verb) = match on_duplicates(text, query, dialect) {
+    let (head, verb) = match ignore_or_replace_token(text, query, dialect) {
         Some(word) if word.is_word(text, "IGNORE") => (word.span.start, "INSERT IGNORE"),
         Some(word) => (word.span.start, "REPLACE"),
         None => (query.start, "INSERT"),
@@ -43,8 +43,8 @@ pub(crate) fn filled_apart(tree: &Statement, text: &str, dialect: Dialect) -> Op
 }
 
 /// Refuses CREATE TABLE .. IGNORE or REPLACE SELECT: the node that replicates it with a duplicate row is voted out (10.11.19).
-pub(crate) fn drops_duplicates(tree: &Statement, text: &str, dialect: Dialect) -> Option<Reason> {
-    let word = on_duplicates(text, filled(tree)?.1, dialect)?.text(text);
+pub(crate) fn refuse_ignore_or_replace(tree: &Statement, text: &str, dialect: Dialect) -> Option<Reason> {
+    let word = ignore_or_replace_token(text, definition_and_query(tree)?.1, dialect)?.text(text);
     let text = format!(
         "CREATE TABLE .. {word} SELECT can cost the cluster a node. Create the table first, and fill it by INSERT IGNORE or REPLACE."
     );
@@ -53,7 +53,7 @@ pub(crate) fn drops_duplicates(tree: &Statement, text: &str, dialect: Dialect) -
 
 /// Refuses a CREATE TABLE .. SELECT that may inherit a member or a default which SHOW CREATE TABLE prints inexactly. The
 /// other nodes get that text. They then differ, or fail and vote the first node out (10.11.19).
-pub(crate) fn inherits_inexactly<'t>(
+pub(crate) fn refuse_inexact_inheritance<'t>(
     sources: impl Iterator<Item = &'t Table>,
     text: &str,
     dialect: Dialect,
@@ -79,8 +79,8 @@ pub(crate) fn inherits_inexactly<'t>(
 }
 
 /// Whether a CREATE TABLE .. SELECT may bring rows with it; `None` for other statements.
-pub(crate) fn filled_with_rows(sql: &str, dialect: Dialect) -> Option<bool> {
-    filled(&crate::ddl::parse(sql, dialect))?;
+pub(crate) fn may_insert_rows(sql: &str, dialect: Dialect) -> Option<bool> {
+    definition_and_query(&crate::ddl::parse(sql, dialect))?;
     Some(
         !matches!(tokens(sql, dialect).as_slice(), [.., limit, rows] if limit.is_word(sql, "LIMIT") && rows.text(sql) == "0"),
     )
@@ -103,7 +103,11 @@ mod tests {
             ("CREATE TABLE n (x INT) SELECT * FROM t", false),
             ("CREATE TABLE IF NOT EXISTS n SELECT * FROM t", false),
         ] {
-            assert_eq!(filled_apart(&crate::ddl::parse(sql, dialect()), sql, dialect()).is_some(), is_apart, "{sql}");
+            assert_eq!(
+                split_create_and_insert(&crate::ddl::parse(sql, dialect()), sql, dialect()).is_some(),
+                is_apart,
+                "{sql}"
+            );
         }
     }
 
@@ -113,7 +117,11 @@ mod tests {
             TableChange::new("a FLOAT DEFAULT 1.5, b FLOAT DEFAULT 1234567, c INT DEFAULT 1234567", "FORCE").before;
         for (list, is_inexact) in [("a, c", false), ("b", true), ("*", true)] {
             let sql = format!("CREATE TABLE n SELECT {list} FROM t");
-            assert_eq!(inherits_inexactly([&table].into_iter(), &sql, dialect()).is_some(), is_inexact, "{list}");
+            assert_eq!(
+                refuse_inexact_inheritance([&table].into_iter(), &sql, dialect()).is_some(),
+                is_inexact,
+                "{list}"
+            );
         }
     }
 }

@@ -11,7 +11,7 @@ use crate::plan::{Analysis, Method, Situation, Strategy, build};
 use crate::sql::quote_name;
 
 /// The statements that run in the place of the first one of each such swap, by its number.
-pub(super) fn instead(analyses: &[Analysis], situation: &Situation<'_>) -> BTreeMap<usize, Vec<String>> {
+pub(super) fn replacement_statements(analyses: &[Analysis], situation: &Situation<'_>) -> BTreeMap<usize, Vec<String>> {
     let mut found: BTreeMap<usize, Vec<String>> = BTreeMap::new();
     if !situation.policy.allows(Strategy::Split) || !situation.swaps_back.is_empty() {
         return found;

@@ -22,7 +22,7 @@ impl Analyzer<'_> {
     ) -> Result<Analyses, Unreadable> {
         let fresh = catalog.clone();
         let mut whole = self.analyze(catalog, instead)?;
-        let lasting = temporary_tables::instead(&whole.statements, &fresh);
+        let lasting = temporary_tables::temporary_table_replacements(&whole.statements, &fresh);
         if !lasting.is_empty() {
             instead.extend(lasting);
             *catalog = fresh.clone();

@@ -15,10 +15,10 @@ use crate::sql::{quote_name, spliced, tokens};
 
 /// The statements that run in the place of those which make and fill such a table, by their numbers. `today` is the schema
 /// before the migration.
-pub(super) fn instead(analyses: &[Analysis], today: &Catalog) -> BTreeMap<usize, Vec<String>> {
+pub(super) fn replacement_statements(analyses: &[Analysis], today: &Catalog) -> BTreeMap<usize, Vec<String>> {
     let mut found = BTreeMap::new();
     for (at, create) in analyses.iter().enumerate() {
-        let Some(table) = made_anew(create, today) else { continue };
+        let Some(table) = recreated_table(create, today) else { continue };
         let aside = TableName::new(&table.database, format!("galera_schema_filling_{}", create.index));
         let mut statements = Vec::new();
         let mut until_filled = 0;
@@ -39,7 +39,7 @@ pub(super) fn instead(analyses: &[Analysis], today: &Catalog) -> BTreeMap<usize,
 }
 
 /// The table that a statement creates, if an earlier one has taken its name from a table of the application.
-fn made_anew<'a>(analysis: &'a Analysis, today: &Catalog) -> Option<&'a TableName> {
+fn recreated_table<'a>(analysis: &'a Analysis, today: &Catalog) -> Option<&'a TableName> {
     let table = analysis.effect.names.first()?;
     let is_new = analysis.effect.kind == Kind::CreateTable && analysis.before.is_none();
     if !is_new || !matches!(today.table(Some(&table.database), &table.table), Lookup::Known(_)) {

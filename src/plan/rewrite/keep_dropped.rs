@@ -6,7 +6,9 @@ use std::sync::Arc;
 
 use crate::ddl::ast::{Body, Kind, ObjectName, Operation, Statement};
 use crate::ddl::model::{Applied, Catalog, Column, Table};
-use crate::ddl::{KEPT_PREFIX, Kept, Lost, Reason, Term, keep_column, keep_table, moment, parse, release};
+use crate::ddl::{
+    KEPT_PREFIX, Kept, Lost, Reason, Term, keep_column, keep_table, key_and_check_clauses, moment, parse,
+};
 use crate::plan::analyze::analysis::Replacements;
 use crate::plan::facts::{TableFacts, TableName};
 use crate::plan::{Analysis, Keeps};
@@ -15,7 +17,7 @@ use crate::text::shell_word;
 
 impl Keeps {
     /// The columns and tables that a rewritten statement newly keeps.
-    pub(crate) fn by(applied: &Applied) -> Vec<Self> {
+    pub(crate) fn newly_kept_by(applied: &Applied) -> Vec<Self> {
         let (Some(before), Some(after)) = (applied.before.as_deref(), applied.after.as_deref()) else {
             return Vec::new();
         };
@@ -84,8 +86,8 @@ pub fn keep(analyses: &[Analysis], before: &Catalog, facts: &BTreeMap<TableName,
         if !analysis.data.destroys.is_empty() {
             let mut why = Vec::new();
             let texts = match &tree.body {
-                Body::AlterTable(_) => keeper.columns(analysis, &tree, &mut why),
-                Body::Drop(_) if tree.kind == Kind::DropTable => keeper.tables(analysis, &tree, &mut why),
+                Body::AlterTable(_) => keeper.keep_columns(analysis, &tree, &mut why),
+                Body::Drop(_) if tree.kind == Kind::DropTable => keeper.keep_tables(analysis, &tree, &mut why),
                 _ => {
                     let lost =
                         |lost: fn(&Lost) -> bool| analysis.data.destroys.iter().any(|(loss, _)| lost(&loss.lost));
@@ -125,7 +127,7 @@ struct Keeper<'a> {
 
 impl Keeper<'_> {
     /// Rewrites an ALTER TABLE so that its DROP COLUMN clauses keep the columns. Adds to `why` for each one that cannot be kept.
-    fn columns(&mut self, analysis: &Analysis, tree: &Statement, why: &mut Vec<String>) -> Option<Vec<String>> {
+    fn keep_columns(&mut self, analysis: &Analysis, tree: &Statement, why: &mut Vec<String>) -> Option<Vec<String>> {
         let Body::AlterTable(alter) = &tree.body else { return None };
         let table =
             self.catalog.table(alter.table.database_or(analysis.source.database.as_deref()), &alter.table.name.value);
@@ -160,7 +162,7 @@ impl Keeper<'_> {
         if edits.is_empty() {
             return None;
         }
-        let sql = self.as_after_drop(analysis, &table, edits, &kept);
+        let sql = self.hide_columns_like_drop(analysis, &table, edits, &kept);
         if sql.is_none() {
             why.push("the table's indexes and checks would not be those that the drop leaves.".to_owned());
         }
@@ -169,7 +171,7 @@ impl Keeper<'_> {
 
     /// Applies `edits`, which hide columns instead of dropping them, and adds clauses for what DROP COLUMN does to indexes and
     /// checks. `None` unless purging the hidden columns would then give the same table as the original statement.
-    fn as_after_drop(
+    fn hide_columns_like_drop(
         &self,
         analysis: &Analysis,
         table: &Arc<Table>,
@@ -181,7 +183,7 @@ impl Keeper<'_> {
             catalog.apply(&parse(sql, self.dialect), sql, analysis.source.database.as_deref()).after
         };
         let dropped = run(table, &analysis.source.sql)?;
-        let more = release(&*run(table, &spliced(&analysis.source.sql, edits.clone()))?, &dropped, kept);
+        let more = key_and_check_clauses(&*run(table, &spliced(&analysis.source.sql, edits.clone()))?, &dropped, kept);
         edits.last_mut()?.1.extend(more.iter().map(|clause| format!(", {clause}")));
         let sql = spliced(&analysis.source.sql, edits);
         let after = run(table, &sql)?;
@@ -193,7 +195,7 @@ impl Keeper<'_> {
     }
 
     /// Rewrites DROP TABLE into one statement for each table that is kept, and one that drops the others.
-    fn tables(&mut self, analysis: &Analysis, tree: &Statement, why: &mut Vec<String>) -> Option<Vec<String>> {
+    fn keep_tables(&mut self, analysis: &Analysis, tree: &Statement, why: &mut Vec<String>) -> Option<Vec<String>> {
         let Body::Drop(drop) = &tree.body else { return None };
         let database = analysis.source.database.as_deref();
         let named = |name: &ObjectName| Some(TableName::new(name.database_or(database)?, &name.name.value));
@@ -205,7 +207,7 @@ impl Keeper<'_> {
             });
             // The facts from the nodes are keyed by the table's name before the migration.
             let today = lost.and_then(|(_, rows)| rows.tables()?.into_iter().next());
-            match lost.and_then(|_| self.table(&name, today.as_ref().unwrap_or(&name))) {
+            match lost.and_then(|_| self.keep_table_statement(&name, today.as_ref().unwrap_or(&name))) {
                 Some(Ok(sql)) => keeps.push(sql),
                 Some(Err(reason)) => {
                     why.push(format!("table `{name}` {reason}."));
@@ -226,14 +228,14 @@ impl Keeper<'_> {
     }
 
     /// The statement that keeps a table, or why it cannot be kept. `None` where the table is already a kept one.
-    fn table(&mut self, name: &TableName, today: &TableName) -> Option<Result<String, &'static str>> {
+    fn keep_table_statement(&mut self, name: &TableName, today: &TableName) -> Option<Result<String, &'static str>> {
         let Some(table) = self.catalog.table(Some(&name.database), &name.table).table().cloned() else {
             return Some(Err("is not known"));
         };
         if table.name.starts_with(KEPT_PREFIX) {
             return None;
         }
-        if !table.is_sure() {
+        if !table.is_fully_known() {
             return Some(Err("is not known well enough"));
         }
         let facts = self.facts.get(today);

@@ -48,7 +48,7 @@ impl Analyzer<'_> {
     /// Analyzes the texts with all rewrites, in this order: drops are kept, values become deterministic, statements that are
     /// too expensive are split or made fit for a copy, and clients are spared a half-made column or table.
     /// The statements are applied to `catalog`. `situation` is what is known before the row checks.
-    pub(crate) fn rewritten(
+    pub(crate) fn analyze_with_rewrites(
         &self,
         catalog: &mut Catalog,
         situation: &Situation<'_>,
@@ -60,17 +60,17 @@ impl Analyzer<'_> {
         if let Some(split) = self.split(&analyses, (&before, catalog), situation, &replacements)? {
             (analyses, *catalog) = split;
         }
-        if let Some(copied) = self.for_a_copy(&analyses, &before, situation, kept)? {
+        if let Some(copied) = self.rewrite_for_copy(&analyses, &before, situation, kept)? {
             (analyses, *catalog) = copied;
         }
         if let Some(copied) = self.optimize_by_copy(&analyses.statements, &before, situation)? {
             (analyses, *catalog) = copied;
         }
-        let mut instead = defaults_first::instead(&analyses.statements, situation);
-        instead.extend(filled_aside::instead(&analyses.statements, &before));
+        let mut instead = defaults_first::replacement_statements(&analyses.statements, situation);
+        instead.extend(filled_aside::replacement_statements(&analyses.statements, &before));
         if !instead.is_empty() {
             let mut after = before;
-            let rewritten = self.analyze(&mut after, &replacing(&analyses.statements, instead))?;
+            let rewritten = self.analyze(&mut after, &merge_replacements(&analyses.statements, instead))?;
             if rewritten.statements.iter().all(Analysis::fits) {
                 (analyses, *catalog) = (rewritten, after);
             }
@@ -79,15 +79,15 @@ impl Analyzer<'_> {
         Ok(analyses)
     }
 
-    /// As [`Self::rewritten`], without a cluster. Only sizes show whether splitting a statement pays.
-    pub(crate) fn offline(
+    /// As [`Self::analyze_with_rewrites`], without a cluster. Only sizes show whether splitting a statement pays.
+    pub(crate) fn analyze_offline(
         &self,
         catalog: &mut Catalog,
         situation: &Situation<'_>,
         mut kept: Keeping,
     ) -> Result<Analyses, Unreadable> {
         if !situation.sizes.is_empty() {
-            return self.rewritten(catalog, situation, &kept);
+            return self.analyze_with_rewrites(catalog, situation, &kept);
         }
         let mut analyses = self.analyze_deterministic(catalog, situation.sizes, &mut kept.instead)?;
         kept.explain(&mut analyses.statements);
@@ -96,7 +96,7 @@ impl Analyzer<'_> {
 }
 
 /// The texts of all analyses, where `instead` has others for some of them by their numbers in the plan.
-pub(super) fn replacing(analyses: &[Analysis], mut instead: BTreeMap<usize, Vec<String>>) -> Replacements {
+pub(super) fn merge_replacements(analyses: &[Analysis], mut instead: BTreeMap<usize, Vec<String>>) -> Replacements {
     let mut all = Replacements::new();
     for analysis in analyses {
         let texts = instead.remove(&analysis.index).unwrap_or_else(|| vec![analysis.source.sql.clone()]);

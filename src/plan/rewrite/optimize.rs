@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::replacing;
+use super::merge_replacements;
 use crate::ddl::ast::{Body, Kind, ObjectName};
 use crate::ddl::model::Catalog;
 use crate::ddl::parse;
@@ -28,19 +28,20 @@ impl Analyzer<'_> {
         };
         let planned = build(analyses.to_vec(), situation).statements;
         let stuck = Vec::from_iter(analyses.iter().zip(&planned).filter(|(_, planned)| needs_copy(planned)));
-        let instead = BTreeMap::from_iter(stuck.iter().filter_map(|(it, _)| Some((it.index, rebuilds(it, before)?))));
+        let instead =
+            BTreeMap::from_iter(stuck.iter().filter_map(|(it, _)| Some((it.index, rebuild_statements(it, before)?))));
         if instead.is_empty() {
             return Ok(None);
         }
         let mut after = before.clone();
-        let rewritten = self.analyze(&mut after, &replacing(analyses, instead))?;
+        let rewritten = self.analyze(&mut after, &merge_replacements(analyses, instead))?;
         let left = build(rewritten.statements.clone(), situation).statements.into_iter().filter(needs_copy).count();
         Ok((left < stuck.len()).then_some((rewritten, after)))
     }
 }
 
 /// A statement for each table of an OPTIMIZE TABLE.
-fn rebuilds(analysis: &Analysis, catalog: &Catalog) -> Option<Vec<String>> {
+fn rebuild_statements(analysis: &Analysis, catalog: &Catalog) -> Option<Vec<String>> {
     let sql = &analysis.source.sql;
     let tree = parse(sql, analysis.dialect);
     let Body::Maintenance(work) = &tree.body else { return None };

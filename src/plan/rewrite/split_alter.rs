@@ -32,7 +32,7 @@ impl Analyzer<'_> {
         let situation =
             &Situation { accepted: &accepted, assumes_consent: !situation.accepts(WRITES_REJECTED), ..*situation };
         let mut replacements = kept.clone();
-        replacements.extend(cheaper(&whole.statements, situation));
+        replacements.extend(cheaper_splits(&whole.statements, situation));
         // The statements for which splitting has failed, and which stay as they were written.
         let mut given_up = BTreeSet::new();
         // Restores a statement to its form before the split, and returns whether that changed anything.
@@ -47,7 +47,7 @@ impl Analyzer<'_> {
                 analysis.part_of.written == written && planned.method() == Method::ShadowTable
             })
         };
-        for _ in 0..ROUNDS {
+        for _ in 0..MAX_ANALYSIS_ROUNDS {
             let mut after = fresh.clone();
             let parts = self.analyze(&mut after, &replacements)?;
             let plan = build(parts.statements.clone(), situation);
@@ -96,10 +96,10 @@ fn is_changed_together(statement: &PlannedStatement) -> bool {
 }
 
 /// The most rounds of analysis. Splitting, preparing the parts and giving up each take their own.
-const ROUNDS: usize = 8;
+const MAX_ANALYSIS_ROUNDS: usize = 8;
 
 /// The split versions of the statements that cannot run in TOI as written, and are cheaper in parts.
-fn cheaper(analyses: &[Analysis], situation: &Situation<'_>) -> Replacements {
+fn cheaper_splits(analyses: &[Analysis], situation: &Situation<'_>) -> Replacements {
     let plan = build(analyses.to_vec(), situation);
     let expensive = analyses.iter().zip(plan.statements).filter(|(analysis, planned)| {
         planned.method() != Method::Toi && analysis.part_of.of == 1 && !is_changed_together(planned)
@@ -149,7 +149,7 @@ mod tests {
         let texts = [Text::new("-e", format!("ALTER TABLE t {clauses}"))];
         let analyzer =
             Analyzer { texts: &texts, way: Direction::Up, database: Some("d"), profile: &profile, programs: &[] };
-        let analyses = analyzer.rewritten(&mut catalog, &situation, &Keeping::default());
+        let analyses = analyzer.analyze_with_rewrites(&mut catalog, &situation, &Keeping::default());
         let analyses = analyses.unwrap();
         analyses.statements.into_iter().map(|analysis| analysis.source.sql).collect()
     }

@@ -1,27 +1,28 @@
 //! Row checks for values that a column's new definition would refuse, truncate or lose.
 
 use super::source::Source;
-use super::{DataCheck, nulls, rows_where};
+use super::{DataCheck, data_check_where, nulls};
 use crate::ddl::model::{BaseType, Column, ColumnType};
 use crate::ddl::rewrite::safe_conversions::{
-    is_bytes, is_name, is_text, is_wide, literal, member_places, no_timestamp,
+    is_bytes, is_name, is_text, is_wide, literal, member_places, not_a_timestamp_sql,
 };
 use crate::reason_code::RowDefect;
 use crate::sql::quote_name;
 
 /// Adds the row checks for a column that is redefined from `old` to `new`. `source` is its table before the change.
-pub(super) fn checks(old: &Column, new: &Column, source: Source<'_>, checks: &mut Vec<DataCheck>) {
+pub(super) fn add_column_checks(old: &Column, new: &Column, source: Source<'_>, checks: &mut Vec<DataCheck>) {
     if new.generated.is_some() {
         return;
     }
     let name = old.name.as_str();
     let quoted = quote_name(name);
-    let mut ask =
-        |code, what: String, condition: String| checks.push(rows_where(&source, code, what, &[name], true, &condition));
+    let mut ask = |code, what: String, condition: String| {
+        checks.push(data_check_where(&source, code, what, &[name], true, &condition))
+    };
     if let Some(characters) = longest_text(&new.data_type)
         && longest_text(&old.data_type).is_none_or(|before| before > characters)
     {
-        let text = counted(&old.data_type, &new.data_type, &quoted);
+        let text = length_checked_expression(&old.data_type, &new.data_type, &quoted);
         ask(
             RowDefect::TooLong,
             format!("values of `{name}` over {characters} characters"),
@@ -44,7 +45,7 @@ pub(super) fn checks(old: &Column, new: &Column, source: Source<'_>, checks: &mu
         );
     }
     if let Some((what, condition)) = out_of_range(&old.data_type, &new.data_type, &quoted).filter(|_| !is_packed) {
-        let junk = no_number(&old.data_type, &new.data_type, &quoted);
+        let junk = non_numeric_condition(&old.data_type, &new.data_type, &quoted);
         let what = if junk.is_some() { format!("{what}, or not written as such a number") } else { what };
         let condition = junk.map_or(condition.clone(), |junk| format!("{condition} OR {junk}"));
         ask(RowDefect::OutOfRange, format!("values of `{name}` {what}"), condition);
@@ -84,8 +85,8 @@ pub(super) fn checks(old: &Column, new: &Column, source: Source<'_>, checks: &mu
         };
         ask(RowDefect::MembersInUse, what, condition);
     }
-    if let Some((what, condition)) = invalid(&old.data_type, &new.data_type, &quoted) {
-        let found = rows_where(
+    if let Some((what, condition)) = invalid_values(&old.data_type, &new.data_type, &quoted) {
+        let found = data_check_where(
             &source,
             RowDefect::InvalidValues,
             format!("values of `{name}` {what}"),
@@ -100,7 +101,7 @@ pub(super) fn checks(old: &Column, new: &Column, source: Source<'_>, checks: &mu
     let keyless = source.table.is_some_and(|table| table.clustered_key().is_none());
     if keyless && new.auto_increment && !old.auto_increment {
         let what = format!("rows without a number in `{name}`, which each node would number for itself,");
-        checks.push(rows_where(
+        checks.push(data_check_where(
             &source,
             RowDefect::Unnumbered,
             what,
@@ -115,7 +116,7 @@ pub(super) fn checks(old: &Column, new: &Column, source: Source<'_>, checks: &mu
 }
 
 /// The expression whose length the server checks: it converts bytes to characters first, and may silently trim trailing blanks.
-fn counted(old: &ColumnType, new: &ColumnType, quoted: &str) -> String {
+fn length_checked_expression(old: &ColumnType, new: &ColumnType, quoted: &str) -> String {
     let text = match new.charset.as_deref().filter(|charset| is_name(charset)) {
         Some(charset) if is_bytes(&old.base) => format!("CONVERT({quoted} USING {charset})"),
         _ => quoted.to_owned(),
@@ -127,7 +128,7 @@ fn counted(old: &ColumnType, new: &ColumnType, quoted: &str) -> String {
 
 /// The values of `quoted` that are certainly invalid for type `new`, as a description and a condition. The server refuses some
 /// more.
-fn invalid(old: &ColumnType, new: &ColumnType, quoted: &str) -> Option<(String, String)> {
+fn invalid_values(old: &ColumnType, new: &ColumnType, quoted: &str) -> Option<(String, String)> {
     use BaseType as T;
     let kind = new.base.name().to_uppercase();
     let (text, number) = (is_text(&old.base), old.base.is_integer());
@@ -137,14 +138,14 @@ fn invalid(old: &ColumnType, new: &ColumnType, quoted: &str) -> Option<(String, 
     };
     let condition = match &new.base {
         T::Timestamp if matches!(old.base, T::Date | T::DateTime) => {
-            no_timestamp(&format!("CAST({quoted} AS DATETIME(6))"))
+            not_a_timestamp_sql(&format!("CAST({quoted} AS DATETIME(6))"))
         }
         T::Timestamp if text || number => {
-            format!("{} OR {}", no_time("DATETIME"), no_timestamp(&format!("CAST({quoted} AS DATETIME(6))")))
+            format!("{} OR {}", no_time("DATETIME"), not_a_timestamp_sql(&format!("CAST({quoted} AS DATETIME(6))")))
         }
         T::Date | T::DateTime if text || number => no_time("DATETIME"),
         T::Time if text => no_time("TIME"),
-        T::Float | T::Double => no_number(old, new, quoted)?,
+        T::Float | T::Double => non_numeric_condition(old, new, quoted)?,
         T::Uuid | T::Inet4 | T::Inet6 if text => format!("CAST({quoted} AS {kind}) IS NULL"),
         // The server takes a numeric string as the ordinal of a member.
         T::Enum | T::Set if text && !is_wide(old) && !is_wide(new) => {
@@ -172,7 +173,7 @@ pub(super) fn misfits(data_type: &ColumnType, value: &str) -> Option<(RowDefect,
         let condition = format!("CHAR_LENGTH({value}) > {characters}");
         return Some((RowDefect::TooLong, format!("over {characters} characters"), condition));
     }
-    let (low, high) = integers(data_type)?;
+    let (low, high) = integer_range(data_type)?;
     Some((RowDefect::OutOfRange, format!("outside {low} to {high}"), format!("{value} < {low} OR {value} > {high}")))
 }
 
@@ -224,7 +225,7 @@ fn out_of_range(old: &ColumnType, new: &ColumnType, quoted: &str) -> Option<(Str
                 // Rounding may carry into one more digit.
                 old_digits < digits || old_digits == digits && old_decimals <= decimals
             }
-            _ => integers(old).is_some_and(|(low, high)| digits > 38 || low.abs().max(high) < 10_i128.pow(digits)),
+            _ => integer_range(old).is_some_and(|(low, high)| digits > 38 || low.abs().max(high) < 10_i128.pow(digits)),
         };
         if fits && (old.unsigned || !new.unsigned) {
             return None;
@@ -238,13 +239,13 @@ fn out_of_range(old: &ColumnType, new: &ColumnType, quoted: &str) -> Option<(Str
         ));
     }
     // The server silently stores the nearest BIGINT for any FLOAT.
-    let (low, high) = integers(new).filter(|_| (&old.base, &new.base) != (&BaseType::Float, &BaseType::BigInt))?;
+    let (low, high) = integer_range(new).filter(|_| (&old.base, &new.base) != (&BaseType::Float, &BaseType::BigInt))?;
     let reach = match old.base {
         // Rounding may carry into one more digit.
         BaseType::Decimal => {
             10_i128.checked_pow(digits(old).0).map(|most| (if old.unsigned { 0 } else { -most }, most))
         }
-        _ => integers(old),
+        _ => integer_range(old),
     };
     if reach.is_some_and(|(old_low, old_high)| old_low >= low && old_high <= high) {
         return None;
@@ -255,7 +256,7 @@ fn out_of_range(old: &ColumnType, new: &ColumnType, quoted: &str) -> Option<(Str
 
 /// The condition for texts that are no number of type `new`: compared with numbers they count as 0, but the server refuses them
 /// (10.11.19).
-fn no_number(old: &ColumnType, new: &ColumnType, quoted: &str) -> Option<String> {
+fn non_numeric_condition(old: &ColumnType, new: &ColumnType, quoted: &str) -> Option<String> {
     let digits = if new.base.is_integer() { "[0-9]+" } else { "([0-9]+[.]?[0-9]*|[.][0-9]+)([eE][-+]?[0-9]+)?" };
     // An empty TEXT silently becomes 0, unlike an empty VARCHAR.
     let filled = if old.base.is_text() { format!(" AND LENGTH({quoted}) > 0") } else { String::new() };
@@ -272,7 +273,7 @@ fn digits(data_type: &ColumnType) -> (u32, u32) {
 }
 
 /// The smallest and the largest value of an integer type.
-fn integers(data_type: &ColumnType) -> Option<(i128, i128)> {
+fn integer_range(data_type: &ColumnType) -> Option<(i128, i128)> {
     let bits = match data_type.base {
         BaseType::TinyInt => 8,
         BaseType::SmallInt => 16,
@@ -308,7 +309,7 @@ mod tests {
             ("VARCHAR(9) CHARSET latin1", "VARCHAR(5)", "RTRIM(c)"),
             ("BLOB", "VARCHAR(5)", "RTRIM(CONVERT(c USING utf8mb4))"),
         ] {
-            assert_eq!(counted(&data_type(old), &data_type(new), "c"), expected, "{old} to {new}");
+            assert_eq!(length_checked_expression(&data_type(old), &data_type(new), "c"), expected, "{old} to {new}");
         }
     }
 
@@ -316,7 +317,7 @@ mod tests {
     fn texts_and_numbers_are_checked_before_they_become_dates() {
         for old in ["VARCHAR(20)", "BIGINT"] {
             for new in ["DATE", "TIMESTAMP"] {
-                let (_, condition) = invalid(&data_type(old), &data_type(new), "c").unwrap();
+                let (_, condition) = invalid_values(&data_type(old), &data_type(new), "c").unwrap();
                 assert!(condition.contains("CONCAT(CAST(c AS DATETIME)) IS NULL"), "{old} to {new}: {condition}");
             }
         }
@@ -330,7 +331,7 @@ mod tests {
 
     #[test]
     fn a_text_must_be_a_member_of_its_new_enum() {
-        let (what, _) = invalid(&data_type("VARCHAR(9)"), &data_type("ENUM('a')"), "c").unwrap();
+        let (what, _) = invalid_values(&data_type("VARCHAR(9)"), &data_type("ENUM('a')"), "c").unwrap();
         assert_eq!(what, "that are no members of the ENUM");
     }
 }

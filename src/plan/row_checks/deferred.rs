@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::ddl::Lost;
 use crate::ddl::ast::Kind;
 use crate::plan::facts::{TableFacts, TableName};
-use crate::plan::{Analysis, StatementRole, beyond_reading};
+use crate::plan::{Analysis, StatementRole, side_effect};
 use crate::sql::tokens;
 
 /// Moves row checks from planning to the run: those on tables that earlier statements write, and those that today's rows cannot
@@ -16,7 +16,7 @@ pub(crate) fn defer_row_checks(analyses: &mut [Analysis], facts: &BTreeMap<Table
     for analysis in analyses {
         if analysis.is_valid_change() {
             let met = &mut analysis.data.rows_met;
-            let is_written = met.reads.iter().any(|table| written.holds(table, facts));
+            let is_written = met.reads.iter().any(|table| written.may_include(table, facts));
             if is_written && !written.leaves_alone(&met.reads, &met.redefined) {
                 met.today = None;
             }
@@ -64,7 +64,7 @@ fn key(table: &TableName) -> String {
 }
 
 impl Written {
-    fn holds(&self, table: &TableName, facts: &BTreeMap<TableName, TableFacts>) -> bool {
+    fn may_include(&self, table: &TableName, facts: &BTreeMap<TableName, TableFacts>) -> bool {
         let is_child = facts.get(table).is_none_or(|facts| !facts.refers_to.is_empty());
         self.any || self.any_child && is_child || self.tables.contains(&key(table))
     }
@@ -80,7 +80,9 @@ impl Written {
         match analysis.role {
             StatementRole::Rows => {
                 // A statement that could not be parsed has no table names, and may write anywhere.
-                self.any |= analysis.effect.names.is_empty() || analysis.effect.kind == Kind::Call || calls(analysis);
+                self.any |= analysis.effect.names.is_empty()
+                    || analysis.effect.kind == Kind::Call
+                    || may_call_function(analysis);
                 // Do not tokenize an INSERT that lists its rows: it may be a whole dump, and is no UPDATE.
                 let sql = if analysis.backfill.lists { "" } else { &analysis.source.sql };
                 let words = tokens(sql, analysis.dialect);
@@ -91,13 +93,13 @@ impl Written {
                     self.write(table, is_update, facts);
                 }
             }
-            StatementRole::Session => self.any |= calls(analysis),
-            StatementRole::Change => self.change(analysis),
+            StatementRole::Session => self.any |= may_call_function(analysis),
+            StatementRole::Change => self.follow_ddl(analysis),
             _ => {}
         }
     }
 
-    fn change(&mut self, analysis: &Analysis) {
+    fn follow_ddl(&mut self, analysis: &Analysis) {
         let names = || analysis.effect.names.iter().map(key);
         let loses_rows = analysis.judgement.destroys.iter().any(|loss| {
             matches!(
@@ -146,8 +148,8 @@ impl Written {
 }
 
 /// Whether a statement may call a stored function.
-fn calls(analysis: &Analysis) -> bool {
-    beyond_reading(&analysis.source.sql, analysis.dialect).is_some()
+fn may_call_function(analysis: &Analysis) -> bool {
+    side_effect(&analysis.source.sql, analysis.dialect).is_some()
 }
 
 #[cfg(test)]

@@ -48,7 +48,8 @@ impl RowsMet {
         };
         let before = applied.before.as_deref();
         let checks = data_checks(statement, text, applied, &Rows::In(own.clone(), applied.before.clone()), &parent);
-        let asked = checks.into_iter().filter(|it| it.blind.is_none() && !it.is_of_a_loss(statement, before, strict));
+        let asked =
+            checks.into_iter().filter(|it| it.blind.is_none() && !it.finds_silent_data_loss(statement, before, strict));
         let others = statement.operations().into_iter().filter_map(|operation| match operation {
             Operation::AddForeignKey(key) => Some(&key.references.table),
             Operation::AddColumn { column, .. } => column.references.as_ref().map(|references| &references.table),

@@ -22,7 +22,7 @@ use source::{Source, Value};
 
 use serde::{Deserialize, Serialize};
 
-use super::{Rows, beyond_reading};
+use super::{Rows, side_effect};
 use crate::ddl::ast::{
     Body, CheckDef, ColumnDef, DefaultValue, Expr, KeyDef, KeyType, ObjectName, Operation, PartitionOp, References,
     Statement,
@@ -48,8 +48,8 @@ pub struct LateCheck {
 }
 
 impl LateCheck {
-    /// The query of a check from [`rows_with`], for those rows only that meet a `condition`.
-    pub(crate) fn within(&self, condition: &str, dialect: Dialect) -> String {
+    /// The query of a check from [`late_check_where`], for those rows only that meet a `condition`.
+    pub(crate) fn query_restricted_to(&self, condition: &str, dialect: Dialect) -> String {
         let (query, limit) = self.sql.split_at(self.sql.rfind(" LIMIT ").unwrap_or(self.sql.len()));
         narrowed(query, condition_place(query, dialect), condition) + limit
     }
@@ -80,7 +80,7 @@ pub struct DataCheck {
 impl DataCheck {
     /// Whether the server would silently truncate or delete the offending rows instead of failing. That counts as data loss,
     /// which the user must accept.
-    pub(crate) fn is_of_a_loss(&self, statement: &Statement, before: Option<&Table>, strict: bool) -> bool {
+    pub(crate) fn finds_silent_data_loss(&self, statement: &Statement, before: Option<&Table>, strict: bool) -> bool {
         let ignore = matches!(&statement.body, Body::AlterTable(alter) if alter.ignore);
         // ALTER IGNORE keeps the first of two duplicates. Without a clustered key, each node has its own row order.
         let ordered = before.is_some_and(|table| table.clustered_key().is_some());
@@ -134,22 +134,29 @@ pub fn data_checks(
     if let (Some(before), Some(after)) = (&applied.before, &applied.after) {
         for new in after.columns_apart_from(before) {
             if let Some(old) = before.column_by_id(new.id) {
-                column::checks(old, new, at(Some(before)), &mut checks);
+                column::add_column_checks(old, new, at(Some(before)), &mut checks);
                 // The type JSON implies a CHECK with JSON_VALID.
                 if is_json(after, new.id) && !is_json(before, new.id) {
                     let (name, what) = (old.name.as_str(), format!("values of `{}` that are no JSON", old.name));
                     let condition = format!("NOT JSON_VALID({})", quote(name));
-                    checks.push(rows_where(&at(Some(before)), RowDefect::Violations, what, &[name], false, &condition));
+                    checks.push(data_check_where(
+                        &at(Some(before)),
+                        RowDefect::Violations,
+                        what,
+                        &[name],
+                        false,
+                        &condition,
+                    ));
                 }
             }
         }
-        checks.extend(questions.kept_keys(before, after));
-        checks.extend(questions.documents(before, after));
+        checks.extend(questions.converted_key_checks(before, after));
+        checks.extend(questions.fts_doc_id_check(before, after));
     }
     match &statement.body {
         Body::AlterTable(alter) => {
             for operation in alter.operations() {
-                questions.of_operation(operation, &mut checks);
+                questions.add_operation_checks(operation, &mut checks);
             }
         }
         Body::CreateIndex(create) => checks.extend(questions.duplicates(&create.key)),
@@ -159,10 +166,10 @@ pub fn data_checks(
 }
 
 /// A run-time row check for the rows of `table` that satisfy `condition`, which is about `column`.
-pub(super) fn rows_with(table: &Table, column: &str, what: String, condition: &str) -> LateCheck {
+pub(super) fn late_check_where(table: &Table, column: &str, what: String, condition: &str) -> LateCheck {
     let name = super::facts::TableName::new(table.database.as_deref().unwrap_or_default(), &table.name);
     let source = Source { rows: &Rows::In(name, None), name: &table.name, table: Some(table), distinct: false };
-    rows_where(&source, RowDefect::Irregular, what, &[column], true, condition).into()
+    data_check_where(&source, RowDefect::Irregular, what, &[column], true, condition).into()
 }
 
 /// Whether a column has the JSON_VALID check that the type JSON implies.
@@ -171,7 +178,7 @@ fn is_json(table: &Table, column: ColumnId) -> bool {
 }
 
 /// A row check for rows that satisfy `condition` on `columns`. It selects their key and, if `shown`, those columns.
-fn rows_where(
+fn data_check_where(
     source: &Source<'_>,
     code: RowDefect,
     what: String,
@@ -184,7 +191,7 @@ fn rows_where(
     names.extend(columns.iter().filter(|name| !names[..key].contains(name)).copied().collect::<Vec<_>>());
     let relation = match source.relation(&names) {
         Ok(relation) => relation,
-        Err(why) => return source.blind(code, what, why),
+        Err(why) => return source.any_row_fallback_check(code, what, why),
     };
     let listed: Vec<String> = names[..if shown { names.len() } else { key }].iter().map(|name| quote(name)).collect();
     let shows_keys = !listed.is_empty();
@@ -195,7 +202,7 @@ fn rows_where(
 
 fn nulls(column: &str, source: &Source<'_>) -> DataCheck {
     let what = format!("rows in which `{column}` is NULL");
-    rows_where(source, RowDefect::Nulls, what, &[column], false, &format!("{} IS NULL", quote(column)))
+    data_check_where(source, RowDefect::Nulls, what, &[column], false, &format!("{} IS NULL", quote(column)))
 }
 
 /// Builds the row checks for the clauses of one statement. Columns have the names that the statement leaves.
@@ -207,7 +214,7 @@ struct Questions<'a> {
 }
 
 impl Questions<'_> {
-    fn of_operation(&self, operation: &Operation, checks: &mut Vec<DataCheck>) {
+    fn add_operation_checks(&self, operation: &Operation, checks: &mut Vec<DataCheck>) {
         match operation {
             Operation::AddKey(key) => checks.extend(self.duplicates(key)),
             Operation::AddForeignKey(key) => {
@@ -216,37 +223,39 @@ impl Questions<'_> {
             }
             Operation::AddCheck(check) => checks.push(self.violators(check)),
             Operation::AddColumn { column, .. } => {
-                self.of_column(column, checks);
-                checks.extend(self.of_default(column));
+                self.add_column_def_checks(column, checks);
+                checks.extend(self.default_misfit_check(column));
                 let references = column.references.as_ref();
                 checks.extend(references.and_then(|parent| self.orphans(&[&column.name.value], parent)));
             }
             Operation::ModifyColumn { column, .. } | Operation::ChangeColumn { column, .. } => {
-                self.of_column(column, checks);
-                checks.extend(self.of_default(column).filter(|_| column.generated.is_some()));
+                self.add_column_def_checks(column, checks);
+                checks.extend(self.default_misfit_check(column).filter(|_| column.generated.is_some()));
             }
-            Operation::Partition(part) if part.reads_the_other() => checks.extend(self.strangers(part)),
+            Operation::Partition(part) if part.reads_other_table() => {
+                checks.extend(self.exchange_partition_check(part))
+            }
             _ => {}
         }
     }
 
     /// The check of EXCHANGE PARTITION: rows of the other table that do not belong in the partition.
-    fn strangers(&self, part: &PartitionOp) -> Option<DataCheck> {
+    fn exchange_partition_check(&self, part: &PartitionOp) -> Option<DataCheck> {
         let PartitionOp::Exchange { partition, table, .. } = part else { return None };
         let own = self.after.table?;
         let other = (self.parent)(table);
-        let (columns, condition) = partition::outside(own, &partition.value)?;
+        let (columns, condition) = partition::outside_partition_condition(own, &partition.value)?;
         let source =
             Source { rows: &other.rows, name: &table.name.value, table: other.table.as_deref(), distinct: false };
         let what = format!("rows of `{}` that do not belong into partition `{}`", table.name.value, partition.value);
-        Some(rows_where(&source, RowDefect::Violations, what, &columns, false, &condition))
+        Some(data_check_where(&source, RowDefect::Violations, what, &columns, false, &condition))
     }
 
     /// Adds the row checks for a key or CHECK inside a column's definition.
-    fn of_column(&self, column: &ColumnDef, checks: &mut Vec<DataCheck>) {
+    fn add_column_def_checks(&self, column: &ColumnDef, checks: &mut Vec<DataCheck>) {
         let name = column.name.value.as_str();
         if column.key.is_some() {
-            checks.extend(self.agreeing(&[quote(name)], &[name]));
+            checks.extend(self.duplicate_parts_check(&[quote(name)], &[name]));
         }
         if let Some(check) = &column.check {
             checks.push(self.violators(check));
@@ -254,7 +263,7 @@ impl Questions<'_> {
     }
 
     /// The check for rows in which a new column's default, or a stored column's expression, does not fit its type.
-    fn of_default(&self, column: &ColumnDef) -> Option<DataCheck> {
+    fn default_misfit_check(&self, column: &ColumnDef) -> Option<DataCheck> {
         let name = column.name.value.as_str();
         let defined = self.after.table?.column(name)?;
         let expression = match (&column.default, &column.generated) {
@@ -265,16 +274,16 @@ impl Questions<'_> {
         let data_type = &defined.data_type;
         let text = expression.span.of(self.text);
         // Skip expressions with side effects. A sequence's value fits, and a check must not consume one.
-        if beyond_reading(text, Dialect::new(ServerVersion::new(10, 11, 0))).is_some() {
+        if side_effect(text, Dialect::new(ServerVersion::new(10, 11, 0))).is_some() {
             return None;
         }
         let (code, misfits, condition) = column::misfits(data_type, "`value`")?;
         let source = if column.generated.is_some() { "computed value" } else { "default" };
         let what = format!("rows whose {source} of `{name}` is {misfits}");
-        let names = self.read_by(expression);
+        let names = self.columns_read_by(expression);
         let relation = match self.after.relation(&names) {
             Ok(relation) => relation,
-            Err(why) => return column.generated.is_none().then(|| self.after.blind(code, what, why)),
+            Err(why) => return column.generated.is_none().then(|| self.after.any_row_fallback_check(code, what, why)),
         };
         // An expression that reads no column has the same value, or length, for every row, so one row is enough.
         let enough = if names.is_empty() { " LIMIT 1" } else { "" };
@@ -285,7 +294,7 @@ impl Questions<'_> {
     }
 
     /// The columns that an expression reads, without words that only look like columns, such as the unit of an INTERVAL.
-    fn read_by<'e>(&self, expression: &'e Expr) -> Vec<&'e str> {
+    fn columns_read_by<'e>(&self, expression: &'e Expr) -> Vec<&'e str> {
         let read = expression.facts.columns.iter().map(|column| column.value.as_str());
         read.filter(|name| self.after.table.is_none_or(|table| table.column(name).is_some())).collect()
     }
@@ -296,22 +305,22 @@ impl Questions<'_> {
         if !matches!(key.key_type, KeyType::Primary | KeyType::Unique) || key.without_overlaps.is_some() {
             return None;
         }
-        if self.forbidden_already(key) {
+        if self.is_unique_already(key) {
             return None;
         }
         let parts: Vec<String> = key.parts.iter().map(|part| key_part(&part.column.value, part.prefix)).collect();
         let names: Vec<&str> = key.parts.iter().map(|part| part.column.value.as_str()).collect();
-        self.agreeing(&parts, &names)
+        self.duplicate_parts_check(&parts, &names)
     }
 
-    fn forbidden_already(&self, key: &KeyDef) -> bool {
+    fn is_unique_already(&self, key: &KeyDef) -> bool {
         let (Some(before), Some(after)) = (&self.applied.before, &self.applied.after) else { return false };
         forbids_duplicates(before, after, key)
     }
 
     /// The checks for duplicates in existing unique keys whose columns are converted: under another collation or type, values
     /// that differ today may become equal.
-    fn kept_keys(&self, before: &Table, after: &Table) -> Vec<DataCheck> {
+    fn converted_key_checks(&self, before: &Table, after: &Table) -> Vec<DataCheck> {
         let converted = |part: &KeyPart| {
             let types = before.column_by_id(part.column).zip(after.column_by_id(part.column));
             types.is_some_and(|(old, new)| !source::leaves_distinct(old, new))
@@ -329,22 +338,23 @@ impl Questions<'_> {
                 .filter_map(|part| Some((after.column_by_id(part.column)?.name.as_str(), part.prefix)))
                 .collect();
             let parts: Vec<String> = names.iter().map(|(name, prefix)| key_part(name, *prefix)).collect();
-            self.agreeing(&parts, &names.iter().map(|(name, _)| *name).collect::<Vec<_>>())
+            self.duplicate_parts_check(&parts, &names.iter().map(|(name, _)| *name).collect::<Vec<_>>())
         })
         .collect()
     }
 
     /// The check for duplicates in FTS_DOC_ID, which a new FULLTEXT key of InnoDB does not allow (seen on 10.11.19).
-    fn documents(&self, before: &Table, after: &Table) -> Option<DataCheck> {
-        const NUMBER: &str = "FTS_DOC_ID";
+    fn fts_doc_id_check(&self, before: &Table, after: &Table) -> Option<DataCheck> {
+        const DOC_ID_COLUMN: &str = "FTS_DOC_ID";
         let counted = |table: &Table| {
-            table.column(NUMBER).is_some() && table.keys.iter().any(|key| key.kind == KeyType::Fulltext)
+            table.column(DOC_ID_COLUMN).is_some() && table.keys.iter().any(|key| key.kind == KeyType::Fulltext)
         };
-        (after.is_innodb() && counted(after) && !counted(before)).then(|| self.agreeing(&[quote(NUMBER)], &[NUMBER]))?
+        (after.is_innodb() && counted(after) && !counted(before))
+            .then(|| self.duplicate_parts_check(&[quote(DOC_ID_COLUMN)], &[DOC_ID_COLUMN]))?
     }
 
     /// The check for duplicates in `parts`, which are expressions over the columns `names`; `None` where there cannot be any.
-    fn agreeing(&self, parts: &[String], names: &[&str]) -> Option<DataCheck> {
+    fn duplicate_parts_check(&self, parts: &[String], names: &[&str]) -> Option<DataCheck> {
         let after = Source { distinct: true, ..self.after };
         let never = |name: &str| match after.value(name) {
             // NULLs never collide.
@@ -359,7 +369,7 @@ impl Questions<'_> {
         let what = format!("rows that agree in {columns}");
         let relation = match after.relation(names) {
             Ok(relation) => relation,
-            Err(why) => return Some(after.blind(RowDefect::Duplicates, what, why)),
+            Err(why) => return Some(after.any_row_fallback_check(RowDefect::Duplicates, what, why)),
         };
         let no_nulls: Vec<String> = names.iter().map(|name| format!("{} IS NOT NULL", quote(name))).collect();
         let all = format!(
@@ -415,7 +425,7 @@ impl Questions<'_> {
         };
         let (child, has_parent) = match child.and_then(|child| Ok((child, has_parent?))) {
             Ok(found) => found,
-            Err(why) => return Some(self.after.blind(RowDefect::Orphans, what, why)),
+            Err(why) => return Some(self.after.any_row_fallback_check(RowDefect::Orphans, what, why)),
         };
         let shown: Vec<String> = names.iter().map(|column| format!("c.{}", quote(column))).collect();
         let set: Vec<String> = own.iter().map(|column| format!("c.{} IS NOT NULL", quote(column))).collect();
@@ -425,10 +435,11 @@ impl Questions<'_> {
 
     fn violators(&self, check: &CheckDef) -> DataCheck {
         let expression = check.expr.span.of(self.text);
-        let names = self.read_by(&check.expr);
+        let names = self.columns_read_by(&check.expr);
         let what = format!("rows that violate CHECK ({expression})");
         // A check is satisfied by TRUE and by NULL.
-        let found = rows_where(&self.after, RowDefect::Violations, what, &names, false, &format!("NOT ({expression})"));
+        let found =
+            data_check_where(&self.after, RowDefect::Violations, what, &names, false, &format!("NOT ({expression})"));
         DataCheck { as_written: found.blind.is_none(), ..found }
     }
 }

@@ -2,7 +2,7 @@
 //! same bytes. A revert refuses the others, and any other plan names them.
 
 use super::source::Source;
-use super::{DataCheck, rows_where};
+use super::{DataCheck, data_check_where};
 use crate::ddl::model::{Applied, BaseType as T, Column, ColumnType};
 use crate::ddl::rewrite::safe_conversions::{conversion, is_text, literal, stored};
 use crate::ddl::{Fit, fit};
@@ -20,10 +20,10 @@ pub(crate) fn altered_values(applied: &Applied, rows: &Rows, strict: bool) -> Ve
     for new in after.columns_apart_from(before).filter(|new| new.generated.is_none()) {
         let Some(old) = before.column_by_id(new.id) else { continue };
         for (what, condition) in alterations(old, new, strict) {
-            let check = rows_where(&source, RowDefect::Altered, what, &[&old.name], true, &condition);
+            let check = data_check_where(&source, RowDefect::Altered, what, &[&old.name], true, &condition);
             checks.push(DataCheck { as_written: true, ..check });
         }
-        checks.extend(counter_beyond(table, old, new));
+        checks.extend(counter_overflow_check(table, old, new));
     }
     checks
 }
@@ -44,7 +44,7 @@ fn alterations(old: &Column, new: &Column, strict: bool) -> Vec<(String, String)
     if always_survives(from, to, strict) {
         return found;
     }
-    match differs_afterwards(from, to, &column) {
+    match lossy_round_trip_condition(from, to, &column) {
         Some(condition) => found.push((format!("values of `{name}` that {to} does not hold exactly"), condition)),
         None if fit(from, to) == Fit::Whole => {}
         None => {
@@ -66,7 +66,7 @@ fn always_survives(from: &ColumnType, to: &ColumnType, strict: bool) -> bool {
 }
 
 /// The condition for values that do not come back from type `to`. `None` if a conversion is not on the list.
-fn differs_afterwards(from: &ColumnType, to: &ColumnType, column: &str) -> Option<String> {
+fn lossy_round_trip_condition(from: &ColumnType, to: &ColumnType, column: &str) -> Option<String> {
     let there = converted(from, to, column)?;
     // As a local time, a TIMESTAMP would be ambiguous for one hour a year.
     let back = if from.base == T::Timestamp && to.base == T::Timestamp {
@@ -107,7 +107,7 @@ fn as_column(data_type: &ColumnType, value: &str) -> String {
 }
 
 /// The check for an AUTO_INCREMENT counter that the new type cannot hold, after which every INSERT would fail.
-fn counter_beyond(table: &TableName, old: &Column, new: &Column) -> Option<DataCheck> {
+fn counter_overflow_check(table: &TableName, old: &Column, new: &Column) -> Option<DataCheck> {
     if ![old, new].iter().all(|it| it.auto_increment && it.data_type.base.is_integer()) {
         return None;
     }
@@ -168,7 +168,7 @@ mod tests {
     #[test]
     fn only_a_counter_that_stays_must_fit_its_new_type() {
         let (table, old) = (TableName::new("app", "t"), column("BIGINT AUTO_INCREMENT PRIMARY KEY"));
-        assert!(counter_beyond(&table, &old, &column("INT AUTO_INCREMENT PRIMARY KEY")).is_some());
-        assert!(counter_beyond(&table, &old, &column("INT PRIMARY KEY")).is_none());
+        assert!(counter_overflow_check(&table, &old, &column("INT AUTO_INCREMENT PRIMARY KEY")).is_some());
+        assert!(counter_overflow_check(&table, &old, &column("INT PRIMARY KEY")).is_none());
     }
 }

@@ -100,7 +100,7 @@ impl Source<'_> {
     }
 
     /// The fallback for a row check that cannot be built: it only asks whether the table has any row.
-    pub(super) fn blind(&self, code: RowDefect, what: String, why: String) -> DataCheck {
+    pub(super) fn any_row_fallback_check(&self, code: RowDefect, what: String, why: String) -> DataCheck {
         let all = match self.rows {
             Rows::In(table, _) => format!("SELECT 1 FROM {}", table.quoted()),
             _ => "SELECT 1".to_owned(),
@@ -149,7 +149,7 @@ fn value(column: &Column, table: &Table, now: Option<&Table>, distinct: bool) ->
 
 /// The values of a column in another type, where an expression gives them.
 fn converted(old: &ColumnType, new: &ColumnType, column: &str) -> Option<String> {
-    if let Some((charset, collation)) = text_in(new) {
+    if let Some((charset, collation)) = charset_and_collation(new) {
         let listed = is_text(&old.base) || conversion(old, new, column).is_some() && !depends_on_zone(old, new);
         return listed.then(|| converted_to(column, charset, collation));
     }
@@ -176,7 +176,7 @@ fn computed(column: &Column, table: &Table, now: &Table) -> Option<String> {
         BaseType::Date => "DATE".to_owned(),
         BaseType::DateTime => format!("DATETIME({digits})"),
         _ => {
-            let (charset, collation) = text_in(data_type)?;
+            let (charset, collation) = charset_and_collation(data_type)?;
             return Some(converted_to(&format!("({text})"), charset, collation));
         }
     };
@@ -225,7 +225,7 @@ fn stays_distinct(old: &ColumnType, new: &ColumnType) -> bool {
 }
 
 /// The character set and the collation of a text type, where both are known and are plain names.
-fn text_in(data_type: &ColumnType) -> Option<(&str, &str)> {
+fn charset_and_collation(data_type: &ColumnType) -> Option<(&str, &str)> {
     let charset = data_type.charset.as_deref().filter(|name| is_name(name))?;
     let collation = data_type.collation.as_deref().filter(|name| is_name(name))?;
     is_text(&data_type.base).then_some((charset, collation))

@@ -37,19 +37,19 @@ impl ScriptLine {
         Self { route, why: why.to_owned(), setup: SessionSetup::default(), sql: sql.to_owned(), later: None }
     }
 
-    pub(crate) fn under(self, setup: &SessionSetup) -> Self {
+    pub(crate) fn with_setup(self, setup: &SessionSetup) -> Self {
         Self { setup: setup.clone(), ..self }
     }
 
-    pub(crate) fn later(self, what: &'static str) -> Self {
+    pub(crate) fn with_run_time_note(self, what: &'static str) -> Self {
         Self { later: Some(what), ..self }
     }
 }
 
-pub(crate) const EACH_CHUNK: &str = "The bounds of each chunk. One chunk is shown.";
+pub(crate) const CHUNK_BOUNDS_NOTE: &str = "The bounds of each chunk. One chunk is shown.";
 
 /// What stands for the bound of a chunk.
-pub(crate) fn any_key(parts: &Chunks) -> Vec<String> {
+pub(crate) fn placeholder_bound(parts: &Chunks) -> Vec<String> {
     vec!["?".to_owned(); parts.key.len()]
 }
 

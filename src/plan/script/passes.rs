@@ -1,14 +1,14 @@
 //! Lists the statements that a plan will send, pass by pass.
 
-use super::line::{EACH_CHUNK, Route, ScriptLine, any_key};
-use super::spellings::spelled;
+use super::line::{CHUNK_BOUNDS_NOTE, Route, ScriptLine, placeholder_bound};
+use super::spellings::with_connected_tables;
 use crate::ddl::ast::Kind;
 use crate::ddl::parse;
 use crate::dml::Chunks;
-use crate::ordering::{AWAITING_DROP, Ddl, SMALL_FILE_BYTES, TableGraph, can_hang};
+use crate::ordering::{AWAITING_DROP_PREFIX, Ddl, SMALL_FILE_BYTES, TableGraph, can_hang};
 use crate::plan::{
-    GUARD_PREFIX, GuardObject, PassStep, Plan, PlannedStatement, SWAP_BACK_TABLE_PREFIX, ShadowColumn, WRITTEN_KEYS,
-    filled_with_rows,
+    GUARD_PREFIX, GuardObject, PassStep, Plan, PlannedStatement, SWAP_BACK_TABLE_PREFIX, ShadowColumn,
+    WRITTEN_KEYS_TABLE, may_insert_rows,
 };
 use crate::sql::{Dialect, SessionSetup, TableName, dialect_after, quote_account, quote_name, quote_text};
 
@@ -18,11 +18,11 @@ pub(crate) fn script(plan: &Plan, graph: Option<TableGraph>) -> Vec<ScriptLine> 
     for pass in 0..plan.passes.len() {
         script.pass(pass);
     }
-    script.reach(usize::MAX);
+    script.add_session_lines_up_to(usize::MAX);
     if script.lines.iter().any(|line| line.route == Route::Local && line.sql.contains(GUARD_PREFIX)) {
         let why = "Removes the temporary triggers from a backup that is restored later.";
         let line = ScriptLine::new(Route::Local, why, &format!("DROP TRIGGER IF EXISTS ?.`{GUARD_PREFIX}?`"));
-        script.lines.push(line.later("Once for each, where a node has a binary log."));
+        script.lines.push(line.with_run_time_note("Once for each, where a node has a binary log."));
     }
     script.lines
 }
@@ -37,12 +37,12 @@ pub(crate) fn desync(is_on: bool) -> ScriptLine {
 }
 
 /// The statement that makes a trigger an empty one, and the last of its table. Both names are quoted.
-pub(crate) fn emptied(trigger: &str, table: &str) -> String {
-    format!("CREATE OR REPLACE TRIGGER {trigger} AFTER DELETE ON {table} FOR EACH ROW {EMPTIED}")
+pub(crate) fn empty_trigger_statement(trigger: &str, table: &str) -> String {
+    format!("CREATE OR REPLACE TRIGGER {trigger} AFTER DELETE ON {table} FOR EACH ROW {EMPTY_TRIGGER_BODY}")
 }
 
 /// The body that a trigger may get just before it is dropped. After a kill, such a trigger counts as gone.
-pub(crate) const EMPTIED: &str = "BEGIN END";
+pub(crate) const EMPTY_TRIGGER_BODY: &str = "BEGIN END";
 
 struct Script<'a> {
     plan: &'a Plan,
@@ -72,15 +72,15 @@ impl Script<'_> {
                     &watch.triggers,
                 );
                 if let Some(graph) = &mut self.graph {
-                    graph.assume_trigger_target(WRITTEN_KEYS);
+                    graph.assume_trigger_target(WRITTEN_KEYS_TABLE);
                 }
             }
         }
         let ending = || statements.iter().flat_map(|it| &it.watches);
         for update in ending().filter_map(|watch| watch.replay.as_ref()).flat_map(|replay| &replay.updates) {
-            let sql = update.parts.statement_on(&update.sql, &[any_key(&update.parts)]);
+            let sql = update.parts.statement_on(&update.sql, &[placeholder_bound(&update.parts)]);
             let line = ScriptLine::new(Route::Rows, "Repeats a backfill on the rows that clients have written.", &sql);
-            self.lines.push(line.later("Their keys, if there are any."));
+            self.lines.push(line.with_run_time_note("Their keys, if there are any."));
         }
         steps.for_each(|step| self.step(step, &statements));
         // An old table takes its triggers along when it is dropped.
@@ -92,62 +92,71 @@ impl Script<'_> {
     }
 
     /// Lists what the migration's session runs up to the statement of this number.
-    fn reach(&mut self, index: usize) {
+    fn add_session_lines_up_to(&mut self, index: usize) {
         while let Some(statement) = self.plan.statements.get(self.reached).filter(|it| it.index <= index) {
             for step in &statement.source.steps {
                 let setup = SessionSetup::in_database(step.database.as_deref());
-                self.lines.push(ScriptLine::new(Route::Session, &origin(statement), &step.sql).under(&setup));
+                self.lines.push(ScriptLine::new(Route::Session, &origin(statement), &step.sql).with_setup(&setup));
             }
             self.reached += 1;
         }
     }
 
     /// The line for a statement of the migration, after those of its session.
-    fn enter(&mut self, statement: &PlannedStatement, route: Route) -> ScriptLine {
-        self.reach(statement.index);
+    fn begin_statement(&mut self, statement: &PlannedStatement, route: Route) -> ScriptLine {
+        self.add_session_lines_up_to(statement.index);
         self.dialect = dialect_after(&statement.source.session, self.plan.dialect());
-        ScriptLine::new(route, &origin(statement), &statement.execute).under(&setup(statement))
+        ScriptLine::new(route, &origin(statement), &statement.execute).with_setup(&setup(statement))
     }
 
     fn step(&mut self, step: PassStep<'_>, pass: &[&PlannedStatement]) {
-        const GUARDS: &str = "Rejects the writes that only one of the two schemas can hold.";
-        const IN_CHUNKS: &str =
+        const GUARD_COMMENT: &str = "Rejects the writes that only one of the two schemas can hold.";
+        const ROW_CHUNKS_NOTE: &str =
             "The bounds of each chunk. One chunk is shown. Few rows are changed at once, without bounds.";
         match step {
             PassStep::DropKept => {
-                self.unknown(pass[0], "The drop of an old table that an earlier run keeps, and of its triggers.");
+                self.add_placeholder(
+                    pass[0],
+                    "The drop of an old table that an earlier run keeps, and of its triggers.",
+                );
                 if let Some(graph) = &mut self.graph {
                     graph.remove_tables(|table| table.table.starts_with(SWAP_BACK_TABLE_PREFIX));
                 }
             }
-            PassStep::Toi(statement) => self.everywhere(statement),
+            PassStep::Toi(statement) => self.add_for_all_nodes(statement),
             PassStep::OpenWindow(window) => {
-                self.lines.push(conversions("Lets rows cross between the schemas.", &quote_text(&window.setting)));
+                self.lines
+                    .push(type_conversions_line("Lets rows cross between the schemas.", &quote_text(&window.setting)));
             }
             PassStep::Guard(statement, guards) => {
                 self.create(Route::Toi, "A table for the guards.", &setup(statement), &guards.tables);
-                self.create(Route::Local, GUARDS, &setup(statement), &guards.triggers);
+                self.create(Route::Local, GUARD_COMMENT, &setup(statement), &guards.triggers);
             }
             PassStep::Drain => self.drain(),
             PassStep::Roll(statement) => {
-                let line = self.enter(statement, if statement.rolls_in_service() { Route::Local } else { Route::Rsu });
+                let line = self
+                    .begin_statement(statement, if statement.rolls_in_service() { Route::Local } else { Route::Rsu });
                 self.add(line);
             }
             PassStep::GuardLocally(statement, guards) => {
                 for trigger in &guards.local {
-                    let line = ScriptLine::new(Route::Local, GUARDS, &trigger.create).under(&setup(statement));
-                    self.add(line.later("Which node is the last. That one needs none."));
+                    let line =
+                        ScriptLine::new(Route::Local, GUARD_COMMENT, &trigger.create).with_setup(&setup(statement));
+                    self.add(line.with_run_time_note("Which node is the last. That one needs none."));
                 }
             }
             PassStep::Readmit => self.lines.push(desync(false)),
             PassStep::CloseWindow => {
-                self.lines.push(conversions("Restores the setting.", "?").later("The value that the node had."));
+                self.lines.push(
+                    type_conversions_line("Restores the setting.", "?")
+                        .with_run_time_note("The value that the node had."),
+                );
             }
             PassStep::Unguard => self.unguard(pass),
             PassStep::ChangeRows(statement) => {
-                let line = self.enter(statement, Route::Rows);
+                let line = self.begin_statement(statement, Route::Rows);
                 self.lines.push(match statement.rows().and_then(|rows| rows.parts.as_ref()) {
-                    Some(parts) => chunk(line, parts).later(IN_CHUNKS),
+                    Some(parts) => chunk(line, parts).with_run_time_note(ROW_CHUNKS_NOTE),
                     None => line,
                 });
             }
@@ -158,27 +167,29 @@ impl Script<'_> {
     }
 
     fn copy(&mut self, statement: &PlannedStatement) {
-        self.enter(statement, Route::Toi);
+        self.begin_statement(statement, Route::Toi);
         if let Some(change) = statement.shadow_column() {
             self.shadow_column(statement, change);
         } else if statement.copy().is_some() {
-            self.unknown(statement, "What pt-online-schema-change sends, and the swap of its copy.");
+            self.add_placeholder(statement, "What pt-online-schema-change sends, and the swap of its copy.");
         } else if !statement.shadow_tables().is_empty() {
             self.shadow_table(statement);
         }
     }
 
-    fn everywhere(&mut self, statement: &PlannedStatement) {
-        let line = self.enter(statement, Route::Toi);
+    fn add_for_all_nodes(&mut self, statement: &PlannedStatement) {
+        let line = self.begin_statement(statement, Route::Toi);
         match (statement.effect.kind, statement.effect.names.first()) {
             (Kind::DropTrigger, Some(trigger)) => self.drop_trigger(&line.why, trigger, "?"),
             (Kind::CreateTrigger, _) => {
                 let line = ScriptLine { route: Route::Local, ..line };
-                self.add(line.later("Unless it names a DEFINER, the run adds its own account."));
+                self.add(line.with_run_time_note("Unless it names a DEFINER, the run adds its own account."));
             }
             _ if statement.drops_node_by_node() => self.drop_node_by_node(line, false),
-            (Kind::CreateTable, _) if filled_with_rows(&statement.source.sql, self.dialect).is_some() => {
-                let line = line.later("Whether more statements must give its columns the same defaults on all nodes.");
+            (Kind::CreateTable, _) if may_insert_rows(&statement.source.sql, self.dialect).is_some() => {
+                let line = line.with_run_time_note(
+                    "Whether more statements must give its columns the same defaults on all nodes.",
+                );
                 self.add_spelled(line, false, false);
             }
             _ => self.add_spelled(line, false, false),
@@ -186,34 +197,34 @@ impl Script<'_> {
     }
 
     fn drop_node_by_node(&mut self, line: ScriptLine, is_own: bool) {
-        let sql = format!("DROP TABLE IF EXISTS ?.`{AWAITING_DROP}?`");
+        let sql = format!("DROP TABLE IF EXISTS ?.`{AWAITING_DROP_PREFIX}?`");
         let drop = ScriptLine::new(Route::Local, "Deletes the files without a stall.", &sql);
         let later = "The number in the table's new name. With under 16 MB by then, it may be dropped at once.";
-        self.add_spelled(line.later(later), is_own, true);
-        self.lines.push(drop.later("That name."));
+        self.add_spelled(line.with_run_time_note(later), is_own, true);
+        self.lines.push(drop.with_run_time_note("That name."));
     }
 
     fn drain(&mut self) {
         if self.plan.writer.as_ref().is_some_and(|writer| writer.read_only_standby.is_some()) {
             let line = ScriptLine::new(Route::Local, "Lets the standby take the writes.", "SET GLOBAL read_only = ?");
-            self.lines.push(line.later("Only before and after the writer's turn."));
+            self.lines.push(line.with_run_time_note("Only before and after the writer's turn."));
         }
         self.lines.push(desync(true));
     }
 
     fn unguard(&mut self, pass: &[&PlannedStatement]) {
-        const UNGUARDS: &str = "Removes the guards.";
+        const UNGUARD_COMMENT: &str = "Removes the guards.";
         let guards = || pass.iter().filter_map(|it| it.guards());
-        self.drop_triggers(UNGUARDS, guards().flat_map(|it| it.triggers.iter().chain(&it.local)).rev());
+        self.drop_triggers(UNGUARD_COMMENT, guards().flat_map(|it| it.triggers.iter().chain(&it.local)).rev());
         for table in guards().flat_map(|it| &it.tables) {
             let sql = format!("DROP TABLE IF EXISTS {}", TableName::new(&table.database, &table.name).quoted());
-            self.add(ScriptLine::new(Route::Toi, UNGUARDS, &sql));
+            self.add(ScriptLine::new(Route::Toi, UNGUARD_COMMENT, &sql));
         }
     }
 
     fn shadow_column(&mut self, statement: &PlannedStatement, change: &ShadowColumn) {
         let setup = setup(statement);
-        let line = |route, why: &str, sql: &str| ScriptLine::new(route, why, sql).under(&setup);
+        let line = |route, why: &str, sql: &str| ScriptLine::new(route, why, sql).with_setup(&setup);
         self.add(line(Route::Toi, &format!("{} Adds the shadow column.", origin(statement)), &change.add));
         self.lines.push(chunk(line(Route::Rows, "Fills it.", &change.fill), &change.parts));
         self.create(Route::Local, "Keeps both columns equal.", &setup, &change.triggers);
@@ -228,16 +239,17 @@ impl Script<'_> {
         if statement.rehearsal.swap.is_empty() {
             let what = "All statements of its shadow table. They come from a rehearsal on empty copies, and this plan \
                         has had none. `schema apply --dry-run --format sql` rehearses with the account for changes.";
-            self.unknown(statement, what);
+            self.add_placeholder(statement, what);
         }
         let mirror = format!("CREATE OR REPLACE TRIGGER `{GUARD_PREFIX}");
         let large = self.plan.statements.iter().filter(|it| it.estimate.bytes > Some(SMALL_FILE_BYTES));
         let large = Vec::from_iter(large.filter_map(PlannedStatement::table));
         let copied = statement.shadow_tables().iter().filter(|it| large.contains(&it.table));
-        let large_drops = Vec::from_iter(copied.map(|it| format!("DROP TABLE IF EXISTS {}", it.old().quoted())));
+        let large_drops =
+            Vec::from_iter(copied.map(|it| format!("DROP TABLE IF EXISTS {}", it.swap_evidence_table().quoted())));
         for mut line in statement.rehearsal.swap.iter().cloned() {
             if line.sql.starts_with(&mirror) {
-                line.sql = self.as_in_run(line.sql, statement.index);
+                line.sql = self.mirror_as_in_run(line.sql, statement.index);
             }
             line.why = format!("Statement {}. {}", statement.index, line.why);
             if large_drops.contains(&line.sql) {
@@ -249,7 +261,7 @@ impl Script<'_> {
     }
 
     /// A rehearsal makes a `mirror` trigger with its own account, and on a table that has no watch to precede.
-    fn as_in_run(&self, mut mirror: String, index: usize) -> String {
+    fn mirror_as_in_run(&self, mut mirror: String, index: usize) -> String {
         let ending_later = self.plan.statements.iter().filter(|it| it.index >= index).flat_map(|it| &it.watches);
         for watch in ending_later.filter(|it| it.from <= index) {
             for event in ["AFTER INSERT ON", "AFTER UPDATE ON", "AFTER DELETE ON"] {
@@ -267,7 +279,7 @@ impl Script<'_> {
 
     fn create(&mut self, route: Route, why: &str, setup: &SessionSetup, objects: &[GuardObject]) {
         for object in objects {
-            self.add(ScriptLine::new(route, why, &object.create).under(setup));
+            self.add(ScriptLine::new(route, why, &object.create).with_setup(setup));
         }
     }
 
@@ -282,12 +294,15 @@ impl Script<'_> {
     fn drop_trigger(&mut self, why: &str, trigger: &TableName, table: &str) {
         let line = |sql: &str| ScriptLine::new(Route::Local, why, sql);
         let name = trigger.quoted();
-        self.lines.push(line(&emptied(&name, table)).later("It is skipped if this is the last trigger of its table."));
+        self.lines.push(
+            line(&empty_trigger_statement(&name, table))
+                .with_run_time_note("It is skipped if this is the last trigger of its table."),
+        );
         self.add(line(&format!("DROP TRIGGER IF EXISTS {name}")));
     }
 
-    fn unknown(&mut self, statement: &PlannedStatement, what: &'static str) {
-        self.lines.push(ScriptLine::new(Route::Toi, &origin(statement), "").later(what));
+    fn add_placeholder(&mut self, statement: &PlannedStatement, what: &'static str) {
+        self.lines.push(ScriptLine::new(Route::Toi, &origin(statement), "").with_run_time_note(what));
     }
 
     /// Adds a statement that this program has written, or one that does not run in TOI.
@@ -300,7 +315,7 @@ impl Script<'_> {
             let ddl = Ddl::new(&line.sql, self.dialect, line.setup.database(), graph.server);
             let kind = parse(&line.sql, self.dialect).kind;
             if line.route == Route::Toi && can_hang(kind) {
-                line.sql = spelled(graph, &ddl, is_own, renames_away).unwrap_or(line.sql);
+                line.sql = with_connected_tables(graph, &ddl, is_own, renames_away).unwrap_or(line.sql);
                 if matches!(kind, Kind::DropTable | Kind::TruncateTable) {
                     line.later.get_or_insert("A table of over 16 MB may be renamed away, and dropped on each node.");
                 } else if ddl.locked_copy().is_some() {
@@ -313,13 +328,13 @@ impl Script<'_> {
     }
 }
 
-fn conversions(why: &str, value: &str) -> ScriptLine {
+fn type_conversions_line(why: &str, value: &str) -> ScriptLine {
     ScriptLine::new(Route::Local, why, &format!("SET GLOBAL slave_type_conversions = {value}"))
 }
 
 fn chunk(line: ScriptLine, parts: &Chunks) -> ScriptLine {
-    let bound = any_key(parts);
-    ScriptLine { sql: parts.statement(&line.sql, Some(&bound), &bound), ..line }.later(EACH_CHUNK)
+    let bound = placeholder_bound(parts);
+    ScriptLine { sql: parts.statement(&line.sql, Some(&bound), &bound), ..line }.with_run_time_note(CHUNK_BOUNDS_NOTE)
 }
 
 fn origin(statement: &PlannedStatement) -> String {

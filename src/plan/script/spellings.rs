@@ -2,15 +2,15 @@
 
 use std::borrow::Cow;
 
-use crate::ordering::{AWAITING_DROP, Ddl, TableGraph, can_hang};
-use crate::plan::{Method, Plan, WRITTEN_KEYS};
+use crate::ordering::{AWAITING_DROP_PREFIX, Ddl, TableGraph, can_hang};
+use crate::plan::{Method, Plan, WRITTEN_KEYS_TABLE};
 use crate::sql::{dialect_after, without_secrets};
 
 /// The spelling that names the connected tables. `None` where the statement is sent as it is.
-pub(super) fn spelled(graph: &TableGraph, ddl: &Ddl, is_own: bool, renames_away: bool) -> Option<String> {
+pub(super) fn with_connected_tables(graph: &TableGraph, ddl: &Ddl, is_own: bool, renames_away: bool) -> Option<String> {
     if renames_away {
-        let sql = graph.renaming_away(ddl, 0)?.sql();
-        return Some(sql.replace(&format!("{AWAITING_DROP}0"), &format!("{AWAITING_DROP}?")));
+        let sql = graph.spell_as_rename_away(ddl, 0)?.sql();
+        return Some(sql.replace(&format!("{AWAITING_DROP_PREFIX}0"), &format!("{AWAITING_DROP_PREFIX}?")));
     }
     let unordered = graph.locks(ddl).unordered;
     if unordered.is_empty() {
@@ -31,9 +31,9 @@ pub(crate) fn note_spellings(plan: &mut Plan, mut graph: TableGraph) {
             let mut watched = Cow::Borrowed(&graph);
             for trigger in watches.iter().filter(|(during, _)| during.contains(&statement.index)).flat_map(|it| &it.1) {
                 watched.to_mut().follow(&Ddl::new(&trigger.create, dialect, None, graph.server));
-                watched.to_mut().assume_trigger_target(WRITTEN_KEYS);
+                watched.to_mut().assume_trigger_target(WRITTEN_KEYS_TABLE);
             }
-            let spelling = spelled(&watched, &ddl, false, statement.drops_node_by_node());
+            let spelling = with_connected_tables(&watched, &ddl, false, statement.drops_node_by_node());
             statement.rehearsal.spelling = spelling.map(|sql| without_secrets(&sql).into_owned());
         }
         graph.follow(&ddl);

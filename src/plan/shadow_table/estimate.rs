@@ -3,18 +3,18 @@
 
 use crate::ddl::model::{Key, Table};
 use crate::plan::estimate::work::{Job, WorkKind};
-use crate::plan::estimate::{Amount, REPLICATED, roll_seconds};
+use crate::plan::estimate::{Amount, REPLICATED_CHUNK_SLOWDOWN, roll_seconds};
 use crate::plan::{LateIndexes, PlannedStatement, ShadowTable, Situation, VerifyRows};
 
 /// The proof's time beside that of the server's own copy of the bare rows.
-const PROOF: f64 = 0.4;
+const PROOF_TIME_FACTOR: f64 = 0.4;
 /// A node's time to read its late indexes and to catch up again, beside that of their build.
-const INDEX_CHECK: f64 = 0.8;
+const INDEX_CHECK_TIME_FACTOR: f64 = 0.8;
 /// How many times their estimate a backfill loses on index pages outside the buffer pool, where the values come in random
 /// order. Ascending ones miss hardly a page, and a definition does not tell which they are.
-const RANDOM_VALUES: f64 = 3.0;
+const RANDOM_ORDER_TIME_FACTOR: f64 = 3.0;
 /// The brief statements of a cut-over for one table, and for each foreign key that points at it.
-const STATEMENTS: (f64, f64) = (5.0, 2.0);
+const CUT_OVER_STATEMENT_COUNTS: (f64, f64) = (5.0, 2.0);
 
 /// In seconds.
 #[derive(Clone, Copy, Debug)]
@@ -23,7 +23,7 @@ pub(in crate::plan) struct CopyTime {
     pub(in crate::plan) backfill: f64,
     /// What one node needs for the late indexes.
     pub(in crate::plan) index_build: Option<f64>,
-    /// The time by which a roll is chosen or not. It assumes [`RANDOM_VALUES`], and leaves out the checks of late indexes:
+    /// The time by which a roll is chosen or not. It assumes [`RANDOM_ORDER_TIME_FACTOR`], and leaves out the checks of late indexes:
     /// clients wait less beside those than beside a backfill with indexes.
     pub(in crate::plan) to_compare: f64,
 }
@@ -39,29 +39,31 @@ pub(in crate::plan) fn copy_time(
     let is_late = |key: &Key| late.is_some_and(|late| late.names.contains(&key.name));
     // Chunks read and write the rows in key order, so only the indexes suffer from a small buffer pool.
     let fill = Job::with_keys(WorkKind::Copy, after, |key| !is_late(key));
-    let (warm, missed) = (REPLICATED * fill.warm(amount, rates), fill.missed(amount, *memory));
-    let proof = PROOF * rates.costs.copy.of(amount.rows, amount.data);
-    let index_build = late.map(|_| Job::with_keys(WorkKind::Keys, after, is_late).warm(amount, rates));
+    let (warm, missed) =
+        (REPLICATED_CHUNK_SLOWDOWN * fill.in_memory_seconds(amount, rates), fill.page_miss_seconds(amount, *memory));
+    let proof = PROOF_TIME_FACTOR * rates.costs.copy.of(amount.rows, amount.data);
+    let index_build = late.map(|_| Job::with_keys(WorkKind::Keys, after, is_late).in_memory_seconds(amount, rates));
     let roll = index_build.map_or(0.0, |build| roll_seconds(build, situation.rolling.nodes(), rates, policy));
     let checking_nodes = if policy.verify_rows == VerifyRows::Always { situation.rolling.nodes() } else { 0 };
-    let index_checks = INDEX_CHECK * index_build.unwrap_or(0.0) * checking_nodes as f64;
+    let index_checks = INDEX_CHECK_TIME_FACTOR * index_build.unwrap_or(0.0) * checking_nodes as f64;
     CopyTime {
         total: warm + missed + proof + roll + index_checks,
         backfill: warm + missed,
         index_build,
-        to_compare: warm + RANDOM_VALUES * missed + proof + roll,
+        to_compare: warm + RANDOM_ORDER_TIME_FACTOR * missed + proof + roll,
     }
 }
 
 /// Gives each swap the stall of all its statements in TOI, which may come back to back. It stands beside its first copy.
-pub(in crate::plan) fn count_cut_overs(statements: &mut [PlannedStatement], situation: &Situation<'_>) {
+pub(in crate::plan) fn add_cut_over_stalls(statements: &mut [PlannedStatement], situation: &Situation<'_>) {
     let rates = &situation.rates;
     // A copy has its proof in its own time already.
     let proof_of_kept = |table: &ShadowTable| {
         let amount = Amount::of(situation.sizes.get(&table.table).filter(|_| table.is_swap_back())?)?;
-        Some(PROOF * rates.costs.copy.of(amount.rows, amount.data))
+        Some(PROOF_TIME_FACTOR * rates.costs.copy.of(amount.rows, amount.data))
     };
-    let of_table = |table: &ShadowTable| STATEMENTS.0 + STATEMENTS.1 * table.children.len() as f64;
+    let of_table =
+        |table: &ShadowTable| CUT_OVER_STATEMENT_COUNTS.0 + CUT_OVER_STATEMENT_COUNTS.1 * table.children.len() as f64;
     for at in 0..statements.len() {
         let tables = statements[at].shadow_tables();
         let Some(copied) = tables.first().map(|table| table.statement) else { continue };

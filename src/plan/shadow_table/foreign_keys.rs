@@ -6,7 +6,7 @@ use super::{TableChange, short_digest};
 use crate::ddl::ast::{KeyType, ReferentialAction};
 use crate::ddl::model::{ColumnId, ForeignKey, Key, Table, same_name};
 use crate::plan::facts::TableName;
-use crate::plan::row_checks::rows_with;
+use crate::plan::row_checks::late_check_where;
 use crate::plan::{LateCheck, Values};
 use crate::sql::quote_name;
 
@@ -61,7 +61,7 @@ impl KeyNames {
     }
 
     /// A key under its temporary name.
-    pub(crate) fn during(self, stage: KeyStage, link: &Link) -> Link {
+    pub(crate) fn with_temporary_name(self, stage: KeyStage, link: &Link) -> Link {
         const LONGEST_NAME: usize = 64;
         let suffix = format!("{}{}", self.marker(), stage as u8);
         let digest = short_digest(&format!("{} {}", link.child, link.name.to_lowercase()));
@@ -124,14 +124,15 @@ impl Link {
     /// The key that replaces this RESTRICT key on the original table just before the swap, so that its stale rows cannot block the
     /// delete of a parent afterwards. `None`: the key is just dropped, because it has no ON UPDATE action that must last until the
     /// swap.
-    pub(crate) fn retired(&self, names: KeyNames) -> Option<Self> {
+    pub(crate) fn replacement_on_old_table(&self, names: KeyNames) -> Option<Self> {
         let cascades = matches!(self.on_update.as_deref(), Some("CASCADE" | "SET NULL"));
-        cascades.then(|| Self { on_delete: self.on_update.clone(), ..names.during(KeyStage::Retired, self) })
+        cascades
+            .then(|| Self { on_delete: self.on_update.clone(), ..names.with_temporary_name(KeyStage::Retired, self) })
     }
 
     /// For a key to its own table that `shadow` got only after its backfill: the statement that makes up for the cascades that the
     /// shadow table has missed. Those have left orphans. A cascade on update needs none, as InnoDB restricts it within one table.
-    pub(crate) fn missed_cascades(&self, shadow: &TableName) -> Option<String> {
+    pub(crate) fn missed_cascades_repair(&self, shadow: &TableName) -> Option<String> {
         let each = |text: &dyn Fn(String, String) -> String, between: &str| {
             let pairs = self.columns.iter().zip(&self.parent_columns);
             pairs.map(|(own, parent)| text(quote_name(own), quote_name(parent))).collect::<Vec<_>>().join(between)
@@ -181,7 +182,7 @@ fn cascades(key: &ForeignKey) -> [Option<ReferentialAction>; 2] {
 }
 
 /// The foreign keys that forbid the delete of a parent, both before and after the change.
-pub(super) fn restricting(table: &TableName, Values { before, after }: Values<'_>) -> Vec<Link> {
+pub(super) fn restricting_links(table: &TableName, Values { before, after }: Values<'_>) -> Vec<Link> {
     let restricts = |key: &&ForeignKey| cascades(key)[0].is_none();
     let stays = |key: &&ForeignKey| after.foreign_keys.iter().filter(restricts).any(|it| joins_alike(table, key, it));
     before.foreign_keys.iter().filter(restricts).filter(stays).map(|key| Link::of(table, before, key)).collect()
@@ -196,13 +197,19 @@ fn cascades_alone(table: &TableName, key: &ForeignKey, other: &Table) -> bool {
 }
 
 /// The parents from which a change lets rows cascade into its table for the first time.
-pub(in crate::plan) fn new_cascades(table: &TableName, Values { before, after }: Values<'_>) -> Vec<TableName> {
+pub(in crate::plan) fn newly_cascading_parents(
+    table: &TableName,
+    Values { before, after }: Values<'_>,
+) -> Vec<TableName> {
     let new = after.foreign_keys.iter().filter(|key| cascades_alone(table, key, before));
     new.map(|key| parent_of(table, key)).collect()
 }
 
 /// The new foreign keys that cascade. The original table gets them too, from the start, so that both tables change alike.
-pub(super) fn early(table: &TableName, Values { before, after }: Values<'_>) -> Result<Vec<Link>, String> {
+pub(super) fn new_cascading_links(
+    table: &TableName,
+    Values { before, after }: Values<'_>,
+) -> Result<Vec<Link>, String> {
     let is_kept = |id: &ColumnId| {
         before.column_by_id(*id).zip(after.column_by_id(*id)).is_some_and(|(old, new)| old.data_type == new.data_type)
     };
@@ -215,7 +222,7 @@ pub(super) fn early(table: &TableName, Values { before, after }: Values<'_>) -> 
         };
         let fits = key.columns.iter().all(is_kept) && before.keys.iter().any(leads);
         match fits && parent_of(table, key) != *table {
-            true => Ok(KeyNames::InOrder.during(KeyStage::Early, &Link::of(table, before, key))),
+            true => Ok(KeyNames::InOrder.with_temporary_name(KeyStage::Early, &Link::of(table, before, key))),
             false => Err(format!(
                 "The foreign key `{}` would cascade in only one of the two tables. Add its columns and an index on them in a \
                  migration of their own.",
@@ -228,7 +235,7 @@ pub(super) fn early(table: &TableName, Values { before, after }: Values<'_>) -> 
 
 /// Checks that writes to the parents change the old and the new table alike, and cannot fail on the old one alone. Such writes fire
 /// no trigger of the table, so nothing would notice. The error is a sentence on why the old table cannot be kept.
-pub(super) fn stay_in_step(
+pub(super) fn check_cascades_alike(
     table: &TableName,
     Values { before, after }: Values<'_>,
     together: &[&TableName],
@@ -303,13 +310,13 @@ pub(super) fn orphan_checks(table: &TableName, values: Values<'_>, checked: bool
         let (are_set, join, parent) = (are_set.join(" AND "), join.join(" AND "), link.parent.quoted());
         let condition = format!("{are_set} AND NOT EXISTS (SELECT 1 FROM {parent} AS galera_parent WHERE {join})");
         let what = format!("rows without a parent by the foreign key `{}`", link.name);
-        checks.push(rows_with(values.before, &link.columns[0], what, &condition));
+        checks.push(late_check_where(values.before, &link.columns[0], what, &condition));
     }
     checks
 }
 
 /// The foreign keys of a table's shadow. `together` are all tables of the swap.
-pub(super) fn of_shadow(
+pub(super) fn shadow_links(
     table: &TableName,
     values: Values<'_>,
     together: &[&TableName],
@@ -384,7 +391,7 @@ mod tests {
                 on_delete: None,
                 on_update: None,
             };
-            KeyNames::InOrder.during(KeyStage::Swap, &link).name
+            KeyNames::InOrder.with_temporary_name(KeyStage::Swap, &link).name
         });
         for (at, name) in temporary.iter().enumerate() {
             let mut mixed = names;
@@ -434,7 +441,7 @@ mod tests {
             (OWN_CASCADE, "FORCE", OWN_CASCADE, false),
             (OWN_CASCADE, "MODIFY id BIGINT, MODIFY a BIGINT", OWN_CASCADE, true),
         ] {
-            let links = of_shadow(&table(), key_change(old, clauses, new).values(), &[]).unwrap();
+            let links = shadow_links(&table(), key_change(old, clauses, new).values(), &[]).unwrap();
             assert_eq!(links[0].after_backfill, waits, "{old}; {clauses}; {new}");
         }
     }
@@ -442,7 +449,7 @@ mod tests {
     #[test]
     fn a_cascade_in_only_one_table_is_refused() {
         for new in ["", "(a) REFERENCES p (id) ON DELETE SET NULL", "(b) REFERENCES p (id) ON DELETE CASCADE"] {
-            let refusal = of_shadow(&table(), key_change(CASCADE, "FORCE", new).values(), &[]).unwrap_err();
+            let refusal = shadow_links(&table(), key_change(CASCADE, "FORCE", new).values(), &[]).unwrap_err();
             assert!(refusal.contains("would cascade in only one"), "{new}: {refusal}");
         }
     }
@@ -457,7 +464,7 @@ mod tests {
             ("FORCE", OWN_CASCADE, None),
         ] {
             assert_eq!(
-                early(&table(), key_change("", clauses, new).values()).ok().map(|links| links.len()),
+                new_cascading_links(&table(), key_change("", clauses, new).values()).ok().map(|links| links.len()),
                 keys,
                 "{new}"
             );
@@ -478,12 +485,12 @@ mod tests {
             (moves, widen, moves, false),
         ] {
             assert_eq!(
-                stay_in_step(&table(), key_change(old, clauses, new).values(), &[]).is_ok(),
+                check_cascades_alike(&table(), key_change(old, clauses, new).values(), &[]).is_ok(),
                 stays,
                 "{old}; {clauses}; {new}"
             );
         }
-        assert_eq!(stay_in_step(&table(), key_change(moves, widen, moves).values(), &[&table()]), Ok(()));
+        assert_eq!(check_cascades_alike(&table(), key_change(moves, widen, moves).values(), &[&table()]), Ok(()));
     }
 
     #[test]

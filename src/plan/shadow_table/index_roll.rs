@@ -8,10 +8,10 @@ use crate::plan::{Amount, Analysis, LateIndexes, PlannedStatement, ShadowTable, 
 use crate::reason_code::ReasonCode;
 
 /// No node leaves the rotation to save fewer seconds than this.
-const WORTH_A_ROLL: f64 = 10.0;
+const MIN_SECONDS_SAVED: f64 = 10.0;
 
 /// Gives the tables of one swap their late indexes. Returns the time of each, by the number of its statement.
-pub(in crate::plan) fn choose(
+pub(in crate::plan) fn assign_late_indexes(
     tables: &mut [ShadowTable],
     analyses: &[Analysis],
     situation: &Situation<'_>,
@@ -25,7 +25,7 @@ pub(in crate::plan) fn choose(
         let late = LateIndexes::of(table, values, tables);
         let (plain, rolled) = (time_with(None), time_with(late.as_ref()));
         let saved = analyses.iter().find(|it| it.index == table.statement).and_then(|it| it.methods.saved_index_roll);
-        if situation.may_roll_indexes() && saved.unwrap_or(rolled.to_compare + WORTH_A_ROLL < plain.to_compare) {
+        if situation.may_roll_indexes() && saved.unwrap_or(rolled.to_compare + MIN_SECONDS_SAVED < plain.to_compare) {
             times.insert(table.statement, rolled);
             tables[at].late_indexes = late;
         } else {
@@ -52,7 +52,7 @@ fn values_of<'a>(table: &ShadowTable, analyses: &'a [Analysis]) -> Option<Values
 }
 
 /// Puts the times into the statements' estimates, and says where nodes will leave the rotation.
-pub(in crate::plan) fn announce(times: &BTreeMap<usize, CopyTime>, statements: &mut [PlannedStatement]) {
+pub(in crate::plan) fn add_estimates_and_notes(times: &BTreeMap<usize, CopyTime>, statements: &mut [PlannedStatement]) {
     for statement in statements {
         let Some(time) = times.get(&statement.index) else { continue };
         (statement.estimate.total_seconds, statement.estimate.chunk_seconds) = (Some(time.total), time.backfill);

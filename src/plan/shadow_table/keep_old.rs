@@ -8,7 +8,7 @@ use crate::plan::facts::TableName;
 use crate::plan::{Destroyed, Execution, Method, PlannedStatement, Situation};
 use crate::reason_code::ReasonCode;
 
-pub(in crate::plan) fn swapped_back(swap: &RevertibleSwap) -> Reason {
+pub(in crate::plan) fn swap_back_reason(swap: &RevertibleSwap) -> Reason {
     let text = format!(
         "Run {} has kept the old table current. The rows are compared, and one RENAME swaps it back. No row is copied.",
         swap.id.run
@@ -16,7 +16,7 @@ pub(in crate::plan) fn swapped_back(swap: &RevertibleSwap) -> Reason {
     Reason::new(ReasonCode::SwapBack, text)
 }
 
-pub(in crate::plan) fn not_kept(why: &str) -> Reason {
+pub(in crate::plan) fn not_kept_reason(why: &str) -> Reason {
     Reason::new(
         "old-not-kept",
         format!("The old table is not kept, so `schema revert` would copy the rows back. {why}"),
@@ -32,7 +32,7 @@ pub(in crate::plan) fn withdraw_where_unsafe(statements: &mut [PlannedStatement]
         if let Execution::ShadowTable { shadow_tables } = &mut statements[at].execution {
             shadow_tables.iter_mut().for_each(|table| table.back = None);
         }
-        statements[at].reasons.push(not_kept(&why));
+        statements[at].reasons.push(not_kept_reason(&why));
     }
 }
 

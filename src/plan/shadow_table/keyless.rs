@@ -10,7 +10,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::row_sql::{RowSql, SOURCE};
+use super::row_sql::{RowSql, SOURCE_ALIAS};
 use crate::ddl::model::Column;
 use crate::ddl::rewrite::safe_conversions::stored;
 use crate::dml::Chunks;
@@ -23,9 +23,9 @@ const MOST_TIES: u64 = 5_000;
 /// With no more than these, no better index is looked for.
 const FEW_TIES: u64 = 100;
 
-const DIGEST: &str = "galera_schema_digest";
+const DIGEST_COLUMN: &str = "galera_schema_digest";
 /// The variable that holds the new key of a shadow table's row.
-const ID: &str = "galera_schema_id";
+const NEW_KEY_VARIABLE: &str = "galera_schema_id";
 
 /// The pieces of SQL by which the rows of both tables are counted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -50,8 +50,8 @@ struct Side {
 
 impl Side {
     fn of<'c>(table: &str, index: &str, columns: impl Iterator<Item = &'c Column>) -> Self {
-        let from = format!("{table} AS {SOURCE} FORCE INDEX ({})", quote_name(index));
-        Self { from, digest: digest(SOURCE, columns) }
+        let from = format!("{table} AS {SOURCE_ALIAS} FORCE INDEX ({})", quote_name(index));
+        Self { from, digest: digest(SOURCE_ALIAS, columns) }
     }
 }
 
@@ -76,27 +76,27 @@ impl Keyless {
     }
 
     pub(crate) fn create_claims(claims: &TableName) -> String {
-        format!("CREATE TABLE IF NOT EXISTS {} ({DIGEST} BINARY(32) PRIMARY KEY) ENGINE=InnoDB", claims.quoted())
+        format!("CREATE TABLE IF NOT EXISTS {} ({DIGEST_COLUMN} BINARY(32) PRIMARY KEY) ENGINE=InnoDB", claims.quoted())
     }
 
     /// For one transaction: claims the values of a range, and copies as many rows of each as the shadow table lacks.
     pub(super) fn insert_missing(&self, range: &str) -> Vec<String> {
         let Self { table: Side { from, digest }, shadow, claims, columns, insert } = self;
         let numbered = format!(
-            "SELECT {columns}, {digest} AS {DIGEST}, ROW_NUMBER() OVER (PARTITION BY {digest}) AS galera_schema_number \
+            "SELECT {columns}, {digest} AS {DIGEST_COLUMN}, ROW_NUMBER() OVER (PARTITION BY {digest}) AS galera_schema_number \
              FROM {from} WHERE {range}"
         );
         let counted = format!(
-            "SELECT {} AS {DIGEST}, COUNT(*) AS galera_schema_copies FROM {} WHERE {range} GROUP BY 1",
+            "SELECT {} AS {DIGEST_COLUMN}, COUNT(*) AS galera_schema_copies FROM {} WHERE {range} GROUP BY 1",
             shadow.digest, shadow.from
         );
         vec![
             format!("INSERT IGNORE INTO {claims} SELECT {digest} FROM {from} WHERE {range} FOR UPDATE"),
             format!(
-                "DELETE c FROM {from} STRAIGHT_JOIN {claims} AS c FORCE INDEX (PRIMARY) ON {DIGEST} = {digest} WHERE {range}"
+                "DELETE c FROM {from} STRAIGHT_JOIN {claims} AS c FORCE INDEX (PRIMARY) ON {DIGEST_COLUMN} = {digest} WHERE {range}"
             ),
             format!(
-                "{insert} FROM ({numbered}) AS {SOURCE} LEFT JOIN ({counted}) AS s USING ({DIGEST}) \
+                "{insert} FROM ({numbered}) AS {SOURCE_ALIAS} LEFT JOIN ({counted}) AS s USING ({DIGEST_COLUMN}) \
                  WHERE galera_schema_number > IFNULL(galera_schema_copies, 0)"
             ),
         ]
@@ -111,7 +111,7 @@ impl Keyless {
     }
 
     /// The row check for values of the index that too many rows of a range share.
-    pub(super) fn ties(parts: &Chunks, range: &str) -> LateCheck {
+    pub(super) fn too_many_ties_check(parts: &Chunks, range: &str) -> LateCheck {
         let key = Vec::from_iter(parts.key.iter().map(|column| quote_name(&column.name))).join(", ");
         let table = parts.table.quoted();
         LateCheck {
@@ -137,15 +137,24 @@ impl Keyless {
     }
 
     /// The statements of the triggers after INSERT, UPDATE and DELETE. `counter` is the new AUTO_INCREMENT column.
-    pub(super) fn mirrors(&self, sql: &RowSql<'_>, values: Values<'_>, counter: &Column, in_zone: &str) -> [String; 3] {
+    pub(super) fn mirror_bodies(
+        &self,
+        sql: &RowSql<'_>,
+        values: Values<'_>,
+        counter: &Column,
+        in_zone: &str,
+    ) -> [String; 3] {
         let Self { table, shadow, claims, .. } = self;
-        let (probe, counter) = (sql.probe(), quote_name(&counter.name));
+        let (probe, counter) = (sql.shadow_exists_probe(), quote_name(&counter.name));
         let declare = |row: &str| {
-            format!("DECLARE {DIGEST}_{row} BINARY(32) DEFAULT {};", digest(row, values.copied().map(|(old, _)| old)))
+            format!(
+                "DECLARE {DIGEST_COLUMN}_{row} BINARY(32) DEFAULT {};",
+                digest(row, values.copied().map(|(old, _)| old))
+            )
         };
         let claim = |row: &str| {
             format!(
-                "INSERT INTO {claims} VALUES ({DIGEST}_{row}); DELETE FROM {claims} WHERE {DIGEST} = {DIGEST}_{row};"
+                "INSERT INTO {claims} VALUES ({DIGEST_COLUMN}_{row}); DELETE FROM {claims} WHERE {DIGEST_COLUMN} = {DIGEST_COLUMN}_{row};"
             )
         };
         // Each tied row is compared for each changed one. Bytes are cheaper than digests, and stop at a difference.
@@ -153,20 +162,21 @@ impl Keyless {
             let key = sql.key.columns.iter().map(|(column, _)| same_value(column, row));
             let bytes = values.copied().map(|(old, new)| {
                 let column = if side == shadow { new } else { old };
-                format!("CAST({} AS BINARY) <=> CAST({} AS BINARY)", value(SOURCE, column), value(row, old))
+                format!("CAST({} AS BINARY) <=> CAST({} AS BINARY)", value(SOURCE_ALIAS, column), value(row, old))
             });
             format!("FROM {} WHERE {}", side.from, Vec::from_iter(key.chain(bytes)).join(" AND "))
         };
         let count = |row: &str, side: &Side| format!("(SELECT COUNT(*) {} LOCK IN SHARE MODE)", equal_to(row, side));
-        let find = format!("SET {ID} = (SELECT {counter} {} LIMIT 1 FOR UPDATE);", equal_to("OLD", shadow));
-        let found = format!("{counter} = {ID}");
-        let insert = sql.strictly(values, in_zone, &sql.insert_row("INSERT", "NEW"));
+        let find =
+            format!("SET {NEW_KEY_VARIABLE} = (SELECT {counter} {} LIMIT 1 FOR UPDATE);", equal_to("OLD", shadow));
+        let found = format!("{counter} = {NEW_KEY_VARIABLE}");
+        let insert = sql.write_with_lenient_retry(values, in_zone, &sql.insert_row("INSERT", "NEW"));
         // The server fires the trigger also for a row that it has left as it was, so only the counts show what happened.
         let update = format!(
             "IF {} > {} THEN {find} {} ELSEIF {} < {} THEN {insert} END IF;",
             count("OLD", shadow),
             count("OLD", table),
-            sql.strictly(values, in_zone, &sql.update_where(|_| true, &found)),
+            sql.write_with_lenient_retry(values, in_zone, &sql.update_where(|_| true, &found)),
             count("NEW", shadow),
             count("NEW", table)
         );
@@ -174,7 +184,7 @@ impl Keyless {
         [(&["NEW"][..], insert), (&["OLD", "NEW"], update), (&["OLD"], delete)].map(|(rows, write)| {
             let digests = Vec::from_iter(rows.iter().copied().map(declare)).join(" ");
             let claims = Vec::from_iter(rows.iter().copied().map(claim)).join(" ");
-            format!("{probe}; BEGIN DECLARE {ID} BIGINT UNSIGNED; {digests} {claims} {write} END;")
+            format!("{probe}; BEGIN DECLARE {NEW_KEY_VARIABLE} BIGINT UNSIGNED; {digests} {claims} {write} END;")
         })
     }
 }
@@ -183,7 +193,9 @@ impl Keyless {
 fn same_value(column: &Column, row: &str) -> String {
     let name = quote_name(&column.name);
     match column.nullable {
-        true => format!("({SOURCE}.{name} = {row}.{name} OR {SOURCE}.{name} IS NULL AND {row}.{name} IS NULL)"),
-        false => format!("{SOURCE}.{name} = {row}.{name}"),
+        true => {
+            format!("({SOURCE_ALIAS}.{name} = {row}.{name} OR {SOURCE_ALIAS}.{name} IS NULL AND {row}.{name} IS NULL)")
+        }
+        false => format!("{SOURCE_ALIAS}.{name} = {row}.{name}"),
     }
 }

@@ -44,7 +44,7 @@ impl LateIndexes {
             }
         }
         let key_columns = table.rows.parts.key.iter().filter_map(|it| values.before.column(&it.name));
-        let row_key = RowKey::by(&Vec::from_iter(key_columns.map(|column| column.id)), values, true)?.new_index;
+        let row_key = RowKey::of_columns(&Vec::from_iter(key_columns.map(|column| column.id)), values, true)?.new_index;
         let can_wait = |key: &Key| {
             let columns = Vec::from_iter(key.parts.iter().filter_map(|part| after.column_by_id(part.column)));
             let is_needed = columns.first().is_none_or(|first| needed.iter().any(|it| same_name(it, &first.name)));
@@ -72,7 +72,7 @@ impl LateIndexes {
         Vec::from_iter(self.names.iter().map(|name| format!("DROP KEY {}", quote_name(name)))).join(", ")
     }
 
-    pub(crate) fn build(&self, shadow: &TableName) -> String {
+    pub(crate) fn build_statement(&self, shadow: &TableName) -> String {
         format!("ALTER TABLE {} {}, ALGORITHM = NOCOPY", shadow.quoted(), self.clauses)
     }
 }

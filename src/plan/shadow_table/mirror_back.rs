@@ -2,7 +2,7 @@
 //! that the old table cannot hold is only counted, and ends the possibility to swap back.
 
 use super::ShadowTable;
-use super::row_sql::{FITS, RowSql, SOURCE};
+use super::row_sql::{FITS_VARIABLE, RowSql, SOURCE_ALIAS};
 use crate::ddl::handler::Handler;
 use crate::ddl::model::{BaseType, Column, Table};
 use crate::ddl::rewrite::safe_conversions::{conversion, is_bytes, is_text, stored};
@@ -12,28 +12,28 @@ use crate::plan::facts::TableName;
 use crate::server_error;
 use crate::sql::quote_name;
 
-const KEY_ERROR: &str = "galera_schema_key_error";
+const KEY_ERROR_VARIABLE: &str = "galera_schema_key_error";
 
 impl RowSql<'_> {
     /// The statements of the triggers after INSERT, UPDATE and DELETE. `values` lead from the table in use to the kept one.
-    pub(super) fn mirrors_back(
+    pub(super) fn mirror_back_bodies(
         &self,
         values: Values<'_>,
         is_untouched: &str,
         in_zone: &str,
         unfit: &TableName,
     ) -> Result<[String; 3], String> {
-        if let Some((live, _)) = self.key.columns.iter().find(|(live, old)| holds_more(old, live)) {
+        if let Some((live, _)) = self.key.columns.iter().find(|(live, old)| may_hold_lost_detail(old, live)) {
             return Err(format!("The key column `{}` may be spelt otherwise in the old table.", live.name));
         }
         let quietly = |handlers: &str, sql: &str| format!("BEGIN {handlers}{} {sql} END;", Handler::LeaveUndone);
         // Just before the swap back, the kept table enforces the foreign keys of both. Trying again would not help such a write.
         let note_key_errors = [server_error::ROW_IS_REFERENCED_2, server_error::NO_REFERENCED_ROW_2]
-            .map(|code| format!("{} ", Handler::NoteError { code, variable: KEY_ERROR }))
+            .map(|code| format!("{} ", Handler::NoteError { code, variable: KEY_ERROR_VARIABLE }))
             .concat();
         let fail = format!(
-            "IF {KEY_ERROR} IS NULL THEN SIGNAL SQLSTATE 'HY000' SET MYSQL_ERRNO = {}, MESSAGE_TEXT = 'The table is being reverted, \
-             and its old definition cannot hold this row; try again'; ELSE SIGNAL SQLSTATE '23000' SET MYSQL_ERRNO = {KEY_ERROR}, \
+            "IF {KEY_ERROR_VARIABLE} IS NULL THEN SIGNAL SQLSTATE 'HY000' SET MYSQL_ERRNO = {}, MESSAGE_TEXT = 'The table is being reverted, \
+             and its old definition cannot hold this row; try again'; ELSE SIGNAL SQLSTATE '23000' SET MYSQL_ERRNO = {KEY_ERROR_VARIABLE}, \
              MESSAGE_TEXT = 'A foreign key constraint fails'; END IF;",
             server_error::LOCK_WAIT_TIMEOUT,
         );
@@ -44,29 +44,39 @@ impl RowSql<'_> {
             quote_name(&unfit.table)
         );
         let body = |write: String, after_failure: &str| {
-            let (probe, write) = (self.probe(), quietly(&note_key_errors, &write));
+            let (probe, write) = (self.shadow_exists_probe(), quietly(&note_key_errors, &write));
             format!(
-                "BEGIN DECLARE {FITS} BOOL DEFAULT FALSE; DECLARE {KEY_ERROR} INT; {probe}; {write} IF NOT {FITS} THEN \
+                "BEGIN DECLARE {FITS_VARIABLE} BOOL DEFAULT FALSE; DECLARE {KEY_ERROR_VARIABLE} INT; {probe}; {write} IF NOT {FITS_VARIABLE} THEN \
                  {count}{after_failure} END IF; END;"
             )
         };
-        let check = match self.exact_row(values) {
-            Some(row) => format!("{in_zone}SELECT COUNT(*) INTO {FITS} {row};"),
-            None => format!("SET {FITS} = TRUE;"),
+        let check = match self.exact_row_from_clause(values) {
+            Some(row) => format!("{in_zone}SELECT COUNT(*) INTO {FITS_VARIABLE} {row};"),
+            None => format!("SET {FITS_VARIABLE} = TRUE;"),
         };
         let delete = format!("{in_zone}{};", self.delete_row());
         let update = format!("{} {check}", self.update_kept_row(values, in_zone));
         Ok([
-            body(format!("{} {check}", self.strictly(values, in_zone, &self.insert_row("INSERT", "NEW"))), ""),
+            body(
+                format!(
+                    "{} {check}",
+                    self.write_with_lenient_retry(values, in_zone, &self.insert_row("INSERT", "NEW"))
+                ),
+                "",
+            ),
             // A stale row would still follow its old parent's cascades, so it is removed.
-            body(format!("IF {is_untouched} THEN SET {FITS} = TRUE; ELSE {update} END IF;"), &quietly("", &delete)),
-            body(format!("{delete} SET {FITS} = TRUE;"), ""),
+            body(
+                format!("IF {is_untouched} THEN SET {FITS_VARIABLE} = TRUE; ELSE {update} END IF;"),
+                &quietly("", &delete),
+            ),
+            body(format!("{delete} SET {FITS_VARIABLE} = TRUE;"), ""),
         ])
     }
 
     /// A value that the change has cut or respelt stays whole in the kept table, until a client changes that column.
     fn update_kept_row(&self, values: Values<'_>, in_zone: &str) -> String {
-        let cut = Vec::from_iter(values.copied().filter(|(live, old)| holds_more(old, live)).map(|(live, _)| live));
+        let cut =
+            Vec::from_iter(values.copied().filter(|(live, old)| may_hold_lost_detail(old, live)).map(|(live, _)| live));
         let mut sql = String::new();
         for live in &cut {
             let [new, old] =
@@ -75,14 +85,14 @@ impl RowSql<'_> {
             sql +=
                 &format!("IF NOT (CAST({new} AS BINARY) <=> CAST({old} AS BINARY)) THEN {in_zone}{update}; END IF; ");
         }
-        sql + &self.strictly(values, in_zone, &self.update_row(|column| !cut.contains(&column)))
+        sql + &self.write_with_lenient_retry(values, in_zone, &self.update_row(|column| !cut.contains(&column)))
     }
 }
 
 impl ShadowTable {
     /// This kept table with a proof that converts its values as the change did. The other way would not give back the
     /// digits or the spelling that only the kept table still holds.
-    pub(crate) fn compared_with_kept(&self, live: &Table, kept: &Table) -> Self {
+    pub(crate) fn with_forward_proof(&self, live: &Table, kept: &Table) -> Self {
         let mut table = self.clone();
         let rows = &mut table.rows;
         let Some(proof) = &mut rows.proof else { return table };
@@ -90,9 +100,11 @@ impl ShadowTable {
         proof.sums.truncate(proof.sums.find(", BIT_AND(").unwrap_or(proof.sums.len()));
         rows.irregular.clear();
         rows.compared.retain(|name| {
-            let Some((live, kept)) = live.column(name).zip(kept.column(self.new_name(name))) else { return false };
+            let Some((live, kept)) = live.column(name).zip(kept.column(self.new_column_name(name))) else {
+                return false;
+            };
             let in_kept = format!("{}.{}", quote_name(&self.shadow().table), quote_name(&kept.name));
-            let in_live = stored(&live.data_type, &format!("{SOURCE}.{}", quote_name(name)));
+            let in_live = stored(&live.data_type, &format!("{SOURCE_ALIAS}.{}", quote_name(name)));
             let is_stored_by_clients = live.generated.is_none() && kept.generated.is_none();
             let expected = conversion(&kept.data_type, &live.data_type, &in_kept).filter(|_| is_stored_by_clients);
             proof.sums.extend(expected.iter().map(|it| format!(", BIT_AND(CRC32({}) <=> CRC32({in_live}))", it.value)));
@@ -103,7 +115,7 @@ impl ShadowTable {
 }
 
 /// Whether the kept column may hold digits or a spelling that its conversion to the live one has lost.
-fn holds_more(old: &Column, live: &Column) -> bool {
+fn may_hold_lost_detail(old: &Column, live: &Column) -> bool {
     let (from, to) = (&old.data_type, &live.data_type);
     let keeps_text = to.base == from.base || to.base != BaseType::Char && (is_text(&to.base) || is_bytes(&to.base));
     let has_other_members = !to.members.is_empty() && from.members.iter().any(|it| !to.members.contains(it));
@@ -127,7 +139,7 @@ mod tests {
             ("DATETIME(6)", "DATETIME", true),
             ("ENUM('a', 'b')", "ENUM('a', 'B')", true),
         ] {
-            assert_eq!(holds_more(&column(old), &column(live)), expected, "{old} to {live}");
+            assert_eq!(may_hold_lost_detail(&column(old), &column(live)), expected, "{old} to {live}");
         }
     }
 }

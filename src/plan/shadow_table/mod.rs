@@ -31,11 +31,11 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
 pub use foreign_keys::{KeyNames, KeyStage, Link, ShadowLink};
-pub(in crate::plan) use foreign_keys::{joins_alike, new_cascades, parent_of};
+pub(in crate::plan) use foreign_keys::{joins_alike, newly_cascading_parents, parent_of};
 pub use keyless::Keyless;
 pub use late_indexes::LateIndexes;
 pub use range_proof::RangeProof;
-pub(in crate::plan) use row_key::variety;
+pub(in crate::plan) use row_key::cardinality_rank;
 pub use row_variables::with_row_variables;
 pub use rows::{Mirror, RowCopy};
 pub use step::AlterStep;
@@ -103,8 +103,8 @@ impl ShadowTable {
     }
 
     /// For each table of [`Self::of`], the shadow table that would swap it back. The error is a sentence on why there is none.
-    pub(crate) fn back_of(steps: &[(usize, &AlterStep)]) -> Result<Vec<Self>, String> {
-        Self::for_each_table(steps, TableChange::way_back)
+    pub(crate) fn for_swap_back(steps: &[(usize, &AlterStep)]) -> Result<Vec<Self>, String> {
+        Self::for_each_table(steps, TableChange::swap_back_table)
     }
 
     fn for_each_table<'s>(
@@ -128,7 +128,7 @@ impl ShadowTable {
     pub(crate) fn connected(tables: &[Self], graph: &TableGraph) -> BTreeSet<TableName> {
         let children: BTreeSet<TableName> = tables.iter().flat_map(|table| table.children.clone()).collect();
         let changed = tables.iter().map(|table| table.table.clone()).chain(children.clone()).collect();
-        &graph.named_by_rename(&changed) | &children
+        &graph.tables_rename_must_name(&changed) | &children
     }
 
     /// Whether the shadow table is the old table of an earlier swap, and so needs no backfill.
@@ -165,23 +165,23 @@ impl ShadowTable {
         shadow_name(&self.table, &self.tag, "_draft")
     }
 
-    /// Where the original is kept: an empty table that the swap renames to [`Self::old`]. The draft's name is free by then.
+    /// Where the original is kept: an empty table that the swap renames to [`Self::swap_evidence_table`]. The draft's name is free by then.
     pub(crate) fn swap_marker(&self) -> TableName {
         self.draft()
     }
 
-    /// For a kept table, which has no draft: the name of [`Self::unfit`] once a swap back has begun.
-    pub(crate) fn closed_log(&self) -> TableName {
+    /// For a kept table, which has no draft: the name of [`Self::unfit_log`] once a swap back has begun.
+    pub(crate) fn closed_unfit_log(&self) -> TableName {
         self.draft()
     }
 
-    /// After a swap back, when [`Self::closed_log`] is gone: a large replaced table that waits for `schema purge`.
+    /// After a swap back, when [`Self::closed_unfit_log`] is gone: a large replaced table that waits for `schema purge`.
     pub(crate) fn awaiting_purge(&self) -> TableName {
-        self.closed_log()
+        self.closed_unfit_log()
     }
 
     /// Where the original table stays if somebody has changed it in the moment of the swap. No run drops it.
-    pub(crate) fn rescued(&self) -> TableName {
+    pub(crate) fn rescue_table(&self) -> TableName {
         TableName::new(&self.table.database, format!("galera_schema_rescued_{}", self.tag))
     }
 
@@ -199,7 +199,7 @@ impl ShadowTable {
 
     /// The helper table of a [`Keyless`] copy.
     pub(crate) fn claims(&self) -> Option<TableName> {
-        self.rows.keyless.is_some().then(|| shadow_name(&self.table, &self.tag, CLAIMS))
+        self.rows.keyless.is_some().then(|| shadow_name(&self.table, &self.tag, CLAIMS_SUFFIX))
     }
 
     /// The statement that has InnoDB sample the shadow table. With another `use_stat_tables` it may read every row.
@@ -208,33 +208,33 @@ impl ShadowTable {
     }
 
     /// A name that no table has.
-    pub(crate) fn absent(&self) -> TableName {
+    pub(crate) fn nonexistent_table(&self) -> TableName {
         shadow_name(&self.table, &self.tag, "_absent")
     }
 
     /// For a kept table: the table that gets a row for each write that the kept one cannot hold.
-    pub(crate) fn unfit(&self) -> TableName {
-        shadow_name(&self.table, &self.tag, UNFIT)
+    pub(crate) fn unfit_log(&self) -> TableName {
+        shadow_name(&self.table, &self.tag, UNFIT_SUFFIX)
     }
 
     /// The table whose existence shows that the swap has happened: the renamed original, or an empty marker if the original is kept.
-    pub(crate) fn old(&self) -> TableName {
+    pub(crate) fn swap_evidence_table(&self) -> TableName {
         TableName::new(&self.table.database, format!("{OLD_TABLE_PREFIX}{}", self.tag))
     }
 
     /// The original table's name after the swap.
-    pub(crate) fn retired(&self) -> TableName {
-        self.back.as_ref().map_or_else(|| self.old(), |back| back.shadow())
+    pub(crate) fn original_after_swap(&self) -> TableName {
+        self.back.as_ref().map_or_else(|| self.swap_evidence_table(), |back| back.shadow())
     }
 
     /// The name that a column of the original table has in the shadow table.
-    pub(crate) fn new_name<'n>(&'n self, column: &'n str) -> &'n str {
+    pub(crate) fn new_column_name<'n>(&'n self, column: &'n str) -> &'n str {
         self.renamed.iter().find(|(old, _)| same_name(old, column)).map_or(column, |(_, new)| new)
     }
 }
 
-const UNFIT: &str = "_unfit";
-const CLAIMS: &str = "_claims";
+const UNFIT_SUFFIX: &str = "_unfit";
+const CLAIMS_SUFFIX: &str = "_claims";
 
 fn shadow_name(table: &TableName, tag: &str, ending: &str) -> TableName {
     TableName::new(&table.database, format!("{SHADOW_TABLE_PREFIX}{tag}{ending}"))
@@ -285,23 +285,28 @@ impl<'s> TableChange<'s> {
         let tag = self.tag(number);
         let draft = shadow_name(self.table, &tag, "_draft");
         let alters = self.steps.iter().filter_map(|step| step.statement_on(&draft)).collect();
-        Ok(ShadowTable { alters, ..self.described(tag, self.values, together)? })
+        Ok(ShadowTable { alters, ..self.build_shadow_table(tag, self.values, together)? })
     }
 
     /// The change in the other direction, whose shadow table is the original table.
-    fn way_back(&self, number: usize, together: &[&TableName]) -> Result<ShadowTable, String> {
-        foreign_keys::stay_in_step(self.table, self.values, together)?;
+    fn swap_back_table(&self, number: usize, together: &[&TableName]) -> Result<ShadowTable, String> {
+        foreign_keys::check_cascades_alike(self.table, self.values, together)?;
         let Values { before, after } = self.values;
         // Objects are found by the tag in their names, so this one must not contain the tag of the change itself.
         let tag = format!("{SWAP_BACK_TAG}{number}_{}", short_digest(&self.tag(number)));
-        self.described(tag, Values { before: after, after: before }, together)
+        self.build_shadow_table(tag, Values { before: after, after: before }, together)
     }
 
     fn tag(&self, number: usize) -> String {
         format!("{number}_{}", short_digest(&format!("{} {}", self.table, self.statement)))
     }
 
-    fn described(&self, tag: String, values: Values<'_>, together: &[&TableName]) -> Result<ShadowTable, String> {
+    fn build_shadow_table(
+        &self,
+        tag: String,
+        values: Values<'_>,
+        together: &[&TableName],
+    ) -> Result<ShadowTable, String> {
         let Values { before, after } = values;
         let renamed = values.pairs().filter(|(old, new)| old.name != new.name);
         Ok(ShadowTable {
@@ -309,10 +314,10 @@ impl<'s> TableChange<'s> {
             statement: self.statement,
             alters: Vec::new(),
             shape: shape(after),
-            foreign_keys: foreign_keys::of_shadow(self.table, values, together)?,
+            foreign_keys: foreign_keys::shadow_links(self.table, values, together)?,
             key_names: KeyNames::InOrder,
-            restricting: foreign_keys::restricting(self.table, values),
-            early: foreign_keys::early(self.table, values)?,
+            restricting: foreign_keys::restricting_links(self.table, values),
+            early: foreign_keys::new_cascading_links(self.table, values)?,
             with_implicit_index: foreign_keys::with_implicit_index(self.table, values),
             renamed: renamed.map(|(old, new)| (old.name.clone(), new.name.clone())).collect(),
             children: Vec::new(),

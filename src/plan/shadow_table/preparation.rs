@@ -7,21 +7,21 @@ use std::cell::LazyCell;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use super::variety;
+use super::cardinality_rank;
 use crate::ddl::ast::{AlterTable, Body, Operation};
 use crate::ddl::model::{BaseType, Catalog, Column, Key, Table};
 use crate::ddl::parse;
 use crate::dml::key_kind;
 use crate::migration::Unreadable;
-use crate::plan::rewrite::replacing;
+use crate::plan::rewrite::merge_replacements;
 use crate::plan::{Analyses, Analysis, Analyzer, Keeping, Method, Situation, Strategy, Values, build};
 use crate::sql::{TableName, quote_name};
 
-const HELPER: &str = "`galera_schema_row_key`";
+const HELPER_INDEX: &str = "`galera_schema_row_key`";
 
 impl Analyzer<'_> {
     /// The rewritten migration and the schema that it leaves, if fewer of its statements are refused.
-    pub(in crate::plan) fn for_a_copy(
+    pub(in crate::plan) fn rewrite_for_copy(
         &self,
         analyses: &Analyses,
         before: &Catalog,
@@ -43,14 +43,14 @@ impl Analyzer<'_> {
             }
         }
         if !whole.is_empty() {
-            let mut texts = replacing(&analyses.statements, BTreeMap::new());
+            let mut texts = merge_replacements(&analyses.statements, BTreeMap::new());
             texts.retain(|written, _| !whole.contains(written));
             rewritten = Some(analyze(texts)?);
         }
         let so_far = &rewritten.as_ref().map_or(analyses, |(all, _)| all).statements;
-        let instead = instead(so_far, situation);
+        let instead = replacement_statements(so_far, situation);
         if !instead.is_empty() {
-            rewritten = Some(analyze(replacing(so_far, instead))?);
+            rewritten = Some(analyze(merge_replacements(so_far, instead))?);
         }
         Ok(rewritten.filter(|(all, _)| {
             if !all.statements.iter().all(Analysis::fits) {
@@ -59,18 +59,18 @@ impl Analyzer<'_> {
             let (refused, before) =
                 (build(all.statements.clone(), situation).refused().count(), planned.refused().count());
             // Of two refusals, that for a small counter says what to do.
-            refused < before || before > 0 && all.statements.iter().any(|it| it.lacks_ids(situation).is_some())
+            refused < before || before > 0 && all.statements.iter().any(|it| it.why_ids_overflow(situation).is_some())
         }))
     }
 }
 
 fn numbers_keyless_rows(analysis: &Analysis) -> bool {
     let (Some(before), Some(after)) = (&analysis.before, &analysis.after) else { return false };
-    before.clustered_key().is_none() && Values { before, after }.new_counter().is_some()
+    before.clustered_key().is_none() && Values { before, after }.new_auto_increment().is_some()
 }
 
 /// The statements that run in the place of others, by their numbers.
-fn instead(analyses: &[Analysis], situation: &Situation<'_>) -> BTreeMap<usize, Vec<String>> {
+fn replacement_statements(analyses: &[Analysis], situation: &Situation<'_>) -> BTreeMap<usize, Vec<String>> {
     let mut found = BTreeMap::new();
     let planned = LazyCell::new(|| build(analyses.to_vec(), situation).statements);
     for (at, analysis) in analyses.iter().enumerate() {
@@ -89,8 +89,8 @@ fn instead(analyses: &[Analysis], situation: &Situation<'_>) -> BTreeMap<usize, 
         let Body::AlterTable(alter) = parse(&analysis.source.sql, analysis.dialect).body else { continue };
         let change = Change { analysis, alter: &alter, before, after };
         let texts = match (is_renamed, loses_key) {
-            (true, _) => change.rename_apart(),
-            (_, true) => change.with_helper(analyses.get(at + 1)),
+            (true, _) => change.split_off_rename(),
+            (_, true) => change.with_helper_index(analyses.get(at + 1)),
             _ if numbers_keyless_rows(analysis) => change.with_first_index(),
             _ => change.with_index_on_new_key(),
         };
@@ -109,7 +109,7 @@ struct Change<'a> {
 type Texts = Vec<(usize, Vec<String>)>;
 
 impl Change<'_> {
-    fn rename_apart(&self) -> Option<Texts> {
+    fn split_off_rename(&self) -> Option<Texts> {
         let (sql, clauses) = (&self.analysis.source.sql, &self.alter.clauses);
         let span = clauses.iter().find(|it| matches!(it.operation, Operation::RenameTable(_)))?.span.range();
         let (head, tail) = (&sql[..span.start], &sql[span.end..]);
@@ -129,10 +129,11 @@ impl Change<'_> {
         };
         let kept = Values { before: self.before, after: self.after }.pairs().map(|(old, _)| old);
         let mut columns = Vec::from_iter(kept.filter(can_index));
-        columns.sort_by_key(|column| Reverse(variety(column)));
+        columns.sort_by_key(|column| Reverse(cardinality_rank(column)));
         let names = columns.iter().take(3).map(|it| quote_name(&it.name)).reduce(|all, one| format!("{all}, {one}"))?;
         let alter = format!("ALTER TABLE {}", name_of(self.before));
-        let (add, drop) = (format!("{alter} ADD KEY {HELPER} ({names})"), format!("{alter} DROP KEY {HELPER}"));
+        let (add, drop) =
+            (format!("{alter} ADD KEY {HELPER_INDEX} ({names})"), format!("{alter} DROP KEY {HELPER_INDEX}"));
         Some(vec![(self.analysis.index, vec![add, self.analysis.source.sql.clone(), drop])])
     }
 
@@ -140,18 +141,21 @@ impl Change<'_> {
     fn with_index_on_new_key(&self) -> Option<Texts> {
         let (head, clauses) = self.analysis.source.sql.split_at(self.alter.clauses.first()?.span.start as usize);
         let columns = columns_in(self.before, self.after.primary_key()?)?;
-        let add = format!("ALTER TABLE {} ADD KEY {HELPER} ({columns})", name_of(self.before));
-        Some(vec![(self.analysis.index, vec![add, format!("{head}DROP KEY {HELPER}, {clauses}")])])
+        let add = format!("ALTER TABLE {} ADD KEY {HELPER_INDEX} ({columns})", name_of(self.before));
+        Some(vec![(self.analysis.index, vec![add, format!("{head}DROP KEY {HELPER_INDEX}, {clauses}")])])
     }
 
     /// `next` may add the new primary key.
-    fn with_helper(&self, next: Option<&Analysis>) -> Option<Texts> {
+    fn with_helper_index(&self, next: Option<&Analysis>) -> Option<Texts> {
         let (index, alter) = (self.analysis.index, format!("ALTER TABLE {}", name_of(self.before)));
         let (head, clauses) = self.analysis.source.sql.split_at(self.alter.clauses.first()?.span.start as usize);
-        let drop = format!("DROP KEY {HELPER}");
+        let drop = format!("DROP KEY {HELPER_INDEX}");
         Some(match (columns_in(self.after, self.before.primary_key()?), self.after.primary_key()) {
             (Some(old), Some(_)) => {
-                vec![(index, vec![format!("{head}ADD KEY {HELPER} ({old}), {clauses}"), format!("{alter} {drop}")])]
+                vec![(
+                    index,
+                    vec![format!("{head}ADD KEY {HELPER_INDEX} ({old}), {clauses}"), format!("{alter} {drop}")],
+                )]
             }
             // The old key's columns go, so the original table needs an index on the new ones.
             (None, Some(_)) => self.with_index_on_new_key()?,
@@ -159,7 +163,7 @@ impl Change<'_> {
                 let next = next.filter(|next| next.effect.names == self.analysis.effect.names)?;
                 next.after.as_ref()?.primary_key()?;
                 vec![
-                    (index, vec![format!("{head}ADD UNIQUE KEY {HELPER} ({}), {clauses}", old?)]),
+                    (index, vec![format!("{head}ADD UNIQUE KEY {HELPER_INDEX} ({}), {clauses}", old?)]),
                     (next.index, vec![next.source.sql.clone(), format!("{alter} {drop}")]),
                 ]
             }

@@ -45,7 +45,7 @@ impl RangeProof {
     ) -> String {
         let parts = &table.rows.parts;
         let range = parts.open_range(parts.shown.as_deref(), after, end);
-        let literals = key.literals_of(&format!("{}.", quote_name(&key.table.table)));
+        let literals = key.trigger_key_literals_sql(&format!("{}.", quote_name(&key.table.table)));
         // Each sum of a single equal row is 1.
         format!(
             "SELECT {literals} FROM {} WHERE {range} GROUP BY {literals} HAVING LEAST({}) = 1",

@@ -5,7 +5,7 @@ use crate::plan::method::rejected_writes::WRITES_REJECTED;
 use crate::plan::{Analysis, Method, Situation};
 use crate::reason_code::ReasonCode;
 
-pub(in crate::plan) fn why(analysis: &Analysis, situation: &Situation<'_>) -> Option<Reason> {
+pub(in crate::plan) fn reason_to_prefer_copy(analysis: &Analysis, situation: &Situation<'_>) -> Option<Reason> {
     let (rolling, saved) = (&analysis.methods.rolling, analysis.methods.saved_method);
     if saved == Some(Method::Rsu) || saved.is_none() && analysis.methods.is_watched && situation.against_roll.is_none()
     {

@@ -40,16 +40,18 @@ impl<'t> RowKey<'t> {
         };
         // Certification compares unique keys, so the shadow table needs one that a client's write and a chunk fill alike.
         let is_certified = unique_in(after).next().is_some();
-        let found = unique_in(before).chain(unique_in(after)).find_map(|ids| Self::by(&ids, values, in_utc));
-        match (found, values.new_counter()) {
+        let found = unique_in(before).chain(unique_in(after)).find_map(|ids| Self::of_columns(&ids, values, in_utc));
+        match (found, values.new_auto_increment()) {
             (Some(key), _) if is_certified => Ok(key),
-            (_, Some(counter)) if after.clustered_key().is_some() => Self::not_unique(values, counter, in_utc, ties),
+            (_, Some(counter)) if after.clustered_key().is_some() => {
+                Self::of_non_unique_index(values, counter, in_utc, ties)
+            }
             _ => Err("No unique key of NOT NULL columns finds a row in both the old and the new table.".to_owned()),
         }
     }
 
     /// The columns of the ordinary index that tells rows apart best: by its `ties`, or else by its types.
-    fn not_unique(values: Values<'t>, counter: &'t Column, in_utc: bool, ties: &Ties) -> Result<Self, String> {
+    fn of_non_unique_index(values: Values<'t>, counter: &'t Column, in_utc: bool, ties: &Ties) -> Result<Self, String> {
         if let Some((old, _)) = values.changed().find(|(old, new)| old != new) {
             let name = &old.name;
             return Err(format!("The table gets its first unique key. Change `{name}` in a later migration."));
@@ -58,14 +60,14 @@ impl<'t> RowKey<'t> {
         for index in &values.before.keys {
             let ascending = index.parts.iter().take_while(|part| !part.descending);
             let ids = Vec::from_iter(ascending.map(|part| part.column));
-            keys.extend((1..=ids.len()).filter_map(|length| Self::by(&ids[..length], values, in_utc)));
+            keys.extend((1..=ids.len()).filter_map(|length| Self::of_columns(&ids[..length], values, in_utc)));
         }
         keys.retain(|key| key.in_shadow().is_some() && key.columns.iter().all(|(old, _)| old.generated.is_none()));
         let best = keys.into_iter().max_by_key(|key| {
             let names = Vec::from_iter(key.chunks_by.iter().map(|column| column.name.clone()));
             (
                 Reverse(ties.get(&names).copied().unwrap_or(0)),
-                key.columns.iter().map(|(old, _)| variety(old)).sum::<u32>(),
+                key.columns.iter().map(|(old, _)| cardinality_rank(old)).sum::<u32>(),
             )
         });
         let best = best.ok_or("The table has no index by which a row can be found. Add an ordinary one first.")?;
@@ -73,7 +75,7 @@ impl<'t> RowKey<'t> {
     }
 
     /// The key of these columns, if both tables have an index on them, and chunks can follow it.
-    pub(super) fn by(ids: &[ColumnId], values: Values<'t>, in_utc: bool) -> Option<Self> {
+    pub(super) fn of_columns(ids: &[ColumnId], values: Values<'t>, in_utc: bool) -> Option<Self> {
         let Values { before, after } = values;
         let leading = |key: &Key| {
             let parts = key.parts.get(..ids.len())?;
@@ -87,7 +89,7 @@ impl<'t> RowKey<'t> {
         let (mut columns, mut chunks_by) = (Vec::new(), Vec::new());
         for part in &index.parts[..ids.len()] {
             let (old, new) = before.column_by_id(part.column).zip(after.column_by_id(part.column))?;
-            comparable(&old.data_type, &new.data_type, "c")?;
+            index_lookup_value(&old.data_type, &new.data_type, "c")?;
             // The backfill prints a TIMESTAMP in UTC, which has no hour that comes twice.
             let is_timestamp = old.data_type.base == BaseType::Timestamp;
             let kind = if is_timestamp && in_utc { KeyKind::Quoted } else { key_kind(&old.data_type)? };
@@ -130,7 +132,7 @@ impl<'t> RowKey<'t> {
 }
 
 /// How many different values a column of this type tends to have, as a rank.
-pub(in crate::plan) fn variety(column: &Column) -> u32 {
+pub(in crate::plan) fn cardinality_rank(column: &Column) -> u32 {
     use BaseType as T;
     match column.data_type.base {
         T::DateTime | T::Timestamp | T::Uuid => 4,
@@ -141,7 +143,7 @@ pub(in crate::plan) fn variety(column: &Column) -> u32 {
 }
 
 /// An old key value in a form that finds its row through the index of the new column; `None` where no such form is known.
-pub(super) fn comparable(old: &ColumnType, new: &ColumnType, value: &str) -> Option<String> {
+pub(super) fn index_lookup_value(old: &ColumnType, new: &ColumnType, value: &str) -> Option<String> {
     use BaseType as T;
     let is_exact = |base: &T| base.is_integer() || *base == T::Decimal;
     let is_words = |base: &T| is_text(base) || *base == T::Enum;
@@ -232,7 +234,7 @@ mod tests {
             ("BINARY(16)", "UUID", Some("CAST(c AS uuid)")),
             ("INT", "INET4", None),
         ] {
-            assert_eq!(comparable(&data_type(old), &data_type(new), "c").as_deref(), value, "{old} to {new}");
+            assert_eq!(index_lookup_value(&data_type(old), &data_type(new), "c").as_deref(), value, "{old} to {new}");
         }
     }
 }

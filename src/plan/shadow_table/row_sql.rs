@@ -1,21 +1,21 @@
 //! The statements that write one row of a table into its shadow table, and the mirror triggers that are made of them.
 
 use super::range_proof::RangeProof;
-use super::row_key::{RowKey, Ties, comparable};
+use super::row_key::{RowKey, Ties, index_lookup_value};
 use crate::ddl::handler::Handler;
 use crate::ddl::is_computed_in_zone;
 use crate::ddl::model::{BaseType, Column, ColumnDefault, Table};
 use crate::ddl::rewrite::safe_conversions::{conversion, is_bytes, is_text, stored};
 use crate::plan::facts::TableName;
-use crate::plan::{OWN_SESSION, Values};
+use crate::plan::{OWN_SESSION_VARIABLE, Values};
 use crate::sql::quote_name;
 
 /// The alias of the original table in the backfill.
-pub(super) const SOURCE: &str = "t";
+pub(super) const SOURCE_ALIAS: &str = "t";
 /// The variable in which a trigger notes that the shadow table holds a row exactly.
-pub(super) const FITS: &str = "galera_schema_fits";
+pub(super) const FITS_VARIABLE: &str = "galera_schema_fits";
 /// Without strict mode, for a write that has failed under it.
-const LENIENTLY: &str = "SET STATEMENT sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES'";
+const NON_STRICT_PREFIX: &str = "SET STATEMENT sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES'";
 
 /// A shadow table's column that the backfill and the triggers list in their INSERTs. The server fills all others.
 enum Target<'t> {
@@ -91,7 +91,7 @@ impl<'t> RowSql<'t> {
 
     /// The backfill up to its FROM.
     pub(super) fn insert_selected(&self) -> String {
-        format!("{} SELECT {}", self.insert("INSERT"), self.values(SOURCE).join(", "))
+        format!("{} SELECT {}", self.insert("INSERT"), self.values(SOURCE_ALIAS).join(", "))
     }
 
     fn values(&self, row: &str) -> Vec<String> {
@@ -104,7 +104,8 @@ impl<'t> RowSql<'t> {
 
     pub(super) fn same_row(&self, row: &str) -> String {
         let equal = self.key.columns.iter().filter_map(|(old, new)| {
-            let value = comparable(&old.data_type, &new.data_type, &format!("{row}.{}", quote_name(&old.name)))?;
+            let value =
+                index_lookup_value(&old.data_type, &new.data_type, &format!("{row}.{}", quote_name(&old.name)))?;
             Some(format!("{}.{} = {value}", self.shadow, quote_name(&new.name)))
         });
         equal.collect::<Vec<_>>().join(" AND ")
@@ -115,7 +116,7 @@ impl<'t> RowSql<'t> {
         let in_shadow = |column: &Column| format!("{}.{}", self.shadow, quote_name(&column.name));
         let mut sums = format!("COUNT(*), COUNT({})", in_shadow(self.key.columns[0].1));
         for (old, new) in values.compared() {
-            let column = format!("{SOURCE}.{}", quote_name(&old.name));
+            let column = format!("{SOURCE_ALIAS}.{}", quote_name(&old.name));
             let expected = conversion(&old.data_type, &new.data_type, &column).map_or(column, |it| it.value);
             sums += &format!(", BIT_AND(CRC32({expected}) <=> CRC32({}))", stored(&new.data_type, &in_shadow(new)));
         }
@@ -123,7 +124,7 @@ impl<'t> RowSql<'t> {
         let index = quote_name(&self.key.new_index.name);
         RangeProof {
             sums,
-            from: format!("{from} LEFT JOIN {} FORCE INDEX ({index}) ON {}", self.shadow, self.same_row(SOURCE)),
+            from: format!("{from} LEFT JOIN {} FORCE INDEX ({index}) ON {}", self.shadow, self.same_row(SOURCE_ALIAS)),
             shadow_key: self.key.in_shadow(),
             keys_cascade: self.key.is_moved_by_cascades(values.before) || self.key.is_moved_by_cascades(values.after),
         }
@@ -131,22 +132,23 @@ impl<'t> RowSql<'t> {
 
     /// The condition that an UPDATE has left the row as it was. The server fires the trigger also then, with values in NEW that it
     /// has not stored: those that UPDATE IGNORE has skipped, and the ON UPDATE time of a row in which nothing else changes.
-    pub(super) fn is_untouched(&self, name: &TableName, table: &Table) -> String {
-        let by_key = self.key.columns.iter().map(|(old, _)| format!("{SOURCE}.{0} = OLD.{0}", quote_name(&old.name)));
+    pub(super) fn untouched_condition(&self, name: &TableName, table: &Table) -> String {
+        let by_key =
+            self.key.columns.iter().map(|(old, _)| format!("{SOURCE_ALIAS}.{0} = OLD.{0}", quote_name(&old.name)));
         let unchanged = table.columns.iter().filter(|column| column.generated.is_none()).map(|column| {
             let name = quote_name(&column.name);
             // Compare bytes: a collation may treat different strings as equal.
             match is_text(&column.data_type.base) || matches!(column.data_type.base, BaseType::Enum | BaseType::Set) {
-                true => format!("CAST({SOURCE}.{name} AS BINARY) <=> CAST(OLD.{name} AS BINARY)"),
+                true => format!("CAST({SOURCE_ALIAS}.{name} AS BINARY) <=> CAST(OLD.{name} AS BINARY)"),
                 // `<=>` can drop the fraction of a TIMESTAMP in OLD (10.11.19).
                 false => {
-                    format!("IFNULL({SOURCE}.{name} = OLD.{name}, {SOURCE}.{name} IS NULL AND OLD.{name} IS NULL)")
+                    format!("IFNULL({SOURCE_ALIAS}.{name} = OLD.{name}, {SOURCE_ALIAS}.{name} IS NULL AND OLD.{name} IS NULL)")
                 }
             }
         });
         let (table, index) = (quote_name(&name.table), quote_name(&self.key.index.name));
         let all = by_key.chain(unchanged).collect::<Vec<_>>().join(" AND ");
-        format!("EXISTS (SELECT 1 FROM {table} AS {SOURCE} USE INDEX ({index}) WHERE {all} LOCK IN SHARE MODE)")
+        format!("EXISTS (SELECT 1 FROM {table} AS {SOURCE_ALIAS} USE INDEX ({index}) WHERE {all} LOCK IN SHARE MODE)")
     }
 
     pub(super) fn insert_row(&self, verb: &str, row: &str) -> String {
@@ -174,13 +176,13 @@ impl<'t> RowSql<'t> {
     }
 
     /// The statement that fails with error 1146, and so ends the trigger, while the shadow table is missing.
-    pub(super) fn probe(&self) -> String {
+    pub(super) fn shadow_exists_probe(&self) -> String {
         format!("DO (SELECT 1 FROM {} LIMIT 0)", self.shadow)
     }
 
     /// The FROM clause that finds NEW in the shadow table only if its changed columns were stored exactly; `None` if no
     /// column changes. The server alters some values without an error, such as a third decimal, or `'007'` in a number.
-    pub(super) fn exact_row(&self, values: Values<'_>) -> Option<String> {
+    pub(super) fn exact_row_from_clause(&self, values: Values<'_>) -> Option<String> {
         let storage = |it: &Column| (it.data_type.clone(), it.nullable, it.auto_increment, it.generated.is_some());
         let mut conditions = String::new();
         for (live, mirrored) in values.pairs() {
@@ -197,35 +199,38 @@ impl<'t> RowSql<'t> {
 
     /// A write that is strict about the columns that change, and about no others. If a value fails it, it is repeated
     /// without strict mode, and the error stands only if a changed column has not stored its value exactly.
-    pub(super) fn strictly(&self, values: Values<'_>, in_zone: &str, write: &str) -> String {
+    pub(super) fn write_with_lenient_retry(&self, values: Values<'_>, in_zone: &str, write: &str) -> String {
         if !needs_lenient_retry(values) {
             return format!("{in_zone}{write};");
         }
         let zone = in_zone.strip_prefix("SET STATEMENT").map_or_else(|| " FOR ".to_owned(), |zone| format!(",{zone}"));
-        let check = self.exact_row(values).map_or_else(String::new, |row| {
-            format!("{in_zone}SELECT COUNT(*) INTO {FITS} {row}; IF NOT {FITS} THEN RESIGNAL; END IF; ")
+        let check = self.exact_row_from_clause(values).map_or_else(String::new, |row| {
+            format!(
+                "{in_zone}SELECT COUNT(*) INTO {FITS_VARIABLE} {row}; IF NOT {FITS_VARIABLE} THEN RESIGNAL; END IF; "
+            )
         });
         let pass_on = Handler::PassOn { conditions: "SQLSTATE '23000', 1146, 1205" };
-        let (assignment, then) = (&format!("{FITS} = FALSE"), format!("{LENIENTLY}{zone}{write}; {check}"));
+        let (assignment, then) =
+            (&format!("{FITS_VARIABLE} = FALSE"), format!("{NON_STRICT_PREFIX}{zone}{write}; {check}"));
         let retry = Handler::AnyError { assignment, then: then.trim_end() };
-        format!("BEGIN DECLARE {FITS} BOOL; {pass_on} {retry} {in_zone}{write}; END;")
+        format!("BEGIN DECLARE {FITS_VARIABLE} BOOL; {pass_on} {retry} {in_zone}{write}; END;")
     }
 
     /// The statements of the triggers after INSERT, UPDATE and DELETE. `in_zone` makes one convert in the migration's time zone.
-    pub(super) fn mirrors(&self, values: Values<'_>, is_untouched: &str, in_zone: &str) -> [String; 3] {
+    pub(super) fn mirror_bodies(&self, values: Values<'_>, is_untouched: &str, in_zone: &str) -> [String; 3] {
         // Writing the old row first puts its key into the client's write set, so that a chunk on another node loses against it.
         // What IGNORE lets pass here is overwritten or deleted by the next statement, which is strict.
         let old_row = self.insert_row("INSERT IGNORE", "OLD");
         // The handler stands around the UPDATE alone, because it would also catch the warning 1048 of INSERT IGNORE.
         let update = format!(
             "BEGIN {} {} END",
-            Handler::EmptiedByReplay { session: OWN_SESSION },
-            self.strictly(values, in_zone, &self.update_row(|_| true))
+            Handler::EmptiedByReplay { session: OWN_SESSION_VARIABLE },
+            self.write_with_lenient_retry(values, in_zone, &self.update_row(|_| true))
         );
         [
-            self.strictly(values, in_zone, &self.insert_row("INSERT", "NEW")),
+            self.write_with_lenient_retry(values, in_zone, &self.insert_row("INSERT", "NEW")),
             // The probe comes first: on a kept table this trigger still fires after the swap, when the table has other columns.
-            format!("{}; IF NOT {is_untouched} THEN {in_zone}{old_row}; {update}; END IF;", self.probe()),
+            format!("{}; IF NOT {is_untouched} THEN {in_zone}{old_row}; {update}; END IF;", self.shadow_exists_probe()),
             format!("{in_zone}{old_row}; {in_zone}{};", self.delete_row()),
         ]
     }

@@ -25,8 +25,8 @@ pub fn with_row_variables(body: &str, table: &Table, dialect: Dialect) -> String
         let field = row.span.to(name.span);
         // CAST takes an ENUM or SET field by its number, but a variable by its text.
         let is_cast = all.get(at + 4).is_some_and(|to| to.is_word(body, "UNSIGNED"));
-        places.push((field.range(), if is_cast { by_number(column, &variable) } else { variable.clone() }));
-        variables.insert(variable, (type_of(column, dialect), by_number(column, field.of(body))));
+        places.push((field.range(), if is_cast { member_as_number(column, &variable) } else { variable.clone() }));
+        variables.insert(variable, (type_of(column, dialect), member_as_number(column, field.of(body))));
     }
     let (mut declarations, mut fields, mut names) = (String::new(), Vec::new(), Vec::new());
     for (variable, (data_type, field)) in variables {
@@ -47,7 +47,7 @@ fn has_members(column: &Column) -> bool {
     matches!(column.data_type.base, BaseType::Enum | BaseType::Set)
 }
 
-fn by_number(column: &Column, value: &str) -> String {
+fn member_as_number(column: &Column, value: &str) -> String {
     if has_members(column) { format!("({value} | 0)") } else { value.to_owned() }
 }
 

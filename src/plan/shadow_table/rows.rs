@@ -4,9 +4,9 @@ use serde::{Deserialize, Serialize};
 
 use super::keyless::Keyless;
 use super::range_proof::RangeProof;
-use super::row_sql::{FITS, RowSql, SOURCE};
+use super::row_sql::{FITS_VARIABLE, RowSql, SOURCE_ALIAS};
 use super::row_variables::with_row_variables;
-use super::{AlterStep, CLAIMS, UNFIT, shadow_name};
+use super::{AlterStep, CLAIMS_SUFFIX, UNFIT_SUFFIX, shadow_name};
 use crate::ddl::handler::{Handler, unsafe_handler};
 use crate::ddl::model::BaseType;
 use crate::dml::{Chunks, narrowed};
@@ -61,11 +61,13 @@ impl Mirror {
     }
 
     /// The `body` of the mirror trigger of this name, with today's handlers in the place of those of earlier releases.
-    pub(crate) fn made_safe(trigger: &str, body: &str) -> String {
+    pub(crate) fn with_current_handlers(trigger: &str, body: &str) -> String {
         let rest = trigger.strip_prefix(GUARD_PREFIX).and_then(|rest| rest.strip_prefix('m'));
         let Some((tag, _)) = rest.and_then(|rest| rest.rsplit_once('_')) else { return body.to_owned() };
-        let retry = unsafe_handler::OF_RETRY.replace("SET STATEMENT", &format!("SET {FITS} = FALSE; SET STATEMENT"));
-        body.replacen(unsafe_handler::OF_MIRROR, &idle_without_shadow(tag), 1).replace(unsafe_handler::OF_RETRY, &retry)
+        let retry = unsafe_handler::OLD_RETRY_HANDLER_PREFIX
+            .replace("SET STATEMENT", &format!("SET {FITS_VARIABLE} = FALSE; SET STATEMENT"));
+        body.replacen(unsafe_handler::MIRROR_HANDLER, &idle_without_shadow(tag), 1)
+            .replace(unsafe_handler::OLD_RETRY_HANDLER_PREFIX, &retry)
     }
 }
 
@@ -79,26 +81,28 @@ impl RowCopy {
     pub(super) fn of(table: &TableName, tag: &str, values: Values<'_>, step: &AlterStep) -> Result<Self, String> {
         let shadow = shadow_name(table, tag, "");
         let sql = RowSql::of(&shadow, values, step.is_in_utc || !values.depend_on_zone(), &step.ties)?;
-        let from = format!("{} AS {SOURCE} FORCE INDEX ({})", table.quoted(), quote_name(&sql.key.index.name));
+        let from = format!("{} AS {SOURCE_ALIAS} FORCE INDEX ({})", table.quoted(), quote_name(&sql.key.index.name));
         let head = format!("{} FROM {from} WHERE ", sql.insert_selected());
-        let backfill = format!("{head}NOT EXISTS (SELECT 1 FROM {} WHERE {})", sql.shadow, sql.same_row(SOURCE));
+        let backfill = format!("{head}NOT EXISTS (SELECT 1 FROM {} WHERE {})", sql.shadow, sql.same_row(SOURCE_ALIAS));
         // A shared lock through a secondary index would leave the rows themselves unlocked.
         let mode = if values.before.is_clustered_by(sql.key.index) { "LOCK IN SHARE MODE" } else { "FOR UPDATE" };
         let has_timestamp = sql.key.columns.iter().any(|(old, _)| old.data_type.base == BaseType::Timestamp);
         let zone = if has_timestamp { "'+00:00'" } else { &step.zone };
-        let (checksums, compared) = values.checksums(&table.quoted(), &shadow.quoted());
-        let is_untouched = sql.is_untouched(table, values.before);
+        let (checksums, compared) = values.checksum_query(&table.quoted(), &shadow.quoted());
+        let is_untouched = sql.untouched_condition(table, values.before);
         let in_zone =
             if values.depend_on_zone() { format!("SET STATEMENT time_zone = {zone} FOR ") } else { String::new() };
         let mut keyless = None;
         let mut mirrors = match (tag.starts_with(SWAP_BACK_TAG), sql.key.counter) {
             (true, Some(_)) => return Err("The new table has no unique key.".to_owned()),
-            (true, None) => sql.mirrors_back(values, &is_untouched, &in_zone, &shadow_name(table, tag, UNFIT))?,
-            (false, Some(counter)) => {
-                let counting = Keyless::of(table, &shadow_name(table, tag, CLAIMS), &sql, values);
-                keyless.insert(counting).mirrors(&sql, values, counter, &in_zone)
+            (true, None) => {
+                sql.mirror_back_bodies(values, &is_untouched, &in_zone, &shadow_name(table, tag, UNFIT_SUFFIX))?
             }
-            (false, None) => sql.mirrors(values, &is_untouched, &in_zone),
+            (false, Some(counter)) => {
+                let counting = Keyless::of(table, &shadow_name(table, tag, CLAIMS_SUFFIX), &sql, values);
+                keyless.insert(counting).mirror_bodies(&sql, values, counter, &in_zone)
+            }
+            (false, None) => sql.mirror_bodies(values, &is_untouched, &in_zone),
         };
         if Quirk::ReparsesTriggers.is_in(step.dialect.version) {
             mirrors = mirrors.map(|body| with_row_variables(&body, values.before, step.dialect));
@@ -115,7 +119,7 @@ impl RowCopy {
             mirrors: ["INSERT", "UPDATE", "DELETE"].into_iter().zip(mirrors).map(|it| Mirror::of(tag, it)).collect(),
             parts: Chunks {
                 table: table.clone(),
-                shown: Some(SOURCE.to_owned()),
+                shown: Some(SOURCE_ALIAS.to_owned()),
                 key: sql.key.chunks_by.clone(),
                 condition: (head.len(), backfill.len()),
                 stamps: false,
@@ -128,7 +132,7 @@ impl RowCopy {
             },
             backfill,
             lock: (format!("SELECT COUNT(*) FROM {from} WHERE"), mode.to_owned()),
-            irregular: values.irregular(),
+            irregular: values.irregular_value_checks(),
             checksums,
             compared: match keyless {
                 Some(_) => vec![compared.join(", ")],
@@ -146,8 +150,12 @@ impl RowCopy {
 
     /// The condition for a chunk's rows: those of a range, except the ones that are `mirrored` already.
     pub(crate) fn rows_to_copy(&self, after: Option<&[String]>, end: &[String], mirrored: &[Vec<String>]) -> String {
-        let range = self.parts.range(Some(SOURCE), after, end);
-        if mirrored.is_empty() { range } else { format!("{range} AND {}", self.parts.none_of(Some(SOURCE), mirrored)) }
+        let range = self.parts.range(Some(SOURCE_ALIAS), after, end);
+        if mirrored.is_empty() {
+            range
+        } else {
+            format!("{range} AND {}", self.parts.none_of(Some(SOURCE_ALIAS), mirrored))
+        }
     }
 
     /// Copies the rows that meet a condition. It fails if the shadow table has one of them.
@@ -165,7 +173,7 @@ impl RowCopy {
     }
 
     /// Where the key is not unique: the row check that it tells the rows of a range apart well enough.
-    pub(crate) fn ties(&self, range: &str) -> Option<LateCheck> {
-        self.keyless.is_some().then(|| Keyless::ties(&self.parts, range))
+    pub(crate) fn too_many_ties_check(&self, range: &str) -> Option<LateCheck> {
+        self.keyless.is_some().then(|| Keyless::too_many_ties_check(&self.parts, range))
     }
 }

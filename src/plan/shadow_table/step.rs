@@ -55,9 +55,9 @@ impl AlterStep {
             assignments.iter().all(|it| it.name == "collation_connection")
         };
         let session = &Vec::from_iter(session.iter().filter(|sql| !sets_collation(sql)).cloned());
-        let objection = against_tables(&before, &after)
+        let objection = table_objection(&before, &after)
             .or_else(|| alter?.ignore.then_some("IGNORE drops rows that violate a key."))
-            .or_else(|| alter?.operations().find_map(against_clause))
+            .or_else(|| alter?.operations().find_map(clause_objection))
             .map(str::to_owned)
             .or_else(|| session_objections(statement, text, session, profile, false).into_iter().next());
         if let Some(objection) = objection {
@@ -92,8 +92,8 @@ impl AlterStep {
     }
 
     /// A sentence on why a new AUTO_INCREMENT column is too small for the numbers that a copy of so many rows draws.
-    pub(in crate::plan) fn lacks_ids(&self, rows: u64, nodes: usize) -> Option<String> {
-        let counter = self.values().new_counter().filter(|it| it.data_type.base.is_integer())?;
+    pub(in crate::plan) fn why_ids_overflow(&self, rows: u64, nodes: usize) -> Option<String> {
+        let counter = self.values().new_auto_increment().filter(|it| it.data_type.base.is_integer())?;
         // Galera counts in steps of the cluster's size, and INSERT .. SELECT reserves up to twice what it uses.
         let highest = rows.saturating_mul(2 * nodes as u64);
         let (name, data_type) = (&counter.name, &counter.data_type);
@@ -109,9 +109,9 @@ impl AlterStep {
     }
 }
 
-fn against_tables(before: &Table, after: &Table) -> Option<&'static str> {
+fn table_objection(before: &Table, after: &Table) -> Option<&'static str> {
     let any = |is_so: fn(&Table) -> bool| is_so(before) || is_so(after);
-    Some(if any(|table| !table.is_sure() || table.temporary) {
+    Some(if any(|table| !table.is_fully_known() || table.temporary) {
         "The table's definition is not fully known."
     } else if any(|table| !table.is_innodb()) {
         "Triggers write to it in the application's own transactions, so both tables must be InnoDB."
@@ -130,7 +130,7 @@ fn has_own_directory(table: &Table) -> bool {
 }
 
 /// Why a clause is not known to do the same to an empty copy that is filled afterwards.
-fn against_clause(clause: &Operation) -> Option<&'static str> {
+fn clause_objection(clause: &Operation) -> Option<&'static str> {
     use Operation as O;
     Some(match clause {
         O::AddColumn { column, .. } | O::ModifyColumn { column, .. } | O::ChangeColumn { column, .. }

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use super::revertible_swap::OldTable;
-use super::{AlterStep, ShadowTable, keep_old, new_cascades};
+use super::{AlterStep, ShadowTable, keep_old, newly_cascading_parents};
 use crate::ddl::Reason;
 use crate::plan::backfill::key_gaps::{KeyGap, key_gaps};
 use crate::plan::facts::TableName;
-use crate::plan::method::decide::copied_beside;
+use crate::plan::method::decide::shadow_table_reason;
 use crate::plan::{
     Amount, Analysis, Decision, Estimate, Execution, Method, Override, PlannedStatement, Situation, Strategy,
 };
@@ -21,10 +21,10 @@ const UNIQUE_KEY_GAP: &str = "unique-key-gap";
 
 impl Analysis {
     /// A sentence on why a copy would overflow the statement's new AUTO_INCREMENT column.
-    pub(in crate::plan) fn lacks_ids(&self, situation: &Situation<'_>) -> Option<String> {
+    pub(in crate::plan) fn why_ids_overflow(&self, situation: &Situation<'_>) -> Option<String> {
         let step = self.methods.alter_step.as_ref()?.as_ref().ok()?;
         let amount = Amount::of(situation.sizes.get(&step.table)?)?;
-        step.lacks_ids(amount.rows as u64, situation.rolling.nodes())
+        step.why_ids_overflow(amount.rows as u64, situation.rolling.nodes())
     }
 
     /// The statement as a shadow table would run it, or a sentence on why none can. `None` where that method is out of the question:
@@ -34,7 +34,7 @@ impl Analysis {
         if self.data.empty || !self.is_valid_change() || situation.obstacles.contains_key(&self.index) {
             return None;
         }
-        if let Some(why) = self.lacks_ids(situation) {
+        if let Some(why) = self.why_ids_overflow(situation) {
             return Some(Err(why));
         }
         // One node computes each row, so values that would differ between nodes are no obstacle. A definition that would differ is.
@@ -59,7 +59,7 @@ impl Analysis {
 
 /// Gives neighbouring statements one swap where that is needed or cheaper, and changes their `decisions`. Returns the shadow tables
 /// of each swap, by the number of its first statement.
-pub(crate) fn join(
+pub(crate) fn group_into_swaps(
     analyses: &[Analysis],
     decisions: &mut [Decision],
     situation: &Situation<'_>,
@@ -73,14 +73,14 @@ pub(crate) fn join(
             continue;
         }
         let last = last_of_group(analyses, decisions, first, situation);
-        let is_chain = cascades_on(analyses, decisions, first, situation).is_some_and(|end| end <= last);
-        let has_gap = is_chain || (first..=last).any(|at| gap(analyses, decisions, at).is_some());
+        let is_chain = last_of_cascade_chain(analyses, decisions, first, situation).is_some_and(|end| end <= last);
+        let has_gap = is_chain || (first..=last).any(|at| prolonged_key_gap(analyses, decisions, at).is_some());
         let is_wanted = has_gap || decisions[first].method == Method::ShadowTable;
         let together = is_wanted.then(|| shadow_tables(&analyses[first..=last], situation));
-        let is_whole = added_again(analyses, first).is_some_and(|gap| gap.again <= last);
+        let is_whole = last_readded_key(analyses, first).is_some_and(|gap| gap.again <= last);
         if !(is_whole && matches!(together, Some(Ok(_)))) {
             let why = if is_whole { together.clone().and_then(Result::err) } else { None };
-            ask_about_gap(analyses, decisions, first, why, situation);
+            refuse_key_gap(analyses, decisions, first, why, situation);
         }
         let is_copied = decisions[first].method == Method::ShadowTable;
         let swap = match together {
@@ -95,12 +95,12 @@ pub(crate) fn join(
             continue;
         };
         if members.start() != members.end() {
-            decisions[members.clone()].fill(shared(analyses, &members, has_gap));
+            decisions[members.clone()].fill(shared_swap_decision(analyses, &members, has_gap));
         }
         if situation.policy.keep_old.is_some() {
-            match steps(&analyses[members.clone()], situation).and_then(|steps| ShadowTable::back_of(&steps)) {
+            match steps(&analyses[members.clone()], situation).and_then(|steps| ShadowTable::for_swap_back(&steps)) {
                 Ok(backs) => tables.iter_mut().zip(backs).for_each(|(table, back)| table.back = Some(Box::new(back))),
-                Err(why) => decisions[first].reasons.push(keep_old::not_kept(&why)),
+                Err(why) => decisions[first].reasons.push(keep_old::not_kept_reason(&why)),
             }
         }
         swaps.insert(analyses[first].index, tables);
@@ -124,7 +124,7 @@ fn swap_back(analyses: &[Analysis], situation: &Situation<'_>) -> Option<(usize,
         ..old.back.clone()
     };
     let tables = back.swap.tables.iter().map(table).collect();
-    members.iter().all(may_run).then(|| (members.len(), keep_old::swapped_back(&back.swap), tables))
+    members.iter().all(may_run).then(|| (members.len(), keep_old::swap_back_reason(&back.swap), tables))
 }
 
 /// Gives the first statement of each swap its shadow tables, and counts each table's size and time once.
@@ -182,7 +182,9 @@ fn last_of_group(analyses: &[Analysis], decisions: &[Decision], first: usize, si
     };
     let (mut at, mut last) = (first, first);
     while at <= last && step(first).is_some() && matches!(situation.wanted, Override::Auto | Override::ShadowTable) {
-        let again = added_again(analyses, at).map(|gap| gap.again).max(cascades_on(analyses, decisions, at, situation));
+        let again = last_readded_key(analyses, at)
+            .map(|gap| gap.again)
+            .max(last_of_cascade_chain(analyses, decisions, at, situation));
         last = last.max(again.filter(|again| (at + 1..=*again).all(follows)).unwrap_or(0));
         let has_table = |next: &AlterStep| (first..=last).filter_map(step).any(|member| member.table == next.table);
         if at == last
@@ -199,12 +201,17 @@ fn last_of_group(analyses: &[Analysis], decisions: &[Decision], first: usize, si
 
 /// If the statement at `at` lets deletes cascade into its table: the place of the last one that passes them on to a child,
 /// unless all up to there run in TOI. Until that key is in force too, the first cascade would leave orphans.
-fn cascades_on(analyses: &[Analysis], decisions: &[Decision], at: usize, situation: &Situation<'_>) -> Option<usize> {
+fn last_of_cascade_chain(
+    analyses: &[Analysis],
+    decisions: &[Decision],
+    at: usize,
+    situation: &Situation<'_>,
+) -> Option<usize> {
     let mut steps = analyses[at..].iter().map_while(|analysis| analysis.alter_step(situation)?.ok());
-    let first = steps.next().filter(|step| !new_cascades(&step.table, step.values()).is_empty())?;
+    let first = steps.next().filter(|step| !newly_cascading_parents(&step.table, step.values()).is_empty())?;
     let mut last = None;
     for (later, step) in (at + 1..).zip(steps) {
-        if step.table != first.table && new_cascades(&step.table, step.values()).contains(&first.table) {
+        if step.table != first.table && newly_cascading_parents(&step.table, step.values()).contains(&first.table) {
             last = Some(later);
         }
     }
@@ -212,29 +219,29 @@ fn cascades_on(analyses: &[Analysis], decisions: &[Decision], at: usize, situati
 }
 
 /// Of the keys that the statement at `at` drops, the one that is added again last.
-fn added_again(analyses: &[Analysis], at: usize) -> Option<KeyGap<'_>> {
+fn last_readded_key(analyses: &[Analysis], at: usize) -> Option<KeyGap<'_>> {
     key_gaps(analyses, at).into_iter().max_by_key(|gap| gap.again)
 }
 
-/// Like [`added_again`], but only if RSU, a copy or a chunked backfill in between prolongs the time without the key.
-fn gap<'a>(analyses: &'a [Analysis], decisions: &[Decision], at: usize) -> Option<KeyGap<'a>> {
+/// Like [`last_readded_key`], but only if RSU, a copy or a chunked backfill in between prolongs the time without the key.
+fn prolonged_key_gap<'a>(analyses: &'a [Analysis], decisions: &[Decision], at: usize) -> Option<KeyGap<'a>> {
     let is_stretched = |decision: &Decision| match decision.method {
         Method::Toi => false,
         Method::Rows => decision.reasons.iter().any(|reason| reason.is(ReasonCode::InChunks)),
         _ => true,
     };
-    added_again(analyses, at).filter(|gap| decisions[at + 1..gap.again].iter().any(is_stretched))
+    last_readded_key(analyses, at).filter(|gap| decisions[at + 1..gap.again].iter().any(is_stretched))
 }
 
 /// Refuses a statement that drops a key for the length of a roll, a copy or a backfill. `why` rules out a common swap.
-fn ask_about_gap(
+fn refuse_key_gap(
     analyses: &[Analysis],
     decisions: &mut [Decision],
     at: usize,
     why: Option<String>,
     situation: &Situation<'_>,
 ) {
-    let Some(KeyGap { name, foreign_key, again, .. }) = gap(analyses, decisions, at) else { return };
+    let Some(KeyGap { name, foreign_key, again, .. }) = prolonged_key_gap(analyses, decisions, at) else { return };
     let (code, what, harm) = match foreign_key.is_some() {
         true => (FOREIGN_KEY_GAP, "foreign key", "orphans meanwhile, and deletes would not cascade"),
         false => (UNIQUE_KEY_GAP, "unique index", "duplicates meanwhile"),
@@ -256,7 +263,7 @@ fn ask_about_gap(
 }
 
 /// The decision for each statement of a common swap.
-fn shared(analyses: &[Analysis], members: &RangeInclusive<usize>, has_gap: bool) -> Decision {
+fn shared_swap_decision(analyses: &[Analysis], members: &RangeInclusive<usize>, has_gap: bool) -> Decision {
     let span = format!("Statements {} to {}", analyses[*members.start()].index, analyses[*members.end()].index);
     let reason = match has_gap {
         true => Reason::new(
@@ -265,7 +272,7 @@ fn shared(analyses: &[Analysis], members: &RangeInclusive<usize>, has_gap: bool)
         ),
         false => Reason::new("one-copy", format!("{span} change the same table, and share one copy.")),
     };
-    Decision::new(Method::ShadowTable, vec![reason, copied_beside()])
+    Decision::new(Method::ShadowTable, vec![reason, shadow_table_reason()])
 }
 
 #[cfg(test)]

@@ -123,7 +123,7 @@ impl Plan {
     }
 
     /// The estimated seconds that a node spends in RSU in its turn of a pass.
-    pub(crate) fn turn_seconds(&self, pass: usize) -> f64 {
+    pub(crate) fn node_turn_seconds(&self, pass: usize) -> f64 {
         self.needs_of(pass).map(|needs| needs.turn_seconds).sum()
     }
 }

@@ -81,5 +81,5 @@ fn planned_in(situation: Situation<'_>, tables: &str, sql: &str) -> Plan {
     let texts = [Text::new("-e", sql)];
     let analyzer =
         Analyzer { texts: &texts, way: Direction::Up, database: Some("app"), profile: &profile, programs: &[] };
-    build(analyzer.rewritten(&mut catalog, &situation, &Keeping::default()).unwrap().statements, &situation)
+    build(analyzer.analyze_with_rewrites(&mut catalog, &situation, &Keeping::default()).unwrap().statements, &situation)
 }

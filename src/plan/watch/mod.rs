@@ -9,7 +9,7 @@ pub(super) mod triggers;
 pub(super) mod wanted;
 pub(super) mod write_watch;
 
-pub(crate) use triggers::{KEPT_AS_WRITTEN, RecordTable, WRITTEN_KEYS};
+pub(crate) use triggers::{NO_REPLAY_SUFFIX, RecordTable, WRITTEN_KEYS_TABLE};
 pub use wanted::WantedWatch;
-pub(super) use write_watch::watches;
+pub(super) use write_watch::attach_watches;
 pub(crate) use write_watch::{COPIED_MEANWHILE, LOCK_RELEASED};

@@ -3,8 +3,8 @@
 //! A replay sends the user's UPDATEs in order, restricted to the keys of these rows. It gives a row what it would have got had the
 //! client come first, and overwrites nothing of the client's, where
 //! - each UPDATE may run in chunks, and needs nothing of its session but the same settings as the others;
-//! - they set only columns that the migration has added, starting from their initial values ([`replayed`]); or one column, in rows
-//!   where it is NULL ([`filled`]);
+//! - they set only columns that the migration has added, starting from their initial values ([`plan_linked_replay`]); or one column, in rows
+//!   where it is NULL ([`plan_null_replay`]);
 //! - no other statement has changed what they read, or has read what they set.
 //!
 //! `moved_columns` adds the INSERTs that may be replayed.
@@ -17,7 +17,7 @@ use crate::ddl::model::{BaseType, Column, ColumnDefault, Table};
 use crate::dml::{Chunks, UpdateShape, Verb};
 use crate::plan::backfill::footprint::Footprint;
 use crate::plan::facts::TableName;
-use crate::plan::{Analysis, OWN_SESSION, Replay, ReplayedUpdate};
+use crate::plan::{Analysis, OWN_SESSION_VARIABLE, Replay, ReplayedUpdate};
 use crate::sql::quote_name;
 use crate::usage::lower;
 
@@ -53,7 +53,7 @@ pub(in crate::plan) struct RowChange {
 }
 
 impl RowChange {
-    pub(in crate::plan) fn places(&self) -> impl Iterator<Item = ColumnName> {
+    pub(in crate::plan) fn written_columns(&self) -> impl Iterator<Item = ColumnName> {
         self.tables.iter().flat_map(|table| self.sets.iter().map(|set| (table.clone(), set.clone())))
     }
 
@@ -126,17 +126,22 @@ pub(in crate::plan) struct CatchUp {
 }
 
 /// The row changes that are linked to `changes[at]` through added columns, and how to replay them, if that is safe.
-pub(in crate::plan) fn replayed(changes: &[RowChange], added: &Added, at: usize) -> (BTreeSet<usize>, Option<CatchUp>) {
-    if let Some((chain, catch_up)) = moved_again(changes, at) {
+pub(in crate::plan) fn plan_linked_replay(
+    changes: &[RowChange],
+    added: &Added,
+    at: usize,
+) -> (BTreeSet<usize>, Option<CatchUp>) {
+    if let Some((chain, catch_up)) = plan_move_replay(changes, at) {
         return (chain, Some(catch_up));
     }
     let (chain, places) = chain(changes, added, at);
-    let catch_up = backfills(changes, &chain, &places).and_then(|backfills| recomputed(&backfills, &places, added));
+    let catch_up =
+        backfills(changes, &chain, &places).and_then(|backfills| plan_recomputation(&backfills, &places, added));
     (chain, catch_up)
 }
 
 /// The row changes that write the same table as `changes[at]`, and how to replay them; `None` if that is not safe.
-fn moved_again(changes: &[RowChange], at: usize) -> Option<(BTreeSet<usize>, CatchUp)> {
+fn plan_move_replay(changes: &[RowChange], at: usize) -> Option<(BTreeSet<usize>, CatchUp)> {
     let model = changes[at].moved.as_ref()?;
     let (source, target) = (lower(&model.insert.parts.table), lower(&model.copies.table));
     let first = changes.iter().position(|change| change.footprint.written_tables().contains(&target))?;
@@ -162,16 +167,16 @@ fn moved_again(changes: &[RowChange], at: usize) -> Option<(BTreeSet<usize>, Cat
     let from = changes[first].statement;
     let replay =
         Replay { statement: from, updates: inserts, where_null: None, copies: Some(Box::new(model.copies.clone())) };
-    let writes = Writes { update: Some(changed(read)), ..Writes::all() };
+    let writes = Writes { update: Some(changed_condition(read)), ..Writes::all() };
     Some((chain, CatchUp { table: source, from, writes, kept: Writes::default(), replay, emptied: BTreeSet::new() }))
 }
 
 /// How to replay the backfill of a column on the rows where it is still NULL.
-pub(in crate::plan) fn filled(changes: &[RowChange], added: &Added, place: &ColumnName) -> Option<CatchUp> {
-    let sets = |at: &usize| changes[*at].places().any(|set| set == *place);
+pub(in crate::plan) fn plan_null_replay(changes: &[RowChange], added: &Added, place: &ColumnName) -> Option<CatchUp> {
+    let sets = |at: &usize| changes[*at].written_columns().any(|set| set == *place);
     let chain: BTreeSet<usize> = (0..changes.len()).filter(sets).collect();
     let mut catch_up = match added.get(place) {
-        Some(_) => replayed(changes, added, *chain.first()?).1?,
+        Some(_) => plan_linked_replay(changes, added, *chain.first()?).1?,
         None => {
             let backfills = backfills(changes, &chain, &BTreeSet::from([place.clone()]))?;
             catch_up(&backfills, backfills.iter().map(|(_, one)| one.update.clone()).collect())?
@@ -183,7 +188,7 @@ pub(in crate::plan) fn filled(changes: &[RowChange], added: &Added, place: &Colu
 
 /// The row changes that are transitively linked to `changes[at]` by setting or reading added columns, and those columns.
 fn chain(changes: &[RowChange], added: &Added, at: usize) -> (BTreeSet<usize>, BTreeSet<ColumnName>) {
-    let made = |at: usize| changes[at].places().filter(|place| added.contains_key(place));
+    let made = |at: usize| changes[at].written_columns().filter(|place| added.contains_key(place));
     let mut chain = BTreeSet::from([at]);
     loop {
         let places: BTreeSet<ColumnName> = chain.iter().flat_map(|at| made(*at)).collect();
@@ -215,7 +220,7 @@ fn backfills<'a>(
             && wrote.tables == first.tables
             && backfill.session == first_backfill.session
             && backfill.update.parts.key == first_backfill.update.parts.key
-            && wrote.places().all(|place| places.contains(&place))
+            && wrote.written_columns().all(|place| places.contains(&place))
     };
     let mut later = (*chain.first()?..changes.len()).filter(|at| !chain.contains(at)).map(|at| &changes[at]);
     let is_in_the_way = |other: &RowChange| {
@@ -231,7 +236,7 @@ fn is_outdated(wrote: &RowChange, later: &RowChange) -> bool {
     match later.verb {
         None => true,
         Some(Verb::Update) if later.sets.is_empty() => later.tables.iter().any(is_read),
-        Some(Verb::Update) => later.places().any(|place| wrote.reads(&place)),
+        Some(Verb::Update) => later.written_columns().any(|place| wrote.reads(&place)),
         // Inserting or deleting other rows of the backfill's own table does not affect its result.
         Some(_) => later.tables.iter().any(|table| !wrote.tables.contains(table) && is_read(table)),
     }
@@ -239,13 +244,17 @@ fn is_outdated(wrote: &RowChange, later: &RowChange) -> bool {
 
 /// Builds the replay for backfills of added columns. A column that an UPDATE reads, or may leave unset, is first reset to its
 /// initial value.
-fn recomputed(backfills: &[(&RowChange, &Backfill)], places: &BTreeSet<ColumnName>, added: &Added) -> Option<CatchUp> {
+fn plan_recomputation(
+    backfills: &[(&RowChange, &Backfill)],
+    places: &BTreeSet<ColumnName>,
+    added: &Added,
+) -> Option<CatchUp> {
     let (mut set, mut reset, mut updates) = (BTreeSet::new(), BTreeSet::new(), Vec::new());
     for (wrote, backfill) in backfills {
         let is_new = |place: &ColumnName| !set.contains(place) && !reset.contains(place);
         // `SET c = .. WHERE c IS NULL` on a new column matched every row the first time, so the replay drops the condition.
         let was_null = |column: &String| {
-            let place = wrote.places().find(|place| place.1 == *column);
+            let place = wrote.written_columns().find(|place| place.1 == *column);
             place.is_some_and(|place| is_new(&place) && added[&place].default == ColumnDefault::Null)
         };
         let fills_all = backfill.shape.only_where_null.as_ref().filter(|column| was_null(column));
@@ -257,11 +266,11 @@ fn recomputed(backfills: &[(&RowChange, &Backfill)], places: &BTreeSet<ColumnNam
         let needed: Vec<ColumnName> = places.iter().filter(is_needed).cloned().collect();
         updates.push(if fills_all.is_some() { backfill.on_every_row() } else { backfill.update.clone() });
         reset.extend(needed);
-        set.extend(wrote.places());
+        set.extend(wrote.written_columns());
     }
     let (first, backfill) = *backfills.first()?;
     if !reset.is_empty() {
-        let begun = |place: &ColumnName| Some(format!("{} = {}", quote_name(&place.1), first_value(&added[place])?));
+        let begun = |place: &ColumnName| Some(format!("{} = {}", quote_name(&place.1), initial_value(&added[place])?));
         let stamps = backfill.columns.iter().filter(|(_, stamps)| *stamps);
         let kept = stamps.map(|(name, _)| Some(format!("{0} = {0}", quote_name(name))));
         let assignments: Vec<String> = reset.iter().map(begun).chain(kept).collect::<Option<_>>()?;
@@ -279,16 +288,16 @@ fn recomputed(backfills: &[(&RowChange, &Backfill)], places: &BTreeSet<ColumnNam
     let sources: BTreeSet<String> = columns.filter(is_source).chain(backfill.keys()).collect();
     // A client that writes the new columns itself is trusted, so its rows are not replayed.
     let untouched = places.iter().filter_map(|place| {
-        first_value(&added[place]).map(|value| format!("NEW.{} <=> {value}", quote_name(&place.1)))
+        initial_value(&added[place]).map(|value| format!("NEW.{} <=> {value}", quote_name(&place.1)))
     });
-    let targets_change = changed(places.iter().map(|place| &place.1));
+    let targets_change = changed_condition(places.iter().map(|place| &place.1));
     let writes = Writes {
         insert: Some(untouched.chain(["TRUE".to_owned()]).collect::<Vec<_>>().join(" AND ")),
-        update: Some(format!("({}) AND NOT ({targets_change})", changed(&sources))),
+        update: Some(format!("({}) AND NOT ({targets_change})", changed_condition(&sources))),
         delete: None,
     };
     // No replay follows the migration's own INSERTs either.
-    let update = Some(format!("{OWN_SESSION} IS NULL AND ({targets_change})"));
+    let update = Some(format!("{OWN_SESSION_VARIABLE} IS NULL AND ({targets_change})"));
     let kept = Writes { insert: Some("TRUE".to_owned()), update, delete: None };
     let emptied = reset.into_iter().filter(|place| added[place].default == ColumnDefault::Null).collect();
     Some(CatchUp { writes, kept, emptied, ..catch_up(backfills, updates)? })
@@ -307,7 +316,7 @@ fn catch_up(backfills: &[(&RowChange, &Backfill)], updates: Vec<ReplayedUpdate>)
 }
 
 /// The initial value that an added column has in existing rows, as a literal.
-pub(in crate::plan) fn first_value(column: &Column) -> Option<String> {
+pub(in crate::plan) fn initial_value(column: &Column) -> Option<String> {
     match &column.default {
         ColumnDefault::None if column.nullable || column.generated.is_some() || column.auto_increment => None,
         ColumnDefault::None => match &column.data_type.base {
@@ -332,14 +341,14 @@ fn literal_default(column: &Column) -> Option<String> {
 }
 
 /// A trigger condition: an INSERT may have given the column a value other than its default.
-pub(in crate::plan) fn is_not_default(column: &Column) -> String {
+pub(in crate::plan) fn non_default_condition(column: &Column) -> String {
     let name = quote_name(&column.name);
     literal_default(column).map_or_else(|| "TRUE".to_owned(), |value| format!("NOT (NEW.{name} <=> {value})"))
 }
 
 /// A trigger condition: the UPDATE has changed one of these columns. Both values and bytes are compared, because a collation
 /// equates different strings, and the text of a FLOAT lacks digits.
-pub(in crate::plan) fn changed<'a>(columns: impl IntoIterator<Item = &'a String>) -> String {
+pub(in crate::plan) fn changed_condition<'a>(columns: impl IntoIterator<Item = &'a String>) -> String {
     let one = |name: &String| {
         format!("NOT (NEW.{0} <=> OLD.{0} AND CAST(NEW.{0} AS BINARY) <=> CAST(OLD.{0} AS BINARY))", quote_name(name))
     };
@@ -360,7 +369,7 @@ mod tests {
             ("INT AUTO_INCREMENT PRIMARY KEY", None),
             ("DATETIME DEFAULT NOW()", None),
         ] {
-            assert_eq!(first_value(&column(definition)).as_deref(), expected, "{definition}");
+            assert_eq!(initial_value(&column(definition)).as_deref(), expected, "{definition}");
         }
     }
 }

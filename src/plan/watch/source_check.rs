@@ -14,13 +14,14 @@ impl Replay {
     }
 
     /// Why computing the backfill again would not show which rows are outdated, as the end of a sentence.
-    pub(crate) fn against_recomputing(&self, dialect: Dialect) -> Option<&'static str> {
+    pub(crate) fn why_not_recomputable(&self, dialect: Dialect) -> Option<&'static str> {
         for update in &self.updates {
             let (sql, tokens) = (&update.sql, tokens(&update.sql, dialect));
             let is_volatile = |at: usize| {
                 let name = tokens[at].text(sql);
-                let is_called = tokens.get(at + 1).is_some_and(|next| next.is_punct(b'(')) || Function::Bare.has(name);
-                is_called && Function::Volatile.has(name)
+                let is_called =
+                    tokens.get(at + 1).is_some_and(|next| next.is_punct(b'(')) || Function::Bare.applies_to(name);
+                is_called && Function::Volatile.applies_to(name)
             };
             let is_query = tokens.iter().any(|token| token.is_any(sql, &["SELECT", "JOIN"]));
             if sql.is_empty() {

@@ -22,7 +22,7 @@ pub(crate) const COPIED_MEANWHILE: &str = "copied-meanwhile";
 /// Accepting this code lets clients write between LOCK TABLES and UNLOCK TABLES.
 pub(crate) const LOCK_RELEASED: &str = "lock-released";
 
-const TOO_LONG: &str = "A fence would stop all writes to the table for too long.";
+const FENCE_TOO_LONG: &str = "A fence would stop all writes to the table for too long.";
 
 impl Watch {
     /// The fence that replaces LOCK TABLES on a table.
@@ -40,7 +40,7 @@ enum Outcome {
 }
 
 /// Attaches the requested watches to the planned statements, or refuses a statement before which client writes would be lost.
-pub(crate) fn watches(analyses: &[Analysis], planned: &mut [PlannedStatement], situation: &Situation<'_>) {
+pub(crate) fn attach_watches(analyses: &[Analysis], planned: &mut [PlannedStatement], situation: &Situation<'_>) {
     let all =
         analyses.iter().flat_map(|analysis| analysis.backfill.watches.iter().map(move |wanted| (analysis, wanted)));
     for (number, (analysis, wanted)) in all.enumerate() {
@@ -69,9 +69,9 @@ fn total_seconds(statements: &[PlannedStatement]) -> Option<f64> {
 
 /// Whether statements end so soon that clients can retry until then.
 fn is_brief(statements: &[PlannedStatement]) -> bool {
-    const SECONDS: f64 = 2.0;
+    const MAX_BRIEF_SECONDS: f64 = 2.0;
     statements.iter().all(|one| matches!(one.method(), Method::Toi | Method::Rows))
-        && total_seconds(statements).is_some_and(|total| total <= SECONDS)
+        && total_seconds(statements).is_some_and(|total| total <= MAX_BRIEF_SECONDS)
 }
 
 impl WantedWatch {
@@ -101,27 +101,27 @@ impl WantedWatch {
             (has_triggers || inserts_again) && !long && !copies && !matches!(self.purpose, Purpose::NotNull { .. });
         let replay = self.replay.as_ref().filter(|_| !prefers_fence);
         let reason = match (&self.purpose, replay) {
-            (_, Some(_)) => self.replayed(),
+            (_, Some(_)) => self.replay_reason(),
             _ if self.fenced == Writes::default() => return Outcome::Unwatched(None),
             (Purpose::Source { for_good: false, .. }, None) if long => return Outcome::Unwatched(None),
             (Purpose::Source { in_use: true, .. }, None) if long => {
                 return self.without_triggers(long, "The backfill cannot be replayed on single rows.", situation);
             }
-            (Purpose::Target { .. }, None) if long => return self.without_triggers(long, TOO_LONG, situation),
+            (Purpose::Target { .. }, None) if long => return self.without_triggers(long, FENCE_TOO_LONG, situation),
             (Purpose::KeyGap { .. }, None)
                 if total_seconds(within) > Some(situation.policy.max_stall.as_secs_f64()) =>
             {
-                return self.without_triggers(long, TOO_LONG, situation);
+                return self.without_triggers(long, FENCE_TOO_LONG, situation);
             }
             (Purpose::TriggerGap, None) if !is_brief(within) => {
-                return self.without_triggers(long, TOO_LONG, situation);
+                return self.without_triggers(long, FENCE_TOO_LONG, situation);
             }
-            (_, None) => self.fenced_for(within),
+            (_, None) => self.fence_reason(within),
         };
         let mut watch = self.watch(number, replay, situation.home);
         let unchecked = match (&watch.replay, self.fenced_source(within, situation)) {
             (Some(replay), _) if replay.needs_check() => {
-                replay.against_recomputing(analysis.dialect).map(str::to_owned)
+                replay.why_not_recomputable(analysis.dialect).map(str::to_owned)
             }
             (None, Some(Err(why))) => Some(why),
             (None, Some(Ok(source))) => {
@@ -183,7 +183,7 @@ impl WantedWatch {
     }
 
     /// Marks the changes of the table that the triggers must outlast.
-    pub(in crate::plan) fn mark(&self, analyses: &mut [Analysis]) {
+    pub(in crate::plan) fn mark_watched_changes(&self, analyses: &mut [Analysis]) {
         let outlasted = self.from..self.until + usize::from(!self.may_end_in_swap());
         for analysis in analyses.iter_mut().skip(self.from - 1).take(outlasted.len()) {
             analysis.methods.is_watched |= analysis.effect.tables.contains(&self.table);
@@ -283,7 +283,7 @@ impl WantedWatch {
         }
     }
 
-    fn replayed(&self) -> Reason {
+    fn replay_reason(&self) -> Reason {
         let Self { table, from, .. } = self;
         let text = format!(
             "Triggers record which rows of {table} clients write from statement {from} on. The backfill is replayed on \
@@ -292,7 +292,7 @@ impl WantedWatch {
         Reason::new("backfill-replayed", text)
     }
 
-    fn fenced_for(&self, within: &[PlannedStatement]) -> Reason {
+    fn fence_reason(&self, within: &[PlannedStatement]) -> Reason {
         let time = total_seconds(within).map_or_else(String::new, |total| format!(", for about {}", seconds(total)));
         let Self { table, from, until, .. } = self;
         let (writes, why) = match &self.purpose {

@@ -4,14 +4,14 @@ use std::fmt::Write;
 
 use serde_json::json;
 
-use super::{placed_worst_first, tally, with_advice};
+use super::{findings_worst_first, tally, with_advice};
 use crate::lint::{LintedFile, Severity};
 use crate::report::printable;
 
 /// Workflow commands for GitHub Actions, worst first because GitHub shows ten of each kind for a step.
 pub fn github(files: &[LintedFile]) -> String {
     let mut out = String::new();
-    for at in placed_worst_first(files) {
+    for at in findings_worst_first(files) {
         let finding = at.finding;
         let command = match finding.severity {
             Severity::Error => "error",
@@ -19,14 +19,14 @@ pub fn github(files: &[LintedFile]) -> String {
             Severity::Info => "notice",
         };
         let (start, end) = (at.start, at.end);
-        let mut place = format!("file={},line={},endLine={}", property(&at.file.path), start.line, end.line);
+        let mut place = format!("file={},line={},endLine={}", escape_property(&at.file.path), start.line, end.line);
         // GitHub refuses columns when an annotation spans lines; its end column is the last one inside.
         if start.line == end.line {
             let last = end.column.saturating_sub(1).max(start.column);
             let _ = write!(place, ",col={},endColumn={last}", start.column);
         }
         let text = with_advice(finding);
-        let _ = writeln!(out, "::{command} {place},title={}::{}", property(finding.rule), message(&text));
+        let _ = writeln!(out, "::{command} {place},title={}::{}", escape_property(finding.rule), escape_message(&text));
     }
     out
 }
@@ -34,7 +34,7 @@ pub fn github(files: &[LintedFile]) -> String {
 /// The Markdown for a job's summary page.
 pub(crate) fn github_summary(files: &[LintedFile]) -> String {
     let mut out = format!("### schema lint\n\n{}\n", tally(files));
-    let all = placed_worst_first(files);
+    let all = findings_worst_first(files);
     if all.is_empty() {
         return out;
     }
@@ -48,8 +48,8 @@ pub(crate) fn github_summary(files: &[LintedFile]) -> String {
             "| {} | {} | {} | {} |",
             finding.severity,
             finding.rule,
-            cell(&place),
-            cell(&finding.message)
+            escape_cell(&place),
+            escape_cell(&finding.message)
         );
     }
     if all.len() > 500 {
@@ -60,7 +60,7 @@ pub(crate) fn github_summary(files: &[LintedFile]) -> String {
 
 /// GitLab's code quality report.
 pub fn gitlab(files: &[LintedFile]) -> String {
-    let issues: Vec<_> = placed_worst_first(files)
+    let issues: Vec<_> = findings_worst_first(files)
         .into_iter()
         .map(|at| {
             let severity = match at.finding.severity {
@@ -87,19 +87,19 @@ pub fn gitlab(files: &[LintedFile]) -> String {
 }
 
 /// Escapes the text after the second `::` of a workflow command.
-fn message(text: &str) -> String {
+fn escape_message(text: &str) -> String {
     // A carriage return has an escape of its own here.
     let text = text.split('\r').map(printable).collect::<Vec<_>>().join("\r");
     text.replace('%', "%25").replace('\r', "%0D").replace('\n', "%0A")
 }
 
 /// Escapes a value between the first and the second `::`.
-fn property(text: &str) -> String {
-    message(text).replace(':', "%3A").replace(',', "%2C")
+fn escape_property(text: &str) -> String {
+    escape_message(text).replace(':', "%3A").replace(',', "%2C")
 }
 
 /// Escapes the text of a Markdown table's cell.
-pub(crate) fn cell(text: &str) -> String {
+pub(crate) fn escape_cell(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for character in printable(text).chars() {
         match character {

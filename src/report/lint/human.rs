@@ -6,10 +6,10 @@ use std::ops::Range;
 use annotate_snippets::renderer::AnsiColor;
 use annotate_snippets::{AnnotationKind, Level, Origin, Renderer, Snippet};
 
-use super::{Placed, placed, tally};
+use super::{Placed, placed_findings, tally};
 use crate::lint::{LintedFile, Severity};
 use crate::report::one_line;
-use crate::sql::starred;
+use crate::sql::mask_keeping_length;
 
 /// More lines than this are not shown; the first one says enough.
 const MOST_LINES: usize = 4;
@@ -21,9 +21,9 @@ const LONGEST_LINE: usize = 400;
 pub fn human(files: &[LintedFile], width: Option<u16>) -> String {
     let renderer = Renderer::styled().term_width(width.map_or(160, usize::from));
     let mut out = String::new();
-    let all = placed(files);
+    let all = placed_findings(files);
     for at in &all {
-        out.push_str(&one(&renderer, at));
+        out.push_str(&render_finding(&renderer, at));
         out.push_str("\n\n");
     }
     out.push_str(&tally(files));
@@ -37,7 +37,7 @@ pub fn human(files: &[LintedFile], width: Option<u16>) -> String {
 /// Two lines for each finding: where and what, and what to do.
 pub(crate) fn brief(files: &[LintedFile]) -> String {
     let mut out = String::new();
-    let all = placed(files);
+    let all = placed_findings(files);
     for Placed { file, finding, start, .. } in &all {
         let (place, level) = (format!("{}:{}:{}", file.path, start.line, start.column), finding.severity.word());
         let style = match finding.severity {
@@ -62,7 +62,7 @@ pub(crate) fn brief(files: &[LintedFile]) -> String {
     format!("{out}\n{} `-v` shows the source and the queries, and `schema rules ID` explains a rule.\n", tally(files))
 }
 
-fn one(renderer: &Renderer, at: &Placed) -> String {
+fn render_finding(renderer: &Renderer, at: &Placed) -> String {
     let finding = at.finding;
     let advice = finding.advice();
     let level = match finding.severity {
@@ -132,7 +132,7 @@ impl View {
         };
         let span = span.start.max(begin) - begin..last.max(begin) - begin;
         // A carriage return would let the terminal write over the line; one byte for one byte keeps the carets right.
-        Self { text: starred(shown).replace('\r', " "), span, cut }
+        Self { text: mask_keeping_length(shown).replace('\r', " "), span, cut }
     }
 }
 

@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use super::{docs, placed};
+use super::{placed_findings, rule_docs_path};
 use crate::lint::{LintedFile, Severity};
 
 #[derive(Serialize)]
@@ -46,7 +46,7 @@ struct Elsewhere<'a> {
 /// One object: `{"v":1,"findings":[..],"files":n}`. Lines and columns count from 1, columns in characters, and the
 /// end is the first place after the finding.
 pub fn json(files: &[LintedFile]) -> String {
-    let findings = placed(files)
+    let findings = placed_findings(files)
         .into_iter()
         .map(|at| Entry {
             rule: at.finding.rule,
@@ -60,7 +60,7 @@ pub fn json(files: &[LintedFile]) -> String {
             also: at.also,
             help: at.finding.help.as_deref(),
             instead: at.finding.instead.as_deref(),
-            docs: docs(at.finding.rule),
+            docs: rule_docs_path(at.finding.rule),
             fixable: at.finding.fix.is_some(),
             fingerprint: at.fingerprint,
             elsewhere: at

@@ -2,14 +2,14 @@
 
 use std::fmt::Write;
 
-use super::{Placed, placed, with_advice};
+use super::{Placed, placed_findings, with_advice};
 use crate::lint::{LintedFile, Severity};
 use crate::report::printable::is_hidden;
 
 /// One test suite for each file. A file without findings is one passed test. A finding is a test that failed where its severity
 /// makes the command fail; others pass, with their text as the output.
 pub fn junit(files: &[LintedFile], fail_on: Option<Severity>) -> String {
-    let all = placed(files);
+    let all = placed_findings(files);
     let fails = |at: &Placed| fail_on.is_some_and(|least| at.finding.severity >= least);
     let failures = all.iter().filter(|at| fails(at)).count();
     let tests: usize = files.iter().map(|file| file.findings.len().max(1)).sum();

@@ -2,17 +2,17 @@
 
 use std::fmt::Write;
 
-use super::code_host::{cell, fenced};
-use super::{Placed, placed_worst_first, tally};
+use super::code_host::{escape_cell, fenced};
+use super::{Placed, findings_worst_first, tally};
 use crate::lint::LintedFile;
 use crate::report::printable;
 
 /// About as many lines as a screen has.
-const SCREEN: usize = 40;
+const SCREEN_LINES: usize = 40;
 /// The most findings in the folded list, so that the comment stays within GitHub's 65,536 characters.
 const MOST_FOLDED: usize = 100;
 /// Longer rewrites are not shown here.
-const LONGEST: usize = 10;
+const MAX_REWRITE_LINES: usize = 10;
 
 /// The addresses under which a forge shows the linted files, and the pages of the rules.
 #[derive(Default)]
@@ -24,14 +24,14 @@ pub(crate) struct Links {
 /// The worst findings in full, and a folded line for each of the others.
 pub(crate) fn markdown(files: &[LintedFile], links: &Links) -> String {
     let mut out = format!("### schema lint\n\n{}\n", tally(files));
-    let all = placed_worst_first(files);
+    let all = findings_worst_first(files);
     let mut lines = 0;
     let mut shown = 0;
     for at in &all {
         let one = finding(at, links);
         let height = height(&finding(at, &Links::default()));
         // One line is for what is not shown.
-        if shown > 0 && lines + height > SCREEN - 6 {
+        if shown > 0 && lines + height > SCREEN_LINES - 6 {
             break;
         }
         out.push_str(&one);
@@ -65,8 +65,8 @@ fn prose(text: &str) -> String {
     let parts = Vec::from_iter(text.split('`'));
     let is_paired = parts.len() % 2 == 1 && !text.contains("``") && !text.contains('\n');
     let code_or_text =
-        |(at, part): (usize, &str)| if at % 2 == 1 { format!("`{}`", printable(part)) } else { cell(part) };
-    if is_paired { parts.into_iter().enumerate().map(code_or_text).collect() } else { cell(text) }
+        |(at, part): (usize, &str)| if at % 2 == 1 { format!("`{}`", printable(part)) } else { escape_cell(part) };
+    if is_paired { parts.into_iter().enumerate().map(code_or_text).collect() } else { escape_cell(text) }
 }
 
 fn link(text: &str, base: Option<&String>, path: &str, anchor: &str) -> String {
@@ -75,8 +75,10 @@ fn link(text: &str, base: Option<&String>, path: &str, anchor: &str) -> String {
         false => format!("%{byte:02X}"),
     };
     match base {
-        Some(base) => format!("[{}]({base}/{}{anchor})", cell(text), String::from_iter(path.bytes().map(escaped))),
-        None => cell(text),
+        Some(base) => {
+            format!("[{}]({base}/{}{anchor})", escape_cell(text), String::from_iter(path.bytes().map(escaped)))
+        }
+        None => escape_cell(text),
     }
 }
 
@@ -99,7 +101,7 @@ fn finding(at: &Placed<'_>, links: &Links) -> String {
     }
     let text = prose(format!("{} {help}", finding.message).trim_end());
     let mut out = format!("\n{}: {text}\n{queries}", head(at, links));
-    if let Some(instead) = finding.instead.as_ref().filter(|text| text.lines().count() <= LONGEST) {
+    if let Some(instead) = finding.instead.as_ref().filter(|text| text.lines().count() <= MAX_REWRITE_LINES) {
         out.push_str(&fenced("sql", instead));
     }
     out
@@ -122,7 +124,7 @@ mod tests {
         let said = markdown(&files, &Links { files: Some("/files".to_owned()), rules: Some("/rules".to_owned()) });
         assert!(said.contains("](/files/a_b.sql#L2) ([non-innodb-engine](/rules/non-innodb-engine.md))"), "{said}");
         assert!(said.contains(" `m` "), "{said}");
-        assert!(said.split_once("<details>").unwrap().0.lines().count() < SCREEN, "{said}");
+        assert!(said.split_once("<details>").unwrap().0.lines().count() < SCREEN_LINES, "{said}");
         assert!((0..50).all(|number| said.contains(&format!("/{number}.sql#L1"))), "{said}");
         assert!(said.find("error**").unwrap() < said.find("warning**").unwrap(), "{said}");
         assert!(said.contains("a\\_b.sql:2") && !said.contains("not shown"), "{said}");

@@ -15,7 +15,7 @@ use super::style::count;
 use crate::lint::{Finding, LintedFile, Severity, fingerprints};
 use crate::sql::{LineIndex, Position};
 
-pub(crate) use code_host::{cell, fenced, github_summary};
+pub(crate) use code_host::{escape_cell, fenced, github_summary};
 pub use code_host::{github, gitlab};
 pub(crate) use human::brief;
 pub use human::human;
@@ -50,7 +50,7 @@ struct Placed<'a> {
 }
 
 /// All findings in the order of the files.
-fn placed(files: &[LintedFile]) -> Vec<Placed<'_>> {
+fn placed_findings(files: &[LintedFile]) -> Vec<Placed<'_>> {
     let mut all = Vec::new();
     for file in files.iter().filter(|file| !file.findings.is_empty()) {
         let lines = LineIndex::new(&file.text);
@@ -68,15 +68,15 @@ fn placed(files: &[LintedFile]) -> Vec<Placed<'_>> {
     all
 }
 
-/// As [`placed`], worst first: code hosts show only a limited number of findings.
-fn placed_worst_first(files: &[LintedFile]) -> Vec<Placed<'_>> {
-    let mut all = placed(files);
+/// As [`placed_findings`], worst first: code hosts show only a limited number of findings.
+fn findings_worst_first(files: &[LintedFile]) -> Vec<Placed<'_>> {
+    let mut all = placed_findings(files);
     all.sort_by_key(|placed| std::cmp::Reverse(placed.finding.severity));
     all
 }
 
 /// Where a rule's page stands in the project.
-fn docs(rule: &str) -> String {
+fn rule_docs_path(rule: &str) -> String {
     format!("docs/rules/{rule}.md")
 }
 

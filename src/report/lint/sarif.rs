@@ -2,13 +2,13 @@
 
 use serde_json::{Value, json};
 
-use super::{docs, placed, with_advice};
+use super::{placed_findings, rule_docs_path, with_advice};
 use crate::lint::{LintedFile, RULES, Rule, Severity};
 
 /// A log with one run: all rules with their pages, and the findings with fingerprints that survive moves.
 pub fn sarif(files: &[LintedFile]) -> String {
     let rules: Vec<Value> = RULES.iter().copied().map(rule).collect();
-    let results: Vec<Value> = placed(files)
+    let results: Vec<Value> = placed_findings(files)
         .into_iter()
         .map(|at| {
             let finding = at.finding;
@@ -60,7 +60,7 @@ fn rule(rule: &Rule) -> Value {
         "fullDescription": { "text": rule.summary() },
         "help": { "text": rule.page, "markdown": rule.page },
         "defaultConfiguration": { "level": level(rule.severity) },
-        "properties": { "tags": [rule.group.word()], "page": docs(rule.id) },
+        "properties": { "tags": [rule.group.word()], "page": rule_docs_path(rule.id) },
     })
 }
 

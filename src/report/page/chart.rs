@@ -2,19 +2,19 @@
 
 use std::fmt::Write;
 
-use super::lanes::served;
-use super::{Facts, Sampled, escaped, total};
+use super::lanes::was_serving;
+use super::{Facts, Sampled, escaped, total_writes_per_second};
 use crate::report::track::{Activity, Stage};
 
 /// Units of a drawing's height and width.
 const HEIGHT: f64 = 100.0;
 const WIDTH: f64 = 1000.0;
 /// After so many seconds without a measurement a curve restarts.
-const SILENCE: f64 = 10.0;
+const MAX_SAMPLE_GAP_SECONDS: f64 = 10.0;
 
 /// How the cluster fared, one chart below the other.
 pub(super) fn charts(facts: &Facts<'_>, html: &mut String) {
-    let most = facts.samples.iter().map(|sample| total(sample.point)).max().unwrap_or(0);
+    let most = facts.samples.iter().map(|sample| total_writes_per_second(sample.point)).max().unwrap_or(0);
     let mut nodes: Vec<&String> = facts.samples.iter().flat_map(|sample| sample.nodes).collect();
     nodes.sort_unstable();
     nodes.dedup();
@@ -32,7 +32,7 @@ pub(super) fn charts(facts: &Facts<'_>, html: &mut String) {
         let middle = sample.at + sample.point.1 as f64 / 2.0;
         let readings =
             sample.nodes.iter().zip(&sample.point.4).filter_map(|(node, reading)| Some((node, reading.as_ref()?)));
-        let of = readings.filter(|(node, _)| served(&facts.lanes, node, middle) == serves);
+        let of = readings.filter(|(node, _)| was_serving(&facts.lanes, node, middle) == serves);
         of.map(|(_, reading)| reading[1]).max().unwrap_or(0)
     };
     let most = |serves| facts.samples.iter().map(|sample| waited(sample, serves)).max().unwrap_or(0);
@@ -61,16 +61,17 @@ fn chart(facts: &Facts<'_>, html: &mut String, class: &str, (name, more): (&str,
         html,
         "<div class=\"name top\">{name}<small>{more}</small></div><div class=\"chart {class}\"><span class=\"top\">{top}</span>\
          <svg viewBox=\"0 0 {WIDTH} {HEIGHT}\" preserveAspectRatio=\"none\" role=\"img\" aria-label=\"{name}, {more}; at most {top}\">{}{shapes}</svg>{}</div>",
-        guides(facts),
-        unmeasured(facts)
+        node_change_bands(facts),
+        shade_unmeasured(facts)
     );
 }
 
 /// Covers the times in which no process measured. An empty chart would look like an outage.
-fn unmeasured(facts: &Facts<'_>) -> String {
+fn shade_unmeasured(facts: &Facts<'_>) -> String {
     let stops = facts.rests.iter().filter(|rest| rest.activity == Activity::Stopped);
     stops.fold(String::new(), |mut out, stop| {
-        let (left, width) = (facts.place(stop.from), facts.place(stop.to) - facts.place(stop.from));
+        let (left, width) =
+            (facts.axis_percent(stop.from), facts.axis_percent(stop.to) - facts.axis_percent(stop.from));
         let text = if width > 11.0 { "not measured" } else { "" };
         let _ = write!(out, "<i class=\"rest-stopped\" style=\"left:{left:.2}%;width:{width:.2}%\">{text}</i>");
         out
@@ -78,7 +79,7 @@ fn unmeasured(facts: &Facts<'_>) -> String {
 }
 
 /// Where some node was being changed, behind the curves.
-fn guides(facts: &Facts<'_>) -> String {
+fn node_change_bands(facts: &Facts<'_>) -> String {
     let spans = facts.lanes.iter().flat_map(|lane| &lane.spans);
     let changed = spans.filter(|span| matches!(span.stage, Stage::Changing | Stage::Copying | Stage::Down));
     changed.fold(String::new(), |mut out, span| {
@@ -93,7 +94,7 @@ fn guides(facts: &Facts<'_>) -> String {
 }
 
 fn x(facts: &Facts<'_>, at: f64) -> f64 {
-    facts.place(at) * WIDTH / 100.0
+    facts.axis_percent(at) * WIDTH / 100.0
 }
 
 fn y(value: u64, most: u64) -> f64 {
@@ -101,14 +102,14 @@ fn y(value: u64, most: u64) -> f64 {
 }
 
 /// The stretches of time in which the run was active: between a stop and `resume` nothing was measured.
-fn stretches<'a, 'b>(facts: &'a Facts<'b>) -> impl Iterator<Item = &'a [Sampled<'b>]> {
-    facts.samples.chunk_by(|one, next| next.at - (one.at + one.point.1 as f64) < SILENCE)
+fn active_stretches<'a, 'b>(facts: &'a Facts<'b>) -> impl Iterator<Item = &'a [Sampled<'b>]> {
+    facts.samples.chunk_by(|one, next| next.at - (one.at + one.point.1 as f64) < MAX_SAMPLE_GAP_SECONDS)
 }
 
 /// What each node's clients wrote, one upon the other.
 fn writes(facts: &Facts<'_>, nodes: &[&String], most: u64) -> String {
     let mut shapes = String::new();
-    for samples in stretches(facts) {
+    for samples in active_stretches(facts) {
         let mut below = vec![0; samples.len()];
         for node in nodes {
             let of = |sample: &Sampled<'_>| {
@@ -117,12 +118,12 @@ fn writes(facts: &Facts<'_>, nodes: &[&String], most: u64) -> String {
             };
             let above: Vec<u64> =
                 samples.iter().zip(&below).map(|(sample, below)| below + of(sample).unwrap_or(0)).collect();
-            let mut floor = edge(facts, samples, &below, most);
+            let mut floor = curve_points(facts, samples, &below, most);
             floor.reverse();
             let _ = write!(
                 shapes,
                 "<path d=\"M{}L{}Z\" fill=\"{}\" fill-opacity=\".85\"><title>{}</title></path>",
-                edge(facts, samples, &above, most).join("L"),
+                curve_points(facts, samples, &above, most).join("L"),
                 floor.join("L"),
                 facts.colour(node),
                 escaped(node)
@@ -134,7 +135,7 @@ fn writes(facts: &Facts<'_>, nodes: &[&String], most: u64) -> String {
 }
 
 /// The points of a curve.
-fn edge(facts: &Facts<'_>, samples: &[Sampled<'_>], heights: &[u64], most: u64) -> Vec<String> {
+fn curve_points(facts: &Facts<'_>, samples: &[Sampled<'_>], heights: &[u64], most: u64) -> Vec<String> {
     let points = samples.iter().zip(heights).flat_map(|(sample, height)| {
         let (from, to) = (x(facts, sample.at), x(facts, sample.at + sample.point.1 as f64));
         let height = y(*height, most);
@@ -160,7 +161,7 @@ fn thinned(points: impl Iterator<Item = (f64, f64)>) -> Vec<(f64, f64)> {
 /// One value over time, and the surface below it.
 fn line(facts: &Facts<'_>, most: u64, colour: &str, value: impl Fn(&Sampled<'_>) -> Option<u64>) -> String {
     let mut shapes = String::new();
-    for samples in stretches(facts) {
+    for samples in active_stretches(facts) {
         let middle = |sample: &Sampled<'_>| x(facts, sample.at + sample.point.1 as f64 / 2.0);
         let points = thinned(samples.iter().filter_map(|sample| Some((middle(sample), y(value(sample)?, most)))));
         let (Some((first, _)), Some((last, _))) = (points.first(), points.last()) else { continue };

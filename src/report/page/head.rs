@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use super::lanes::Lane;
 use super::words::{self, Headline};
-use super::{Facts, escaped, prose, rests, total};
+use super::{Facts, escaped, prose, rests, total_writes_per_second};
 use crate::report::track::{Activity, Note, Stage, Tone};
 use crate::text::seconds;
 
@@ -25,8 +25,10 @@ impl Facts<'_> {
     }
 
     fn idle_time(&self) -> String {
-        let cause = |activity| if activity == Activity::Stopped { "stopped" } else { rests::look(activity).1 };
-        let parts = self.rested().map(|(activity, time)| format!("{} while {}", seconds(time), cause(activity)));
+        let cause =
+            |activity| if activity == Activity::Stopped { "stopped" } else { rests::css_class_and_label(activity).1 };
+        let parts =
+            self.rest_seconds_by_cause().map(|(activity, time)| format!("{} while {}", seconds(time), cause(activity)));
         parts.collect::<Vec<_>>().join(", ")
     }
 
@@ -58,7 +60,7 @@ impl Facts<'_> {
     }
 
     /// What went wrong, where, and what to do: the first thing to read.
-    pub(super) fn trouble(&self, word: &Headline, html: &mut String) {
+    pub(super) fn write_failure_section(&self, word: &Headline, html: &mut String) {
         if let Some(text) = &self.summary.stall_overrun {
             let _ = writeln!(
                 html,
@@ -70,7 +72,7 @@ impl Facts<'_> {
         if word.why.is_empty() && word.next.is_none() && left.is_empty() {
             return;
         }
-        let place = match self.culprit() {
+        let place = match self.node_where_stopped() {
             Some(node) if !matches!(word.class, "good" | "") => format!("It stopped at node {node}"),
             _ => "What happened".to_owned(),
         };
@@ -99,7 +101,7 @@ impl Facts<'_> {
 
     /// What the run advised last, before it stopped: without it the next command may lead into the same failure.
     fn advice(&self, word: &Headline) -> Vec<&str> {
-        const FEW: usize = 3;
+        const MAX_ADVICE_ITEMS: usize = 3;
         if word.next.is_none() || word.class.is_empty() || word.class == "good" {
             return Vec::new();
         }
@@ -110,11 +112,11 @@ impl Facts<'_> {
                 advice.push(&note.text);
             }
         }
-        advice.split_off(advice.len().saturating_sub(FEW))
+        advice.split_off(advice.len().saturating_sub(MAX_ADVICE_ITEMS))
     }
 
     /// The node at which the run stopped.
-    fn culprit(&self) -> Option<&str> {
+    fn node_where_stopped(&self) -> Option<&str> {
         if let Some(node) = &self.summary.node {
             return node.as_deref();
         }
@@ -131,14 +133,14 @@ impl Facts<'_> {
             let planned = self.predicted().map_or(String::new(), |planned| format!("planned {}", seconds(planned)));
             tiles.push(("Took", seconds(took), planned));
         }
-        let away = self.lanes.iter().map(Lane::away).fold(0.0, f64::max);
+        let away = self.lanes.iter().map(Lane::longest_time_away).fold(0.0, f64::max);
         if away > 0.0 {
-            let all = self.lanes.iter().filter(|lane| lane.away() > 0.0).count();
+            let all = self.lanes.iter().filter(|lane| lane.longest_time_away() > 0.0).count();
             let turns = if all > 1 { ", one by one" } else { "" };
             let of = format!("{all} of {} nodes{turns}", self.nodes.len());
             tiles.push(("Longest that a node was out", seconds(away), of));
         }
-        let writes: Vec<u64> = self.samples.iter().map(|sample| total(sample.point)).collect();
+        let writes: Vec<u64> = self.samples.iter().map(|sample| total_writes_per_second(sample.point)).collect();
         if !writes.is_empty() {
             let mean = writes.iter().sum::<u64>() / writes.len() as u64;
             let poorest = self.samples.iter().map(|sample| sample.point.3).min().unwrap_or(0);

@@ -19,7 +19,7 @@ pub(super) struct Lane {
 
 impl Lane {
     /// For how long it was out of service at a time, at most. A statement that runs on all nodes at once takes none out.
-    pub(super) fn away(&self) -> f64 {
+    pub(super) fn longest_time_away(&self) -> f64 {
         let (mut longest, mut left, mut last) = (0.0_f64, None, f64::MIN);
         for span in &self.spans {
             let goes = !span.stage.serves() && span.stage != Stage::Changing;
@@ -32,7 +32,7 @@ impl Lane {
 }
 
 /// Whether the application worked with a node at that time. A statement that runs everywhere at once takes none away.
-pub(super) fn served(lanes: &[Lane], node: &str, at: f64) -> bool {
+pub(super) fn was_serving(lanes: &[Lane], node: &str, at: f64) -> bool {
     let away = |lane: &Lane| {
         let mut spans = lane.spans.iter().filter(|span| !span.stage.serves());
         spans.any(|span| (span.from..span.to).contains(&at))
@@ -82,7 +82,7 @@ mod tests {
             note(600.1, None, Stage::Serving),
         ];
         let lanes = lanes(&notes.iter().collect::<Vec<_>>(), &["a".into(), "b".into()], 601.0);
-        assert_eq!((lanes[0].spans.len(), lanes[0].away(), lanes[1].away()), (2, 0.0, 0.0));
+        assert_eq!((lanes[0].spans.len(), lanes[0].longest_time_away(), lanes[1].longest_time_away()), (2, 0.0, 0.0));
     }
 
     #[test]
@@ -107,8 +107,8 @@ mod tests {
                 (Stage::Changing, 9.0, 9.5)
             ]
         );
-        assert_eq!(lanes[0].away(), 4.0);
+        assert_eq!(lanes[0].longest_time_away(), 4.0);
         // Drained from 8 to 9; then the statement ran everywhere.
-        assert_eq!(lanes[1].away(), 1.5);
+        assert_eq!(lanes[1].longest_time_away(), 1.5);
     }
 }

@@ -93,14 +93,14 @@ pub fn page(story: &Story) -> String {
         escaped(word.pill)
     );
     facts.head(&word, &mut html);
-    facts.trouble(&word, &mut html);
+    facts.write_failure_section(&word, &mut html);
     facts.tiles(&mut html);
-    facts.over_time(&mut html);
+    facts.write_timeline(&mut html);
     facts.statements(&mut html);
-    facts.upgraded(&mut html);
+    facts.write_version_changes(&mut html);
     facts.checks(&mut html);
     facts.log(&mut html);
-    facts.sent(&mut html);
+    facts.write_sent_sql(&mut html);
     let _ = write!(
         html,
         "<footer>Run {} · written {} by schema {} from the cluster’s own journal</footer>\n</main>\n</body>\n</html>\n",
@@ -140,7 +140,7 @@ fn prose(text: &str) -> String {
 }
 
 /// A statement as it may be shown.
-fn shown(sql: &str) -> String {
+fn displayable_sql(sql: &str) -> String {
     escaped(&without_secrets(sql))
 }
 
@@ -176,7 +176,7 @@ impl<'a> Facts<'a> {
         let (from, to) = if from < to { (from, to) } else { (0.0, 0.0) };
         let (mut lanes, rests) = (lanes(&notes, &nodes, to), rests::rests(&story.chunks, to));
         for rest in &rests {
-            lanes.iter_mut().for_each(|lane| rests::cut_out(rest, lane));
+            lanes.iter_mut().for_each(|lane| rests::cut_rest_from_lane(rest, lane));
         }
         Self {
             story,
@@ -194,11 +194,11 @@ impl<'a> Facts<'a> {
     }
 
     /// Where something is on the axis of time, in per cent.
-    fn place(&self, at: f64) -> f64 {
+    fn axis_percent(&self, at: f64) -> f64 {
         ((at - self.from) / (self.to - self.from).max(0.001) * 100.0).clamp(0.0, 100.0)
     }
 
-    fn over_time(&self, html: &mut String) {
+    fn write_timeline(&self, html: &mut String) {
         if self.to <= self.from || self.lanes.is_empty() {
             return;
         }
@@ -212,8 +212,8 @@ impl<'a> Facts<'a> {
                 let _ = write!(html, "<span><i class=\"{}\"></i>{}</span>", class(stage), stage.words());
             }
         }
-        for (activity, _) in self.rested() {
-            let (class, words) = rests::look(activity);
+        for (activity, _) in self.rest_seconds_by_cause() {
+            let (class, words) = rests::css_class_and_label(activity);
             let _ = write!(html, "<span><i class=\"{class}\"></i>{words}</span>");
         }
         html.push_str("</div>\n<div class=\"plot\">\n");
@@ -226,13 +226,13 @@ impl<'a> Facts<'a> {
         }
         html.push_str("<div></div><div class=\"axis\">");
         for (at, text) in chart::ticks(self.to - self.from) {
-            let _ = write!(html, "<span style=\"left:{:.2}%\">{text}</span>", self.place(self.from + at));
+            let _ = write!(html, "<span style=\"left:{:.2}%\">{text}</span>", self.axis_percent(self.from + at));
         }
         html.push_str("</div>\n</div>\n</section>\n");
     }
 
     /// For how many seconds the run rested, by cause.
-    fn rested(&self) -> impl Iterator<Item = (Activity, f64)> {
+    fn rest_seconds_by_cause(&self) -> impl Iterator<Item = (Activity, f64)> {
         let all = |activity| {
             self.rests.iter().filter(|rest| rest.activity == activity).map(|rest| rest.to - rest.from).sum::<f64>()
         };
@@ -246,8 +246,8 @@ impl<'a> Facts<'a> {
         }
         html.push_str("<div class=\"name\">The run</div><div class=\"lane run\">");
         for Rest { activity, from, to } in &self.rests {
-            let (left, width) = (self.place(*from), self.place(*to) - self.place(*from));
-            let (class, words) = rests::look(*activity);
+            let (left, width) = (self.axis_percent(*from), self.axis_percent(*to) - self.axis_percent(*from));
+            let (class, words) = rests::css_class_and_label(*activity);
             let title = format!("{words}: {}", seconds(to - from));
             let text = if width > 22.0 { title.as_str() } else { "" };
             let _ = write!(
@@ -259,7 +259,11 @@ impl<'a> Facts<'a> {
     }
 
     fn lane(&self, lane: &Lane, html: &mut String) {
-        let out = if lane.away() > 0.0 { format!("out for {}", seconds(lane.away())) } else { String::new() };
+        let out = if lane.longest_time_away() > 0.0 {
+            format!("out for {}", seconds(lane.longest_time_away()))
+        } else {
+            String::new()
+        };
         let _ = write!(
             html,
             "<div class=\"name\">{}{}<small>{out}</small></div><div class=\"lane\">",
@@ -271,7 +275,7 @@ impl<'a> Facts<'a> {
             escaped(&lane.node)
         );
         for Span { stage, from, to } in &lane.spans {
-            let (left, right) = (self.place(*from), self.place(*to));
+            let (left, right) = (self.axis_percent(*from), self.axis_percent(*to));
             let long = seconds(to - from);
             // What does not fit is in the title.
             let text = if right - left > 11.0 { long.as_str() } else { "" };
@@ -314,7 +318,7 @@ impl<'a> Facts<'a> {
             statement.source.line
         );
         let sent = if statement.execute.is_empty() { &statement.source.sql } else { &statement.execute };
-        let _ = writeln!(html, "<pre>{}</pre>", shown(sent.trim()));
+        let _ = writeln!(html, "<pre>{}</pre>", displayable_sql(sent.trim()));
         if !statement.reasons.is_empty() {
             html.push_str("<ul class=\"why\">");
             for reason in super::plan::reasons(statement) {
@@ -325,11 +329,11 @@ impl<'a> Facts<'a> {
         for destroyed in &statement.destroys {
             let _ = writeln!(html, "<p class=\"sub\">Destroys data: {}</p>", escaped(&destroyed.to_string()));
         }
-        self.measured(statement, html);
+        self.write_time_comparison(statement, html);
         if let Some(way) = &statement.rollback {
             html.push_str("<p class=\"sub\">Rollback</p>\n");
             if let Some(sql) = way.sql.as_deref().filter(|sql| !sql.is_empty()) {
-                let _ = writeln!(html, "<pre>{}</pre>", shown(sql));
+                let _ = writeln!(html, "<pre>{}</pre>", displayable_sql(sql));
             }
             if !way.text.is_empty() {
                 let _ = writeln!(html, "<p class=\"lead\">{}</p>", prose(&way.text));
@@ -339,7 +343,7 @@ impl<'a> Facts<'a> {
     }
 
     /// What was predicted beside what was measured.
-    fn measured(&self, statement: &PlannedStatement, html: &mut String) {
+    fn write_time_comparison(&self, statement: &PlannedStatement, html: &mut String) {
         if let Some(plan) = self.plan.as_ref().filter(|_| statement.method().swaps()) {
             for &(pass, took) in &self.summary.copy_seconds {
                 let together = plan.statements_of(pass);
@@ -362,7 +366,7 @@ impl<'a> Facts<'a> {
     }
 
     /// From which version each node went to which.
-    fn upgraded(&self, html: &mut String) {
+    fn write_version_changes(&self, html: &mut String) {
         let Some(plan) = &self.upgrade else { return };
         let _ = writeln!(
             html,
@@ -388,7 +392,8 @@ impl<'a> Facts<'a> {
             );
         }
         html.push_str("</ul>\n");
-        let away = self.lanes.iter().map(|lane| (lane.node.clone(), lane.away())).filter(|(_, away)| *away > 0.0);
+        let away =
+            self.lanes.iter().map(|lane| (lane.node.clone(), lane.longest_time_away())).filter(|(_, away)| *away > 0.0);
         bars(Some(plan.away_seconds).filter(|away| *away > 0.0), away.collect(), html);
         let _ = write!(
             html,
@@ -431,8 +436,8 @@ impl<'a> Facts<'a> {
         html.push_str("</ul>\n</section>\n");
     }
 
-    fn sent(&self, html: &mut String) {
-        let all = script::recorded(&self.story.chunks);
+    fn write_sent_sql(&self, html: &mut String) {
+        let all = script::recorded_statements(&self.story.chunks);
         if all.is_empty() {
             return;
         }
@@ -464,8 +469,8 @@ impl<'a> Facts<'a> {
                 html,
                 "<li class=\"{class}\"><span title=\"{}\">{}</span><span>{}</span></li>",
                 clock(note.at, "%H:%M:%S UTC"),
-                words::since(note.at - first.at),
-                shown(&note.text)
+                words::format_elapsed(note.at - first.at),
+                displayable_sql(&note.text)
             );
         }
         html.push_str("</ul>\n</section>\n");
@@ -493,7 +498,7 @@ fn bars(planned: Option<f64>, took: Vec<(String, f64)>, html: &mut String) {
 }
 
 /// Writes a second, of all nodes.
-fn total(point: &Point) -> u64 {
+fn total_writes_per_second(point: &Point) -> u64 {
     point.4.iter().flatten().map(|reading| reading[0]).sum()
 }
 

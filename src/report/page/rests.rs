@@ -12,7 +12,7 @@ pub(super) struct Rest {
 }
 
 /// The class of the style sheet, and the words.
-pub(super) const fn look(activity: Activity) -> (&'static str, &'static str) {
+pub(super) const fn css_class_and_label(activity: Activity) -> (&'static str, &'static str) {
     match activity {
         Activity::Working => ("serving", "working"),
         Activity::Paused => ("rest-paused", "paused"),
@@ -39,7 +39,7 @@ pub(super) fn rests(chunks: &[Chunk], end: f64) -> Vec<Rest> {
 }
 
 /// Removes a pause from a lane's spans of settling and copying. A node that is out of rotation stays so during the pause.
-pub(super) fn cut_out(rest: &Rest, lane: &mut Lane) {
+pub(super) fn cut_rest_from_lane(rest: &Rest, lane: &mut Lane) {
     let cut = |span: &Span| {
         if !span.stage.serves() || span.to <= rest.from || span.from >= rest.to {
             return vec![*span];

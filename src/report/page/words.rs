@@ -5,7 +5,7 @@ use serde::Deserialize;
 
 use super::Story;
 use crate::plan::{Method, Plan};
-use crate::report::run::{COPY_PROVEN, compared, headline, next_step};
+use crate::report::run::{COPY_PROVEN, comparison_summary, headline, next_step};
 use crate::report::style::count;
 use crate::report::track::{Note, Stage, stage_of};
 use crate::run::{Outcome, Record, Rotation, RunKind, RunState, RunSummary};
@@ -31,7 +31,7 @@ pub(super) fn verdict(story: &Story, summary: &RunSummary, plan: Option<&Plan>) 
     let going_on =
         if story.kind == RunKind::BalancerCheck { "put the node back into service" } else { "go on where it stopped" };
     let again = (story.kind == RunKind::Migrate).then_some(("schema migrate -- COMMAND", "go on where it was cut off"));
-    let stays = story.results.iter().any(|result| result.state.stays());
+    let stays = story.results.iter().any(|result| result.state.has_left_change());
     let (class, pill, next) = match story.state {
         RunState::Done => ("good", "Done", None),
         RunState::RolledBack if stays => ("warn", "Partly applied", None),
@@ -58,7 +58,7 @@ pub(super) fn verdict(story: &Story, summary: &RunSummary, plan: Option<&Plan>) 
     // Earlier versions did not record which rows were compared.
     let rows = summary.rows_compared.as_ref();
     let mut sentence = match rows.filter(|_| outcome == Some(Outcome::Done) && !sentence.is_empty()) {
-        Some(rows) => format!("{sentence} {}", compared(rows)),
+        Some(rows) => format!("{sentence} {}", comparison_summary(rows)),
         None => sentence.to_owned(),
     };
     let mut copies = plan.iter().flat_map(|plan| &plan.statements).flat_map(|statement| statement.shadow_tables());
@@ -123,7 +123,7 @@ pub(super) fn time_of(text: &str) -> String {
 }
 
 /// The time since the beginning, short.
-pub(super) fn since(time: f64) -> String {
+pub(super) fn format_elapsed(time: f64) -> String {
     if time < 120.0 {
         format!("{time:.1} s")
     } else if time < 7_200.0 {

@@ -100,7 +100,7 @@ pub fn words(event: &Stamped, style: Style) -> Option<Line> {
         Event::ToiFinished { seconds, .. } => log(format!("all   answered in {seconds:.3} s")),
         Event::RowsStarted { node, statement, sql } => log(format!("{node}  statement {statement}: {}", one_line(sql))),
         Event::RowsProgress { rows, pace: Some(pace), .. } => progress(rows_so_far(*rows, "copied", pace)),
-        Event::ScanProgress { scan, rows, pace, .. } => progress(rows_so_far(*rows, scan.done(), pace)),
+        Event::ScanProgress { scan, rows, pace, .. } => progress(rows_so_far(*rows, scan.past_tense_verb(), pace)),
         Event::RowsProgress { rows, seconds, .. } => {
             progress(format!("{} changed in {seconds:.0} s", count(rows, "row")))
         }
@@ -138,7 +138,7 @@ pub(crate) fn one_line(sql: &str) -> String {
 }
 
 /// Whether an event is still worth reading when the run is over.
-pub(crate) fn matters(event: &Event) -> bool {
+pub(crate) fn matters_after_run(event: &Event) -> bool {
     matches!(
         event,
         Event::RunStarted { .. }
@@ -202,7 +202,7 @@ pub(crate) fn next_step(outcome: Outcome) -> Option<(&'static str, &'static str)
 pub(crate) const COPY_PROVEN: &str = "Before the swap, checksums proved that each copy held the rows of its table.";
 
 /// What a run that is done has compared between the nodes. `rows` are the tables whose rows it has.
-pub(crate) fn compared(rows: &[String]) -> String {
+pub(crate) fn comparison_summary(rows: &[String]) -> String {
     match rows {
         [] => "Compared on all nodes: definitions.".to_owned(),
         few if few.len() <= 3 => format!("Compared on all nodes: definitions, and the rows of {}.", few.join(", ")),
@@ -254,7 +254,7 @@ pub fn answer(
             parts.iter().filter(|(_, time)| *time >= 0.01).map(|(name, time)| format!("{name} {time:.2} s")).collect();
         let parts = if parts.is_empty() { String::new() } else { format!(": {}", parts.join(", ")) };
         let _ = writeln!(page, "  {:.2} s in all{parts}", seconds.total);
-        let _ = writeln!(page, "  {}", crate::report::one_line(&compared(rows)));
+        let _ = writeln!(page, "  {}", crate::report::one_line(&comparison_summary(rows)));
     }
     if ending.outcome == Outcome::Resumable && ending.error.is_some() && !ending.keeps_copy {
         let _ = writeln!(page, "  If the statement is wrong, correct the file and run the same `schema apply` again.");

@@ -10,7 +10,9 @@ mod standing;
 
 pub(crate) use brief::Brief;
 pub use history::{NodeSeconds, PastRun, PastStatement, history};
-pub(crate) use human::{COPY_PROVEN, compared, hang, headline, matters, next_step, one_line, rows_so_far};
+pub(crate) use human::{
+    COPY_PROVEN, comparison_summary, hang, headline, matters_after_run, next_step, one_line, rows_so_far,
+};
 pub use human::{Line, answer, show, words};
 pub use ndjson::ndjson;
 pub use open::open;

@@ -5,5 +5,5 @@ use crate::run::OpenRun;
 
 /// What the open run is, and what to do about it; an empty line sets it apart from the command's own answer.
 pub fn open(run: &OpenRun, style: Style) -> String {
-    format!("{}\n  {}\n\n", style.warn(&run.what()), run.way_on())
+    format!("{}\n  {}\n\n", style.warn(&run.what()), run.resume_advice())
 }

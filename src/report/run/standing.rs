@@ -5,7 +5,7 @@ use crate::report::{Style, one_line};
 use crate::run::{Holds, Standing, StatementStanding};
 
 /// Consecutive statements in the same state share one row when there are more than this many.
-const APART: usize = 3;
+const MAX_UNMERGED_ROWS: usize = 3;
 
 /// Which node holds which statement.
 pub(crate) fn standing(standing: &Standing, style: Style) -> String {
@@ -22,7 +22,9 @@ pub(crate) fn standing(standing: &Standing, style: Style) -> String {
     };
     for group in standing.groups() {
         match group {
-            [first, .., last] if group.len() > APART => add(format!("{} to {}", first.index, last.index), first),
+            [first, .., last] if group.len() > MAX_UNMERGED_ROWS => {
+                add(format!("{} to {}", first.index, last.index), first)
+            }
             few => few.iter().for_each(|one| add(format!("{}. {}", one.index, one_line(&one.name)), one)),
         }
     }

@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, VecDeque};
 use serde::{Deserialize, Serialize};
 
 /// A run of that many seconds is kept second by second; a longer one in steps of its length by this.
-const FINE: f64 = 300.0;
+const FULL_RESOLUTION_SECONDS: f64 = 300.0;
 /// The longest step, in seconds: a whole day then has some 3,600 points.
-const COARSE: f64 = 30.0;
+const MAX_STEP_SECONDS: f64 = 30.0;
 /// For how long a node's last reading counts, in seconds.
-const FRESH: f64 = 2.5;
+const MAX_READING_AGE_SECONDS: f64 = 2.5;
 
 /// What a node said, as rates since it was last asked.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -83,7 +83,7 @@ impl Meter {
     /// A second has passed. `None` when no node has answered lately. On a node that does not serve, write sets wait as they
     /// should.
     pub fn second(&mut self, now: f64, serves: impl Fn(&str) -> bool) -> Option<Pulse> {
-        self.latest.retain(|_, (at, _)| now - *at < FRESH);
+        self.latest.retain(|_, (at, _)| now - *at < MAX_READING_AGE_SECONDS);
         if self.latest.is_empty() {
             return None;
         }
@@ -97,7 +97,7 @@ impl Meter {
 
         let step = self.step.get_or_insert_with(|| MeterSample {
             from: now - 1.0,
-            length: ((now - began) / FINE).ceil().clamp(1.0, COARSE),
+            length: ((now - began) / FULL_RESOLUTION_SECONDS).ceil().clamp(1.0, MAX_STEP_SECONDS),
             commit: 0,
             poorest: u64::MAX,
             nodes: BTreeMap::new(),

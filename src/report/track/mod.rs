@@ -88,7 +88,7 @@ pub(crate) fn stage_of(step: Step) -> Option<Stage> {
 }
 
 /// What an upgrade waits for in a step.
-fn waits_in(step: Step, node: &str) -> String {
+fn wait_description(step: Step, node: &str) -> String {
     match step {
         Step::Check | Step::Health => "looking at the nodes".to_owned(),
         Step::Capture => format!("writing down the state of {node}"),
@@ -197,7 +197,7 @@ pub fn note(event: &Stamped, at: f64) -> Option<Note> {
         Some(Line::Log(text)) => text,
         Some(Line::Progress(_)) | None => String::new(),
     };
-    let (node, stage) = place(&event.event);
+    let (node, stage) = node_and_stage(&event.event);
     let tone = match &event.event {
         Event::DdlFinished { error: Some(_), .. } | Event::ToiFinished { error: Some(_), .. } => Tone::Bad,
         Event::Hang(_) => Tone::Bad,
@@ -223,7 +223,7 @@ pub fn note(event: &Stamped, at: f64) -> Option<Note> {
 }
 
 /// The node that an event is about, and what it is at from then on.
-fn place(event: &Event) -> (Option<&str>, Option<Stage>) {
+fn node_and_stage(event: &Event) -> (Option<&str>, Option<Stage>) {
     let (node, stage) = match event {
         Event::DrainStarted { node } => (node, Some(Stage::Draining)),
         Event::DdlStarted { node, copy: true, .. } => (node, Some(Stage::Copying)),

@@ -5,17 +5,17 @@ use std::collections::VecDeque;
 use serde::{Deserialize, Serialize};
 
 use super::meter::Pulse;
-use super::segments::{Segment, expected, left};
-use super::{Note, Stage, Tone, waits_in};
+use super::segments::{Segment, expected, seconds_left_and_total};
+use super::{Note, Stage, Tone, wait_description};
 use crate::event::{Event, Stamped, UpgradeEvent};
 use crate::report::style::count;
 
 /// How many seconds of the pulse are kept.
-const PULSE: usize = 90;
+const PULSE_HISTORY_SECONDS: usize = 90;
 /// How many notes are kept.
-const NOTES: usize = 8;
+const MAX_NOTES: usize = 8;
 /// How many warnings are kept.
-const WARNINGS: usize = 20;
+const MAX_WARNINGS: usize = 20;
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Row {
@@ -110,7 +110,7 @@ pub struct RunProgress {
 
 impl RunProgress {
     /// Gives a segment of today the times that it had here, if it is over.
-    pub(crate) fn has_ended(&self, segment: &mut Segment) -> bool {
+    pub(crate) fn copy_times_if_ended(&self, segment: &mut Segment) -> bool {
         let same = self
             .segments
             .iter()
@@ -133,7 +133,11 @@ impl RunProgress {
     /// How many seconds are left, as far as is known: not while a node has failed, or the run is paused.
     pub fn left(&self, now: f64) -> Option<f64> {
         let failed = self.nodes.iter().any(|row| row.stage == Stage::Failed);
-        if self.end.is_some() || failed || self.paused.is_some() { None } else { self.times(now).map(|(left, _)| left) }
+        if self.end.is_some() || failed || self.paused.is_some() {
+            None
+        } else {
+            self.seconds_left_and_total(now).map(|(left, _)| left)
+        }
     }
 
     /// How much is done, 0 to 1: the time that the work will have taken, without that in which the run only waits.
@@ -141,15 +145,16 @@ impl RunProgress {
         match &self.end {
             Some(end) if ["done", "rolled_back"].contains(&end.outcome.as_str()) => Some(1.0),
             end => {
-                let (left, all) = self.times(self.paused.unwrap_or(if end.is_some() { self.heard } else { now }))?;
-                let part = (1.0 - left / all.max(0.001)).min(self.most_by_rows());
+                let (left, all) =
+                    self.seconds_left_and_total(self.paused.unwrap_or(if end.is_some() { self.heard } else { now }))?;
+                let part = (1.0 - left / all.max(0.001)).min(self.progress_cap_by_rows());
                 Some(part.max(f64::from(self.reached) / 1e3).min(0.99))
             }
         }
     }
 
     /// A run that is slower than planned gets no further by the clock alone, while rows are still to be copied.
-    fn most_by_rows(&self) -> f64 {
+    fn progress_cap_by_rows(&self) -> f64 {
         let open = self.segments.iter().filter(|segment| segment.ended.is_none());
         let present = self.copying.map_or(0.0, |(planned, missing)| planned * missing);
         let all: f64 = self.segments.iter().map(|segment| segment.planned + segment.settle).sum();
@@ -157,7 +162,7 @@ impl RunProgress {
     }
 
     /// Called before any news, so that it cannot take the progress back.
-    fn keep_part(&mut self, at: f64) {
+    fn ratchet_progress(&mut self, at: f64) {
         // The estimate goes over all segments, which is too slow for each event of a long migration.
         if (at * 2.0).floor() > (self.heard * 2.0).floor() {
             self.reached = self.part(at).map_or(0, |part| (part * 1e3).round() as u16);
@@ -184,21 +189,21 @@ impl RunProgress {
     }
 
     /// The seconds that are left, and those of the whole run.
-    fn times(&self, now: f64) -> Option<(f64, f64)> {
+    fn seconds_left_and_total(&self, now: f64) -> Option<(f64, f64)> {
         let segment = self.segments.iter().find(|segment| segment.began.is_some() && segment.ended.is_none());
         let row = segment.and_then(|segment| self.nodes.iter().find(|row| Some(&row.node) == segment.node.as_ref()));
         let at_work = segment.zip(row).and_then(|(segment, row)| match row.stage {
             // It is unknown when the last client leaves; until then nothing is done.
             Stage::Draining => Some(expected(&self.segments, segment)),
-            Stage::Changing if !row.measured => row.by_word(now).map(|(_, left)| left),
+            Stage::Changing if !row.measured => row.server_reported_progress(now).map(|(_, left)| left),
             _ => None,
         });
-        let planned = left(&self.segments, now, at_work)?;
+        let planned = seconds_left_and_total(&self.segments, now, at_work)?;
         // A copy has several steps, so the rate of one can only show that the plan's time is too short.
         let copying = self.nodes.iter().find(|row| row.stage == Stage::Copying);
         let step = self.step_left.map(|seconds| seconds as f64).or_else(|| copying?.progress(now).1);
         let Some(step) = step else { return Some(planned) };
-        let (later, _) = left(&self.segments, now, Some(0.0))?;
+        let (later, _) = seconds_left_and_total(&self.segments, now, Some(0.0))?;
         let delay = (step + later - planned.0).max(0.0);
         Some((planned.0 + delay, planned.1 + delay))
     }
@@ -213,7 +218,7 @@ impl RunProgress {
     pub fn beat(&mut self, pulse: Pulse) {
         self.writes += pulse.0;
         self.longest = self.longest.max(pulse.1);
-        if self.pulse.len() >= PULSE {
+        if self.pulse.len() >= PULSE_HISTORY_SECONDS {
             self.pulse.pop_front();
         }
         self.pulse.push_back(pulse);
@@ -221,7 +226,7 @@ impl RunProgress {
 
     /// Something has happened.
     pub fn note(&mut self, note: &Note) {
-        self.keep_part(note.at);
+        self.ratchet_progress(note.at);
         self.heard = note.at;
         if let Some(stage) = note.stage {
             self.enter(note.node.as_deref(), stage, note.at);
@@ -229,11 +234,11 @@ impl RunProgress {
         if note.text.is_empty() {
             return;
         }
-        if self.notes.len() >= NOTES {
+        if self.notes.len() >= MAX_NOTES {
             self.notes.pop_front();
         }
         self.notes.push_back(note.clone());
-        if note.tone != Tone::Plain && self.warnings.len() < WARNINGS {
+        if note.tone != Tone::Plain && self.warnings.len() < MAX_WARNINGS {
             self.warnings.push(note.clone());
         }
     }
@@ -282,7 +287,7 @@ impl RunProgress {
 
     /// Takes in what a run reports.
     pub fn event(&mut self, event: &Stamped, at: f64) {
-        self.keep_part(at);
+        self.ratchet_progress(at);
         self.follow_copy(&event.event);
         self.heard = at;
         self.step_left = match &event.event {
@@ -310,7 +315,7 @@ impl RunProgress {
                 self.doing = format!("proving that the statement stays on {node}");
             }
             Event::DdlStarted { node, statement, .. } => {
-                let planned = self.planned(*statement);
+                let planned = self.expected_seconds(*statement);
                 self.say(node, String::new(), None);
                 let measured = self.took.iter().any(|(known, _)| known == statement);
                 if let Some(row) = self.nodes.iter_mut().find(|row| row.node == *node) {
@@ -370,7 +375,7 @@ impl RunProgress {
             }
             Event::ScanProgress { scan, rows, pace, .. } => {
                 self.segment_begins(at);
-                self.doing = crate::report::run::rows_so_far(*rows, scan.done(), pace)
+                self.doing = crate::report::run::rows_so_far(*rows, scan.past_tense_verb(), pace)
             }
             Event::RowsProgress { rows, .. } => self.doing = format!("{} changed so far", count(rows, "row")),
             Event::ComparingRows { text, .. } | Event::CheckingIndexes { text } => {
@@ -404,7 +409,7 @@ impl RunProgress {
             Event::Upgrade { event, node, text } => {
                 let node = node.as_deref().unwrap_or("the cluster");
                 match event {
-                    UpgradeEvent::StepStarted { step } => self.doing = waits_in(*step, node),
+                    UpgradeEvent::StepStarted { step } => self.doing = wait_description(*step, node),
                     UpgradeEvent::JoinProgress { percent, .. } => {
                         self.say(node, text.clone(), percent.map(|percent| percent / 100.0));
                     }
@@ -455,7 +460,7 @@ impl RunProgress {
     }
 
     /// What a statement took on the node before, or what the segment is expected to take.
-    fn planned(&self, statement: usize) -> Option<f64> {
+    fn expected_seconds(&self, statement: usize) -> Option<f64> {
         let known = self.took.iter().find(|(known, _)| *known == statement).map(|(_, took)| *took);
         let segment = self.segments.iter().find(|segment| segment.began.is_some() && segment.ended.is_none());
         known.or_else(|| Some(expected(&self.segments, segment?)).filter(|seconds| *seconds > 0.0))
@@ -469,7 +474,7 @@ impl Row {
         let by_time = self.expected.filter(|all| *all > 0.0).map(|all| ((gone / all).min(0.99), (all - gone).max(0.0)));
         // A plan that was wrong says nothing any more.
         let by_time = by_time.filter(|(_, left)| self.measured || *left > 0.0);
-        let best = match (by_time, self.by_word(now)) {
+        let best = match (by_time, self.server_reported_progress(now)) {
             // What it took elsewhere is a better measure than a server's stages, which differ in length.
             (Some(time), _) if self.measured => Some(time),
             (Some(time), Some(word)) => Some(if time.0 > word.0 { time } else { word }),
@@ -479,7 +484,7 @@ impl Row {
     }
 
     /// As [`Row::progress`], from the server's progress report alone, once there is one.
-    fn by_word(&self, now: f64) -> Option<(f64, f64)> {
+    fn server_reported_progress(&self, now: f64) -> Option<(f64, f64)> {
         let gone = (now - self.since).max(0.0);
         self.part.filter(|part| *part > 0.02).map(|part| (part, gone / part - gone))
     }

@@ -87,11 +87,11 @@ pub(crate) fn upgrade_segments(plan: &UpgradePlan, away: f64, settle: f64, watch
 
 /// How many seconds are left, and how many the whole run takes, by what the segments that are over took, and by the plan where none is.
 /// `at_work` is how much longer the segment that goes on now will take, where that is known better.
-pub(super) fn left(segments: &[Segment], now: f64, at_work: Option<f64>) -> Option<(f64, f64)> {
+pub(super) fn seconds_left_and_total(segments: &[Segment], now: f64, at_work: Option<f64>) -> Option<(f64, f64)> {
     let current = segments.iter().find(|segment| segment.began.is_some() && segment.ended.is_none());
     let whole = current.and_then(|segment| Some((segment.pass, now - segment.began? + at_work?)));
     let of = |segment: &Segment| match whole {
-        Some((pass, whole)) if pass == segment.pass && !has_like(segments, segment) => whole,
+        Some((pass, whole)) if pass == segment.pass && !has_timed_segment_in_pass(segments, segment) => whole,
         _ => expected(segments, segment),
     };
     (!segments.is_empty()).then(|| {
@@ -117,7 +117,7 @@ fn is_last_ended(segments: &[Segment], segment: &Segment) -> bool {
     segments.iter().rfind(|segment| segment.ended.is_some()) == Some(segment)
 }
 
-fn has_like(segments: &[Segment], segment: &Segment) -> bool {
+fn has_timed_segment_in_pass(segments: &[Segment], segment: &Segment) -> bool {
     segments.iter().any(|other| other.pass == segment.pass && other.took().is_some())
 }
 
@@ -138,7 +138,7 @@ mod tests {
             "v": 1, "direction": "forward", "target": target, "nodes": [], "checks": [], "way_back": ""
         });
         let segments = upgrade_segments(&serde_json::from_value(plan).unwrap(), 60.0, 5.0, 600.0);
-        assert_eq!(left(&segments, 0.0, None), Some((600.0, 600.0)));
+        assert_eq!(seconds_left_and_total(&segments, 0.0, None), Some((600.0, 600.0)));
     }
 
     #[test]
@@ -146,12 +146,12 @@ mod tests {
         let segment =
             |node: &str, settle| Segment { node: Some(node.into()), planned: 100.0, settle, ..Segment::default() };
         let mut segments = vec![segment("n1", 5.0), segment("n2", 5.0), segment("n3", 0.0)];
-        let seconds = |segments: &[Segment], now| left(segments, now, None).map(|(left, _)| left);
-        assert_eq!(left(&segments, 0.0, None), Some((310.0, 310.0)));
+        let seconds = |segments: &[Segment], now| seconds_left_and_total(segments, now, None).map(|(left, _)| left);
+        assert_eq!(seconds_left_and_total(&segments, 0.0, None), Some((310.0, 310.0)));
         segments[0].began = Some(0.0);
         assert_eq!(seconds(&segments, 40.0), Some(270.0));
         // The server says that it is nearly done: the others will be as quick.
-        assert_eq!(left(&segments, 40.0, Some(10.0)), Some((10.0 + 5.0 + 55.0 + 50.0, 160.0)));
+        assert_eq!(seconds_left_and_total(&segments, 40.0, Some(10.0)), Some((10.0 + 5.0 + 55.0 + 50.0, 160.0)));
         // It was much quicker than planned.
         segments[0].ended = Some(20.0);
         assert_eq!(seconds(&segments, 20.0), Some(5.0 + 25.0 + 20.0));
@@ -162,6 +162,6 @@ mod tests {
         assert_eq!(seconds(&segments, 60.0), Some(10.0));
         // Late, and not over yet.
         assert!(seconds(&segments, 90.0).is_some_and(|left| left > 0.0));
-        assert_eq!(left(&[], 0.0, None), None);
+        assert_eq!(seconds_left_and_total(&[], 0.0, None), None);
     }
 }

@@ -13,15 +13,15 @@ const STUCK_FOR: Duration = Duration::from_secs(3);
 
 /// An applier shows this in a conflict of metadata locks. A client also shows it while it awaits its turn, and all
 /// through a statement that sets no state of its own (`wsrep_handle_mdl_conflict` and `wsrep_TOI_begin`).
-const IN_ISOLATION: &str = "Waiting to execute in isolation";
+const ISOLATION_WAIT_STATE: &str = "Waiting to execute in isolation";
 
-const AWAITS_COMMIT: &str = "Waiting for certification";
+const COMMIT_WAIT_STATE: &str = "Waiting for certification";
 
 /// The thread that rolls aborted transactions back, while it is at work.
-const ABORTER: &str = "wsrep aborter active";
+const ABORTER_ACTIVE_STATE: &str = "wsrep aborter active";
 
 /// DDL shows this from when it has aborted a client until it sets its next state.
-pub(crate) const AFTER_ABORT: &str = "Waiting for TOI DDL";
+pub(crate) const AFTER_ABORT_STATE: &str = "Waiting for TOI DDL";
 
 /// One look at all nodes that answer.
 #[derive(Clone, Debug)]
@@ -76,7 +76,7 @@ pub(crate) fn judge(rounds: &[Round]) -> Judgement {
     let first = rounds.iter().rposition(|round| round.at + STUCK_FOR <= now.at);
     let window = &rounds[first.unwrap_or(0)..];
     let stuck = now.stuck_nodes();
-    let stays_stuck = |stuck: &StuckNode| window.iter().all(|round| round.shows(stuck));
+    let stays_stuck = |stuck: &StuckNode| window.iter().all(|round| round.confirms_stuck(stuck));
     // One such node proves the hang. The way out must also name those that have reached the statement later.
     if first.is_some() && stuck.iter().any(stays_stuck) {
         let others = now.nodes.iter().filter(|node| node.is_synced() && now.stuck(node).is_none());
@@ -93,7 +93,7 @@ impl Round {
     }
 
     /// Whether that node looks stuck here too, after the same commit.
-    fn shows(&self, stuck: &StuckNode) -> bool {
+    fn confirms_stuck(&self, stuck: &StuckNode) -> bool {
         self.stuck_nodes().iter().any(|here| here.node == stuck.node && here.last_committed == stuck.last_committed)
     }
 
@@ -138,11 +138,13 @@ impl NodeSample {
     /// DDL that waits for the rollback of a streaming transaction (`sender::streaming`). The aborter waits for no other
     /// rows than those of fragments. Transactions that wait for their rollback have its id too.
     fn ddl_behind_rollback(&self) -> Option<&Thread> {
-        let aborter = self.threads.iter().find(|thread| thread.state == ABORTER)?;
+        let aborter = self.threads.iter().find(|thread| thread.state == ABORTER_ACTIVE_STATE)?;
         if self.threads.iter().all(|thread| thread.id != aborter.id || thread.blocked_by.is_empty()) {
             return None;
         }
-        let waits = |ddl: &&Thread| ddl.waits_for_lock() || [IN_ISOLATION, AFTER_ABORT].contains(&ddl.state.as_str());
+        let waits = |ddl: &&Thread| {
+            ddl.waits_for_lock() || [ISOLATION_WAIT_STATE, AFTER_ABORT_STATE].contains(&ddl.state.as_str())
+        };
         self.ddl_threads().filter(waits).min_by_key(|ddl| !ddl.is_applier)
     }
 
@@ -187,7 +189,7 @@ impl NodeSample {
             return None;
         }
         if let Some(applier) = self.ddl_threads().find(|thread| thread.is_applier) {
-            return (applier.waits_for_lock() || applier.state == IN_ISOLATION).then_some(applier);
+            return (applier.waits_for_lock() || applier.state == ISOLATION_WAIT_STATE).then_some(applier);
         }
         // A client's DDL can wait before it is replicated. Then commits go on, or another statement holds them up.
         let commits_wait = is_behind || self.appliers().any(Thread::awaits_commit);
@@ -202,7 +204,7 @@ impl NodeSample {
         // None is left to queue if all await their commit. The statement is then all that can hold them up.
         let all_appliers_wait = self.appliers().next().is_some() && self.appliers().all(Thread::awaits_commit);
         if appliers_queue || (is_behind && all_appliers_wait) {
-            return self.ddl_threads().find(|thread| thread.state == IN_ISOLATION);
+            return self.ddl_threads().find(|thread| thread.state == ISOLATION_WAIT_STATE);
         }
         None
     }
@@ -212,8 +214,8 @@ impl Thread {
     /// Gives the thread of a server with `Quirk::LacksWaitStates` the state that later ones show at that point.
     pub(crate) fn translate_old_state(&mut self) {
         match self.state.as_str() {
-            "committing" if self.is_applier => AWAITS_COMMIT.clone_into(&mut self.state),
-            "acquiring total order isolation" => IN_ISOLATION.clone_into(&mut self.state),
+            "committing" if self.is_applier => COMMIT_WAIT_STATE.clone_into(&mut self.state),
+            "acquiring total order isolation" => ISOLATION_WAIT_STATE.clone_into(&mut self.state),
             _ => {}
         }
     }
@@ -224,7 +226,7 @@ impl Thread {
 
     /// Whether it has applied a write set, and awaits its turn to commit.
     pub(crate) fn awaits_commit(&self) -> bool {
-        self.state == AWAITS_COMMIT
+        self.state == COMMIT_WAIT_STATE
     }
 
     fn waits_for_lock(&self) -> bool {
@@ -232,7 +234,7 @@ impl Thread {
         // These set a state for their work. Before that, they can wait for the table cache.
         let alters = matches!(kind, Some(Kind::AlterTable | Kind::CreateIndex | Kind::DropIndex));
         !self.blocked_by.is_empty()
-            || (alters && self.state == AFTER_ABORT)
+            || (alters && self.state == AFTER_ABORT_STATE)
             || (self.state.starts_with("Waiting for ") && self.state.ends_with(" lock"))
     }
 
@@ -246,6 +248,6 @@ impl Thread {
         // These can spend a long time on deleting files, with no state of their own. CREATE does with OR REPLACE.
         let deletes_files =
             matches!(kind, Some(Kind::CreateTable | Kind::DropTable | Kind::DropDatabase | Kind::TruncateTable));
-        !self.waits_for_lock() && (deletes_files || self.state != IN_ISOLATION)
+        !self.waits_for_lock() && (deletes_files || self.state != ISOLATION_WAIT_STATE)
     }
 }

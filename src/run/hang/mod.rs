@@ -6,7 +6,7 @@ mod tests;
 
 use serde::Serialize;
 
-pub(crate) use judge::{AFTER_ABORT, Ddl, Judgement, NodeSample, Round, Thread, judge};
+pub(crate) use judge::{AFTER_ABORT_STATE, Ddl, Judgement, NodeSample, Round, Thread, judge};
 
 /// The nodes that are stuck, and what to do about it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -89,12 +89,12 @@ impl Hang {
                 "If no Primary node is left, take the one where `galera_recovery` prints the highest position. Set \
                  `safe_to_bootstrap: 1` in its grastate.dat, and run `galera_new_cluster` there."
                     .to_owned(),
-                format!("Then, on each node that is down, {DISCARD_STATE}, and start MariaDB."),
+                format!("Then, on each node that is down, {DISCARD_STATE_ADVICE}, and start MariaDB."),
             ]);
             return Self { stuck, way_out };
         };
         // The files go first, because systemd restarts a killed server by itself.
-        way_out.push(format!("On {nodes}, {DISCARD_STATE}. Then end mariadbd there with `kill -9`."));
+        way_out.push(format!("On {nodes}, {DISCARD_STATE_ADVICE}. Then end mariadbd there with `kill -9`."));
         if in_ddl.len() * 2 >= members {
             way_out.push(format!(
                 "When {survivor} reports non-Primary, run `SET GLOBAL wsrep_provider_options = 'pc.bootstrap=YES'` on \
@@ -119,7 +119,7 @@ impl Hang {
         lines.join("\n")
     }
 
-    pub(crate) fn on(&self, node: &str) -> Option<&StuckNode> {
+    pub(crate) fn stuck_node(&self, node: &str) -> Option<&StuckNode> {
         self.stuck.iter().find(|stuck| stuck.node == node)
     }
 }
@@ -160,7 +160,7 @@ pub(crate) fn stopped_purge(node: &str) -> String {
 }
 
 /// A server that was killed in DDL would otherwise undo that DDL on the files of its donor (seen on 10.11.19).
-const DISCARD_STATE: &str = "delete grastate.dat and ddl_recovery.log in the data folder";
+const DISCARD_STATE_ADVICE: &str = "delete grastate.dat and ddl_recovery.log in the data folder";
 
 fn names<'a>(stuck: impl Iterator<Item = &'a StuckNode>) -> String {
     stuck.map(|stuck| stuck.node.as_str()).collect::<Vec<_>>().join(" and ")

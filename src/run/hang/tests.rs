@@ -121,9 +121,9 @@ fn the_way_out_depends_on_the_quorum() {
 fn an_alter_that_waits_for_the_table_cache_is_stuck_and_a_slow_drop_is_not() {
     for thread in [client, applier] {
         let idle = applier(7, "wsrep applier committed", "");
-        let hang = hang(&rounds(1, &[thread(2, AFTER_ABORT, INDEX), idle.clone()]));
+        let hang = hang(&rounds(1, &[thread(2, AFTER_ABORT_STATE, INDEX), idle.clone()]));
         assert!(hang.way_out[0].contains("FLUSH LOCAL TABLES"), "{hang:?}");
-        assert_eq!(judge(&rounds(1, &[thread(2, AFTER_ABORT, "DROP TABLE t"), idle])), Judgement::Clear);
+        assert_eq!(judge(&rounds(1, &[thread(2, AFTER_ABORT_STATE, "DROP TABLE t"), idle])), Judgement::Clear);
     }
 }
 

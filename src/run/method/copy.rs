@@ -1,6 +1,6 @@
 //! A copy of a table or of columns: fill it, build its late indexes node by node, swap it in on all nodes at once, remove what is left.
 
-use super::{Steps, once_cleared, take_next_node};
+use super::{Steps, clear_blockers_before, take_next_node};
 use crate::plan::Method;
 use crate::run::method_state::{Copying, Reply};
 use crate::run::plan::RunPass;
@@ -33,7 +33,7 @@ impl Steps for Copying {
             return None;
         }
         let action = if self.copy == Extent::Whole { Action::Swap } else { Action::Copy };
-        Some(take_next_node(state, pass).unwrap_or_else(|| once_cleared(state, action)))
+        Some(take_next_node(state, pass).unwrap_or_else(|| clear_blockers_before(state, action)))
     }
 
     fn intend(&mut self, action: &Action) {
@@ -50,7 +50,7 @@ impl Steps for Copying {
             Action::Swap => {
                 self.swap = Some(Reply::Done);
                 // The copy is now the table, so what is left to clean up is the old one.
-                self.copy.doubt();
+                self.copy.downgrade_to_part();
             }
             Action::Tidy => self.copy = Extent::Nothing,
             _ => {}

@@ -74,12 +74,12 @@ impl State {
 
 /// The preflight or the drain for the next node that has not reached the goal.
 fn take_next_node(state: &State, pass: &RunPass) -> Option<Action> {
-    let node = state.next_turn(pass)?;
+    let node = state.next_rsu_node(pass)?;
     Some(if state.now.passed_preflight == Some(node) { Action::Drain { node } } else { Action::Preflight { node } })
 }
 
 /// Returns `action` once blockers are gone, and [`Action::Clear`] until then. A statement for all nodes would wait for every
 /// session that holds its table.
-fn once_cleared(state: &State, action: Action) -> Action {
+fn clear_blockers_before(state: &State, action: Action) -> Action {
     if state.now.cleared { action } else { Action::Clear }
 }

@@ -1,7 +1,7 @@
 //! RSU: one node after the other. The conversion window and the guards are there from before the first node differs until after
 //! the last one does.
 
-use super::{Steps, once_cleared, take_next_node};
+use super::{Steps, clear_blockers_before, take_next_node};
 use crate::run::method_state::Rsu;
 use crate::run::plan::RunPass;
 use crate::run::state::Problem;
@@ -10,7 +10,7 @@ use crate::run::{Action, Extent, Fault, FaultKind, Goal, Seen, State};
 impl Steps for Rsu {
     fn urgent(&self, state: &State, pass: &RunPass) -> Option<Action> {
         let (stops, is_running) = (state.goal == Goal::Stop, state.in_flight.is_some());
-        let differ = state.mixed() || state.next_node(pass).is_some();
+        let differ = state.has_mixed_schemas() || state.next_node(pass).is_some();
         // A node that lost the conversion window in a restart gets it back before anything else happens.
         let given_up = stops && (self.window_failed || !self.window.is_there());
         if pass.window && self.window != Extent::Whole && !given_up && (differ || is_running) {
@@ -18,7 +18,7 @@ impl Steps for Rsu {
         }
         // Not while a statement is in flight: a node in RSU applies nothing, not even CREATE TRIGGER.
         let due = pass.guards && self.guards != Extent::Whole && !stops && !is_running && differ;
-        due.then(|| once_cleared(state, Action::Guard))
+        due.then(|| clear_blockers_before(state, Action::Guard))
     }
 
     fn next(&self, state: &State, pass: &RunPass) -> Option<Action> {
@@ -63,7 +63,7 @@ impl Steps for Rsu {
     fn observe(&mut self, state: &mut State, seen: &[Seen]) {
         // A node that has restarted has its configured `slave_type_conversions` again.
         if seen.iter().any(|it| it.unreachable.is_none() && !it.windowed) {
-            self.window.doubt();
+            self.window.downgrade_to_part();
         }
         // Another process may have made the triggers, and a person may have removed one.
         if self.guards.is_there() {
@@ -98,7 +98,7 @@ fn next_in_service(state: &State, pass: &RunPass) -> Option<Action> {
     if let Some(node) = state.nodes.iter().position(|node| !node.compared) {
         return Some(Action::Compare { node });
     }
-    let node = state.next_turn(pass)?;
+    let node = state.next_rsu_node(pass)?;
     let (statement, direction) = state.due_on(pass, node)?;
     let is_ready = state.now.passed_preflight == Some(node);
     Some(if is_ready { Action::Begin { node, statement, direction } } else { Action::Preflight { node } })

@@ -1,7 +1,7 @@
 //! TOI: one statement for all nodes at once. The schemas show afterwards whether it ran. A node that has ignored it is repaired as in
 //! a roll.
 
-use super::{Steps, once_cleared, take_next_node};
+use super::{Steps, clear_blockers_before, take_next_node};
 use crate::run::method_state::{Reply, Toi};
 use crate::run::plan::{RunPass, RunStatement};
 use crate::run::state::Problem;
@@ -19,7 +19,7 @@ impl Steps for Toi {
             true => Action::SendBatch { passes: pass.batch },
             false => Action::Toi { direction },
         };
-        Some(once_cleared(state, action))
+        Some(clear_blockers_before(state, action))
     }
 
     fn intend(&mut self, action: &Action) {
@@ -38,7 +38,7 @@ impl Steps for Toi {
         match action {
             Action::Toi { direction: Direction::Back } if fault.kind == FaultKind::Refused => {
                 self.expensive = true;
-                self.never_ran();
+                self.record_never_ran();
             }
             Action::Toi { .. } => self.reply = Some(Reply::Failed),
             _ => {}
@@ -58,14 +58,14 @@ impl Steps for Toi {
                 return Err(Problem::unknown("After the statement the nodes have more than two different schemas."));
             }
             (Some(first), _) => state.chain[1] = Some(first.clone()),
-            (None, Some(Reply::Failed)) => self.never_ran(),
+            (None, Some(Reply::Failed)) => self.record_never_ran(),
             // The statement succeeded without changing the definition, as OPTIMIZE, GRANT or IF NOT EXISTS do.
             (None, Some(Reply::Done) | None) => {
                 state.chain[1] = Some(before);
                 state.nodes.iter_mut().for_each(|node| node.done = 1);
             }
             // The reply was lost, but the statement either never ran or is safe to send again.
-            (None, Some(Reply::Unheard)) if *must_show || *repeatable => self.never_ran(),
+            (None, Some(Reply::Unheard)) if *must_show || *repeatable => self.record_never_ran(),
             (None, Some(Reply::Unheard)) => {
                 return Err(Problem::unknown(format!(
                     "It is unknown whether statement {index} ({name}) ran: its answer was lost, the definition does not show it, and \
@@ -92,14 +92,14 @@ impl Steps for Toi {
                 "The server has answered that statement {index} ({name}) is {done}, and no node shows it."
             )));
         }
-        self.never_ran();
+        self.record_never_ran();
         Ok(())
     }
 }
 
 impl Toi {
     /// Records that the last thing sent did not run. If that was the inverse, the statement itself still counts as sent.
-    fn never_ran(&mut self) {
+    fn record_never_ran(&mut self) {
         self.sent = (self.sent == Some(Direction::Back)).then_some(Direction::Forward);
         self.reply = None;
     }

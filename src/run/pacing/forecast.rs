@@ -7,12 +7,12 @@ use super::window::Calendar;
 use crate::plan::check::{Finding, Verdict};
 use crate::text::seconds;
 
-const WINDOW: &str = "window";
+const WINDOW_CHECK: &str = "window";
 
 /// How many windows are listed.
-const SHOWN: usize = 10;
+const MAX_LISTED_WINDOWS: usize = 10;
 /// How many steps of one window are named.
-const NAMED: usize = 4;
+const MAX_NAMED_STEPS: usize = 4;
 
 /// One finding for each window that the run uses, or one that refuses it.
 pub(crate) fn forecast(calendar: &Calendar, steps: &[PacedStep], now: Timestamp) -> Vec<Finding> {
@@ -21,7 +21,9 @@ pub(crate) fn forecast(calendar: &Calendar, steps: &[PacedStep], now: Timestamp)
     for step in steps {
         let mut left = step.seconds;
         loop {
-            let Some(opening) = calendar.room_for(at, step.needs()) else { return vec![too_long(calendar, step, at)] };
+            let Some(opening) = calendar.first_opening_with_room(at, step.window_seconds_needed()) else {
+                return vec![step_too_long_finding(calendar, step, at)];
+            };
             at = at.max(opening.from);
             match forecast.last_mut() {
                 Some((_, names)) if closes >= Some(opening.from) => names.push(&step.name),
@@ -35,34 +37,34 @@ pub(crate) fn forecast(calendar: &Calendar, steps: &[PacedStep], now: Timestamp)
             }
             left -= opening.to.duration_since(at).as_secs_f64();
             at = opening.to;
-            if forecast.len() > SHOWN {
+            if forecast.len() > MAX_LISTED_WINDOWS {
                 break;
             }
         }
     }
-    let more = (forecast.len() > SHOWN).then(|| "The run may need more windows than these.".to_owned());
+    let more = (forecast.len() > MAX_LISTED_WINDOWS).then(|| "The run may need more windows than these.".to_owned());
     let night = |(from, names): &(Timestamp, Vec<&str>)| {
         let names = match &names[..] {
-            [first, .., last] if names.len() > NAMED => format!("{first}, ..., {last}"),
+            [first, .., last] if names.len() > MAX_NAMED_STEPS => format!("{first}, ..., {last}"),
             few => few.join(", "),
         };
         format!("From {}, at worst: {names}.", calendar.show(*from))
     };
-    let lines = forecast.iter().take(SHOWN).map(night).chain(more);
-    lines.map(|line| Finding::new(WINDOW, Verdict::Warned, line, "")).collect()
+    let lines = forecast.iter().take(MAX_LISTED_WINDOWS).map(night).chain(more);
+    lines.map(|line| Finding::new(WINDOW_CHECK, Verdict::Warned, line, "")).collect()
 }
 
-fn too_long(calendar: &Calendar, step: &PacedStep, now: Timestamp) -> Finding {
+fn step_too_long_finding(calendar: &Calendar, step: &PacedStep, now: Timestamp) -> Finding {
     let saw = format!(
         "No window is long enough for {}: it may take {}, and `{}` lasts {}.",
         step.name,
-        seconds(step.needs()),
+        seconds(step.window_seconds_needed()),
         calendar.window,
         seconds(calendar.longest(now))
     );
     let advice = "Choose a longer window. `schema plan --calibrate` may narrow the estimate, and a copy (`--method pt-osc`) \
                   can wait between chunks.";
-    Finding::new(WINDOW, Verdict::Failed, saw, advice)
+    Finding::new(WINDOW_CHECK, Verdict::Failed, saw, advice)
 }
 
 #[cfg(test)]
@@ -90,7 +92,7 @@ mod tests {
             "From Tue 2026-12-29 01:00 CET, at worst: a copy.",
         ];
         assert_eq!(found, expected.map(|line| (Verdict::Warned, line.to_owned())));
-        assert_eq!(said(&[("a copy", 1e9, true)]).len(), SHOWN + 1);
+        assert_eq!(said(&[("a copy", 1e9, true)]).len(), MAX_LISTED_WINDOWS + 1);
     }
 
     #[test]

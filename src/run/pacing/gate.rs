@@ -69,7 +69,7 @@ impl Gate {
     }
 
     /// Why the step may not begin now. Holds and pauses come before the window, so that a person can release them by day.
-    pub(crate) fn look(&mut self, step: &PacedStep, requests: &Requests, now: Timestamp) -> Option<Reason> {
+    pub(crate) fn reason_to_wait(&mut self, step: &PacedStep, requests: &Requests, now: Timestamp) -> Option<Reason> {
         if let Some(who) = &requests.stop {
             return Some(Reason::Stop(format!("Stopped by `schema abort` of {who}.")));
         }
@@ -83,18 +83,18 @@ impl Gate {
             return Some(Reason::Pause);
         }
         let calendar = self.calendar.as_ref().filter(|_| !requests.ignore_window)?;
-        match calendar.room_for(now, step.needs()) {
+        match calendar.first_opening_with_room(now, step.window_seconds_needed()) {
             Some(opening) => (opening.from > now).then_some(Reason::Window(opening.from)),
             None => Some(Reason::Stop(format!(
                 "No window is long enough for {}: it may take {}. `schema resume --ignore-window` runs it now.",
                 step.name,
-                seconds(step.needs())
+                seconds(step.window_seconds_needed())
             ))),
         }
     }
 
     /// Notes that the hold before `step` is now a pause request in the journal. Only from then on can it be released.
-    pub(crate) fn holds_before(&mut self, step: &PacedStep) {
+    pub(crate) fn record_hold_before(&mut self, step: &PacedStep) {
         self.held = Some((step.name.clone(), true));
     }
 

@@ -74,7 +74,7 @@ impl Pacing {
     }
 
     /// How long to sleep after a chunk that took `work`, to keep to the throttle.
-    pub(crate) fn rest(&self, requests: &Requests, work: Duration) -> Duration {
+    pub(crate) fn throttle_sleep(&self, requests: &Requests, work: Duration) -> Duration {
         let percent = u32::from(requests.throttle.or(self.throttle).unwrap_or(100).clamp(1, 100));
         work * (100 - percent) / percent
     }
@@ -94,10 +94,10 @@ mod tests {
         let second = Duration::from_secs(1);
         let pacing = Pacing { throttle: Some(25), max_replica_lag: Some(second), ..Pacing::default() };
         let none = Requests::default();
-        assert_eq!(Pacing::default().rest(&none, second), Duration::ZERO);
-        assert_eq!((pacing.rest(&none, second), pacing.lag_limit(&none)), (second * 3, Some(second)));
+        assert_eq!(Pacing::default().throttle_sleep(&none, second), Duration::ZERO);
+        assert_eq!((pacing.throttle_sleep(&none, second), pacing.lag_limit(&none)), (second * 3, Some(second)));
         let asked = Requests { throttle: Some(50), max_replica_lag: Some(Duration::ZERO), ..none };
-        assert_eq!((pacing.rest(&asked, second), pacing.lag_limit(&asked)), (second, None));
+        assert_eq!((pacing.throttle_sleep(&asked, second), pacing.lag_limit(&asked)), (second, None));
     }
 
     #[test]

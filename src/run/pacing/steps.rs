@@ -19,7 +19,7 @@ pub(crate) struct PacedStep {
 
 impl PacedStep {
     /// The seconds of uninterrupted maintenance window that the step needs; 0 if it runs in chunks.
-    pub(crate) fn needs(&self) -> f64 {
+    pub(crate) fn window_seconds_needed(&self) -> f64 {
         if self.in_chunks { 0.0 } else { self.seconds }
     }
 
@@ -29,25 +29,25 @@ impl PacedStep {
 
     /// The step for the next chunk of a backfill or copy.
     pub(crate) fn next_chunk(plan: &Plan, pass: usize) -> Self {
-        let name = format!("the next chunk of {}", numbers(&plan.statements_of(pass)));
+        let name = format!("the next chunk of {}", statement_range_label(&plan.statements_of(pass)));
         Self { name, holds: Vec::new(), seconds: 0.0, in_chunks: true }
     }
 
     /// The step after a checkpoint. `nodes` are those of the run now. `is_first`: no node holds anything of the pass.
     pub(crate) fn of(plan: &Plan, nodes: &[String], pass: usize, before: Before, is_first: bool) -> Self {
-        if let Some(last) = fenced_until(plan, pass) {
-            return Self::fenced(plan, pass, last);
+        if let Some(last) = last_fenced_pass(plan, pass) {
+            return Self::of_fenced_passes(plan, pass, last);
         }
         let statements = plan.statements_of(pass);
         let method = statements.first().map_or(Method::Toi, |first| first.method());
-        let (what, all) = (numbers(&statements), worst(plan, &statements));
+        let (what, all) = (statement_range_label(&statements), worst_case_seconds(plan, &statements));
         let destroys = statements.iter().any(|one| !one.destroys.is_empty());
         let holds = |own: Option<Hold>, loses: bool| own.into_iter().chain(loses.then_some(Hold::DataLoss)).collect();
         match before {
             Before::Node(node) if method.swaps() => Self {
                 name: format!("the indexes of {what} on {}", nodes[node]),
                 holds: vec![Hold::Node],
-                seconds: plan.turn_seconds(pass) * uncertainty(plan),
+                seconds: plan.node_turn_seconds(pass) * uncertainty(plan),
                 in_chunks: false,
             },
             Before::Node(node) => Self {
@@ -75,7 +75,7 @@ impl PacedStep {
     pub(crate) fn all(plan: &Plan) -> Vec<Self> {
         let (mut steps, mut number) = (Vec::new(), 0);
         while number < plan.passes.len() {
-            let fenced = fenced_until(plan, number);
+            let fenced = last_fenced_pass(plan, number);
             let places = if fenced.is_some() { vec![Before::Statement] } else { checkpoints(plan, number) };
             steps.extend(
                 places.into_iter().enumerate().map(|(at, before)| Self::of(plan, &plan.nodes, number, before, at == 0)),
@@ -87,14 +87,19 @@ impl PacedStep {
 
     /// One step for the passes `first..=last`, during which a fence rejects client writes. The run must not wait there, so all
     /// their holds come before the step.
-    fn fenced(plan: &Plan, first: usize, last: usize) -> Self {
+    fn of_fenced_passes(plan: &Plan, first: usize, last: usize) -> Self {
         let statements: Vec<_> = (first..=last).flat_map(|pass| plan.statements_of(pass)).collect();
         let mut holds = Vec::new();
         let swaps = (first..=last).flat_map(|pass| plan.steps_of(pass)).any(|step| matches!(step, PassStep::Swap));
         holds.extend(swaps.then_some(Hold::Swap));
         holds.extend(statements.iter().any(|one| !one.destroys.is_empty()).then_some(Hold::DataLoss));
         holds.extend((first..=last).flat_map(|pass| plan.needs_of(pass)).any(|it| it.drains).then_some(Hold::Node));
-        Self { name: numbers(&statements), holds, seconds: worst(plan, &statements), in_chunks: false }
+        Self {
+            name: statement_range_label(&statements),
+            holds,
+            seconds: worst_case_seconds(plan, &statements),
+            in_chunks: false,
+        }
     }
 }
 
@@ -115,7 +120,7 @@ fn checkpoints(plan: &Plan, pass: usize) -> Vec<Before> {
 }
 
 /// The last pass for which writes are fenced without a break from this pass on. `None` where this pass has no such fence.
-fn fenced_until(plan: &Plan, pass: usize) -> Option<usize> {
+fn last_fenced_pass(plan: &Plan, pass: usize) -> Option<usize> {
     let end = |pass: usize| plan.passes.get(pass).and_then(|pass| pass.statements.last().copied());
     let passed = pass.checked_sub(1).and_then(end).unwrap_or(0);
     let mut last = None;
@@ -137,7 +142,7 @@ fn uncertainty(plan: &Plan) -> f64 {
 }
 
 /// Seconds for the statements on all nodes. Settling and the comparison of rows do not count: all nodes serve meanwhile.
-fn worst(plan: &Plan, statements: &[&PlannedStatement]) -> f64 {
+fn worst_case_seconds(plan: &Plan, statements: &[&PlannedStatement]) -> f64 {
     let settling = plan.nodes.len().saturating_sub(1) as f64 * plan.policy.settle.as_secs_f64();
     let work = |one: &&PlannedStatement| {
         let aside =
@@ -147,7 +152,7 @@ fn worst(plan: &Plan, statements: &[&PlannedStatement]) -> f64 {
     statements.iter().map(work).sum::<f64>() * uncertainty(plan)
 }
 
-fn numbers(statements: &[&PlannedStatement]) -> String {
+fn statement_range_label(statements: &[&PlannedStatement]) -> String {
     match statements {
         [first, .., last] => format!("statements {} to {}", first.index, last.index),
         _ => format!("statement {}", statements.first().map_or(0, |one| one.index)),
@@ -179,7 +184,7 @@ mod tests {
             "passes": statements.iter().enumerate().map(pass).collect::<Vec<_>>(),
         });
         let all = PacedStep::all(&serde_json::from_value(plan).unwrap());
-        all.into_iter().map(|step| (step.name.clone(), step.holds.clone(), step.needs())).collect()
+        all.into_iter().map(|step| (step.name.clone(), step.holds.clone(), step.window_seconds_needed())).collect()
     }
 
     #[test]

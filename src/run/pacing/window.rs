@@ -10,9 +10,9 @@ use serde::{Deserialize, Serialize};
 
 const DAYS: [&str; 7] = ["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
 /// The number of minutes in a day.
-const DAY: u16 = 24 * 60;
+const MINUTES_PER_DAY: u16 = 24 * 60;
 /// How many days are looked ahead. Each weekday comes twice, so once without a change of the clocks.
-const HORIZON: usize = 17;
+const LOOKAHEAD_DAYS: usize = 17;
 
 /// A weekly window, by the wall clock of a time zone.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -44,9 +44,9 @@ impl FromStr for Window {
             weekdays(days).ok_or_else(|| wrong(&format!("`{days}` is not Mon-Fri, Sat,Sun, daily or the like")))?;
         let range = times.split_once('-').and_then(|(from, to)| Some((minutes(from)?, minutes(to)?)));
         let (from, to) = range
-            .filter(|(from, to)| *from < DAY && from != to)
+            .filter(|(from, to)| *from < MINUTES_PER_DAY && from != to)
             .ok_or_else(|| wrong(&format!("`{times}` is not a range of HH:MM-HH:MM")))?;
-        let to = if to < from { to + DAY } else { to };
+        let to = if to < from { to + MINUTES_PER_DAY } else { to };
         Ok(Self { text: words.join(" "), days, from, to, zone: zone.to_owned() })
     }
 }
@@ -68,7 +68,7 @@ fn weekdays(text: &str) -> Option<[bool; 7]> {
 fn minutes(text: &str) -> Option<u16> {
     let (hour, minute) = text.split_once(':').filter(|(_, minute)| minute.len() == 2)?;
     let (hour, minute) = (u16::from(hour.parse::<u8>().ok()?), u16::from(minute.parse::<u8>().ok()?));
-    Some(hour * 60 + minute).filter(|all| minute < 60 && *all <= DAY)
+    Some(hour * 60 + minute).filter(|all| minute < 60 && *all <= MINUTES_PER_DAY)
 }
 
 impl TryFrom<String> for Window {
@@ -107,7 +107,7 @@ pub(crate) struct Opening {
 
 impl Calendar {
     /// The first opening that has room for so many seconds, from `now` on. `None` when none is that long.
-    pub(crate) fn room_for(&self, now: Timestamp, seconds: f64) -> Option<Opening> {
+    pub(crate) fn first_opening_with_room(&self, now: Timestamp, seconds: f64) -> Option<Opening> {
         let has_room = |it: &Opening| it.to > now && it.to.duration_since(it.from.max(now)).as_secs_f64() >= seconds;
         self.openings(now).into_iter().find(has_room)
     }
@@ -125,12 +125,14 @@ impl Calendar {
     /// The window's coming openings, starting with yesterday's, which may still be open. Adjacent ones are merged.
     fn openings(&self, now: Timestamp) -> Vec<Opening> {
         let yesterday = self.zone.to_datetime(now).date().yesterday().ok();
-        let days = std::iter::successors(yesterday, |day| day.tomorrow().ok()).take(HORIZON);
+        let days = std::iter::successors(yesterday, |day| day.tomorrow().ok()).take(LOOKAHEAD_DAYS);
         let mut openings: Vec<Opening> = Vec::new();
         for day in
             days.filter(|day| self.window.days[usize::from(day.weekday().to_monday_zero_offset().unsigned_abs())])
         {
-            let (Some(from), Some(to)) = (self.at(day, self.window.from), self.at(day, self.window.to)) else {
+            let (Some(from), Some(to)) =
+                (self.wall_clock_instant(day, self.window.from), self.wall_clock_instant(day, self.window.to))
+            else {
                 continue;
             };
             match openings.last_mut() {
@@ -143,7 +145,7 @@ impl Calendar {
     }
 
     /// The first instant at which the wall clock shows `minutes` past midnight of `day`. A skipped time maps to the clock change.
-    fn at(&self, day: Date, minutes: u16) -> Option<Timestamp> {
+    fn wall_clock_instant(&self, day: Date, minutes: u16) -> Option<Timestamp> {
         let time = DateTime::from_parts(day, Time::midnight()).checked_add(SignedDuration::from_mins(minutes.into()));
         let time = self.zone.to_ambiguous_timestamp(time.ok()?);
         let (is_skipped, earlier) = (matches!(time.offset(), AmbiguousOffset::Gap { .. }), time.earlier().ok()?);
@@ -182,11 +184,11 @@ mod tests {
             ("Sun 02:00-03:00", "2027-03-22T12:00Z", 0.0, "2027-04-04T00:00Z", "2027-04-04T01:00Z"),
             ("daily 01:00-05:00", "2026-10-24T12:00Z", 5.0 * HOUR, "2026-10-24T23:00Z", "2026-10-25T04:00Z"),
         ] {
-            let found = Calendar::in_berlin(window).room_for(now.parse().unwrap(), seconds);
+            let found = Calendar::in_berlin(window).first_opening_with_room(now.parse().unwrap(), seconds);
             assert_eq!(found, Some(Opening { from: from.parse().unwrap(), to: to.parse().unwrap() }), "{window} {now}");
         }
         let now = "2026-12-25T00:00Z".parse().unwrap();
-        assert_eq!(Calendar::in_berlin("daily 01:00-05:00").room_for(now, 4.1 * HOUR), None);
+        assert_eq!(Calendar::in_berlin("daily 01:00-05:00").first_opening_with_room(now, 4.1 * HOUR), None);
     }
 
     #[test]

@@ -206,19 +206,19 @@ impl Cluster {
     }
 
     /// The node's schema fingerprint.
-    fn print(&self, node: &SimNode) -> String {
+    fn schema_fingerprint(&self, node: &SimNode) -> String {
         let shown = (0..node.schema).filter(|statement| !self.silent.contains(statement)).count();
         format!("f{shown}s{}{}", self.strange, if node.odd { " odd" } else { "" })
     }
 
-    fn mixed(&self) -> bool {
+    fn has_mixed_schemas(&self) -> bool {
         self.nodes.windows(2).any(|pair| pair[0].schema != pair[1].schema)
     }
 
     /// Whether a reachable node lacks the conversion window while replication needs it.
-    fn windowless(&self) -> bool {
+    fn lacks_conversion_window(&self) -> bool {
         self.window_needed
-            && self.mixed()
+            && self.has_mixed_schemas()
             && self.nodes.iter().any(|node| node.away == 0 && node.conversions.is_empty())
     }
 
@@ -228,10 +228,11 @@ impl Cluster {
             node.serving &= !std::mem::take(&mut node.late);
         }
         let never_had = |node: &SimNode| node.conversions.is_empty() && !node.restarted;
-        if self.mixed() && self.window_needed && self.nodes.iter().any(never_had) {
+        if self.has_mixed_schemas() && self.window_needed && self.nodes.iter().any(never_had) {
             self.lost_rows = true;
         }
-        if self.mixed() && self.guards_needed && self.nodes.iter().any(|node| node.serving && !node.guarded) {
+        if self.has_mixed_schemas() && self.guards_needed && self.nodes.iter().any(|node| node.serving && !node.guarded)
+        {
             self.lost_rows = true;
         }
         let most = self.nodes.iter().map(|node| node.schema).max().unwrap_or(0);
@@ -270,7 +271,7 @@ impl Cluster {
             serving: node.serving || self.forgetful,
             remembered: node.remembered,
             busy: node.running.map(|_| "a statement runs.".to_owned()),
-            schema: Some(self.print(node)),
+            schema: Some(self.schema_fingerprint(node)),
             conversions: Some(node.conversions.to_owned()),
             windowed: !node.conversions.is_empty(),
             guarded: node.guarded,
@@ -287,8 +288,8 @@ impl Cluster {
     }
 
     /// After a survey time has passed.
-    fn later(&mut self) {
-        self.noticed = self.windowless();
+    fn advance_after_survey(&mut self) {
+        self.noticed = self.lacks_conversion_window();
         if !self.stubborn {
             self.finish_statements();
         }
@@ -303,7 +304,7 @@ impl Cluster {
     }
 
     /// Applies an outside mishap to the cluster after an action.
-    fn strike(&mut self, luck: Luck) {
+    fn apply_mishap(&mut self, luck: Luck) {
         match luck {
             Luck::Cut(node, time) => self.nodes[node].away = self.nodes[node].away.max(time),
             Luck::Crash(node, time) => {
@@ -325,7 +326,7 @@ impl Cluster {
     }
 
     /// Everything that was away is back, and nobody meddles any more.
-    fn repair(&mut self) {
+    fn end_mishaps(&mut self) {
         for node in &mut self.nodes {
             (node.away, node.down, node.joining, node.odd) = (0, false, 0, false);
         }
@@ -343,7 +344,7 @@ impl Cluster {
         if cancelled && action.can_be_cancelled() && !matches!(action, Action::Release { .. }) {
             return Answer::Cancelled;
         }
-        if self.noticed && self.windowless() && action.changes() && !matches!(action, Action::OpenWindow) {
+        if self.noticed && self.lacks_conversion_window() && action.changes() && !matches!(action, Action::OpenWindow) {
             self.lost_rows = true;
         }
         match action {
@@ -373,7 +374,7 @@ impl Cluster {
         match action {
             Action::Survey => {
                 let answer = self.survey();
-                self.later();
+                self.advance_after_survey();
                 answer
             }
             Action::Pause { .. } | Action::Checkpoint(_) | Action::Settle { .. } | Action::Clear => Answer::Done,
@@ -394,7 +395,7 @@ impl Cluster {
                 Answer::Done
             }
             Action::Unguard => {
-                assert!(!self.guards_needed || !self.mixed(), "clients write what only some nodes hold");
+                assert!(!self.guards_needed || !self.has_mixed_schemas(), "clients write what only some nodes hold");
                 self.nodes.iter_mut().for_each(|node| (node.guarded, node.has_local_guards) = (false, false));
                 Answer::Done
             }
@@ -480,7 +481,7 @@ impl Cluster {
                 }
                 Answer::Done
             }
-            Action::Compare { node } => Answer::Fingerprint(self.print(&self.nodes[*node])),
+            Action::Compare { node } => Answer::Fingerprint(self.schema_fingerprint(&self.nodes[*node])),
             Action::CatchUp { node } => {
                 assert!(self.nodes[*node].running.is_none());
                 (self.nodes[*node].desync, self.nodes[*node].joining) = (false, 0);
@@ -521,11 +522,11 @@ impl Cluster {
                 Answer::Done
             }
             Action::SendBatch { .. } | Action::CountBatch { .. } if self.nodes.iter().any(|node| node.away > 0) => {
-                self.later();
+                self.advance_after_survey();
                 Answer::Unsure("a node does not answer".into())
             }
             Action::SendBatch { passes } => {
-                assert_eq!(self.equal(), Some(base), "no statement is sent twice");
+                assert_eq!(self.common_schema(), Some(base), "no statement is sent twice");
                 let fits = (base..base + passes).take_while(|number| self.bad.is_none_or(|(_, bad)| bad != *number));
                 let sent = fits.count() / if refuses || cancelled { 2 } else { 1 };
                 self.nodes.iter_mut().for_each(|node| node.schema += sent);
@@ -552,15 +553,15 @@ impl Cluster {
         }
     }
 
-    fn home(&self) -> bool {
+    fn is_back_to_normal(&self) -> bool {
         !self.copying
             && self.pool == WRITER
             && !self.old
             && self.nodes.iter().all(|node| node.serving && !node.late && !node.desync && node.running.is_none())
     }
 
-    fn equal(&self) -> Option<usize> {
-        (!self.mixed()).then(|| self.nodes[0].schema)
+    fn common_schema(&self) -> Option<usize> {
+        (!self.has_mixed_schemas()).then(|| self.nodes[0].schema)
     }
 }
 
@@ -570,7 +571,7 @@ enum Exit {
     Died,
 }
 
-fn journalled(machine: &Machine) -> State {
+fn state_via_journal(machine: &Machine) -> State {
     let written = serde_json::to_string(&machine.state().record()).unwrap();
     serde_json::from_str::<super::Record>(&written).unwrap().state(machine.plan())
 }
@@ -587,7 +588,7 @@ fn process(
     let mut killed = false;
     for _ in 0..10_000 {
         let Some(Effect::Do(command)) = effects.first().cloned() else {
-            *journal = journalled(machine);
+            *journal = state_via_journal(machine);
             let Some(Effect::End(ending)) = effects.pop() else { panic!("neither an action nor an end: {effects:?}") };
             return Exit::Ended(ending);
         };
@@ -597,10 +598,10 @@ fn process(
             continue;
         }
         if let Some(desk) = &mut cluster.desk {
-            desk.sees(&command.action, machine.state());
+            desk.assert_checkpoint_passed(&command.action, machine.state());
         }
         if command.action.changes() {
-            *journal = journalled(machine);
+            *journal = state_via_journal(machine);
         }
         assert!(!(killed && command.action == Action::Survey), "a kill is given time");
         killed = matches!(command.action, Action::Kill { .. });
@@ -626,7 +627,7 @@ fn process(
         cluster.index_builds = plan.passes[machine.state().pass].index_builds;
         cluster.swapped_together = plan.passes[machine.state().pass].statements.len();
         let answer = cluster.act(&command.action, base, cancelled, luck == Luck::Refuses, may_skip);
-        cluster.strike(luck);
+        cluster.apply_mishap(luck);
         cluster.tick();
         // TOI does not run on a node whose provider is paused: the stranger's statement comes between two steps.
         if luck == Luck::Stranger && matches!(command.action, Action::Admit { .. } | Action::Release { node: 1.., .. })

@@ -8,7 +8,7 @@ const FOR_EVER: usize = 1_000_000;
 const TOI: (Method, usize, bool) = (Method::Toi, 1, false);
 
 /// The number of actions in a run without mishaps.
-fn length(plan: &RunPlan, mut cluster: Cluster) -> usize {
+fn count_actions(plan: &RunPlan, mut cluster: Cluster) -> usize {
     let mut count = 0;
     let mut lucks = std::iter::from_fn(|| {
         count += 1;
@@ -20,15 +20,15 @@ fn length(plan: &RunPlan, mut cluster: Cluster) -> usize {
 }
 
 /// Runs a process from the journal, with the mishap `luck` at its action number `at`.
-fn with(plan: &RunPlan, cluster: &mut Cluster, journal: &mut State, at: usize, luck: Luck) -> Exit {
+fn run_with_mishap(plan: &RunPlan, cluster: &mut Cluster, journal: &mut State, at: usize, luck: Luck) -> Exit {
     let mut lucks = std::iter::repeat_n(Luck::Good, at).chain([luck]);
     process(&mut Machine::new(plan.clone(), journal.clone()), cluster, &mut lucks, journal)
 }
 
 /// `resume` or `abort`, without mishap.
-fn end_it(plan: &RunPlan, cluster: &mut Cluster, journal: &mut State, goal: Goal) -> Ending {
+fn resume_or_abort(plan: &RunPlan, cluster: &mut Cluster, journal: &mut State, goal: Goal) -> Ending {
     *journal = journal.clone().taken_over(goal);
-    end_of(with(plan, cluster, journal, 0, Luck::Good))
+    end_of(run_with_mishap(plan, cluster, journal, 0, Luck::Good))
 }
 
 #[test]
@@ -38,10 +38,13 @@ fn what_all_nodes_hold_by_toi_is_undone_by_toi() {
         let mut cluster = cluster_of(&[TOI, TOI]);
         let mut journal = State::fresh(&plan);
         // Survey, clear, TOI for each.
-        assert!(matches!(with(&plan, &mut cluster, &mut journal, 4 * first + 2, Luck::DeadAfter), Exit::Died));
-        assert_eq!(cluster.equal(), Some(first + 1));
-        let ending = end_it(&plan, &mut cluster, &mut journal, Goal::Back);
-        assert_eq!((ending.outcome, cluster.equal()), (Outcome::RolledBack, Some(first)), "{ending:?}");
+        assert!(matches!(
+            run_with_mishap(&plan, &mut cluster, &mut journal, 4 * first + 2, Luck::DeadAfter),
+            Exit::Died
+        ));
+        assert_eq!(cluster.common_schema(), Some(first + 1));
+        let ending = resume_or_abort(&plan, &mut cluster, &mut journal, Goal::Back);
+        assert_eq!((ending.outcome, cluster.common_schema()), (Outcome::RolledBack, Some(first)), "{ending:?}");
         assert_eq!((cluster.drains, cluster.lost_rows), (0, false));
         // What earlier passes have done is said to stay.
         assert_eq!(ending.left.len(), first, "{ending:?}");
@@ -56,14 +59,14 @@ fn an_inverse_that_is_too_expensive_for_toi_goes_node_by_node_or_not_at_all() {
         let mut cluster = Cluster::new(3);
         cluster.expensive = true;
         let mut journal = State::fresh(&plan);
-        with(&plan, &mut cluster, &mut journal, 2, Luck::DeadAfter);
-        let ending = end_it(&plan, &mut cluster, &mut journal, Goal::Back);
+        run_with_mishap(&plan, &mut cluster, &mut journal, 2, Luck::DeadAfter);
+        let ending = resume_or_abort(&plan, &mut cluster, &mut journal, Goal::Back);
         let expected = if rollable { (Outcome::RolledBack, Some(0), 3) } else { (Outcome::Resumable, Some(1), 0) };
-        assert_eq!((ending.outcome, cluster.equal(), cluster.drains), expected, "{ending:?}");
-        assert!(cluster.home());
+        assert_eq!((ending.outcome, cluster.common_schema(), cluster.drains), expected, "{ending:?}");
+        assert!(cluster.is_back_to_normal());
         if !rollable {
             assert!(ending.text.contains("copy the table"), "{ending:?}");
-            assert_eq!(end_it(&plan, &mut cluster, &mut journal, Goal::Forward).outcome, Outcome::Done);
+            assert_eq!(resume_or_abort(&plan, &mut cluster, &mut journal, Goal::Forward).outcome, Outcome::Done);
         }
     }
 }
@@ -74,12 +77,12 @@ fn nodes_that_differ_are_not_taken_back_one_by_one_where_rows_would_be_lost() {
     let mut cluster = Cluster::new(3);
     cluster.deaf = Some(1);
     let mut journal = State::fresh(&plan);
-    with(&plan, &mut cluster, &mut journal, 2, Luck::DeadAfter);
-    let ending = end_it(&plan, &mut cluster, &mut journal, Goal::Back);
+    run_with_mishap(&plan, &mut cluster, &mut journal, 2, Luck::DeadAfter);
+    let ending = resume_or_abort(&plan, &mut cluster, &mut journal, Goal::Back);
     assert_eq!((ending.outcome, cluster.drains), (Outcome::Resumable, 0), "{ending:?}");
-    assert!(ending.text.contains("resume") && cluster.home(), "{ending:?}");
-    let ending = end_it(&plan, &mut cluster, &mut journal, Goal::Forward);
-    assert_eq!((ending.outcome, cluster.equal()), (Outcome::Done, Some(1)), "{ending:?}");
+    assert!(ending.text.contains("resume") && cluster.is_back_to_normal(), "{ending:?}");
+    let ending = resume_or_abort(&plan, &mut cluster, &mut journal, Goal::Forward);
+    assert_eq!((ending.outcome, cluster.common_schema()), (Outcome::Done, Some(1)), "{ending:?}");
 }
 
 #[test]
@@ -87,10 +90,14 @@ fn a_node_that_ignored_the_inverse_is_repaired() {
     let plan = plan(&[TOI], true);
     let mut cluster = Cluster::new(3);
     let mut journal = State::fresh(&plan);
-    with(&plan, &mut cluster, &mut journal, 2, Luck::DeadAfter);
+    run_with_mishap(&plan, &mut cluster, &mut journal, 2, Luck::DeadAfter);
     cluster.deaf = Some(2);
-    let ending = end_it(&plan, &mut cluster, &mut journal, Goal::Back);
-    assert_eq!((ending.outcome, cluster.equal(), cluster.drains), (Outcome::RolledBack, Some(0), 1), "{ending:?}");
+    let ending = resume_or_abort(&plan, &mut cluster, &mut journal, Goal::Back);
+    assert_eq!(
+        (ending.outcome, cluster.common_schema(), cluster.drains),
+        (Outcome::RolledBack, Some(0), 1),
+        "{ending:?}"
+    );
 }
 
 #[test]
@@ -100,20 +107,20 @@ fn a_toi_statement_that_failed_is_sent_again_by_resume() {
     let mut cluster = cluster_of(&shape);
     cluster.bad = Some((0, 1));
     let (ending, mut journal) = run(&plan, &mut cluster);
-    assert_eq!((ending.outcome, cluster.equal()), (Outcome::Resumable, Some(1)), "{ending:?}");
+    assert_eq!((ending.outcome, cluster.common_schema()), (Outcome::Resumable, Some(1)), "{ending:?}");
     // The statement fails again, and the run stays resumable.
-    let ending = end_it(&plan, &mut cluster, &mut journal, Goal::Forward);
-    assert_eq!((ending.outcome, cluster.equal(), cluster.sent), (Outcome::Resumable, Some(1), 3), "{ending:?}");
+    let ending = resume_or_abort(&plan, &mut cluster, &mut journal, Goal::Forward);
+    assert_eq!((ending.outcome, cluster.common_schema(), cluster.sent), (Outcome::Resumable, Some(1), 3), "{ending:?}");
     cluster.bad = None;
-    let ending = end_it(&plan, &mut cluster, &mut journal, Goal::Forward);
-    assert_eq!((ending.outcome, cluster.equal(), cluster.sent), (Outcome::Done, Some(3), 5), "{ending:?}");
+    let ending = resume_or_abort(&plan, &mut cluster, &mut journal, Goal::Forward);
+    assert_eq!((ending.outcome, cluster.common_schema(), cluster.sent), (Outcome::Done, Some(3), 5), "{ending:?}");
 }
 
 #[test]
 fn a_run_is_done_only_when_the_last_look_says_so() {
     for shape in [[(Method::Rsu, 1, false)], [TOI]] {
         let plan = plan(&shape, true);
-        let last = length(&plan, Cluster::new(3)) - 1;
+        let last = count_actions(&plan, Cluster::new(3)) - 1;
         for node in 0..3 {
             for (luck, expected) in [
                 (Luck::Outside(node), Outcome::Resumable),
@@ -127,12 +134,12 @@ fn a_run_is_done_only_when_the_last_look_says_so() {
                 let mut cluster = Cluster::new(3);
                 let mut journal = State::fresh(&plan);
                 // The action before the last one, which is the survey.
-                let ending = end_of(with(&plan, &mut cluster, &mut journal, last - 1, luck));
+                let ending = end_of(run_with_mishap(&plan, &mut cluster, &mut journal, last - 1, luck));
                 assert_eq!(ending.outcome, expected, "{luck:?} {ending:?}");
-                cluster.repair();
+                cluster.end_mishaps();
                 cluster.nodes[node].serving = true;
-                let ending = end_it(&plan, &mut cluster, &mut journal, Goal::Forward);
-                assert_eq!((ending.outcome, cluster.equal()), (Outcome::Done, Some(1)), "{luck:?} {ending:?}");
+                let ending = resume_or_abort(&plan, &mut cluster, &mut journal, Goal::Forward);
+                assert_eq!((ending.outcome, cluster.common_schema()), (Outcome::Done, Some(1)), "{luck:?} {ending:?}");
             }
         }
     }
@@ -142,7 +149,7 @@ fn a_run_is_done_only_when_the_last_look_says_so() {
 #[test]
 fn a_stop_at_the_very_end_is_no_excuse_for_not_looking() {
     let plan = plan(&[(Method::Rsu, 1, false)], true);
-    let last = length(&plan, Cluster::new(3)) - 1;
+    let last = count_actions(&plan, Cluster::new(3)) - 1;
     for (luck, expected) in [(Luck::Good, Outcome::Done), (Luck::Outside(2), Outcome::Resumable)] {
         let mut cluster = Cluster::new(3);
         let mut journal = State::fresh(&plan);
@@ -163,12 +170,12 @@ fn what_leaves_no_trace_is_not_sent_twice() {
             let mut cluster = Cluster::new(3);
             cluster.silent = vec![0];
             let mut journal = State::fresh(&plan);
-            let ending = match with(&plan, &mut cluster, &mut journal, 2, luck) {
+            let ending = match run_with_mishap(&plan, &mut cluster, &mut journal, 2, luck) {
                 Exit::Ended(ending) => ending,
-                Exit::Died => end_it(&plan, &mut cluster, &mut journal, Goal::Forward),
+                Exit::Died => resume_or_abort(&plan, &mut cluster, &mut journal, Goal::Forward),
             };
             if repeatable || luck == Luck::Good {
-                assert_eq!((ending.outcome, cluster.equal()), (Outcome::Done, Some(1)), "{luck:?} {ending:?}");
+                assert_eq!((ending.outcome, cluster.common_schema()), (Outcome::Done, Some(1)), "{luck:?} {ending:?}");
             } else {
                 assert_eq!(ending.outcome, Outcome::Unknown, "{luck:?} {ending:?}");
                 assert!(ending.text.contains("d.t") && ending.text.contains("--forget"), "{ending:?}");
@@ -183,7 +190,7 @@ fn an_answer_that_no_node_shows_is_for_a_person() {
     let plan = plan(&[TOI], true);
     let mut cluster = Cluster::new(3);
     let mut journal = State::fresh(&plan);
-    with(&plan, &mut cluster, &mut journal, 2, Luck::DeadAfter);
+    run_with_mishap(&plan, &mut cluster, &mut journal, 2, Luck::DeadAfter);
     // Nobody carries the inverse out, and the server says that it did.
     cluster.nodes.iter_mut().for_each(|node| node.schema = 1);
     let mut machine = Machine::new(plan.clone(), journal.taken_over(Goal::Back));
@@ -208,7 +215,7 @@ fn an_answer_that_no_node_shows_is_for_a_person() {
 #[test]
 fn a_run_that_stops_brings_its_node_home_whatever_becomes_of_the_others() {
     let plan = plan(&[(Method::Rsu, 2, false)], true);
-    let steps = length(&plan, Cluster::new(3));
+    let steps = count_actions(&plan, Cluster::new(3));
     for at in 0..steps {
         for node in 0..3 {
             for luck in [Luck::Cut(node, FOR_EVER), Luck::Crash(node, FOR_EVER)] {
@@ -225,11 +232,11 @@ fn a_run_that_stops_brings_its_node_home_whatever_becomes_of_the_others() {
                         let home = it.serving && !it.desync && it.running.is_none();
                         assert!(home, "{luck:?} at {at}, stopped {later} later: {number} {it:?} {ending:?}");
                     }
-                    cluster.repair();
+                    cluster.end_mishaps();
                     if !ending.outcome.is_final() {
-                        let ending = end_it(&plan, &mut cluster, &mut journal, Goal::Forward);
+                        let ending = resume_or_abort(&plan, &mut cluster, &mut journal, Goal::Forward);
                         assert_eq!(ending.outcome, Outcome::Done, "{luck:?} at {at}: {ending:?} {cluster:?}");
-                        assert!(cluster.home() && cluster.equal() == Some(2));
+                        assert!(cluster.is_back_to_normal() && cluster.common_schema() == Some(2));
                     }
                 }
             }
@@ -241,7 +248,7 @@ fn a_run_that_stops_brings_its_node_home_whatever_becomes_of_the_others() {
 #[test]
 fn a_run_that_stops_waits_for_its_own_node() {
     let plan = plan(&[(Method::Rsu, 1, false)], true);
-    let steps = length(&plan, Cluster::new(3));
+    let steps = count_actions(&plan, Cluster::new(3));
     for at in 0..steps {
         let mut cluster = Cluster::new(3);
         let mut journal = State::fresh(&plan);
@@ -262,7 +269,7 @@ fn a_statement_that_no_kill_ends_is_named_and_left() {
     cluster.stubborn = true;
     let mut journal = State::fresh(&plan);
     // Survey, preflight, drain, survey, desync, begin.
-    with(&plan, &mut cluster, &mut journal, 5, Luck::DeadAfter);
+    run_with_mishap(&plan, &mut cluster, &mut journal, 5, Luck::DeadAfter);
     // The next process waits for the statement, and is asked to stop meanwhile.
     journal = journal.taken_over(Goal::Forward);
     let mut lucks = std::iter::repeat_n(Luck::Good, 40).chain([Luck::Interrupt]);
@@ -270,15 +277,15 @@ fn a_statement_that_no_kill_ends_is_named_and_left() {
     let ending = end_of(process(&mut machine, &mut cluster, &mut lucks, &mut journal));
     assert_eq!(ending.outcome, Outcome::Resumable, "{ending:?}");
     assert!(ending.left.iter().any(|left| left.contains("may still be running on node n1")), "{ending:?}");
-    cluster.repair();
-    let ending = end_it(&plan, &mut cluster, &mut journal, Goal::Forward);
-    assert_eq!((ending.outcome, cluster.equal()), (Outcome::Done, Some(1)), "{ending:?}");
+    cluster.end_mishaps();
+    let ending = resume_or_abort(&plan, &mut cluster, &mut journal, Goal::Forward);
+    assert_eq!((ending.outcome, cluster.common_schema()), (Outcome::Done, Some(1)), "{ending:?}");
 }
 
 #[test]
 fn a_strange_schema_on_another_node_does_not_keep_ours_away() {
     let plan = plan(&[(Method::Rsu, 1, false)], true);
-    let steps = length(&plan, Cluster::new(3));
+    let steps = count_actions(&plan, Cluster::new(3));
     for at in 0..steps - 1 {
         let mut cluster = Cluster::new(3);
         let mut journal = State::fresh(&plan);
@@ -286,7 +293,7 @@ fn a_strange_schema_on_another_node_does_not_keep_ours_away() {
         let mut machine = Machine::new(plan.clone(), journal.clone());
         let ending = match process(&mut machine, &mut cluster, &mut lucks, &mut journal) {
             Exit::Ended(ending) => ending,
-            Exit::Died => end_it(&plan, &mut cluster, &mut journal, Goal::Forward),
+            Exit::Died => resume_or_abort(&plan, &mut cluster, &mut journal, Goal::Forward),
         };
         // A change before the first survey counts as part of the initial schema.
         if !(ending.outcome == Outcome::Refused && at == 0) {
@@ -303,7 +310,7 @@ fn a_node_that_restarts_gets_the_conversion_window_back_before_anything_else() {
     let plan = plan(&[(Method::Rsu, 1, true)], true);
     let mut cluster = Cluster::new(3);
     cluster.window_needed = true;
-    let steps = length(&plan, cluster.clone());
+    let steps = count_actions(&plan, cluster.clone());
     for at in 0..steps {
         for node in 0..3 {
             for stop in [Luck::Good, Luck::Interrupt, Luck::DeadAfter] {
@@ -313,12 +320,15 @@ fn a_node_that_restarts_gets_the_conversion_window_back_before_anything_else() {
                 let mut machine = Machine::new(plan.clone(), journal.clone());
                 let exit = process(&mut machine, &mut cluster, &mut lucks, &mut journal);
                 if !matches!(&exit, Exit::Ended(ending) if ending.outcome.is_final()) {
-                    cluster.repair();
-                    let ending = end_it(&plan, &mut cluster, &mut journal, Goal::Forward);
+                    cluster.end_mishaps();
+                    let ending = resume_or_abort(&plan, &mut cluster, &mut journal, Goal::Forward);
                     assert_eq!(ending.outcome, Outcome::Done, "{at} {node} {stop:?} {ending:?} {cluster:?}");
                 }
                 assert!(!cluster.lost_rows, "{at} {node} {stop:?} {cluster:?}");
-                assert!(cluster.home() && cluster.equal().is_some(), "{at} {node} {stop:?} {cluster:?}");
+                assert!(
+                    cluster.is_back_to_normal() && cluster.common_schema().is_some(),
+                    "{at} {node} {stop:?} {cluster:?}"
+                );
                 assert!(cluster.nodes.iter().all(|node| node.conversions.is_empty()), "{at} {node} {cluster:?}");
             }
         }
@@ -331,11 +341,11 @@ fn no_node_changes_before_every_node_has_the_conversion_window() {
     let mut cluster = Cluster::new(3);
     cluster.window_needed = true;
     assert!(!State::fresh(&plan).window_may_skip_nodes());
-    for at in 0..length(&plan, cluster.clone()) {
+    for at in 0..count_actions(&plan, cluster.clone()) {
         let mut cluster = cluster.clone();
-        with(&plan, &mut cluster, &mut State::fresh(&plan), at, Luck::Cut(2, FOR_EVER));
+        run_with_mishap(&plan, &mut cluster, &mut State::fresh(&plan), at, Luck::Cut(2, FOR_EVER));
         let has_window = cluster.nodes.iter().all(|node| !node.conversions.is_empty());
-        assert!(has_window || !cluster.mixed(), "{at} {cluster:?}");
+        assert!(has_window || !cluster.has_mixed_schemas(), "{at} {cluster:?}");
     }
 }
 
@@ -371,14 +381,14 @@ proptest! {
                 }
             }
         }
-        cluster.repair();
+        cluster.end_mishaps();
         if !over {
-            let ending = end_it(&plan, &mut cluster, &mut journal, Goal::Forward);
+            let ending = resume_or_abort(&plan, &mut cluster, &mut journal, Goal::Forward);
             prop_assert_eq!(ending.outcome, Outcome::Done, "{:?} {:?}", ending, cluster);
-            prop_assert_eq!(cluster.equal(), Some(total(&plan)));
+            prop_assert_eq!(cluster.common_schema(), Some(total(&plan)));
         }
-        prop_assert!(cluster.home(), "{:?}", cluster);
-        prop_assert!(cluster.equal().is_some() && !cluster.lost_rows && !cluster.overdrained, "{:?}", cluster);
+        prop_assert!(cluster.is_back_to_normal(), "{:?}", cluster);
+        prop_assert!(cluster.common_schema().is_some() && !cluster.lost_rows && !cluster.overdrained, "{:?}", cluster);
         prop_assert!(cluster.nodes.iter().all(|node| node.conversions.is_empty()));
     }
 }

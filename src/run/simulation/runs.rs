@@ -32,11 +32,11 @@ proptest! {
             end_of(process(&mut machine, &mut cluster, &mut std::iter::empty(), &mut journal))
         });
         match ending.outcome {
-            Outcome::Done => prop_assert_eq!(cluster.equal(), Some(total(&plan))),
-            Outcome::Undone | Outcome::Refused => prop_assert_eq!(cluster.equal(), Some(0)),
+            Outcome::Done => prop_assert_eq!(cluster.common_schema(), Some(total(&plan))),
+            Outcome::Undone | Outcome::Refused => prop_assert_eq!(cluster.common_schema(), Some(0)),
             other => prop_assert!(false, "{:?}: {:?} {:?}", other, ending, cluster),
         }
-        prop_assert!(cluster.home(), "{:?} {:?}", ending, cluster);
+        prop_assert!(cluster.is_back_to_normal(), "{:?} {:?}", ending, cluster);
         prop_assert!(ending.left.is_empty());
         prop_assert!(!cluster.lost_rows && !cluster.overdrained);
         prop_assert!(cluster.nodes.iter().all(|node| node.conversions.is_empty() && !node.guarded && !node.has_local_guards));
@@ -60,7 +60,7 @@ proptest! {
             let ending = end_of(process(&mut machine, &mut cluster, &mut std::iter::empty(), &mut journal));
             prop_assert_eq!(ending.outcome, Outcome::Done, "{:?}", ending);
         }
-        prop_assert_eq!(cluster.equal(), Some(length + 1));
+        prop_assert_eq!(cluster.common_schema(), Some(length + 1));
     }
 
     /// Somebody else changes the table on all nodes in the middle of a roll: it goes on, or is resumed.
@@ -79,8 +79,8 @@ proptest! {
             let ending = end_of(process(&mut machine, &mut cluster, &mut std::iter::empty(), &mut journal));
             prop_assert_eq!(ending.outcome, Outcome::Done, "{:?} {:?}", ending, cluster);
         }
-        prop_assert!(cluster.home());
-        prop_assert_eq!(cluster.equal(), Some(statements));
+        prop_assert!(cluster.is_back_to_normal());
+        prop_assert_eq!(cluster.common_schema(), Some(statements));
     }
 
     /// Killed anywhere: one `abort` ends the pass as it was before.
@@ -94,17 +94,17 @@ proptest! {
         if let Exit::Ended(end) = exit
             && end.outcome != Outcome::Resumable
         {
-            prop_assert!(end.outcome.is_final() && cluster.home() && cluster.equal().is_some());
+            prop_assert!(end.outcome.is_final() && cluster.is_back_to_normal() && cluster.common_schema().is_some());
             return Ok(());
         }
         let mut machine = Machine::new(plan.clone(), journal.clone().taken_over(Goal::Back));
         let ending = end_of(process(&mut machine, &mut cluster, &mut std::iter::empty(), &mut journal));
         // What was written since a swap is not in the old table, so a swap is not undone.
-        let swapped = shape.iter().any(|(method, ..)| method.swaps()) && cluster.equal() > Some(0);
+        let swapped = shape.iter().any(|(method, ..)| method.swaps()) && cluster.common_schema() > Some(0);
         let ended = matches!(ending.outcome, Outcome::RolledBack | Outcome::Done);
         prop_assert!(ended || (swapped && ending.outcome == Outcome::Resumable), "{:?} {:?}", ending, cluster);
-        prop_assert!(cluster.home() && !cluster.lost_rows, "{:?}", cluster);
-        prop_assert!(cluster.equal().is_some(), "{:?}", cluster);
+        prop_assert!(cluster.is_back_to_normal() && !cluster.lost_rows, "{:?}", cluster);
+        prop_assert!(cluster.common_schema().is_some(), "{:?}", cluster);
     }
 
     /// A statement that fails on some node because of its data: undone where it can be, safe everywhere.
@@ -123,12 +123,12 @@ proptest! {
         if died {
             let mut machine = Machine::new(plan.clone(), journal.clone().taken_over(Goal::Forward));
             let ending = end_of(process(&mut machine, &mut cluster, &mut std::iter::empty(), &mut journal));
-            let expected = if invertible || cluster.equal() == Some(0) { Outcome::Undone } else { Outcome::Resumable };
+            let expected = if invertible || cluster.common_schema() == Some(0) { Outcome::Undone } else { Outcome::Resumable };
             prop_assert_eq!(ending.outcome, expected, "{:?}", cluster);
         }
-        prop_assert!(cluster.home(), "{:?}", cluster);
+        prop_assert!(cluster.is_back_to_normal(), "{:?}", cluster);
         if invertible {
-            prop_assert_eq!(cluster.equal(), Some(0));
+            prop_assert_eq!(cluster.common_schema(), Some(0));
         }
     }
 }
@@ -139,7 +139,7 @@ fn a_node_that_ignored_a_toi_statement_is_repaired_by_rsu() {
     let mut cluster = Cluster::new(3);
     cluster.deaf = Some(1);
     let (ending, _) = run(&plan, &mut cluster);
-    assert_eq!((ending.outcome, cluster.equal()), (Outcome::Done, Some(1)));
+    assert_eq!((ending.outcome, cluster.common_schema()), (Outcome::Done, Some(1)));
 }
 
 #[test]
@@ -148,7 +148,7 @@ fn a_toi_statement_that_fails_everywhere_leaves_nothing() {
     let mut cluster = Cluster::new(3);
     cluster.bad = Some((0, 0));
     let (ending, _) = run(&plan, &mut cluster);
-    assert_eq!((ending.outcome, cluster.equal()), (Outcome::Undone, Some(0)));
+    assert_eq!((ending.outcome, cluster.common_schema()), (Outcome::Undone, Some(0)));
 }
 
 #[test]
@@ -192,7 +192,7 @@ fn a_node_that_cannot_be_spared_stays() {
     ] {
         let (ending, cluster) = refused_before_node(at, window);
         assert_eq!(ending.outcome, outcome, "{ending:?}");
-        assert!(ending.text.contains("no majority") && cluster.home(), "{ending:?}");
+        assert!(ending.text.contains("no majority") && cluster.is_back_to_normal(), "{ending:?}");
         let schemas: Vec<usize> = cluster.nodes.iter().map(|node| node.schema).collect();
         assert_eq!(schemas, done);
         // While schemas are mixed rows must be able to cross.
@@ -227,5 +227,5 @@ fn no_step_repeats_without_a_limit() {
     let (ending, _) = run(&plan(&shape, true), &mut cluster);
     assert_eq!(ending.outcome, Outcome::Undone, "{ending:?}");
     assert!(ending.text.contains("`drain` for node n1 was taken 25 times"), "{ending:?}");
-    assert!(cluster.home() && cluster.drains == 25, "{cluster:?}");
+    assert!(cluster.is_back_to_normal() && cluster.drains == 25, "{cluster:?}");
 }

@@ -9,7 +9,7 @@ use super::*;
 use crate::run::pacing::{Calendar, Gate, Hold, PacedStep, Reason, Requests};
 
 /// Seconds of a step that cannot wait.
-const STEP: f64 = 5_400.0;
+const STEP_SECONDS: f64 = 5_400.0;
 
 /// What happens at a checkpoint.
 #[derive(Clone, Copy, Debug)]
@@ -67,7 +67,7 @@ impl Desk {
     }
 
     /// Asserts that no step begins without passing its checkpoint, or on observations from before a wait.
-    pub(super) fn sees(&mut self, action: &Action, state: &State) {
+    pub(super) fn assert_checkpoint_passed(&mut self, action: &Action, state: &State) {
         self.stale &= *action != Action::Survey;
         assert!(!self.stale, "{action:?} rests on what was seen before a wait");
         let passed = self.passed.take();
@@ -82,7 +82,8 @@ impl Desk {
         assert!(!self.requests.pause, "{action:?} begins while the run is paused");
         assert!(self.held.contains(&step.name) || !step.holds.iter().any(|hold| self.holds.contains(hold)), "{step:?}");
         let zone = Calendar::in_berlin("daily 23:00-04:00").zone;
-        for time in [self.now, self.now + SignedDuration::from_secs_f64((step.needs() - 1.0).max(0.0))] {
+        for time in [self.now, self.now + SignedDuration::from_secs_f64((step.window_seconds_needed() - 1.0).max(0.0))]
+        {
             assert!(!(4..23).contains(&zone.to_datetime(time).hour()), "{action:?} works at {time}");
         }
         self.now += SignedDuration::from_secs_f64(step.seconds);
@@ -97,7 +98,7 @@ pub(super) fn checkpoint(
     journal: &mut State,
 ) -> Option<Answer> {
     let state = machine.state().clone();
-    assert!(state.away().is_none() && state.in_flight.is_none(), "a checkpoint while a node is away");
+    assert!(state.node_out_of_service().is_none() && state.in_flight.is_none(), "a checkpoint while a node is away");
     let all_serve =
         cluster.pool == WRITER && cluster.nodes.iter().all(|it| it.serving && !it.desync && it.running.is_none());
     let Some(desk) = &mut cluster.desk else { return Some(Answer::Done) };
@@ -107,7 +108,7 @@ pub(super) fn checkpoint(
         Before::Statement => vec![Hold::DataLoss],
     };
     let in_chunks = before == Before::Statement && machine.plan().passes[state.pass].method != Method::Toi;
-    let step = PacedStep { name: format!("{} {before:?}", state.pass), holds, seconds: STEP, in_chunks };
+    let step = PacedStep { name: format!("{} {before:?}", state.pass), holds, seconds: STEP_SECONDS, in_chunks };
     let (mut waited, mut announced) = (false, false);
     loop {
         let happening = desk.script.pop_front();
@@ -119,7 +120,7 @@ pub(super) fn checkpoint(
             Some(Happening::Jump(minutes)) => desk.now += SignedDuration::from_mins(minutes),
             _ => {}
         }
-        match desk.gate.look(&step, &desk.requests, desk.now) {
+        match desk.gate.reason_to_wait(&step, &desk.requests, desk.now) {
             None => break,
             Some(Reason::Stop(cause)) => {
                 desk.aborted = true;
@@ -128,14 +129,14 @@ pub(super) fn checkpoint(
             }
             Some(Reason::Hold(_)) if !std::mem::replace(&mut announced, true) => {
                 desk.requests.pause = true;
-                desk.gate.holds_before(&step);
+                desk.gate.record_hold_before(&step);
                 desk.held.push(step.name.clone());
             }
             Some(Reason::Window(opens)) if happening.is_none() => desk.now = opens,
             Some(_) => {}
         }
         assert!(all_serve, "a run waits while a node does not serve");
-        *journal = journalled(machine);
+        *journal = state_via_journal(machine);
         waited = true;
     }
     (desk.stale, desk.passed) = (waited, (!waited).then_some(step));
@@ -175,11 +176,11 @@ proptest! {
         let (ending, aborted) = to_the_end(&plan, &mut cluster);
         if aborted {
             prop_assert!(matches!(ending.outcome, Outcome::RolledBack | Outcome::Undone), "{:?}", ending);
-            prop_assert!(cluster.equal().is_some_and(|held| held < total(&plan)), "{:?}", cluster);
+            prop_assert!(cluster.common_schema().is_some_and(|held| held < total(&plan)), "{:?}", cluster);
         } else {
-            prop_assert_eq!((ending.outcome, cluster.equal()), (Outcome::Done, Some(total(&plan))));
+            prop_assert_eq!((ending.outcome, cluster.common_schema()), (Outcome::Done, Some(total(&plan))));
         }
-        prop_assert!(cluster.home() && !cluster.lost_rows && !cluster.overdrained, "{:?}", cluster);
+        prop_assert!(cluster.is_back_to_normal() && !cluster.lost_rows && !cluster.overdrained, "{:?}", cluster);
         prop_assert!(cluster.nodes.iter().all(|node| node.conversions.is_empty() && !node.guarded));
     }
 }

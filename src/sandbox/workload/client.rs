@@ -10,7 +10,7 @@ use super::{Application, Connection, Cycle, Dice, Profile, Request, Shared};
 use crate::server_error;
 
 /// How long a client waits before it tries again after a failed login.
-const AFTER_A_FAILED_LOGIN: Duration = Duration::from_millis(50);
+const LOGIN_RETRY_DELAY: Duration = Duration::from_millis(50);
 /// The wait before a retry grows by this each time, so that the node can apply the write set that has won.
 const BACKOFF: Duration = Duration::from_millis(5);
 
@@ -42,7 +42,7 @@ pub(super) async fn run(number: u32, opts: &Opts, profile: &Profile, application
                 let _ = timeout(Duration::from_secs(1), old.close()).await;
             }
             if !client.connect(opts).await {
-                tokio::time::sleep(AFTER_A_FAILED_LOGIN).await;
+                tokio::time::sleep(LOGIN_RETRY_DELAY).await;
                 continue;
             }
             let (least, most) = profile.renew;

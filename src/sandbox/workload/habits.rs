@@ -142,7 +142,7 @@ impl Connection<'_> {
             return Ok(self.conn.affected_rows());
         };
         let procedure = if self.habit == Habit::Procedures { self.procedures.get(&template.procedure()) } else { None };
-        let text = procedure.map_or_else(|| template.prepared(), |name| template.call(name));
+        let text = procedure.map_or_else(|| template.sql_with_placeholders(), |name| template.call(name));
         let statement = self.conn.prep(text).await?;
         let values = if template.values.is_empty() { Params::Empty } else { Params::Positional(template.values) };
         let executed = self.conn.exec_drop(&statement, values).await.map(|()| self.conn.affected_rows());

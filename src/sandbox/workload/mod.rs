@@ -96,7 +96,7 @@ impl Profile {
         let cycle = |number| application.requests(Cycle { profile: &self, client: 0, number, dice: &mut dice });
         let statements = (1..=2_000).flat_map(cycle).flat_map(Request::into_statements);
         let habits = Habits::install(habits, &sandbox.nodes()[0], &self.database, statements).await?;
-        tables::applied(sandbox).await?;
+        tables::wait_until_applied(sandbox).await?;
         Ok(Self { habits, ..self })
     }
 }

@@ -4,7 +4,7 @@
 //! Its clients conflict with each other, so error 1213 comes without any schema change too.
 
 use super::super::{Error, Sandbox};
-use super::tables::{CUSTOMERS, applied};
+use super::tables::{CUSTOMERS, wait_until_applied};
 use super::{Application, Cycle, Dice, Invariant, Profile, Request, fill, prepare};
 
 /// Each order and each payment updates one of these few rows.
@@ -12,7 +12,7 @@ const DISTRICTS: u64 = 10;
 const PRODUCTS: u64 = 1_000;
 const PRICE: u64 = 5;
 /// Of the orders that are there from the start, only so many have items: a large shop is filled in half the time.
-const ITEMISED: u64 = 5_000;
+const INITIAL_ORDERS_WITH_ITEMS: u64 = 5_000;
 
 #[derive(Clone, Debug)]
 pub struct Shop {
@@ -35,7 +35,7 @@ impl Shop {
         for statement in definitions() {
             node.execute_in(database, &statement).await?;
             // This DDL goes as written, which is safe only while no write set follows it.
-            applied(sandbox).await?;
+            wait_until_applied(sandbox).await?;
         }
         Ok(Self { database: database.clone(), orders: profile.rows })
     }
@@ -48,7 +48,7 @@ impl Shop {
             (
                 "an order's total is that of its items",
                 format!(
-                    "count(*) from `{db}`.orders o where (id <= {ITEMISED} or id > {orders}) \
+                    "count(*) from `{db}`.orders o where (id <= {INITIAL_ORDERS_WITH_ITEMS} or id > {orders}) \
                      and total <> {PRICE} * ({quantity} where order_id = o.id)"
                 ),
             ),
@@ -149,7 +149,7 @@ impl Application for Shop {
             // A write to one table only gives Galera no other key to order it by.
             75..90 => Request::Write(format!("update `{db}`.orders set views = views + 1 where id = {id}")),
             _ => {
-                let item = dice.up_to(ITEMISED);
+                let item = dice.up_to(INITIAL_ORDERS_WITH_ITEMS);
                 Request::Write(format!("update `{db}`.items set is_gift = not is_gift where id = {item}"))
             }
         };
@@ -176,8 +176,10 @@ fn definitions() -> Vec<String> {
             constraint items_order foreign key (order_id) references orders (id) on delete cascade,
             constraint items_product foreign key (product) references products (id))"
             .into(),
-        format!("insert into items select id, id, 1 + id % {PRODUCTS}, 1, false from orders where id <= {ITEMISED}"),
-        format!("update orders set total = {PRICE} where id <= {ITEMISED}"),
+        format!(
+            "insert into items select id, id, 1 + id % {PRODUCTS}, 1, false from orders where id <= {INITIAL_ORDERS_WITH_ITEMS}"
+        ),
+        format!("update orders set total = {PRICE} where id <= {INITIAL_ORDERS_WITH_ITEMS}"),
         "update products p set sold = (select count(*) from items where product = p.id)".into(),
         "create table payments (
             id int auto_increment primary key, district int not null, amount int not null,

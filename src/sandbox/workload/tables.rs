@@ -8,7 +8,7 @@ use super::Ledger;
 
 /// Rows of the big table that one transaction fills. Smaller ones cost more round trips, larger ones hold up the
 /// other nodes' appliers.
-const CHUNK: u64 = 20_000;
+const FILL_CHUNK_ROWS: u64 = 20_000;
 /// The orders belong to so many customers, numbered from 0.
 pub(super) const CUSTOMERS: u64 = 50_000;
 
@@ -23,7 +23,7 @@ pub async fn prepare(sandbox: &Sandbox, database: &str, clients: u32) -> Result<
         conn.query_drop(statement).await.map_err(|source| node.sql_error(source))?;
     }
     let _ = conn.disconnect().await;
-    applied(sandbox).await
+    wait_until_applied(sandbox).await
 }
 
 /// The statements of [`prepare`], for a cluster that is no sandbox.
@@ -64,7 +64,7 @@ pub async fn fill(sandbox: &Sandbox, database: &str, rows: u64, mut progress: im
     conn.query_drop(format!("use `{database}`")).await.map_err(|source| node.sql_error(source))?;
     let mut done = 0;
     while done < rows {
-        let next = (done + CHUNK).min(rows);
+        let next = (done + FILL_CHUNK_ROWS).min(rows);
         // Written without randomness, so that a run can be repeated.
         let sql = format!(
             "insert into `{database}`.orders (id, customer, state, total, placed, note)
@@ -78,12 +78,12 @@ pub async fn fill(sandbox: &Sandbox, database: &str, rows: u64, mut progress: im
         progress(done);
     }
     let _ = conn.disconnect().await;
-    applied(sandbox).await
+    wait_until_applied(sandbox).await
 }
 
 /// Waits until every node has what was written so far. A node that still applies the first rows gives new rows numbers
 /// that these already have.
-pub(super) async fn applied(sandbox: &Sandbox) -> Result<(), Error> {
+pub(super) async fn wait_until_applied(sandbox: &Sandbox) -> Result<(), Error> {
     for node in sandbox.nodes() {
         node.value("set statement wsrep_sync_wait = 1 for select 1").await?;
     }

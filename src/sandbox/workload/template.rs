@@ -54,7 +54,7 @@ impl<'a> Template<'a> {
         Some(template)
     }
 
-    pub(super) fn prepared(&self) -> String {
+    pub(super) fn sql_with_placeholders(&self) -> String {
         self.pieces.join("?")
     }
 
@@ -103,7 +103,7 @@ mod tests {
                 "UPDATE t SET a = 'it''s', b = _binary 'x', c = 0x01",
             ),
         ] {
-            assert_eq!(Template::of(sql).unwrap().prepared(), prepared);
+            assert_eq!(Template::of(sql).unwrap().sql_with_placeholders(), prepared);
         }
         for sql in ["commit", "set @a = 1", "DELETE FROM t; DELETE FROM u", ""] {
             assert!(Template::of(sql).is_none(), "{sql}");

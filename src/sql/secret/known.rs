@@ -6,14 +6,14 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::sync::{PoisonError, RwLock, RwLockReadGuard};
 
-use super::{ANY_VERSION, may_hold_secret, names_secret, promises_secret, read, strings};
+use super::{ANY_VERSION, is_secret_variable_name, literal_ranges, may_hold_secret, names_secret, significant_tokens};
 use crate::sql::{Token, TokenKind};
 
 const MASK: &str = "***";
 /// A server cuts long values. A beginning of this many bytes is masked like the whole.
-const SHORTEST_BEGINNING: usize = 6;
+const MIN_MASKED_PREFIX_BYTES: usize = 6;
 /// So that the INSERTs of a dump do not slow down every line of output.
-const MOST: usize = 1_000;
+const MAX_SECRETS: usize = 1_000;
 
 static KNOWN: RwLock<Secrets> = RwLock::new(Secrets::new());
 
@@ -39,12 +39,12 @@ impl Secrets {
     }
 
     fn add_statement(&mut self, sql: &str) {
-        let places = strings(sql);
+        let places = literal_ranges(sql);
         let mut is_secrets_place = false;
-        for token in read(sql) {
+        for token in significant_tokens(sql) {
             let is_masked = |token: Token| places.iter().any(|place| place.contains(&(token.span.end as usize - 1)));
             match token.kind {
-                TokenKind::String if self.quoted.len() >= MOST => return,
+                TokenKind::String if self.quoted.len() >= MAX_SECRETS => return,
                 TokenKind::String if is_masked(token) => {
                     let written = token.text(sql).trim_matches(['\'', '"']);
                     for value in [written, &token.unquoted(sql, ANY_VERSION)] {
@@ -52,7 +52,7 @@ impl Secrets {
                     }
                     is_secrets_place = false;
                 }
-                TokenKind::Variable => is_secrets_place = promises_secret(token.text(sql)),
+                TokenKind::Variable => is_secrets_place = is_secret_variable_name(token.text(sql)),
                 _ if token.is_word(sql, "IDENTIFIED") || names_secret(&token.unquoted(sql, ANY_VERSION)) => {
                     is_secrets_place = true;
                 }
@@ -108,7 +108,7 @@ fn quoted_length(text: &str, value: &str) -> Option<usize> {
     let after = &text[length..];
     let ends = after.is_empty() || after.starts_with(['\'', '"', '`']) || after.starts_with("...");
     let is_account = after.get(1..).is_some_and(|it| it.starts_with('@'));
-    (ends && !is_account && length >= value.len().min(SHORTEST_BEGINNING)).then_some(length)
+    (ends && !is_account && length >= value.len().min(MIN_MASKED_PREFIX_BYTES)).then_some(length)
 }
 
 /// Whether a value is unlike a word, a name, a number or a date. Masking one of those everywhere would garble the output.
@@ -116,7 +116,7 @@ fn is_distinctive(value: &str) -> bool {
     let has = |is_so: fn(&char) -> bool| value.chars().any(|char| is_so(&char));
     let is_word = !value.chars().skip(1).any(|char| !char.is_ascii_lowercase() && !"_- ".contains(char));
     let is_shouted = !has(|char| !char.is_ascii_uppercase() && *char != '_');
-    has(|char| char.is_alphabetic()) && value.len() >= if is_word || is_shouted { 24 } else { SHORTEST_BEGINNING }
+    has(|char| char.is_alphabetic()) && value.len() >= if is_word || is_shouted { 24 } else { MIN_MASKED_PREFIX_BYTES }
 }
 
 fn known() -> RwLockReadGuard<'static, Secrets> {
@@ -136,12 +136,12 @@ pub(crate) fn collect_value(value: &str) {
 }
 
 /// Stops masking the secrets that are part of these names. The output and the journal must be able to name objects.
-pub(crate) fn spare<'n>(names: impl Iterator<Item = &'n str>) {
+pub(crate) fn unmask_object_names<'n>(names: impl Iterator<Item = &'n str>) {
     let mut known = KNOWN.write().unwrap_or_else(PoisonError::into_inner);
     names.for_each(|name| known.sure.retain(|secret| !name.contains(secret.as_str())));
 }
 
-pub(super) fn is_in(sql: &str) -> bool {
+pub(super) fn contains_known_secret(sql: &str) -> bool {
     known().sure.iter().any(|secret| sql.contains(secret.as_str()))
 }
 

@@ -13,11 +13,11 @@ const ANY_VERSION: Dialect = Dialect::new(ServerVersion::new(99, 99, 99));
 /// Words after which a secret may stand.
 const SENSITIVE_WORDS: &[&str] = &["IDENTIFIED", "PASSWORD", "MASTER_PASSWORD", "ENCRYPTION_KEY"];
 /// Heads of statements that define tables: there, PASSWORD is the name of a column far more often than not.
-const TABLES: &[&str] = &["ALTER", "CREATE", "DROP", "RENAME", "TRUNCATE", "OPTIMIZE", "ANALYZE"];
+const TABLE_DDL_VERBS: &[&str] = &["ALTER", "CREATE", "DROP", "RENAME", "TRUNCATE", "OPTIMIZE", "ANALYZE"];
 
 /// Whether the text of a statement may hold a secret. Rather yes than no.
 pub(crate) fn may_hold_secret(sql: &str) -> bool {
-    has_secret_keyword(sql) || writes_secret_column(sql) || known::is_in(sql)
+    has_secret_keyword(sql) || writes_secret_column(sql) || known::contains_known_secret(sql)
 }
 
 /// The part of [`may_hold_secret`] that decides what goes into the digests of a journal. It must never change.
@@ -31,23 +31,28 @@ pub(crate) fn has_secret_keyword(sql: &str) -> bool {
 /// Whether a row change names a column, a setting or a function for secrets.
 fn writes_secret_column(sql: &str) -> bool {
     const VERBS: &[&str] = &["INSERT", "UPDATE", "REPLACE", "DELETE", "CALL", "SET", "SELECT", "DO"];
-    read(sql).next().is_some_and(|first| first.is_any(sql, VERBS))
+    significant_tokens(sql).next().is_some_and(|first| first.is_any(sql, VERBS))
         && sql.split(|char: char| !(char.is_alphanumeric() || char == '_')).any(names_secret)
 }
 
 /// Whether a name is that of a secret itself, as `smtp_password` is and `password_changed_at` is not.
 pub(crate) fn names_secret(name: &str) -> bool {
-    const FORMS: &[&str] = &["hash", "digest", "salt", "crypt", "encrypted", "enc", "plain", "md5", "sha1", "sha256"];
-    const ENDS: &[&str] = &["password", "passwd", "passphrase", "pwd", "secret", "apikey", "encrypt", "decrypt"];
-    const LAST_WORDS: &[&str] =
+    const ENCODING_SUFFIXES: &[&str] =
+        &["hash", "digest", "salt", "crypt", "encrypted", "enc", "plain", "md5", "sha1", "sha256"];
+    const SECRET_SUFFIXES: &[&str] =
+        &["password", "passwd", "passphrase", "pwd", "secret", "apikey", "encrypt", "decrypt"];
+    const SECRET_LAST_WORDS: &[&str] =
         &["_pass", "_pw", "_token", "api_key", "secret_key", "private_key", "access_key", "license_key"];
     let without = |name: &'_ str, end: &str| {
         let length = name.len().checked_sub(end.len())?;
         name.as_bytes()[length..].eq_ignore_ascii_case(end.as_bytes()).then_some(length)
     };
-    let is_one = |name: &str| ENDS.iter().chain(LAST_WORDS).any(|end| without(name, end).is_some());
+    let is_one = |name: &str| SECRET_SUFFIXES.iter().chain(SECRET_LAST_WORDS).any(|end| without(name, end).is_some());
     is_one(name)
-        || FORMS.iter().filter_map(|form| without(name, form)).any(|end| is_one(name[..end].trim_end_matches('_')))
+        || ENCODING_SUFFIXES
+            .iter()
+            .filter_map(|form| without(name, form))
+            .any(|end| is_one(name[..end].trim_end_matches('_')))
 }
 
 /// Whether the journal must not keep a text. A statement that only names a column `password` holds no secret.
@@ -62,17 +67,17 @@ pub(crate) fn has_literal(sql: &str) -> bool {
         TokenKind::Number => token.span.range().len() >= SHORTEST_NUMBER,
         kind => kind == TokenKind::Comment,
     };
-    strings(sql).into_iter().any(|place| &sql[place] != "''") || Lexer::new(sql, ANY_VERSION).any(could_be_one)
+    literal_ranges(sql).into_iter().any(|place| &sql[place] != "''") || Lexer::new(sql, ANY_VERSION).any(could_be_one)
 }
 
 /// From the first string of a text to its last one.
 pub(crate) fn span_of_strings(sql: &str) -> Option<Range<usize>> {
-    let places = strings(sql);
+    let places = literal_ranges(sql);
     Some(places.first()?.start..places.last()?.end)
 }
 
 /// Whether the name of a variable or placeholder says that its value is a secret.
-pub(crate) fn promises_secret(name: &str) -> bool {
+pub(crate) fn is_secret_variable_name(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
     let mut parts = name.split(|char: char| !char.is_ascii_alphabetic());
     ["pass", "pwd", "secret", "token"].iter().any(|part| name.contains(part))
@@ -87,8 +92,8 @@ fn has_secret_variable(sql: &str) -> bool {
     if !(sql.contains('@') || sql.match_indices('_').any(names_auth)) {
         return false;
     }
-    let mut rest = read(sql).skip_while(|token| {
-        let variable = token.kind == TokenKind::Variable && promises_secret(token.text(sql));
+    let mut rest = significant_tokens(sql).skip_while(|token| {
+        let variable = token.kind == TokenKind::Variable && is_secret_variable_name(token.text(sql));
         !(variable || token.kind == TokenKind::Word && token.text(sql).to_ascii_lowercase().ends_with("_auth"))
     });
     rest.next().is_some() && rest.any(|token| token.kind == TokenKind::String)
@@ -101,12 +106,12 @@ pub(crate) fn without_secrets(sql: &str) -> Cow<'_, str> {
 
 /// The text with `'***'` for each string that is no part of an account's name.
 pub(crate) fn without_strings(sql: &str) -> String {
-    spliced(sql, strings(sql).into_iter().map(|place| (place, "'***'")))
+    spliced(sql, literal_ranges(sql).into_iter().map(|place| (place, "'***'")))
 }
 
 /// The places of strings and hexadecimal literals. It needs no lexer, because the text may be a message, or of any
 /// `sql_mode`. From where it is unclear what a quote means, all up to the last quote counts as one string.
-fn strings(sql: &str) -> Vec<Range<usize>> {
+fn literal_ranges(sql: &str) -> Vec<Range<usize>> {
     let is_of_word = |char: char| char.is_alphanumeric() || matches!(char, '_' | '$');
     let (mut places, mut at) = (Vec::new(), 0);
     while let Some(char) = sql[at..].chars().next() {
@@ -187,12 +192,12 @@ pub fn first_words(text: &str) -> String {
 }
 
 /// Lines of a file, of the same length, with stars in the place of what may be a secret.
-pub(crate) fn starred(lines: &str) -> Cow<'_, str> {
+pub(crate) fn mask_keeping_length(lines: &str) -> Cow<'_, str> {
     if !sets_password(lines) && !has_secret_variable(lines) && !writes_secret_column(lines) {
         return Cow::Borrowed(lines);
     }
-    // The lines may begin inside of a string, where `strings` would take each quote for its opposite.
-    let places = Vec::from_iter(strings(lines).into_iter().chain(quoted_secret(lines)));
+    // The lines may begin inside of a string, where `literal_ranges` would take each quote for its opposite.
+    let places = Vec::from_iter(literal_ranges(lines).into_iter().chain(quoted_secret(lines)));
     let shown = |(at, char): (usize, char)| {
         let is_hidden = !matches!(char, '\n' | '\'' | '"') && places.iter().any(|place| place.contains(&at));
         if is_hidden { "*".repeat(char.len_utf8()) } else { char.to_string() }
@@ -210,20 +215,20 @@ fn quoted_secret(sql: &str) -> Option<Range<usize>> {
     Some(first..last + 1)
 }
 
-fn read(sql: &str) -> impl Iterator<Item = Token> {
+fn significant_tokens(sql: &str) -> impl Iterator<Item = Token> {
     Lexer::new(sql, ANY_VERSION).significant()
 }
 
 fn is_about_a_table(sql: &str) -> bool {
-    let mut head = read(sql).take(8).take_while(|token| token.kind == TokenKind::Word);
-    let begins = head.next().is_some_and(|first| first.is_any(sql, TABLES));
+    let mut head = significant_tokens(sql).take(8).take_while(|token| token.kind == TokenKind::Word);
+    let begins = head.next().is_some_and(|first| first.is_any(sql, TABLE_DDL_VERBS));
     begins && head.any(|token| token.is_any(sql, &["TABLE", "INDEX"]))
 }
 
 /// Whether a password is given to somebody; the options of a table do it as well: CONNECTION of FEDERATED and CONNECT,
 /// COMMENT of SPIDER.
 fn sets_password(sql: &str) -> bool {
-    let tokens: Vec<Token> = read(sql).collect();
+    let tokens: Vec<Token> = significant_tokens(sql).collect();
     let is = |at: usize, byte: u8| tokens.get(at).is_some_and(|token| token.is_punct(byte));
     let text = |at: usize| tokens.get(at).is_some_and(|token| token.kind == TokenKind::String);
     tokens.iter().enumerate().any(|(at, token)| match token.kind {
@@ -318,10 +323,10 @@ mod tests {
     #[test]
     fn lines_keep_their_length() {
         let lines = "create user u\n  identified by 'sé'; select 1";
-        assert_eq!(starred(lines), "create user u\n  identified by '***'; select 1");
-        assert_eq!(starred("update t set k = 'k', password = 'p'"), "update t set k = '*', password = '*'");
-        assert_eq!(starred(lines).len(), lines.len());
-        assert_eq!(starred("  password varchar(60) default 'x',"), "  password varchar(60) default 'x',");
+        assert_eq!(mask_keeping_length(lines), "create user u\n  identified by '***'; select 1");
+        assert_eq!(mask_keeping_length("update t set k = 'k', password = 'p'"), "update t set k = '*', password = '*'");
+        assert_eq!(mask_keeping_length(lines).len(), lines.len());
+        assert_eq!(mask_keeping_length("  password varchar(60) default 'x',"), "  password varchar(60) default 'x',");
     }
 
     #[test]

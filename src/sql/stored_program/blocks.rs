@@ -133,24 +133,24 @@ impl Blocks {
     /// A semicolon within a body.
     pub(crate) fn semicolon(&mut self) {
         // In a package it may also end a routine's head.
-        self.body();
+        self.enter_body();
         self.name_follows = false;
     }
 
-    fn body(&mut self) {
+    fn enter_body(&mut self) {
         self.head = Head::Body;
         self.at = Expected::Statement;
     }
 
     /// The body, of which this is the first word.
-    fn begins_body(&mut self, word: &[u8]) {
-        self.body();
+    fn enter_body_with_word(&mut self, word: &[u8]) {
+        self.enter_body();
         self.within_body(word);
     }
 
     /// A block without a name, after its BEGIN.
-    fn anonymous(&mut self) {
-        self.body();
+    fn open_anonymous_block(&mut self) {
+        self.enter_body();
         self.push(BlockKind::Begin, Expected::Statement);
     }
 
@@ -160,21 +160,21 @@ impl Blocks {
     }
 
     /// Whether the next token may be the first of a statement.
-    pub(crate) fn starts(&self) -> bool {
+    pub(crate) fn expects_statement(&self) -> bool {
         matches!(self.at, Expected::Statement | Expected::Handled)
     }
 
     /// A token that is neither a word nor a semicolon; `punct` where it is a single character.
-    pub(crate) fn other(&mut self, punct: Option<u8>) {
+    pub(crate) fn read_other_token(&mut self, punct: Option<u8>) {
         match (self.head, punct) {
             (Head::Start, _) => self.head = Head::Simple,
             // DEFINER = account
             (Head::Create, Some(b'=')) => self.name_follows = true,
-            (Head::Unnamed(_), None) => return self.named(),
-            (Head::Begin, _) if self.oracle => self.anonymous(),
+            (Head::Unnamed(_), None) => return self.finish_name(),
+            (Head::Begin, _) if self.oracle => self.open_anonymous_block(),
             (Head::Named(_) | Head::Returns, Some(b'(')) => self.parentheses += 1,
             (Head::Named(_) | Head::Returns, Some(b')')) => self.parentheses = self.parentheses.saturating_sub(1),
-            (Head::Returns, Some(b':')) if self.parentheses == 0 => self.body(),
+            (Head::Returns, Some(b':')) if self.parentheses == 0 => self.enter_body(),
             _ => {}
         }
         match punct {
@@ -185,8 +185,8 @@ impl Blocks {
             // After a label; the `=` of `:=` takes it back.
             Some(b':') => self.at = Expected::Statement,
             // <<label>>
-            Some(b'<') if self.starts() => self.name_follows = true,
-            Some(b'>') if self.starts() => {}
+            Some(b'<') if self.expects_statement() => self.name_follows = true,
+            Some(b'>') if self.expects_statement() => {}
             Some(b',') if matches!(self.at, Expected::Handled | Expected::Condition) => self.at = Expected::Condition,
             None if self.name_follows => self.name_follows = false,
             None if self.at == Expected::Condition => self.at = Expected::Handled,
@@ -208,17 +208,17 @@ impl Blocks {
         }
         let word = &*upper;
         match self.head {
-            Head::Start => self.first(word),
-            Head::Create => self.object(word),
+            Head::Start => self.read_first_word(word),
+            Head::Create => self.read_object_kind(word),
             Head::Unnamed(_) if matches!(word, b"IF" | b"NOT" | b"EXISTS" | b"BODY") => {}
-            Head::Unnamed(_) => self.named(),
+            Head::Unnamed(_) => self.finish_name(),
             Head::Named(_) | Head::Returns if self.parentheses > 0 => {}
             Head::Named(program) => self.after_name(program, word),
             Head::Returns => self.after_returns(word),
             Head::Begin if word == b"NOT" => {}
-            Head::Begin if word == b"ATOMIC" => self.anonymous(),
+            Head::Begin if word == b"ATOMIC" => self.open_anonymous_block(),
             Head::Begin if self.oracle && word != b"WORK" => {
-                self.anonymous();
+                self.open_anonymous_block();
                 self.within_body(word);
             }
             Head::Set if word == b"STATEMENT" => self.head = Head::SetStatement,
@@ -229,18 +229,18 @@ impl Blocks {
         }
     }
 
-    fn first(&mut self, word: &[u8]) {
+    fn read_first_word(&mut self, word: &[u8]) {
         match word {
             b"CREATE" | b"ALTER" => self.head = Head::Create,
             b"BEGIN" => self.head = Head::Begin,
             b"SET" => self.head = Head::Set,
-            b"IF" | b"CASE" | b"LOOP" | b"WHILE" | b"REPEAT" | b"FOR" => self.begins_body(word),
-            b"DECLARE" if self.oracle => self.begins_body(word),
+            b"IF" | b"CASE" | b"LOOP" | b"WHILE" | b"REPEAT" | b"FOR" => self.enter_body_with_word(word),
+            b"DECLARE" if self.oracle => self.enter_body_with_word(word),
             _ => self.head = Head::Simple,
         }
     }
 
-    fn object(&mut self, word: &[u8]) {
+    fn read_object_kind(&mut self, word: &[u8]) {
         self.head = match word {
             b"PROCEDURE" => Head::Unnamed(ProgramKind::Procedure),
             b"FUNCTION" => Head::Unnamed(ProgramKind::Function),
@@ -253,13 +253,13 @@ impl Blocks {
     }
 
     /// The name was read.
-    fn named(&mut self) {
+    fn finish_name(&mut self) {
         let Head::Unnamed(program) = self.head else { return };
         self.parentheses = 0;
         self.head = Head::Named(program);
         self.at = Expected::Within;
         if program == ProgramKind::Package {
-            self.body();
+            self.enter_body();
             self.open.push(BlockKind::Package);
         }
     }
@@ -269,8 +269,8 @@ impl Blocks {
             (ProgramKind::Procedure | ProgramKind::Function, b"AS" | b"IS") => self.declarations(),
             (ProgramKind::Function, b"RETURNS" | b"RETURN") => self.head = Head::Returns,
             (ProgramKind::Procedure, _) if CHARACTERISTICS.iter().any(|known| known.as_bytes() == word) => {}
-            (ProgramKind::Procedure, _) => self.begins_body(word),
-            (ProgramKind::Trigger, b"ROW") | (ProgramKind::Event, b"DO") => self.body(),
+            (ProgramKind::Procedure, _) => self.enter_body_with_word(word),
+            (ProgramKind::Trigger, b"ROW") | (ProgramKind::Event, b"DO") => self.enter_body(),
             _ => {}
         }
     }
@@ -279,18 +279,20 @@ impl Blocks {
     fn after_returns(&mut self, word: &[u8]) {
         match word {
             b"AS" | b"IS" => self.declarations(),
-            b"RETURN" | b"BEGIN" | b"IF" | b"CASE" | b"LOOP" | b"WHILE" | b"REPEAT" | b"FOR" => self.begins_body(word),
+            b"RETURN" | b"BEGIN" | b"IF" | b"CASE" | b"LOOP" | b"WHILE" | b"REPEAT" | b"FOR" => {
+                self.enter_body_with_word(word)
+            }
             _ => {}
         }
     }
 
     fn declarations(&mut self) {
-        self.body();
+        self.enter_body();
         self.open.push(BlockKind::Declarations);
     }
 
     fn within_body(&mut self, word: &[u8]) {
-        let starts = self.starts();
+        let starts = self.expects_statement();
         let at = std::mem::replace(&mut self.at, Expected::Within);
         let top = self.open.last().copied();
         match word {

@@ -5,7 +5,7 @@ use crate::sql::lexer::TokenKind;
 use crate::sql::{Dialect, Span, tokens};
 
 /// Words that open or close a part of a block, and begin no statement of their own.
-const PARTS: &[&str] = &["END", "ELSEIF", "ELSIF", "ELSE", "UNTIL", "WHEN"];
+const BLOCK_PART_WORDS: &[&str] = &["END", "ELSEIF", "ELSIF", "ELSE", "UNTIL", "WHEN"];
 
 /// The simple statements in the body of CREATE PROCEDURE and its kin, or of BEGIN NOT ATOMIC, in the order of the text:
 /// each from its first word to the last one before its semicolon. Blocks are opened, so of `IF a THEN b; END IF` only `b` is
@@ -24,20 +24,21 @@ pub fn body(text: &str, dialect: Dialect) -> Vec<Span> {
             }
             continue;
         }
-        let (in_body, depth, starts) = (blocks.is_in_body(), blocks.depth(), blocks.starts());
+        let (in_body, depth, starts) = (blocks.is_in_body(), blocks.depth(), blocks.expects_statement());
         match token.kind {
             TokenKind::Word => blocks.word(token.text(text)),
-            TokenKind::Punct(byte) => blocks.other(Some(byte)),
-            _ => blocks.other(None),
+            TokenKind::Punct(byte) => blocks.read_other_token(Some(byte)),
+            _ => blocks.read_other_token(None),
         }
         if token.is_punct(b'=') && held.is_some() {
             open = held.take();
         }
         held = None;
-        let begins = blocks.is_in_body() && (starts || !in_body) && !blocks.starts() && blocks.depth() == depth;
-        if begins && token.kind == TokenKind::Word && !token.is_any(text, PARTS) {
+        let begins =
+            blocks.is_in_body() && (starts || !in_body) && !blocks.expects_statement() && blocks.depth() == depth;
+        if begins && token.kind == TokenKind::Word && !token.is_any(text, BLOCK_PART_WORDS) {
             open = Some(token.span);
-        } else if blocks.is_in_body() && blocks.starts() {
+        } else if blocks.is_in_body() && blocks.expects_statement() {
             // After a label, a condition or the opening of a block.
             held = open.take().filter(|_| token.is_punct(b':'));
         } else if let Some(open) = &mut open {

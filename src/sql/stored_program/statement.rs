@@ -1,6 +1,6 @@
 //! The statements by which a migration runs others, and the head of a procedure. Each is read here, and nowhere else.
 
-use crate::sql::{Cursor, Dialect, Token, closing, comma_separated, find_word, up_to};
+use crate::sql::{Cursor, Dialect, Token, closing_paren_index, comma_separated, find_word, up_to};
 
 /// A statement of a stored program, or one that runs a program or a text. Expressions stay tokens.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -26,19 +26,23 @@ impl<'t> ProgramStatement<'t> {
             let first = cursor.bump().filter(|token| token.is_name())?;
             let (database, name) = if cursor.eat_punct(b'.') { (Some(first), cursor.bump()?) } else { (None, first) };
             // A procedure of a package has a third name.
-            (!cursor.is_punct(b'.')).then(|| Self::Call { database, name, arguments: listed(cursor.ahead()) })
+            (!cursor.is_punct(b'.')).then(|| Self::Call {
+                database,
+                name,
+                arguments: list_items(cursor.remaining_tokens()),
+            })
         } else if cursor.eat("PREPARE") {
             let name = cursor.bump()?;
-            cursor.eat("FROM").then(|| Self::Prepare { name, text: cursor.ahead() })
+            cursor.eat("FROM").then(|| Self::Prepare { name, text: cursor.remaining_tokens() })
         } else if cursor.eat_all(&["EXECUTE", "IMMEDIATE"]) {
-            let (text, using) = at_word(cursor.ahead(), "USING");
+            let (text, using) = at_word(cursor.remaining_tokens(), "USING");
             Some(Self::ExecuteImmediate { text, using })
         } else if cursor.eat("EXECUTE") {
-            Some(Self::Execute { name: cursor.bump()?, using: at_word(cursor.ahead(), "USING").1 })
+            Some(Self::Execute { name: cursor.bump()?, using: at_word(cursor.remaining_tokens(), "USING").1 })
         } else {
             cursor.expect("DECLARE")?;
             let names = cursor.list(Cursor::bump)?;
-            let (data_type, default) = at_word(cursor.ahead(), "DEFAULT");
+            let (data_type, default) = at_word(cursor.remaining_tokens(), "DEFAULT");
             Some(Self::Declare { names, data_type, default: default.get(1..).unwrap_or_default() })
         }
     }
@@ -62,24 +66,27 @@ impl<'t> ProcedureHead<'t> {
     /// Reads on to the parenthesis that closes the parameters. `None` for every other statement.
     pub(crate) fn read(cursor: &mut Cursor<'t>) -> Option<Self> {
         /// CREATE OR REPLACE DEFINER = an account PROCEDURE stand within as many tokens.
-        const HEAD: usize = 16;
-        let (sql, all) = (cursor.text, cursor.ahead());
-        let kind = Some(up_to(all, sql, &["PROCEDURE"]).len()).filter(|kind| *kind < HEAD)?;
+        const MAX_HEAD_TOKENS: usize = 16;
+        let (sql, all) = (cursor.text, cursor.remaining_tokens());
+        let kind = Some(up_to(all, sql, &["PROCEDURE"]).len()).filter(|kind| *kind < MAX_HEAD_TOKENS)?;
         let open = kind + all[kind..].iter().position(|token| token.is_punct(b'('))?;
         cursor.reset(cursor.mark() + open);
-        cursor.parens()?;
+        cursor.skip_parens()?;
         let parameter = |part: &'t [Token]| {
             let mode = part.iter().take_while(|token| token.is_any(sql, &["IN", "OUT", "INOUT"])).count();
             let (name, data_type) = part[mode..].split_first()?;
             let out = part[..mode].iter().find(|token| !token.is_word(sql, "IN")).copied();
             Some(Parameter { out, name: *name, data_type })
         };
-        Some(Self { name: all[open - 1], parameters: listed(&all[open..]).into_iter().filter_map(parameter).collect() })
+        Some(Self {
+            name: all[open - 1],
+            parameters: list_items(&all[open..]).into_iter().filter_map(parameter).collect(),
+        })
     }
 }
 
 /// The items of `(a, b)`.
-fn listed(tokens: &[Token]) -> Vec<&[Token]> {
-    let inside = tokens.get(1..closing(tokens)).unwrap_or_default();
+fn list_items(tokens: &[Token]) -> Vec<&[Token]> {
+    let inside = tokens.get(1..closing_paren_index(tokens)).unwrap_or_default();
     comma_separated(inside).filter(|item| !item.is_empty()).collect()
 }

@@ -123,7 +123,7 @@ impl Cursor<'_> {
 
     fn step(&mut self, block: &mut Block) -> Result<(), Span> {
         /// What is not followed.
-        const BEYOND: &[&str] = &[
+        const UNSUPPORTED_KEYWORDS: &[&str] = &[
             "CASE", "CLOSE", "FETCH", "FOR", "GET", "ITERATE", "LOOP", "OPEN", "REPEAT", "RESIGNAL", "RETURN", "SIGNAL",
         ];
         let (begins, mut label) = (self.mark(), String::new());
@@ -131,7 +131,7 @@ impl Cursor<'_> {
             label = self.label();
             self.reset(begins + 2);
         }
-        if self.is_any(BEYOND) {
+        if self.is_any(UNSUPPORTED_KEYWORDS) {
             return Err(self.here());
         }
         if self.eat("BEGIN") {

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 /// The key of the journal note with a node's balancer state before its drain, which is restored afterwards.
-pub(crate) const BALANCERS: &str = "balancers";
+pub(crate) const BALANCERS_NOTE_KEY: &str = "balancers";
 
 /// What is done to one node, in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -289,9 +289,13 @@ impl Machine {
         let mut upgraded = 0;
         for node in order {
             let observed = seen.get(node).copied().unwrap_or(Observed::Down);
-            match resume_at(last_of(record, node), observed) {
+            match resume_at(last_progress_of(record, node), observed) {
                 Some(begin) => {
-                    nodes.push(Turn { node: node.clone(), begin, open: last_of(record, node).is_open() });
+                    nodes.push(Turn {
+                        node: node.clone(),
+                        begin,
+                        open: last_progress_of(record, node).may_leave_node_out(),
+                    });
                 }
                 None => upgraded += 1,
             }
@@ -327,7 +331,7 @@ impl Machine {
     /// What is to be done after `event`.
     pub(crate) fn on(&mut self, event: Event) -> Effect {
         match (self.phase, event) {
-            (Phase::Asking, Event::Answered(true)) => self.intend(),
+            (Phase::Asking, Event::Answered(true)) => self.record_intent(),
             (Phase::Asking, Event::Answered(false)) => {
                 let reason = self.stop.take().unwrap_or_else(|| "You stopped before this node.".to_owned());
                 self.finish_before_node(reason)
@@ -350,7 +354,7 @@ impl Machine {
                 let why = self.failure.take().unwrap_or_default();
                 match result {
                     StepResult::Done { .. } => self.finish_in_service(why),
-                    StepResult::Failed { reason, .. } => self.finish_without(format!("{why} {reason}")),
+                    StepResult::Failed { reason, .. } => self.finish_out_of_service(format!("{why} {reason}")),
                 }
             }
             (Phase::WatchIntending, Event::Recorded) => {
@@ -363,7 +367,7 @@ impl Machine {
             },
             // An event that does not belong here is a fault of the program around the machine. Nothing dangerous
             // follows from it: the run ends where it is.
-            (_, event) => self.finish_without(format!("Unexpected event: {event:?}.")),
+            (_, event) => self.finish_out_of_service(format!("Unexpected event: {event:?}.")),
         }
     }
 
@@ -384,10 +388,10 @@ impl Machine {
             self.phase = Phase::Asking;
             return Effect::Ask { node };
         }
-        self.intend()
+        self.record_intent()
     }
 
-    fn intend(&mut self) -> Effect {
+    fn record_intent(&mut self) -> Effect {
         self.phase = Phase::Intending;
         Effect::Record(Entry::Intent { node: self.node(), step: self.step })
     }
@@ -405,7 +409,7 @@ impl Machine {
                 match self.step.next() {
                     Some(step) => {
                         self.step = step;
-                        self.intend()
+                        self.record_intent()
                     }
                     None => {
                         self.upgraded += 1;
@@ -431,7 +435,7 @@ impl Machine {
                 self.upgraded += 1;
                 self.finish_in_service(reason)
             }
-            _ => self.finish_without(reason),
+            _ => self.finish_out_of_service(reason),
         }
     }
 
@@ -441,7 +445,7 @@ impl Machine {
 
     /// The node whose turn it is stays as it is, which is out of service when an earlier attempt left it so.
     fn finish_before_node(&mut self, reason: String) -> Effect {
-        if self.may_be_out() { self.finish_without(reason) } else { self.finish_in_service(reason) }
+        if self.may_be_out() { self.finish_out_of_service(reason) } else { self.finish_in_service(reason) }
     }
 
     fn finish_in_service(&mut self, reason: String) -> Effect {
@@ -449,7 +453,7 @@ impl Machine {
         self.finish(Ending::StoppedInService { changed, reason })
     }
 
-    fn finish_without(&mut self, reason: String) -> Effect {
+    fn finish_out_of_service(&mut self, reason: String) -> Effect {
         self.finish(Ending::StoppedWithout { node: self.node(), step: self.step, reason })
     }
 
@@ -460,7 +464,7 @@ impl Machine {
 }
 
 /// The last note of this kind about a node. `None` if it was cleared, or is no `T`.
-pub(crate) fn note<T: serde::de::DeserializeOwned>(record: &[Entry], name: &str, wanted: &str) -> Option<T> {
+pub(crate) fn last_note<T: serde::de::DeserializeOwned>(record: &[Entry], name: &str, wanted: &str) -> Option<T> {
     let found = record.iter().rev().find_map(|entry| match entry {
         Entry::Note { node, key, value } if node == name && key == wanted => Some(value),
         _ => None,
@@ -488,15 +492,15 @@ pub(crate) fn compact(record: &[Entry]) -> Vec<Entry> {
 }
 
 /// The nodes that the record leaves out of service, or may.
-pub(crate) fn left_open(record: &[Entry], nodes: &[String]) -> Vec<String> {
-    nodes.iter().filter(|node| last_of(record, node).is_open()).cloned().collect()
+pub(crate) fn nodes_maybe_out_of_service(record: &[Entry], nodes: &[String]) -> Vec<String> {
+    nodes.iter().filter(|node| last_progress_of(record, node).may_leave_node_out()).cloned().collect()
 }
 
 /// The nodes that the run has drained or stopped, and not given back.
 pub(crate) fn taken_out(record: &[Entry], nodes: &[String]) -> Vec<String> {
-    let is_out = |node: &&String| match last_of(record, node) {
+    let is_out = |node: &&String| match last_progress_of(record, node) {
         Last::Begun(step) | Last::Done(step) if (Step::Drain..Step::Admit).contains(&step) => true,
-        _ => note::<serde_json::Value>(record, node, BALANCERS).is_some(),
+        _ => last_note::<serde_json::Value>(record, node, BALANCERS_NOTE_KEY).is_some(),
     };
     nodes.iter().filter(is_out).cloned().collect()
 }
@@ -514,7 +518,7 @@ enum Last {
 
 impl Last {
     /// Whether the node may be out of service.
-    fn is_open(self) -> bool {
+    fn may_leave_node_out(self) -> bool {
         match self {
             Self::Nothing | Self::Done(Step::Health) => false,
             Self::Begun(_) | Self::Done(_) | Self::PuttingBack => true,
@@ -522,7 +526,7 @@ impl Last {
     }
 }
 
-fn last_of(record: &[Entry], name: &str) -> Last {
+fn last_progress_of(record: &[Entry], name: &str) -> Last {
     let mut last = Last::Nothing;
     for entry in record {
         match entry {

@@ -170,7 +170,7 @@ impl World {
     /// The way back, as the plan makes its turns.
     fn rollback(&mut self) -> Machine {
         self.target = OLD;
-        let open = left_open(&self.record, &self.names());
+        let open = nodes_maybe_out_of_service(&self.record, &self.names());
         let version = |version: u8| ServerVersion::new(10, 11, version.into());
         let mut turns: Vec<Turn> = self
             .nodes
@@ -178,8 +178,8 @@ impl World {
             .filter_map(|(name, node)| {
                 let open = open.contains(name);
                 let target = Target::numbers(version(OLD));
-                let runs = node.running.then(|| target.runs_on(&version(node.version).to_string()));
-                let begin = crate::upgrade::plan::begin(runs, open, true)?;
+                let runs = node.running.then(|| target.compare_with_running(&version(node.version).to_string()));
+                let begin = crate::upgrade::plan::first_step(runs, open, true)?;
                 Some(Turn { node: name.clone(), begin, open })
             })
             .collect();

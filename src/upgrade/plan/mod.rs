@@ -106,7 +106,8 @@ impl UpgradePlan {
     /// Whether the node gets a server. One that has the target already may stop for its provider or a reboot alone.
     pub(crate) fn installs_server(&self, name: &str) -> bool {
         let node = self.node(name).filter(|node| node.begin == Some(Step::Check) && !node.half_done);
-        let runs = node.and_then(|node| node.version.as_deref()).map(|version| self.target.runs_on(version));
+        let runs =
+            node.and_then(|node| node.version.as_deref()).map(|version| self.target.compare_with_running(version));
         !self.target.restart && runs != Some(Runs::Yes)
     }
 
@@ -145,7 +146,7 @@ impl UpgradePlan {
     }
 
     /// Whether a load balancer sent the node no sessions when the plan was made, so that it will not afterwards either.
-    pub(crate) fn found_out_of(&self, balancer: &str, node: &str) -> bool {
+    pub(crate) fn was_out_of_rotation(&self, balancer: &str, node: &str) -> bool {
         let planned = self.nodes.iter().find(|planned| planned.name == node);
         planned.is_some_and(|planned| planned.out_of_service.iter().any(|label| label == balancer))
     }
@@ -179,22 +180,22 @@ pub(crate) fn make(
     accepted: &[String],
 ) -> UpgradePlan {
     let half_done = |name: &str| around.half_done.iter().position(|node| node == name);
-    let writer = writer(nodes);
-    let mixed = seen_nodes(nodes).any(|(_, facts)| target.runs_on(&facts.version_text) == Runs::No);
+    let writer = main_writer(nodes);
+    let mixed = seen_nodes(nodes).any(|(_, facts)| target.compare_with_running(&facts.version_text) == Runs::No);
     // Somebody has said that a revision which no server shows is to be installed.
-    let again = target.restart || accepted.iter().any(|code| code == packages::REVISION);
+    let again = target.restart || accepted.iter().any(|code| code == packages::REVISION_ACCEPT_CODE);
     let mut planned: Vec<NodePlan> = nodes
         .iter()
         .map(|node| {
             let name = node.node.as_str();
             let facts = node.facts.as_ref().ok();
-            let runs = facts.map(|facts| match target.runs_on(&facts.version_text) {
+            let runs = facts.map(|facts| match target.compare_with_running(&facts.version_text) {
                 _ if target.reboot || target.replaces_provider(&facts.provider_version) => Runs::No,
                 Runs::Unknown if !again => Runs::Yes,
                 runs => runs,
             });
             let (transfer, window_seconds) = checks::forecast(nodes, name, around.away_seconds);
-            let begin = if target.includes(name) { begin(runs, half_done(name).is_some(), mixed) } else { None };
+            let begin = if target.includes(name) { first_step(runs, half_done(name).is_some(), mixed) } else { None };
             let next_start = if begin == Some(Step::Check) { around.next_starts.get(name) } else { None };
             NodePlan {
                 changes: next_start.map(|next| next.changes.clone()).unwrap_or_default(),
@@ -229,7 +230,7 @@ pub(crate) fn make(
         v: 1,
         direction,
         target: target.clone(),
-        way_back: way_back::promise(&subject),
+        way_back: way_back::describe_way_back(&subject),
         nodes: planned,
         checks: checks::all(&subject),
         protocols: around.protocols,
@@ -241,7 +242,7 @@ pub(crate) fn make(
 }
 
 /// The node on which most transactions begin, when any begin at all.
-fn writer(nodes: &[NodeObservation]) -> Option<&str> {
+fn main_writer(nodes: &[NodeObservation]) -> Option<&str> {
     seen_nodes(nodes)
         .map(|(name, facts)| (name, facts.rates.replicated))
         .filter(|(_, rate)| *rate > 0.0)
@@ -250,7 +251,7 @@ fn writer(nodes: &[NodeObservation]) -> Option<&str> {
 }
 
 /// The first step that a node needs. `runs` is `None` for one that does not answer.
-pub(super) fn begin(runs: Option<Runs>, half_done: bool, mixed: bool) -> Option<Step> {
+pub(super) fn first_step(runs: Option<Runs>, half_done: bool, mixed: bool) -> Option<Step> {
     match runs {
         // A node that somebody upgraded by hand gets what may be missing: tables, verification, a look at its log.
         Some(Runs::Yes) => (half_done || mixed).then_some(Step::Join),

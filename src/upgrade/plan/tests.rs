@@ -307,7 +307,7 @@ fn a_node_that_was_out_of_service_is_not_expected_back() {
     let planned = check(with_fewer, "in-service", Verdict::Warned);
     let n2 = planned.nodes.iter().find(|node| node.name == "n2").unwrap();
     assert_eq!(n2.out_of_service, ["reports"]);
-    assert!(planned.found_out_of("reports", "n2") && !planned.found_out_of("galera", "n2"));
+    assert!(planned.was_out_of_rotation("reports", "n2") && !planned.was_out_of_rotation("galera", "n2"));
     // Unless it was an earlier run that took it out.
     let plan = check(
         |case| {

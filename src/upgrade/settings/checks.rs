@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{CAN_START, READ_ONLY_CHANGES, SETTINGS_CHANGE};
+use super::{CAN_START_CODE, READ_ONLY_CHANGES_CODE, SETTINGS_CHANGE_CODE};
 use crate::plan::facts::NodeFacts;
 use crate::upgrade::check_names::{Check, Subject};
 
@@ -18,15 +18,16 @@ pub(in crate::upgrade) fn all(subject: &Subject) -> Vec<Check> {
         unknown.extend(next.unknown.iter().map(|why| (node, why.clone())));
     }
     let can_start = if !obstacles.is_empty() {
-        Check::fail(CAN_START, format!("A node would not come back. {}", by_nodes(&obstacles))).acceptable()
+        Check::fail(CAN_START_CODE, format!("A node would not come back. {}", texts_with_their_nodes(&obstacles)))
+            .acceptable()
     } else if !unknown.is_empty() {
-        Check::warn(CAN_START, format!("The option files could not be read. {}", by_nodes(&unknown)))
+        Check::warn(CAN_START_CODE, format!("The option files could not be read. {}", texts_with_their_nodes(&unknown)))
     } else {
-        Check::pass(CAN_START, "Each server can read its files, and will seek the other nodes.")
+        Check::pass(CAN_START_CODE, "Each server can read its files, and will seek the other nodes.")
     };
     let mut sentences = Vec::new();
     if !changes.is_empty() {
-        sentences.push(format!("The option files replace these running values. {}", by_nodes(&changes)));
+        sentences.push(format!("The option files replace these running values. {}", texts_with_their_nodes(&changes)));
     }
     if !unknown.is_empty() {
         sentences.push("What the unread option files change is unknown.".to_owned());
@@ -35,8 +36,8 @@ pub(in crate::upgrade) fn all(subject: &Subject) -> Vec<Check> {
         sentences.push("What `configure` changes is seen only after the start.".to_owned());
     }
     let settings = match sentences.is_empty() {
-        true => Check::pass(SETTINGS_CHANGE, "The option files give the values that the nodes run."),
-        false => Check::warn(SETTINGS_CHANGE, sentences.join(" ")),
+        true => Check::pass(SETTINGS_CHANGE_CODE, "The option files give the values that the nodes run."),
+        false => Check::warn(SETTINGS_CHANGE_CODE, sentences.join(" ")),
     };
     [can_start, settings].into_iter().chain(read_only(subject)).collect()
 }
@@ -50,22 +51,22 @@ fn read_only(subject: &Subject) -> Option<Check> {
     };
     let is_standby = |facts: &NodeFacts| facts.global("read_only").is_some_and(|value| value != "OFF");
     let flipping = |standby: bool| {
-        let nodes = subject.seen().filter(|(node, facts)| flips(node) && is_standby(facts) == standby);
+        let nodes = subject.answering_nodes().filter(|(node, facts)| flips(node) && is_standby(facts) == standby);
         Vec::from_iter(nodes.map(|(node, _)| node)).join(", ")
     };
     let (standbys, writers) = (flipping(true), flipping(false));
     let text = if !standbys.is_empty() {
         format!("{standbys} would lose `read_only` and take writes. Put `read_only = ON` into the option files there.")
-    } else if !writers.is_empty() && subject.seen().all(|(node, facts)| is_standby(facts) || flips(node)) {
+    } else if !writers.is_empty() && subject.answering_nodes().all(|(node, facts)| is_standby(facts) || flips(node)) {
         format!("No node would take writes: the option files of {writers} say `read_only`. Take it out there.")
     } else {
         return None;
     };
-    Some(Check::fail(READ_ONLY_CHANGES, text).acceptable())
+    Some(Check::fail(READ_ONLY_CHANGES_CODE, text).acceptable())
 }
 
 /// Says each text once, after the nodes of which it holds.
-fn by_nodes(found: &[(&str, String)]) -> String {
+fn texts_with_their_nodes(found: &[(&str, String)]) -> String {
     let mut nodes: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for (node, text) in found {
         nodes.entry(text).or_default().push(node);

@@ -13,11 +13,11 @@ use crate::plan::facts::{NodeFacts, provider_options};
 pub(crate) use next_start::{NextStart, Variable};
 
 /// The `--accept` code for a node that seems unable to come back.
-pub(crate) const CAN_START: &str = "can-start";
+pub(crate) const CAN_START_CODE: &str = "can-start";
 /// The `--accept` code for a changed setting that the plan has not shown.
-pub(crate) const SETTINGS_CHANGE: &str = "settings-change";
+pub(crate) const SETTINGS_CHANGE_CODE: &str = "settings-change";
 /// The `--accept` code for a restart that changes which nodes take writes.
-pub(crate) const READ_ONLY_CHANGES: &str = "read-only-changes";
+pub(crate) const READ_ONLY_CHANGES_CODE: &str = "read-only-changes";
 
 /// A setting of a node that its restart changes. A value is `None` if it is unknown or secret, or does not exist.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,7 +31,7 @@ pub struct SettingChange {
 impl SettingChange {
     /// Whether the node would judge statements, encode rows or vote in another way.
     pub(crate) fn matters_to_cluster(&self) -> bool {
-        is_watched(&self.name) || PROVIDER.contains(&self.name.as_str())
+        is_watched(&self.name) || WATCHED_PROVIDER_OPTIONS.contains(&self.name.as_str())
     }
 
     pub(crate) fn loses_read_only(&self) -> bool {
@@ -50,11 +50,11 @@ impl fmt::Display for SettingChange {
 }
 
 /// Settings that a version step may change without anybody's doing.
-const EXPECTED: &[&str] = &["wsrep_provider", "wsrep_start_position", "wsrep_cluster_address"];
+const EXPECTED_TO_CHANGE: &[&str] = &["wsrep_provider", "wsrep_start_position", "wsrep_cluster_address"];
 
 /// Settings outside of `wsrep_*` that must survive an upgrade: with another value a node judges statements, or
 /// encodes rows, unlike the others.
-const OTHERS: &[&str] = &[
+const WATCHED_NON_WSREP_VARIABLES: &[&str] = &[
     "binlog_format",
     "binlog_row_image",
     "character_set_server",
@@ -73,10 +73,11 @@ const OTHERS: &[&str] = &[
 ];
 
 /// The provider's options that must survive.
-const PROVIDER: &[&str] = &["gcache.size", "pc.weight", "gcs.sync_donor", "gmcast.segment", "pc.ignore_sb"];
+const WATCHED_PROVIDER_OPTIONS: &[&str] =
+    &["gcache.size", "pc.weight", "gcs.sync_donor", "gmcast.segment", "pc.ignore_sb"];
 
 /// Where a server keeps things, needed while it does not answer.
-const PLACES: &[&str] = &["datadir", "log_error", "pid_file"];
+const PATH_VARIABLES: &[&str] = &["datadir", "log_error", "pid_file"];
 
 /// A node's own settings, as the journal keeps them while the node is away.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -90,7 +91,7 @@ pub(crate) struct OwnSettings {
 impl OwnSettings {
     /// Extracts the node's settings that an upgrade must preserve, and where the server keeps its files.
     pub(crate) fn of(facts: &NodeFacts) -> Self {
-        let wanted = |name: &str| is_watched(name) || PLACES.contains(&name);
+        let wanted = |name: &str| is_watched(name) || PATH_VARIABLES.contains(&name);
         let variables = facts.globals.iter().filter(|(name, _)| wanted(name));
         Self {
             variables: variables.map(|(name, value)| (name.clone(), value.clone())).collect(),
@@ -113,7 +114,7 @@ impl OwnSettings {
     pub(crate) fn changes(&self, now: &Self) -> Vec<SettingChange> {
         let watched = |it: &Self| -> BTreeMap<String, String> {
             let variables = it.variables.iter().filter(|(name, _)| is_watched(name));
-            let options = PROVIDER.iter().filter_map(|name| {
+            let options = WATCHED_PROVIDER_OPTIONS.iter().filter_map(|name| {
                 let value = it.provider_options.get(*name)?;
                 Some(((*name).to_owned(), value.clone()))
             });
@@ -139,12 +140,12 @@ impl OwnSettings {
 
 fn is_watched(name: &str) -> bool {
     // From 11.4 on a plugin may show each option of the provider as a variable.
-    name.starts_with("wsrep_") && !name.starts_with("wsrep_provider_") && !EXPECTED.contains(&name)
-        || OTHERS.contains(&name)
+    name.starts_with("wsrep_") && !name.starts_with("wsrep_provider_") && !EXPECTED_TO_CHANGE.contains(&name)
+        || WATCHED_NON_WSREP_VARIABLES.contains(&name)
 }
 
 /// What changes by itself, or by the run.
-const MOVING: &[&str] = &[
+const VOLATILE_VARIABLES: &[&str] = &[
     "auto_increment_increment",
     "auto_increment_offset",
     "gtid_binlog_pos",
@@ -174,7 +175,7 @@ pub(crate) fn changed_variables(before: &BTreeMap<String, String>, after: &BTree
     };
     let (before, after) = (with_options(before), with_options(after));
     let phrase = |(name, now): (&String, &String)| {
-        let then = before.get(name).filter(|then| *then != now && !MOVING.contains(&name.as_str()))?;
+        let then = before.get(name).filter(|then| *then != now && !VOLATILE_VARIABLES.contains(&name.as_str()))?;
         let shown = |value: &String| (!is_secret(name)).then(|| value.clone());
         Some(SettingChange { name: name.clone(), before: shown(then), after: shown(now) }.to_string())
     };

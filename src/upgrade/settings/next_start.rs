@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::values::{is_same, provider_default};
-use super::{MOVING, SettingChange, is_secret, is_watched};
+use super::{SettingChange, VOLATILE_VARIABLES, is_secret, is_watched};
 use crate::plan::facts::provider_options;
 use crate::upgrade::timers::{is_off, is_shortened};
 
@@ -15,7 +15,7 @@ const OPTION_OF: [(&str, &str); 3] = [
 ];
 
 /// Options of which `--help` does not show what the files say (seen on 10.5.29, 10.11.19 and 11.8.10).
-const AS_WRITTEN: [&str; 2] = ["datadir", "slave_parallel_mode"];
+const OPTIONS_MISREPORTED_BY_HELP: [&str; 2] = ["datadir", "slave_parallel_mode"];
 
 /// A global variable of a running server.
 #[derive(Clone, Debug)]
@@ -89,7 +89,7 @@ impl NextStart {
                 next.galera_options.push(name.to_owned());
             }
         }
-        let compared = running.iter().filter(|it| !MOVING.contains(&it.name.as_str()));
+        let compared = running.iter().filter(|it| !VOLATILE_VARIABLES.contains(&it.name.as_str()));
         let compared = compared.filter(|it| !it.name.starts_with("wsrep_provider_"));
         if files.parsed.is_empty() {
             next.unknown.get_or_insert_with(|| "the server does not list its options".to_owned());
@@ -105,7 +105,7 @@ impl NextStart {
         let is_malformed = |option: &str| !option.trim().is_empty() && !option.contains('=');
         next.changes_provider =
             next.changes.len() > of_server || files.value("wsrep_provider_options").split(';').any(is_malformed);
-        next.obstacles.extend(files.why_alone().map(|why| format!("its option files {why}")));
+        next.obstacles.extend(files.why_it_would_not_join().map(|why| format!("its option files {why}")));
         if files.parsed.get("wsrep_provider").is_some_and(|library| ["", "none"].contains(library)) {
             next.obstacles.push("its option files name no `wsrep_provider`".to_owned());
         }
@@ -150,7 +150,7 @@ impl Files<'_> {
         if !(is_set || is_written || variable.origin == "CONFIG" || option != name || is_watched(name)) {
             return None;
         }
-        let parsed = if AS_WRITTEN.contains(&name) { None } else { self.parsed.get(option).copied() };
+        let parsed = if OPTIONS_MISREPORTED_BY_HELP.contains(&name) { None } else { self.parsed.get(option).copied() };
         let after = match (name, parsed, self.written.get(option)) {
             ("time_zone", Some(""), _) => "SYSTEM".to_owned(),
             ("log_bin", Some(file), _) => if file.is_empty() { "OFF" } else { "ON" }.to_owned(),
@@ -166,7 +166,7 @@ impl Files<'_> {
     }
 
     /// Why a server with these files would not seek the other nodes.
-    fn why_alone(&self) -> Option<String> {
+    fn why_it_would_not_join(&self) -> Option<String> {
         let address = self.value("wsrep_cluster_address");
         let peers = address.trim_start_matches("gcomm://").split('?').next().unwrap_or_default();
         if peers.split(',').all(|peer| ["", self.value("wsrep_node_address")].contains(&peer.trim())) {

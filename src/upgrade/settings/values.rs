@@ -33,7 +33,7 @@ pub(super) fn is_same(name: &str, running: &str, written: &str) -> bool {
         let endings = ["", ".err", ".index"].map(|ending| format!("/{}{ending}", written.trim_start_matches("./")));
         return endings.iter().any(|ending| format!("/{running}").ends_with(ending));
     }
-    words(running) == words(written)
+    list_members(running) == list_members(written)
 }
 
 /// A switch, a size or a time.
@@ -48,7 +48,7 @@ fn number(text: &str) -> Option<f64> {
 }
 
 /// The members of a list. `--help` leaves out some flags that are off.
-fn words(text: &str) -> BTreeSet<String> {
+fn list_members(text: &str) -> BTreeSet<String> {
     let text = text.to_lowercase().replace("utf8mb3", "utf8");
     let words = text.split(',').map(|word| word.trim().trim_end_matches('/'));
     // `character_set_collations` shows each character set again before its collation.

@@ -5,8 +5,8 @@
 use crate::sql::{quote_name, quote_text};
 
 /// Longer values are not fetched; their length is, after this mark.
-const LONGEST_VALUE: usize = 16_384;
-const TOO_LONG: char = '#';
+const MAX_FETCHED_LENGTH: usize = 16_384;
+const TOO_LONG_MARK: char = '#';
 
 /// A column as `information_schema.COLUMNS` has it.
 #[derive(Clone, Debug, Default)]
@@ -98,12 +98,12 @@ impl Column {
     }
 
     /// Whether a row can be found by this column on every node.
-    pub(super) fn identifies(&self) -> bool {
+    pub(super) fn can_identify_row(&self) -> bool {
         !self.nullable && self.kind != Kind::IsCurrent
     }
 
     /// Whether the server reads a range of it from an index. For ENUM and SET it reads the whole table (10.11.19).
-    pub(super) fn has_ranges(&self) -> bool {
+    pub(super) fn supports_range_scan(&self) -> bool {
         !matches!(self.kind, Kind::Enum | Kind::Set)
     }
 
@@ -112,7 +112,7 @@ impl Column {
     }
 
     /// Two values are the same exactly when this gives the same bytes.
-    fn exact(&self) -> String {
+    fn exact_bytes_sql(&self) -> String {
         let name = self.quoted();
         match self.kind {
             Kind::Number | Kind::Printed => name,
@@ -127,8 +127,8 @@ impl Column {
 
     /// The column's arguments to CONCAT_WS. That function skips NULL, and a string may contain the separator, so a NULL flag or a
     /// length comes first.
-    pub(super) fn in_row(&self) -> String {
-        let (name, exact) = (self.quoted(), self.exact());
+    pub(super) fn concat_ws_arguments(&self) -> String {
+        let (name, exact) = (self.quoted(), self.exact_bytes_sql());
         match (&self.kind, self.nullable) {
             (Kind::String { large: false, .. }, true) => format!("IFNULL(LENGTH({name}), -1), {exact}"),
             (Kind::String { large: false, .. }, false) => format!("LENGTH({name}), {exact}"),
@@ -138,27 +138,29 @@ impl Column {
     }
 
     /// A short text that changes with the value.
-    pub(super) fn digest(&self) -> String {
-        format!("IF(ISNULL({}), 'null', LEFT(SHA1(CONCAT({})), 16))", self.quoted(), self.exact())
+    pub(super) fn digest_sql(&self) -> String {
+        format!("IF(ISNULL({}), 'null', LEFT(SHA1(CONCAT({})), 16))", self.quoted(), self.exact_bytes_sql())
     }
 
     /// The value in ASCII, for [`Column::literal`].
-    pub(super) fn value(&self) -> String {
+    pub(super) fn ascii_value_sql(&self) -> String {
         let name = self.quoted();
         match self.kind {
             Kind::String { .. } => {
-                format!("IF(LENGTH({name}) > {LONGEST_VALUE}, CONCAT('{TOO_LONG}', LENGTH({name})), HEX({name}))")
+                format!(
+                    "IF(LENGTH({name}) > {MAX_FETCHED_LENGTH}, CONCAT('{TOO_LONG_MARK}', LENGTH({name})), HEX({name}))"
+                )
             }
-            _ => self.exact(),
+            _ => self.exact_bytes_sql(),
         }
     }
 
-    /// Whether [`Column::value`] gave the value, and not only its length.
+    /// Whether [`Column::ascii_value_sql`] gave the value, and not only its length.
     pub(super) fn is_whole(value: &str) -> bool {
-        !value.starts_with(TOO_LONG)
+        !value.starts_with(TOO_LONG_MARK)
     }
 
-    /// The literal for what [`Column::value`] gave. It is one token whatever the text is, which may come from a file.
+    /// The literal for what [`Column::ascii_value_sql`] gave. It is one token whatever the text is, which may come from a file.
     pub(super) fn literal(&self, value: &str) -> String {
         let is_number = value.parse::<f64>().is_ok_and(f64::is_finite);
         let is_hex = value.bytes().all(|byte| byte.is_ascii_hexdigit());
@@ -186,7 +188,7 @@ impl Column {
     pub(super) fn equals(&self, value: &str) -> String {
         // A SET is compared as a DOUBLE, and an index finds no invalid ENUM.
         let by_number = self.kind == Kind::Set || self.kind == Kind::Enum && value == "0";
-        format!("{} = {}", if by_number { self.exact() } else { self.quoted() }, self.literal(value))
+        format!("{} = {}", if by_number { self.exact_bytes_sql() } else { self.quoted() }, self.literal(value))
     }
 
     /// The condition that the column has this value and no other.
@@ -200,8 +202,8 @@ impl Column {
     }
 
     /// The value for a person: as a literal, with text readable where it can be.
-    pub(super) fn shown(&self, value: &str) -> String {
-        if let Some(bytes) = value.strip_prefix(TOO_LONG) {
+    pub(super) fn value_for_display(&self, value: &str) -> String {
+        if let Some(bytes) = value.strip_prefix(TOO_LONG_MARK) {
             return format!("({bytes} bytes)");
         }
         match &self.kind {
@@ -248,9 +250,9 @@ mod tests {
     #[test]
     fn text_is_shown_readable_where_it_is() {
         let column = Column::plain("c", "varchar");
-        assert_eq!(column.shown("C3A92720"), "'é'' '");
-        assert_eq!(column.shown("1B5B"), "_utf8mb4 x'1B5B'");
-        assert_eq!(column.shown("#70000"), "(70000 bytes)");
+        assert_eq!(column.value_for_display("C3A92720"), "'é'' '");
+        assert_eq!(column.value_for_display("1B5B"), "_utf8mb4 x'1B5B'");
+        assert_eq!(column.value_for_display("#70000"), "(70000 bytes)");
         for needs_hex in ["C3A9", "5C", "27", "23", "0A"] {
             assert_eq!(column.repair_literal(needs_hex), column.literal(needs_hex));
         }

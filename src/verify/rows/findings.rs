@@ -81,7 +81,10 @@ impl RowDifference {
             let wanted = all.filter(|(at, _)| columns.is_empty() || columns.contains(at));
             wanted
                 .map(|(_, (column, value))| {
-                    (column.name.clone(), value.as_ref().map_or_else(|| "NULL".to_owned(), |value| column.shown(value)))
+                    (
+                        column.name.clone(),
+                        value.as_ref().map_or_else(|| "NULL".to_owned(), |value| column.value_for_display(value)),
+                    )
                 })
                 .collect()
         };
@@ -90,7 +93,7 @@ impl RowDifference {
                 .key
                 .iter()
                 .zip(key)
-                .map(|((column, _), value)| (column.name.clone(), column.shown(value)))
+                .map(|((column, _), value)| (column.name.clone(), column.value_for_display(value)))
                 .collect(),
             checksum: key.first().filter(|_| !shape.has_key()).cloned(),
             copies: states.iter().map(copies).collect(),
@@ -152,7 +155,7 @@ impl TableRows {
         }
     }
 
-    pub(crate) fn not_compared(&mut self, why: impl Into<String>) {
+    pub(crate) fn note_not_compared(&mut self, why: impl Into<String>) {
         let why = why.into();
         if !self.unknown.contains(&why) {
             self.unknown.push(why);
@@ -190,7 +193,7 @@ impl RowComparison {
     }
 
     /// Says which nodes are read from now on. What was found on others does not count.
-    pub(crate) fn on(&mut self, cluster: String, nodes: Vec<String>) {
+    pub(crate) fn set_cluster_and_nodes(&mut self, cluster: String, nodes: Vec<String>) {
         if (&self.cluster, &self.nodes) != (&cluster, &nodes) {
             self.tables.iter_mut().for_each(|table| *table = TableRows::new(table.table.clone()));
             (self.cluster, self.nodes) = (cluster, nodes);
@@ -222,15 +225,17 @@ impl RowComparison {
     /// Adds a difference to the table of this number. A table that has too many is read no further, and memory stays small:
     /// once the lists are long, each further table lists only a few rows.
     pub(crate) fn add(&mut self, table: usize, difference: RowDifference) {
-        const MOST_ROWS: usize = 1_000;
-        const FEW_ROWS: usize = 3;
-        const MOST_BYTES: usize = 2 << 20;
+        const MAX_ROWS_PER_TABLE: usize = 1_000;
+        const MAX_ROWS_OVER_MEMORY_BUDGET: usize = 3;
+        const MEMORY_BUDGET_BYTES: usize = 2 << 20;
         let bytes: usize = self.tables.iter().flat_map(|table| &table.differences).map(RowDifference::bytes).sum();
         let table = &mut self.tables[table];
         let same = |known: &RowDifference| (&known.key, &known.checksum) == (&difference.key, &difference.checksum);
         if table.differences.iter().any(same) {
             // A range is read again after a stop.
-        } else if table.differences.len() >= if bytes > MOST_BYTES { FEW_ROWS } else { MOST_ROWS } {
+        } else if table.differences.len()
+            >= if bytes > MEMORY_BUDGET_BYTES { MAX_ROWS_OVER_MEMORY_BUDGET } else { MAX_ROWS_PER_TABLE }
+        {
             table.more = true;
             table.no_statements = Some("too many rows differ".to_owned());
         } else {
@@ -247,7 +252,7 @@ mod tests {
 
     fn comparison(earlier: RowComparison) -> RowComparison {
         let mut comparison = RowComparison::of([TableName::new("d", "t")], false, earlier);
-        comparison.on("uuid".into(), vec!["n1".into(), "n2".into()]);
+        comparison.set_cluster_and_nodes("uuid".into(), vec!["n1".into(), "n2".into()]);
         comparison
     }
 
@@ -267,9 +272,9 @@ mod tests {
         earlier.tables[0].position = Position::End;
         let mut again = comparison(earlier.clone());
         assert!(again.is_finished());
-        again.on("uuid".into(), vec!["n1".into(), "n2".into(), "n3".into()]);
+        again.set_cluster_and_nodes("uuid".into(), vec!["n1".into(), "n2".into(), "n3".into()]);
         assert!(!again.is_finished());
-        earlier.tables[0].not_compared("Denied.");
+        earlier.tables[0].note_not_compared("Denied.");
         assert!(!comparison(earlier).is_finished());
     }
 }

@@ -14,6 +14,6 @@ mod suspect;
 pub(crate) use column::{Column, Described};
 pub use findings::{Position, RowComparison, RowDifference, RowVerdict, TableRows};
 pub(crate) use queries::{Key, Range, Selection};
-pub(crate) use repair::{SESSION, repair, replacement};
+pub(crate) use repair::{SESSION_SETUP_SQL, delete_and_insert, repair};
 pub(crate) use shape::{KeyPart, NodeTable, Shape};
 pub(crate) use suspect::{Judgement, Mismatch, Suspect};

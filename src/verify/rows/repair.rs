@@ -4,7 +4,7 @@ use super::{Column, Key, Mismatch, Shape};
 use crate::sql::quote_text;
 
 /// What the statements need of their session. Without foreign key checks nothing cascades.
-pub(crate) const SESSION: &str = "SET SESSION wsrep_on = OFF, sql_log_bin = 0, foreign_key_checks = 0, \
+pub(crate) const SESSION_SETUP_SQL: &str = "SET SESSION wsrep_on = OFF, sql_log_bin = 0, foreign_key_checks = 0, \
     time_zone = '+00:00', sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES'";
 
 /// The statements for each node in the minority, by its number. `values` has the row on each node, or is empty where values
@@ -35,7 +35,12 @@ pub(crate) fn repair(
     for node in groups[1..].iter().flatten().copied() {
         let (wanted, has) = (copies(right), copies(node));
         let sql = if has > wanted {
-            format!("DELETE FROM {} WHERE {} LIMIT {}", shape.table.quoted(), shape.exactly(key), has - wanted)
+            format!(
+                "DELETE FROM {} WHERE {} LIMIT {}",
+                shape.table.quoted(),
+                shape.exact_row_condition(key),
+                has - wanted
+            )
         } else {
             let Some(row) = values.get(right) else { continue };
             let row = row.ok_or("a row was deleted while it was read")?;
@@ -48,7 +53,7 @@ pub(crate) fn repair(
 
 /// A DELETE and an INSERT for each node on which the row differs in a unique key. Its UPDATE would fail while another wrong row
 /// holds the right value, as when two rows have swapped theirs.
-pub(crate) fn replacement(
+pub(crate) fn delete_and_insert(
     shape: &Shape,
     key: &Key,
     mismatch: &Mismatch,
@@ -61,9 +66,13 @@ pub(crate) fn replacement(
         let digests = mismatch.states[node].as_ref().filter(|_| shape.has_key())?;
         let columns = || mismatch.columns.iter().map(|at| &shape.columns[*at]).zip(digests);
         columns().zip(wanted).find(|((column, has), wanted)| has != wanted && shape.unique.contains(&column.name))?;
-        let still = columns().map(|(column, wrong)| format!(" AND {} = {}", column.digest(), quote_text(wrong)));
-        let delete =
-            format!("DELETE FROM {} WHERE {}{}", shape.table.quoted(), shape.exactly(key), still.collect::<String>());
+        let still = columns().map(|(column, wrong)| format!(" AND {} = {}", column.digest_sql(), quote_text(wrong)));
+        let delete = format!(
+            "DELETE FROM {} WHERE {}{}",
+            shape.table.quoted(),
+            shape.exact_row_condition(key),
+            still.collect::<String>()
+        );
         Some([(node, delete), (node, insert(shape, row, 1).ok()?)])
     };
     groups[1..].iter().flatten().copied().filter_map(replace).flatten().collect()
@@ -98,12 +107,12 @@ fn update(
     node: usize,
     row: &[Option<String>],
 ) -> Result<String, &'static str> {
-    let (mut set, mut still) = (Vec::new(), vec![shape.exactly(key)]);
+    let (mut set, mut still) = (Vec::new(), vec![shape.exact_row_condition(key)]);
     for (at, wrong) in mismatch.columns.iter().zip(mismatch.states[node].iter().flatten()) {
         let column = &shape.columns[*at];
         if !column.generated {
             set.push(format!("{} = {}", column.quoted(), literal(column, row[*at].as_ref())?));
-            still.push(format!("{} = {}", column.digest(), quote_text(wrong)));
+            still.push(format!("{} = {}", column.digest_sql(), quote_text(wrong)));
         }
     }
     if set.is_empty() {

@@ -41,7 +41,7 @@ pub(crate) struct Shape {
 
 impl NodeTable {
     /// With the columns that `information_schema` hides.
-    fn whole(&self) -> Self {
+    fn with_hidden_columns(&self) -> Self {
         let mut table = self.clone();
         if self.versioned && !self.declares_period {
             table.columns.extend(["row_start", "row_end"].map(Column::of_period));
@@ -63,7 +63,7 @@ impl NodeTable {
 impl Shape {
     /// `None` when the nodes have no column in common.
     pub(crate) fn of(table: &TableName, nodes: &[NodeTable]) -> Option<Self> {
-        let nodes: Vec<NodeTable> = nodes.iter().map(NodeTable::whole).collect();
+        let nodes: Vec<NodeTable> = nodes.iter().map(NodeTable::with_hidden_columns).collect();
         let first = nodes.first()?;
         let common = |column: &Column| {
             let each = nodes.iter().map(|node| node.columns.iter().find(|other| other.is_like(column)));
@@ -79,7 +79,7 @@ impl Shape {
         left_out.sort_unstable();
         left_out.dedup();
         let as_key = |parts: &[KeyPart]| -> Option<Vec<(Column, KeyPart)>> {
-            let column = |part: &KeyPart| named(&part.column).filter(|column| column.identifies()).cloned();
+            let column = |part: &KeyPart| named(&part.column).filter(|column| column.can_identify_row()).cloned();
             parts.iter().map(|part| Some((column(part)?, part.clone()))).collect()
         };
         let everywhere = |parts: &&[KeyPart]| nodes.iter().all(|node| node.indexes().any(|other| other == *parts));
@@ -94,12 +94,12 @@ impl Shape {
     }
 
     /// Whether the table can be read in ranges of its key.
-    pub(crate) fn has_ranges(&self) -> bool {
-        self.has_key() && self.key.iter().all(|(column, part)| part.sorted && column.has_ranges())
+    pub(crate) fn supports_range_scan(&self) -> bool {
+        self.has_key() && self.key.iter().all(|(column, part)| part.sorted && column.supports_range_scan())
     }
 
     /// A text that changes when a position in the table comes to mean something else.
-    pub(crate) fn order(&self) -> String {
+    pub(crate) fn order_fingerprint(&self) -> String {
         format!("{:?} {:?}", self.key, self.columns.iter().map(|column| &column.name).collect::<Vec<_>>())
     }
 }
@@ -131,7 +131,7 @@ mod tests {
         let new = table(&[("id", "bigint"), ("a", "double"), ("new", "int")], "id");
         let shape = Shape::of(&TableName::new("d", "t"), &[old, new]).unwrap();
         assert_eq!(shape.left_out, ["a", "gone", "new"]);
-        assert!(shape.has_ranges() && shape.columns.len() == 1);
+        assert!(shape.supports_range_scan() && shape.columns.len() == 1);
     }
 
     #[test]

@@ -10,9 +10,9 @@ use std::collections::HashMap;
 
 /// For so many rounds a column must stand still. Three would do, but for a value that is changed and changed back between two
 /// looks. For a flag that flips at random the chance of a false alarm is below 2 in 4^12.
-const STEADY: usize = 12;
+const REQUIRED_STEADY_ROUNDS: usize = 12;
 /// After so many rounds a row is given up.
-const MOST: usize = 1_000;
+const MAX_ROUNDS: usize = 1_000;
 
 /// What the nodes have shown of one column.
 #[derive(Clone, Debug, Default)]
@@ -31,7 +31,7 @@ impl History {
         self.steady > 0 && self.group.iter().all(|group| *group == self.group[0])
     }
 
-    fn see(&mut self, now: Vec<Option<String>>) {
+    fn observe_round(&mut self, now: Vec<Option<String>>) {
         if self.group.is_empty() {
             self.group = (0..now.len()).collect();
         }
@@ -85,15 +85,17 @@ pub(crate) struct Suspect {
 
 impl Suspect {
     /// Takes in one round: for each node the checksums of the row's columns, or `None` where it lacks the row.
-    pub(crate) fn see(&mut self, nodes: &[Option<&Vec<String>>]) -> Judgement {
+    pub(crate) fn observe_round(&mut self, nodes: &[Option<&Vec<String>>]) -> Judgement {
         let Some(width) = nodes.iter().flatten().map(|columns| columns.len()).max() else { return Judgement::Equal };
         self.columns.resize_with(width, History::default);
         self.rounds += 1;
         for (number, history) in self.columns.iter_mut().enumerate().filter(|(_, history)| !history.is_settled()) {
-            history.see(nodes.iter().map(|row| row.and_then(|columns| columns.get(number).cloned())).collect());
+            history
+                .observe_round(nodes.iter().map(|row| row.and_then(|columns| columns.get(number).cloned())).collect());
         }
         let open = || self.columns.iter().enumerate().filter(|(_, history)| !history.is_settled());
-        let columns: Vec<usize> = open().filter(|(_, history)| history.steady >= STEADY).map(|(at, _)| at).collect();
+        let columns: Vec<usize> =
+            open().filter(|(_, history)| history.steady >= REQUIRED_STEADY_ROUNDS).map(|(at, _)| at).collect();
         if !columns.is_empty() {
             let state = |node: usize| columns.iter().map(|at| self.columns[*at].last[node].clone()).collect();
             let states = (0..nodes.len()).map(state).collect();
@@ -101,7 +103,7 @@ impl Suspect {
         }
         match open().map(|(_, history)| history.steady).min() {
             None => Judgement::Equal,
-            Some(_) if self.rounds >= MOST => Judgement::Unknown,
+            Some(_) if self.rounds >= MAX_ROUNDS => Judgement::Unknown,
             Some(1) => Judgement::Changing,
             Some(_) => Judgement::Waiting,
         }
@@ -118,7 +120,7 @@ mod tests {
         for round in 1.. {
             let texts = |node| row(round, node).map(|row| row.iter().map(ToString::to_string).collect::<Vec<_>>());
             let rows = [0, 1, 2].map(texts);
-            match suspect.see(&rows.each_ref().map(Option::as_ref)) {
+            match suspect.observe_round(&rows.each_ref().map(Option::as_ref)) {
                 Judgement::Waiting | Judgement::Changing => {}
                 end => return (round, end),
             }
@@ -135,13 +137,13 @@ mod tests {
     fn a_column_that_differs_is_found_beside_one_that_is_hot() {
         let (rounds, end) = watch(|round, node| Some(vec![7, round * 3 + node, usize::from(node == 1)]));
         let Judgement::Different(mismatch) = end else { panic!("{end:?}") };
-        assert_eq!((rounds, &mismatch.columns[..]), (STEADY, &[2][..]));
+        assert_eq!((rounds, &mismatch.columns[..]), (REQUIRED_STEADY_ROUNDS, &[2][..]));
         assert_eq!(mismatch.groups(), [vec![0, 2], vec![1]]);
     }
 
     #[test]
     fn values_that_never_meet_are_unknown() {
-        assert_eq!(watch(|round, node| Some(vec![round * 3 + node])), (MOST, Judgement::Unknown));
+        assert_eq!(watch(|round, node| Some(vec![round * 3 + node])), (MAX_ROUNDS, Judgement::Unknown));
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! The first stages of `apply`: what it reads, and how that becomes a plan.
 
 use super::saved_plan::{read_plan, refuse_another_plan};
-use super::{Args, DRY_RUN, EarlyEnd};
+use super::{Args, DRY_RUN_MESSAGE, EarlyEnd};
 use crate::cli::Global;
 use crate::cli::terminal::consent::Terminal;
 use crate::cli::terminal::run_view::{Ended, RunFormat, RunView};
@@ -47,7 +47,7 @@ impl<'a> Input<'a> {
             false => global.settings_to_change("schema apply", "schema plan", &args.run.connection)?,
         };
         if !args.run.dry_run {
-            global.recorder.announce("apply", &settings);
+            global.recorder.note_upcoming_run("apply", &settings);
         }
         args.request.adjust(&mut settings.policy);
         let mut source = match &args.plan {
@@ -66,13 +66,13 @@ impl<'a> Input<'a> {
         if let (Some(folder), Source::Migration(request)) = (&declared, &mut source) {
             // In the middle of another run, a node's schema is neither the old nor the new one.
             engine::may_begin_or_overtake(&connector, &mut settings).await?;
-            args.request.lead_to(folder, request, &connector, &settings).await?;
+            args.request.add_migrations_to_wanted(folder, request, &connector, &settings).await?;
             if request.texts.is_empty() {
                 return Err(EarlyEnd::idle("The schema matches the folder."));
             }
         }
         connector.keep_sessions();
-        let members = args.run.gone.members(connector.clone(), &settings);
+        let members = args.run.gone.connector_for_members(connector.clone(), &settings);
         let connector = tokio::join!(members, Journal::log_in_ahead(&connector)).0?;
         let (pacing, overtakes, resumed, is_planned_anew) = Default::default();
         Ok((Self { args, global, source, settings, pacing, overtakes, resumed, is_planned_anew }, connector))
@@ -155,9 +155,9 @@ impl<'a> Input<'a> {
             if run.format() == RunFormat::Human {
                 output::print_folded(&page)?;
             }
-            return Ok(DRY_RUN);
+            return Ok(DRY_RUN_MESSAGE);
         }
-        run.consent.get_for(&page, &connector.cluster_name().await, "Record this")?;
+        run.consent.ask_non_destructive(&page, &connector.cluster_name().await, "Record this")?;
         engine::close_corrected(&plan.files, connector, &self.settings).await?;
         engine::record_files(&plan.files, connector, &self.settings).await?;
         Ok("The files are recorded as applied. No statement was to be run.")
@@ -170,7 +170,7 @@ impl<'a> Input<'a> {
         }
         output::note("A table has grown while the run waited, and nothing was changed. The migration is planned anew.");
         // The run has got past a window that is closed now, so somebody has told it to ignore the window.
-        if !pacer::is_open(&self.pacing) {
+        if !pacer::is_window_open(&self.pacing) {
             self.pacing.window = None;
         }
         self.is_planned_anew = true;

@@ -21,7 +21,7 @@ use crate::config::{ConnectionArgs, Settings};
 use crate::failure::{ExitCode, Failure};
 use crate::run::pacing::Pacing;
 
-pub(super) const DRY_RUN: &str = "This was a dry run: nothing was changed.";
+pub(super) const DRY_RUN_MESSAGE: &str = "This was a dry run: nothing was changed.";
 
 /// Plans a migration, runs it, and verifies that the nodes agree.
 ///
@@ -100,7 +100,7 @@ impl RunArgs {
     }
 
     pub(super) fn pacing(&self, settings: &Settings) -> Pacing {
-        Pacing { throttle: self.throttle, ..self.pacing.over(settings.pacing.clone()) }
+        Pacing { throttle: self.throttle, ..self.pacing.applied_over(settings.pacing.clone()) }
     }
 }
 
@@ -151,7 +151,7 @@ async fn apply(args: &Args, global: &Global, view: &mut RunView) -> Result<Ended
             let mut checked = stages.check(planned, input.pacing.clone()).await?;
             stages.show(&mut checked).await?;
             if !stages.ask(&mut checked).await? {
-                return Err(EarlyEnd::idle(DRY_RUN));
+                return Err(EarlyEnd::idle(DRY_RUN_MESSAGE));
             }
             let ending = stages.run_and_verify(checked).await?;
             if !input.plans_anew_after(&ending) {

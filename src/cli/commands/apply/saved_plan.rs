@@ -7,16 +7,20 @@ use crate::plan::{Difference, Plan, REPLANNED, SavedPlan};
 
 pub(super) fn read_plan(path: &std::path::Path) -> Result<SavedPlan, Failure> {
     let saved = SavedPlan::read(&read_file(path)?).map_err(|error| {
-        save_anew(Failure::usage(format!("`{}` is no plan that this version can run: {error}.", path.display())))
+        with_save_again_hint(Failure::usage(format!(
+            "`{}` is no plan that this version can run: {error}.",
+            path.display()
+        )))
     })?;
-    let edited = || save_anew(Failure::refused("The saved plan is incomplete or was edited. Nothing was changed."));
+    let edited =
+        || with_save_again_hint(Failure::refused("The saved plan is incomplete or was edited. Nothing was changed."));
     let saved = saved.ok_or_else(edited)?;
-    refuse_what_is_refused(&saved.plan).map_err(save_anew)?;
+    refuse_what_is_refused(&saved.plan).map_err(with_save_again_hint)?;
     Ok(saved)
 }
 
 /// A saved plan does not hold the command line that made it, so that command cannot be printed.
-fn save_anew(failure: Failure) -> Failure {
+fn with_save_again_hint(failure: Failure) -> Failure {
     failure.hint("Repeat the `schema plan --out` command that saved it.").next("schema plan --help")
 }
 
@@ -33,7 +37,7 @@ pub(super) fn refuse_another_plan(saved: &SavedPlan, today: &Plan) -> Result<(),
         }
         Some(Difference::Stale(changes)) => {
             let text = "The saved plan is stale: the cluster or the tables have changed since. Nothing was changed by this run.";
-            Err(save_anew(refused(text, changes)))
+            Err(with_save_again_hint(refused(text, changes)))
         }
     }
 }

@@ -3,7 +3,7 @@
 use crate::cli::Global;
 use crate::cli::commands::plan::connected_tables;
 use crate::cli::commands::resume::after_ctrl_c;
-use crate::cli::refusal::with_ways_on;
+use crate::cli::refusal::with_next_steps;
 use crate::cli::terminal::consent::{Consent, Question, Terminal};
 use crate::cli::terminal::run_view::{RunFormat, RunView};
 use crate::cli::terminal::{output, screen};
@@ -61,7 +61,7 @@ impl<'a> Stages<'a> {
     }
 
     /// Takes a plan through all stages, and watches for a hang meanwhile. `None` after a dry run.
-    pub(crate) async fn all(mut self, planned: Planned, pacing: Pacing) -> Result<Option<Ending>, Failure> {
+    pub(crate) async fn run_all(mut self, planned: Planned, pacing: Pacing) -> Result<Option<Ending>, Failure> {
         let watch = self.view.hang_watch(self.connector);
         let stages = async {
             let mut checked = self.check(planned, pacing).await?;
@@ -87,11 +87,11 @@ impl<'a> Stages<'a> {
         let RunOptions { format, dry_run, .. } = self.options;
         let is_refused = plan.refused().next().is_some();
         // The question shows the whole plan, with its warnings.
-        let shows_question = self.has_person() && planner::failure(&*findings).is_none();
+        let shows_question = self.can_ask_at_terminal() && planner::failure(&*findings).is_none();
         let known = warnings.len();
         warnings.extend(self.warnings_of(plan));
         if !shows_question && !is_refused {
-            let mut notes = report::warnings::of_statements(plan);
+            let mut notes = report::warnings::statement_warnings(plan);
             notes.retain(|note| warnings.iter().all(|known| known.check != note.check));
             warnings.extend(notes);
         }
@@ -102,7 +102,7 @@ impl<'a> Stages<'a> {
             }
             RunFormat::Sql => {
                 let lines = script(plan, connected_tables(plan, self.connector).await?);
-                output::print(&report::script::planned(&plan.shown(), &lines))?;
+                output::print(&report::script::planned_script(&plan.shown(), &lines))?;
             }
             RunFormat::Human if dry_run => {
                 let page = report::plan::human(&plan.shown(), findings, self.global.detail(), screen::of_stdout());
@@ -123,18 +123,25 @@ impl<'a> Stages<'a> {
         let mut warnings = Vec::new();
         if plan.dialect().version.is_untested() {
             let advice = "Try the migration on staging first.";
-            warnings.push(Finding::new(UNTESTED_VERSION, Verdict::Warned, report::plan::untested(plan), advice));
+            warnings.push(Finding::new(
+                UNTESTED_VERSION,
+                Verdict::Warned,
+                report::plan::untested_version_note(plan),
+                advice,
+            ));
         }
-        if !self.has_person() && !self.options.consent.yes && !plan.accepts(DATA_LOSS) {
+        if !self.can_ask_at_terminal() && !self.options.consent.yes && !plan.accepts(DATA_LOSS) {
             let advice = "With `confirm_delete_all = true` under [policy], such a DELETE needs --accept data-loss.";
             let code = ReasonCode::DeletesRows.as_str();
-            warnings.extend(plan.emptied().map(|loss| Finding::new(code, Verdict::Warned, loss.to_string(), advice)));
+            warnings.extend(
+                plan.delete_all_losses().map(|loss| Finding::new(code, Verdict::Warned, loss.to_string(), advice)),
+            );
         }
         warnings
     }
 
     /// Whether somebody at a terminal is to be asked.
-    fn has_person(&self) -> bool {
+    fn can_ask_at_terminal(&self) -> bool {
         !self.options.consent.yes && Terminal::open().is_some()
     }
 
@@ -145,7 +152,9 @@ impl<'a> Stages<'a> {
             return Err(failure);
         }
         match refuse_what_is_refused(plan) {
-            Err(failure) if self.options.accepts => return Err(with_ways_on(failure, plan, std::env::args().skip(1))),
+            Err(failure) if self.options.accepts => {
+                return Err(with_next_steps(failure, plan, std::env::args().skip(1)));
+            }
             refused => refused?,
         }
         if self.options.dry_run {
@@ -162,10 +171,10 @@ impl<'a> Stages<'a> {
     }
 
     async fn get_consent(&mut self, plan: &Plan, warnings: &[Finding]) -> Result<(), Failure> {
-        let (cluster, has_person) = (self.connector.cluster_name().await, self.has_person());
+        let (cluster, has_person) = (self.connector.cluster_name().await, self.can_ask_at_terminal());
         let mut destroys: Vec<String> = plan.shown().destroys().map(ToString::to_string).collect();
         if has_person {
-            destroys.extend(plan.emptied().map(|loss| loss.to_string()));
+            destroys.extend(plan.delete_all_losses().map(|loss| loss.to_string()));
             let reasons = plan.statements.iter().flat_map(|statement| &statement.reasons);
             destroys.extend(reasons.filter(|it| it.is(ReasonCode::DropsObject)).map(|it| it.text.clone()));
             // Somebody else's drain would wait for our sessions while the person thinks.

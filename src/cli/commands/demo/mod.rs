@@ -29,18 +29,18 @@ use summary::{How, Summary, SummaryRow};
 use track::{Lap, Track};
 
 /// What is applied. Its first statement is the rebuild that is run once more in plain TOI.
-const FILE: &str = include_str!("../../../../fixtures/demo.sql");
+const DEMO_SQL: &str = include_str!("../../../../fixtures/demo.sql");
 /// That rebuild, the plain way.
 const REBUILD: &str = "ALTER TABLE orders FORCE";
 const DATABASE: &str = "app";
 /// Twelve clients at this pace begin 150 transactions a second.
-const PACE: Duration = Duration::from_millis(80);
+const TRANSACTION_INTERVAL: Duration = Duration::from_millis(80);
 /// Every application on Galera must retry after a conflict.
 const RETRIES: u32 = 20;
 /// How long the idle cluster is measured: about as long as a roll, for a longest gap grows with the time.
-const IDLE: Duration = Duration::from_secs(10);
+const IDLE_MEASURE_TIME: Duration = Duration::from_secs(10);
 /// What a picture shows before and after.
-const AROUND: Duration = Duration::from_millis(1_500);
+const CHART_TIME_MARGIN: Duration = Duration::from_millis(1_500);
 
 /// The main job end to end on a sandbox under live load.
 ///
@@ -48,7 +48,7 @@ const AROUND: Duration = Duration::from_millis(1_500);
 /// `fixtures/demo.sql` as `schema apply` does, runs the same rebuild once more in plain TOI, and shows what each did
 /// to the clients. Takes everything down at the end, and on Ctrl-C.
 #[derive(Debug, clap::Args)]
-#[command(arg = crate::cli::terminal::output::human_only())]
+#[command(arg = crate::cli::terminal::output::human_only_format_arg())]
 #[command(after_help = "Examples:
   schema demo --install-packages
   schema demo --rows 4000000 --keep
@@ -70,12 +70,16 @@ pub(crate) struct Args {
 
 pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     if global.read_only {
-        return Err(crate::cli::settings::look_only("schema demo", "schema plan", super::sandbox::ON_THIS_MACHINE));
+        return Err(crate::cli::settings::read_only_refusal(
+            "schema demo",
+            "schema plan",
+            super::sandbox::LOCAL_ACCESS_NEEDED,
+        ));
     }
     if let Some(file) = &args.report {
-        output::check_place(file)?;
+        output::check_writable(file)?;
     }
-    packages::ensure(args.install_packages)?;
+    packages::ensure_installed(args.install_packages)?;
     crate::cli::block_on(async {
         let mut signals = engine::Signals::listen()?;
         // Whatever the demo is at: dropping it ends the clients and takes the sandbox down.
@@ -153,8 +157,14 @@ struct Measured {
 
 /// Lets the clients work, and changes the schema under them in both ways.
 async fn measure(sandbox: &Sandbox, rows: u64, progress: &Progress) -> Result<Measured, Failure> {
-    let profile =
-        Profile { database: DATABASE.into(), rows, renew: RENEW, pace: PACE, retries: RETRIES, ..Profile::default() };
+    let profile = Profile {
+        database: DATABASE.into(),
+        rows,
+        renew: CONNECTION_LIFETIME,
+        pace: TRANSACTION_INTERVAL,
+        retries: RETRIES,
+        ..Profile::default()
+    };
     let clients = profile.clients;
     progress.note(&format!("filling {DATABASE}.orders with {rows} rows"));
     let first = &sandbox.nodes()[0];
@@ -170,14 +180,14 @@ async fn measure(sandbox: &Sandbox, rows: u64, progress: &Progress) -> Result<Me
         .map_err(|error| Failure::unobservable(format!("The clients cannot be started: {error}.")))?;
     // The first second is the pool's filling up.
     tokio::time::sleep(Duration::from_secs(1)).await;
-    let ((), idle) = stretch(&workload, tokio::time::sleep(IDLE)).await;
+    let ((), idle) = run_timed(&workload, tokio::time::sleep(IDLE_MEASURE_TIME)).await;
     progress.note("applying fixtures/demo.sql");
     let (plan, laps) = apply(sandbox, &workload, &progress.global).await?;
-    tokio::time::sleep(AROUND).await;
+    tokio::time::sleep(CHART_TIME_MARGIN).await;
     progress.note(&format!("the same rebuild in plain TOI: {REBUILD}"));
-    let (outcome, plain) = stretch(&workload, first.execute_in(DATABASE, REBUILD)).await;
+    let (outcome, plain) = run_timed(&workload, first.execute_in(DATABASE, REBUILD)).await;
     outcome?;
-    tokio::time::sleep(AROUND).await;
+    tokio::time::sleep(CHART_TIME_MARGIN).await;
 
     progress.note("the clients stop; every node is checked for their rows");
     let (recording, ledger) = workload.stop();
@@ -187,7 +197,7 @@ async fn measure(sandbox: &Sandbox, rows: u64, progress: &Progress) -> Result<Me
         lost += losses.lost.len() + losses.ghosts.len();
     }
     let nodes = sandbox.nodes().iter().map(|node| node.name().into()).collect();
-    let (acknowledged, left) = (ledger.acknowledged(), left_over(sandbox).await?);
+    let (acknowledged, left) = (ledger.acknowledged(), problems_after_run(sandbox).await?);
     let broken = broken_invariants(sandbox.nodes(), &shop.invariants()).await?;
     Ok(Measured { clients, recording, nodes, idle, plan, laps, plain, acknowledged, lost, broken, left })
 }
@@ -211,7 +221,7 @@ impl Measured {
     }
 
     fn chart(&self, how: &str, window: Window, nodes: &[(String, Vec<PhaseSpan>)]) -> Chart {
-        let padded = Window { from: window.from.saturating_sub(AROUND), to: window.to + AROUND };
+        let padded = Window { from: window.from.saturating_sub(CHART_TIME_MARGIN), to: window.to + CHART_TIME_MARGIN };
         let since = |span: &PhaseSpan| PhaseSpan {
             from: span.from.saturating_sub(padded.from),
             to: span.to.saturating_sub(padded.from),
@@ -256,15 +266,15 @@ impl Measured {
             _ => reasons.join(" "),
         };
         let line = self.line(&texts.join("; "), How::Applied(lap.method), &why, lap.window);
-        SummaryRow { during: lap.during(line.figures.gap), ..line }
+        SummaryRow { during: lap.describe_activity_in(line.figures.gap), ..line }
     }
 }
 
 /// Connections are renewed every one to two seconds, so a drain takes about two.
-const RENEW: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(2));
+const CONNECTION_LIFETIME: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(2));
 
 /// Does something, and says when by the workload's clock.
-async fn stretch<T>(workload: &Workload, work: impl Future<Output = T>) -> (T, Window) {
+async fn run_timed<T>(workload: &Workload, work: impl Future<Output = T>) -> (T, Window) {
     let from = workload.now();
     let done = work.await;
     (done, Window { from, to: workload.now() })
@@ -274,7 +284,7 @@ async fn stretch<T>(workload: &Workload, work: impl Future<Output = T>) -> (T, W
 async fn apply(sandbox: &Sandbox, workload: &Workload, global: &Global) -> Result<(Plan, Vec<Lap>), Failure> {
     let settings = Settings::load(Some(&sandbox.schema_toml()), &ConnectionArgs::default())?;
     let connector = global.connect(&settings).await?;
-    let request = Request::new(vec![Text::new("fixtures/demo.sql", FILE)], Some(DATABASE.into()));
+    let request = Request::new(vec![Text::new("fixtures/demo.sql", DEMO_SQL)], Some(DATABASE.into()));
     let planned = planner::plan(&connector, &settings, &request).await?;
     if let Some(failure) = planner::failure(&planned.findings) {
         return Err(failure);
@@ -296,7 +306,7 @@ async fn apply(sandbox: &Sandbox, workload: &Workload, global: &Global) -> Resul
 }
 
 /// What is not as it should be after the run.
-async fn left_over(sandbox: &Sandbox) -> Result<Vec<String>, Error> {
+async fn problems_after_run(sandbox: &Sandbox) -> Result<Vec<String>, Error> {
     let mut left = Vec::new();
     let mut schemas = Vec::new();
     for node in sandbox.nodes() {
@@ -307,7 +317,7 @@ async fn left_over(sandbox: &Sandbox) -> Result<Vec<String>, Error> {
         if node.value("select @@global.wsrep_desync").await?.as_deref() != Some("0") {
             left.push(format!("{} is desynced.", node.name()));
         }
-        schemas.push(node.value(SCHEMA).await?);
+        schemas.push(node.value(SCHEMA_CHECKSUM_QUERY).await?);
     }
     if schemas.windows(2).any(|pair| pair[0] != pair[1]) {
         left.push("The nodes' columns and indexes differ.".into());
@@ -321,7 +331,7 @@ async fn left_over(sandbox: &Sandbox) -> Result<Vec<String>, Error> {
 }
 
 /// All columns and indexes of the application's tables in one value.
-const SCHEMA: &str = "select sha2(group_concat(line order by line separator '\\n'), 256) from (
+const SCHEMA_CHECKSUM_QUERY: &str = "select sha2(group_concat(line order by line separator '\\n'), 256) from (
     select concat_ws(' ', table_name, column_name, ordinal_position, column_type, column_default, is_nullable) as line
     from information_schema.columns where table_schema = 'app'
     union all

@@ -11,7 +11,7 @@ use crate::sandbox::{DEBIAN_PACKAGES, missing_packages};
 const SCRIPT: &str = include_str!("../../../sandbox/install-packages.sh");
 
 /// Sees that everything is there, installing what is missing if `install` says so.
-pub(super) fn ensure(install: bool) -> Result<(), Failure> {
+pub(super) fn ensure_installed(install: bool) -> Result<(), Failure> {
     let missing = missing_packages(None);
     if missing.is_empty() {
         return Ok(());

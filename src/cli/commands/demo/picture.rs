@@ -17,7 +17,7 @@ pub(super) enum Phase {
 
 impl Phase {
     /// What the node is doing.
-    pub(super) fn doing(self) -> &'static str {
+    pub(super) fn activity(self) -> &'static str {
         match self {
             Self::Draining => "draining",
             Self::Ddl => "running the DDL",
@@ -88,7 +88,7 @@ fn legend(pen: Pen, bins_per_column: usize) -> String {
         sign(Some(Phase::Draining)),
         sign(Some(Phase::Ddl)),
         sign(Some(Phase::CatchingUp)),
-        pen.style.bad(&pen.nothing().to_string()),
+        pen.style.bad(&pen.no_writes_sign().to_string()),
     )
 }
 
@@ -114,7 +114,7 @@ fn draw_chart(chart: &Chart, pen: Pen, bins_per_column: usize, tall: u32, text: 
             if run[0] > 0 {
                 text.extend(run.iter().map(|count| pen.bar(*count, tall, row)));
             } else if row == 0 {
-                text.push_str(&pen.style.bad(&pen.nothing().to_string().repeat(run.len())));
+                text.push_str(&pen.style.bad(&pen.no_writes_sign().to_string().repeat(run.len())));
             } else {
                 text.push_str(&" ".repeat(run.len()));
             }
@@ -177,7 +177,7 @@ impl Pen {
         }
     }
 
-    fn nothing(self) -> char {
+    fn no_writes_sign(self) -> char {
         if self.unicode { '×' } else { 'x' }
     }
 

@@ -60,7 +60,7 @@ pub(super) struct Summary {
 }
 
 /// How much longer the longest gap may be during a roll than when nothing runs.
-const GAP_LIMIT: f64 = 3.0;
+const MAX_GAP_RATIO: f64 = 3.0;
 
 /// The table and the sentences below it.
 pub(super) fn print(summary: &Summary, style: Style) -> String {
@@ -103,10 +103,10 @@ pub(super) fn print(summary: &Summary, style: Style) -> String {
             format!("{failures} of the clients' {} statements failed during the rolls.", thousands(statements)),
         );
         add(
-            times <= GAP_LIMIT,
+            times <= MAX_GAP_RATIO,
             format!(
                 "During the rolls the longest time without a write of any client was {}, while {during}: {times:.1} times \
-                 that of the idle cluster (at most {GAP_LIMIT}). In plain TOI it was {}.",
+                 that of the idle cluster (at most {MAX_GAP_RATIO}). In plain TOI it was {}.",
                 milliseconds(figures.longest_write_gap),
                 milliseconds(summary.plain.figures.longest_write_gap)
             ),

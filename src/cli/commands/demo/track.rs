@@ -33,13 +33,13 @@ pub(super) struct Lap {
 
 impl Lap {
     /// What was going on in a stretch of time, for people.
-    pub(super) fn during(&self, time: Window) -> String {
+    pub(super) fn describe_activity_in(&self, time: Window) -> String {
         let doings: Vec<String> = self
             .nodes
             .iter()
             .flat_map(|(name, spans)| spans.iter().map(move |span| (name, span)))
             .filter(|(_, span)| span.from < time.to && time.from < span.to)
-            .map(|(name, span)| format!("{name} was {}", span.phase.doing()))
+            .map(|(name, span)| format!("{name} was {}", span.phase.activity()))
             .collect();
         if doings.is_empty() { "all nodes were in service".into() } else { doings.join(", ") }
     }

@@ -6,7 +6,7 @@ use secrecy::{ExposeSecret, SecretString};
 
 use crate::cli::terminal::consent::Consent;
 use crate::cli::terminal::output::{self, Readers};
-use crate::cluster::facts::filters::enter_unfiltered;
+use crate::cluster::facts::filters::use_unfiltered_database;
 use crate::cluster::{ClusterError, Connector, Session};
 use crate::config::login_in;
 use crate::failure::Failure;
@@ -16,7 +16,7 @@ use crate::plan::facts::{NodeObservation, seen_nodes};
 use crate::server_error;
 
 /// The server refuses somebody who may not create accounts or hand on privileges (1045 for a GRANT without GRANT OPTION).
-const FORBIDDEN: [u16; 4] = [
+const ACCESS_DENIED_CODES: [u16; 4] = [
     server_error::DBACCESS_DENIED_ERROR,
     server_error::ACCESS_DENIED_ERROR,
     server_error::TABLEACCESS_DENIED_ERROR,
@@ -46,7 +46,7 @@ impl Logins<'_> {
         let grants: Vec<String> = duties.map(|(duty, _)| duty.grant(&account(duty.user(), self.host), servers)).into();
         let cluster = connector.cluster_name().await;
         let page = format!("Two accounts are created, with passwords of their own:\n  {}", grants.join("\n  "));
-        consent.get_for(&page, &cluster, "Create them")?;
+        consent.ask_non_destructive(&page, &cluster, "Create them")?;
         let serving = seen_nodes(seen).filter(|(_, facts)| facts.ready && facts.cluster_status == "Primary");
         let Some((node, _)) = serving.min_by_key(|(_, facts)| facts.is_on("read_only")) else {
             return Err(
@@ -58,16 +58,21 @@ impl Logins<'_> {
         // never make an account: that one would have no password.
         session.query_all("SET SESSION sql_mode = 'NO_AUTO_CREATE_USER', wsrep_OSU_method = 'TOI'").await?;
         let filters = Vec::from_iter(seen_nodes(seen).map(|(_, facts)| Filters(&facts.globals)));
-        enter_unfiltered(&mut session, &filters).await?;
+        use_unfiltered_database(&mut session, &filters).await?;
         let mut keys = Vec::new();
         for (duty, key) in duties {
-            keys.push((key.to_owned(), self.one(&mut session, duty, servers).await?));
+            keys.push((key.to_owned(), self.create_account(&mut session, duty, servers).await?));
         }
         session.close().await;
         Ok(keys)
     }
 
-    async fn one(&self, session: &mut Session, duty: AccountKind, servers: Servers) -> Result<String, Failure> {
+    async fn create_account(
+        &self,
+        session: &mut Session,
+        duty: AccountKind,
+        servers: Servers,
+    ) -> Result<String, Failure> {
         let name = format!("{}.cnf", duty.user().replace('_', "-"));
         let path = self.folder.join(&name);
         let account = account(duty.user(), self.host);
@@ -75,7 +80,7 @@ impl Logins<'_> {
         let kept = if path.exists() { Some(kept_password(&path)?) } else { None };
         let password = match &kept {
             Some(password) => password.clone(),
-            None => password()?,
+            None => generate_password()?,
         };
         // A CREATE USER that fails stands in the error logs of the other nodes.
         let there = "SELECT 1 FROM mysql.user WHERE user = ? AND host = LOWER(?)";
@@ -92,7 +97,7 @@ impl Logins<'_> {
         if !exists {
             session.execute(&create_user_by_hash(&account, password.expose_secret()), None).await.map_err(refused)?;
             if kept.is_none()
-                && let Err(failure) = write(self.folder, &name, duty.user(), password.expose_secret())
+                && let Err(failure) = write_option_file(self.folder, &name, duty.user(), password.expose_secret())
             {
                 // Its password is lost, so the account is unusable.
                 let _ = session.execute(&format!("DROP USER {account}"), None).await;
@@ -116,7 +121,7 @@ fn refused(error: ClusterError) -> Failure {
         .hint("SET GLOBAL strict_password_validation = OFF on each node, create the accounts, and set it ON again.")
         .next("schema init --create-accounts");
     }
-    if !error.code().is_some_and(|code| FORBIDDEN.contains(&code)) {
+    if !error.code().is_some_and(|code| ACCESS_DENIED_CODES.contains(&code)) {
         return error.into();
     }
     Failure::unobservable(format!(
@@ -134,7 +139,7 @@ fn kept_password(path: &Path) -> Result<SecretString, Failure> {
 }
 
 /// A password that the plugins for simple and for cracked passwords take.
-fn password() -> Result<SecretString, Failure> {
+fn generate_password() -> Result<SecretString, Failure> {
     let mut bytes = [0; 16];
     getrandom::getrandom(&mut bytes)
         .map_err(|error| Failure::unobservable(format!("No password can be drawn: {error}. Nothing was changed.")))?;
@@ -142,7 +147,7 @@ fn password() -> Result<SecretString, Failure> {
 }
 
 /// Writes an option file that only its owner may read, and gives its name. One of the same user gets the new password.
-pub(super) fn write(folder: &Path, name: &str, user: &str, password: &str) -> Result<String, Failure> {
+pub(super) fn write_option_file(folder: &Path, name: &str, user: &str, password: &str) -> Result<String, Failure> {
     let path = folder.join(name);
     let quoted = |text: &str| format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\""));
     if path.exists() {

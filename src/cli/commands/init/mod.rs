@@ -12,7 +12,7 @@ use secrecy::ExposeSecret;
 
 use super::status;
 use crate::balancer::{self, Recognised};
-use crate::cli::settings::look_only;
+use crate::cli::settings::read_only_refusal;
 use crate::cli::terminal::consent::{Consent, Terminal};
 use crate::cli::terminal::{output, screen};
 use crate::cli::{Global, block_on};
@@ -26,7 +26,7 @@ use crate::failure::{ExitCode, Failure};
 use crate::plan::accounts::{AccountKind, Servers, account, create_user};
 use crate::plan::check::{Finding, Verdict};
 use crate::plan::facts::{NodeObservation, TableName, seen_nodes};
-use crate::plan::roll_order::{MOVE_POOLS, UNPIN_SESSIONS};
+use crate::plan::roll_order::{PINNED_SESSION_ADVICE, POOL_ADVICE};
 use crate::report::{self, Style, printable};
 use crate::sql::ServerVersion;
 use crate::text::shell_word;
@@ -37,7 +37,7 @@ use accounts::Logins;
 /// Asks for one node and an account, or takes them as options. Prints the statements that make two accounts: one that only
 /// looks, and one that changes. A file that somebody has edited stays as it is. Reads only, unless --create-accounts.
 #[derive(Debug, clap::Args)]
-#[command(arg = crate::cli::terminal::output::human_only())]
+#[command(arg = crate::cli::terminal::output::human_only_format_arg())]
 #[command(after_help = "\
 Examples:
   schema init
@@ -63,18 +63,18 @@ pub(crate) struct Args {
 }
 
 /// Where servers of this machine listen, by their packages.
-const LOCAL: [&str; 2] = ["/run/mysqld/mysqld.sock", "/var/lib/mysql/mysql.sock"];
+const LOCAL_SOCKET_PATHS: [&str; 2] = ["/run/mysqld/mysqld.sock", "/var/lib/mysql/mysql.sock"];
 /// The option file that keeps a password which was typed.
-const TYPED_LOGIN: &str = "schema.cnf";
+const TYPED_LOGIN_FILE: &str = "schema.cnf";
 /// How long a new account may take to be on every node.
-const ARRIVES: Duration = Duration::from_secs(10);
+const ACCOUNT_ARRIVAL_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     let file = global.config.clone().unwrap_or_else(|| PathBuf::from("schema.toml"));
     if args.create_accounts && global.read_only {
         let needs =
             "It would need an account with CREATE USER, and with the privileges of the new accounts WITH GRANT OPTION.";
-        return Err(look_only("schema init --create-accounts", "schema init", needs));
+        return Err(read_only_refusal("schema init --create-accounts", "schema init", needs));
     }
     let known = match std::fs::read_to_string(&file) {
         Ok(text) => Some(text),
@@ -86,15 +86,15 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     if let Some(at) = args.kubernetes.as_ref().filter(|_| settings.nodes.is_empty()) {
         settings.nodes = block_on(async { Ok(balancer::nodes_of(at).await?) })?;
     }
-    let typed = ask(&mut settings, &args.connection)?;
+    let typed = prompt_for_connection(&mut settings, &args.connection)?;
     let read_only = global.read_only;
     if !global.quiet {
         output::note(&contacts(&settings, &args));
     }
     block_on(async move {
-        let connector = discovered(&mut settings).await?;
+        let connector = discover_nodes(&mut settings).await?;
         let at = ConfigFile { file, known, typed };
-        found(&args, &connector, settings, &at, read_only).await
+        configure_cluster(&args, &connector, settings, &at, read_only).await
     })
 }
 
@@ -137,11 +137,11 @@ struct ConfigFile {
 }
 
 /// Prompts for what was not given: a node and a login. Returns whether a password was typed.
-fn ask(settings: &mut Settings, args: &ConnectionArgs) -> Result<bool, Failure> {
+fn prompt_for_connection(settings: &mut Settings, args: &ConnectionArgs) -> Result<bool, Failure> {
     if !settings.nodes.is_empty() || settings.discover_from.is_some() {
         return Ok(args.ask_pass);
     }
-    let here = LOCAL.iter().find(|path| Path::new(path).exists()).map(|path| format!("unix:{path}"));
+    let here = LOCAL_SOCKET_PATHS.iter().find(|path| Path::new(path).exists()).map(|path| format!("unix:{path}"));
     let Some(mut terminal) = Terminal::open() else {
         let Some(here) = here else {
             return Err(Failure::usage("No node is named, and there is no terminal to ask on.")
@@ -152,13 +152,13 @@ fn ask(settings: &mut Settings, args: &ConnectionArgs) -> Result<bool, Failure> 
         return Ok(false);
     };
     let proposed = here.as_deref().unwrap_or("127.0.0.1:3306");
-    let node = terminal.line(&format!("One node of the cluster, HOST or HOST:PORT [{proposed}]: "));
+    let node = terminal.ask_line(&format!("One node of the cluster, HOST or HOST:PORT [{proposed}]: "));
     let node = if node.is_empty() { proposed } else { &node };
     settings.discover_from = Some(node.parse().map_err(|error| Failure::usage(format!("{error}.")))?);
     if args.user.is_some() || !matches!(settings.login.password, PasswordSource::None) {
         return Ok(args.ask_pass);
     }
-    let user = terminal.line(&format!("Database user [{}]: ", settings.login.user));
+    let user = terminal.ask_line(&format!("Database user [{}]: ", settings.login.user));
     if !user.is_empty() {
         settings.login.user = user;
     }
@@ -172,7 +172,7 @@ fn ask(settings: &mut Settings, args: &ConnectionArgs) -> Result<bool, Failure> 
 }
 
 /// Asks a node that is known for all nodes of today. Where it does not report their addresses, those that are known stay.
-async fn discovered(settings: &mut Settings) -> Result<Connector, Failure> {
+async fn discover_nodes(settings: &mut Settings) -> Result<Connector, Failure> {
     if let PasswordSource::Prompt = settings.login.password {
         // Asked for once, however often somebody logs in.
         let password = settings.login.password.fetch(&settings.login.user)?;
@@ -213,7 +213,7 @@ async fn discovered(settings: &mut Settings) -> Result<Connector, Failure> {
     }
 }
 
-async fn found(
+async fn configure_cluster(
     args: &Args,
     connector: &Connector,
     mut settings: Settings,
@@ -223,9 +223,9 @@ async fn found(
     let ((balancers, notes), seen, pooled) = tokio::join!(
         balancers(args, connector),
         crate::cluster::facts::observe_all(connector, Duration::from_millis(100)),
-        pools::on_any_node(connector, &settings.policy)
+        pools::describe_pool_users(connector, &settings.policy)
     );
-    whole(args, &seen, at)?;
+    check_node_list_complete(args, &seen, at)?;
     let servers = servers(&seen);
     output::print_folded(&overview(connector, &seen, &balancers, &notes))?;
     let folder = output::folder_of(&at.file);
@@ -234,29 +234,29 @@ async fn found(
         if args.create_accounts { Some(logins.create(connector, &seen, servers, args.consent).await?) } else { None };
     let cluster = match &created {
         Some(keys) => keys.clone(),
-        None => login(&args.connection, &settings, at, folder, read_only)?,
+        None => login_keys(&args.connection, &settings, at, folder, read_only)?,
     };
     let mut draft = Draft { nodes: connector.nodes().to_vec(), cluster, ..Draft::default() };
-    draft.cluster.extend(encryption(&args.connection)?);
+    draft.cluster.extend(tls_keys(&args.connection)?);
     draft.min_serving = (draft.nodes.len() < 3).then_some(1);
     // ProxySQL and MaxScale move their connections themselves.
     if let Some(pooled) = pooled.filter(|_| balancers.iter().all(|one| matches!(one.kind, "haproxy" | "kubernetes"))) {
         output::print_folded(&format!(
             "Found connections that are in use and stay: {}. If they do not leave a drained node, a large change \
-             takes a shadow table. {MOVE_POOLS}",
+             takes a shadow table. {POOL_ADVICE}",
             printable(&pooled)
         ))?;
     }
     if balancers.iter().any(|one| one.kind == "proxysql") {
         output::print_folded(&format!(
-            "With pinned sessions a large change takes a shadow table, not a roll. {UNPIN_SESSIONS}"
+            "With pinned sessions a large change takes a shadow table, not a roll. {PINNED_SESSION_ADVICE}"
         ))?;
     }
-    let mut obstacles: Vec<Finding> = balancers.iter().filter_map(strangers).collect();
+    let mut obstacles: Vec<Finding> = balancers.iter().filter_map(foreign_servers_finding).collect();
     draft.balancers = balancers.into_iter().map(drafted).collect();
     let mut is_replaced = false;
     if let Some(before) = at.known.as_deref().and_then(Draft::read) {
-        is_replaced = created.is_some() && before.cluster.iter().any(|(_, value)| value == TYPED_LOGIN);
+        is_replaced = created.is_some() && before.cluster.iter().any(|(_, value)| value == TYPED_LOGIN_FILE);
         if created.is_none() && !before.cluster.is_empty() {
             // The login for this call does not replace the configured one.
             draft.cluster.clone_from(&before.cluster);
@@ -264,16 +264,16 @@ async fn found(
         draft = draft.after(before);
     }
     output::print(&write(&draft, at, read_only)?)?;
-    let typed = folder.join(TYPED_LOGIN);
+    let typed = folder.join(TYPED_LOGIN_FILE);
     if is_replaced && std::fs::remove_file(&typed).is_ok() {
         output::print_folded(&format!("Removed {}, which nothing uses any more.", typed.display()))?;
     }
     if created.is_none() {
-        output::print_folded(&statements(servers, &args.account_host))?;
+        output::print_folded(&account_statements(servers, &args.account_host))?;
     }
     // From here on as every other command will see it.
     if created.is_some() {
-        catch_up(connector, ARRIVES).await;
+        catch_up(connector, ACCOUNT_ARRIVAL_TIMEOUT).await;
     }
     let plain = ConnectionArgs::default();
     if let Ok(written) = Settings::load(Some(&at.file), &plain) {
@@ -289,32 +289,32 @@ async fn found(
     }
     settings.read_only = true;
     let connector = Connector::open(&settings).await?;
-    let status = status::observed(&connector, &settings).await?;
+    let status = status::observe_status(&connector, &settings).await?;
     let style = screen::of_stdout();
     obstacles.extend(readiness(&status.nodes, &settings));
     obstacles.extend(status.obstacles());
-    let page = report::status::human(&status, style) + &report::status::standing_notes(&status, true, style);
-    let table = largest(&connector).await.unwrap_or_else(|| "db.table".to_owned());
-    output::print_folded(&format!("\n{page}\n{}", answer(&obstacles, &table, &at.file, style)))?;
+    let page = report::status::human(&status, style) + &report::status::permanent_notes(&status, true, style);
+    let table = largest_table(&connector).await.unwrap_or_else(|| "db.table".to_owned());
+    output::print_folded(&format!("\n{page}\n{}", readiness_report(&obstacles, &table, &at.file, style)))?;
     Ok(if status.is_complete() { ExitCode::Done } else { ExitCode::Unobservable })
 }
 
 /// A node that is cut off, or down, is not among those that the others name: a configuration made from these would lack it, and
 /// a roll would leave it with the old schema.
-fn whole(args: &Args, seen: &[NodeObservation], at: &ConfigFile) -> Result<(), Failure> {
+fn check_node_list_complete(args: &Args, seen: &[NodeObservation], at: &ConfigFile) -> Result<(), Failure> {
     if at.known.is_some() || !args.connection.nodes.is_empty() {
         return Ok(());
     }
     let found: Vec<String> = seen.iter().map(|node| format!("{}={}", node.node, node.address)).collect();
     let all = format!("schema init --nodes {}", shell_word(&found.join(",")));
-    let Some(why) = missing(seen) else { return Ok(()) };
+    let Some(why) = why_list_is_incomplete(seen) else { return Ok(()) };
     Err(Failure::unobservable(format!("{why} Nothing was written."))
         .hint("Bring it back first, or name all nodes that the cluster has; these were found:")
         .next(all))
 }
 
 /// Why the list of nodes may be incomplete.
-fn missing(seen: &[NodeObservation]) -> Option<String> {
+fn why_list_is_incomplete(seen: &[NodeObservation]) -> Option<String> {
     seen_nodes(seen).find_map(|(name, facts)| {
         if facts.cluster_status != "Primary" {
             return Some(format!("Node {name} is not in the primary component of its cluster, so it does not know all nodes."));
@@ -333,7 +333,7 @@ fn missing(seen: &[NodeObservation]) -> Option<String> {
 }
 
 /// Servers in a balancer that take the clients of this cluster, and are none of its nodes.
-fn strangers(balancer: &Recognised) -> Option<Finding> {
+fn foreign_servers_finding(balancer: &Recognised) -> Option<Finding> {
     let Recognised { kind, address, strangers, .. } = balancer;
     let saw = format!(
         "{kind} at {address} also sends clients to {}, which is no member of this cluster now.",
@@ -345,12 +345,12 @@ fn strangers(balancer: &Recognised) -> Option<Finding> {
 }
 
 /// The largest table, for an example that can be tried.
-async fn largest(connector: &Connector) -> Option<String> {
-    const LARGEST: &str = "SELECT table_schema, table_name FROM information_schema.tables WHERE table_type = 'BASE TABLE' AND \
+async fn largest_table(connector: &Connector) -> Option<String> {
+    const LARGEST_TABLE_QUERY: &str = "SELECT table_schema, table_name FROM information_schema.tables WHERE table_type = 'BASE TABLE' AND \
                            table_schema NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema', 'galera_schema') \
                            ORDER BY data_length DESC LIMIT 1";
     let look = async |session: &mut Session| {
-        let rows = session.query(LARGEST).await?;
+        let rows = session.query(LARGEST_TABLE_QUERY).await?;
         rows.first().map(|row| Ok(TableName::new(row.get::<String>(0)?, row.get::<String>(1)?))).transpose()
     };
     for node in connector.nodes() {
@@ -417,7 +417,7 @@ fn drafted(one: Recognised) -> DraftBalancer {
 }
 
 /// The login, as the keys of `[cluster]`. A password that was typed goes into an option file of its own.
-fn login(
+fn login_keys(
     args: &ConnectionArgs,
     settings: &Settings,
     at: &ConfigFile,
@@ -426,7 +426,7 @@ fn login(
 ) -> Result<Vec<(String, String)>, Failure> {
     let user = settings.login.user.clone();
     if let (true, PasswordSource::Known(password)) = (at.typed && !read_only, &settings.login.password) {
-        let file = accounts::write(folder, TYPED_LOGIN, &user, password.expose_secret())?;
+        let file = accounts::write_option_file(folder, TYPED_LOGIN_FILE, &user, password.expose_secret())?;
         output::print_folded(&format!(
             "The password of {user} is stored in {}, which only you may read. `schema init --create-accounts` replaces it \
              with accounts of their own, and removes that file.",
@@ -447,7 +447,7 @@ fn login(
     Ok(keys)
 }
 
-fn encryption(args: &ConnectionArgs) -> Result<Vec<(String, String)>, Failure> {
+fn tls_keys(args: &ConnectionArgs) -> Result<Vec<(String, String)>, Failure> {
     let mut keys = Vec::new();
     keys.extend(args.tls.clone().map(|mode| ("tls".to_owned(), mode)));
     for (key, file) in [("ca", &args.tls_ca), ("cert", &args.tls_cert), ("key", &args.tls_key)] {
@@ -499,7 +499,7 @@ fn write(draft: &Draft, at: &ConfigFile, read_only: bool) -> Result<String, Fail
 }
 
 /// The statements that make the accounts.
-fn statements(servers: Servers, host: &str) -> String {
+fn account_statements(servers: Servers, host: &str) -> String {
     let mut page = String::from(
         "\nUse two accounts: one that can only read, and one for changes. These statements create them; `schema init \
          --create-accounts` runs them.\n",
@@ -514,7 +514,7 @@ fn statements(servers: Servers, host: &str) -> String {
 }
 
 /// What would hold up a schema change today, and the command that comes next.
-fn answer(findings: &[Finding], table: &str, file: &Path, style: Style) -> String {
+fn readiness_report(findings: &[Finding], table: &str, file: &Path, style: Style) -> String {
     let mut page = match findings.iter().map(|finding| finding.verdict).max() {
         None => style.good("Nothing would delay a schema change now."),
         Some(Verdict::Passed | Verdict::Limited | Verdict::Warned) => {
@@ -554,16 +554,16 @@ mod tests {
     #[test]
     fn a_node_that_is_down_is_missed() {
         let mut nodes = ["n1", "n2", "n3"].map(healthy);
-        assert_eq!(missing(&nodes), None);
+        assert_eq!(why_list_is_incomplete(&nodes), None);
         let mut configured = |list: &str| {
             let globals = &mut nodes[0].facts.as_mut().unwrap().globals;
             globals.insert("wsrep_cluster_address".to_owned(), list.to_owned());
-            missing(&nodes)
+            why_list_is_incomplete(&nodes)
         };
         assert_eq!(configured("gcomm://10.0.0.1,10.0.0.2:4567,10.0.0.3?pc.wait_prim=no"), None);
         assert!(configured("gcomm://10.0.0.1,10.0.0.2,10.0.0.3,10.0.0.4").unwrap().contains("names 4 nodes"));
         assert_eq!(configured("gcomm://"), None);
         nodes[1].facts.as_mut().unwrap().cluster_status = "non-Primary".to_owned();
-        assert!(missing(&nodes).unwrap().contains("n2 is not in the primary component"));
+        assert!(why_list_is_incomplete(&nodes).unwrap().contains("n2 is not in the primary component"));
     }
 }

@@ -17,7 +17,7 @@ pub(super) fn read_context(args: &Args, config: &LintConfig, policy: Policy) -> 
         context.version = Some(version.parse().map_err(|error| Failure::usage(format!("{error}.")))?);
     }
     if let Some(path) = &args.schema {
-        context.read_schema(&beside::dump(path, context.dialect())?);
+        context.read_schema(&beside::read_schema_dump(path, context.dialect())?);
     }
     let dialect = context.dialect();
     for file in &args.queries {

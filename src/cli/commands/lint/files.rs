@@ -42,11 +42,11 @@ impl Input {
 
     pub(super) fn file(path: &Path, base: &Path) -> Self {
         let path = path.strip_prefix("./").unwrap_or(path);
-        Self::new(slashed(path), key(path, base), Some(path.to_owned()))
+        Self::new(slashed(path), path_from_base(path, base), Some(path.to_owned()))
     }
 
     fn stdin(name: Option<&str>, base: &Path) -> Self {
-        let key = name.map_or_else(|| "-".to_owned(), |name| key(Path::new(name), base));
+        let key = name.map_or_else(|| "-".to_owned(), |name| path_from_base(Path::new(name), base));
         Self::new(name.unwrap_or("-").to_owned(), key, None)
     }
 
@@ -93,7 +93,7 @@ fn slashed(path: &Path) -> String {
 
 /// The path from `base`, as it was typed where it stands elsewhere. Links count only where the names alone do not lead
 /// there, so that a path that was typed from `base` stays what it is.
-fn key(path: &Path, base: &Path) -> String {
+fn path_from_base(path: &Path, base: &Path) -> String {
     if base.as_os_str().is_empty() && path.components().all(|part| matches!(part, Component::Normal(_))) {
         return slashed(&without_dots(path));
     }
@@ -135,7 +135,7 @@ pub(super) fn inputs(args: &Args, base: &Path) -> Result<Vec<Input>, Failure> {
         } else if path.is_dir() {
             inputs.extend(search(path, base, None)?);
         } else if path.exists() {
-            within(path, Path::new("."))?;
+            check_file_within(path, Path::new("."))?;
             inputs.push(Input::file(path, base));
         } else {
             return Err(Failure::usage(format!("{} does not exist.", path.display())));
@@ -144,7 +144,7 @@ pub(super) fn inputs(args: &Args, base: &Path) -> Result<Vec<Input>, Failure> {
     // The dump has the tables as they are.
     if args.schema.is_none() {
         for (folder, depth) in
-            BTreeSet::from_iter(paths.iter().filter(|it| it.is_file()).filter_map(|it| history_of(it)))
+            BTreeSet::from_iter(paths.iter().filter(|it| it.is_file()).filter_map(|it| history_root_of(it)))
         {
             let found =
                 search(folder, base, Some(depth))?.into_iter().filter(|it| migration::program(&it.name).is_none());
@@ -174,11 +174,11 @@ pub(super) fn name_from_repository(linted: &mut [LintedFile]) {
 }
 
 /// The folder in which the history of a named file begins, and how deep its files lie. `t1.sql` has none.
-fn history_of(path: &Path) -> Option<(&Path, usize)> {
+fn history_root_of(path: &Path) -> Option<(&Path, usize)> {
     let name = slashed(path);
     let is_only_numbered =
         name.trim_end_matches(".sql").ends_with(|it: char| it.is_ascii_digit()) && !migration::names_its_version(&name);
-    if !migration::is_versioned(&name) && (migration::stands_alone(&name) || is_only_numbered) {
+    if !migration::is_versioned(&name) && (migration::is_unordered(&name) || is_only_numbered) {
         return None;
     }
     let depth = migration::depth(&name) + 1;
@@ -188,7 +188,7 @@ fn history_of(path: &Path) -> Option<(&Path, usize)> {
 
 /// Refuses a link that leads out of `tree`, and what is no file but would be read for ever. Anyone who proposes a change to a
 /// repository can put both there, and `--fix` writes where a link leads.
-fn within(path: &Path, tree: &Path) -> Result<(), Failure> {
+fn check_file_within(path: &Path, tree: &Path) -> Result<(), Failure> {
     let failure = |why: String| Failure::usage(format!("{} {why}.", path.display()));
     let unreadable = |error: std::io::Error| failure(format!("cannot be read: {error}"));
     // The shell's <(..) is a pipe there.
@@ -201,7 +201,7 @@ fn within(path: &Path, tree: &Path) -> Result<(), Failure> {
         let leads = format!("is a link out of {}, to {}", tree.join(".").display(), real.display());
         return Err(failure(leads).hint("Name the file itself, if it is one to look at."));
     }
-    if never_ends(kind) {
+    if is_special_file(kind) {
         return Err(failure("is no regular file".to_owned()));
     }
     Ok(())
@@ -213,17 +213,17 @@ fn work_tree(folder: &Path) -> &Path {
 }
 
 /// What is read of a folder before its files are.
-fn ignore_files_end(folder: &Path) -> Result<(), Failure> {
+fn check_ignore_files(folder: &Path) -> Result<(), Failure> {
     for name in [".gitignore", ".ignore"] {
         let path = folder.join(name);
-        if path.metadata().is_ok_and(|seen| never_ends(seen.file_type())) {
+        if path.metadata().is_ok_and(|seen| is_special_file(seen.file_type())) {
             return Err(Failure::usage(format!("{} is no regular file.", path.display())));
         }
     }
     Ok(())
 }
 
-fn never_ends(kind: std::fs::FileType) -> bool {
+fn is_special_file(kind: std::fs::FileType) -> bool {
     kind.is_fifo() || kind.is_char_device() || kind.is_block_device() || kind.is_socket()
 }
 
@@ -237,11 +237,11 @@ fn search(folder: &Path, base: &Path, depth: Option<usize>) -> Result<Vec<Input>
     };
     let mut found = Vec::new();
     let mut programs: BTreeMap<(Option<PathBuf>, &str), Vec<Input>> = BTreeMap::new();
-    ignore_files_end(folder)?;
+    check_ignore_files(folder)?;
     let (odd, odd_ones) = std::sync::mpsc::channel();
     let readable = move |entry: &ignore::DirEntry| {
         let folder = entry.file_type().is_some_and(|kind| kind.is_dir());
-        let checked = if folder { ignore_files_end(entry.path()) } else { Ok(()) };
+        let checked = if folder { check_ignore_files(entry.path()) } else { Ok(()) };
         checked.map_err(|failure| odd.send(failure)).is_ok()
     };
     // Names that begin with a dot are looked at only when they are named; .gitignore counts outside of a repository
@@ -256,13 +256,13 @@ fn search(folder: &Path, base: &Path, depth: Option<usize>) -> Result<Vec<Input>
         let name = entry.file_name().to_string_lossy().to_ascii_lowercase();
         if name.ends_with(".sql") || name.ends_with(".sql.gz") {
             if entry.file_type().is_some_and(|kind| !kind.is_file()) {
-                within(path, folder)?;
+                check_file_within(path, folder)?;
             }
             found.push(input(path));
         } else if let Some(program) = migration::program(&slashed(path))
             && std::path::absolute(path).is_ok_and(|path| migration::is_migration(&slashed(&path)))
         {
-            within(path, folder)?;
+            check_file_within(path, folder)?;
             let kind = (path.parent().map(Path::to_owned), program.language);
             programs.entry(kind).or_default().push(input(path));
         }

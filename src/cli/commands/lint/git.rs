@@ -15,24 +15,24 @@ pub(super) fn changed_since(rev: &str) -> Result<HashSet<PathBuf>, Failure> {
     if rev.starts_with('-') || rev.is_empty() {
         return Err(Failure::usage(format!("`{rev}` is no git revision.")));
     }
-    let mut files = listed(&["diff", "--name-only", "-z", "--diff-filter=d", rev, "--"])?;
-    files.extend(listed(&["ls-files", "-z", "--others", "--exclude-standard"])?);
+    let mut files = files_listed_by(&["diff", "--name-only", "-z", "--diff-filter=d", rev, "--"])?;
+    files.extend(files_listed_by(&["ls-files", "-z", "--others", "--exclude-standard"])?);
     Ok(files)
 }
 
 /// The files of `rev` that were edited (`M`) or deleted (`D`) since. [`changed_since`] must have taken `rev`.
-pub(super) fn with_status(status: char, rev: &str) -> Result<HashSet<PathBuf>, Failure> {
-    listed(&["diff", "--name-only", "-z", "--no-renames", &format!("--diff-filter={status}"), rev, "--"])
+pub(super) fn files_with_status(status: char, rev: &str) -> Result<HashSet<PathBuf>, Failure> {
+    files_listed_by(&["diff", "--name-only", "-z", "--no-renames", &format!("--diff-filter={status}"), rev, "--"])
 }
 
 /// Files, as absolute paths, that stand in the working tree as they were committed. Empty where there is no repository.
-pub(super) fn committed() -> HashSet<PathBuf> {
-    let known = listed(&["ls-files", "-z"]).and_then(|known| Ok((known, changed_since("HEAD")?)));
+pub(super) fn unmodified_files() -> HashSet<PathBuf> {
+    let known = files_listed_by(&["ls-files", "-z"]).and_then(|known| Ok((known, changed_since("HEAD")?)));
     known.map_or_else(|_| HashSet::new(), |(known, changed)| known.difference(&changed).cloned().collect())
 }
 
 /// The files that git names, of the whole repository.
-fn listed(arguments: &[&str]) -> Result<HashSet<PathBuf>, Failure> {
+fn files_listed_by(arguments: &[&str]) -> Result<HashSet<PathBuf>, Failure> {
     let top = git(Path::new("."), &["rev-parse", "--show-toplevel"])?;
     let top = path(top.strip_suffix(b"\n").unwrap_or(&top));
     // There, so that names count from there.

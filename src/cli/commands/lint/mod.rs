@@ -20,7 +20,7 @@ use crate::lint::{LintConfig, LintedFile, Settings, Severity, drop_needless, fol
 use crate::migration::{self, Framework};
 use crate::report::lint as report;
 use files::Input;
-use play::{LintOptions, LintRun, TESTS, play};
+use play::{LEFT_OUT_FOR_TESTS, LintOptions, LintRun, lint_in_history_order};
 
 /// Pre-flight lint of migration files and folders, for code review.
 ///
@@ -93,7 +93,7 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     let base = global.config.as_deref().and_then(Path::parent).unwrap_or(Path::new(""));
     let mut inputs = files::inputs(&args, base)?;
     if args.fix && args.since.is_none() {
-        let committed = git::committed();
+        let committed = git::unmodified_files();
         for input in inputs.iter_mut().filter(|input| migration::is_versioned(&input.key) && !input.named) {
             input.may_have_run = input.real_path().is_some_and(|path| committed.contains(&path));
         }
@@ -105,7 +105,7 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
         for input in &mut inputs {
             input.checked &= input.path.is_none() || input.real_path().is_some_and(|path| changed.contains(&path));
         }
-        of_history = since::judge(rev, &inputs, &args.paths, base, &settings)?;
+        of_history = since::lint_history_changes(rev, &inputs, &args.paths, base, &settings)?;
         if given > 0 && !inputs.iter().any(|input| input.checked) {
             output::note(&format!("Files given: {given}; added or changed since {rev}: none."));
         }
@@ -121,7 +121,7 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
         framework: args.framework,
         framework_of_files,
     };
-    let LintRun { mut linted, left_out, fixed, kept } = play(inputs, options)?;
+    let LintRun { mut linted, left_out, fixed, kept } = lint_in_history_order(inputs, options)?;
     if linted.is_empty() && left_out.is_empty() && args.since.is_none() {
         let places: Vec<String> = args.paths.iter().map(|path| path.display().to_string()).collect();
         let places = if places.is_empty() { "this folder".to_owned() } else { places.join(", ") };
@@ -163,7 +163,11 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     print(args.format, fail_on, &linted, global.verbose > 0)?;
     if !left_out.is_empty() {
         let files: Vec<String> = left_out.iter().map(|(system, files)| format!("{files} for {system}")).collect();
-        let tests = if left_out.contains_key(TESTS) { " A folder for tests is read where it is named." } else { "" };
+        let tests = if left_out.contains_key(LEFT_OUT_FOR_TESTS) {
+            " A folder for tests is read where it is named."
+        } else {
+            ""
+        };
         let said = format!(
             "Left out: {}. Files that `include` names below [lint] in schema.toml are read all the same.{tests}",
             files.join(", ")

@@ -12,7 +12,7 @@ use crate::lint::{Context, History, LintedFile, Settings, fix_in, lint_in, pass}
 use crate::migration::{self, Framework, HistoryFile, MigrationFile, Reading, Shown, Signs};
 
 /// What files are for that only tests run.
-pub(super) const TESTS: &str = "tests";
+pub(super) const LEFT_OUT_FOR_TESTS: &str = "tests";
 
 /// What came of all files.
 #[derive(Debug, Default)]
@@ -57,7 +57,7 @@ struct File {
 impl File {
     fn read(input: Input, options: LintOptions<'_>) -> Result<Self, Failure> {
         let (text, invalid, exact) = input.read()?;
-        let mut reading = input.path.as_deref().map(beside::reading).transpose()?.unwrap_or_default();
+        let mut reading = input.path.as_deref().map(beside::reading_from_neighbours).transpose()?.unwrap_or_default();
         reading.framework = options.framework.or(options.framework_of_files.filter(|_| input.key != "-"));
         Ok(Self { signs: Signs::of(&text), input, text, invalid, reading, exact })
     }
@@ -87,13 +87,13 @@ pub(super) struct LintOptions<'m> {
 }
 
 /// Looks at the files to check, each on the tables that the ones before it leave.
-pub(super) fn play(mut inputs: Vec<Input>, options: LintOptions<'_>) -> Result<LintRun, Failure> {
+pub(super) fn lint_in_history_order(mut inputs: Vec<Input>, options: LintOptions<'_>) -> Result<LintRun, Failure> {
     let mut played = LintRun::default();
     leave_out(&mut inputs, options.settings, &mut played.left_out);
-    let (histories, inputs) = until_checked(inputs);
+    let (histories, inputs) = histories_to_last_checked(inputs);
     let files = in_parallel(inputs, |input| File::read(input, options))?.into_iter().collect::<Result<Vec<_>, _>>()?;
     let shown: Vec<Shown<'_>> = files.iter().map(|file| Shown { path: &file.input.key, signs: file.signs }).collect();
-    let systems = migration::systems(&shown, &histories);
+    let systems = migration::other_system_per_file(&shown, &histories);
     let mut files: Vec<Option<File>> = files.into_iter().map(Some).collect();
     let mut relays: Vec<Relay> = Vec::new();
     let mut jobs: Vec<FileJob> = Vec::new();
@@ -113,7 +113,7 @@ pub(super) fn play(mut inputs: Vec<Input>, options: LintOptions<'_>) -> Result<L
         relays.push(Relay::new(History::new(options.context)));
     }
     played.left_out.retain(|_, files| *files > 0);
-    for (relay, outcome) in in_parallel(jobs, |job| (job.relay, one(job, &relays, options)))? {
+    for (relay, outcome) in in_parallel(jobs, |job| (job.relay, lint_file_job(job, &relays, options)))? {
         match outcome? {
             FileOutcome::Linted(mut file, fix) => {
                 let (_, history) = relays[relay].state.get_mut().unwrap_or_else(PoisonError::into_inner);
@@ -139,7 +139,7 @@ fn leave_out(inputs: &mut Vec<Input>, settings: &Settings, left_out: &mut BTreeM
     inputs.retain(|input| {
         let replaced = replaced.next().flatten();
         let decided = settings.decides(&input.key);
-        let other = decided.is_none().then(|| migration::named_for(&input.key).or(replaced)).flatten();
+        let other = decided.is_none().then(|| migration::other_system_in_path(&input.key).or(replaced)).flatten();
         other.inspect(|system| leave(input, system));
         other.is_none() && decided != Some(false)
     });
@@ -148,7 +148,7 @@ fn leave_out(inputs: &mut Vec<Input>, settings: &Settings, left_out: &mut BTreeM
         inputs.retain(|input| {
             let left = input.for_tests && settings.decides(&input.key).is_none();
             if left {
-                leave(input, TESTS);
+                leave(input, LEFT_OUT_FOR_TESTS);
             }
             !left
         });
@@ -156,7 +156,7 @@ fn leave_out(inputs: &mut Vec<Input>, settings: &Settings, left_out: &mut BTreeM
 }
 
 /// The histories without what comes after the last file to check.
-fn until_checked(mut inputs: Vec<Input>) -> (Vec<Vec<HistoryFile>>, Vec<Input>) {
+fn histories_to_last_checked(mut inputs: Vec<Input>) -> (Vec<Vec<HistoryFile>>, Vec<Input>) {
     let order = |inputs: &[Input]| {
         let names: Vec<&str> = inputs.iter().map(|input| input.name.as_str()).collect();
         migration::histories(&names)
@@ -204,7 +204,7 @@ fn in_parallel<J: Send, R: Send>(jobs: Vec<J>, work: impl Fn(J) -> R + Sync) -> 
     Ok(all.into_iter().map(|(_, result)| result).collect())
 }
 
-fn one(job: FileJob, relays: &[Relay], options: LintOptions<'_>) -> Result<FileOutcome, Failure> {
+fn lint_file_job(job: FileJob, relays: &[Relay], options: LintOptions<'_>) -> Result<FileOutcome, Failure> {
     let LintOptions { context, settings, fixing, .. } = options;
     let File { input, mut text, invalid, reading, exact, .. } = job.file;
     let file = MigrationFile { path: &input.key, text: "", invalid: &invalid, reading: &reading };

@@ -8,14 +8,14 @@ use crate::failure::Failure;
 use crate::lint::{Change, LintedFile, Settings, changed_history};
 
 /// The findings on the history, each in a file without text. Of `inputs`, only the changed ones are `checked`.
-pub(super) fn judge(
+pub(super) fn lint_history_changes(
     rev: &str,
     inputs: &[Input],
     folders: &[PathBuf],
     base: &Path,
     settings: &Settings,
 ) -> Result<Vec<LintedFile>, Failure> {
-    let edited = git::with_status('M', rev)?;
+    let edited = git::files_with_status('M', rev)?;
     let mut files = Vec::new();
     for input in inputs {
         let change = match input.real_path() {
@@ -29,7 +29,7 @@ pub(super) fn judge(
     }
     let here = [PathBuf::from(".")];
     let folders = if folders.is_empty() { &here[..] } else { folders };
-    for gone in git::with_status('D', rev)?.iter().filter(|it| it.extension().is_some_and(|it| it == "sql")) {
+    for gone in git::files_with_status('D', rev)?.iter().filter(|it| it.extension().is_some_and(|it| it == "sql")) {
         let as_typed = |folder: &PathBuf| Some(folder.join(gone.strip_prefix(folder.canonicalize().ok()?).ok()?));
         files.extend(folders.iter().find_map(as_typed).map(|path| (Input::file(&path, base), Change::Deleted)));
     }

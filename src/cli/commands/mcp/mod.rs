@@ -24,7 +24,7 @@ use tools::{Call, TOOLS};
 ///
 /// Speaks the Model Context Protocol. Nothing is written anywhere: every command runs with --read-only.
 #[derive(Debug, clap::Args)]
-#[command(arg = output::human_only())]
+#[command(arg = output::human_only_format_arg())]
 #[command(after_help = "\
 Examples:
   claude mcp add schema -- schema --config /etc/schema/schema.toml mcp
@@ -33,7 +33,7 @@ docs/guides/assistants.md shows the configuration of other assistants.")]
 pub(crate) struct Args {}
 
 /// The versions of the protocol that are spoken, newest first. What is used of it is the same in all.
-const VERSIONS: [&str; 4] = ["2025-11-25", "2025-06-18", "2025-03-26", "2024-11-05"];
+const PROTOCOL_VERSIONS: [&str; 4] = ["2025-11-25", "2025-06-18", "2025-03-26", "2024-11-05"];
 
 /// Codes of JSON-RPC 2.0.
 const PARSE_ERROR: i64 = -32700;
@@ -59,7 +59,7 @@ pub(crate) fn run(_args: Args, global: &Global) -> Result<ExitCode, Failure> {
             let message: Value = match serde_json::from_str(&line) {
                 Ok(message) => message,
                 Err(error) => {
-                    answer(&Value::Null, Err((PARSE_ERROR, format!("This is not JSON: {error}."))));
+                    write_response(&Value::Null, Err((PARSE_ERROR, format!("This is not JSON: {error}."))));
                     continue;
                 }
             };
@@ -67,21 +67,21 @@ pub(crate) fn run(_args: Args, global: &Global) -> Result<ExitCode, Failure> {
             let method = message["method"].as_str();
             match (id, method) {
                 (_, None) if message.get("result").is_some() || message.get("error").is_some() => {}
-                (id, None) => answer(
+                (id, None) => write_response(
                     &id.unwrap_or_default(),
                     Err((INVALID_REQUEST, "A request is an object with a `method`.".to_owned())),
                 ),
                 (None, Some("notifications/cancelled")) => calls.cancel(&message["params"]["requestId"]),
                 (None, Some(_)) => {}
-                (Some(id), Some("tools/call")) => match tools::call(&message["params"], &program, global) {
+                (Some(id), Some("tools/call")) => match tools::parse_call(&message["params"], &program, global) {
                     Ok(call) => {
                         let calls = calls.clone();
                         // The next message, a ping or a cancellation, does not wait for it.
                         scope.spawn(move || calls.carry_out(&id, call));
                     }
-                    Err(refusal) => answer(&id, Err(refusal)),
+                    Err(refusal) => write_response(&id, Err(refusal)),
                 },
-                (Some(id), Some(method)) => answer(&id, respond(method, &message["params"])),
+                (Some(id), Some(method)) => write_response(&id, respond(method, &message["params"])),
             }
         }
     });
@@ -93,7 +93,8 @@ fn respond(method: &str, params: &Value) -> Result<Value, Refusal> {
     match method {
         "initialize" => {
             let wanted = params["protocolVersion"].as_str();
-            let version = VERSIONS.iter().find(|version| Some(**version) == wanted).unwrap_or(&VERSIONS[0]);
+            let version =
+                PROTOCOL_VERSIONS.iter().find(|version| Some(**version) == wanted).unwrap_or(&PROTOCOL_VERSIONS[0]);
             Ok(json!({
                 "protocolVersion": version,
                 "capabilities": { "tools": {} },
@@ -109,7 +110,7 @@ fn respond(method: &str, params: &Value) -> Result<Value, Refusal> {
 }
 
 /// Writes one message. If the reader is gone, there is nowhere to report the error.
-fn answer(id: &Value, outcome: Result<Value, Refusal>) {
+fn write_response(id: &Value, outcome: Result<Value, Refusal>) {
     let message = match outcome {
         Ok(result) => json!({ "jsonrpc": "2.0", "id": id, "result": result }),
         Err((code, text)) => json!({ "jsonrpc": "2.0", "id": id, "error": { "code": code, "message": text } }),
@@ -129,7 +130,7 @@ impl Calls {
         });
         // A client that cancelled a request expects no answer to it.
         if self.processes().remove(&id.to_string()).is_some() || result.is_err() {
-            answer(id, Ok(result.unwrap_or_else(|why| tools::failed(&why))));
+            write_response(id, Ok(result.unwrap_or_else(|why| tools::start_failure_result(&why))));
         }
     }
 
@@ -148,7 +149,7 @@ mod tests {
 
     #[test]
     fn the_version_of_the_client_is_taken_where_it_is_spoken() {
-        for (wanted, expected) in [("2024-11-05", "2024-11-05"), ("2030-01-01", VERSIONS[0])] {
+        for (wanted, expected) in [("2024-11-05", "2024-11-05"), ("2030-01-01", PROTOCOL_VERSIONS[0])] {
             let answer = respond("initialize", &json!({ "protocolVersion": wanted })).unwrap();
             assert_eq!(answer["protocolVersion"], expected);
         }

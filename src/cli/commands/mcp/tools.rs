@@ -57,7 +57,7 @@ const FRAMEWORK: Argument = optional(
     "Whose migration it is, where its marks do not show that: flyway, liquibase, dbmate, goose, plain.",
     Into::Option("framework"),
 );
-const SERVER_VERSION: &str = "The version of the servers, such as 10.11.19.";
+const SERVER_VERSION_HELP: &str = "The version of the servers, such as 10.11.19.";
 
 pub(super) const TOOLS: &[Tool] = &[
     Tool {
@@ -68,7 +68,7 @@ pub(super) const TOOLS: &[Tool] = &[
         arguments: &[
             SQL,
             FRAMEWORK,
-            optional("server_version", SERVER_VERSION, Into::Option("server-version")),
+            optional("server_version", SERVER_VERSION_HELP, Into::Option("server-version")),
             optional(
                 "filename",
                 "The migration's file name, by which its framework is recognised.",
@@ -175,7 +175,7 @@ pub(super) struct Call {
 ///
 /// # Errors
 /// There is no such tool, or an argument that it does not take.
-pub(super) fn call(params: &Value, program: &Path, global: &Global) -> Result<Call, Refusal> {
+pub(super) fn parse_call(params: &Value, program: &Path, global: &Global) -> Result<Call, Refusal> {
     let wrong = |text: String| (INVALID_PARAMS, text);
     let name = params["name"].as_str().unwrap_or_default();
     let tool = TOOLS.iter().find(|tool| tool.name == name).ok_or_else(|| {
@@ -238,7 +238,7 @@ impl Call {
             let _ = stdin.write_all(self.stdin.as_bytes());
         }
         let output = child.wait_with_output()?;
-        let (stdout, stderr) = (self.short(&output.stdout), String::from_utf8_lossy(&output.stderr));
+        let (stdout, stderr) = (self.trimmed_output(&output.stdout), String::from_utf8_lossy(&output.stderr));
         let parts = [stdout.trim(), stderr.trim()];
         let parts = parts.iter().filter(|text| !text.is_empty()).map(|text| json!({ "type": "text", "text": text }));
         // That a migration has findings, or a plan a refusal, is an answer.
@@ -247,7 +247,7 @@ impl Call {
     }
 
     /// The answer without what the tool omits.
-    fn short(&self, stdout: &[u8]) -> String {
+    fn trimmed_output(&self, stdout: &[u8]) -> String {
         let text = String::from_utf8_lossy(stdout).into_owned();
         if self.omits.is_empty() {
             return text;
@@ -263,7 +263,7 @@ impl Call {
 }
 
 /// The command did not even start.
-pub(super) fn failed(error: &std::io::Error) -> Value {
+pub(super) fn start_failure_result(error: &std::io::Error) -> Value {
     let text = format!("The command did not run: {error}.");
     json!({ "content": [{ "type": "text", "text": text }], "isError": true })
 }
@@ -274,7 +274,7 @@ mod tests {
 
     #[test]
     fn arguments_become_words_and_nothing_else() {
-        let call = |params: Value| call(&params, Path::new("schema"), &Global::default());
+        let call = |params: Value| parse_call(&params, Path::new("schema"), &Global::default());
         let made =
             call(json!({ "name": "plan", "arguments": { "sql": "DROP TABLE t; -- --yes", "database": "--yes" } })).ok();
         let made = made.unwrap();

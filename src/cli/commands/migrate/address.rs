@@ -5,7 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 
 /// Options of a URL with which drivers prefer a unix socket, or another host, to the address before them.
-const OTHER_ADDRESS: [&str; 9] = [
+const ADDRESS_OVERRIDE_OPTIONS: [&str; 9] = [
     "host",
     "localsocket",
     "mariadb_socket",
@@ -33,12 +33,12 @@ impl EndpointAddress {
         };
         let port = address.port().to_string();
         let at = if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") };
-        let url = url.and_then(|url| moved(&url, &at)).unwrap_or_else(|| format!("mysql://{at}/"));
+        let url = url.and_then(|url| url_with_address(&url, &at)).unwrap_or_else(|| format!("mysql://{at}/"));
         Self { host, port, url }
     }
 
     /// An argument with what its placeholders stand for.
-    pub(super) fn fill(&self, argument: &OsStr) -> OsString {
+    pub(super) fn fill_placeholders(&self, argument: &OsStr) -> OsString {
         let mut bytes = argument.as_bytes().to_vec();
         for (name, value) in [("{host}", &self.host), ("{port}", &self.port), ("{url}", &self.url)] {
             while let Some(at) = memchr::memmem::find(&bytes, name.as_bytes()) {
@@ -50,14 +50,15 @@ impl EndpointAddress {
 }
 
 /// The URL with another host and port; the account, the database and the other options stay.
-fn moved(url: &str, at: &str) -> Option<String> {
+fn url_with_address(url: &str, at: &str) -> Option<String> {
     let (scheme, rest) = url.split_once("://")?;
     let end = rest.find(['/', '?', '#']).unwrap_or(rest.len());
     let (authority, path) = rest.split_at(end);
     let account = authority.rfind('@').map_or("", |at| &authority[..=at]);
     let (path, options) = path.split_once('?').unwrap_or((path, ""));
-    let leads_past =
-        |option: &str| OTHER_ADDRESS.contains(&option.split('=').next().unwrap_or_default().to_lowercase().as_str());
+    let leads_past = |option: &str| {
+        ADDRESS_OVERRIDE_OPTIONS.contains(&option.split('=').next().unwrap_or_default().to_lowercase().as_str())
+    };
     let options: Vec<&str> = options.split('&').filter(|option| !option.is_empty() && !leads_past(option)).collect();
     let mark = if options.is_empty() { "" } else { "?" };
     Some(format!("{scheme}://{account}{at}{path}{mark}{}", options.join("&")))
@@ -77,7 +78,7 @@ mod tests {
             ("mysql://u@localhost/app?socketPath=/run/s", "mysql://u@127.0.0.1:7/app"),
             ("mysql://u@db", "mysql://u@127.0.0.1:7"),
         ] {
-            assert_eq!(moved(url, "127.0.0.1:7").as_deref(), Some(expected));
+            assert_eq!(url_with_address(url, "127.0.0.1:7").as_deref(), Some(expected));
         }
     }
 
@@ -89,7 +90,7 @@ mod tests {
             ("{host}:{port}{port}", "127.0.0.1:77"),
             ("{url}", "mysql://u@127.0.0.1:7/app"),
         ] {
-            assert_eq!(place.fill(OsStr::new(argument)), OsStr::new(expected));
+            assert_eq!(place.fill_placeholders(OsStr::new(argument)), OsStr::new(expected));
         }
         assert_eq!(EndpointAddress::of("[::1]:7".parse().unwrap(), None).url, "mysql://[::1]:7/");
     }

@@ -10,13 +10,13 @@ use crate::sql::without_secrets;
 use crate::text::shell_word;
 
 /// Stands for a password that no variable of the environment holds. The shell stops where it is not set.
-const UNKNOWN: &str = "\"${PASSWORD:?}\"";
+const PASSWORD_PLACEHOLDER: &str = "\"${PASSWORD:?}\"";
 
 /// Identifies a command whatever its passwords, which could be guessed from the digest.
 pub(super) fn digest(title: &str, arguments: &[OsString]) -> String {
     let words =
         std::iter::once("--".to_owned()).chain(arguments.iter().map(|word| word.to_string_lossy().into_owned()));
-    let (_, tail) = of(&Vec::from_iter(words), &Passwords { variables: &[], may_be: &|_| true });
+    let (_, tail) = command_halves(&Vec::from_iter(words), &Passwords { variables: &[], may_be: &|_| true });
     hex::encode(&Sha256::digest(format!("{title}{tail}"))[..8])
 }
 
@@ -29,7 +29,7 @@ struct Passwords<'a> {
 }
 
 /// Up to `--`, and from there on. What holds only for this start is left out.
-pub(super) fn this(seen: &Seen) -> (String, String) {
+pub(super) fn own_command_halves(seen: &Seen) -> (String, String) {
     let words: Vec<String> = std::env::args_os().skip(1).map(|word| word.to_string_lossy().into_owned()).collect();
     let variables: Vec<(String, String)> = std::env::vars_os()
         .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
@@ -40,7 +40,7 @@ pub(super) fn this(seen: &Seen) -> (String, String) {
         .flat_map(|word| word.split([' ', '/']))
         .any(|it| it.starts_with("mysql") && !it.contains(':') || it.starts_with("mariadb"));
     let may_be = |word: &str| has_client || seen.may_be_password(word);
-    let (head, mut tail) = of(&words, &Passwords { variables: &variables, may_be: &may_be });
+    let (head, mut tail) = command_halves(&words, &Passwords { variables: &variables, may_be: &may_be });
     // The shell has taken `< FILE` out of the arguments.
     if let Some(file) = std::fs::read_link("/proc/self/fd/0").ok().filter(|file| file.is_file() && !tail.is_empty()) {
         tail.push_str(&format!(" < {}", printable(&shell_word(&file.to_string_lossy()))));
@@ -48,7 +48,7 @@ pub(super) fn this(seen: &Seen) -> (String, String) {
     (head, tail)
 }
 
-fn of(words: &[String], passwords: &Passwords<'_>) -> (String, String) {
+fn command_halves(words: &[String], passwords: &Passwords<'_>) -> (String, String) {
     let (head, tail) = words.split_at(words.iter().position(|word| word == "--").unwrap_or(words.len()));
     let is_dry_run = head.iter().any(|word| word == "--dry-run");
     let before = std::iter::once("").chain(head.iter().map(String::as_str));
@@ -63,24 +63,24 @@ fn of(words: &[String], passwords: &Passwords<'_>) -> (String, String) {
         head.iter().zip(before).filter(stays).map(|(word, _)| format!(" {}", shell_word(word))).collect();
     let before = std::iter::once("").chain(tail.iter().map(String::as_str));
     let tail: String =
-        tail.iter().zip(before).map(|(word, before)| format!(" {}", shown(word, before, passwords))).collect();
+        tail.iter().zip(before).map(|(word, before)| format!(" {}", mask_passwords(word, before, passwords))).collect();
     (printable(&format!("schema{head}")).into_owned(), printable(&tail).into_owned())
 }
 
 /// A word for the shell, with a variable in the place of each password.
-fn shown(word: &str, before: &str, passwords: &Passwords<'_>) -> String {
-    let Some((start, end)) = password(word, before, passwords) else { return shell_word(&without_secrets(word)) };
+fn mask_passwords(word: &str, before: &str, passwords: &Passwords<'_>) -> String {
+    let Some((start, end)) = password_span(word, before, passwords) else { return shell_word(&without_secrets(word)) };
     let holder =
         passwords.variables.iter().find(|(name, value)| *value == word[start..end] && shell_word(name) == *name);
-    let hidden = holder.map_or_else(|| UNKNOWN.to_owned(), |(name, _)| format!("\"${name}\""));
+    let hidden = holder.map_or_else(|| PASSWORD_PLACEHOLDER.to_owned(), |(name, _)| format!("\"${name}\""));
     let head = if start == 0 { String::new() } else { shell_word(&word[..start]) };
-    let tail = if end == word.len() { String::new() } else { shown(&word[end..], "", passwords) };
+    let tail = if end == word.len() { String::new() } else { mask_passwords(&word[end..], "", passwords) };
     format!("{head}{hidden}{tail}")
 }
 
 /// Where the first password stands in an argument: `-pX`, `--password=X`, `--password X`, `DB_PASS=X`, `//user:X@`, `user:X@tcp(`.
 /// The argument may be a whole command for a shell.
-fn password(word: &str, before: &str, passwords: &Passwords<'_>) -> Option<(usize, usize)> {
+fn password_span(word: &str, before: &str, passwords: &Passwords<'_>) -> Option<(usize, usize)> {
     let is_secret =
         |name: &str| ["pass", "pwd", "secret", "token"].iter().any(|part| name.to_lowercase().contains(part));
     if before.starts_with('-') && !before.contains('=') && is_secret(before) && !word.starts_with('-') {
@@ -136,7 +136,7 @@ mod tests {
             ("-path", "", "-path"),
         ] {
             assert_eq!(
-                shown(word, before, &Passwords { variables: &variables, may_be: &|word| word == "s3" }),
+                mask_passwords(word, before, &Passwords { variables: &variables, may_be: &|word| word == "s3" }),
                 expected
             );
         }
@@ -146,7 +146,7 @@ mod tests {
     fn an_answer_goes_before_the_command_and_the_dry_run_goes() {
         let words = ["migrate", "--dry-run", "--", "tool", "--dry-run"].map(String::from);
         assert_eq!(
-            of(&words, &Passwords { variables: &[], may_be: &|_| true }),
+            command_halves(&words, &Passwords { variables: &[], may_be: &|_| true }),
             ("schema migrate".to_owned(), " -- tool --dry-run".to_owned())
         );
     }

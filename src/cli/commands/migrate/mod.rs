@@ -40,7 +40,7 @@ const NO_CLIENT: &str = "No client has connected to the endpoint: the command ma
 /// own account. The command finds the address in MYSQL_HOST, MYSQL_TCP_PORT and, where it is set, DATABASE_URL; {host}, {port}
 /// and {url} in its arguments stand for it. No other run changes the cluster meanwhile. The exit code is the command's.
 #[derive(Debug, clap::Args)]
-#[command(arg = crate::cli::terminal::output::human_only())]
+#[command(arg = crate::cli::terminal::output::human_only_format_arg())]
 #[command(after_help = "Examples:
   schema migrate -- alembic upgrade head
   schema migrate --yes -- mariadb -h{host} -P{port} app -e 'ALTER TABLE t DROP COLUMN old'
@@ -109,7 +109,12 @@ impl Args {
 
     fn terms(&self) -> Terms {
         let accepted = self.accept.iter().cloned().chain(self.consent.yes.then(|| DATA_LOSS.to_owned())).collect();
-        Terms { accepted, wanted: self.method.into(), forgets: self.forget, command_line: command_line::this }
+        Terms {
+            accepted,
+            wanted: self.method.into(),
+            forgets: self.forget,
+            command_line: command_line::own_command_halves,
+        }
     }
 
     fn asking(&self) -> Asking {
@@ -123,7 +128,7 @@ impl Args {
 
 fn ask_on_terminal(question: &Question) -> bool {
     let text = printable(&format!("\nThe tool waits with this statement: {question}\nRun it?")).into_owned();
-    Terminal::open().is_some_and(|mut terminal| terminal.yes(&text))
+    Terminal::open().is_some_and(|mut terminal| terminal.ask_yes_no(&text))
 }
 
 async fn migrate(args: Args, global: &Global) -> Result<i32, Failure> {
@@ -132,9 +137,9 @@ async fn migrate(args: Args, global: &Global) -> Result<i32, Failure> {
     // A framework sends one statement at a time, so the next one may change the table whose old version would be kept.
     settings.policy.keep_old = None;
     if !args.dry_run {
-        global.recorder.announce("migrate", &settings);
+        global.recorder.note_upcoming_run("migrate", &settings);
     }
-    let connector = args.gone.members(global.connect(&settings).await?, &settings).await?;
+    let connector = args.gone.connector_for_members(global.connect(&settings).await?, &settings).await?;
     let mut signals = Signals::listen()?;
     if args.dry_run {
         return dry_run::run(&args, &args.terms(), &connector, &settings, &mut signals).await;
@@ -188,7 +193,7 @@ async fn serve(
                 view.report_aborts();
                 report(migration.release(0, &endpoint, &mut view, &mut signals).await);
             }
-            status = ended(&mut child) => break child::exit_code(status)?,
+            status = wait_for_exit(&mut child) => break child::exit_code(status)?,
             () = signals.next(), if child.is_none() => break 0,
         }
     };
@@ -229,7 +234,7 @@ async fn start(
         async { if args.command.is_empty() { None } else { Baseline::read(connector, settings, &node).await } };
     let (unreplicated, baseline) = tokio::join!(unreplicated_names(connector, &node, None), baseline);
     let endpoint = open_endpoint(args, node, settings, None).await?;
-    endpoint.beware_of(unreplicated?);
+    endpoint.add_unreplicated_tables(unreplicated?);
     migration.recall(&endpoint).await?;
     let child = start_command(args, &endpoint)?;
     Ok((endpoint, baseline, child))
@@ -251,7 +256,7 @@ fn start_command(args: &Args, endpoint: &Endpoint) -> Result<Option<Child>, Fail
     let Some((name, arguments)) = args.command.split_first() else { return Ok(None) };
     let place = EndpointAddress::of(endpoint.address, std::env::var("DATABASE_URL").ok());
     let mut command = Command::new(name);
-    command.args(arguments.iter().map(|argument| place.fill(argument)));
+    command.args(arguments.iter().map(|argument| place.fill_placeholders(argument)));
     command.env("MYSQL_HOST", &place.host).env("MYSQL_TCP_PORT", &place.port);
     if std::env::var_os("DATABASE_URL").is_some() {
         command.env("DATABASE_URL", &place.url);
@@ -263,7 +268,7 @@ fn start_command(args: &Args, endpoint: &Endpoint) -> Result<Option<Child>, Fail
     Ok(Some(child))
 }
 
-async fn ended(child: &mut Option<Child>) -> std::io::Result<std::process::ExitStatus> {
+async fn wait_for_exit(child: &mut Option<Child>) -> std::io::Result<std::process::ExitStatus> {
     match child {
         Some(child) => child.wait().await,
         None => std::future::pending().await,
@@ -273,7 +278,7 @@ async fn ended(child: &mut Option<Child>) -> std::io::Result<std::process::ExitS
 /// Passes signals on, also while a schema change runs.
 fn pass_signals(child: &Child) -> Result<(), Failure> {
     let Some(id) = child.id() else { return Ok(()) };
-    for signal in child::SIGNALS {
+    for signal in child::FORWARDED_SIGNALS {
         let mut stream = child::listen(signal)?;
         tokio::spawn(async move {
             while stream.recv().await.is_some() {

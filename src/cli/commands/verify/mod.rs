@@ -12,7 +12,7 @@ use crate::cli::{Global, block_on};
 use crate::cluster::facts::glance_all;
 use crate::cluster::{Agreement, Connector, agreement};
 use crate::config::ConnectionArgs;
-use crate::engine::scratch::database::clean;
+use crate::engine::scratch::database::drop_orphaned_databases;
 use crate::engine::{leftovers, now, open_run};
 use crate::failure::{ExitCode, Failure};
 use crate::plan::facts::{NodeObservation, TableName, seen_nodes};
@@ -73,7 +73,7 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
     let scopes = scopes(&args)?;
     if let Some(file) = &args.metrics {
         check_name(file)?;
-        output::check_place(file)?;
+        output::check_writable(file)?;
     }
     let began = now();
     let ended = block_on(verify(&args, &scopes, global));
@@ -87,7 +87,7 @@ pub(crate) fn run(args: Args, global: &Global) -> Result<ExitCode, Failure> {
 }
 
 async fn verify(args: &Args, scopes: &[Scope], global: &Global) -> Result<(ExitCode, Option<RowComparison>), Failure> {
-    let earlier = args.rows.earlier()?;
+    let earlier = args.rows.read_checkpoint()?;
     let settings = global.settings(&args.connection)?;
     let connector = Connector::open(&settings).await?;
     let (definitions, run, nodes, leftovers, ()) = tokio::join!(
@@ -95,10 +95,10 @@ async fn verify(args: &Args, scopes: &[Scope], global: &Global) -> Result<(ExitC
         open_run(&connector, &settings),
         glance_all(&connector),
         leftovers(&connector, &settings),
-        clean(&connector)
+        drop_orphaned_databases(&connector)
     );
     let Definitions { mut comparison, mut missing, tables } = definitions?;
-    missing.extend(unnamed(&nodes));
+    missing.extend(unconfigured_members(&nodes));
     let rows = match args.rows.rows {
         true => Some(args.rows.compare(&connector, tables, earlier, global).await?),
         false => None,
@@ -117,7 +117,7 @@ async fn verify(args: &Args, scopes: &[Scope], global: &Global) -> Result<(ExitC
         ExitCode::Unobservable
     };
     let run = run.map_err(|error| error.to_string());
-    if matches!(&run, Ok(Some(run)) if run.parts_nodes()) {
+    if matches!(&run, Ok(Some(run)) if run.lets_nodes_differ()) {
         // It would take back what the run has done so far.
         comparison.differences.iter_mut().for_each(|difference| difference.repair.clear());
     }
@@ -129,7 +129,7 @@ async fn verify(args: &Args, scopes: &[Scope], global: &Global) -> Result<(ExitC
             indexes.iter().for_each(|check| report::verify_indexes::add_to_json(&mut answer, check));
             output::print_json(&answer)?;
         }
-        Format::Human if global.quiet && code == ExitCode::Done && !is_left(&run) && leftovers.is_empty() => {}
+        Format::Human if global.quiet && code == ExitCode::Done && !is_run_abandoned(&run) && leftovers.is_empty() => {}
         Format::Human => {
             let mut page = report::verify::human(&comparison, &missing, &run, &leftovers, style);
             page.extend(rows.iter().map(|rows| report::verify_rows::human(rows, global.verbose > 0, style)));
@@ -154,7 +154,7 @@ async fn definitions(connector: &Connector, scopes: &[Scope]) -> Result<Definiti
     for scope in scopes {
         let Agreement { snapshots, mut missing, comparison } = agreement(connector, scope).await;
         if missing.is_empty() {
-            exists(scope, &snapshots)?;
+            check_scope_exists(scope, &snapshots)?;
         } else if snapshots.is_empty() && missing.iter().all(|(_, error)| error.is_denied()) {
             // The same login is refused everywhere: once is enough.
             return Err(missing.swap_remove(0).1.into());
@@ -177,7 +177,7 @@ async fn definitions(connector: &Connector, scopes: &[Scope]) -> Result<Definiti
 }
 
 /// Members of the cluster that the configuration does not name: they were not compared.
-fn unnamed(nodes: &[NodeObservation]) -> Option<(String, String)> {
+fn unconfigured_members(nodes: &[NodeObservation]) -> Option<(String, String)> {
     let members = seen_nodes(nodes).map(|(_, facts)| facts.data_nodes()).max()?;
     let more = members.checked_sub(nodes.len() as u64).filter(|more| *more > 0)?;
     let why = format!("The cluster has {members} nodes, and the configuration names {}. Name every node.", nodes.len());
@@ -185,7 +185,7 @@ fn unnamed(nodes: &[NodeObservation]) -> Option<(String, String)> {
 }
 
 /// Whether a run is open with no process working on it. This is reported even in quiet mode.
-fn is_left(run: &Result<Option<OpenRun>, String>) -> bool {
+fn is_run_abandoned(run: &Result<Option<OpenRun>, String>) -> bool {
     matches!(run, Ok(Some(run)) if run.life != Life::Alive)
 }
 
@@ -233,7 +233,7 @@ fn database_and_table(name: &str) -> Option<(String, Option<String>)> {
 }
 
 /// A name that no node knows is a slip of the pen, and "no difference" would be the wrong answer to it.
-fn exists(scope: &Scope, snapshots: &[(String, SchemaSnapshot)]) -> Result<(), Failure> {
+fn check_scope_exists(scope: &Scope, snapshots: &[(String, SchemaSnapshot)]) -> Result<(), Failure> {
     let objects = || snapshots.iter().flat_map(|(_, snapshot)| snapshot.objects.keys());
     let relation = |kind| matches!(kind, ObjectKind::Table | ObjectKind::View | ObjectKind::Sequence);
     for table in &scope.tables {

@@ -14,8 +14,8 @@ use crate::sql::TableName;
 use crate::verify::indexes::IndexCheck;
 use crate::verify::rows::RowComparison;
 
-const REPORTED: Duration = Duration::from_secs(5);
-const SAVED: Duration = Duration::from_secs(1);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
+const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Debug, clap::Args)]
 #[command(next_help_heading = "Rows")]
@@ -42,9 +42,9 @@ impl RowArgs {
     ///
     /// # Errors
     /// When the file is something else, or cannot be written (exit 2).
-    pub(super) fn earlier(&self) -> Result<RowComparison, Failure> {
+    pub(super) fn read_checkpoint(&self) -> Result<RowComparison, Failure> {
         let Some(file) = &self.checkpoint else { return Ok(RowComparison::default()) };
-        output::check_place(file)?;
+        output::check_writable(file)?;
         let wrong = |why: String| Failure::usage(format!("--checkpoint {}: {why}", file.display()));
         match std::fs::read(file) {
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(RowComparison::default()),
@@ -77,11 +77,11 @@ impl RowArgs {
         }
         let (mut reported, mut saved) = (Instant::now(), Instant::now());
         let mut on_progress = |comparison: &RowComparison| {
-            if reported.elapsed() >= REPORTED {
+            if reported.elapsed() >= PROGRESS_INTERVAL {
                 note(&progress(comparison));
                 reported = Instant::now();
             }
-            if let Some(file) = self.checkpoint.as_ref().filter(|_| saved.elapsed() >= SAVED) {
+            if let Some(file) = self.checkpoint.as_ref().filter(|_| saved.elapsed() >= CHECKPOINT_INTERVAL) {
                 save(file, comparison);
                 saved = Instant::now();
             }

@@ -29,7 +29,7 @@ const METADATA_OPTIONS: &[&str] = &[
     "sequence",
 ];
 
-pub(super) fn statement(known: &mut Known, operations: &[&Operation], before: Option<&Table>) {
+pub(super) fn gather_clause_facts(known: &mut Known, operations: &[&Operation], before: Option<&Table>) {
     // The key whose name decides: dropping it, even to add it again, redistributes the rows. Source:
     // prep_alter_part_table() in sql/sql_partition.cc; measured.
     let placing = before
@@ -71,7 +71,7 @@ pub(super) fn statement(known: &mut Known, operations: &[&Operation], before: Op
             Operation::DropKey { name, .. } | Operation::DropConstraint { name, .. } => {
                 known.insert_if(drops_placing(&name.value), Fact::ChangesPartitioning);
             }
-            Operation::Option(option) => table_option(known, &option.name, &option.value, before),
+            Operation::Option(option) => gather_option_facts(known, &option.name, &option.value, before),
             _ => {}
         }
     }
@@ -89,7 +89,7 @@ pub(super) fn places_by_primary_key(method: &PartitionMethod) -> bool {
     method.expression().is_some() || matches!(method, PartitionMethod::SystemTime(_)) || method.is_by_primary_key()
 }
 
-fn table_option(known: &mut Known, name: &str, value: &str, before: Option<&Table>) {
+fn gather_option_facts(known: &mut Known, name: &str, value: &str, before: Option<&Table>) {
     known.insert(Fact::NamesOption);
     let other = |name: &str| before.and_then(|table| table.options.others.get(name)).map(String::as_str);
     let on = |value: Option<&str>| {

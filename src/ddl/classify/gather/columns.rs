@@ -2,7 +2,7 @@
 
 use super::derive::{does_something, only_renames_or_switches};
 use super::keys::clustered_key;
-use super::{Change, places_by_value, plain_text, redefines, seen_from};
+use super::{Change, is_in_partition_expression, plain_text, redefines, user_columns_from};
 use crate::ddl::ast::{BaseType, GeneratedKind, Ident, Operation};
 use crate::ddl::classify::type_change::{self, TypeChange};
 use crate::ddl::knowledge::{Fact, Known};
@@ -10,15 +10,15 @@ use crate::ddl::model::{Column, ColumnDefault, ColumnId, Generated, Key, Table};
 use crate::ddl::profile::ServerProfile;
 use crate::sql::Function;
 
-pub(super) fn columns(known: &mut Known, change: &Change<'_>) {
+pub(super) fn gather_column_facts(known: &mut Known, change: &Change<'_>) {
     let (before, after) = (change.before, change.after);
     let versioning_changes = before.versioning.is_some() != after.versioning.is_some();
     let acts = does_something(change) && !only_renames_or_switches(change);
     // Of plain columns at the beginning that the statement leaves alone there is nothing to say, and they may be a thousand.
-    let shared = before.columns.iter().take(before.columns.shared_with(&after.columns));
+    let shared = before.columns.iter().take(before.columns.shared_prefix_len(&after.columns));
     let same =
         shared.take_while(|old| old.generated.is_none() && !old.maybe_nullable && !old.data_type.old_format).count();
-    let rest = |table| seen_from(table, same);
+    let rest = |table| user_columns_from(table, same);
     let stored_after: Vec<ColumnId> = rest(after).filter(|(_, new)| !new.is_virtual()).map(|(_, new)| new.id).collect();
     let mut stored_before = 0;
     for (old_place, old) in rest(before) {
@@ -31,7 +31,7 @@ pub(super) fn columns(known: &mut Known, change: &Change<'_>) {
         if versioning_changes && (old.row_start || old.row_end || new.row_start || new.row_end) {
             continue;
         }
-        column(known, change, old, new);
+        gather_column_change(known, change, old, new);
         // Whatever else the statement is about. Source: Column_definition_implicit_upgrade() in sql/sql_table.cc; measured.
         known.insert_if(old.data_type.old_format && acts, Fact::ChangesStoredType);
         if old.is_virtual() {
@@ -62,21 +62,21 @@ pub(super) fn columns(known: &mut Known, change: &Change<'_>) {
             None => {
                 added_stored = true;
                 known.insert(Fact::AddsStoredColumn);
-                added_default(known, change.profile, new);
+                gather_added_default(known, change.profile, new);
             }
         }
     }
     known.insert_if(!virtual_order.is_sorted(), Fact::ReordersVirtualColumns);
 }
 
-fn added_default(known: &mut Known, profile: &ServerProfile, column: &Column) {
+fn gather_added_default(known: &mut Known, profile: &ServerProfile, column: &Column) {
     known.insert_if(column.auto_increment, Fact::AddsAutoIncrement);
     if let ColumnDefault::Expression { columns, functions, user_variables, volatile, .. } = &column.default {
         // What the session or the time gives may not fit. A strict mode refuses it then, others copy (measured).
-        if *volatile && !profile.is_strict() && !takes_any(&column.data_type.base) {
+        if *volatile && !profile.is_strict() && !fits_any_time_or_number(&column.data_type.base) {
             known.allow(Fact::AddsWithRowDefault);
         }
-        let differs = functions.iter().any(|function| !Function::OneValue.has(function));
+        let differs = functions.iter().any(|function| !Function::OneValue.applies_to(function));
         known.insert_if(!columns.is_empty() || *user_variables || differs, Fact::AddsWithRowDefault);
         let of_sequence = |function: &String| matches!(function.as_str(), "nextval" | "lastval" | "setval");
         known.insert_if(functions.iter().any(of_sequence), Fact::DefaultsToSequence);
@@ -89,16 +89,16 @@ fn added_default(known: &mut Known, profile: &ServerProfile, column: &Column) {
 }
 
 /// Whether no time or number is too long for the type.
-fn takes_any(base: &BaseType) -> bool {
+fn fits_any_time_or_number(base: &BaseType) -> bool {
     use BaseType::{Date, DateTime, Double, Float, Time, Timestamp, Year};
     matches!(base, Date | DateTime | Time | Timestamp | Year | Float | Double) || base.is_text_or_blob()
 }
 
-fn column(known: &mut Known, change: &Change<'_>, old: &Column, new: &Column) {
+fn gather_column_change(known: &mut Known, change: &Change<'_>, old: &Column, new: &Column) {
     let (before, after) = (change.before, change.after);
     let redundant = before.row_format(&change.profile.settings).eq_ignore_ascii_case("REDUNDANT");
     // Other values of a generated column are more than a definition where they are kept, or rows are found by them.
-    let kept = |by: &Generated| is_kept(before, old, by);
+    let kept = |by: &Generated| is_materialized(before, old, by);
     match (&old.generated, &new.generated) {
         (None, None) => {}
         (Some(a), Some(b)) if a.kind == b.kind => {
@@ -123,7 +123,7 @@ fn column(known: &mut Known, change: &Change<'_>, old: &Column, new: &Column) {
         TypeChange::InEngine | TypeChange::Stored => known.insert(Fact::ChangesStoredType),
     }
     let doubtful = old.maybe_nullable && new.nullable;
-    if doubtful && !change.refuses_more() {
+    if doubtful && !change.demands_instant_or_nocopy() {
         for fact in [Fact::DropsNotNull, Fact::DropsNotNullOfKey, Fact::DropsNotNullOfClustered, Fact::NeedsRebuild] {
             known.allow(fact);
         }
@@ -140,7 +140,7 @@ fn column(known: &mut Known, change: &Change<'_>, old: &Column, new: &Column) {
         }
     }
     // Where NOT NULL was not written, the column may be nullable all the same, and NOT NULL may be new to it.
-    if old.maybe_nullable && !new.maybe_nullable && !new.nullable && !change.refuses_more() {
+    if old.maybe_nullable && !new.maybe_nullable && !new.nullable && !change.demands_instant_or_nocopy() {
         known.allow(Fact::AddsNotNull);
         known.allow(Fact::NeedsRebuild);
     }
@@ -170,16 +170,16 @@ fn column(known: &mut Known, change: &Change<'_>, old: &Column, new: &Column) {
 }
 
 /// Whether the values of a generated column are kept, or rows are found by them.
-fn is_kept(table: &Table, column: &Column, by: &Generated) -> bool {
+fn is_materialized(table: &Table, column: &Column, by: &Generated) -> bool {
     by.kind == GeneratedKind::Stored
         || table.keys.iter().any(|key| key.has_column(column.id))
-        || places_by_value(table, column.id)
+        || is_in_partition_expression(table, column.id)
 }
 
 /// Whether values of the column are kept that were computed from another one's default.
 fn reads_default(table: &Table, column: &Column) -> bool {
     let calls = |by: &Generated| by.functions.iter().any(|function| function == "default");
-    column.generated.as_ref().is_some_and(|by| calls(by) && is_kept(table, column, by))
+    column.generated.as_ref().is_some_and(|by| calls(by) && is_materialized(table, column, by))
 }
 
 /// The same for any column of the table.
@@ -223,7 +223,7 @@ fn was_json(table: &Table, column: &Column) -> bool {
 
 /// Whether it still does after the statement. What MODIFY and CHANGE define is JSON only where it is called so.
 fn stays_json(change: &Change<'_>, old: &Column) -> bool {
-    let mut redefined = change.operations.iter().filter_map(|operation| operation.redefined());
+    let mut redefined = change.operations.iter().filter_map(|operation| operation.redefined_column());
     match redefined.rfind(|(name, _)| name.value.eq_ignore_ascii_case(&old.name)) {
         Some((_, definition)) => definition.data_type.name == BaseType::Json,
         None => was_json(change.before, old),

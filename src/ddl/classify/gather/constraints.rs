@@ -5,7 +5,7 @@ use crate::ddl::ast::{GeneratedKind, Operation};
 use crate::ddl::knowledge::{Fact, Known};
 use crate::ddl::model::{Column, ColumnId, ForeignKey, Table};
 
-pub(super) fn constraints(known: &mut Known, change: &Change<'_>) {
+pub(super) fn gather_constraint_facts(known: &mut Known, change: &Change<'_>) {
     let (before, after) = (change.before, change.after);
     let foreign = |a: &Table, b: &Table| {
         a.foreign_keys.iter().any(|key| !b.foreign_keys.iter().any(|other| own_name(b, other) == own_name(a, key)))

@@ -8,7 +8,7 @@ use crate::ddl::knowledge::{Fact, Known};
 use crate::ddl::model::{Column, ColumnId, Key, KeyPart, Table};
 
 /// Whether a key on the whole column would be too long, so that the server makes it one on a beginning.
-fn over_limit(change: &Change<'_>, column: &Column) -> bool {
+fn exceeds_key_length_limit(change: &Change<'_>, column: &Column) -> bool {
     let format = change.before.row_format(&change.profile.settings);
     let limit =
         if format.eq_ignore_ascii_case("COMPACT") || format.eq_ignore_ascii_case("REDUNDANT") { 767 } else { 3072 };
@@ -51,7 +51,7 @@ fn likeness(change: &Change<'_>, old: &Key, new: &Key) -> Likeness {
     }
     let mut longer = false;
     for (a, b) in old.parts.iter().zip(&new.parts) {
-        match same_part(change, a, b) {
+        match part_likeness(change, a, b) {
             Likeness::Same => {}
             Likeness::Longer => longer = true,
             Likeness::Comment | Likeness::Other => return Likeness::Other,
@@ -65,13 +65,13 @@ fn likeness(change: &Change<'_>, old: &Key, new: &Key) -> Likeness {
     }
 }
 
-fn same_part(change: &Change<'_>, a: &KeyPart, b: &KeyPart) -> Likeness {
+fn part_likeness(change: &Change<'_>, a: &KeyPart, b: &KeyPart) -> Likeness {
     let (Some(x), Some(y)) = (change.before.column_by_id(a.column), change.after.column_by_id(b.column)) else {
         return Likeness::Other;
     };
     let same_bytes = x.data_type.collation == y.data_type.collation
         || type_change::same_specific_collation(x.data_type.collation.as_deref(), y.data_type.collation.as_deref());
-    let same_limit = a.prefix.is_some() || over_limit(change, x) == over_limit(change, y);
+    let same_limit = a.prefix.is_some() || exceeds_key_length_limit(change, x) == exceeds_key_length_limit(change, y);
     if a.column != b.column || a.descending != b.descending || !same_bytes || !same_limit {
         return Likeness::Other;
     }
@@ -81,7 +81,7 @@ fn same_part(change: &Change<'_>, a: &KeyPart, b: &KeyPart) -> Likeness {
         return Likeness::Other;
     }
     // A beginning as long as the whole column was is the same to the server.
-    match (held(x, a), held(y, b)) {
+    match (indexed_length(x, a), indexed_length(y, b)) {
         (old, new) if old == new => Likeness::Same,
         (Some(old), Some(new)) if old < new && a.prefix.is_none() && b.prefix.is_none() => Likeness::Longer,
         _ => Likeness::Other,
@@ -89,7 +89,7 @@ fn same_part(change: &Change<'_>, a: &KeyPart, b: &KeyPart) -> Likeness {
 }
 
 /// How many characters, or bytes, of a column a key holds; `None` where the type has no length.
-fn held(column: &Column, part: &KeyPart) -> Option<u64> {
+fn indexed_length(column: &Column, part: &KeyPart) -> Option<u64> {
     part.prefix.or(column.data_type.length.filter(|_| column.data_type.base.is_sized_string()))
 }
 
@@ -108,19 +108,21 @@ pub(super) fn clustered_key(table: &Table) -> Option<&Key> {
 
 /// Whether a key is dropped and added again although a foreign key leans on it. The server may have made the old one
 /// itself, which its text does not show, and then it does not see that they are the same.
-fn anew_for_foreign_key(change: &Change<'_>, old: &Key, new: &Key) -> bool {
+fn is_readded_under_foreign_key(change: &Change<'_>, old: &Key, new: &Key) -> bool {
     let first = old.parts.first().map(|part| part.column);
     old.id != new.id && change.before.foreign_keys.iter().any(|key| key.columns.first().copied() == first)
 }
 
-pub(super) fn keys(known: &mut Known, change: &Change<'_>) {
+pub(super) fn gather_key_facts(known: &mut Known, change: &Change<'_>) {
     let (before, after) = (change.before, change.after);
     let mut added: Vec<&Key> = Vec::new();
     let mut dropped: Vec<&Key> = before.keys.iter().filter(|key| after.key(&key.name).is_none()).collect();
     for new in &after.keys {
         match before.key(&new.name) {
             None => added.push(new),
-            Some(old) if likeness(change, old, new) != Likeness::Other && !anew_for_foreign_key(change, old, new) => {
+            Some(old)
+                if likeness(change, old, new) != Likeness::Other && !is_readded_under_foreign_key(change, old, new) =>
+            {
                 // Other engines see that it is the same only sometimes; the order of the keys plays a part.
                 let written_anew = !before.is_innodb() && old.id != new.id;
                 known.insert_if(written_anew, Fact::DropsKey);
@@ -162,7 +164,7 @@ pub(super) fn keys(known: &mut Known, change: &Change<'_>) {
         let is_same = |old: &Key| {
             !matches!(new.kind, KeyType::Primary | KeyType::Fulltext)
                 && likeness(change, old, new) == Likeness::Same
-                && !anew_for_foreign_key(change, old, new)
+                && !is_readded_under_foreign_key(change, old, new)
         };
         let Some(place) = dropped.iter().position(|old| takes_over(old, new) || is_same(old)) else { return true };
         let old = dropped.remove(place);
@@ -225,7 +227,7 @@ pub(super) fn keys(known: &mut Known, change: &Change<'_>) {
             KeyType::Unique if Some(new.id) == clustered_after && (clustered_before.is_none() || clustered_gone) => {
                 known.insert(Fact::AddsClusteredKey);
             }
-            KeyType::Unique if clustered_before.is_none() && whole_tiny_blobs(after, new) => {
+            KeyType::Unique if clustered_before.is_none() && is_unique_on_whole_tiny_blobs(after, new) => {
                 known.insert(Fact::AddsClusteredKey)
             }
             KeyType::Unique => known.insert(Fact::AddsUniqueKey),
@@ -251,7 +253,7 @@ pub(super) fn keys(known: &mut Known, change: &Change<'_>) {
 }
 
 /// A unique key over TINYBLOB or TINYTEXT that its prefixes cover, without NULLs: it can stand for a primary key.
-fn whole_tiny_blobs(table: &Table, key: &Key) -> bool {
+fn is_unique_on_whole_tiny_blobs(table: &Table, key: &Key) -> bool {
     use BaseType::{TinyBlob, TinyText};
     key.parts.iter().all(|part| {
         table.column_by_id(part.column).is_some_and(|column| {

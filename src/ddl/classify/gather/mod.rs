@@ -27,7 +27,7 @@ pub(super) struct Change<'a> {
 
 impl Change<'_> {
     /// Whether the statement demands so little that the server refuses rather than does more.
-    fn refuses_more(&self) -> bool {
+    fn demands_instant_or_nocopy(&self) -> bool {
         self.operations.iter().any(
             |operation| matches!(operation, Operation::Algorithm(word) if matches!(word.as_str(), "INSTANT" | "NOCOPY")),
         )
@@ -37,13 +37,13 @@ impl Change<'_> {
 /// Facts for certain, from both tables.
 pub(super) fn gather(change: &Change<'_>) -> Known {
     let mut known = Known::default();
-    clauses::statement(&mut known, change.operations, Some(change.before));
+    clauses::gather_clause_facts(&mut known, change.operations, Some(change.before));
     known.insert_if(change.ignore, Fact::Ignores);
-    profile(&mut known, change.profile);
-    state::state(&mut known, change);
-    columns::columns(&mut known, change);
-    keys::keys(&mut known, change);
-    constraints::constraints(&mut known, change);
+    gather_profile_facts(&mut known, change.profile);
+    state::gather_table_state_facts(&mut known, change);
+    columns::gather_column_facts(&mut known, change);
+    keys::gather_key_facts(&mut known, change);
+    constraints::gather_constraint_facts(&mut known, change);
     // CREATE OR REPLACE of what is there, or IF [NOT] EXISTS of what need not be done, leaves nothing to do.
     known.insert_if(derive::does_something(change), Fact::DoesSomething);
     known.insert_if(derive::only_renames_or_switches(change), Fact::OnlyRenameOrKeys);
@@ -54,12 +54,12 @@ pub(super) fn gather(change: &Change<'_>) -> Known {
 /// Facts of the statement's text; without a table, all that cannot be excluded is possible.
 pub(super) fn gather_unknown(operations: &[&Operation], server: &ServerProfile, ignore: bool) -> Known {
     let mut known = Known::everything_possible();
-    clauses::statement(&mut known, operations, None);
+    clauses::gather_clause_facts(&mut known, operations, None);
     known.insert_if(ignore, Fact::Ignores);
-    profile(&mut known, server);
+    gather_profile_facts(&mut known, server);
     if known.holds(Fact::OnlyRenameOrKeys) {
         // Whatever the table is, this is metadata.
-        known.trust();
+        known.rule_out_the_rest();
         return known;
     }
     known.exclude(Fact::OnlyRenameOrKeys);
@@ -74,19 +74,19 @@ pub(super) fn gather_unknown(operations: &[&Operation], server: &ServerProfile, 
     known
 }
 
-fn profile(known: &mut Known, profile: &ServerProfile) {
+fn gather_profile_facts(known: &mut Known, profile: &ServerProfile) {
     known.insert_if(profile.foreign_key_checks, Fact::ForeignKeyChecks);
     known.insert_if(profile.instant_columns == InstantColumns::Never, Fact::InstantNever);
     known.insert_if(profile.instant_columns == InstantColumns::AddLast, Fact::InstantAddLast);
 }
 
-fn on_virtual(table: &Table, key: &Key) -> bool {
+fn has_virtual_part(table: &Table, key: &Key) -> bool {
     key.parts.iter().any(|part| table.column_by_id(part.column).is_some_and(Column::is_virtual))
 }
 
 /// Whether an expression of the partitioning reads the column. KEY and COLUMNS name columns, and the server does not look
 /// there for what a generated column's new expression would move (measured).
-fn places_by_value(table: &Table, column: ColumnId) -> bool {
+fn is_in_partition_expression(table: &Table, column: ColumnId) -> bool {
     table.partitioning.as_ref().is_some_and(|by| {
         let by_expression = by.method.expression().is_some();
         let below_by_expression =
@@ -96,11 +96,11 @@ fn places_by_value(table: &Table, column: ColumnId) -> bool {
     })
 }
 
-fn seen(table: &Table) -> impl Iterator<Item = (usize, &Column)> {
-    seen_from(table, 0)
+fn user_columns(table: &Table) -> impl Iterator<Item = (usize, &Column)> {
+    user_columns_from(table, 0)
 }
 
-fn seen_from(table: &Table, first: usize) -> impl Iterator<Item = (usize, &Column)> {
+fn user_columns_from(table: &Table, first: usize) -> impl Iterator<Item = (usize, &Column)> {
     let columns = (first..table.columns.len()).map(|at| (at, &table.columns[at]));
     columns.filter(|(_, column)| column.visibility != Visibility::System)
 }
@@ -109,6 +109,6 @@ fn seen_from(table: &Table, first: usize) -> impl Iterator<Item = (usize, &Colum
 fn redefines(operations: &[&Operation], column: &str) -> bool {
     operations
         .iter()
-        .filter_map(|operation| operation.redefined())
+        .filter_map(|operation| operation.redefined_column())
         .any(|(old, _)| old.value.eq_ignore_ascii_case(column))
 }

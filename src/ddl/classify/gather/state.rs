@@ -1,15 +1,15 @@
 //! What the table is like, before and after.
 
-use super::{Change, on_virtual, places_by_value, seen};
+use super::{Change, has_virtual_part, is_in_partition_expression, user_columns};
 use crate::ddl::ast::{BaseType, GeneratedKind, KeyType};
 use crate::ddl::knowledge::{Fact, Known};
 use crate::ddl::model::{Column, ForeignKey, HiddenDocId, Table};
 
 /// Engines that change definitions in place, where that is all there is to change; others copy for everything. Source:
 /// `check_if_incompatible_data` of each engine; measured.
-const IN_PLACE: &[&str] = &["InnoDB", "MyISAM", "Aria", "MEMORY", "HEAP", "CSV", "MERGE", "MRG_MyISAM"];
+const IN_PLACE_ENGINES: &[&str] = &["InnoDB", "MyISAM", "Aria", "MEMORY", "HEAP", "CSV", "MERGE", "MRG_MyISAM"];
 
-pub(super) fn state(known: &mut Known, change: &Change<'_>) {
+pub(super) fn gather_table_state_facts(known: &mut Known, change: &Change<'_>) {
     let (before, after) = (change.before, change.after);
     let engine = |name: &str| before.options.engine.eq_ignore_ascii_case(name);
     if engine("MRG_MyISAM") || engine("MERGE") {
@@ -19,17 +19,20 @@ pub(super) fn state(known: &mut Known, change: &Change<'_>) {
     }
     known.insert_if(!before.is_innodb() && before.versioning.is_some(), Fact::VersionedElsewhere);
     known.insert_if(engine("Aria") && before.partitioning.is_some(), Fact::PartitionedAria);
-    known.insert_if(!IN_PLACE.iter().any(|name| engine(name)), Fact::EngineCopies);
+    known.insert_if(!IN_PLACE_ENGINES.iter().any(|name| engine(name)), Fact::EngineCopies);
     // A ROW_FORMAT=FIXED that cannot be had is printed as PAGE; such a table is copied whatever changes (measured).
     let blobs = || before.columns.iter().any(|column| column.data_type.base.is_text_or_blob());
     if engine("Aria") && blobs() && before.options.row_format.as_deref() == Some("PAGE") {
         known.allow(Fact::EngineCopies);
     }
-    let computed =
-        seen(before).any(|(_, column)| column.generated.as_ref().is_some_and(|by| by.kind == GeneratedKind::Stored));
+    let computed = user_columns(before)
+        .any(|(_, column)| column.generated.as_ref().is_some_and(|by| by.kind == GeneratedKind::Stored));
     let placed = before.partitioning.is_some()
-        && seen(before).any(|(_, column)| column.is_virtual() && places_by_value(before, column.id));
-    known.insert_if(computed || placed || before.keys.iter().any(|key| on_virtual(before, key)), Fact::ComputedColumns);
+        && user_columns(before).any(|(_, column)| column.is_virtual() && is_in_partition_expression(before, column.id));
+    known.insert_if(
+        computed || placed || before.keys.iter().any(|key| has_virtual_part(before, key)),
+        Fact::ComputedColumns,
+    );
     let format = before.row_format(&change.profile.settings);
     known.insert_if(format.eq_ignore_ascii_case("REDUNDANT"), Fact::Redundant);
     known.insert_if(format.eq_ignore_ascii_case("COMPRESSED"), Fact::Compressed);
@@ -46,7 +49,11 @@ pub(super) fn state(known: &mut Known, change: &Change<'_>) {
     known.insert_if(fulltext_before == 0 && !kept && !had_doc_id && doc_id.is_none(), Fact::NoFtsDocId);
     known.insert_if(doc_id.is_some_and(|column| !holds_doc_ids(column)), Fact::UnfitFtsDocId);
     let had_fulltext = || before.columns.iter().any(|column| column.data_type.base.has_charset());
-    if no_doc_id && before.hidden_doc_id == HiddenDocId::Unknown && had_fulltext() && !change.refuses_more() {
+    if no_doc_id
+        && before.hidden_doc_id == HiddenDocId::Unknown
+        && had_fulltext()
+        && !change.demands_instant_or_nocopy()
+    {
         known.allow(Fact::HiddenFtsDocId);
     }
     let statistics = before.database.as_deref().is_some_and(|name| name.eq_ignore_ascii_case("mysql"))
@@ -58,8 +65,8 @@ pub(super) fn state(known: &mut Known, change: &Change<'_>) {
     known.insert_if(before.temporary, Fact::Temporary);
     known.insert_if(count(after, KeyType::Spatial) > 0, Fact::SpatialAfter);
     known.insert_if(count(before, KeyType::Vector) + count(after, KeyType::Vector) > 0, Fact::Vector);
-    known.insert_if(before.keys.iter().any(|key| on_virtual(before, key)), Fact::IndexedVirtual);
-    known.insert_if(after.keys.iter().any(|key| on_virtual(after, key)), Fact::IndexedVirtualAfter);
+    known.insert_if(before.keys.iter().any(|key| has_virtual_part(before, key)), Fact::IndexedVirtual);
+    known.insert_if(after.keys.iter().any(|key| has_virtual_part(after, key)), Fact::IndexedVirtualAfter);
     known.insert_if(after.keys.iter().any(|key| key.long_hash), Fact::HashKeyAfter);
     known.insert_if(before.keys.iter().any(|key| key.long_hash), Fact::HashKey);
     let overlaps = |table: &Table| table.keys.iter().any(|key| key.without_overlaps.is_some());

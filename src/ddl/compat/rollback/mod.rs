@@ -25,7 +25,7 @@ pub struct Rollback {
     pub copies: bool,
 }
 
-const NEEDLESS: &str = "It leaves nothing to undo in the definition.";
+const NOTHING_TO_UNDO_TEXT: &str = "It leaves nothing to undo in the definition.";
 
 impl Rollback {
     /// For the CREATE of a table that was not there before.
@@ -33,12 +33,12 @@ impl Rollback {
         let (database, name) = (table.database_or(database), &table.name.value);
         let destroys = vec![Loss::of(Lost::Table { replaced: false }, database, name)];
         let sql = format!("DROP TABLE {}", qualified(database, name));
-        Self { destroys, ..with(sql, "The table goes with whatever was written to it.") }
+        Self { destroys, ..rollback_with_sql(sql, "The table goes with whatever was written to it.") }
     }
 
     /// Whether the statement has left the definition as it was, as a rebuild does.
     pub(crate) fn is_needless(&self) -> bool {
-        self.text == NEEDLESS
+        self.text == NOTHING_TO_UNDO_TEXT
     }
 
     /// The DDL as it may be sent to all nodes at once. No policy has weighed what it costs, so the server is to refuse it where it
@@ -68,11 +68,11 @@ impl Rollback {
     }
 }
 
-fn none(text: &str) -> Rollback {
+fn no_rollback(text: &str) -> Rollback {
     Rollback { sql: None, text: text.to_owned(), destroys: Vec::new(), copies: false }
 }
 
-fn with(sql: String, text: &str) -> Rollback {
+fn rollback_with_sql(sql: String, text: &str) -> Rollback {
     Rollback { sql: Some(sql), text: text.to_owned(), destroys: Vec::new(), copies: false }
 }
 
@@ -83,7 +83,7 @@ pub fn rollback(statement: &Statement, text: &str, applied: &Applied, database: 
         // The server refuses it.
         _ if !applied.problems.is_empty() => None,
         Body::AlterTable(alter) => {
-            let mut back = altered(applied, &alter.operations().collect::<Vec<_>>());
+            let mut back = rollback_of_alter(applied, &alter.operations().collect::<Vec<_>>());
             // What the statement needed, such as leave to alter a table with history, its inverse needs as well.
             let settings = match text.get(..statement.span.start as usize) {
                 Some(settings) if !statement.set_statement.is_empty() => settings.trim_end(),
@@ -95,35 +95,40 @@ pub fn rollback(statement: &Statement, text: &str, applied: &Applied, database: 
             }
             Some(back)
         }
-        Body::CreateIndex(_) | Body::DropIndex(_) => Some(altered(applied, &[])),
+        Body::CreateIndex(_) | Body::DropIndex(_) => Some(rollback_of_alter(applied, &[])),
         Body::CreateTable(create) if create.or_replace => {
-            Some(none("A table of that name that was there before is gone with its rows."))
+            Some(no_rollback("A table of that name that was there before is gone with its rows."))
         }
-        Body::CreateTable(create) if create.if_not_exists => Some(none(
+        Body::CreateTable(create) if create.if_not_exists => Some(no_rollback(
             "If the table was not there before, DROP TABLE takes it away again; if it was, nothing was done.",
         )),
         Body::CreateTable(create) => Some(Rollback::of_new_table(&create.table, database)),
-        Body::RenameTable { if_exists: true, .. } => Some(none(
+        Body::RenameTable { if_exists: true, .. } => Some(no_rollback(
             "If the table was there, RENAME TABLE gives it its old name again; if it was not, nothing was done.",
         )),
         Body::RenameTable { renames, .. } => {
             let pair = |rename: &Rename| format!("{} TO {}", name(&rename.to), name(&rename.from));
             let pairs: Vec<String> = renames.iter().rev().map(pair).collect();
-            Some(with(format!("RENAME TABLE {}", pairs.join(", ")), "The tables get their old names again."))
+            Some(rollback_with_sql(
+                format!("RENAME TABLE {}", pairs.join(", ")),
+                "The tables get their old names again.",
+            ))
         }
         Body::Drop(_) if statement.kind == Kind::DropView => {
-            Some(none("Its definition is not recorded here: create it again."))
+            Some(no_rollback("Its definition is not recorded here: create it again."))
         }
-        Body::Drop(_) if statement.kind == Kind::DropSequence => {
-            Some(none("The number that it had reached is gone: create it again with a START that was not used yet."))
+        Body::Drop(_) if statement.kind == Kind::DropSequence => Some(no_rollback(
+            "The number that it had reached is gone: create it again with a START that was not used yet.",
+        )),
+        Body::Drop(_) | Body::TruncateTable { .. } => {
+            Some(no_rollback("The rows are gone; only a backup brings them back."))
         }
-        Body::Drop(_) | Body::TruncateTable { .. } => Some(none("The rows are gone; only a backup brings them back.")),
-        _ => created(statement, text, database),
+        _ => rollback_of_create(statement, text, database),
     }
 }
 
 /// A new object other than a table goes again. One that may have taken the place of another does not.
-fn created(statement: &Statement, text: &str, database: Option<&str>) -> Option<Rollback> {
+fn rollback_of_create(statement: &Statement, text: &str, database: Option<&str>) -> Option<Rollback> {
     let what = match statement.kind {
         Kind::CreateView => "VIEW",
         Kind::CreateSequence => "SEQUENCE",
@@ -136,7 +141,7 @@ fn created(statement: &Statement, text: &str, database: Option<&str>) -> Option<
     let object = statement.objects.first()?;
     let head = text.get(..object.span().start as usize)?.to_ascii_uppercase();
     if head.split_whitespace().any(|word| matches!(word, "REPLACE" | "EXISTS")) {
-        return Some(none(&format!(
+        return Some(no_rollback(&format!(
             "The earlier text of the {} `{}` is not kept.",
             what.to_lowercase(),
             object.name.value
@@ -145,26 +150,26 @@ fn created(statement: &Statement, text: &str, database: Option<&str>) -> Option<
     // A function from a library belongs to no database.
     let library = text.to_ascii_uppercase().split_whitespace().any(|word| word == "SONAME");
     let name = qualified(object.database_or(database).filter(|_| !library), &object.name.value);
-    Some(with(format!("DROP {what} {name}"), "It was not there before."))
+    Some(rollback_with_sql(format!("DROP {what} {name}"), "It was not there before."))
 }
 
-fn altered(applied: &Applied, operations: &[&Operation]) -> Rollback {
+fn rollback_of_alter(applied: &Applied, operations: &[&Operation]) -> Rollback {
     let (Some(before), Some(after)) = (applied.before.as_deref(), applied.after.as_deref()) else {
-        return none("The table's definition before the statement is not known, so the rollback is unknown.");
+        return no_rollback("The table's definition before the statement is not known, so the rollback is unknown.");
     };
     if before.incomplete || after.incomplete || operations.contains(&&Operation::Opaque) {
-        return none("A part of the table's definition was not understood, so the rollback is unknown.");
+        return no_rollback("A part of the table's definition was not understood, so the rollback is unknown.");
     }
-    if let Some(text) = operations.iter().find_map(|operation| only_by_hand(operation)) {
-        return none(text);
+    if let Some(text) = operations.iter().find_map(|operation| why_only_by_hand(operation)) {
+        return no_rollback(text);
     }
-    if let Some(text) = not_by_clauses(before, after) {
-        return none(text);
+    if let Some(text) = why_no_clause_restores(before, after) {
+        return no_rollback(text);
     }
     let inverse = Inverse::of(before, after, &[]);
     let partitions = partitions::clause(before, after);
     if inverse.clauses.is_empty() && partitions.is_none() {
-        return none(NEEDLESS);
+        return no_rollback(NOTHING_TO_UNDO_TEXT);
     }
     let Inverse { mut clauses, mut lost, mut destroys, .. } = inverse;
     let mut trailing = String::new();
@@ -195,7 +200,7 @@ fn altered(applied: &Applied, operations: &[&Operation]) -> Rollback {
 }
 
 /// Clauses that change rows and not the definition, so that no definition shows whether they were undone.
-fn only_by_hand(operation: &Operation) -> Option<&'static str> {
+fn why_only_by_hand(operation: &Operation) -> Option<&'static str> {
     const GONE: &str = "The rows are gone; only a backup brings them back.";
     Some(match operation {
         Operation::DiscardTablespace => GONE,
@@ -217,7 +222,7 @@ fn drops_own_period(applied: &Applied) -> bool {
 }
 
 /// What no clause of ALTER TABLE brings back (measured).
-fn not_by_clauses(before: &Table, after: &Table) -> Option<&'static str> {
+fn why_no_clause_restores(before: &Table, after: &Table) -> Option<&'static str> {
     if has_own_period(before) && before.versioning != after.versioning {
         return Some("The history is gone; only a backup brings it back.");
     }
@@ -243,13 +248,13 @@ fn not_by_clauses(before: &Table, after: &Table) -> Option<&'static str> {
 
 #[cfg(test)]
 mod tests {
-    use super::with;
+    use super::rollback_with_sql;
     use crate::sql::Dialect;
 
     #[test]
     fn an_inverse_for_all_nodes_at_once_is_held_to_what_is_cheap() {
         let dialect = Dialect::new("10.11.19".parse().unwrap());
-        let cheap = |sql: &str| with(sql.to_owned(), "").cheap(dialect).unwrap();
+        let cheap = |sql: &str| rollback_with_sql(sql.to_owned(), "").cheap(dialect).unwrap();
         for (sql, algorithm) in [
             ("ALTER TABLE `d`.`t` DROP COLUMN `c`", "NOCOPY"),
             ("SET STATEMENT system_versioning_alter_history=KEEP FOR ALTER TABLE `t` DROP COLUMN `c`", "NOCOPY"),

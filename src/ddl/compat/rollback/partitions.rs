@@ -18,7 +18,7 @@ pub(super) struct UndoClause {
 }
 
 impl UndoClause {
-    fn whole(sql: String) -> Self {
+    fn repartitioning(sql: String) -> Self {
         Self { sql, trailing: true, copies: true, destroys: None, empty: false }
     }
 
@@ -31,8 +31,8 @@ impl UndoClause {
 pub(super) fn clause(before: &Table, after: &Table) -> Option<UndoClause> {
     let (old, new) = match (&before.partitioning, &after.partitioning) {
         (None, None) => return None,
-        (None, Some(_)) => return Some(UndoClause::whole("REMOVE PARTITIONING".to_owned())),
-        (Some(old), None) => return Some(UndoClause::whole(partition_by(old))),
+        (None, Some(_)) => return Some(UndoClause::repartitioning("REMOVE PARTITIONING".to_owned())),
+        (Some(old), None) => return Some(UndoClause::repartitioning(partition_by(old))),
         (Some(old), Some(new)) => (old, new),
     };
     let same_method = old.text == new.text && old.subpartition == new.subpartition;
@@ -40,12 +40,12 @@ pub(super) fn clause(before: &Table, after: &Table) -> Option<UndoClause> {
         return None;
     }
     if !same_method {
-        return Some(UndoClause::whole(partition_by(old)));
+        return Some(UndoClause::repartitioning(partition_by(old)));
     }
     if is_numbered(&old.partitions) && is_numbered(&new.partitions) {
-        return Some(by_number(old, new));
+        return Some(undo_by_count(old, new));
     }
-    Some(by_name(old, new))
+    Some(undo_by_name(old, new))
 }
 
 pub(super) fn is_history(by: &Partitioning) -> bool {
@@ -53,7 +53,7 @@ pub(super) fn is_history(by: &Partitioning) -> bool {
 }
 
 /// HASH and KEY, and history whose partitions were never named.
-fn by_number(old: &Partitioning, new: &Partitioning) -> UndoClause {
+fn undo_by_count(old: &Partitioning, new: &Partitioning) -> UndoClause {
     let (old_count, new_count) = (old.partitions.len(), new.partitions.len());
     let history = is_history(old);
     if old_count > new_count {
@@ -74,7 +74,7 @@ fn dropping(partitions: Vec<String>) -> UndoClause {
 }
 
 /// RANGE, LIST and named history: what differs stands between what is the same at both ends.
-fn by_name(old: &Partitioning, new: &Partitioning) -> UndoClause {
+fn undo_by_name(old: &Partitioning, new: &Partitioning) -> UndoClause {
     let (a, b) = (&old.partitions, &new.partitions);
     let head = a.iter().zip(b).take_while(|(a, b)| a == b).count();
     let rest = a.len().min(b.len()) - head;

@@ -17,15 +17,15 @@ use bounds::{Bound, below, bounds};
 pub(super) fn of_alter(scene: &Scene<'_>, operations: &[&Operation], after: &Table, found: &mut Vec<Refusal>) {
     for operation in operations {
         if let Operation::PartitionBy(by) = operation {
-            partitioned(scene, by, after, found);
+            check_partition_by(scene, by, after, found);
         }
     }
 }
 
 /// What partitions have against work on them. `scene` is before it.
-pub(super) fn maintained(scene: &Scene<'_>, found: &mut Vec<Refusal>) {
+pub(super) fn check_maintenance(scene: &Scene<'_>, found: &mut Vec<Refusal>) {
     let Body::AlterTable(alter) = &scene.statement.body else { return };
-    let Some(table) = scene.table(&alter.table).table().filter(|table| table.is_sure()) else { return };
+    let Some(table) = scene.table(&alter.table).table().filter(|table| table.is_fully_known()) else { return };
     for operation in alter.operations() {
         if !table.is_innodb() && is_of_tablespace(operation) {
             let engine = &table.options.engine;
@@ -104,12 +104,12 @@ fn parts_of<'a>(by: &'a Partitioning, scene: &Scene<'_>) -> Vec<Part<'a>> {
 }
 
 /// PARTITION BY, on the table as the statement leaves it.
-pub(super) fn partitioned(scene: &Scene<'_>, by: &PartitionBy, table: &Table, found: &mut Vec<Refusal>) {
+pub(super) fn check_partition_by(scene: &Scene<'_>, by: &PartitionBy, table: &Table, found: &mut Vec<Refusal>) {
     let scheme = scheme(&by.method);
     let mut refuse = |text: String| found.push(Refusal::does_not_fit(by.span, text));
     match &by.method {
         PartitionMethod::Hash { expr, .. } | PartitionMethod::Range(expr) | PartitionMethod::List(expr) => {
-            by_expression(expr, table, &mut refuse);
+            check_expression(expr, table, &mut refuse);
         }
         PartitionMethod::Key { columns, .. }
         | PartitionMethod::RangeColumns(columns)
@@ -124,7 +124,8 @@ pub(super) fn partitioned(scene: &Scene<'_>, by: &PartitionBy, table: &Table, fo
                         refuse(format!("A table cannot be partitioned by TEXT or BLOB, and `{}` is one.", name.value));
                     }
                     Some(column)
-                        if !matches!(by.method, PartitionMethod::Key { .. }) && is_no_bound(&column.data_type.base) =>
+                        if !matches!(by.method, PartitionMethod::Key { .. })
+                            && is_unfit_for_columns_method(&column.data_type.base) =>
                     {
                         let base = column.data_type.base.name();
                         refuse(format!("RANGE COLUMNS and LIST COLUMNS take no {base}, and `{}` is one.", name.value));
@@ -149,15 +150,15 @@ pub(super) fn partitioned(scene: &Scene<'_>, by: &PartitionBy, table: &Table, fo
         }
         _ => {}
     }
-    written(&by.partitions, scheme, found);
-    values(scene, &by.method, table, &by.partitions, found);
+    check_values_form(&by.partitions, scheme, found);
+    check_values(scene, &by.method, table, &by.partitions, found);
     let parts: Vec<Part<'_>> = by.partitions.iter().map(|def| Part::new(def, scene)).collect();
-    unique(&parts, found);
-    order(&parts, scheme, found);
+    check_unique_names(&parts, found);
+    check_bound_order(&parts, scheme, found);
 }
 
 /// Whether RANGE COLUMNS and LIST COLUMNS do not take the type (measured).
-const fn is_no_bound(base: &BaseType) -> bool {
+const fn is_unfit_for_columns_method(base: &BaseType) -> bool {
     use BaseType as B;
     matches!(base, B::Timestamp | B::Float | B::Double | B::Decimal | B::Year | B::Bit | B::Enum | B::Set)
 }
@@ -191,7 +192,7 @@ const FUNCTIONS: &[&str] = &[
 ];
 
 /// Those of them that take days only. Sorted.
-const OF_DAYS: &[&str] = &[
+const DATE_ONLY_FUNCTIONS: &[&str] = &[
     "day",
     "dayofmonth",
     "dayofweek",
@@ -206,7 +207,7 @@ const OF_DAYS: &[&str] = &[
 ];
 
 /// Partitions by an expression go by whole numbers, which every session computes alike.
-fn by_expression(expr: &Expr, table: &Table, refuse: &mut impl FnMut(String)) {
+fn check_expression(expr: &Expr, table: &Table, refuse: &mut impl FnMut(String)) {
     let facts = &expr.facts;
     let other = facts.functions.iter().find(|function| FUNCTIONS.binary_search(&function.as_str()).is_err());
     let clock =
@@ -225,7 +226,7 @@ fn by_expression(expr: &Expr, table: &Table, refuse: &mut impl FnMut(String)) {
             name.value, name.value
         ));
     } else if let [function] = &*facts.functions
-        && OF_DAYS.binary_search(&function.as_str()).is_ok()
+        && DATE_ONLY_FUNCTIONS.binary_search(&function.as_str()).is_ok()
         && let [name] = &*facts.columns
         && let Some(column) = table.column(&name.value)
     {
@@ -237,7 +238,7 @@ fn by_expression(expr: &Expr, table: &Table, refuse: &mut impl FnMut(String)) {
 }
 
 /// Why partitions cannot go by a column of this type alone.
-pub(super) fn unfit(by: &Partitioning, table: &Table) -> Option<String> {
+pub(super) fn why_column_type_unfit(by: &Partitioning, table: &Table) -> Option<String> {
     let expr = by.method.expression()?;
     let bare = expr.facts.functions.is_empty() && by.columns.len() == 1 && expr.span.end - expr.span.start < 70;
     let column = by.columns.first().and_then(|id| table.column_by_id(*id)).filter(|_| bare)?;
@@ -257,7 +258,7 @@ pub(super) fn unfit(by: &Partitioning, table: &Table) -> Option<String> {
 }
 
 /// Each partition says its values in the way of its table.
-fn written(partitions: &[PartitionDef], scheme: Scheme, found: &mut Vec<Refusal>) {
+fn check_values_form(partitions: &[PartitionDef], scheme: Scheme, found: &mut Vec<Refusal>) {
     for def in partitions {
         let wanted = match (scheme, &def.values) {
             (Scheme::Time, _)
@@ -276,7 +277,7 @@ fn written(partitions: &[PartitionDef], scheme: Scheme, found: &mut Vec<Refusal>
 }
 
 /// Values are as many as there are columns, and of their types.
-fn values(
+fn check_values(
     scene: &Scene<'_>,
     method: &PartitionMethod,
     table: &Table,
@@ -311,10 +312,10 @@ fn values(
     }
 }
 
-fn unique(parts: &[Part<'_>], found: &mut Vec<Refusal>) {
+fn check_unique_names(parts: &[Part<'_>], found: &mut Vec<Refusal>) {
     let mut seen = HashSet::new();
     for part in parts {
-        part.written.iter().for_each(|written| names::name(written, "partition", found));
+        part.written.iter().for_each(|written| names::check_name(written, "partition", found));
         if !seen.insert(part.name.to_lowercase()) {
             let text = format!("There is a partition `{}` already.", part.name);
             found.push(Refusal::does_not_fit(part.written.map(|name| name.span), text));
@@ -323,7 +324,7 @@ fn unique(parts: &[Part<'_>], found: &mut Vec<Refusal>) {
 }
 
 /// Ranges grow, and lists share nothing.
-fn order(parts: &[Part<'_>], scheme: Scheme, found: &mut Vec<Refusal>) {
+fn check_bound_order(parts: &[Part<'_>], scheme: Scheme, found: &mut Vec<Refusal>) {
     match scheme {
         Scheme::Range => {
             for pair in parts.windows(2) {
@@ -401,9 +402,9 @@ impl MaintenanceCheck<'_, '_> {
                 if more.is_some() && matches!(scheme, Scheme::Range | Scheme::List) {
                     self.refuse(None, "Each partition by RANGE or LIST has to be written, with its values.");
                 }
-                written(partitions, scheme, self.found);
-                values(self.scene, &self.by.method, self.table, partitions, self.found);
-                self.together(partitions);
+                check_values_form(partitions, scheme, self.found);
+                check_values(self.scene, &self.by.method, self.table, partitions, self.found);
+                self.check_with_existing(partitions);
             }
             PartitionOp::Drop { if_exists, names } => {
                 if scheme == Scheme::Hash {
@@ -442,7 +443,7 @@ impl MaintenanceCheck<'_, '_> {
             PartitionOp::Exchange { partition, table, .. } => {
                 let is_there = self.exists(partition, "");
                 if is_there {
-                    self.other(table);
+                    self.check_exchange_table(table);
                 }
             }
             PartitionOp::ConvertToTable { partition, table } => {
@@ -453,9 +454,9 @@ impl MaintenanceCheck<'_, '_> {
                 }
             }
             PartitionOp::ConvertFromTable { table, partition, .. } => {
-                self.other(table);
-                written(std::slice::from_ref(partition), scheme, self.found);
-                self.together(std::slice::from_ref(partition));
+                self.check_exchange_table(table);
+                check_values_form(std::slice::from_ref(partition), scheme, self.found);
+                self.check_with_existing(std::slice::from_ref(partition));
             }
             PartitionOp::Reorganize { names, partitions } if !names.is_empty() => self.reorganize(names, partitions),
             _ => {}
@@ -463,12 +464,12 @@ impl MaintenanceCheck<'_, '_> {
     }
 
     /// New partitions after the old ones.
-    fn together(&mut self, new: &[PartitionDef]) {
+    fn check_with_existing(&mut self, new: &[PartitionDef]) {
         let scheme = scheme(&self.by.method);
         let mut parts = parts_of(self.by, self.scene);
         parts.extend(new.iter().map(|def| Part::new(def, self.scene)));
-        unique(&parts, self.found);
-        order(&parts, scheme, self.found);
+        check_unique_names(&parts, self.found);
+        check_bound_order(&parts, scheme, self.found);
     }
 
     fn reorganize(&mut self, names: &[Ident], new: &[PartitionDef]) {
@@ -484,14 +485,14 @@ impl MaintenanceCheck<'_, '_> {
             return self
                 .refuse(names.first(), "Partitions by RANGE are reorganized together only where they are neighbours.");
         }
-        written(new, scheme, self.found);
+        check_values_form(new, scheme, self.found);
         let old = parts_of(self.by, self.scene);
         let ended = old[last].bounds.clone();
         let is_last = last + 1 == old.len();
         let kept = old.into_iter().enumerate().filter(|(index, _)| !places.contains(index));
         let mut parts: Vec<Part<'_>> = kept.map(|(_, part)| part).collect();
         parts.splice(first..first, new.iter().map(|def| Part::new(def, self.scene)));
-        unique(&parts, self.found);
+        check_unique_names(&parts, self.found);
         if !self.found.is_empty() {
             return;
         }
@@ -507,11 +508,11 @@ impl MaintenanceCheck<'_, '_> {
                     .refuse(None, format!("The new partitions must reach {what} the old ones, and they do not."));
             }
         }
-        order(&parts, scheme, self.found);
+        check_bound_order(&parts, scheme, self.found);
     }
 
     /// A table that changes places with a partition.
-    fn other(&mut self, name: &crate::ddl::ast::ObjectName) {
+    fn check_exchange_table(&mut self, name: &crate::ddl::ast::ObjectName) {
         let shown = name.qualified(self.scene.database);
         let other = match self.scene.table(name) {
             Lookup::Known(other) => other,
@@ -519,7 +520,7 @@ impl MaintenanceCheck<'_, '_> {
             Lookup::View | Lookup::Sequence => return self.refuse(Some(&name.name), format!("{shown} is no table.")),
             Lookup::Unknown => return,
         };
-        if !other.is_sure() {
+        if !other.is_fully_known() {
             return;
         }
         if other.partitioning.is_some() {

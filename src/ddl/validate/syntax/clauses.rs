@@ -6,9 +6,10 @@ use crate::ddl::ast::Operation;
 use crate::sql::{Cursor, Span, TokenKind};
 
 /// What is wrong with an expression in a key, and what to do.
-pub(super) fn functional(words: Cursor<'_>) -> &'static str {
+pub(super) fn functional_key_advice(words: Cursor<'_>) -> &'static str {
     // `CAST(j AS CHAR(255) ARRAY)`: no column holds that.
-    let array = (0..words.ahead().len()).any(|index| words.is_at(index, "ARRAY") && words.punct_at(index + 1, b')'));
+    let array =
+        (0..words.remaining_tokens().len()).any(|index| words.is_at(index, "ARRAY") && words.punct_at(index + 1, b')'));
     if array {
         "MariaDB has no multi-valued keys. Put the values into a table of their own, one in each row, with a key on them."
     } else {
@@ -32,14 +33,14 @@ const MAINTENANCE: &[&str] = &[
 ];
 
 /// Commas where there must be none: PARTITION BY comes after the other clauses without one.
-pub(super) fn commas(words: Cursor<'_>, found: &mut Vec<Refusal>) {
-    for index in words.outside().filter(|index| words.punct_at(*index, b',')) {
-        let rest = words.over(&words.ahead()[index + 1..]);
-        if index == 0 || rest.ahead().is_empty() || rest.punct_at(0, b',') {
+pub(super) fn check_stray_commas(words: Cursor<'_>, found: &mut Vec<Refusal>) {
+    for index in words.top_level_positions().filter(|index| words.punct_at(*index, b',')) {
+        let rest = words.over(&words.remaining_tokens()[index + 1..]);
+        if index == 0 || rest.remaining_tokens().is_empty() || rest.punct_at(0, b',') {
             found.push(Refusal::syntax(words.span_at(index), "There is a comma too many."));
             return;
         }
-        if rest.are(&["PARTITION", "BY"]) || rest.are(&["REMOVE", "PARTITIONING"]) {
+        if rest.is_phrase(&["PARTITION", "BY"]) || rest.is_phrase(&["REMOVE", "PARTITIONING"]) {
             let clause = if rest.is_at(0, "REMOVE") { "REMOVE PARTITIONING" } else { "PARTITION BY" };
             found.push(Refusal::syntax(words.span_at(index), format!("No comma stands before {clause}.")));
         }
@@ -47,7 +48,7 @@ pub(super) fn commas(words: Cursor<'_>, found: &mut Vec<Refusal>) {
 }
 
 /// ALGORITHM and LOCK as they are written, in upper case.
-pub(super) fn way(algorithm: Option<&str>, lock: Option<&str>) -> Option<Refusal> {
+pub(super) fn check_algorithm_and_lock(algorithm: Option<&str>, lock: Option<&str>) -> Option<Refusal> {
     let wrong = |name: &str, written: Option<&str>, known: &[&str]| {
         let written = written.filter(|written| !known.iter().any(|other| other.eq_ignore_ascii_case(written)))?;
         Some(Refusal::syntax(None, format!("There is no {name}={written}, but {}.", known.join(", "))))
@@ -58,13 +59,13 @@ pub(super) fn way(algorithm: Option<&str>, lock: Option<&str>) -> Option<Refusal
 
 /// Which mistake made a clause unreadable, where it is one of the usual.
 /// `before` is the clause that precedes it.
-pub(super) fn mistaken(words: Cursor<'_>, span: Span, before: Option<&Operation>) -> Option<Refusal> {
+pub(super) fn diagnose_clause(words: Cursor<'_>, span: Span, before: Option<&Operation>) -> Option<Refusal> {
     let refuse = |index: usize, text: String| Some(Refusal::syntax(words.span_at(index).or(Some(span)), text));
-    if words.ahead().is_empty() || words.punct_at(0, b',') {
+    if words.remaining_tokens().is_empty() || words.punct_at(0, b',') {
         // The commas were looked at.
         return None;
     }
-    let own = words.outside().skip(1).find(|index| words.is_any_at(*index, &["ALGORITHM", "LOCK"]));
+    let own = words.top_level_positions().skip(1).find(|index| words.is_any_at(*index, &["ALGORITHM", "LOCK"]));
     if let Some(index) = own.filter(|index| !words.punct_at(index - 1, b',')) {
         return Some(missing_comma(words, index));
     }
@@ -80,15 +81,15 @@ pub(super) fn mistaken(words: Cursor<'_>, span: Span, before: Option<&Operation>
         return refuse(0, format!("{} TABLESPACE must be alone in its statement.", words.text_at(0).to_uppercase()));
     }
     if words.is_at(0, "ADD") || words.is_at(0, "CREATE") {
-        return added(words, span);
+        return diagnose_add(words, span);
     }
     if words.is_at(0, "ALTER") {
-        return altered(words);
+        return diagnose_alter(words);
     }
-    if words.are(&["DROP", "CHECK"]) {
+    if words.is_phrase(&["DROP", "CHECK"]) {
         return refuse(1, format!("A check is dropped as a constraint: DROP CONSTRAINT {}", words.text_at(2)));
     }
-    if words.are(&["RENAME", "COLUMN"]) || words.is_at(0, "RENAME") && words.is_any_at(1, &["KEY", "INDEX"]) {
+    if words.is_phrase(&["RENAME", "COLUMN"]) || words.is_at(0, "RENAME") && words.is_any_at(1, &["KEY", "INDEX"]) {
         let named = words.find(&["TO"]).is_none();
         return if named { refuse(0, "TO is missing between the old and the new name.".to_owned()) } else { None };
     }
@@ -96,13 +97,14 @@ pub(super) fn mistaken(words: Cursor<'_>, span: Span, before: Option<&Operation>
         return Some(missing_comma(words, index));
     }
     // `ADD COLUMN a INT, b INT`
-    let named = matches!(words.ahead()[0].kind, TokenKind::Word | TokenKind::Quoted) && !words.is_any_at(0, CLAUSES);
+    let named =
+        matches!(words.remaining_tokens()[0].kind, TokenKind::Word | TokenKind::Quoted) && !words.is_any_at(0, CLAUSES);
     let adds = matches!(before, Some(Operation::AddColumn { .. }));
-    if named && adds && words.ahead().len() > 1 && words.ahead()[1].kind == TokenKind::Word {
+    if named && adds && words.remaining_tokens().len() > 1 && words.remaining_tokens()[1].kind == TokenKind::Word {
         return refuse(0, format!("Each column has its own clause: ADD COLUMN {} ..", words.text_at(0)));
     }
     let drops = matches!(before, Some(Operation::DropColumn { .. }));
-    if named && drops && words.ahead().len() == 1 {
+    if named && drops && words.remaining_tokens().len() == 1 {
         return refuse(0, format!("Each name has its own clause: DROP COLUMN {}", words.text_at(0)));
     }
     None
@@ -143,37 +145,37 @@ const CLAUSES: &[&str] = &[
 
 /// Where a second clause begins without a comma.
 fn second_clause(words: Cursor<'_>) -> Option<usize> {
-    words.outside().skip(2).find(|index| {
+    words.top_level_positions().skip(2).find(|index| {
         words.is_any_at(*index, &["ADD", "DROP", "MODIFY", "CHANGE"])
             && words.is_any_at(index + 1, &["COLUMN", "INDEX", "KEY", "CONSTRAINT", "PRIMARY", "FOREIGN", "UNIQUE"])
     })
 }
 
-fn added(words: Cursor<'_>, span: Span) -> Option<Refusal> {
+fn diagnose_add(words: Cursor<'_>, span: Span) -> Option<Refusal> {
     let refuse = |index: usize, text: &str| Some(Refusal::syntax(words.span_at(index).or(Some(span)), text));
     if let Some(index) = second_clause(words) {
         return Some(missing_comma(words, index));
     }
-    let keyed = words.outside().take(6).any(|index| words.is_any_at(index, &["INDEX", "KEY", "UNIQUE"]));
+    let keyed = words.top_level_positions().take(6).any(|index| words.is_any_at(index, &["INDEX", "KEY", "UNIQUE"]));
     let opening = words.find_punct(b'(').filter(|_| keyed);
-    if let Some(index) = opening.and_then(|opening| expression(words, opening)) {
-        return refuse(index, functional(words));
+    if let Some(index) = opening.and_then(|opening| find_key_expression(words, opening)) {
+        return refuse(index, functional_key_advice(words));
     }
-    enforced(words).or_else(|| {
-        let index = words.outside().skip(2).find(|index| words.is_at(*index, "BEFORE"))?;
+    diagnose_enforced(words).or_else(|| {
+        let index = words.top_level_positions().skip(2).find(|index| words.is_at(*index, "BEFORE"))?;
         refuse(index, "A column is put FIRST or AFTER another one; there is no BEFORE.")
     })
 }
 
 /// Where the parts of a key, which `opening` begins, hold an expression.
-pub(super) fn expression(words: Cursor<'_>, opening: usize) -> Option<usize> {
+pub(super) fn find_key_expression(words: Cursor<'_>, opening: usize) -> Option<usize> {
     let mut depth = 0_usize;
     let mut begins = false;
-    for index in opening..words.ahead().len() {
+    for index in opening..words.remaining_tokens().len() {
         if begins && (words.punct_at(index, b'(') || words.punct_at(index + 1, b'(') && !is_number(words, index + 2)) {
             return Some(index);
         }
-        match words.ahead()[index].kind {
+        match words.remaining_tokens()[index].kind {
             TokenKind::Punct(b'(') => depth += 1,
             TokenKind::Punct(b')') if depth <= 1 => return None,
             TokenKind::Punct(b')') => depth -= 1,
@@ -185,7 +187,7 @@ pub(super) fn expression(words: Cursor<'_>, opening: usize) -> Option<usize> {
 }
 
 /// `[NOT] ENFORCED`, and what PostgreSQL writes after constraints.
-pub(super) fn enforced(words: Cursor<'_>) -> Option<Refusal> {
+pub(super) fn diagnose_enforced(words: Cursor<'_>) -> Option<Refusal> {
     let index = words.find(&["ENFORCED", "DEFERRABLE", "INITIALLY"])?;
     let word = words.text_at(index).to_uppercase();
     Some(Refusal::syntax(
@@ -194,7 +196,7 @@ pub(super) fn enforced(words: Cursor<'_>) -> Option<Refusal> {
     ))
 }
 
-fn altered(words: Cursor<'_>) -> Option<Refusal> {
+fn diagnose_alter(words: Cursor<'_>) -> Option<Refusal> {
     let refuse = |index: usize, text: String| Some(Refusal::syntax(words.span_at(index), text));
     if words.is_any_at(1, &["INDEX", "KEY"]) {
         let index = words.find(&["INVISIBLE", "VISIBLE"])?;
@@ -202,14 +204,14 @@ fn altered(words: Cursor<'_>) -> Option<Refusal> {
         return refuse(index, format!("MariaDB has no {} keys; write {instead}.", words.text_at(index).to_uppercase()));
     }
     if words.is_any_at(1, &["CHECK", "CONSTRAINT"]) {
-        return enforced(words);
+        return diagnose_enforced(words);
     }
     let name = if words.is_at(1, "COLUMN") { 2 } else { 1 };
     let said = name + 1;
     let column = words.text_at(name);
     let nulls = words.is_at(said + 1, "NOT") && words.is_at(said + 2, "NULL");
     let typed = words.is_at(said, "TYPE") || words.is_at(said, "SET") && words.is_at(said + 1, "DATA");
-    let bare = words.ahead().get(said).is_some_and(|token| token.kind == TokenKind::Word)
+    let bare = words.remaining_tokens().get(said).is_some_and(|token| token.kind == TokenKind::Word)
         && !words.is_any_at(said, &["SET", "DROP", "DEFAULT", "ADD"]);
     if words.is_any_at(said, &["SET", "DROP"]) && nulls || typed || bare {
         return refuse(

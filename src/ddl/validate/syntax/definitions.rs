@@ -8,22 +8,23 @@ use crate::sql::{Cursor, Span, TokenKind};
 /// What is wrong with a column that reads well otherwise. `words` are those of its definition.
 pub(super) fn column(words: Cursor<'_>, def: &ColumnDef, found: &mut Vec<Refusal>) {
     let named = words.within(def.data_type.span);
-    if let Some(text) = of_oracle(named).or_else(|| data_type(&def.data_type)) {
+    if let Some(text) = oracle_type_message(named).or_else(|| why_type_invalid(&def.data_type)) {
         found.push(Refusal::syntax(def.data_type.span, text));
     }
     // What reads as an option of the column is one of the statement.
     let own = words
-        .outside()
+        .top_level_positions()
         .skip(2)
         .find(|index| words.is_any_at(*index, &["ALGORITHM", "ENGINE", "LOCK"]) && words.punct_at(index + 1, b'='));
     found.extend(own.map(|index| missing_comma(words, index)));
-    let foreign = words.outside().skip(2).find(|index| words.is_any_at(*index, &["COLUMN_FORMAT", "STORAGE"]));
+    let foreign =
+        words.top_level_positions().skip(2).find(|index| words.is_any_at(*index, &["COLUMN_FORMAT", "STORAGE"]));
     if let Some(index) = foreign.filter(|index| !words.punct_at(index + 1, b'=')) {
         let text = format!("`{}`: MariaDB has no {} here.", def.name.value, words.text_at(index).to_uppercase());
         found.push(Refusal::syntax(words.span_at(index), text));
     }
     // `CHARSET=x` is an option of tables; a column has none.
-    let equal = words.outside().find(|index| {
+    let equal = words.top_level_positions().find(|index| {
         words.punct_at(index + 1, b'=') && words.is_any_at(*index, &["COLLATE", "CHARSET", "SET", "COMMENT"])
     });
     if let Some(index) = equal {
@@ -42,7 +43,7 @@ pub(super) fn column(words: Cursor<'_>, def: &ColumnDef, found: &mut Vec<Refusal
     // The closing parenthesis, and how the value is kept.
     let mut after = words.after(generated.expr.span.end);
     after.bump();
-    for index in after.outside() {
+    for index in after.top_level_positions() {
         let word = after.text_at(index).to_uppercase();
         let text = match word.as_str() {
             "COLLATE" | "CHARACTER" | "CHARSET" => {
@@ -65,14 +66,14 @@ pub(super) fn column(words: Cursor<'_>, def: &ColumnDef, found: &mut Vec<Refusal
 }
 
 /// Types that only `sql_mode=ORACLE` has.
-fn of_oracle(words: Cursor<'_>) -> Option<String> {
+fn oracle_type_message(words: Cursor<'_>) -> Option<String> {
     let (name, instead) = [("CLOB", "LONGTEXT"), ("NUMBER", "DECIMAL"), ("RAW", "VARBINARY"), ("VARCHAR2", "VARCHAR")]
         .into_iter()
         .find(|(name, _)| words.is_at(0, name))?;
     (!words.dialect.oracle).then(|| format!("Only sql_mode=ORACLE has the type {name}. Write {instead}"))
 }
 
-fn data_type(data_type: &DataType) -> Option<String> {
+fn why_type_invalid(data_type: &DataType) -> Option<String> {
     use BaseType as T;
     let sized = data_type.length.is_some();
     let text = match data_type.name {
@@ -117,7 +118,7 @@ fn data_type(data_type: &DataType) -> Option<String> {
 }
 
 /// Words of other databases. Those of the first rows may come with the others.
-const ELSEWHERE: &[(&str, &str)] = &[
+const OTHER_DBMS_WORDS: &[(&str, &str)] = &[
     ("AUTOINCREMENT", "AUTOINCREMENT is SQLite's word. MariaDB's is AUTO_INCREMENT."),
     ("IDENTITY", "IDENTITY is SQL Server's word. MariaDB's is AUTO_INCREMENT."),
     ("INCREMENT", "AUTO_INCREMENT is one word."),
@@ -136,34 +137,36 @@ const ELSEWHERE: &[(&str, &str)] = &[
 ];
 
 /// Where a partition has LESS without THAN.
-pub(super) fn less(words: Cursor<'_>) -> Option<usize> {
-    (1..words.ahead().len()).find(|index| {
+pub(super) fn find_less_without_than(words: Cursor<'_>) -> Option<usize> {
+    (1..words.remaining_tokens().len()).find(|index| {
         words.is_at(index - 1, "VALUES") && words.is_at(*index, "LESS") && !words.is_at(index + 1, "THAN")
     })
 }
 
-pub(super) fn without_than(words: Cursor<'_>, index: usize) -> Refusal {
+pub(super) fn missing_than(words: Cursor<'_>, index: usize) -> Refusal {
     Refusal::syntax(words.span_at(index), "THAN is missing: a partition by RANGE has VALUES LESS THAN (..).")
 }
 
 /// Which mistake made a part of CREATE TABLE unreadable, where it is one of the usual.
-pub(super) fn mistaken(words: Cursor<'_>, span: Span) -> Option<Refusal> {
+pub(super) fn diagnose_definition(words: Cursor<'_>, span: Span) -> Option<Refusal> {
     let refuse = |index: usize, text: &str| Some(Refusal::syntax(words.span_at(index).or(Some(span)), text));
-    if words.ahead().is_empty() {
+    if words.remaining_tokens().is_empty() {
         return refuse(0, "There is a comma too many, or a parenthesis that nothing closes.");
     }
-    for (word, text) in ELSEWHERE {
+    for (word, text) in OTHER_DBMS_WORDS {
         if let Some(index) = words.find(&[word]) {
             return refuse(index, text).map(|refusal| Refusal { foreign: Some(word), ..refusal });
         }
     }
-    if words.ahead()[0].kind == TokenKind::String || words.punct_at(0, b'[') {
+    if words.remaining_tokens()[0].kind == TokenKind::String || words.punct_at(0, b'[') {
         return refuse(0, "A name stands in backquotes: `name`");
     }
     if let Some(index) = words.find_punct(b'[') {
         return refuse(index, "MariaDB has no arrays; JSON holds lists.");
     }
-    if let Some(index) = words.outside().find(|index| words.punct_at(*index, b':') && words.punct_at(index + 1, b':')) {
+    if let Some(index) =
+        words.top_level_positions().find(|index| words.punct_at(*index, b':') && words.punct_at(index + 1, b':'))
+    {
         return refuse(index, "A value names no type: leave out :: and what follows it.");
     }
     if let Some(index) = words.find(&["COMMENT"]) {
@@ -175,21 +178,21 @@ pub(super) fn mistaken(words: Cursor<'_>, span: Span) -> Option<Refusal> {
     if let Some(index) = words.find(&["DELETE", "UPDATE"]).filter(|index| *index > 0 && words.is_at(index - 1, "ON")) {
         return refuse(index, "ON DELETE and ON UPDATE take CASCADE, SET NULL, SET DEFAULT, RESTRICT or NO ACTION.");
     }
-    let keyed = words.outside().take(4).any(|index| words.is_any_at(index, &["INDEX", "KEY", "UNIQUE"]));
+    let keyed = words.top_level_positions().take(4).any(|index| words.is_any_at(index, &["INDEX", "KEY", "UNIQUE"]));
     if keyed {
         let opening = words.find_punct(b'(');
         let parent = words.find(&["REFERENCES"]);
         if opening.is_none_or(|opening| parent.is_some_and(|parent| parent < opening)) {
             return refuse(0, "The columns of a key stand in parentheses: KEY name (column)");
         }
-        if let Some(index) = opening.and_then(|opening| clauses::expression(words, opening)) {
-            return refuse(index, clauses::functional(words));
+        if let Some(index) = opening.and_then(|opening| clauses::find_key_expression(words, opening)) {
+            return refuse(index, clauses::functional_key_advice(words));
         }
         if let Some(index) = words.find(&["INVISIBLE"]) {
             return refuse(index, "MariaDB has no INVISIBLE keys; write IGNORED.");
         }
     }
-    clauses::enforced(words)
+    clauses::diagnose_enforced(words)
 }
 
 /// Options that read well and are none.

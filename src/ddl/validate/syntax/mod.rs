@@ -25,21 +25,25 @@ pub(super) fn refusals(scene: &Scene<'_>) -> Vec<Refusal> {
         return Vec::new();
     }
     let dialect = scene.profile.settings.dialect;
-    let mut found: Vec<Refusal> =
-        features(statement, scene.text, dialect).into_iter().filter_map(|feature| missing(scene, feature)).collect();
+    let mut found: Vec<Refusal> = features(statement, scene.text, dialect)
+        .into_iter()
+        .filter_map(|feature| missing_feature(scene, feature))
+        .collect();
     let all = tokens(scene.text, dialect);
     let words = Cursor::new(scene.text, dialect, &all);
     match &statement.body {
         Body::AlterTable(alter) => {
-            clauses::commas(words.after(alter.table.span().end), &mut found);
-            found.extend(clauses::way(alter.algorithm.as_deref(), alter.lock.as_deref()));
-            found.extend(definitions::less(words).map(|index| definitions::without_than(words, index)));
+            clauses::check_stray_commas(words.after(alter.table.span().end), &mut found);
+            found.extend(clauses::check_algorithm_and_lock(alter.algorithm.as_deref(), alter.lock.as_deref()));
+            found.extend(
+                definitions::find_less_without_than(words).map(|index| definitions::missing_than(words, index)),
+            );
             for (index, clause) in alter.clauses.iter().enumerate() {
                 let here = words.within(clause.span);
                 match &clause.operation {
                     Operation::Opaque => {
                         let before = index.checked_sub(1).map(|index| &alter.clauses[index].operation);
-                        found.extend(clauses::mistaken(here, clause.span, before));
+                        found.extend(clauses::diagnose_clause(here, clause.span, before));
                     }
                     Operation::DropPrimaryKey { if_exists: true } => {
                         found.push(Refusal::syntax(clause.span, "DROP PRIMARY KEY takes no IF EXISTS."));
@@ -51,24 +55,24 @@ pub(super) fn refusals(scene: &Scene<'_>) -> Vec<Refusal> {
                 .operations()
                 .filter_map(Operation::definition)
                 .for_each(|def| definitions::column(words.within(def.span), def, &mut found));
-            new_names(statement_names(alter.operations()), scene, &mut found);
+            check_reserved_names(statement_names(alter.operations()), scene, &mut found);
         }
         Body::CreateTable(create) => {
-            match definitions::less(words) {
-                Some(index) => found.push(definitions::without_than(words, index)),
+            match definitions::find_less_without_than(words) {
+                Some(index) => found.push(definitions::missing_than(words, index)),
                 None => {
-                    let mistake = |span: &Span| definitions::mistaken(words.within(*span), *span);
+                    let mistake = |span: &Span| definitions::diagnose_definition(words.within(*span), *span);
                     found.extend(create.unknown.iter().filter_map(mistake));
                 }
             }
             create.columns.iter().for_each(|def| definitions::column(words.within(def.span), def, &mut found));
             definitions::options(words, &create.options, &mut found);
             let names = create.columns.iter().map(|column| &column.name);
-            new_names(std::iter::once(&create.table.name).chain(names), scene, &mut found);
+            check_reserved_names(std::iter::once(&create.table.name).chain(names), scene, &mut found);
         }
         Body::CreateIndex(create) => {
             found.extend(clauses::index_options(words.after(create.table.span().end)));
-            found.extend(clauses::way(create.algorithm.as_deref(), create.lock.as_deref()));
+            found.extend(clauses::check_algorithm_and_lock(create.algorithm.as_deref(), create.lock.as_deref()));
         }
         Body::DropIndex(drop) => {
             let rest = words.after(drop.table.span().end);
@@ -78,14 +82,14 @@ pub(super) fn refusals(scene: &Scene<'_>) -> Vec<Refusal> {
                 found.push(Refusal::syntax(rest.span_at(0), text));
             }
         }
-        Body::Opaque => found.extend(whole(statement.kind, words)),
+        Body::Opaque => found.extend(diagnose_statement(statement.kind, words)),
         _ => {}
     }
     found
 }
 
 /// A feature that the version is sure not to have.
-fn missing(scene: &Scene<'_>, feature: Feature) -> Option<Refusal> {
+fn missing_feature(scene: &Scene<'_>, feature: Feature) -> Option<Refusal> {
     let version = scene.profile.version;
     let text = match feature.since {
         None => format!("MariaDB has no {}.", feature.name),
@@ -107,7 +111,7 @@ fn statement_names<'a>(operations: impl Iterator<Item = &'a Operation>) -> impl 
 }
 
 /// Names that are reserved words.
-fn new_names<'a>(names: impl Iterator<Item = &'a Ident>, scene: &Scene<'_>, found: &mut Vec<Refusal>) {
+fn check_reserved_names<'a>(names: impl Iterator<Item = &'a Ident>, scene: &Scene<'_>, found: &mut Vec<Refusal>) {
     for name in names {
         let written = name.span.of(scene.text);
         // After a dot every word is a name.
@@ -124,14 +128,14 @@ fn new_names<'a>(names: impl Iterator<Item = &'a Ident>, scene: &Scene<'_>, foun
 }
 
 /// Statements of which only the head was understood.
-fn whole(kind: Kind, words: Cursor<'_>) -> Option<Refusal> {
+fn diagnose_statement(kind: Kind, words: Cursor<'_>) -> Option<Refusal> {
     let refuse = |index: usize, text: &str| Some(Refusal::syntax(words.span_at(index), text));
     let exists = words.find(&["IF"]).filter(|index| words.is_any_at(index + 1, &["EXISTS", "NOT"]));
     match kind {
         Kind::CreateIndex => {
             let on = words.find(&["ON"])?;
-            let opening = words.outside().find(|index| *index > on && words.punct_at(*index, b'('))?;
-            refuse(clauses::expression(words, opening)?, clauses::functional(words))
+            let opening = words.top_level_positions().find(|index| *index > on && words.punct_at(*index, b'('))?;
+            refuse(clauses::find_key_expression(words, opening)?, clauses::functional_key_advice(words))
         }
         Kind::TruncateTable if exists.is_some() => refuse(exists?, "TRUNCATE TABLE takes no IF EXISTS."),
         Kind::TruncateTable => {
@@ -156,5 +160,5 @@ fn whole(kind: Kind, words: Cursor<'_>) -> Option<Refusal> {
 }
 
 fn is_number(words: Cursor<'_>, index: usize) -> bool {
-    words.ahead().get(index).is_some_and(|token| token.kind == TokenKind::Number)
+    words.remaining_tokens().get(index).is_some_and(|token| token.kind == TokenKind::Number)
 }

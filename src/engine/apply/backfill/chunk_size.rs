@@ -5,13 +5,13 @@ use std::time::Duration;
 use crate::plan::ChunkTime;
 
 /// The rows of the first chunk.
-const FIRST: u64 = 250;
+const FIRST_CHUNK_ROWS: u64 = 250;
 /// With so few rows, a chunk's time is that of its statement alone.
-const LEAST: u64 = 50;
+const MIN_CHUNK_ROWS: u64 = 50;
 /// Chunks grow over rows that they need not change. This bounds the write set of the first one that has to.
-const MOST: u64 = 20_000;
+const MAX_CHUNK_ROWS: u64 = 20_000;
 /// How long the queries of a scan's range should take. From afar it is so many round trips, if that is longer.
-const SCAN: (Duration, u32) = (Duration::from_millis(200), 15);
+const SCAN_TARGET_TIME: (Duration, u32) = (Duration::from_millis(200), 15);
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ChunkSize {
@@ -24,12 +24,16 @@ pub(crate) struct ChunkSize {
 
 impl ChunkSize {
     pub(crate) fn new(time: ChunkTime) -> Self {
-        Self { rows: FIRST, most: MOST, time, fixed_work: Duration::ZERO }
+        Self { rows: FIRST_CHUNK_ROWS, most: MAX_CHUNK_ROWS, time, fixed_work: Duration::ZERO }
     }
 
     /// A scan locks nothing, and makes no write set.
     pub(crate) fn for_scan(round_trip: Duration) -> Self {
-        Self { rows: 2_000, most: 1_000_000, ..Self::new(ChunkTime::fixed(SCAN.0.max(SCAN.1 * round_trip))) }
+        Self {
+            rows: 2_000,
+            most: 1_000_000,
+            ..Self::new(ChunkTime::fixed(SCAN_TARGET_TIME.0.max(SCAN_TARGET_TIME.1 * round_trip)))
+        }
     }
 
     pub(crate) fn size(&self) -> u64 {
@@ -37,13 +41,14 @@ impl ChunkSize {
     }
 
     /// Adapts the size to the server's `work` on a chunk of so many `rows`, without commit and network.
-    pub(crate) fn took(&mut self, rows: u64, work: Duration) {
-        self.fixed_work = if rows <= LEAST { work } else { work.min(self.fixed_work) };
+    pub(crate) fn adapt_to_work(&mut self, rows: u64, work: Duration) {
+        self.fixed_work = if rows <= MIN_CHUNK_ROWS { work } else { work.min(self.fixed_work) };
         let target = self.time.work().max(2 * self.fixed_work);
         // One chunk may be slow or quick by chance, so it moves the size only half of the way.
         let fitting = rows as f64 * target.div_duration_f64(work.max(Duration::from_micros(1)));
         let size = self.size();
-        self.rows = ((size as f64 * fitting).sqrt().ceil() as u64).clamp((size / 2).max(LEAST.min(size)), 2 * size);
+        self.rows =
+            ((size as f64 * fitting).sqrt().ceil() as u64).clamp((size / 2).max(MIN_CHUNK_ROWS.min(size)), 2 * size);
     }
 
     pub(crate) fn shrink_to(&mut self, rows: u64) {
@@ -57,7 +62,7 @@ impl ChunkSize {
 
     /// After a chunk of so many `rows` was postponed for a locked one. Two chunks in three should get through.
     pub(super) fn avoid_locks(&mut self, rows: u64) {
-        self.shrink_to((rows / 4).max(LEAST));
+        self.shrink_to((rows / 4).max(MIN_CHUNK_ROWS));
     }
 
     /// Caps all later chunks.
@@ -66,7 +71,7 @@ impl ChunkSize {
     }
 
     /// After the server has refused a write set as too large.
-    pub(crate) fn too_large(&mut self) {
+    pub(crate) fn shrink_after_too_large(&mut self) {
         self.limit(self.size() / 2);
     }
 }
@@ -82,7 +87,7 @@ mod tests {
     /// The size after 100 more chunks, which take so many microseconds once, and for each row.
     fn settle(size: &mut ChunkSize, once: u64, each: u64) -> u64 {
         for _ in 0..100 {
-            size.took(size.size(), Duration::from_micros(once + each * size.size()));
+            size.adapt_to_work(size.size(), Duration::from_micros(once + each * size.size()));
         }
         size.size()
     }
@@ -90,7 +95,7 @@ mod tests {
     #[test]
     fn the_size_follows_the_cost_of_a_row() {
         let mut size = aiming_at_10_ms();
-        for (each, expected) in [(10, 900), (0, MOST), (40, 225), (10, 900)] {
+        for (each, expected) in [(10, 900), (0, MAX_CHUNK_ROWS), (40, 225), (10, 900)] {
             assert!(settle(&mut size, 1_000, each).abs_diff(expected) < 5, "{each}: {size:?}");
         }
     }
@@ -104,7 +109,7 @@ mod tests {
 
     #[test]
     fn expensive_rows_come_in_small_chunks() {
-        assert!(settle(&mut aiming_at_10_ms(), 0, 1_000) <= 2 * LEAST);
+        assert!(settle(&mut aiming_at_10_ms(), 0, 1_000) <= 2 * MIN_CHUNK_ROWS);
     }
 
     #[test]
@@ -112,7 +117,7 @@ mod tests {
         let mut size = aiming_at_10_ms();
         (0..10).for_each(|_| size.shrink_after_conflict());
         assert_eq!(size.size(), 1);
-        size.took(1, Duration::from_secs(1));
+        size.adapt_to_work(1, Duration::from_secs(1));
         assert!(settle(&mut size, 0, 10).abs_diff(1_000) < 5, "{size:?}");
     }
 }

@@ -13,12 +13,15 @@ use super::ranges::{keys_in, last_key};
 use super::scope::Scope;
 use super::throttle::Throttle;
 use super::walk::KeyWalk;
-use super::{Count, PROGRESS, REPLICATES, Retries, begin, lock, locking_a_chunk, looks_back, report_started};
+use super::{
+    Count, PROGRESS_INTERVAL, Retries, WSREP_ON_QUERY, begin_sql, chunk_lock_query, lock_rows, needs_session_state,
+    report_started,
+};
 use crate::cluster::{ClusterError, Outcome, Rows, Session};
 use crate::dml::{Chunks, Head, Verb};
 use crate::engine::apply::context::Context;
 use crate::engine::apply::context::migration_session::MigrationSession;
-use crate::engine::apply::session::is_saved;
+use crate::engine::apply::session::must_save_variables;
 use crate::event::Event;
 use crate::plan::PlannedStatement;
 
@@ -34,7 +37,7 @@ pub(super) async fn run(
     if mark.is_some() {
         open.advance(cx.plan, statement.index, statement.index).await?;
     }
-    open.reach(cx, statement).await?;
+    open.run_steps_before(cx, statement).await?;
     let scope = Box::pin(Scope::of(cx, open, statement, parts)).await?;
     run_in(cx, open, marks, &scope, mark).await
 }
@@ -66,12 +69,12 @@ pub(super) async fn run_in(
     }
     let (mut done, mut count) = (mark.done, Count::of(&mark));
     let walk = Box::pin(scope.walk(cx, open, (mark.upto, mark.last))).await?;
-    let (start, locking) = (ChunkStart::of(open, statement), locking_a_chunk(cx, statement, parts));
+    let (start, locking) = (ChunkStart::of(open, statement), chunk_lock_query(cx, statement, parts));
     let mut divided = Divided { statement, parts, marks, start, locking, row_count: open.row_count, walk };
     let (started, mut reported, mut throttle) = (Instant::now(), Instant::now(), Throttle::new());
     let mut retries = Retries::default();
     while !done {
-        cx.request.is_half_way = divided.walk.after().is_some();
+        cx.request.is_half_way = divided.walk.last_done_key().is_some();
         match divided.next_chunk(cx, open, count).await {
             Ok(total) => (count, done, retries) = (total, divided.walk.is_done(), Retries::default()),
             Err(error) if retries.allow(&error) => {
@@ -82,12 +85,12 @@ pub(super) async fn run_in(
             }
             Err(error) if divided.walk.can_shrink_for(&error) => {
                 open.session.roll_back().await?;
-                divided.walk.size.too_large();
+                divided.walk.size.shrink_after_too_large();
                 continue;
             }
             Err(error) => return Err(error),
         }
-        if reported.elapsed() > PROGRESS {
+        if reported.elapsed() > PROGRESS_INTERVAL {
             reported = Instant::now();
             let seconds = started.elapsed().as_secs_f64();
             cx.report(Event::RowsProgress { statement: statement.index, rows: count.changed, seconds, pace: None });
@@ -126,7 +129,7 @@ impl ChunkStart {
     pub(super) fn of(open: &MigrationSession, statement: &PlannedStatement) -> Self {
         let verb = Head::read(&statement.execute, open.dialect).map(|head| head.verb);
         Self {
-            begin: begin(statement, true, "START TRANSACTION"),
+            begin: begin_sql(statement, true, "START TRANSACTION"),
             changes_walked_rows: matches!(verb, Some(Verb::Update | Verb::Delete)),
             reads_utf8: open.reads_utf8(),
         }
@@ -143,7 +146,8 @@ impl ChunkStart {
         end: &[String],
     ) -> Result<Option<u64>, ClusterError> {
         // Under another character set the server would misread the names in the lock.
-        let lock = walk.lock_now(end).filter(|lock| self.changes_walked_rows && (self.reads_utf8 || lock.is_ascii()));
+        let lock =
+            walk.lock_nowait_sql(end).filter(|lock| self.changes_walked_rows && (self.reads_utf8 || lock.is_ascii()));
         let sql = format!("{before}{}; {}", self.begin, lock.as_deref().unwrap_or("DO 0"));
         Ok(session.query_all(&sql).await?.first().map(Rows::scalar).transpose()?.flatten())
     }
@@ -173,18 +177,18 @@ impl Divided<'_> {
         let end = self.walk.next_end(&mut open.session).await?;
         let is_last = self.walk.ends_at(&end);
         // Later chunks must not overwrite LAST_INSERT_ID(), which belongs to the statement's first row.
-        let keeps_id = before.changed > 0 && is_saved(cx);
+        let keeps_id = before.changed > 0 && must_save_variables(cx);
         let (outcome, work) = self.change_rows(open, &end, keeps_id).await?;
-        self.walk.took(work);
+        self.walk.adapt_to_work(work);
         let mut total = before;
         total.add(&outcome);
         if keeps_id {
             open.session.query("SET SESSION last_insert_id = @galera_schema_id").await?;
         }
-        let from = self.walk.after();
+        let from = self.walk.last_done_key();
         let advance = self.marks.advance_sql(from, Some(&end), outcome.affected_rows, is_last);
-        let find_next = self.walk.look_ahead(&end);
-        open.session.send_ahead(&[&advance, &find_next, REPLICATES]).await?;
+        let find_next = self.walk.look_ahead_query(&end);
+        open.session.send_ahead(&[&advance, &find_next, WSREP_ON_QUERY]).await?;
         self.marks.advance(&mut open.session, from, Some(&end), outcome.affected_rows, is_last).await?;
         let next_end = keys_in(&open.session.query(&find_next).await?)?.pop();
         open.row_count = if is_last { i64::try_from(total.changed).unwrap_or(i64::MAX) } else { self.row_count };
@@ -195,7 +199,7 @@ impl Divided<'_> {
         self.marks.commit(&cx.watcher.fence, &mut open.session, Some(&end)).await?;
         self.walk.size.time.note_commit(began.elapsed());
         self.walk.take_ahead(next_end);
-        self.walk.pass(end);
+        self.walk.advance_to(end);
         Ok(total)
     }
 
@@ -207,18 +211,18 @@ impl Divided<'_> {
         saves_id: bool,
     ) -> Result<(Outcome, Duration), ClusterError> {
         let Self { statement, parts, .. } = self;
-        let from = self.walk.after();
+        let from = self.walk.last_done_key();
         let save_id = if saves_id { "SET @galera_schema_id = LAST_INSERT_ID(); " } else { "" };
         let (began, mut round_trips) = (Instant::now(), 2);
         let locked = self.start.send(save_id, &mut open.session, &self.walk, end).await?;
         if let Some(query) = self.locking.as_ref().filter(|_| locked.is_none()) {
             let range = parts.range(parts.shown.as_deref(), from, end);
-            lock(&mut open.session, &format!("{query} AND {range} FOR UPDATE")).await?;
+            lock_rows(&mut open.session, &format!("{query} AND {range} FOR UPDATE")).await?;
             round_trips += 1;
         }
         let sql = parts.statement(&statement.execute, from, end);
         open.row_count = self.row_count;
-        let outcome = open.execute_narrowed(&statement.execute, &sql, looks_back(statement)).await?;
+        let outcome = open.execute_narrowed(&statement.execute, &sql, needs_session_state(statement)).await?;
         Ok((outcome, began.elapsed().saturating_sub(open.session.round_trip() * round_trips)))
     }
 }

@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::LIMIT;
+use super::OWN_WRITE_TIMEOUT;
 use super::ranges::{Key, keys};
-use super::walk::{KeyWalk, yielding};
+use super::walk::{KeyWalk, without_lock_wait};
 use crate::cluster::{ClusterError, Session};
 use crate::dml::Chunks;
 use crate::engine::apply::context::Context;
@@ -18,7 +18,7 @@ use crate::plan::{PlannedStatement, RowCopy, ShadowTable};
 
 /// The most mirrored rows in one chunk. From 1,000 values on, the server turns the list of their keys into a subquery.
 /// It counts each column of a key (`in_predicate_conversion_threshold`).
-fn most_mirrored(key_columns: usize) -> usize {
+fn max_mirrored_rows(key_columns: usize) -> usize {
     900 / key_columns.max(1)
 }
 
@@ -39,17 +39,17 @@ impl Chunk {
     pub(super) async fn next_of(walk: &mut KeyWalk<'_>, session: &mut Session) -> Result<Self, ClusterError> {
         let end = walk.next_end(session).await?;
         Ok(Self {
-            after: walk.after().map(Key::from),
+            after: walk.last_done_key().map(Key::from),
             end,
             size: walk.size.size(),
-            yields: walk.yields(),
+            yields: walk.fails_on_locked_row(),
             number: walk.passed,
             attempts: 0,
         })
     }
 
     fn statement(&self, sql: String) -> String {
-        if self.yields { yielding(&sql) } else { sql }
+        if self.yields { without_lock_wait(&sql) } else { sql }
     }
 }
 
@@ -79,8 +79,8 @@ impl CopySession {
         // READ COMMITTED takes no gap locks. A conflict must come back here, so that the chunk shrinks.
         const SETTINGS: &str = "SET SESSION autocommit = 1, wsrep_retry_autocommit = 0; \
                                 SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED";
-        let mut open = MigrationSession::beside(cx, statement).await?;
-        open.enter(Some(&table.table.database)).await?;
+        let mut open = MigrationSession::open_separate(cx, statement).await?;
+        open.use_database(Some(&table.table.database)).await?;
         open.session.query_all(&format!("{}; {SETTINGS}", table.rows.settings)).await?;
         let shadow_key = table.shadow_key().filter(|_| table.rows.keyless.is_none());
         Ok(Self { session: open.session, copy: table.rows.clone(), shadow_key })
@@ -89,7 +89,7 @@ impl CopySession {
     /// Leaves no transaction open, whatever the outcome.
     pub(super) async fn copy(&mut self, chunk: &Chunk) -> Result<Copied, ClusterError> {
         let mirrored = self.mirrored(chunk).await?;
-        let upto = mirrored.get(most_mirrored(chunk.end.len()) - 1).unwrap_or(&chunk.end).clone();
+        let upto = mirrored.get(max_mirrored_rows(chunk.end.len()) - 1).unwrap_or(&chunk.end).clone();
         let wanted = self.copy.rows_to_copy(chunk.after.as_deref(), &upto, &mirrored);
         let began = Instant::now();
         let inserted = self.insert(chunk, &wanted).await;
@@ -103,13 +103,13 @@ impl CopySession {
     async fn mirrored(&mut self, chunk: &Chunk) -> Result<Vec<Key>, ClusterError> {
         let Some(key) = &self.shadow_key else { return Ok(Vec::new()) };
         let range = key.range(None, chunk.after.as_deref(), &chunk.end);
-        let most = most_mirrored(chunk.end.len());
+        let most = max_mirrored_rows(chunk.end.len());
         keys(&mut self.session, key, &format!("WHERE {range} ORDER BY {} LIMIT {most}", key.order())).await
     }
 
     async fn insert(&mut self, chunk: &Chunk, wanted: &str) -> Result<u64, ClusterError> {
         if self.copy.keyless.is_none() {
-            match self.session.execute(&chunk.statement(self.copy.insert_all(wanted)), Some(LIMIT)).await {
+            match self.session.execute(&chunk.statement(self.copy.insert_all(wanted)), Some(OWN_WRITE_TIMEOUT)).await {
                 // The mirror may have written the row since. That need not show as a duplicate: the server checks values
                 // first, and the mirror accepts some that strict mode rejects here.
                 Err(error) if error.is_about_row() => {}
@@ -120,9 +120,9 @@ impl CopySession {
         self.session.query("START TRANSACTION").await?;
         let mut inserted = 0;
         for sql in self.copy.insert_missing(wanted) {
-            inserted = self.session.execute(&chunk.statement(sql), Some(LIMIT)).await?.affected_rows;
+            inserted = self.session.execute(&chunk.statement(sql), Some(OWN_WRITE_TIMEOUT)).await?.affected_rows;
         }
-        self.session.execute("COMMIT", Some(LIMIT)).await?;
+        self.session.execute("COMMIT", Some(OWN_WRITE_TIMEOUT)).await?;
         Ok(inserted)
     }
 }
@@ -135,7 +135,7 @@ mod tests {
     fn the_mirrored_keys_of_a_chunk_stay_below_a_thousand_values() {
         // A key has at most 32 columns.
         for columns in 1..=32 {
-            assert!((800..1000).contains(&(most_mirrored(columns) * columns)), "{columns}");
+            assert!((800..1000).contains(&(max_mirrored_rows(columns) * columns)), "{columns}");
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use super::{LIMIT, may_commit};
+use super::{OWN_WRITE_TIMEOUT, check_before_commit};
 use crate::cluster::{ClusterError, Rows, Session};
 use crate::engine::apply::context::Context;
 use crate::engine::apply::context::fence::Fence;
@@ -45,7 +45,7 @@ fn json(key: Option<&[String]>) -> String {
 impl Marks {
     /// Creates the table of marks if it is missing. `unit` is the index of the transaction's first statement.
     pub(super) async fn of(cx: &mut Context<'_>, unit: usize) -> Result<Self, ClusterError> {
-        Ok(Self { table: cx.own_table("change_mark", COLUMNS).await?, run: hex_text(cx.run.id()), unit })
+        Ok(Self { table: cx.ensure_helper_table("change_mark", COLUMNS).await?, run: hex_text(cx.run.id()), unit })
     }
 
     /// Reads the progress mark, after waiting for all writes that the cluster has committed.
@@ -89,7 +89,7 @@ impl Marks {
              VALUES ({run}, {unit}, 0, {last}, UNIX_TIMESTAMP(NOW(6)), 0)"
         );
         match session.query(&sql).await {
-            Err(error) if error.code() == Some(server_error::DUP_ENTRY) => Err(moved(session)),
+            Err(error) if error.code() == Some(server_error::DUP_ENTRY) => Err(mark_moved_error(session)),
             written => written.map(drop),
         }
     }
@@ -103,12 +103,12 @@ impl Marks {
         rows: u64,
         done: bool,
     ) -> Result<(), ClusterError> {
-        let counted = session.query_all_within(&self.advance_sql(from, to, rows, done), LIMIT).await?;
+        let counted = session.query_all_within(&self.advance_sql(from, to, rows, done), OWN_WRITE_TIMEOUT).await?;
         if counted.first().map(Rows::scalar::<i64>).transpose()?.flatten() == Some(1) {
             return Ok(());
         }
         session.roll_back().await?;
-        Err(moved(session))
+        Err(mark_moved_error(session))
     }
 
     /// Measures a commit: the quicker of two. Each pads the JSON of the last key, or trims it, so that a row changes.
@@ -117,7 +117,7 @@ impl Marks {
         for last in ["CONCAT(last, ' ')", "RTRIM(last)"] {
             let began = Instant::now();
             let sql = format!("UPDATE {table} SET last = {last} WHERE run = {run} AND unit = {unit}");
-            session.execute(&sql, Some(LIMIT)).await?;
+            session.execute(&sql, Some(OWN_WRITE_TIMEOUT)).await?;
             quickest = quickest.min(began.elapsed());
         }
         Ok(quickest)
@@ -131,11 +131,11 @@ impl Marks {
         session: &mut Session,
         to: Option<&[String]>,
     ) -> Result<(), ClusterError> {
-        may_commit(fence, session).await?;
-        let sets = session.query_all_within(&format!("COMMIT; {}; COMMIT", self.query()), LIMIT).await?;
+        check_before_commit(fence, session).await?;
+        let sets = session.query_all_within(&format!("COMMIT; {}; COMMIT", self.query()), OWN_WRITE_TIMEOUT).await?;
         match sets.last().map(Self::found_in).transpose()?.flatten() {
             Some(mark) if mark.upto.as_deref() == to => Ok(()),
-            _ => Err(moved(session)),
+            _ => Err(mark_moved_error(session)),
         }
     }
 
@@ -150,7 +150,7 @@ impl Marks {
 }
 
 /// The error for a progress mark that changed since it was read. It makes the run look again.
-fn moved(session: &Session) -> ClusterError {
+fn mark_moved_error(session: &Session) -> ClusterError {
     let why = "the server has ended the transaction, or another process runs the same statement".to_owned();
     ClusterError::Interrupted { node: session.node().to_owned(), why }
 }
@@ -158,7 +158,7 @@ fn moved(session: &Session) -> ClusterError {
 /// Forgets a statement's progress, so that it starts over.
 pub(crate) async fn forget_mark(cx: &mut Context<'_>, unit: usize) -> Result<(), ClusterError> {
     let Marks { table, run, .. } = Marks::of(cx, unit).await?;
-    let mut session = cx.nodes.on_writer().await?;
+    let mut session = cx.nodes.writer_session().await?;
     session.query(&format!("DELETE FROM {table} WHERE run = {run} AND unit = {unit}")).await?;
     session.close().await;
     Ok(())

@@ -46,39 +46,39 @@ use marks::{Mark, Marks};
 pub(crate) use retries::Retries;
 pub(super) use retries::is_lock_conflict;
 use scope::Scope;
-pub(crate) use sweep::{tried, until_few};
-use whole_limits::{TooLarge, lost_for_good};
+pub(crate) use sweep::{run_with_retries, sweep_until_caught_up};
+use whole_limits::{TooLarge, retries_exhausted_error};
 
 use super::context::Context;
 use super::context::fence::Fence;
-use super::context::migration_session::{MigrationSession, NOT_KEPT};
+use super::context::migration_session::{MigrationSession, TEXT_NOT_JOURNALED};
 use super::context::tool_request::RowsLeft;
 use crate::cluster::{ClusterError, Outcome, Session};
 use crate::dml::{Chunks, UpdateShape, change};
 use crate::event::Event;
-use crate::plan::{ONE_TRANSACTION, PlannedStatement, RowWork};
+use crate::plan::{MAX_ROWS_PER_TRANSACTION, PlannedStatement, RowWork};
 use crate::run::Fault;
 use crate::server_error;
 use crate::sql::{Dialect, dialect_after, quote_name, without_secrets};
 
 /// How many attempts a statement gets as one transaction, before lock conflicts make it run in chunks.
-const TRIES_WHOLE: u32 = 2;
+const UNCHUNKED_ATTEMPTS: u32 = 2;
 /// The most rows that run as one transaction if the plan sets no limit.
-const FEW: u64 = ONE_TRANSACTION / 10;
+const DEFAULT_MAX_UNCHUNKED_ROWS: u64 = MAX_ROWS_PER_TRANSACTION / 10;
 
 /// How long a write of the program's own may go unanswered. Somebody's DDL in TOI holds up its commit.
-const LIMIT: Duration = Duration::from_secs(3600);
-/// What [`may_commit`] asks.
-const REPLICATES: &str = "SELECT @@SESSION.wsrep_on";
+const OWN_WRITE_TIMEOUT: Duration = Duration::from_secs(3600);
+/// What [`check_before_commit`] asks.
+const WSREP_ON_QUERY: &str = "SELECT @@SESSION.wsrep_on";
 
 /// How often a backfill reports its progress.
-pub(super) const PROGRESS: Duration = Duration::from_secs(1);
+pub(super) const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Whether the transaction exceeded `wsrep_max_ws_rows` or `wsrep_max_ws_size`. Rows written by triggers count, so only the
 /// server knows what fits.
 pub(crate) fn is_too_large(error: &ClusterError) -> bool {
-    const SIGNS: [&str; 3] = ["wsrep_max_ws_rows", "Maximum writeset size", "Message too long"];
-    error.server_message().is_some_and(|message| SIGNS.iter().any(|sign| message.contains(sign)))
+    const TOO_LARGE_MESSAGES: [&str; 3] = ["wsrep_max_ws_rows", "Maximum writeset size", "Message too long"];
+    error.server_message().is_some_and(|message| TOO_LARGE_MESSAGES.iter().any(|sign| message.contains(sign)))
 }
 
 /// The `Changed` and `Rows matched` figures of the server, summed over statements or chunks.
@@ -127,11 +127,11 @@ struct Attempts {
 }
 
 /// Runs the statements of one transaction, whole or in chunks, resuming from the progress mark and retrying on conflicts.
-pub(crate) async fn unit(cx: &mut Context<'_>, statements: &[&PlannedStatement]) -> Result<Count, ClusterError> {
+pub(crate) async fn run_unit(cx: &mut Context<'_>, statements: &[&PlannedStatement]) -> Result<Count, ClusterError> {
     let Some(first) = statements.first() else { return Ok(Count::default()) };
     let marks = Marks::of(cx, first.index).await?;
     if statements.iter().any(|statement| statement.execute.is_empty()) {
-        return Err(without_text(first, marks.read(cx.nodes.writer_observer().await?).await?));
+        return Err(withheld_text_error(first, marks.read(cx.nodes.writer_observer().await?).await?));
     }
     let divisible = first.rows().filter(|rows| statements.len() == 1 && rows.parts.is_some());
     let commits_itself = statements.iter().filter_map(|one| one.rows()).any(RowWork::commits_itself);
@@ -150,7 +150,7 @@ pub(crate) async fn unit(cx: &mut Context<'_>, statements: &[&PlannedStatement])
         let done = match (&mark, chunked) {
             (Some(mark), _) if mark.done => Ok(Count::of(mark)),
             (Some(_), _) if divisible.is_some() => chunks::run(cx, &mut open, &marks, first, mark).await,
-            _ if commits_itself => as_written(cx, &mut open, &marks, statements, mark).await,
+            _ if commits_itself => run_self_committing(cx, &mut open, &marks, statements, mark).await,
             (_, Some(scope)) => match trial_run::run(cx, &mut open, &scope).await {
                 Ok(()) => chunks::run_in(cx, &mut open, &marks, &scope, None).await,
                 // In the server's own order of the rows there may be none.
@@ -167,11 +167,13 @@ pub(crate) async fn unit(cx: &mut Context<'_>, statements: &[&PlannedStatement])
                     // Use a new session: this one's variables may hold values from the rolled-back transaction.
                     open.session.close().await;
                     let lost = format!("Statement {} has lost a conflict with clients, and is retried.", first.index);
-                    cx.run.reporter.waiting(&lost);
+                    cx.run.reporter.report_waiting(&lost);
                     attempts.retries.back_off().await;
                     continue;
                 }
-                Err(error) if is_lock_conflict(&error) => Err(lost_for_good(error, &attempts.retries, why_whole)),
+                Err(error) if is_lock_conflict(&error) => {
+                    Err(retries_exhausted_error(error, &attempts.retries, why_whole))
+                }
                 Err(error) if !is_too_large(&error) || !may_be_chunked => Err(error),
                 Ok(Err(too_large)) if !may_be_chunked => Err(too_large.into_error(why_whole)),
                 _ => {
@@ -201,7 +203,7 @@ pub(crate) async fn unit(cx: &mut Context<'_>, statements: &[&PlannedStatement])
 }
 
 /// The error for a statement whose text is withheld. One that has begun must not be sent again as it is.
-fn without_text(statement: &PlannedStatement, mark: Option<Mark>) -> ClusterError {
+fn withheld_text_error(statement: &PlannedStatement, mark: Option<Mark>) -> ClusterError {
     let parts = statement.rows().and_then(|rows| rows.parts.as_ref());
     let rest = match (mark, parts) {
         (None, _) => String::new(),
@@ -214,7 +216,7 @@ fn without_text(statement: &PlannedStatement, mark: Option<Mark>) -> ClusterErro
             mark.next_statement().map_or_else(String::new, |next| format!(" These begin at statement {next}."))
         }
     };
-    ClusterError::Unsupported(format!("{NOT_KEPT}{rest}"))
+    ClusterError::Unsupported(format!("{TEXT_NOT_JOURNALED}{rest}"))
 }
 
 /// Whether a statement that cannot run in chunks may be sent as one transaction.
@@ -236,13 +238,14 @@ async fn scope_if_chunked<'a>(
     attempts: &mut Attempts,
 ) -> Result<Option<Scope<'a>>, ClusterError> {
     let Some(parts) = &rows.parts else { return Ok(None) };
-    open.reach(cx, statement).await?;
+    open.run_steps_before(cx, statement).await?;
     let scope = Box::pin(Scope::of(cx, open, statement, parts)).await?;
-    let may_run_whole = attempts.retries.count() < TRIES_WHOLE && !attempts.was_too_large && scope.fits_one_write_set();
-    if may_run_whole && !Box::pin(scope.is_in_the_way(cx, open)).await? {
+    let may_run_whole =
+        attempts.retries.count() < UNCHUNKED_ATTEMPTS && !attempts.was_too_large && scope.fits_one_write_set();
+    if may_run_whole && !Box::pin(scope.should_chunk_for_clients(cx, open)).await? {
         return Ok(None);
     }
-    let Some(why) = Box::pin(objections::objection(cx, open, statement)).await? else { return Ok(Some(scope)) };
+    let Some(why) = Box::pin(objections::why_not_chunkable(cx, open, statement)).await? else { return Ok(Some(scope)) };
     if !may_run_whole && !may_stay_whole(cx, statement) {
         return Err(ClusterError::Unsupported(format!(
             "Statement {} was not sent. It cannot run in chunks, because {why}. As one transaction it would hold the \
@@ -271,10 +274,10 @@ async fn transaction(
     }
     let statements: Vec<&PlannedStatement> = statements.iter().filter(|one| Some(one.index) >= next).copied().collect();
     let Some(first) = statements.first() else { return Ok(Ok(Count::default())) };
-    open.reach(cx, first).await?;
+    open.run_steps_before(cx, first).await?;
     let is_alone = statements.len() == 1;
     // Autocommit is off because a handler may swallow the error that ended the transaction. What follows must not commit then.
-    let start = begin(first, is_alone, "SET SESSION autocommit = 0");
+    let start = begin_sql(first, is_alone, "SET SESSION autocommit = 0");
     match mark {
         None => marks.begin_after(&format!("{start}; "), &mut open.session, None).await?,
         Some(_) => drop(open.session.query_all(&start).await?),
@@ -282,19 +285,22 @@ async fn transaction(
     let (upto, mut count) = (mark.and_then(|mark| mark.upto), Count::default());
     for statement in &statements {
         let done = async {
-            open.reach(cx, statement).await?;
+            open.run_steps_before(cx, statement).await?;
             if attempt == 0 {
                 report_started(cx, open.session.node(), statement);
             }
             let (node, thread) = (open.session.node().to_owned(), open.session.thread_id());
-            let locking = locking(cx, statement).filter(|_| is_alone);
+            let locking = row_lock_query(cx, statement).filter(|_| is_alone);
             let sent = Box::pin(async {
                 if let Some(sql) = locking {
-                    lock(&mut open.session, &format!("{sql} FOR UPDATE")).await?;
+                    lock_rows(&mut open.session, &format!("{sql} FOR UPDATE")).await?;
                 }
                 match statement.rows().and_then(|rows| rows.parts.as_ref()) {
-                    Some(parts) => open.execute(&parts.whole(&statement.execute), looks_back(statement)).await,
-                    None => open.execute(&statement.execute, looks_back(statement)).await,
+                    Some(parts) => {
+                        open.execute(&parts.unchunked_statement(&statement.execute), needs_session_state(statement))
+                            .await
+                    }
+                    None => open.execute(&statement.execute, needs_session_state(statement)).await,
                 }
             });
             match statement.rows().filter(|_| may_be_chunked) {
@@ -325,7 +331,7 @@ async fn transaction(
             Err(error) => return Err(error),
         }
     }
-    open.session.send_ahead(&[&marks.advance_sql(upto.as_deref(), None, count.changed, true), REPLICATES]).await?;
+    open.session.send_ahead(&[&marks.advance_sql(upto.as_deref(), None, count.changed, true), WSREP_ON_QUERY]).await?;
     marks.advance(&mut open.session, upto.as_deref(), None, count.changed, true).await?;
     open.save(cx).await?;
     marks.commit(&cx.watcher.fence, &mut open.session, None).await?;
@@ -334,7 +340,7 @@ async fn transaction(
 }
 
 /// Runs a procedure that commits by itself. No progress mark can commit with its rows, so it is never started twice.
-async fn as_written(
+async fn run_self_committing(
     cx: &mut Context<'_>,
     open: &mut MigrationSession,
     marks: &Marks,
@@ -350,7 +356,7 @@ async fn as_written(
                 statement.index
             )));
         }
-        open.reach(cx, statement).await?;
+        open.run_steps_before(cx, statement).await?;
         if at == 0 {
             marks.begin(&mut open.session, None).await?;
             if statement.rows().is_some_and(|rows| rows.transaction.is_some()) {
@@ -358,7 +364,7 @@ async fn as_written(
             }
         }
         report_started(cx, open.session.node(), statement);
-        count.add(&open.execute(&statement.execute, looks_back(statement)).await?);
+        count.add(&open.execute(&statement.execute, needs_session_state(statement)).await?);
     }
     commit(&cx.watcher.fence, &mut open.session).await?;
     open.save(cx).await?;
@@ -367,17 +373,20 @@ async fn as_written(
 }
 
 /// Backfills a shadow column in chunks, in a separate session. Returns the changed rows, including earlier attempts.
-pub(crate) async fn in_chunks(cx: &mut Context<'_>, statement: &PlannedStatement) -> Result<u64, ClusterError> {
+pub(crate) async fn backfill_shadow_column(
+    cx: &mut Context<'_>,
+    statement: &PlannedStatement,
+) -> Result<u64, ClusterError> {
     let marks = Marks::of(cx, statement.index).await?;
     // This program wrote the SQL, in UTF-8, whatever character set the migration names.
-    let mut open = MigrationSession { charset: None, ..MigrationSession::beside(cx, statement).await? };
+    let mut open = MigrationSession { charset: None, ..MigrationSession::open_separate(cx, statement).await? };
     let mark = marks.read(&mut open.session).await?;
     let count = chunks::run(cx, &mut open, &marks, statement, mark).await;
     open.session.close().await;
     Ok(count?.changed)
 }
 
-fn looks_back(statement: &PlannedStatement) -> bool {
+fn needs_session_state(statement: &PlannedStatement) -> bool {
     statement.rows().is_some_and(|rows| rows.needs_session)
 }
 
@@ -388,7 +397,7 @@ fn report_started(cx: &mut Context<'_>, node: &str, statement: &PlannedStatement
 
 /// The SQL that begins a transaction with `start`. A single statement runs in READ COMMITTED unless the migration sets an isolation level.
 /// That avoids read and gap locks, for which clients on other nodes would keep aborting it, and for which INSERTs would wait.
-pub(crate) fn begin(statement: &PlannedStatement, is_alone: bool, start: &str) -> String {
+pub(crate) fn begin_sql(statement: &PlannedStatement, is_alone: bool, start: &str) -> String {
     let own_isolation = statement.rows().is_some_and(|rows| rows.own_isolation);
     let level = if is_alone && !own_isolation { "SET TRANSACTION ISOLATION LEVEL READ COMMITTED; " } else { "" };
     format!("{level}{start}")
@@ -396,15 +405,15 @@ pub(crate) fn begin(statement: &PlannedStatement, is_alone: bool, start: &str) -
 
 /// The query that locks an UPDATE's rows first, if the table has an ON UPDATE timestamp. That timestamp is the statement's start
 /// time, so without the lock it could go backwards on a row that a client changes meanwhile.
-fn locking(cx: &Context<'_>, statement: &PlannedStatement) -> Option<String> {
+fn row_lock_query(cx: &Context<'_>, statement: &PlannedStatement) -> Option<String> {
     statement.rows()?.parts.as_ref().filter(|parts| parts.stamps)?;
     let (sql, dialect) = (&statement.execute, dialect_of(cx, statement));
     Some(format!("SELECT COUNT(*) {}", UpdateShape::of(&change(sql, dialect)?, sql, dialect)?.rows))
 }
 
-/// As [`locking`], for a chunk, whose key range is still to be added.
-fn locking_a_chunk(cx: &Context<'_>, statement: &PlannedStatement, parts: &Chunks) -> Option<String> {
-    let whole = locking(cx, statement)?;
+/// As [`row_lock_query`], for a chunk, whose key range is still to be added.
+fn chunk_lock_query(cx: &Context<'_>, statement: &PlannedStatement, parts: &Chunks) -> Option<String> {
+    let whole = row_lock_query(cx, statement)?;
     match &parts.shown {
         // The statement's own tables would compute all groups for each chunk.
         Some(shown) if !parts.grouped.is_empty() => {
@@ -414,7 +423,7 @@ fn locking_a_chunk(cx: &Context<'_>, statement: &PlannedStatement, parts: &Chunk
     }
 }
 
-async fn lock(session: &mut Session, sql: &str) -> Result<(), ClusterError> {
+async fn lock_rows(session: &mut Session, sql: &str) -> Result<(), ClusterError> {
     match session.execute(sql, None).await {
         // Ignore an error in the WHERE condition here: the statement itself will report it.
         Err(error) if error.code().is_some() && !is_lock_conflict(&error) => Ok(()),
@@ -423,15 +432,15 @@ async fn lock(session: &mut Session, sql: &str) -> Result<(), ClusterError> {
 }
 
 pub(crate) async fn commit(fence: &Fence, session: &mut Session) -> Result<(), ClusterError> {
-    may_commit(fence, session).await?;
+    check_before_commit(fence, session).await?;
     session.query("COMMIT").await.map(drop)
 }
 
 /// Rolls back if a trigger or function has switched `wsrep_on` off, as the rows would not replicate.
 /// After a lapsed `fence` the caller must close the session.
-async fn may_commit(fence: &Fence, session: &mut Session) -> Result<(), ClusterError> {
+async fn check_before_commit(fence: &Fence, session: &mut Session) -> Result<(), ClusterError> {
     fence.check().await?;
-    if session.query(REPLICATES).await?.scalar::<bool>()? == Some(true) {
+    if session.query(WSREP_ON_QUERY).await?.scalar::<bool>()? == Some(true) {
         return Ok(());
     }
     session.roll_back().await?;

@@ -7,7 +7,7 @@ use crate::engine::apply::context::Context;
 use crate::engine::apply::context::migration_session::MigrationSession;
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::planner::ChunkCandidate;
-use crate::engine::scratch::session::LIMIT;
+use crate::engine::scratch::session::TRIAL_STATEMENT_TIMEOUT;
 use crate::plan::PlannedStatement;
 use crate::sql::TableName;
 
@@ -29,7 +29,7 @@ pub(super) async fn triggers(nodes: &mut Nodes, table: &TableName) -> Result<Vec
 }
 
 /// Why running the statement in chunks could give another result than running it whole, judged by the live tables and EXPLAIN.
-pub(super) async fn objection(
+pub(super) async fn why_not_chunkable(
     cx: &mut Context<'_>,
     open: &mut MigrationSession,
     statement: &PlannedStatement,
@@ -49,7 +49,7 @@ pub(super) async fn objection(
         if let Some(why) = candidate.cascades_into_source(observer).await? {
             return Ok(Some(why));
         }
-        if let Some(why) = candidate.hands_values_over(session, LIMIT).await? {
+        if let Some(why) = candidate.unique_handover_objection(session, TRIAL_STATEMENT_TIMEOUT).await? {
             return Ok(Some(why));
         }
     }
@@ -71,7 +71,7 @@ pub(super) async fn objection(
     }
     // Row order matters only if two rows share a key. That is rare, and SQL leaves open which stays, so a large change goes on.
     if parts.in_order && !statement.rows().is_some_and(|rows| rows.large) {
-        let plan = session.one(&format!("EXPLAIN {}", statement.execute), LIMIT).await?;
+        let plan = session.one(&format!("EXPLAIN {}", statement.execute), TRIAL_STATEMENT_TIMEOUT).await?;
         let Some(first) = plan.first() else { return Ok(None) };
         let (table, key): (Option<String>, Option<String>) = (first.get("table")?, first.get("key")?);
         let is_it =
@@ -88,7 +88,7 @@ async fn may_fail_safe_updates(session: &mut Session, sql: &str) -> Result<bool,
     if session.query("SELECT @@sql_safe_updates").await?.scalar::<bool>()? != Some(true) {
         return Ok(false);
     }
-    let plan = session.one(&format!("EXPLAIN {sql}"), LIMIT).await?;
+    let plan = session.one(&format!("EXPLAIN {sql}"), TRIAL_STATEMENT_TIMEOUT).await?;
     let accesses: Vec<Option<String>> = plan.iter().map(|row| row.get("type")).collect::<Result<_, _>>()?;
     Ok(accesses.iter().flatten().any(|access| access == "ALL" || access == "index"))
 }

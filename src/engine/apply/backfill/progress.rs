@@ -2,7 +2,7 @@
 
 use tokio::time::Instant;
 
-use super::PROGRESS;
+use super::PROGRESS_INTERVAL;
 use crate::engine::apply::context::Context;
 use crate::event::{CopyPace, Event, ScanKind};
 
@@ -23,7 +23,7 @@ impl ScanProgress {
 
     /// Reports the `rows` so far, if that is due.
     pub(crate) fn report(&mut self, cx: &mut Context<'_>, rows: u64) {
-        if self.reported.elapsed() > PROGRESS {
+        if self.reported.elapsed() > PROGRESS_INTERVAL {
             self.reported = Instant::now();
             let pace = CopyPace::of(self.expected, self.before, rows, self.started.elapsed().as_secs_f64());
             cx.report(Event::ScanProgress { statement: self.statement, scan: self.kind, rows, pace });

@@ -7,7 +7,7 @@ use crate::dml::Chunks;
 pub(crate) type Key = Vec<String>;
 
 /// The most bytes of long values in a range. A chunk is one write set, and commits wait while a node applies it.
-const BYTES: u64 = 4 << 20;
+const MAX_RANGE_BYTES: u64 = 4 << 20;
 
 #[derive(Clone)]
 pub(crate) struct Ranges<'a> {
@@ -29,16 +29,16 @@ impl<'a> Ranges<'a> {
         let names: Vec<String> =
             session.query_with(LONG_COLUMNS, (&parts.table.database, &parts.table.table)).await?.column()?;
         let lengths = Vec::from_iter(names.iter().map(|name| format!("IFNULL(OCTET_LENGTH({}), 0)", quote_name(name))));
-        Ok(Self { parts, long_values: lengths.join(" + "), most_bytes: BYTES, children: None, only: None })
+        Ok(Self { parts, long_values: lengths.join(" + "), most_bytes: MAX_RANGE_BYTES, children: None, only: None })
     }
 
     /// Ranges that are only read make no write set, and may be larger.
     pub(crate) fn for_reading(self) -> Self {
-        Self { most_bytes: 32 * BYTES, ..self }
+        Self { most_bytes: 32 * MAX_RANGE_BYTES, ..self }
     }
 
     /// The query that locks the rows of a range for writing, and counts them.
-    pub(super) fn lock(&self, after: Option<&[String]>, end: &[String]) -> String {
+    pub(super) fn lock_query(&self, after: Option<&[String]>, end: &[String]) -> String {
         let (table, range) = (self.parts.table.quoted(), self.parts.range(None, after, end));
         let only = self.only.as_ref().map_or_else(String::new, |only| format!(" AND {only}"));
         format!("SELECT COUNT(*) FROM {table} WHERE {range}{only} LIMIT 1 FOR UPDATE")
@@ -60,7 +60,7 @@ impl<'a> Ranges<'a> {
                 "SELECT {} FROM (SELECT {key}, SUM(galera_schema_bytes) OVER (ORDER BY {order}) AS galera_schema_sum FROM \
                  (SELECT {key}, GREATEST({}, {}) AS galera_schema_bytes FROM {} {found} ORDER BY {order} LIMIT {size}) found) \
                  summed WHERE galera_schema_sum >= {} ORDER BY {order} LIMIT 1",
-                self.parts.literals(),
+                self.parts.key_literals_sql(),
                 self.most_bytes.div_ceil(size),
                 self.long_values,
                 self.parts.table.quoted(),
@@ -83,7 +83,7 @@ impl<'a> Ranges<'a> {
 }
 
 pub(crate) fn select_keys(parts: &Chunks) -> String {
-    format!("SELECT {} FROM {}", parts.literals(), parts.table.quoted())
+    format!("SELECT {} FROM {}", parts.key_literals_sql(), parts.table.quoted())
 }
 
 pub(crate) fn keys_in(rows: &Rows) -> Result<Vec<Key>, ClusterError> {
@@ -101,7 +101,11 @@ pub(crate) async fn last_key(session: &mut Session, parts: &Chunks) -> Result<Op
 
 /// The table's rows by the server's statistics.
 pub(crate) async fn estimated_rows(session: &mut Session, parts: &Chunks) -> Result<u64, ClusterError> {
-    const ROWS: &str = "SELECT IFNULL(table_rows, 0) FROM information_schema.tables WHERE table_schema = ? AND \
+    const ESTIMATED_ROWS_QUERY: &str = "SELECT IFNULL(table_rows, 0) FROM information_schema.tables WHERE table_schema = ? AND \
                         table_name = ? LIMIT 1";
-    Ok(session.query_with(ROWS, (&parts.table.database, &parts.table.table)).await?.scalar()?.unwrap_or(0))
+    Ok(session
+        .query_with(ESTIMATED_ROWS_QUERY, (&parts.table.database, &parts.table.table))
+        .await?
+        .scalar()?
+        .unwrap_or(0))
 }

@@ -33,7 +33,7 @@ impl Retries {
     }
 
     /// Whether more than bad luck is in the way.
-    pub(super) fn have_lasted(&self) -> bool {
+    pub(super) fn is_conflict_persistent(&self) -> bool {
         self.0 >= MAX_RETRIES / 4
     }
 

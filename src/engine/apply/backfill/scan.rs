@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use tokio::time::timeout;
 
-use super::{FEW, ranges};
+use super::{DEFAULT_MAX_UNCHUNKED_ROWS, ranges};
 use crate::cluster::ClusterError;
-use crate::cluster::facts::busy::open_transactions;
+use crate::cluster::facts::busy::open_transaction_databases;
 use crate::dml::Chunks;
 use crate::engine::apply::context::Context;
 use crate::engine::apply::nodes::Nodes;
@@ -15,26 +15,26 @@ use crate::plan::RowWork;
 use crate::server_error;
 
 /// How long a statement runs between two looks at the clients.
-const PATIENCE: Duration = Duration::from_secs(2);
+const STARVATION_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// The statement's own transaction, and two that overlap.
-const ENOUGH_TO_STARVE: usize = 3;
+const TRANSACTIONS_TO_STARVE: usize = 3;
 
 /// Whether so many transactions are open in the table's database.
 pub(super) async fn has_transactions(nodes: &mut Nodes, parts: &Chunks, count: usize) -> Result<bool, ClusterError> {
     let is_near = |database: &&String| database.is_empty() || **database == parts.table.database;
-    let open = open_transactions(nodes.writer_observer().await?).await.unwrap_or_default();
+    let open = open_transaction_databases(nodes.writer_observer().await?).await.unwrap_or_default();
     Ok(open.iter().filter(is_near).count() >= count)
 }
 
 /// Only a small table counts: chunks may have to walk all of it, however few of its rows the statement looks at.
 async fn may_starve(cx: &mut Context<'_>, rows: &RowWork, thread: u32) -> Result<bool, ClusterError> {
-    const WAITS: &str =
+    const LOCK_WAIT_QUERY: &str =
         "SELECT 1 FROM information_schema.innodb_trx WHERE trx_mysql_thread_id = ? AND trx_state = 'LOCK WAIT'";
     let Some(parts) = &rows.parts else { return Ok(false) };
-    Ok(has_transactions(&mut cx.nodes, parts, ENOUGH_TO_STARVE).await?
-        && !cx.nodes.writer_observer().await?.query_with(WAITS, (thread,)).await?.is_empty()
+    Ok(has_transactions(&mut cx.nodes, parts, TRANSACTIONS_TO_STARVE).await?
+        && !cx.nodes.writer_observer().await?.query_with(LOCK_WAIT_QUERY, (thread,)).await?.is_empty()
         && ranges::estimated_rows(cx.nodes.writer_observer().await?, parts).await?
-            <= 2 * rows.whole_up_to.unwrap_or(FEW))
+            <= 2 * rows.whole_up_to.unwrap_or(DEFAULT_MAX_UNCHUNKED_ROWS))
 }
 
 /// Awaits the `statement` that `thread` of `node` runs in a transaction. Clients may have come since it was judged, so it is cancelled
@@ -47,7 +47,7 @@ pub(super) async fn unless_starved<T>(
 ) -> Result<T, ClusterError> {
     let mut is_cancelled = false;
     loop {
-        match timeout(PATIENCE, &mut statement).await {
+        match timeout(STARVATION_CHECK_INTERVAL, &mut statement).await {
             Ok(ended) if !is_cancelled => return ended,
             // Even a statement that has just succeeded is given up: the KILL might hit what follows it.
             Ok(_) => {

@@ -8,27 +8,27 @@ use tokio::time::{Instant, sleep};
 use super::chunk_size::ChunkSize;
 use super::ranges::{Key, Ranges, estimated_rows};
 use super::walk::KeyWalk;
-use super::{FEW, dialect_of, scan};
+use super::{DEFAULT_MAX_UNCHUNKED_ROWS, dialect_of, scan};
 use crate::cluster::facts::busy::MANY_TRANSACTIONS;
 use crate::cluster::facts::{Tables, tables};
-use crate::cluster::{ClusterError, server_only};
+use crate::cluster::{ClusterError, ignore_server_error};
 use crate::dml::{Chunks, MatchedRows};
 use crate::engine::apply::context::Context;
 use crate::engine::apply::context::migration_session::MigrationSession;
 use crate::engine::apply::nodes::Nodes;
-use crate::engine::planner::{children_of_row, count_matched, rows_examined};
-use crate::engine::scratch::session::LIMIT;
+use crate::engine::planner::{child_count_sql, count_matched, rows_examined};
+use crate::engine::scratch::session::TRIAL_STATEMENT_TIMEOUT;
 use crate::engine::shadow_table::surroundings::definition;
-use crate::plan::{ChunkTime, Deletion, ONE_CHUNK, ONE_TRANSACTION, PlannedStatement, RowBytes};
+use crate::plan::{ChunkTime, Deletion, MAX_ROWS_PER_TRANSACTION, MIN_CHUNK_ROWS, PlannedStatement, RowBytes};
 use crate::server_error;
 use crate::sql::TableName;
 
 /// The most rows that a statement may look at and still count as a lookup.
-const LOOKUP: u64 = 100;
+const MAX_LOOKUP_ROWS: u64 = 100;
 /// For how long the cluster is watched for the writes of others, and how many the run's journal may make meanwhile.
-const SAMPLE: (Duration, u64) = (Duration::from_millis(150), 2);
+const WRITE_SAMPLE_LIMITS: (Duration, u64) = (Duration::from_millis(150), 2);
 /// The server notes the time of a table's last write in whole seconds. After so long it has moved on, if clients write.
-const NEXT_SECOND: Duration = Duration::from_millis(1200);
+const UPDATE_TIME_TICK_WAIT: Duration = Duration::from_millis(1200);
 
 pub(super) struct Scope<'a> {
     pub(super) statement: &'a PlannedStatement,
@@ -50,17 +50,21 @@ impl<'a> Scope<'a> {
         let (named, sql) = (&statement.effect.tables, (&*statement.execute, dialect_of(cx, statement)));
         let explained = rows_examined(&mut open.session, sql, named).await;
         let mut examined = explained.unwrap_or(u64::MAX);
-        let mut most = statement.rows().and_then(|rows| rows.whole_up_to).unwrap_or(FEW);
+        let mut most = statement.rows().and_then(|rows| rows.whole_up_to).unwrap_or(DEFAULT_MAX_UNCHUNKED_ROWS);
         if explained > Some(1) {
             let seen = tables(cx.nodes.writer_observer().await?, Tables::Named(named)).await?.tables;
             // An UPDATE or DELETE changes no more rows than its table has, whatever it joins.
             if statement.effect.names.contains(&parts.table) {
                 examined = examined.min(seen.get(&parts.table).and_then(|facts| facts.rows).unwrap_or(u64::MAX));
             }
-            if examined <= ONE_TRANSACTION {
+            if examined <= MAX_ROWS_PER_TRANSACTION {
                 let row = RowBytes::of(seen.values());
-                let bytes = if row.is_worth_weighing() { weigh(cx, open, statement, parts).await? } else { 0 };
-                most = row.at_least(bytes).whole_up_to(most);
+                let bytes = if row.may_hide_long_rows() {
+                    average_long_value_bytes(cx, open, statement, parts).await?
+                } else {
+                    0
+                };
+                most = row.at_least(bytes).max_unchunked_rows(most);
             }
         }
         Ok(Self {
@@ -77,13 +81,14 @@ impl<'a> Scope<'a> {
 
     /// Whether one transaction would deadlock with clients that write the table, and chunks would not have to walk a large
     /// table for it. Anywhere else a statement that fits one write set stays atomic.
-    pub(super) async fn is_in_the_way(
+    pub(super) async fn should_chunk_for_clients(
         &self,
         cx: &mut Context<'_>,
         open: &mut MigrationSession,
     ) -> Result<bool, ClusterError> {
-        let could_collide = self.examined > ONE_CHUNK
-            || self.examined > LOOKUP && scan::has_transactions(&mut cx.nodes, self.parts, MANY_TRANSACTIONS).await?;
+        let could_collide = self.examined > MIN_CHUNK_ROWS
+            || self.examined > MAX_LOOKUP_ROWS
+                && scan::has_transactions(&mut cx.nodes, self.parts, MANY_TRANSACTIONS).await?;
         Ok(could_collide
             && others_write(cx, &self.parts.table).await?
             && (self.is_table_small(open).await? || self.own_condition(open).await?.is_some()))
@@ -101,7 +106,7 @@ impl<'a> Scope<'a> {
             return Ok(None);
         }
         let tried = open.session.query(&format!("EXPLAIN SELECT 1 FROM {} WHERE {condition}", table.quoted())).await;
-        Ok(server_only(tried)?.map(|_| condition))
+        Ok(ignore_server_error(tried)?.map(|_| condition))
     }
 
     /// The walk of the statement's chunks over the keys `after` one, up to the `last`.
@@ -113,12 +118,13 @@ impl<'a> Scope<'a> {
     ) -> Result<KeyWalk<'a>, ClusterError> {
         let mut size = ChunkSize::new(ChunkTime::new(cx.plan.policy.max_stall, open.session.round_trip()));
         let mut ranges = Ranges::of(&mut open.session, self.parts).await?;
-        if self.examined <= ONE_TRANSACTION && !self.is_table_small(open).await? {
+        if self.examined <= MAX_ROWS_PER_TRANSACTION && !self.is_table_small(open).await? {
             ranges.only = self.own_condition(open).await?;
         }
         if ranges.only.is_none() && self.statement.deletes.is_some() {
             let observer = cx.nodes.writer_observer().await?;
-            ranges.children = server_only(Box::pin(children_of_row(observer, &self.parts.table)).await)?.flatten();
+            ranges.children =
+                ignore_server_error(Box::pin(child_count_sql(observer, &self.parts.table)).await)?.flatten();
         }
         if ranges.children.is_none() {
             size.limit(self.whole_up_to);
@@ -128,7 +134,7 @@ impl<'a> Scope<'a> {
 }
 
 /// The average bytes of the long values in the rows that a statement finds. Rows that take long to weigh count as very long.
-async fn weigh(
+async fn average_long_value_bytes(
     cx: &mut Context<'_>,
     open: &mut MigrationSession,
     statement: &PlannedStatement,
@@ -139,32 +145,32 @@ async fn weigh(
     let (aliases, dialect) = (Vec::from_iter(parts.shown.as_deref()), dialect_of(cx, statement));
     let matched = MatchedRows::of(parts.table.clone(), &table, &aliases, &statement.execute, dialect);
     let Some(matched) = matched.filter(MatchedRows::may_be_long) else { return Ok(0) };
-    match count_matched(&mut open.session, &matched, true, &statement.effect.tables, LIMIT).await {
+    match count_matched(&mut open.session, &matched, true, &statement.effect.tables, TRIAL_STATEMENT_TIMEOUT).await {
         Err(error) if error.code() == Some(server_error::STATEMENT_TIMEOUT) => Ok(VERY_LONG),
-        counted => Ok(server_only(counted)?.flatten().map_or(0, |(rows, bytes)| bytes / rows.max(1))),
+        counted => Ok(ignore_server_error(counted)?.flatten().map_or(0, |(rows, bytes)| bytes / rows.max(1))),
     }
 }
 
 /// Whether the table is written while the run watches it, on any node. The run's own earlier statements do not count.
 async fn others_write(cx: &mut Context<'_>, table: &TableName) -> Result<bool, ClusterError> {
-    let Some(written) = just_written(&mut cx.nodes, table).await? else { return Ok(false) };
+    let Some(written) = recent_write_time(&mut cx.nodes, table).await? else { return Ok(false) };
     let (began, before) = (Instant::now(), cx.nodes.last_committed(cx.nodes.writer).await?);
-    sleep(SAMPLE.0).await;
-    if cx.nodes.last_committed(cx.nodes.writer).await? <= before + SAMPLE.1 {
+    sleep(WRITE_SAMPLE_LIMITS.0).await;
+    if cx.nodes.last_committed(cx.nodes.writer).await? <= before + WRITE_SAMPLE_LIMITS.1 {
         return Ok(false);
     }
-    while just_written(&mut cx.nodes, table).await? <= Some(written) {
+    while recent_write_time(&mut cx.nodes, table).await? <= Some(written) {
         // Clients wait while a fence is up.
-        if began.elapsed() > NEXT_SECOND || cx.watcher.fence.is_up() {
+        if began.elapsed() > UPDATE_TIME_TICK_WAIT || cx.watcher.fence.is_up() {
             return Ok(false);
         }
-        sleep(SAMPLE.0 / 3).await;
+        sleep(WRITE_SAMPLE_LIMITS.0 / 3).await;
     }
     Ok(true)
 }
 
 /// The second of the table's last write, if that was just now.
-async fn just_written(nodes: &mut Nodes, table: &TableName) -> Result<Option<u64>, ClusterError> {
+async fn recent_write_time(nodes: &mut Nodes, table: &TableName) -> Result<Option<u64>, ClusterError> {
     const JUST_WRITTEN: &str = "SELECT UNIX_TIMESTAMP(update_time) FROM information_schema.tables WHERE table_schema = ? AND \
                                 table_name = ? AND update_time >= NOW() - INTERVAL 2 SECOND";
     nodes.writer_observer().await?.query_with(JUST_WRITTEN, (&table.database, &table.table)).await?.scalar()

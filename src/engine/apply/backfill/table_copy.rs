@@ -16,7 +16,7 @@ use super::postponed::Postponed;
 use super::ranges::{Key, Ranges, estimated_rows, last_key};
 use super::throttle::Throttle;
 use super::walk::KeyWalk;
-use super::{PROGRESS, Retries, is_lock_conflict, is_too_large};
+use super::{PROGRESS_INTERVAL, Retries, is_lock_conflict, is_too_large};
 use crate::cluster::ClusterError;
 use crate::engine::apply::context::Context;
 use crate::engine::apply::nodes::Nodes;
@@ -57,7 +57,7 @@ impl<'a> Copier<'a> {
         table: &'a ShadowTable,
     ) -> Result<Self, ClusterError> {
         let mut main = CopySession::open(cx, statement, table).await?;
-        let keeps_order = numbers_rows(&mut cx.nodes, table).await?;
+        let keeps_order = adds_auto_increment(&mut cx.nodes, table).await?;
         Ok(Self {
             statement,
             table,
@@ -112,9 +112,10 @@ impl<'a> Copier<'a> {
             } else {
                 rows += self.finish(cx, &mut walk.size, chunk, attempt).await?;
             }
-            let upto = self.lowest_unfinished().map_or(walk.after(), |chunk| chunk.after.as_deref()).map(Key::from);
+            let upto =
+                self.lowest_unfinished().map_or(walk.last_done_key(), |chunk| chunk.after.as_deref()).map(Key::from);
             let is_done = upto.as_ref().is_some_and(|upto| walk.ends_at(upto));
-            if is_done || marked.elapsed() > PROGRESS && upto != mark.upto {
+            if is_done || marked.elapsed() > PROGRESS_INTERVAL && upto != mark.upto {
                 marked = Instant::now();
                 marks
                     .advance(
@@ -155,7 +156,7 @@ impl<'a> Copier<'a> {
                 break;
             };
             let chunk = Chunk::next_of(walk, &mut self.main.session).await?;
-            walk.pass(chunk.end.clone());
+            walk.advance_to(chunk.end.clone());
             let (mut task, sent, start) = (JoinSet::new(), chunk.clone(), self.next_start.max(Instant::now()));
             task.spawn(async move {
                 sleep_until(start).await;
@@ -190,7 +191,7 @@ impl<'a> Copier<'a> {
         }
         let Some(InFlight { chunk, mut task }) = self.in_flight.pop_front() else {
             let (chunk, attempt) = self.try_next(walk).await?;
-            walk.pass(chunk.end.clone());
+            walk.advance_to(chunk.end.clone());
             return Ok((chunk, attempt));
         };
         let Some(Ok((copy, attempt))) = task.join_next().await else {
@@ -221,9 +222,9 @@ impl<'a> Copier<'a> {
                 Ok(copied) => {
                     // The time of a shortened chunk says nothing about the size that was asked for.
                     if copied.upto == chunk.end {
-                        rest.size.took(chunk.size, work_of(copied.took, rest.size.time));
+                        rest.size.adapt_to_work(chunk.size, work_of(copied.took, rest.size.time));
                     }
-                    rest.pass(copied.upto);
+                    rest.advance_to(copied.upto);
                     (rows, retries) = (rows + copied.rows, Retries::default());
                 }
                 // The rows before a locked one are free, so there is nothing to wait for.
@@ -232,8 +233,8 @@ impl<'a> Copier<'a> {
                 }
                 Err(error) if is_lock_conflict(&error) => {
                     rest.size.shrink_after_conflict();
-                    if retries.have_lasted() {
-                        cx.run.reporter.waiting(&format!("Clients hold rows of {}.", self.table.table));
+                    if retries.is_conflict_persistent() {
+                        cx.run.reporter.report_waiting(&format!("Clients hold rows of {}.", self.table.table));
                     }
                     retries.back_off().await;
                 }
@@ -279,10 +280,10 @@ fn work_of(took: Duration, time: ChunkTime) -> Duration {
 }
 
 /// Whether the shadow table has a new AUTO_INCREMENT column. Its numbers must follow the order of the rows.
-async fn numbers_rows(nodes: &mut Nodes, table: &ShadowTable) -> Result<bool, ClusterError> {
-    const COUNTER: &str = "SELECT column_name FROM information_schema.columns WHERE table_schema = ? AND table_name = ? \
+async fn adds_auto_increment(nodes: &mut Nodes, table: &ShadowTable) -> Result<bool, ClusterError> {
+    const AUTO_INCREMENT_QUERY: &str = "SELECT column_name FROM information_schema.columns WHERE table_schema = ? AND table_name = ? \
                            AND extra LIKE '%auto_increment%'";
-    let (shadow, sql) = (table.shadow(), format!("{COUNTER} EXCEPT {COUNTER}"));
+    let (shadow, sql) = (table.shadow(), format!("{AUTO_INCREMENT_QUERY} EXCEPT {AUTO_INCREMENT_QUERY}"));
     let names = (&shadow.database, &shadow.table, &table.table.database, &table.table.table);
     Ok(table.rows.keyless.is_some() || !nodes.writer_observer().await?.query_with(&sql, names).await?.is_empty())
 }

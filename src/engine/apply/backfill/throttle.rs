@@ -13,19 +13,20 @@ use crate::text::size;
 use crate::wsrep_status;
 
 /// The next chunk waits while a node that is not Synced has a longer apply queue.
-const QUEUE: u64 = 20;
+const MAX_APPLY_QUEUE: u64 = 20;
 /// How full the redo log may be, in percent. When it is full, InnoDB stops all writes of the node until it has written enough
 /// pages: for 60 to 230 ms, seen on 10.11.19 with 128 MB and an UPDATE of a million rows.
-const FULL: u64 = 97;
+const MAX_REDO_LOG_PERCENT: u64 = 97;
 /// The interval for checking disks, redo log usage and `Threads_running` between chunks.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// The longest wait for one node's apply queue or threads.
 const LONGEST_WAIT: Duration = Duration::from_secs(5);
 
 /// With WHERE in the place of LIKE, the server would compute all its status variables.
-const LOAD: &str = "SHOW GLOBAL STATUS LIKE 'Threads_running'; SHOW GLOBAL STATUS LIKE 'Innodb_checkpoint%'";
+const LOAD_STATUS_QUERY: &str =
+    "SHOW GLOBAL STATUS LIKE 'Threads_running'; SHOW GLOBAL STATUS LIKE 'Innodb_checkpoint%'";
 /// A walk waits while a node has more running threads than this, and than twice the usual number.
-const THREADS: u64 = 25;
+const BUSY_THREADS: u64 = 25;
 
 /// A copy leaves a twentieth of each disk free, within these bounds in bytes. Some chunks may wait to be applied.
 const DISK_RESERVE: (u64, u64) = (100_000_000, 2_000_000_000);
@@ -37,8 +38,8 @@ struct ThreadLimit(Option<u64>);
 
 impl ThreadLimit {
     /// `running` was seen at the end of a wait. If the walk's pause has not brought it down, it is not the walk's doing.
-    fn follow(&mut self, running: u64) {
-        let fitting = THREADS.max(2 * running);
+    fn adapt_to_load(&mut self, running: u64) {
+        let fitting = BUSY_THREADS.max(2 * running);
         self.0 = Some(match self.0 {
             None => fitting,
             Some(limit) if running > limit => limit * 3 / 2,
@@ -77,7 +78,7 @@ impl Throttle {
     /// `session` does the work, and must be outside a transaction.
     pub(crate) async fn wait(&mut self, cx: &mut Context<'_>, session: &mut Session) {
         while let Some(why) = self.full_disk(&mut cx.nodes).await {
-            cx.run.reporter.waiting(&why);
+            cx.run.reporter.report_waiting(&why);
             sleep(DISK_INTERVAL).await;
             // This keeps the session alive. If it is lost, the next chunk shows that.
             let _ = session.query("DO 0").await;
@@ -96,7 +97,7 @@ impl Throttle {
         let most_threads = self.most_threads.0.filter(|_| !cx.watcher.fence.is_up()).unwrap_or(u64::MAX);
         let wait = async |_, observer: &mut Session| {
             if looks_at_load {
-                observer.send_ahead(&[wsrep_status::QUERY, LOAD]).await?;
+                observer.send_ahead(&[wsrep_status::QUERY, LOAD_STATUS_QUERY]).await?;
             }
             let (committed, lags) = wait_for_applier(observer, due).await?;
             let threads = if looks_at_load { wait_for_load(observer, most_threads).await? } else { 0 };
@@ -106,10 +107,10 @@ impl Throttle {
         self.committed = loads.iter().find(|(node, _)| *node == cx.nodes.writer).map_or(0, |(_, load)| load.committed);
         if let Some((node, load)) = loads.iter().find(|(_, load)| load.lags || load.threads > most_threads) {
             let why = if load.lags { "is slow to apply write sets" } else { "has more `Threads_running` than before" };
-            cx.run.reporter.waiting(&format!("The chunks are throttled: node {} {why}.", cx.name(*node)));
+            cx.run.reporter.report_waiting(&format!("The chunks are throttled: node {} {why}.", cx.node_name(*node)));
         }
         if looks_at_load {
-            self.most_threads.follow(loads.iter().map(|(_, load)| load.threads).max().unwrap_or(0));
+            self.most_threads.adapt_to_load(loads.iter().map(|(_, load)| load.threads).max().unwrap_or(0));
             self.next_look = Instant::now() + POLL_INTERVAL;
         }
     }
@@ -142,7 +143,11 @@ async fn wait_for_applier(observer: &mut Session, due: u64) -> Result<(u64, bool
     loop {
         let status = observer.wsrep_status().await?;
         let committed = status.number("wsrep_last_committed");
-        let lags = if status.is_synced() { committed < due } else { status.number("wsrep_local_recv_queue") > QUEUE };
+        let lags = if status.is_synced() {
+            committed < due
+        } else {
+            status.number("wsrep_local_recv_queue") > MAX_APPLY_QUEUE
+        };
         if !lags || began.elapsed() > LONGEST_WAIT {
             return Ok((committed, lags));
         }
@@ -154,12 +159,12 @@ async fn wait_for_applier(observer: &mut Session, due: u64) -> Result<(u64, bool
 async fn wait_for_load(observer: &mut Session, most_threads: u64) -> Result<u64, ClusterError> {
     let began = Instant::now();
     loop {
-        let sets = observer.query_all(LOAD).await?;
+        let sets = observer.query_all(LOAD_STATUS_QUERY).await?;
         let values: Vec<u64> = sets.iter().flat_map(Rows::iter).filter_map(|row| row.get(1).ok()).collect();
         let patience = match values[..] {
             [threads, ..] if threads > most_threads => LONGEST_WAIT,
             // Under load the redo log stays nearly full, so wait only briefly.
-            [_, age, most_age, ..] if age * 100 > most_age * FULL => POLL_INTERVAL / 2,
+            [_, age, most_age, ..] if age * 100 > most_age * MAX_REDO_LOG_PERCENT => POLL_INTERVAL / 2,
             _ => Duration::ZERO,
         };
         if began.elapsed() >= patience {
@@ -177,11 +182,11 @@ mod tests {
     fn the_limit_of_threads_rises_with_the_day_and_falls_at_night() {
         let mut limit = ThreadLimit::default();
         let morning = [3, 60, 60, 60, 60].map(|running| {
-            limit.follow(running);
+            limit.adapt_to_load(running);
             limit.0.unwrap()
         });
         assert_eq!(morning, [25, 37, 55, 82, 82]);
-        (0..100).for_each(|_| limit.follow(3));
-        assert_eq!(limit.0, Some(2 * THREADS));
+        (0..100).for_each(|_| limit.adapt_to_load(3));
+        assert_eq!(limit.0, Some(2 * BUSY_THREADS));
     }
 }

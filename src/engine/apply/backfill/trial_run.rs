@@ -10,7 +10,7 @@ use super::progress::ScanProgress;
 use super::ranges::{estimated_rows, last_key};
 use super::scope::Scope;
 use super::throttle::Throttle;
-use super::{Count, Retries, dialect_of, is_lock_conflict, looks_back};
+use super::{Count, Retries, dialect_of, is_lock_conflict, needs_session_state};
 use crate::cluster::ClusterError;
 use crate::dml::{Chunks, Verb, change, rows_that_may_fail};
 use crate::engine::apply::context::Context;
@@ -23,7 +23,8 @@ use crate::sql::tokens;
 
 /// Errors that a row causes regardless of earlier chunks: NULL, range, length, conversion, a check, a subquery with several rows,
 /// a foreign key to another table. A duplicate key is not among them: another row may give the value up first.
-const OF_ONE_ROW: [u16; 14] = [1048, 1242, 1264, 1265, 1292, 1364, 1365, 1366, 1406, 1411, 1451, 1452, 1690, 4025];
+const ROW_LEVEL_ERRORS: [u16; 14] =
+    [1048, 1242, 1264, 1265, 1292, 1364, 1365, 1366, 1406, 1411, 1451, 1452, 1690, 4025];
 
 /// Executes and rolls back every chunk. Fails with the error of the first row that the statement cannot change, or with a duplicate.
 pub(super) async fn run(
@@ -41,20 +42,21 @@ pub(super) async fn run(
     let (chunk_start, mut retries) = (ChunkStart::of(open, statement), Retries::default());
     let mut progress =
         ScanProgress::new(statement.index, ScanKind::Trial, estimated_rows(&mut open.session, parts).await?, 0);
-    let suspects = suspects(cx, open, scope).await?;
+    let suspects = chunks_that_may_fail(cx, open, scope).await?;
     let (mut rows, mut count) = (0, Count::default());
     if !parts.fails_alike {
-        cx.run
-            .reporter
-            .waiting(&format!("Statement {} is tried on every row before the first one changes.", statement.index));
+        cx.run.reporter.report_waiting(&format!(
+            "Statement {} is tried on every row before the first one changes.",
+            statement.index
+        ));
     }
     while !(walk.is_done() || parts.fails_alike && count.matched > 0) {
         let end = walk.next_end(&mut open.session).await?;
-        let sql = suspects.statement(&statement.execute, walk.after(), &end);
+        let sql = suspects.statement(&statement.execute, walk.last_done_key(), &end);
         let began = Instant::now();
         let tried = async {
             let locked = chunk_start.send("", &mut open.session, &walk, &end).await?;
-            let outcome = open.execute_narrowed(&statement.execute, &sql, looks_back(statement)).await?;
+            let outcome = open.execute_narrowed(&statement.execute, &sql, needs_session_state(statement)).await?;
             count.add(&outcome);
             Ok::<_, ClusterError>(locked.unwrap_or(outcome.affected_rows))
         }
@@ -63,9 +65,9 @@ pub(super) async fn run(
         open.row_count = row_count;
         open.session.roll_back().await?;
         match tried {
-            Err(error) if error.code().is_none_or(|code| OF_ONE_ROW.contains(&code)) => return Err(error),
+            Err(error) if error.code().is_none_or(|code| ROW_LEVEL_ERRORS.contains(&code)) => return Err(error),
             Err(error) if error.code() == Some(server_error::DUP_ENTRY) => return Err(error),
-            Err(error) if walk.can_shrink_for(&error) => walk.size.too_large(),
+            Err(error) if walk.can_shrink_for(&error) => walk.size.shrink_after_too_large(),
             Err(error) if retries.allow(&error) => {
                 walk.size.shrink_after_conflict();
                 retries.back_off().await;
@@ -75,8 +77,8 @@ pub(super) async fn run(
             passed => {
                 (rows, retries) = (rows + passed.unwrap_or(0), Retries::default());
                 progress.report(cx, rows);
-                walk.took(work);
-                walk.pass(end);
+                walk.adapt_to_work(work);
+                walk.advance_to(end);
             }
         }
         throttle.wait(cx, &mut open.session).await;
@@ -85,7 +87,11 @@ pub(super) async fn run(
 }
 
 /// The statement's chunks, restricted to the rows on which it can fail, where a condition can tell.
-async fn suspects(cx: &mut Context<'_>, open: &MigrationSession, scope: &Scope<'_>) -> Result<Chunks, ClusterError> {
+async fn chunks_that_may_fail(
+    cx: &mut Context<'_>,
+    open: &MigrationSession,
+    scope: &Scope<'_>,
+) -> Result<Chunks, ClusterError> {
     let (mut parts, statement) = (scope.parts.clone(), scope.statement);
     // Another character set would misread the names of columns.
     if !parts.fails_alike && open.reads_utf8() {
@@ -101,7 +107,7 @@ async fn suspects(cx: &mut Context<'_>, open: &MigrationSession, scope: &Scope<'
 /// Whether a trial run is safe: ROLLBACK undoes all of it, and chunks fail independently. Sequence and AUTO_INCREMENT numbers are
 /// not given back, and a trigger may draw them. A self-referencing foreign key ties rows of several chunks together.
 async fn leaves_no_trace(cx: &mut Context<'_>, statement: &PlannedStatement) -> Result<bool, ClusterError> {
-    const TRACES: &str = "SELECT 1 FROM information_schema.triggers WHERE event_object_schema = ? AND event_object_table = ? AND \
+    const SIDE_EFFECTS_QUERY: &str = "SELECT 1 FROM information_schema.triggers WHERE event_object_schema = ? AND event_object_table = ? AND \
                           LOCATE(?, trigger_name) <> 1 UNION SELECT 1 FROM information_schema.referential_constraints WHERE \
                           constraint_schema = ? AND table_name = ? AND referenced_table_name = table_name UNION SELECT 1 FROM \
                           information_schema.columns WHERE table_schema = ? AND table_name = ? AND (? AND extra LIKE \
@@ -113,5 +119,5 @@ async fn leaves_no_trace(cx: &mut Context<'_>, statement: &PlannedStatement) -> 
     }
     let (database, name, adds) = (&table.database, &table.table, matches!(change.verb, Verb::Insert | Verb::Replace));
     let values = (database, name, crate::plan::GUARD_PREFIX, database, name, database, name, adds);
-    Ok(cx.nodes.writer_observer().await?.query_with(TRACES, values).await?.is_empty())
+    Ok(cx.nodes.writer_observer().await?.query_with(SIDE_EFFECTS_QUERY, values).await?.is_empty())
 }

@@ -25,7 +25,7 @@ impl<'a> KeyWalk<'a> {
     }
 
     /// The last key that is done.
-    pub(crate) fn after(&self) -> Option<&[String]> {
+    pub(crate) fn last_done_key(&self) -> Option<&[String]> {
         self.after.as_deref()
     }
 
@@ -34,7 +34,7 @@ impl<'a> KeyWalk<'a> {
     }
 
     pub(crate) fn is_done(&self) -> bool {
-        self.after().is_some_and(|key| self.ends_at(key))
+        self.last_done_key().is_some_and(|key| self.ends_at(key))
     }
 
     /// Where the next chunk ends. A chunk that has failed is cut again, at the present size.
@@ -42,12 +42,12 @@ impl<'a> KeyWalk<'a> {
         if let Some(end) = self.next_end.take() {
             return Ok(end);
         }
-        let end = keys_in(&session.query(&self.end_query(self.after())).await?)?.pop();
+        let end = keys_in(&session.query(&self.end_query(self.last_done_key())).await?)?.pop();
         Ok(end.unwrap_or_else(|| self.last.clone()))
     }
 
     /// The query for the end of the chunk that follows `end`. It can share a round trip with the present chunk.
-    pub(crate) fn look_ahead(&self, end: &[String]) -> String {
+    pub(crate) fn look_ahead_query(&self, end: &[String]) -> String {
         self.end_query(Some(end))
     }
 
@@ -55,31 +55,31 @@ impl<'a> KeyWalk<'a> {
         self.ranges.end_query(after, bound(&self.last), self.size.size())
     }
 
-    /// Takes the answer to [`Self::look_ahead`], once the present chunk has committed.
+    /// Takes the answer to [`Self::look_ahead_query`], once the present chunk has committed.
     pub(crate) fn take_ahead(&mut self, found: Option<Key>) {
         self.next_end = Some(found.unwrap_or_else(|| self.last.clone()));
     }
 
-    pub(crate) fn pass(&mut self, end: Key) {
+    pub(crate) fn advance_to(&mut self, end: Key) {
         (self.after, self.passed) = (Some(end), self.passed + 1);
     }
 
     /// Adapts the size to the server's work on a chunk of the present size.
-    pub(crate) fn took(&mut self, work: Duration) {
-        self.size.took(self.size.size(), work);
+    pub(crate) fn adapt_to_work(&mut self, work: Duration) {
+        self.size.adapt_to_work(self.size.size(), work);
     }
 
     /// Whether the next chunk fails at a row that a client has locked. Only a chunk of one row waits for it.
     ///
     /// A larger one would hold its other rows meanwhile. If the client needed one of those, the server would end the
     /// deadlock by aborting the smaller transaction, which is the client's.
-    pub(super) fn yields(&self) -> bool {
+    pub(super) fn fails_on_locked_row(&self) -> bool {
         self.size.size() > 1
     }
 
     /// The statement that locks all rows of the next chunk at once, or fails. None for a chunk that may wait.
-    pub(super) fn lock_now(&self, end: &[String]) -> Option<String> {
-        self.yields().then(|| yielding(&self.ranges.lock(self.after(), end)))
+    pub(super) fn lock_nowait_sql(&self, end: &[String]) -> Option<String> {
+        self.fails_on_locked_row().then(|| without_lock_wait(&self.ranges.lock_query(self.last_done_key(), end)))
     }
 
     /// Whether a chunk has failed for its size, and a smaller one is possible.
@@ -89,7 +89,7 @@ impl<'a> KeyWalk<'a> {
 }
 
 /// A statement of the program's own that fails at a locked row.
-pub(super) fn yielding(sql: &str) -> String {
+pub(super) fn without_lock_wait(sql: &str) -> String {
     format!("SET STATEMENT innodb_lock_wait_timeout = 0 FOR {sql}")
 }
 

@@ -5,7 +5,7 @@
 
 use super::retries::Retries;
 use crate::cluster::{ClusterError, Outcome};
-use crate::plan::{LARGE_WRITE_SET, ONE_TRANSACTION, Plan, PlannedStatement};
+use crate::plan::{LARGE_WRITE_SET, MAX_ROWS_PER_TRANSACTION, Plan, PlannedStatement};
 use crate::text::thousands;
 
 /// A statement has changed more rows than one write set may hold. Its transaction must be rolled back.
@@ -31,7 +31,7 @@ impl TooLarge {
             // An INSERT that lists its rows holds no surprise. Without a table's size the plan has promised nothing.
             _ if work.whole.is_none() && work.parts.is_none() => return None,
             _ if statement.estimate.rows.is_none() || plan.accepts(LARGE_WRITE_SET) => return None,
-            _ => ONE_TRANSACTION,
+            _ => MAX_ROWS_PER_TRANSACTION,
         };
         (rows > most).then_some(Self { statement: statement.index, rows })
     }
@@ -42,24 +42,28 @@ impl TooLarge {
              hold the whole cluster up.{} Apply the rest anew, or accept the wait: --accept {LARGE_WRITE_SET}.",
             self.statement,
             thousands(self.rows),
-            no_chunks(why_whole),
+            why_no_chunks_sentence(why_whole),
         ))
     }
 }
 
 /// Says of the last conflict of a transaction that all attempts are used up. The server would advise one more.
-pub(super) fn lost_for_good(mut error: ClusterError, retries: &Retries, why_whole: Option<&str>) -> ClusterError {
+pub(super) fn retries_exhausted_error(
+    mut error: ClusterError,
+    retries: &Retries,
+    why_whole: Option<&str>,
+) -> ClusterError {
     if let ClusterError::Server { message, .. } = &mut error {
         *message = format!(
             "{}. All {} attempts have lost against clients that write the same rows.{} A time with fewer writes may do.",
             message.trim_end_matches("; try restarting transaction"),
             retries.count() + 1,
-            no_chunks(why_whole),
+            why_no_chunks_sentence(why_whole),
         );
     }
     error
 }
 
-fn no_chunks(why: Option<&str>) -> String {
+fn why_no_chunks_sentence(why: Option<&str>) -> String {
     why.map_or_else(String::new, |why| format!(" It cannot run in chunks: {why}."))
 }

@@ -16,7 +16,7 @@ impl AbortCounter {
     }
 
     /// The sum over the nodes that were read at both ends, and have not restarted in between.
-    pub(crate) fn until(&self, last: &[NodeCounters]) -> Option<Aborts> {
+    pub(crate) fn aborts_until(&self, last: &[NodeCounters]) -> Option<Aborts> {
         let mut sum = None;
         for now in last {
             let Some((before, at)) = self.0.get(&now.node) else { continue };

@@ -80,13 +80,13 @@ impl Fence {
         }
     }
 
-    fn wide(&self) -> impl Iterator<Item = &String> {
+    fn wide_fence_names(&self) -> impl Iterator<Item = &String> {
         self.raised.iter().filter(|(_, is_wide)| **is_wide).map(|(name, _)| name)
     }
 
     /// Whether a fence rejects the ordinary writes of clients on some node, so that the run must not wait.
     pub(crate) fn is_up(&self) -> bool {
-        self.wide().any(|name| self.holders.iter().flatten().any(|holder| holder.held.contains(name)))
+        self.wide_fence_names().any(|name| self.holders.iter().flatten().any(|holder| holder.held.contains(name)))
     }
 
     /// Makes sure that each node's present session holds the fences that reject ordinary writes.
@@ -94,12 +94,14 @@ impl Fence {
     /// # Errors
     /// [`ClusterError::NotNow`] if a node has ended the session, as it does while this process is frozen.
     pub(crate) async fn check(&self) -> Result<(), ClusterError> {
-        if self.wide().next().is_none() {
+        if self.wide_fence_names().next().is_none() {
             return Ok(());
         }
         for holder in &self.holders {
             let place = match holder {
-                Some(it) if self.wide().all(|name| it.held.contains(name)) && it.session.have_lasted().await => {
+                Some(it)
+                    if self.wide_fence_names().all(|name| it.held.contains(name)) && it.session.have_lasted().await =>
+                {
                     continue;
                 }
                 Some(it) => format!("node {}", it.session.node),

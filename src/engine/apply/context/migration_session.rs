@@ -2,16 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use super::saved_values::{NAMES, SavedValues};
+use super::saved_values::{SavedValues, VARIABLE_NAMES_QUERY};
 use crate::cluster::{ClusterError, Outcome, Rows, Session, quote_name};
 use crate::dml::with_row_count;
 use crate::engine::apply::safeguard::speller::{NotDone, Ordered};
 use crate::plan::{Plan, PlannedStatement, SessionStep};
 use crate::server_error;
-use crate::sql::{AS_SENT, Dialect};
+use crate::sql::{Dialect, RESET_CHARSET_SQL};
 
 /// The error for a statement whose SQL was left out of the journal.
-pub(crate) const NOT_KEPT: &str = "The text of this statement is not in the journal, because it may contain a secret. Nothing was \
+pub(crate) const TEXT_NOT_JOURNALED: &str = "The text of this statement is not in the journal, because it may contain a secret. Nothing was \
     sent. `schema resume` reads it from the unchanged file, at the path that the run was given. Without that file, end the run \
     with `schema abort`, and apply only the statements that have not begun.";
 
@@ -43,7 +43,7 @@ pub(crate) struct MigrationSession {
 impl MigrationSession {
     /// Reads the session's user variables and `LAST_INSERT_ID()`.
     pub(crate) async fn values(&mut self) -> Result<SavedValues, ClusterError> {
-        let names = texts(&self.session.query(NAMES).await?)?;
+        let names = texts(&self.session.query(VARIABLE_NAMES_QUERY).await?)?;
         let values = texts(&self.session.query(&SavedValues::query(&names)).await?)?;
         Ok(SavedValues::of(&names, &values))
     }
@@ -55,7 +55,7 @@ impl MigrationSession {
         for statement in plan.statements.iter().filter(|one| one.index > from && one.index <= to) {
             let is_new = statement.index > passed;
             for step in statement.source.steps.iter().filter(|step| is_new || step.constant && !step.sql.is_empty()) {
-                self.step(step).await.map_err(|error| of_statement(error, statement))?;
+                self.step(step).await.map_err(|error| with_statement_location(error, statement))?;
             }
             self.done = statement.index;
         }
@@ -64,9 +64,9 @@ impl MigrationSession {
 
     async fn step(&mut self, step: &SessionStep) -> Result<(), ClusterError> {
         if step.sql.is_empty() {
-            return Err(not_kept());
+            return Err(text_not_journaled_error());
         }
-        match self.enter(step.database.as_ref()).await {
+        match self.use_database(step.database.as_ref()).await {
             Err(error) if error.code() == Some(server_error::BAD_DB_ERROR) && step.constant => {}
             entered => entered?,
         }
@@ -78,22 +78,25 @@ impl MigrationSession {
 
     /// Runs a migration's SET and remembers the resulting `character_set_client`, then returns to utf8mb4 for our own queries.
     pub(crate) async fn set(&mut self, sql: &str) -> Result<(), ClusterError> {
-        self.read_as_written().await?;
+        self.use_migration_charset().await?;
         self.session.execute(sql, None).await?;
-        let sets = self.session.query_all(&format!("SELECT CAST(@@character_set_client AS BINARY); {AS_SENT}")).await?;
+        let sets = self
+            .session
+            .query_all(&format!("SELECT CAST(@@character_set_client AS BINARY); {RESET_CHARSET_SQL}"))
+            .await?;
         let charset = sets.first().map(Rows::scalar::<String>).transpose()?.flatten();
         (self.charset, self.row_count) = (charset.filter(|charset| charset != "utf8mb4"), 0);
         Ok(())
     }
 
-    async fn read_as_written(&mut self) -> Result<(), ClusterError> {
+    async fn use_migration_charset(&mut self) -> Result<(), ClusterError> {
         if let Some(charset) = &self.charset {
             self.session.query(&format!("SET SESSION character_set_client = {charset}")).await?;
         }
         Ok(())
     }
 
-    pub(crate) async fn enter(&mut self, database: Option<&String>) -> Result<(), ClusterError> {
+    pub(crate) async fn use_database(&mut self, database: Option<&String>) -> Result<(), ClusterError> {
         if let Some(name) = database.filter(|name| self.database.as_ref() != Some(name)) {
             self.session.query(&format!("USE {}", quote_name(name))).await?;
             self.database = Some(name.clone());
@@ -104,9 +107,9 @@ impl MigrationSession {
     /// Executes migration SQL in the migration's character set. With `looks_back`, `self.row_count` replaces `ROW_COUNT()` in it.
     pub(crate) async fn execute(&mut self, sql: &str, looks_back: bool) -> Result<Outcome, ClusterError> {
         let replaced = looks_back.then(|| with_row_count(sql, self.dialect, self.row_count));
-        self.read_as_written().await?;
+        self.use_migration_charset().await?;
         let outcome = self.session.execute(replaced.as_deref().unwrap_or(sql), None).await;
-        self.ended(outcome).await
+        self.finish_statement(outcome).await
     }
 
     /// Executes the statement `written` in a form that names key columns. Those names are UTF-8, whatever character set
@@ -129,20 +132,20 @@ impl MigrationSession {
     }
 
     /// Executes a statement in TOI.
-    pub(crate) async fn send(&mut self, ordered: &Ordered) -> Result<(), NotDone> {
+    pub(crate) async fn send_in_toi(&mut self, ordered: &Ordered) -> Result<(), NotDone> {
         if self.reads_utf8() || !ordered.needs_utf8() {
-            self.read_as_written().await?;
+            self.use_migration_charset().await?;
         } else if !ordered.written().is_ascii() {
             return Err(NotDone::not_utf8());
         }
         let outcome = ordered.send(&mut self.session).await;
-        self.ended(outcome).await.map(drop).map_err(|error| ordered.failure(error))
+        self.finish_statement(outcome).await.map(drop).map_err(|error| ordered.failure(error))
     }
 
     /// After migration SQL: returns to utf8mb4, and notes the row count.
-    async fn ended(&mut self, outcome: Result<Outcome, ClusterError>) -> Result<Outcome, ClusterError> {
+    async fn finish_statement(&mut self, outcome: Result<Outcome, ClusterError>) -> Result<Outcome, ClusterError> {
         if self.charset.is_some() && self.session.is_usable() {
-            self.session.query(AS_SENT).await?;
+            self.session.query(RESET_CHARSET_SQL).await?;
         }
         let outcome = outcome?;
         self.row_count = i64::try_from(outcome.affected_rows).unwrap_or(i64::MAX);
@@ -155,12 +158,12 @@ impl MigrationSession {
     }
 }
 
-pub(crate) fn not_kept() -> ClusterError {
-    ClusterError::Unsupported(NOT_KEPT.to_owned())
+pub(crate) fn text_not_journaled_error() -> ClusterError {
+    ClusterError::Unsupported(TEXT_NOT_JOURNALED.to_owned())
 }
 
 /// Appends the statement's number, file and line to a server error.
-fn of_statement(mut error: ClusterError, statement: &PlannedStatement) -> ClusterError {
+fn with_statement_location(mut error: ClusterError, statement: &PlannedStatement) -> ClusterError {
     if let ClusterError::Server { message, .. } = &mut error {
         *message = format!(
             "{message} (at statement {}, {}:{})",

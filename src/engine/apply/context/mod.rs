@@ -137,7 +137,7 @@ impl<'a> Context<'a> {
         self.run.reporter.hint(None, text);
     }
 
-    pub(crate) fn name(&self, node: usize) -> String {
+    pub(crate) fn node_name(&self, node: usize) -> String {
         self.nodes.name(node)
     }
 
@@ -149,11 +149,11 @@ impl<'a> Context<'a> {
     /// Sends DDL for the journal's database from there: a replica with `replicate_do_db` goes by the default database.
     pub(crate) async fn change_journal(&mut self, sql: &str) -> Result<(), ClusterError> {
         let enter = SessionSetup::in_database(self.nodes.speller.home());
-        self.sender().own_in_toi(&enter, sql).await
+        self.sender().send_own_ddl(&enter, sql).await
     }
 
     /// Creates a helper table in the journal's database if it is missing, and returns its quoted name.
-    pub(crate) async fn own_table(&mut self, name: &str, columns: &str) -> Result<String, ClusterError> {
+    pub(crate) async fn ensure_helper_table(&mut self, name: &str, columns: &str) -> Result<String, ClusterError> {
         let table = format!("{}.{name}", self.run.writer.database());
         match self.nodes.writer_observer().await?.query(&format!("SELECT 1 FROM {table} LIMIT 0")).await {
             Err(error) if error.code() == Some(server_error::NO_SUCH_TABLE) => {
@@ -180,22 +180,26 @@ impl<'a> Context<'a> {
     }
 
     /// Returns a statement's index in the plan, the SQL to send in this direction, and its session setup.
-    pub(crate) fn text(&self, place: usize, direction: Direction) -> Option<(usize, String, SessionSetup)> {
+    pub(crate) fn sql_to_send(&self, place: usize, direction: Direction) -> Option<(usize, String, SessionSetup)> {
         let statement = self.statement(place)?;
         Some((statement.index, sql_of(statement, direction)?.to_owned(), statement.source.setup()))
     }
 
-    /// Like [`Self::text`], for a node's turn in a roll. In a copy, that builds the indexes of a shadow table.
-    pub(crate) fn rolled_text(&self, place: usize, direction: Direction) -> Option<(usize, String, SessionSetup)> {
+    /// Like [`Self::sql_to_send`], for a node's turn in a roll. In a copy, that builds the indexes of a shadow table.
+    pub(crate) fn rolled_sql_to_send(
+        &self,
+        place: usize,
+        direction: Direction,
+    ) -> Option<(usize, String, SessionSetup)> {
         let Some(&(table, late)) = self.plan.index_builds(self.pass).get(place) else {
-            return self.text(place, direction);
+            return self.sql_to_send(place, direction);
         };
-        let settings = self.text(0, Direction::Forward).map(|(.., setup)| setup).unwrap_or_default();
+        let settings = self.sql_to_send(0, Direction::Forward).map(|(.., setup)| setup).unwrap_or_default();
         let setup = settings.and(&SessionSetup::in_database(&*table.table.database));
-        Some((table.statement, late.build(&table.shadow()), setup))
+        Some((table.statement, late.build_statement(&table.shadow()), setup))
     }
 
-    /// The table that [`Self::rolled_text`] changes.
+    /// The table that [`Self::rolled_sql_to_send`] changes.
     pub(crate) fn rolled_table(&self, place: usize) -> Option<TableName> {
         match self.plan.index_builds(self.pass).get(place) {
             Some((table, _)) => Some(table.shadow()),
@@ -205,7 +209,7 @@ impl<'a> Context<'a> {
 
     pub(crate) async fn close_sessions(&mut self) {
         self.run.stop_sampling().await;
-        self.nodes.leave().await;
+        self.nodes.close_observers().await;
     }
 }
 
@@ -225,7 +229,7 @@ pub(crate) fn failed_by(error: &ClusterError, text: impl Into<String>) -> Fault 
 }
 
 /// Turns the error of a repeatable action into an answer: `Unsure` if a survey must find out what happened, else `Failed`.
-pub(crate) fn answer(error: ClusterError) -> Answer {
+pub(crate) fn answer_for_error(error: ClusterError) -> Answer {
     match error.outcome_unknown() || error.is_not_ready() {
         true => Answer::Unsure(error.to_string()),
         false => Answer::Failed(error.into()),

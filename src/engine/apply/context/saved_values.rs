@@ -3,7 +3,8 @@
 use crate::sql::{may_hold_secret, quote_name};
 
 /// The query for the names and types of the session's user variables.
-pub(crate) const NAMES: &str = "SELECT variable_name, variable_type FROM information_schema.user_variables";
+pub(crate) const VARIABLE_NAMES_QUERY: &str =
+    "SELECT variable_name, variable_type FROM information_schema.user_variables";
 
 /// The answer to a query, as text.
 type Texts = [Vec<Option<String>>];
@@ -19,7 +20,7 @@ pub(crate) struct SavedValues {
 }
 
 impl SavedValues {
-    /// The query for the full values of the variables listed by [`NAMES`]. `information_schema` would truncate long ones.
+    /// The query for the full values of the variables listed by [`VARIABLE_NAMES_QUERY`]. `information_schema` would truncate long ones.
     pub(crate) fn query(names: &Texts) -> String {
         let one = |(name, _): (&str, &str)| {
             format!(", HEX(CAST(@{0} AS BINARY)), CHARSET(@{0}), COLLATION(@{0})", quote_name(name))
@@ -27,7 +28,7 @@ impl SavedValues {
         format!("SELECT LAST_INSERT_ID(){}", variables(names).map(one).collect::<String>())
     }
 
-    /// Builds the restoring SET from the result rows of [`NAMES`] and [`Self::query`].
+    /// Builds the restoring SET from the result rows of [`VARIABLE_NAMES_QUERY`] and [`Self::query`].
     pub(crate) fn of(names: &Texts, values: &Texts) -> Self {
         let row = values.first().map(Vec::as_slice).unwrap_or_default();
         let last_id = row.first().and_then(|id| id.as_deref()?.parse().ok()).unwrap_or(0);
@@ -57,5 +58,7 @@ impl SavedValues {
 /// The names and types of the user variables, without this program's session marker.
 fn variables(names: &Texts) -> impl Iterator<Item = (&str, &str)> {
     let all = names.iter().filter_map(|row| Some((row.first()?.as_deref()?, row.get(1)?.as_deref()?)));
-    all.filter(|(name, _)| crate::plan::OWN_SESSION.strip_prefix('@') != Some(name) && *name != "galera_schema_bytes")
+    all.filter(|(name, _)| {
+        crate::plan::OWN_SESSION_VARIABLE.strip_prefix('@') != Some(name) && *name != "galera_schema_bytes"
+    })
 }

@@ -78,11 +78,11 @@ impl ClientSession {
 
     /// Executes a TOI statement in the client's session, and keeps the server's reply for the client.
     pub(crate) async fn execute(&self, ordered: &Ordered) -> Result<(), NotDone> {
-        const STATE: &str = "SELECT @@SESSION.wsrep_on AND @@SESSION.wsrep_OSU_method = 'TOI', \
+        const SESSION_STATE_QUERY: &str = "SELECT @@SESSION.wsrep_on AND @@SESSION.wsrep_OSU_method = 'TOI', \
                              @@SESSION.max_statement_time, @@SESSION.sql_notes + 0, @@character_set_client LIKE 'utf8%'";
         let broken = |error: std::io::Error| self.broken(&error);
         let mut backend = self.backend.lock().await;
-        let rows = backend.values(STATE).await.map_err(broken)?;
+        let rows = backend.values(SESSION_STATE_QUERY).await.map_err(broken)?;
         let value = |column: usize| rows.first().and_then(|row| row.get(column)?.as_deref());
         if value(0) != Some("1") {
             let text = "This session would run the statement on one node only: it has changed wsrep_on or \
@@ -120,7 +120,7 @@ impl ClientSession {
     }
 
     /// Keeps the reply for a statement that another session has sent in the client's place. It has copied `rows`.
-    pub(crate) async fn pass_on(&self, ordered: &Ordered, outcome: &Result<(), ClusterError>, rows: u64) {
+    pub(crate) async fn keep_reply_for_client(&self, ordered: &Ordered, outcome: &Result<(), ClusterError>, rows: u64) {
         match (outcome, ordered.form()) {
             (Err(ClusterError::Server { code, sqlstate, message, .. }), _) => {
                 self.answer.set(Reply::refusal(*code, sqlstate, message));
@@ -130,7 +130,7 @@ impl ClientSession {
                     self.answer.set(reply);
                 }
             }
-            (Ok(()), Some(Form::Statement(_))) => self.answer.set(Reply::changed(rows, 0)),
+            (Ok(()), Some(Form::Statement(_))) => self.answer.set(Reply::ok_with_counts(rows, 0)),
             _ => {}
         }
     }

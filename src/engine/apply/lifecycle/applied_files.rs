@@ -15,14 +15,14 @@ use crate::plan::files::progress::{Reached, records};
 use crate::run::{Outcome, RunKind, RunState, State};
 
 /// The rows of the lease, the run and its last step. They share a write set with the file records, so they count for its size.
-const OTHER_ROWS: usize = 4;
+const BOOKKEEPING_ROWS: usize = 4;
 
 /// Refuses the run if its file records exceed `wsrep_max_ws_rows`, or if another run has applied one of the files since planning.
 pub(crate) async fn may_begin(journal: &mut Journal, files: &PlannedFiles) -> Result<(), Failure> {
     if files.all.is_empty() {
         return Ok(());
     }
-    let rows = (files.all.len() + OTHER_ROWS) as u64;
+    let rows = (files.all.len() + BOOKKEEPING_ROWS) as u64;
     if let Some(most) = journal.create_applied_files().await?.filter(|most| rows > *most) {
         let text =
             format!("Recording the files takes {rows} rows, and `wsrep_max_ws_rows` is {most}. Nothing was changed.");
@@ -38,7 +38,7 @@ pub(crate) async fn may_begin(journal: &mut Journal, files: &PlannedFiles) -> Re
 }
 
 /// The file records to write for a run with this outcome. A run that stays open records nothing yet.
-pub(super) fn at_the_end(plan: &Plan, state: &State, outcome: Outcome) -> Vec<PlannedFile> {
+pub(super) fn files_to_record(plan: &Plan, state: &State, outcome: Outcome) -> Vec<PlannedFile> {
     match outcome {
         Outcome::Resumable | Outcome::Unknown => Vec::new(),
         Outcome::Done => records(plan, Reached::End),

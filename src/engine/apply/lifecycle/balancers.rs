@@ -11,17 +11,17 @@ use crate::plan::{NO_BALANCER, Plan};
 /// nothing in the cluster. Fails if a balancer is unusable or a consent is missing.
 pub async fn balancers(plan: &mut Plan, connector: &Connector, settings: &Settings) -> Result<Fleet, Failure> {
     let fleet = away::fleet(&settings.balancers, connector, plan.policy.min_serving)?;
-    if usable(plan, &fleet, "`--accept no-balancer` confirms that you do this yourself.").await? {
+    if check_if_draining(plan, &fleet, "`--accept no-balancer` confirms that you do this yourself.").await? {
         plan.nodes = fleet.order(&plan.nodes).await?;
     }
     Ok(fleet)
 }
 
 /// Checks the balancers if the plan drains nodes, and returns whether it does. `way_out` is the hint for a missing consent.
-pub(crate) async fn usable(plan: &Plan, fleet: &Fleet, way_out: &str) -> Result<bool, Failure> {
+pub(crate) async fn check_if_draining(plan: &Plan, fleet: &Fleet, way_out: &str) -> Result<bool, Failure> {
     let rolls = plan.rolls();
     if rolls {
-        if let Some(text) = fleet.consent()
+        if let Some(text) = fleet.why_consent_is_needed()
             && !plan.accepted.iter().any(|code| code == NO_BALANCER)
         {
             return Err(Failure::refused(format!("{text} Nothing was changed.")).hint(way_out));

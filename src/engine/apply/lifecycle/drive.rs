@@ -10,7 +10,7 @@ use tracing::{Instrument, Span, info_span};
 
 use super::executor::Executor;
 use crate::balancer::FleetSaved;
-use crate::engine::apply::context::{Context, answer};
+use crate::engine::apply::context::{Context, answer_for_error};
 use crate::engine::apply::safeguard::gtid::Reserved;
 use crate::engine::apply::sender::binlog;
 use crate::engine::runtime::journal_writer::JournalError;
@@ -50,14 +50,14 @@ pub(crate) async fn drive(
                 );
             }
         };
-        let (well, node) = (machine.state().fault.is_none(), at(machine.state(), &command.action));
+        let (well, node) = (machine.state().fault.is_none(), node_to_blame(machine.state(), &command.action));
         let span = span_of(&executor.cx, run.clone(), machine.state().pass, &command.action);
         let worked = |cx: &Context<'_>| cx.run.reporter.elapsed() - cx.seconds.paused;
         let (pass, before) = (machine.state().pass, worked(&executor.cx));
         effects = run_action(executor, machine, signals, command).instrument(span).await;
         *executor.cx.pass_seconds.entry(pass).or_default() += worked(&executor.cx) - before;
         if well && machine.state().fault.is_some() {
-            stopped_at = node.map(|node| executor.cx.name(node));
+            stopped_at = node.map(|node| executor.cx.node_name(node));
         }
     }
 }
@@ -70,13 +70,13 @@ fn span_of(cx: &Context<'_>, run: Span, pass: usize, action: &Action) -> Span {
         _ => run,
     };
     match action.node() {
-        Some(node) => info_span!(parent: &statement, "node", name = %cx.name(node)),
+        Some(node) => info_span!(parent: &statement, "node", name = %cx.node_name(node)),
         None => statement,
     }
 }
 
 /// The node to blame if this action fails: the action's own node, or else the one that is out of rotation.
-fn at(state: &State, action: &Action) -> Option<usize> {
+fn node_to_blame(state: &State, action: &Action) -> Option<usize> {
     action.node().or_else(|| state.nodes.iter().position(|node| !node.in_service()))
 }
 
@@ -98,8 +98,8 @@ async fn run_action(
     }
     let state = machine.state().clone();
     // If the run pauses at this checkpoint, it journals its exact state. Between chunks the action's intent entry suffices.
-    executor.cx.pacer.entry =
-        matches!(action, Action::Checkpoint(_)).then(|| body(&state, &executor.turns.out, executor.cx.gtids));
+    executor.cx.pacer.entry = matches!(action, Action::Checkpoint(_))
+        .then(|| journal_entry_body(&state, &executor.turns.out, executor.cx.gtids));
     let (hangup, halt) = (executor.cx.pacer.hangup.clone(), executor.cx.halt.clone());
     let lost = executor.cx.run.writer.lost();
     let connector = executor.cx.run.connector.clone();
@@ -114,7 +114,7 @@ async fn run_action(
                 biased;
                 answer = &mut work => break answer,
                 text = &mut lost => return machine.step(Input::LeaseLost(text)),
-                cause = halt.asked() => {
+                cause = halt.wait_for_request() => {
                     // A halt comes from a checkpoint, so no statement is running that would have to be killed.
                     machine.step(Input::Interrupt(cause));
                     break Answer::Cancelled;
@@ -160,17 +160,17 @@ async fn run_action(
     }
     let pass = machine.state().pass;
     let effects = machine.step(Input::Answer(id, answer));
-    verified(&mut executor.cx, machine.state(), &action, pass);
+    report_if_verified(&mut executor.cx, machine.state(), &action, pass);
     if let Action::Toi { .. } = action {
         // Journal the server's answer: for a statement that changes no visible schema, a survey cannot recover it.
-        let body = body(machine.state(), &executor.turns.out, executor.cx.gtids);
+        let body = journal_entry_body(machine.state(), &executor.turns.out, executor.cx.gtids);
         executor.cx.run.writer.write_behind("toi_answered", body).await;
     }
     effects
 }
 
 /// Reports a `Verified` event if `action` confirmed the planned schema. `before` is the value of `state.pass` before it ran.
-fn verified(cx: &mut Context<'_>, state: &State, action: &Action, before: usize) {
+fn report_if_verified(cx: &mut Context<'_>, state: &State, action: &Action, before: usize) {
     if state.pass > before {
         // The pass has advanced, so the survey found all its statements applied on every node.
         let nodes = cx.nodes.names();
@@ -182,7 +182,7 @@ fn verified(cx: &mut Context<'_>, state: &State, action: &Action, before: usize)
     } else if let Action::Compare { node } = action
         && state.nodes[*node].compared
     {
-        cx.report(Event::Verified { nodes: vec![cx.name(*node)], statements: state.nodes[*node].done });
+        cx.report(Event::Verified { nodes: vec![cx.node_name(*node)], statements: state.nodes[*node].done });
     }
 }
 
@@ -192,11 +192,11 @@ async fn prepare(executor: &mut Executor<'_>, state: &State, action: &Action) ->
     let is_of_trigger =
         || cx.plan.statements_of(state.pass).iter().any(|statement| statement.effect.kind.is_of_trigger());
     match *action {
-        Action::Drain { node } => turns.remember(cx, node).await.map_err(Answer::Failed),
-        Action::HandBack { node } => turns.remember_stand_in(cx, node).await.map_err(Answer::Failed),
-        Action::Begin { direction, .. } => binlog::reserve(cx, state.pass, direction).await.map_err(answer),
+        Action::Drain { node } => turns.save_balancer_state(cx, node).await.map_err(Answer::Failed),
+        Action::HandBack { node } => turns.save_standby_state(cx, node).await.map_err(Answer::Failed),
+        Action::Begin { direction, .. } => binlog::reserve(cx, state.pass, direction).await.map_err(answer_for_error),
         Action::Toi { direction } if is_of_trigger() => {
-            binlog::reserve(cx, state.pass, direction).await.map_err(answer)
+            binlog::reserve(cx, state.pass, direction).await.map_err(answer_for_error)
         }
         _ => Ok(()),
     }
@@ -206,7 +206,7 @@ async fn prepare(executor: &mut Executor<'_>, state: &State, action: &Action) ->
 async fn journal(executor: &mut Executor<'_>, state: &State, action: &Action) -> Result<(), Input> {
     prepare(executor, state, action).await.map_err(|answer| Input::Answer(0, answer))?;
     let (started, clock) = (Instant::now(), SystemTime::now());
-    let body = body(state, &executor.turns.out, executor.cx.gtids);
+    let body = journal_entry_body(state, &executor.turns.out, executor.cx.gtids);
     let written = executor.cx.run.writer.write(action.name(), &body).await;
     executor.cx.seconds.journal += started.elapsed().as_secs_f64();
     match written {
@@ -235,6 +235,10 @@ async fn journal(executor: &mut Executor<'_>, state: &State, action: &Action) ->
 }
 
 /// The body of a journal entry: everything that another process needs to resume the run.
-pub(crate) fn body(state: &State, rotation: &BTreeMap<String, FleetSaved>, gtids: Option<Reserved>) -> Value {
+pub(crate) fn journal_entry_body(
+    state: &State,
+    rotation: &BTreeMap<String, FleetSaved>,
+    gtids: Option<Reserved>,
+) -> Value {
     json!({ "state": state.record(), "rotation": rotation, "gtids": gtids })
 }

@@ -9,7 +9,7 @@ use tokio::time::sleep;
 
 use super::survey::{self, Surveyor};
 use crate::cluster::ClusterError;
-use crate::engine::apply::context::{Context, answer};
+use crate::engine::apply::context::{Context, answer_for_error};
 use crate::engine::apply::method::rsu::Rsu;
 use crate::engine::apply::method::{batch, copy, rows, toi, without_default};
 use crate::engine::apply::nodes::procedure_cache::PROCEDURE_CRASH;
@@ -72,12 +72,12 @@ impl<'a> Executor<'a> {
         self.cx.nodes.sender.stop = may_stop.then(|| Rc::clone(stop));
         let answer = match Box::pin(self.replace_unsafe_triggers(state, action)).await {
             Ok(()) => self.dispatch(state, action, stop).await,
-            Err(error) => answer(error),
+            Err(error) => answer_for_error(error),
         };
         for problem in std::mem::take(&mut self.cx.nodes.sender.purge.problems) {
             self.cx.hint(problem);
         }
-        members::reconsidered(&mut self.cx, state, action, answer).await
+        members::retry_if_members_changed(&mut self.cx, state, action, answer).await
     }
 
     /// Before the first step forward. A run that does not rely on such triggers goes on if they cannot be replaced.
@@ -105,17 +105,17 @@ impl<'a> Executor<'a> {
         Box::pin(async move {
             let Self { cx, turns, rsu, surveyor, .. } = self;
             cx.pass = state.pass;
-            cx.pacer.meanwhile = state.meanwhile();
+            cx.pacer.meanwhile = state.in_force_while_waiting();
             note_tables_with_triggers(cx);
             // A roll, pt-osc or a procedure changes the schema past the sender.
             if matches!(action, Action::Begin { .. } | Action::Swap | Action::Tidy | Action::ChangeRows) {
-                cx.nodes.speller.forget();
+                cx.nodes.speller.invalidate_graph();
             }
             if matches!(action, Action::Preflight { .. } | Action::Clear | Action::ChangeRows)
-                && begins(state)
+                && is_pass_starting(state)
                 && let Err(error) = Box::pin(end_revertible_swaps(cx)).await
             {
-                return answer(error);
+                return answer_for_error(error);
             }
             if matches!(action, Action::Preflight { .. } | Action::Clear)
                 && let Err(failure) = before_first_node(cx, state).await
@@ -125,11 +125,11 @@ impl<'a> Executor<'a> {
             Box::pin(prepare_purge_pause(cx, action)).await;
             let answer = match *action {
                 Action::Survey => {
-                    members::surveyed(cx, state, async |cx| surveyor.survey(cx, turns, state).await).await
+                    members::survey_members(cx, state, async |cx| surveyor.survey(cx, turns, state).await).await
                 }
-                Action::Compare { node } => survey::compare(cx, node).await,
+                Action::Compare { node } => survey::read_fingerprint(cx, node).await,
                 Action::Pause { millis, ref why } => {
-                    cx.run.reporter.waiting(why);
+                    cx.run.reporter.report_waiting(why);
                     sleep(Duration::from_millis(millis)).await;
                     Answer::Done
                 }
@@ -155,13 +155,13 @@ impl<'a> Executor<'a> {
                 Action::Drain { node } => turns.drain(cx, node, stop).await.unwrap_or_else(Answer::Failed),
                 Action::Desync { node } => turn::desync(cx, node).await,
                 Action::CatchUp { node } => {
-                    match Box::pin(verify::indexes::in_turn(cx, turns, state, node, stop)).await {
+                    match Box::pin(verify::indexes::read_indexes_in_turn(cx, turns, state, node, stop)).await {
                         Ok(()) => turns.catch_up(cx, node).await,
                         Err(answer) => answer,
                     }
                 }
                 Action::Admit { node } => turns.admit(cx, node).await.unwrap_or_else(Answer::Failed),
-                Action::HandBack { node } => turns.hand_back(cx, node, stop).await.unwrap_or_else(Answer::Failed),
+                Action::HandBack { node } => turns.restore_standby(cx, node, stop).await.unwrap_or_else(Answer::Failed),
                 Action::Settle { node } => turn::settle(cx, &mut surveyor.rows, node, state).await,
                 Action::OpenWindow => conversion_window::open(cx, state).await,
                 Action::CloseWindow => conversion_window::close(cx, state).await,
@@ -176,17 +176,19 @@ impl<'a> Executor<'a> {
                     rsu.release(cx, turns, node, stop).await
                 }
                 Action::Kill { node } => rsu.kill(cx, node).await,
-                Action::Clear => clear(cx, state).await,
+                Action::Clear => prepare_for_toi(cx, state).await,
                 Action::Toi { direction } => {
                     let answer = match toi::run(cx, direction).await {
-                        Answer::Done if direction == Direction::Forward => without_default::everywhere(cx).await,
+                        Answer::Done if direction == Direction::Forward => {
+                            without_default::align_on_all_nodes(cx).await
+                        }
                         other => other,
                     };
                     write_watch::lower(cx).await;
                     answer
                 }
                 Action::SendBatch { passes } => batch::send(cx, passes, stop).await,
-                Action::CountBatch { passes } => batch::count(cx, passes).await,
+                Action::CountBatch { passes } => batch::count_applied(cx, passes).await,
                 Action::Copy => copy::fill(cx).await,
                 Action::Swap => copy::swap(cx).await,
                 Action::Tidy => copy::tidy(cx).await,
@@ -216,9 +218,9 @@ async fn prepare_purge_pause(cx: &mut Context<'_>, action: &Action) {
         // Triggers may take an eviction.
         || matches!(action, A::Guard | A::ChangeRows) && cx.runs_node_by_node;
     if cx.plan.pauses_purge && leads_to_toi && !cx.nodes.sender.purge.is_enabled() {
-        match cx.own_table("purge_pause", "id INT PRIMARY KEY").await {
+        match cx.ensure_helper_table("purge_pause", "id INT PRIMARY KEY").await {
             Ok(table) => cx.nodes.sender.purge.enable(&cx.nodes.connector, table).await,
-            Err(error) => cx.nodes.sender.purge.has_failed("the nodes", &error),
+            Err(error) => cx.nodes.sender.purge.note_failure("the nodes", &error),
         }
     }
 }
@@ -239,24 +241,24 @@ async fn reload_triggers(cx: &mut Context<'_>, state: &State, action: &Action, a
 }
 
 /// Whether the pass is about to start: the run goes forward, and no node has any of its statements yet.
-fn begins(state: &State) -> bool {
+fn is_pass_starting(state: &State) -> bool {
     state.goal == Goal::Forward && state.all_hold(0)
 }
 
 /// Prepares a pass before any node changes: runs the migration's SETs and queries, replays backfills on rows that clients wrote
 /// since, and runs deferred row checks. A roll with guard triggers does the last two only once these exist.
 async fn before_first_node(cx: &mut Context<'_>, state: &State) -> Result<(), Answer> {
-    if !begins(state) {
+    if !is_pass_starting(state) {
         return Ok(());
     }
     write_watch::begin(cx).await?;
-    session::before_change(cx).await?;
+    session::run_steps_before_ddl(cx).await?;
     if state.method.guards() != Extent::Whole && cx.statements().iter().any(|one| one.guards().is_some()) {
         return Ok(());
     }
-    Box::pin(verify::rows::behind_fences(cx)).await?;
+    Box::pin(verify::rows::compare_fenced_tables(cx)).await?;
     write_watch::catch_up(cx, false).await?;
-    if write_watch::has_last_moment(cx) || write_watch::ends_in_swap(cx) {
+    if write_watch::needs_final_replay(cx) || write_watch::ends_in_swap(cx) {
         Ok(())
     } else {
         preflight::late_checks(cx).await
@@ -265,7 +267,7 @@ async fn before_first_node(cx: &mut Context<'_>, state: &State) -> Result<(), An
 
 /// Readies a TOI statement: waits for lock holders, checks `max_stall`, and fences writes if a backfill needs a final replay. The
 /// fence comes last, because client writes fail while it is up.
-async fn clear(cx: &mut Context<'_>, state: &State) -> Answer {
+async fn prepare_for_toi(cx: &mut Context<'_>, state: &State) -> Answer {
     if state.method.copy() == Extent::Whole
         && let Err(failure) = copy::before_swap(cx).await
     {
@@ -277,13 +279,13 @@ async fn clear(cx: &mut Context<'_>, state: &State) -> Answer {
         && state.method.copy() != Extent::Whole
         && cx.statement(0).is_some_and(|first| !first.shadow_tables().is_empty());
     let cleared = if goes_on { Answer::Done } else { blockers::wait_until_clear(cx).await };
-    if cleared != Answer::Done || !begins(state) {
+    if cleared != Answer::Done || !is_pass_starting(state) {
         return cleared;
     }
     if let Err(refusal) = stall_limit::check(cx).await {
         return refusal;
     }
-    if !write_watch::has_last_moment(cx) {
+    if !write_watch::needs_final_replay(cx) {
         return cleared;
     }
     let fenced = async {

@@ -7,7 +7,7 @@ use crate::plan::Plan;
 use crate::plan::files::footprint::{Footprint, TableMarks};
 
 /// The footprint of a run that has done nothing yet. `None` if it has no files, or its tables cannot be read.
-pub(crate) async fn before(plan: &Plan, connector: &Connector) -> Option<Footprint> {
+pub(crate) async fn footprint_before_run(plan: &Plan, connector: &Connector) -> Option<Footprint> {
     let mut footprint = Footprint::of(plan);
     footprint.node.clone_from(plan.nodes.first().filter(|_| !footprint.tables.is_empty())?);
     let (_, marks) = marks_now(&footprint, connector).await?;
@@ -16,7 +16,7 @@ pub(crate) async fn before(plan: &Plan, connector: &Connector) -> Option<Footpri
 }
 
 /// Completes a footprint with the tables as they are now.
-pub(super) async fn after(mut footprint: Footprint, connector: &Connector) -> Option<Footprint> {
+pub(super) async fn complete_footprint(mut footprint: Footprint, connector: &Connector) -> Option<Footprint> {
     if connector.node(&footprint.node).is_err() {
         footprint.node.clone_from(&connector.nodes().first()?.name);
     }

@@ -19,9 +19,9 @@ use super::{session, trigger_cache, verify};
 use crate::engine::Signals;
 use crate::engine::runtime::away;
 use crate::engine::runtime::hang::last_look;
-use crate::engine::runtime::past_runs::{PROGRAMS_LEFT, program_digests};
+use crate::engine::runtime::past_runs::{PROGRAM_DIGESTS_KEY, program_digests};
 use crate::event::{Aborts, Event};
-use crate::ordering::AWAITING_DROP;
+use crate::ordering::AWAITING_DROP_PREFIX;
 use crate::plan::files::footprint::Footprint;
 use crate::run::{Ending, FaultKind, Goal, Machine, Outcome, Standing, State};
 use executor::Executor;
@@ -77,7 +77,7 @@ async fn clean_up(executor: &mut Executor<'_>, state: &State, ending: &mut Endin
     ending.outgrown = cx.outgrown && ending.outcome == Outcome::Refused;
     if ending.outcome.is_final()
         && state.touched
-        && let Err(error) = binlog::close(cx).await
+        && let Err(error) = binlog::align_gtid_positions(cx).await
     {
         ending.left.push(format!("The GTID positions of the nodes may differ until the next roll: {error}"));
     }
@@ -96,10 +96,10 @@ async fn conclude(executor: Executor<'_>, machine: &Machine, facts: Facts, mut e
     let Executor { mut cx, turns, footprint, keeps_footprint, is_resumed, .. } = executor;
     let (plan, Facts { command, stopped_at, rows_compared }) = (cx.plan, facts);
     cx.seconds.total += cx.seconds.verify_rows;
-    let programs = Box::pin(programs_left(&mut cx)).await;
-    let aborted = add_last_look(&mut cx, &mut ending).await;
+    let programs = Box::pin(final_program_digests(&mut cx)).await;
+    let aborted = add_final_node_status(&mut cx, &mut ending).await;
     let footprint = match footprint {
-        Some(begun) if !keeps_footprint => footprint::after(begun, &cx.nodes.connector).await,
+        Some(begun) if !keeps_footprint => footprint::complete_footprint(begun, &cx.nodes.connector).await,
         kept => kept,
     };
     let standing =
@@ -128,13 +128,13 @@ async fn conclude(executor: Executor<'_>, machine: &Machine, facts: Facts, mut e
         summary["copy_seconds"] = json!(copies);
     }
     if let Some(programs) = programs {
-        summary[PROGRAMS_LEFT] = programs;
+        summary[PROGRAM_DIGESTS_KEY] = programs;
     }
     if let Some(footprint) = footprint {
         summary[Footprint::FIELD] = json!(footprint);
     }
-    let body = drive::body(machine.state(), &turns.out, cx.gtids);
-    cx.run.writer.record_at_the_end(applied_files::at_the_end(plan, machine.state(), ending.outcome));
+    let body = drive::journal_entry_body(machine.state(), &turns.out, cx.gtids);
+    cx.run.writer.record_at_the_end(applied_files::files_to_record(plan, machine.state(), ending.outcome));
     if let Err(error) = cx.run.writer.finish_with(Some(body), ending.outcome.into(), &summary).await {
         // The lease times out by itself; the run stays open, and `resume` finds that nothing is left to do.
         ending.left.push(format!("The end of the run is not in the journal. {error}"));
@@ -159,7 +159,7 @@ async fn conclude(executor: Executor<'_>, machine: &Machine, facts: Facts, mut e
 }
 
 /// What `revert` needs to see that somebody has changed one of the run's stored programs since.
-async fn programs_left(cx: &mut Context<'_>) -> Option<Value> {
+async fn final_program_digests(cx: &mut Context<'_>) -> Option<Value> {
     let plan = cx.plan;
     if plan.statements.iter().all(|it| it.old_texts.is_none()) {
         return None;
@@ -170,27 +170,27 @@ async fn programs_left(cx: &mut Context<'_>) -> Option<Value> {
 
 /// Adds to the run's last words which nodes are out of service, and returns what the nodes have aborted. A refusal has
 /// named its reason already.
-async fn add_last_look(cx: &mut Context<'_>, ending: &mut Ending) -> Option<Aborts> {
+async fn add_final_node_status(cx: &mut Context<'_>, ending: &mut Ending) -> Option<Aborts> {
     if matches!(ending.outcome, Outcome::Refused | Outcome::Unobservable) {
         return None;
     }
     // Where sessions are kept, the look then needs no login.
-    cx.nodes.leave().await;
+    cx.nodes.close_observers().await;
     let recorder = &cx.run.reporter.recorder;
     let look = last_look(&cx.nodes.connector, &cx.nodes.all, recorder).await;
     if let Some(problems) = look.problems {
-        recorder.lacks_node();
+        recorder.note_node_out_of_service();
         ending.lacks_node = true;
         add_sentence(ending, &problems);
     }
-    cx.aborts.until(&look.counters)
+    cx.aborts.aborts_until(&look.counters)
 }
 
 /// Runs the migration's trailing SETs and queries, then cleans up watch triggers and its session. On failure the run stays open.
 async fn wind_up(cx: &mut Context<'_>, ending: &mut Ending, goal: Goal, gone_are_out: bool) {
     if ending.outcome == Outcome::Done
         && goal != Goal::Back
-        && let Err(error) = session::finish(cx).await
+        && let Err(error) = session::run_trailing_steps(cx).await
     {
         ending.outcome = Outcome::Resumable;
         ending.text = format!("The migration has not come to its end: {error}");
@@ -200,13 +200,15 @@ async fn wind_up(cx: &mut Context<'_>, ending: &mut Ending, goal: Goal, gone_are
         && let Err(error) = cx.sender().drop_discarded().await
     {
         ending.outcome = Outcome::Resumable;
-        ending.left.push(format!("A table named `{AWAITING_DROP}...` may be left. `schema resume` drops it. {error}"));
+        ending
+            .left
+            .push(format!("A table named `{AWAITING_DROP_PREFIX}...` may be left. `schema resume` drops it. {error}"));
     }
     if let Err(error) = write_watch::end(cx, ending.outcome.is_final()).await {
         ending.outcome = Outcome::Resumable;
         ending.left.push(format!("Triggers named `galera_schema_guard_w...` could not be removed: {error}"));
     } else if !ending.outcome.is_final() {
-        ending.left.extend(write_watch::left(cx));
+        ending.left.extend(write_watch::describe_leftover_triggers(cx));
     }
     if ending.outcome.is_final()
         && let Err(error) = cx.nodes.end_step().await

@@ -13,9 +13,9 @@ use crate::engine::apply::step::conversion_window::{self, same_conversions};
 use crate::engine::apply::step::drift::check_definitions;
 use crate::engine::apply::step::guards;
 use crate::engine::apply::step::incompatible_rows::RowChecks;
-use crate::engine::apply::step::look::{LEVEL_WITHIN, look_at_nodes, wait_for_appliers};
+use crate::engine::apply::step::look::{CATCH_UP_TIMEOUT, look_at_nodes, wait_for_appliers};
 use crate::engine::apply::step::turn::Turns;
-use crate::engine::runtime::fingerprint::{fingerprint, objects};
+use crate::engine::runtime::fingerprint::{affected_objects, fingerprint};
 use crate::engine::runtime::node_state::Look;
 use crate::plan::Method;
 use crate::plan::facts::TableName;
@@ -43,7 +43,7 @@ impl Surveyor {
                 turns.keep_drained(cx, sent.node).await;
             }
             let statements = cx.statements();
-            let mut objects = objects(&statements);
+            let mut objects = affected_objects(&statements);
             // An index build that a killed run has left makes its node busy.
             let index_builds = cx.plan.index_builds(state.pass);
             objects.tables.extend(index_builds.iter().map(|(table, _)| table.shadow()));
@@ -51,7 +51,7 @@ impl Surveyor {
             if let Some(away) = state.nodes.iter().position(|node| !node.in_service()) {
                 match &looks[away] {
                     Err(_) => turns.rejoin.watch_node(cx, away).await,
-                    Ok(look) if look.is_deaf() && state.nodes[away].desynced => {
+                    Ok(look) if look.is_stuck_desynced() && state.nodes[away].desynced => {
                         turns.catch_up(cx, away).await;
                         looks = look_at_nodes(cx, &objects).await;
                     }
@@ -64,7 +64,7 @@ impl Surveyor {
                 schemas.next().is_some_and(|first| schemas.any(|other| other != first))
             };
             // Wait briefly for replicated DDL, such as on the journal's tables: it was quick on one node, so it is on the others.
-            let soon = Instant::now() + LEVEL_WITHIN;
+            let soon = Instant::now() + CATCH_UP_TIMEOUT;
             let is_toi = cx.plan.passes.get(state.pass).is_some_and(|pass| pass.method == Method::Toi);
             // Also, a statement stays in the process list for a moment after it was answered.
             let applying =
@@ -91,14 +91,14 @@ impl Surveyor {
             if begins && !state.method.copy().is_there() {
                 check_definitions(cx, &mut self.changed, &mut looks).await;
             }
-            let setting = conversion_window::setting(cx);
+            let setting = conversion_window::needed_conversions(cx);
             let mut seen: Vec<Seen> =
                 looks.iter().map(|look| seen_of(&cx.nodes, look, &looks, setting.as_deref())).collect();
             if let Some(setting) = setting.filter(|_| state.method.window().is_there()) {
                 for (node, it) in cx.nodes.all.iter().zip(&mut seen) {
                     it.unreachable
                         .iter_mut()
-                        .for_each(|why| why.push_str(&conversion_window::way_back_in(&node.name, &setting)));
+                        .for_each(|why| why.push_str(&conversion_window::restart_advice(&node.name, &setting)));
                 }
             }
             for (it, why) in seen.iter_mut().zip(lagging) {
@@ -116,7 +116,7 @@ impl Surveyor {
             }
             if state.method.guards().is_there() {
                 for (node, it) in seen.iter_mut().enumerate().filter(|(_, it)| it.unreachable.is_none()) {
-                    match guards::guarded(cx, node).await {
+                    match guards::has_shared_and_local_guards(cx, node).await {
                         Ok((guarded, has_local_guards)) => {
                             (it.guarded, it.has_local_guards) = (guarded, has_local_guards)
                         }
@@ -147,14 +147,14 @@ async fn look_at_copy(cx: &mut Context<'_>, state: &State, node: usize, seen: &m
         return Ok(());
     }
     for (table, late) in cx.plan.index_builds(state.pass) {
-        const INDEX: &str =
+        const INDEX_EXISTS_QUERY: &str =
             "SELECT 1 FROM information_schema.statistics WHERE table_schema = ? AND table_name = ? AND index_name = ?";
         let shadow = table.shadow();
         // One statement builds all of them.
         if cx
             .observer(node)
             .await?
-            .query_with(INDEX, (&shadow.database, &shadow.table, &late.names[0]))
+            .query_with(INDEX_EXISTS_QUERY, (&shadow.database, &shadow.table, &late.names[0]))
             .await?
             .is_empty()
         {
@@ -211,7 +211,7 @@ async fn look_at_balancers(cx: &mut Context<'_>, turns: &mut Turns, seen: &mut [
         // Without a balancer, a node counts as out of rotation from its drain until it is admitted.
         return seen.iter_mut().for_each(|it| it.serving = !it.remembered);
     }
-    for (label, view) in cx.run.fleet.observe_patiently().await {
+    for (label, view) in cx.run.fleet.observe_with_retries().await {
         match view {
             Ok(view) => {
                 for (node, it) in cx.nodes.all.iter().zip(seen.iter_mut()) {
@@ -234,8 +234,8 @@ async fn look_at_balancers(cx: &mut Context<'_>, turns: &mut Turns, seen: &mut [
 }
 
 /// Reads the fingerprint of the pass's objects on one node.
-pub(crate) async fn compare(cx: &mut Context<'_>, node: usize) -> Answer {
-    let objects = objects(&cx.statements());
+pub(crate) async fn read_fingerprint(cx: &mut Context<'_>, node: usize) -> Answer {
+    let objects = affected_objects(&cx.statements());
     let read = match cx.observer(node).await {
         Ok(observer) => fingerprint(observer, &objects).await,
         Err(error) => Err(error),

@@ -14,7 +14,7 @@ use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::sender::blockers::{is_clear, locked_by};
 use crate::engine::apply::step::look::{look_at_nodes, wait_for_appliers};
 use crate::engine::apply::step::preflight::late_checks;
-use crate::engine::runtime::fingerprint::objects;
+use crate::engine::runtime::fingerprint::affected_objects;
 use crate::engine::runtime::signals::Stop;
 use crate::plan::facts::TableName;
 use crate::plan::{Batch, TINY_ROWS};
@@ -71,7 +71,7 @@ async fn send_statements(cx: &mut Context<'_>, batch: &Batch<'_>, stop: &Stop) -
 }
 
 /// Reads from the definitions how many statements of a batch have run, after a kill or a lost answer.
-pub(crate) async fn count(cx: &mut Context<'_>, length: usize) -> Answer {
+pub(crate) async fn count_applied(cx: &mut Context<'_>, length: usize) -> Answer {
     let batch = Batch::of(cx.plan, cx.pass, length);
     let definitions = match common_definitions(cx, &batch).await {
         Ok(definitions) => definitions,
@@ -130,7 +130,7 @@ async fn is_harmless_now(cx: &mut Context<'_>, batch: &Batch<'_>, sent: usize) -
 
 /// The definitions of the batch's tables, if all nodes agree on them. `Unsure` while a node lags, runs DDL or is unreachable.
 async fn common_definitions(cx: &mut Context<'_>, batch: &Batch<'_>) -> Result<SchemaSnapshot, Answer> {
-    let objects = objects(&batch.statements);
+    let objects = affected_objects(&batch.statements);
     // A statement whose answer was lost may arrive while the nodes are read, so a difference counts only if it is seen twice.
     for _ in 0..2 {
         let lagging = wait_for_appliers(&mut cx.nodes).await;
@@ -138,7 +138,7 @@ async fn common_definitions(cx: &mut Context<'_>, batch: &Batch<'_>) -> Result<S
         for (node, (look, lagging)) in look_at_nodes(cx, &objects).await.into_iter().zip(lagging).enumerate() {
             let mut look = look.map_err(|error| Answer::Unsure(error.to_string()))?;
             if let Some(why) = lagging.or(look.busy.take().map(|busy| busy.text)) {
-                return Err(Answer::Unsure(format!("On node {}, {why}", cx.name(node))));
+                return Err(Answer::Unsure(format!("On node {}, {why}", cx.node_name(node))));
             }
             looks.push(look);
         }

@@ -4,8 +4,8 @@
 use super::pt_osc::PtOsc;
 use super::shadow_column::ShadowColumnDriver;
 use crate::cluster::ClusterError;
-use crate::engine::apply::context::migration_session::NOT_KEPT;
-use crate::engine::apply::context::{Context, CopyIndexes, answer, failed};
+use crate::engine::apply::context::migration_session::TEXT_NOT_JOURNALED;
+use crate::engine::apply::context::{Context, CopyIndexes, answer_for_error, failed};
 use crate::engine::apply::shadow_table::ShadowTableDriver;
 use crate::engine::apply::step::old_snapshots;
 use crate::engine::apply::step::value_proof::refuse_follower;
@@ -29,18 +29,18 @@ pub(crate) async fn fill(cx: &mut Context<'_>) -> Answer {
     cx.old_snapshots = None;
     cx.last_chunk_at.clear();
     cx.copy_indexes = CopyIndexes::default();
-    cx.inflow = match cx.nodes.inflow().await {
+    cx.inflow = match cx.nodes.trigger_bypass_signs().await {
         Ok(inflow) => inflow,
-        Err(error) => return answer(error),
+        Err(error) => return answer_for_error(error),
     };
     let mut filled = match driver(cx) {
         Some(Driver::Column(column)) => column.fill(cx).await,
         Some(Driver::Table(table)) => table.fill(cx).await,
         Some(Driver::Tool(tool)) => tool.fill(cx).await,
-        None => Answer::Failed(failed(NOT_KEPT)),
+        None => Answer::Failed(failed(TEXT_NOT_JOURNALED)),
     };
     if let Answer::Failed(fault) = &mut filled {
-        fault.left_nothing = fault.left_nothing || Box::pin(left(cx)).await == Ok(None);
+        fault.left_nothing = fault.left_nothing || Box::pin(describe_leftovers(cx)).await == Ok(None);
     }
     filled
 }
@@ -56,7 +56,7 @@ pub(crate) async fn before_swap(cx: &mut Context<'_>) -> Result<(), Answer> {
         return if renewed == Answer::Done { Ok(()) } else { Err(renewed) };
     }
     Box::pin(verify::indexes::before_swap(cx)).await.map_err(Answer::Failed)?;
-    let inflow = cx.nodes.inflow().await.map_err(answer)?;
+    let inflow = cx.nodes.trigger_bypass_signs().await.map_err(answer_for_error)?;
     refuse_follower(&inflow).map_err(Answer::Failed)?;
     let renewed = match driver {
         Some(Driver::Table(table)) => table.renew_proof(cx).await,
@@ -76,17 +76,17 @@ pub(crate) async fn swap(cx: &mut Context<'_>) -> Answer {
     let driver = driver(cx);
     // A shadow table has more to prepare, and looks just before its RENAME.
     if !matches!(driver, Some(Driver::Table(_))) {
-        match cx.nodes.view().await.and(cx.nodes.inflow().await) {
+        match cx.nodes.view().await.and(cx.nodes.trigger_bypass_signs().await) {
             Ok(inflow) if !inflow.has_moved_since(&cx.inflow) => {}
             Ok(_) => return Answer::Unsure("Rows may have come by replication.".to_owned()),
-            Err(error) => return answer(error),
+            Err(error) => return answer_for_error(error),
         }
     }
     match driver {
         Some(Driver::Column(column)) => column.swap(cx).await,
         Some(Driver::Table(table)) => table.swap(cx).await,
         Some(Driver::Tool(tool)) => tool.swap(cx).await,
-        None => Answer::Failed(failed(NOT_KEPT)),
+        None => Answer::Failed(failed(TEXT_NOT_JOURNALED)),
     }
 }
 
@@ -94,9 +94,9 @@ pub(crate) async fn swap(cx: &mut Context<'_>) -> Answer {
 pub(crate) async fn tidy(cx: &mut Context<'_>) -> Answer {
     match driver(cx) {
         Some(Driver::Column(column)) => column.tidy(cx).await,
-        Some(Driver::Table(table)) => table.tidy(cx).await,
+        Some(Driver::Table(table)) => table.clean_up_or_undo(cx).await,
         Some(Driver::Tool(tool)) => tool.tidy(cx).await,
-        None => Answer::Failed(failed(NOT_KEPT)),
+        None => Answer::Failed(failed(TEXT_NOT_JOURNALED)),
     }
 }
 
@@ -111,11 +111,11 @@ pub(crate) async fn is_swapped(cx: &mut Context<'_>, node: usize) -> Result<bool
 }
 
 /// Describes the leftovers of the copy for a message; `None` if there are none.
-pub(crate) async fn left(cx: &mut Context<'_>) -> Result<Option<String>, ClusterError> {
+pub(crate) async fn describe_leftovers(cx: &mut Context<'_>) -> Result<Option<String>, ClusterError> {
     match driver(cx) {
-        Some(Driver::Column(column)) => column.left(&mut cx.nodes).await,
-        Some(Driver::Table(table)) => table.left(cx).await,
-        Some(Driver::Tool(tool)) => tool.left(&mut cx.nodes).await,
+        Some(Driver::Column(column)) => column.describe_leftovers(&mut cx.nodes).await,
+        Some(Driver::Table(table)) => table.describe_leftover(cx).await,
+        Some(Driver::Tool(tool)) => tool.describe_leftovers(&mut cx.nodes).await,
         None => Ok(None),
     }
 }

@@ -12,13 +12,13 @@ use tokio::time::{Instant, sleep, sleep_until};
 use crate::cluster::{ClusterError, Session};
 use crate::ddl::handler::{Handler, unsafe_handler};
 use crate::ddl::model::{Settings, Table};
-use crate::engine::apply::context::migration_session::NOT_KEPT;
+use crate::engine::apply::context::migration_session::TEXT_NOT_JOURNALED;
 use crate::engine::apply::context::{Context, failed, failed_by};
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::sender::binlog;
 use crate::engine::apply::sender::no_wait::table_of;
 use crate::engine::apply::step::own_ddl;
-use crate::engine::apply::step::value_proof::{ask_all_rows, compare_copy, not_begun, rows_in_the_way};
+use crate::engine::apply::step::value_proof::{ask_all_rows, compare_copy, copy_refusal, rows_in_the_way};
 use crate::engine::apply::step::{checkpoint, temporary_triggers};
 use crate::engine::pt_osc::leftovers::{Names, Traces, traces};
 use crate::engine::pt_osc::process::{Output, Tool};
@@ -26,7 +26,7 @@ use crate::engine::pt_osc::tool_version;
 use crate::event::Event;
 use crate::groups::grouped;
 use crate::ordering::NodeDdl;
-use crate::plan::{COPY_TOOL, TableCopy, Values, against_mode};
+use crate::plan::{COPY_TOOL, TableCopy, Values, sql_mode_objection};
 use crate::run::{Answer, Direction, Fault, FaultKind};
 use crate::server_error;
 use crate::sql::{SessionSetup, TableName, without_secrets};
@@ -42,7 +42,7 @@ const LIMITED_CHUNK: u64 = 1_000;
 const TRIGGER_MISREAD: &str = "has an error in its body";
 const TRIGGER_MISSING: &str = "has not made all triggers";
 /// The most times pt-osc is launched when creating its triggers fails. A retry is cheap: no row is copied by then.
-const STARTS: usize = 5;
+const LAUNCH_ATTEMPTS: usize = 5;
 /// How long killed pt-osc sessions may take to end. A running chunk is rolled back first.
 const SESSIONS_END_WITHIN: Duration = Duration::from_secs(60);
 
@@ -65,7 +65,7 @@ impl<'a> PtOsc<'a> {
     pub(super) async fn fill(&self, cx: &mut Context<'_>) -> Answer {
         let &Self { statement, copy, ref names } = self;
         if copy.alter.is_empty() {
-            return Answer::Failed(failed(NOT_KEPT));
+            return Answer::Failed(failed(TEXT_NOT_JOURNALED));
         }
         if let Err(why) = tool_version().await {
             return Answer::Failed(Fault::new(FaultKind::Refused, format!("{COPY_TOOL} cannot be run here: {why}.")));
@@ -81,7 +81,7 @@ impl<'a> PtOsc<'a> {
         let mut copied = run_tool(cx, node, statement, copy, names, &source).await;
         let is_about_triggers =
             |fault: &Fault| [TRIGGER_MISREAD, TRIGGER_MISSING].iter().any(|words| fault.text.contains(words));
-        for _ in 1..STARTS {
+        for _ in 1..LAUNCH_ATTEMPTS {
             if !(copied.as_ref().is_err_and(is_about_triggers) && matches!(self.tidy(cx).await, Answer::Done)) {
                 break;
             }
@@ -91,12 +91,12 @@ impl<'a> PtOsc<'a> {
         let seconds = started.elapsed().as_secs_f64();
         cx.seconds.ddl += seconds;
         let error = copied.as_ref().err().map(|fault| fault.text.clone());
-        let name = cx.name(node);
+        let name = cx.node_name(node);
         cx.report(Event::DdlFinished { node: name, statement, seconds, error, affected_rows: 0, copy: true });
         if let Err(fault) = copied {
             return Answer::Failed(fault);
         }
-        whole(cx, node, copy, names, &source).await.map_or_else(Answer::Failed, |()| Answer::Done)
+        verify_copy(cx, node, copy, names, &source).await.map_or_else(Answer::Failed, |()| Answer::Done)
     }
 
     /// Swaps the table and its copy on all nodes. Succeeds if the swap has already happened.
@@ -117,8 +117,8 @@ impl<'a> PtOsc<'a> {
             Ok(_) => {}
         }
         // ANALYZE first: without statistics, the server would choose wrong indexes for the new table.
-        let setup =
-            SessionSetup::in_database(&*names.database).then(format!("ANALYZE TABLE {}", names.full(&names.new)));
+        let setup = SessionSetup::in_database(&*names.database)
+            .with_statement(format!("ANALYZE TABLE {}", names.qualified_name(&names.new)));
         own_ddl::send(cx, &setup, &names.swap(), None).await
     }
 
@@ -129,10 +129,10 @@ impl<'a> PtOsc<'a> {
     }
 
     /// Names a node that still has sessions, triggers or tables of the copy; `None` if no node has.
-    pub(super) async fn left(&self, nodes: &mut Nodes) -> Result<Option<String>, ClusterError> {
+    pub(super) async fn describe_leftovers(&self, nodes: &mut Nodes) -> Result<Option<String>, ClusterError> {
         let names = &self.names;
         let left = all_traces(nodes, names).await?;
-        let node = left.iter().position(|it| !it.none());
+        let node = left.iter().position(|it| !it.is_empty());
         Ok(node.map(|node| format!("node {} still has sessions, triggers or tables of the copy", nodes.name(node))))
     }
 
@@ -148,9 +148,9 @@ impl<'a> PtOsc<'a> {
                     "The triggers and tables of the copy could not be removed: {error} By hand, once no session of \
                      {COPY_TOOL} is there: drop the triggers on {} that write to {new}, then DROP TABLE IF EXISTS \
                      {new}, {old}.",
-                    names.full(&names.table),
-                    new = names.full(&names.new),
-                    old = names.full(&names.old)
+                    names.qualified_name(&names.table),
+                    new = names.qualified_name(&names.new),
+                    old = names.qualified_name(&names.old)
                 ),
             )),
         }
@@ -169,22 +169,23 @@ struct Source {
 impl Source {
     /// Reads the table's definition and the session settings. Fails if the `sql_mode` or existing rows rule out a copy.
     async fn read_table(cx: &mut Context<'_>, copy: &TableCopy, names: &Names) -> Result<Self, Fault> {
-        let (_, _, before) = cx.text(0, Direction::Forward).ok_or_else(|| failed(NOT_KEPT))?;
+        let (_, _, before) = cx.sql_to_send(0, Direction::Forward).ok_or_else(|| failed(TEXT_NOT_JOURNALED))?;
         let set = ask_all_rows(cx, &before, "SELECT @@SESSION.sql_mode, @@SESSION.foreign_key_checks + 0").await?;
         let row = set.first().ok_or_else(|| failed("The settings of the migration's session could not be read."))?;
         let (sql_mode, foreign_key_checks): (String, u16) = (row.get(0)?, row.get(1)?);
-        if let Some(why) = against_mode(&sql_mode) {
+        if let Some(why) = sql_mode_objection(&sql_mode) {
             return Err(Fault::new(FaultKind::Refused, why));
         }
         let observer = cx.nodes.writer_observer().await?;
         let mut settings = Settings::of(observer.version()?);
         settings.dialect = settings.dialect.with_sql_mode(&sql_mode);
-        let tables = copy.tables(&definition(observer, &names.full(&names.table)).await?, &settings);
+        let tables =
+            copy.tables_before_and_after(&definition(observer, &names.qualified_name(&names.table)).await?, &settings);
         let (before, after) =
             tables.ok_or_else(|| failed(format!("The definition of {} could not be read.", names.table)))?;
         let source = Self { before, after, settings, sql_mode, foreign_key_checks };
-        let found = rows_in_the_way(cx, &source.session(), &source.values().irregular()).await?;
-        found.map_or(Ok(source), |text| Err(not_begun(&text)))
+        let found = rows_in_the_way(cx, &source.session(), &source.values().irregular_value_checks()).await?;
+        found.map_or(Ok(source), |text| Err(copy_refusal(&text)))
     }
 
     fn values(&self) -> Values<'_> {
@@ -217,7 +218,7 @@ async fn run_tool(
     names: &Names,
     source: &Source,
 ) -> Result<(), Fault> {
-    let (load, encrypted) = surroundings(&mut cx.nodes, node).await?;
+    let (load, encrypted) = thread_limit_and_tls(&mut cx.nodes, node).await?;
     let login = cx.nodes.connector.client_file(&cx.nodes.all[node], encrypted, &names.register())?;
     let mut arguments = copy.arguments(&names.new, load, &source.variables());
     arguments.extend(source.values().chunk_columns().map(|count| format!("--chunk-index-columns={count}")));
@@ -230,7 +231,7 @@ async fn run_tool(
     let mut tool = Tool::start(&arguments, &dsn, &login, source.values())
         .map_err(|error| failed(format!("{COPY_TOOL} did not start: {error}")))?;
     drop(login);
-    let name = cx.name(node);
+    let name = cx.node_name(node);
     let words: Vec<String> = arguments.iter().map(|word| shell_word(word)).collect();
     let sql = without_secrets(&format!("{COPY_TOOL} {} {dsn}", words.join(" "))).into_owned();
     cx.report(Event::DdlStarted { node: name.clone(), statement, direction: Direction::Forward, sql, copy: true });
@@ -246,9 +247,9 @@ async fn run_tool(
                     let (state, seconds) = ("copying rows".to_owned(), started.elapsed().as_secs_f64());
                     cx.report(Event::DdlProgress { node: name.clone(), statement, state, stage: [1, 1], percent, seconds });
                 }
-                Some(Output::Pauses(text)) => cx.run.reporter.waiting(&text),
+                Some(Output::Pauses(text)) => cx.run.reporter.report_waiting(&text),
                 Some(Output::BeforeRows(process)) => {
-                    triggers_everywhere(&mut cx.nodes, names).await?;
+                    check_triggers_on_all_nodes(&mut cx.nodes, names).await?;
                     tool.go_on(process);
                 }
                 Some(Output::Checkpoint(process)) => {
@@ -273,7 +274,7 @@ async fn run_tool(
 
 /// Checks that every node has the three triggers of pt-osc. A node whose applier misreads one logs the error and goes on without
 /// it (seen on 10.11.19): writes on that node would never reach the copy.
-async fn triggers_everywhere(nodes: &mut Nodes, names: &Names) -> Result<(), Fault> {
+async fn check_triggers_on_all_nodes(nodes: &mut Nodes, names: &Names) -> Result<(), Fault> {
     for node in 0..nodes.len() {
         let observer = nodes.observer(node).await?;
         observer.query("SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1").await?;
@@ -286,7 +287,7 @@ async fn triggers_everywhere(nodes: &mut Nodes, names: &Names) -> Result<(), Fau
 }
 
 /// The `Threads_running` limit at which pt-osc pauses on this node, and whether our session with the node uses TLS.
-async fn surroundings(nodes: &mut Nodes, node: usize) -> Result<(u64, bool), ClusterError> {
+async fn thread_limit_and_tls(nodes: &mut Nodes, node: usize) -> Result<(u64, bool), ClusterError> {
     let observer = nodes.observer(node).await?;
     let sets = observer
         .query_all(
@@ -306,12 +307,13 @@ async fn make_triggers_safe(cx: &mut Context<'_>, names: &Names, triggers: &[Str
     let count = cx.nodes.len();
     let on_nodes = Vec::from_iter(triggers.iter().flat_map(|name| (0..count).map(move |node| (name.as_str(), node))));
     let table = TableName::new(&names.database, &names.table);
-    temporary_triggers::rewrite(cx, &table, &on_nodes, |_, body| body.replace(unsafe_handler::OF_PT_OSC, &safe)).await
+    temporary_triggers::rewrite(cx, &table, &on_nodes, |_, body| body.replace(unsafe_handler::PT_OSC_HANDLER, &safe))
+        .await
 }
 
 /// Verifies the copy before the swap: its triggers exist, its definition is the planned one, no row was skipped or truncated, and
 /// in one snapshot each column holds what ALTER TABLE would store.
-async fn whole(
+async fn verify_copy(
     cx: &mut Context<'_>,
     node: usize,
     copy: &TableCopy,
@@ -327,8 +329,8 @@ async fn whole(
         )));
     }
     make_triggers_safe(cx, names, &there.triggers).await?;
-    let table = definition(cx.observer(node).await?, &names.full(&names.table)).await?;
-    let made = definition(cx.observer(node).await?, &names.full(&names.new)).await?;
+    let table = definition(cx.observer(node).await?, &names.qualified_name(&names.table)).await?;
+    let made = definition(cx.observer(node).await?, &names.qualified_name(&names.new)).await?;
     if let Some(why) = copy.mismatch(&table, &made, &source.settings) {
         return Err(failed(format!("The copy differs from the plan: {why}.")));
     }
@@ -340,11 +342,12 @@ async fn whole(
             )));
         }
     }
-    let checks = [source.values().irregular(), source.values().cut(&names.new)].concat();
+    let checks = [source.values().irregular_value_checks(), source.values().truncation_checks(&names.new)].concat();
     if let Some(text) = rows_in_the_way(cx, &session, &checks).await? {
         return Err(failed(text));
     }
-    let (checksums, columns) = source.values().checksums(&names.full(&names.table), &names.full(&names.new));
+    let (checksums, columns) =
+        source.values().checksum_query(&names.qualified_name(&names.table), &names.qualified_name(&names.new));
     compare_copy(cx, &session, &checksums, &columns).await?.map_or(Ok(()), |mismatch| Err(mismatch.fault()))
 }
 
@@ -364,20 +367,20 @@ async fn try_tidy(cx: &mut Context<'_>, names: &Names) -> Result<Result<(), Faul
     }
     let mut drops: Vec<String> = Vec::new();
     if left.iter().any(|it| it.new) {
-        drops.push(format!("DROP TABLE IF EXISTS {}", names.full(&names.new)));
+        drops.push(format!("DROP TABLE IF EXISTS {}", names.qualified_name(&names.new)));
     }
     if left.iter().any(|it| it.old) {
-        drops.push(format!("DROP TABLE IF EXISTS {}", names.full(&names.old)));
+        drops.push(format!("DROP TABLE IF EXISTS {}", names.qualified_name(&names.old)));
     }
     for drop in &drops {
-        cx.sender().own_in_toi(&SessionSetup::in_database(&*names.database), drop).await?;
+        cx.sender().send_own_ddl(&SessionSetup::in_database(&*names.database), drop).await?;
     }
     dropped.append(&mut drops);
     if !dropped.is_empty() {
         cx.hint(format!("Cleared away: {}.", dropped.join("; ")));
     }
     let deadline = Instant::now() + SESSIONS_END_WITHIN;
-    while all_traces(&mut cx.nodes, names).await?.iter().any(|it| !it.none()) {
+    while all_traces(&mut cx.nodes, names).await?.iter().any(|it| !it.is_empty()) {
         if Instant::now() > deadline {
             return Err(ClusterError::Unsupported("it is still there on some node.".to_owned()));
         }

@@ -3,7 +3,7 @@
 use tokio::time::Instant;
 
 use crate::cluster::ClusterError;
-use crate::engine::apply::backfill::{Count, unit, with_progress};
+use crate::engine::apply::backfill::{Count, run_unit, with_progress};
 use crate::engine::apply::context::Context;
 use crate::engine::apply::watch::write_watch;
 use crate::event::Event;
@@ -22,7 +22,7 @@ pub(crate) async fn run(cx: &mut Context<'_>) -> Answer {
     }
     let statements = cx.statements();
     let started = Instant::now();
-    let changed = unit(cx, &statements).await;
+    let changed = run_unit(cx, &statements).await;
     cx.seconds.rows += started.elapsed().as_secs_f64();
     match changed {
         Ok(count) => {

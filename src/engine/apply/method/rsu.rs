@@ -13,7 +13,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 
 use crate::cluster::{ClusterError, Node, Outcome, Session, quote_name};
-use crate::engine::apply::context::migration_session::NOT_KEPT;
+use crate::engine::apply::context::migration_session::TEXT_NOT_JOURNALED;
 use crate::engine::apply::context::{Context, failed, failed_by};
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::safeguard::gtid;
@@ -37,7 +37,7 @@ const LOCK_WAIT_SECONDS: u64 = 5;
 const BEGIN_WITHIN: Duration = Duration::from_secs(10);
 /// The polling interval while RSU is being proven.
 const PROOF_POLL: Duration = Duration::from_millis(2);
-const PROGRESS: Duration = Duration::from_millis(500);
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The state of the DDL statement in the process list while RSU is being proven.
 enum Held {
@@ -88,7 +88,7 @@ impl Rsu {
         let started = Instant::now();
         // Forget an earlier statement whose KILL got no answer: the survey has since seen that it no longer runs.
         self.ddl = None;
-        let begun = match turns.came_back(cx, node, direction, stop).await {
+        let begun = match turns.describe_returned_clients(cx, node, direction, stop).await {
             Err(fault) => return Answer::Failed(fault),
             Ok(Some(text)) => Ok(Begun::Stopped(failed(text))),
             Ok(None) => self.try_begin(cx, node, place, direction).await,
@@ -102,7 +102,7 @@ impl Rsu {
             Ok(begun) => {
                 if let Begun::Stopped(fault) = &begun {
                     let statement = cx.statement(place).map_or(0, |statement| statement.index);
-                    cx.report(Event::Retry { node: cx.name(node), statement, text: fault.text.clone() });
+                    cx.report(Event::Retry { node: cx.node_name(node), statement, text: fault.text.clone() });
                     self.attempts += 1;
                     // Let commits in flight finish before the next attempt.
                     sleep(Duration::from_millis(100)).await;
@@ -124,8 +124,8 @@ impl Rsu {
         place: usize,
         direction: Direction,
     ) -> Result<Begun, ClusterError> {
-        let Some((index, sql, before_it)) = cx.rolled_text(place, direction) else {
-            return Err(ClusterError::Unsupported(NOT_KEPT.to_owned()));
+        let Some((index, sql, before_it)) = cx.rolled_sql_to_send(place, direction) else {
+            return Err(ClusterError::Unsupported(TEXT_NOT_JOURNALED.to_owned()));
         };
         if direction == Direction::Back {
             guards::drop_local_guards(cx, node).await?;
@@ -137,8 +137,11 @@ impl Rsu {
             cx.sender().protect_procedures().await?;
         }
         let (mut session, gate) = match is_in_service {
-            true => (unreplicated(cx, node, place, &before_it).await?, None),
-            false => (dedicated(cx, node, place, &before_it).await?, gate(&cx.nodes, node, table.as_ref()).await?),
+            true => (open_in_service_session(cx, node, place, &before_it).await?, None),
+            false => (
+                open_rsu_session(cx, node, place, &before_it).await?,
+                shut_gate(&cx.nodes, node, table.as_ref()).await?,
+            ),
         };
         let route = if is_in_service { Route::Local } else { Route::Rsu };
         cx.nodes.tie_to_lease(&mut session).await?;
@@ -164,16 +167,16 @@ impl Rsu {
             if self.ddl.as_ref().is_some_and(|ddl| ddl.work.is_finished()) {
                 return self.ended_early(cx, node, index, gated).await;
             }
-            let (held, now) = proof_look(&mut cx.nodes, node, thread).await?;
+            let (held, now) = read_ddl_and_provider(&mut cx.nodes, node, thread).await?;
             let raised = now.desync_count > before.desync_count;
             match held {
                 Held::AtTheGate | Held::Working if raised => {
                     // RSU pauses the provider, so `wsrep_last_committed` must stand still between two samples.
                     sleep(PROOF_POLL).await;
-                    let (_, again) = proof_look(&mut cx.nodes, node, thread).await?;
+                    let (_, again) = read_ddl_and_provider(&mut cx.nodes, node, thread).await?;
                     if again.last_committed == now.last_committed && again.desync_count > before.desync_count {
                         cx.report(Event::RsuProven {
-                            node: cx.name(node),
+                            node: cx.node_name(node),
                             statement: index,
                             desync_count: [before.desync_count, again.desync_count],
                             last_committed: again.last_committed,
@@ -188,7 +191,7 @@ impl Rsu {
                     let why = format!(
                         "RSU did not begin on node {}: the statement waits at the gate and wsrep_desync_count is still \
                          {}. It was stopped before it changed anything.",
-                        cx.name(node),
+                        cx.node_name(node),
                         now.desync_count
                     );
                     return self.kill_before_release(&cx.nodes, why).await;
@@ -199,7 +202,7 @@ impl Rsu {
             if started.elapsed() > BEGIN_WITHIN || absent > 2000 {
                 let why = format!(
                     "The statement on node {} did not start to work within {} s and was stopped.",
-                    cx.name(node),
+                    cx.node_name(node),
                     BEGIN_WITHIN.as_secs()
                 );
                 return self.kill_before_release(&cx.nodes, why).await;
@@ -226,7 +229,7 @@ impl Rsu {
                 } else {
                     "it changes no table that a gate could lock"
                 };
-                let name = cx.name(node);
+                let name = cx.node_name(node);
                 cx.hint(format!("Statement {index} finished on {name} before RSU could be proven: {why}."));
                 cx.report(Event::DdlFinished {
                     node: name,
@@ -239,7 +242,7 @@ impl Rsu {
                 Ok(Begun::Ended)
             }
             Err(error) if error.code() == Some(server_error::LOCK_WAIT_TIMEOUT) => {
-                let text = format!("On node {}, something holds the table: {error}", cx.name(node));
+                let text = format!("On node {}, something holds the table: {error}", cx.node_name(node));
                 Ok(Begun::Stopped(failed_by(&error, text)))
             }
             Err(error) => Err(error),
@@ -250,7 +253,7 @@ impl Rsu {
     async fn kill_before_release(&mut self, nodes: &Nodes, why: String) -> Result<Begun, ClusterError> {
         let Some(ddl) = self.ddl.take() else { return Ok(Begun::Stopped(failed(why))) };
         if let Err(error) = nodes.connector.kill_query(&ddl.node, ddl.thread).await {
-            return Err(self.still_held(ddl, &error));
+            return Err(self.keep_gate_shut(ddl, &error));
         }
         match finish(ddl).await {
             Err(ClusterError::Interrupted { node, why }) => Err(ClusterError::Interrupted { node, why }),
@@ -261,7 +264,7 @@ impl Rsu {
     }
 
     /// Handles a failed KILL by keeping the gate shut: the statement then ends with a lock wait timeout, which a survey sees.
-    fn still_held(&mut self, ddl: RunningDdl, error: &ClusterError) -> ClusterError {
+    fn keep_gate_shut(&mut self, ddl: RunningDdl, error: &ClusterError) -> ClusterError {
         let node = ddl.node.name.clone();
         self.ddl = Some(ddl);
         ClusterError::Interrupted { node, why: format!("the statement that is held there could not be ended: {error}") }
@@ -275,7 +278,7 @@ impl Rsu {
         node: usize,
         stop: &Stop,
     ) -> Answer {
-        let name = cx.name(node);
+        let name = cx.node_name(node);
         let Some(mut ddl) = self.ddl.take() else {
             return Answer::Unsure("No statement of this process runs there.".to_owned());
         };
@@ -289,15 +292,15 @@ impl Rsu {
             gate.close().await;
         }
         let thread = ddl.thread;
-        let mut next = Instant::now() + PROGRESS;
+        let mut next = Instant::now() + PROGRESS_INTERVAL;
         let outcome = loop {
             tokio::select! {
                 biased;
-                ended = &mut ddl.work => break joined(ended).await,
+                ended = &mut ddl.work => break outcome_of_task(ended).await,
                 () = tokio::time::sleep_until(next) => {
-                    next = Instant::now() + PROGRESS;
+                    next = Instant::now() + PROGRESS_INTERVAL;
                     turns.keep_drained(cx, node).await;
-                    self.progress(cx, node, thread, statement, started).await;
+                    self.report_progress(cx, node, thread, statement, started).await;
                 }
             }
         };
@@ -313,7 +316,7 @@ impl Rsu {
             Err(error) if error.outcome_unknown() => Answer::Unsure(error.to_string()),
             Err(_) if stop.is_asked.get() => Answer::Cancelled,
             Err(error) if error.code() == Some(server_error::LOCK_WAIT_TIMEOUT) => {
-                let who = who_holds(cx, node).await;
+                let who = list_or_kill_holders(cx, node).await;
                 let text = format!("On node {name}, something holds the table: {error}{who}");
                 cx.report(Event::Retry { node: name, statement, text: text.clone() });
                 Answer::Begun(Begun::Stopped(failed_by(&error, text)))
@@ -333,7 +336,14 @@ impl Rsu {
         }
     }
 
-    async fn progress(&mut self, cx: &mut Context<'_>, node: usize, thread: u32, statement: usize, started: Instant) {
+    async fn report_progress(
+        &mut self,
+        cx: &mut Context<'_>,
+        node: usize,
+        thread: u32,
+        statement: usize,
+        started: Instant,
+    ) {
         self.report_waiters(cx, node, thread).await;
         let Ok(observer) = cx.observer(node).await else { return };
         let Ok(rows) = observer
@@ -346,7 +356,7 @@ impl Rsu {
         };
         let Some(row) = rows.first() else { return };
         cx.report(Event::DdlProgress {
-            node: cx.name(node),
+            node: cx.node_name(node),
             statement,
             state: row.get::<Option<String>>(0).ok().flatten().unwrap_or_default(),
             stage: [row.get(1).unwrap_or(0), row.get(2).unwrap_or(0)],
@@ -373,7 +383,7 @@ impl Rsu {
         }
         let (user, host): (String, String) = (row.get(1).unwrap_or_default(), row.get(2).unwrap_or_default());
         self.waiters_reported = Some(thread);
-        let name = cx.name(node);
+        let name = cx.node_name(node);
         let why = match cx.run.drain_was_lost {
             true => "They came while a load balancer had lost the drain.",
             false => "They bypass every configured load balancer. Add theirs as a [[balancer]] before the next run.",
@@ -391,7 +401,7 @@ impl Rsu {
                     ClusterError::Server { .. } => Ok(()),
                     other => Err(other),
                 }),
-                Err(error) => Err(self.still_held(ddl, &error)),
+                Err(error) => Err(self.keep_gate_shut(ddl, &error)),
             },
             None => kill_orphan(cx, node).await,
         };
@@ -412,22 +422,22 @@ fn is_in_service(cx: &Context<'_>) -> bool {
 
 /// Opens the session for a statement on a node that keeps its clients. It waits only a second for a lock, because the
 /// table's readers queue behind it.
-async fn unreplicated(
+async fn open_in_service_session(
     cx: &Context<'_>,
     node: usize,
     place: usize,
     before: &SessionSetup,
 ) -> Result<Session, ClusterError> {
-    let mut session = cx.nodes.unreplicated(node).await?;
+    let mut session = cx.nodes.unreplicated_session(node).await?;
     session.query_all(&format!("SET SESSION lock_wait_timeout = 1{before}")).await?;
     if let Some(gtids) = cx.gtids {
-        gtid::log_next(&mut session, gtids.of(place)).await?;
+        gtid::set_next_gtid(&mut session, gtids.gtid_at(place)).await?;
     }
     Ok(session)
 }
 
 /// Opens the RSU session for the statement at `place`, with short lock timeouts and its GTID.
-async fn dedicated(
+async fn open_rsu_session(
     cx: &Context<'_>,
     node: usize,
     place: usize,
@@ -448,20 +458,20 @@ async fn dedicated(
         )));
     }
     let Some(gtids) = cx.gtids else { return Ok(session) };
-    if cx.plan.accepts(NOT_IN_BINLOG) && !binlog::takes_rsu(&mut session).await? {
+    if cx.plan.accepts(NOT_IN_BINLOG) && !binlog::can_log_in_rsu(&mut session).await? {
         let node = session.node();
         cx.hint(format!(
             "The change is not in the binary log of {node}. Take a new backup, and run it on replicas by hand."
         ));
-        gtid::leave_out(&mut session).await?;
+        gtid::disable_binlog(&mut session).await?;
     } else {
-        gtid::log_next(&mut session, gtids.of(place)).await?;
+        gtid::set_next_gtid(&mut session, gtids.gtid_at(place)).await?;
     }
     Ok(session)
 }
 
 /// Shuts the gate: starts a read-only transaction whose metadata lock blocks the DDL. `None` if there is no table to lock.
-async fn gate(nodes: &Nodes, node: usize, table: Option<&TableName>) -> Result<Option<Session>, ClusterError> {
+async fn shut_gate(nodes: &Nodes, node: usize, table: Option<&TableName>) -> Result<Option<Session>, ClusterError> {
     let Some(TableName { database, table }) = table else { return Ok(None) };
     let mut session = nodes.session(node).await?;
     let held = session
@@ -479,7 +489,7 @@ async fn gate(nodes: &Nodes, node: usize, table: Option<&TableName>) -> Result<O
     }
 }
 
-async fn proof_look(nodes: &mut Nodes, node: usize, thread: u32) -> Result<(Held, Provider), ClusterError> {
+async fn read_ddl_and_provider(nodes: &mut Nodes, node: usize, thread: u32) -> Result<(Held, Provider), ClusterError> {
     let observer = nodes.observer(node).await?;
     let state: Option<Option<String>> = observer
         .query(&format!("SELECT STATE FROM information_schema.PROCESSLIST WHERE ID = {thread} AND {EXECUTING}"))
@@ -496,7 +506,7 @@ async fn proof_look(nodes: &mut Nodes, node: usize, thread: u32) -> Result<(Held
 }
 
 /// Lists a node's open transactions for an error message. With `close-all`, also kills their sessions.
-async fn who_holds(cx: &mut Context<'_>, node: usize) -> String {
+async fn list_or_kill_holders(cx: &mut Context<'_>, node: usize) -> String {
     let Ok(holders) = holders(&mut cx.nodes, node).await else { return String::new() };
     if holders.is_empty() {
         return String::new();
@@ -535,13 +545,13 @@ async fn kill_orphan(cx: &mut Context<'_>, node: usize) -> Result<(), ClusterErr
     let mut texts = Vec::new();
     for place in 0..cx.statements().len() {
         for direction in [Direction::Forward, Direction::Back] {
-            texts.extend(cx.rolled_text(place, direction).map(|(_, sql, _)| sql));
+            texts.extend(cx.rolled_sql_to_send(place, direction).map(|(_, sql, _)| sql));
         }
     }
     let observer = cx.observer(node).await?;
     let query = RunningStatement::query(&format!("{EXECUTING} AND INFO IS NOT NULL"));
     for RunningStatement { thread, sql, .. } in RunningStatement::read(observer, &query).await? {
-        if texts.iter().any(|text| shows(&sql, text)) {
+        if texts.iter().any(|text| is_same_statement(&sql, text)) {
             match observer.query_all(&format!("KILL QUERY {thread}")).await {
                 Ok(_) => {}
                 Err(error) if error.code() == Some(server_error::NO_SUCH_THREAD) => {}
@@ -554,16 +564,16 @@ async fn kill_orphan(cx: &mut Context<'_>, node: usize) -> Result<(), ClusterErr
 
 /// Whether `info` from the process list is the statement `text`. The list shows the first 65,535 bytes (PROCESS_LIST_INFO_WIDTH in
 /// the server's source), which may cut a character in two.
-fn shows(info: &str, text: &str) -> bool {
-    const SURELY_SHOWN: usize = 65_000;
+fn is_same_statement(info: &str, text: &str) -> bool {
+    const SURELY_SHOWN_BYTES: usize = 65_000;
     let (info, text) = (info.trim(), text.trim());
-    let cut = crate::text::char_boundary(text, SURELY_SHOWN);
+    let cut = crate::text::char_boundary(text, SURELY_SHOWN_BYTES);
     if cut < text.len() { info.starts_with(&text[..cut]) } else { info == text }
 }
 
 /// Waits for a statement that was asked to end, then opens its gate.
 async fn finish(ddl: RunningDdl) -> Result<Outcome, ClusterError> {
-    let outcome = joined(ddl.work.await).await;
+    let outcome = outcome_of_task(ddl.work.await).await;
     if let Some(mut gate) = ddl.gate {
         let _ = gate.query_all("ROLLBACK").await;
         gate.close().await;
@@ -571,7 +581,7 @@ async fn finish(ddl: RunningDdl) -> Result<Outcome, ClusterError> {
     outcome
 }
 
-async fn joined(
+async fn outcome_of_task(
     ended: Result<(Session, Result<Outcome, ClusterError>), tokio::task::JoinError>,
 ) -> Result<Outcome, ClusterError> {
     match ended {
@@ -591,12 +601,12 @@ mod tests {
 
     #[test]
     fn a_statement_is_known_by_what_the_process_list_shows_of_it() {
-        assert!(shows(" alter table t force", "alter table t force\n"));
-        assert!(!shows("alter table t force, add c int", "alter table t force"));
+        assert!(is_same_statement(" alter table t force", "alter table t force\n"));
+        assert!(!is_same_statement("alter table t force, add c int", "alter table t force"));
         let long = format!("alter table t comment '{}'", "é".repeat(40_000));
         let cut = String::from_utf8_lossy(&long.as_bytes()[..65_535]).into_owned();
-        assert!(shows(&cut, &long));
-        assert!(!shows(&cut.replace("table t", "table u"), &long));
-        assert!(!shows("alter table t comment 'é'", &long));
+        assert!(is_same_statement(&cut, &long));
+        assert!(!is_same_statement(&cut.replace("table t", "table u"), &long));
+        assert!(!is_same_statement("alter table t comment 'é'", &long));
     }
 }

@@ -6,11 +6,11 @@
 //! The order of the two columns shows on each node whether they were swapped.
 
 use crate::cluster::ClusterError;
-use crate::engine::apply::context::{Context, answer, failed};
+use crate::engine::apply::context::{Context, answer_for_error, failed};
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::step::guards::{self, guard_triggers, is_among};
-use crate::engine::apply::step::own_ddl::{self, outlive_statements};
-use crate::engine::apply::step::value_proof::{not_begun, rows_in_the_way};
+use crate::engine::apply::step::own_ddl::{self, wait_for_statements_naming};
+use crate::engine::apply::step::value_proof::{copy_refusal, rows_in_the_way};
 use crate::engine::apply::{backfill, trigger_cache};
 use crate::plan::{Execution, GUARD_PREFIX, PlannedStatement, RowWork, ShadowColumn, Sweep};
 use crate::run::{Answer, Direction, Fault, FaultKind};
@@ -40,26 +40,26 @@ pub(crate) struct ShadowColumnDriver<'a> {
 impl<'a> ShadowColumnDriver<'a> {
     /// The driver for the current pass; `None` if the pass uses no shadow column.
     pub(super) fn of(cx: &Context<'a>) -> Option<Self> {
-        let (statement, (_, _, before)) = (cx.statement(0)?, cx.text(0, Direction::Forward)?);
+        let (statement, (_, _, before)) = (cx.statement(0)?, cx.sql_to_send(0, Direction::Forward)?);
         Some(Self { statement, change: statement.shadow_column()?, before })
     }
 
     /// Adds the shadow column and its triggers, and backfills it until every row is up to date.
     pub(super) async fn fill(&self, cx: &mut Context<'_>) -> Answer {
         // Safe to repeat: the schema shows which steps are done, and a progress mark shows how far the backfill is.
-        self.try_fill(cx).await.unwrap_or_else(answer)
+        self.try_fill(cx).await.unwrap_or_else(answer_for_error)
     }
 
     async fn try_fill(&self, cx: &mut Context<'_>) -> Result<Answer, ClusterError> {
         let &Self { statement, change, ref before } = self;
         if stages(&mut cx.nodes, change).await?.iter().all(|stage| *stage == Stage::Alone) {
-            if let Some(trigger) = own_trigger(&mut cx.nodes, change).await? {
+            if let Some(trigger) = user_trigger(&mut cx.nodes, change).await? {
                 let text =
                     format!("The trigger `{trigger}` of {} would run for each row of the backfill.", change.table);
                 return Ok(Answer::Failed(Fault::new(FaultKind::Refused, text)));
             }
             if let Some(text) = rows_in_the_way(cx, before, &change.irregular).await? {
-                return Ok(Answer::Failed(not_begun(&text)));
+                return Ok(Answer::Failed(copy_refusal(&text)));
             }
             backfill::forget_mark(cx, statement.index).await?;
             match own_ddl::send_quietly(cx, before, &change.add).await {
@@ -68,12 +68,15 @@ impl<'a> ShadowColumnDriver<'a> {
             }
         }
         if stages(&mut cx.nodes, change).await?.iter().any(|stage| *stage != Stage::Beside) {
-            return Ok(Answer::Failed(apart(change)));
+            return Ok(Answer::Failed(nodes_disagree_fault(change)));
         }
         // Backfill before the triggers exist: a value that does not fit then fails the run, and no client's write.
         let execution = Execution::Rows { rows: Box::new(RowWork::in_chunks(statement.index, change.parts.clone())) };
-        backfill::in_chunks(cx, &PlannedStatement { execute: change.fill.clone(), execution, ..statement.clone() })
-            .await?;
+        backfill::backfill_shadow_column(
+            cx,
+            &PlannedStatement { execute: change.fill.clone(), execution, ..statement.clone() },
+        )
+        .await?;
         cx.run.reporter.recorder.end_backfill();
         let again = Sweep {
             statement: statement.index,
@@ -82,13 +85,13 @@ impl<'a> ShadowColumnDriver<'a> {
             parts: Some(change.parts.clone()),
         };
         // Catch up with client writes. The triggers are created once few rows are left.
-        backfill::until_few(cx, &again, statement).await?;
+        backfill::sweep_until_caught_up(cx, &again, statement).await?;
         guards::add_missing(cx, &change.triggers, before).await?;
         trigger_cache::reload(cx, &change.table).await;
         for _ in 0..ROUNDS {
             // Wait until this node has applied what other nodes wrote before they had the triggers.
             cx.nodes.writer_observer().await?.query("SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1").await?;
-            if backfill::until_few(cx, &again, statement).await? == 0 {
+            if backfill::sweep_until_caught_up(cx, &again, statement).await? == 0 {
                 // Zero changed rows is no proof: an UPDATE that stores the same wrong value again changes none either.
                 let found = rows_in_the_way(cx, before, change.irregular.iter().chain(&change.proof)).await?;
                 return Ok(found.map_or(Answer::Done, |text| Answer::Failed(failed(text))));
@@ -106,17 +109,17 @@ impl<'a> ShadowColumnDriver<'a> {
         let &Self { change, ref before, .. } = self;
         let stages = match stages(&mut cx.nodes, change).await {
             Ok(stages) => stages,
-            Err(error) => return answer(error),
+            Err(error) => return answer_for_error(error),
         };
         if stages.iter().all(|stage| *stage == Stage::Swapped) {
             return Answer::Done;
         }
-        match triggers_on(&mut cx.nodes, change).await {
+        match trigger_counts(&mut cx.nodes, change).await {
             Ok(on)
                 if on.iter().all(|count| *count == change.triggers.len())
                     && stages.iter().all(|it| *it == Stage::Beside) => {}
-            Ok(_) => return Answer::Failed(apart(change)),
-            Err(error) => return answer(error),
+            Ok(_) => return Answer::Failed(nodes_disagree_fault(change)),
+            Err(error) => return answer_for_error(error),
         }
         own_ddl::send(cx, before, &change.swap, None).await
     }
@@ -127,9 +130,9 @@ impl<'a> ShadowColumnDriver<'a> {
     }
 
     /// Names a node that still has the hidden column or its triggers; `None` if no node has.
-    pub(super) async fn left(&self, nodes: &mut Nodes) -> Result<Option<String>, ClusterError> {
+    pub(super) async fn describe_leftovers(&self, nodes: &mut Nodes) -> Result<Option<String>, ClusterError> {
         let change = self.change;
-        let (stages, triggers) = (stages(nodes, change).await?, triggers_on(nodes, change).await?);
+        let (stages, triggers) = (stages(nodes, change).await?, trigger_counts(nodes, change).await?);
         let node = (0..stages.len()).find(|node| stages[*node] != Stage::Alone || triggers[*node] > 0);
         Ok(node.map(|node| {
             format!(
@@ -143,20 +146,20 @@ impl<'a> ShadowColumnDriver<'a> {
 
     /// Drops the triggers and the hidden column, which is the old column after the swap and the unused new one before it.
     pub(super) async fn tidy(&self, cx: &mut Context<'_>) -> Answer {
-        self.try_tidy(cx).await.unwrap_or_else(answer)
+        self.try_tidy(cx).await.unwrap_or_else(answer_for_error)
     }
 
     async fn try_tidy(&self, cx: &mut Context<'_>) -> Result<Answer, ClusterError> {
         let &Self { statement, change, ref before } = self;
         for _ in 0..ROUNDS {
             // An abandoned statement of this or an earlier run may still add the column or a trigger.
-            outlive_statements(&mut cx.nodes, &change.hidden).await?;
+            wait_for_statements_naming(&mut cx.nodes, &change.hidden).await?;
             let stages = stages(&mut cx.nodes, change).await?;
             let is_there = |stage: Stage| stages.contains(&stage);
             if is_there(Stage::Swapped) && (is_there(Stage::Beside) || is_there(Stage::Alone)) {
-                return Ok(Answer::Failed(apart(change)));
+                return Ok(Answer::Failed(nodes_disagree_fault(change)));
             }
-            let triggers = triggers_on(&mut cx.nodes, change).await?;
+            let triggers = trigger_counts(&mut cx.nodes, change).await?;
             if stages.iter().all(|stage| *stage == Stage::Alone) && triggers.iter().all(|count| *count == 0) {
                 backfill::forget_mark(cx, statement.index).await?;
                 return Ok(Answer::Done);
@@ -168,7 +171,7 @@ impl<'a> ShadowColumnDriver<'a> {
                 other => return Ok(other),
             }
         }
-        Ok(Answer::Failed(apart(change)))
+        Ok(Answer::Failed(nodes_disagree_fault(change)))
     }
 }
 
@@ -181,10 +184,10 @@ pub(crate) async fn stages(nodes: &mut Nodes, change: &ShadowColumn) -> Result<V
 }
 
 async fn stage(nodes: &mut Nodes, node: usize, change: &ShadowColumn) -> Result<Stage, ClusterError> {
-    const PLACES: &str = "SELECT column_name, ordinal_position FROM information_schema.columns WHERE table_schema = ? AND table_name = ? \
+    const COLUMN_POSITIONS_QUERY: &str = "SELECT column_name, ordinal_position FROM information_schema.columns WHERE table_schema = ? AND table_name = ? \
                           AND column_name IN (?, ?)";
     let names = (&change.table.database, &change.table.table, &change.column, &change.hidden);
-    let rows = nodes.observer(node).await?.query_with(PLACES, names).await?;
+    let rows = nodes.observer(node).await?.query_with(COLUMN_POSITIONS_QUERY, names).await?;
     let (mut shown, mut hidden) = (None, None);
     for row in rows.iter() {
         let place = if row.get::<String>(0)? == change.hidden { &mut hidden } else { &mut shown };
@@ -198,7 +201,7 @@ async fn stage(nodes: &mut Nodes, node: usize, change: &ShadowColumn) -> Result<
 }
 
 /// The name of a user's trigger on the table, if there is one. This program's triggers do not count.
-async fn own_trigger(nodes: &mut Nodes, change: &ShadowColumn) -> Result<Option<String>, ClusterError> {
+async fn user_trigger(nodes: &mut Nodes, change: &ShadowColumn) -> Result<Option<String>, ClusterError> {
     const TRIGGERS: &str = "SELECT trigger_name FROM information_schema.triggers WHERE event_object_schema = ? AND event_object_table = ? \
                             AND LEFT(trigger_name, CHAR_LENGTH(?)) <> ? LIMIT 1";
     let names = (&change.table.database, &change.table.table, GUARD_PREFIX, GUARD_PREFIX);
@@ -206,7 +209,7 @@ async fn own_trigger(nodes: &mut Nodes, change: &ShadowColumn) -> Result<Option<
 }
 
 /// How many of the shadow column's triggers each node has.
-async fn triggers_on(nodes: &mut Nodes, change: &ShadowColumn) -> Result<Vec<usize>, ClusterError> {
+async fn trigger_counts(nodes: &mut Nodes, change: &ShadowColumn) -> Result<Vec<usize>, ClusterError> {
     let mut counts = Vec::new();
     for node in 0..nodes.len() {
         let there = guard_triggers(nodes.observer(node).await?).await?;
@@ -216,7 +219,7 @@ async fn triggers_on(nodes: &mut Nodes, change: &ShadowColumn) -> Result<Vec<usi
 }
 
 /// The fault for nodes that disagree on the hidden column or its triggers, or on which somebody else has changed them.
-fn apart(change: &ShadowColumn) -> Fault {
+fn nodes_disagree_fault(change: &ShadowColumn) -> Fault {
     let text = format!(
         "The nodes do not all have `{}` of {} and its triggers as the run left them. Check each node with SHOW CREATE TABLE: the column that \
          is called `{}` holds the rows' values.",

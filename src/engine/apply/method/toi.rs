@@ -7,7 +7,7 @@
 //! The cost of an inverse is not estimated. So a rollback in TOI is sent with `ALGORITHM=NOCOPY`, or `INSTANT` where it adds an
 //! index or constraint, and the server refuses what costs more. An inverse that copies partitions is not sent.
 
-use crate::engine::apply::context::migration_session::NOT_KEPT;
+use crate::engine::apply::context::migration_session::TEXT_NOT_JOURNALED;
 use crate::engine::apply::context::{Context, failed};
 use crate::engine::apply::safeguard::speller::Request;
 use crate::engine::apply::sender::toi::ToiStatement;
@@ -36,8 +36,8 @@ fn too_expensive(statement: usize, sql: &str, why: &str) -> Fault {
 
 /// Sends the statement, or its inverse, from the writer.
 pub(crate) async fn run(cx: &mut Context<'_>, direction: Direction) -> Answer {
-    let Some((planned, (statement, sql, before))) = cx.statement(0).zip(cx.text(0, direction)) else {
-        return Answer::Failed(failed(NOT_KEPT));
+    let Some((planned, (statement, sql, before))) = cx.statement(0).zip(cx.sql_to_send(0, direction)) else {
+        return Answer::Failed(failed(TEXT_NOT_JOURNALED));
     };
     if planned.effect.kind.is_of_trigger()
         && let Some(answer) = triggers::on_each_node(cx, statement, &sql, &before).await

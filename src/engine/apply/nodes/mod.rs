@@ -29,7 +29,7 @@ use crate::server_error;
 use procedure_cache::ProcedureCache;
 
 /// A short `drain_timeout` is no reason to leave triggers half-made.
-const LEAST_PATIENCE: Duration = Duration::from_secs(10);
+const MIN_DDL_PATIENCE: Duration = Duration::from_secs(10);
 
 pub(crate) struct Nodes {
     pub(crate) connector: Connector,
@@ -80,7 +80,7 @@ impl Nodes {
         let observers = all.iter().map(|_| None).collect();
         let writer = names.iter().position(|name| Some(name.as_str()) == writer).unwrap_or(0);
         let speller = Speller::new(&settings.journal.database);
-        let patience = settings.policy.drain_timeout.max(LEAST_PATIENCE);
+        let patience = settings.policy.drain_timeout.max(MIN_DDL_PATIENCE);
         Ok(Self {
             connector,
             all,
@@ -108,8 +108,8 @@ impl Nodes {
     }
 
     /// Adds a new member as the last node.
-    pub(crate) fn take_in(&mut self, node: Node) {
-        self.connector.take_in(node.clone());
+    pub(crate) fn add_member(&mut self, node: Node) {
+        self.connector.add_joined_node(node.clone());
         self.all.push(node);
         self.observers.push(None);
     }
@@ -124,17 +124,17 @@ impl Nodes {
 
     /// Runs one row change on the writer.
     pub(crate) async fn write(&self, sql: &str) -> Result<(), ClusterError> {
-        let mut session = self.on_writer().await?;
+        let mut session = self.writer_session().await?;
         session.query(sql).await?;
         session.close().await;
         Ok(())
     }
 
-    pub(crate) fn others(&self) -> Vec<usize> {
+    pub(crate) fn non_writers(&self) -> Vec<usize> {
         (0..self.len()).filter(|node| *node != self.writer).collect()
     }
 
-    pub(crate) async fn on_writer(&self) -> Result<Session, ClusterError> {
+    pub(crate) async fn writer_session(&self) -> Result<Session, ClusterError> {
         self.session(self.writer).await
     }
 
@@ -155,7 +155,7 @@ impl Nodes {
     }
 
     /// A session whose statements stay on its node.
-    pub(crate) async fn unreplicated(&self, node: usize) -> Result<Session, ClusterError> {
+    pub(crate) async fn unreplicated_session(&self, node: usize) -> Result<Session, ClusterError> {
         Ok(self.adopt(unreplicated(&self.connector, &self.all[node]).await?))
     }
 
@@ -185,7 +185,7 @@ impl Nodes {
     }
 
     /// The signs of rows that have come past the triggers, on all nodes.
-    pub(crate) async fn inflow(&mut self) -> Result<Inflow, ClusterError> {
+    pub(crate) async fn trigger_bypass_signs(&mut self) -> Result<Inflow, ClusterError> {
         self.on_all(async |_, observer| inflow(observer).await).await.into_iter().collect()
     }
 
@@ -230,7 +230,7 @@ impl Nodes {
     }
 
     /// Closes the monitoring sessions.
-    pub(crate) async fn leave(&mut self) {
+    pub(crate) async fn close_observers(&mut self) {
         self.sender.end_series().await;
         Box::pin(self.restore_procedure_cache()).await;
         std::mem::take(&mut self.logins).values().for_each(JoinHandle::abort);

@@ -20,13 +20,13 @@ use crate::server_error;
 pub(crate) const PROCEDURE_CRASH: &str = "procedure-crash";
 
 /// For how long a look at the caches is relied on. A node that restarts has its cache again.
-const FRESH: Duration = Duration::from_secs(1);
+const READING_VALID_FOR: Duration = Duration::from_secs(1);
 /// The time that calls get to end, if they have begun with a cached procedure.
-const GRACE: Duration = Duration::from_millis(100);
+const RUNNING_CALL_GRACE: Duration = Duration::from_millis(100);
 /// For how long the caches stay off after DDL. Further DDL often follows, and a backfill should not slow each CALL.
-const LINGER: Duration = Duration::from_secs(10);
+const CACHE_OFF_AFTER_DDL: Duration = Duration::from_secs(10);
 /// For how long a node is watched for calls and conflicts.
-const SAMPLE: Duration = Duration::from_secs(1);
+const CALL_SAMPLE_TIME: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
 pub(crate) struct ProcedureCache {
@@ -44,7 +44,7 @@ impl ProcedureCache {
     }
 
     fn restore_later(&mut self) {
-        self.restore_at = Some(Instant::now() + LINGER);
+        self.restore_at = Some(Instant::now() + CACHE_OFF_AFTER_DDL);
     }
 }
 
@@ -74,7 +74,8 @@ impl AtRisk {
 impl Nodes {
     /// Before DDL on a table of the application. Nodes that have never run a CALL are left alone.
     pub(crate) async fn turn_procedure_cache_off(&mut self) -> Result<Option<AtRisk>, ClusterError> {
-        if self.procedure_cache.last_look.is_some_and(|at| at.elapsed() < FRESH) || !self.reparses().await? {
+        if self.procedure_cache.last_look.is_some_and(|at| at.elapsed() < READING_VALID_FOR) || !self.reparses().await?
+        {
             return Ok(None);
         }
         let (mut turned_off, mut at_risk) = (false, None);
@@ -106,7 +107,7 @@ impl Nodes {
         }
         if turned_off {
             tracing::info!("stored_program_cache is 0 until the DDL has ended.");
-            sleep(GRACE).await;
+            sleep(RUNNING_CALL_GRACE).await;
         }
         let is_refused = at_risk.is_some() && self.procedure_cache.needs_consent;
         self.procedure_cache.last_look = (!is_refused).then(Instant::now);
@@ -193,7 +194,7 @@ async fn has_calls_and_conflicts(observer: &mut Session) -> Result<bool, Cluster
         Ok((read(observer).await?.calls, observer.wsrep_status().await?.number("wsrep_local_bf_aborts")))
     };
     let before = counters().await?;
-    sleep(SAMPLE).await;
+    sleep(CALL_SAMPLE_TIME).await;
     let now = counters().await?;
     Ok(now.0 > before.0 && now.1 > before.1)
 }

@@ -53,7 +53,7 @@ impl Nodes {
             match Barrier::prepare(&self.connector, &self.all, self.speller.home()).await {
                 Err(error) if error.needs_toi() && self.falls_back_to_toi => {}
                 barrier => {
-                    let raised = self.raise(barrier?, &view).await;
+                    let raised = self.raise_barrier(barrier?, &view).await;
                     self.sender.streaming.note_barrier();
                     raised?;
                 }
@@ -63,8 +63,8 @@ impl Nodes {
         })
     }
 
-    async fn raise(&mut self, barrier: Barrier, view: &View) -> Result<(), ClusterError> {
-        let mut session = self.on_writer().await?;
+    async fn raise_barrier(&mut self, barrier: Barrier, view: &View) -> Result<(), ClusterError> {
+        let mut session = self.writer_session().await?;
         self.tie_to_lease(&mut session).await?;
         // Whoever joins after this look either gets the table by SST, or lacks the step.
         if self.view().await? != *view {

@@ -6,25 +6,25 @@ use std::collections::BTreeMap;
 
 use super::backfill::ranges::{Key, estimated_rows, keys};
 use super::backfill::throttle::Throttle;
-use super::backfill::{Retries, begin, commit, is_lock_conflict, is_too_large};
+use super::backfill::{Retries, begin_sql, commit, is_lock_conflict, is_too_large};
 use super::context::Context;
 use super::context::fence::Fence;
-use super::context::migration_session::{MigrationSession, NOT_KEPT};
+use super::context::migration_session::{MigrationSession, TEXT_NOT_JOURNALED};
 use crate::cluster::ClusterError;
-use crate::plan::{PlannedStatement, Replay, WRITTEN_KEYS, Watch};
+use crate::plan::{PlannedStatement, Replay, WRITTEN_KEYS_TABLE, Watch};
 use crate::sql::quote_name;
 
 /// How many rows one replay transaction handles.
 const BATCH: usize = 100;
 /// How many records are read at once. A row is replayed once for all of its records among them.
-const PAGE: usize = 2000;
+const RECORDS_PER_READ: usize = 2000;
 
 /// A row's key, and the ids of its records.
 type Recorded = (Key, Vec<u64>);
 
 /// Replays a watch's backfill on the client writes recorded so far, and returns their number. Without a backfill, only counts.
-pub(crate) async fn written(cx: &mut Context<'_>, watch: &Watch) -> Result<u64, ClusterError> {
-    let table = format!("{}.{WRITTEN_KEYS}", cx.run.writer.database());
+pub(crate) async fn replay_recorded_writes(cx: &mut Context<'_>, watch: &Watch) -> Result<u64, ClusterError> {
+    let table = format!("{}.{WRITTEN_KEYS_TABLE}", cx.run.writer.database());
     // Without the hint a DELETE may scan the table. That would wait for each new record, and might never reach the last.
     let records = format!("{table} FORCE INDEX (PRIMARY) WHERE watch = '{}'", watch.name);
     let sql = format!("SET STATEMENT wsrep_sync_wait = 1 FOR SELECT COUNT(*), IFNULL(MAX(id), 0) FROM {records}");
@@ -39,9 +39,9 @@ pub(crate) async fn written(cx: &mut Context<'_>, watch: &Watch) -> Result<u64, 
         return Ok(count);
     };
     if replay.updates.iter().any(|update| update.sql.is_empty()) {
-        return Err(ClusterError::Unsupported(NOT_KEPT.to_owned()));
+        return Err(ClusterError::Unsupported(TEXT_NOT_JOURNALED.to_owned()));
     }
-    let mut open = MigrationSession::beside(cx, statement).await?;
+    let mut open = MigrationSession::open_separate(cx, statement).await?;
     // The server looks the keys up only if they are few of the table's. A scan would wait for every client's row.
     let most = match replay.updates.first() {
         Some(update) => BATCH.min(estimated_rows(&mut open.session, &update.parts).await? as usize / 10),
@@ -49,7 +49,7 @@ pub(crate) async fn written(cx: &mut Context<'_>, watch: &Watch) -> Result<u64, 
     };
     let mut replayer =
         Replayer { open, replay, statement, table: &table, records: &records, throttle: Throttle::new() };
-    let ended = replayer.all(cx, most.max(1)).await;
+    let ended = replayer.replay_all(cx, most.max(1)).await;
     replayer.open.session.close().await;
     ended
 }
@@ -66,13 +66,13 @@ struct Replayer<'a> {
 
 impl Replayer<'_> {
     /// Returns the number of records.
-    async fn all(&mut self, cx: &mut Context<'_>, most: usize) -> Result<u64, ClusterError> {
+    async fn replay_all(&mut self, cx: &mut Context<'_>, most: usize) -> Result<u64, ClusterError> {
         let mut done = 0;
         loop {
             let page = self
                 .open
                 .session
-                .query(&format!("SELECT id, row_key FROM {} ORDER BY id LIMIT {PAGE}", self.records))
+                .query(&format!("SELECT id, row_key FROM {} ORDER BY id LIMIT {RECORDS_PER_READ}", self.records))
                 .await?;
             let (mut by_key, mut count) = (BTreeMap::<Key, Vec<u64>>::new(), 0);
             for row in page.iter() {
@@ -84,7 +84,7 @@ impl Replayer<'_> {
             self.in_batches(cx, &cold, most).await?;
             self.in_batches(cx, &hot, most).await?;
             done += count as u64;
-            if count < PAGE {
+            if count < RECORDS_PER_READ {
                 return Ok(done);
             }
         }
@@ -119,7 +119,7 @@ impl Replayer<'_> {
         let Some(parts) = replay.updates.first().map(|update| &update.parts) else { return Ok(()) };
         let written = Vec::from_iter(rows.iter().map(|(key, _)| key.clone()));
         let ids = Vec::from_iter(rows.iter().flat_map(|(_, ids)| ids).map(u64::to_string));
-        open.session.query_all(&begin(statement, true, "START TRANSACTION")).await?;
+        open.session.query_all(&begin_sql(statement, true, "START TRANSACTION")).await?;
         // The records go first, so that the rows of clients are locked only briefly. A list of 1,000 would become a subquery.
         for ids in ids.chunks(500) {
             open.session.query(&format!("DELETE {table} FROM {records} AND id IN ({})", ids.join(", "))).await?;
@@ -131,13 +131,13 @@ impl Replayer<'_> {
         let there =
             keys(&mut open.session, parts, &format!("WHERE {}{is_null} FOR UPDATE", parts.one_of(None, &written)))
                 .await?;
-        on_rows(open, replay, &written, &there).await?;
+        backfill_rows(open, replay, &written, &there).await?;
         commit(fence, &mut open.session).await
     }
 }
 
 /// Runs the backfill on the rows that are `there`, after deleting the copies of all that were `written`.
-pub(super) async fn on_rows(
+pub(super) async fn backfill_rows(
     open: &mut MigrationSession,
     replay: &Replay,
     written: &[Key],

@@ -17,43 +17,47 @@ use crate::engine::apply::backfill::progress::ScanProgress;
 use crate::engine::apply::backfill::ranges::{Key, Ranges, estimated_rows, keys, keys_in, last_key};
 use crate::engine::apply::backfill::throttle::Throttle;
 use crate::engine::apply::backfill::walk::KeyWalk;
-use crate::engine::apply::backfill::{Retries, is_lock_conflict, tried};
+use crate::engine::apply::backfill::{Retries, is_lock_conflict, run_with_retries};
 use crate::engine::apply::context::Context;
 use crate::engine::apply::context::migration_session::MigrationSession;
 use crate::engine::apply::replay;
 use crate::engine::apply::step::value_proof::row_digest;
 use crate::engine::shadow_table::surroundings::definition;
 use crate::event::ScanKind;
-use crate::plan::{KEPT_AS_WRITTEN, Replay, WRITTEN_KEYS, Watch};
+use crate::plan::{NO_REPLAY_SUFFIX, Replay, WRITTEN_KEYS_TABLE, Watch};
 use crate::sql::{Dialect, TableName, hex_text, quote_name, tokens};
 
 /// Aria keeps no undo log. Under READ COMMITTED a copy of rows locks none.
 const SETUP: &str = "SET SESSION default_tmp_storage_engine = Aria, wsrep_sync_wait = 1, sql_safe_updates = 0, \
                      autocommit = 1, sql_select_limit = DEFAULT; SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED";
 /// The column for the digests of the real rows, and the temporary table that has it where rows are inserted.
-const BEFORE: &str = "galera_schema_before";
+const DIGESTS_BEFORE_NAME: &str = "galera_schema_before";
 /// How many suspects are gathered before the records of the triggers are searched for them.
-const GATHERED: usize = 1000;
+const SUSPECTS_PER_LOOKUP: usize = 1000;
 /// How many suspects one transaction replays.
 const BATCH: usize = 100;
 
 /// Finds the rows that the watch's triggers have missed, and records them for the next replay. Returns their number.
-pub(crate) async fn missed_rows(cx: &mut Context<'_>, watch: &Watch, replay: &Replay) -> Result<u64, ClusterError> {
+pub(crate) async fn record_missed_rows(
+    cx: &mut Context<'_>,
+    watch: &Watch,
+    replay: &Replay,
+) -> Result<u64, ClusterError> {
     let (Some(first), Some(statement)) = (replay.updates.first(), cx.plan.statement(replay.statement)) else {
         return Ok(0);
     };
     let (source, target) = (&first.parts, replay.copies.as_deref().unwrap_or(&first.parts));
     let table = definition(cx.nodes.writer_observer().await?, &target.table).await?;
     let mut check = Check {
-        open: MigrationSession::beside(cx, statement).await?,
+        open: MigrationSession::open_separate(cx, statement).await?,
         replay,
         source,
         target,
         columns: Columns::of(&table, replay, target, cx.plan.dialect()),
-        records: format!("{}.{WRITTEN_KEYS}", cx.run.writer.database()),
+        records: format!("{}.{WRITTEN_KEYS_TABLE}", cx.run.writer.database()),
         watch: &watch.name,
     };
-    let missed = check.all_rows(cx).await;
+    let missed = check.check_all_rows(cx).await;
     check.open.session.close().await;
     missed
 }
@@ -111,7 +115,7 @@ struct Check<'a> {
 }
 
 impl Check<'_> {
-    async fn all_rows(&mut self, cx: &mut Context<'_>) -> Result<u64, ClusterError> {
+    async fn check_all_rows(&mut self, cx: &mut Context<'_>) -> Result<u64, ClusterError> {
         let session = &mut self.open.session;
         session.query_all(SETUP).await?;
         let Some(last) = last_key(session, self.source).await? else { return Ok(0) };
@@ -122,11 +126,11 @@ impl Check<'_> {
         let (mut throttle, mut suspects, mut rows, mut missed) = (Throttle::new(), Vec::new(), 0, 0);
         while !walk.is_done() {
             let (end, began) = (walk.next_end(&mut self.open.session).await?, Instant::now());
-            suspects.extend(self.suspects(walk.after(), &end).await?);
+            suspects.extend(self.suspects(walk.last_done_key(), &end).await?);
             rows = expected.min(rows + walk.size.size());
-            walk.took(began.elapsed().saturating_sub(4 * self.open.session.round_trip()));
-            walk.pass(end);
-            if suspects.len() >= GATHERED || walk.is_done() {
+            walk.adapt_to_work(began.elapsed().saturating_sub(4 * self.open.session.round_trip()));
+            walk.advance_to(end);
+            if suspects.len() >= SUSPECTS_PER_LOOKUP || walk.is_done() {
                 missed += self.record_outdated(std::mem::take(&mut suspects)).await?;
             }
             progress.report(cx, rows);
@@ -160,9 +164,10 @@ impl Check<'_> {
     ) -> Result<Vec<Key>, ClusterError> {
         let (table, Columns { copied, digest, .. }) = (self.target.table.quoted(), &self.columns);
         let range = self.target.range(None, after, end);
-        let copy =
-            format!("CREATE TEMPORARY TABLE {table} SELECT {copied}, {digest} AS {BEFORE} FROM {table} WHERE {range}");
-        let differing = format!("WHERE NOT ({digest} <=> {BEFORE})");
+        let copy = format!(
+            "CREATE TEMPORARY TABLE {table} SELECT {copied}, {digest} AS {DIGESTS_BEFORE_NAME} FROM {table} WHERE {range}"
+        );
+        let differing = format!("WHERE NOT ({digest} <=> {DIGESTS_BEFORE_NAME})");
         self.open.session.execute(&copy, None).await?;
         self.run_backfill(after, end).await?;
         keys(&mut self.open.session, self.target, &differing).await
@@ -177,13 +182,13 @@ impl Check<'_> {
         let (table, real, key) = (self.target.table.quoted(), self.real_digests(), self.key_columns());
         let (Columns { copied, counter, digest }, range) = (&self.columns, self.target.range(None, after, end));
         let copy = format!(
-            "CREATE TEMPORARY TABLE {real} SELECT {key}, 1 + CAST({digest} AS SIGNED) AS {BEFORE} FROM {table} WHERE {range}; \
+            "CREATE TEMPORARY TABLE {real} SELECT {key}, 1 + CAST({digest} AS SIGNED) AS {DIGESTS_BEFORE_NAME} FROM {table} WHERE {range}; \
              CREATE TEMPORARY TABLE {table} {counter} SELECT {copied} FROM {table} LIMIT 0"
         );
         let differing = format!(
             "SELECT {} FROM (SELECT * FROM {real} UNION ALL SELECT {key}, -1 - CAST({digest} AS SIGNED) FROM {table}) AS both_sides \
-             GROUP BY {key} HAVING SUM({BEFORE}) <> 0",
-            self.target.literals()
+             GROUP BY {key} HAVING SUM({DIGESTS_BEFORE_NAME}) <> 0",
+            self.target.key_literals_sql()
         );
         self.open.session.query_all(&copy).await?;
         self.run_backfill(after, end).await?;
@@ -198,7 +203,7 @@ impl Check<'_> {
     }
 
     fn real_digests(&self) -> String {
-        TableName::new(&self.target.table.database, BEFORE).quoted()
+        TableName::new(&self.target.table.database, DIGESTS_BEFORE_NAME).quoted()
     }
 
     fn key_columns(&self) -> String {
@@ -208,7 +213,7 @@ impl Check<'_> {
     /// Records those of the suspects that a replay would change, and that have no record. Returns their number.
     async fn record_outdated(&mut self, suspects: Vec<Key>) -> Result<u64, ClusterError> {
         let mut missed = 0;
-        for gathered in suspects.chunks(GATHERED) {
+        for gathered in suspects.chunks(SUSPECTS_PER_LOOKUP) {
             for batch in self.without_record(gathered).await?.chunks(BATCH) {
                 let outdated = self.outdated(batch).await?;
                 let outdated = self.without_record(&outdated).await?;
@@ -216,7 +221,7 @@ impl Check<'_> {
                     let rows =
                         Vec::from_iter(outdated.iter().map(|key| format!("('{}', {})", self.watch, as_recorded(key))));
                     let sql = format!("INSERT INTO {} (watch, row_key) VALUES {}", self.records, rows.join(", "));
-                    tried(&mut self.open.session, &sql).await?;
+                    run_with_retries(&mut self.open.session, &sql).await?;
                     missed += rows.len();
                 }
             }
@@ -231,7 +236,7 @@ impl Check<'_> {
         }
         let (Self { records, watch, .. }, wanted) = (&*self, Vec::from_iter(keys.iter().map(as_recorded)).join(", "));
         let sql = format!(
-            "SELECT DISTINCT row_key FROM {records} WHERE watch IN ('{watch}', '{watch}{KEPT_AS_WRITTEN}') AND row_key IN ({wanted})"
+            "SELECT DISTINCT row_key FROM {records} WHERE watch IN ('{watch}', '{watch}{NO_REPLAY_SUFFIX}') AND row_key IN ({wanted})"
         );
         let texts: Vec<String> = self.open.session.query(&sql).await?.column()?;
         let recorded: BTreeSet<Key> = texts.iter().filter_map(|text| serde_json::from_str(text).ok()).collect();
@@ -268,22 +273,22 @@ impl Check<'_> {
         }
         let digests = format!(
             "SELECT {}, SUM(1 + {}) FROM {} WHERE {} GROUP BY {}",
-            self.target.literals(),
+            self.target.key_literals_sql(),
             self.columns.digest,
             self.target.table.quoted(),
             self.target.one_of(None, &there),
             self.key_columns()
         );
-        let before = by_key(&mut self.open.session, &digests).await?;
-        replay::on_rows(&mut self.open, self.replay, &there, &there).await?;
-        let after = by_key(&mut self.open.session, &digests).await?;
+        let before = last_column_by_key(&mut self.open.session, &digests).await?;
+        replay::backfill_rows(&mut self.open, self.replay, &there, &there).await?;
+        let after = last_column_by_key(&mut self.open.session, &digests).await?;
         let differs = |key: &&Key| before.get(*key) != after.get(*key);
         Ok(BTreeSet::from_iter(before.keys().chain(after.keys()).filter(differs).cloned()).into_iter().collect())
     }
 }
 
 /// The last column of each row, by the columns before it.
-async fn by_key(session: &mut Session, sql: &str) -> Result<BTreeMap<Key, Option<String>>, ClusterError> {
+async fn last_column_by_key(session: &mut Session, sql: &str) -> Result<BTreeMap<Key, Option<String>>, ClusterError> {
     let split = |mut row: Key| {
         let digest = row.pop();
         (row, digest)

@@ -34,7 +34,7 @@ pub(super) async fn update(run: &mut StoredRun, gone: &[String], connector: &Con
     let mut connector = connector.clone();
     let members = Members::read(&connector).await;
     away::refuse_members(gone, |name| members.has(name))?;
-    for name in members.below(Presence::Synced) {
+    for name in members.names_below_presence(Presence::Synced) {
         if !run.plan.nodes.iter().any(|node| node == name) {
             connector.leave_out(name, true);
         }
@@ -42,7 +42,7 @@ pub(super) async fn update(run: &mut StoredRun, gone: &[String], connector: &Con
     gone.iter().for_each(|name| connector.leave_out(name, true));
     // While a node does not answer, a member without a name may be that very node.
     if connector.nodes().iter().all(|node| members.has(&node.name)) {
-        members.newcomers(&connector).await.into_iter().for_each(|node| connector.take_in(node));
+        members.newcomers(&connector).await.into_iter().for_each(|node| connector.add_joined_node(node));
     }
     away::refuse_members(gone, |name| connector.node(name).is_ok())?;
 
@@ -60,7 +60,7 @@ pub(super) async fn update(run: &mut StoredRun, gone: &[String], connector: &Con
     }
     let gone = [gone, &unknown].concat();
     join_new(run, &gone, &mut connector).await?;
-    let lost = run.without(&gone)?;
+    let lost = run.remove_lost_nodes(&gone)?;
     for name in run.plan.without.iter().chain(&run.plan.away).filter(|name| !run.plan.nodes.contains(name)) {
         connector.leave_out(name, true);
     }
@@ -76,7 +76,7 @@ async fn join_new(run: &mut StoredRun, gone: &[String], connector: &mut Connecto
         if is_in_turn {
             connector.leave_out(&node.name, true);
         } else {
-            run.join(&node.name, connector.observe(&node, conversion_window::present).await?);
+            run.add_member(&node.name, connector.observe(&node, conversion_window::read_conversions).await?);
         }
     }
     Ok(())
@@ -86,6 +86,6 @@ fn not_found(unknown: &[String], gone: &[String]) -> Failure {
     let text = format!("The run has node {}, which is neither configured nor a member.", unknown.join(", node "));
     Failure::unobservable(format!("{text} Nothing was changed.")).hint(format!(
         "Bring it back, or add `{}`. It can then join only by a full state transfer (SST).",
-        away::flags(&[gone, unknown].concat())
+        away::gone_node_flags(&[gone, unknown].concat())
     ))
 }

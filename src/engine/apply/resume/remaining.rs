@@ -41,23 +41,26 @@ pub(crate) async fn remaining(
     connector: &Connector,
     settings: &Settings,
 ) -> Result<Option<Remaining>, Failure> {
-    let found =
-        match if way == Way::Back || !gone.nodes.is_empty() { waiting(connector, settings).await? } else { None } {
-            // A waiting run of another kind is only stopped, so there are no statements to list.
-            Some(found) if found.run.kind != RunKind::Apply && way == Way::Back => {
-                return Ok(Some(Remaining { run: found.run.id, ..Remaining::default() }));
-            }
-            Some(found) if found.run.kind == RunKind::Apply => found,
-            _ => {
-                // If the open run is alive or of another kind, report that first.
-                refuse_open(connector, settings, |open| open.kind == RunKind::Apply).await?;
-                let Some(found) = JournalWriter::find_run(connector, settings, RunKind::Apply).await? else {
-                    return Ok(None);
-                };
-                found
-            }
-        };
-    if let Some(failure) = found.has_lost_its_steps() {
+    let found = match if way == Way::Back || !gone.nodes.is_empty() {
+        run_waiting_at_checkpoint(connector, settings).await?
+    } else {
+        None
+    } {
+        // A waiting run of another kind is only stopped, so there are no statements to list.
+        Some(found) if found.run.kind != RunKind::Apply && way == Way::Back => {
+            return Ok(Some(Remaining { run: found.run.id, ..Remaining::default() }));
+        }
+        Some(found) if found.run.kind == RunKind::Apply => found,
+        _ => {
+            // If the open run is alive or of another kind, report that first.
+            refuse_open(connector, settings, |open| open.kind == RunKind::Apply).await?;
+            let Some(found) = JournalWriter::find_run(connector, settings, RunKind::Apply).await? else {
+                return Ok(None);
+            };
+            found
+        }
+    };
+    if let Some(failure) = found.lost_steps_failure() {
         return Err(failure);
     }
     let mut left = StoredRun::read(&found)?;
@@ -70,9 +73,9 @@ pub(crate) async fn remaining(
 }
 
 /// The live run that is waiting at a checkpoint, if any. `abort` and `--gone-node` make it stop there.
-async fn waiting(connector: &Connector, settings: &Settings) -> Result<Option<FoundRun>, Failure> {
+async fn run_waiting_at_checkpoint(connector: &Connector, settings: &Settings) -> Result<Option<FoundRun>, Failure> {
     let Ok(Some(mut control)) = Control::open(connector, settings).await else { return Ok(None) };
-    let found = control.waiting().await?;
+    let found = control.paused_run().await?;
     control.close().await;
     Ok(found)
 }
@@ -86,7 +89,11 @@ pub(crate) fn of(way: Way, plan: &Plan, state: &State) -> Remaining {
 }
 
 /// The statements of one pass, each with the nodes on which it is already applied.
-fn held<'p>(plan: &'p Plan, state: &State, pass: usize) -> Vec<(&'p PlannedStatement, Vec<&'p str>)> {
+fn statements_with_applied_nodes<'p>(
+    plan: &'p Plan,
+    state: &State,
+    pass: usize,
+) -> Vec<(&'p PlannedStatement, Vec<&'p str>)> {
     let statements = plan.statements_of(pass).into_iter().enumerate();
     statements
         .map(|(place, statement)| {
@@ -109,7 +116,7 @@ fn line(statement: &PlannedStatement, nodes: &str, sql: &str) -> String {
 fn forward(plan: &Plan, state: &State) -> Remaining {
     let mut left = Remaining { accepted: plan.accepted.iter().any(|code| code == DATA_LOSS), ..Remaining::default() };
     for pass in state.pass..plan.passes.len() {
-        for (statement, holds) in held(plan, state, pass) {
+        for (statement, holds) in statements_with_applied_nodes(plan, state, pass) {
             if holds.len() == plan.nodes.len() {
                 continue;
             }
@@ -125,7 +132,7 @@ fn forward(plan: &Plan, state: &State) -> Remaining {
 fn back(plan: &Plan, state: &State) -> Remaining {
     let mut left = Remaining::default();
     let copied = plan.passes.get(state.pass).is_some_and(|pass| pass.method.swaps());
-    for (statement, holds) in held(plan, state, state.pass).into_iter().rev() {
+    for (statement, holds) in statements_with_applied_nodes(plan, state, state.pass).into_iter().rev() {
         // A statement that was sent in TOI may have reached any node.
         let everywhere = state.method.sent() || holds.len() == plan.nodes.len();
         if copied || (holds.is_empty() && !everywhere) {

@@ -54,7 +54,7 @@ impl StoredRun {
     }
 
     /// Adds a new member, which has this `slave_type_conversions`.
-    pub(crate) fn join(&mut self, name: &str, conversions: Option<String>) {
+    pub(crate) fn add_member(&mut self, name: &str, conversions: Option<String>) {
         self.plan.nodes.push(name.to_owned());
         self.plan.without.retain(|gone| gone != name);
         if let Some(state) = &mut self.state {
@@ -66,7 +66,7 @@ impl StoredRun {
     ///
     /// # Errors
     /// A name that is not in the run, or no node that stays (exit 3).
-    pub(crate) fn without(&mut self, nodes: &[String]) -> Result<Vec<FleetSaved>, Failure> {
+    pub(crate) fn remove_lost_nodes(&mut self, nodes: &[String]) -> Result<Vec<FleetSaved>, Failure> {
         let mut saved = Vec::new();
         for name in nodes {
             // An earlier command has already removed this node.
@@ -134,7 +134,7 @@ mod tests {
     fn a_run_goes_on_with_the_nodes_that_are_there() {
         let mut left = left();
         for _ in 0..2 {
-            left.without(&["n1".to_owned()]).unwrap();
+            left.remove_lost_nodes(&["n1".to_owned()]).unwrap();
         }
         let done: Vec<usize> = left.state.unwrap().nodes.iter().map(|node| node.done).collect();
         assert_eq!((left.plan.nodes, done), (vec!["n2".to_owned(), "n3".to_owned()], vec![0, 1]));
@@ -145,7 +145,7 @@ mod tests {
     fn a_node_that_is_not_in_the_run_and_the_last_one_are_refused() {
         for names in [&["n4"][..], &["n1", "n2", "n3"]] {
             let names: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
-            assert!(left().without(&names).is_err(), "{names:?}");
+            assert!(left().remove_lost_nodes(&names).is_err(), "{names:?}");
         }
     }
 }

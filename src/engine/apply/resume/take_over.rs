@@ -10,7 +10,7 @@ use crate::cluster::Connector;
 use crate::cluster::journal::{Journal, RunRow};
 use crate::config::Settings;
 use crate::engine::apply::context::Context;
-use crate::engine::apply::lifecycle::balancers::usable;
+use crate::engine::apply::lifecycle::balancers::check_if_draining;
 use crate::engine::apply::lifecycle::executor::Executor;
 use crate::engine::apply::lifecycle::survey::Surveyor;
 use crate::engine::apply::lifecycle::{drive, footprint, run_and_verify};
@@ -21,7 +21,7 @@ use crate::engine::apply::session;
 use crate::engine::apply::step::turn::Turns;
 use crate::engine::apply::step::{guards, members};
 use crate::engine::apply::watch::write_watch;
-use crate::engine::planner::platform::other_pods;
+use crate::engine::planner::platform::find_mismatched_pods;
 use crate::engine::runtime::active_run::ActiveRun;
 use crate::engine::runtime::away;
 use crate::engine::runtime::journal_writer::{FoundRun, JournalWriter};
@@ -79,7 +79,7 @@ pub async fn take_over_as(
         let other = Failure::refused("The open run is no longer the one that you confirmed. Nothing was changed.");
         return Err(writer.leave_open(&found.run, other.next("schema status")).await);
     }
-    let picked_up = match found.has_lost_its_steps() {
+    let picked_up = match found.lost_steps_failure() {
         Some(failure) => Err(failure),
         None => pick_up(&found, gone, connector, settings, true).await,
     };
@@ -87,7 +87,7 @@ pub async fn take_over_as(
         Ok(picked_up) => picked_up,
         Err(failure) => return Err(writer.leave_open(&found.run, failure).await),
     };
-    if let Some(Finding { saw, advice, .. }) = other_pods(connector, &fleet).await.into_iter().next() {
+    if let Some(Finding { saw, advice, .. }) = find_mismatched_pods(connector, &fleet).await.into_iter().next() {
         let failure = Failure::refused(format!("{saw} Nothing was changed.")).hint(advice);
         return Err(writer.leave_open(&found.run, failure).await);
     }
@@ -97,7 +97,7 @@ pub async fn take_over_as(
     {
         return Err(writer.leave_open(&found.run, failure).await);
     }
-    let pacer = match Pacer::stored(&found.run.plan, ignore_window || way == Way::Back) {
+    let pacer = match Pacer::for_resumed_run(&found.run.plan, ignore_window || way == Way::Back) {
         Ok(pacer) => pacer,
         Err(failure) => return Err(writer.leave_open(&found.run, failure).await),
     };
@@ -111,7 +111,7 @@ pub async fn take_over_as(
     plan.collect_secrets();
     let run_plan = RunPlan::of(&plan);
     let mut parts = segments(&plan);
-    let before = stood(connector, settings, &found.run.id).await;
+    let before = last_saved_progress(connector, settings, &found.run.id).await;
     if let Some(state) = &state {
         let whole = plan.passes.get(state.pass).map_or(0, |pass| pass.statements.len());
         let done = |node: &String| {
@@ -122,12 +122,14 @@ pub async fn take_over_as(
             segment.pass > state.pass || segment.pass == state.pass && !segment.node.as_ref().is_some_and(done)
         };
         // Keep the finished segments too: their measured times improve the estimate for the remaining nodes.
-        parts.retain_mut(|segment| open(segment) || before.as_ref().is_some_and(|before| before.has_ended(segment)));
+        parts.retain_mut(|segment| {
+            open(segment) || before.as_ref().is_some_and(|before| before.copy_times_if_ended(segment))
+        });
     }
     let nodes = nodes_of(&plan, connector, settings)?;
     let mut run = ActiveRun::new(connector, fleet, writer, sink);
     run.record(plan.nodes.clone(), parts, &settings.notify).await;
-    run.reporter.recorder.took(before.map(|before| before.took).unwrap_or_default());
+    run.reporter.recorder.restore_durations(before.map(|before| before.took).unwrap_or_default());
     let measured = RunSummary::read(&found.run.summary).measured;
     let mut executor = Executor::new(Context { measured, gtids, pacer, ..Context::new(run, &plan, nodes) });
     executor.turns.out = rotation;
@@ -168,7 +170,7 @@ pub async fn take_over_as(
 
 /// The nodes of a run whose process may have ended in the middle of a step on each of them.
 fn nodes_of(plan: &Plan, connector: &Connector, settings: &Settings) -> Result<Nodes, Failure> {
-    let mut nodes = Nodes::new(connector.clone(), settings, &plan.nodes, plan.first_to_get_it())?;
+    let mut nodes = Nodes::new(connector.clone(), settings, &plan.nodes, plan.target_node())?;
     nodes.may_await_drop = true;
     if plan.runs_node_by_node() {
         nodes.changes = LocalChanges::Earlier;
@@ -199,7 +201,7 @@ pub(crate) async fn close_corrected(
 }
 
 /// The progress that the run last saved in the journal.
-async fn stood(connector: &Connector, settings: &Settings, run: &str) -> Option<RunProgress> {
+async fn last_saved_progress(connector: &Connector, settings: &Settings, run: &str) -> Option<RunProgress> {
     let mut journal = Journal::new(connector.clone(), &settings.journal.database);
     let standing = journal.standing(run).await;
     journal.close().await;
@@ -226,7 +228,7 @@ async fn pick_up(
     goes_on: bool,
 ) -> Result<PickedUp, Failure> {
     let mut left = StoredRun::read(found)?;
-    left.plan.policy.drain_as(&settings.policy);
+    left.plan.policy.adopt_drain_settings(&settings.policy);
     let Present { connector, mut lost, is_other_cluster } =
         Box::pin(lost_members::update(&mut left, &gone.nodes, connector)).await?;
     if !left.plan.files.all.is_empty() {
@@ -246,7 +248,7 @@ async fn pick_up(
         fleet.is_that_of(saved)?;
     }
     if goes_on {
-        usable(
+        check_if_draining(
             &left.plan,
             &fleet,
             "The run began with balancers: use the configuration of the host on which it did (--config).",
@@ -273,7 +275,7 @@ async fn journal_nodes(
     kept["writer"] = json!(plan.writer);
     kept["without"] = json!(plan.without);
     kept["policy"]["min_serving"] = json!(plan.policy.min_serving);
-    let body = state.as_ref().map(|state| drive::body(state, rotation, *gtids));
+    let body = state.as_ref().map(|state| drive::journal_entry_body(state, rotation, *gtids));
     writer.change_plan(kept, body).await.map_err(|error| {
         Failure::new(ExitCode::Resumable, format!("{error} Nothing was changed.")).next("schema resume")
     })
@@ -298,7 +300,7 @@ pub async fn forget(gone: &LostMembers, connector: &Connector, settings: &Settin
     let run = ActiveRun::new(connector, fleet, writer, &mut sink);
     let mut cx = Context { pass: state.pass, ..Context::new(run, &plan, nodes_of(&plan, connector, settings)?) };
     let copy = if state.method.copy().is_there() {
-        copy::left(&mut cx).await.unwrap_or_else(|error| Some(error.to_string()))
+        copy::describe_leftovers(&mut cx).await.unwrap_or_else(|error| Some(error.to_string()))
     } else {
         None
     };

@@ -58,7 +58,9 @@ pub(crate) fn stored(plan: &Plan) -> Value {
     let (whole, mut missing, mut files) = (serde_json::to_value(plan).unwrap_or(Value::Null), Vec::new(), Vec::new());
     find_missing(&whole, &stored, "", &mut missing);
     for path in BTreeSet::from_iter(plan.statements.iter().map(|statement| Path::new(&statement.source.file))) {
-        let Some((content, checksum)) = (!missing.is_empty()).then(|| read(path)).flatten() else { continue };
+        let Some((content, checksum)) = (!missing.is_empty()).then(|| read_text_and_checksum(path)).flatten() else {
+            continue;
+        };
         let mut texts = Vec::new();
         missing.retain(|(pointer, text)| {
             WithheldText::of(pointer, text, &content).map(|place| texts.push(place)).is_none()
@@ -95,7 +97,7 @@ fn find_missing<'p>(whole: &'p Value, stored: &Value, pointer: &str, missing: &m
 }
 
 /// A file's text and checksum. A pipe cannot be read a second time.
-fn read(path: &Path) -> Option<(String, String)> {
+fn read_text_and_checksum(path: &Path) -> Option<(String, String)> {
     let bytes = path.is_file().then(|| crate::config::read_file(path).ok())??;
     Some((Source::new(&bytes).text().to_owned(), hex::encode(Sha256::digest(&bytes))))
 }
@@ -105,7 +107,9 @@ pub(super) fn restore(plan: &mut Plan, stored: &Value) -> Vec<PathBuf> {
     let Ok(files) = Vec::<SourceFile>::deserialize(&stored[FIELD]) else { return Vec::new() };
     let (mut whole, mut lost) = (json!(plan), Vec::new());
     for SourceFile { mut paths, checksum, texts } in files {
-        let Some((content, _)) = paths.iter().filter_map(|path| read(path)).find(|(_, now)| *now == checksum) else {
+        let Some((content, _)) =
+            paths.iter().filter_map(|path| read_text_and_checksum(path)).find(|(_, now)| *now == checksum)
+        else {
             lost.extend(paths.pop());
             continue;
         };

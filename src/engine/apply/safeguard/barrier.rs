@@ -15,8 +15,8 @@ use crate::cluster::{ClusterError, Connector, Node, Session, View, quote_name};
 use crate::join::join_all;
 use crate::verify::BARRIER_PREFIX;
 
-const UNREPLICATED: &str = "SET SESSION lock_wait_timeout = 1, wsrep_on = OFF; SELECT @@GLOBAL.log_bin";
-const LIMIT: Option<Duration> = Some(Duration::from_secs(60));
+const STOP_REPLICATING_SQL: &str = "SET SESSION lock_wait_timeout = 1, wsrep_on = OFF; SELECT @@GLOBAL.log_bin";
+const DDL_TIMEOUT: Option<Duration> = Some(Duration::from_secs(60));
 
 /// What a run has done on each node since its last barrier.
 #[derive(Debug, Default)]
@@ -46,10 +46,10 @@ impl Barrier {
         let on_node = async |node: &Node| {
             let mut session = connector.session(node).await?;
             // An account that may roll need not have BINLOG ADMIN where there is no binary log.
-            if session.query(UNREPLICATED).await?.scalar()? == Some(true) {
+            if session.query(STOP_REPLICATING_SQL).await?.scalar()? == Some(true) {
                 session.query("SET SESSION sql_log_bin = 0").await?;
             }
-            session.execute_ddl(None, &create, LIMIT).await.map(|_| session)
+            session.execute_ddl(None, &create, DDL_TIMEOUT).await.map(|_| session)
         };
         let sessions = try_join_all(nodes.iter().map(on_node)).await?;
         Ok(Self { home: home.to_owned(), table, sessions })
@@ -83,7 +83,9 @@ async fn drop_tables(session: &mut Session, home: &str) -> Result<(), ClusterErr
     let [tables, _] =
         session.query_sets(&format!("SHOW TABLES FROM {home} LIKE '{BARRIER_PREFIX}%'; {CATCH_UP}")).await?;
     for name in tables.column::<String, Vec<_>>()? {
-        session.execute_ddl(None, &format!("DROP TABLE IF EXISTS {home}.{} NOWAIT", quote_name(&name)), LIMIT).await?;
+        session
+            .execute_ddl(None, &format!("DROP TABLE IF EXISTS {home}.{} NOWAIT", quote_name(&name)), DDL_TIMEOUT)
+            .await?;
     }
     Ok(())
 }

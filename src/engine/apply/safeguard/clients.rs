@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use crate::cluster::{ClusterError, OWN_DATABASE, Session};
 
 /// For how long a node without clients is not asked again.
-const FRESH: Duration = Duration::from_secs(2);
+const RECHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 #[derive(Default)]
 pub(crate) struct Clients {
@@ -26,7 +26,7 @@ impl Clients {
     }
 
     pub(crate) fn is_due(&self) -> bool {
-        self.asked.is_none_or(|at| at.elapsed() > FRESH)
+        self.asked.is_none_or(|at| at.elapsed() > RECHECK_INTERVAL)
     }
 
     /// How many of a node's [`sessions`] are not the run's own.

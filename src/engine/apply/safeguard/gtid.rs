@@ -34,7 +34,7 @@ pub(crate) struct Reserved {
 
 impl Reserved {
     /// The GTID for the pass's statement at position `place`. A rollback runs in reverse order, so it is numbered in reverse.
-    pub(crate) fn of(&self, place: usize) -> Gtid {
+    pub(crate) fn gtid_at(&self, place: usize) -> Gtid {
         self.after.plus(match self.direction {
             Direction::Forward => place + 1,
             Direction::Back => self.count - place,
@@ -62,21 +62,22 @@ pub(crate) fn number_in(position: &str, domain: u32) -> u64 {
 
 /// Where a node's binary log stands in this program's domain, with the node's own `server_id`. `None` where it has no log.
 pub(crate) async fn position(session: &mut Session) -> Result<Option<Gtid>, ClusterError> {
-    const LOG: &str = "SELECT @@GLOBAL.gtid_binlog_pos, @@GLOBAL.server_id FROM DUAL WHERE @@GLOBAL.log_bin";
-    let rows = session.query(LOG).await?;
+    const BINLOG_POSITION_QUERY: &str =
+        "SELECT @@GLOBAL.gtid_binlog_pos, @@GLOBAL.server_id FROM DUAL WHERE @@GLOBAL.log_bin";
+    let rows = session.query(BINLOG_POSITION_QUERY).await?;
     let Some(row) = rows.first() else { return Ok(None) };
     let domain = domain(session.wsrep_status().await?.text("wsrep_cluster_state_uuid"));
     Ok(Some(Gtid { domain, server_id: row.get(1)?, number: number_in(&row.get::<String>(0)?, domain) }))
 }
 
 /// Makes the session log its next statement under this GTID. If the node already has the GTID, the statement is not logged.
-pub(crate) async fn log_next(session: &mut Session, gtid: Gtid) -> Result<(), ClusterError> {
-    let Some(sql) = logging(session, gtid).await? else { return Ok(()) };
+pub(crate) async fn set_next_gtid(session: &mut Session, gtid: Gtid) -> Result<(), ClusterError> {
+    let Some(sql) = next_gtid_sql(session, gtid).await? else { return Ok(()) };
     session.query_all(&sql).await.map(drop)
 }
 
-/// The SQL with which [`log_next`] ends, for a caller that sends it later. `None` where the node has no binary log.
-pub(crate) async fn logging(session: &mut Session, gtid: Gtid) -> Result<Option<String>, ClusterError> {
+/// The SQL with which [`set_next_gtid`] ends, for a caller that sends it later. `None` where the node has no binary log.
+pub(crate) async fn next_gtid_sql(session: &mut Session, gtid: Gtid) -> Result<Option<String>, ClusterError> {
     let Some(now) = position(session).await? else { return Ok(None) };
     if now.number >= gtid.number {
         return Ok(Some(UNLOGGED.to_owned()));
@@ -99,7 +100,7 @@ pub(crate) async fn logging(session: &mut Session, gtid: Gtid) -> Result<Option<
 pub(crate) const UNLOGGED: &str = "SET SESSION sql_log_bin = 0";
 
 /// Turns the binary log off for the rest of the session.
-pub(crate) async fn leave_out(session: &mut Session) -> Result<(), ClusterError> {
+pub(crate) async fn disable_binlog(session: &mut Session) -> Result<(), ClusterError> {
     session.query(UNLOGGED).await.map(drop)
 }
 
@@ -120,6 +121,9 @@ mod tests {
         let after = Gtid { domain: 7, server_id: 1, number: 10 };
         let forward = Reserved { pass: 0, direction: Direction::Forward, after, count: 2 };
         let back = Reserved { direction: Direction::Back, after: forward.last(), ..forward };
-        assert_eq!([forward.of(0), forward.of(1), back.of(1), back.of(0)].map(|gtid| gtid.number), [11, 12, 13, 14]);
+        assert_eq!(
+            [forward.gtid_at(0), forward.gtid_at(1), back.gtid_at(1), back.gtid_at(0)].map(|gtid| gtid.number),
+            [11, 12, 13, 14]
+        );
     }
 }

@@ -50,7 +50,7 @@ impl PurgePause {
             match answer {
                 Ok(session) => self.sessions.push(session),
                 Err(error) => {
-                    self.has_failed(&node.name, &error);
+                    self.note_failure(&node.name, &error);
                     // After a FLUSH that has not returned, each further one would wait behind it.
                     if !error.is_transient() || error.outcome_unknown() {
                         self.skipped.insert(node.name.clone());
@@ -64,7 +64,7 @@ impl PurgePause {
         join_all(self.sessions.drain(..).map(RenewedLocks::close)).await;
     }
 
-    pub(crate) fn has_failed(&mut self, place: &str, error: &ClusterError) {
+    pub(crate) fn note_failure(&mut self, place: &str, error: &ClusterError) {
         self.problems.push(format!("Purge was not paused on {place}, so DDL can stop it (MDEV-41450). {error}"));
     }
 }

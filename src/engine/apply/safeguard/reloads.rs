@@ -34,7 +34,7 @@ impl Reloads {
     }
 
     /// Those of these nodes on which the table has not been reloaded since its last change.
-    pub(crate) fn not_made(&self, table: &TableName, nodes: &BTreeSet<usize>) -> BTreeSet<usize> {
+    pub(crate) fn nodes_not_reloaded(&self, table: &TableName, nodes: &BTreeSet<usize>) -> BTreeSet<usize> {
         self.made.get(table).map_or_else(|| nodes.clone(), |made| nodes - made)
     }
 

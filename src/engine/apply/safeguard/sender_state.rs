@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use super::purge_pause::PurgePause;
 use super::send_error::SendError;
 use crate::cluster::Session;
-use crate::cluster::facts::streaming::LATELY;
+use crate::cluster::facts::streaming::RECENT_STREAMING_WINDOW;
 use crate::engine::runtime::signals::Stop;
 use crate::plan::{AfterDrainTimeout, Policy};
 use crate::sql::{SessionSetup, TableName};
@@ -19,11 +19,11 @@ const BRIEF_SEARCH: Duration = Duration::from_millis(300);
 /// For how long after clients were aborted the next statement goes without any search.
 const BACK_TO_BACK: Duration = Duration::from_millis(500);
 /// For how long a look at the blockers is relied on.
-const STAYS_CLEAR: Duration = Duration::from_secs(1);
+const BLOCKER_CHECK_VALID_FOR: Duration = Duration::from_secs(1);
 /// The bounds of one wait for a table. Within them it is half of `max_stall`.
 const WAIT: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(500));
 /// After so many waits that have timed out in a row, the clients' transactions count as too long for another.
-const WAITS_IN_VAIN: u32 = 2;
+const MAX_TIMED_OUT_WAITS: u32 = 2;
 
 /// What the sender has seen of streaming clients.
 pub(crate) struct Streaming {
@@ -42,7 +42,7 @@ impl Streaming {
     }
 
     pub(crate) fn is_recent(&self) -> bool {
-        self.last_seen.is_some_and(|at| at.elapsed() < LATELY)
+        self.last_seen.is_some_and(|at| at.elapsed() < RECENT_STREAMING_WINDOW)
     }
 }
 
@@ -153,7 +153,7 @@ impl SenderState {
 
     pub(crate) fn is_clear(&self, tables: &BTreeSet<TableName>) -> bool {
         // A look between two statements of a cut-over would let transactions gather again.
-        let longest = if self.is_back_to_back() { 2 * STAYS_CLEAR } else { STAYS_CLEAR };
+        let longest = if self.is_back_to_back() { 2 * BLOCKER_CHECK_VALID_FOR } else { BLOCKER_CHECK_VALID_FOR };
         self.cleared.as_ref().is_some_and(|(at, cleared)| at.elapsed() < longest && tables.is_subset(cleared))
     }
 
@@ -163,7 +163,7 @@ impl SenderState {
     }
 
     pub(crate) fn is_wait_promising(&self) -> bool {
-        self.waits_in_vain < WAITS_IN_VAIN
+        self.waits_in_vain < MAX_TIMED_OUT_WAITS
     }
 
     pub(crate) fn note_wait(&mut self, has_got_table: bool) {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::cluster::facts::{being_written, table_graph};
+use crate::cluster::facts::{find_table_being_written, table_graph};
 use crate::cluster::{ClusterError, Outcome, Session, quote_name};
 use crate::ddl::ast::Kind;
 use crate::ddl::model::Column;
@@ -17,7 +17,7 @@ use crate::server_error;
 use crate::sql::{Dialect, TableName, dialect_after};
 
 /// How long the graph is used without being read again. Others may change the schema while a step lasts.
-const FRESH: Duration = Duration::from_secs(5);
+const GRAPH_MAX_AGE: Duration = Duration::from_secs(5);
 /// The errors with which the first of several steps rejects an old table. The written statement may well take it.
 const DEFINITION_REJECTED: [u16; 3] =
     [server_error::CANT_CREATE_TABLE, server_error::TOO_BIG_ROWSIZE, server_error::ILLEGAL_HA_CREATE_OPTION];
@@ -160,7 +160,7 @@ impl Speller {
     ///
     /// # Errors
     /// [`ClusterError::WouldHang`] if there is none, and clients write to a connected table.
-    pub(crate) async fn order(
+    pub(crate) async fn spell_safely(
         &mut self,
         observer: &mut Session,
         request: Request<'_>,
@@ -172,7 +172,7 @@ impl Speller {
         }
         // For these the graph decides what is sent, and not only which tables are named.
         if matches!(kind, Kind::DropTable | Kind::TruncateTable | Kind::RenameTable) && !self.keeps_graph {
-            self.forget();
+            self.invalidate_graph();
         }
         let graph = self.graph(observer).await?;
         let mut ddl = request.parsed(graph);
@@ -188,11 +188,11 @@ impl Speller {
         }
         note_rounded_defaults(observer, &mut ddl).await?;
         let Some(spelling) = graph.spelling(&ddl, &ordered.unordered, request.is_own) else {
-            return self.as_written(observer, ordered, "").await;
+            return self.fall_back_to_written(observer, ordered, "").await;
         };
         match self.rehearse(observer, &spelling.trials).await? {
             Ok(()) => Ok(Ordered { spelling: Some(spelling), ..ordered }),
-            Err(why) => self.as_written(observer, ordered, &why).await,
+            Err(why) => self.fall_back_to_written(observer, ordered, &why).await,
         }
     }
 
@@ -225,11 +225,11 @@ impl Speller {
         observer: &mut Session,
         request: Request<'_>,
     ) -> Result<Option<Ordered>, ClusterError> {
-        self.forget();
+        self.invalidate_graph();
         let graph = self.graph(observer).await?;
         let (mut ddl, stamp) = (request.parsed(graph), jiff::Timestamp::now().as_millisecond().unsigned_abs());
         note_rounded_defaults(observer, &mut ddl).await?;
-        let Some(spelling) = graph.renaming_away(&ddl, stamp) else { return Ok(None) };
+        let Some(spelling) = graph.spell_as_rename_away(&ddl, stamp) else { return Ok(None) };
         let unordered = graph.locks(&ddl).unordered;
         if self.rehearse(observer, &spelling.trials).await?.is_err() {
             return Ok(None);
@@ -238,14 +238,14 @@ impl Speller {
     }
 
     /// Gives up the safe spelling, for the reason `why`. That is allowed while no connected table is being written.
-    pub(crate) async fn as_written(
+    pub(crate) async fn fall_back_to_written(
         &self,
         observer: &mut Session,
         ordered: Ordered,
         why: &str,
     ) -> Result<Ordered, ClusterError> {
         if !self.accepts_hang
-            && let Some(table) = being_written(observer, &ordered.unordered).await?
+            && let Some(table) = find_table_being_written(observer, &ordered.unordered).await?
         {
             let why = if why.is_empty() { String::new() } else { format!(" Its safe form cannot be used. {why}") };
             return Err(ClusterError::WouldHang(format!("The statement was not sent. {}{why}", hang_warning(&table))));
@@ -254,7 +254,7 @@ impl Speller {
     }
 
     /// The other tables that a statement locks or names.
-    pub(crate) async fn connected(
+    pub(crate) async fn connected_tables(
         &mut self,
         observer: &mut Session,
         request: Request<'_>,
@@ -264,7 +264,7 @@ impl Speller {
     }
 
     /// The application's tables that a statement locks or names, and those on which it can fail a client.
-    pub(crate) async fn reach(
+    pub(crate) async fn tables_and_footprint(
         &mut self,
         observer: &mut Session,
         request: Request<'_>,
@@ -288,9 +288,9 @@ impl Speller {
     }
 
     /// Brings the graph up to date with a statement that was sent. Returns the tables that it has changed.
-    pub(crate) fn follow(&mut self, request: Request<'_>, has_succeeded: bool) -> BTreeSet<TableName> {
+    pub(crate) fn update_graph(&mut self, request: Request<'_>, has_succeeded: bool) -> BTreeSet<TableName> {
         let (Some((graph, _)), true) = (&mut self.graph, has_succeeded) else {
-            self.forget();
+            self.invalidate_graph();
             return BTreeSet::new();
         };
         let ddl = request.parsed(graph);
@@ -309,13 +309,13 @@ impl Speller {
     }
 
     /// Has the graph read again, after the schema was changed in another way than by a statement that it has followed.
-    pub(crate) fn forget(&mut self) {
+    pub(crate) fn invalidate_graph(&mut self) {
         self.graph = None;
     }
 
     pub(crate) async fn graph(&mut self, observer: &mut Session) -> Result<&TableGraph, ClusterError> {
         let known = match self.graph.take() {
-            Some((graph, read)) if read.elapsed() < FRESH * (1 + u32::from(self.keeps_graph)) => (graph, read),
+            Some((graph, read)) if read.elapsed() < GRAPH_MAX_AGE * (1 + u32::from(self.keeps_graph)) => (graph, read),
             _ => (table_graph(observer).await?, Instant::now()),
         };
         Ok(&self.graph.insert(known).0)
@@ -355,5 +355,5 @@ async fn note_rounded_defaults(observer: &mut Session, ddl: &mut Ddl) -> Result<
         Err(error) if error.is_transient() => return Err(error),
         Err(_) => None,
     };
-    Box::pin(crate::cluster::write_out_truncated(observer, ddl)).await
+    Box::pin(crate::cluster::add_definition_to_truncate(observer, ddl)).await
 }

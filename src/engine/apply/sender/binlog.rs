@@ -50,13 +50,13 @@ pub(crate) async fn last_used(nodes: &mut Nodes, reserved: Option<Reserved>) -> 
 }
 
 /// Whether a statement in RSU can be logged on this node. That takes a privilege, and `wsrep_mode` may forbid it.
-pub(crate) async fn takes_rsu(session: &mut Session) -> Result<bool, ClusterError> {
+pub(crate) async fn can_log_in_rsu(session: &mut Session) -> Result<bool, ClusterError> {
     // A server before 10.6 has no wsrep_mode.
-    const FORBIDDEN: &str =
+    const LOCAL_GTID_BAN_QUERY: &str =
         "SHOW GLOBAL VARIABLES WHERE Variable_name = 'wsrep_mode' AND Value LIKE '%DISALLOW_LOCAL_GTID%'";
     match session.query(CHOOSE_GTID).await {
         Err(error) if error.is_denied() => Ok(false),
-        chosen => Ok(chosen.and(session.query(FORBIDDEN).await)?.is_empty()),
+        chosen => Ok(chosen.and(session.query(LOCAL_GTID_BAN_QUERY).await)?.is_empty()),
     }
 }
 
@@ -67,7 +67,7 @@ const CHOOSE_GTID: &str = "SET SESSION gtid_domain_id = @@gtid_domain_id";
 pub(crate) async fn may_run_locally(nodes: &Nodes) -> Result<bool, ClusterError> {
     for node in 0..nodes.len() {
         let tried = async {
-            let mut session = no_wait::trial_session(nodes, node).await?;
+            let mut session = no_wait::unreplicated_ddl_session(nodes, node).await?;
             if position(&mut session).await?.is_some() {
                 session.query(CHOOSE_GTID).await?;
             }
@@ -115,7 +115,7 @@ async fn log_everywhere(
 /// Brings all binary logs to one GTID at the end of a run, even if only some nodes got statements and their rollbacks.
 ///
 /// The run's own triggers were never logged, but a backup taken during the run contains them. So their drop is logged.
-pub(crate) async fn close(cx: &mut Context<'_>) -> Result<(), ClusterError> {
+pub(crate) async fn align_gtid_positions(cx: &mut Context<'_>) -> Result<(), ClusterError> {
     let triggers = own_triggers(cx.plan);
     if !triggers.is_empty() {
         return log_dropped(&mut cx.nodes, cx.gtids, &triggers).await;
@@ -126,7 +126,7 @@ pub(crate) async fn close(cx: &mut Context<'_>) -> Result<(), ClusterError> {
     }
     numbers.dedup();
     if numbers.len() > 1 {
-        log_everywhere(&mut cx.nodes, cx.gtids, &[no_wait::NOTHING.to_owned()]).await
+        log_everywhere(&mut cx.nodes, cx.gtids, &[no_wait::NO_OP_DDL.to_owned()]).await
     } else {
         Ok(())
     }

@@ -11,16 +11,16 @@ use futures_util::future::LocalBoxFuture;
 use tokio::time::{Instant, sleep};
 
 use super::Sender;
-use super::in_use::{DOUBT, InUse, Table, is};
-use crate::cluster::facts::busy::remove_free;
+use super::in_use::{IN_USE_SAMPLE_TIME, InUse, Table, is_same_table};
+use crate::cluster::facts::busy::remove_lockable_tables;
 use crate::cluster::facts::{signs_of_locks, signs_query};
 use crate::cluster::{ClusterError, LockingSession, OWN_DATABASE, Rows, Session};
 use crate::engine::apply::context::Context;
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::safeguard::send_error::SendError;
 use crate::engine::apply::safeguard::speller::Request;
-use crate::engine::runtime::fingerprint::{Objects, objects};
-use crate::engine::runtime::node_state::changes_or;
+use crate::engine::runtime::fingerprint::{Objects, affected_objects};
+use crate::engine::runtime::node_state::ddl_condition_or;
 use crate::engine::runtime::process_list::{EXECUTING, RunningStatement};
 use crate::event::Event;
 use crate::ordering::locks_table;
@@ -66,7 +66,7 @@ enum Evidence {
 
 impl Blocker {
     /// The age of a transaction that the statement would abort. `None` if the statement would wait for the session.
-    fn age(&self) -> Option<Duration> {
+    fn abortable_transaction_age(&self) -> Option<Duration> {
         match self.evidence {
             Evidence::Blocks => None,
             Evidence::OldHolder(age) | Evidence::Suspect(age) => Some(age),
@@ -101,7 +101,7 @@ async fn find_blockers(session: &mut Session, objects: &Objects) -> Result<Block
     // The default database and the account tell this program's own locking sessions, such as those that pause purge.
     let running = RunningStatement::query(&format!(
         "{EXECUTING} AND {} AND NOT (DB <=> '{OWN_DATABASE}' AND USER = SUBSTRING_INDEX(USER(), '@', 1))",
-        changes_or(&["lock", "flush", "backup"])
+        ddl_condition_or(&["lock", "flush", "backup"])
     ));
     session.send_ahead(&[&running, LOCKS, LONG_TRANSACTIONS, &signs_query()]).await?;
     for statement in RunningStatement::read(session, &running).await? {
@@ -138,7 +138,7 @@ async fn find_blockers(session: &mut Session, objects: &Objects) -> Result<Block
         let text = format!("{node}: {} waits for a lock that somebody holds ({})", one.who, one.state);
         blockers.push(Blocker { text, thread: None, evidence: Evidence::Blocks });
     }
-    signs.in_use.retain(|one| locked_tables(objects).any(|table| is(table, one)));
+    signs.in_use.retain(|one| locked_tables(objects).any(|table| is_same_table(table, one)));
     Ok(Blocking { blockers, in_use: signs.in_use, at_work: signs.at_work, has_plugin: locks.is_some() })
 }
 
@@ -151,7 +151,7 @@ fn holders(node: &str, locks: &Rows, old: &[Blocker], objects: &Objects) -> Resu
         let (table, thread) = (TableName::new(text("TABLE_SCHEMA")?, text("TABLE_NAME")?), row.get("THREAD_ID")?);
         // InnoDB lists no transaction for a session that has read none of its rows.
         let idle = row.get::<Option<i64>>("TIME")?.filter(|seconds| *seconds > 1);
-        let age = old.iter().find(|one| one.thread == Some(thread)).and_then(Blocker::age);
+        let age = old.iter().find(|one| one.thread == Some(thread)).and_then(Blocker::abortable_transaction_age);
         let age = age.or(idle.map(|seconds| Duration::from_secs(seconds.unsigned_abs())));
         let (what, evidence) = if mode.strip_prefix("MDL_BACKUP_").is_some_and(|it| BACKUP_MODES.contains(&it)) {
             (format!("{kind} ({mode})"), Evidence::Blocks)
@@ -188,7 +188,7 @@ impl Suspicion {
                 && let Ok(session) = nodes.session(node).await
                 && let Ok(mut session) = LockingSession::for_tables(session).await
             {
-                if let Err(error) = remove_free(&mut session, held).await {
+                if let Err(error) = remove_lockable_tables(&mut session, held).await {
                     tracing::info!("Whether the tables are free is unknown: {error}");
                 }
                 session.close().await;
@@ -205,7 +205,7 @@ pub(crate) async fn is_clear(session: &mut Session, objects: &Objects, are_new: 
 }
 
 /// Samples the blockers of all nodes concurrently.
-async fn looks(nodes: &mut Nodes, objects: &Objects) -> Result<Vec<Blocking>, ClusterError> {
+async fn sample_blockers(nodes: &mut Nodes, objects: &Objects) -> Result<Vec<Blocking>, ClusterError> {
     nodes.on_all(async |_, observer| find_blockers(observer, objects).await).await.into_iter().collect()
 }
 
@@ -218,10 +218,10 @@ pub(crate) async fn locked_by(nodes: &mut Nodes, statements: &[&PlannedStatement
         if statement.method() == Method::ShadowTable {
             connected.extend(ShadowTable::connected(statement.shadow_tables(), speller.graph(observer).await?));
         } else if statement.method() != Method::Rsu && locks_table(kind) && !kind.is_of_trigger() {
-            connected.extend(speller.connected(observer, Request::of_migration(&source.sql, source)).await?);
+            connected.extend(speller.connected_tables(observer, Request::of_migration(&source.sql, source)).await?);
         }
     }
-    let mut objects = objects(statements);
+    let mut objects = affected_objects(statements);
     // No statement names a table that a mirror keeps busy, so it would look locked.
     objects.connected.extend(connected.into_iter().filter(|table| !table.table.starts_with(SHADOW_TABLE_PREFIX)));
     Ok(objects)
@@ -244,7 +244,7 @@ impl Sender<'_, '_> {
             return Ok(());
         }
         // The last statement would count as a blocker on a node that is still applying it.
-        self.settle().await;
+        self.wait_until_applied().await;
         let spares_old = !self.is_fenced();
         self.wait_until_clear(tables, spares_old).await
     }
@@ -257,7 +257,7 @@ impl Sender<'_, '_> {
     ) -> LocalBoxFuture<'f, Result<(), SendError>> {
         Box::pin(async move {
             let (statements, aside) =
-                self.run().map(|cx| (cx.statements(), cx.request.aside.clone())).unwrap_or_default();
+                self.run_context().map(|cx| (cx.statements(), cx.request.aside.clone())).unwrap_or_default();
             let mut objects = locked_by(self.nodes(), &statements).await.map_err(unobservable)?;
             objects.connected.extend(further - &locked_tables(&objects).cloned().collect());
             let (timeout, closes) = (self.nodes().sender.drain_timeout, self.nodes().sender.closes_blockers);
@@ -272,7 +272,7 @@ impl Sender<'_, '_> {
                     since = Instant::now();
                 }
                 self.nodes().sender.check_stop()?;
-                let looks = looks(self.nodes(), &objects).await.map_err(unobservable)?;
+                let looks = sample_blockers(self.nodes(), &objects).await.map_err(unobservable)?;
                 let mut found = Vec::new();
                 let mut doubtful = Vec::new();
                 let has_plugin = looks.iter().all(|look| look.has_plugin);
@@ -295,7 +295,9 @@ impl Sender<'_, '_> {
                     unblocked = Instant::now();
                 }
                 // Transactions that began during the wait do not count: reports that overlap would prolong it for ever.
-                found.retain(|(_, blocker)| blocker.age().is_none_or(|age| spares_old && age > unblocked.elapsed()));
+                found.retain(|(_, blocker)| {
+                    blocker.abortable_transaction_age().is_none_or(|age| spares_old && age > unblocked.elapsed())
+                });
                 if closed {
                     // A suspect may be a bystander, so it is never closed. The statement itself aborts the real holders.
                     found.retain(|(_, blocker)| !blocker.is_suspect());
@@ -311,8 +313,8 @@ impl Sender<'_, '_> {
                     // Another lock holder may follow this blocker, so the sampling of tables in use starts over.
                     watched.clear();
                 } else if !doubtful.is_empty() {
-                    if since.elapsed() < DOUBT {
-                        sleep(DOUBT / 50).await;
+                    if since.elapsed() < IN_USE_SAMPLE_TIME {
+                        sleep(IN_USE_SAMPLE_TIME / 50).await;
                         continue;
                     }
                     let (named, locked): (Vec<_>, Vec<_>) = doubtful.into_iter().partition(|(_, _, named)| *named);

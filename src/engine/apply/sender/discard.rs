@@ -10,21 +10,24 @@ use crate::cluster::ClusterError;
 use crate::cluster::facts::{Tables, tables};
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::safeguard::speller::{Ordered, Request};
-use crate::engine::runtime::replicas::filters::{Filtering, against_renaming};
+use crate::engine::runtime::replicas::filters::{Filtering, filtering_against_rename};
 use crate::engine::runtime::replicas::has_readers;
 use crate::engine::shadow_table::old_tables::exists;
-use crate::engine::shadow_table::sequence::enter;
-use crate::ordering::{AWAITING_DROP, DISCARDED, Form, NodeDdl, SMALL_FILE_BYTES};
+use crate::engine::shadow_table::sequence::session_setup_for;
+use crate::ordering::{AWAITING_DROP_PREFIX, DISCARDED_PREFIX, Form, NodeDdl, SMALL_FILE_BYTES};
 use crate::sql::TableName;
 
 /// The statement as [`rename_away`] gives it, if it deletes large files.
-pub(crate) async fn if_large(nodes: &mut Nodes, request: Request<'_>) -> Result<Option<Ordered>, ClusterError> {
+pub(crate) async fn rename_away_if_large(
+    nodes: &mut Nodes,
+    request: Request<'_>,
+) -> Result<Option<Ordered>, ClusterError> {
     if nodes.spares_absent {
         return Ok(None);
     }
     let (speller, observer) = nodes.speller().await?;
     let removed = speller.removed_by(observer, request).await?;
-    if removed.iter().all(|table| table.table.starts_with(DISCARDED)) {
+    if removed.iter().all(|table| table.table.starts_with(DISCARDED_PREFIX)) {
         return Ok(None);
     }
     let seen = tables(observer, Tables::Named(&removed)).await?;
@@ -37,7 +40,7 @@ pub(crate) async fn if_large(nodes: &mut Nodes, request: Request<'_>) -> Result<
 }
 
 /// Gives up the swap that stands for a TRUNCATE, if it could stop a replica. `named` are the addresses of `--replica`.
-pub(crate) async fn sparing_replicas(
+pub(crate) async fn avoid_swap_for_replicas(
     nodes: &mut Nodes,
     named: &[String],
     request: Request<'_>,
@@ -46,12 +49,12 @@ pub(crate) async fn sparing_replicas(
     let Some(Form::Steps { .. }) = ordered.form() else { return Ok(ordered) };
     let (speller, observer) = nodes.speller().await?;
     let Some(table) = speller.truncated_by(observer, request).await? else { return Ok(ordered) };
-    let Some(filtering) = against_renaming(&nodes.connector, named, &table).await else { return Ok(ordered) };
+    let Some(filtering) = filtering_against_rename(&nodes.connector, named, &table).await else { return Ok(ordered) };
     let (speller, observer) = nodes.speller().await?;
     match filtering {
-        Filtering::Seen(why) => speller.as_written(observer, ordered, &why).await,
+        Filtering::Seen(why) => speller.fall_back_to_written(observer, ordered, &why).await,
         // Most replicas have no filter, and a hang is worse than a stopped one. The plan has warned.
-        Filtering::Possible => Ok(speller.as_written(observer, ordered.clone(), "").await.unwrap_or(ordered)),
+        Filtering::Possible => Ok(speller.fall_back_to_written(observer, ordered.clone(), "").await.unwrap_or(ordered)),
     }
 }
 
@@ -62,7 +65,7 @@ pub(crate) async fn rename_away(nodes: &mut Nodes, request: Request<'_>) -> Resu
     let Some(ordered) = speller.rename_away(observer, request).await? else { return Ok(None) };
     for table in speller.removed_by(observer, request).await? {
         // A RENAME that failed on one node alone would cost the cluster that node.
-        for node in nodes.others() {
+        for node in nodes.non_writers() {
             if !exists(nodes.observer(node).await?, &table).await? {
                 return Ok(None);
             }
@@ -90,13 +93,13 @@ impl Sender<'_, '_> {
 
     async fn drop_all_discarded(&mut self) -> Result<(), ClusterError> {
         for table in discarded(self.nodes()).await? {
-            let (enter, drop) = (enter(&table), format!("DROP TABLE IF EXISTS {}", table.quoted()));
-            self.nodes().speller.forget();
+            let (enter, drop) = (session_setup_for(&table), format!("DROP TABLE IF EXISTS {}", table.quoted()));
+            self.nodes().speller.invalidate_graph();
             let (speller, observer) = self.nodes().speller().await?;
             // A node has died in the middle of a DROP. A foreign key must go from all nodes at once.
-            if !table.table.starts_with(AWAITING_DROP) || speller.graph(observer).await?.is_child(&table) {
+            if !table.table.starts_with(AWAITING_DROP_PREFIX) || speller.graph(observer).await?.is_child(&table) {
                 let writer = self.nodes().writer;
-                self.own_in_toi_from(writer, &enter, &drop).await?;
+                self.send_own_ddl_from(writer, &enter, &drop).await?;
                 continue;
             }
             // InnoDB deletes a file that it has not opened under latches for which all sessions wait.
@@ -108,8 +111,11 @@ impl Sender<'_, '_> {
                     let first_gtid = binlog::next_free(cx).await?;
                     let mut sender = Sender::Alone(&mut cx.nodes);
                     let dropping = sender.on_each_node_unbarred(&list, first_gtid);
-                    cx.run.reporter.during("The nodes delete a table's files, one after the other", dropping).await?;
-                    self.bar_latecomers().await?;
+                    cx.run
+                        .reporter
+                        .report_while_awaiting("The nodes delete a table's files, one after the other", dropping)
+                        .await?;
+                    self.write_owed_ist_barrier().await?;
                 }
                 Self::Alone(_) => self.on_each_node(&list).await?,
             }
@@ -122,8 +128,8 @@ impl Sender<'_, '_> {
 pub(crate) async fn discarded(nodes: &mut Nodes) -> Result<BTreeSet<TableName>, ClusterError> {
     let query = format!(
         "SET STATEMENT wsrep_sync_wait = 1 FOR SELECT table_schema, table_name FROM information_schema.tables WHERE \
-         LEFT(table_name, {}) = '{DISCARDED}'",
-        DISCARDED.len()
+         LEFT(table_name, {}) = '{DISCARDED_PREFIX}'",
+        DISCARDED_PREFIX.len()
     );
     let mut found = BTreeSet::new();
     for rows in nodes.on_all(async |_, observer| observer.query(&query).await).await {

@@ -7,9 +7,12 @@ use std::time::Duration;
 use futures_util::future::LocalBoxFuture;
 use tokio::time::{Instant, sleep};
 
-use super::bounded_wait::waiting_lock;
-use super::no_wait::{self, LocalStatement, NOW, PAUSE, ROUND, confirm_drop, never_free, table_of, time_ahead};
-use super::table_lock::{INSTANCES, NodeWork, TableLock};
+use super::bounded_wait::bounded_lock_sql;
+use super::no_wait::{
+    self, CLOCK_TIMESTAMP, LEASE_TIE_INTERVAL, LocalStatement, PAUSE, confirm_drop, future_trigger_timestamp,
+    table_busy_error, table_of,
+};
+use super::table_lock::{CACHED_INSTANCE_BOUNDS, NodeWork, TableLock};
 use super::{Sender, binlog, eviction, streaming};
 use crate::cluster::ClusterError;
 use crate::ddl::ast::Kind;
@@ -23,20 +26,20 @@ use crate::ordering::NodeDdl;
 use crate::sql::{Dialect, TableName};
 
 /// The search for a quiet moment where `quiet_wait` or a fence allows none. Purge and appliers hold a table for moments too.
-const LEAST_SEARCH: Duration = Duration::from_millis(500);
+const MIN_QUIET_SEARCH: Duration = Duration::from_millis(500);
 /// How often the clients of a table are evicted for one list. A node misses its lock only if it stalls.
-const EVICTIONS: usize = 5;
+const EVICTION_ATTEMPTS: usize = 5;
 
 impl Sender<'_, '_> {
     /// Runs a list, and then bars the nodes that have missed it from joining by IST.
     pub(crate) async fn on_each_node(&mut self, list: &[NodeDdl]) -> Result<(), SendError> {
         let mut first_gtid = None;
         if NodeDdl::gtids_of(list) > 0 {
-            let reserved = self.run().and_then(|cx| cx.gtids);
+            let reserved = self.run_context().and_then(|cx| cx.gtids);
             first_gtid = binlog::last_used(self.nodes(), reserved).await?.map(|last| last.plus(1));
         }
         self.on_each_node_unbarred(list, first_gtid).await?;
-        Ok(self.bar_latecomers().await?)
+        Ok(self.write_owed_ist_barrier().await?)
     }
 
     /// Runs a list. In a run its barrier stays owed, until the next survey has compared the nodes.
@@ -49,13 +52,16 @@ impl Sender<'_, '_> {
             if list.is_empty() {
                 return Ok(());
             }
-            self.settle().await;
+            self.wait_until_applied().await;
             self.nodes().begin_step().await?;
             let mut statements = Vec::new();
             for ddl in list {
                 let gtid = first_gtid.zip(ddl.logged_as).map(|(first, place)| first.plus(place));
-                let time =
-                    if ddl.is_dated_ahead { time_ahead(self.nodes().observer(ddl.node).await?).await? } else { NOW };
+                let time = if ddl.is_dated_ahead {
+                    future_trigger_timestamp(self.nodes().observer(ddl.node).await?).await?
+                } else {
+                    CLOCK_TIMESTAMP
+                };
                 statements.push(LocalStatement { ddl, table: locked_table(self.nodes(), ddl).await?, gtid, time });
             }
             for on_table in statements.chunk_by(|one, next| one.table == next.table) {
@@ -64,7 +70,7 @@ impl Sender<'_, '_> {
                 if sent.is_ok() && nodes.sender.is_hurried() {
                     nodes.speller.follow_local(on_table.iter().map(|it| it.ddl).filter(|ddl| ddl.node == nodes.writer));
                 } else {
-                    nodes.speller.forget();
+                    nodes.speller.invalidate_graph();
                 }
                 self.finish().await;
                 sent?;
@@ -77,29 +83,30 @@ impl Sender<'_, '_> {
     }
 
     async fn on_one_table(&mut self, statements: &[LocalStatement<'_>]) -> Result<(), SendError> {
-        let Some(table) = &statements[0].table else { return self.insist(statements, "").await };
+        let Some(table) = &statements[0].table else { return self.insist_on_quiet_moments(statements, "").await };
         self.protect_procedures().await?;
         self.nodes().reloads.outdate(table);
-        let longest = if self.is_fenced() { LEAST_SEARCH } else { self.nodes().sender.quiet_wait.max(LEAST_SEARCH) };
+        let longest =
+            if self.is_fenced() { MIN_QUIET_SEARCH } else { self.nodes().sender.quiet_wait.max(MIN_QUIET_SEARCH) };
         let mut time = self.search_time(table, longest);
         let mut work = by_node(self.nodes(), statements).await?;
         let mut left = statements.to_vec();
         // Many clients would each parse the triggers after each statement. Under a lock, they find them parsed.
-        if work.iter().any(|work| work.instances > INSTANCES.0) && !self.nodes().must_go_on {
+        if work.iter().any(|work| work.instances > CACHED_INSTANCE_BOUNDS.0) && !self.nodes().must_go_on {
             let began = Instant::now();
-            self.locked_in_quiet_moments(table, &mut work, time).await?;
+            self.run_locked_in_quiet_moments(table, &mut work, time).await?;
             // The lock also needs the tables that the triggers use, so the plain statement may still find a moment.
-            time = time.saturating_sub(began.elapsed()).max(time.min(LEAST_SEARCH));
+            time = time.saturating_sub(began.elapsed()).max(time.min(MIN_QUIET_SEARCH));
             left = work.into_iter().flat_map(|work| work.statements).collect();
         }
-        let rest = self.in_quiet_moments(&left, time).await?;
+        let rest = self.run_in_quiet_moments(&left, time).await?;
         let mut work = by_node(self.nodes(), rest).await?;
-        let Some(why) = self.under_table_lock(table, &mut work).await? else { return Ok(()) };
-        self.insist(&Vec::from_iter(work.into_iter().flat_map(|work| work.statements)), &why).await
+        let Some(why) = self.run_under_table_lock(table, &mut work).await? else { return Ok(()) };
+        self.insist_on_quiet_moments(&Vec::from_iter(work.into_iter().flat_map(|work| work.statements)), &why).await
     }
 
     /// Does each node's work under a lock that does not wait, until a node has no quiet moment in so much `time`.
-    async fn locked_in_quiet_moments(
+    async fn run_locked_in_quiet_moments(
         &mut self,
         table: &TableName,
         work: &mut Vec<NodeWork<'_>>,
@@ -107,12 +114,12 @@ impl Sender<'_, '_> {
     ) -> Result<(), SendError> {
         while let Some(first) = work.first_mut() {
             let (nodes, count) = (self.nodes(), first.statements.len());
-            let tried = locked_in_quiet_moment(nodes, table, first, time).await;
+            let tried = run_locked_in_quiet_moment(nodes, table, first, time).await;
             if first.is_done || first.statements.len() < count {
                 nodes.sender.note_change();
             }
             match tried {
-                Err(SendError::NotSent(error) | SendError::Failed(error)) if rules_lock_out(&error) => break,
+                Err(SendError::NotSent(error) | SendError::Failed(error)) if forbids_table_lock(&error) => break,
                 Ok(()) if !first.is_done => break,
                 tried => tried?,
             }
@@ -122,7 +129,7 @@ impl Sender<'_, '_> {
     }
 
     /// Runs statements until one finds no quiet moment in so much `time`. Returns that one and the rest.
-    async fn in_quiet_moments<'l, 'd>(
+    async fn run_in_quiet_moments<'l, 'd>(
         &mut self,
         statements: &'l [LocalStatement<'d>],
         time: Duration,
@@ -138,7 +145,7 @@ impl Sender<'_, '_> {
                     let NodeDdl { node, setup, sql, .. } = statement.ddl;
                     self.nodes().falls_back_to_toi = true;
                     let node = if error.is_read_only() { self.nodes().writer } else { *node };
-                    self.own_in_toi_from(node, setup, sql).await?;
+                    self.send_own_ddl_from(node, setup, sql).await?;
                     self.nodes().catch_up().await?;
                 }
                 Err(error) => return Err(error),
@@ -148,16 +155,16 @@ impl Sender<'_, '_> {
     }
 
     /// Searches for quiet moments as long as the run allows. `why` says what has ruled out the other ways.
-    async fn insist(&mut self, statements: &[LocalStatement<'_>], why: &str) -> Result<(), SendError> {
+    async fn insist_on_quiet_moments(&mut self, statements: &[LocalStatement<'_>], why: &str) -> Result<(), SendError> {
         let patience = self.nodes().patience;
-        match self.in_quiet_moments(statements, patience).await? {
+        match self.run_in_quiet_moments(statements, patience).await? {
             [] => Ok(()),
-            [stuck, ..] => Err(never_free(self.nodes(), stuck, why)),
+            [stuck, ..] => Err(table_busy_error(self.nodes(), stuck, why)),
         }
     }
 
     /// Does the work of all nodes on a table that has no quiet moment. If some is left, returns a sentence on why.
-    fn under_table_lock<'f>(
+    fn run_under_table_lock<'f>(
         &'f mut self,
         table: &'f TableName,
         work: &'f mut Vec<NodeWork<'_>>,
@@ -166,12 +173,12 @@ impl Sender<'_, '_> {
             if work.is_empty() {
                 return Ok(None);
             }
-            let connected = self.connected(table).await?;
+            let connected = self.connected_tables(table).await?;
             self.nodes().sender.busy.extend(connected.iter().chain([table]).cloned());
-            for attempt in 0..=EVICTIONS {
+            for attempt in 0..=EVICTION_ATTEMPTS {
                 let tried = if attempt == 0 {
-                    self.by_bounded_wait(table, &connected, work).await
-                } else if let Some(why) = self.against_eviction(work).await? {
+                    self.run_with_bounded_wait(table, &connected, work).await
+                } else if let Some(why) = self.why_no_eviction(work).await? {
                     return Ok(Some(why));
                 } else {
                     self.hint(format!("{table} is never free, so the transactions that hold it get error 1213."));
@@ -181,19 +188,19 @@ impl Sender<'_, '_> {
                     self.nodes().reloads.note_made(table, done.node);
                 }
                 match tried {
-                    Err(SendError::NotSent(error) | SendError::Failed(error)) if rules_lock_out(&error) => {
+                    Err(SendError::NotSent(error) | SendError::Failed(error)) if forbids_table_lock(&error) => {
                         return Ok(Some(sentence(format!("Its clients cannot be evicted. {error}"))));
                     }
                     Ok(()) if work.is_empty() => return Ok(None),
                     tried => tried?,
                 }
             }
-            Ok(Some(format!("The node has missed the lock after each of {EVICTIONS} evictions.")))
+            Ok(Some(format!("The node has missed the lock after each of {EVICTION_ATTEMPTS} evictions.")))
         })
     }
 
     /// A sentence on why one of these nodes allows no eviction.
-    async fn against_eviction(&mut self, work: &[NodeWork<'_>]) -> Result<Option<String>, SendError> {
+    async fn why_no_eviction(&mut self, work: &[NodeWork<'_>]) -> Result<Option<String>, SendError> {
         for work in work {
             if let Some(why) = eviction::obstacle(self.nodes().observer(work.node).await?).await? {
                 return Ok(Some(why.to_owned()));
@@ -202,19 +209,19 @@ impl Sender<'_, '_> {
         Ok((!self.outwait_streaming().await?).then(streaming::warning))
     }
 
-    async fn by_bounded_wait(
+    async fn run_with_bounded_wait(
         &mut self,
         table: &TableName,
         connected: &BTreeSet<TableName>,
         work: &mut [NodeWork<'_>],
     ) -> Result<(), SendError> {
-        if self.nodes().may_wait_for(table).await?.is_none() {
+        if self.nodes().node_for_bounded_wait(table).await?.is_none() {
             return Ok(());
         }
         self.outwait_blockers(connected).await?;
         let nodes = self.nodes();
         for work in work {
-            let lock = waiting_lock(&work.lock_list(table), nodes.sender.longest_wait());
+            let lock = bounded_lock_sql(&work.lock_list(table), nodes.sender.longest_wait());
             nodes.sender.check_stop()?;
             let mut table_lock = TableLock::prepare(nodes, table, work).await?;
             let ran = table_lock.run("", &lock, work).await;
@@ -238,11 +245,11 @@ impl Sender<'_, '_> {
         longest: Duration,
         may_evict: bool,
     ) -> Result<(), SendError> {
-        self.settle().await;
+        self.wait_until_applied().await;
         let (time, mut left) = (self.search_time(table, longest), Vec::new());
         for node in on {
             let mut work = NodeWork::new(self.nodes(), node, Vec::new()).await?;
-            match locked_in_quiet_moment(self.nodes(), table, &mut work, time).await.map_err(ClusterError::from) {
+            match run_locked_in_quiet_moment(self.nodes(), table, &mut work, time).await.map_err(ClusterError::from) {
                 Ok(()) if !work.is_done => left.push(work),
                 tried => {
                     // The run does not depend on it, and an account may lack LOCK TABLES or RELOAD.
@@ -252,7 +259,7 @@ impl Sender<'_, '_> {
             }
         }
         if may_evict && self.nodes().sender.is_busy(table) {
-            let locked = self.under_table_lock(table, &mut left).await;
+            let locked = self.run_under_table_lock(table, &mut left).await;
             self.finish().await;
             locked?;
         }
@@ -263,16 +270,16 @@ impl Sender<'_, '_> {
         // Clients reach a shadow table only by the mirror, or not at all. So it is tried, if only briefly.
         let state = &self.nodes().sender;
         if table.is_helper() && !state.busy.is_empty() && !state.is_busy(table) {
-            return longest.min(LEAST_SEARCH);
+            return longest.min(MIN_QUIET_SEARCH);
         }
         state.search_time(&[table.clone()].into(), longest)
     }
 
     /// The application's tables whose clients an eviction of `table` aborts.
-    async fn connected(&mut self, table: &TableName) -> Result<BTreeSet<TableName>, ClusterError> {
+    async fn connected_tables(&mut self, table: &TableName) -> Result<BTreeSet<TableName>, ClusterError> {
         let (speller, observer) = self.nodes().speller().await?;
         let own = BTreeSet::from([table.clone()]);
-        let mut tables = &speller.graph(observer).await?.named_by_rename(&own) | &own;
+        let mut tables = &speller.graph(observer).await?.tables_rename_must_name(&own) | &own;
         tables.retain(|table| !table.is_helper() && table.database != speller.home());
         Ok(tables)
     }
@@ -287,12 +294,12 @@ async fn by_node<'d>(nodes: &mut Nodes, statements: &[LocalStatement<'d>]) -> Re
 }
 
 /// Whether the account or the node does not allow a table lock, or the sessions for it.
-fn rules_lock_out(error: &ClusterError) -> bool {
+fn forbids_table_lock(error: &ClusterError) -> bool {
     error.is_denied() || error.is_read_only() || error.lacks_connections()
 }
 
 /// Tries to do a node's work under a lock that does not wait, for so much `time`.
-async fn locked_in_quiet_moment(
+async fn run_locked_in_quiet_moment(
     nodes: &mut Nodes,
     table: &TableName,
     work: &mut NodeWork<'_>,
@@ -305,7 +312,7 @@ async fn locked_in_quiet_moment(
             nodes.sender.check_stop()?;
         }
         let mut table_lock = TableLock::prepare(nodes, table, work).await?;
-        let round_end = deadline.min(Instant::now() + ROUND);
+        let round_end = deadline.min(Instant::now() + LEASE_TIE_INTERVAL);
         let mut tried = table_lock.run("", &lock, work).await;
         // The request must be made anew once a part of it has run.
         while tried.is_ok() && !work.is_done && work.statements.len() == count && Instant::now() < round_end {

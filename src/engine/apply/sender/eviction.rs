@@ -20,18 +20,18 @@ use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::safeguard::send_error::SendError;
 use crate::engine::apply::safeguard::speller::Request;
 use crate::join::join_all;
-use crate::ordering::for_servers;
+use crate::ordering::comment_for_all_servers;
 use crate::quirk::Quirk;
 use crate::sql::{SessionSetup, TableName, quote_name, quote_text};
 
 /// The end of the name at which the statement is held up. No table has it.
 const STOP_NAME: &str = "galera_schema_eviction";
 /// How long a node's sessions wait for the statement. Nobody waits for them meanwhile.
-const ARRIVAL: Duration = Duration::from_secs(2);
+const ARRIVAL_TIMEOUT: Duration = Duration::from_secs(2);
 /// Longer than any part takes that ends as planned.
-const LONGEST: Duration = Duration::from_secs(5);
-const IDLE: Duration = Duration::from_secs(2);
-const WAITS: &str = "state LIKE 'Waiting for table%'";
+const NODE_PART_TIMEOUT: Duration = Duration::from_secs(5);
+const LOCK_IDLE_TIMEOUT: Duration = Duration::from_secs(2);
+const WAITS_FOR_TABLE_CONDITION: &str = "state LIKE 'Waiting for table%'";
 
 impl Sender<'_, '_> {
     /// Evicts the clients of `table` once, and does the `work` of each node that gets the lock. `connected` are the
@@ -45,7 +45,7 @@ impl Sender<'_, '_> {
         self.outwait_blockers(connected).await?;
         let (sql, setup) = (statement(table), SessionSetup::in_database(&*table.database));
         let (speller, observer) = self.nodes().speller().await?;
-        let ordered = speller.order(observer, Request::own(&sql)).await?;
+        let ordered = speller.spell_safely(observer, Request::own(&sql)).await?;
         self.pause_purge().await;
         // A node that lags would get the statement after its sessions have given up.
         self.nodes().catch_up().await?;
@@ -54,8 +54,8 @@ impl Sender<'_, '_> {
         let session = self.open(&Via::Run(&setup)).await?;
         let nodes = &*self.nodes();
         let parts = try_join_all(work.iter().map(|work| NodePart::prepare(nodes, table, work))).await?;
-        let readiness = Vec::from_iter(work.iter().zip(&parts).map(|(work, part)| (work.node, part.is_ready())));
-        let number = self.run().map_or(0, |cx| cx.first_index());
+        let readiness = Vec::from_iter(work.iter().zip(&parts).map(|(work, part)| (work.node, part.readiness_query())));
+        let number = self.run_context().map_or(0, |cx| cx.first_index());
         let send = async {
             if !are_ready(self.nodes(), &readiness).await? {
                 session.close().await;
@@ -66,13 +66,13 @@ impl Sender<'_, '_> {
             let started = Instant::now();
             let sent = self.execute(number, session, &ordered).await;
             self.nodes().sender.unsettled = Some((number, started.elapsed()));
-            if let Some(cx) = self.run() {
+            if let Some(cx) = self.run_context() {
                 cx.seconds.toi += started.elapsed().as_secs_f64();
             }
             sent.map_err(|error| SendError::Failed(error.into()))
         };
         let (played, sent) =
-            tokio::join!(join_all(parts.into_iter().zip(work).map(|(part, work)| part.play(work))), send);
+            tokio::join!(join_all(parts.into_iter().zip(work).map(|(part, work)| part.run_requests(work))), send);
         self.nodes().sender.aborted_at = Some(Instant::now());
         sent?;
         played.into_iter().collect::<Result<(), _>>().map_err(SendError::Failed)
@@ -98,7 +98,7 @@ fn stop_name(table: &TableName) -> TableName {
 /// It stands in a comment as a whole, so that a parser of the binary log does not take the table for replaced.
 fn statement(table: &TableName) -> String {
     let absent = TableName::new(&table.database, "galera_schema_absent").quoted();
-    for_servers(&format!(
+    comment_for_all_servers(&format!(
         "RENAME TABLE IF EXISTS {absent} TO {}, {absent} TO {}",
         table.quoted(),
         stop_name(table).quoted()
@@ -127,57 +127,69 @@ impl NodePart {
         let (stopper, mut watcher, worker) =
             tokio::try_join!(log_in(), log_in(), TableLock::prepare(nodes, table, work))?;
         let home = nodes.speller.home();
-        let latch = Latch::new(home, LONGEST.as_secs());
-        watcher.lock(&latch.shut_patiently(), IDLE).await?;
+        let latch = Latch::new(home, NODE_PART_TIMEOUT.as_secs());
+        watcher.lock(&latch.shut_with_wait_sql(), LOCK_IDLE_TIMEOUT).await?;
         nodes.clients.disregard(watcher.node(), watcher.thread_id().into());
 
         let worker_id = worker.session.thread_id();
-        let is_stopped = is_listed(&format!("id = {} AND {WAITS}", stopper.thread_id()));
+        let is_stopped = in_processlist_sql(&format!("id = {} AND {WAITS_FOR_TABLE_CONDITION}", stopper.thread_id()));
         // Only an exclusive lock keeps information_schema from a table's columns.
         let has_arrived = format!(
             "{} AND NOT EXISTS (SELECT 1 FROM information_schema.columns WHERE table_schema = {} AND table_name = {})",
-            is_listed(&format!("info LIKE '/*%{STOP_NAME}%'")),
+            in_processlist_sql(&format!("info LIKE '/*%{STOP_NAME}%'")),
             quote_text(&table.database),
             quote_text(&table.table),
         );
-        let has_queued = format!("NOT {}", is_listed(&format!("id = {worker_id} AND IFNULL(NOT {WAITS}, TRUE)")));
+        let has_queued = format!(
+            "NOT {}",
+            in_processlist_sql(&format!("id = {worker_id} AND IFNULL(NOT {WAITS_FOR_TABLE_CONDITION}, TRUE)"))
+        );
         // A worker that is late must not queue after the latch has opened.
         let give_up = format!("SET @gave_up = TRUE; KILL CONNECTION {worker_id}");
         let watch = format!(
             "SET SESSION max_statement_time = 0, time_zone = '+00:00', @gave_up = FALSE; {}; USE {}; {}; UNLOCK TABLES; SELECT @gave_up",
-            poll(&has_arrived, ARRIVAL, &give_up),
+            polling_block_sql(&has_arrived, ARRIVAL_TIMEOUT, &give_up),
             quote_name(home),
-            poll(&has_queued, nodes.sender.longest_wait().max(Duration::from_millis(200)), &give_up),
+            polling_block_sql(&has_queued, nodes.sender.longest_wait().max(Duration::from_millis(200)), &give_up),
         );
-        let may_queue =
-            is_listed(&format!("id = {} AND command = 'Query' AND db <> '{OWN_DATABASE}'", watcher.thread_id()));
+        let may_queue = in_processlist_sql(&format!(
+            "id = {} AND command = 'Query' AND db <> '{OWN_DATABASE}'",
+            watcher.thread_id()
+        ));
         let await_turn = format!(
             "SET SESSION sql_mode = ''; {}; ",
-            poll(&format!("{may_queue} AND {is_stopped}"), LONGEST, "KILL CONNECTION CONNECTION_ID()")
+            polling_block_sql(
+                &format!("{may_queue} AND {is_stopped}"),
+                NODE_PART_TIMEOUT,
+                "KILL CONNECTION CONNECTION_ID()"
+            )
         );
         Ok(Self {
-            stopper: (stopper, latch.hold(&stop_name(table))),
+            stopper: (stopper, latch.hold_name_sql(&stop_name(table))),
             watcher: (watcher, watch),
             worker: (worker, await_turn),
-            lock: format!("LOCK TABLES {} WAIT {}", work.lock_list(table), IDLE.as_secs()),
+            lock: format!("LOCK TABLES {} WAIT {}", work.lock_list(table), LOCK_IDLE_TIMEOUT.as_secs()),
         })
     }
 
     /// The query for whether the server is running all three requests.
-    fn is_ready(&self) -> String {
+    fn readiness_query(&self) -> String {
         let [stopper, watcher, worker] =
             [&self.stopper.0, &self.watcher.0, &self.worker.0.session].map(|it| it.thread_id());
         format!(
-            "SELECT COUNT(*) = 3 FROM information_schema.processlist WHERE id = {stopper} AND {WAITS} OR id IN \
+            "SELECT COUNT(*) = 3 FROM information_schema.processlist WHERE id = {stopper} AND {WAITS_FOR_TABLE_CONDITION} OR id IN \
              ({watcher}, {worker}) AND command = 'Query'"
         )
     }
 
-    async fn play(self, work: &mut NodeWork<'_>) -> Result<(), ClusterError> {
+    async fn run_requests(self, work: &mut NodeWork<'_>) -> Result<(), ClusterError> {
         let Self { stopper: (mut stopper, stop), watcher: (mut watcher, watch), worker: (mut worker, first), lock } =
             self;
-        let (stopped, watched, worked) =
-            tokio::join!(stopper.lock(&stop, IDLE), watcher.lock(&watch, IDLE), worker.run(&first, &lock, work));
+        let (stopped, watched, worked) = tokio::join!(
+            stopper.lock(&stop, LOCK_IDLE_TIMEOUT),
+            watcher.lock(&watch, LOCK_IDLE_TIMEOUT),
+            worker.run(&first, &lock, work)
+        );
         join_all([stopper, watcher, worker.session].map(LockingSession::close)).await;
         match (stopped, watched?.first()) {
             (Err(error), _) if error.is_denied() => Err(error),
@@ -189,7 +201,7 @@ impl NodePart {
 
 /// Waits until each node answers its query with true. False if too little time would be left for the statement.
 async fn are_ready(nodes: &mut Nodes, queries: &[(usize, String)]) -> Result<bool, ClusterError> {
-    let deadline = Instant::now() + ARRIVAL / 2;
+    let deadline = Instant::now() + ARRIVAL_TIMEOUT / 2;
     let ready = nodes.on_all(async |node, observer| {
         let Some((_, query)) = queries.iter().find(|(other, _)| *other == node) else { return Ok(()) };
         while observer.query(query).await?.scalar()? != Some(true) && Instant::now() < deadline {
@@ -201,12 +213,12 @@ async fn are_ready(nodes: &mut Nodes, queries: &[(usize, String)]) -> Result<boo
     Ok(Instant::now() < deadline)
 }
 
-fn is_listed(condition: &str) -> String {
+fn in_processlist_sql(condition: &str) -> String {
     format!("EXISTS (SELECT 1 FROM information_schema.processlist WHERE {condition})")
 }
 
 /// A block in which the server waits for a condition, and runs `give_up` after the `longest` time or an error.
-fn poll(condition: &str, longest: Duration, give_up: &str) -> String {
+fn polling_block_sql(condition: &str, longest: Duration, give_up: &str) -> String {
     format!(
         "BEGIN NOT ATOMIC DECLARE is_met BOOL DEFAULT FALSE; DECLARE deadline DOUBLE DEFAULT UNIX_TIMESTAMP(SYSDATE(6)) + {:.3}; \
          DECLARE CONTINUE HANDLER FOR SQLEXCEPTION SET deadline = 0; \

@@ -10,12 +10,12 @@ use crate::plan::check::names;
 use crate::plan::facts::TableName;
 
 /// How long a table in use is sampled. A single sample in which it is free rules out LOCK TABLES.
-pub(crate) const DOUBT: Duration = Duration::from_secs(1);
+pub(crate) const IN_USE_SAMPLE_TIME: Duration = Duration::from_secs(1);
 
 pub(crate) type Table = (String, String);
 
 /// Whether the two name the same table, ignoring case.
-pub(crate) fn is(table: &TableName, (database, name): &Table) -> bool {
+pub(crate) fn is_same_table(table: &TableName, (database, name): &Table) -> bool {
     table.database.eq_ignore_ascii_case(database) && table.table.eq_ignore_ascii_case(name)
 }
 

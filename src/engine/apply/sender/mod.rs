@@ -153,7 +153,7 @@ impl<'a> Context<'a> {
         self.nodes.sender.is_in_series = is_inner;
         self.sender().finish().await;
         let value = sent?;
-        self.sender().bar_latecomers().await?;
+        self.sender().write_owed_ist_barrier().await?;
         // The end of the run repeats this, and reports an error.
         let _ = self.sender().drop_discarded().await;
         Ok(value)
@@ -168,12 +168,12 @@ impl<'a> Sender<'_, 'a> {
         }
     }
 
-    fn run(&mut self) -> Option<&mut Context<'a>> {
+    fn run_context(&mut self) -> Option<&mut Context<'a>> {
         if let Self::InRun(cx) = self { Some(cx) } else { None }
     }
 
     fn report(&mut self, event: Event) {
-        if let Some(cx) = self.run() {
+        if let Some(cx) = self.run_context() {
             cx.report(event);
         }
     }
@@ -184,7 +184,7 @@ impl<'a> Sender<'_, 'a> {
 
     /// Whether a fence rejects writes, so that each wait adds to the failed requests.
     fn is_fenced(&mut self) -> bool {
-        self.run().is_some_and(|cx| cx.watcher.fence.is_up())
+        self.run_context().is_some_and(|cx| cx.watcher.fence.is_up())
     }
 
     /// Keeps the clients' stored procedures from crashing a node after the next DDL.
@@ -206,13 +206,13 @@ impl<'a> Sender<'_, 'a> {
         if !self.nodes().sender.is_in_series {
             self.untie_migration_session().await;
             // The pause must last until all nodes have applied the statements.
-            self.settle().await;
+            self.wait_until_applied().await;
             self.nodes().sender.end_series().await;
         }
     }
 
     /// Writes the IST barrier that is owed, unless the series goes on.
-    async fn bar_latecomers(&mut self) -> Result<(), ClusterError> {
+    async fn write_owed_ist_barrier(&mut self) -> Result<(), ClusterError> {
         if self.nodes().sender.is_in_series { Ok(()) } else { self.nodes().end_step().await }
     }
 }

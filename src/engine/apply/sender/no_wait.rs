@@ -8,16 +8,16 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use crate::cluster::{ClusterError, Session, server_only};
+use crate::cluster::{ClusterError, Session, ignore_server_error};
 use crate::ddl::ast::Kind;
 use crate::ddl::parse;
 use crate::engine::apply::nodes::Nodes;
-use crate::engine::apply::safeguard::gtid::{Gtid, log_next};
+use crate::engine::apply::safeguard::gtid::{Gtid, set_next_gtid};
 use crate::engine::apply::safeguard::send_error::SendError;
 use crate::engine::shadow_table::own_triggers::{self, table_with_later_triggers};
 use crate::ordering::NodeDdl;
 use crate::plan::Route;
-use crate::plan::script::passes::emptied;
+use crate::plan::script::passes::empty_trigger_statement;
 use crate::server_error;
 use crate::sql::{Dialect, SessionSetup, TableName, tokens};
 
@@ -25,17 +25,17 @@ const NO_WAIT: &str = "SET SESSION lock_wait_timeout = 0, innodb_lock_wait_timeo
 /// The pause between two attempts. A failed one holds nobody up, and a busy table is free for moments only.
 pub(super) const PAUSE: Duration = Duration::from_millis(1);
 /// How often triggers must fail to load to count as really broken.
-const RELOADS: usize = 10;
+const TRIGGER_LOAD_ATTEMPTS: usize = 10;
 /// How long the statement itself may take. Deleting a file of a terabyte takes many minutes.
-const LIMIT: Duration = Duration::from_secs(3600);
+const STATEMENT_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// A no-op that still reaches the binary log. It brings the nodes' GTID positions level, and tests privileges.
-pub(crate) const NOTHING: &str = "DROP TRIGGER IF EXISTS galera_schema.no_change";
+pub(crate) const NO_OP_DDL: &str = "DROP TRIGGER IF EXISTS galera_schema.no_change";
 
 /// How often dropping a trigger is attempted on a node where it is still there.
-const DROPS: usize = 5;
+const DROP_ATTEMPTS: usize = 5;
 /// For how long a session makes attempts before it is tied to the lease again.
-pub(super) const ROUND: Duration = Duration::from_millis(500);
+pub(super) const LEASE_TIE_INTERVAL: Duration = Duration::from_millis(500);
 
 /// An entry of a list, as it is sent.
 #[derive(Clone)]
@@ -49,27 +49,28 @@ pub(super) struct LocalStatement<'a> {
 }
 
 /// The value of `timestamp` that follows the clock.
-pub(super) const NOW: &str = "DEFAULT";
+pub(super) const CLOCK_TIMESTAMP: &str = "DEFAULT";
 /// The latest time that all servers take, in 2038.
-const AHEAD: &str = "2147483647";
+const LATEST_TIMESTAMP: &str = "2147483647";
 
 /// The `timestamp` for a trigger that is dated ahead. `secure_timestamp` may forbid that.
-pub(super) async fn time_ahead(observer: &mut Session) -> Result<&'static str, ClusterError> {
-    let tried = observer.query_all(&format!("SET timestamp = {AHEAD}; SET timestamp = {NOW}")).await;
-    Ok(server_only(tried)?.map_or(NOW, |_| AHEAD))
+pub(super) async fn future_trigger_timestamp(observer: &mut Session) -> Result<&'static str, ClusterError> {
+    let tried =
+        observer.query_all(&format!("SET timestamp = {LATEST_TIMESTAMP}; SET timestamp = {CLOCK_TIMESTAMP}")).await;
+    Ok(ignore_server_error(tried)?.map_or(CLOCK_TIMESTAMP, |_| LATEST_TIMESTAMP))
 }
 
 /// A session outside of replication, if the account may run DDL in it.
-pub(crate) async fn trial_session(nodes: &Nodes, node: usize) -> Result<Session, ClusterError> {
-    let mut session = nodes.unreplicated(node).await?;
-    session.execute_ddl(None, NOTHING, Some(nodes.patience)).await.map(|_| session)
+pub(crate) async fn unreplicated_ddl_session(nodes: &Nodes, node: usize) -> Result<Session, ClusterError> {
+    let mut session = nodes.unreplicated_session(node).await?;
+    session.execute_ddl(None, NO_OP_DDL, Some(nodes.patience)).await.map(|_| session)
 }
 
 /// Writes a statement that changes nothing into a node's binary log. It needs neither the lease nor a barrier.
 pub(crate) async fn log_only(nodes: &Nodes, node: usize, sql: &str, gtid: Gtid) -> Result<(), ClusterError> {
-    let mut session = nodes.unreplicated(node).await?;
+    let mut session = nodes.unreplicated_session(node).await?;
     session.query(NO_WAIT).await?;
-    log_next(&mut session, gtid).await?;
+    set_next_gtid(&mut session, gtid).await?;
     let deadline = Instant::now() + nodes.patience;
     let mut logged = attempt(&mut session, None, sql).await;
     while logged.as_ref().is_err_and(ClusterError::is_lock_missed) && Instant::now() < deadline {
@@ -91,9 +92,13 @@ pub(super) async fn send(nodes: &mut Nodes, statement: &LocalStatement<'_>, time
         && let Some(table) =
             table_with_later_triggers(nodes.observer(node).await?, &trigger.database, &trigger.table).await?
     {
-        let ddl = &NodeDdl::new(node, SessionSetup::NONE, &emptied(&trigger.quoted(), &table.quoted()));
-        if !Box::pin(keep_trying(nodes, &LocalStatement { ddl, table: Some(table), gtid: None, time: NOW }, time))
-            .await?
+        let ddl = &NodeDdl::new(node, SessionSetup::NONE, &empty_trigger_statement(&trigger.quoted(), &table.quoted()));
+        if !Box::pin(keep_trying(
+            nodes,
+            &LocalStatement { ddl, table: Some(table), gtid: None, time: CLOCK_TIMESTAMP },
+            time,
+        ))
+        .await?
         {
             return Ok(false);
         }
@@ -108,20 +113,20 @@ pub(super) async fn send(nodes: &mut Nodes, statement: &LocalStatement<'_>, time
 pub(super) async fn confirm_drop(nodes: &mut Nodes, ddl: &NodeDdl) -> Result<(), SendError> {
     let Some(trigger) = &ddl.drops else { return Ok(()) };
     let (node, name) = (ddl.node, trigger.quoted());
-    for _ in 0..DROPS {
+    for _ in 0..DROP_ATTEMPTS {
         let Some(table) = table_of(nodes, node, &trigger.database, &trigger.table).await? else { return Ok(()) };
         let table = TableName::new(&trigger.database, table);
         for sql in [
             format!("CREATE TABLE IF NOT EXISTS {name} (a INT)"),
-            emptied(&name, &name),
-            emptied(&name, &table.quoted()),
+            empty_trigger_statement(&name, &name),
+            empty_trigger_statement(&name, &table.quoted()),
             ddl.sql.clone(),
             format!("DROP TABLE IF EXISTS {name}"),
         ] {
             let ddl = &NodeDdl::new(node, SessionSetup::NONE, &sql);
-            let statement = LocalStatement { ddl, table: Some(table.clone()), gtid: None, time: NOW };
+            let statement = LocalStatement { ddl, table: Some(table.clone()), gtid: None, time: CLOCK_TIMESTAMP };
             if !Box::pin(keep_trying(nodes, &statement, nodes.patience)).await? {
-                return Err(never_free(nodes, &statement, "A damaged trigger needs a quiet moment."));
+                return Err(table_busy_error(nodes, &statement, "A damaged trigger needs a quiet moment."));
             }
         }
     }
@@ -129,7 +134,7 @@ pub(super) async fn confirm_drop(nodes: &mut Nodes, ddl: &NodeDdl) -> Result<(),
     Err(SendError::Failed(ClusterError::Interrupted { node: nodes.name(node), why }))
 }
 
-pub(super) fn never_free(nodes: &Nodes, statement: &LocalStatement<'_>, why: &str) -> SendError {
+pub(super) fn table_busy_error(nodes: &Nodes, statement: &LocalStatement<'_>, why: &str) -> SendError {
     let table = statement.table.as_ref().map_or_else(|| "the table".to_owned(), TableName::quoted);
     ClusterError::NeverFree { node: nodes.name(statement.ddl.node), table, why: why.to_owned() }.into()
 }
@@ -137,16 +142,17 @@ pub(super) fn never_free(nodes: &Nodes, statement: &LocalStatement<'_>, why: &st
 async fn keep_trying(nodes: &mut Nodes, statement: &LocalStatement<'_>, time: Duration) -> Result<bool, SendError> {
     let (NodeDdl { node, setup, sql, .. }, table) = (statement.ddl, statement.table.as_ref());
     let deadline = Instant::now() + time;
-    let dated = if statement.time == NOW { String::new() } else { format!(", timestamp = {}", statement.time) };
+    let dated =
+        if statement.time == CLOCK_TIMESTAMP { String::new() } else { format!(", timestamp = {}", statement.time) };
     let (mut was_killed, mut reloads) = (false, 0);
     while Instant::now() < deadline {
-        let mut session = nodes.unreplicated(*node).await?;
+        let mut session = nodes.unreplicated_session(*node).await?;
         session.query_all(&format!("SELECT 1{setup}; {NO_WAIT}{dated}")).await?;
         if let Some(gtid) = statement.gtid {
-            log_next(&mut session, gtid).await?;
+            set_next_gtid(&mut session, gtid).await?;
         }
         nodes.tie_to_lease(&mut session).await?;
-        let round_end = deadline.min(Instant::now() + ROUND);
+        let round_end = deadline.min(Instant::now() + LEASE_TIE_INTERVAL);
         let outcome = loop {
             if let Err(cancelled) = nodes.sender.check_stop() {
                 session.close().await;
@@ -161,7 +167,7 @@ async fn keep_trying(nodes: &mut Nodes, statement: &LocalStatement<'_>, time: Du
         session.close().await;
         match outcome {
             Err(error) if error.is_lock_missed() => was_killed |= !is_locked(&error),
-            Err(error) if has_met_broken_triggers(&error) && reloads < RELOADS => reloads += 1,
+            Err(error) if has_met_broken_triggers(&error) && reloads < TRIGGER_LOAD_ATTEMPTS => reloads += 1,
             // An applier's kill came too late to stop the statement.
             Err(error) if was_killed && error.code() == Some(server_error::TRG_ALREADY_EXISTS) => return Ok(true),
             Err(error) => return Err(SendError::Failed(error)),
@@ -190,13 +196,13 @@ async fn attempt(session: &mut Session, table: Option<&TableName>, sql: &str) ->
     // then, the instance is cached with its triggers marked as broken, and whoever gets it fails with error 1064. No
     // applier kills a SELECT, so one leaves spare instances in the cache first.
     if let Some(table) = table {
-        session.query(&spare_instances(&table.quoted())).await?;
+        session.query(&cache_instances_query(&table.quoted())).await?;
     }
-    session.execute_ddl((sql != NOTHING).then_some(Route::Local), sql, Some(LIMIT)).await.map(drop)
+    session.execute_ddl((sql != NO_OP_DDL).then_some(Route::Local), sql, Some(STATEMENT_TIMEOUT)).await.map(drop)
 }
 
 /// A query that leaves instances of this quoted table in the server's cache.
-pub(crate) fn spare_instances(table: &str) -> String {
+pub(crate) fn cache_instances_query(table: &str) -> String {
     format!("SELECT 1 FROM {table} a, {table} b, {table} c, {table} d LIMIT 0")
 }
 

@@ -8,16 +8,16 @@ use super::Sender;
 use super::toi_session::ToiSession;
 use crate::cluster::ClusterError;
 use crate::engine::apply::safeguard::speller::{NotDone, Ordered};
-use crate::engine::runtime::node_state::{changes_or, provider};
+use crate::engine::runtime::node_state::{ddl_condition_or, provider};
 use crate::event::Event;
 use crate::plan::Route;
 
-const PROGRESS: Duration = Duration::from_millis(500);
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
 /// The longest interval for polling whether a node has finished the statement. The first polls come sooner.
-const COMMITTED: Duration = Duration::from_millis(10);
+const MAX_COMMIT_POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// How long the node that has the statement may be out of service before its answer is no longer waited for. A node
 /// that was voted out can hold its clients' statements for ever (seen on 10.11.19: "Waiting for certification").
-const OUT_OF_SERVICE: Duration = Duration::from_secs(30);
+const OUT_OF_SERVICE_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl Sender<'_, '_> {
     /// Executes a statement, and reports its progress until its own node answers.
@@ -31,26 +31,26 @@ impl Sender<'_, '_> {
         let unanswered = |why: String| ClusterError::Interrupted { node: node.clone(), why };
         // A tool's session does not write to the log by itself.
         let begun = matches!(session, ToiSession::Client(_)).then(|| {
-            let database = self.run().and_then(|cx| cx.statement(0)?.source.database.clone());
+            let database = self.run_context().and_then(|cx| cx.statement(0)?.source.database.clone());
             log.begin(&node, Route::Toi, database, &ordered.sql())
         });
         let ordered = ordered.clone();
         let mut work = tokio::spawn(async move { (session.execute(&ordered).await, session) });
         let mut in_service = Instant::now();
         let (outcome, session) = loop {
-            if let Ok(ended) = timeout(PROGRESS, &mut work).await {
+            if let Ok(ended) = timeout(PROGRESS_INTERVAL, &mut work).await {
                 break ended.map_err(|error| unanswered(error.to_string()))?;
             }
             self.report_progress(statement).await;
             let nodes = self.nodes();
             if nodes.provider(nodes.writer).await.is_ok_and(|now| now.ready && now.primary) {
                 in_service = Instant::now();
-            } else if in_service.elapsed() > OUT_OF_SERVICE {
+            } else if in_service.elapsed() > OUT_OF_SERVICE_TIMEOUT {
                 work.abort();
                 return Err(NotDone::Failed(unanswered(format!(
                     "it has been out of the cluster's primary component for {} s, and does not answer. Bring it back, \
                      then run `schema resume`.",
-                    OUT_OF_SERVICE.as_secs(),
+                    OUT_OF_SERVICE_TIMEOUT.as_secs(),
                 ))));
             }
         };
@@ -65,7 +65,7 @@ impl Sender<'_, '_> {
     }
 
     /// Waits until all nodes have applied what was sent. If that fails, the statement's own result still counts.
-    pub(crate) async fn settle(&mut self) {
+    pub(crate) async fn wait_until_applied(&mut self) {
         if let Some((statement, needed)) = self.nodes().sender.unsettled.take()
             && let Err(why) = Box::pin(self.wait_for_all_nodes(statement, needed)).await
         {
@@ -79,9 +79,9 @@ impl Sender<'_, '_> {
         let deadline = Instant::now() + needed * 10 + Duration::from_secs(60);
         let mut reached = self.nodes().all_last_committed().await;
         let target = reached[self.nodes().writer].clone()?;
-        let mut next = Instant::now() + PROGRESS;
-        for node in self.nodes().others() {
-            let mut pause = COMMITTED / 8;
+        let mut next = Instant::now() + PROGRESS_INTERVAL;
+        for node in self.nodes().non_writers() {
+            let mut pause = MAX_COMMIT_POLL_INTERVAL / 8;
             while reached[node].clone()? < target {
                 if Instant::now() > deadline {
                     let text =
@@ -89,11 +89,11 @@ impl Sender<'_, '_> {
                     return Err(ClusterError::Unsupported(text));
                 }
                 if Instant::now() > next {
-                    next = Instant::now() + PROGRESS;
+                    next = Instant::now() + PROGRESS_INTERVAL;
                     self.report_progress(statement).await;
                 }
                 sleep(pause).await;
-                pause = COMMITTED.min(pause * 2);
+                pause = MAX_COMMIT_POLL_INTERVAL.min(pause * 2);
                 reached[node] = self.nodes().last_committed(node).await;
             }
         }
@@ -108,7 +108,7 @@ impl Sender<'_, '_> {
             let state = observer
                 .query(&format!(
                     "SELECT STATE FROM information_schema.PROCESSLIST WHERE {} AND ID <> CONNECTION_ID() LIMIT 1",
-                    changes_or(&[])
+                    ddl_condition_or(&[])
                 ))
                 .await
                 .and_then(|rows| rows.scalar::<Option<String>>());

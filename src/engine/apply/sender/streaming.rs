@@ -10,14 +10,14 @@ use tokio::time::{Instant, sleep};
 
 use super::Sender;
 use crate::cluster::ClusterError;
-use crate::cluster::facts::streaming::{LATELY, Sign, read_log, sign};
+use crate::cluster::facts::streaming::{RECENT_STREAMING_WINDOW, Sign, read_log, sign_of_streaming};
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::safeguard::send_error::SendError;
 use crate::event::Event;
 use crate::ordering::CLUSTER_HANG;
 
 /// For how long the log is watched while a barrier hides who has written it.
-const CLOSER_LOOK: Duration = Duration::from_millis(50);
+const LOG_WATCH_TIME: Duration = Duration::from_millis(50);
 /// The pause between two looks at the log, for a caller that has nothing else to do.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -38,10 +38,10 @@ impl Nodes {
                 answers.into_iter().collect::<Result<Vec<_>, _>>()?;
             }
             let streaming = &mut self.sender.streaming;
-            match sign(&logs, since_barrier) {
+            match sign_of_streaming(&logs, since_barrier) {
                 Sign::Streamed(ago) => streaming.last_seen = streaming.last_seen.max(Instant::now().checked_sub(ago)),
-                Sign::Unclear(_) if !streaming.is_recent() && began.elapsed() < CLOSER_LOOK => {
-                    sleep(CLOSER_LOOK / 20).await;
+                Sign::Unclear(_) if !streaming.is_recent() && began.elapsed() < LOG_WATCH_TIME => {
+                    sleep(LOG_WATCH_TIME / 20).await;
                     continue;
                 }
                 Sign::Unclear(_) | Sign::None => {}
@@ -56,7 +56,7 @@ impl Sender<'_, '_> {
     pub(super) async fn outwait_streaming(&mut self) -> Result<bool, SendError> {
         let began = Instant::now();
         while self.nodes().must_spare_clients().await? {
-            if began.elapsed() > 2 * LATELY {
+            if began.elapsed() > 2 * RECENT_STREAMING_WINDOW {
                 return Ok(false);
             }
             self.nodes().sender.check_stop()?;

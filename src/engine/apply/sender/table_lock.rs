@@ -3,26 +3,26 @@
 
 use std::time::Duration;
 
-use super::no_wait::{LocalStatement, NOW};
+use super::no_wait::{CLOCK_TIMESTAMP, LocalStatement};
 use crate::cluster::{ClusterError, LockingSession, SqlLog};
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::safeguard::clients;
-use crate::engine::apply::safeguard::gtid::{UNLOGGED, logging};
+use crate::engine::apply::safeguard::gtid::{UNLOGGED, next_gtid_sql};
 use crate::plan::Route;
 use crate::plan::script::sent::redacted;
 use crate::sql::TableName;
 
 /// The bounds of the instances that a lock leaves in the cache. Each costs the waiting clients a parse of the triggers.
-pub(super) const INSTANCES: (usize, usize) = (8, 96);
+pub(super) const CACHED_INSTANCE_BOUNDS: (usize, usize) = (8, 96);
 /// Ends a lock that an error has left behind, if this process cannot.
-const IDLE: Duration = Duration::from_secs(1);
+const LOCK_IDLE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Undoes the setup of the statement before.
 const RESET: &str = "SET NAMES utf8mb4, sql_mode = DEFAULT, time_zone = DEFAULT";
 /// Beside the lock only purge and monitoring can hold the table, and no applier. These override a migration's own settings.
-const LIMITS: &str =
+const SET_TIMEOUTS_SQL: &str =
     "SET SESSION lock_wait_timeout = 1, innodb_lock_wait_timeout = 0, max_statement_time = 0, wait_timeout = 1";
 /// How many parts of the request have run.
-const PROGRESS: &str = "@galera_schema_progress";
+const PROGRESS_VARIABLE: &str = "@galera_schema_progress";
 
 /// What one node has yet to do on a table. Without statements, that is to reload its triggers.
 pub(super) struct NodeWork<'a> {
@@ -48,7 +48,7 @@ impl<'a> NodeWork<'a> {
         let clients = nodes.clients.count(&nodes.name(node), &sessions);
         let needed = if clients == 0 { 0 } else { 2 * clients + appliers };
         // The application's other tables must stay in the cache.
-        let instances = needed.min(cache / 4).clamp(INSTANCES.0, INSTANCES.1);
+        let instances = needed.min(cache / 4).clamp(CACHED_INSTANCE_BOUNDS.0, CACHED_INSTANCE_BOUNDS.1);
         Ok(Self { node, statements, is_done: false, instances })
     }
 
@@ -72,23 +72,23 @@ pub(super) struct TableLock {
 
 impl TableLock {
     pub(super) async fn prepare(nodes: &Nodes, table: &TableName, work: &NodeWork<'_>) -> Result<Self, ClusterError> {
-        let mut session = LockingSession::new(nodes.unreplicated(work.node).await?).resist_aborts().await?;
+        let mut session = LockingSession::new(nodes.unreplicated_session(work.node).await?).resist_aborts().await?;
         // No applier aborts LOCK TABLES, so the instances that FLUSH opens have all their triggers.
         let mut script = format!("FLUSH LOCAL TABLES {}", table.quoted());
         let mut shown = script.clone();
         for (count, LocalStatement { ddl, gtid, time, .. }) in (1..).zip(&work.statements) {
             let logged = match gtid {
-                Some(gtid) => logging(&mut session, *gtid).await?,
+                Some(gtid) => next_gtid_sql(&mut session, *gtid).await?,
                 None => None,
             };
             let (setup, logged) = (&ddl.setup, logged.as_deref().unwrap_or(UNLOGGED));
             // The statement may end in a line comment.
             let [dated, undated] = match *time {
-                NOW => Default::default(),
-                time => [time, NOW].map(|time| format!(", timestamp = {time}")),
+                CLOCK_TIMESTAMP => Default::default(),
+                time => [time, CLOCK_TIMESTAMP].map(|time| format!(", timestamp = {time}")),
             };
             script += &format!(
-                "; {RESET}{setup}; {LIMITS}{dated}; {logged}; {}\n; SET {PROGRESS} = {count}{undated}",
+                "; {RESET}{setup}; {SET_TIMEOUTS_SQL}{dated}; {logged}; {}\n; SET {PROGRESS_VARIABLE} = {count}{undated}",
                 ddl.sql
             );
             shown += &format!("{setup}; {}\n", redacted(&ddl.sql));
@@ -106,7 +106,7 @@ impl TableLock {
     pub(super) async fn run(&mut self, first: &str, lock: &str, work: &mut NodeWork<'_>) -> Result<(), ClusterError> {
         let [sql, shown] = [&self.script, &self.shown].map(|script| format!("{lock}; {script}; UNLOCK TABLES"));
         let begun = self.log.begin(self.session.node(), Route::Local, None, &shown);
-        let outcome = self.session.lock(&format!("{first}{sql}"), IDLE).await;
+        let outcome = self.session.lock(&format!("{first}{sql}"), LOCK_IDLE_TIMEOUT).await;
         self.log.end(begun, outcome.as_ref().err());
         match outcome {
             Ok(_) => work.is_done = true,
@@ -114,7 +114,7 @@ impl TableLock {
             Err(error) => {
                 let progress = self
                     .session
-                    .query(&format!("UNLOCK TABLES; SELECT CAST(IFNULL({PROGRESS}, 0) AS UNSIGNED)"))
+                    .query(&format!("UNLOCK TABLES; SELECT CAST(IFNULL({PROGRESS_VARIABLE}, 0) AS UNSIGNED)"))
                     .await?;
                 work.statements.drain(..progress.scalar::<u64>()?.unwrap_or(0) as usize);
                 if !error.is_lock_missed() {

@@ -61,15 +61,15 @@ impl Sender<'_, '_> {
         self.nodes().end_step().await?;
         let mut ordered = self.spell(statement).await?;
         let enter = SessionSetup::in_database(request.source.and_then(|source| source.database.as_deref()));
-        let (mut ways, mut announced) = (statement.via.ways(&ordered, &enter).into_iter(), None);
+        let (mut ways, mut announced) = (statement.via.sessions_to_try(&ordered, &enter).into_iter(), None);
         let mut why_not = "It takes several statements, and the client's privileges for them are unknown.".to_owned();
         loop {
             let via = match ways.next() {
                 Some(via) => via,
-                None if statement.must_rename => return Err(would_stall(statement.number, &why_not)),
+                None if statement.must_rename => return Err(write_stall_refusal(statement.number, &why_not)),
                 None => {
                     let (speller, observer) = self.nodes().speller().await?;
-                    ordered = speller.as_written(observer, ordered, &why_not).await?;
+                    ordered = speller.fall_back_to_written(observer, ordered, &why_not).await?;
                     statement.via.clone()
                 }
             };
@@ -80,14 +80,15 @@ impl Sender<'_, '_> {
                 continue;
             }
             let (speller, observer) = self.nodes().speller().await?;
-            let (locked, footprint) = speller.reach(observer, request, &ordered).await?;
+            let (locked, footprint) = speller.tables_and_footprint(observer, request, &ordered).await?;
 
             self.outwait_blockers(&locked).await?;
             if !locked.is_empty() {
                 self.protect_procedures().await?;
             }
             self.pause_purge().await;
-            let (session, moment) = self.get_tables(statement.number, &via, &locked, footprint.as_ref()).await?;
+            let (session, moment) =
+                self.open_session_and_lock(statement.number, &via, &locked, footprint.as_ref()).await?;
             if let Err(objection) = self.last_checks(statement).await {
                 moment.unwrap_or_default().close().await;
                 self.put_back(session).await;
@@ -99,7 +100,8 @@ impl Sender<'_, '_> {
                 self.report(Event::ToiSent { node: session.node().to_owned(), statement: statement.number, sql });
             }
             let (started, aborts_clients) = (Instant::now(), moment.is_none());
-            let answered = moment.unwrap_or_default().spend(self.execute(statement.number, session, &ordered));
+            let answered =
+                moment.unwrap_or_default().hold_locks_during(self.execute(statement.number, session, &ordered));
             let outcome = match Box::pin(answered).await {
                 Ok(()) => Ok(()),
                 Err(NotDone::Failed(error)) => Err(error),
@@ -109,10 +111,11 @@ impl Sender<'_, '_> {
                 }
             };
             self.nodes().note_sent(request, &ordered, outcome.is_ok(), aborts_clients);
-            if let (Via::Client(client), false, Some(cx)) = (&statement.via, matches!(via, Via::Client(_)), self.run())
+            if let (Via::Client(client), false, Some(cx)) =
+                (&statement.via, matches!(via, Via::Client(_)), self.run_context())
             {
                 let rows = cx.session.open.as_ref().map_or(0, |open| open.row_count.unsigned_abs());
-                client.pass_on(&ordered, &outcome, rows).await;
+                client.keep_reply_for_client(&ordered, &outcome, rows).await;
             }
             return self.conclude(statement, started, outcome).await;
         }
@@ -120,18 +123,19 @@ impl Sender<'_, '_> {
 
     /// The form of the statement that cannot hang the cluster, and deletes no large file.
     async fn spell(&mut self, statement: &ToiStatement<'_>) -> Result<Ordered, SendError> {
-        let replicas = self.run().map(|cx| cx.pacer.named_replicas().to_vec()).unwrap_or_default();
+        let replicas = self.run_context().map(|cx| cx.pacer.named_replicas().to_vec()).unwrap_or_default();
         let (nodes, request) = (self.nodes(), statement.request);
         if statement.must_rename {
             let ordered = discard::rename_away(nodes, request).await?;
-            return ordered.ok_or_else(|| would_stall(statement.number, "The table or the account does not allow it."));
+            return ordered
+                .ok_or_else(|| write_stall_refusal(statement.number, "The table or the account does not allow it."));
         }
-        if let Some(ordered) = discard::if_large(nodes, request).await? {
+        if let Some(ordered) = discard::rename_away_if_large(nodes, request).await? {
             return Ok(ordered);
         }
         let (speller, observer) = nodes.speller().await?;
-        let ordered = speller.order(observer, request).await?;
-        Ok(Box::pin(discard::sparing_replicas(nodes, &replicas, request, ordered)).await?)
+        let ordered = speller.spell_safely(observer, request).await?;
+        Ok(Box::pin(discard::avoid_swap_for_replicas(nodes, &replicas, request, ordered)).await?)
     }
 
     pub(super) async fn pause_purge(&mut self) {
@@ -141,7 +145,7 @@ impl Sender<'_, '_> {
 
     /// Opens the statement's session under the lease, and keeps clients off its tables. Without a moment it aborts them,
     /// unless some are streaming: then the search goes on.
-    async fn get_tables(
+    async fn open_session_and_lock(
         &mut self,
         number: usize,
         via: &Via<'_>,
@@ -196,7 +200,7 @@ impl Sender<'_, '_> {
         }
         // The statement's session expires sooner than a fence that is renewed here.
         if statement.is_decisive
-            && let Some(cx) = self.run()
+            && let Some(cx) = self.run_context()
             && let Err(lapsed) = cx.watcher.fence.check().await
         {
             cx.hint(format!("{lapsed} Statement {} is prepared again.", statement.number));
@@ -219,12 +223,12 @@ impl Sender<'_, '_> {
         state.unsettled = Some((statement.number, started.elapsed()));
         if !is_batched && !state.is_hurried() {
             self.untie_migration_session().await;
-            self.settle().await;
+            self.wait_until_applied().await;
         }
         let longest = &mut self.nodes().sender.longest_stall;
         *longest = (started.elapsed(), statement.number).max(*longest);
         let seconds = started.elapsed().as_secs_f64();
-        if let Some(cx) = self.run() {
+        if let Some(cx) = self.run_context() {
             cx.seconds.toi += seconds;
         }
         if statement.is_decisive {
@@ -235,13 +239,13 @@ impl Sender<'_, '_> {
     }
 
     /// Sends this program's own DDL. A large table that it drops is gone when this returns.
-    pub(crate) async fn own_in_toi(&mut self, setup: &SessionSetup, sql: &str) -> Result<(), ClusterError> {
+    pub(crate) async fn send_own_ddl(&mut self, setup: &SessionSetup, sql: &str) -> Result<(), ClusterError> {
         self.in_toi(ToiStatement::own(setup, sql)).await?;
         self.drop_discarded().await
     }
 
     /// Sends this program's own DDL from a certain node.
-    pub(super) async fn own_in_toi_from(
+    pub(super) async fn send_own_ddl_from(
         &mut self,
         node: usize,
         setup: &SessionSetup,
@@ -253,7 +257,7 @@ impl Sender<'_, '_> {
 
 impl Nodes {
     fn note_sent(&mut self, request: Request<'_>, ordered: &Ordered, has_succeeded: bool, has_aborted_clients: bool) {
-        for table in self.speller.follow(request, has_succeeded) {
+        for table in self.speller.update_graph(request, has_succeeded) {
             self.reloads.outdate(&table);
             // The clients that have waited open the table at once, and the next statement may abort them at that.
             if has_aborted_clients && !table.is_helper() {
@@ -267,7 +271,7 @@ impl Nodes {
     }
 }
 
-fn would_stall(statement: usize, why: &str) -> SendError {
+fn write_stall_refusal(statement: usize, why: &str) -> SendError {
     let text = format!(
         "Statement {statement} was not sent: its table cannot be renamed away and dropped node by node. {why} To let \
          all writes wait for it, apply it with `--method toi --accept {WRITE_STALL}`."

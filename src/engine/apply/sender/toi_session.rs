@@ -14,10 +14,10 @@ use crate::sql::SessionSetup;
 /// How long the statement may wait for a lock on the node that it is sent to, before it is replicated. In seconds.
 const LOCK_WAIT_SECONDS: u64 = 5;
 
-/// Saves the timeouts of the migration's session, which a TOI statement overrides. `OWN_LIMITS` restores them.
-const SAVE_LIMITS: &str =
+/// Saves the timeouts of the migration's session, which a TOI statement overrides. `RESTORE_TIMEOUTS_SQL` restores them.
+const SAVE_TIMEOUTS_SQL: &str =
     "SET @galera_schema_lock_wait = @@lock_wait_timeout, @galera_schema_time = @@max_statement_time";
-const OWN_LIMITS: &str = "SET SESSION lock_wait_timeout = @galera_schema_lock_wait, max_statement_time = @galera_schema_time, \
+const RESTORE_TIMEOUTS_SQL: &str = "SET SESSION lock_wait_timeout = @galera_schema_lock_wait, max_statement_time = @galera_schema_time, \
     wait_timeout = 28800";
 
 /// Which session is to send a statement.
@@ -35,7 +35,7 @@ pub(crate) enum Via<'a> {
 
 impl<'a> Via<'a> {
     /// The sessions that may send a statement, in the order in which they are tried. `enter` is its USE.
-    pub(super) fn ways(&self, ordered: &Ordered, enter: &'a SessionSetup) -> Vec<Self> {
+    pub(super) fn sessions_to_try(&self, ordered: &Ordered, enter: &'a SessionSetup) -> Vec<Self> {
         match (ordered.form(), self) {
             (Some(Form::Steps { .. }), Self::Client(client)) if !client.is_entitled => Vec::new(),
             (Some(Form::Steps { .. }), Self::Migration | Self::Batch(_) | Self::Client(_)) => vec![Self::Run(enter)],
@@ -79,7 +79,7 @@ impl ToiSession {
             Self::Run(_, session) => ordered.send(session).await.map(drop).map_err(|error| ordered.failure(error)),
             Self::Migration(open) => {
                 open.forget_database();
-                open.send(ordered).await
+                open.send_in_toi(ordered).await
             }
             Self::Client(client) => client.execute(ordered).await,
         }
@@ -96,16 +96,16 @@ impl Sender<'_, '_> {
     /// The session for a statement, tied to the lease.
     pub(super) async fn open(&mut self, via: &Via<'_>) -> Result<ToiSession, ClusterError> {
         let writer = self.nodes().writer;
-        let mut session = match (via, self.run()) {
+        let mut session = match (via, self.run_context()) {
             (Via::Run(setup), _) => own_session(self.nodes(), writer, setup).await?,
             (Via::Node(node, setup), _) => own_session(self.nodes(), *node, setup).await?,
             (Via::Client(client), _) => ToiSession::Client(client.clone()),
-            (Via::Batch(statement), Some(cx)) => match still_set_up(cx, statement) {
+            (Via::Batch(statement), Some(cx)) => match reusable_migration_session(cx, statement) {
                 // Its idle limit is still in force, so each statement of a batch takes one round trip.
                 Some(open) => return cx.nodes.renew_lease().await.map(|()| ToiSession::Migration(open)),
-                None => of_migration(cx).await?,
+                None => migration_toi_session(cx).await?,
             },
-            (Via::Migration, Some(cx)) => of_migration(cx).await?,
+            (Via::Migration, Some(cx)) => migration_toi_session(cx).await?,
             (_, None) => return Err(ClusterError::Unsupported("A migration needs a run. This is a bug.".to_owned())),
         };
         session.tie_to_lease(self.nodes()).await?;
@@ -114,19 +114,21 @@ impl Sender<'_, '_> {
 
     /// Keeps a session for the next statement.
     pub(super) async fn put_back(&mut self, session: ToiSession) {
-        match (session, self.run()) {
+        match (session, self.run_context()) {
             (ToiSession::Run(setup, session), _) => self.nodes().sender.sessions.push((setup, session)),
-            (ToiSession::Migration(open), Some(cx)) => MigrationSession { owes: Some(OWN_LIMITS), ..open }.put_back(cx),
+            (ToiSession::Migration(open), Some(cx)) => {
+                MigrationSession { owes: Some(RESTORE_TIMEOUTS_SQL), ..open }.put_back(cx)
+            }
             (session, _) => session.close().await,
         }
     }
 
     /// Lets the migration's session idle again, with the variables that it holds. If this fails, its next use restores it.
     pub(super) async fn untie_migration_session(&mut self) {
-        if let Some(open) = self.run().and_then(|cx| cx.session.open.as_mut())
-            && open.owes.take_if(|owed| *owed == OWN_LIMITS).is_some()
+        if let Some(open) = self.run_context().and_then(|cx| cx.session.open.as_mut())
+            && open.owes.take_if(|owed| *owed == RESTORE_TIMEOUTS_SQL).is_some()
         {
-            let _ = open.session.query(OWN_LIMITS).await;
+            let _ = open.session.query(RESTORE_TIMEOUTS_SQL).await;
         }
     }
 }
@@ -143,33 +145,33 @@ async fn own_session(nodes: &mut Nodes, node: usize, setup: &SessionSetup) -> Re
     let mut session = nodes.session(node).await?;
     // Under `replicate_do_db`, appliers skip a statement that has no default database.
     let home = SessionSetup::in_database(setup.database().is_none().then(|| nodes.speller.home()));
-    reaches_all(&mut session, &home.and(setup)).await?;
+    set_up_for_toi(&mut session, &home.and(setup)).await?;
     Ok(ToiSession::Run(setup.clone(), session))
 }
 
 /// The migration's session, if it has just sent the statement before this one, and no SET or USE stands between them.
-fn still_set_up(cx: &mut Context<'_>, statement: &PlannedStatement) -> Option<MigrationSession> {
+fn reusable_migration_session(cx: &mut Context<'_>, statement: &PlannedStatement) -> Option<MigrationSession> {
     let is_set_up = |open: &mut MigrationSession| {
         let follows = open.done + 1 == statement.index && statement.source.steps.is_empty();
-        follows && open.owes == Some(OWN_LIMITS) && open.database == statement.source.database
+        follows && open.owes == Some(RESTORE_TIMEOUTS_SQL) && open.database == statement.source.database
     };
     Some(MigrationSession { done: statement.index, ..cx.session.open.take_if(is_set_up)? })
 }
 
 /// The session of the migration, ready for the statement of the pass.
-async fn of_migration(cx: &mut Context<'_>) -> Result<ToiSession, ClusterError> {
+async fn migration_toi_session(cx: &mut Context<'_>) -> Result<ToiSession, ClusterError> {
     let statement = cx.statement(0);
     let mut open =
-        MigrationSession::take_for(cx, statement, &[SAVE_LIMITS, &reaches_all_query(SessionSetup::NONE)]).await?;
+        MigrationSession::take_for(cx, statement, &[SAVE_TIMEOUTS_SQL, &toi_setup_query(SessionSetup::NONE)]).await?;
     if let Some(statement) = statement {
-        open.reach(cx, statement).await?;
+        open.run_steps_before(cx, statement).await?;
     }
-    open.session.query(SAVE_LIMITS).await?;
-    reaches_all(&mut open.session, SessionSetup::NONE).await?;
+    open.session.query(SAVE_TIMEOUTS_SQL).await?;
+    set_up_for_toi(&mut open.session, SessionSetup::NONE).await?;
     Ok(ToiSession::Migration(open))
 }
 
-fn reaches_all_query(before: &SessionSetup) -> String {
+fn toi_setup_query(before: &SessionSetup) -> String {
     // No `max_statement_time`: it would end the statement on one node only. The SELECT comes last, to catch a migration that has
     // switched replication or TOI off.
     format!(
@@ -179,8 +181,8 @@ fn reaches_all_query(before: &SessionSetup) -> String {
 }
 
 /// Sets a session to TOI and runs the setup `before`. Fails if its DDL would then not replicate.
-async fn reaches_all(session: &mut Session, before: &SessionSetup) -> Result<(), ClusterError> {
-    let sets = session.query_all(&reaches_all_query(before)).await?;
+async fn set_up_for_toi(session: &mut Session, before: &SessionSetup) -> Result<(), ClusterError> {
+    let sets = session.query_all(&toi_setup_query(before)).await?;
     let reaches_all: Option<bool> = sets.last().map(crate::cluster::Rows::scalar).transpose()?.flatten();
     if reaches_all != Some(true) {
         return Err(ClusterError::Unsupported(format!(

@@ -2,12 +2,12 @@
 
 use super::journal::COPIED;
 use super::scan::Scan;
-use super::{ShadowTableDriver, not_copied};
+use super::{ShadowTableDriver, halt_for_chunk_error};
 use crate::engine::apply::backfill;
 use crate::engine::apply::backfill::table_copy::Copier;
-use crate::engine::apply::context::migration_session::NOT_KEPT;
+use crate::engine::apply::context::migration_session::TEXT_NOT_JOURNALED;
 use crate::engine::apply::context::{Context, failed};
-use crate::engine::apply::step::value_proof::{found, not_begun};
+use crate::engine::apply::step::value_proof::{copy_refusal, describe_found_rows};
 use crate::engine::apply::step::{old_snapshots, preflight};
 use crate::engine::apply::trigger_cache::reload;
 use crate::engine::apply::watch::write_watch;
@@ -20,9 +20,9 @@ use crate::run::{Fault, FaultKind};
 
 impl ShadowTableDriver<'_> {
     pub(super) async fn fill_all(&self, cx: &mut Context<'_>) -> Result<(), Halt> {
-        self.outlive_statements(&mut cx.nodes).await?;
+        self.wait_for_orphan_statements(&mut cx.nodes).await?;
         let mirrored = if self.is_swap_back() { 0 } else { self.count_mirrors(cx).await? };
-        Box::pin(self.follow(cx, CopyStage::Fill, &self.tables[..mirrored])).await
+        Box::pin(self.run_stage(cx, CopyStage::Fill, &self.tables[..mirrored])).await
     }
 
     /// How many tables an earlier attempt has mirrored. A copy that lacks a part of its mirror is removed.
@@ -52,14 +52,14 @@ impl ShadowTableDriver<'_> {
             preflight::late_checks(cx).await.map_err(Halt::Answer)?;
         }
         let copied = Copier::open(cx, self.statement, table).await?.copy_all(cx).await;
-        copied.map_err(|error| not_copied(table, error))
+        copied.map_err(|error| halt_for_chunk_error(table, error))
     }
 
     pub(super) async fn begin(&self, cx: &mut Context<'_>) -> Result<(), Halt> {
         self.preflight(cx).await?;
         let records = self.sequence.record_tables(cx).await?;
         COPIED.save(cx, &records).await?;
-        self.sequence.link_early(cx).await
+        self.sequence.add_cascades_to_originals(cx).await
     }
 
     /// Whether every node has the shadow table and the triggers that write to it.
@@ -90,7 +90,7 @@ impl ShadowTableDriver<'_> {
     /// Checks for triggers, foreign keys and rows that would otherwise fail the change only after hours of copying.
     async fn preflight(&self, cx: &mut Context<'_>) -> Result<(), Halt> {
         if self.tables.iter().flat_map(|table| &table.alters).any(String::is_empty) {
-            return Err(failed(NOT_KEPT).into());
+            return Err(failed(TEXT_NOT_JOURNALED).into());
         }
         if let Some(why) = self.objection(&mut cx.nodes).await? {
             return Err(refused(&why).into());
@@ -109,13 +109,13 @@ impl ShadowTableDriver<'_> {
         }
         let mut scan = Scan::open(cx, table, &self.sequence.row_setup(table), ScanKind::Preflight, (None, 0)).await?;
         loop {
-            if let Some(found) = scan.find(&checks).await? {
-                return Err(not_begun(&found).into());
+            if let Some(found) = scan.describe_failing_rows(&checks).await? {
+                return Err(copy_refusal(&found).into());
             }
-            if let Some(ties) = table.rows.ties(&scan.range()) {
+            if let Some(ties) = table.rows.too_many_ties_check(&scan.range()) {
                 let rows = scan.ask(&ties.sql).await?;
                 if !rows.is_empty() {
-                    return Err(not_begun(&found(&ties, &rows)).into());
+                    return Err(copy_refusal(&describe_found_rows(&ties, &rows)).into());
                 }
             }
             if scan.end().is_none() {
@@ -144,9 +144,9 @@ impl ShadowTableDriver<'_> {
         link: &Link,
     ) -> Result<(), Halt> {
         self.sequence.link_to_itself(cx, table, link).await?;
-        if let Some(sql) = link.missed_cascades(&table.shadow()) {
-            let mut session = cx.nodes.on_writer().await?;
-            let done = backfill::tried(&mut session, &sql).await;
+        if let Some(sql) = link.missed_cascades_repair(&table.shadow()) {
+            let mut session = cx.nodes.writer_session().await?;
+            let done = backfill::run_with_retries(&mut session, &sql).await;
             session.close().await;
             done?;
         }

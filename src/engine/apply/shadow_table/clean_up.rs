@@ -6,7 +6,7 @@ use crate::cluster::ClusterError;
 use crate::engine::apply::backfill::forget_mark;
 use crate::engine::apply::context::Context;
 use crate::engine::apply::nodes::Nodes;
-use crate::engine::apply::step::own_ddl::outlive_statements;
+use crate::engine::apply::step::own_ddl::wait_for_statements_naming;
 use crate::engine::apply::trigger_cache::reload;
 use crate::engine::shadow_table::sequence::record::Handover;
 use crate::engine::shadow_table::sequence::{Halt, Site};
@@ -14,13 +14,13 @@ use crate::run::{Fault, FaultKind};
 
 impl ShadowTableDriver<'_> {
     pub(super) async fn finish_or_undo(&self, cx: &mut Context<'_>) -> Result<(), Halt> {
-        self.outlive_statements(&mut cx.nodes).await?;
-        let swapped = cx.nodes_having(&self.tables[0].old()).await?;
+        self.wait_for_orphan_statements(&mut cx.nodes).await?;
+        let swapped = cx.nodes_having(&self.tables[0].swap_evidence_table()).await?;
         match HANDOVER.read(cx).await? {
             Some(handover) if handover.swapped || swapped == cx.nodes.len() => self.finish(cx, handover).await,
             _ if swapped == 0 => self.undo(cx).await,
             _ => {
-                let old = self.tables[0].old();
+                let old = self.tables[0].swap_evidence_table();
                 let text =
                     format!("The nodes do not have {old} as the run left it. Check on each which table is in use.");
                 Err(Fault::new(FaultKind::Unknown, text).into())
@@ -32,7 +32,11 @@ impl ShadowTableDriver<'_> {
         for table in self.tables {
             // The swap says IF EXISTS, so it skips a shadow table that somebody has dropped at the last moment.
             if cx.nodes_having(&table.table).await? < cx.nodes.len() {
-                let text = format!("A node lacks {} after the swap. Its rows are in {}.", table.table, table.retired());
+                let text = format!(
+                    "A node lacks {} after the swap. Its rows are in {}.",
+                    table.table,
+                    table.original_after_swap()
+                );
                 return Err(Fault::new(FaultKind::Unknown, text).into());
             }
         }
@@ -60,30 +64,30 @@ impl ShadowTableDriver<'_> {
 
     /// Leaves the tables as they were before the change.
     pub(super) async fn undo(&self, cx: &mut Context<'_>) -> Result<(), Halt> {
-        self.take_back(cx).await?;
+        self.undo_handover(cx).await?;
         cx.in_series(async |cx| self.sequence.discard(cx).await).await?;
         self.record_old_tables(cx, Vec::new()).await?;
         Ok(self.forget_copy(cx).await?)
     }
 
-    pub(super) async fn take_back(&self, cx: &mut Context<'_>) -> Result<(), Halt> {
+    pub(super) async fn undo_handover(&self, cx: &mut Context<'_>) -> Result<(), Halt> {
         let Some(handover) = HANDOVER.read(cx).await? else { return Ok(()) };
-        cx.in_series(async |cx| self.sequence.take_back(cx, &handover).await).await?;
+        cx.in_series(async |cx| self.sequence.undo_handover(cx, &handover).await).await?;
         Ok(HANDOVER.delete(cx).await?)
     }
 
     async fn forget_copy(&self, cx: &mut Context<'_>) -> Result<(), ClusterError> {
         for table in self.tables {
             forget_mark(cx, table.statement).await?;
-            PROVEN.of(table).delete(cx).await?;
+            PROVEN.for_table(table).delete(cx).await?;
         }
         COPIED.delete(cx).await
     }
 
     /// Waits for statements that a killed run has left running, and until every node has applied them.
-    pub(super) async fn outlive_statements(&self, nodes: &mut Nodes) -> Result<(), ClusterError> {
+    pub(super) async fn wait_for_orphan_statements(&self, nodes: &mut Nodes) -> Result<(), ClusterError> {
         for name in self.tables.iter().map(|table| table.tag.as_str()).chain([self.tables[0].key_names.marker()]) {
-            outlive_statements(nodes, name).await?;
+            wait_for_statements_naming(nodes, name).await?;
         }
         nodes.catch_up().await
     }

@@ -3,7 +3,7 @@
 use futures_util::future::LocalBoxFuture;
 
 use super::journal::{COPIED, HANDOVER};
-use super::{ShadowTableDriver, done, site};
+use super::{ShadowTableDriver, require_done, site};
 use crate::cluster::ClusterError;
 use crate::cluster::facts::table_ids;
 use crate::engine::apply::context::Context;
@@ -14,18 +14,18 @@ use crate::engine::apply::step::own_ddl;
 use crate::engine::apply::trigger_cache;
 use crate::engine::apply::watch::write_watch;
 use crate::engine::shadow_table::sequence::record::Handover;
-use crate::engine::shadow_table::sequence::{Halt, Site, enter};
+use crate::engine::shadow_table::sequence::{Halt, Site, session_setup_for};
 use crate::plan::{CopyStage, Inflow, ShadowTable};
 use crate::run::{Answer, Fault, FaultKind};
 
 impl ShadowTableDriver<'_> {
     pub(super) async fn cut_over(&self, cx: &mut Context<'_>) -> Result<(), Halt> {
-        self.outlive_statements(&mut cx.nodes).await?;
+        self.wait_for_orphan_statements(&mut cx.nodes).await?;
         if self.is_swapped(cx, cx.nodes.writer).await? {
             return Ok(());
         }
         // An earlier attempt may be hours old, so triggers and children are read anew.
-        self.take_back(cx).await?;
+        self.undo_handover(cx).await?;
         write_watch::check(cx).await.map_err(Halt::Answer)?;
         let handover = cx.in_series(async |cx| self.get_ready(cx).await).await?;
         HANDOVER.save(cx, &handover).await?;
@@ -35,7 +35,7 @@ impl ShadowTableDriver<'_> {
             Ok(()) => trigger_cache::after_ddl(cx).await,
             Err(Halt::Answer(Answer::Unsure(_))) => {}
             // The run may stop for long. If this fails too, `resume` and `abort` repeat it.
-            Err(_) => drop(self.take_back_unless_swapped(cx).await),
+            Err(_) => drop(self.undo_handover_unless_swapped(cx).await),
         }
         swapped
     }
@@ -51,8 +51,8 @@ impl ShadowTableDriver<'_> {
         if let Some(why) = self.objection(&mut cx.nodes).await? {
             return Err(Fault::new(FaultKind::Refused, why).into());
         }
-        Box::pin(self.follow(cx, CopyStage::BeforeSwap, &[])).await?;
-        let mut handover = self.sequence.record(cx, copied).await?;
+        Box::pin(self.run_stage(cx, CopyStage::BeforeSwap, &[])).await?;
+        let mut handover = self.sequence.begin_handover(cx, copied).await?;
         handover.old_tables = self.tables_to_keep(&mut cx.nodes).await?;
         handover.postpones_drop = self.should_postpone_drop(&mut cx.nodes).await?;
         Ok(handover)
@@ -82,7 +82,15 @@ impl ShadowTableDriver<'_> {
         }
 
         site::open_tables(cx).await;
-        done(own_ddl::send(cx, &enter(&self.tables[0].table), &self.sequence.rename(), Some(&still_mirrored)).await)?;
+        require_done(
+            own_ddl::send(
+                cx,
+                &session_setup_for(&self.tables[0].table),
+                &self.sequence.swap_rename_sql(),
+                Some(&still_mirrored),
+            )
+            .await,
+        )?;
 
         write_watch::lower(cx).await;
         Box::pin(trigger_cache::between_statements(cx)).await;
@@ -91,9 +99,13 @@ impl ShadowTableDriver<'_> {
         Ok(())
     }
 
-    async fn take_back_unless_swapped(&self, cx: &mut Context<'_>) -> Result<(), Halt> {
-        self.outlive_statements(&mut cx.nodes).await?;
-        if cx.nodes_having(&self.tables[0].old()).await? == 0 { self.take_back(cx).await } else { Ok(()) }
+    async fn undo_handover_unless_swapped(&self, cx: &mut Context<'_>) -> Result<(), Halt> {
+        self.wait_for_orphan_statements(&mut cx.nodes).await?;
+        if cx.nodes_having(&self.tables[0].swap_evidence_table()).await? == 0 {
+            self.undo_handover(cx).await
+        } else {
+            Ok(())
+        }
     }
 
     pub(super) async fn check_mirrors(&self, cx: &mut Context<'_>) -> Result<(), Halt> {
@@ -120,7 +132,7 @@ impl StillMirrored {
         for table in tables.iter().flat_map(|table| [table.table.clone(), table.shadow()]) {
             ids.extend(table_ids(nodes.writer_observer().await?, &table).await?.iter().map(u64::to_string));
         }
-        Ok(Self { inflow: nodes.inflow().await?, ids })
+        Ok(Self { inflow: nodes.trigger_bypass_signs().await?, ids })
     }
 }
 
@@ -133,7 +145,7 @@ impl LastCheck for StillMirrored {
                 "SELECT COUNT(*) = {count} FROM information_schema.innodb_sys_tables WHERE FIND_IN_SET(table_id, '{ids}')"
             );
             if nodes.writer_observer().await?.query(&same_ids).await?.scalar()? == Some(true)
-                && !nodes.inflow().await?.has_moved_since(&self.inflow)
+                && !nodes.trigger_bypass_signs().await?.has_moved_since(&self.inflow)
             {
                 return Ok(());
             }

@@ -46,10 +46,10 @@ pub(crate) async fn note_sound_indexes(
     table: &ShadowTable,
     nodes: BTreeSet<String>,
 ) -> Result<BTreeSet<String>, ClusterError> {
-    let Some(mut proven) = PROVEN.of(table).read(cx).await? else { return Ok(nodes) };
+    let Some(mut proven) = PROVEN.for_table(table).read(cx).await? else { return Ok(nodes) };
     if !nodes.is_subset(&proven.sound_indexes) {
         proven.sound_indexes.extend(nodes);
-        PROVEN.of(table).save(cx, &proven).await?;
+        PROVEN.for_table(table).save(cx, &proven).await?;
     }
     Ok(proven.sound_indexes)
 }
@@ -75,7 +75,7 @@ impl<T: Serialize + DeserializeOwned> Entry<T> {
         Self { table, statement: None, body: PhantomData }
     }
 
-    pub(super) fn of(self, table: &ShadowTable) -> Self {
+    pub(super) fn for_table(self, table: &ShadowTable) -> Self {
         Self { statement: Some(table.journal_unit()), ..self }
     }
 
@@ -115,7 +115,7 @@ impl<T: Serialize + DeserializeOwned> Entry<T> {
     async fn table(&self, cx: &mut Context<'_>) -> Result<String, ClusterError> {
         const COLUMNS: &str =
             "run varchar(40) NOT NULL, unit int unsigned NOT NULL, body mediumblob NOT NULL, PRIMARY KEY (run, unit)";
-        cx.own_table(self.table, COLUMNS).await
+        cx.ensure_helper_table(self.table, COLUMNS).await
     }
 
     fn key(&self, cx: &Context<'_>) -> String {

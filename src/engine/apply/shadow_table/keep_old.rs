@@ -13,8 +13,8 @@ use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::safeguard::gtid::Reserved;
 use crate::engine::apply::sender::{Sender, binlog};
 use crate::engine::shadow_table::old_tables;
-use crate::engine::shadow_table::own_triggers::temporary;
-use crate::engine::shadow_table::sequence::{Halt, enter, rename_table};
+use crate::engine::shadow_table::own_triggers::temporary_trigger_names;
+use crate::engine::shadow_table::sequence::{Halt, rename_table, session_setup_for};
 use crate::engine::shadow_table::surroundings::definition;
 use crate::ordering::NodeDdl;
 use crate::plan::facts::TableFacts;
@@ -38,7 +38,12 @@ impl ShadowTableDriver<'_> {
             for node in 0..nodes.len() {
                 ids.insert(nodes.name(node), table_ids(nodes.observer(node).await?, &table.shadow()).await?);
             }
-            old_tables.push(OldTable { back: back.clone(), ids, definition: None, inflow: nodes.inflow().await? });
+            old_tables.push(OldTable {
+                back: back.clone(),
+                ids,
+                definition: None,
+                inflow: nodes.trigger_bypass_signs().await?,
+            });
         }
         Ok(old_tables)
     }
@@ -100,9 +105,9 @@ impl ShadowTableDriver<'_> {
     pub(super) async fn compare_kept(&self, cx: &mut Context<'_>, table: &ShadowTable) -> Result<(), Halt> {
         let observer = cx.nodes.writer_observer().await?;
         let (live, kept) = (definition(observer, &table.table).await?, definition(observer, &table.shadow()).await?);
-        match self.prove(cx, &table.compared_with_kept(&live, &kept)).await {
+        match self.prove(cx, &table.with_forward_proof(&live, &kept)).await {
             Err(Halt::Answer(Answer::Failed(fault))) if fault.spoils_copy => {
-                Err(no_swap_back(&format!("Its rows differ from those of {}.", table.table)))
+                Err(swap_back_refusal(&format!("Its rows differ from those of {}.", table.table)))
             }
             proven => proven,
         }
@@ -112,26 +117,26 @@ impl ShadowTableDriver<'_> {
     pub(super) async fn prove_old_tables(&self, cx: &mut Context<'_>) -> Result<(), Halt> {
         for table in self.tables {
             // Rename the log of unmirrorable writes. Open transactions that have inserted into it then fail certification.
-            rename_table(cx, &table.unfit(), &table.closed_log()).await?;
+            rename_table(cx, &table.unfit_log(), &table.closed_unfit_log()).await?;
         }
         let obstacle = match self.revertible_swap(cx).await? {
-            Some(swap) => old_tables::obstacle(&cx.nodes.connector, &swap).await?,
+            Some(swap) => old_tables::why_not_revertible(&cx.nodes.connector, &swap).await?,
             None => Some("Its record is gone.".to_owned()),
         };
-        obstacle.map_or(Ok(()), |why| Err(no_swap_back(&why)))
+        obstacle.map_or(Ok(()), |why| Err(swap_back_refusal(&why)))
     }
 
     /// Just before the RENAME of a swap back: verifies that no row has come past the mirror meanwhile.
     pub(super) async fn check_inflow(&self, cx: &mut Context<'_>) -> Result<(), Halt> {
-        let (swap, now) = (self.revertible_swap(cx).await?, cx.nodes.inflow().await?);
+        let (swap, now) = (self.revertible_swap(cx).await?, cx.nodes.trigger_bypass_signs().await?);
         match swap.iter().flat_map(|swap| &swap.tables).any(|old| now.has_moved_since(&old.inflow)) {
-            true => Err(no_swap_back(old_tables::PAST_THE_MIRROR)),
+            true => Err(swap_back_refusal(old_tables::UNMIRRORED_ROWS_WARNING)),
             false => Ok(()),
         }
     }
 }
 
-fn no_swap_back(why: &str) -> Halt {
+fn swap_back_refusal(why: &str) -> Halt {
     Fault::of_copy(format!("The old table cannot be swapped back. {why} The next revert copies the rows.")).into()
 }
 
@@ -163,7 +168,7 @@ pub(crate) async fn drop_old_tables(
     for OldTable { back, .. } in swap.tables.iter().rev() {
         let mut list = Vec::new();
         for node in 0..sender.nodes().len() {
-            for name in temporary(sender.nodes().observer(node).await?, back, &back.table).await? {
+            for name in temporary_trigger_names(sender.nodes().observer(node).await?, back, &back.table).await? {
                 list.push(NodeDdl::drop_trigger(node, &back.table.database, &name));
             }
         }
@@ -173,9 +178,11 @@ pub(crate) async fn drop_old_tables(
         binlog::log_dropped(sender.nodes(), reserved, &Vec::from_iter(mirrors)).await?;
     }
     for OldTable { back, .. } in swap.tables.iter().rev() {
-        for table in [back.shadow(), back.unfit(), back.closed_log()] {
+        for table in [back.shadow(), back.unfit_log(), back.closed_unfit_log()] {
             if old_tables::exists(sender.nodes().writer_observer().await?, &table).await? {
-                sender.own_in_toi(&enter(&table), &format!("DROP TABLE IF EXISTS {}", table.quoted())).await?;
+                sender
+                    .send_own_ddl(&session_setup_for(&table), &format!("DROP TABLE IF EXISTS {}", table.quoted()))
+                    .await?;
             }
         }
     }

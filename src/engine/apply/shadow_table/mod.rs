@@ -66,13 +66,13 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use self::journal::HANDOVER;
-use super::context::{Context, answer, failed_by};
+use super::context::{Context, answer_for_error, failed_by};
 use super::step::members;
 use crate::cluster::ClusterError;
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::shadow_table::old_tables::exists;
-use crate::engine::shadow_table::own_triggers::temporary;
-use crate::engine::shadow_table::preflight::against_moving;
+use crate::engine::shadow_table::own_triggers::temporary_trigger_names;
+use crate::engine::shadow_table::preflight::why_cannot_carry_over;
 use crate::engine::shadow_table::sequence::{Halt, Sequence};
 use crate::plan::{PlannedStatement, ShadowTable};
 use crate::run::{Answer, Direction, Fault};
@@ -81,24 +81,27 @@ use crate::run::{Answer, Direction, Fault};
 const FIRST_PAUSE: Duration = Duration::from_millis(250);
 
 /// Turns any answer but `Done` into an error, for use with `?`.
-fn done(answer: Answer) -> Result<(), Halt> {
+fn require_done(answer: Answer) -> Result<(), Halt> {
     if answer == Answer::Done { Ok(()) } else { Err(Halt::Answer(answer)) }
 }
 
-fn answered(outcome: Result<(), Halt>) -> Answer {
+fn answer_of_outcome(outcome: Result<(), Halt>) -> Answer {
     match outcome {
         Ok(()) => Answer::Done,
-        Err(Halt::Error(error)) => answer(error),
+        Err(Halt::Error(error)) => answer_for_error(error),
         Err(Halt::Answer(answer)) => answer,
     }
 }
 
 /// Runs a step, and repeats it after a transient error, until the pauses add up to the run's patience.
-async fn patiently<'a>(cx: &mut Context<'a>, step: impl AsyncFn(&mut Context<'a>) -> Result<(), Halt>) -> Answer {
+async fn retry_on_transient_error<'a>(
+    cx: &mut Context<'a>,
+    step: impl AsyncFn(&mut Context<'a>) -> Result<(), Halt>,
+) -> Answer {
     let mut pause = FIRST_PAUSE;
     loop {
         let began = Instant::now();
-        let answer = answered(Box::pin(step(cx)).await);
+        let answer = answer_of_outcome(Box::pin(step(cx)).await);
         // An error after so much work is a new one.
         if began.elapsed() > 10 * cx.nodes.patience {
             pause = FIRST_PAUSE;
@@ -107,8 +110,10 @@ async fn patiently<'a>(cx: &mut Context<'a>, step: impl AsyncFn(&mut Context<'a>
         let may_wait = pause < cx.nodes.patience && !cx.watcher.fence.is_up();
         match answer {
             // A survey waits for nodes that come and go.
-            Answer::Failed(fault) if fault.is_passing && may_wait && members::disturbance(cx).await.is_none() => {
-                cx.run.reporter.waiting(&format!("The step is repeated. {}", fault.text));
+            Answer::Failed(fault)
+                if fault.is_passing && may_wait && members::describe_membership_change(cx).await.is_none() =>
+            {
+                cx.run.reporter.report_waiting(&format!("The step is repeated. {}", fault.text));
             }
             answer => return answer,
         }
@@ -118,7 +123,7 @@ async fn patiently<'a>(cx: &mut Context<'a>, step: impl AsyncFn(&mut Context<'a>
 }
 
 /// What the error of a chunk means for the copy.
-fn not_copied(table: &ShadowTable, error: ClusterError) -> Halt {
+fn halt_for_chunk_error(table: &ShadowTable, error: ClusterError) -> Halt {
     if !error.is_about_row() {
         return error.into();
     }
@@ -139,7 +144,7 @@ impl<'a> ShadowTableDriver<'a> {
     /// The driver for the current pass; `None` if the pass uses no shadow table.
     pub(super) fn of(cx: &Context<'a>) -> Option<Self> {
         let statement = cx.statement(0).filter(|statement| !statement.shadow_tables().is_empty())?;
-        let migration_setup = cx.text(0, Direction::Forward).map(|(_, _, setup)| setup).unwrap_or_default();
+        let migration_setup = cx.sql_to_send(0, Direction::Forward).map(|(_, _, setup)| setup).unwrap_or_default();
         let tables = statement.shadow_tables();
         let sequence = Sequence { tables, migration_setup, definer: cx.plan.policy.definer.as_deref() };
         Some(Self { statement, tables, sequence })
@@ -147,12 +152,12 @@ impl<'a> ShadowTableDriver<'a> {
 
     /// Makes the shadow tables, starts their mirrors, backfills them, and proves that they hold the rows of their tables.
     pub(super) async fn fill(&self, cx: &mut Context<'_>) -> Answer {
-        patiently(cx, async |cx| self.fill_all(cx).await).await
+        retry_on_transient_error(cx, async |cx| self.fill_all(cx).await).await
     }
 
     /// Proves again each table that was truncated or rebuilt since its proof.
     pub(super) async fn renew_proof(&self, cx: &mut Context<'_>) -> Answer {
-        patiently(cx, async |cx| {
+        retry_on_transient_error(cx, async |cx| {
             self.check_mirrors(cx).await?;
             for table in self.tables {
                 match table.is_swap_back() {
@@ -167,17 +172,17 @@ impl<'a> ShadowTableDriver<'a> {
 
     /// Moves triggers and incoming foreign keys to the shadow tables, then swaps these in with one RENAME TABLE.
     pub(super) async fn swap(&self, cx: &mut Context<'_>) -> Answer {
-        patiently(cx, async |cx| self.cut_over(cx).await).await
+        retry_on_transient_error(cx, async |cx| self.cut_over(cx).await).await
     }
 
     /// After the swap, gives triggers and foreign keys their names back and drops the old tables. Before it, undoes everything.
-    pub(super) async fn tidy(&self, cx: &mut Context<'_>) -> Answer {
-        patiently(cx, async |cx| self.finish_or_undo(cx).await).await
+    pub(super) async fn clean_up_or_undo(&self, cx: &mut Context<'_>) -> Answer {
+        retry_on_transient_error(cx, async |cx| self.finish_or_undo(cx).await).await
     }
 
     /// Whether the tables were swapped on a node, and the clean-up has not ended.
     pub(super) async fn is_swapped(&self, cx: &mut Context<'_>, node: usize) -> Result<bool, ClusterError> {
-        if exists(cx.observer(node).await?, &self.tables[0].old()).await? {
+        if exists(cx.observer(node).await?, &self.tables[0].swap_evidence_table()).await? {
             return Ok(true);
         }
         Ok(HANDOVER.read(cx).await?.is_some_and(|handover| handover.swapped))
@@ -187,18 +192,18 @@ impl<'a> ShadowTableDriver<'a> {
     async fn objection(&self, nodes: &mut Nodes) -> Result<Option<String>, ClusterError> {
         let observer = nodes.writer_observer().await?;
         let definer = self.sequence.definer.unwrap_or(observer.account()).to_owned();
-        against_moving(observer, self.tables, Some(&definer)).await
+        why_cannot_carry_over(observer, self.tables, Some(&definer)).await
     }
 
     /// Names a temporary table, trigger or foreign key of this change, or a trigger that it has lost. `None` if there is none.
-    pub(super) async fn left(&self, cx: &mut Context<'_>) -> Result<Option<String>, ClusterError> {
+    pub(super) async fn describe_leftover(&self, cx: &mut Context<'_>) -> Result<Option<String>, ClusterError> {
         // After a swap back, the name of the draft may be that of `awaiting_purge()`. That is no leftover.
         let is_recorded = self.revertible_swap(cx).await?.is_some();
         for table in self.tables {
             for node in 0..cx.nodes.len() {
                 let observer = cx.observer(node).await?;
-                let mut is_left = !temporary(observer, table, &table.table).await?.is_empty();
-                for name in [table.shadow(), table.old()]
+                let mut is_left = !temporary_trigger_names(observer, table, &table.table).await?.is_empty();
+                for name in [table.shadow(), table.swap_evidence_table()]
                     .into_iter()
                     .chain(table.claims())
                     .chain((!is_recorded).then(|| table.draft()))
@@ -206,7 +211,7 @@ impl<'a> ShadowTableDriver<'a> {
                     is_left |= exists(observer, &name).await?;
                 }
                 if is_left {
-                    let (node, tag) = (cx.name(node), &table.tag);
+                    let (node, tag) = (cx.node_name(node), &table.tag);
                     return Ok(Some(format!(
                         "node {node} still has tables or triggers with `{tag}` in their names. They may hold the table's own \
                          triggers and foreign keys, so let `schema resume` or `schema abort` remove them"
@@ -215,6 +220,6 @@ impl<'a> ShadowTableDriver<'a> {
             }
         }
         let handover = HANDOVER.read(cx).await?;
-        self.sequence.out_of_place(cx, handover.as_ref()).await
+        self.sequence.find_misplaced_object(cx, handover.as_ref()).await
     }
 }

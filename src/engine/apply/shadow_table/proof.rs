@@ -12,7 +12,7 @@ use super::journal::{PROVEN, Proven};
 use super::scan::Scan;
 use crate::cluster::facts::table_ids;
 use crate::cluster::{ClusterError, Rows};
-use crate::engine::apply::backfill::PROGRESS;
+use crate::engine::apply::backfill::PROGRESS_INTERVAL;
 use crate::engine::apply::backfill::table_copy::Copier;
 use crate::engine::apply::context::Context;
 use crate::engine::apply::nodes::Nodes;
@@ -25,7 +25,7 @@ use crate::run::{Answer, Fault, FaultKind};
 
 /// How often rows that a copy lacks are copied again. A cascade fires no trigger, and can move a row into a range that
 /// is copied already.
-const REPAIRS: usize = 2;
+const REPAIR_ATTEMPTS: usize = 2;
 
 /// The round trips between two saves of a proof. A save takes about ten.
 const SAVE_TRIPS: u32 = 100;
@@ -33,23 +33,23 @@ const SAVE_TRIPS: u32 = 100;
 impl ShadowTableDriver<'_> {
     /// Goes on with the proof of a table, or begins it again if a write may have passed the mirror by.
     pub(super) async fn prove(&self, cx: &mut Context<'_>, table: &ShadowTable) -> Result<(), Halt> {
-        let fresh = unproven(&mut cx.nodes, table).await?;
-        let known = PROVEN.of(table).read(cx).await?;
+        let fresh = new_proof(&mut cx.nodes, table).await?;
+        let known = PROVEN.for_table(table).read(cx).await?;
         let before = known.as_ref().and_then(|known| known.inflow.clone()).unwrap_or_else(|| cx.inflow.clone());
         let proven = known.filter(|known| known.still_holds(&fresh)).unwrap_or_else(|| fresh.clone());
         let outcome = self.prove_from(cx, table, proven, fresh).await;
         if !spoils_copy(&outcome) {
             return outcome;
         }
-        let now = cx.nodes.inflow().await?;
+        let now = cx.nodes.trigger_bypass_signs().await?;
         if !now.has_moved_since(&before) {
             return outcome;
         }
         refuse_follower(&now)?;
         cx.hint(format!("Rows of {} have come by replication, past the mirror. They are copied again.", table.table));
         // Deleting rows ends a proof, also if this process dies meanwhile. The old signs tell the next one why rows differ.
-        let fresh = unproven(&mut cx.nodes, table).await?;
-        PROVEN.of(table).save(cx, &Proven { inflow: Some(before), ..fresh.clone() }).await?;
+        let fresh = new_proof(&mut cx.nodes, table).await?;
+        PROVEN.for_table(table).save(cx, &Proven { inflow: Some(before), ..fresh.clone() }).await?;
         if Box::pin(self.delete_stale_rows(cx, table)).await? {
             let outcome = self.prove_from(cx, table, fresh.clone(), fresh).await;
             if !spoils_copy(&outcome) {
@@ -76,13 +76,13 @@ impl ShadowTableDriver<'_> {
             }
             match self.compare_whole(cx, table).await? {
                 None => proven.is_complete = true,
-                Some(mismatch) if mismatch.lacks_rows() && repairs < REPAIRS => {
+                Some(mismatch) if mismatch.lacks_rows() && repairs < REPAIR_ATTEMPTS => {
                     self.repair(cx, table, None).await?;
                     (proven, repairs) = (fresh.clone(), repairs + 1);
                 }
                 Some(mismatch) => return Err(mismatch.fault().into()),
             }
-            PROVEN.of(table).save(cx, &proven).await?;
+            PROVEN.for_table(table).save(cx, &proven).await?;
         }
         Ok(())
     }
@@ -90,8 +90,13 @@ impl ShadowTableDriver<'_> {
     /// Just before the RENAME: refuses a table whose proof has lapsed.
     pub(super) async fn check_proofs(&self, cx: &mut Context<'_>) -> Result<(), Halt> {
         for table in self.tables {
-            let now = unproven(&mut cx.nodes, table).await?;
-            if !PROVEN.of(table).read(cx).await?.is_some_and(|proven| proven.is_complete && proven.still_holds(&now)) {
+            let now = new_proof(&mut cx.nodes, table).await?;
+            if !PROVEN
+                .for_table(table)
+                .read(cx)
+                .await?
+                .is_some_and(|proven| proven.is_complete && proven.still_holds(&now))
+            {
                 let text = format!(
                     "The tables were not swapped. {} was truncated or rebuilt just now, or has got rows by replication.",
                     table.table
@@ -113,29 +118,29 @@ impl ShadowTableDriver<'_> {
         let mut scan = Scan::open(cx, table, &setup, ScanKind::Proof, (proven.upto.clone(), proven.rows)).await?;
         let (mut repairs, mut save_at) = (0, Instant::now());
         loop {
-            if let Some(found) = scan.find(&table.rows.irregular).await? {
-                return Err(fix_and_resume(&found));
+            if let Some(found) = scan.describe_failing_rows(&table.rows.irregular).await? {
+                return Err(halt_for_row_fix(&found));
             }
             let sql = proof.query(table, scan.after(), scan.end());
-            match compared(&scan.ask(&sql).await?, &table.rows.compared)? {
+            match parse_range_comparison(&scan.ask(&sql).await?, &table.rows.compared)? {
                 Ok(_) if scan.end().is_none() => break,
                 Ok(rows) => {
                     (proven.upto, proven.rows, repairs) = (scan.end().map(Vec::from), scan.rows + rows, 0);
                     if Instant::now() >= save_at {
-                        PROVEN.of(table).save(cx, proven).await?;
-                        save_at = Instant::now() + PROGRESS.max(SAVE_TRIPS * scan.round_trip());
+                        PROVEN.for_table(table).save(cx, proven).await?;
+                        save_at = Instant::now() + PROGRESS_INTERVAL.max(SAVE_TRIPS * scan.round_trip());
                     }
                     scan.advance(cx, rows).await?;
                 }
-                Err(mismatch) if mismatch.lacks_rows() && repairs < REPAIRS => {
+                Err(mismatch) if mismatch.lacks_rows() && repairs < REPAIR_ATTEMPTS => {
                     self.repair(cx, table, Some(&scan)).await?;
                     repairs += 1;
                 }
                 Err(mismatch) => {
                     // A client may have written such a value since the check above.
-                    return Err(match scan.find(&table.rows.irregular).await? {
-                        Some(found) => fix_and_resume(&found),
-                        None => mismatch.after(scan.rows).fault().into(),
+                    return Err(match scan.describe_failing_rows(&table.rows.irregular).await? {
+                        Some(found) => halt_for_row_fix(&found),
+                        None => mismatch.with_equal_rows_before(scan.rows).fault().into(),
                     });
                 }
             }
@@ -157,7 +162,7 @@ impl ShadowTableDriver<'_> {
                 Ok(compare_copy(cx, &setup, &sql, &[""; 0]).await?)
             }
             None => match rows_in_the_way(cx, &setup, &rows.irregular).await? {
-                Some(found) => Err(fix_and_resume(&found)),
+                Some(found) => Err(halt_for_row_fix(&found)),
                 None => Ok(compare_copy(cx, &setup, &rows.checksums, &rows.compared).await?),
             },
         }
@@ -167,13 +172,13 @@ impl ShadowTableDriver<'_> {
     async fn repair(&self, cx: &mut Context<'_>, table: &ShadowTable, scan: Option<&Scan<'_>>) -> Result<(), Halt> {
         let (after, end) = scan.map_or((None, None), |scan| (scan.after().map(Vec::from), scan.end().map(Vec::from)));
         let copied = Copier::open(cx, self.statement, table).await?.copy_range(cx, after, end).await;
-        copied.map_err(|error| super::not_copied(table, error))?;
+        copied.map_err(|error| super::halt_for_chunk_error(table, error))?;
         Ok(old_snapshots::note(cx).await?)
     }
 }
 
 /// Stops for rows that clients have written during the copy. The copy stays, because the mirror repeats their repair.
-fn fix_and_resume(found: &str) -> Halt {
+fn halt_for_row_fix(found: &str) -> Halt {
     Fault::new(FaultKind::Failed, format!("The copy was not swapped in. Fix these rows first. {found}")).into()
 }
 
@@ -182,8 +187,8 @@ fn spoils_copy(outcome: &Result<(), Halt>) -> bool {
 }
 
 /// A proof that has not begun, for both tables as they are now.
-async fn unproven(nodes: &mut Nodes, table: &ShadowTable) -> Result<Proven, ClusterError> {
-    let inflow = Some(nodes.inflow().await?);
+async fn new_proof(nodes: &mut Nodes, table: &ShadowTable) -> Result<Proven, ClusterError> {
+    let inflow = Some(nodes.trigger_bypass_signs().await?);
     let observer = nodes.writer_observer().await?;
     observer.query("SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1").await?;
     let ids = [table_ids(observer, &table.table).await?, table_ids(observer, &table.shadow()).await?].concat();
@@ -199,7 +204,7 @@ async fn unproven(nodes: &mut Nodes, table: &ShadowTable) -> Result<Proven, Clus
 }
 
 /// Reads the answer to [`RangeProof::query`]: the rows of an equal range, or how it differs.
-fn compared(answer: &Rows, columns: &[String]) -> Result<Result<u64, Mismatch>, ClusterError> {
+fn parse_range_comparison(answer: &Rows, columns: &[String]) -> Result<Result<u64, Mismatch>, ClusterError> {
     let Some(row) = answer.first() else {
         return Err(ClusterError::Unsupported("The rows of the copy could not be counted.".to_owned()));
     };

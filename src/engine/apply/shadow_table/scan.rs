@@ -13,7 +13,7 @@ use crate::engine::apply::backfill::ranges::{Key, Ranges, estimated_rows};
 use crate::engine::apply::backfill::throttle::Throttle;
 use crate::engine::apply::backfill::walk::{KeyWalk, bound};
 use crate::engine::apply::context::Context;
-use crate::engine::apply::step::value_proof::{PROVE_WITHIN, found, reader};
+use crate::engine::apply::step::value_proof::{PROVE_WITHIN, describe_found_rows, open_snapshot_session};
 use crate::event::ScanKind;
 use crate::plan::{LateCheck, ShadowTable};
 use crate::sql::{Dialect, SessionSetup};
@@ -42,7 +42,7 @@ impl<'a> Scan<'a> {
         (after, rows): (Option<Key>, u64),
     ) -> Result<Self, ClusterError> {
         let parts = &table.rows.parts;
-        let mut session = reader(&cx.nodes, setup).await?;
+        let mut session = open_snapshot_session(&cx.nodes, setup).await?;
         let ranges = Ranges::of(&mut session, parts).await?.for_reading();
         let expected = estimated_rows(&mut session, parts).await?;
         let mut walk = KeyWalk::new(ranges, ChunkSize::for_scan(session.round_trip()), after, Key::new());
@@ -61,7 +61,7 @@ impl<'a> Scan<'a> {
 
     /// The present range has the keys after this one.
     pub(super) fn after(&self) -> Option<&[String]> {
-        self.walk.after()
+        self.walk.last_done_key()
     }
 
     /// Its last key. The last range has none, so that no row lies beyond it.
@@ -87,11 +87,11 @@ impl<'a> Scan<'a> {
     }
 
     /// Describes the rows of the present range that the first of these checks finds.
-    pub(super) async fn find(&mut self, checks: &[LateCheck]) -> Result<Option<String>, ClusterError> {
+    pub(super) async fn describe_failing_rows(&mut self, checks: &[LateCheck]) -> Result<Option<String>, ClusterError> {
         for check in checks {
-            let rows = self.ask(&check.within(&self.range(), self.dialect)).await?;
+            let rows = self.ask(&check.query_restricted_to(&self.range(), self.dialect)).await?;
             if !rows.is_empty() {
-                return Ok(Some(found(check, &rows)));
+                return Ok(Some(describe_found_rows(check, &rows)));
             }
         }
         Ok(None)
@@ -103,8 +103,8 @@ impl<'a> Scan<'a> {
 
     /// Goes on to the next range, after one of so many `rows`. There must be one.
     pub(super) async fn advance(&mut self, cx: &mut Context<'_>, rows: u64) -> Result<(), ClusterError> {
-        self.walk.took(std::mem::take(&mut self.worked));
-        self.walk.pass(self.end.clone());
+        self.walk.adapt_to_work(std::mem::take(&mut self.worked));
+        self.walk.advance_to(self.end.clone());
         self.rows += rows;
         self.progress.report(cx, self.rows);
         self.throttle.wait(cx, &mut self.session).await;

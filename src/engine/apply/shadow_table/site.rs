@@ -1,6 +1,6 @@
 //! The nodes of a run as the site of a shadow table's DDL. All of it passes the sender.
 
-use super::done;
+use super::require_done;
 use crate::cluster::{ClusterError, Session};
 use crate::engine::apply::context::Context;
 use crate::engine::apply::safeguard::send_error::SendError;
@@ -18,7 +18,7 @@ impl Site for Context<'_> {
     }
 
     async fn node(&mut self, node: usize) -> Result<&mut Session, ClusterError> {
-        self.sender().settle().await;
+        self.sender().wait_until_applied().await;
         self.nodes.observer(node).await
     }
 
@@ -32,14 +32,14 @@ impl Site for Context<'_> {
 
     async fn everywhere(&mut self, setup: &SessionSetup, sql: &str) -> Result<(), Halt> {
         Box::pin(open_tables(self)).await;
-        done(own_ddl::send_quietly(self, setup, sql).await)?;
+        require_done(own_ddl::send_quietly(self, setup, sql).await)?;
         Box::pin(trigger_cache::between_statements(self)).await;
         Ok(())
     }
 
     async fn on_each_node(&mut self, list: &[NodeDdl]) -> Result<(), Halt> {
         match self.sender().on_each_node(list).await {
-            Err(SendError::Cancelled) => done(Answer::Cancelled),
+            Err(SendError::Cancelled) => require_done(Answer::Cancelled),
             sent => Ok(sent.map_err(ClusterError::from)?),
         }
     }
@@ -56,9 +56,9 @@ pub(super) async fn open_tables(cx: &mut Context<'_>) {
     }
     let tables = cx.statement(0).map_or(&[][..], |statement| statement.shadow_tables());
     let open = async |_: usize, observer: &mut Session| {
-        for table in tables.iter().flat_map(|it| [it.table.clone(), it.shadow(), it.retired()]) {
+        for table in tables.iter().flat_map(|it| [it.table.clone(), it.shadow(), it.original_after_swap()]) {
             // Not every table is there at each step, and the run does not depend on this.
-            let _ = observer.query(&no_wait::spare_instances(&table.quoted())).await;
+            let _ = observer.query(&no_wait::cache_instances_query(&table.quoted())).await;
         }
         Ok(())
     };

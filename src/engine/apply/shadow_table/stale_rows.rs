@@ -11,9 +11,9 @@ use super::scan::Scan;
 use crate::cluster::ClusterError;
 use crate::dml::Chunks;
 use crate::engine::apply::backfill::ranges::{Key, keys_in, select_keys};
-use crate::engine::apply::backfill::tried;
+use crate::engine::apply::backfill::run_with_retries;
 use crate::engine::apply::context::Context;
-use crate::engine::apply::step::value_proof::reader;
+use crate::engine::apply::step::value_proof::open_snapshot_session;
 use crate::event::ScanKind;
 use crate::plan::{RangeProof, ShadowTable};
 
@@ -36,12 +36,15 @@ impl ShadowTableDriver<'_> {
             return Ok(false);
         }
         let setup = self.sequence.row_setup(table);
-        let mut writer = reader(&cx.nodes, &setup).await?;
+        let mut writer = open_snapshot_session(&cx.nodes, &setup).await?;
         let mut scan = Scan::open(cx, table, &setup, ScanKind::Proof, (None, 0)).await?;
         loop {
             for batch in stale_keys(&mut scan, table, proof, &key).await?.chunks(BATCH) {
-                tried(&mut writer, &format!("DELETE FROM {} WHERE {}", key.table.quoted(), key.one_of(None, batch)))
-                    .await?;
+                run_with_retries(
+                    &mut writer,
+                    &format!("DELETE FROM {} WHERE {}", key.table.quoted(), key.one_of(None, batch)),
+                )
+                .await?;
             }
             if scan.end().is_none() {
                 break;

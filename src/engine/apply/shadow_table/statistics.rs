@@ -3,7 +3,7 @@
 use crate::cluster::ClusterError;
 use crate::ddl::model::{KeyPart, Table};
 use crate::engine::apply::context::Context;
-use crate::engine::shadow_table::sequence::enter;
+use crate::engine::shadow_table::sequence::session_setup_for;
 use crate::engine::shadow_table::surroundings::definition;
 use crate::ordering::NodeDdl;
 use crate::plan::ShadowTable;
@@ -13,11 +13,12 @@ use crate::sql::hex_text;
 pub(super) async fn carry_over(cx: &mut Context<'_>, table: &ShadowTable) -> Result<(), ClusterError> {
     let shadow = table.shadow();
     let observer = cx.nodes.writer_observer().await?;
-    let copies = copies(table, &*definition(observer, &table.table).await?, &*definition(observer, &shadow).await?);
-    let analyze = NodeDdl::for_all(cx.nodes.len(), &enter(&shadow), &table.analyze());
+    let copies =
+        copy_statistics_sql(table, &*definition(observer, &table.table).await?, &*definition(observer, &shadow).await?);
+    let analyze = NodeDdl::for_all(cx.nodes.len(), &session_setup_for(&shadow), &table.analyze());
     cx.sender().on_each_node(&analyze).await?;
     for node in 0..cx.nodes.len() {
-        let mut session = cx.nodes.unreplicated(node).await?;
+        let mut session = cx.nodes.unreplicated_session(node).await?;
         let copied = session.query_all(&copies).await;
         session.close().await;
         match copied {
@@ -30,7 +31,7 @@ pub(super) async fn carry_over(cx: &mut Context<'_>, table: &ShadowTable) -> Res
 }
 
 /// The statements that copy the engine-independent statistics of the columns that keep their type, and of their indexes.
-fn copies(table: &ShadowTable, old: &Table, new: &Table) -> String {
+fn copy_statistics_sql(table: &ShadowTable, old: &Table, new: &Table) -> String {
     let copy = |kind: &str, values: &str, condition: &str| {
         let [database, from, to] =
             [&table.table.database, &table.table.table, &table.shadow().table].map(|it| hex_text(it));
@@ -43,7 +44,9 @@ fn copies(table: &ShadowTable, old: &Table, new: &Table) -> String {
     let mut statements = vec![copy("table", "s.cardinality", "")];
     let mut same_columns = Vec::new();
     for before in old.columns.iter() {
-        if let Some(after) = new.column(table.new_name(&before.name)).filter(|it| it.data_type == before.data_type) {
+        if let Some(after) =
+            new.column(table.new_column_name(&before.name)).filter(|it| it.data_type == before.data_type)
+        {
             let values = format!(
                 "{}, s.min_value, s.max_value, s.nulls_ratio, s.avg_length, s.avg_frequency, s.hist_size, \
                  s.hist_type, s.histogram",
@@ -67,5 +70,5 @@ fn copies(table: &ShadowTable, old: &Table, new: &Table) -> String {
             statements.push(copy("index", "s.index_name, s.prefix_arity, s.avg_frequency", &condition));
         }
     }
-    format!("SET SESSION sql_mode = ''{}; {}", enter(&table.table), statements.join("; "))
+    format!("SET SESSION sql_mode = ''{}; {}", session_setup_for(&table.table), statements.join("; "))
 }

@@ -1,6 +1,6 @@
 //! Follows the plan's list of steps for shadow tables.
 
-use super::{ShadowTableDriver, answered, statistics};
+use super::{ShadowTableDriver, answer_of_outcome, statistics};
 use crate::engine::apply::context::Context;
 use crate::engine::apply::step::old_snapshots;
 use crate::engine::shadow_table::sequence::Halt;
@@ -9,7 +9,7 @@ use crate::run::{Answer, Fault};
 
 impl ShadowTableDriver<'_> {
     /// Takes the steps of a stage. `mirrored` are the tables whose mirrors an earlier attempt has started.
-    pub(super) async fn follow(
+    pub(super) async fn run_stage(
         &self,
         cx: &mut Context<'_>,
         stage: CopyStage,
@@ -18,10 +18,10 @@ impl ShadowTableDriver<'_> {
         for step in CopyStep::all(self.tables).into_iter().filter(|step| step.stage() == stage) {
             match step {
                 CopyStep::Begin if !mirrored.is_empty() => {}
-                CopyStep::Begin => self.begin(cx).await.map_err(with_nothing_to_keep)?,
+                CopyStep::Begin => self.begin(cx).await.map_err(mark_copy_spoiled)?,
                 CopyStep::Mirror(table) if mirrored.contains(table) => {}
                 CopyStep::Mirror(table) => match self.start_mirror(cx, table).await {
-                    Err(halt) if *table == self.tables[0] => return Err(with_nothing_to_keep(halt)),
+                    Err(halt) if *table == self.tables[0] => return Err(mark_copy_spoiled(halt)),
                     started => started?,
                 },
                 CopyStep::Backfill(table) => self.backfill(cx, table).await?,
@@ -44,8 +44,8 @@ impl ShadowTableDriver<'_> {
 }
 
 /// Makes a failure clean up after itself, because no row has been copied yet.
-fn with_nothing_to_keep(halt: Halt) -> Halt {
-    match answered(Err(halt)) {
+fn mark_copy_spoiled(halt: Halt) -> Halt {
+    match answer_of_outcome(Err(halt)) {
         Answer::Failed(fault) => Fault { spoils_copy: true, ..fault }.into(),
         other => Halt::Answer(other),
     }

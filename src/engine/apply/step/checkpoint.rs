@@ -12,7 +12,7 @@ use crate::run::{Answer, Before, Goal, State};
 pub(crate) async fn before_step(cx: &mut Context<'_>, state: &State, before: Before) -> Answer {
     if before != Before::Statement {
         // Read pause and stop requests now: the last heartbeat may be two seconds old, and this step may be long or final.
-        cx.run.writer.look().await;
+        cx.run.writer.refresh_requests().await;
     }
     let step = PacedStep::of(cx.plan, &cx.nodes.names(), cx.pass, before, state.all_hold(0));
     let wait_reasons = WaitReasons {
@@ -21,20 +21,20 @@ pub(crate) async fn before_step(cx: &mut Context<'_>, state: &State, before: Bef
         lag: matches!(before, Before::Node(_)),
         hangup: !state.method.copy().is_there(),
     };
-    if pass(cx, &step, wait_reasons, None).await { Answer::Waited } else { Answer::Done }
+    if wait_at_checkpoint(cx, &step, wait_reasons, None).await { Answer::Waited } else { Answer::Done }
 }
 
 /// The checkpoint between two chunks: throttles and pauses. `session` runs the chunks, and must be outside a transaction.
 pub(crate) async fn between_chunks(cx: &mut Context<'_>, session: Option<&mut Session>) {
     for node in std::mem::take(&mut cx.nodes.newly_silent) {
-        cx.hint(format!("Node {} does not answer. The chunks go on without it.", cx.name(node)));
+        cx.hint(format!("Node {} does not answer. The chunks go on without it.", cx.node_name(node)));
     }
     if !cx.watcher.fence.is_up() {
-        cx.pacer.rest(&cx.run).await;
+        cx.pacer.sleep_for_throttle(&cx.run).await;
     }
     // A stop would leave a mirror on with nobody to see that, or discard a copy. So a hangup takes effect only after the swap.
     let is_copy = cx.plan.passes.get(cx.pass).is_some_and(|pass| pass.method.swaps());
-    pass(
+    wait_at_checkpoint(
         cx,
         &PacedStep::next_chunk(cx.plan, cx.pass),
         WaitReasons { schedule: true, lag: true, hangup: !is_copy },
@@ -44,7 +44,7 @@ pub(crate) async fn between_chunks(cx: &mut Context<'_>, session: Option<&mut Se
 }
 
 /// Waits at a checkpoint, and returns whether it had to wait. Never returns if the run must stop: the main loop drops the action.
-async fn pass(
+async fn wait_at_checkpoint(
     cx: &mut Context<'_>,
     step: &PacedStep,
     wait_reasons: WaitReasons,
@@ -55,9 +55,9 @@ async fn pass(
         return false;
     }
     let Context { pacer, run, nodes, .. } = cx;
-    look_after(nodes).await;
+    run_due_upkeep(nodes).await;
     let meanwhile = async |keeps_alive: bool| {
-        look_after(nodes).await;
+        run_due_upkeep(nodes).await;
         if !keeps_alive {
             return;
         }
@@ -67,7 +67,7 @@ async fn pass(
             let _ = session.query("DO 0").await;
         }
     };
-    let passage = pacer.pass(run, step, wait_reasons, meanwhile).await;
+    let passage = pacer.wait_at_checkpoint(run, step, wait_reasons, meanwhile).await;
     cx.seconds.paused = cx.pacer.paused;
     if let Passage::Stop(cause) = passage {
         cx.halt.ask(cause);
@@ -76,7 +76,7 @@ async fn pass(
     passage == Passage::AfterWaiting
 }
 
-async fn look_after(nodes: &mut Nodes) {
-    upkeep::when_due(nodes).await;
+async fn run_due_upkeep(nodes: &mut Nodes) {
+    upkeep::run_if_due(nodes).await;
     Box::pin(nodes.restore_procedure_cache_when_due()).await;
 }

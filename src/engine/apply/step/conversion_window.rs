@@ -18,7 +18,7 @@ pub(crate) fn same_conversions(one: &str, other: &str) -> bool {
 }
 
 /// A node's `slave_type_conversions`.
-pub(crate) async fn present(session: &mut Session) -> Result<Option<String>, ClusterError> {
+pub(crate) async fn read_conversions(session: &mut Session) -> Result<Option<String>, ClusterError> {
     session.query("SELECT @@GLOBAL.slave_type_conversions").await?.scalar()
 }
 
@@ -34,7 +34,7 @@ async fn set_conversions(nodes: &mut Nodes, values: Vec<String>) -> Result<Vec<S
     let work = observers.filter_map(|(observer, value)| Some((observer.as_mut()?, value))).map(
         |(observer, value)| async move {
             observer.query_all(&format!("SET GLOBAL slave_type_conversions = {}", quote_text(value))).await?;
-            let now = present(observer).await?;
+            let now = read_conversions(observer).await?;
             if same_conversions(&now.unwrap_or_default(), value) {
                 Ok(())
             } else {
@@ -50,13 +50,13 @@ async fn set_conversions(nodes: &mut Nodes, values: Vec<String>) -> Result<Vec<S
 }
 
 /// The `slave_type_conversions` value that the current pass needs, if any.
-pub(crate) fn setting(cx: &Context<'_>) -> Option<String> {
+pub(crate) fn needed_conversions(cx: &Context<'_>) -> Option<String> {
     let statements = cx.statements();
     statements.iter().find_map(|one| one.conversion_window()).map(|window| window.setting.clone())
 }
 
 /// Advice on how to restart a node that is down while the conversion window is open.
-pub(crate) fn way_back_in(node: &str, setting: &str) -> String {
+pub(crate) fn restart_advice(node: &str, setting: &str) -> String {
     format!(
         " Start {node} with slave_type_conversions={setting} in its option file. Without it, it fails on rows of the other \
          schema (error 1677) and is voted out. If that has happened, stop it and delete its grastate.dat and ddl_recovery.log first."
@@ -65,7 +65,7 @@ pub(crate) fn way_back_in(node: &str, setting: &str) -> String {
 
 /// Sets the pass's `slave_type_conversions` on every node, and reads it back.
 pub(crate) async fn open(cx: &mut Context<'_>, state: &State) -> Answer {
-    let Some(setting) = setting(cx) else {
+    let Some(setting) = needed_conversions(cx) else {
         return Answer::Failed(failed("The plan names no conversion window."));
     };
     let values = vec![setting.clone(); cx.nodes.len()];

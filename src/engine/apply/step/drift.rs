@@ -6,10 +6,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::cluster::{ClusterError, Session, quote_name, snapshot};
 use crate::ddl::ServerProfile;
 use crate::engine::apply::context::Context;
-use crate::engine::runtime::node_state::{Look, one_of_each};
+use crate::engine::runtime::node_state::{Look, one_node_per_schema};
 use crate::engine::scratch::database::{Likeness, ScratchDatabase};
 use crate::engine::scratch::rehearsal::is_rehearsed;
-use crate::engine::scratch::session::on_trial;
+use crate::engine::scratch::session::open_trial_session;
 use crate::plan::facts::TableName;
 use crate::plan::{Method, Pass, Plan, PlannedStatement};
 use crate::reason_code::ReasonCode;
@@ -17,7 +17,7 @@ use crate::sql::Dialect;
 use crate::verify::{SchemaSnapshot, Scope};
 
 /// For each table of a pass that earlier statements changed: the last such statement, and the predicted fingerprint.
-fn foreseen(plan: &Plan, pass: usize) -> BTreeMap<TableName, (usize, String)> {
+fn predicted_fingerprints(plan: &Plan, pass: usize) -> BTreeMap<TableName, (usize, String)> {
     let Some(pass) = plan.passes.get(pass) else { return BTreeMap::new() };
     let first = pass.statements.iter().min().copied().unwrap_or_default();
     let (mut known, mut copied) = (BTreeMap::new(), BTreeSet::new());
@@ -45,12 +45,12 @@ pub(crate) async fn check_definitions(
     reported: &mut BTreeSet<TableName>,
     looks: &mut [Result<Look, ClusterError>],
 ) {
-    let foreseen = foreseen(cx.plan, cx.pass);
+    let foreseen = predicted_fingerprints(cx.plan, cx.pass);
     if foreseen.is_empty() {
         return;
     }
     let scope = Scope::of_tables(foreseen.keys().cloned().collect());
-    for node in one_of_each(looks) {
+    for node in one_node_per_schema(looks) {
         let surveyed = looks[node].as_ref().ok().map(|look| &look.definitions);
         let has_all =
             |seen: &&SchemaSnapshot| foreseen.keys().all(|name| seen.table(&name.database, &name.table).is_some());
@@ -93,7 +93,7 @@ async fn still_fits(cx: &Context<'_>, node: usize) -> Result<bool, ClusterError>
         return Ok(false);
     };
     let statements = cx.statements();
-    let mut session = on_trial(&cx.nodes.connector, &cx.nodes.all[node]).await?;
+    let mut session = open_trial_session(&cx.nodes.connector, &cx.nodes.all[node]).await?;
     let mut profile = ServerProfile::of(session.version()?);
     for row in session
         .query("SHOW GLOBAL VARIABLES WHERE Variable_name IN ('lower_case_table_names', 'sql_mode')")
@@ -103,12 +103,13 @@ async fn still_fits(cx: &Context<'_>, node: usize) -> Result<bool, ClusterError>
         profile.set(&row.get::<String>(0)?, &row.get::<String>(1)?);
     }
     let mut scratch = ScratchDatabase::new(&mut session, &profile.settings).await?;
-    let fits = tried(&mut session, &mut scratch, &statements, (method, profile.settings.dialect)).await;
+    let fits =
+        succeeds_on_empty_copies(&mut session, &mut scratch, &statements, (method, profile.settings.dialect)).await;
     scratch.end(session).await?;
     fits
 }
 
-async fn tried(
+async fn succeeds_on_empty_copies(
     session: &mut Session,
     scratch: &mut ScratchDatabase,
     statements: &[&PlannedStatement],
@@ -127,10 +128,10 @@ async fn tried(
                 return Ok(false);
             }
         }
-        if let Some(scratch) = statement.source.database.as_ref().and_then(|name| scratch.of(name)) {
+        if let Some(scratch) = statement.source.database.as_ref().and_then(|name| scratch.scratch_name_of(name)) {
             session.query(&format!("USE {}", quote_name(scratch))).await?;
         }
-        let sql = scratch.renamed(&statement.execute, dialect);
+        let sql = scratch.with_scratch_names(&statement.execute, dialect);
         let sql = if method == Method::Rows { format!("EXPLAIN {sql}") } else { sql };
         match scratch.run(session, &sql, false).await {
             Ok(()) => {}
@@ -179,7 +180,7 @@ mod tests {
             (["PT-OSC", "TOI"], 3, None),
             (["TOI", "PT-OSC"], 3, None),
         ] {
-            let known = foreseen(&plan(methods), pass);
+            let known = predicted_fingerprints(&plan(methods), pass);
             let expected = expected.map(|index| (table.clone(), (index, format!("after {index}"))));
             assert_eq!(known, expected.into_iter().collect(), "{methods:?} {pass}");
         }

@@ -6,9 +6,9 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use super::own_ddl;
-use super::temporary_triggers::placed;
+use super::temporary_triggers::create_trigger_ddl;
 use crate::cluster::{ClusterError, Session, quote_name};
-use crate::engine::apply::context::{Context, answer, failed};
+use crate::engine::apply::context::{Context, answer_for_error, failed};
 use crate::engine::apply::sender::blockers::wait_until_clear;
 use crate::engine::apply::trigger_cache;
 use crate::event::Event;
@@ -46,7 +46,10 @@ fn guards_of<'a>(cx: &Context<'a>) -> Vec<(usize, &'a TableGuards)> {
 }
 
 /// Whether a node has all cluster-wide guard triggers, and whether it has all those that only changed nodes get.
-pub(crate) async fn guarded(cx: &mut Context<'_>, node: usize) -> Result<(bool, bool), ClusterError> {
+pub(crate) async fn has_shared_and_local_guards(
+    cx: &mut Context<'_>,
+    node: usize,
+) -> Result<(bool, bool), ClusterError> {
     let guards = guards_of(cx);
     let there = guard_triggers(cx.observer(node).await?).await?;
     let has = |triggers: &[GuardObject]| triggers.iter().all(|trigger| is_among(&there, trigger));
@@ -57,11 +60,11 @@ pub(crate) async fn guarded(cx: &mut Context<'_>, node: usize) -> Result<(bool, 
 pub(crate) async fn add_local_guards(cx: &mut Context<'_>, node: usize, state: &State) -> Answer {
     let done = state.nodes[node].done;
     for (place, guards) in guards_of(cx).into_iter().filter(|(place, _)| *place < done) {
-        let before = cx.text(place, Direction::Forward).map(|(.., before)| before).unwrap_or_default();
+        let before = cx.sql_to_send(place, Direction::Forward).map(|(.., before)| before).unwrap_or_default();
         let before = before.set(ANY_DATE);
         let list = Vec::from_iter(guards.local.iter().map(|trigger| NodeDdl::new(node, &before, &trigger.create)));
         if let Err(error) = cx.sender().on_each_node_unbarred(&list, None).await {
-            return answer(error.into());
+            return answer_for_error(error.into());
         }
     }
     Answer::Done
@@ -112,7 +115,7 @@ pub(crate) async fn guards_left(cx: &mut Context<'_>) -> Option<String> {
         if let Some(left) =
             guards.iter().flat_map(|(_, one)| one.triggers.iter().chain(&one.local)).find(|one| is_among(&there, one))
         {
-            return Some(format!("node {} still has the trigger {}.{}", cx.name(node), left.database, left.name));
+            return Some(format!("node {} still has the trigger {}.{}", cx.node_name(node), left.database, left.name));
         }
     }
     None
@@ -122,7 +125,7 @@ pub(crate) async fn guards_left(cx: &mut Context<'_>) -> Option<String> {
 pub(crate) async fn guard(cx: &mut Context<'_>) -> Answer {
     let guards = guards_of(cx);
     for (place, guards) in &guards {
-        let Some((_, _, before)) = cx.text(*place, Direction::Forward) else {
+        let Some((_, _, before)) = cx.sql_to_send(*place, Direction::Forward) else {
             return Answer::Failed(failed("The text of the statement is not in the journal; no trigger was made."));
         };
         for table in &guards.tables {
@@ -133,22 +136,22 @@ pub(crate) async fn guard(cx: &mut Context<'_>) -> Answer {
         }
         let before = before.set(ANY_DATE);
         if let Err(error) = add_missing(cx, &guards.triggers, &before).await {
-            return answer(error);
+            return answer_for_error(error);
         }
         trigger_cache::reload(cx, &guards.table).await;
     }
     for node in 0..cx.nodes.len() {
-        match guarded(cx, node).await {
+        match has_shared_and_local_guards(cx, node).await {
             Ok((true, _)) => {}
             Ok((false, _)) => {
-                let text = format!("Node {} has not made the triggers that the others have.", cx.name(node));
+                let text = format!("Node {} has not made the triggers that the others have.", cx.node_name(node));
                 return Answer::Failed(failed(text));
             }
             Err(error) => return Answer::Unsure(error.to_string()),
         }
     }
     if guards.iter().any(|(_, guards)| !guards.tables.is_empty())
-        && let Err(answer) = outlive_transactions(cx).await
+        && let Err(answer) = wait_for_older_transactions(cx).await
     {
         return answer;
     }
@@ -166,7 +169,7 @@ pub(crate) async fn add_missing(
     let mut list = Vec::new();
     for trigger in wanted {
         for (node, _) in there.iter().filter(|(_, there)| !is_among(there, trigger)) {
-            list.push(placed(cx.observer(*node).await?, *node, before, trigger).await?);
+            list.push(create_trigger_ddl(cx.observer(*node).await?, *node, before, trigger).await?);
         }
     }
     match cx.sender().on_each_node(&list).await.map_err(ClusterError::from) {
@@ -175,14 +178,14 @@ pub(crate) async fn add_missing(
     }
     list.dedup_by(|one, other| one.sql == other.sql);
     for ddl in list {
-        cx.sender().own_in_toi(before, &ddl.sql).await?;
+        cx.sender().send_own_ddl(before, &ddl.sql).await?;
     }
     Ok(())
 }
 
 /// Waits for all transactions that are older than the guards. Their snapshots, and so their triggers, could miss rows written
 /// before the guards existed.
-async fn outlive_transactions(cx: &mut Context<'_>) -> Result<(), Answer> {
+async fn wait_for_older_transactions(cx: &mut Context<'_>) -> Result<(), Answer> {
     let unseen = |error: ClusterError| Answer::Unsure(error.to_string());
     let deadline = Instant::now() + cx.plan.policy.drain_timeout;
     for node in 0..cx.nodes.len() {
@@ -206,11 +209,11 @@ async fn outlive_transactions(cx: &mut Context<'_>) -> Result<(), Answer> {
             if Instant::now() > deadline {
                 let text = format!(
                     "On node {}, a transaction of thread {thread} began before the triggers were there, and goes on.",
-                    cx.name(node)
+                    cx.node_name(node)
                 );
                 return Err(Answer::Failed(Fault::new(FaultKind::Refused, text)));
             }
-            cx.run.reporter.waiting("Transactions that began before the triggers were there may end first.");
+            cx.run.reporter.report_waiting("Transactions that began before the triggers were there may end first.");
             sleep(POLL_INTERVAL).await;
         }
     }
@@ -231,7 +234,7 @@ pub(crate) async fn unguard(cx: &mut Context<'_>) -> Answer {
             cx.report(Event::Unguarded { tables });
             Answer::Done
         }
-        Err(error) => answer(error),
+        Err(error) => answer_for_error(error),
     }
 }
 
@@ -241,7 +244,7 @@ async fn remove_guards(cx: &mut Context<'_>, guards: &[(usize, &TableGuards)]) -
     remove(cx, 0..cx.nodes.len(), ours.rev()).await?;
     for table in guards.iter().flat_map(|(_, guards)| &guards.tables) {
         let drop = format!("DROP TABLE IF EXISTS {}.{}", quote_name(&table.database), quote_name(&table.name));
-        cx.sender().own_in_toi(&SessionSetup::in_database(&*table.database), &drop).await?;
+        cx.sender().send_own_ddl(&SessionSetup::in_database(&*table.database), &drop).await?;
     }
     Ok(())
 }

@@ -9,15 +9,15 @@ use tokio::time::sleep;
 use crate::cluster::{ClusterError, Connector, Node, Session};
 use crate::engine::apply::context::Context;
 use crate::engine::planner::CHECK_TIMEOUT;
-use crate::engine::runtime::node_state::{Look, one_of_each};
+use crate::engine::runtime::node_state::{Look, one_node_per_schema};
 use crate::event::Event;
 use crate::run::{Goal, State};
 
 /// The factor on a row check's timeout during a run, compared with planning: giving up half-way costs more.
-const MORE_TIME: u32 = 10;
+const RUN_TIMEOUT_FACTOR: u32 = 10;
 
 /// A row check that takes longer than this is reported as a wait.
-const NOTICEABLE: Duration = Duration::from_secs(1);
+const REPORT_WAIT_AFTER: Duration = Duration::from_secs(1);
 
 async fn find_incompatible(
     connector: &Connector,
@@ -35,7 +35,7 @@ async fn find_incompatible(
                          cut it. The query that found it: {guard}"
                     )));
                 }
-                Err(error) if error.is_too_late() => {
+                Err(error) if error.is_statement_timeout() => {
                     return Ok(Some(format!(
                         "It is unknown whether a row has a value that fits only one of the two column types: node {} \
                          did not answer within {} s. Resume the run when the node has less load. The query: {guard}",
@@ -44,7 +44,7 @@ async fn find_incompatible(
                     )));
                 }
                 // The column is not on this node yet: an earlier statement of the pass adds it.
-                Err(error) if error.names_nothing() => {}
+                Err(error) if error.is_unknown_column_or_table() => {}
                 Err(error) => return Err(error),
             }
         }
@@ -78,9 +78,9 @@ impl RowChecks {
 
     /// Starts the pass's row checks on these nodes. A check may scan the whole table, so callers pick one node for each schema.
     fn ask(&mut self, cx: &Context<'_>, nodes: impl IntoIterator<Item = usize>) {
-        let guards = guards(cx);
+        let guards = row_check_queries(cx);
         // A check reads all that the DDL has just rewritten, so the timeout grows with the DDL's duration.
-        let limit = (cx.plan.check_timeout.unwrap_or(CHECK_TIMEOUT) * MORE_TIME).max(cx.last_ddl * 2);
+        let limit = (cx.plan.check_timeout.unwrap_or(CHECK_TIMEOUT) * RUN_TIMEOUT_FACTOR).max(cx.last_ddl * 2);
         self.0 = JoinSet::new();
         for node in nodes.into_iter().filter(|_| !guards.is_empty()) {
             let (connector, at, guards) = (cx.nodes.connector.clone(), cx.nodes.all[node].clone(), guards.clone());
@@ -95,7 +95,7 @@ impl RowChecks {
         state: &State,
         looks: &mut [Result<Look, ClusterError>],
     ) {
-        if guards(cx).is_empty() {
+        if row_check_queries(cx).is_empty() {
             return;
         }
         if state.goal == Goal::Stop {
@@ -105,14 +105,14 @@ impl RowChecks {
             return;
         }
         if self.0.is_empty() {
-            self.ask(cx, one_of_each(looks));
+            self.ask(cx, one_node_per_schema(looks));
         }
         let answers = std::mem::take(&mut self.0).join_all();
         tokio::pin!(answers);
         let answers = tokio::select! {
             biased;
             answers = &mut answers => answers,
-            () = sleep(NOTICEABLE) => {
+            () = sleep(REPORT_WAIT_AFTER) => {
                 cx.report(Event::Waiting {
                     text: "Checking the rows for values that fit only one of the two schemas.".to_owned(),
                 });
@@ -129,7 +129,7 @@ impl RowChecks {
     }
 }
 
-fn guards(cx: &Context<'_>) -> Vec<String> {
+fn row_check_queries(cx: &Context<'_>) -> Vec<String> {
     let statements = cx.statements();
     let windows = statements.iter().filter_map(|statement| statement.conversion_window());
     windows.flat_map(|window| window.guards.clone()).collect()

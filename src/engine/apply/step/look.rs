@@ -12,7 +12,7 @@ use crate::engine::runtime::node_state::{Look, read_node};
 use crate::join::join_all;
 
 /// How long a survey waits for a node that applies more slowly than the others.
-pub(crate) const LEVEL_WITHIN: Duration = Duration::from_secs(1);
+pub(crate) const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(crate) async fn look_at_nodes(cx: &mut Context<'_>, objects: &Objects) -> Vec<Result<Look, ClusterError>> {
     let connector = &cx.nodes.connector;
@@ -31,7 +31,7 @@ pub(crate) async fn look_at_nodes(cx: &mut Context<'_>, objects: &Objects) -> Ve
 pub(crate) async fn wait_for_appliers(nodes: &mut Nodes) -> Vec<Option<String>> {
     let reached: Vec<Option<u64>> = nodes.all_last_committed().await.into_iter().map(Result::ok).collect();
     let target = reached.iter().flatten().max().copied().unwrap_or_default();
-    let deadline = Instant::now() + LEVEL_WITHIN;
+    let deadline = Instant::now() + CATCH_UP_TIMEOUT;
     let mut lagging = vec![None; reached.len()];
     for (node, mut at) in reached.into_iter().enumerate() {
         while at.is_some_and(|at| at < target) && Instant::now() < deadline {

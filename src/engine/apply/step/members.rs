@@ -18,10 +18,10 @@ use crate::run::{Action, Answer, FaultKind, Goal, Seen, State};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// A copy waits so many times `drain_timeout` for a node that is out of the cluster: enough for a reboot.
-const ABSENCE: u32 = 5;
+const ABSENCE_TIMEOUT_FACTOR: u32 = 5;
 
 /// Whether the run depends on who the members are. What runs in TOI reaches every node by itself.
-fn matter(cx: &Context<'_>) -> bool {
+fn depends_on_membership(cx: &Context<'_>) -> bool {
     !cx.nodes.must_go_on && (cx.runs_node_by_node || cx.nodes.owes_barrier() || cx.nodes.may_await_drop)
 }
 
@@ -52,12 +52,12 @@ pub(crate) async fn admit_joined(cx: &mut Context<'_>, name: &str) {
 }
 
 /// Surveys the members of now. If they agree, the barrier for what has run on each of them follows.
-pub(crate) async fn surveyed<'a>(
+pub(crate) async fn survey_members<'a>(
     cx: &mut Context<'a>,
     state: &State,
     survey: impl AsyncFnOnce(&mut Context<'a>) -> Answer,
 ) -> Answer {
-    if !matter(cx) || state.goal == Goal::Stop {
+    if !depends_on_membership(cx) || state.goal == Goal::Stop {
         cx.view = None;
         return survey(cx).await;
     }
@@ -65,7 +65,7 @@ pub(crate) async fn surveyed<'a>(
     let (members, newcomers) = gather(cx, state).await;
     let mut obstacle = members.obstacle(Presence::Desynced);
     if let Some(node) = newcomers.into_iter().next() {
-        match take_in(cx, node).await {
+        match add_member_to_run(cx, node).await {
             Ok(joined) => return joined,
             Err(error) => obstacle = Some(error.to_string()),
         }
@@ -98,20 +98,20 @@ async fn gather(cx: &mut Context<'_>, state: &State) -> (Members, Vec<Node>) {
     let (mut complete_at, mut said) = (Instant::now(), None);
     loop {
         let members = cx.nodes.members().await;
-        let absent = members.below(Presence::Joining);
+        let absent = members.names_below_presence(Presence::Joining);
         // While a node does not answer, a member without a name may be that very node.
         let newcomers = members.newcomers(&cx.nodes.connector).await;
         if absent.is_empty() || !members.lack_a_node() && newcomers.is_empty() {
             complete_at = Instant::now();
         }
         let newcomers = if absent.is_empty() { newcomers } else { Vec::new() };
-        let is_patient = waits && complete_at.elapsed() <= ABSENCE * cx.plan.policy.drain_timeout;
+        let is_patient = waits && complete_at.elapsed() <= ABSENCE_TIMEOUT_FACTOR * cx.plan.policy.drain_timeout;
         match members.obstacle(Presence::Synced) {
             Some(why) if is_patient && newcomers.is_empty() => wait(cx, &why, &absent, &mut said).await,
             _ => {
                 if said.is_some() {
                     // If this fails, the next entry in the journal does it.
-                    let _ = cx.run.writer.say_wait(None, false).await;
+                    let _ = cx.run.writer.write_wait_reason(None, false).await;
                 }
                 return (members, newcomers);
             }
@@ -123,11 +123,11 @@ async fn gather(cx: &mut Context<'_>, state: &State) -> (Members, Vec<Node>) {
 async fn wait(cx: &mut Context<'_>, why: &str, absent: &[&str], said: &mut Option<Wait>) {
     let mut text = format!("The copy waits. {why}");
     if (1..cx.nodes.len()).contains(&absent.len()) {
-        text += &format!(" If it does not come back: `schema resume {}`.", away::flags(absent));
+        text += &format!(" If it does not come back: `schema resume {}`.", away::gone_node_flags(absent));
     }
-    cx.run.reporter.waiting(&text);
+    cx.run.reporter.report_waiting(&text);
     let wait = Some(Wait { reason: Wait::FOR_NODE.to_owned(), text });
-    if *said != wait && cx.run.writer.say_wait(wait.clone(), false).await.is_ok() {
+    if *said != wait && cx.run.writer.write_wait_reason(wait.clone(), false).await.is_ok() {
         *said = wait;
     }
     if let Some(who) = cx.run.writer.requests().stop {
@@ -138,12 +138,12 @@ async fn wait(cx: &mut Context<'_>, why: &str, absent: &[&str], said: &mut Optio
 }
 
 /// Makes a member the last node of the run. The journal learns of it first.
-async fn take_in(cx: &mut Context<'_>, node: Node) -> Result<Answer, ClusterError> {
+async fn add_member_to_run(cx: &mut Context<'_>, node: Node) -> Result<Answer, ClusterError> {
     let name = node.name.clone();
     let failed = |why: String| ClusterError::NotNow(format!("The new member {name} cannot join the run. {why}"));
-    let conversions = cx.nodes.connector.observe(&node, super::conversion_window::present).await?;
+    let conversions = cx.nodes.connector.observe(&node, super::conversion_window::read_conversions).await?;
     let mut connector = cx.nodes.connector.clone();
-    connector.take_in(node.clone());
+    connector.add_joined_node(node.clone());
     let fleet = away::fleet(&cx.nodes.balancers, &connector, cx.plan.policy.min_serving);
     let fleet = fleet.map_err(|error| failed(error.to_string()))?;
 
@@ -158,14 +158,14 @@ async fn take_in(cx: &mut Context<'_>, node: Node) -> Result<Answer, ClusterErro
     cx.hint(format!("Node {name} ({}) has joined the cluster, and is a part of the run now.", node.address));
     cx.run.fleet.replace_balancers(fleet);
     cx.run.connector = connector;
-    cx.nodes.take_in(node);
+    cx.nodes.add_member(node);
     admit_joined(cx, &name).await;
     Ok(Answer::Joined { node: name, conversions })
 }
 
 /// A sentence on what has happened to the members since the last survey; `None` if nothing has.
-pub(crate) async fn disturbance(cx: &mut Context<'_>) -> Option<String> {
-    if !matter(cx) {
+pub(crate) async fn describe_membership_change(cx: &mut Context<'_>) -> Option<String> {
+    if !depends_on_membership(cx) {
         return None;
     }
     let members = Box::pin(cx.nodes.members()).await;
@@ -174,14 +174,19 @@ pub(crate) async fn disturbance(cx: &mut Context<'_>) -> Option<String> {
 }
 
 /// A failure while nodes come and go is no verdict. The action is repeated after a survey, which waits for them.
-pub(crate) async fn reconsidered(cx: &mut Context<'_>, state: &State, action: &Action, answer: Answer) -> Answer {
+pub(crate) async fn retry_if_members_changed(
+    cx: &mut Context<'_>,
+    state: &State,
+    action: &Action,
+    answer: Answer,
+) -> Answer {
     use Action::{Clear, Copy, Guard, Preflight, Swap, Tidy, Unguard};
     if let Answer::Failed(fault) = &answer
         && matches!(action, Copy | Swap | Tidy | Guard | Unguard | Clear | Preflight { .. })
         && state.touched
         && state.goal != Goal::Stop
         && fault.kind != FaultKind::Unknown
-        && let Some(why) = disturbance(cx).await
+        && let Some(why) = describe_membership_change(cx).await
     {
         tracing::info!("The step is repeated. {why} {}", fault.text);
         return Answer::Unsure(why);

@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep};
 use crate::cluster::ClusterError;
 use crate::cluster::facts::Snapshots;
 use crate::engine::apply::context::Context;
-use crate::engine::runtime::replicas::{Replica, log_positions, reach};
+use crate::engine::runtime::replicas::{Replica, find_audience, log_positions};
 use crate::run::{Fault, FaultKind};
 
 /// A shorter wait is that for the application's ordinary transactions.
@@ -35,23 +35,25 @@ pub(crate) async fn before_mirror(cx: &mut Context<'_>) -> Result<(), ClusterErr
 
 /// Before the swap. The fault is a refusal, so that the run keeps its copy.
 pub(crate) async fn before_swap(cx: &mut Context<'_>) -> Result<(), Fault> {
-    const WAITS: &str = "The swap waits for snapshots that are older than the copy, and would lack rows";
+    const SWAP_WAITS_MESSAGE: &str = "The swap waits for snapshots that are older than the copy, and would lack rows";
     let refused = |text: String| Fault::new(FaultKind::Refused, text);
-    let unseen = |error: ClusterError| refused(format!("{WAITS}. They cannot be seen: {error}"));
+    let unseen = |error: ClusterError| refused(format!("{SWAP_WAITS_MESSAGE}. They cannot be seen: {error}"));
     let mut snapshots = match cx.old_snapshots.take() {
         Some(noted) => noted,
         None => on_nodes(cx).await.map_err(unseen)?,
     };
-    let reached = reach(&cx.nodes.connector, cx.pacer.named_replicas()).await.reached;
+    let reached = find_audience(&cx.nodes.connector, cx.pacer.named_replicas()).await.reached;
     let mut replicas = Vec::from_iter(reached.into_iter().filter(|it| !it.stays_behind()).map(|it| (it, None)));
-    let left = wait(cx, &mut snapshots, &mut replicas, WAITS).await;
+    let left = wait(cx, &mut snapshots, &mut replicas, SWAP_WAITS_MESSAGE).await;
     cx.old_snapshots = Some(snapshots);
     for (replica, _) in replicas {
         replica.session.close().await;
     }
     match left.map_err(unseen)? {
         None => Ok(()),
-        Some(who) => Err(refused(format!("{WAITS}. After {} s: {who}.", cx.plan.policy.drain_timeout.as_secs()))),
+        Some(who) => {
+            Err(refused(format!("{SWAP_WAITS_MESSAGE}. After {} s: {who}.", cx.plan.policy.drain_timeout.as_secs())))
+        }
     }
 }
 
@@ -61,7 +63,7 @@ async fn on_nodes(cx: &mut Context<'_>) -> Result<Vec<Snapshots>, ClusterError> 
     let on_node = async |node: usize| {
         let mut session = nodes.session(node).await?;
         session.query("SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1").await?;
-        Snapshots::open_now(session).await
+        Snapshots::list_open(session).await
     };
     futures_util::future::try_join_all((0..nodes.len()).map(on_node)).await
 }
@@ -79,16 +81,16 @@ async fn wait(
         let mut left = Vec::new();
         for (node, snapshots) in on_nodes.iter_mut().enumerate() {
             // A migration tool's second session waits for this statement, so waiting for it would never end.
-            let name = cx.name(node);
+            let name = cx.node_name(node);
             let ignored = Vec::from_iter(cx.request.aside.iter().filter(|it| it.0 == name).map(|it| it.1));
-            left.extend(snapshots.remaining(cx.observer(node).await?, &ignored).await?);
+            left.extend(snapshots.describe_still_open(cx.observer(node).await?, &ignored).await?);
         }
         for (replica, snapshots) in &mut *replicas {
             if snapshots.is_none() && replica.has_caught_up(&cx.last_chunk_at).await? {
-                *snapshots = Some(Snapshots::open_now(cx.nodes.connector.session(&replica.server).await?).await?);
+                *snapshots = Some(Snapshots::list_open(cx.nodes.connector.session(&replica.server).await?).await?);
             }
             match snapshots {
-                Some(snapshots) => left.extend(snapshots.remaining(&mut replica.session, &[]).await?),
+                Some(snapshots) => left.extend(snapshots.describe_still_open(&mut replica.session, &[]).await?),
                 None => left.push(format!("the replica {} has not caught up", replica.server.name)),
             }
         }
@@ -100,9 +102,9 @@ async fn wait(
             return Ok(Some(who));
         }
         if started.elapsed() > WORTH_REPORTING && who != reported {
-            cx.run.reporter.waiting(&format!("{why}: {who}."));
+            cx.run.reporter.report_waiting(&format!("{why}: {who}."));
             reported = who;
         }
-        sleep(Snapshots::RENEWAL).await;
+        sleep(Snapshots::TRX_LIST_REFRESH_DELAY).await;
     }
 }

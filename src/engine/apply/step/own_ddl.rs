@@ -49,7 +49,7 @@ pub(crate) async fn deliver(cx: &mut Context<'_>, statement: ToiStatement<'_>) -
 }
 
 /// Waits until no node runs a statement whose text contains `name`, such as DDL that a killed run left running.
-pub(crate) async fn outlive_statements(nodes: &mut Nodes, name: &str) -> Result<(), ClusterError> {
+pub(crate) async fn wait_for_statements_naming(nodes: &mut Nodes, name: &str) -> Result<(), ClusterError> {
     const RUNNING: &str =
         "SELECT 1 FROM information_schema.processlist WHERE LOCATE(?, info) > 0 AND id <> CONNECTION_ID() LIMIT 1";
     for node in 0..nodes.len() {

@@ -8,7 +8,7 @@ use crate::cluster::ClusterError;
 use crate::cluster::facts::signs_of_locks;
 use crate::engine::apply::context::{Context, failed, failed_by};
 use crate::engine::apply::nodes::Nodes;
-use crate::engine::apply::sender::in_use::{DOUBT, InUse, is};
+use crate::engine::apply::sender::in_use::{IN_USE_SAMPLE_TIME, InUse, is_same_table};
 use crate::engine::planner::{CHECK_TIMEOUT, observe};
 use crate::event::Event;
 use crate::plan::check::{self, CheckInput, Finding, Stage, Verdict};
@@ -22,14 +22,14 @@ const RETRY_PAUSE: Duration = Duration::from_millis(500);
 pub(crate) async fn late_checks(cx: &Context<'_>) -> Result<(), Answer> {
     let limit = cx.plan.check_timeout.unwrap_or(CHECK_TIMEOUT);
     for statement in cx.statements().into_iter().filter(|statement| !statement.late_checks.is_empty()) {
-        let Some((_, _, before)) = cx.text(0, Direction::Forward) else { break };
+        let Some((_, _, before)) = cx.sql_to_send(0, Direction::Forward) else { break };
         let found = async {
-            let mut session = cx.nodes.on_writer().await?;
+            let mut session = cx.nodes.writer_session().await?;
             session.query_all(&format!("SET SESSION wsrep_sync_wait = 1{before}")).await?;
             for check in &statement.late_checks {
                 let rows = match session.ask(&check.sql, limit).await {
                     // The column does not exist yet: another statement of the pass adds it.
-                    Err(error) if error.names_nothing() => continue,
+                    Err(error) if error.is_unknown_column_or_table() => continue,
                     rows => rows?,
                 };
                 if let Some(row) = rows.iter().next() {
@@ -67,7 +67,7 @@ pub(crate) async fn preflight(cx: &mut Context<'_>, node: usize) -> Answer {
 }
 
 async fn wait_until_node_may_leave(cx: &mut Context<'_>, node: usize, started: Instant) -> Answer {
-    let name = cx.name(node);
+    let name = cx.node_name(node);
     let tables: Vec<TableName> =
         cx.plan.statements.iter().flat_map(|statement| statement.effect.tables.iter().cloned()).collect();
     let mut reported = String::new();
@@ -86,7 +86,7 @@ async fn wait_until_node_may_leave(cx: &mut Context<'_>, node: usize, started: I
         bad.retain(|finding| finding.verdict >= Verdict::Failed);
         let mut in_doubt = seen_nodes(&nodes).filter(|(node, facts)| *node == name && !facts.in_use.is_empty());
         if bad.is_empty() && in_doubt.next().is_some() {
-            match locked(&mut cx.nodes, node, &tables).await {
+            match find_hidden_table_lock(&mut cx.nodes, node, &tables).await {
                 Ok(found) => bad.extend(found),
                 Err(error) => return Answer::Failed(Fault { kind: FaultKind::Unobservable, ..error.into() }),
             }
@@ -97,7 +97,7 @@ async fn wait_until_node_may_leave(cx: &mut Context<'_>, node: usize, started: I
             return Answer::Unsure("A node has left or joined.".to_owned());
         }
         let text = bad.iter().map(|finding| finding.saw.as_str()).collect::<Vec<_>>().join(" ");
-        let lasting = bad.iter().any(|finding| !check::may_pass(finding));
+        let lasting = bad.iter().any(|finding| !check::may_be_transient(finding));
         if lasting || started.elapsed() > cx.plan.policy.drain_timeout {
             let kind = if worst == Verdict::Unseen { FaultKind::Unobservable } else { FaultKind::Refused };
             let advice = bad.iter().map(|finding| finding.advice.as_str()).find(|advice| !advice.is_empty());
@@ -114,18 +114,22 @@ async fn wait_until_node_may_leave(cx: &mut Context<'_>, node: usize, started: I
 
 /// Looks for LOCK TABLES that running statements hide from the other checks. A drain would kill that session, which may be a dump
 /// between two statements.
-async fn locked(nodes: &mut Nodes, node: usize, tables: &[TableName]) -> Result<Option<Finding>, ClusterError> {
+async fn find_hidden_table_lock(
+    nodes: &mut Nodes,
+    node: usize,
+    tables: &[TableName],
+) -> Result<Option<Finding>, ClusterError> {
     let started = Instant::now();
     let mut watched = InUse::default();
     loop {
         let mut signs = signs_of_locks(nodes.observer(node).await?).await?;
-        signs.in_use.retain(|one| tables.iter().any(|table| is(table, one)));
+        signs.in_use.retain(|one| tables.iter().any(|table| is_same_table(table, one)));
         watched.note_use(&signs.in_use, &signs.at_work);
         let Some(((database, table), named)) = watched.tables().min_by_key(|(_, named)| *named) else {
             return Ok(None);
         };
-        if started.elapsed() < DOUBT {
-            sleep(DOUBT / 50).await;
+        if started.elapsed() < IN_USE_SAMPLE_TIME {
+            sleep(IN_USE_SAMPLE_TIME / 50).await;
             continue;
         }
         let name = nodes.name(node);

@@ -5,11 +5,11 @@ use std::time::{Duration, Instant};
 use crate::cluster::{ClusterError, quote_text};
 use crate::engine::apply::context::Context;
 use crate::engine::apply::nodes::Nodes;
-use crate::engine::runtime::node_state::changes_or;
+use crate::engine::runtime::node_state::ddl_condition_or;
 use crate::engine::runtime::process_list::{EXECUTING, RunningStatement};
 
 /// How long a partitioned node gets to rejoin by itself, before it is made to.
-pub(crate) const BY_ITSELF: Duration = Duration::from_secs(5);
+pub(crate) const SELF_REJOIN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Tracks a drained node that is outside the primary component.
 #[derive(Default)]
@@ -38,7 +38,7 @@ impl Rejoin {
             Some((lost, since)) if lost == node => since,
             _ => self.lost.insert((node, Instant::now())).1,
         };
-        if since.elapsed() < BY_ITSELF {
+        if since.elapsed() < SELF_REJOIN_TIMEOUT {
             return Ok(None);
         }
         let mut others = 0;
@@ -49,10 +49,10 @@ impl Rejoin {
             return Ok(None);
         }
         let name = nodes.name(node);
-        // Reset the timer, so that the next attempt to rejoin waits `BY_ITSELF` again.
+        // Reset the timer, so that the next attempt to rejoin waits `SELF_REJOIN_TIMEOUT` again.
         self.lost = None;
         let observer = nodes.observer(node).await?;
-        let running = RunningStatement::query(&format!("{EXECUTING} AND {}", changes_or(&[])));
+        let running = RunningStatement::query(&format!("{EXECUTING} AND {}", ddl_condition_or(&[])));
         if !observer.query(&running).await?.is_empty() {
             return Ok(None);
         }

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use crate::cluster::facts::{Tables, tables};
-use crate::engine::apply::context::{Context, answer};
+use crate::engine::apply::context::{Context, answer_for_error};
 use crate::plan::{Method, WRITE_STALL};
 use crate::run::{Answer, Fault, FaultKind};
 use crate::text::seconds;
@@ -18,10 +18,12 @@ pub(crate) async fn check(cx: &mut Context<'_>) -> Result<(), Answer> {
         return Ok(());
     };
     let seen = async { tables(cx.nodes.writer_observer().await?, Tables::Named(&statement.effect.names)).await };
-    let seen = seen.await.map_err(answer)?;
+    let seen = seen.await.map_err(answer_for_error)?;
     let sizes =
         seen.tables.into_values().map(|facts| facts.of_partitions(&statement.effect.partitions).unwrap_or(facts));
-    let Some(stall) = model.outgrown(Vec::from_iter(sizes).iter(), planned, &rates, cx.plan.policy.max_stall) else {
+    let Some(stall) =
+        model.excessive_stall_seconds(Vec::from_iter(sizes).iter(), planned, &rates, cx.plan.policy.max_stall)
+    else {
         return Ok(());
     };
     cx.outgrown = true;

@@ -9,13 +9,13 @@ use crate::engine::apply::context::Context;
 use crate::engine::apply::trigger_cache;
 use crate::engine::runtime::unsafe_triggers;
 use crate::engine::shadow_table::old_tables;
-use crate::engine::shadow_table::own_triggers::{Source, create, listed, preceding};
+use crate::engine::shadow_table::own_triggers::{Source, create_trigger_sql, list_triggers, precedes_clause};
 use crate::ordering::NodeDdl;
 use crate::plan::{GUARD_PREFIX, GuardObject, Mirror, RecordTable};
 use crate::sql::{Dialect, SessionSetup, TableName, tokens};
 
 /// The statement that creates a trigger of the plan on one node.
-pub(crate) async fn placed(
+pub(crate) async fn create_trigger_ddl(
     observer: &mut Session,
     node: usize,
     setup: &SessionSetup,
@@ -30,10 +30,10 @@ pub(crate) async fn placed(
         let table = TableName::new(&trigger.database, &table.name.value);
         // A BEFORE trigger must see the row as the application's have changed it.
         if moment.starts_with("AFTER") {
-            let there = listed(observer, &table).await?;
+            let there = list_triggers(observer, &table).await?;
             let first =
                 there.iter().map(|(it, _)| it).find(|it| it.moment == moment && !it.name.starts_with(GUARD_PREFIX));
-            sql.insert_str(row[1].span.end as usize, &preceding(first));
+            sql.insert_str(row[1].span.end as usize, &precedes_clause(first));
         }
     }
     Ok(NodeDdl::new(node, setup, &sql).dated_ahead())
@@ -54,7 +54,7 @@ pub(crate) async fn replace_unsafe(cx: &mut Context<'_>, is_resumed: bool) -> Re
     found.sort();
     let made_safe = |name: &str, body: &str| {
         let watch = name.rsplit_once('_').map_or(name, |(watch, _)| watch);
-        RecordTable { home: &home, watch }.made_safe(&Mirror::made_safe(name, body))
+        RecordTable { home: &home, watch }.with_current_handlers(&Mirror::with_current_handlers(name, body))
     };
     for of_table in found.chunk_by(|one, next| one.0 == next.0) {
         let triggers = Vec::from_iter(of_table.iter().map(|(_, name, node)| (name.as_str(), *node)));
@@ -79,12 +79,12 @@ pub(crate) async fn rewrite(
                 "The trigger `{name}` cannot be read, and so not replaced."
             )));
         };
-        let there = Vec::from_iter(listed(observer, table).await?.into_iter().map(|(trigger, _)| trigger));
+        let there = Vec::from_iter(list_triggers(observer, table).await?.into_iter().map(|(trigger, _)| trigger));
         let moment = there.iter().find(|it| it.name == name).map(|it| &it.moment);
         let first = there.iter().find(|it| Some(&it.moment) == moment && it.name != name);
         let body = new_body(name, &source.text.body);
         if body != source.text.body {
-            let sql = create(&source.text.head_as(name, table), first, &body);
+            let sql = create_trigger_sql(&source.text.head_as(name, table), first, &body);
             list.push(NodeDdl::new(node, &source.setup, &sql).dated_ahead());
         }
     }

@@ -41,7 +41,11 @@ pub(crate) async fn on_each_node(
     let dropped = dropped.and_then(|name| Some((name.database_or(before.database())?, name.name.value.as_str())));
     let sql = with_definer(sql, dialect, &owner.account);
     let setup = owner.before.and(before);
-    cx.report(Event::ToiSent { node: cx.name(cx.nodes.writer), statement, sql: without_secrets(&sql).into_owned() });
+    cx.report(Event::ToiSent {
+        node: cx.node_name(cx.nodes.writer),
+        statement,
+        sql: without_secrets(&sql).into_owned(),
+    });
     let (started, toi_before) = (Instant::now(), cx.seconds.toi);
     let sent = send(cx, &setup, &sql, dropped).await;
     let seconds = started.elapsed().as_secs_f64();
@@ -60,7 +64,7 @@ async fn send(
 ) -> Result<(), SendError> {
     let mut list = Vec::new();
     // The writer is the likeliest to have no quiet moment, and until it has one the statement can be cancelled.
-    for node in [cx.nodes.writer].into_iter().chain(cx.nodes.others()) {
+    for node in [cx.nodes.writer].into_iter().chain(cx.nodes.non_writers()) {
         let mut ddl = NodeDdl::new(node, setup, sql);
         if let Some((database, name)) = dropped
             && let Some(table) = table_of(&mut cx.nodes, node, database, name).await?
@@ -69,16 +73,16 @@ async fn send(
             cx.nodes.reloads.add(TableName::new(database, table), [node]);
             ddl = NodeDdl::drop_trigger(node, database, name);
         }
-        list.push(ddl.logged(0));
+        list.push(ddl.with_gtid_place(0));
     }
-    let gtid = cx.gtids.map(|gtids| gtids.of(0));
+    let gtid = cx.gtids.map(|gtids| gtids.gtid_at(0));
     let sent = cx.sender().on_each_node_unbarred(&list, gtid).await;
     let Err(SendError::NotSent(ClusterError::NeverFree { node, .. })) = &sent else { return sent };
     if cx.nodes.balancers.is_empty() {
         return sent;
     }
     // The server or the account allows no eviction. The survey finds the nodes that lack the trigger, and each is drained.
-    let stuck = list.iter().position(|ddl| cx.name(ddl.node) == *node).unwrap_or(0);
+    let stuck = list.iter().position(|ddl| cx.node_name(ddl.node) == *node).unwrap_or(0);
     let mut has_changed = stuck > 0;
     for one in list[stuck + 1..].chunks(1) {
         has_changed |= cx.sender().on_each_node_unbarred(one, gtid).await.is_ok();
@@ -91,7 +95,7 @@ async fn owner(cx: &Context<'_>) -> Result<Option<Owner>, ClusterError> {
     if !binlog::may_run_locally(&cx.nodes).await? {
         return Ok(None);
     }
-    let mut session = cx.nodes.on_writer().await?;
+    let mut session = cx.nodes.writer_session().await?;
     let account: Option<String> = session.query("SELECT CURRENT_USER()").await?.scalar()?;
     session.close().await;
     let (account, before) = match &cx.request.client {

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use tokio::time::sleep;
 
 use super::incompatible_rows::RowChecks;
-use super::rejoin::{BY_ITSELF, Rejoin};
+use super::rejoin::{Rejoin, SELF_REJOIN_TIMEOUT};
 use crate::balancer::{Emptied, Error, FleetSaved, Trouble};
 use crate::cluster::ClusterError;
 use crate::engine::apply::context::{Context, POLL, failed};
@@ -18,7 +18,7 @@ use crate::engine::runtime::signals::Stop;
 use crate::event::Event;
 use crate::run::{Answer, Direction, Fault, FaultKind, Goal, State};
 
-const PROGRESS: Duration = Duration::from_millis(500);
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a node may apply no write set while it catches up, before the step fails.
 const STANDSTILL: Duration = Duration::from_secs(120);
 /// How long a node may take from `wsrep_desync=OFF` to Synced.
@@ -38,8 +38,8 @@ pub(crate) struct Turns {
 
 impl Turns {
     /// Saves a node's balancer state, so that the journal has it before the drain changes it.
-    pub(crate) async fn remember(&mut self, cx: &Context<'_>, node: usize) -> Result<(), Fault> {
-        let name = cx.name(node);
+    pub(crate) async fn save_balancer_state(&mut self, cx: &Context<'_>, node: usize) -> Result<(), Fault> {
+        let name = cx.node_name(node);
         if let Entry::Vacant(entry) = self.out.entry(name.clone()) {
             let saved = cx.run.fleet.remember(&name).await.map_err(|error| {
                 let kind = match error.trouble {
@@ -55,7 +55,7 @@ impl Turns {
 
     /// Drains a node in every balancer, then waits until no client is left on it. A stop request interrupts only the wait.
     pub(crate) async fn drain(&mut self, cx: &mut Context<'_>, node: usize, stop: &Stop) -> Result<Answer, Fault> {
-        let (started, name) = (Instant::now(), cx.name(node));
+        let (started, name) = (Instant::now(), cx.node_name(node));
         let saved =
             self.out.get_mut(&name).ok_or_else(|| failed("The balancer state of the node was not recorded."))?;
         if stop.is_asked.get() {
@@ -71,15 +71,24 @@ impl Turns {
     }
 
     /// Saves the balancer state of a standby that has taken over the writer's clients.
-    pub(crate) async fn remember_stand_in(&mut self, cx: &Context<'_>, node: usize) -> Result<(), Fault> {
+    pub(crate) async fn save_standby_state(&mut self, cx: &Context<'_>, node: usize) -> Result<(), Fault> {
         let Some(writer) = &cx.plan.writer else { return Ok(()) };
-        let traffic = cx.run.fleet.traffic_patiently().await.map_err(|error| balancer_fault(cx, error))?;
-        if traffic.stands_in(&cx.name(node), &writer.node) { self.remember(cx, node).await } else { Ok(()) }
+        let traffic = cx.run.fleet.traffic_with_retries().await.map_err(|error| balancer_fault(cx, error))?;
+        if traffic.has_clients_of_writer(&cx.node_name(node), &writer.node) {
+            self.save_balancer_state(cx, node).await
+        } else {
+            Ok(())
+        }
     }
 
     /// Restores a standby after the writer's turn: drains it briefly to send the writer's clients back, and resets `read_only`.
-    pub(crate) async fn hand_back(&mut self, cx: &mut Context<'_>, node: usize, stop: &Stop) -> Result<Answer, Fault> {
-        let (name, is_drained) = (cx.name(node), self.out.contains_key(&cx.name(node)));
+    pub(crate) async fn restore_standby(
+        &mut self,
+        cx: &mut Context<'_>,
+        node: usize,
+        stop: &Stop,
+    ) -> Result<Answer, Fault> {
+        let (name, is_drained) = (cx.node_name(node), self.out.contains_key(&cx.node_name(node)));
         let Some(writer) = &cx.plan.writer else { return Ok(Answer::Done) };
         if is_drained {
             cx.hint(format!("The clients of the writer {} go back to it from {name}.", writer.node));
@@ -93,7 +102,7 @@ impl Turns {
 
     /// Drains the node again if a reloaded balancer has forgotten the drain. Clients would hang in COMMIT on that node.
     pub(crate) async fn keep_drained(&mut self, cx: &mut Context<'_>, node: usize) {
-        let Some(saved) = self.out.get_mut(&cx.name(node)) else { return };
+        let Some(saved) = self.out.get_mut(&cx.node_name(node)) else { return };
         match drain::keep_drained(&mut cx.run, saved).await {
             Ok(_) => {}
             Err(error) if error.trouble == Trouble::Settings => {
@@ -109,14 +118,14 @@ impl Turns {
 
     /// Checks that the drained node is still empty, and returns why not: new sessions would hang in COMMIT. A rollback skips the
     /// check, because leaving the node as it is would keep these clients from their data for longer.
-    pub(crate) async fn came_back(
+    pub(crate) async fn describe_returned_clients(
         &mut self,
         cx: &mut Context<'_>,
         node: usize,
         direction: Direction,
         stop: &Stop,
     ) -> Result<Option<String>, Fault> {
-        let saved = self.out.get_mut(&cx.name(node)).filter(|_| direction == Direction::Forward);
+        let saved = self.out.get_mut(&cx.node_name(node)).filter(|_| direction == Direction::Forward);
         let Some(saved) = saved else { return Ok(None) };
         match cx.run.fleet.still_empty(saved).await {
             Ok(watch) => {
@@ -143,7 +152,7 @@ impl Turns {
             Ok(queue) => {
                 let seconds = started.elapsed().as_secs_f64();
                 cx.seconds.catch_up += seconds;
-                cx.report(Event::CaughtUp { node: cx.name(node), seconds, queue });
+                cx.report(Event::CaughtUp { node: cx.node_name(node), seconds, queue });
                 Answer::Done
             }
             Err(error) => not_caught_up(error),
@@ -160,12 +169,12 @@ impl Turns {
         loop {
             if Instant::now() >= next {
                 self.keep_drained(cx, node).await;
-                next = Instant::now() + PROGRESS;
+                next = Instant::now() + PROGRESS_INTERVAL;
             }
             let now = cx.nodes.provider(node).await?;
             if !now.primary {
                 let why = "it has lost the other nodes".to_owned();
-                return Err(ClusterError::Interrupted { node: cx.name(node), why });
+                return Err(ClusterError::Interrupted { node: cx.node_name(node), why });
             }
             longest = longest.max(now.recv_queue);
             empty = if now.recv_queue == 0 { empty + 1 } else { 0 };
@@ -178,14 +187,14 @@ impl Turns {
             if moved.1.elapsed() > STANDSTILL {
                 return Err(ClusterError::Unsupported(format!(
                     "Node {} has applied nothing for {} s. {} write sets wait there.",
-                    cx.name(node),
+                    cx.node_name(node),
                     STANDSTILL.as_secs(),
                     now.recv_queue
                 )));
             }
-            if now.recv_queue > 0 && reported.elapsed() > PROGRESS {
+            if now.recv_queue > 0 && reported.elapsed() > PROGRESS_INTERVAL {
                 reported = Instant::now();
-                cx.report(Event::CatchUpProgress { node: cx.name(node), queue: now.recv_queue });
+                cx.report(Event::CatchUpProgress { node: cx.node_name(node), queue: now.recv_queue });
             }
             sleep(POLL).await;
         }
@@ -203,7 +212,7 @@ impl Turns {
             if since.elapsed() > SYNCED_WITHIN {
                 return Err(ClusterError::Unsupported(format!(
                     "Node {} has not become Synced within {} s after wsrep_desync=OFF (wsrep_desync_count is {}).",
-                    cx.name(node),
+                    cx.node_name(node),
                     SYNCED_WITHIN.as_secs(),
                     now.desync_count
                 )));
@@ -214,7 +223,7 @@ impl Turns {
 
     /// Puts a node back in every balancer and waits until it serves.
     pub(crate) async fn admit(&mut self, cx: &mut Context<'_>, node: usize) -> Result<Answer, Fault> {
-        let (started, name) = (Instant::now(), cx.name(node));
+        let (started, name) = (Instant::now(), cx.node_name(node));
         let Some(saved) = self.out.get(&name).cloned() else {
             // Nothing was changed, or the state to restore is unknown.
             return match cx.run.fleet.serves(&name).await.map_err(|error| balancer_fault(cx, error))? {
@@ -235,7 +244,7 @@ impl Turns {
     /// Readmits a node that a reloaded balancer took out again from an old state file. Returns whether the node serves. Another
     /// node may be drained meanwhile, so the run's own state is not changed.
     pub(crate) async fn admit_again(&mut self, cx: &mut Context<'_>, node: usize) -> bool {
-        let name = cx.name(node);
+        let name = cx.node_name(node);
         let Some(saved) = self.returned.get(&name).filter(|_| !self.out.contains_key(&name)).cloned() else {
             return false;
         };
@@ -251,9 +260,11 @@ impl Turns {
 
     /// Waits until the node is Synced and can serve clients, making it rejoin if needed. The limit is `drain_timeout`, 10 s or more.
     async fn wait_until_ready(&mut self, cx: &mut Context<'_>, node: usize) -> Result<Ready, String> {
-        let (connector, within) = (cx.run.connector.clone(), cx.plan.policy.drain_timeout.max(BY_ITSELF * 2));
-        drain::wait_until_ready(&connector, &cx.name(node), within, async || self.rejoin.watch_node(cx, node).await)
-            .await
+        let (connector, within) = (cx.run.connector.clone(), cx.plan.policy.drain_timeout.max(SELF_REJOIN_TIMEOUT * 2));
+        drain::wait_until_ready(&connector, &cx.node_name(node), within, async || {
+            self.rejoin.watch_node(cx, node).await
+        })
+        .await
     }
 }
 
@@ -275,7 +286,7 @@ async fn wait_until_empty(
     let session = cx.nodes.observer(node).await?;
     let emptied = tokio::select! {
         biased;
-        () = stop.asked() => return Ok(None),
+        () = stop.wait_for_request() => return Ok(None),
         emptied = drain::wait_until_empty(&cx.run, saved, Some(session), aside, &cx.plan.policy) => emptied,
     };
     emptied.map(Some).map_err(|error| balancer_fault(cx, error))
@@ -283,13 +294,14 @@ async fn wait_until_empty(
 
 /// The standby with `read_only` that takes the writes during this node's turn.
 fn read_only_standby(cx: &Context<'_>, node: usize) -> Option<usize> {
-    let standby = cx.plan.writer.as_ref().filter(|writer| writer.node == cx.name(node))?.read_only_standby.as_ref()?;
+    let standby =
+        cx.plan.writer.as_ref().filter(|writer| writer.node == cx.node_name(node))?.read_only_standby.as_ref()?;
     cx.plan.nodes.iter().position(|name| name == standby)
 }
 
 async fn set_read_only(cx: &mut Context<'_>, node: usize, word: &str) -> Result<(), ClusterError> {
     cx.observer(node).await?.query_all(&format!("SET GLOBAL read_only = {word}")).await?;
-    cx.hint(format!("read_only is {word} on {} now.", cx.name(node)));
+    cx.hint(format!("read_only is {word} on {} now.", cx.node_name(node)));
     Ok(())
 }
 
@@ -311,7 +323,7 @@ pub(crate) async fn settle(cx: &mut Context<'_>, rows: &mut RowChecks, node: usi
     if state.goal == Goal::Stop || time.is_zero() {
         return Answer::Done;
     }
-    cx.report(Event::Settling { node: cx.name(node), seconds: time.as_secs_f64() });
+    cx.report(Event::Settling { node: cx.node_name(node), seconds: time.as_secs_f64() });
     let end = sleep(time);
     if state.method.window().is_there() {
         sleep(time.saturating_sub(cx.last_ddl)).await;

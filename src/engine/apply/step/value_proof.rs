@@ -18,7 +18,7 @@ use crate::sql::{SessionSetup, quote_name};
 pub(crate) const PROVE_WITHIN: Duration = Duration::from_secs(24 * 3600);
 
 /// The refusal to start a copy because of the rows that [`rows_in_the_way`] has found.
-pub(crate) fn not_begun(found: &str) -> Fault {
+pub(crate) fn copy_refusal(found: &str) -> Fault {
     let text = format!("The statement was not begun. Fix its rows, or apply it with `--method toi`. {found}");
     Fault::new(FaultKind::Refused, text)
 }
@@ -32,14 +32,14 @@ pub(crate) async fn rows_in_the_way(
     for check in checks {
         let rows = ask_all_rows(cx, before, &check.sql).await?;
         if !rows.is_empty() {
-            return Ok(Some(found(check, &rows)));
+            return Ok(Some(describe_found_rows(check, &rows)));
         }
     }
     Ok(None)
 }
 
 /// A sentence on the `rows` that a check has found.
-pub(crate) fn found(check: &LateCheck, rows: &Rows) -> String {
+pub(crate) fn describe_found_rows(check: &LateCheck, rows: &Rows) -> String {
     format!("There are {}, such as {}. Some of them: {}", check.what, samples(rows), check.sql)
 }
 
@@ -59,7 +59,7 @@ impl Mismatch {
     }
 
     /// The mismatch of a key range, as that of the whole table so far. `equal` rows lie before the range.
-    pub(crate) fn after(self, equal: u64) -> Self {
+    pub(crate) fn with_equal_rows_before(self, equal: u64) -> Self {
         match self {
             Self::Count { table, copy } => Self::Count { table: equal + table, copy: equal + copy },
             values @ Self::Values(_) => values,
@@ -80,7 +80,7 @@ impl Mismatch {
 }
 
 /// Compares row counts and the checksums of `columns` between a table and its copy; `None` if equal. `checksums` is the query from
-/// `Values::checksums`, and `before` its session setup.
+/// `Values::checksum_query`, and `before` its session setup.
 pub(crate) async fn compare_copy(
     cx: &Context<'_>,
     before: &SessionSetup,
@@ -107,7 +107,7 @@ pub(crate) async fn compare_copy(
 pub(crate) async fn ask_all_rows(cx: &Context<'_>, before: &SessionSetup, sql: &str) -> Result<Rows, ClusterError> {
     /// The query is retried, because any TOI DDL on one of its tables aborts it.
     const TRIES: u32 = 3;
-    let mut session = reader(&cx.nodes, before).await?;
+    let mut session = open_snapshot_session(&cx.nodes, before).await?;
     let is_aborted = |error: &ClusterError| error.code() == Some(server_error::LOCK_DEADLOCK);
     let rows = retry!(TRIES, Backoff::Steady(0), session.ask(sql, PROVE_WITHIN).await, Err(it) if is_aborted(it))?;
     session.close().await;
@@ -115,8 +115,8 @@ pub(crate) async fn ask_all_rows(cx: &Context<'_>, before: &SessionSetup, sql: &
 }
 
 /// A session on the writer in which each query has a snapshot of its own, with all of the cluster's commits.
-pub(crate) async fn reader(nodes: &Nodes, before: &SessionSetup) -> Result<Session, ClusterError> {
-    let mut session = nodes.on_writer().await?;
+pub(crate) async fn open_snapshot_session(nodes: &Nodes, before: &SessionSetup) -> Result<Session, ClusterError> {
+    let mut session = nodes.writer_session().await?;
     session
         .query_all(&format!(
             "SET SESSION wsrep_sync_wait = 1{before}; SET SESSION sql_select_limit = DEFAULT, sql_big_selects = 1, \

@@ -23,11 +23,11 @@ use crate::quirk::Quirk;
 use crate::sql::TableName;
 
 /// How long a reload is tried on a node while the table is in use.
-const PATIENCE: Duration = Duration::from_secs(2);
+const RELOAD_TIMEOUT: Duration = Duration::from_secs(2);
 /// The same before another statement in TOI, which may bring back a trigger or a name that clients miss meanwhile.
-const BRIEF_PATIENCE: Duration = Duration::from_millis(20);
+const BRIEF_RELOAD_TIMEOUT: Duration = Duration::from_millis(20);
 /// The same within a copy, whose statements leave nothing missing in between.
-const BETWEEN_STATEMENTS: Duration = Duration::from_millis(150);
+const COPY_RELOAD_TIMEOUT: Duration = Duration::from_millis(150);
 
 /// Makes the reloads that are due, unless that would prolong a fence.
 pub(crate) async fn after_ddl(cx: &mut Context<'_>) {
@@ -35,7 +35,7 @@ pub(crate) async fn after_ddl(cx: &mut Context<'_>) {
         return;
     }
     let toi_follows = cx.plan.passes.get(cx.pass + 1).is_some_and(|next| next.method == Method::Toi);
-    reload_due(cx, if toi_follows { BRIEF_PATIENCE } else { PATIENCE }).await;
+    reload_due(cx, if toi_follows { BRIEF_RELOAD_TIMEOUT } else { RELOAD_TIMEOUT }).await;
 }
 
 /// After a copy's statement in TOI: reloads the tables that it may have closed, on the nodes that have clients.
@@ -49,22 +49,22 @@ pub(crate) async fn between_statements(cx: &mut Context<'_>) {
         if Quirk::ReparsesTriggers.is_in(cx.plan.dialect().version) {
             cx.nodes.reloads.outdate(&table);
         }
-        let on = cx.nodes.reloads.not_made(&table, &cx.nodes.clients.on);
+        let on = cx.nodes.reloads.nodes_not_reloaded(&table, &cx.nodes.clients.on);
         let Some(&first) = on.first() else { continue };
         if !cx.nodes.sender.is_busy(&table) && has_triggers(&mut cx.nodes, first, &table).await.unwrap_or(false) {
             // The next look of the upkeep finds what a failure here has left broken.
-            let _ = Box::pin(cx.sender().reload_triggers(&table, on, BETWEEN_STATEMENTS, false)).await;
+            let _ = Box::pin(cx.sender().reload_triggers(&table, on, COPY_RELOAD_TIMEOUT, false)).await;
         }
     }
-    upkeep::when_due(&mut cx.nodes).await;
+    upkeep::run_if_due(&mut cx.nodes).await;
 }
 
 /// Makes the reloads that are still due, and reports those that cannot be made.
 pub(crate) async fn at_end(cx: &mut Context<'_>) {
-    reload_due(cx, PATIENCE).await;
-    upkeep::look(&mut cx.nodes).await;
+    reload_due(cx, RELOAD_TIMEOUT).await;
+    upkeep::run_on_all_nodes(&mut cx.nodes).await;
     for (table, nodes) in &cx.nodes.reloads.due {
-        let nodes = Vec::from_iter(nodes.iter().map(|node| cx.name(*node))).join(", ");
+        let nodes = Vec::from_iter(nodes.iter().map(|node| cx.node_name(*node))).join(", ");
         cx.hint(format!(
             "The triggers of {table} were not reloaded on {nodes}, where the table was always in use. If writes to it \
              fail with error 1064, run FLUSH LOCAL TABLES there."
@@ -91,19 +91,19 @@ async fn reload_due(cx: &mut Context<'_>, patience: Duration) {
 }
 
 async fn has_triggers(nodes: &mut Nodes, node: usize, table: &TableName) -> Result<bool, ClusterError> {
-    const ANY: &str =
+    const HAS_TRIGGERS_QUERY: &str =
         "SELECT 1 FROM information_schema.triggers WHERE event_object_schema = ? AND event_object_table = ? LIMIT 1";
     if !nodes.speller.may_have_triggers(table) {
         return Ok(false);
     }
-    Ok(!nodes.observer(node).await?.query_with(ANY, (&table.database, &table.table)).await?.is_empty())
+    Ok(!nodes.observer(node).await?.query_with(HAS_TRIGGERS_QUERY, (&table.database, &table.table)).await?.is_empty())
 }
 
 /// If the table is in use for all of `patience`, and its clients are not evicted, the reload stays due.
 async fn reload_where_due(cx: &mut Context<'_>, table: &TableName, patience: Duration) {
     let Some(nodes) = cx.nodes.reloads.due.get(table).cloned() else { return };
     // In a roll the node has no clients, and an eviction would abort those of the others.
-    let may_evict = patience > BRIEF_PATIENCE && !cx.nodes.must_go_on;
+    let may_evict = patience > BRIEF_RELOAD_TIMEOUT && !cx.nodes.must_go_on;
     if let Err(error) = Box::pin(cx.sender().reload_triggers(table, nodes, patience, may_evict)).await {
         tracing::info!("The triggers of {table} were not reloaded: {}", ClusterError::from(error));
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::cluster::{ClusterError, Session, server_only};
+use crate::cluster::{ClusterError, Session, ignore_server_error};
 use crate::ddl::handler::STALE_CLIENT_LOCK;
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::sender::Sender;
@@ -15,32 +15,32 @@ use crate::server_error;
 use crate::sql::TableName;
 
 /// The least time between two looks, and the least number of round trips.
-const INTERVAL: (Duration, u32) = (Duration::from_millis(100), 50);
+const MIN_INTERVAL_AND_ROUND_TRIPS: (Duration, u32) = (Duration::from_millis(100), 50);
 /// How long a reload searches for a quiet moment.
-const SEARCH: Duration = Duration::from_millis(200);
+const QUIET_SEARCH_TIME: Duration = Duration::from_millis(200);
 /// Closes all cached tables that nobody uses, and waits for nothing.
 const CLOSE_UNUSED: &str = "FLUSH LOCAL TABLES";
 
 /// Takes a look, if one is due.
-pub(crate) async fn when_due(nodes: &mut Nodes) {
+pub(crate) async fn run_if_due(nodes: &mut Nodes) {
     if nodes.upkeep.next_look.is_none_or(|at| Instant::now() >= at) {
-        Box::pin(look(nodes)).await;
+        Box::pin(run_on_all_nodes(nodes)).await;
     }
 }
 
 /// A node that does not answer gets the next look.
-pub(crate) async fn look(nodes: &mut Nodes) {
+pub(crate) async fn run_on_all_nodes(nodes: &mut Nodes) {
     let tables = nodes.upkeep.tables.clone();
     // A drain takes any session on its node for a client.
     if tables.is_empty() || nodes.must_go_on {
         return;
     }
     let on_node = async |_, observer: &mut Session| {
-        Ok((close_stale(observer).await?, broken(observer, &tables).await?, observer.round_trip()))
+        Ok((close_stale(observer).await?, tables_with_broken_triggers(observer, &tables).await?, observer.round_trip()))
     };
-    let mut interval = INTERVAL.0;
+    let mut interval = MIN_INTERVAL_AND_ROUND_TRIPS.0;
     for (node, (stale, broken, round_trip)) in nodes.on_answering(on_node).await {
-        interval = interval.max(INTERVAL.1 * round_trip);
+        interval = interval.max(MIN_INTERVAL_AND_ROUND_TRIPS.1 * round_trip);
         nodes.upkeep.stale.extend(stale.into_iter().map(|(thread, is_closed)| ((node, thread), is_closed)));
         for table in broken {
             if let Err(error) = reload(nodes, node, &table).await {
@@ -58,11 +58,14 @@ async fn close_stale(observer: &mut Session) -> Result<Option<(u64, bool)>, Clus
     let Some(thread) = holder.flatten() else { return Ok(None) };
     let killed = observer.query_all(&format!("KILL CONNECTION {thread}")).await;
     let has_ended = killed.as_ref().is_err_and(|error| error.code() == Some(server_error::NO_SUCH_THREAD));
-    Ok(Some((thread, server_only(killed)?.is_some() || has_ended)))
+    Ok(Some((thread, ignore_server_error(killed)?.is_some() || has_ended)))
 }
 
 /// The tables of which the next client would get a broken instance. Such a one lacks the triggers after the broken one.
-async fn broken(observer: &mut Session, tables: &BTreeSet<TableName>) -> Result<Vec<TableName>, ClusterError> {
+async fn tables_with_broken_triggers(
+    observer: &mut Session,
+    tables: &BTreeSet<TableName>,
+) -> Result<Vec<TableName>, ClusterError> {
     let mut found = Vec::new();
     for table in tables {
         let Some(last) = last_loaded(observer, table).await? else { continue };
@@ -80,7 +83,7 @@ async fn reload(nodes: &mut Nodes, node: usize, table: &TableName) -> Result<(),
     tracing::info!("Node {} has cached {table} with broken triggers, and reloads it.", nodes.name(node));
     nodes.reloads.outdate(table);
     nodes.reloads.add(table.clone(), [node]);
-    Sender::Alone(nodes).reload_triggers(table, [node].into(), SEARCH, false).await?;
+    Sender::Alone(nodes).reload_triggers(table, [node].into(), QUIET_SEARCH_TIME, false).await?;
     if nodes.reloads.is_due(table, node) {
         nodes.observer(node).await?.query(CLOSE_UNUSED).await?;
     }

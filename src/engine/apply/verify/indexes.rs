@@ -27,9 +27,9 @@ use crate::run::{Answer, Ending, Fault, Goal, Outcome, State};
 use crate::sql::TableName;
 use crate::verify::indexes::{Index, IndexCheck};
 
-const READING: &str = "Reading the new indexes against their tables";
+const READING_INDEXES_MESSAGE: &str = "Reading the new indexes against their tables";
 /// How often the balancers are looked at while a node is paused.
-const ATTEND: Duration = Duration::from_millis(250);
+const BALANCER_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The columns of the indexes that the plan rolls, for each table in use.
 fn rolled_indexes(plan: &Plan) -> BTreeMap<TableName, Vec<Vec<String>>> {
@@ -57,7 +57,7 @@ fn indexes_of_copy<'p>(cx: &Context<'p>) -> Vec<(TableName, &'p [String])> {
 
 /// Reads the indexes that a node has just built for a copy, while it has no clients. If they cannot be read now,
 /// [`read_copy`] does it. So the only error is that of a node which does not catch up.
-pub(crate) async fn in_turn(
+pub(crate) async fn read_indexes_in_turn(
     cx: &mut Context<'_>,
     turns: &mut Turns,
     state: &State,
@@ -65,7 +65,7 @@ pub(crate) async fn in_turn(
     stop: &Stop,
 ) -> Result<(), Answer> {
     let has_built = state.goal == Goal::Forward && state.nodes[node].indexed == cx.plan.index_builds(cx.pass).len();
-    let name = cx.name(node);
+    let name = cx.node_name(node);
     if !has_built || indexes_of_copy(cx).is_empty() || cx.copy_indexes.in_turns.contains_key(&name) {
         return Ok(());
     }
@@ -83,8 +83,8 @@ async fn read_paused(
     node: usize,
     stop: &Stop,
 ) -> Result<IndexCheck, ClusterError> {
-    let (tables, name) = (indexes_of_copy(cx), cx.name(node));
-    cx.report(Event::CheckingIndexes { text: format!("{READING} on {name}") });
+    let (tables, name) = (indexes_of_copy(cx), cx.node_name(node));
+    cx.report(Event::CheckingIndexes { text: format!("{READING_INDEXES_MESSAGE} on {name}") });
     // The pause empties the node's table cache.
     for table in cx.plan.statements_of(cx.pass).iter().flat_map(|it| it.shadow_tables()) {
         cx.nodes.reloads.add(table.table.clone(), [node]);
@@ -105,7 +105,7 @@ async fn read_paused(
             if stop.is_asked.get() || cx.run.drain_was_lost {
                 return cx.observer(node).await?.query(&kill).await.map(drop);
             }
-            sleep(ATTEND).await;
+            sleep(BALANCER_CHECK_INTERVAL).await;
         }
         Ok(())
     };
@@ -138,7 +138,7 @@ pub(crate) async fn read_copy(cx: &mut Context<'_>) {
     }
     let left = Vec::from_iter(cx.nodes.all.iter().filter(|node| !done.contains(&node.name)).cloned());
     if !left.is_empty() {
-        cx.report(Event::CheckingIndexes { text: READING.to_owned() });
+        cx.report(Event::CheckingIndexes { text: READING_INDEXES_MESSAGE.to_owned() });
     }
     for (table, names) in &tables {
         check_indexes(&cx.nodes.connector, &left, table, &|index| names.contains(&index.name), &mut all).await;
@@ -164,7 +164,7 @@ fn corruption(check: &IndexCheck) -> Option<String> {
 /// Whether an applier has had to compute what goes into the table's new indexes: it has generated columns or a long UNIQUE key,
 /// or more than its indexes has differed between the nodes. Under `verify_rows = "always"` each table counts.
 async fn is_at_risk(cx: &mut Context<'_>, table: &TableName) -> Result<bool, ClusterError> {
-    const COMPUTED: &str = "SELECT 1 FROM information_schema.columns WHERE table_schema = ? AND table_name = ? AND \
+    const COMPUTED_VALUES_QUERY: &str = "SELECT 1 FROM information_schema.columns WHERE table_schema = ? AND table_name = ? AND \
                             is_generated <> 'NEVER' UNION SELECT 1 FROM information_schema.statistics WHERE \
                             table_schema = ? AND table_name = ? AND index_type = 'HASH'";
     let rolled = cx.plan.statements.iter().filter(|it| it.method() == Method::Rsu && it.effect.tables.contains(table));
@@ -173,7 +173,7 @@ async fn is_at_risk(cx: &mut Context<'_>, table: &TableName) -> Result<bool, Clu
         return Ok(true);
     }
     let names = (&table.database, &table.table, &table.database, &table.table);
-    Ok(!cx.nodes.writer_observer().await?.query_with(COMPUTED, names).await?.is_empty())
+    Ok(!cx.nodes.writer_observer().await?.query_with(COMPUTED_VALUES_QUERY, names).await?.is_empty())
 }
 
 /// Checks the indexes added in RSU. A corrupt one makes the outcome `Unknown`; an unchecked one is noted in `ending.text`.
@@ -187,7 +187,7 @@ pub(crate) async fn before_done(cx: &mut Context<'_>, ending: &mut Ending, signa
     if tables.is_empty() {
         return;
     }
-    cx.report(Event::CheckingIndexes { text: READING.to_owned() });
+    cx.report(Event::CheckingIndexes { text: READING_INDEXES_MESSAGE.to_owned() });
     let (began, mut check) = (Instant::now(), IndexCheck::default());
     let read_all = async {
         for (table, new) in &tables {

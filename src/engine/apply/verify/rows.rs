@@ -18,9 +18,9 @@ use crate::sql::TableName;
 use crate::text::shell_word;
 use crate::verify::rows::{RowComparison, RowVerdict};
 
-const REPORTED: Duration = Duration::from_secs(1);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a node may take to say whether it was voted out. It is short, because the user is waiting for the run's result.
-const PATIENCE: Duration = Duration::from_secs(2);
+const VOTE_CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Compares rows across nodes if the run's outcome calls for it, and updates `ending`. Returns the tables found equal.
 pub(crate) async fn at_the_end(
@@ -48,7 +48,7 @@ pub(crate) async fn at_the_end(
 }
 
 /// Compares the tables of the pass that a fence keeps still. Converted with different rows, they would cost the cluster a node.
-pub(crate) async fn behind_fences(cx: &mut Context<'_>) -> Result<(), Answer> {
+pub(crate) async fn compare_fenced_tables(cx: &mut Context<'_>) -> Result<(), Answer> {
     let fences = cx.statements().into_iter().filter_map(|statement| statement.guards().filter(|guards| guards.fence));
     let tables: BTreeSet<&TableName> = fences.map(|guards| &guards.table).collect();
     if tables.is_empty() {
@@ -59,7 +59,7 @@ pub(crate) async fn behind_fences(cx: &mut Context<'_>) -> Result<(), Answer> {
     let why = match comparison.verdict() {
         RowVerdict::Equal => return Ok(()),
         RowVerdict::Unknown if cx.plan.accepts(ROWS_UNCHECKED) => return Ok(()),
-        RowVerdict::Unknown => open_questions(&comparison),
+        RowVerdict::Unknown => describe_uncompared(&comparison),
         RowVerdict::Different => differences(&comparison),
     };
     Err(Answer::Failed(Fault::new(FaultKind::Refused, format!("No node has converted the table. {why}"))))
@@ -75,7 +75,9 @@ async fn before_done(cx: &mut Context<'_>, ending: &mut Ending, signals: &mut Si
     match comparison.verdict() {
         RowVerdict::Equal => return comparison.tables.iter().map(|table| table.table.to_string()).collect(),
         // The schema change is complete and verified, so the outcome stays. Only the text mentions the uncompared rows.
-        RowVerdict::Unknown => ending.text = format!("Not all rows were compared. {}", open_questions(&comparison)),
+        RowVerdict::Unknown => {
+            ending.text = format!("Not all rows were compared. {}", describe_uncompared(&comparison))
+        }
         RowVerdict::Different => {
             ending.outcome = Outcome::Unknown;
             ending.text = format!(
@@ -92,7 +94,7 @@ async fn before_done(cx: &mut Context<'_>, ending: &mut Ending, signals: &mut Si
 async fn after_a_vote(cx: &mut Context<'_>, pass: usize, ending: &mut Ending, signals: &mut Signals) {
     let is_out = async |node: &Node| {
         let status = async |session: &mut Session| session.wsrep_status().await;
-        let said = timeout(PATIENCE, cx.nodes.connector.observe(node, status)).await;
+        let said = timeout(VOTE_CHECK_TIMEOUT, cx.nodes.connector.observe(node, status)).await;
         matches!(said, Ok(Ok(status)) if status.text("wsrep_local_state_comment").starts_with("Inconsistent"))
     };
     let votes = join_all(cx.nodes.all.iter().map(is_out)).await;
@@ -108,7 +110,7 @@ async fn after_a_vote(cx: &mut Context<'_>, pass: usize, ending: &mut Ending, si
     let comparison = compare(cx, &others, tables, Some(signals)).await;
     let found = match comparison.verdict() {
         RowVerdict::Equal => verdict(&comparison),
-        RowVerdict::Unknown => format!("{} {}", verdict(&comparison), open_questions(&comparison)),
+        RowVerdict::Unknown => format!("{} {}", verdict(&comparison), describe_uncompared(&comparison)),
         RowVerdict::Different => differences(&comparison),
     };
     ending.text =
@@ -129,7 +131,7 @@ async fn compare(
     };
     report(&comparison);
     let mut on_progress = |comparison: &RowComparison| {
-        if reported.elapsed() >= REPORTED {
+        if reported.elapsed() >= PROGRESS_INTERVAL {
             report(comparison);
             reported = Instant::now();
         }
@@ -158,7 +160,7 @@ async fn compare(
     comparison
 }
 
-fn open_questions(comparison: &RowComparison) -> String {
+fn describe_uncompared(comparison: &RowComparison) -> String {
     format!("Not compared: {} `schema verify --rows` compares them.", not_compared(comparison).join(" "))
 }
 

@@ -8,27 +8,27 @@ use crate::engine::apply::context::Context;
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::step::value_proof::{PROVE_WITHIN, row_digest, row_text};
 use crate::engine::shadow_table::surroundings::definition;
-use crate::plan::{FencedSource, WRITTEN_KEYS, Watch};
+use crate::plan::{FencedSource, WRITTEN_KEYS_TABLE, Watch};
 
 /// Follows a watch's name in the record of its source's rows.
-const AT_START: &str = " start";
+const START_RECORD_SUFFIX: &str = " start";
 /// The most rows of that record in one write set.
-const PER_RECORD: usize = 20_000;
+const MAX_ROWS_PER_WRITE_SET: usize = 20_000;
 
 /// Digests of a row's key, and of its fenced columns.
 type Row = (u64, u32);
 
 /// Records the source's rows, once the fence is up on all nodes. A record that an earlier attempt has completed stays.
 pub(crate) async fn record(cx: &mut Context<'_>, watch: &Watch, source: &FencedSource) -> Result<(), ClusterError> {
-    if recorded(cx, watch).await?.is_some() {
+    if read_recorded_rows(cx, watch).await?.is_some() {
         return Ok(());
     }
     let rows = read(&mut cx.nodes, watch, source).await?.rows;
-    let (records, name) = (records(cx), format!("'{}{AT_START}'", watch.name));
-    let mut session = cx.nodes.on_writer().await?;
+    let (records, name) = (written_keys_table(cx), format!("'{}{START_RECORD_SUFFIX}'", watch.name));
+    let mut session = cx.nodes.writer_session().await?;
     session.query(&format!("DELETE FROM {records} WHERE watch = {name}")).await?;
     // An empty part ends the record.
-    for part in rows.chunks(PER_RECORD).chain([&[][..]]) {
+    for part in rows.chunks(MAX_ROWS_PER_WRITE_SET).chain([&[][..]]) {
         let bytes = hex::encode(Vec::from_iter(part.iter().flat_map(|(row, _)| encoded(*row))));
         session.query(&format!("INSERT INTO {records} (watch, row_key) VALUES ({name}, x'{bytes}')")).await?;
     }
@@ -37,12 +37,12 @@ pub(crate) async fn record(cx: &mut Context<'_>, watch: &Watch, source: &FencedS
 }
 
 /// How many rows have been written in a way that the fence should have rejected.
-pub(crate) async fn written_past(
+pub(crate) async fn count_writes_past_fence(
     cx: &mut Context<'_>,
     watch: &Watch,
     source: &FencedSource,
 ) -> Result<u64, ClusterError> {
-    let Some(then) = recorded(cx, watch).await? else {
+    let Some(then) = read_recorded_rows(cx, watch).await? else {
         return Err(ClusterError::Unsupported(format!(
             "The journal has lost its record of the rows of {}, so they cannot be checked. End the run with `schema abort`, \
              and compare them with what the backfill has made of them.",
@@ -52,8 +52,8 @@ pub(crate) async fn written_past(
     Ok(read(&mut cx.nodes, watch, source).await?.differences(&then))
 }
 
-fn records(cx: &Context<'_>) -> String {
-    format!("{}.{WRITTEN_KEYS}", cx.run.writer.database())
+fn written_keys_table(cx: &Context<'_>) -> String {
+    format!("{}.{WRITTEN_KEYS_TABLE}", cx.run.writer.database())
 }
 
 fn encoded((key, value): Row) -> impl Iterator<Item = u8> {
@@ -65,10 +65,10 @@ fn decoded(bytes: &[u8]) -> Option<Row> {
     Some((u64::from_be_bytes(*key), u32::from_be_bytes(value.try_into().ok()?)))
 }
 
-async fn recorded(cx: &mut Context<'_>, watch: &Watch) -> Result<Option<Vec<Row>>, ClusterError> {
+async fn read_recorded_rows(cx: &mut Context<'_>, watch: &Watch) -> Result<Option<Vec<Row>>, ClusterError> {
     let sql = format!(
-        "SET STATEMENT wsrep_sync_wait = 1 FOR SELECT row_key FROM {} WHERE watch = '{}{AT_START}'",
-        records(cx),
+        "SET STATEMENT wsrep_sync_wait = 1 FOR SELECT row_key FROM {} WHERE watch = '{}{START_RECORD_SUFFIX}'",
+        written_keys_table(cx),
         watch.name
     );
     let parts: Vec<Vec<u8>> = cx.nodes.writer_observer().await?.query(&sql).await?.column()?;
@@ -100,7 +100,7 @@ async fn read(nodes: &mut Nodes, watch: &Watch, source: &FencedSource) -> Result
         source.rejects_insert,
         watch.table.quoted()
     );
-    let mut session = nodes.on_writer().await?;
+    let mut session = nodes.writer_session().await?;
     session.query("SET SESSION wsrep_sync_wait = 1, sql_mode = ''").await?;
     let found = session.ask(&sql, PROVE_WITHIN).await?;
     session.close().await;

@@ -3,11 +3,11 @@
 
 use super::fenced_source;
 use crate::cluster::ClusterError;
-use crate::engine::apply::context::{Context, answer, failed, failed_by};
+use crate::engine::apply::context::{Context, answer_for_error, failed, failed_by};
 use crate::engine::apply::replay::{self, recompute};
 use crate::engine::apply::step::guards;
 use crate::engine::apply::trigger_cache;
-use crate::plan::{GuardObject, Method, Plan, RecordTable, Replay, WRITTEN_KEYS, Watch};
+use crate::plan::{GuardObject, Method, Plan, RecordTable, Replay, WRITTEN_KEYS_TABLE, Watch};
 use crate::run::{Answer, Fault, FaultKind};
 use crate::server_error;
 use crate::sql::{SessionSetup, TableName};
@@ -15,7 +15,7 @@ use crate::sql::{SessionSetup, TableName};
 const WRITTEN_COLUMNS: &str =
     "id bigint unsigned NOT NULL AUTO_INCREMENT PRIMARY KEY, watch varchar(64) NOT NULL, row_key mediumblob NOT NULL";
 /// Watch triggers are created with an empty `sql_mode`, because their literals are as SHOW CREATE TABLE prints them.
-pub(crate) fn plain_mode() -> SessionSetup {
+pub(crate) fn empty_sql_mode_setup() -> SessionSetup {
     SessionSetup::NONE.set("sql_mode = ''")
 }
 
@@ -25,20 +25,20 @@ fn all(plan: &Plan) -> impl Iterator<Item = (usize, &Watch)> {
 }
 
 /// The indexes of the last statement of the previous pass, and of the current pass.
-fn bounds(cx: &Context<'_>) -> (usize, usize) {
+fn pass_bounds(cx: &Context<'_>) -> (usize, usize) {
     let last = |pass: Option<usize>| cx.plan.passes.get(pass?)?.statements.last().copied();
     (last(cx.pass.checked_sub(1)).unwrap_or(0), last(Some(cx.pass)).unwrap_or(usize::MAX))
 }
 
 /// Before a pass: drops the triggers of watches that have ended, and creates those that begin.
 pub(crate) async fn begin(cx: &mut Context<'_>) -> Result<(), Answer> {
-    try_begin(cx).await.map_err(answer)
+    try_begin(cx).await.map_err(answer_for_error)
 }
 
 async fn try_begin(cx: &mut Context<'_>) -> Result<(), ClusterError> {
     /// Tolerated for LOCK TABLES: the migration may lock a view, or a table that it has dropped.
     const NO_TABLE: [u16; 2] = [server_error::NO_SUCH_TABLE, server_error::WRONG_OBJECT];
-    let (passed, last) = bounds(cx);
+    let (passed, last) = pass_bounds(cx);
     remove(cx, passed).await?;
     let live: Vec<&Watch> =
         all(cx.plan).filter(|(until, it)| *until > passed && it.from <= last).map(|(_, it)| it).collect();
@@ -48,7 +48,7 @@ async fn try_begin(cx: &mut Context<'_>) -> Result<(), ClusterError> {
             continue;
         }
         if watch.records {
-            cx.own_table(WRITTEN_KEYS, WRITTEN_COLUMNS).await?;
+            cx.ensure_helper_table(WRITTEN_KEYS_TABLE, WRITTEN_COLUMNS).await?;
         }
         match add_missing(cx, watch).await {
             Err(error) if !watch.records && error.code().is_some_and(|code| NO_TABLE.contains(&code)) => {}
@@ -70,14 +70,17 @@ async fn try_begin(cx: &mut Context<'_>) -> Result<(), ClusterError> {
 async fn add_missing(cx: &mut Context<'_>, watch: &Watch) -> Result<(), ClusterError> {
     // A stopped run of an earlier release has planned other handlers.
     let records = RecordTable { home: cx.nodes.speller.home(), watch: &watch.name };
-    let safe = |trigger: &GuardObject| GuardObject { create: records.made_safe(&trigger.create), ..trigger.clone() };
+    let safe = |trigger: &GuardObject| GuardObject {
+        create: records.with_current_handlers(&trigger.create),
+        ..trigger.clone()
+    };
     let triggers = Vec::from_iter(watch.triggers.iter().map(safe));
-    guards::add_missing(cx, &triggers, &plain_mode()).await
+    guards::add_missing(cx, &triggers, &empty_sql_mode_setup()).await
 }
 
 /// The tables that have watches during the present pass.
 pub(crate) fn tables<'a>(cx: &Context<'a>) -> impl Iterator<Item = &'a TableName> {
-    let (passed, last) = bounds(cx);
+    let (passed, last) = pass_bounds(cx);
     all(cx.plan).filter(move |(until, it)| *until > passed && it.from <= last).map(|(_, it)| &it.table)
 }
 
@@ -92,12 +95,12 @@ async fn raise(cx: &mut Context<'_>, watches: impl Iterator<Item = &Watch>) -> R
 }
 
 /// The watches that end with the present pass and record writes.
-fn ending<'a>(cx: &Context<'a>) -> Vec<&'a Watch> {
+fn watches_ending_here<'a>(cx: &Context<'a>) -> Vec<&'a Watch> {
     cx.statements().into_iter().flat_map(|statement| &statement.watches).filter(|watch| watch.records).collect()
 }
 
 /// Whether the pass is a TOI statement that needs a final replay of client writes, with a fence blocking new ones.
-pub(crate) fn has_last_moment(cx: &Context<'_>) -> bool {
+pub(crate) fn needs_final_replay(cx: &Context<'_>) -> bool {
     cx.plan.passes.get(cx.pass).is_some_and(|pass| pass.method == Method::Toi) && ends_here(cx)
 }
 
@@ -108,7 +111,7 @@ pub(crate) fn ends_in_swap(cx: &Context<'_>) -> bool {
 
 /// Whether a watch that records writes ends with the present pass.
 pub(crate) fn ends_here(cx: &Context<'_>) -> bool {
-    !ending(cx).is_empty()
+    !watches_ending_here(cx).is_empty()
 }
 
 /// Replays backfills on the rows that clients have written since. With `last`, fences writes first.
@@ -119,7 +122,7 @@ pub(crate) async fn catch_up(cx: &mut Context<'_>, last: bool) -> Result<(), Ans
             again.statement
         ));
     }
-    let (watches, checked) = (ending(cx), cx.watcher.checked.len());
+    let (watches, checked) = (watches_ending_here(cx), cx.watcher.checked.len());
     // A copy takes long, so its driver asks for the check when the swap is near.
     if !ends_in_swap(cx) {
         check(cx).await?;
@@ -129,26 +132,27 @@ pub(crate) async fn catch_up(cx: &mut Context<'_>, last: bool) -> Result<(), Ans
             // What clients have written during the check should not prolong the fence.
             replay_recorded(cx, &watches).await?;
         }
-        close(cx, &watches).await.map_err(answer)?;
+        fence_and_drain_writes(cx, &watches).await.map_err(answer_for_error)?;
     }
     replay_recorded(cx, &watches).await
 }
 
 /// Makes sure, without relying on the triggers, that the watches which end here have missed no write.
 pub(crate) async fn check(cx: &mut Context<'_>) -> Result<(), Answer> {
-    for watch in ending(cx) {
+    for watch in watches_ending_here(cx) {
         if cx.watcher.checked.contains(&watch.name) {
             continue;
         }
         let (missed, way_out) = match (&watch.replay, &watch.fenced_source) {
-            (Some(replay), _) if replay.needs_check() && replay.against_recomputing(cx.plan.dialect()).is_none() => {
+            (Some(replay), _) if replay.needs_check() && replay.why_not_recomputable(cx.plan.dialect()).is_none() => {
                 let way_out = "`schema resume` runs it again on these rows. If clients write its new columns themselves, that \
                                would overwrite their values: then end the run with `schema abort`.";
                 (missed_by_replay(cx, watch, replay).await?, way_out)
             }
             (None, Some(source)) => {
                 replay_recorded(cx, &[watch]).await?;
-                let missed = fenced_source::written_past(cx, watch, source).await.map_err(answer)?;
+                let missed =
+                    fenced_source::count_writes_past_fence(cx, watch, source).await.map_err(answer_for_error)?;
                 (missed, "End the run with `schema abort`, bring the rows over, and apply the rest.")
             }
             _ => continue,
@@ -168,15 +172,15 @@ pub(crate) async fn check(cx: &mut Context<'_>) -> Result<(), Answer> {
 /// How many rows are outdated and had no record. They get one, and triggers that have failed are made again.
 async fn missed_by_replay(cx: &mut Context<'_>, watch: &Watch, replay: &Replay) -> Result<u64, Answer> {
     // Somebody may have dropped a trigger. The check shows what that has cost, but only a trigger protects from there on.
-    add_missing(cx, watch).await.map_err(answer)?;
+    add_missing(cx, watch).await.map_err(answer_for_error)?;
     replay_recorded(cx, &[watch]).await?;
-    let missed = Box::pin(recompute::missed_rows(cx, watch, replay)).await.map_err(answer)?;
+    let missed = Box::pin(recompute::record_missed_rows(cx, watch, replay)).await.map_err(answer_for_error)?;
     if missed == 0 {
         return Ok(0);
     }
-    guards::remove(cx, 0..cx.nodes.len(), watch.triggers.iter()).await.map_err(answer)?;
-    add_missing(cx, watch).await.map_err(answer)?;
-    Ok(missed + Box::pin(recompute::missed_rows(cx, watch, replay)).await.map_err(answer)?)
+    guards::remove(cx, 0..cx.nodes.len(), watch.triggers.iter()).await.map_err(answer_for_error)?;
+    add_missing(cx, watch).await.map_err(answer_for_error)?;
+    Ok(missed + Box::pin(recompute::record_missed_rows(cx, watch, replay)).await.map_err(answer_for_error)?)
 }
 
 fn refused(fault: Fault) -> Result<(), Answer> {
@@ -186,7 +190,7 @@ fn refused(fault: Fault) -> Result<(), Answer> {
 async fn replay_recorded(cx: &mut Context<'_>, watches: &[&Watch]) -> Result<(), Answer> {
     for watch in watches {
         let from = watch.from;
-        match replay::written(cx, watch).await {
+        match replay::replay_recorded_writes(cx, watch).await {
             Ok(0) => {}
             Ok(rows) if watch.replay.is_some() => {
                 cx.hint(format!("Clients have written {rows} row(s) since statement {from}. It was replayed on them."));
@@ -199,7 +203,7 @@ async fn replay_recorded(cx: &mut Context<'_>, watches: &[&Watch]) -> Result<(),
                     watch.table
                 )));
             }
-            Err(error) if error.code().is_none() => return Err(answer(error)),
+            Err(error) if error.code().is_none() => return Err(answer_for_error(error)),
             Err(error) => {
                 let text = format!(
                     "Statement {from} failed on a row that a client has written since: {error} Correct the row, then run \
@@ -213,15 +217,16 @@ async fn replay_recorded(cx: &mut Context<'_>, watches: &[&Watch]) -> Result<(),
 }
 
 /// Raises the fences, and waits for the writes that have passed them to commit.
-async fn close(cx: &mut Context<'_>, watches: &[&Watch]) -> Result<(), ClusterError> {
+async fn fence_and_drain_writes(cx: &mut Context<'_>, watches: &[&Watch]) -> Result<(), ClusterError> {
     raise(cx, watches.iter().copied()).await?;
     const NEXT_ID: &str =
         "SELECT auto_increment FROM information_schema.tables WHERE table_schema = ? AND table_name = ?";
-    let (home, records) = (cx.nodes.speller.home().to_owned(), format!("{}.{WRITTEN_KEYS}", cx.run.writer.database()));
+    let (home, records) =
+        (cx.nodes.speller.home().to_owned(), format!("{}.{WRITTEN_KEYS_TABLE}", cx.run.writer.database()));
     for node in 0..cx.nodes.len() {
         let observer = cx.observer(node).await?;
         // Writes that no fence rejects go on adding records, so the wait needs an end.
-        let next: u64 = observer.query_with(NEXT_ID, (&home, WRITTEN_KEYS)).await?.scalar()?.unwrap_or(u64::MAX);
+        let next: u64 = observer.query_with(NEXT_ID, (&home, WRITTEN_KEYS_TABLE)).await?.scalar()?.unwrap_or(u64::MAX);
         observer
             .query(&format!(
                 "SELECT COUNT(*) FROM {records} FORCE INDEX (PRIMARY) WHERE id <= {next} LOCK IN SHARE MODE"
@@ -233,7 +238,7 @@ async fn close(cx: &mut Context<'_>, watches: &[&Watch]) -> Result<(), ClusterEr
 
 /// Lowers the fences of the watches that end with the current pass, after it has finished or failed.
 pub(crate) async fn lower(cx: &mut Context<'_>) {
-    let (_, last) = bounds(cx);
+    let (_, last) = pass_bounds(cx);
     for (_, watch) in all(cx.plan).filter(|(until, _)| *until <= last) {
         cx.watcher.fence.lower(&watch.name).await;
     }
@@ -241,7 +246,7 @@ pub(crate) async fn lower(cx: &mut Context<'_>) {
 
 /// Before a pass: lowers the fences of watches that ended earlier, unless a current watch shares the fence.
 pub(crate) async fn lower_ended(cx: &mut Context<'_>) {
-    let (plan, (passed, last)) = (cx.plan, bounds(cx));
+    let (plan, (passed, last)) = (cx.plan, pass_bounds(cx));
     let is_needed = |name: &str| all(plan).any(|(until, it)| it.name == name && it.from <= last && until > passed);
     for (_, watch) in all(plan).filter(|(until, it)| *until <= passed && !is_needed(&it.name)) {
         cx.watcher.fence.lower(&watch.name).await;
@@ -274,14 +279,14 @@ pub(crate) async fn end(cx: &mut Context<'_>, for_good: bool) -> Result<(), Clus
     }
     remove(cx, usize::MAX).await?;
     if all(cx.plan).any(|(_, watch)| watch.records) {
-        cx.change_journal(&format!("DROP TABLE IF EXISTS {}.{WRITTEN_KEYS}", cx.run.writer.database())).await?;
+        cx.change_journal(&format!("DROP TABLE IF EXISTS {}.{WRITTEN_KEYS_TABLE}", cx.run.writer.database())).await?;
     }
     Ok(())
 }
 
 /// A sentence about the watch triggers that a stopped run leaves in place, if there are any.
-pub(crate) fn left(cx: &Context<'_>) -> Option<String> {
-    let (passed, last) = bounds(cx);
+pub(crate) fn describe_leftover_triggers(cx: &Context<'_>) -> Option<String> {
+    let (passed, last) = pass_bounds(cx);
     let (_, watch) = all(cx.plan).find(|(until, watch)| *until > passed && watch.from <= last)?;
     Some(format!(
         "Triggers named `galera_schema_guard_w...` watch {}, and refuse no write while the run stands still. `schema resume` and \

@@ -125,12 +125,12 @@ impl<'a> Differ<'a> {
             };
             scratch.run(&step.on_trial, sql_mode).await?.map_err(refused)?;
         }
-        let reached = scratch.printed().await?;
+        let reached = scratch.read_printed_schema().await?;
         let is_missed = |object: &&Object| {
             reached.get(object).zip(wanted.get(object)).is_none_or(|(it, wanted)| !it.has_text_of(wanted))
         };
         let Some(object) = wanted.keys().chain(reached.keys()).find(is_missed) else { return Ok(()) };
-        let text = |schema: &Schema| schema.get(object).map(|it| it.on_trial() + "\n").unwrap_or_default();
+        let text = |schema: &Schema| schema.get(object).map(|it| it.scratch_statement() + "\n").unwrap_or_default();
         let lines =
             similar::TextDiff::from_lines(&text(&reached), &text(wanted)).unified_diff().context_radius(0).to_string();
         Err(unproven(object, "The one that was tried leaves another definition.".to_owned()).hint(lines.trim_end()))

@@ -7,7 +7,7 @@ use crate::failure::Failure;
 use crate::plan::{Grant, Level};
 use crate::sql::{Dialect, TableName};
 use crate::verify::{Object, ObjectKind as K, Scope};
-use crate::wanted::{Ignored, Schema, printed};
+use crate::wanted::{Ignored, Schema, schema_of_snapshot};
 
 const ROUTINES: &[K] = &[K::Function, K::Procedure, K::Package, K::PackageBody];
 
@@ -58,7 +58,7 @@ impl Present {
             let text = format!("There is no database `{database}`, or the account cannot see it. Nothing was changed.");
             return Err(Failure::usage(text));
         };
-        present.schema = printed(seen, database, dialect, ignored)?;
+        present.schema = schema_of_snapshot(seen, database, dialect, ignored)?;
         if present.schema.keys().any(|object| object.kind == K::Event) {
             let disabled = disabled_events(connector).await;
             for (object, declared) in &mut present.schema {

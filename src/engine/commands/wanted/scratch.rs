@@ -6,17 +6,17 @@ use crate::cluster::{ClusterError, Connector, Node, Session, exact_snapshot, quo
 use crate::config::{ConnectionArgs, Settings};
 use crate::ddl::model::Catalog;
 use crate::ddl::{ServerProfile, parse};
-use crate::engine::scratch::database::clean;
+use crate::engine::scratch::database::drop_orphaned_databases;
 use crate::engine::scratch::session::{has_safe_engines, unreplicated};
 use crate::engine::scratch::throwaway::throwaway_server;
 use crate::failure::Failure;
 use crate::sandbox::Scoped;
 use crate::sql::{Dialect, replaced, tokens};
 use crate::verify::{ObjectKind, SCRATCH_PREFIX, Scope};
-use crate::wanted::{Declared, FileLine, Ignored, OTHER_DATABASE, Schema, printed};
+use crate::wanted::{Declared, FileLine, Ignored, OTHER_DATABASE_PREFIX, Schema, schema_of_snapshot};
 
 /// How long a statement may take. A table with a thousand partitions has as many files.
-const LIMIT: Duration = Duration::from_secs(120);
+const STATEMENT_TIMEOUT: Duration = Duration::from_secs(120);
 
 pub(super) struct Scratch {
     session: Session,
@@ -32,8 +32,8 @@ impl Scratch {
     /// Creates the scratch database on the node, unreplicated. Without a node or the right to write, uses a temporary local server.
     pub(super) async fn open(cluster: Option<(&Connector, &Node)>) -> Result<Self, Failure> {
         if let Some((connector, node)) = cluster.filter(|(connector, _)| !connector.is_read_only()) {
-            clean(connector).await;
-            match Self::on(connector, node, None).await {
+            drop_orphaned_databases(connector).await;
+            match Self::create_on_node(connector, node, None).await {
                 Err(ClusterError::Server { .. }) => {
                     tracing::info!("The account may not make a scratch database on {}.", node.name)
                 }
@@ -43,7 +43,7 @@ impl Scratch {
         let server = throwaway_server("diff", cluster).await?;
         let connector =
             Connector::open(&Settings::load(Some(&server.schema_toml()), &ConnectionArgs::default())?).await?;
-        let mut scratch = Self::on(&connector, &connector.nodes()[0], Some(server)).await?;
+        let mut scratch = Self::create_on_node(&connector, &connector.nodes()[0], Some(server)).await?;
         if let Some((connector, node)) = cluster
             && connector.observe(node, default_collation).await? != default_collation(&mut scratch.session).await?
         {
@@ -56,7 +56,11 @@ impl Scratch {
         Ok(scratch)
     }
 
-    async fn on(connector: &Connector, node: &Node, throwaway: Option<Scoped>) -> Result<Self, ClusterError> {
+    async fn create_on_node(
+        connector: &Connector,
+        node: &Node,
+        throwaway: Option<Scoped>,
+    ) -> Result<Self, ClusterError> {
         let session = unreplicated(connector, node).await?;
         // The name holds the connection id, so that a later command can drop the database once that connection is gone.
         let (name, dialect) = (format!("{SCRATCH_PREFIX}{}_0", session.thread_id()), Dialect::new(session.version()?));
@@ -70,13 +74,16 @@ impl Scratch {
         let name = quote_name(&self.name);
         let sql =
             format!("SET SESSION foreign_key_checks = 0; CREATE OR REPLACE DATABASE {name} {defaults}; USE {name}");
-        self.session.query_all_within(&sql, LIMIT).await.map(drop)
+        self.session.query_all_within(&sql, STATEMENT_TIMEOUT).await.map(drop)
     }
 
     /// Drops the scratch database. If that fails, the next plan does it.
     pub(super) async fn close(mut self) {
         if self.session.is_usable() {
-            let _ = self.session.query_all_within(&format!("DROP DATABASE {}", quote_name(&self.name)), LIMIT).await;
+            let _ = self
+                .session
+                .query_all_within(&format!("DROP DATABASE {}", quote_name(&self.name)), STATEMENT_TIMEOUT)
+                .await;
         }
         self.session.close().await;
     }
@@ -102,14 +109,14 @@ impl Scratch {
                 && all.get(at + 1).is_some_and(|it| it.is_punct(b'.'))
         };
         let absent =
-            |token: &crate::sql::Token| quote_name(&format!("{OTHER_DATABASE}{}", token.unquoted(sql, dialect)));
+            |token: &crate::sql::Token| quote_name(&format!("{OTHER_DATABASE_PREFIX}{}", token.unquoted(sql, dialect)));
         let mut text = replaced(sql, &all, |at, token| refers_elsewhere(at).then(|| (1, absent(token))));
         if text != sql {
             text.insert_str(0, "SET STATEMENT foreign_key_checks = 0 FOR ");
         }
         let ran = async {
             self.set_mode(sql_mode).await?;
-            self.session.one(&text, LIMIT).await
+            self.session.one(&text, STATEMENT_TIMEOUT).await
         };
         match ran.await {
             Err(ClusterError::Server { code, message, .. }) => Ok(Err(format!(
@@ -150,7 +157,7 @@ impl Scratch {
             }
             if refused.len() == left.len() {
                 let (declared, why) = refused.remove(0);
-                let why = explained(why, sources, self.dialect);
+                let why = explain_server_error(why, sources, self.dialect);
                 self.stand_in_for(declared, &why).await?;
             }
             left = refused.into_iter().map(|(declared, _)| declared).collect();
@@ -159,7 +166,7 @@ impl Scratch {
         for declared in sources.values() {
             self.add_foreign_keys(declared).await?;
         }
-        let mut loaded = self.printed().await?;
+        let mut loaded = self.read_printed_schema().await?;
         loaded
             .iter_mut()
             .filter_map(|(object, it)| Some((it, sources.get(object)?)))
@@ -168,7 +175,7 @@ impl Scratch {
     }
 
     async fn create(&mut self, declared: &Declared) -> Result<Result<(), String>, Failure> {
-        let created = self.run(&declared.on_trial(), declared.sql_mode.as_ref()).await?;
+        let created = self.run(&declared.scratch_statement(), declared.sql_mode.as_ref()).await?;
         for (place, sql) in declared.indexes.iter().filter(|(_, sql)| created.is_ok() && !adds_foreign_key(sql)) {
             self.run(sql, declared.sql_mode.as_ref()).await?.map_err(|why| refused_key(place, &why))?;
         }
@@ -206,27 +213,27 @@ impl Scratch {
         }
     }
 
-    pub(super) async fn printed(&mut self) -> Result<Schema, Failure> {
+    pub(super) async fn read_printed_schema(&mut self) -> Result<Schema, Failure> {
         self.set_mode(Some(&String::new())).await?;
         self.session.query("SET SESSION sql_quote_show_create = 1").await?;
         let seen = exact_snapshot(&mut self.session, &Scope::of_databases(vec![self.name.clone()])).await?;
-        printed(seen, &self.name, self.dialect, &Ignored::default())
+        schema_of_snapshot(seen, &self.name, self.dialect, &Ignored::default())
     }
 }
 
 /// The server's error, and for a foreign key what the model finds wrong: the server names neither table nor column.
-fn explained(why: String, sources: &Schema, dialect: Dialect) -> String {
+fn explain_server_error(why: String, sources: &Schema, dialect: Dialect) -> String {
     if !why.contains("errno: 150") {
         return why;
     }
     let mut profile = ServerProfile::of(dialect.version);
     profile.foreign_key_checks = false;
     let tables = Vec::from_iter(sources.values().filter(|it| it.object.kind == ObjectKind::Table));
-    let dump = String::from_iter(tables.iter().map(|it| it.on_trial() + "\n;"));
+    let dump = String::from_iter(tables.iter().map(|it| it.scratch_statement() + "\n;"));
     let all = Catalog::from_dump(&dump, profile.settings.clone());
     for table in tables {
         let (mut catalog, name) = (all.clone(), quote_name(&table.object.name));
-        for sql in [format!("DROP TABLE {name}"), table.on_trial()] {
+        for sql in [format!("DROP TABLE {name}"), table.scratch_statement()] {
             if let Some(problem) = catalog.run(&parse(&sql, dialect), &sql, None, &profile).problems.first() {
                 return format!("{why}. In {name}: {}", problem.text.trim_end_matches('.'));
             }

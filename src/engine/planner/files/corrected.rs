@@ -5,17 +5,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::cluster::journal::{Journal, Ledgers};
 use crate::cluster::{ClusterError, Connector, quote_text};
 use crate::config::Settings;
-use crate::engine::planner::cluster_state::unseen;
+use crate::engine::planner::cluster_state::unobservable_failure;
 use crate::engine::planner::{Once, Request};
 use crate::engine::runtime::past_runs::{Unfinished, unfinished};
 use crate::failure::Failure;
 use crate::migration::{Direction, FileId};
 use crate::plan::check::{Finding, Verdict};
-use crate::plan::files::corrected::{Mismatch, rest};
+use crate::plan::files::corrected::{Mismatch, rest_after_applied};
 use crate::plan::files::ledger::Record;
 use crate::plan::files::pending::{APPLIED_BEFORE, PARTLY_APPLIED};
 use crate::plan::files::planned::{FileState, PlannedFile};
-use crate::plan::{COPIED_MEANWHILE, WRITTEN_KEYS};
+use crate::plan::{COPIED_MEANWHILE, WRITTEN_KEYS_TABLE};
 use crate::run::RunKind;
 use crate::sql::Dialect;
 
@@ -53,13 +53,16 @@ pub(super) async fn add_progress(
 ) -> Result<Option<String>, Failure> {
     for (database, ledger) in &mut ledgers.by_database {
         for record in ledger.partial_mut() {
-            let Some(run) = journal.run(&record.run).await.map_err(unseen)? else { continue };
-            let records = unfinished(journal, &run).await.map_err(unseen)?.map(|it| it.records).unwrap_or_default();
+            let Some(run) = journal.run(&record.run).await.map_err(unobservable_failure)? else { continue };
+            let records =
+                unfinished(journal, &run).await.map_err(unobservable_failure)?.map(|it| it.records).unwrap_or_default();
             let is_it = |file: &PlannedFile| file.database == *database && file.name == record.id.name;
             record.applied = records.into_iter().find(is_it).and_then(|file| file.applied);
         }
     }
-    let Some((run, stopped)) = corrected_run(journal, request).await.map_err(unseen)? else { return Ok(None) };
+    let Some((run, stopped)) = corrected_run(journal, request).await.map_err(unobservable_failure)? else {
+        return Ok(None);
+    };
     refuse_lost_writes(journal, request, &stopped).await?;
     for PlannedFile { database, name, checksum, in_folder, state, applied, .. } in stopped.records {
         let (id, run, at) = (FileId { name, checksum }, run.clone(), String::new());
@@ -77,11 +80,11 @@ async fn refuse_lost_writes(journal: &mut Journal, request: &Request, stopped: &
     });
     for watch in watches.filter(|_| !request.accepted.iter().any(|code| code == COPIED_MEANWHILE)) {
         let sql = format!(
-            "SELECT COUNT(*) FROM {}.{WRITTEN_KEYS} WHERE watch = {}",
+            "SELECT COUNT(*) FROM {}.{WRITTEN_KEYS_TABLE} WHERE watch = {}",
             journal.database(),
             quote_text(&watch.name)
         );
-        if let Some(rows @ 1..) = journal.count(&sql).await.map_err(unseen)? {
+        if let Some(rows @ 1..) = journal.count(&sql).await.map_err(unobservable_failure)? {
             return Err(Failure::refused(format!(
                 "Clients have written {rows} row(s) of {} since statement {} backfilled from it, and the rest of the file would \
                  lose these writes. Nothing was changed.",
@@ -100,7 +103,7 @@ pub(super) type Passed = BTreeMap<(String, String), BTreeSet<usize>>;
 ///
 /// # Errors
 /// An applied statement was edited, or the rest needs a value from the earlier session (exit 3).
-pub(super) fn go_on(
+pub(super) fn resume_partial_files(
     files: &mut [PlannedFile],
     request: &Request,
     ledgers: &Ledgers,
@@ -113,14 +116,14 @@ pub(super) fn go_on(
         file.applied = Some(Vec::new());
         let mut known =
             ledgers.by_database.iter().filter(|(name, _)| file.database.is_empty() || **name == file.database);
-        let partial = known.find_map(|(database, ledger)| Some((database, ledger.goes_on(&file.name)?)));
+        let partial = known.find_map(|(database, ledger)| Some((database, ledger.resume_point(&file.name)?)));
         let Some((database, (run, applied))) = partial else { continue };
         let Some(text) = request.texts.iter().find(|text| text.name == path) else { continue };
         if request.accepted.iter().any(|code| code == PARTLY_APPLIED) {
             continue;
         }
         let earlier = format!("Run {run} has applied a part of `{path}` to `{database}`.");
-        match rest(text, applied, dialect) {
+        match rest_after_applied(text, applied, dialect) {
             Ok(rest) => {
                 let next = rest.begins.map_or_else(
                     || "No statement is left.".to_owned(),

@@ -10,7 +10,7 @@ use crate::cluster::journal::Ledgers;
 use crate::cluster::{ClusterError, Session, quote_text};
 use crate::ddl::ast::Kind;
 use crate::engine::planner::Baseline;
-use crate::engine::planner::cluster_state::unseen;
+use crate::engine::planner::cluster_state::unobservable_failure;
 use crate::failure::Failure;
 use crate::migration::{CHANGESET_MARK, Text, VERSION_TABLES};
 use crate::plan::check::{Finding, Verdict};
@@ -40,11 +40,11 @@ impl Selector<'_> {
             let made_a_table = |text: &Text| {
                 let record = text.id.as_ref().and_then(|id| ledger.named(&id.name));
                 record.is_some_and(|record| record.state == FileState::Applied)
-                    && self.has(text, |kind| kind == Kind::CreateTable)
+                    && self.has_statement_of_kind(text, |kind| kind == Kind::CreateTable)
             };
             let tables = tables.get(database).map(Vec::as_slice).unwrap_or_default();
             let is_emptied = tables.is_empty() && self.request.texts.iter().any(made_a_table);
-            let mut taken = self.taken(database, tables, files, baseline, ledger).await?;
+            let mut taken = self.files_taken_as_applied(database, tables, files, baseline, ledger).await?;
             taken.files.extend(self.recorded_as_a_whole(files, ledger)?);
             let target = Target { database, ledger, accepted: &self.request.accepted };
             let is_in_use = tables.iter().any(|it| is_of_application(it));
@@ -55,7 +55,7 @@ impl Selector<'_> {
             {
                 return Err(self.unknown_position(database, files, ledger));
             }
-            all.extend(target.of_folder(files, &taken, is_emptied)?);
+            all.extend(target.pending_files_of_folder(files, &taken, is_emptied)?);
             missing.extend(Matched::of(files, ledger, false).missing().map(|record| &record.id.name));
         }
         missing.retain(|name| !all.iter().any(|file| file.state == FileState::Undone && file.name == **name));
@@ -69,7 +69,7 @@ impl Selector<'_> {
     }
 
     /// The files to record as applied without running them (`--baseline`, `--take-over`). Refuses a database that a framework tracks.
-    async fn taken(
+    async fn files_taken_as_applied(
         &self,
         database: &str,
         tables: &[String],
@@ -147,8 +147,9 @@ impl Selector<'_> {
             changelogs.iter().filter_map(|(name, changesets)| Some((ledger.named(name)?, changesets)))
         {
             let text = |at: &usize| self.request.texts.iter().find(|text| text.name == files[*at].path);
-            let last =
-                changesets.iter().rposition(|at| text(at).is_some_and(|it| it.ended_changelog(&record.id.checksum)));
+            let last = changesets
+                .iter()
+                .rposition(|at| text(at).is_some_and(|it| it.matches_changelog_checksum(&record.id.checksum)));
             let Some(last) = last.filter(|_| record.state != FileState::Partial) else {
                 let text = format!(
                     "Run {} has applied `{}` as a whole, and it is unknown which changesets it had then.",
@@ -168,8 +169,11 @@ impl Selector<'_> {
         let sql =
             format!("SELECT table_schema, table_name FROM information_schema.tables WHERE table_schema IN ({names})");
         let mut tables: BTreeMap<String, Vec<String>> = BTreeMap::new();
-        for (database, table) in
-            self.connector.observe(self.node, async |session| pairs(session, &sql).await).await.map_err(unseen)?
+        for (database, table) in self
+            .connector
+            .observe(self.node, async |session| pairs(session, &sql).await)
+            .await
+            .map_err(unobservable_failure)?
         {
             tables.entry(database).or_default().push(table);
         }
@@ -186,7 +190,7 @@ impl Selector<'_> {
                 .await
                 .map(Some)
         };
-        self.connector.observe(self.node, read).await.map_err(unseen)
+        self.connector.observe(self.node, read).await.map_err(unobservable_failure)
     }
 }
 

@@ -6,7 +6,7 @@ use super::candidate;
 use crate::cluster::Connector;
 use crate::cluster::journal::Journal;
 use crate::config::Settings;
-use crate::engine::planner::cluster_state::unseen;
+use crate::engine::planner::cluster_state::unobservable_failure;
 use crate::failure::Failure;
 use crate::migration::Text;
 use crate::plan::files::ledger::{Ledger, Record};
@@ -50,7 +50,7 @@ pub(crate) async fn listing(
     let ledgers = journal.ledgers(databases, &[]).await;
     journal.close().await;
     let (ledgers, files, none) =
-        (ledgers.map_err(unseen)?, Vec::from_iter(texts.iter().filter_map(candidate)), Ledger::default());
+        (ledgers.map_err(unobservable_failure)?, Vec::from_iter(texts.iter().filter_map(candidate)), Ledger::default());
     let mut all = Vec::new();
     for database in databases {
         let matched = Matched::of(&files, ledgers.by_database.get(database).unwrap_or(&none), true);
@@ -66,8 +66,8 @@ pub(crate) async fn listing(
                 Some(record) if record.id.checksum != file.id.checksum => Standing::Edited,
                 Some(record) if record.state == FileState::Baseline => Standing::Baseline,
                 Some(_) => Standing::Applied,
-                None if matched.passes_over(at, file) => Standing::Skipped,
-                None if matched.renumbered(file).is_some() => Standing::Renumbered,
+                None if matched.is_never_to_run(at, file) => Standing::Skipped,
+                None if matched.record_before_renumbering(file).is_some() => Standing::Renumbered,
                 None => Standing::Pending,
             };
             all.push(listed(&file.id.name, state, record.filter(|_| state != Standing::Pending)));

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use tenant_patterns::tenant_names;
 
-use super::cluster_state::unseen;
+use super::cluster_state::unobservable_failure;
 use super::{Once, Request};
 use crate::cluster::journal::{Journal, Ledgers};
 use crate::cluster::{Connector, Node};
@@ -19,11 +19,11 @@ use crate::ddl::ast::Kind;
 use crate::failure::Failure;
 use crate::migration::{Direction, Rank, Text};
 use crate::plan::check::{Finding, Verdict};
-use crate::plan::files::corrected::rest;
+use crate::plan::files::corrected::rest_after_applied;
 use crate::plan::files::ledger::{Ledger, Record};
 use crate::plan::files::pending::{APPLIED_BEFORE, Candidate, PARTLY_APPLIED, Target};
 use crate::plan::files::planned::{FileState, PlannedFile, PlannedFiles};
-use crate::plan::files::tenants::in_turns;
+use crate::plan::files::tenants::order_with_session_resets;
 use crate::sql::Dialect;
 
 /// The texts of a request that are still to run, and the file records to write for them.
@@ -61,7 +61,7 @@ impl Selector<'_> {
             Once::No => corrected_run.is_some() || self.skips_statements(ledger),
         });
         let mut journal = Journal::new(self.connector.clone(), &self.settings.journal.database);
-        let undone = Box::pin(self.set_back(&mut journal, relied_on.collect())).await;
+        let undone = Box::pin(self.reconcile_with_restore(&mut journal, relied_on.collect())).await;
         journal.close().await;
         let mut all = undone?;
         let (files, mut findings) = match once {
@@ -70,7 +70,7 @@ impl Selector<'_> {
         };
         all.extend(files);
         let homes: Vec<String> = all.iter().map(|file| file.database.clone()).collect();
-        let (passed, continued) = corrected::go_on(&mut all, self.request, &ledgers, self.dialect)?;
+        let (passed, continued) = corrected::resume_partial_files(&mut all, self.request, &ledgers, self.dialect)?;
         findings.extend(continued);
         // Tenants in which a file has failed at different statements get a text each.
         let mut runs: BTreeMap<&str, BTreeMap<BTreeSet<usize>, Vec<String>>> = BTreeMap::new();
@@ -95,9 +95,9 @@ impl Selector<'_> {
         let runs_once = *once != Once::No || has_changesets || corrected_run.is_some() || !passed.is_empty();
         if runs_once {
             // A file with only comments is recorded as applied, but not planned.
-            to_run.retain(|text| self.has(text, |_| true));
+            to_run.retain(|text| self.has_statement_of_kind(text, |_| true));
         }
-        let texts = if has_own_sessions { in_turns(to_run, *way, self.dialect) } else { to_run };
+        let texts = if has_own_sessions { order_with_session_resets(to_run, *way, self.dialect) } else { to_run };
         Ok(Selected {
             texts,
             files: PlannedFiles { all, once: runs_once.then_some(ledgers.as_of), mends: corrected_run },
@@ -109,8 +109,9 @@ impl Selector<'_> {
     fn skips_statements(&self, ledger: &Ledger) -> bool {
         let runs_whole = self.request.accepted.iter().any(|code| code == PARTLY_APPLIED);
         self.request.texts.iter().any(|text| {
-            let applied = text.id.as_ref().and_then(|id| ledger.goes_on(&id.name)).filter(|_| !runs_whole);
-            text.changeset.is_some() || applied.is_some_and(|(_, applied)| rest(text, applied, self.dialect).is_ok())
+            let applied = text.id.as_ref().and_then(|id| ledger.resume_point(&id.name)).filter(|_| !runs_whole);
+            text.changeset.is_some()
+                || applied.is_some_and(|(_, applied)| rest_after_applied(text, applied, self.dialect).is_ok())
         })
     }
 
@@ -142,7 +143,7 @@ impl Selector<'_> {
                 tracing::info!("It is unknown whether the files have run before. {error}");
                 Ok(Default::default())
             }
-            Err(error) => Err(unseen(error)),
+            Err(error) => Err(unobservable_failure(error)),
         };
         journal.close().await;
         read
@@ -172,15 +173,19 @@ impl Selector<'_> {
                 let mut runs = true;
                 for (database, ledger) in known.filter(|_| *way == Direction::Up) {
                     // On a retry, skip the files that the failed run has completed, even without `--once`.
-                    let failed =
-                        files.iter().filter_map(|file| Some(ledger.goes_on(&file.id.name)?.0)).chain(corrected_run);
+                    let failed = files
+                        .iter()
+                        .filter_map(|file| Some(ledger.resume_point(&file.id.name)?.0))
+                        .chain(corrected_run);
                     let is_of_it = |record: &Record| failed.into_iter().any(|run| run == record.run);
                     // Liquibase never runs a changeset twice.
                     match if file.changeset.is_some() { &Once::Named } else { once } {
-                        Once::No if ledger.goes_on(&file.id.name).is_some() => {}
-                        Once::No if ledger.of_text(file.id).is_some_and(is_of_it) => runs = false,
-                        Once::No => before.extend(ledger.of_text(file.id).map(|record| (database, record))),
-                        _ => runs &= Target { database, ledger, accepted }.runs_once(file)?,
+                        Once::No if ledger.resume_point(&file.id.name).is_some() => {}
+                        Once::No if ledger.find_by_name_and_checksum(file.id).is_some_and(is_of_it) => runs = false,
+                        Once::No => {
+                            before.extend(ledger.find_by_name_and_checksum(file.id).map(|record| (database, record)))
+                        }
+                        _ => runs &= Target { database, ledger, accepted }.may_run_under_once(file)?,
                     }
                 }
                 all.extend(runs.then(|| PlannedFile {
@@ -207,9 +212,9 @@ impl Selector<'_> {
     }
 
     /// Whether a text has a statement of a `wanted` kind. True also if the text cannot be read.
-    fn has(&self, text: &Text, wanted: impl Fn(Kind) -> bool) -> bool {
+    fn has_statement_of_kind(&self, text: &Text, wanted: impl Fn(Kind) -> bool) -> bool {
         let mut found = false;
-        let read = text.each(self.request.way, self.dialect, |statement| {
+        let read = text.visit_statements(self.request.way, self.dialect, |statement| {
             found = found || wanted(crate::ddl::parse(statement.text, statement.dialect).kind);
             Ok(())
         });

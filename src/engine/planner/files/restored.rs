@@ -7,7 +7,7 @@ use super::Selector;
 use crate::cluster::facts::table_marks::{TableIds, table_marks};
 use crate::cluster::journal::Journal;
 use crate::cluster::{ClusterError, Session};
-use crate::engine::planner::cluster_state::unseen;
+use crate::engine::planner::cluster_state::unobservable_failure;
 use crate::failure::Failure;
 use crate::plan::files::footprint::{Evidence, Footprint, NOT_RESTORED, RESTORED};
 use crate::plan::files::ledger::Ledger;
@@ -40,7 +40,7 @@ impl Selector<'_> {
     ///
     /// # Errors
     /// The tables look restored, and the user has not said whether they are (exit 3).
-    pub(super) async fn set_back(
+    pub(super) async fn reconcile_with_restore(
         &self,
         journal: &mut Journal,
         ledgers: Vec<(&String, &mut Ledger)>,
@@ -50,7 +50,8 @@ impl Selector<'_> {
         let mut undone = Vec::new();
         for (database, ledger) in ledgers.into_iter().filter(|_| !accepts(NOT_RESTORED)) {
             let runs = ledger.runs();
-            let Some((oldest, verdict)) = inquiry.oldest_undone(database, &runs).await.map_err(unseen)? else {
+            let Some((oldest, verdict)) = inquiry.oldest_undone(database, &runs).await.map_err(unobservable_failure)?
+            else {
                 continue;
             };
             if !accepts(RESTORED) {
@@ -107,7 +108,7 @@ impl Inquiry<'_> {
         };
         let mut found = Vec::new();
         for own in footprint.tables.iter().filter(|it| it.tenant.as_deref().is_none_or(|name| name == database)) {
-            let evidence = if own.is_left(ids.of(&own.table)) {
+            let evidence = if own.is_same_table_as_after(ids.of(&own.table)) {
                 own.evidence(&own.after)
             } else {
                 own.evidence(&table_marks(session, &[(&own.table, own.changes_rows)], ids).await?[0])

@@ -4,7 +4,7 @@ use globset::GlobMatcher;
 
 use crate::cluster::{ClusterError, Connector, Node, Session};
 use crate::config::Settings;
-use crate::engine::planner::cluster_state::unseen;
+use crate::engine::planner::cluster_state::unobservable_failure;
 use crate::failure::Failure;
 use crate::verify::{SCRATCH_PREFIX, SYSTEM_DATABASES};
 
@@ -32,7 +32,7 @@ pub(crate) async fn tenant_names(
     let read = async |session: &mut Session| -> Result<Vec<String>, ClusterError> {
         session.query("SELECT schema_name FROM information_schema.schemata").await?.column()
     };
-    let mut names = connector.observe(node, read).await.map_err(unseen)?;
+    let mut names = connector.observe(node, read).await.map_err(unobservable_failure)?;
     names.retain(|name| {
         *name != settings.journal.database
             && !name.starts_with(SCRATCH_PREFIX)

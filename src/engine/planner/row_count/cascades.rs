@@ -49,7 +49,7 @@ pub(super) async fn follow(
 }
 
 /// The SQL that counts the rows which a DELETE of one row of `table` cascades into, for a query on that table.
-pub(crate) async fn children_of_row(session: &mut Session, table: &TableName) -> Result<Option<String>, ClusterError> {
+pub(crate) async fn child_count_sql(session: &mut Session, table: &TableName) -> Result<Option<String>, ClusterError> {
     let (mut counts, mut followed) = (Vec::new(), Vec::new());
     let mut parents = VecDeque::from([(table.clone(), table.quoted(), Vec::new(), Vec::new())]);
     while let Some((parent, parent_alias, joined, conditions)) = parents.pop_front() {

@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::cascades::changed_by;
-use crate::cluster::{ClusterError, Session, server_only};
+use crate::cluster::{ClusterError, Session, ignore_server_error};
 use crate::ddl::model::{Table, same_name};
-use crate::dml::{Chunks, Head, Verb, follows, unique_handovers, updated_columns};
+use crate::dml::{Chunks, Head, Verb, depends_on_set_columns, unique_handovers, updated_columns};
 use crate::engine::scratch::session::only_reads;
 use crate::engine::shadow_table::surroundings::definition;
 use crate::plan::{Link, StatementEffect};
@@ -49,7 +49,8 @@ impl<'a> ChunkCandidate<'a> {
         let sets = updated_columns(*verb, sql, *dialect).unwrap_or_default();
         // A foreign key needs an index on its parent's columns.
         let indexed = table.columns.iter().filter(|column| table.keys.iter().any(|key| key.has_column(column.id)));
-        let changed = Vec::from_iter(indexed.filter(|it| follows(it, &sets, table)).map(|it| it.name.clone()));
+        let changed =
+            Vec::from_iter(indexed.filter(|it| depends_on_set_columns(it, &sets, table)).map(|it| it.name.clone()));
         let deletes = matches!(verb, Verb::Delete | Verb::Replace);
         if !deletes && changed.is_empty() {
             return Ok(None);
@@ -73,7 +74,7 @@ impl<'a> ChunkCandidate<'a> {
 
     /// Objects if an UPDATE gives a row a unique value that another row has yet to give up. `session` has the statement's
     /// settings. Where the server does not answer in time, the trial run still finds the duplicate.
-    pub(crate) async fn hands_values_over(
+    pub(crate) async fn unique_handover_objection(
         &self,
         session: &mut Session,
         patience: Duration,
@@ -83,7 +84,7 @@ impl<'a> ChunkCandidate<'a> {
         }
         for (key, query) in unique_handovers(self.sql, self.dialect, self.parts.shown.as_deref(), &self.definition) {
             if only_reads(session, &query, self.named).await
-                && server_only(session.ask(&query, patience).await)?.is_some_and(|rows| !rows.is_empty())
+                && ignore_server_error(session.ask(&query, patience).await)?.is_some_and(|rows| !rows.is_empty())
             {
                 return Ok(Some(format!(
                     "rows take values of the unique key `{key}` that other rows give up, so their order matters. Move the \

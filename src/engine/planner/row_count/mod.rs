@@ -6,18 +6,18 @@ mod chunk_objections;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-pub(in crate::engine) use cascades::children_of_row;
+pub(in crate::engine) use cascades::child_count_sql;
 pub(in crate::engine) use chunk_objections::ChunkCandidate;
 
 use crate::cluster::{ClusterError, Connector, Node, Session, quote_name};
-use crate::dml::{Head, MatchedRows, written_rows};
+use crate::dml::{Head, MatchedRows, written_rows_query};
 use crate::engine::scratch::session::{self, only_reads};
 use crate::plan::facts::{TableFacts, TableName};
-use crate::plan::{Analysis, Deletion, ONE_TRANSACTION, RowBytes, StatementRole, whole_up_to};
+use crate::plan::{Analysis, Deletion, MAX_ROWS_PER_TRANSACTION, RowBytes, StatementRole, max_unchunked_rows};
 use crate::sql::Dialect;
 
 /// A count that takes longer is given up.
-const PATIENCE: Duration = Duration::from_secs(2);
+const COUNT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How many rows EXPLAIN expects a row change to examine. EXPLAIN evaluates functions, also those in views, so it is not asked
 /// if one could have side effects.
@@ -29,10 +29,13 @@ pub(crate) async fn rows_examined(
     if !only_reads(session, sql, tables).await {
         return None;
     }
-    let plan = match session.one(&format!("EXPLAIN {sql}"), session::LIMIT).await {
+    let plan = match session.one(&format!("EXPLAIN {sql}"), session::TRIAL_STATEMENT_TIMEOUT).await {
         Ok(plan) => plan,
         // An account that only reads may not explain a change, but it may explain the search for its rows.
-        Err(_) => session.one(&format!("EXPLAIN {}", written_rows(sql, dialect)?), session::LIMIT).await.ok()?,
+        Err(_) => session
+            .one(&format!("EXPLAIN {}", written_rows_query(sql, dialect)?), session::TRIAL_STATEMENT_TIMEOUT)
+            .await
+            .ok()?,
     };
     let mut by_query = BTreeMap::new();
     for step in plan.iter() {
@@ -54,7 +57,7 @@ pub(crate) async fn count_matched(
     tables: &[TableName],
     patience: Duration,
 ) -> Result<Option<(u64, u64)>, ClusterError> {
-    let query = matched.count(weighed);
+    let query = matched.count_query(weighed);
     if !only_reads(session, &query, tables).await {
         return Ok(None);
     }
@@ -62,14 +65,14 @@ pub(crate) async fn count_matched(
 }
 
 /// The rows that a statement writes, however many it reads, if they are at `most` so many.
-async fn few_written(
+async fn rows_written_if_few(
     session: &mut Session,
     analysis: &Analysis,
     tables: &[TableName],
     most: u64,
     limit: Duration,
 ) -> Option<u64> {
-    let query = written_rows(&analysis.source.sql, analysis.dialect)?;
+    let query = written_rows_query(&analysis.source.sql, analysis.dialect)?;
     if !only_reads(session, &query, tables).await {
         return None;
     }
@@ -90,7 +93,7 @@ struct Counter<'a> {
 
 impl Counter<'_> {
     fn patience(&self) -> Duration {
-        self.limit.min(PATIENCE)
+        self.limit.min(COUNT_TIMEOUT)
     }
 
     async fn count(&self, session: &mut Session, analysis: &mut Analysis) {
@@ -101,8 +104,8 @@ impl Counter<'_> {
         let row = RowBytes::of(analysis.data.weighs.iter().flatten().filter_map(|table| self.sizes.get(table)));
         let examined = rows_examined(session, sql, &tables).await.map(|rows| rows.saturating_mul(targets));
 
-        let is_undecided = !has_chunks || examined.is_some_and(|rows| (2..=ONE_TRANSACTION).contains(&rows));
-        let weighed = is_undecided && row.is_worth_weighing() && facts.matched.iter().any(MatchedRows::may_be_long);
+        let is_undecided = !has_chunks || examined.is_some_and(|rows| (2..=MAX_ROWS_PER_TRANSACTION).contains(&rows));
+        let weighed = is_undecided && row.may_hide_long_rows() && facts.matched.iter().any(MatchedRows::may_be_long);
         let mut counts = Vec::new();
         if weighed || facts.deletes.is_some() || targets > 1 {
             for matched in &facts.matched {
@@ -114,12 +117,13 @@ impl Counter<'_> {
 
         let row_bytes = bytes / rows.max(1);
         let row = row.at_least(row_bytes);
-        let (most, large_above) = (row.whole_up_to(whole_up_to(self.max_stall)), row.large_above(self.max_stall));
+        let (most, large_above) =
+            (row.max_unchunked_rows(max_unchunked_rows(self.max_stall)), row.max_rows_without_consent(self.max_stall));
         let mut few = examined.filter(|rows| *rows <= most);
         if !has_chunks && is_counted && (few.is_none() || rows > most) {
             few = Some(rows).filter(|rows| *rows <= large_above);
         } else if !has_chunks && few.is_none() {
-            let written = few_written(session, analysis, &tables, large_above / targets, self.limit).await;
+            let written = rows_written_if_few(session, analysis, &tables, large_above / targets, self.limit).await;
             few = written.map(|rows| rows * targets);
         }
         let expected = few.or(examined.map(|rows| rows.min(self.most_changed(analysis))));
@@ -131,7 +135,7 @@ impl Counter<'_> {
                 self.count_deleted(session, other, &counted).await;
             }
             self.count_deleted(session, &mut deletion, &counted).await;
-            is_few &= !has_chunks || deletion.cascaded_at_once(false) <= Some(most);
+            is_few &= !has_chunks || deletion.min_cascaded_rows(false) <= Some(most);
             analysis.backfill.deletes = Some(deletion);
         }
         (analysis.backfill.few, analysis.backfill.expected, analysis.backfill.row_bytes) =
@@ -167,7 +171,7 @@ impl Counter<'_> {
             (analysis.backfill.rows.as_ref()?.parts.as_ref()?, (&*analysis.source.sql, analysis.dialect));
         let candidate = ChunkCandidate::of(session, sql, &analysis.effect, parts).await.ok()??;
         match candidate.cascades_into_source(session).await.ok()? {
-            None => candidate.hands_values_over(session, self.patience()).await.ok()?,
+            None => candidate.unique_handover_objection(session, self.patience()).await.ok()?,
             objection => objection,
         }
     }
@@ -196,8 +200,13 @@ pub(super) async fn count_rows(
             database = Some(name.clone());
         }
         if analysis.role == StatementRole::Session {
-            let _ = session::set(session, &analysis.source.sql, analysis.dialect, analysis.source.database.as_deref())
-                .await;
+            let _ = session::apply_set(
+                session,
+                &analysis.source.sql,
+                analysis.dialect,
+                analysis.source.database.as_deref(),
+            )
+            .await;
         }
         if is_wanted(analysis) {
             Box::pin(counter.count(session, analysis)).await;

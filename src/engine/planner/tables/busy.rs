@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::cluster::facts::busy::{LockLimits, MANY_TRANSACTIONS, open_transactions, remove_free};
+use crate::cluster::facts::busy::{LockLimits, MANY_TRANSACTIONS, open_transaction_databases, remove_lockable_tables};
 use crate::cluster::{ClusterError, Connector, LockingSession, Node};
 use crate::plan::facts::{NodeObservation, TableName, seen_nodes};
 use crate::plan::{Plan, Traffic, contended_tables};
@@ -37,7 +37,9 @@ async fn add_node(
     traffic: &mut Traffic,
 ) -> Result<(), ClusterError> {
     let (limits, mut open) = connector
-        .observe(node, async |observer| Ok((LockLimits::read(observer).await?, open_transactions(observer).await?)))
+        .observe(node, async |observer| {
+            Ok((LockLimits::read(observer).await?, open_transaction_databases(observer).await?))
+        })
         .await?;
     traffic.thread_pools.extend(limits.has_thread_pool.then(|| node.name.clone()));
     traffic.spare_connections.insert(node.name.clone(), limits.spare_connections);
@@ -50,7 +52,7 @@ async fn add_node(
     let (mut session, mut held) =
         (LockingSession::new(connector.observer(node).await?), Vec::from_iter(tables.iter().cloned()));
     // The account of a plan may lack LOCK TABLES.
-    traffic.is_inferred |= remove_free(&mut session, &mut held).await.is_err();
+    traffic.is_inferred |= remove_lockable_tables(&mut session, &mut held).await.is_err();
     session.close().await;
     traffic.busy.extend(held);
     Ok(())

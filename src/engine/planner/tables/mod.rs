@@ -82,7 +82,7 @@ pub(super) async fn read_tables(
     let definitions =
         async { if names.is_empty() && dropped.is_empty() { None } else { Some(snapshots(connector, &names).await) } };
     let ((), snapshots, mut sizes, of_databases, programs, graph) = tokio::join!(
-        know_names(connector, &mut catalog),
+        add_object_names(connector, &mut catalog),
         definitions,
         look(Tables::Named(&names), !names.is_empty()),
         look(Tables::Of(&dropped), !dropped.is_empty()),
@@ -111,7 +111,7 @@ pub(super) async fn read_tables(
                 *doc_id = None;
             }
             match seen.sizes.get_mut(&name) {
-                Some(known) => larger(known, facts),
+                Some(known) => merge_table_facts(known, facts),
                 None => drop(seen.sizes.insert(name, facts)),
             }
         }
@@ -125,7 +125,7 @@ pub(super) async fn read_tables(
         }
         if matches!(object.kind, ObjectKind::Table | ObjectKind::Sequence | ObjectKind::View) {
             let name = TableName::new(&object.database, &object.name);
-            let exact = exact(connector, node, &name, sql).await.unwrap_or_else(|error| {
+            let exact = exact_definition_on_node(connector, node, &name, sql).await.unwrap_or_else(|error| {
                 let saw = format!("The defaults of {name} could not be read: {error}");
                 seen.findings.push(Finding::new("same-definition", Verdict::Unseen, saw, ""));
                 sql.clone()
@@ -154,12 +154,17 @@ pub(super) async fn read_tables(
         }
     }
     know_implicit_keys(connector, node, named, &mut seen).await;
-    seen.findings.extend(agreement(&snapshots));
+    seen.findings.extend(check_definitions_agree(&snapshots));
     seen.before = seen.catalog.clone();
     seen
 }
 
-async fn exact(connector: &Connector, node: &str, table: &TableName, printed: &str) -> Result<String, ClusterError> {
+async fn exact_definition_on_node(
+    connector: &Connector,
+    node: &str,
+    table: &TableName,
+    printed: &str,
+) -> Result<String, ClusterError> {
     if !may_be_inexact(printed) {
         return Ok(printed.to_owned());
     }
@@ -181,7 +186,7 @@ async fn know_implicit_keys(connector: &Connector, node: &str, named: &Named, se
 }
 
 /// Adds the names of databases, triggers, routines, events and accounts, from the first node that answers.
-async fn know_names(connector: &Connector, catalog: &mut Catalog) {
+async fn add_object_names(connector: &Connector, catalog: &mut Catalog) {
     for node in connector.nodes() {
         let Ok(mut session) = connector.observer(node).await else { continue };
         let known = names_of(&mut session, catalog).await;
@@ -234,7 +239,7 @@ async fn names_of(session: &mut Session, catalog: &mut Catalog) -> Result<(), Cl
 }
 
 /// Merges two nodes' facts about one table. The rows are the same, so fresh statistics win; the file size is the larger one.
-fn larger(known: &mut TableFacts, other: TableFacts) {
+fn merge_table_facts(known: &mut TableFacts, other: TableFacts) {
     let files = known.file_bytes.max(other.file_bytes);
     // A node that rebuilt the table alone may have another row format. Assume the older format, which allows less.
     let old = |facts: &TableFacts| {
@@ -267,7 +272,7 @@ async fn read(connector: &Connector, scope: &Scope) -> Snapshots {
         match snapshot {
             Ok(snapshot) => seen.shown.push((node, snapshot)),
             // Another check reports unreachable nodes.
-            Err(error) if error.is_connect() => {}
+            Err(error) if error.is_connect_failure() => {}
             Err(error) => seen.hidden.push((node, error)),
         }
     }
@@ -282,7 +287,7 @@ struct Snapshots {
 
 /// Checks that all nodes define the tables alike, since a change would compound a difference. An unreadable definition does not
 /// pass.
-fn agreement(snapshots: &Snapshots) -> Vec<Finding> {
+fn check_definitions_agree(snapshots: &Snapshots) -> Vec<Finding> {
     let finding = |verdict, saw: String, advice: String| Finding::new("same-definition", verdict, saw, advice);
     let comparison = compare(&snapshots.shown);
     let mut findings = Vec::new();
@@ -337,13 +342,13 @@ mod tests {
         let counted = || facts(400_000, 55_000_000, 62_000_000);
         let behind_a_load = || facts(400_000, 16_384, 63_000_000);
         for (mut known, other) in [(counted(), behind_a_load()), (behind_a_load(), counted())] {
-            larger(&mut known, other);
+            merge_table_facts(&mut known, other);
             assert_eq!(known, facts(400_000, 55_000_000, 63_000_000));
         }
         let mut known = counted();
-        larger(&mut known, facts(500_000, 60_000_000, 62_000_000));
+        merge_table_facts(&mut known, facts(500_000, 60_000_000, 62_000_000));
         assert_eq!(known.rows, Some(400_000), "of two that are as large, either will do");
-        larger(&mut known, facts(600_000, 80_000_000, 90_000_000));
+        merge_table_facts(&mut known, facts(600_000, 80_000_000, 90_000_000));
         assert_eq!((known.rows, known.file_bytes), (Some(600_000), Some(90_000_000)));
     }
 }

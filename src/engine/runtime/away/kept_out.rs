@@ -18,7 +18,7 @@ use crate::failure::Failure;
 use crate::plan::setup_notes::admit_command;
 
 /// Stands in the journal in the place of a run's id. Its last entry has all nodes that are kept out.
-const LIST: &str = "kept-out";
+const KEPT_OUT_RUN_ID: &str = "kept-out";
 /// How long a node that is to return may take to become Synced.
 const SYNCED_WITHIN: Duration = Duration::from_secs(3);
 
@@ -32,7 +32,7 @@ struct List {
 
 impl List {
     /// What was saved of a node. If only a balancer knew of it, it may have been given up by its address.
-    fn of(&self, node: &Node) -> Option<&FleetSaved> {
+    fn saved_state_of(&self, node: &Node) -> Option<&FleetSaved> {
         self.nodes.get(&node.name).or_else(|| self.nodes.get(&node.address.to_string()))
     }
 }
@@ -75,8 +75,8 @@ impl<'a> KeptOut<'a> {
         let address = known.or_else(|| name.parse().ok());
         let address = address.unwrap_or_else(|| Address::Tcp { host: name.to_owned(), port: 3306 });
         let (mut list, mut is_out) = (self.read().await?, false);
-        for fleet in self.fleet(Node { name: name.to_owned(), address })?.one_by_one() {
-            match self.shut(&fleet, name, &mut list).await {
+        for fleet in self.fleet(Node { name: name.to_owned(), address })?.split_per_balancer() {
+            match self.take_out_of_balancer(&fleet, name, &mut list).await {
                 Ok(is_shut) => is_out |= is_shut,
                 Err(failure) => problems.push(failure.message),
             }
@@ -85,7 +85,7 @@ impl<'a> KeptOut<'a> {
     }
 
     /// Takes a node out of a fleet of one balancer, unless that keeps it out by itself.
-    async fn shut(&self, fleet: &Fleet, name: &str, list: &mut List) -> Result<bool, Failure> {
+    async fn take_out_of_balancer(&self, fleet: &Fleet, name: &str, list: &mut List) -> Result<bool, Failure> {
         let Some(mut saved) = fleet.remember_gone(name, list.nodes.get(name)).await? else { return Ok(false) };
         if list.nodes.get(name) != Some(&saved) {
             list.nodes.insert(name.to_owned(), saved.clone());
@@ -102,19 +102,25 @@ impl<'a> KeptOut<'a> {
     /// The connector's nodes that are kept out.
     pub(crate) async fn names(&self) -> Result<Vec<String>, Failure> {
         let list = self.read().await?;
-        Ok(self.connector.nodes().iter().filter(|node| list.of(node).is_some()).map(|node| node.name.clone()).collect())
+        Ok(self
+            .connector
+            .nodes()
+            .iter()
+            .filter(|node| list.saved_state_of(node).is_some())
+            .map(|node| node.name.clone())
+            .collect())
     }
 
     /// Puts a Synced node back as the balancers had it. Returns whether it was kept out.
     pub(crate) async fn admit(&self, name: &str, gone_balancers: &[String]) -> Result<bool, Failure> {
         let (node, mut list) = (self.connector.node(name)?, self.read().await?);
-        let Some(saved) = list.of(node).cloned() else { return Ok(false) };
+        let Some(saved) = list.saved_state_of(node).cloned() else { return Ok(false) };
         wait_until_ready(self.connector, name, SYNCED_WITHIN, async || ())
             .await
             .map_err(|why| Failure::refused(why).next("schema status"))?;
         let mut fleet = self.fleet(Node { name: saved.node.clone(), address: node.address.clone() })?;
         fleet.give_up(gone_balancers, &[&saved])?;
-        fleet.keep_those_of(&saved);
+        fleet.retain_saved_balancers(&saved);
         fleet.is_that_of(&saved)?;
         fleet.admit(&saved).await?;
         list.nodes.remove(&saved.node);
@@ -142,7 +148,7 @@ impl<'a> KeptOut<'a> {
 
     async fn read(&self) -> Result<List, Failure> {
         let mut journal = Journal::new(self.connector.clone(), self.home);
-        let entry = journal.last_entry(LIST).await;
+        let entry = journal.last_entry(KEPT_OUT_RUN_ID).await;
         journal.close().await;
         let Some(entry) = entry? else { return Ok(List::default()) };
         let list = serde_json::from_value(entry.body).map_err(|error| {
@@ -153,7 +159,7 @@ impl<'a> KeptOut<'a> {
 
     async fn write(&self, list: &mut List) -> Result<(), Failure> {
         let mut journal = Journal::new(self.connector.clone(), self.home);
-        let written = journal.append(LIST, list.seq + 1, &json!(list)).await;
+        let written = journal.append(KEPT_OUT_RUN_ID, list.seq + 1, &json!(list)).await;
         journal.close().await;
         written?;
         list.seq += 1;

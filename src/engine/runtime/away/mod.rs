@@ -13,12 +13,16 @@ use crate::text::shell_word;
 ///
 /// # Errors
 /// One of `gone` is a member (exit 3).
-pub(crate) async fn leave_out(connector: &mut Connector, settings: &Settings, gone: &[String]) -> Result<(), Failure> {
+pub(crate) async fn exclude_away_nodes(
+    connector: &mut Connector,
+    settings: &Settings,
+    gone: &[String],
+) -> Result<(), Failure> {
     let members = Members::read(connector).await;
     refuse_members(gone, |name| members.has(name))?;
     // Otherwise the preflight names the node that cannot be reached.
-    if members.are_all_named() {
-        members.below(Presence::Apart).into_iter().for_each(|name| connector.leave_out(name, false));
+    if members.have_all_answered() {
+        members.names_below_presence(Presence::Apart).into_iter().for_each(|name| connector.leave_out(name, false));
     }
     // Discovery finds only members, but a balancer's `servers` names the others too.
     for name in settings.balancers.iter().flat_map(|balancer| balancer.servers.0.keys()) {
@@ -34,11 +38,11 @@ pub(crate) async fn leave_out(connector: &mut Connector, settings: &Settings, go
 pub(crate) fn refuse_members(gone: &[String], is_member: impl Fn(&str) -> bool) -> Result<(), Failure> {
     let Some(name) = gone.iter().find(|name| is_member(name)) else { return Ok(()) };
     let text = format!("Node {name} is in the cluster, so the run cannot end without it. Nothing was changed.");
-    Err(Failure::refused(text).hint(format!("Leave out `{}`.", flags(&[name]))))
+    Err(Failure::refused(text).hint(format!("Leave out `{}`.", gone_node_flags(&[name]))))
 }
 
 /// `--gone-node` for each of these nodes.
-pub(crate) fn flags(names: &[impl AsRef<str>]) -> String {
+pub(crate) fn gone_node_flags(names: &[impl AsRef<str>]) -> String {
     Vec::from_iter(names.iter().map(|name| format!("--gone-node {}", shell_word(name.as_ref())))).join(" ")
 }
 

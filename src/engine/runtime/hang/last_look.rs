@@ -35,15 +35,15 @@ pub(crate) async fn last_look(connector: &Connector, nodes: &[Node], recorder: &
             session.send_ahead(&[wsrep_status::QUERY, UPTIME, purge::VIRTUAL_INDEXES]).await?;
             let status = session.wsrep_status().await?;
             let uptime = session.query(UPTIME).await?.first().map_or(Ok(0), |row| row.get(1))?;
-            Ok((status, uptime, purge::can_stop(session).await?))
+            Ok((status, uptime, purge::is_prone_to_stopping(session).await?))
         };
         let Ok(Ok((status, uptime, purge_can_stop))) = timeout(ANSWER_WITHIN, connector.observe(node, look)).await
         else {
             return (Some(format!("Node {} does not answer.", node.name)), None);
         };
         let now = sample::of_status(&node.name, &status);
-        let counters = NodeCounters { node: node.name.clone(), aborted: status.aborted(), uptime };
-        (problem(connector, node, &now, purge_can_stop, hang.as_ref()).await, Some(counters))
+        let counters = NodeCounters { node: node.name.clone(), aborted: status.aborted_transactions(), uptime };
+        (node_problem(connector, node, &now, purge_can_stop, hang.as_ref()).await, Some(counters))
     };
     let (problems, counters): (Vec<_>, Vec<_>) = join_all(nodes.iter().map(on_node)).await.into_iter().unzip();
     let problems: Vec<String> = problems.into_iter().flatten().collect();
@@ -53,7 +53,7 @@ pub(crate) async fn last_look(connector: &Connector, nodes: &[Node], recorder: &
     }
 }
 
-async fn problem(
+async fn node_problem(
     connector: &Connector,
     node: &Node,
     now: &NodeSample,
@@ -63,7 +63,7 @@ async fn problem(
     if !now.is_synced() {
         return Some(format!("Node {} is {}, not Synced.", node.name, now.state));
     }
-    if let Some(stuck) = hang.and_then(|hang| hang.on(&node.name))
+    if let Some(stuck) = hang.and_then(|hang| hang.stuck_node(&node.name))
         && stuck.last_committed == now.last_committed
     {
         return Some(stuck.text());

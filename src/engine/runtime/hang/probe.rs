@@ -13,17 +13,17 @@ use crate::run::hang::{Hang, Judgement, NodeSample, Round, judge};
 /// A node that is frozen or out of reach must not delay the news of another.
 const ANSWER_WITHIN: Duration = Duration::from_secs(2);
 /// The pause between rounds while somebody waits for the judgement.
-const SHORT_PAUSE: Duration = Duration::from_millis(250);
+const ROUND_INTERVAL: Duration = Duration::from_millis(250);
 /// More rounds than a judgement needs at that pace.
 const ROUNDS: usize = 32;
 
 /// Whether DDL hangs now. That takes two rounds, or some seconds where a node looks stuck.
 pub(crate) async fn find_hang(connector: &Connector) -> Option<Hang> {
     let mut probe = Probe::new(connector);
-    let mut judgement = probe.look(|_| true).await;
+    let mut judgement = probe.sample_and_judge(|_| true).await;
     for _ in 0..ROUNDS {
-        sleep(SHORT_PAUSE).await;
-        judgement = probe.look(|_| true).await;
+        sleep(ROUND_INTERVAL).await;
+        judgement = probe.sample_and_judge(|_| true).await;
         if judgement != Judgement::Undecided {
             break;
         }
@@ -64,7 +64,7 @@ impl<'a> Probe<'a> {
     }
 
     /// Takes another round. `may_log_in` says, by name, which nodes may get a new session.
-    pub(super) async fn look(&mut self, may_log_in: impl Fn(&str) -> bool) -> Judgement {
+    pub(super) async fn sample_and_judge(&mut self, may_log_in: impl Fn(&str) -> bool) -> Judgement {
         let asked = self.nodes.iter_mut().filter(|probed| probed.session.is_some() || may_log_in(&probed.node.name));
         let answers = join_all(asked.map(|probed| timeout(ANSWER_WITHIN, probed.sample(self.connector)))).await;
         let mut nodes = Vec::new();
@@ -82,10 +82,10 @@ impl<'a> Probe<'a> {
     }
 
     /// Ends the one kind of hang that can be ended without harm, on the nodes that `serves` names.
-    pub(super) async fn free_ddl(&mut self, serves: impl Fn(&str) -> bool) {
+    pub(super) async fn unblock_ddl(&mut self, serves: impl Fn(&str) -> bool) {
         let asked = self.nodes.iter_mut().filter(|probed| !probed.is_silent && serves(&probed.node.name));
         // If that fails, the samples show the hang.
-        join_all(asked.map(|probed| timeout(ANSWER_WITHIN, probed.free_ddl(self.connector)))).await;
+        join_all(asked.map(|probed| timeout(ANSWER_WITHIN, probed.unblock_ddl(self.connector)))).await;
     }
 
     pub(super) async fn close_sessions(&mut self) {
@@ -106,9 +106,9 @@ impl ProbedNode<'_> {
         (self.session, self.is_silent) = (Some(session), false);
     }
 
-    async fn free_ddl(&mut self, connector: &Connector) -> Result<(), ClusterError> {
+    async fn unblock_ddl(&mut self, connector: &Connector) -> Result<(), ClusterError> {
         let mut session = self.take_session(connector).await?;
-        self.table_cache.free_ddl(&mut session).await?;
+        self.table_cache.unblock_ddl(&mut session).await?;
         self.put_back(session);
         Ok(())
     }

@@ -1,14 +1,14 @@
 //! Reads from one node what the judgement of a hang rests on.
 
 use crate::cluster::{ClusterError, Session};
-use crate::engine::runtime::node_state::changes_or;
+use crate::engine::runtime::node_state::ddl_condition_or;
 use crate::quirk::Quirk;
 use crate::report::run::one_line;
 use crate::run::hang::{Ddl, NodeSample, Thread};
 use crate::sql::{Dialect, without_secrets};
 use crate::wsrep_status::WsrepStatus;
 
-const TRANSACTIONS: &str = "SELECT own.trx_mysql_thread_id, own.trx_state = 'ROLLING BACK', holder.trx_mysql_thread_id \
+const STUCK_TRANSACTIONS_QUERY: &str = "SELECT own.trx_mysql_thread_id, own.trx_state = 'ROLLING BACK', holder.trx_mysql_thread_id \
     FROM information_schema.INNODB_TRX own \
     LEFT JOIN information_schema.INNODB_LOCK_WAITS waits ON waits.requesting_trx_id = own.trx_id \
     LEFT JOIN information_schema.INNODB_TRX holder ON holder.trx_id = waits.blocking_trx_id \
@@ -60,7 +60,7 @@ async fn threads(session: &mut Session) -> Result<Vec<Thread>, ClusterError> {
         "SELECT ID, USER = 'system user' AND COMMAND NOT LIKE 'Slave%' AND IFNULL(STATE, '') NOT LIKE '%aborter%', \
          IFNULL(STATE, ''), IF({}, INFO, NULL) \
          FROM information_schema.PROCESSLIST WHERE COMMAND <> 'Sleep' OR USER = 'system user' ORDER BY TIME_MS DESC",
-        changes_or(&["analyze"])
+        ddl_condition_or(&["analyze"])
     );
     let dialect = Dialect::new(session.version()?);
     let mut threads = Vec::new();
@@ -83,7 +83,7 @@ fn ddl(sql: &str, dialect: Dialect) -> Ddl {
 }
 
 async fn add_transactions(session: &mut Session, threads: &mut Vec<Thread>) -> Result<(), ClusterError> {
-    for row in session.query(TRANSACTIONS).await?.iter() {
+    for row in session.query(STUCK_TRANSACTIONS_QUERY).await?.iter() {
         let (id, rolls_back) = (row.get(0)?, row.get(1)?);
         match threads.iter_mut().find(|thread| thread.id == id) {
             Some(thread) => {

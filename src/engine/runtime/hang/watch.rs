@@ -14,13 +14,13 @@ use crate::run::hang::Judgement;
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How often a run looks for DDL that it can free. Writes wait for up to twice as long. A command that ends sooner pays
 /// nothing for the watch.
-const FREE_INTERVAL: Duration = Duration::from_millis(200);
+const UNBLOCK_DDL_INTERVAL: Duration = Duration::from_millis(200);
 /// How long the nodes are watched before a run has begun. That finds a hang which is there already. A command that
 /// waits for the lease, or for a client, leaves the nodes alone afterwards.
-const WITHOUT_RUN: Duration = Duration::from_secs(15);
+const WATCH_TIME_BEFORE_RUN: Duration = Duration::from_secs(15);
 /// How long a command that is done waits for the watch's last answers. A session that is dropped before its answer
 /// leaves "Aborted connection" in the node's error log.
-const FAREWELL: Duration = Duration::from_secs(1);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(crate) struct HangWatch<'a> {
     probe: Probe<'a>,
@@ -42,7 +42,7 @@ impl<'a> HangWatch<'a> {
         let mut work = Box::pin(work);
         async move {
             let done = loop {
-                if let Ok(done) = timeout(FREE_INTERVAL, &mut work).await {
+                if let Ok(done) = timeout(UNBLOCK_DDL_INTERVAL, &mut work).await {
                     break done;
                 }
                 let judgement = {
@@ -50,7 +50,7 @@ impl<'a> HangWatch<'a> {
                     tokio::select! {
                         biased;
                         done = &mut work => {
-                            let _ = timeout(FAREWELL, check).await;
+                            let _ = timeout(CLOSE_TIMEOUT, check).await;
                             break done;
                         }
                         judgement = &mut check => judgement,
@@ -66,16 +66,17 @@ impl<'a> HangWatch<'a> {
     async fn check_nodes(&mut self) -> Judgement {
         if self.recorder.is_running() {
             let progress = self.recorder.progress();
-            self.probe.free_ddl(|node| progress.serves(node)).await;
+            self.probe.unblock_ddl(|node| progress.serves(node)).await;
         }
         let mut judgement = Judgement::Undecided;
         if self.last_look.elapsed() < POLL_INTERVAL {
             return judgement;
         }
-        if self.recorder.is_running() || self.recorder.hang().is_some() || self.began.elapsed() < WITHOUT_RUN {
+        if self.recorder.is_running() || self.recorder.hang().is_some() || self.began.elapsed() < WATCH_TIME_BEFORE_RUN
+        {
             let progress = self.recorder.progress();
             // On a drained node, a login looks like a client that has come back.
-            judgement = self.probe.look(|node| progress.serves(node)).await;
+            judgement = self.probe.sample_and_judge(|node| progress.serves(node)).await;
         }
         // Without the lease, somebody else's drain may be waiting for these sessions to leave.
         if !self.recorder.is_running() {

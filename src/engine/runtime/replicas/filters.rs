@@ -1,8 +1,8 @@
 //! Whether a replica's filters treat a table and this program's tables beside it alike. If not, a RENAME between them fails there.
 
-use super::{Replica, reach};
+use super::{Replica, find_audience};
 use crate::cluster::{Connector, Row};
-use crate::ordering::{AWAITING_DROP, DISCARDED};
+use crate::ordering::{AWAITING_DROP_PREFIX, DISCARDED_PREFIX};
 use crate::plan::facts::TableName;
 use crate::plan::like;
 
@@ -14,8 +14,8 @@ impl Replica {
 }
 
 /// Names like those to which a DROP or TRUNCATE renames this table.
-pub(super) fn discarded_beside(table: &TableName) -> [TableName; 2] {
-    [DISCARDED, AWAITING_DROP].map(|prefix| TableName::new(&table.database, format!("{prefix}1")))
+pub(super) fn sample_discard_names(table: &TableName) -> [TableName; 2] {
+    [DISCARDED_PREFIX, AWAITING_DROP_PREFIX].map(|prefix| TableName::new(&table.database, format!("{prefix}1")))
 }
 
 /// Why a table should not be swapped with an empty one.
@@ -26,10 +26,14 @@ pub(crate) enum Filtering {
     Possible,
 }
 
-pub(crate) async fn against_renaming(connector: &Connector, named: &[String], table: &TableName) -> Option<Filtering> {
-    let audience = Box::pin(reach(connector, named)).await;
+pub(crate) async fn filtering_against_rename(
+    connector: &Connector,
+    named: &[String],
+    table: &TableName,
+) -> Option<Filtering> {
+    let audience = Box::pin(find_audience(connector, named)).await;
     let filtering = audience.reached.iter().find_map(|replica| {
-        let remedy = replica.remedy(table, &discarded_beside(table))?;
+        let remedy = replica.remedy(table, &sample_discard_names(table))?;
         Some(format!("It would stop the replica {}. {remedy}", replica.server.name))
     });
     let unseen = audience.unseen.first().map(|_| Filtering::Possible);

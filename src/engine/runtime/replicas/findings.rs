@@ -1,7 +1,7 @@
 //! What a plan says about the readers of the binary log, where they get something else than the migration's statements.
 
-use super::filters::discarded_beside;
-use super::{Audience, reach};
+use super::filters::sample_discard_names;
+use super::{Audience, find_audience};
 use crate::cluster::Connector;
 use crate::ddl::ast::Kind;
 use crate::plan::check::{Finding, Verdict};
@@ -9,19 +9,20 @@ use crate::plan::{Plan, PlannedStatement, WRITE_STALL};
 use crate::reason_code::ReasonCode;
 
 const CHECK: &str = "replicas";
-const NAME_IT: &str = "Name it with `--replica HOST:PORT`. The account needs PROCESS and SLAVE MONITOR there.";
+const NAME_REPLICA_ADVICE: &str =
+    "Name it with `--replica HOST:PORT`. The account needs PROCESS and SLAVE MONITOR there.";
 
 /// `named` are the addresses of `--replica`.
 pub(crate) async fn on_readers(plan: &Plan, named: &[String], connector: &Connector) -> Vec<Finding> {
     let swaps = plan.passes.iter().any(|pass| pass.method.swaps());
-    if !swaps && !plan.statements.iter().any(|it| is_connected(it) || it.drops_node_by_node()) {
+    if !swaps && !plan.statements.iter().any(|it| has_connected_tables(it) || it.drops_node_by_node()) {
         return Vec::new();
     }
-    let audience = Box::pin(reach(connector, named)).await;
+    let audience = Box::pin(find_audience(connector, named)).await;
     let mut found = if swaps { audience.on_copies(plan) } else { Vec::new() };
     for statement in &plan.statements {
-        let is_swap =
-            statement.effect.kind == Kind::TruncateTable && (statement.drops_node_by_node() || is_connected(statement));
+        let is_swap = statement.effect.kind == Kind::TruncateTable
+            && (statement.drops_node_by_node() || has_connected_tables(statement));
         if statement.drops_node_by_node() {
             found.extend(audience.on_large_drop(statement));
         } else if is_swap {
@@ -30,44 +31,45 @@ pub(crate) async fn on_readers(plan: &Plan, named: &[String], connector: &Connec
                     "{why} If it filters by table, statement {} stops it, unless the connected tables are idle.",
                     statement.index
                 );
-                Finding::new(CHECK, Verdict::Warned, saw, NAME_IT)
+                Finding::new(CHECK, Verdict::Warned, saw, NAME_REPLICA_ADVICE)
             }));
         }
         if is_swap {
             found.extend(audience.on_hidden_truncate(statement));
         }
     }
-    if swaps || plan.statements.iter().any(is_connected) {
+    if swaps || plan.statements.iter().any(has_connected_tables) {
         found.extend(audience.on_named_tables(plan));
     }
     audience.close().await;
     found
 }
 
-fn is_connected(statement: &PlannedStatement) -> bool {
+fn has_connected_tables(statement: &PlannedStatement) -> bool {
     statement.reasons.iter().any(|reason| reason.is(ReasonCode::ConnectedTables))
 }
 
 impl Audience {
     fn on_copies(&self, plan: &Plan) -> Vec<Finding> {
-        const UNPROTECTED: &str = "A dump that begins there during the copy can lack rows.";
+        const INCOMPLETE_DUMP_WARNING: &str = "A dump that begins there during the copy can lack rows.";
         let mut found = Vec::new();
         for why in &self.unseen {
-            let saw = format!("{why} {UNPROTECTED} A filter by table there can stop its replication.");
-            found.push(Finding::new(CHECK, Verdict::Warned, saw, NAME_IT));
+            let saw = format!("{why} {INCOMPLETE_DUMP_WARNING} A filter by table there can stop its replication.");
+            found.push(Finding::new(CHECK, Verdict::Warned, saw, NAME_REPLICA_ADVICE));
         }
         for replica in &self.reached {
             let name = &replica.server.name;
             if replica.stays_behind() {
                 let saw = format!(
-                    "The replica {name} is stopped or delayed, so the swap does not wait for it. {UNPROTECTED}"
+                    "The replica {name} is stopped or delayed, so the swap does not wait for it. {INCOMPLETE_DUMP_WARNING}"
                 );
                 found.push(Finding::new(CHECK, Verdict::Warned, saw, ""));
             }
             for table in plan.statements.iter().flat_map(|statement| statement.shadow_tables()) {
-                if let Some(advice) =
-                    replica.remedy(&table.table, &[table.draft(), table.shadow(), table.old(), table.retired()])
-                {
+                if let Some(advice) = replica.remedy(
+                    &table.table,
+                    &[table.draft(), table.shadow(), table.swap_evidence_table(), table.original_after_swap()],
+                ) {
                     let saw = format!(
                         "The replica {name} filters {} and its shadow table differently, so its replication would stop.",
                         table.table
@@ -76,7 +78,7 @@ impl Audience {
                 }
             }
         }
-        if let Some(reader) = self.program() {
+        if let Some(reader) = self.describe_non_server_readers() {
             let saw = format!("{reader} It will get each copied row as a new one.");
             let advice = "Let it exclude the rows of tables named `galera_schema_%`, but not their DDL (docs/deploy/binary-logs.md).";
             found.push(Finding::new(CHECK, Verdict::Warned, saw, advice));
@@ -94,11 +96,11 @@ impl Audience {
         let mut found = Vec::new();
         for why in &self.unseen {
             let saw = format!("{why} {renames}, so a replica that filters by table {harm}.");
-            found.push(Finding::new(CHECK, if_unseen, saw, format!("{NAME_IT} {as_written}")));
+            found.push(Finding::new(CHECK, if_unseen, saw, format!("{NAME_REPLICA_ADVICE} {as_written}")));
         }
         for replica in &self.reached {
             if let Some(remedy) =
-                statement.effect.tables.iter().find_map(|it| replica.remedy(it, &discarded_beside(it)))
+                statement.effect.tables.iter().find_map(|it| replica.remedy(it, &sample_discard_names(it)))
             {
                 let saw = format!(
                     "{renames}. The replica {} filters both names differently, and {harm}.",
@@ -113,14 +115,14 @@ impl Audience {
     fn on_hidden_truncate(&self, statement: &PlannedStatement) -> Option<Finding> {
         let saw = format!(
             "{} For statement {} it may get a RENAME of an empty table, and no TRUNCATE event.",
-            self.program()?,
+            self.describe_non_server_readers()?,
             statement.index
         );
         Some(Finding::new(CHECK, Verdict::Warned, saw, "Empty the table for its consumers too, or write DELETE."))
     }
 
     fn on_named_tables(&self, plan: &Plan) -> Option<Finding> {
-        let first = plan.first_to_get_it().filter(|node| self.feeding_galera.contains(*node))?;
+        let first = plan.target_node().filter(|node| self.feeding_galera.contains(*node))?;
         let saw = format!(
             "The binary log of node {first} names connected tables in a comment, which its replica reads if that is a Galera \
              node. It then stops, or skips the statement, if it lacks or ignores one of them."
@@ -137,7 +139,7 @@ impl Audience {
     }
 
     /// A sentence on the readers that are no servers.
-    fn program(&self) -> Option<String> {
+    fn describe_non_server_readers(&self) -> Option<String> {
         let nodes = self.feeding_programs.join(" and ");
         (!nodes.is_empty())
             .then(|| format!("A program reads the binary log of {nodes}, perhaps for change data capture."))

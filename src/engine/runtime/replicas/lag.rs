@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{at_address, registered};
+use super::{at_address, registered_replicas};
 use crate::cluster::{ClusterError, Connector, Node, Session};
 use crate::text::seconds;
 
@@ -14,7 +14,7 @@ impl Replicas {
     pub(crate) async fn find(connector: &Connector, named: &[String]) -> Result<Self, ClusterError> {
         let mut names = named.to_vec();
         if named.is_empty() {
-            for found in connector.observe_all(registered).await {
+            for found in connector.observe_all(registered_replicas).await {
                 names.extend(found?.into_iter().map(|(_, address)| address));
             }
         }
@@ -26,7 +26,7 @@ impl Replicas {
     }
 
     /// Describes the first replica that lags more than `limit` or does not replicate. The text is stable while the lag lasts.
-    pub(crate) async fn behind(
+    pub(crate) async fn describe_first_lagging(
         &mut self,
         connector: &Connector,
         limit: Duration,

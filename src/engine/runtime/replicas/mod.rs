@@ -96,7 +96,7 @@ pub(crate) async fn log_positions(connector: &Connector) -> BTreeMap<String, Log
 }
 
 /// Finds the replicas in `named`, and all that reads from a node.
-pub(crate) async fn reach(connector: &Connector, named: &[String]) -> Audience {
+pub(crate) async fn find_audience(connector: &Connector, named: &[String]) -> Audience {
     let (mut feeding_galera, mut feeding_programs) = (BTreeSet::new(), Vec::new());
     let mut reached: Vec<Replica> = Vec::new();
     let mut unseen = Vec::new();
@@ -157,11 +157,15 @@ async fn readers(session: &mut Session) -> Result<Option<Readers>, ClusterError>
     }
     let values: Vec<String> = session.query(POSITION).await?.column()?;
     let [file, offset] = values.try_into().unwrap_or([String::new(), String::new()]);
-    Ok(Some(Readers { accounts, registered: registered(session).await, position: (file, offset.parse().unwrap_or(0)) }))
+    Ok(Some(Readers {
+        accounts,
+        registered: registered_replicas(session).await,
+        position: (file, offset.parse().unwrap_or(0)),
+    }))
 }
 
 /// The `server_id` and the address that each replica has given to a node.
-async fn registered(session: &mut Session) -> Result<Vec<(u64, String)>, ClusterError> {
+async fn registered_replicas(session: &mut Session) -> Result<Vec<(u64, String)>, ClusterError> {
     let mut found = Vec::new();
     for row in session.query("SHOW SLAVE HOSTS").await?.iter() {
         let (host, port): (String, u64) = (row.get("Host")?, row.get("Port")?);

@@ -11,7 +11,7 @@ use crate::cluster::{ClusterError, Session, quote_name};
 use crate::ddl::ast::{Body, CreateSource, Kind, Operation, Statement};
 use crate::dml::SessionUse;
 use crate::engine::scratch::database::ScratchDatabase;
-use crate::engine::scratch::session::{LIMIT, only_reading, still_on_trial};
+use crate::engine::scratch::session::{TRIAL_STATEMENT_TIMEOUT, read_only_statements, restore_trial_settings};
 use crate::plan::facts::TableName;
 use crate::sql::{Token, quote_text, replaced, tokens};
 
@@ -45,13 +45,13 @@ impl Scratch {
         Self { session, copies, copied, changes_rows: false, empty, outdated }
     }
 
-    pub(super) fn any_rows_change(&mut self) {
+    pub(super) fn note_unknown_row_change(&mut self) {
         self.changes_rows = true;
         self.empty.clear();
     }
 
     /// Notes a row change. If a trigger of an older table fills a new one after all, the run's own check stops it.
-    pub(super) fn rows_change_by(&mut self, sql: &str, frame: &Frame) {
+    pub(super) fn note_row_change(&mut self, sql: &str, frame: &Frame) {
         self.changes_rows = true;
         let tokens = tokens(sql, frame.dialect);
         self.empty.retain(|table| {
@@ -119,13 +119,13 @@ impl Scratch {
     }
 
     /// Runs a statement that only reads and sets variables, with the variables of its program.
-    pub(super) async fn ask(&mut self, sql: &str, frame: &Frame) -> Result<(), NotFollowed> {
+    pub(super) async fn run_read_only(&mut self, sql: &str, frame: &Frame) -> Result<(), NotFollowed> {
         let words = tokens(sql, frame.dialect);
         let sql = replaced(sql, &words, |at, _| {
             let (table, length) = self.empty_table(sql, &words, at, frame)?;
-            Some((length, TableName::new(self.copies.of(&table.database)?, table.table).quoted()))
+            Some((length, TableName::new(self.copies.scratch_name_of(&table.database)?, table.table).quoted()))
         });
-        let sql = self.as_changed(&sql, &tokens(&sql, frame.dialect)).await?;
+        let sql = self.redirect_information_schema(&sql, &tokens(&sql, frame.dialect)).await?;
         let home = frame.database.as_ref().map_or_else(String::new, |name| format!("USE {}; ", quote_name(name)));
         // Under SERIALIZABLE, even a SELECT in a transaction locks rows.
         let begin = format!("{home}SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; START TRANSACTION READ ONLY");
@@ -134,7 +134,7 @@ impl Scratch {
         if self.session.is_usable() {
             self.session.roll_back().await?;
             // The statement may have changed session settings, so make sure again that nothing replicates.
-            still_on_trial(&mut self.session).await?;
+            restore_trial_settings(&mut self.session).await?;
         }
         answer
     }
@@ -142,20 +142,22 @@ impl Scratch {
     async fn evaluate(&mut self, sql: &str, frame: &Frame) -> Result<(), NotFollowed> {
         let in_block = frame.needs_block(sql);
         let mut statements =
-            only_reading(&mut self.session, sql, frame.dialect, frame.database.as_deref(), in_block).await?.map_err(
-                |does| NotFollowed::unclear(&format!("To know it, a text would have to be evaluated that {does}.")),
-            )?;
+            read_only_statements(&mut self.session, sql, frame.dialect, frame.database.as_deref(), in_block)
+                .await?
+                .map_err(|does| {
+                    NotFollowed::unclear(&format!("To know it, a text would have to be evaluated that {does}."))
+                })?;
         if in_block {
-            statements = vec![frame.block(&statements.join("; "), true, true)];
+            statements = vec![frame.wrap_in_block(&statements.join("; "), true, true)];
         }
         for statement in statements {
-            self.session.one(&statement, 2 * LIMIT).await?;
+            self.session.one(&statement, 2 * TRIAL_STATEMENT_TIMEOUT).await?;
         }
         Ok(())
     }
 
     /// Rewrites `information_schema` references to views that show the tables as the migration has left them so far.
-    async fn as_changed(&mut self, sql: &str, tokens: &[Token]) -> Result<String, NotFollowed> {
+    async fn redirect_information_schema(&mut self, sql: &str, tokens: &[Token]) -> Result<String, NotFollowed> {
         let views = |at: usize, token: &Token| {
             let dot = tokens.get(at + 1).is_some_and(|next| next.is_punct(b'.'));
             let view =
@@ -170,7 +172,7 @@ impl Scratch {
         let named: BTreeSet<String> = tokens.iter().enumerate().filter_map(|(at, token)| views(at, token)).collect();
         let mut made = BTreeSet::new();
         for view in named {
-            if self.view(&scratch, &view).await? {
+            if self.create_info_schema_view(&scratch, &view).await? {
                 made.insert(view);
             }
         }
@@ -181,7 +183,7 @@ impl Scratch {
     }
 
     /// Creates the scratch view that replaces one `information_schema` table. Returns false if that does not describe tables.
-    async fn view(&mut self, scratch: &str, name: &str) -> Result<bool, NotFollowed> {
+    async fn create_info_schema_view(&mut self, scratch: &str, name: &str) -> Result<bool, NotFollowed> {
         let sql = "SELECT column_name FROM information_schema.columns WHERE table_schema = 'information_schema' AND \
                    table_name = ? ORDER BY ordinal_position";
         let rows = self.session.query_with(sql, (name,)).await?;
@@ -220,7 +222,12 @@ impl Scratch {
     }
 
     /// Rehearses a schema change on copies of its tables. Returns false if the server refuses it and a handler ignores the error.
-    pub(super) async fn played(&mut self, sql: &str, tree: &Statement, frame: &Frame) -> Result<bool, NotFollowed> {
+    pub(super) async fn rehearse_ddl(
+        &mut self,
+        sql: &str,
+        tree: &Statement,
+        frame: &Frame,
+    ) -> Result<bool, NotFollowed> {
         let (home, mut created) = (frame.database.as_deref(), None);
         if tree.kind == Kind::CreateTrigger {
             self.empty.clear();
@@ -248,10 +255,14 @@ impl Scratch {
         // An earlier query may have left the session in a real database.
         let home = home.unwrap_or_default();
         self.copies.add(&mut self.session, home, true).await?;
-        let scratch = self.copies.of(home).cloned().unwrap_or_default();
+        let scratch = self.copies.scratch_name_of(home).cloned().unwrap_or_default();
         self.session.query(&format!("USE {}", quote_name(&scratch))).await?;
-        let sql = self.copies.renamed(sql, frame.dialect);
-        match self.session.one(&format!("SET STATEMENT foreign_key_checks = 0 FOR {sql}"), LIMIT).await {
+        let sql = self.copies.with_scratch_names(sql, frame.dialect);
+        match self
+            .session
+            .one(&format!("SET STATEMENT foreign_key_checks = 0 FOR {sql}"), TRIAL_STATEMENT_TIMEOUT)
+            .await
+        {
             Ok(_) => {
                 // IF NOT EXISTS leaves a note where the table was there.
                 if created.is_some() && self.session.query("SHOW WARNINGS").await?.is_empty() {

@@ -72,21 +72,21 @@ impl Frame {
     }
 
     /// The local variables that the SQL may refer to.
-    pub(super) fn named(&self, sql: &str) -> BTreeMap<&String, &Local> {
+    pub(super) fn locals_named_in(&self, sql: &str) -> BTreeMap<&String, &Local> {
         let tokens = if self.locals.is_empty() { Vec::new() } else { tokens(sql, self.dialect) };
         (0..tokens.len()).filter_map(|at| self.local(sql, &tokens, at)).collect()
     }
 
     /// Replaces local variables in the SQL by the user variables that hold their values.
-    pub(super) fn with_holders(&self, sql: &str) -> String {
+    pub(super) fn with_user_variables(&self, sql: &str) -> String {
         let tokens = tokens(sql, self.dialect);
         replaced(sql, &tokens, |at, _| self.local(sql, &tokens, at).map(|(_, local)| (1, local.holder.clone())))
     }
 
     /// Whether [user variables](Self::with_holders) can replace a row change's locals: each is a number or string, in a place
     /// where only a value can stand. It then needs no block, so the plan can analyze it and run it in chunks.
-    pub(super) fn takes_holders(&self, sql: &str) -> bool {
-        const TYPES: &[&str] =
+    pub(super) fn can_use_user_variables(&self, sql: &str) -> bool {
+        const SUBSTITUTABLE_TYPES: &[&str] =
             &["BIGINT", "CHAR", "DECIMAL", "INT", "INTEGER", "SMALLINT", "TEXT", "TINYINT", "VARCHAR"];
         const BEFORE_VALUE: &[&str] = &["AND", "BETWEEN", "ELSE", "LIKE", "OR", "THEN", "WHEN"];
         let all = tokens(sql, self.dialect);
@@ -94,8 +94,9 @@ impl Frame {
             find_outside(&all, |token| token.is_any(sql, &["SELECT", "SET", "VALUES", "WHERE"])).unwrap_or(all.len());
         (0..all.len()).all(|at| {
             let Some((_, local)) = self.local(sql, &all, at) else { return true };
-            let is_plain =
-                tokens(&local.kind, self.dialect).first().is_some_and(|word| word.is_any(&local.kind, TYPES));
+            let is_plain = tokens(&local.kind, self.dialect)
+                .first()
+                .is_some_and(|word| word.is_any(&local.kind, SUBSTITUTABLE_TYPES));
             if !is_plain || at <= values {
                 return false;
             }
@@ -108,20 +109,20 @@ impl Frame {
 
     /// Whether a statement needs its program's handler or local variables.
     pub(super) fn needs_block(&self, sql: &str) -> bool {
-        self.has_handlers() || !self.named(sql).is_empty()
+        self.has_handlers() || !self.locals_named_in(sql).is_empty()
     }
 
     /// Makes a statement runnable outside its program, wrapping it in a block if needed. With `assigns`, it may set variables.
-    pub(super) fn alone(&self, sql: &str, assigns: bool) -> String {
+    pub(super) fn standalone_sql(&self, sql: &str, assigns: bool) -> String {
         match self.needs_block(sql) {
-            true => self.block(sql, assigns, true),
+            true => self.wrap_in_block(sql, assigns, true),
             false => sql.to_owned(),
         }
     }
 
     /// Wraps a statement in BEGIN NOT ATOMIC, declaring the local variables that it uses.
-    pub(super) fn block(&self, sql: &str, assigns: bool, with_handlers: bool) -> String {
-        let named = self.named(sql);
+    pub(super) fn wrap_in_block(&self, sql: &str, assigns: bool, with_handlers: bool) -> String {
+        let named = self.locals_named_in(sql);
         let mut block = "BEGIN NOT ATOMIC ".to_owned();
         for (name, Local { holder, kind }) in &named {
             block.push_str(&format!("DECLARE {} {kind} DEFAULT {holder}; ", quote_name(name)));
@@ -139,9 +140,9 @@ impl Frame {
 }
 
 /// Prints a step of a program as standalone SQL. `None` if it LEAVEs an enclosing block, or has a handler.
-pub(super) fn written(step: &ProgramStep, text: &str, labels: &[&str]) -> Option<String> {
+pub(super) fn step_as_sql(step: &ProgramStep, text: &str, labels: &[&str]) -> Option<String> {
     let all = |steps: &[ProgramStep], labels: &[&str]| -> Option<String> {
-        steps.iter().map(|step| written(step, text, labels).map(|sql| sql + "; ")).collect()
+        steps.iter().map(|step| step_as_sql(step, text, labels).map(|sql| sql + "; ")).collect()
     };
     Some(match step {
         ProgramStep::Run(span) => span.of(text).to_owned(),
@@ -190,7 +191,7 @@ mod tests {
             ("INSERT INTO t SELECT a FROM u JOIN v USING (n)", false),
             ("DELETE FROM t WHERE a = 1 LIMIT n", false),
         ] {
-            assert_eq!(frame.takes_holders(sql), expected, "{sql}");
+            assert_eq!(frame.can_use_user_variables(sql), expected, "{sql}");
         }
     }
 }

@@ -11,30 +11,30 @@ use std::collections::{BTreeMap, HashMap};
 use std::pin::Pin;
 
 use evaluator::{Certainty, Scratch};
-use frame::{Frame, Local, written};
+use frame::{Frame, Local, step_as_sql};
 
 use super::database::ScratchDatabase;
 use super::rehearsal::is_rehearsed;
-use super::session::{on_trial, reads_alike};
+use super::session::{has_same_dialect, open_trial_session};
 use crate::cluster::{ClusterError, Connector, Node, quote_name};
 use crate::ddl::ast::{Body, Class, Kind, Scope, Statement};
 use crate::ddl::model::Settings;
 use crate::dml::{Name, Routine, SessionUse, called, with_quoted_target};
 use crate::failure::sentence;
 use crate::migration::{Direction, Run, Runs, Text};
-use crate::plan::{ONE_TRANSACTION, StatementRole, beyond_reading, role, routine};
+use crate::plan::{MAX_ROWS_PER_TRANSACTION, StatementRole, role, routine, side_effect};
 use crate::sql::{self, Block, Dialect, ProgramStatement, ProgramStep, Token, program, quote_text, text_of, tokens};
 
 /// The variable into which a condition or a text is evaluated.
-const ANSWER: &str = "@galera_schema_answer";
+const RESULT_VARIABLE: &str = "@galera_schema_answer";
 /// The error of a run in which a condition comes out differently than planned. SIGNAL allows 128 characters on old servers.
-const OTHER_ANSWER: &str =
+const RESULT_DIFFERS_MESSAGE: &str =
     "A condition has another answer now than in the plan. Run `schema abort`, and apply the rest anew";
 
 const NOT_PREPARED: &str = "Its text was not prepared in this migration.";
 
 /// The deepest nesting of calls that is followed.
-const DEEPEST: usize = 16;
+const MAX_CALL_DEPTH: usize = 16;
 /// The most steps that are interpreted for one migration.
 const MOST_STEPS: usize = 10_000;
 
@@ -58,7 +58,7 @@ pub(crate) async fn expand_calls(
         for begins in (0..text.databases.len().max(1)).map(|at| text.databases.get(at)) {
             current = begins.cloned().or(current);
             // What cannot be read is reported when the statements are analyzed.
-            let _ = text.each(way, dialect, |statement| {
+            let _ = text.visit_statements(way, dialect, |statement| {
                 if let Some(database) = &statement.database {
                     current = Some(database.to_string());
                 }
@@ -74,10 +74,10 @@ pub(crate) async fn expand_calls(
             });
         }
     }
-    if !statements.iter().any(SourceStatement::hides) {
+    if !statements.iter().any(SourceStatement::can_run_others) {
         return Ok(());
     }
-    let mut session = on_trial(connector, node).await?;
+    let mut session = open_trial_session(connector, node).await?;
     let copies = ScratchDatabase::new(&mut session, settings).await?;
     let mut expander = CallExpander {
         scratch: Scratch::new(session, copies),
@@ -93,12 +93,12 @@ pub(crate) async fn expand_calls(
     let mut ended = Ok(());
     for found in &statements {
         let mut frame = Frame::new(found.database.clone(), found.dialect);
-        let followed = match found.hides() {
-            true => expander.reads_alike(found.dialect).await,
+        let followed = match found.can_run_others() {
+            true => expander.require_same_dialect(found.dialect).await,
             false => Ok(()),
         };
         let followed = match followed {
-            Ok(()) => expander.simple(&found.sql, &mut frame, 0).await,
+            Ok(()) => expander.interpret_statement(&found.sql, &mut frame, 0).await,
             other => other,
         };
         let runs = expander.take(&frame);
@@ -110,7 +110,7 @@ pub(crate) async fn expand_calls(
                 break;
             }
         };
-        if found.hides() {
+        if found.can_run_others() {
             texts[found.text].runs.insert(found.offset, runs);
         }
     }
@@ -131,7 +131,7 @@ struct SourceStatement {
 
 impl SourceStatement {
     /// Whether the statement can run other statements: CALL, a block, PREPARE or EXECUTE.
-    fn hides(&self) -> bool {
+    fn can_run_others(&self) -> bool {
         matches!(self.kind, Kind::Call | Kind::Compound | Kind::Execute | Kind::Prepare)
     }
 }
@@ -196,20 +196,20 @@ impl CallExpander {
     }
 
     /// Adds a session step: SQL that the run executes in its session, but that is no statement of the plan.
-    fn step(&mut self, sql: String, frame: &Frame) {
+    fn push_session_step(&mut self, sql: String, frame: &Frame) {
         self.steps.push((frame.database.clone(), sql));
     }
 
     fn count_step(&mut self, depth: usize) -> Result<(), NotFollowed> {
         self.taken += 1;
-        if depth > DEEPEST || self.taken > MOST_STEPS {
+        if depth > MAX_CALL_DEPTH || self.taken > MOST_STEPS {
             return Err(NotFollowed::unclear("It takes too many steps."));
         }
         Ok(())
     }
 
     /// Interprets steps in order. Returns the label of a LEAVE that ends them early.
-    fn steps<'a>(
+    fn interpret_steps<'a>(
         &'a mut self,
         steps: &'a [ProgramStep],
         text: &'a str,
@@ -218,16 +218,16 @@ impl CallExpander {
     ) -> Followed<'a, Option<String>> {
         Box::pin(async move {
             for step in steps {
-                if let Some(sql) = written(step, text, &[]).filter(|_| !matches!(step, ProgramStep::Run(_))) {
-                    let block = frame.block(&sql, true, true);
-                    if let Some(routine) = self.routine(&block, frame).await?
+                if let Some(sql) = step_as_sql(step, text, &[]).filter(|_| !matches!(step, ProgramStep::Run(_))) {
+                    let block = frame.wrap_in_block(&sql, true, true);
+                    if let Some(routine) = self.summarize_routine(&block, frame).await?
                         && !self.is_worth_following(&routine, frame).await?
                     {
                         self.leave_to_server(block, &routine, frame);
                         continue;
                     }
                 }
-                if let Some(label) = self.one(step, text, frame, depth).await? {
+                if let Some(label) = self.interpret_step(step, text, frame, depth).await? {
                     return Ok(Some(label));
                 }
             }
@@ -235,7 +235,7 @@ impl CallExpander {
         })
     }
 
-    async fn one(
+    async fn interpret_step(
         &mut self,
         step: &ProgramStep,
         text: &str,
@@ -243,13 +243,13 @@ impl CallExpander {
         depth: usize,
     ) -> Result<Option<String>, NotFollowed> {
         match step {
-            ProgramStep::Run(span) => self.simple(span.of(text), frame, depth).await.map(|()| None),
+            ProgramStep::Run(span) => self.interpret_statement(span.of(text), frame, depth).await.map(|()| None),
             ProgramStep::Leave(label) => Ok(Some(label.clone())),
-            ProgramStep::Block(block) => self.block(block, text, frame, depth).await,
+            ProgramStep::Block(block) => self.interpret_block(block, text, frame, depth).await,
             ProgramStep::If(branches) => {
                 for (condition, steps) in branches {
                     if self.holds(condition.map(|condition| condition.of(text)), frame).await? {
-                        return self.steps(steps, text, frame, depth).await;
+                        return self.interpret_steps(steps, text, frame, depth).await;
                     }
                 }
                 Ok(None)
@@ -257,14 +257,14 @@ impl CallExpander {
             ProgramStep::While(condition, steps) => {
                 let mut leaves = None;
                 while leaves.is_none() && self.holds(Some(condition.of(text)), frame).await? {
-                    leaves = self.steps(steps, text, frame, depth).await?;
+                    leaves = self.interpret_steps(steps, text, frame, depth).await?;
                 }
                 Ok(leaves)
             }
         }
     }
 
-    async fn block(
+    async fn interpret_block(
         &mut self,
         block: &Block,
         text: &str,
@@ -273,23 +273,23 @@ impl CallExpander {
     ) -> Result<Option<String>, NotFollowed> {
         let outer = frame.clone();
         frame.add_handlers(block);
-        let leaves = self.steps(&block.steps, text, frame, depth).await?;
+        let leaves = self.interpret_steps(&block.steps, text, frame, depth).await?;
         *frame = outer;
         Ok(leaves.filter(|label| *label != block.label))
     }
 
     /// Interprets one statement, following it if it runs others.
-    async fn simple(&mut self, sql: &str, frame: &mut Frame, depth: usize) -> Result<(), NotFollowed> {
+    async fn interpret_statement(&mut self, sql: &str, frame: &mut Frame, depth: usize) -> Result<(), NotFollowed> {
         self.count_step(depth)?;
         let quoted = with_quoted_target(sql, frame.dialect, |name| frame.locals.contains_key(name));
         let sql = quoted.as_deref().unwrap_or(sql);
         let tokens = tokens(sql, frame.dialect);
         if let Some(statement) = ProgramStatement::read(sql, frame.dialect, &tokens) {
-            return self.program_statement(sql, statement, frame, depth).await;
+            return self.interpret_program_statement(sql, statement, frame, depth).await;
         }
         let tree = crate::ddl::parse(sql, frame.dialect);
         match tree.kind {
-            Kind::Set | Kind::Query | Kind::Do => self.of_session(sql, &tree, frame, depth).await?,
+            Kind::Set | Kind::Query | Kind::Do => self.interpret_session_statement(sql, &tree, frame, depth).await?,
             Kind::Deallocate => {
                 let name = tokens.last().map(|name| name.unquoted(sql, frame.dialect).to_lowercase());
                 self.prepared.remove(&name.unwrap_or_default());
@@ -301,7 +301,7 @@ impl CallExpander {
                 }
             }
             Kind::Execute => return Err(NotFollowed::unclear(NOT_PREPARED)),
-            Kind::Compound | Kind::Call => Box::pin(self.call_or_block(sql, tree.kind, frame, depth)).await?,
+            Kind::Compound | Kind::Call => Box::pin(self.expand_call_or_block(sql, tree.kind, frame, depth)).await?,
             Kind::CreateProcedure => {
                 if let Some(name) = tree.objects.first() {
                     let name = name.qualified(frame.database.as_deref()).to_lowercase();
@@ -324,7 +324,7 @@ impl CallExpander {
                             sql::first_words(sql)
                         )));
                     }
-                    if !self.scratch.played(sql, &tree, frame).await? {
+                    if !self.scratch.rehearse_ddl(sql, &tree, frame).await? {
                         return Ok(());
                     }
                 }
@@ -335,7 +335,7 @@ impl CallExpander {
     }
 
     /// Interprets a CALL, DECLARE, PREPARE or EXECUTE.
-    async fn program_statement(
+    async fn interpret_program_statement(
         &mut self,
         sql: &str,
         statement: ProgramStatement<'_>,
@@ -346,12 +346,14 @@ impl CallExpander {
         let lower = |name: Token| name.unquoted(sql, dialect).to_lowercase();
         let written = |expression: &[Token]| text_of(sql, expression).unwrap_or_default();
         let ((text, database), using) = match statement {
-            ProgramStatement::Call { .. } => return Box::pin(self.call_or_block(sql, Kind::Call, frame, depth)).await,
+            ProgramStatement::Call { .. } => {
+                return Box::pin(self.expand_call_or_block(sql, Kind::Call, frame, depth)).await;
+            }
             ProgramStatement::Declare { names, data_type, default } => {
                 let kind =
                     text_of(sql, data_type).ok_or_else(|| NotFollowed::unclear("A DECLARE could not be read."))?;
                 for name in names {
-                    let local = self.local(kind, text_of(sql, default).unwrap_or("NULL"), frame).await?;
+                    let local = self.declare_local(kind, text_of(sql, default).unwrap_or("NULL"), frame).await?;
                     frame.locals.insert(lower(name), local);
                 }
                 return Ok(());
@@ -359,12 +361,12 @@ impl CallExpander {
             ProgramStatement::Prepare { name, text } => {
                 // The server forgets the earlier text of that name, whatever becomes of the new one.
                 self.prepared.remove(&lower(name));
-                let text = self.text(written(text), frame).await?;
+                let text = self.evaluate_sql_text(written(text), frame).await?;
                 self.prepared.insert(lower(name), (text, frame.database.clone()));
                 return Ok(());
             }
             ProgramStatement::ExecuteImmediate { text, using } => {
-                ((self.text(written(text), frame).await?, frame.database.clone()), using)
+                ((self.evaluate_sql_text(written(text), frame).await?, frame.database.clone()), using)
             }
             ProgramStatement::Execute { name, using } => {
                 (self.prepared.get(&lower(name)).cloned().ok_or_else(|| NotFollowed::unclear(NOT_PREPARED))?, using)
@@ -375,7 +377,7 @@ impl CallExpander {
             return self.with_parameters(text, written(using), &frame.in_database(database));
         }
         // A prepared statement cannot see the program's local variables.
-        Box::pin(self.simple(text, &mut frame.without_locals().in_database(database), depth + 1)).await
+        Box::pin(self.interpret_statement(text, &mut frame.without_locals().in_database(database), depth + 1)).await
     }
 
     /// Handles EXECUTE .. USING. Only the server can bind the parameters, so the text must not be DDL.
@@ -384,7 +386,7 @@ impl CallExpander {
             true => format!("'{}'", text.replace('\'', "''")),
             false => quote_text(text),
         };
-        let sql = frame.alone(&format!("EXECUTE IMMEDIATE {literal} {using}"), true);
+        let sql = frame.standalone_sql(&format!("EXECUTE IMMEDIATE {literal} {using}"), true);
         let routine = routine(&sql, frame.dialect, frame.database.as_deref(), &self.procedures);
         let routine = routine.ok_or_else(|| NotFollowed::unclear("It executes a schema change with parameters."))?;
         self.leave_to_server(sql, &routine, frame);
@@ -392,7 +394,7 @@ impl CallExpander {
     }
 
     /// Interprets a SET, a query or a DO.
-    async fn of_session(
+    async fn interpret_session_statement(
         &mut self,
         sql: &str,
         tree: &Statement,
@@ -403,7 +405,7 @@ impl CallExpander {
             if assignments.iter().any(|one| one.scope != Scope::User && !frame.locals.contains_key(&one.name)));
         let is_understood = tree.kind != Kind::Set || matches!(tree.body, Body::Set(_));
         if is_setting || !is_understood {
-            if !frame.named(sql).is_empty() {
+            if !frame.locals_named_in(sql).is_empty() {
                 return Err(NotFollowed::unclear("It gives a setting the value of one of its variables."));
             }
             self.push(Some(sql.to_owned()), frame);
@@ -411,48 +413,48 @@ impl CallExpander {
             if role(tree, sql, frame.dialect) == StatementRole::Session {
                 self.assign(sql, &frame.without_handlers()).await?;
             }
-            return if depth > 0 { self.reads_alike(frame.dialect).await } else { Ok(()) };
+            return if depth > 0 { self.require_same_dialect(frame.dialect).await } else { Ok(()) };
         }
-        if beyond_reading(sql, frame.dialect).is_none() {
-            self.step(frame.alone(sql, true), frame);
+        if side_effect(sql, frame.dialect).is_none() {
+            self.push_session_step(frame.standalone_sql(sql, true), frame);
             return self.assign(sql, frame).await;
         }
-        let held = frame.with_holders(sql);
+        let held = frame.with_user_variables(sql);
         if tree.kind == Kind::Set || !matches!(role(tree, &held, frame.dialect), StatementRole::LeftOut(_)) {
             // The statement calls a function that may write, so it counts as a row change.
             self.forget(SessionUse::of(&held, frame.dialect).sets);
-            self.scratch.any_rows_change();
-            self.push(Some(frame.block(sql, true, true)), frame);
+            self.scratch.note_unknown_row_change();
+            self.push(Some(frame.wrap_in_block(sql, true, true)), frame);
         }
         Ok(())
     }
 
     fn change_rows(&mut self, sql: &str, frame: &Frame) {
-        self.scratch.rows_change_by(sql, frame);
+        self.scratch.note_row_change(sql, frame);
         if sql.contains('@') {
             self.forget(SessionUse::of(sql, frame.dialect).sets);
         }
-        let names: Vec<String> = frame.named(sql).into_keys().map(|name| quote_name(name)).collect();
+        let names: Vec<String> = frame.locals_named_in(sql).into_keys().map(|name| quote_name(name)).collect();
         // Use a block if user variables cannot stand in, or if the extra step for them would reset ROW_COUNT().
         if names.is_empty()
             || frame.has_handlers()
-            || !frame.takes_holders(sql)
+            || !frame.can_use_user_variables(sql)
             || SessionUse::of(sql, frame.dialect).looks_back
         {
-            return self.push(Some(frame.alone(sql, false)), frame);
+            return self.push(Some(frame.standalone_sql(sql, false)), frame);
         }
         // Pass the values through the declared types first, so that the user variables hold the converted values.
-        self.step(frame.block(&format!("DO {}", names.join(", ")), true, false), frame);
-        self.push(Some(frame.with_holders(sql)), frame);
+        self.push_session_step(frame.wrap_in_block(&format!("DO {}", names.join(", ")), true, false), frame);
+        self.push(Some(frame.with_user_variables(sql)), frame);
     }
 
     /// Evaluates a statement that may set variables, where their values can be known.
     async fn assign(&mut self, sql: &str, frame: &Frame) -> Result<(), NotFollowed> {
-        let uses = SessionUse::of(&frame.with_holders(sql), frame.dialect);
+        let uses = SessionUse::of(&frame.with_user_variables(sql), frame.dialect);
         let mut certainty = self.certainty(sql, &uses, frame);
         let is_set = crate::ddl::parse(sql, frame.dialect).kind == Kind::Set;
         if certainty != Certainty::Unknown && (is_set || !uses.sets.is_empty()) {
-            match self.scratch.ask(sql, frame).await {
+            match self.scratch.run_read_only(sql, frame).await {
                 // The statement may refer to an object that the migration has yet to create.
                 Err(NotFollowed::Unclear(_)) => certainty = Certainty::Unknown,
                 asked => asked?,
@@ -477,14 +479,14 @@ impl CallExpander {
     }
 
     /// Evaluates `value`, which decides what runs, and makes the run stop if it differs then. `proof` builds the SQL to compare.
-    async fn decide(
+    async fn evaluate_and_guard(
         &mut self,
         value: &str,
         proof: fn(&str) -> String,
         frame: &Frame,
     ) -> Result<Option<String>, NotFollowed> {
         let frame = &frame.without_handlers();
-        let uses = SessionUse::of(&frame.with_holders(value), frame.dialect);
+        let uses = SessionUse::of(&frame.with_user_variables(value), frame.dialect);
         let certainty = self.certainty(value, &uses, frame);
         if certainty == Certainty::Unknown {
             return Err(NotFollowed::Unclear(
@@ -493,18 +495,18 @@ impl CallExpander {
                     .to_owned(),
             ));
         }
-        self.scratch.ask(&format!("SET {ANSWER} = {value}"), frame).await?;
-        let rows = self.scratch.session.query(&format!("SELECT {ANSWER}, {}", proof(ANSWER))).await?;
+        self.scratch.run_read_only(&format!("SET {RESULT_VARIABLE} = {value}"), frame).await?;
+        let rows = self.scratch.session.query(&format!("SELECT {RESULT_VARIABLE}, {}", proof(RESULT_VARIABLE))).await?;
         let Some(row) = rows.first() else { return Ok(None) };
         if let Some(expected) = row.get::<Option<String>>(1)?
             && certainty == Certainty::Known
             && (uses.reads_tables || uses.needs_session())
         {
             let check = format!(
-                "IF NOT ({} <=> '{expected}') THEN SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = '{OTHER_ANSWER}'; END IF",
+                "IF NOT ({} <=> '{expected}') THEN SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = '{RESULT_DIFFERS_MESSAGE}'; END IF",
                 proof(value)
             );
-            self.step(frame.block(&check, false, false), frame);
+            self.push_session_step(frame.wrap_in_block(&check, false, false), frame);
         }
         Ok(row.get(0)?)
     }
@@ -513,22 +515,28 @@ impl CallExpander {
     async fn holds(&mut self, condition: Option<&str>, frame: &Frame) -> Result<bool, NotFollowed> {
         self.count_step(0)?;
         let Some(condition) = condition else { return Ok(true) };
-        let answer = self.decide(&format!("IF(({condition}), 1, 0)"), ToOwned::to_owned, frame).await?;
+        let answer = self.evaluate_and_guard(&format!("IF(({condition}), 1, 0)"), ToOwned::to_owned, frame).await?;
         Ok(answer.as_deref() == Some("1"))
     }
 
     /// Evaluates the expression of a PREPARE or EXECUTE IMMEDIATE to its SQL text.
-    async fn text(&mut self, expression: &str, frame: &Frame) -> Result<String, NotFollowed> {
+    async fn evaluate_sql_text(&mut self, expression: &str, frame: &Frame) -> Result<String, NotFollowed> {
         // The run compares a hash, because the text may contain a password.
         let digest = |text: &str| format!("SHA2(CONVERT({text} USING utf8mb4), 256)");
-        let text = self.decide(&format!("({expression})"), digest, frame).await?;
+        let text = self.evaluate_and_guard(&format!("({expression})"), digest, frame).await?;
         text.ok_or_else(|| NotFollowed::unclear("The text that it prepares is NULL."))
     }
 
     /// Expands a CALL or a compound block, or leaves it to the server if it has no DDL.
-    async fn call_or_block(&mut self, sql: &str, kind: Kind, frame: &Frame, depth: usize) -> Result<(), NotFollowed> {
-        let whole = frame.alone(sql, true);
-        let routine = self.routine(&whole, frame).await?;
+    async fn expand_call_or_block(
+        &mut self,
+        sql: &str,
+        kind: Kind,
+        frame: &Frame,
+        depth: usize,
+    ) -> Result<(), NotFollowed> {
+        let whole = frame.standalone_sql(sql, true);
+        let routine = self.summarize_routine(&whole, frame).await?;
         if let Some(routine) = &routine
             && !self.is_worth_following(routine, frame).await?
         {
@@ -537,8 +545,8 @@ impl CallExpander {
         }
         let before = (self.runs.len(), self.steps.clone());
         let followed = match kind {
-            Kind::Call => self.call(sql, frame, depth).await,
-            _ => self.program(sql, frame, frame.without_locals(), &[], depth).await,
+            Kind::Call => self.interpret_call(sql, frame, depth).await,
+            _ => self.interpret_program(sql, frame, frame.without_locals(), &[], depth).await,
         };
         match (followed, routine) {
             (Err(NotFollowed::Unclear(_)), Some(routine)) => {
@@ -558,7 +566,7 @@ impl CallExpander {
         for (database, table) in routine.named.iter().filter(|_| routine.unbounded) {
             let database = database.as_deref().or(frame.database.as_deref()).unwrap_or_default();
             let rows = self.scratch.session.query_with(ROWS, (database, table)).await?.scalar::<Option<u64>>()?;
-            if rows.flatten().is_some_and(|rows| rows > ONE_TRANSACTION) {
+            if rows.flatten().is_some_and(|rows| rows > MAX_ROWS_PER_TRANSACTION) {
                 return Ok(true);
             }
         }
@@ -566,7 +574,7 @@ impl CallExpander {
     }
 
     fn leave_to_server(&mut self, sql: String, routine: &Routine, frame: &Frame) {
-        self.scratch.any_rows_change();
+        self.scratch.note_unknown_row_change();
         self.forget(routine.sets.clone());
         self.push(Some(sql), frame);
         if let Some(run) = self.runs.last_mut() {
@@ -575,7 +583,7 @@ impl CallExpander {
     }
 
     /// Summarises a call or block, loading the procedures that it calls. `None` if it has DDL, or a procedure cannot be read.
-    async fn routine(&mut self, sql: &str, frame: &Frame) -> Result<Option<Routine>, NotFollowed> {
+    async fn summarize_routine(&mut self, sql: &str, frame: &Frame) -> Result<Option<Routine>, NotFollowed> {
         let mut texts = vec![(sql.to_owned(), frame.dialect, frame.database.clone())];
         let mut seen = Vec::new();
         while let Some((text, dialect, home)) = texts.pop() {
@@ -619,7 +627,7 @@ impl CallExpander {
         Ok((text, dialect, mode))
     }
 
-    async fn call(&mut self, sql: &str, frame: &Frame, depth: usize) -> Result<(), NotFollowed> {
+    async fn interpret_call(&mut self, sql: &str, frame: &Frame, depth: usize) -> Result<(), NotFollowed> {
         let tokens = tokens(sql, frame.dialect);
         let Some(ProgramStatement::Call { database, name, arguments }) =
             ProgramStatement::read(sql, frame.dialect, &tokens)
@@ -637,7 +645,7 @@ impl CallExpander {
         let callers = self.mode().await?;
         self.set_mode(&mode, frame).await?;
         let inside = frame.without_locals().in_database(name.0);
-        self.program(&text, frame, inside, &arguments, depth).await?;
+        self.interpret_program(&text, frame, inside, &arguments, depth).await?;
         self.set_mode(&callers, frame).await
     }
 
@@ -655,7 +663,7 @@ impl CallExpander {
     }
 
     /// Interprets a block, or a procedure with these arguments, which are evaluated in `caller`.
-    async fn program(
+    async fn interpret_program(
         &mut self,
         sql: &str,
         caller: &Frame,
@@ -671,23 +679,23 @@ impl CallExpander {
             return Err(NotFollowed::unclear("It is called with another number of arguments than it has parameters."));
         }
         for ((name, kind), argument) in program.parameters.iter().zip(arguments) {
-            inside.locals.insert(name.clone(), self.local(kind.of(sql).trim(), argument, caller).await?);
+            inside.locals.insert(name.clone(), self.declare_local(kind.of(sql).trim(), argument, caller).await?);
         }
-        self.block(&program.body, sql, &mut inside, depth + 1).await.map(|_| ())
+        self.interpret_block(&program.body, sql, &mut inside, depth + 1).await.map(|_| ())
     }
 
     /// Declares a local variable: allocates the user variable that holds it, and assigns its initial value.
-    async fn local(&mut self, kind: &str, value: &str, frame: &Frame) -> Result<Local, NotFollowed> {
+    async fn declare_local(&mut self, kind: &str, value: &str, frame: &Frame) -> Result<Local, NotFollowed> {
         self.holders += 1;
         let holder = format!("@galera_schema_{}", self.holders);
         let sql = format!("SET {holder} = {value}");
-        self.of_session(&sql, &crate::ddl::parse(&sql, frame.dialect), frame, 0).await?;
+        self.interpret_session_statement(&sql, &crate::ddl::parse(&sql, frame.dialect), frame, 0).await?;
         Ok(Local { holder, kind: kind.to_owned() })
     }
 
     /// Fails unless this session's `sql_mode` parses quotes as `dialect` does.
-    async fn reads_alike(&mut self, dialect: Dialect) -> Result<(), NotFollowed> {
-        match reads_alike(&mut self.scratch.session, dialect).await? {
+    async fn require_same_dialect(&mut self, dialect: Dialect) -> Result<(), NotFollowed> {
+        match has_same_dialect(&mut self.scratch.session, dialect).await? {
             true => Ok(()),
             false => Err(NotFollowed::unclear("The server reads its quotes in another sql_mode.")),
         }

@@ -1,7 +1,7 @@
 //! Moves foreign keys from one table to another. Each move is one instant ALTER TABLE, so a key is never off.
 
 use super::side_effects::{IndexStatistics, exact_alter};
-use super::{Halt, Sequence, Site, enter};
+use super::{Halt, Sequence, Site, session_setup_for};
 use crate::cluster::{ClusterError, quote_name};
 use crate::ddl::ast::KeyType;
 use crate::ddl::model::{Key, same_name};
@@ -16,8 +16,9 @@ impl Sequence<'_> {
         let (named, renamed): (Vec<&Link>, Vec<&Link>) =
             links.partition(|it| table.with_implicit_index.contains(&it.name));
         // A key to the table itself refers to the original table for now: there each row's parent exists already.
-        let to_shadow = |link: Link| if link.parent == table.table { link } else { self.to_shadow(link) };
-        let renamed = Vec::from_iter(renamed.into_iter().map(|link| to_shadow(self.during(KeyStage::Backfill, link))));
+        let to_shadow = |link: Link| if link.parent == table.table { link } else { self.link_to_shadow_parent(link) };
+        let renamed =
+            Vec::from_iter(renamed.into_iter().map(|link| to_shadow(self.temporary_link(KeyStage::Backfill, link))));
         relink(site, &table.draft(), &[], &renamed).await?;
         for link in table.with_implicit_index.iter().filter_map(|name| named.iter().find(|link| link.name == *name)) {
             let clauses = format!("DROP KEY {}, {}", quote_name(&link.name), to_shadow(Link::clone(link)).clause());
@@ -33,7 +34,7 @@ impl Sequence<'_> {
         table: &ShadowTable,
         link: &Link,
     ) -> Result<(), Halt> {
-        relink(site, &table.shadow(), &[], &[self.at_swap(link)]).await
+        relink(site, &table.shadow(), &[], &[self.link_at_swap(link)]).await
     }
 
     /// Gives the full shadow tables just the foreign keys that they have at the swap, whichever they have now.
@@ -42,7 +43,11 @@ impl Sequence<'_> {
             let mut wanted = Vec::new();
             for ShadowLink { link, .. } in &table.foreign_keys {
                 let has_its_name = !table.is_swap_back() && table.with_implicit_index.contains(&link.name);
-                wanted.push(if has_its_name { self.to_shadow(link.clone()) } else { self.at_swap(link) });
+                wanted.push(if has_its_name {
+                    self.link_to_shadow_parent(link.clone())
+                } else {
+                    self.link_at_swap(link)
+                });
             }
             let mut others = keys_of(site, &table.shadow()).await?;
             others.retain(|link| wanted.iter().all(|it| it.name != link.name));
@@ -52,13 +57,13 @@ impl Sequence<'_> {
     }
 
     /// A table's own foreign key, as its shadow table has it in the moment of the swap.
-    pub(super) fn at_swap(&self, link: &Link) -> Link {
+    pub(super) fn link_at_swap(&self, link: &Link) -> Link {
         let stage = if link.parent == link.child { KeyStage::Swap } else { KeyStage::Backfill };
-        self.to_shadow(self.during(stage, link))
+        self.link_to_shadow_parent(self.temporary_link(stage, link))
     }
 
     /// The key to the shadow table of its parent, if that has one.
-    fn to_shadow(&self, link: Link) -> Link {
+    fn link_to_shadow_parent(&self, link: Link) -> Link {
         match self.tables.iter().find(|table| table.table == link.parent) {
             Some(parent) => Link { parent: parent.shadow(), ..link },
             None => link,
@@ -108,7 +113,7 @@ pub(super) async fn relink_all(site: &mut impl Site, mut moves: Vec<(Link, Link)
 pub(super) async fn stop_restricting(site: &mut impl Site, table: &ShadowTable) -> Result<(), Halt> {
     let mut restricting = keys_of(site, &table.shadow()).await?;
     restricting.retain(|link| matches!(link.on_delete.as_deref(), None | Some("NO ACTION")));
-    let retired = Vec::from_iter(restricting.iter().filter_map(|link| link.retired(table.key_names)));
+    let retired = Vec::from_iter(restricting.iter().filter_map(|link| link.replacement_on_old_table(table.key_names)));
     relink(site, &table.shadow(), &restricting, &retired).await
 }
 
@@ -119,7 +124,7 @@ pub(super) async fn keys_of(site: &mut impl Site, table: &TableName) -> Result<V
 /// Changes foreign keys without validating rows: the old and the new parent hold the same keys.
 async fn alter_unchecked(site: &mut impl Site, table: &TableName, clauses: &str) -> Result<(), Halt> {
     // Today's `sql_mode` may refuse a default of an old table, and ALTER TABLE checks them all.
-    let setup = enter(table).set("foreign_key_checks = 0, sql_mode = ''");
+    let setup = session_setup_for(table).set("foreign_key_checks = 0, sql_mode = ''");
     let sql = exact_alter(site.writer().await?, table, clauses).await?;
     site.everywhere(&setup, &sql).await
 }

@@ -7,22 +7,22 @@ use tokio::time::sleep;
 use super::foreign_keys::{relink, stop_restricting};
 use super::side_effects::exact_alter;
 use super::triggers::{drop_temporary, make_mirrors};
-use super::{Halt, Sequence, Site, drop_table, enter};
+use super::{Halt, Sequence, Site, drop_table, session_setup_for};
 use crate::cluster::ClusterError;
 use crate::engine::shadow_table::surroundings::{definition, show_create};
-use crate::ordering::{NodeDdl, for_servers};
+use crate::ordering::{NodeDdl, comment_for_all_servers};
 use crate::plan::facts::TableName;
 use crate::plan::{Keyless, ShadowTable, shape};
 use crate::run::Fault;
 
 /// The most attempts to raise the shadow table's AUTO_INCREMENT to the original's, which client inserts keep advancing.
-const COUNTER_ROUNDS: usize = 3;
+const RAISE_COUNTER_ATTEMPTS: usize = 3;
 /// How often, and at which interval, the counters are read again while they differ between the nodes.
-const COUNTER_LOOKS: (usize, Duration) = (20, Duration::from_millis(50));
+const COUNTER_POLLS_AND_INTERVAL: (usize, Duration) = (20, Duration::from_millis(50));
 
 impl Sequence<'_> {
     /// Puts the new cascading foreign keys on the original tables. Children come first, so that no cascade orphans a row.
-    pub(crate) async fn link_early(&self, site: &mut impl Site) -> Result<(), Halt> {
+    pub(crate) async fn add_cascades_to_originals(&self, site: &mut impl Site) -> Result<(), Halt> {
         for table in self.tables.iter().rev() {
             relink(site, &table.table, &[], &table.early).await?;
         }
@@ -32,7 +32,7 @@ impl Sequence<'_> {
     /// Creates the draft: the empty shadow table, under a name that no trigger writes to.
     pub(crate) async fn make_draft(&self, site: &mut impl Site, table: &ShadowTable) -> Result<(), Halt> {
         let draft = table.draft();
-        let setup = enter(&draft);
+        let setup = session_setup_for(&draft);
         drop_table(site, &draft).await?;
         // Today's `sql_mode` may refuse the old definition, such as the zero date that the change is to remove.
         let lenient = setup.set("sql_mode = ''");
@@ -70,7 +70,7 @@ impl Sequence<'_> {
     /// Makes the mirror triggers node by node, and then starts them all at once.
     pub(crate) async fn start_mirror(&self, site: &mut impl Site, table: &ShadowTable) -> Result<(), Halt> {
         if let Some(claims) = table.claims() {
-            site.everywhere(&enter(&claims), &Keyless::create_claims(&claims)).await?;
+            site.everywhere(&session_setup_for(&claims), &Keyless::create_claims(&claims)).await?;
         }
         make_mirrors(site, self, table, &table.table).await?;
         switch_mirror(site, table, &table.draft(), &table.shadow()).await
@@ -82,11 +82,11 @@ impl Sequence<'_> {
         if !table.keeps_counter || is_copied_by_any_alter(site, &shadow).await? {
             return Ok(());
         }
-        for _ in 0..COUNTER_ROUNDS {
+        for _ in 0..RAISE_COUNTER_ATTEMPTS {
             let Some(wanted) = missed_counter(site, table).await? else { break };
             // In TOI each round would fail the open transactions of the table's clients.
             let sql = exact_alter(site.writer().await?, &shadow, &format!("AUTO_INCREMENT = {wanted}")).await?;
-            site.on_each_node(&NodeDdl::for_all(site.node_count(), &enter(&shadow), &sql)).await?;
+            site.on_each_node(&NodeDdl::for_all(site.node_count(), &session_setup_for(&shadow), &sql)).await?;
         }
         Ok(())
     }
@@ -108,7 +108,7 @@ impl Sequence<'_> {
             // The log of unmirrorable writes stays if a kept table uses it: a run killed after its clean-up gets here too.
             let old = table.back.as_deref().unwrap_or(table);
             if site.nodes_having(&old.shadow()).await? == 0 {
-                drop_table(site, &old.unfit()).await?;
+                drop_table(site, &old.unfit_log()).await?;
             }
             relink(site, &table.table, &table.early, &[]).await?;
         }
@@ -130,9 +130,10 @@ async fn switch_mirror(
     from: &TableName,
     to: &TableName,
 ) -> Result<(), Halt> {
-    let [from, to, absent, live] = [from, to, &table.absent(), &table.table].map(TableName::quoted);
-    let [if_exists, skipped] = ["IF EXISTS", &format!(", {absent} TO {live}")].map(for_servers);
-    site.everywhere(&enter(&table.table), &format!("RENAME TABLE {if_exists} {from} TO {to} {skipped}")).await
+    let [from, to, absent, live] = [from, to, &table.nonexistent_table(), &table.table].map(TableName::quoted);
+    let [if_exists, skipped] = ["IF EXISTS", &format!(", {absent} TO {live}")].map(comment_for_all_servers);
+    site.everywhere(&session_setup_for(&table.table), &format!("RENAME TABLE {if_exists} {from} TO {to} {skipped}"))
+        .await
 }
 
 /// Checks that the table `made` has the columns and keys that the plan expects.
@@ -156,7 +157,7 @@ async fn is_copied_by_any_alter(site: &mut impl Site, table: &TableName) -> Resu
 /// The table's counter, unless the shadow table has reached it on all nodes. While clients insert, the mirror sees to that.
 async fn missed_counter(site: &mut impl Site, table: &ShadowTable) -> Result<Option<u64>, ClusterError> {
     let wanted = counters(site, &table.table).await?.into_iter().max().unwrap_or(0);
-    for _ in 0..COUNTER_LOOKS.0 {
+    for _ in 0..COUNTER_POLLS_AND_INTERVAL.0 {
         let reached = counters(site, &table.shadow()).await?;
         if reached.iter().all(|counter| *counter >= wanted) {
             return Ok(None);
@@ -165,7 +166,7 @@ async fn missed_counter(site: &mut impl Site, table: &ShadowTable) -> Result<Opt
         if reached.iter().all(|counter| *counter < wanted) {
             break;
         }
-        sleep(COUNTER_LOOKS.1).await;
+        sleep(COUNTER_POLLS_AND_INTERVAL.1).await;
     }
     Ok(Some(wanted))
 }
@@ -175,11 +176,11 @@ async fn missed_counter(site: &mut impl Site, table: &ShadowTable) -> Result<Opt
 /// A replica with parallel threads could meet the draft's later statements first, because their GTIDs are of another domain.
 /// So with a binary log this is done only where `wsrep_mode` rejects any LIKE in TOI.
 async fn is_draft_made_locally(site: &mut impl Site) -> Result<bool, ClusterError> {
-    const SETTINGS: &str = "SHOW GLOBAL VARIABLES WHERE Variable_name = 'log_bin' AND Value = 'ON' OR \
+    const BINLOG_OR_PK_REQUIRED_QUERY: &str = "SHOW GLOBAL VARIABLES WHERE Variable_name = 'log_bin' AND Value = 'ON' OR \
                             Variable_name = 'wsrep_mode' AND Value LIKE '%REQUIRED_PRIMARY_KEY%'";
     let mut found = Vec::new();
     for node in 0..site.node_count() {
-        found.extend(site.node(node).await?.query(SETTINGS).await?.column::<String, Vec<_>>()?);
+        found.extend(site.node(node).await?.query(BINLOG_OR_PK_REQUIRED_QUERY).await?.column::<String, Vec<_>>()?);
     }
     Ok(found.is_empty() || found.iter().any(|name| name == "wsrep_mode"))
 }

@@ -92,26 +92,31 @@ pub(crate) struct Sequence<'a> {
 impl Sequence<'_> {
     /// The setup under which the rows of `table` are mirrored and compared.
     pub(crate) fn row_setup(&self, table: &ShadowTable) -> SessionSetup {
-        self.migration_setup.and(&enter(&table.table)).then(table.rows.settings.clone())
+        self.migration_setup.and(&session_setup_for(&table.table)).with_statement(table.rows.settings.clone())
     }
 
     /// A foreign key under its temporary name.
-    fn during(&self, stage: KeyStage, link: &Link) -> Link {
-        self.tables[0].key_names.during(stage, link)
+    fn temporary_link(&self, stage: KeyStage, link: &Link) -> Link {
+        self.tables[0].key_names.with_temporary_name(stage, link)
     }
 
     /// Each child's foreign key in three forms: as it was, pointing at the shadow table, and as it ends. A child that
     /// somebody has dropped is left out.
-    async fn moves(&self, site: &mut impl Site, handover: &Handover) -> Result<Vec<[Link; 3]>, ClusterError> {
+    async fn child_link_stages(
+        &self,
+        site: &mut impl Site,
+        handover: &Handover,
+    ) -> Result<Vec<[Link; 3]>, ClusterError> {
         let mut moves = Vec::new();
         for link in &handover.surroundings.children {
             let Some(parent) = self.tables.iter().find(|table| table.table == link.parent) else { continue };
-            let parent_columns = link.parent_columns.iter().map(|name| parent.new_name(name).to_owned()).collect();
+            let parent_columns =
+                link.parent_columns.iter().map(|name| parent.new_column_name(name).to_owned()).collect();
             let last = Link { parent_columns, ..link.clone() };
             if exists(site.writer().await?, &link.child).await? {
                 moves.push([
                     link.clone(),
-                    Link { parent: parent.shadow(), ..self.during(KeyStage::Swap, &last) },
+                    Link { parent: parent.shadow(), ..self.temporary_link(KeyStage::Swap, &last) },
                     last,
                 ]);
             }
@@ -123,7 +128,7 @@ impl Sequence<'_> {
 }
 
 /// The setup for a statement on this table.
-pub(crate) fn enter(table: &TableName) -> SessionSetup {
+pub(crate) fn session_setup_for(table: &TableName) -> SessionSetup {
     SessionSetup::in_database(&*table.database)
 }
 
@@ -132,7 +137,7 @@ pub(crate) async fn drop_table(site: &mut impl Site, table: &TableName) -> Resul
     if site.nodes_having(table).await? == 0 {
         return Ok(());
     }
-    site.everywhere(&enter(table), &format!("DROP TABLE IF EXISTS {}", table.quoted())).await
+    site.everywhere(&session_setup_for(table), &format!("DROP TABLE IF EXISTS {}", table.quoted())).await
 }
 
 /// Renames a table if any node has it.
@@ -140,5 +145,5 @@ pub(crate) async fn rename_table(site: &mut impl Site, from: &TableName, to: &Ta
     if site.nodes_having(from).await? == 0 {
         return Ok(());
     }
-    site.everywhere(&enter(from), &format!("RENAME TABLE {} TO {}", from.quoted(), to.quoted())).await
+    site.everywhere(&session_setup_for(from), &format!("RENAME TABLE {} TO {}", from.quoted(), to.quoted())).await
 }

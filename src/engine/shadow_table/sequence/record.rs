@@ -11,12 +11,14 @@ use super::mirror::check_shape;
 use super::{Halt, Sequence, Site};
 use crate::cluster::ClusterError;
 use crate::engine::shadow_table::old_tables::exists;
-use crate::engine::shadow_table::own_triggers::{OwnTrigger, database_collation, of_application, own};
+use crate::engine::shadow_table::own_triggers::{
+    OwnTrigger, database_collation, list_application_triggers, record_own_triggers,
+};
 use crate::engine::shadow_table::surroundings::{Surroundings, incoming_keys, show_create};
 use crate::plan::facts::TableName;
 use crate::plan::{Link, OldTable, ShadowTable};
 use crate::run::{Fault, FaultKind};
-use crate::verify::without_counter;
+use crate::verify::without_auto_increment;
 
 /// A table's definition, apart from its name and its counter.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -29,7 +31,7 @@ pub(crate) struct TableRecord {
 
 impl TableRecord {
     async fn read(site: &mut impl Site, table: &TableName) -> Result<Self, ClusterError> {
-        let keys = in_words(keys_of(site, table).await?.iter().filter(|link| !link.has_temporary_name()));
+        let keys = comparable_link_texts(keys_of(site, table).await?.iter().filter(|link| !link.has_temporary_name()));
         Ok(Self { digest: digest(site, table).await?, keys })
     }
 }
@@ -65,14 +67,18 @@ impl Sequence<'_> {
 
     /// Begins the record of a swap. `copied` are the tables as they were before their copy. A trigger or a child that
     /// has come since is carried over like the others.
-    pub(crate) async fn record(&self, site: &mut impl Site, copied: Vec<TableRecord>) -> Result<Handover, Halt> {
+    pub(crate) async fn begin_handover(
+        &self,
+        site: &mut impl Site,
+        copied: Vec<TableRecord>,
+    ) -> Result<Handover, Halt> {
         let surroundings = Surroundings::read(site.writer().await?, self.tables).await?;
         let surroundings = surroundings.map_err(|why| Halt::new(FaultKind::Refused, why))?;
         let mut tables = Vec::new();
         let mut collations = BTreeMap::new();
         for ((table, record), triggers) in self.tables.iter().zip(copied).zip(&surroundings.triggers) {
             if TableRecord::read(site, &table.table).await? != record {
-                return Err(altered(&table.table));
+                return Err(table_changed_halt(&table.table));
             }
             if !table.is_swap_back() {
                 check_shape(site, table, &table.shadow()).await?;
@@ -103,11 +109,11 @@ impl Sequence<'_> {
                 return Err(again(format!("Somebody has just changed the triggers of {}.", table.table)));
             }
             if digest(site, &table.shadow()).await? != *new {
-                return Err(altered(&table.shadow()));
+                return Err(table_changed_halt(&table.shadow()));
             }
             let live = TableRecord::read(site, &table.table).await?;
             if live.digest != record.digest || !live.keys.is_subset(&record.keys) {
-                return Err(altered(&table.table));
+                return Err(table_changed_halt(&table.table));
             }
         }
         Ok(())
@@ -121,10 +127,10 @@ impl Sequence<'_> {
         at: usize,
     ) -> Result<bool, ClusterError> {
         let Some((record, _)) = handover.tables.get(at) else { return Ok(false) };
-        let old = self.tables[at].retired();
-        let all_old: Vec<TableName> = self.tables.iter().map(ShadowTable::retired).collect();
+        let old = self.tables[at].original_after_swap();
+        let all_old: Vec<TableName> = self.tables.iter().map(ShadowTable::original_after_swap).collect();
         let children = incoming_keys(site.writer().await?, &all_old).await?;
-        let triggers = of_application(site.writer().await?, &old, &self.tables[at].tag).await?;
+        let triggers = list_application_triggers(site.writer().await?, &old, &self.tables[at].tag).await?;
         let is_recorded = |name: &String| handover.surroundings.triggers[at].iter().any(|it| it.name == *name);
         Ok(digest(site, &old).await? != record.digest
             || !children.is_ok_and(|keys| keys.iter().all(|link| link.parent != old))
@@ -132,7 +138,7 @@ impl Sequence<'_> {
     }
 
     /// Names a trigger or foreign key of the application that a swap has moved, and that is not back in its place.
-    pub(crate) async fn out_of_place(
+    pub(crate) async fn find_misplaced_object(
         &self,
         site: &mut impl Site,
         handover: Option<&Handover>,
@@ -141,7 +147,7 @@ impl Sequence<'_> {
         for (table, own) in self.tables.iter().zip(surroundings.into_iter().flat_map(|it| &it.triggers)) {
             for node in 0..site.node_count() {
                 let session = site.node(node).await?;
-                let there = of_application(session, &table.table, &table.tag).await?;
+                let there = list_application_triggers(session, &table.table, &table.tag).await?;
                 if let Some(lost) = own.iter().find(|own| there.iter().all(|(it, _)| it.name != own.name)) {
                     let (table, name, node) = (&table.table, &lost.name, session.node());
                     return Ok(Some(format!("{table} lacks its trigger `{name}` on node {node}. Create it again")));
@@ -171,14 +177,15 @@ impl Sequence<'_> {
         site: &mut impl Site,
         handover: &Handover,
     ) -> Result<Option<String>, ClusterError> {
-        let mut planned = in_words(self.moves(site, handover).await?.iter().map(|[.., last]| last));
+        let mut planned =
+            comparable_link_texts(self.child_link_stages(site, handover).await?.iter().map(|[.., last]| last));
         let names: Vec<TableName> = self.tables.iter().map(|table| table.table.clone()).collect();
-        let mut keys = in_words(incoming_keys(site.writer().await?, &names).await?.iter().flatten());
+        let mut keys = comparable_link_texts(incoming_keys(site.writer().await?, &names).await?.iter().flatten());
         for (at, (table, (_, new))) in self.tables.iter().zip(&handover.tables).enumerate() {
             let name = &table.table;
             let (old, is_changed) = match table.back {
-                Some(_) => (table.retired(), self.is_old_changed(site, handover, at).await?),
-                None => (table.rescued(), exists(site.writer().await?, &table.rescued()).await?),
+                Some(_) => (table.original_after_swap(), self.is_old_changed(site, handover, at).await?),
+                None => (table.rescue_table(), exists(site.writer().await?, &table.rescue_table()).await?),
             };
             if is_changed {
                 return Ok(Some(format!(
@@ -190,13 +197,13 @@ impl Sequence<'_> {
             }
             for node in 0..site.node_count() {
                 let session = site.node(node).await?;
-                let now = own(session, table).await?.unwrap_or_default();
+                let now = record_own_triggers(session, table).await?.unwrap_or_default();
                 if let Some(trigger) = first_unlike(&now, &handover.surroundings.triggers[at]) {
                     return Ok(Some(format!("The trigger `{trigger}` on node {} is not as it was.", session.node())));
                 }
             }
-            planned.extend(in_words(table.foreign_keys.iter().map(|key| &key.link)));
-            keys.extend(in_words(keys_of(site, name).await?.iter()));
+            planned.extend(comparable_link_texts(table.foreign_keys.iter().map(|key| &key.link)));
+            keys.extend(comparable_link_texts(keys_of(site, name).await?.iter()));
         }
         let missing = planned.difference(&keys).next().map(|key| format!("A foreign key is missing: {key}."));
         Ok(missing.or_else(|| keys.difference(&planned).next().map(|key| format!("A foreign key is new: {key}."))))
@@ -209,18 +216,18 @@ fn first_unlike<'t>(one: &'t [OwnTrigger], other: &'t [OwnTrigger]) -> Option<&'
     other.get(alike).or(one.get(alike)).map(|trigger| trigger.name.as_str())
 }
 
-fn altered(table: &TableName) -> Halt {
+fn table_changed_halt(table: &TableName) -> Halt {
     let text = format!("Somebody changed {table} during the copy. The copy would undo that, so it is dropped.");
     Fault::of_copy(text).into()
 }
 
 /// Foreign keys as comparable texts. The server prints a column's name in the case of its definition.
-fn in_words<'l>(links: impl Iterator<Item = &'l Link>) -> BTreeSet<String> {
+fn comparable_link_texts<'l>(links: impl Iterator<Item = &'l Link>) -> BTreeSet<String> {
     links.map(|link| format!("ALTER TABLE {} {}", link.child.quoted(), link.clause()).to_lowercase()).collect()
 }
 
 async fn digest(site: &mut impl Site, table: &TableName) -> Result<String, ClusterError> {
-    let create = without_counter(&show_create(site.writer().await?, table).await?);
+    let create = without_auto_increment(&show_create(site.writer().await?, table).await?);
     let is_foreign_key = |line: &str| line.starts_with("  CONSTRAINT ") && line.contains(" FOREIGN KEY (");
     let lines = create.lines().skip(1).filter(|line| !is_foreign_key(line)).map(|line| line.trim_end_matches(','));
     // Moving a foreign key can change the order of the indexes.

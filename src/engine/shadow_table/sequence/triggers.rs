@@ -19,7 +19,9 @@ use std::collections::BTreeMap;
 use super::{Halt, Sequence, Site};
 use crate::cluster::{ClusterError, Session, quote_name};
 use crate::ddl::handler::{Handler, unsafe_handler};
-use crate::engine::shadow_table::own_triggers::{EMPTIED, OwnTrigger, Source, create, listed, temporary};
+use crate::engine::shadow_table::own_triggers::{
+    EMPTY_TRIGGER_BODY, OwnTrigger, Source, create_trigger_sql, list_triggers, temporary_trigger_names,
+};
 use crate::groups::grouped;
 use crate::ordering::NodeDdl;
 use crate::plan::facts::TableName;
@@ -36,14 +38,14 @@ pub(super) async fn make_mirrors(
     let definer = sequence.definer.map(|it| format!("DEFINER = {} ", quote_account(it))).unwrap_or_default();
     let mut list = Vec::new();
     for node in 0..site.node_count() {
-        let there = listed(site.node(node).await?, on).await?;
+        let there = list_triggers(site.node(node).await?, on).await?;
         for mirror in &table.rows.mirrors {
             let moment = format!("AFTER {}", mirror.event);
             // The mirror comes first: the table's own trigger may add a child, whose parent must be in the shadow table by then.
             let first = there.iter().map(|(it, _)| it).find(|it| it.moment == moment && !it.name.contains(&table.tag));
             let (name, on) = (quote_name(&mirror.trigger), quote_name(&on.table));
             let head = format!("{definer}TRIGGER {name} {moment} ON {on} FOR EACH ROW");
-            let sql = create(&head, first, &Mirror::made_safe(&mirror.trigger, &mirror.body));
+            let sql = create_trigger_sql(&head, first, &Mirror::with_current_handlers(&mirror.trigger, &mirror.body));
             list.push(NodeDdl::new(node, &sequence.row_setup(table), &sql).dated_ahead());
         }
     }
@@ -54,7 +56,9 @@ pub(super) async fn make_mirrors(
 pub(super) async fn drop_temporary(site: &mut impl Site, table: &ShadowTable, on: &TableName) -> Result<(), Halt> {
     let mut found = Vec::new();
     for node in 0..site.node_count() {
-        found.extend(temporary(site.node(node).await?, table, on).await?.into_iter().map(|name| (name, node)));
+        found.extend(
+            temporary_trigger_names(site.node(node).await?, table, on).await?.into_iter().map(|name| (name, node)),
+        );
     }
     let (stand_ins, mirrors): (Vec<_>, Vec<_>) = found.into_iter().partition(|it| it.0.starts_with(STAND_IN_PREFIX));
     let mut list = logged_drops(site, &on.database, grouped(stand_ins).iter().map(|(name, _)| name));
@@ -66,7 +70,9 @@ pub(super) async fn drop_temporary(site: &mut impl Site, table: &ShadowTable, on
 fn logged_drops<'n>(site: &impl Site, database: &str, names: impl Iterator<Item = &'n String>) -> Vec<NodeDdl> {
     let mut list = Vec::new();
     for (place, name) in names.enumerate() {
-        list.extend((0..site.node_count()).map(|node| NodeDdl::drop_trigger(node, database, name).logged(place)));
+        list.extend(
+            (0..site.node_count()).map(|node| NodeDdl::drop_trigger(node, database, name).with_gtid_place(place)),
+        );
     }
     list
 }
@@ -86,7 +92,9 @@ async fn create_all(site: &mut impl Site, table: &ShadowTable, triggers: &[NewTr
         set_collation(site, &table.table.database, &alike[0].source.database_collation).await?;
         let mut list = Vec::new();
         for (place, on_nodes) in alike.chunk_by(|one, next| one.number == next.number).enumerate() {
-            list.extend(on_nodes.iter().map(|new| NodeDdl::new(new.node, &new.source.setup, &new.sql).logged(place)));
+            list.extend(
+                on_nodes.iter().map(|new| NodeDdl::new(new.node, &new.source.setup, &new.sql).with_gtid_place(place)),
+            );
         }
         site.on_each_node(&list).await?;
     }
@@ -105,10 +113,13 @@ pub(super) async fn make_stand_ins(
         for node in 0..site.node_count() {
             let session = site.node(node).await?;
             let source = Source::read(session, &table.table.database, &trigger.name).await?;
-            let source = source.ok_or_else(|| changed(session, &trigger.name))?;
-            let body = Switch::Unless.inside(table, source.text.body.trim()).unwrap_or(&source.text.body);
-            let sql =
-                create(&source.text.head_as(&stand_in(table, number), on), None, &Switch::While.around(table, body));
+            let source = source.ok_or_else(|| trigger_changed_error(session, &trigger.name))?;
+            let body = Switch::Unless.unwrap_body(table, source.text.body.trim()).unwrap_or(&source.text.body);
+            let sql = create_trigger_sql(
+                &source.text.head_as(&stand_in_name(table, number), on),
+                None,
+                &Switch::While.wrap_body(table, body),
+            );
             stand_ins.push(NewTrigger { number, node, source, sql });
         }
     }
@@ -120,18 +131,18 @@ pub(super) async fn move_names(site: &mut impl Site, table: &ShadowTable, own: &
     let (mut on_old_table, mut moved) = (Vec::new(), Vec::new());
     for (number, trigger) in own.iter().enumerate() {
         // A promoted replica may have skipped the stand-in, or a person has dropped it.
-        if nodes_with(site, &table.table, &stand_in(table, number)).await? < site.node_count() {
+        if nodes_with(site, &table.table, &stand_in_name(table, number)).await? < site.node_count() {
             make_stand_ins(site, table, &table.table, [(number, trigger)]).await?;
         }
-        if nodes_with(site, &table.retired(), &trigger.name).await? > 0 {
+        if nodes_with(site, &table.original_after_swap(), &trigger.name).await? > 0 {
             on_old_table.push(&trigger.name);
         }
         for node in 0..site.node_count() {
             let session = site.node(node).await?;
-            let source = of_stand_in(session, table, &table.table, number).await?;
-            let source = source.ok_or_else(|| changed(session, &stand_in(table, number)))?;
+            let source = recover_from_stand_in(session, table, &table.table, number).await?;
+            let source = source.ok_or_else(|| trigger_changed_error(session, &stand_in_name(table, number)))?;
             let head = source.text.head_as(&trigger.name, &table.table);
-            let sql = create(&head, None, &Switch::Unless.around(table, &source.text.body));
+            let sql = create_trigger_sql(&head, None, &Switch::Unless.wrap_body(table, &source.text.body));
             moved.push(NewTrigger { number, node, source, sql });
         }
     }
@@ -149,7 +160,7 @@ async fn nodes_with(site: &mut impl Site, table: &TableName, trigger: &str) -> R
     Ok(count)
 }
 
-/// Which body [`rewrite`] gives to the application's triggers.
+/// Which body [`recreate_from_stand_ins`] gives to the application's triggers.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Text {
     /// Wrapped in a condition that ends at the swap, so that writes mirrored to a kept old table do not fire them again.
@@ -161,7 +172,7 @@ pub(super) enum Text {
 }
 
 /// Recreates the application's triggers (`own`) from their stand-ins, with their original heads and firing order.
-pub(super) async fn rewrite(
+pub(super) async fn recreate_from_stand_ins(
     site: &mut impl Site,
     table: &ShadowTable,
     own: &[OwnTrigger],
@@ -173,13 +184,15 @@ pub(super) async fn rewrite(
     for (at, trigger) in own.iter().enumerate().rev() {
         let next = own.get(at + 1).filter(|next| next.moment == trigger.moment);
         for node in 0..site.node_count() {
-            let Some(source) = of_stand_in(site.node(node).await?, table, &with_stand_ins, at).await? else { continue };
+            let Some(source) = recover_from_stand_in(site.node(node).await?, table, &with_stand_ins, at).await? else {
+                continue;
+            };
             let head = trigger.head.clone().unwrap_or_else(|| source.text.head_as(&trigger.name, &table.table));
             let body = match text {
-                Text::UntilSwap => Switch::Unless.around(table, &source.text.body),
+                Text::UntilSwap => Switch::Unless.wrap_body(table, &source.text.body),
                 Text::AsBefore | Text::Final => source.text.body.clone(),
             };
-            rewritten.push(NewTrigger { number: at, node, source, sql: create(&head, next, &body) });
+            rewritten.push(NewTrigger { number: at, node, source, sql: create_trigger_sql(&head, next, &body) });
         }
     }
     create_all(site, table, &rewritten).await
@@ -212,35 +225,37 @@ pub(super) async fn restore_collations(
     outcome
 }
 
-fn stand_in(table: &ShadowTable, number: usize) -> String {
+fn stand_in_name(table: &ShadowTable, number: usize) -> String {
     format!("{STAND_IN_PREFIX}{}_{number}", table.tag)
 }
 
 async fn has_trigger(session: &mut Session, table: &TableName, name: &str) -> Result<bool, ClusterError> {
-    Ok(listed(session, table).await?.iter().any(|(trigger, _)| trigger.name == name))
+    Ok(list_triggers(session, table).await?.iter().any(|(trigger, _)| trigger.name == name))
 }
 
 /// Recovers the table's trigger `number` from its stand-in, which is `on` this table now. `None` if the node has none.
-async fn of_stand_in(
+async fn recover_from_stand_in(
     session: &mut Session,
     table: &ShadowTable,
     on: &TableName,
     number: usize,
 ) -> Result<Option<Source>, ClusterError> {
-    let name = stand_in(table, number);
+    let name = stand_in_name(table, number);
     if !has_trigger(session, on, &name).await? {
         return Ok(None);
     }
-    let mut source = Source::read(session, &on.database, &name).await?.ok_or_else(|| changed(session, &name))?;
+    let mut source =
+        Source::read(session, &on.database, &name).await?.ok_or_else(|| trigger_changed_error(session, &name))?;
     let body = source.text.body.trim();
-    if body == EMPTIED {
+    if body == EMPTY_TRIGGER_BODY {
         return Ok(None);
     }
-    source.text.body = Switch::While.inside(table, body).ok_or_else(|| changed(session, &name))?.to_owned();
+    source.text.body =
+        Switch::While.unwrap_body(table, body).ok_or_else(|| trigger_changed_error(session, &name))?.to_owned();
     Ok(Some(source))
 }
 
-fn changed(session: &Session, trigger: &str) -> ClusterError {
+fn trigger_changed_error(session: &Session, trigger: &str) -> ClusterError {
     ClusterError::Unsupported(format!("Somebody has changed the trigger `{trigger}` on node {}.", session.node()))
 }
 
@@ -256,8 +271,11 @@ impl Switch {
     const TAIL: &str = "\n; END IF; END";
 
     fn head(self, table: &ShadowTable) -> String {
-        let absent =
-            Handler::TableAbsent { database: None, table: &table.old().table, then: "SET galera_schema_old = FALSE;" };
+        let absent = Handler::TableAbsent {
+            database: None,
+            table: &table.swap_evidence_table().table,
+            then: "SET galera_schema_old = FALSE;",
+        };
         self.head_with(table, &absent.to_string())
     }
 
@@ -266,17 +284,17 @@ impl Switch {
         format!(
             "BEGIN DECLARE galera_schema_old BOOL DEFAULT TRUE; BEGIN {handler} DO (SELECT 1 FROM {} LIMIT 0); END; \
              IF {not}galera_schema_old THEN\n",
-            quote_name(&table.old().table)
+            quote_name(&table.swap_evidence_table().table)
         )
     }
 
-    fn around(self, table: &ShadowTable, body: &str) -> String {
+    fn wrap_body(self, table: &ShadowTable, body: &str) -> String {
         format!("{}{body}{}", self.head(table), Self::TAIL)
     }
 
     /// Also in the switch of a run that an earlier release has left.
-    fn inside<'b>(self, table: &ShadowTable, body: &'b str) -> Option<&'b str> {
-        let heads = [self.head(table), self.head_with(table, unsafe_handler::OF_SWITCH)];
+    fn unwrap_body<'b>(self, table: &ShadowTable, body: &'b str) -> Option<&'b str> {
+        let heads = [self.head(table), self.head_with(table, unsafe_handler::SWITCH_HANDLER)];
         heads.iter().find_map(|head| body.strip_prefix(head))?.strip_suffix(Self::TAIL)
     }
 }

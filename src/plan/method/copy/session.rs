@@ -6,7 +6,7 @@ use crate::ddl::{ServerProfile, parse};
 use crate::sql::{Dialect, TokenKind, tokens};
 
 /// Settings that decide nothing about the definition or the rows that ALTER TABLE leaves.
-const HARMLESS: &[&str] = &[
+const HARMLESS_SETTINGS: &[&str] = &[
     "autocommit",
     "character_set_results",
     "completion_type",
@@ -40,13 +40,19 @@ const HARMLESS: &[&str] = &[
 ];
 
 /// Settings that the run reads from the migration's session and gives to the tool's. TOI carries them to the other nodes.
-const CARRIED: &[&str] = &["foreign_key_checks", "sql_mode"];
+const CARRIED_SETTINGS: &[&str] = &["foreign_key_checks", "sql_mode"];
 
 /// Settings that say how the text of a statement is read. The tool sends it in utf8mb4.
-const OF_TEXT: &[&str] = &["character_set_client", "character_set_connection", "collation_connection", "names"];
+const CHARSET_SETTINGS: &[&str] =
+    &["character_set_client", "character_set_connection", "collation_connection", "names"];
 
 /// The name and the last value of each setting, and whether it stands in SET STATEMENT.
-fn in_force(statement: &Statement, text: &str, session: &[String], dialect: Dialect) -> Vec<(String, String, bool)> {
+fn settings_in_force(
+    statement: &Statement,
+    text: &str,
+    session: &[String],
+    dialect: Dialect,
+) -> Vec<(String, String, bool)> {
     let mut settings: Vec<(String, String, bool)> = Vec::new();
     let mut follow = |assignments: &[Assignment], text: &str, own: bool| {
         for assignment in assignments.iter().filter(|assignment| assignment.scope != Scope::User) {
@@ -66,7 +72,7 @@ fn in_force(statement: &Statement, text: &str, session: &[String], dialect: Dial
 
 /// The statement's time zone as any session can SET it; `None` where only the migration's session knows it.
 pub(crate) fn time_zone(statement: &Statement, text: &str, session: &[String], dialect: Dialect) -> Option<String> {
-    let set = in_force(statement, text, session, dialect).into_iter().find(|(name, ..)| name == "time_zone");
+    let set = settings_in_force(statement, text, session, dialect).into_iter().find(|(name, ..)| name == "time_zone");
     let Some((_, zone, _)) = set.filter(|(_, zone, _)| !zone.eq_ignore_ascii_case("default")) else {
         return Some("@@GLOBAL.time_zone".to_owned());
     };
@@ -83,16 +89,16 @@ pub(crate) fn objections(
     zoned: bool,
 ) -> Vec<String> {
     let dialect = profile.settings.dialect;
-    let settings = in_force(statement, text, session, dialect);
+    let settings = settings_in_force(statement, text, session, dialect);
     let reaches = |(name, value, own): &&(String, String, bool)| match name.as_str() {
         _ if value.eq_ignore_ascii_case("default") => true,
-        name if OF_TEXT.contains(&name) => {
+        name if CHARSET_SETTINGS.contains(&name) => {
             let needed = if text.chars().any(|char| char.len_utf8() == 4) { "utf8mb4" } else { "utf8" };
             text.is_ascii() || value.trim_matches(['\'', '"']).to_ascii_lowercase().starts_with(needed)
         }
         // The triggers would convert in the zone of each client.
         "time_zone" => !zoned,
-        name => HARMLESS.contains(&name) || CARRIED.contains(&name) && !own,
+        name => HARMLESS_SETTINGS.contains(&name) || CARRIED_SETTINGS.contains(&name) && !own,
     };
     let named = settings.iter().filter(|setting| !reaches(setting)).map(|(name, value, _)| {
         let set = if name == "names" { format!("NAMES {value}") } else { format!("{name} = {value}") };
@@ -102,18 +108,18 @@ pub(crate) fn objections(
     if tokens(text, dialect).iter().any(|token| token.kind == TokenKind::Variable) {
         found.push("The statement reads a variable, which the copy's session does not have.".to_owned());
     }
-    found.extend(unlisted_mode(&profile.sql_mode).map(unknown_under));
+    found.extend(unlisted_mode(&profile.sql_mode).map(unknown_mode_objection));
     found
 }
 
 /// Why pt-osc cannot copy under this `sql_mode`.
-pub(crate) fn against_mode(sql_mode: &str) -> Option<String> {
+pub(crate) fn sql_mode_objection(sql_mode: &str) -> Option<String> {
     // The tool reads the definition with backslashes as escapes, and would create the copy without.
     let escapes = || mode_words(sql_mode)?.into_iter().find(|word| *word == "NO_BACKSLASH_ESCAPES");
-    unlisted_mode(sql_mode).or_else(escapes).map(unknown_under)
+    unlisted_mode(sql_mode).or_else(escapes).map(unknown_mode_objection)
 }
 
-fn unknown_under(mode: &str) -> String {
+fn unknown_mode_objection(mode: &str) -> String {
     format!("A copy is not known to equal ALTER TABLE under the sql_mode {mode}. SET another one before the statement.")
 }
 

@@ -3,7 +3,7 @@
 use crate::ddl::model::{BaseType, Column, ColumnDefault, ColumnId, KeyPart, Table};
 use crate::ddl::rewrite::safe_conversions::{conversion, depends_on_zone, stored};
 use crate::plan::LateCheck;
-use crate::plan::row_checks::rows_with;
+use crate::plan::row_checks::late_check_where;
 use crate::sql::quote_name as quote;
 
 /// A table's definitions before and after ALTER TABLE, from which follows how a copy must convert its rows.
@@ -50,7 +50,7 @@ impl<'t> Values<'t> {
     }
 
     /// The AUTO_INCREMENT column that the table gains.
-    pub(in crate::plan) fn new_counter(self) -> Option<&'t Column> {
+    pub(in crate::plan) fn new_auto_increment(self) -> Option<&'t Column> {
         self.after.columns.iter().find(|new| new.auto_increment && self.before.column_by_id(new.id).is_none())
     }
 
@@ -68,8 +68,9 @@ impl<'t> Values<'t> {
             let clock = matches!(new.default, ColumnDefault::Now) && !is_timestamp(new);
             let default = (clock || matches!(new.default, ColumnDefault::Expression { .. })) && old().is_none();
             let reads = new.generated.iter().flat_map(|generated| &generated.columns);
-            let moment =
-                is_timestamp(new) && is_moment(&new.default) && old().is_none_or(|old| old.default != new.default);
+            let moment = is_timestamp(new)
+                && is_nonzero_time(&new.default)
+                && old().is_none_or(|old| old.default != new.default);
             default || moment || reads.filter_map(|id| self.after.column_by_id(*id)).any(is_timestamp)
         };
         self.changed().any(|(old, new)| depends_on_zone(&old.data_type, &new.data_type))
@@ -77,11 +78,12 @@ impl<'t> Values<'t> {
     }
 
     /// Row checks for values that the copy might store differently from ALTER TABLE.
-    pub(crate) fn irregular(self) -> Vec<LateCheck> {
+    pub(crate) fn irregular_value_checks(self) -> Vec<LateCheck> {
         let mut checks = Vec::new();
         for (old, new) in self.copied() {
             let (name, quoted) = (&old.name, quote(&old.name));
-            let mut ask = |what: String, condition: &str| checks.push(rows_with(self.before, name, what, condition));
+            let mut ask =
+                |what: String, condition: &str| checks.push(late_check_where(self.before, name, what, condition));
             if let Some(condition) = conversion(&old.data_type, &new.data_type, &quoted).and_then(|it| it.irregular) {
                 ask(irregular_values(name), &condition);
             }
@@ -119,7 +121,7 @@ impl<'t> Values<'t> {
     /// The query that verifies a copy, and the columns that it compares. It returns a row count and a checksum for each column,
     /// twice: for what ALTER TABLE would make of `table`, and for `copy`. The two rows must be equal after their first value.
     /// Each value is hashed together with its row's key.
-    pub(crate) fn checksums(self, table: &str, copy: &str) -> (String, Vec<&'t str>) {
+    pub(crate) fn checksum_query(self, table: &str, copy: &str) -> (String, Vec<&'t str>) {
         let (mut names, mut key, mut values) = (Vec::new(), [vec![], vec![]], [vec![], vec![]]);
         for (old, new) in self.compared() {
             let quoted = quote(&old.name);
@@ -143,7 +145,7 @@ impl<'t> Values<'t> {
 }
 
 /// Whether a default is a time other than zero.
-pub(in crate::plan) fn is_moment(default: &ColumnDefault) -> bool {
+pub(in crate::plan) fn is_nonzero_time(default: &ColumnDefault) -> bool {
     matches!(default, ColumnDefault::Literal(text) if text.contains(|char| matches!(char, '1'..='9')))
 }
 
@@ -172,7 +174,7 @@ mod tests {
             [("ADD n INT AUTO_INCREMENT UNIQUE", true), ("ADD n INT", false), ("MODIFY a INT AUTO_INCREMENT", false)]
         {
             assert_eq!(
-                TableChange::new("a INT PRIMARY KEY", clauses).values().new_counter().is_some(),
+                TableChange::new("a INT PRIMARY KEY", clauses).values().new_auto_increment().is_some(),
                 is_new,
                 "{clauses}"
             );

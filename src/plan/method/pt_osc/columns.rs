@@ -4,19 +4,19 @@ use crate::ddl::is_computed_in_zone;
 use crate::ddl::model::{BaseType, Column, KeyPart};
 use crate::ddl::rewrite::safe_conversions::{conversion, is_text, may_be_misprinted};
 use crate::plan::LateCheck;
-use crate::plan::method::copy::values::{Values, is_moment};
-use crate::plan::row_checks::rows_with;
+use crate::plan::method::copy::values::{Values, is_nonzero_time};
+use crate::plan::row_checks::late_check_where;
 use crate::sql::quote_name as quote;
 
 impl Values<'_> {
     /// The positions of the copied columns in the table, from 0.
-    pub(crate) fn places(self) -> Vec<usize> {
+    pub(crate) fn copied_positions(self) -> Vec<usize> {
         self.copied().filter_map(|(old, _)| self.before.column_index(old.id)).collect()
     }
 
     /// The positions of the clustered key's and the ON UPDATE columns; empty without the latter. pt-osc's trigger compares them with
     /// the stored row, because after an UPDATE that changes nothing, NEW has a timestamp that was never stored.
-    pub(crate) fn stamped_key(self) -> Vec<usize> {
+    pub(crate) fn key_and_on_update_positions(self) -> Vec<usize> {
         let stamped: Vec<_> = self.before.columns.iter().filter(|column| column.on_update_now).collect();
         if stamped.is_empty() {
             return Vec::new();
@@ -85,7 +85,8 @@ impl Values<'_> {
             }
         }
         // The tool would print a TIMESTAMP default in UTC, and the other nodes would read it in their own zone.
-        let has_moment = |column: &Column| column.data_type.base == BaseType::Timestamp && is_moment(&column.default);
+        let has_moment =
+            |column: &Column| column.data_type.base == BaseType::Timestamp && is_nonzero_time(&column.default);
         if self.needs_utc() && (self.depend_on_zone() || self.before.columns.iter().any(has_moment)) {
             found.push(
                 "A key with a TIMESTAMP is only divided in UTC, and a value or a default of the table depends on the time zone."
@@ -96,7 +97,7 @@ impl Values<'_> {
     }
 
     /// Row checks for generated strings that were truncated in the table `copy`. ALTER TABLE fails on them, but the tool goes on.
-    pub(crate) fn cut(self, copy: &str) -> Vec<LateCheck> {
+    pub(crate) fn truncation_checks(self, copy: &str) -> Vec<LateCheck> {
         let mut table = self.after.clone();
         copy.clone_into(&mut table.name);
         let cut = |column: &Column| {
@@ -106,7 +107,7 @@ impl Values<'_> {
             let what = format!("rows whose computed value does not fit `{}`", column.name);
             let is_string = is_text(base) || matches!(base, BaseType::Enum | BaseType::Set);
             (is_string && !self.is_computed_as_before(column))
-                .then(|| rows_with(&table, &column.name, what, &condition))
+                .then(|| late_check_where(&table, &column.name, what, &condition))
         };
         self.after.columns.iter().filter_map(cut).collect()
     }
@@ -175,7 +176,7 @@ mod tests {
         ] {
             let change = TableChange::new(columns, clauses);
             assert_eq!(
-                (change.values().cut("new").len(), change.values().objections().len()),
+                (change.values().truncation_checks("new").len(), change.values().objections().len()),
                 (checks, objections),
                 "{clauses}"
             );

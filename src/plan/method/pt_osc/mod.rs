@@ -93,14 +93,14 @@ pub(crate) fn table_copy(
     };
     let name = &alter.table;
     let (database, table) = (name.database_or(database).unwrap_or_default(), name.name.value.as_str());
-    if !is_plain(database) || !is_plain(table) {
+    if !needs_no_escaping(database) || !needs_no_escaping(table) {
         object("copy-name", "The tool's own notation takes names of letters, digits, `_` and `-` only.");
     }
     let values =
         applied.before.as_deref().zip(applied.after.as_deref()).map(|(before, after)| Values { before, after });
     let mut of_session =
         session::objections(statement, text, session, profile, values.is_none_or(Values::depend_on_zone));
-    of_session.extend(session::against_mode(&profile.sql_mode));
+    of_session.extend(session::sql_mode_objection(&profile.sql_mode));
     of_session.dedup();
     for why in of_session {
         object("copy-clause", &why);
@@ -116,7 +116,7 @@ pub(crate) fn table_copy(
             object("copy-clause", why);
         }
     }
-    if dropped_and_added(alter) {
+    if drops_and_readds_column(alter) {
         object(
             "copy-clause",
             "A column that is dropped and added again would keep its old values in the copy; use two statements.",
@@ -128,7 +128,7 @@ pub(crate) fn table_copy(
     }
     match (applied.before.as_deref(), applied.after.as_deref()) {
         (Some(before), Some(after)) if !before.incomplete && !after.incomplete => {
-            for why in of_tables(before, after) {
+            for why in table_objections(before, after) {
                 object("copy-table", why);
             }
             for why in (Values { before, after }).objections() {
@@ -248,7 +248,7 @@ impl TableCopy {
     }
 
     /// The table's model before and after the clauses. `table` is the output of SHOW CREATE TABLE.
-    pub(crate) fn tables(&self, table: &str, settings: &Settings) -> Option<(Arc<Table>, Arc<Table>)> {
+    pub(crate) fn tables_before_and_after(&self, table: &str, settings: &Settings) -> Option<(Arc<Table>, Arc<Table>)> {
         let mut catalog = Catalog::new(settings.clone());
         let mut apply =
             |sql: &str| catalog.apply(&crate::ddl::parse(sql, settings.dialect), sql, Some(&self.database)).after;
@@ -259,7 +259,7 @@ impl TableCopy {
     pub fn mismatch(&self, table: &str, copy: &str, settings: &Settings) -> Option<String> {
         let tree = crate::ddl::parse(copy, settings.dialect);
         let made = Catalog::new(settings.clone()).apply(&tree, copy, Some(&self.database)).after;
-        let (Some((_, planned)), Some(copy)) = (self.tables(table, settings), made) else {
+        let (Some((_, planned)), Some(copy)) = (self.tables_before_and_after(table, settings), made) else {
             return Some("its definition could not be read".to_owned());
         };
         let (planned, copy) = (shape(&planned), shape(&copy));
@@ -282,7 +282,7 @@ const MAX_FLOW_CONTROL: &str = "10";
 const CHUNK_SECONDS: &str = "0.02";
 
 /// Whether a name needs no escaping in the tool's DSN, in DBI, or in the tool's own patterns.
-fn is_plain(name: &str) -> bool {
+fn needs_no_escaping(name: &str) -> bool {
     !name.is_empty() && name.chars().all(|char| char.is_ascii_alphanumeric() || matches!(char, '_' | '-'))
 }
 
@@ -299,7 +299,7 @@ fn clauses(alter: &AlterTable, text: &str) -> String {
     written.collect::<Vec<_>>().join(", ")
 }
 
-fn dropped_and_added(alter: &AlterTable) -> bool {
+fn drops_and_readds_column(alter: &AlterTable) -> bool {
     alter.operations().any(|one| {
         let Operation::DropColumn { name, .. } = one else { return false };
         alter.operations().any(|other| {
@@ -350,7 +350,7 @@ fn objection(operation: &Operation) -> Option<Objection> {
 }
 
 /// Why the table's definition, before or after the change, rules out pt-online-schema-change.
-fn of_tables(before: &Table, after: &Table) -> Vec<Objection> {
+fn table_objections(before: &Table, after: &Table) -> Vec<Objection> {
     let mut found = Vec::new();
     if !before.is_innodb() || !after.is_innodb() {
         found.push("Triggers write to the copy in the application's own transactions, so both tables must be InnoDB.");

@@ -3,21 +3,21 @@
 use std::collections::BTreeSet;
 
 use super::repair_script::RepairScript;
-use super::unlisted;
+use super::unsupported_halt;
 use crate::engine::apply::method::shadow_column::{Stage, stages};
 use crate::engine::apply::sender::discard::discarded;
 use crate::engine::apply::shadow_table::journal::HANDOVER;
 use crate::engine::pt_osc::leftovers::{Names, traces};
-use crate::engine::runtime::fingerprint::{fingerprint, objects};
+use crate::engine::runtime::fingerprint::{affected_objects, fingerprint};
 use crate::engine::shadow_table::old_tables::exists;
-use crate::engine::shadow_table::sequence::{Halt, Sequence, Site, enter};
+use crate::engine::shadow_table::sequence::{Halt, Sequence, Site, session_setup_for};
 use crate::ordering::SMALL_FILE_BYTES;
 use crate::plan::{PlannedStatement, ShadowColumn};
 use crate::run::{Direction, State};
 use crate::sql::quote_text;
 
 /// Writes the statements down, and says which schema they leave.
-pub(super) async fn end(
+pub(super) async fn write_repair(
     script: &mut RepairScript<'_>,
     run: &str,
     pass: &[&PlannedStatement],
@@ -33,36 +33,42 @@ pub(super) async fn end(
         }
     }
     let is_swapped = match (pass[0].shadow_column(), pass[0].copy()) {
-        (Some(change), _) => shadow_column(script, change).await?,
-        (_, Some(copy)) => pt_osc(script, &Names::of(run, copy)).await?,
-        _ => shadow_tables(script, run, pass[0]).await?,
+        (Some(change), _) => repair_shadow_column(script, change).await?,
+        (_, Some(copy)) => repair_pt_osc(script, &Names::of(run, copy)).await?,
+        _ => repair_shadow_tables(script, run, pass[0]).await?,
     };
     let is_swapped = match is_swapped {
         Some(seen) => seen,
         None if state.all_hold(pass.len()) => true,
         None => {
-            state.method.sent() && state.chain[0] != Some(fingerprint(script.writer().await?, &objects(pass)).await?)
+            state.method.sent()
+                && state.chain[0] != Some(fingerprint(script.writer().await?, &affected_objects(pass)).await?)
         }
     };
     Ok(if is_swapped { Direction::Forward } else { Direction::Back })
 }
 
 /// This and the next two say whether the swap has happened. `None`: nothing is left that would show it.
-async fn shadow_tables(
+async fn repair_shadow_tables(
     script: &mut RepairScript<'_>,
     run: &str,
     first: &PlannedStatement,
 ) -> Result<Option<bool>, Halt> {
     let sequence = Sequence { tables: first.shadow_tables(), migration_setup: first.source.setup(), definer: None };
     let Some(table) = sequence.tables.first() else { return Ok(None) };
-    let (journal, key) = (script.journal(), format!("{}, {}", quote_text(run), first.index));
+    let (journal, key) = (script.journal_database(), format!("{}, {}", quote_text(run), first.index));
     let handover = HANDOVER.read_row(script.writer().await?, &journal, &key).await?;
-    let has_old = script.nodes_having(&table.old()).await? > 0;
+    let has_old = script.nodes_having(&table.swap_evidence_table()).await? > 0;
     for node in 0..script.node_count() {
         let session = script.node(node).await?;
-        let is_whole = exists(session, &table.table).await? && exists(session, &table.old()).await? == has_old;
+        let is_whole =
+            exists(session, &table.table).await? && exists(session, &table.swap_evidence_table()).await? == has_old;
         if !is_whole || has_old && handover.is_none() {
-            return Err(unlisted(format!("Node {} does not have {} as the run left it.", session.node(), table.table)));
+            return Err(unsupported_halt(format!(
+                "Node {} does not have {} as the run left it.",
+                session.node(),
+                table.table
+            )));
         }
     }
     let own_row = format!("WHERE (run, unit) = ({key})");
@@ -70,33 +76,33 @@ async fn shadow_tables(
         if handover.swapped || has_old {
             script.why = "Give triggers and foreign keys their names back, and remove the old table.";
             let swapped = "JSON_SET(CONVERT(body USING utf8mb4), '$.swapped', TRUE)";
-            script.in_journal(&format!("UPDATE {journal}.handover SET body = {swapped} {own_row}"));
+            script.write_journal_change(&format!("UPDATE {journal}.handover SET body = {swapped} {own_row}"));
             return sequence.finish(script, handover).await.map(|()| Some(true));
         }
         script.why = "Return foreign keys and triggers to the table.";
-        sequence.take_back(script, handover).await?;
-        script.in_journal(&format!("DELETE FROM {journal}.handover {own_row}"));
+        sequence.undo_handover(script, handover).await?;
+        script.write_journal_change(&format!("DELETE FROM {journal}.handover {own_row}"));
     }
     let has_shadow = script.nodes_having(&table.shadow()).await? > 0;
     script.why = "Remove the shadow table and its mirror.";
     sequence.discard(script).await.map(|()| has_shadow.then_some(false))
 }
 
-async fn shadow_column(script: &mut RepairScript<'_>, change: &ShadowColumn) -> Result<Option<bool>, Halt> {
+async fn repair_shadow_column(script: &mut RepairScript<'_>, change: &ShadowColumn) -> Result<Option<bool>, Halt> {
     let mut stages = stages(script.nodes, change).await?;
     stages.dedup();
     let [stage] = stages[..] else {
-        return Err(unlisted(format!("The nodes differ in the columns of {}.", change.table)));
+        return Err(unsupported_halt(format!("The nodes differ in the columns of {}.", change.table)));
     };
     script.why = "Remove the triggers, and then the hidden column that they write to.";
     script.drop_triggers(change.triggers.iter()).await?;
     if stage == Stage::Alone {
         return Ok(None);
     }
-    script.everywhere(&enter(&change.table), &change.drop).await.map(|()| Some(stage == Stage::Swapped))
+    script.everywhere(&session_setup_for(&change.table), &change.drop).await.map(|()| Some(stage == Stage::Swapped))
 }
 
-async fn pt_osc(script: &mut RepairScript<'_>, names: &Names) -> Result<Option<bool>, Halt> {
+async fn repair_pt_osc(script: &mut RepairScript<'_>, names: &Names) -> Result<Option<bool>, Halt> {
     script.why = "Remove the triggers of pt-osc, and then the table that is not in use.";
     let mut all = Vec::new();
     for node in 0..script.node_count() {
@@ -104,7 +110,7 @@ async fn pt_osc(script: &mut RepairScript<'_>, names: &Names) -> Result<Option<b
     }
     let (has_new, has_old) = (all.iter().any(|it| it.new), all.iter().any(|it| it.old));
     if has_new && has_old || all.iter().any(|it| !it.sessions.is_empty()) {
-        return Err(unlisted("pt-osc is still at work, or the nodes differ in its tables.".to_owned()));
+        return Err(unsupported_halt("pt-osc is still at work, or the nodes differ in its tables.".to_owned()));
     }
     for trigger in BTreeSet::from_iter(all.iter().flat_map(|it| &it.triggers)) {
         // Replicas have these triggers too.

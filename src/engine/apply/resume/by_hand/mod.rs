@@ -40,10 +40,10 @@ pub(crate) async fn by_hand(connector: &Connector, settings: &Settings) -> Resul
     let found = FoundRun { last: journal.last_entry(&run.id).await?, run };
     journal.close().await;
     let StoredRun { plan, state: Some(state), gtids, .. } = StoredRun::read(&found)? else { return Ok(Vec::new()) };
-    let mut nodes = Nodes::new(connector.clone(), settings, &plan.nodes, plan.first_to_get_it())?;
+    let mut nodes = Nodes::new(connector.clone(), settings, &plan.nodes, plan.target_node())?;
     let listed = async { repairs(RepairScript::new(&mut nodes, gtids).await?, &found.run.id, &plan, &state).await };
     let listed = Box::pin(listed).await;
-    nodes.leave().await;
+    nodes.close_observers().await;
     listed.map_err(|halt| match halt {
         Halt::Error(error) => error.into(),
         Halt::Answer(Answer::Failed(fault)) => Failure::refused(fault.text),
@@ -57,16 +57,16 @@ async fn repairs(mut script: RepairScript<'_>, run: &str, plan: &Plan, state: &S
     let mut repairs = Vec::new();
     if first.method() == Method::Rsu {
         let roll = roll::Stopped::read(&mut script, run, &statements, state).await?;
-        for direction in roll.ways() {
-            roll.end(&mut script, direction).await?;
-            repairs.push(close(&mut script, plan, state, direction).await?);
+        for direction in roll.possible_directions() {
+            roll.write_repair(&mut script, direction).await?;
+            repairs.push(finish_repair(&mut script, plan, state, direction).await?);
         }
     } else if first.method().swaps() {
-        let direction = copy::end(&mut script, run, &statements, state).await?;
-        repairs.push(close(&mut script, plan, state, direction).await?);
+        let direction = copy::write_repair(&mut script, run, &statements, state).await?;
+        repairs.push(finish_repair(&mut script, plan, state, direction).await?);
     } else {
         let what = if first.rows().is_some() { "changes rows" } else { "runs on all nodes at once" };
-        return Err(unlisted(format!(
+        return Err(unsupported_halt(format!(
             "Statement {} {what}, and only the run can tell how far it has come.",
             first.index
         )));
@@ -75,7 +75,7 @@ async fn repairs(mut script: RepairScript<'_>, run: &str, plan: &Plan, state: &S
 }
 
 /// Removes what any pass may have set up around its statements.
-async fn close(
+async fn finish_repair(
     script: &mut RepairScript<'_>,
     plan: &Plan,
     state: &State,
@@ -84,18 +84,18 @@ async fn close(
     let nodes = || state.nodes.iter().enumerate();
     script.why = "End the desync. Put the node back into rotation once its apply queue is empty.";
     for (node, _) in nodes().filter(|(_, it)| !it.in_service()) {
-        script.plain(node, "SET GLOBAL wsrep_desync = OFF");
+        script.write_non_ddl(node, "SET GLOBAL wsrep_desync = OFF");
     }
     script.why = "Once its clients are back on the writer, make the standby read-only again.";
     let standby = plan.writer.as_ref().and_then(|writer| writer.read_only_standby.as_ref());
     for (node, _) in nodes().filter(|(node, it)| it.stands_in && standby == Some(&plan.nodes[*node])) {
         let value = plan.writer.as_ref().map_or("ON", crate::plan::Writer::standby_read_only);
-        script.plain(node, &format!("SET GLOBAL read_only = {value}"));
+        script.write_non_ddl(node, &format!("SET GLOBAL read_only = {value}"));
     }
     script.why = "Close the conversion window.";
     if state.method.window().is_there() {
         for (node, value) in nodes().filter_map(|(node, it)| Some((node, it.conversions.as_ref()?))) {
-            script.plain(node, &format!("SET GLOBAL slave_type_conversions = {}", quote_text(value)));
+            script.write_non_ddl(node, &format!("SET GLOBAL slave_type_conversions = {}", quote_text(value)));
         }
     }
     script.why = "Remove the guards.";
@@ -112,6 +112,6 @@ async fn close(
     Ok(script.take_repair(direction))
 }
 
-fn unlisted(why: String) -> Halt {
+fn unsupported_halt(why: String) -> Halt {
     ClusterError::Unsupported(why).into()
 }

@@ -5,26 +5,26 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use super::unlisted;
+use super::unsupported_halt;
 use crate::cluster::facts::table_graph;
 use crate::cluster::{ClusterError, Session};
 use crate::ddl::parse;
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::safeguard::gtid::{Gtid, Reserved, position};
 use crate::engine::apply::sender::binlog::last_used;
-use crate::engine::apply::sender::no_wait::{spare_instances, table_of};
-use crate::engine::runtime::node_state::changes_or;
+use crate::engine::apply::sender::no_wait::{cache_instances_query, table_of};
+use crate::engine::runtime::node_state::ddl_condition_or;
 use crate::engine::shadow_table::own_triggers::database_collation;
-use crate::engine::shadow_table::sequence::{Halt, Site, drop_table, enter};
-use crate::ordering::{AWAITING_DROP, Ddl, NodeDdl, TableGraph};
-use crate::plan::script::passes::emptied;
+use crate::engine::shadow_table::sequence::{Halt, Site, drop_table, session_setup_for};
+use crate::ordering::{AWAITING_DROP_PREFIX, Ddl, NodeDdl, TableGraph};
+use crate::plan::script::passes::empty_trigger_statement;
 use crate::plan::{GuardObject, Route, ScriptLine};
 use crate::report::by_hand::{Repair, RepairLine};
 use crate::run::Direction;
 use crate::sql::{SessionSetup, TableName, quote_name};
 
 /// How long DDL that the stopped process has left running is waited for.
-const BRIEF_DDL: Duration = Duration::from_secs(3);
+const LEFTOVER_DDL_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(super) struct RepairScript<'n> {
     pub(super) nodes: &'n mut Nodes,
@@ -55,13 +55,13 @@ impl<'n> RepairScript<'n> {
         let running = format!(
             "SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1 FROM information_schema.PROCESSLIST WHERE {} AND \
              ID <> CONNECTION_ID()",
-            changes_or(&[])
+            ddl_condition_or(&[])
         );
-        let deadline = Instant::now() + BRIEF_DDL;
-        for node in [nodes.writer].into_iter().chain(nodes.others()) {
+        let deadline = Instant::now() + LEFTOVER_DDL_TIMEOUT;
+        for node in [nodes.writer].into_iter().chain(nodes.non_writers()) {
             while !nodes.observer(node).await?.query(&running).await?.is_empty() {
                 if Instant::now() > deadline {
-                    return Err(unlisted(format!("DDL is still running on node {}.", nodes.name(node))));
+                    return Err(unsupported_halt(format!("DDL is still running on node {}.", nodes.name(node))));
                 }
                 sleep(Duration::from_millis(50)).await;
             }
@@ -83,8 +83,8 @@ impl<'n> RepairScript<'n> {
     }
 
     fn write(&mut self, node: usize, route: Route, setup: &SessionSetup, sql: &str) {
-        let opening = self.follow_trigger(node, setup, sql).map(|table| spare_instances(&table.quoted()));
-        let statement = ScriptLine::new(route, self.why, sql).under(setup);
+        let opening = self.follow_trigger(node, setup, sql).map(|table| cache_instances_query(&table.quoted()));
+        let statement = ScriptLine::new(route, self.why, sql).with_setup(setup);
         self.lines.push((self.nodes.name(node), RepairLine { statement, opening }));
     }
 
@@ -98,16 +98,16 @@ impl<'n> RepairScript<'n> {
     }
 
     /// The journal's database, quoted.
-    pub(super) fn journal(&self) -> String {
+    pub(super) fn journal_database(&self) -> String {
         quote_name(self.nodes.speller.home())
     }
 
-    pub(super) fn in_journal(&mut self, sql: &str) {
+    pub(super) fn write_journal_change(&mut self, sql: &str) {
         self.write(self.nodes.writer, Route::Rows, SessionSetup::NONE, sql);
     }
 
     /// A statement for one node that is no DDL.
-    pub(super) fn plain(&mut self, node: usize, sql: &str) {
+    pub(super) fn write_non_ddl(&mut self, node: usize, sql: &str) {
         self.write(node, Route::Session, SessionSetup::NONE, sql);
     }
 
@@ -136,7 +136,7 @@ impl<'n> RepairScript<'n> {
         Ok(())
     }
 
-    pub(super) async fn on_node(
+    pub(super) async fn write_local_ddl(
         &mut self,
         node: usize,
         setup: &SessionSetup,
@@ -163,12 +163,18 @@ impl<'n> RepairScript<'n> {
         match table {
             // As in a run: the server could otherwise lose the table's later triggers.
             Some(table) => {
-                self.on_node(node, &setup, &emptied(&trigger, &TableName::new(database, table).quoted()), None).await?;
+                self.write_local_ddl(
+                    node,
+                    &setup,
+                    &empty_trigger_statement(&trigger, &TableName::new(database, table).quoted()),
+                    None,
+                )
+                .await?;
             }
             None if gtid.is_none() => return Ok(()),
             None => {}
         }
-        self.on_node(node, &setup, &format!("DROP TRIGGER IF EXISTS {trigger}"), gtid).await
+        self.write_local_ddl(node, &setup, &format!("DROP TRIGGER IF EXISTS {trigger}"), gtid).await
     }
 
     pub(super) fn next_gtid(&mut self) -> Option<Gtid> {
@@ -193,13 +199,19 @@ impl<'n> RepairScript<'n> {
     pub(super) async fn drop_on_each_node(&mut self, table: &TableName) -> Result<(), Halt> {
         let gtid = self.next_gtid();
         for node in 0..self.node_count() {
-            self.on_node(node, &enter(table), &format!("DROP TABLE IF EXISTS {}", table.quoted()), gtid).await?;
+            self.write_local_ddl(
+                node,
+                &session_setup_for(table),
+                &format!("DROP TABLE IF EXISTS {}", table.quoted()),
+                gtid,
+            )
+            .await?;
         }
         Ok(())
     }
 
     /// The GTIDs for the `count` statements of a roll: those of the nodes that have had their turn, if any.
-    pub(super) fn reserve(&mut self, pass: usize, count: usize, direction: Direction) -> Option<Reserved> {
+    pub(super) fn reserve_gtids(&mut self, pass: usize, count: usize, direction: Direction) -> Option<Reserved> {
         self.reserved.filter(|it| (it.pass, it.direction) == (pass, direction)).or_else(|| {
             let new = Reserved { pass, direction, after: self.then.last_gtid?, count };
             self.then.last_gtid = Some(new.last());
@@ -233,18 +245,19 @@ impl Site for RepairScript<'_> {
     async fn everywhere(&mut self, setup: &SessionSetup, sql: &str) -> Result<(), Halt> {
         let (ddl, graph) = (self.parsed(setup, sql), &self.then.graph);
         let stamp = jiff::Timestamp::now().as_microsecond().unsigned_abs();
-        let renaming = if self.has_large_tables { graph.renaming_away(&ddl, stamp) } else { None };
+        let renaming = if self.has_large_tables { graph.spell_as_rename_away(&ddl, stamp) } else { None };
         let awaits_drop = renaming.as_ref().and_then(|_| graph.removed_by(&ddl).pop_first());
         let unordered = graph.locks(&ddl).unordered;
         let safe = match renaming {
             None if unordered.is_empty() => Some(sql.to_owned()),
             renaming => renaming.or_else(|| graph.spelling(&ddl, &unordered, true)).map(|it| it.sql()),
         };
-        let safe = safe.ok_or_else(|| unlisted(format!("This has no form that cannot hang the cluster: {sql}")))?;
+        let safe =
+            safe.ok_or_else(|| unsupported_halt(format!("This has no form that cannot hang the cluster: {sql}")))?;
         self.then.graph.follow(&ddl);
         self.write(self.nodes.writer, Route::Toi, setup, &safe);
         let Some(table) = awaits_drop else { return Ok(()) };
-        self.drop_on_each_node(&TableName::new(table.database, format!("{AWAITING_DROP}{stamp}_1"))).await
+        self.drop_on_each_node(&TableName::new(table.database, format!("{AWAITING_DROP_PREFIX}{stamp}_1"))).await
     }
 
     async fn on_each_node(&mut self, list: &[NodeDdl]) -> Result<(), Halt> {
@@ -254,7 +267,7 @@ impl Site for RepairScript<'_> {
             let gtid = last.zip(ddl.logged_as).map(|(last, place)| last.plus(place + 1));
             match &ddl.drops {
                 Some(trigger) => self.drop_trigger(ddl.node, &trigger.database, &trigger.table, gtid).await?,
-                None => self.on_node(ddl.node, &ddl.setup, &ddl.sql, gtid).await?,
+                None => self.write_local_ddl(ddl.node, &ddl.setup, &ddl.sql, gtid).await?,
             }
         }
         Ok(())

@@ -1,16 +1,16 @@
 //! Ends a roll by hand, in either direction.
 
 use super::repair_script::RepairScript;
-use super::unlisted;
+use super::unsupported_halt;
 use crate::engine::apply::context::sql_of;
 use crate::engine::apply::step::guards::ANY_DATE;
-use crate::engine::runtime::fingerprint::{fingerprint, objects};
+use crate::engine::runtime::fingerprint::{affected_objects, fingerprint};
 use crate::engine::shadow_table::sequence::{Halt, Site};
 use crate::plan::{PlannedStatement, Route};
 use crate::run::{Direction, State};
 use crate::sql::quote_text;
 
-const TURN: &str = "Only one node may be out of rotation. Drain it, and send this once its clients have left. Put it back \
+const NODE_TURN_INSTRUCTIONS: &str = "Only one node may be out of rotation. Drain it, and send this once its clients have left. Put it back \
                     after its last step, once its apply queue is empty.";
 
 pub(super) struct Stopped<'p> {
@@ -31,7 +31,7 @@ impl<'p> Stopped<'p> {
     ) -> Result<Self, Halt> {
         let (mut chain, mut schemas, mut done) = (state.chain.clone(), Vec::new(), Vec::new());
         for (node, it) in state.nodes.iter().enumerate() {
-            let schema = Some(fingerprint(script.node(node).await?, &objects(pass)).await?);
+            let schema = Some(fingerprint(script.node(node).await?, &affected_objects(pass)).await?);
             let was_sent = state.in_flight.as_ref().is_some_and(|sent| sent.node == node);
             if !chain.contains(&schema)
                 && let Some(unseen @ None) = chain.get_mut(it.done + usize::from(was_sent))
@@ -43,13 +43,13 @@ impl<'p> Stopped<'p> {
         for (node, (it, schema)) in state.nodes.iter().zip(schemas).enumerate() {
             let held = [it.done].into_iter().chain(0..chain.len()).find(|held| chain[*held] == schema);
             let unknown = || format!("Node {} has a definition that the run does not know.", script.nodes.name(node));
-            done.push((node, held.ok_or_else(|| unlisted(unknown()))?));
+            done.push((node, held.ok_or_else(|| unsupported_halt(unknown()))?));
         }
         done.sort_by_key(|(node, _)| state.nodes[*node].in_service());
         Ok(Self { run, pass, state, done })
     }
 
-    pub(super) fn ways(&self) -> Vec<Direction> {
+    pub(super) fn possible_directions(&self) -> Vec<Direction> {
         // While the nodes agree, the guards may be incomplete, and no roll may begin.
         for (direction, end) in [(Direction::Back, 0), (Direction::Forward, self.pass.len())] {
             if self.done.iter().all(|(_, held)| *held == end) {
@@ -60,14 +60,14 @@ impl<'p> Stopped<'p> {
         [Direction::Forward, Direction::Back].into_iter().filter(has_texts).collect()
     }
 
-    pub(super) async fn end(&self, script: &mut RepairScript<'_>, direction: Direction) -> Result<(), Halt> {
+    pub(super) async fn write_repair(&self, script: &mut RepairScript<'_>, direction: Direction) -> Result<(), Halt> {
         let is_forward = direction == Direction::Forward;
         let due = |held: usize| match direction {
             Direction::Forward => Vec::from_iter(held..self.pass.len()),
             Direction::Back => Vec::from_iter((0..held).rev()),
         };
         for &(node, held) in self.done.iter().filter(|(node, held)| self.state.nodes[*node].done != *held) {
-            self.record(script, node, held);
+            self.write_progress_update(script, node, held);
         }
         if self.done.iter().all(|(_, held)| due(*held).is_empty()) {
             return Ok(());
@@ -75,17 +75,20 @@ impl<'p> Stopped<'p> {
         if let Some(window) = self.pass.iter().find_map(|it| it.conversion_window()) {
             script.why = "Keep the conversion window open. A restart of the node has closed it.";
             for node in 0..script.node_count() {
-                script.plain(node, &format!("SET GLOBAL slave_type_conversions = {}", quote_text(&window.setting)));
+                script.write_non_ddl(
+                    node,
+                    &format!("SET GLOBAL slave_type_conversions = {}", quote_text(&window.setting)),
+                );
             }
         }
-        let gtids = script.reserve(self.state.pass, self.pass.len(), direction);
+        let gtids = script.reserve_gtids(self.state.pass, self.pass.len(), direction);
         let local_guards = || self.pass.iter().filter_map(|it| Some((it.source.setup(), &it.guards()?.local)));
         for &(node, held) in &self.done {
             let is_away = !self.state.nodes[node].in_service();
             if due(held).is_empty() && !is_away {
                 continue;
             }
-            script.why = TURN;
+            script.why = NODE_TURN_INSTRUCTIONS;
             if !is_forward {
                 for trigger in local_guards().flat_map(|(_, triggers)| triggers) {
                     script.drop_trigger(node, &trigger.database, &trigger.name, None).await?;
@@ -94,35 +97,40 @@ impl<'p> Stopped<'p> {
             for place in due(held) {
                 let (setup, sql) = (self.pass[place].source.setup(), sql_of(self.pass[place], direction));
                 script
-                    .write_logged((node, Route::Rsu), &setup, sql.unwrap_or_default(), gtids.map(|it| it.of(place)))
+                    .write_logged(
+                        (node, Route::Rsu),
+                        &setup,
+                        sql.unwrap_or_default(),
+                        gtids.map(|it| it.gtid_at(place)),
+                    )
                     .await?;
-                self.record(script, node, place + usize::from(is_forward));
-                script.why = TURN;
+                self.write_progress_update(script, node, place + usize::from(is_forward));
+                script.why = NODE_TURN_INSTRUCTIONS;
             }
             if is_forward {
                 for (setup, triggers) in local_guards() {
                     for trigger in triggers {
-                        script.on_node(node, &setup.set(ANY_DATE), &trigger.create, None).await?;
+                        script.write_local_ddl(node, &setup.set(ANY_DATE), &trigger.create, None).await?;
                     }
                 }
             }
             if is_away {
-                script.plain(node, "SET GLOBAL wsrep_desync = OFF");
+                script.write_non_ddl(node, "SET GLOBAL wsrep_desync = OFF");
             }
         }
         Ok(())
     }
 
     /// `resume` takes a definition that the run has never seen for somebody else's DDL, and would send the statement again.
-    fn record(&self, script: &mut RepairScript<'_>, node: usize, held: usize) {
+    fn write_progress_update(&self, script: &mut RepairScript<'_>, node: usize, held: usize) {
         if self.state.chain[held].is_some() {
             return;
         }
         script.why = "Tell the journal how far the node has come.";
-        script.in_journal(&format!(
+        script.write_journal_change(&format!(
             "UPDATE {}.journal SET body = JSON_SET(body, '$.state.flight', NULL, '$.state.nodes[{node}].done', {held}, \
              '$.state.nodes[{node}].compared', FALSE) WHERE run = {} ORDER BY seq DESC LIMIT 1",
-            script.journal(),
+            script.journal_database(),
             quote_text(self.run)
         ));
     }

@@ -83,7 +83,7 @@ use crate::sql::TableName;
 /// The pause between two attempts. A failed one holds nobody up.
 const PAUSE: Duration = Duration::from_millis(2);
 /// How long the nodes may take to apply the last write sets, beyond the round trips.
-const LEVEL_WITHIN: Duration = Duration::from_millis(30);
+const CATCH_UP_TIMEOUT: Duration = Duration::from_millis(30);
 
 /// The sessions that keep clients off a statement's tables, on each node that has clients. The default has none.
 #[derive(Default)]
@@ -106,13 +106,17 @@ impl Moment {
     /// Tries to lock the tables on all these nodes at once. False if that has not succeeded by the `deadline`.
     ///
     /// The distant tables count only up to `distant_until`: their writers must not cost the other clients the moment.
-    pub(crate) async fn seize(&mut self, deadline: Instant, distant_until: Instant) -> Result<bool, ClusterError> {
+    pub(crate) async fn try_lock_on_all_nodes(
+        &mut self,
+        deadline: Instant,
+        distant_until: Instant,
+    ) -> Result<bool, ClusterError> {
         loop {
             if Instant::now() > distant_until {
                 join_all(self.0.iter_mut().map(NodeLocks::give_up_distant)).await;
             }
             let locked = try_join_all(self.0.iter_mut().map(NodeLocks::try_lock)).await?;
-            if !locked.contains(&false) && self.are_level().await? {
+            if !locked.contains(&false) && self.are_nodes_caught_up().await? {
                 try_join_all(self.0.iter_mut().map(NodeLocks::flush_stale)).await?;
                 return Ok(true);
             }
@@ -127,23 +131,23 @@ impl Moment {
     /// Makes the moment by a bounded wait on the node at place `busy`. The others have only appliers to wait for.
     async fn wait_for(&mut self, busy: usize, table: &TableName, longest: Duration) -> Result<bool, ClusterError> {
         self.0.swap(0, busy);
-        if !self.0[0].wait_for(table, longest).await? || !self.are_level().await? {
+        if !self.0[0].wait_for(table, longest).await? || !self.are_nodes_caught_up().await? {
             return Ok(false);
         }
         if try_join_all(self.0[1..].iter_mut().map(NodeLocks::try_lock)).await?.contains(&false) {
             return Ok(false);
         }
         try_join_all(self.0.iter_mut().map(NodeLocks::flush_stale)).await?;
-        self.are_level().await
+        self.are_nodes_caught_up().await
     }
 
     /// Whether no write set for the tables is on its way. The statement would come after it, and it would wait for a lock.
-    async fn are_level(&mut self) -> Result<bool, ClusterError> {
+    async fn are_nodes_caught_up(&mut self) -> Result<bool, ClusterError> {
         if self.0.len() < 2 {
             return Ok(true);
         }
         let mut reached = try_join_all(self.0.iter_mut().map(NodeLocks::last_committed)).await?;
-        let (highest, deadline) = (reached.iter().copied().max(), Instant::now() + LEVEL_WITHIN);
+        let (highest, deadline) = (reached.iter().copied().max(), Instant::now() + CATCH_UP_TIMEOUT);
         while reached.iter().copied().min() < highest {
             if Instant::now() > deadline {
                 return Ok(false);
@@ -155,7 +159,7 @@ impl Moment {
     }
 
     /// Awaits the statement, gives it each lock as it asks for it, and lets the clients in when it is over.
-    pub(crate) async fn spend<T>(self, statement: impl Future<Output = T>) -> T {
+    pub(crate) async fn hold_locks_during<T>(self, statement: impl Future<Output = T>) -> T {
         let (answer, answered) = watch::channel(None);
         let statement = async {
             let outcome = statement.await;

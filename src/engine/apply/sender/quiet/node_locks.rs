@@ -9,24 +9,24 @@ use tokio::time::{Instant, sleep};
 
 use super::relay::{Latch, QueuedRelay, Relay};
 use crate::cluster::{ClusterError, Connector, LockingSession, Node};
-use crate::engine::apply::sender::bounded_wait::waiting_lock;
-use crate::engine::runtime::node_state::changes_or;
+use crate::engine::apply::sender::bounded_wait::bounded_lock_sql;
+use crate::engine::runtime::node_state::ddl_condition_or;
 use crate::join::join_all;
 use crate::ordering::{Footprint, MOST_RELAYS};
 use crate::sql::TableName;
 
 const POLL: Duration = Duration::from_millis(1);
 /// The bounds of the time for which the locks wait for the statement to arrive. Within them it is half of `max_stall`.
-const ARRIVAL: (Duration, Duration) = (Duration::from_millis(200), Duration::from_millis(500));
+const ARRIVAL_WAIT_BOUNDS: (Duration, Duration) = (Duration::from_millis(200), Duration::from_millis(500));
 /// The round trips from the first lock to the statement's start.
 const ROUND_TRIPS: u32 = 6;
 /// The bounds of the seconds after which the server ends a lock. Within them it is `max_stall`.
 const LOCK_SECONDS: (u64, u64) = (1, 3);
 /// The process list shows a thread as waiting until it has woken up. So a wait counts only after this time: the first
 /// where the statement is known to need the next lock, and the second where it is not.
-const STILL_WAITS: (Duration, Duration) = (Duration::from_millis(5), Duration::from_millis(100));
+const WAIT_CONFIRM_DELAYS: (Duration, Duration) = (Duration::from_millis(5), Duration::from_millis(100));
 /// How long after the answer the statement may still arrive on another node.
-const LATEST: Duration = Duration::from_millis(50);
+const MAX_ARRIVAL_LAG: Duration = Duration::from_millis(50);
 /// The state of a statement that waits for its place in the cluster's order. A statement or an applier that waits for a
 /// table gets it too, as soon as a third thread, such as purge, lets go of that table (seen on 10.11.19).
 const IN_ISOLATION: &str = "Waiting to execute in isolation";
@@ -100,7 +100,7 @@ impl NodeLocks {
     ) -> Result<Self, ClusterError> {
         let Footprint { exclusive, upgrades, keyed_later, dependent, stale_triggers, keyed, distant, .. } = footprint;
         let seconds = max_stall.as_secs().clamp(LOCK_SECONDS.0, LOCK_SECONDS.1);
-        let arrival = (max_stall / 2).clamp(ARRIVAL.0, ARRIVAL.1);
+        let arrival = (max_stall / 2).clamp(ARRIVAL_WAIT_BOUNDS.0, ARRIVAL_WAIT_BOUNDS.1);
         let latch = Latch::new(home, seconds);
         let log_in = async || LockingSession::for_tables(connector.observer(node).await?).await;
         let locker = async |tables: Vec<&TableName>, mode: &str| -> Result<_, ClusterError> {
@@ -114,7 +114,7 @@ impl NodeLocks {
         let relay = |table| Relay::open(connector, node, table, &latch);
         let (mut watcher, write, read, distant, relays, second_relays) = tokio::try_join!(
             log_in(),
-            locker(footprint.written().collect(), "WRITE"),
+            locker(footprint.write_locked_tables().collect(), "WRITE"),
             locker(keyed.iter().collect(), "READ"),
             locker(distant.iter().collect(), "READ"),
             try_join_all(exclusive.iter().chain(dependent).take(MOST_RELAYS).map(relay)),
@@ -166,7 +166,7 @@ impl NodeLocks {
     /// Waits for the one table of the application that the statement locks. The server locks a mirror's table with it.
     pub(super) async fn wait_for(&mut self, table: &TableName, longest: Duration) -> Result<bool, ClusterError> {
         let Some(locker) = &mut self.write else { return Ok(false) };
-        locker.lock = waiting_lock(&format!("{} WRITE", table.quoted()), longest);
+        locker.lock = bounded_lock_sql(&format!("{} WRITE", table.quoted()), longest);
         self.try_lock().await
     }
 
@@ -205,13 +205,13 @@ impl NodeLocks {
         let (began, mut is_handed_over, mut was_seen) = (Instant::now(), false, false);
         let (mut waits_since, mut unclear_since) = (None, None::<Instant>);
         if !self.relays.is_empty() {
-            self.watcher.lock(&self.latch.shut(), Duration::from_secs(self.seconds)).await?;
+            self.watcher.lock(&self.latch.shut_sql(), Duration::from_secs(self.seconds)).await?;
         }
         while began.elapsed() < if self.write.is_some() { self.arrival } else { Duration::from_secs(self.seconds) } {
             let (answered, asked) = (*answered.borrow(), Instant::now());
-            let look = self.look().await?;
+            let look = self.read_processlist().await?;
             was_seen |= look.has_statement;
-            if !look.has_statement && answered.is_some_and(|at| was_seen || at.elapsed() > LATEST) {
+            if !look.has_statement && answered.is_some_and(|at| was_seen || at.elapsed() > MAX_ARRIVAL_LAG) {
                 return Ok(());
             }
             unclear_since = look.statement_may_wait.then(|| unclear_since.unwrap_or(asked));
@@ -230,12 +230,12 @@ impl NodeLocks {
                 is_handed_over = true;
             } else {
                 let waited = asked - *waits_since.get_or_insert(asked);
-                if self.needed > 0 && waited > STILL_WAITS.0 {
+                if self.needed > 0 && waited > WAIT_CONFIRM_DELAYS.0 {
                     (self.needed, waits_since) = (self.needed - 1, None);
                     if let Some(relay) = self.queued.pop_front() {
                         relay.release(&mut self.watcher).await;
                     }
-                } else if waited > STILL_WAITS.1 {
+                } else if waited > WAIT_CONFIRM_DELAYS.1 {
                     break;
                 }
             }
@@ -256,7 +256,7 @@ impl NodeLocks {
                     return Ok(false);
                 }
                 sleep(POLL).await;
-                let waiting = self.look().await?.waiting;
+                let waiting = self.read_processlist().await?.waiting;
                 are_queued = self.queued.iter().all(|relay| waiting.contains(&relay.thread) || relay.has_answered());
             }
         }
@@ -264,12 +264,12 @@ impl NodeLocks {
         Ok(true)
     }
 
-    async fn look(&mut self) -> Result<Look, ClusterError> {
+    async fn read_processlist(&mut self) -> Result<Look, ClusterError> {
         let sql = format!(
             "SELECT id, user = 'system user', IFNULL({}, 0) AS is_ddl, IFNULL(state, '') REGEXP \
              '^Waiting for (table|.*metadata lock)' AS waits, state <=> '{IN_ISOLATION}' AS is_isolated FROM \
              information_schema.processlist HAVING is_ddl OR waits OR is_isolated",
-            changes_or(&["analyze"])
+            ddl_condition_or(&["analyze"])
         );
         let mut look = Look::default();
         for row in self.watcher.query(&sql).await?.iter() {

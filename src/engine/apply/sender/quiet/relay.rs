@@ -15,7 +15,7 @@ use crate::cluster::{ClusterError, Connector, LockingSession, Node, Session};
 use crate::sql::{TableName, quote_name};
 
 /// How often, and at which interval, a relay is told to stop waiting. After that its own timeout does it.
-const KILLS: (usize, Duration) = (50, Duration::from_millis(10));
+const KILL_ATTEMPTS_AND_INTERVAL: (usize, Duration) = (50, Duration::from_millis(10));
 
 /// A table of the journal that no run writes. Relays keep their tables for as long as a session has this one locked.
 pub(crate) struct Latch {
@@ -30,17 +30,17 @@ impl Latch {
         Self { home: quote_name(home), seconds }
     }
 
-    pub(crate) fn shut(&self) -> String {
+    pub(crate) fn shut_sql(&self) -> String {
         format!("LOCK TABLES {}.version WRITE NOWAIT", self.home)
     }
 
     /// For a caller that holds nobody up yet. Other commands read the table for a moment.
-    pub(crate) fn shut_patiently(&self) -> String {
+    pub(crate) fn shut_with_wait_sql(&self) -> String {
         format!("LOCK TABLES {}.version WRITE WAIT {}", self.home, self.seconds)
     }
 
     /// Locks a name until the latch opens, and then fails. No table need have that name.
-    pub(crate) fn hold(&self, table: &TableName) -> String {
+    pub(crate) fn hold_name_sql(&self, table: &TableName) -> String {
         let Self { home, seconds } = self;
         format!("LOCK TABLES {home}.version READ, {home}.absent READ, {} WRITE WAIT {seconds}", table.quoted())
     }
@@ -65,7 +65,7 @@ impl Relay {
     ) -> Result<Self, ClusterError> {
         Ok(Self {
             session: LockingSession::for_tables(connector.observer(node).await?).await?,
-            lock: latch.hold(table),
+            lock: latch.hold_name_sql(table),
         })
     }
 
@@ -97,11 +97,11 @@ impl QueuedRelay {
 
     /// Ends its wait, or its lock.
     pub(super) async fn release(mut self, watcher: &mut Session) {
-        for _ in 0..KILLS.0 {
+        for _ in 0..KILL_ATTEMPTS_AND_INTERVAL.0 {
             if !self.has_answered() {
                 let _ = watcher.query(&format!("KILL QUERY {}", self.thread)).await;
             }
-            if timeout(KILLS.1, &mut self.task).await.is_ok() {
+            if timeout(KILL_ATTEMPTS_AND_INTERVAL.1, &mut self.task).await.is_ok() {
                 return;
             }
         }

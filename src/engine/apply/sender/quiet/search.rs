@@ -17,7 +17,7 @@ use crate::engine::apply::sender::toi_session::ToiSession;
 use crate::ordering::Footprint;
 
 /// How often the search looks for a signal, and keeps the statement's session alive.
-const ROUND: Duration = Duration::from_millis(250);
+const SIGNAL_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// One search for a statement that must not go without a moment.
 const INSISTENT_SEARCH: Duration = Duration::from_secs(2);
 
@@ -46,9 +46,9 @@ impl Sender<'_, '_> {
             if (is_fenced && !insists) || time.is_zero() {
                 return Ok(Search::Missed(None));
             }
-            self.settle().await;
+            self.wait_until_applied().await;
             let mut moment = Moment::default();
-            let Err(error) = self.nodes().seize(&mut moment, footprint, time, session).await else {
+            let Err(error) = self.nodes().search_for_moment(&mut moment, footprint, time, session).await else {
                 return Ok(Search::Found(moment));
             };
             moment.close().await;
@@ -61,7 +61,7 @@ impl Sender<'_, '_> {
 }
 
 impl Nodes {
-    async fn seize(
+    async fn search_for_moment(
         &mut self,
         moment: &mut Moment,
         footprint: &Footprint,
@@ -77,7 +77,10 @@ impl Nodes {
             Moment::prepare(&self.connector, &nodes, footprint, self.speller.home(), self.sender.max_stall).await?;
         let began = Instant::now();
         while began.elapsed() < time {
-            if moment.seize((began + time).min(Instant::now() + ROUND), began + time / 2).await? {
+            if moment
+                .try_lock_on_all_nodes((began + time).min(Instant::now() + SIGNAL_CHECK_INTERVAL), began + time / 2)
+                .await?
+            {
                 return Ok(());
             }
             self.sender.check_stop()?;
@@ -87,8 +90,8 @@ impl Nodes {
         self.sender.busy.extend(tables.iter().cloned());
         // A wait for two tables could deadlock with an applier that takes them in the other order.
         if let (Some(table), 1) = (tables.first(), tables.len())
-            && footprint.written().any(|written| written == table)
-            && let Some(node) = self.may_wait_for(table).await?
+            && footprint.write_locked_tables().any(|written| written == table)
+            && let Some(node) = self.node_for_bounded_wait(table).await?
             && let Some(place) = with_clients.iter().position(|other| *other == node)
         {
             let has_got_table = moment.wait_for(place, table, self.sender.longest_wait()).await?;
