@@ -158,8 +158,8 @@ fn literals_after(marker: &str, folder: &str) -> Vec<String> {
 #[test]
 fn every_condition_and_check_is_listed() {
     for (page, heading, marker, folder) in [
-        (FALLBACKS, "Conditions of a roll", "sides.condition(", "src/ddl/compat"),
-        (FALLBACKS, "Conditions of a roll", "sides.guarded(", "src/ddl/compat"),
+        (FALLBACKS, "Conditions of a roll", "sides.add_condition(", "src/ddl/compat"),
+        (FALLBACKS, "Conditions of a roll", "sides.add_guarded_condition(", "src/ddl/compat"),
         (CODES_PAGE, "Preflight checks", " name:", "src/plan/check"),
     ] {
         let text = section(page, heading);
@@ -194,7 +194,10 @@ fn every_code_that_can_be_accepted_is_listed() {
         assert!(page.contains(&format!("`{code}`")), "{CODES_PAGE} lacks `{code}`");
         assert!(CODES.contains(&code), "accept_codes.rs lacks `{code}`");
     }
-    for code in ["sides.condition(", "sides.guarded("].iter().flat_map(|it| literals_after(it, "src/ddl/compat")) {
+    for code in ["sides.add_condition(", "sides.add_guarded_condition("]
+        .iter()
+        .flat_map(|it| literals_after(it, "src/ddl/compat"))
+    {
         assert!(CODES.contains(&code.as_str()), "accept_codes.rs lacks `{code}`");
     }
 }
