@@ -458,10 +458,17 @@ async fn rsu_that_does_not_begin_is_caught() -> Result<(), Error> {
     let mut holder = node.connect().await?;
     holder.query_drop("lock tables fault_rsu.earlier write").await.unwrap();
     other.execute("insert into fault_rsu.earlier values (1, 1)").await?;
-    let (writer, sent_before) = (node.clone(), node.status("wsrep_replicated").await?);
+    // Another node may have a write set before this one has, and its counters also count the lease. So its threads are asked.
+    let has_thread = async |condition: &str| {
+        let sql = format!("select id from information_schema.processlist where {condition}");
+        node.value(&sql).await.unwrap().is_some()
+    };
+    let applier_waits = "user = 'system user' and state like '%metadata lock'";
+    until("the applier waits for the table", async || has_thread(applier_waits).await).await;
+    let writer = node.clone();
     let commit = tokio::spawn(async move { writer.execute("insert into fault_rsu.later values (1, 1)").await });
-    // Another node may have the write set before its own has got it back, and begun to commit.
-    until("the write set is back", async || node.status("wsrep_replicated").await.unwrap() != sent_before).await;
+    let commit_waits = "info like 'insert into fault_rsu.later%' and time_ms > 300";
+    until("the commit waits for its turn", async || has_thread(commit_waits).await).await;
     let is_replicated = async || other.value("select id from fault_rsu.later").await.unwrap().is_some();
     until("the commit is replicated", is_replicated).await;
     run.signal(Signal::SIGCONT);

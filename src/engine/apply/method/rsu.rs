@@ -37,14 +37,21 @@ const LOCK_WAIT_SECONDS: u64 = 5;
 const BEGIN_WITHIN: Duration = Duration::from_secs(10);
 /// The polling interval while RSU is being proven.
 const PROOF_POLL: Duration = Duration::from_millis(2);
+/// States that a statement has only after RSU has begun, or has failed to.
+const WORKING_STATES: [&str; 3] = ["copy to tmp table", "preparing for alter table", "altering table"];
+/// In any other state, `wsrep_desync_count` must stay raised for so long. The server raises it first, waits 5 ms for commits,
+/// and lowers it again if one is left. On a busy host that wait takes many times longer (seen on 10.11.19).
+const LONGEST_ATTEMPT: Duration = Duration::from_secs(1);
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The state of the DDL statement in the process list while RSU is being proven.
 enum Held {
     /// The statement waits for the gate's metadata lock.
     AtTheGate,
-    /// The statement runs, and waits for no metadata lock.
+    /// The statement is in one of the [`WORKING_STATES`].
     Working,
+    /// The statement runs, but the server may still be trying to begin RSU.
+    MaybeStarting,
     /// The statement is not in the process list yet, or not any more.
     Absent,
 }
@@ -162,15 +169,19 @@ impl Rsu {
             return Ok(Begun::Proven);
         }
         let started = Instant::now();
-        let mut absent = 0;
+        let (mut absent, mut not_raised_at) = (0, started);
         loop {
             if self.ddl.as_ref().is_some_and(|ddl| ddl.work.is_finished()) {
                 return self.ended_early(cx, node, index, gated).await;
             }
             let (held, now) = read_ddl_and_provider(&mut cx.nodes, node, thread).await?;
             let raised = now.desync_count > before.desync_count;
+            if !raised {
+                not_raised_at = Instant::now();
+            }
             match held {
-                Held::AtTheGate | Held::Working if raised => {
+                Held::MaybeStarting if not_raised_at.elapsed() < LONGEST_ATTEMPT => {}
+                Held::AtTheGate | Held::Working | Held::MaybeStarting if raised => {
                     // RSU pauses the provider, so `wsrep_last_committed` must stand still between two samples.
                     sleep(PROOF_POLL).await;
                     let (_, again) = read_ddl_and_provider(&mut cx.nodes, node, thread).await?;
@@ -197,7 +208,7 @@ impl Rsu {
                     return self.kill_before_release(&cx.nodes, why).await;
                 }
                 Held::Absent => absent += 1,
-                Held::Working => {}
+                Held::Working | Held::MaybeStarting => {}
             }
             if started.elapsed() > BEGIN_WITHIN || absent > 2000 {
                 let why = format!(
@@ -500,7 +511,8 @@ async fn read_ddl_and_provider(nodes: &mut Nodes, node: usize, thread: u32) -> R
     let held = match state.flatten() {
         None => Held::Absent,
         Some(state) if state.contains("metadata lock") => Held::AtTheGate,
-        Some(_) => Held::Working,
+        Some(state) if WORKING_STATES.contains(&state.as_str()) => Held::Working,
+        Some(_) => Held::MaybeStarting,
     };
     Ok((held, now))
 }
