@@ -15,6 +15,8 @@ use crate::event::{EVENT_VERSION, Event, Stamped, UpgradeEvent};
 use crate::failure::Failure;
 use crate::plan::check::Finding;
 use crate::plan::{Route, SentSql};
+use crate::report::Style;
+use crate::report::run::{Brief, Line};
 use crate::report::track::{Chunk, Meter, Note, Reading, RunProgress, Segment, note};
 use crate::run::Outcome;
 use crate::run::hang::Hang;
@@ -40,6 +42,7 @@ struct Inner {
     /// The user who started the run; empty once that is in the journal.
     by: String,
     notes: Vec<Note>,
+    brief: Brief,
     checks: Vec<Finding>,
     sql_log: SqlLog,
     /// The row changes that have begun and not ended, by the numbers of their statements.
@@ -87,6 +90,20 @@ impl Inner {
             self.announced = None;
             send(&self.notify, &message(news, &self.progress, text));
         }
+    }
+
+    /// The record keeps an event in full. The live view shows it as the log does without `-v`.
+    fn add_note(&mut self, event: &Stamped, at: f64) {
+        let brief = self.brief.words(event, Style::plain(u16::MAX));
+        let Some(full) = note(event, at) else { return };
+        let is_repeated = self.progress.notes.back().is_some_and(|last| last.text == full.text);
+        // A waiting message is repeated periodically, but recorded only once.
+        if is_repeated && matches!(event.event, Event::Waiting { .. }) {
+            return;
+        }
+        let text = if let Some(Line::Log(text)) = brief { text } else { String::new() };
+        self.progress.note(&Note { text, ..full.clone() });
+        self.notes.push(full);
     }
 
     fn log_row_change(&mut self, event: &Event) {
@@ -246,14 +263,7 @@ impl Recorder {
     pub(crate) fn event(&self, event: &Stamped) {
         let at = stamp();
         let mut inner = self.inner();
-        if let Some(note) = note(event, at) {
-            let last = inner.progress.notes.back().is_some_and(|last| last.text == note.text);
-            // A waiting message is repeated periodically, but recorded only once.
-            if !(last && matches!(event.event, Event::Waiting { .. })) {
-                inner.progress.note(&note);
-                inner.notes.push(note);
-            }
-        }
+        inner.add_note(event, at);
         inner.log_row_change(&event.event);
         inner.progress.event(event, at);
         match &event.event {
@@ -404,6 +414,15 @@ mod tests {
             recorder.event(&Stamped { v: 1, ts: String::new(), run: "r".into(), at: 0.0, event });
         }
         assert_eq!(recorder.progress().notes.len(), 1);
+    }
+
+    #[test]
+    fn the_live_view_leaves_out_what_the_record_keeps() {
+        let recorder = Recorder::default();
+        let sql = "DROP TABLE `app`.`galera_schema_old_1_0`";
+        recorder.event(&stamped("r", 0.0, Event::ToiSent { node: "n1".into(), statement: 1, sql: sql.into() }));
+        assert_eq!(recorder.progress().notes[0].text, "all   a step of statement 1, sent to n1");
+        assert!(recorder.inner().notes[0].text.contains("galera_schema_old_1_0"));
     }
 
     #[test]

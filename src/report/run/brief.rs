@@ -20,8 +20,13 @@ pub(crate) struct Brief {
 impl Brief {
     /// An event in words, with the time since the run began.
     pub(crate) fn show(&mut self, event: &Stamped, style: Style) -> Option<Line> {
+        self.words(event, style).map(|line| stamped_line(line, event, style))
+    }
+
+    /// An event in words. The events of a run must come in their order.
+    pub(crate) fn words(&mut self, event: &Stamped, style: Style) -> Option<Line> {
         let log = |text: String| Some(Line::Log(page(&text.replace('\n', " "))));
-        let line = match &event.event {
+        match &event.event {
             Event::RowsStarted { node, sql, .. } if event.event.begins_copy() => {
                 let table = source_of(sql).unwrap_or_else(|| "the table".to_owned());
                 if !self.copied.contains(&table) {
@@ -47,8 +52,7 @@ impl Brief {
             Event::RsuProven { node, .. } => log(format!("{node}  in RSU mode")),
             Event::CaughtUp { node, seconds, .. } => log(format!("{node}  caught up in {seconds:.2} s, Synced")),
             _ => words(event, style),
-        };
-        line.map(|line| stamped_line(line, event, style))
+        }
     }
 }
 
