@@ -55,7 +55,7 @@ pub enum Event {
         /// The value of `slave_type_conversions`.
         setting: String,
     },
-    /// Every node has its own value back.
+    /// Every node has its former value of `slave_type_conversions` again.
     WindowClosed {},
     /// A node is being taken out of every balancer.
     DrainStarted { node: String },

@@ -10,9 +10,9 @@ use crate::sql::TableName;
 /// For so many tables at most, a quiet moment takes a connection of their own.
 pub(crate) const MOST_RELAYS: usize = 16;
 
-/// All its tables exist.
+/// The tables that one DDL statement locks or certifies against. Tables that do not exist are left out.
 #[derive(Debug, Default)]
-pub(crate) struct Footprint {
+pub(crate) struct DdlFootprint {
     /// The statement locks these exclusively, and aborts their readers too.
     pub(crate) exclusive: Tables,
     /// It first takes a weaker lock on them, beside which clients can enter.
@@ -33,7 +33,7 @@ pub(crate) struct Footprint {
     pub(crate) distant: Tables,
 }
 
-impl Footprint {
+impl DdlFootprint {
     /// The tables that a quiet moment locks for writing.
     pub(crate) fn write_locked_tables(&self) -> impl Iterator<Item = &TableName> {
         self.exclusive.iter().chain(&self.dependent).chain(&self.opened)
@@ -47,7 +47,7 @@ impl Footprint {
 
 impl TableGraph {
     /// `None` if the statement can fail no client, or none could be kept away from it.
-    pub(crate) fn footprint(&self, ddl: &Ddl, spelling: Option<&Spelling>) -> Option<Footprint> {
+    pub(crate) fn footprint(&self, ddl: &Ddl, spelling: Option<&Spelling>) -> Option<DdlFootprint> {
         let (kind, named) = (ddl.tree.kind, spelling.map(|it| it.named.clone()).unwrap_or_default());
         let has_steps = spelling.is_some_and(|it| matches!(it.form, Form::Steps { .. }));
         // The first step of a swap reads the table, and so would let its clients in.
@@ -80,7 +80,7 @@ impl TableGraph {
         let implied = &(&self.written_with(&exclusive | &stale_triggers) & &all) - &exclusive;
         let opened = if spelling.is_some_and(|it| it.is_checked_late) { Tables::new() } else { &implied & &named };
         let others = &(&all - &implied) - &exclusive;
-        Some(Footprint {
+        Some(DdlFootprint {
             upgrades: !renames && !matches!(kind, Kind::TruncateTable | Kind::CreateTable | Kind::DropDatabase),
             keyed: &others & &near,
             distant: &others - &near,

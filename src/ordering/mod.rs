@@ -37,7 +37,7 @@ mod statement;
 mod tests;
 mod trigger_targets;
 
-pub(crate) use footprint::{Footprint, MOST_RELAYS};
+pub(crate) use footprint::{DdlFootprint, MOST_RELAYS};
 pub(crate) use graph::{ForeignKey, TableGraph};
 pub(crate) use locks::{can_hang, locks_table};
 pub(crate) use node_ddl::NodeDdl;

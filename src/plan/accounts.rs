@@ -16,7 +16,7 @@ pub enum AccountKind {
     Change,
 }
 
-/// What the grants depend on.
+/// The facts about the servers that decide which GRANT statements the accounts need.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Servers {
     /// The oldest version in the cluster.

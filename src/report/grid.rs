@@ -9,7 +9,7 @@ use super::style::Style;
 
 /// The indent of a column that has moved below its row.
 const MOVED_COLUMN_INDENT: usize = 5;
-/// Stands for the spaces at which a cell may break. No printable text has it.
+/// Replaces the spaces at which comfy-table may wrap a cell, until the table is drawn. No printable text contains NUL.
 const BREAK: char = '\0';
 /// comfy-table counts columns in 16 bits.
 const LONGEST_CELL: usize = 1_000;

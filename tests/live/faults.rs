@@ -458,7 +458,7 @@ async fn rsu_that_does_not_begin_is_caught() -> Result<(), Error> {
     let mut holder = node.connect().await?;
     holder.query_drop("lock tables fault_rsu.earlier write").await.unwrap();
     other.execute("insert into fault_rsu.earlier values (1, 1)").await?;
-    // Another node may have a write set before this one has, and its counters also count the lease. So its threads are asked.
+    // The node's counters of write sets also count renewals of the lease, so its threads are asked.
     let has_thread = async |condition: &str| {
         let sql = format!("select id from information_schema.processlist where {condition}");
         node.value(&sql).await.unwrap().is_some()

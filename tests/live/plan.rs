@@ -853,7 +853,7 @@ async fn a_saved_plan_looks_again_at_sizes_rows_and_policy() -> Result<(), Error
     }
     let ran = apply(&own).expect_code(3);
     assert!(ran.stderr.contains("method of statement 2 was TOI and is REFUSE now"), "{}", ran.stderr);
-    assert!(ran.stderr.contains("rows that agree in `a`"), "{}", ran.stderr);
+    assert!(ran.stderr.contains("rows with duplicate values of `a`"), "{}", ran.stderr);
     // A table that has outgrown the method.
     save("ALTER TABLE plan_again.t FORCE");
     apply(&own).expect_code(0);

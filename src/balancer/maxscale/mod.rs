@@ -71,7 +71,7 @@ struct Server {
     connections: u64,
     /// Connections that are kept in MaxScale's own pool.
     pooled: u64,
-    /// A user of its own for health checks.
+    /// The user with which MaxScale checks this server (`monitoruser`), if it is not the monitor's.
     monitor: Option<String>,
 }
 

@@ -13,7 +13,7 @@ use crate::config::ConnectionArgs;
 use crate::engine::open_run;
 use crate::engine::runtime::past_runs::results;
 use crate::failure::{ExitCode, Failure};
-use crate::plan::files::footprint::Footprint;
+use crate::plan::files::footprint::RunFootprint;
 use crate::report;
 use crate::report::run::{NodeSeconds, PastRun, PastStatement};
 use crate::report::track::Chunk;
@@ -116,7 +116,7 @@ fn past_run(run: &RunRow, results: &[StatementResult], reverted_by: Option<Strin
     }
     let mut outcome = run.summary.clone();
     if let Some(fields) = outcome.as_object_mut() {
-        fields.remove(Footprint::FIELD);
+        fields.remove(RunFootprint::FIELD);
     }
     PastRun {
         run: run.id.clone(),

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{Journal, sql_literal};
 use crate::cluster::{ClusterError, quote_text};
 use crate::migration::FileId;
-use crate::plan::files::footprint::Footprint;
+use crate::plan::files::footprint::RunFootprint;
 use crate::plan::files::ledger::{Ledger, Record};
 use crate::plan::files::planned::{PlannedFile, PlannedFiles};
 
@@ -64,13 +64,13 @@ impl Journal {
     pub(crate) async fn footprints(
         &mut self,
         runs: &[String],
-    ) -> Result<BTreeMap<String, Option<Footprint>>, ClusterError> {
+    ) -> Result<BTreeMap<String, Option<RunFootprint>>, ClusterError> {
         let ids = Vec::from_iter(runs.iter().map(|run| quote_text(run))).join(", ");
         let sql = format!("SELECT id, summary FROM {}.run WHERE id IN ({ids})", self.database);
         let mut footprints = BTreeMap::from_iter(runs.iter().map(|run| (run.clone(), None)));
         for row in self.read(&sql).await?.iter() {
             let summary: Option<String> = row.get(1)?;
-            let footprint = summary.and_then(|json| Footprint::stored(&serde_json::from_str(&json).ok()?));
+            let footprint = summary.and_then(|json| RunFootprint::stored(&serde_json::from_str(&json).ok()?));
             footprints.insert(row.get(0)?, footprint);
         }
         Ok(footprints)

@@ -28,7 +28,7 @@ use crate::cluster::journal::{ENCLOSING_RUN_FIELD, Journal, NewRun};
 use crate::config::Settings;
 use crate::engine::runtime::away::kept_out::KeptOut;
 use crate::failure::Failure;
-use crate::plan::files::footprint::Footprint;
+use crate::plan::files::footprint::RunFootprint;
 use crate::plan::{Method, Plan};
 use crate::report::track::segments;
 use crate::run::pacing::Pacing;
@@ -101,7 +101,7 @@ async fn start(
     pacing.store(&mut new.plan);
     let footprint = footprint::footprint_before_run(&plan, connector).await;
     if let Some(footprint) = &footprint {
-        new.plan[Footprint::FIELD] = json!(footprint);
+        new.plan[RunFootprint::FIELD] = json!(footprint);
     }
     let pacer = Pacer::new(pacing)?;
     let sender = request.client.as_ref().map(|client| client.node()).or(plan.target_node());

@@ -6,9 +6,13 @@
 
 use std::time::Duration;
 
+use super::context::current_pass::CurrentPass;
 use super::context::migration_session::{MigrationSession, text_not_journaled_error};
+use super::context::tool_request::ToolRequest;
 use super::context::{Context, failed_by};
+use super::nodes::Nodes;
 use crate::cluster::{ClusterError, Session, quote_name};
+use crate::engine::runtime::active_run::ActiveRun;
 use crate::plan::{OWN_SESSION_VARIABLE, Plan, PlannedStatement};
 use crate::run::{Answer, Fault, FaultKind};
 use crate::server_error;
@@ -21,24 +25,20 @@ const SAVED_COLUMNS: &str =
 
 impl MigrationSession {
     /// The queries `then` are sent ahead.
-    async fn new(cx: &Context<'_>, mut session: Session, then: &[&str]) -> Result<Self, ClusterError> {
+    async fn new(plan: &Plan, mut session: Session, then: &[&str]) -> Result<Self, ClusterError> {
         let own = format!("SET {OWN_SESSION_VARIABLE} = 1");
         session.send_ahead(&[&[own.as_str()][..], then].concat()).await?;
         session.query(&own).await?;
-        Ok(Self {
-            session,
-            dialect: cx.plan.dialect(),
-            database: None,
-            done: 0,
-            row_count: 0,
-            charset: None,
-            owes: None,
-        })
+        Ok(Self { session, dialect: plan.dialect(), database: None, done: 0, row_count: 0, charset: None, owes: None })
     }
 
     /// Opens a separate session with the default database and the settings of a statement.
-    pub(crate) async fn open_separate(cx: &Context<'_>, statement: &PlannedStatement) -> Result<Self, ClusterError> {
-        let mut new = Self::new(cx, cx.nodes.writer_session().await?, &[]).await?;
+    pub(crate) async fn open_separate(
+        nodes: &Nodes,
+        plan: &Plan,
+        statement: &PlannedStatement,
+    ) -> Result<Self, ClusterError> {
+        let mut new = Self::new(plan, nodes.writer_session().await?, &[]).await?;
         new.use_database(statement.source.database.as_ref()).await?;
         for sql in &statement.source.session {
             new.set(sql).await?;
@@ -81,7 +81,7 @@ impl MigrationSession {
         }
         let open = Self::restore(cx).await?;
         // A drain must not wait for the migration's own session.
-        cx.request.aside.push((cx.node_name(cx.nodes.writer), u64::from(open.session.thread_id())));
+        cx.request.aside.push((cx.nodes.name(cx.nodes.writer), u64::from(open.session.thread_id())));
         Ok(open)
     }
 
@@ -91,24 +91,24 @@ impl MigrationSession {
 
     async fn restore(cx: &mut Context<'_>) -> Result<Self, ClusterError> {
         let plan = cx.plan;
-        if let Some(last) = cx.statements().last().filter(|_| is_of_format_2(plan)) {
-            return Self::open_separate(cx, last).await;
+        if let Some(last) = cx.pass.statements().last().filter(|_| is_of_format_2(plan)) {
+            return Self::open_separate(&cx.nodes, cx.plan, last).await;
         }
-        if must_save_variables(cx) {
+        if must_save_variables(cx.plan, &cx.request) {
             cx.ensure_helper_table(SAVED, SAVED_COLUMNS).await?;
         }
-        let (table, run) = (table(cx), hex_text(cx.run.id()));
+        let (table, run) = (table(&cx.run), hex_text(cx.run.id()));
         let saved = format!(
             "SET STATEMENT wsrep_sync_wait = 1 FOR SELECT done, row_count, script FROM {table} WHERE run = {run}"
         );
         // The spare session may have been lost while the run waited.
         let mut new = if let Some(spare) = cx.session.spare.take()
-            && spare.node() == cx.node_name(cx.nodes.writer)
-            && let Ok(new) = Self::new(cx, spare, &[&saved]).await
+            && spare.node() == cx.nodes.name(cx.nodes.writer)
+            && let Ok(new) = Self::new(cx.plan, spare, &[&saved]).await
         {
             new
         } else {
-            Self::new(cx, cx.nodes.writer_session().await?, &[&saved]).await?
+            Self::new(cx.plan, cx.nodes.writer_session().await?, &[&saved]).await?
         };
         let Some((done, row_count, script)) = new.read_saved_state(&saved).await? else {
             if let Some(script) = &cx.request.values {
@@ -131,12 +131,12 @@ impl MigrationSession {
 
     /// Saves the session's variables if a later statement may need them. This joins the open transaction, if there is one.
     pub(crate) async fn save(&mut self, cx: &mut Context<'_>) -> Result<(), ClusterError> {
-        if !must_save_variables(cx) || self.done == usize::MAX {
+        if !must_save_variables(cx.plan, &cx.request) || self.done == usize::MAX {
             return Ok(());
         }
         let values = self.values().await?;
         let script = if values.has_secret { "NULL".to_owned() } else { hex_text(&values.script) };
-        let (table, run, Self { done, row_count, .. }) = (table(cx), hex_text(cx.run.id()), &self);
+        let (table, run, Self { done, row_count, .. }) = (table(&cx.run), hex_text(cx.run.id()), &self);
         self.session.query(&format!("REPLACE INTO {table} VALUES ({run}, {done}, {row_count}, {script})")).await?;
         if values.has_secret {
             cx.session.secret.insert(self.done, values.script);
@@ -147,19 +147,19 @@ impl MigrationSession {
     /// Runs the session steps (SETs and queries) that precede a statement, and selects its database.
     pub(crate) async fn run_steps_before(
         &mut self,
-        cx: &Context<'_>,
+        pass: CurrentPass<'_>,
         statement: &PlannedStatement,
     ) -> Result<(), ClusterError> {
-        let before = cx.pass.checked_sub(1).and_then(|pass| cx.plan.passes.get(pass));
-        let passed = before.and_then(|pass| pass.statements.last()).copied().unwrap_or(0);
-        self.advance(cx.plan, statement.index, passed).await?;
+        let before = pass.number.checked_sub(1).and_then(|number| pass.plan.passes.get(number));
+        let passed = before.and_then(|before| before.statements.last()).copied().unwrap_or(0);
+        self.advance(pass.plan, statement.index, passed).await?;
         self.use_database(statement.source.database.as_ref()).await
     }
 }
 
 /// Runs the migration's SETs and queries that precede a DDL statement now, because they may read the old schema.
 pub(crate) async fn run_steps_before_ddl(cx: &mut Context<'_>) -> Result<(), Answer> {
-    let Some(&last) = cx.statements().last() else { return Ok(()) };
+    let Some(&last) = cx.pass.statements().last() else { return Ok(()) };
     let is_pending = |one: &PlannedStatement| one.source.steps.iter().any(|step| !step.constant);
     let done = cx.session.open.as_ref().map_or(0, |open| open.done);
     if !cx.plan.statements.iter().any(|one| one.index > done && one.index <= last.index && is_pending(one)) {
@@ -167,7 +167,7 @@ pub(crate) async fn run_steps_before_ddl(cx: &mut Context<'_>) -> Result<(), Ans
     }
     let reached = async {
         let mut open = MigrationSession::take(cx).await?;
-        open.run_steps_before(cx, last).await?;
+        open.run_steps_before(cx.pass, last).await?;
         open.save(cx).await?;
         open.put_back(cx);
         Ok::<_, ClusterError>(())
@@ -195,23 +195,23 @@ pub(crate) async fn close(cx: &mut Context<'_>, for_good: bool) {
         session.close().await;
     }
     if for_good
-        && must_save_variables(cx)
+        && must_save_variables(cx.plan, &cx.request)
         && let Ok(mut session) = cx.nodes.writer_session().await
     {
         // A failure is ignored: a leftover row does no harm.
-        let sql = format!("DELETE FROM {} WHERE run = {}", table(cx), hex_text(cx.run.id()));
+        let sql = format!("DELETE FROM {} WHERE run = {}", table(&cx.run), hex_text(cx.run.id()));
         let _ = session.execute(&sql, Some(Duration::from_secs(10))).await;
         session.close().await;
     }
 }
 
 /// Whether session variables must be saved, because a statement may need a value that an earlier one computed.
-pub(crate) fn must_save_variables(cx: &Context<'_>) -> bool {
+pub(crate) fn must_save_variables(plan: &Plan, request: &ToolRequest) -> bool {
     let carries = |one: &PlannedStatement| {
         one.source.steps.iter().any(|step| !step.constant && step.sql.contains('@'))
             || one.rows().is_some_and(|rows| rows.needs_session)
     };
-    cx.request.values.is_some() || cx.plan.statements.iter().any(carries)
+    request.values.is_some() || plan.statements.iter().any(carries)
 }
 
 /// Whether an older version stored the plan (format 2). There each statement lists all its SETs, so no session needs restoring.
@@ -220,6 +220,6 @@ fn is_of_format_2(plan: &Plan) -> bool {
         && plan.statements.iter().any(|one| !one.source.session.is_empty())
 }
 
-fn table(cx: &Context<'_>) -> String {
-    format!("{}.{SAVED}", cx.run.writer.database())
+fn table(run: &ActiveRun<'_>) -> String {
+    format!("{}.{SAVED}", run.writer.database())
 }

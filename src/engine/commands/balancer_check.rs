@@ -142,7 +142,7 @@ pub(crate) async fn test_drain(
     });
     run.stop_sampling().await;
     if let Err(error) = run.writer.finish(state, &summary).await {
-        run.reporter.hint(None, format!("The end of the rehearsal is not in the journal. {error}"));
+        run.reporter.hint(format!("The end of the rehearsal is not in the journal. {error}"));
     }
     seen
 }

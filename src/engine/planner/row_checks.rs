@@ -224,8 +224,12 @@ fn truncation_reason(guard: &str) -> Reason {
 }
 
 fn offending_rows_reason(check: &DataCheck, rows: &Rows) -> Reason {
-    let text =
-        format!("There are {}, such as {}. Fix them first. All of them: {}", check.what, samples(rows), check.all);
+    let text = format!(
+        "There are {}, such as {}. Fix them first. This query lists them: {}",
+        check.what,
+        samples(rows),
+        check.all
+    );
     Reason::new(format!("rows-{}", check.code.as_str()), text)
 }
 

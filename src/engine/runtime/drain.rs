@@ -73,7 +73,7 @@ pub(crate) async fn wait_until_empty(
         }
         None => run.fleet.wait_until_empty(saved, &mut Unlisted, rules, progress).await?,
     };
-    emptied.repaired.iter().for_each(|text| run.reporter.hint(Some(&node), text));
+    emptied.repaired.iter().for_each(|text| run.reporter.hint_about(&node, text));
     Ok(emptied)
 }
 
@@ -89,7 +89,7 @@ pub(crate) async fn keep_drained(run: &mut ActiveRun<'_>, saved: &mut FleetSaved
     let watch = run.fleet.watch(saved).await?;
     if !watch.repaired.is_empty() {
         run.drain_was_lost = true;
-        watch.repaired.iter().for_each(|text| run.reporter.hint(Some(&saved.node), text));
+        watch.repaired.iter().for_each(|text| run.reporter.hint_about(&saved.node, text));
         // A draining balancer still admits sticky sessions. Once the node is empty, block those too.
         if watch.sessions == Some(0) {
             run.fleet.shut(saved).await?;

@@ -55,8 +55,12 @@ impl<'a> Reporter<'a> {
         self.sink.borrow_mut().event(&event);
     }
 
-    pub(crate) fn hint(&self, node: Option<&str>, text: impl Into<String>) {
-        self.report(Event::Hint { node: node.map(str::to_owned), text: text.into() });
+    pub(crate) fn hint(&self, text: impl Into<String>) {
+        self.report(Event::Hint { node: None, text: text.into() });
+    }
+
+    pub(crate) fn hint_about(&self, node: &str, text: impl Into<String>) {
+        self.report(Event::Hint { node: Some(node.to_owned()), text: text.into() });
     }
 
     /// Reports what the run waits for: when it is something new, and now and then.

@@ -149,7 +149,7 @@ impl<'a> Runner<'a> {
             let kind = UpgradeEvent::Check { code: check.code.clone(), finding: check.verdict };
             self.report_all(kind, format!("{}: {}", check.code, check.text));
             if check.verdict == Verdict::Warned && CHECKS_TO_WARN_AGAIN.contains(&check.code.as_str()) {
-                self.run.reporter.hint(None, check.text.clone());
+                self.run.reporter.hint(check.text.clone());
             }
         }
         let reboots = self.plan.target.reboot;
@@ -266,7 +266,7 @@ impl<'a> Runner<'a> {
                     heard = now;
                     let step = what.as_ref().map_or(Step::Health, |(_, step)| *step);
                     let then = if step < Step::Stop { "the node goes back into service" } else { "this node is finished first" };
-                    reporter.hint(None, format!("Asked to stop: {then}. A second Ctrl-C stops at once."));
+                    reporter.hint(format!("Asked to stop: {then}. A second Ctrl-C stops at once."));
                 }
                 text = &mut lost => return Err(Broken::Journal(JournalError::Lost(text))),
             }
@@ -406,7 +406,7 @@ impl<'a> Runner<'a> {
     }
 
     pub(super) fn hint(&self, node: &str, text: impl Into<String>) {
-        self.run.reporter.hint(Some(node), text);
+        self.run.reporter.hint_about(node, text);
     }
 
     /// Whether somebody asked to stop.

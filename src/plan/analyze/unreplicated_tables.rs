@@ -6,7 +6,7 @@ use crate::ddl::ast::{Body, Kind};
 use crate::ddl::model::{Catalog, Table, engine_name};
 use crate::ddl::{Reason, parse};
 use crate::dml::Verb;
-use crate::plan::backfill::footprint::{Footprint, StoredPrograms};
+use crate::plan::backfill::footprint::{RowFootprint, StoredPrograms};
 use crate::plan::facts::{NodeFacts, TableName};
 use crate::plan::{Analysis, StatementRole};
 use crate::usage::{Known, Program, Reading, Uses, lower, uses};
@@ -65,7 +65,7 @@ impl SchemaSoFar {
         if all.written.is_empty() {
             all.written.extend(analysis.effect.names.iter().map(|name| (lower(name), Verb::Insert)));
         }
-        let all = Footprint::of(all, &self.programs, &self.catalog, known).uses;
+        let all = RowFootprint::of(all, &self.programs, &self.catalog, known).uses;
         let direct: BTreeSet<TableName> = found.iter().map(lower).collect();
         found.extend(all.written.into_iter().map(|(table, _)| table).filter(|table| !direct.contains(table)));
         found

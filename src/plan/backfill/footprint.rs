@@ -44,7 +44,7 @@ impl StoredPrograms {
 
 /// What a row change can reach. All names are in lower case.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Footprint {
+pub(crate) struct RowFootprint {
     /// What the statement reads, and the tables that it writes.
     pub(crate) uses: Uses,
     /// The writes that the statement does not name itself: those of views, triggers, routines and cascades.
@@ -54,7 +54,7 @@ pub(crate) struct Footprint {
     pub(crate) opaque: BTreeSet<String>,
 }
 
-impl Footprint {
+impl RowFootprint {
     /// Follows what a statement uses `directly` through `programs` and the tables of `catalog`.
     pub(crate) fn of(directly: Uses, programs: &StoredPrograms, catalog: &Catalog, known: &Known) -> Self {
         let mut footprint = Self { uses: directly, ..Self::default() };

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::footprint::{Footprint, StoredPrograms};
+use super::footprint::{RowFootprint, StoredPrograms};
 use super::removals::{Removed, Renames, removed_by};
 use super::safe_pairs::is_safe;
 use super::targets::Unfilled;
@@ -139,7 +139,7 @@ impl RowHistory {
         };
         directly.written = written;
         directly.written.extend(changed.iter().flat_map(|table| verbs.iter().map(|verb| (lower(table), *verb))));
-        let mut footprint = Footprint::of(directly, &self.programs, catalog, &known);
+        let mut footprint = RowFootprint::of(directly, &self.programs, catalog, &known);
         // The statements of a block are not followed, and neither is what cannot be parsed.
         if change.is_none() || is_routine && analysis.effect.kind != Kind::Call {
             footprint.opaque.extend(database.map(str::to_lowercase));
@@ -206,7 +206,7 @@ impl RowHistory {
             is_row_local: false,
             copies_rows: true,
             lists: Vec::new(),
-            footprint: Footprint::of(directly, &self.programs, catalog, &known),
+            footprint: RowFootprint::of(directly, &self.programs, catalog, &known),
             backfill: None,
             moved: None,
             ended: None,

@@ -63,7 +63,7 @@ pub(crate) struct TableFootprint {
 
 /// What a run has done to its tables, as one node showed them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Footprint {
+pub(crate) struct RunFootprint {
     pub(crate) node: String,
     /// The highest id of any table on that node after the run. A table with a higher one was created or rebuilt later.
     pub(crate) highest_id: Option<u64>,
@@ -82,7 +82,7 @@ pub(crate) enum Evidence {
     Undone,
 }
 
-impl Footprint {
+impl RunFootprint {
     /// The field of a run's stored plan that has the marks before it, and of its summary that has those after it too.
     pub(crate) const FIELD: &str = "footprint";
 

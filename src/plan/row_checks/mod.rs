@@ -366,7 +366,7 @@ impl Questions<'_> {
             return None;
         }
         let columns = parts.join(", ");
-        let what = format!("rows that agree in {columns}");
+        let what = format!("rows with duplicate values of {columns}");
         let relation = match after.relation(names) {
             Ok(relation) => relation,
             Err(why) => return Some(after.any_row_fallback_check(RowDefect::Duplicates, what, why)),

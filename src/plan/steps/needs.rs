@@ -32,9 +32,9 @@ pub(crate) struct StepNeeds<'p> {
 
 #[derive(Debug)]
 pub(crate) enum NewIndexes<'p> {
-    /// Those of a table in use, by their columns in lower case: the server may have chosen their names.
+    /// Indexes on the application's table. Each is given by its columns, in lower case, because the server may choose its name.
     InUse(Vec<Vec<String>>),
-    /// Those of a copy, by name. They are read before its swap.
+    /// Indexes on a shadow table, by name. They are checked before the swap.
     OfCopy(&'p [String]),
 }
 

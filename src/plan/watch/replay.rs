@@ -15,7 +15,7 @@ use super::moved_columns::ColumnMove;
 use super::wanted::Writes;
 use crate::ddl::model::{BaseType, Column, ColumnDefault, Table};
 use crate::dml::{Chunks, UpdateShape, Verb};
-use crate::plan::backfill::footprint::Footprint;
+use crate::plan::backfill::footprint::RowFootprint;
 use crate::plan::facts::TableName;
 use crate::plan::{Analysis, OWN_SESSION_VARIABLE, Replay, ReplayedUpdate};
 use crate::sql::quote_name;
@@ -43,7 +43,7 @@ pub(in crate::plan) struct RowChange {
     pub(in crate::plan) copies_rows: bool,
     /// The migration's own lists of keys, to whose rows this DELETE is restricted.
     pub(in crate::plan) lists: Vec<TableName>,
-    pub(in crate::plan) footprint: Footprint,
+    pub(in crate::plan) footprint: RowFootprint,
     /// How to run this UPDATE again on just the rows that clients write after it. `None` if it cannot be restricted to those.
     pub(in crate::plan) backfill: Option<Backfill>,
     /// The same for an INSERT .. SELECT.

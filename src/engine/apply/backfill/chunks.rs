@@ -37,8 +37,8 @@ pub(super) async fn run(
     if mark.is_some() {
         open.advance(cx.plan, statement.index, statement.index).await?;
     }
-    open.run_steps_before(cx, statement).await?;
-    let scope = Box::pin(Scope::of(cx, open, statement, parts)).await?;
+    open.run_steps_before(cx.pass, statement).await?;
+    let scope = Box::pin(Scope::of(&mut cx.nodes, cx.plan, open, statement, parts)).await?;
     run_in(cx, open, marks, &scope, mark).await
 }
 
@@ -61,15 +61,15 @@ pub(super) async fn run_in(
         return Ok(Count::default());
     };
     if !mark.done {
-        report_started(cx, open.session.node(), statement);
+        report_started(&cx.run.reporter, open.session.node(), statement);
     }
     // All chunks share one NOW(), as a single statement would. Not with ON UPDATE timestamps or triggers: time must not go back.
     if !parts.stamps && triggers(&mut cx.nodes, &parts.table).await?.is_empty() {
         open.session.query(&format!("SET SESSION timestamp = {}", mark.began)).await?;
     }
     let (mut done, mut count) = (mark.done, Count::of(&mark));
-    let walk = Box::pin(scope.walk(cx, open, (mark.upto, mark.last))).await?;
-    let (start, locking) = (ChunkStart::of(open, statement), chunk_lock_query(cx, statement, parts));
+    let walk = Box::pin(scope.walk(&mut cx.nodes, cx.plan, open, (mark.upto, mark.last))).await?;
+    let (start, locking) = (ChunkStart::of(open, statement), chunk_lock_query(cx.plan, statement, parts));
     let mut divided = Divided { statement, parts, marks, start, locking, row_count: open.row_count, walk };
     let (started, mut reported, mut throttle) = (Instant::now(), Instant::now(), Throttle::new());
     let mut retries = Retries::default();
@@ -177,7 +177,7 @@ impl Divided<'_> {
         let end = self.walk.next_end(&mut open.session).await?;
         let is_last = self.walk.ends_at(&end);
         // Later chunks must not overwrite LAST_INSERT_ID(), which belongs to the statement's first row.
-        let keeps_id = before.changed > 0 && must_save_variables(cx);
+        let keeps_id = before.changed > 0 && must_save_variables(cx.plan, &cx.request);
         let (outcome, work) = self.change_rows(open, &end, keeps_id).await?;
         self.walk.adapt_to_work(work);
         let mut total = before;

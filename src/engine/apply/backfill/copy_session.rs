@@ -12,9 +12,9 @@ use super::ranges::{Key, keys};
 use super::walk::{KeyWalk, without_lock_wait};
 use crate::cluster::{ClusterError, Session};
 use crate::dml::Chunks;
-use crate::engine::apply::context::Context;
 use crate::engine::apply::context::migration_session::MigrationSession;
-use crate::plan::{PlannedStatement, RowCopy, ShadowTable};
+use crate::engine::apply::nodes::Nodes;
+use crate::plan::{Plan, PlannedStatement, RowCopy, ShadowTable};
 
 /// The most mirrored rows in one chunk. From 1,000 values on, the server turns the list of their keys into a subquery.
 /// It counts each column of a key (`in_predicate_conversion_threshold`).
@@ -72,14 +72,15 @@ pub(super) struct CopySession {
 impl CopySession {
     /// `statement` is the first of the swap, whose settings the session gets.
     pub(super) async fn open(
-        cx: &Context<'_>,
+        nodes: &Nodes,
+        plan: &Plan,
         statement: &PlannedStatement,
         table: &ShadowTable,
     ) -> Result<Self, ClusterError> {
         // READ COMMITTED takes no gap locks. A conflict must come back here, so that the chunk shrinks.
         const SETTINGS: &str = "SET SESSION autocommit = 1, wsrep_retry_autocommit = 0; \
                                 SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED";
-        let mut open = MigrationSession::open_separate(cx, statement).await?;
+        let mut open = MigrationSession::open_separate(nodes, plan, statement).await?;
         open.use_database(Some(&table.table.database)).await?;
         open.session.query_all(&format!("{}; {SETTINGS}", table.rows.settings)).await?;
         let shadow_key = table.shadow_key().filter(|_| table.rows.keyless.is_none());

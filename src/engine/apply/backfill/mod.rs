@@ -55,8 +55,9 @@ use super::context::migration_session::{MigrationSession, TEXT_NOT_JOURNALED};
 use super::context::tool_request::RowsLeft;
 use crate::cluster::{ClusterError, Outcome, Session};
 use crate::dml::{Chunks, UpdateShape, change};
+use crate::engine::runtime::reporter::Reporter;
 use crate::event::Event;
-use crate::plan::{MAX_ROWS_PER_TRANSACTION, PlannedStatement, RowWork};
+use crate::plan::{MAX_ROWS_PER_TRANSACTION, Plan, PlannedStatement, RowWork};
 use crate::run::Fault;
 use crate::server_error;
 use crate::sql::{Dialect, dialect_after, quote_name, without_secrets};
@@ -154,7 +155,7 @@ pub(crate) async fn run_unit(cx: &mut Context<'_>, statements: &[&PlannedStateme
             (_, Some(scope)) => match trial_run::run(cx, &mut open, &scope).await {
                 Ok(()) => chunks::run_in(cx, &mut open, &marks, &scope, None).await,
                 // In the server's own order of the rows there may be none.
-                Err(error) if error.code() == Some(server_error::DUP_ENTRY) && may_stay_whole(cx, first) => {
+                Err(error) if error.code() == Some(server_error::DUP_ENTRY) && may_stay_whole(cx.plan, first) => {
                     open.session.close().await;
                     attempts.objection = Some("a chunk would meet a duplicate key".to_owned());
                     continue;
@@ -220,13 +221,13 @@ fn withheld_text_error(statement: &PlannedStatement, mark: Option<Mark>) -> Clus
 }
 
 /// Whether a statement that cannot run in chunks may be sent as one transaction.
-fn may_stay_whole(cx: &Context<'_>, statement: &PlannedStatement) -> bool {
-    statement.rows().is_none_or(|rows| !rows.large) || cx.plan.accepts(crate::plan::LARGE_WRITE_SET)
+fn may_stay_whole(plan: &Plan, statement: &PlannedStatement) -> bool {
+    statement.rows().is_none_or(|rows| !rows.large) || plan.accepts(crate::plan::LARGE_WRITE_SET)
 }
 
 /// The dialect that the migration's SET statements have left for a statement.
-fn dialect_of(cx: &Context<'_>, statement: &PlannedStatement) -> Dialect {
-    dialect_after(&statement.source.session, cx.plan.dialect())
+fn dialect_of(plan: &Plan, statement: &PlannedStatement) -> Dialect {
+    dialect_after(&statement.source.session, plan.dialect())
 }
 
 /// The scope of a statement that must run in chunks; `None` if it runs whole.
@@ -238,15 +239,17 @@ async fn scope_if_chunked<'a>(
     attempts: &mut Attempts,
 ) -> Result<Option<Scope<'a>>, ClusterError> {
     let Some(parts) = &rows.parts else { return Ok(None) };
-    open.run_steps_before(cx, statement).await?;
-    let scope = Box::pin(Scope::of(cx, open, statement, parts)).await?;
+    open.run_steps_before(cx.pass, statement).await?;
+    let scope = Box::pin(Scope::of(&mut cx.nodes, cx.plan, open, statement, parts)).await?;
     let may_run_whole =
         attempts.retries.count() < UNCHUNKED_ATTEMPTS && !attempts.was_too_large && scope.fits_one_write_set();
-    if may_run_whole && !Box::pin(scope.should_chunk_for_clients(cx, open)).await? {
+    if may_run_whole && !Box::pin(scope.should_chunk_for_clients(&mut cx.nodes, &cx.watcher, open)).await? {
         return Ok(None);
     }
-    let Some(why) = Box::pin(objections::why_not_chunkable(cx, open, statement)).await? else { return Ok(Some(scope)) };
-    if !may_run_whole && !may_stay_whole(cx, statement) {
+    let Some(why) = Box::pin(objections::why_not_chunkable(&mut cx.nodes, cx.plan, open, statement)).await? else {
+        return Ok(Some(scope));
+    };
+    if !may_run_whole && !may_stay_whole(cx.plan, statement) {
         return Err(ClusterError::Unsupported(format!(
             "Statement {} was not sent. It cannot run in chunks, because {why}. As one transaction it would hold the \
              whole cluster up. End the run with `schema abort`, and apply the rest with --accept {}.",
@@ -274,7 +277,7 @@ async fn transaction(
     }
     let statements: Vec<&PlannedStatement> = statements.iter().filter(|one| Some(one.index) >= next).copied().collect();
     let Some(first) = statements.first() else { return Ok(Ok(Count::default())) };
-    open.run_steps_before(cx, first).await?;
+    open.run_steps_before(cx.pass, first).await?;
     let is_alone = statements.len() == 1;
     // Autocommit is off because a handler may swallow the error that ended the transaction. What follows must not commit then.
     let start = begin_sql(first, is_alone, "SET SESSION autocommit = 0");
@@ -285,12 +288,12 @@ async fn transaction(
     let (upto, mut count) = (mark.and_then(|mark| mark.upto), Count::default());
     for statement in &statements {
         let done = async {
-            open.run_steps_before(cx, statement).await?;
+            open.run_steps_before(cx.pass, statement).await?;
             if attempt == 0 {
-                report_started(cx, open.session.node(), statement);
+                report_started(&cx.run.reporter, open.session.node(), statement);
             }
             let (node, thread) = (open.session.node().to_owned(), open.session.thread_id());
-            let locking = row_lock_query(cx, statement).filter(|_| is_alone);
+            let locking = row_lock_query(cx.plan, statement).filter(|_| is_alone);
             let sent = Box::pin(async {
                 if let Some(sql) = locking {
                     lock_rows(&mut open.session, &format!("{sql} FOR UPDATE")).await?;
@@ -304,7 +307,7 @@ async fn transaction(
                 }
             });
             match statement.rows().filter(|_| may_be_chunked) {
-                Some(rows) => Box::pin(scan::unless_starved(cx, rows, (&node, thread), sent)).await,
+                Some(rows) => Box::pin(scan::unless_starved(&mut cx.nodes, rows, (&node, thread), sent)).await,
                 None => sent.await,
             }
         };
@@ -319,7 +322,7 @@ async fn transaction(
                 if error.code().is_some()
                     && !is_lock_conflict(&error)
                     && !is_explicit
-                    && cx.pass > 0
+                    && cx.pass.number > 0
                     && statement.index > first.index =>
             {
                 let next = [statement.index.to_string()];
@@ -356,14 +359,14 @@ async fn run_self_committing(
                 statement.index
             )));
         }
-        open.run_steps_before(cx, statement).await?;
+        open.run_steps_before(cx.pass, statement).await?;
         if at == 0 {
             marks.begin(&mut open.session, None).await?;
             if statement.rows().is_some_and(|rows| rows.transaction.is_some()) {
                 open.session.query("START TRANSACTION").await?;
             }
         }
-        report_started(cx, open.session.node(), statement);
+        report_started(&cx.run.reporter, open.session.node(), statement);
         count.add(&open.execute(&statement.execute, needs_session_state(statement)).await?);
     }
     commit(&cx.watcher.fence, &mut open.session).await?;
@@ -379,7 +382,8 @@ pub(crate) async fn backfill_shadow_column(
 ) -> Result<u64, ClusterError> {
     let marks = Marks::of(cx, statement.index).await?;
     // This program wrote the SQL, in UTF-8, whatever character set the migration names.
-    let mut open = MigrationSession { charset: None, ..MigrationSession::open_separate(cx, statement).await? };
+    let mut open =
+        MigrationSession { charset: None, ..MigrationSession::open_separate(&cx.nodes, cx.plan, statement).await? };
     let mark = marks.read(&mut open.session).await?;
     let count = chunks::run(cx, &mut open, &marks, statement, mark).await;
     open.session.close().await;
@@ -390,9 +394,9 @@ fn needs_session_state(statement: &PlannedStatement) -> bool {
     statement.rows().is_some_and(|rows| rows.needs_session)
 }
 
-fn report_started(cx: &mut Context<'_>, node: &str, statement: &PlannedStatement) {
+fn report_started(reporter: &Reporter<'_>, node: &str, statement: &PlannedStatement) {
     let sql = without_secrets(&statement.execute).into_owned();
-    cx.report(Event::RowsStarted { node: node.to_owned(), statement: statement.index, sql });
+    reporter.report(Event::RowsStarted { node: node.to_owned(), statement: statement.index, sql });
 }
 
 /// The SQL that begins a transaction with `start`. A single statement runs in READ COMMITTED unless the migration sets an isolation level.
@@ -405,15 +409,15 @@ pub(crate) fn begin_sql(statement: &PlannedStatement, is_alone: bool, start: &st
 
 /// The query that locks an UPDATE's rows first, if the table has an ON UPDATE timestamp. That timestamp is the statement's start
 /// time, so without the lock it could go backwards on a row that a client changes meanwhile.
-fn row_lock_query(cx: &Context<'_>, statement: &PlannedStatement) -> Option<String> {
+fn row_lock_query(plan: &Plan, statement: &PlannedStatement) -> Option<String> {
     statement.rows()?.parts.as_ref().filter(|parts| parts.stamps)?;
-    let (sql, dialect) = (&statement.execute, dialect_of(cx, statement));
+    let (sql, dialect) = (&statement.execute, dialect_of(plan, statement));
     Some(format!("SELECT COUNT(*) {}", UpdateShape::of(&change(sql, dialect)?, sql, dialect)?.rows))
 }
 
 /// As [`row_lock_query`], for a chunk, whose key range is still to be added.
-fn chunk_lock_query(cx: &Context<'_>, statement: &PlannedStatement, parts: &Chunks) -> Option<String> {
-    let whole = row_lock_query(cx, statement)?;
+fn chunk_lock_query(plan: &Plan, statement: &PlannedStatement, parts: &Chunks) -> Option<String> {
+    let whole = row_lock_query(plan, statement)?;
     match &parts.shown {
         // The statement's own tables would compute all groups for each chunk.
         Some(shown) if !parts.grouped.is_empty() => {

@@ -3,12 +3,11 @@
 use super::dialect_of;
 use crate::cluster::{ClusterError, Session};
 use crate::dml::{Head, Verb, assigned_by_trigger};
-use crate::engine::apply::context::Context;
 use crate::engine::apply::context::migration_session::MigrationSession;
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::planner::ChunkCandidate;
 use crate::engine::scratch::session::TRIAL_STATEMENT_TIMEOUT;
-use crate::plan::PlannedStatement;
+use crate::plan::{Plan, PlannedStatement};
 use crate::sql::TableName;
 
 pub(super) struct Trigger {
@@ -30,7 +29,8 @@ pub(super) async fn triggers(nodes: &mut Nodes, table: &TableName) -> Result<Vec
 
 /// Why running the statement in chunks could give another result than running it whole, judged by the live tables and EXPLAIN.
 pub(super) async fn why_not_chunkable(
-    cx: &mut Context<'_>,
+    nodes: &mut Nodes,
+    plan: &Plan,
     open: &mut MigrationSession,
     statement: &PlannedStatement,
 ) -> Result<Option<String>, ClusterError> {
@@ -40,9 +40,9 @@ pub(super) async fn why_not_chunkable(
             "the character set that the migration has set would misread the primary key's name".to_owned(),
         ));
     }
-    let (session, dialect) = (&mut open.session, dialect_of(cx, statement));
+    let (session, dialect) = (&mut open.session, dialect_of(plan, statement));
     let verb = Head::read(&statement.execute, dialect).map(|head| head.verb);
-    let observer = cx.nodes.writer_observer().await?;
+    let observer = nodes.writer_observer().await?;
     if let Some(candidate) =
         ChunkCandidate::of(observer, (&statement.execute, dialect), &statement.effect, parts).await?
     {
@@ -57,7 +57,7 @@ pub(super) async fn why_not_chunkable(
         return Ok(Some("sql_safe_updates would let every chunk pass, and may reject the whole statement".to_owned()));
     }
     if let Some(table) = statement.table().filter(|_| parts.reads_itself)
-        && let Some(trigger) = triggers(&mut cx.nodes, &table).await?.first()
+        && let Some(trigger) = triggers(nodes, &table).await?.first()
     {
         return Ok(Some(format!("it reads its own table, which the trigger `{}` may change", trigger.name)));
     }
@@ -65,14 +65,14 @@ pub(super) async fn why_not_chunkable(
         let moves = |trigger: &Trigger| {
             trigger.before_update && parts.key.iter().any(|key| assigned_by_trigger(&trigger.body, dialect, &key.name))
         };
-        if let Some(trigger) = triggers(&mut cx.nodes, &parts.table).await?.into_iter().find(moves) {
+        if let Some(trigger) = triggers(nodes, &parts.table).await?.into_iter().find(moves) {
             return Ok(Some(format!("the trigger `{}` may change the primary key", trigger.name)));
         }
     }
     // Row order matters only if two rows share a key. That is rare, and SQL leaves open which stays, so a large change goes on.
     if parts.in_order && !statement.rows().is_some_and(|rows| rows.large) {
-        let plan = session.one(&format!("EXPLAIN {}", statement.execute), TRIAL_STATEMENT_TIMEOUT).await?;
-        let Some(first) = plan.first() else { return Ok(None) };
+        let explained = session.one(&format!("EXPLAIN {}", statement.execute), TRIAL_STATEMENT_TIMEOUT).await?;
+        let Some(first) = explained.first() else { return Ok(None) };
         let (table, key): (Option<String>, Option<String>) = (first.get("table")?, first.get("key")?);
         let is_it =
             table.is_some_and(|table| table.eq_ignore_ascii_case(parts.shown.as_ref().unwrap_or(&parts.table.table)));
@@ -88,7 +88,7 @@ async fn may_fail_safe_updates(session: &mut Session, sql: &str) -> Result<bool,
     if session.query("SELECT @@sql_safe_updates").await?.scalar::<bool>()? != Some(true) {
         return Ok(false);
     }
-    let plan = session.one(&format!("EXPLAIN {sql}"), TRIAL_STATEMENT_TIMEOUT).await?;
-    let accesses: Vec<Option<String>> = plan.iter().map(|row| row.get("type")).collect::<Result<_, _>>()?;
+    let explained = session.one(&format!("EXPLAIN {sql}"), TRIAL_STATEMENT_TIMEOUT).await?;
+    let accesses: Vec<Option<String>> = explained.iter().map(|row| row.get("type")).collect::<Result<_, _>>()?;
     Ok(accesses.iter().flatten().any(|access| access == "ALL" || access == "index"))
 }

@@ -3,7 +3,7 @@
 use tokio::time::Instant;
 
 use super::PROGRESS_INTERVAL;
-use crate::engine::apply::context::Context;
+use crate::engine::runtime::reporter::Reporter;
 use crate::event::{CopyPace, Event, ScanKind};
 
 pub(crate) struct ScanProgress {
@@ -22,11 +22,11 @@ impl ScanProgress {
     }
 
     /// Reports the `rows` so far, if that is due.
-    pub(crate) fn report(&mut self, cx: &mut Context<'_>, rows: u64) {
+    pub(crate) fn report(&mut self, reporter: &Reporter<'_>, rows: u64) {
         if self.reported.elapsed() > PROGRESS_INTERVAL {
             self.reported = Instant::now();
             let pace = CopyPace::of(self.expected, self.before, rows, self.started.elapsed().as_secs_f64());
-            cx.report(Event::ScanProgress { statement: self.statement, scan: self.kind, rows, pace });
+            reporter.report(Event::ScanProgress { statement: self.statement, scan: self.kind, rows, pace });
         }
     }
 }

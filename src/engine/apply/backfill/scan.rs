@@ -9,7 +9,6 @@ use super::{DEFAULT_MAX_UNCHUNKED_ROWS, ranges};
 use crate::cluster::ClusterError;
 use crate::cluster::facts::busy::open_transaction_databases;
 use crate::dml::Chunks;
-use crate::engine::apply::context::Context;
 use crate::engine::apply::nodes::Nodes;
 use crate::plan::RowWork;
 use crate::server_error;
@@ -27,20 +26,20 @@ pub(super) async fn has_transactions(nodes: &mut Nodes, parts: &Chunks, count: u
 }
 
 /// Only a small table counts: chunks may have to walk all of it, however few of its rows the statement looks at.
-async fn may_starve(cx: &mut Context<'_>, rows: &RowWork, thread: u32) -> Result<bool, ClusterError> {
+async fn may_starve(nodes: &mut Nodes, rows: &RowWork, thread: u32) -> Result<bool, ClusterError> {
     const LOCK_WAIT_QUERY: &str =
         "SELECT 1 FROM information_schema.innodb_trx WHERE trx_mysql_thread_id = ? AND trx_state = 'LOCK WAIT'";
     let Some(parts) = &rows.parts else { return Ok(false) };
-    Ok(has_transactions(&mut cx.nodes, parts, TRANSACTIONS_TO_STARVE).await?
-        && !cx.nodes.writer_observer().await?.query_with(LOCK_WAIT_QUERY, (thread,)).await?.is_empty()
-        && ranges::estimated_rows(cx.nodes.writer_observer().await?, parts).await?
+    Ok(has_transactions(nodes, parts, TRANSACTIONS_TO_STARVE).await?
+        && !nodes.writer_observer().await?.query_with(LOCK_WAIT_QUERY, (thread,)).await?.is_empty()
+        && ranges::estimated_rows(nodes.writer_observer().await?, parts).await?
             <= 2 * rows.whole_up_to.unwrap_or(DEFAULT_MAX_UNCHUNKED_ROWS))
 }
 
 /// Awaits the `statement` that `thread` of `node` runs in a transaction. Clients may have come since it was judged, so it is cancelled
 /// if it lasts, and waits for their rows. That counts as a lock conflict, and the caller must close the session.
 pub(super) async fn unless_starved<T>(
-    cx: &mut Context<'_>,
+    nodes: &mut Nodes,
     rows: &RowWork,
     (node, thread): (&str, u32),
     mut statement: impl Future<Output = Result<T, ClusterError>> + Unpin,
@@ -61,8 +60,8 @@ pub(super) async fn unless_starved<T>(
             }
             Err(_) => {}
         }
-        if may_starve(cx, rows, thread).await.unwrap_or(false)
-            && let Ok(observer) = cx.nodes.writer_observer().await
+        if may_starve(nodes, rows, thread).await.unwrap_or(false)
+            && let Ok(observer) = nodes.writer_observer().await
             && observer.node() == node
         {
             is_cancelled = true;

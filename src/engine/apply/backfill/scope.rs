@@ -13,13 +13,13 @@ use crate::cluster::facts::busy::MANY_TRANSACTIONS;
 use crate::cluster::facts::{Tables, tables};
 use crate::cluster::{ClusterError, ignore_server_error};
 use crate::dml::{Chunks, MatchedRows};
-use crate::engine::apply::context::Context;
+use crate::engine::apply::context::fence::Watcher;
 use crate::engine::apply::context::migration_session::MigrationSession;
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::planner::{child_count_sql, count_matched, rows_examined};
 use crate::engine::scratch::session::TRIAL_STATEMENT_TIMEOUT;
 use crate::engine::shadow_table::surroundings::definition;
-use crate::plan::{ChunkTime, Deletion, MAX_ROWS_PER_TRANSACTION, MIN_CHUNK_ROWS, PlannedStatement, RowBytes};
+use crate::plan::{ChunkTime, Deletion, MAX_ROWS_PER_TRANSACTION, MIN_CHUNK_ROWS, Plan, PlannedStatement, RowBytes};
 use crate::server_error;
 use crate::sql::TableName;
 
@@ -42,17 +42,18 @@ pub(super) struct Scope<'a> {
 impl<'a> Scope<'a> {
     /// The session must have reached the statement.
     pub(super) async fn of(
-        cx: &mut Context<'_>,
+        nodes: &mut Nodes,
+        plan: &Plan,
         open: &mut MigrationSession,
         statement: &'a PlannedStatement,
         parts: &'a Chunks,
     ) -> Result<Self, ClusterError> {
-        let (named, sql) = (&statement.effect.tables, (&*statement.execute, dialect_of(cx, statement)));
+        let (named, sql) = (&statement.effect.tables, (&*statement.execute, dialect_of(plan, statement)));
         let explained = rows_examined(&mut open.session, sql, named).await;
         let mut examined = explained.unwrap_or(u64::MAX);
         let mut most = statement.rows().and_then(|rows| rows.whole_up_to).unwrap_or(DEFAULT_MAX_UNCHUNKED_ROWS);
         if explained > Some(1) {
-            let seen = tables(cx.nodes.writer_observer().await?, Tables::Named(named)).await?.tables;
+            let seen = tables(nodes.writer_observer().await?, Tables::Named(named)).await?.tables;
             // An UPDATE or DELETE changes no more rows than its table has, whatever it joins.
             if statement.effect.names.contains(&parts.table) {
                 examined = examined.min(seen.get(&parts.table).and_then(|facts| facts.rows).unwrap_or(u64::MAX));
@@ -60,7 +61,7 @@ impl<'a> Scope<'a> {
             if examined <= MAX_ROWS_PER_TRANSACTION {
                 let row = RowBytes::of(seen.values());
                 let bytes = if row.may_hide_long_rows() {
-                    average_long_value_bytes(cx, open, statement, parts).await?
+                    average_long_value_bytes(nodes, plan, open, statement, parts).await?
                 } else {
                     0
                 };
@@ -83,14 +84,14 @@ impl<'a> Scope<'a> {
     /// table for it. Anywhere else a statement that fits one write set stays atomic.
     pub(super) async fn should_chunk_for_clients(
         &self,
-        cx: &mut Context<'_>,
+        nodes: &mut Nodes,
+        watcher: &Watcher,
         open: &mut MigrationSession,
     ) -> Result<bool, ClusterError> {
         let could_collide = self.examined > MIN_CHUNK_ROWS
-            || self.examined > MAX_LOOKUP_ROWS
-                && scan::has_transactions(&mut cx.nodes, self.parts, MANY_TRANSACTIONS).await?;
+            || self.examined > MAX_LOOKUP_ROWS && scan::has_transactions(nodes, self.parts, MANY_TRANSACTIONS).await?;
         Ok(could_collide
-            && others_write(cx, &self.parts.table).await?
+            && others_write(nodes, watcher, &self.parts.table).await?
             && (self.is_table_small(open).await? || self.own_condition(open).await?.is_some()))
     }
 
@@ -112,17 +113,18 @@ impl<'a> Scope<'a> {
     /// The walk of the statement's chunks over the keys `after` one, up to the `last`.
     pub(super) async fn walk(
         &self,
-        cx: &mut Context<'_>,
+        nodes: &mut Nodes,
+        plan: &Plan,
         open: &mut MigrationSession,
         (after, last): (Option<Key>, Key),
     ) -> Result<KeyWalk<'a>, ClusterError> {
-        let mut size = ChunkSize::new(ChunkTime::new(cx.plan.policy.max_stall, open.session.round_trip()));
+        let mut size = ChunkSize::new(ChunkTime::new(plan.policy.max_stall, open.session.round_trip()));
         let mut ranges = Ranges::of(&mut open.session, self.parts).await?;
         if self.examined <= MAX_ROWS_PER_TRANSACTION && !self.is_table_small(open).await? {
             ranges.only = self.own_condition(open).await?;
         }
         if ranges.only.is_none() && self.statement.deletes.is_some() {
-            let observer = cx.nodes.writer_observer().await?;
+            let observer = nodes.writer_observer().await?;
             ranges.children =
                 ignore_server_error(Box::pin(child_count_sql(observer, &self.parts.table)).await)?.flatten();
         }
@@ -135,14 +137,15 @@ impl<'a> Scope<'a> {
 
 /// The average bytes of the long values in the rows that a statement finds. Rows that take long to weigh count as very long.
 async fn average_long_value_bytes(
-    cx: &mut Context<'_>,
+    nodes: &mut Nodes,
+    plan: &Plan,
     open: &mut MigrationSession,
     statement: &PlannedStatement,
     parts: &Chunks,
 ) -> Result<u64, ClusterError> {
     const VERY_LONG: u64 = 100_000;
-    let table = definition(cx.nodes.writer_observer().await?, &parts.table).await?;
-    let (aliases, dialect) = (Vec::from_iter(parts.shown.as_deref()), dialect_of(cx, statement));
+    let table = definition(nodes.writer_observer().await?, &parts.table).await?;
+    let (aliases, dialect) = (Vec::from_iter(parts.shown.as_deref()), dialect_of(plan, statement));
     let matched = MatchedRows::of(parts.table.clone(), &table, &aliases, &statement.execute, dialect);
     let Some(matched) = matched.filter(MatchedRows::may_be_long) else { return Ok(0) };
     match count_matched(&mut open.session, &matched, true, &statement.effect.tables, TRIAL_STATEMENT_TIMEOUT).await {
@@ -152,16 +155,16 @@ async fn average_long_value_bytes(
 }
 
 /// Whether the table is written while the run watches it, on any node. The run's own earlier statements do not count.
-async fn others_write(cx: &mut Context<'_>, table: &TableName) -> Result<bool, ClusterError> {
-    let Some(written) = recent_write_time(&mut cx.nodes, table).await? else { return Ok(false) };
-    let (began, before) = (Instant::now(), cx.nodes.last_committed(cx.nodes.writer).await?);
+async fn others_write(nodes: &mut Nodes, watcher: &Watcher, table: &TableName) -> Result<bool, ClusterError> {
+    let Some(written) = recent_write_time(nodes, table).await? else { return Ok(false) };
+    let (began, before) = (Instant::now(), nodes.last_committed(nodes.writer).await?);
     sleep(WRITE_SAMPLE_LIMITS.0).await;
-    if cx.nodes.last_committed(cx.nodes.writer).await? <= before + WRITE_SAMPLE_LIMITS.1 {
+    if nodes.last_committed(nodes.writer).await? <= before + WRITE_SAMPLE_LIMITS.1 {
         return Ok(false);
     }
-    while recent_write_time(&mut cx.nodes, table).await? <= Some(written) {
+    while recent_write_time(nodes, table).await? <= Some(written) {
         // Clients wait while a fence is up.
-        if began.elapsed() > UPDATE_TIME_TICK_WAIT || cx.watcher.fence.is_up() {
+        if began.elapsed() > UPDATE_TIME_TICK_WAIT || watcher.fence.is_up() {
             return Ok(false);
         }
         sleep(WRITE_SAMPLE_LIMITS.0 / 3).await;

@@ -27,7 +27,7 @@ pub(crate) async fn sweep_until_caught_up(
     /// A round that changes at most this many rows is the last: the sweep has caught up with the clients.
     const CAUGHT_UP_ROWS: u64 = 20;
     const ROUNDS: usize = 10;
-    let mut session = MigrationSession::open_separate(cx, statement).await?.session;
+    let mut session = MigrationSession::open_separate(&cx.nodes, cx.plan, statement).await?.session;
     session.query("SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED").await?;
     let parts = match &again.parts {
         Some(parts)

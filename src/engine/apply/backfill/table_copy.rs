@@ -21,7 +21,7 @@ use crate::cluster::ClusterError;
 use crate::engine::apply::context::Context;
 use crate::engine::apply::nodes::Nodes;
 use crate::event::{CopyPace, Event};
-use crate::plan::{ChunkTime, PlannedStatement, ShadowTable};
+use crate::plan::{ChunkTime, Plan, PlannedStatement, ShadowTable};
 use crate::server_error;
 use crate::sql::without_secrets;
 
@@ -52,12 +52,13 @@ pub(crate) struct Copier<'a> {
 impl<'a> Copier<'a> {
     /// `statement` is the first of the swap.
     pub(crate) async fn open(
-        cx: &mut Context<'_>,
+        nodes: &mut Nodes,
+        plan: &Plan,
         statement: &'a PlannedStatement,
         table: &'a ShadowTable,
     ) -> Result<Self, ClusterError> {
-        let mut main = CopySession::open(cx, statement, table).await?;
-        let keeps_order = adds_auto_increment(&mut cx.nodes, table).await?;
+        let mut main = CopySession::open(nodes, plan, statement, table).await?;
+        let keeps_order = adds_auto_increment(nodes, table).await?;
         Ok(Self {
             statement,
             table,
@@ -151,7 +152,7 @@ impl<'a> Copier<'a> {
         let wanted =
             if cx.pacer.is_throttled(&cx.run) { 1 } else { self.most_in_flight.min(time.in_flight() as usize) };
         while wanted > 1 && self.in_flight.len() < wanted && !walk.is_done() {
-            let Some(mut copy) = self.spare_session(cx, set_clock).await else {
+            let Some(mut copy) = self.spare_session(&cx.nodes, cx.plan, set_clock).await else {
                 self.most_in_flight = self.in_flight.len();
                 break;
             };
@@ -170,11 +171,11 @@ impl<'a> Copier<'a> {
     }
 
     /// `None` where the account or the server has no connection left.
-    async fn spare_session(&mut self, cx: &Context<'_>, set_clock: &str) -> Option<CopySession> {
+    async fn spare_session(&mut self, nodes: &Nodes, plan: &Plan, set_clock: &str) -> Option<CopySession> {
         if let Some(idle) = self.idle.pop() {
             return Some(idle);
         }
-        let mut copy = CopySession::open(cx, self.statement, self.table).await.ok()?;
+        let mut copy = CopySession::open(nodes, plan, self.statement, self.table).await.ok()?;
         copy.session.query(set_clock).await.ok().map(|_| copy)
     }
 

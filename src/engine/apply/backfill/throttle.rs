@@ -107,7 +107,7 @@ impl Throttle {
         self.committed = loads.iter().find(|(node, _)| *node == cx.nodes.writer).map_or(0, |(_, load)| load.committed);
         if let Some((node, load)) = loads.iter().find(|(_, load)| load.lags || load.threads > most_threads) {
             let why = if load.lags { "is slow to apply write sets" } else { "has more `Threads_running` than before" };
-            cx.run.reporter.report_waiting(&format!("The chunks are throttled: node {} {why}.", cx.node_name(*node)));
+            cx.run.reporter.report_waiting(&format!("The chunks are throttled: node {} {why}.", cx.nodes.name(*node)));
         }
         if looks_at_load {
             self.most_threads.adapt_to_load(loads.iter().map(|(_, load)| load.threads).max().unwrap_or(0));

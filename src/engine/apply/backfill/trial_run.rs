@@ -15,9 +15,10 @@ use crate::cluster::ClusterError;
 use crate::dml::{Chunks, Verb, change, rows_that_may_fail};
 use crate::engine::apply::context::Context;
 use crate::engine::apply::context::migration_session::MigrationSession;
+use crate::engine::apply::nodes::Nodes;
 use crate::engine::shadow_table::surroundings::definition;
 use crate::event::ScanKind;
-use crate::plan::PlannedStatement;
+use crate::plan::{Plan, PlannedStatement};
 use crate::server_error;
 use crate::sql::tokens;
 
@@ -33,20 +34,20 @@ pub(super) async fn run(
     scope: &Scope<'_>,
 ) -> Result<(), ClusterError> {
     let &Scope { statement, parts, .. } = scope;
-    if !leaves_no_trace(cx, statement).await? {
+    if !leaves_no_trace(&mut cx.nodes, cx.plan, statement).await? {
         return Ok(());
     }
     let Some(last) = last_key(&mut open.session, parts).await? else { return Ok(()) };
-    let mut walk = Box::pin(scope.walk(cx, open, (None, last))).await?;
+    let mut walk = Box::pin(scope.walk(&mut cx.nodes, cx.plan, open, (None, last))).await?;
     let (row_count, mut throttle) = (open.row_count, Throttle::new());
     let (chunk_start, mut retries) = (ChunkStart::of(open, statement), Retries::default());
     let mut progress =
         ScanProgress::new(statement.index, ScanKind::Trial, estimated_rows(&mut open.session, parts).await?, 0);
-    let suspects = chunks_that_may_fail(cx, open, scope).await?;
+    let suspects = chunks_that_may_fail(&mut cx.nodes, cx.plan, open, scope).await?;
     let (mut rows, mut count) = (0, Count::default());
     if !parts.fails_alike {
         cx.run.reporter.report_waiting(&format!(
-            "Statement {} is tried on every row before the first one changes.",
+            "Trial run of statement {}, which is rolled back: it looks for errors before any row changes.",
             statement.index
         ));
     }
@@ -76,7 +77,7 @@ pub(super) async fn run(
             Err(error) if is_lock_conflict(&error) => return Err(error),
             passed => {
                 (rows, retries) = (rows + passed.unwrap_or(0), Retries::default());
-                progress.report(cx, rows);
+                progress.report(&cx.run.reporter, rows);
                 walk.adapt_to_work(work);
                 walk.advance_to(end);
             }
@@ -88,15 +89,16 @@ pub(super) async fn run(
 
 /// The statement's chunks, restricted to the rows on which it can fail, where a condition can tell.
 async fn chunks_that_may_fail(
-    cx: &mut Context<'_>,
+    nodes: &mut Nodes,
+    plan: &Plan,
     open: &MigrationSession,
     scope: &Scope<'_>,
 ) -> Result<Chunks, ClusterError> {
     let (mut parts, statement) = (scope.parts.clone(), scope.statement);
     // Another character set would misread the names of columns.
     if !parts.fails_alike && open.reads_utf8() {
-        let table = definition(cx.nodes.writer_observer().await?, &parts.table).await?;
-        if let Some(may_fail) = rows_that_may_fail(&statement.execute, dialect_of(cx, statement), &table) {
+        let table = definition(nodes.writer_observer().await?, &parts.table).await?;
+        if let Some(may_fail) = rows_that_may_fail(&statement.execute, dialect_of(plan, statement), &table) {
             parts.only_where =
                 Some(parts.only_where.into_iter().fold(may_fail, |all, more| format!("{more} AND {all}")));
         }
@@ -106,18 +108,18 @@ async fn chunks_that_may_fail(
 
 /// Whether a trial run is safe: ROLLBACK undoes all of it, and chunks fail independently. Sequence and AUTO_INCREMENT numbers are
 /// not given back, and a trigger may draw them. A self-referencing foreign key ties rows of several chunks together.
-async fn leaves_no_trace(cx: &mut Context<'_>, statement: &PlannedStatement) -> Result<bool, ClusterError> {
+async fn leaves_no_trace(nodes: &mut Nodes, plan: &Plan, statement: &PlannedStatement) -> Result<bool, ClusterError> {
     const SIDE_EFFECTS_QUERY: &str = "SELECT 1 FROM information_schema.triggers WHERE event_object_schema = ? AND event_object_table = ? AND \
                           LOCATE(?, trigger_name) <> 1 UNION SELECT 1 FROM information_schema.referential_constraints WHERE \
                           constraint_schema = ? AND table_name = ? AND referenced_table_name = table_name UNION SELECT 1 FROM \
                           information_schema.columns WHERE table_schema = ? AND table_name = ? AND (? AND extra LIKE \
                           '%auto_increment%' OR column_default LIKE '%nextval(%')";
-    let (sql, dialect) = (&statement.execute, dialect_of(cx, statement));
+    let (sql, dialect) = (&statement.execute, dialect_of(plan, statement));
     let (Some(table), Some(change)) = (statement.table(), change(sql, dialect)) else { return Ok(false) };
     if tokens(sql, dialect).iter().any(|token| token.is_any(sql, &["NEXT", "NEXTVAL"])) {
         return Ok(false);
     }
     let (database, name, adds) = (&table.database, &table.table, matches!(change.verb, Verb::Insert | Verb::Replace));
     let values = (database, name, crate::plan::GUARD_PREFIX, database, name, database, name, adds);
-    Ok(cx.nodes.writer_observer().await?.query_with(SIDE_EFFECTS_QUERY, values).await?.is_empty())
+    Ok(nodes.writer_observer().await?.query_with(SIDE_EFFECTS_QUERY, values).await?.is_empty())
 }

@@ -11,12 +11,13 @@ use tracing::{Instrument, Span, info_span};
 use super::executor::Executor;
 use crate::balancer::FleetSaved;
 use crate::engine::apply::context::{Context, answer_for_error};
+use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::safeguard::gtid::Reserved;
 use crate::engine::apply::sender::binlog;
 use crate::engine::runtime::journal_writer::JournalError;
 use crate::engine::runtime::signals::{Signals, Stop};
 use crate::event::Event;
-use crate::plan::Method;
+use crate::plan::{Method, Plan};
 use crate::run::{Action, Answer, Command, Effect, Ending, Fault, FaultKind, Input, Machine, Outcome, State};
 
 /// Runs the state machine to its end. Returns the ending, and the node at which the first fault occurred.
@@ -51,26 +52,26 @@ pub(crate) async fn drive(
             }
         };
         let (well, node) = (machine.state().fault.is_none(), node_to_blame(machine.state(), &command.action));
-        let span = span_of(&executor.cx, run.clone(), machine.state().pass, &command.action);
-        let worked = |cx: &Context<'_>| cx.run.reporter.elapsed() - cx.seconds.paused;
+        let span = span_of(&executor.cx.nodes, executor.cx.plan, run.clone(), machine.state().pass, &command.action);
+        let worked = |cx: &Context<'_>| cx.run.reporter.elapsed() - cx.timings.seconds.paused;
         let (pass, before) = (machine.state().pass, worked(&executor.cx));
         effects = run_action(executor, machine, signals, command).instrument(span).await;
-        *executor.cx.pass_seconds.entry(pass).or_default() += worked(&executor.cx) - before;
+        *executor.cx.timings.pass_seconds.entry(pass).or_default() += worked(&executor.cx) - before;
         if well && machine.state().fault.is_some() {
-            stopped_at = node.map(|node| executor.cx.node_name(node));
+            stopped_at = node.map(|node| executor.cx.nodes.name(node));
         }
     }
 }
 
 /// What the log says before each line of an action: the run, the statements of its pass, and its node.
-fn span_of(cx: &Context<'_>, run: Span, pass: usize, action: &Action) -> Span {
-    let statement = match cx.plan.passes.get(pass).map(|pass| pass.statements.as_slice()) {
+fn span_of(nodes: &Nodes, plan: &Plan, run: Span, pass: usize, action: &Action) -> Span {
+    let statement = match plan.passes.get(pass).map(|pass| pass.statements.as_slice()) {
         Some([index]) => info_span!(parent: &run, "statement", index),
         Some([first, .., last]) => info_span!(parent: &run, "statement", first, last),
         _ => run,
     };
     match action.node() {
-        Some(node) => info_span!(parent: &statement, "node", name = %cx.node_name(node)),
+        Some(node) => info_span!(parent: &statement, "node", name = %nodes.name(node)),
         None => statement,
     }
 }
@@ -182,7 +183,7 @@ fn report_if_verified(cx: &mut Context<'_>, state: &State, action: &Action, befo
     } else if let Action::Compare { node } = action
         && state.nodes[*node].compared
     {
-        cx.report(Event::Verified { nodes: vec![cx.node_name(*node)], statements: state.nodes[*node].done });
+        cx.report(Event::Verified { nodes: vec![cx.nodes.name(*node)], statements: state.nodes[*node].done });
     }
 }
 
@@ -208,7 +209,7 @@ async fn journal(executor: &mut Executor<'_>, state: &State, action: &Action) ->
     let (started, clock) = (Instant::now(), SystemTime::now());
     let body = journal_entry_body(state, &executor.turns.out, executor.cx.gtids);
     let written = executor.cx.run.writer.write(action.name(), &body).await;
-    executor.cx.seconds.journal += started.elapsed().as_secs_f64();
+    executor.cx.timings.seconds.journal += started.elapsed().as_secs_f64();
     match written {
         Ok(()) => {
             // Each entry is a heartbeat too.

@@ -9,9 +9,11 @@ use tokio::time::sleep;
 
 use super::survey::{self, Surveyor};
 use crate::cluster::ClusterError;
+use crate::engine::apply::context::current_pass::CurrentPass;
 use crate::engine::apply::context::{Context, answer_for_error};
 use crate::engine::apply::method::rsu::Rsu;
 use crate::engine::apply::method::{batch, copy, rows, toi, without_default};
+use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::nodes::procedure_cache::PROCEDURE_CRASH;
 use crate::engine::apply::sender::blockers;
 use crate::engine::apply::shadow_table::keep_old::end_revertible_swaps;
@@ -22,7 +24,7 @@ use crate::engine::apply::step::{
 use crate::engine::apply::watch::write_watch;
 use crate::engine::apply::{session, trigger_cache, verify};
 use crate::engine::runtime::signals::Stop;
-use crate::plan::files::footprint::Footprint;
+use crate::plan::files::footprint::RunFootprint;
 use crate::plan::{Batch, ShadowTable};
 use crate::run::{Action, Answer, Before, Direction, Extent, Goal, State};
 
@@ -36,7 +38,7 @@ pub(crate) struct Executor<'a> {
     /// The members that an earlier run's `--gone-node` still keeps out of the load balancers.
     pub(crate) returned_nodes: Vec<String>,
     /// The marks of the run's tables, if it has files.
-    pub(crate) footprint: Option<Footprint>,
+    pub(crate) footprint: Option<RunFootprint>,
     /// The marks stay as they were when the run stopped. The tables may have been restored before this abort.
     pub(crate) keeps_footprint: bool,
     /// Another process has begun the run.
@@ -104,9 +106,9 @@ impl<'a> Executor<'a> {
     fn dispatch<'f>(&'f mut self, state: &'f State, action: &'f Action, stop: &'f Stop) -> LocalBoxFuture<'f, Answer> {
         Box::pin(async move {
             let Self { cx, turns, rsu, surveyor, .. } = self;
-            cx.pass = state.pass;
+            cx.pass.number = state.pass;
             cx.pacer.meanwhile = state.in_force_while_waiting();
-            note_tables_with_triggers(cx);
+            note_tables_with_triggers(&mut cx.nodes, cx.pass);
             // A roll, pt-osc or a procedure changes the schema past the sender.
             if matches!(action, Action::Begin { .. } | Action::Swap | Action::Tidy | Action::ChangeRows) {
                 cx.nodes.speller.invalidate_graph();
@@ -127,20 +129,20 @@ impl<'a> Executor<'a> {
                 Action::Survey => {
                     members::survey_members(cx, state, async |cx| surveyor.survey(cx, turns, state).await).await
                 }
-                Action::Compare { node } => survey::read_fingerprint(cx, node).await,
+                Action::Compare { node } => survey::read_fingerprint(&mut cx.nodes, cx.pass, node).await,
                 Action::Pause { millis, ref why } => {
                     cx.run.reporter.report_waiting(why);
                     sleep(Duration::from_millis(millis)).await;
                     Answer::Done
                 }
                 Action::Checkpoint(before) => {
-                    write_watch::lower_ended(cx).await;
+                    write_watch::lower_ended(cx.pass, &mut cx.watcher).await;
                     // The end of the run repeats this, and reports an error.
                     let _ = cx.sender().drop_discarded().await;
                     if before == Before::Swap {
                         // A swap that was held should follow its release at once.
                         Box::pin(verify::indexes::read_copy(cx)).await;
-                    } else if !cx.copy_indexes.in_turns.is_empty() {
+                    } else if !cx.copy.indexes.in_turns.is_empty() {
                         Box::pin(verify::indexes::note_sound(cx)).await;
                     }
                     let answer = checkpoint::before_step(cx, state, before).await;
@@ -150,21 +152,21 @@ impl<'a> Executor<'a> {
                     answer
                 }
                 // The checks of a turn are about leaving the rotation.
-                Action::Preflight { .. } if cx.statements().iter().any(|it| it.rolls_in_service()) => Answer::Done,
+                Action::Preflight { .. } if cx.pass.statements().iter().any(|it| it.rolls_in_service()) => Answer::Done,
                 Action::Preflight { node } => preflight::preflight(cx, node).await,
                 Action::Drain { node } => turns.drain(cx, node, stop).await.unwrap_or_else(Answer::Failed),
-                Action::Desync { node } => turn::desync(cx, node).await,
+                Action::Desync { node } => turn::desync(&mut cx.nodes, &mut cx.timings, node).await,
                 Action::CatchUp { node } => {
                     match Box::pin(verify::indexes::read_indexes_in_turn(cx, turns, state, node, stop)).await {
-                        Ok(()) => turns.catch_up(cx, node).await,
+                        Ok(()) => turns.catch_up(&mut cx.nodes, &mut cx.run, &mut cx.timings, node).await,
                         Err(answer) => answer,
                     }
                 }
                 Action::Admit { node } => turns.admit(cx, node).await.unwrap_or_else(Answer::Failed),
                 Action::HandBack { node } => turns.restore_standby(cx, node, stop).await.unwrap_or_else(Answer::Failed),
                 Action::Settle { node } => turn::settle(cx, &mut surveyor.rows, node, state).await,
-                Action::OpenWindow => conversion_window::open(cx, state).await,
-                Action::CloseWindow => conversion_window::close(cx, state).await,
+                Action::OpenWindow => conversion_window::open(&mut cx.nodes, cx.pass, &cx.run.reporter, state).await,
+                Action::CloseWindow => conversion_window::close(&mut cx.nodes, &cx.run.reporter, state).await,
                 Action::Guard => guards::guard(cx).await,
                 Action::Unguard => guards::unguard(cx).await,
                 Action::GuardLocally { node } => guards::add_local_guards(cx, node, state).await,
@@ -172,10 +174,10 @@ impl<'a> Executor<'a> {
                     rsu.begin(cx, turns, node, statement, direction, stop).await
                 }
                 Action::Release { node, statement, .. } => {
-                    surveyor.rows.ask_before_the_last(cx, state, node, statement);
+                    surveyor.rows.ask_before_the_last(&cx.nodes, cx.pass, &cx.timings, state, node, statement);
                     rsu.release(cx, turns, node, stop).await
                 }
-                Action::Kill { node } => rsu.kill(cx, node).await,
+                Action::Kill { node } => rsu.kill(&mut cx.nodes, cx.pass, node).await,
                 Action::Clear => prepare_for_toi(cx, state).await,
                 Action::Toi { direction } => {
                     let answer = match toi::run(cx, direction).await {
@@ -184,7 +186,7 @@ impl<'a> Executor<'a> {
                         }
                         other => other,
                     };
-                    write_watch::lower(cx).await;
+                    write_watch::lower(cx.pass, &mut cx.watcher).await;
                     answer
                 }
                 Action::SendBatch { passes } => batch::send(cx, passes, stop).await,
@@ -202,13 +204,13 @@ impl<'a> Executor<'a> {
 }
 
 /// Notes the tables that have triggers of the run during the present pass.
-fn note_tables_with_triggers(cx: &mut Context<'_>) {
-    let mut tables = BTreeSet::from_iter(write_watch::tables(cx).cloned());
-    for statement in cx.statements() {
+fn note_tables_with_triggers(nodes: &mut Nodes, pass: CurrentPass<'_>) {
+    let mut tables = BTreeSet::from_iter(write_watch::tables(pass).cloned());
+    for statement in pass.statements() {
         tables.extend(statement.shadow_tables().iter().flat_map(|it| [it.table.clone(), it.shadow()]));
         tables.extend(statement.copy().and_then(|_| statement.table()));
     }
-    cx.nodes.upkeep.tables = tables;
+    nodes.upkeep.tables = tables;
 }
 
 /// Creates the table by which purge is paused, before the first action that leads to DDL in TOI.
@@ -229,11 +231,11 @@ async fn prepare_purge_pause(cx: &mut Context<'_>, action: &Action) {
 async fn reload_triggers(cx: &mut Context<'_>, state: &State, action: &Action, answer: &Answer) {
     let all = 0..cx.nodes.len();
     let (statements, nodes) = match (action, answer) {
-        (Action::Toi { .. } | Action::Unguard, Answer::Done) => (cx.statements(), all),
+        (Action::Toi { .. } | Action::Unguard, Answer::Done) => (cx.pass.statements(), all),
         (Action::SendBatch { .. } | Action::CountBatch { .. }, &Answer::PassesDone(sent)) => {
             (Batch::of(cx.plan, state.pass, sent).statements, all)
         }
-        (&Action::CatchUp { node }, Answer::Done) => (cx.statements(), node..node + 1),
+        (&Action::CatchUp { node }, Answer::Done) => (cx.pass.statements(), node..node + 1),
         _ => return,
     };
     cx.nodes.reloads.add_tables_of(&statements, nodes);
@@ -253,15 +255,15 @@ async fn before_first_node(cx: &mut Context<'_>, state: &State) -> Result<(), An
     }
     write_watch::begin(cx).await?;
     session::run_steps_before_ddl(cx).await?;
-    if state.method.guards() != Extent::Whole && cx.statements().iter().any(|one| one.guards().is_some()) {
+    if state.method.guards() != Extent::Whole && cx.pass.statements().iter().any(|one| one.guards().is_some()) {
         return Ok(());
     }
     Box::pin(verify::rows::compare_fenced_tables(cx)).await?;
     write_watch::catch_up(cx, false).await?;
-    if write_watch::needs_final_replay(cx) || write_watch::ends_in_swap(cx) {
+    if write_watch::needs_final_replay(cx.pass) || write_watch::ends_in_swap(cx.pass) {
         Ok(())
     } else {
-        preflight::late_checks(cx).await
+        preflight::late_checks(&cx.nodes, cx.pass).await
     }
 }
 
@@ -277,7 +279,7 @@ async fn prepare_for_toi(cx: &mut Context<'_>, state: &State) -> Answer {
     let goes_on = state.goal == Goal::Forward
         && state.method.copy().is_there()
         && state.method.copy() != Extent::Whole
-        && cx.statement(0).is_some_and(|first| !first.shadow_tables().is_empty());
+        && cx.pass.statement(0).is_some_and(|first| !first.shadow_tables().is_empty());
     let cleared = if goes_on { Answer::Done } else { blockers::wait_until_clear(cx).await };
     if cleared != Answer::Done || !is_pass_starting(state) {
         return cleared;
@@ -285,14 +287,14 @@ async fn prepare_for_toi(cx: &mut Context<'_>, state: &State) -> Answer {
     if let Err(refusal) = stall_limit::check(cx).await {
         return refusal;
     }
-    if !write_watch::needs_final_replay(cx) {
+    if !write_watch::needs_final_replay(cx.pass) {
         return cleared;
     }
     let fenced = async {
         write_watch::catch_up(cx, true).await?;
-        preflight::late_checks(cx).await
+        preflight::late_checks(&cx.nodes, cx.pass).await
     };
     let Err(failure) = fenced.await else { return cleared };
-    write_watch::lower(cx).await;
+    write_watch::lower(cx.pass, &mut cx.watcher).await;
     failure
 }

@@ -4,11 +4,11 @@ use crate::cluster::facts::table_marks::{TableIds, table_marks};
 use crate::cluster::{ClusterError, Connector, Session};
 use crate::failure::Failure;
 use crate::plan::Plan;
-use crate::plan::files::footprint::{Footprint, TableMarks};
+use crate::plan::files::footprint::{RunFootprint, TableMarks};
 
 /// The footprint of a run that has done nothing yet. `None` if it has no files, or its tables cannot be read.
-pub(crate) async fn footprint_before_run(plan: &Plan, connector: &Connector) -> Option<Footprint> {
-    let mut footprint = Footprint::of(plan);
+pub(crate) async fn footprint_before_run(plan: &Plan, connector: &Connector) -> Option<RunFootprint> {
+    let mut footprint = RunFootprint::of(plan);
     footprint.node.clone_from(plan.nodes.first().filter(|_| !footprint.tables.is_empty())?);
     let (_, marks) = marks_now(&footprint, connector).await?;
     footprint.tables.iter_mut().zip(marks).for_each(|(table, marks)| table.before = marks);
@@ -16,7 +16,7 @@ pub(crate) async fn footprint_before_run(plan: &Plan, connector: &Connector) -> 
 }
 
 /// Completes a footprint with the tables as they are now.
-pub(super) async fn complete_footprint(mut footprint: Footprint, connector: &Connector) -> Option<Footprint> {
+pub(super) async fn complete_footprint(mut footprint: RunFootprint, connector: &Connector) -> Option<RunFootprint> {
     if connector.node(&footprint.node).is_err() {
         footprint.node.clone_from(&connector.nodes().first()?.name);
     }
@@ -27,7 +27,7 @@ pub(super) async fn complete_footprint(mut footprint: Footprint, connector: &Con
 }
 
 /// The refusal to go on with a stopped run whose row changes a restore has undone. A survey finds undone DDL.
-pub(crate) async fn refusal_to_resume(footprint: &Footprint, connector: &Connector) -> Option<Failure> {
+pub(crate) async fn refusal_to_resume(footprint: &RunFootprint, connector: &Connector) -> Option<Failure> {
     let (_, marks) = marks_now(footprint, connector).await?;
     let (undone, _) = footprint.tables.iter().zip(marks).find(|(table, now)| table.has_earlier_rows(now))?;
     let text = format!(
@@ -37,7 +37,7 @@ pub(crate) async fn refusal_to_resume(footprint: &Footprint, connector: &Connect
     Some(Failure::refused(text).hint("End the run, and apply the migration again.").next("schema abort"))
 }
 
-async fn marks_now(footprint: &Footprint, connector: &Connector) -> Option<(TableIds, Vec<TableMarks>)> {
+async fn marks_now(footprint: &RunFootprint, connector: &Connector) -> Option<(TableIds, Vec<TableMarks>)> {
     let tables = Vec::from_iter(footprint.tables.iter().map(|it| (&it.table, it.changes_rows)));
     let read = async |session: &mut Session| -> Result<_, ClusterError> {
         let ids = TableIds::read(session).await?;

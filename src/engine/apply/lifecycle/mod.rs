@@ -17,12 +17,14 @@ use super::step::{members, stall_limit};
 use super::watch::write_watch;
 use super::{session, trigger_cache, verify};
 use crate::engine::Signals;
+use crate::engine::apply::nodes::Nodes;
 use crate::engine::runtime::away;
 use crate::engine::runtime::hang::last_look;
 use crate::engine::runtime::past_runs::{PROGRAM_DIGESTS_KEY, program_digests};
 use crate::event::{Aborts, Event};
 use crate::ordering::AWAITING_DROP_PREFIX;
-use crate::plan::files::footprint::Footprint;
+use crate::plan::Plan;
+use crate::plan::files::footprint::RunFootprint;
 use crate::run::{Ending, FaultKind, Goal, Machine, Outcome, Standing, State};
 use executor::Executor;
 
@@ -56,14 +58,14 @@ async fn announce(executor: &mut Executor<'_>, command: &'static str, left: Vec<
         executor.cx.hint(format!("left to do: {statement}"));
     }
     for name in std::mem::take(&mut executor.returned_nodes) {
-        members::admit_joined(&mut executor.cx, &name).await;
+        members::admit_joined(&executor.cx.nodes, &executor.cx.run.reporter, &name).await;
     }
 }
 
 /// Removes what the run has made for itself. What it cannot remove goes into `ending`.
 async fn clean_up(executor: &mut Executor<'_>, state: &State, ending: &mut Ending) {
     let cx = &mut executor.cx;
-    cx.seconds.total = cx.run.reporter.elapsed();
+    cx.timings.seconds.total = cx.run.reporter.elapsed();
     let refused = state.fault.as_ref().is_some_and(|fault| fault.kind == FaultKind::Failed);
     let ToolRequest { takes_errors, is_half_way, .. } = cx.request;
     if takes_errors && refused && !is_half_way && !ending.keeps_copy && ending.outcome == Outcome::Resumable {
@@ -95,15 +97,15 @@ struct Facts {
 async fn conclude(executor: Executor<'_>, machine: &Machine, facts: Facts, mut ending: Ending) -> Ending {
     let Executor { mut cx, turns, footprint, keeps_footprint, is_resumed, .. } = executor;
     let (plan, Facts { command, stopped_at, rows_compared }) = (cx.plan, facts);
-    cx.seconds.total += cx.seconds.verify_rows;
-    let programs = Box::pin(final_program_digests(&mut cx)).await;
+    cx.timings.seconds.total += cx.timings.seconds.verify_rows;
+    let programs = Box::pin(final_program_digests(&mut cx.nodes, cx.plan)).await;
     let aborted = add_final_node_status(&mut cx, &mut ending).await;
     let footprint = match footprint {
         Some(begun) if !keeps_footprint => footprint::complete_footprint(begun, &cx.nodes.connector).await,
         kept => kept,
     };
-    let standing =
-        (!ending.outcome.is_final()).then(|| Standing::of(machine.plan(), machine.state()).with_copied(cx.copied));
+    let standing = (!ending.outcome.is_final())
+        .then(|| Standing::of(machine.plan(), machine.state()).with_copied(cx.copy.percent));
     let mut summary = json!({
         "standing": standing,
         "command": command,
@@ -112,16 +114,16 @@ async fn conclude(executor: Executor<'_>, machine: &Machine, facts: Facts, mut e
         "node": stopped_at,
         "left": ending.left,
         "lacks_node": ending.lacks_node,
-        "seconds": cx.seconds,
-        "measured": cx.measured,
+        "seconds": cx.timings.seconds,
+        "measured": cx.timings.measured,
         "rows_compared": rows_compared,
     });
-    let stall_overrun = stall_limit::overrun(&cx);
+    let stall_overrun = stall_limit::overrun(&cx.nodes, cx.plan);
     if let Some(text) = &stall_overrun {
         summary["stall_overrun"] = json!(text);
     }
     // Of the pass at which a run was resumed, this process has seen only a part.
-    let passes = cx.pass_seconds.iter().skip(usize::from(is_resumed));
+    let passes = cx.timings.pass_seconds.iter().skip(usize::from(is_resumed));
     let copies =
         Vec::from_iter(passes.filter(|(pass, _)| **pass < machine.state().pass && plan.passes[**pass].method.swaps()));
     if !copies.is_empty() {
@@ -131,7 +133,7 @@ async fn conclude(executor: Executor<'_>, machine: &Machine, facts: Facts, mut e
         summary[PROGRAM_DIGESTS_KEY] = programs;
     }
     if let Some(footprint) = footprint {
-        summary[Footprint::FIELD] = json!(footprint);
+        summary[RunFootprint::FIELD] = json!(footprint);
     }
     let body = drive::journal_entry_body(machine.state(), &turns.out, cx.gtids);
     cx.run.writer.record_at_the_end(applied_files::files_to_record(plan, machine.state(), ending.outcome));
@@ -147,7 +149,7 @@ async fn conclude(executor: Executor<'_>, machine: &Machine, facts: Facts, mut e
         exit_code: ending.outcome.code().number(),
         text: ending.text.clone(),
         left: ending.left.clone(),
-        seconds: cx.seconds.clone(),
+        seconds: cx.timings.seconds.clone(),
         rows_compared,
         aborted,
         stall_overrun,
@@ -159,12 +161,11 @@ async fn conclude(executor: Executor<'_>, machine: &Machine, facts: Facts, mut e
 }
 
 /// What `revert` needs to see that somebody has changed one of the run's stored programs since.
-async fn final_program_digests(cx: &mut Context<'_>) -> Option<Value> {
-    let plan = cx.plan;
+async fn final_program_digests(nodes: &mut Nodes, plan: &Plan) -> Option<Value> {
     if plan.statements.iter().all(|it| it.old_texts.is_none()) {
         return None;
     }
-    let digests = program_digests(cx.nodes.writer_observer().await.ok()?, plan).await.ok()?;
+    let digests = program_digests(nodes.writer_observer().await.ok()?, plan).await.ok()?;
     Some(json!(digests))
 }
 
@@ -208,7 +209,7 @@ async fn wind_up(cx: &mut Context<'_>, ending: &mut Ending, goal: Goal, gone_are
         ending.outcome = Outcome::Resumable;
         ending.left.push(format!("Triggers named `galera_schema_guard_w...` could not be removed: {error}"));
     } else if !ending.outcome.is_final() {
-        ending.left.extend(write_watch::describe_leftover_triggers(cx));
+        ending.left.extend(write_watch::describe_leftover_triggers(cx.pass));
     }
     if ending.outcome.is_final()
         && let Err(error) = cx.nodes.end_step().await

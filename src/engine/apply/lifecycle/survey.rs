@@ -6,6 +6,7 @@ use futures_util::future::LocalBoxFuture;
 use tokio::time::{Instant, sleep};
 
 use crate::cluster::ClusterError;
+use crate::engine::apply::context::current_pass::CurrentPass;
 use crate::engine::apply::context::{Context, POLL};
 use crate::engine::apply::method::copy;
 use crate::engine::apply::nodes::Nodes;
@@ -40,9 +41,9 @@ impl Surveyor {
             let started = Instant::now();
             // A run that was resumed may find its statement still running.
             if let Some(sent) = &state.in_flight {
-                turns.keep_drained(cx, sent.node).await;
+                turns.keep_drained(&cx.nodes, &mut cx.run, sent.node).await;
             }
-            let statements = cx.statements();
+            let statements = cx.pass.statements();
             let mut objects = affected_objects(&statements);
             // An index build that a killed run has left makes its node busy.
             let index_builds = cx.plan.index_builds(state.pass);
@@ -50,9 +51,9 @@ impl Surveyor {
             let mut looks = look_at_nodes(cx, &objects).await;
             if let Some(away) = state.nodes.iter().position(|node| !node.in_service()) {
                 match &looks[away] {
-                    Err(_) => turns.rejoin.watch_node(cx, away).await,
+                    Err(_) => turns.rejoin.watch_node(&mut cx.nodes, &cx.run.reporter, away).await,
                     Ok(look) if look.is_stuck_desynced() && state.nodes[away].desynced => {
-                        turns.catch_up(cx, away).await;
+                        turns.catch_up(&mut cx.nodes, &mut cx.run, &mut cx.timings, away).await;
                         looks = look_at_nodes(cx, &objects).await;
                     }
                     Ok(_) => {}
@@ -89,9 +90,9 @@ impl Surveyor {
             }
             // Skip the drift check once a copy has begun, because the table may have a shadow column.
             if begins && !state.method.copy().is_there() {
-                check_definitions(cx, &mut self.changed, &mut looks).await;
+                check_definitions(&mut cx.nodes, cx.pass, &cx.run.reporter, &mut self.changed, &mut looks).await;
             }
-            let setting = conversion_window::needed_conversions(cx);
+            let setting = conversion_window::needed_conversions(cx.pass);
             let mut seen: Vec<Seen> =
                 looks.iter().map(|look| seen_of(&cx.nodes, look, &looks, setting.as_deref())).collect();
             if let Some(setting) = setting.filter(|_| state.method.window().is_there()) {
@@ -116,7 +117,7 @@ impl Surveyor {
             }
             if state.method.guards().is_there() {
                 for (node, it) in seen.iter_mut().enumerate().filter(|(_, it)| it.unreachable.is_none()) {
-                    match guards::has_shared_and_local_guards(cx, node).await {
+                    match guards::has_shared_and_local_guards(&mut cx.nodes, cx.pass, node).await {
                         Ok((guarded, has_local_guards)) => {
                             (it.guarded, it.has_local_guards) = (guarded, has_local_guards)
                         }
@@ -131,7 +132,7 @@ impl Surveyor {
                 look_at_balancers(cx, turns, &mut seen).await;
             }
             let took = started.elapsed();
-            cx.seconds.survey += took.as_secs_f64();
+            cx.timings.seconds.survey += took.as_secs_f64();
             Answer::Survey { seen, millis: u64::try_from(took.as_millis()).unwrap_or(u64::MAX) }
         })
     }
@@ -152,6 +153,7 @@ async fn look_at_copy(cx: &mut Context<'_>, state: &State, node: usize, seen: &m
         let shadow = table.shadow();
         // One statement builds all of them.
         if cx
+            .nodes
             .observer(node)
             .await?
             .query_with(INDEX_EXISTS_QUERY, (&shadow.database, &shadow.table, &late.names[0]))
@@ -229,14 +231,14 @@ async fn look_at_balancers(cx: &mut Context<'_>, turns: &mut Turns, seen: &mut [
         }
     }
     for (node, it) in seen.iter_mut().enumerate().filter(|(_, it)| !it.serving) {
-        it.serving = turns.admit_again(cx, node).await;
+        it.serving = turns.admit_again(&mut cx.nodes, cx.plan, &mut cx.run, node).await;
     }
 }
 
 /// Reads the fingerprint of the pass's objects on one node.
-pub(crate) async fn read_fingerprint(cx: &mut Context<'_>, node: usize) -> Answer {
-    let objects = affected_objects(&cx.statements());
-    let read = match cx.observer(node).await {
+pub(crate) async fn read_fingerprint(nodes: &mut Nodes, pass: CurrentPass<'_>, node: usize) -> Answer {
+    let objects = affected_objects(&pass.statements());
+    let read = match nodes.observer(node).await {
         Ok(observer) => fingerprint(observer, &objects).await,
         Err(error) => Err(error),
     };

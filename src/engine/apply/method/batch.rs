@@ -17,7 +17,7 @@ use crate::engine::apply::step::preflight::late_checks;
 use crate::engine::runtime::fingerprint::affected_objects;
 use crate::engine::runtime::signals::Stop;
 use crate::plan::facts::TableName;
-use crate::plan::{Batch, TINY_ROWS};
+use crate::plan::{Batch, Plan, TINY_ROWS};
 use crate::run::{Answer, Fault, FaultKind};
 use crate::verify::{SchemaSnapshot, Scope};
 
@@ -26,7 +26,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(900);
 
 /// Sends the next `length` passes, one TOI statement each. Answers how many all nodes have applied; the rest then run singly.
 pub(crate) async fn send(cx: &mut Context<'_>, length: usize, stop: &Stop) -> Answer {
-    let (first_pass, batch) = (cx.pass, Batch::of(cx.plan, cx.pass, length));
+    let (first_pass, batch) = (cx.pass.number, Batch::of(cx.plan, cx.pass.number, length));
     if cx.pacer.has_schedule()
         || cx.request.client.is_some()
         || !is_as_planned(&mut cx.nodes, &batch).await.unwrap_or(false)
@@ -48,15 +48,15 @@ pub(crate) async fn send(cx: &mut Context<'_>, length: usize, stop: &Stop) -> An
 
 /// Returns how many statements have succeeded, or the answer of one whose outcome is unknown.
 async fn send_statements(cx: &mut Context<'_>, batch: &Batch<'_>, stop: &Stop) -> Result<usize, Answer> {
-    let (first_pass, mut sent, mut checked) = (cx.pass, 0, None::<Instant>);
+    let (first_pass, mut sent, mut checked) = (cx.pass.number, 0, None::<Instant>);
     while sent < batch.statements.len() && !stop.is_asked.get() {
-        cx.pass = first_pass + sent;
+        cx.pass.number = first_pass + sent;
         // The rows were checked for the first statement before the batch began.
-        if sent > 0 && Box::pin(late_checks(cx)).await.is_err() {
+        if sent > 0 && Box::pin(late_checks(&cx.nodes, cx.pass)).await.is_err() {
             break;
         }
         if checked.is_none_or(|at| at.elapsed() > CHECK_INTERVAL) {
-            if !is_harmless_now(cx, batch, sent).await {
+            if !is_harmless_now(&mut cx.nodes, cx.plan, batch, sent).await {
                 break;
             }
             checked = Some(Instant::now());
@@ -72,7 +72,7 @@ async fn send_statements(cx: &mut Context<'_>, batch: &Batch<'_>, stop: &Stop) -
 
 /// Reads from the definitions how many statements of a batch have run, after a kill or a lost answer.
 pub(crate) async fn count_applied(cx: &mut Context<'_>, length: usize) -> Answer {
-    let batch = Batch::of(cx.plan, cx.pass, length);
+    let batch = Batch::of(cx.plan, cx.pass.number, length);
     let definitions = match common_definitions(cx, &batch).await {
         Ok(definitions) => definitions,
         Err(answer) => return answer,
@@ -98,7 +98,7 @@ async fn is_as_planned(nodes: &mut Nodes, batch: &Batch<'_>) -> Result<bool, Clu
 }
 
 /// Whether the statements after the first `sent` cannot stall writes: their tables are tiny, and no node has a blocking lock.
-async fn is_harmless_now(cx: &mut Context<'_>, batch: &Batch<'_>, sent: usize) -> bool {
+async fn is_harmless_now(nodes: &mut Nodes, plan: &Plan, batch: &Batch<'_>, sent: usize) -> bool {
     // These change only metadata, and the sender waits for their blockers.
     if batch.is_on_busy_tables {
         return true;
@@ -106,10 +106,10 @@ async fn is_harmless_now(cx: &mut Context<'_>, batch: &Batch<'_>, sent: usize) -
     let (done, rest) = batch.statements.split_at(sent);
     let exists =
         |table: &&TableName| batch.before.contains_key(table) || done.iter().any(|it| it.effect.tables.contains(table));
-    let Ok(objects) = locked_by(&mut cx.nodes, rest).await else { return false };
+    let Ok(objects) = locked_by(nodes, rest).await else { return false };
     let beyond_tiny = |table: &TableName| format!("(SELECT 1 FROM {} LIMIT {TINY_ROWS}, 1)", table.quoted());
     let sizes = objects.tables.iter().filter(exists).map(beyond_tiny).collect::<Vec<_>>().join(" UNION ALL ");
-    let are_new = cx.plan.statements.iter().all(|statement| statement.rehearsal.finds_tiny.is_none());
+    let are_new = plan.statements.iter().all(|statement| statement.rehearsal.finds_tiny.is_none());
     let check = async |_, observer: &mut Session| {
         Ok(is_clear(observer, &objects, are_new).await?
             && (sizes.is_empty() || observer.query(&sizes).await?.is_empty()))
@@ -117,10 +117,10 @@ async fn is_harmless_now(cx: &mut Context<'_>, batch: &Batch<'_>, sent: usize) -
     // The batch's own last statement counts as a lock while a node applies it, and for a moment after that.
     for _ in 0..3 {
         if sent > 0 {
-            wait_for_appliers(&mut cx.nodes).await;
+            wait_for_appliers(nodes).await;
         }
-        if cx.nodes.on_all(&check).await.into_iter().all(|is_harmless| is_harmless.unwrap_or(false)) {
-            cx.nodes.sender.note_clear(objects.tables.iter().chain(&objects.connected).cloned());
+        if nodes.on_all(&check).await.into_iter().all(|is_harmless| is_harmless.unwrap_or(false)) {
+            nodes.sender.note_clear(objects.tables.iter().chain(&objects.connected).cloned());
             return true;
         }
         sleep(POLL).await;
@@ -138,7 +138,7 @@ async fn common_definitions(cx: &mut Context<'_>, batch: &Batch<'_>) -> Result<S
         for (node, (look, lagging)) in look_at_nodes(cx, &objects).await.into_iter().zip(lagging).enumerate() {
             let mut look = look.map_err(|error| Answer::Unsure(error.to_string()))?;
             if let Some(why) = lagging.or(look.busy.take().map(|busy| busy.text)) {
-                return Err(Answer::Unsure(format!("On node {}, {why}", cx.node_name(node))));
+                return Err(Answer::Unsure(format!("On node {}, {why}", cx.nodes.name(node))));
             }
             looks.push(look);
         }

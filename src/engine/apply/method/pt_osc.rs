@@ -12,6 +12,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use crate::cluster::{ClusterError, Session};
 use crate::ddl::handler::{Handler, unsafe_handler};
 use crate::ddl::model::{Settings, Table};
+use crate::engine::apply::context::current_pass::CurrentPass;
 use crate::engine::apply::context::migration_session::TEXT_NOT_JOURNALED;
 use crate::engine::apply::context::{Context, failed, failed_by};
 use crate::engine::apply::nodes::Nodes;
@@ -23,6 +24,7 @@ use crate::engine::apply::step::{checkpoint, temporary_triggers};
 use crate::engine::pt_osc::leftovers::{Names, Traces, traces};
 use crate::engine::pt_osc::process::{Output, Tool};
 use crate::engine::pt_osc::tool_version;
+use crate::engine::runtime::active_run::ActiveRun;
 use crate::event::Event;
 use crate::groups::grouped;
 use crate::ordering::NodeDdl;
@@ -55,10 +57,10 @@ pub(crate) struct PtOsc<'a> {
 
 impl<'a> PtOsc<'a> {
     /// The driver for the current pass; `None` if the pass does not use pt-osc.
-    pub(super) fn of(cx: &Context<'a>) -> Option<Self> {
-        let statement = cx.statement(0)?;
+    pub(super) fn of(pass: CurrentPass<'a>, run: &ActiveRun<'_>) -> Option<Self> {
+        let statement = pass.statement(0)?;
         let copy = statement.copy()?;
-        Some(Self { statement: statement.index, copy, names: Names::of(cx.run.id(), copy) })
+        Some(Self { statement: statement.index, copy, names: Names::of(run.id(), copy) })
     }
 
     /// Runs pt-osc to fill the second table, then verifies that the copy is complete.
@@ -70,7 +72,7 @@ impl<'a> PtOsc<'a> {
         if let Err(why) = tool_version().await {
             return Answer::Failed(Fault::new(FaultKind::Refused, format!("{COPY_TOOL} cannot be run here: {why}.")));
         }
-        let source = match Source::read_table(cx, copy, names).await {
+        let source = match Source::read_table(&mut cx.nodes, cx.pass, copy, names).await {
             Ok(source) => source,
             Err(fault) => return Answer::Failed(fault),
         };
@@ -89,9 +91,9 @@ impl<'a> PtOsc<'a> {
             copied = run_tool(cx, node, statement, copy, names, &source).await;
         }
         let seconds = started.elapsed().as_secs_f64();
-        cx.seconds.ddl += seconds;
+        cx.timings.seconds.ddl += seconds;
         let error = copied.as_ref().err().map(|fault| fault.text.clone());
-        let name = cx.node_name(node);
+        let name = cx.nodes.name(node);
         cx.report(Event::DdlFinished { node: name, statement, seconds, error, affected_rows: 0, copy: true });
         if let Err(fault) = copied {
             return Answer::Failed(fault);
@@ -168,15 +170,20 @@ struct Source {
 
 impl Source {
     /// Reads the table's definition and the session settings. Fails if the `sql_mode` or existing rows rule out a copy.
-    async fn read_table(cx: &mut Context<'_>, copy: &TableCopy, names: &Names) -> Result<Self, Fault> {
-        let (_, _, before) = cx.sql_to_send(0, Direction::Forward).ok_or_else(|| failed(TEXT_NOT_JOURNALED))?;
-        let set = ask_all_rows(cx, &before, "SELECT @@SESSION.sql_mode, @@SESSION.foreign_key_checks + 0").await?;
+    async fn read_table(
+        nodes: &mut Nodes,
+        pass: CurrentPass<'_>,
+        copy: &TableCopy,
+        names: &Names,
+    ) -> Result<Self, Fault> {
+        let (_, _, before) = pass.sql_to_send(0, Direction::Forward).ok_or_else(|| failed(TEXT_NOT_JOURNALED))?;
+        let set = ask_all_rows(nodes, &before, "SELECT @@SESSION.sql_mode, @@SESSION.foreign_key_checks + 0").await?;
         let row = set.first().ok_or_else(|| failed("The settings of the migration's session could not be read."))?;
         let (sql_mode, foreign_key_checks): (String, u16) = (row.get(0)?, row.get(1)?);
         if let Some(why) = sql_mode_objection(&sql_mode) {
             return Err(Fault::new(FaultKind::Refused, why));
         }
-        let observer = cx.nodes.writer_observer().await?;
+        let observer = nodes.writer_observer().await?;
         let mut settings = Settings::of(observer.version()?);
         settings.dialect = settings.dialect.with_sql_mode(&sql_mode);
         let tables =
@@ -184,7 +191,7 @@ impl Source {
         let (before, after) =
             tables.ok_or_else(|| failed(format!("The definition of {} could not be read.", names.table)))?;
         let source = Self { before, after, settings, sql_mode, foreign_key_checks };
-        let found = rows_in_the_way(cx, &source.session(), &source.values().irregular_value_checks()).await?;
+        let found = rows_in_the_way(nodes, &source.session(), &source.values().irregular_value_checks()).await?;
         found.map_or(Ok(source), |text| Err(copy_refusal(&text)))
     }
 
@@ -222,7 +229,7 @@ async fn run_tool(
     let login = cx.nodes.connector.client_file(&cx.nodes.all[node], encrypted, &names.register())?;
     let mut arguments = copy.arguments(&names.new, load, &source.variables());
     arguments.extend(source.values().chunk_columns().map(|count| format!("--chunk-index-columns={count}")));
-    let most = cx.observer(node).await?.query("SELECT @@GLOBAL.wsrep_max_ws_rows").await?.scalar::<u64>()?;
+    let most = cx.nodes.observer(node).await?.query("SELECT @@GLOBAL.wsrep_max_ws_rows").await?.scalar::<u64>()?;
     if let Some(most) = most.filter(|most| *most > 0) {
         // A fixed size turns off the tool's auto-sizing. Use half the limit: a chunk may have twice its estimated rows.
         arguments.push(format!("--chunk-size={}", (most / 2).clamp(1, LIMITED_CHUNK)));
@@ -231,7 +238,7 @@ async fn run_tool(
     let mut tool = Tool::start(&arguments, &dsn, &login, source.values())
         .map_err(|error| failed(format!("{COPY_TOOL} did not start: {error}")))?;
     drop(login);
-    let name = cx.node_name(node);
+    let name = cx.nodes.name(node);
     let words: Vec<String> = arguments.iter().map(|word| shell_word(word)).collect();
     let sql = without_secrets(&format!("{COPY_TOOL} {} {dsn}", words.join(" "))).into_owned();
     cx.report(Event::DdlStarted { node: name.clone(), statement, direction: Direction::Forward, sql, copy: true });
@@ -260,7 +267,7 @@ async fn run_tool(
             },
             () = sleep_until(look), if !registered => {
                 look = Instant::now() + POLL_INTERVAL;
-                let observer = cx.observer(node).await?;
+                let observer = cx.nodes.observer(node).await?;
                 // Both sessions of the tool are open, so its credentials can be erased.
                 if traces(observer, names).await?.sessions.len() >= 2 {
                     registered = true;
@@ -320,7 +327,7 @@ async fn verify_copy(
     names: &Names,
     source: &Source,
 ) -> Result<(), Fault> {
-    let observer = cx.observer(node).await?;
+    let observer = cx.nodes.observer(node).await?;
     let there = traces(observer, names).await?;
     if !there.new || there.triggers.len() != 3 {
         return Err(failed(format!(
@@ -329,26 +336,26 @@ async fn verify_copy(
         )));
     }
     make_triggers_safe(cx, names, &there.triggers).await?;
-    let table = definition(cx.observer(node).await?, &names.qualified_name(&names.table)).await?;
-    let made = definition(cx.observer(node).await?, &names.qualified_name(&names.new)).await?;
+    let table = definition(cx.nodes.observer(node).await?, &names.qualified_name(&names.table)).await?;
+    let made = definition(cx.nodes.observer(node).await?, &names.qualified_name(&names.new)).await?;
     if let Some(why) = copy.mismatch(&table, &made, &source.settings) {
         return Err(failed(format!("The copy differs from the plan: {why}.")));
     }
     let session = source.session();
     for guard in &copy.guards {
-        if !ask_all_rows(cx, &session, guard).await?.is_empty() {
+        if !ask_all_rows(&cx.nodes, &session, guard).await?.is_empty() {
             return Err(failed(format!(
                 "A row was written that does not fit the copy. The query that found it: {guard}"
             )));
         }
     }
     let checks = [source.values().irregular_value_checks(), source.values().truncation_checks(&names.new)].concat();
-    if let Some(text) = rows_in_the_way(cx, &session, &checks).await? {
+    if let Some(text) = rows_in_the_way(&cx.nodes, &session, &checks).await? {
         return Err(failed(text));
     }
     let (checksums, columns) =
         source.values().checksum_query(&names.qualified_name(&names.table), &names.qualified_name(&names.new));
-    compare_copy(cx, &session, &checksums, &columns).await?.map_or(Ok(()), |mismatch| Err(mismatch.fault()))
+    compare_copy(&cx.nodes, &session, &checksums, &columns).await?.map_or(Ok(()), |mismatch| Err(mismatch.fault()))
 }
 
 async fn try_tidy(cx: &mut Context<'_>, names: &Names) -> Result<Result<(), Fault>, ClusterError> {
@@ -391,7 +398,7 @@ async fn try_tidy(cx: &mut Context<'_>, names: &Names) -> Result<Result<(), Faul
 
 /// Logs DROP TRIGGER for replicas, which got the tool's triggers through TOI. After a swap they go with the old table instead.
 async fn log_dropped_triggers(cx: &mut Context<'_>, names: &Names) -> Result<(), ClusterError> {
-    let all = cx.statement(0).and_then(|statement| statement.copy()).map(TableCopy::triggers);
+    let all = cx.pass.statement(0).and_then(|statement| statement.copy()).map(TableCopy::triggers);
     let (mut gone, writer) = (Vec::new(), cx.nodes.writer);
     for trigger in all.iter().flatten() {
         // A trigger of that name that still exists belongs to somebody else.

@@ -15,18 +15,18 @@ pub(crate) async fn run(cx: &mut Context<'_>) -> Answer {
         return failure;
     }
     // Handle the recorded client writes first: this statement may destroy rows that an earlier one has not seen.
-    if write_watch::ends_here(cx)
+    if write_watch::ends_here(cx.pass)
         && let Err(failure) = write_watch::catch_up(cx, true).await
     {
         return failure;
     }
-    let statements = cx.statements();
+    let statements = cx.pass.statements();
     let started = Instant::now();
     let changed = run_unit(cx, &statements).await;
-    cx.seconds.rows += started.elapsed().as_secs_f64();
+    cx.timings.seconds.rows += started.elapsed().as_secs_f64();
     match changed {
         Ok(count) => {
-            write_watch::lower(cx).await;
+            write_watch::lower(cx.pass, &mut cx.watcher).await;
             let statement = statements.last().map_or(0, |statement| statement.index);
             let (Count { changed: rows, chunks, .. }, seconds) = (count, started.elapsed().as_secs_f64());
             cx.report(Event::RowsFinished { statement, rows, seconds, chunks });

@@ -13,6 +13,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 
 use crate::cluster::{ClusterError, Node, Outcome, Session, quote_name};
+use crate::engine::apply::context::current_pass::CurrentPass;
 use crate::engine::apply::context::migration_session::TEXT_NOT_JOURNALED;
 use crate::engine::apply::context::{Context, failed, failed_by};
 use crate::engine::apply::nodes::Nodes;
@@ -24,9 +25,9 @@ use crate::engine::runtime::node_state::{Provider, provider};
 use crate::engine::runtime::process_list::{EXECUTING, RunningStatement};
 use crate::engine::runtime::signals::Stop;
 use crate::event::Event;
-use crate::plan::Route;
 use crate::plan::facts::TableName;
 use crate::plan::{AfterDrainTimeout, NOT_IN_BINLOG};
+use crate::plan::{Plan, Route};
 use crate::run::{Answer, Begun, Direction};
 use crate::server_error;
 use crate::sql::{SessionSetup, without_secrets};
@@ -100,7 +101,7 @@ impl Rsu {
             Ok(Some(text)) => Ok(Begun::Stopped(failed(text))),
             Ok(None) => self.try_begin(cx, node, place, direction).await,
         };
-        cx.seconds.prove += started.elapsed().as_secs_f64();
+        cx.timings.seconds.prove += started.elapsed().as_secs_f64();
         match begun {
             Ok(Begun::Proven) => {
                 self.attempts = 0;
@@ -108,8 +109,8 @@ impl Rsu {
             }
             Ok(begun) => {
                 if let Begun::Stopped(fault) = &begun {
-                    let statement = cx.statement(place).map_or(0, |statement| statement.index);
-                    cx.report(Event::Retry { node: cx.node_name(node), statement, text: fault.text.clone() });
+                    let statement = cx.pass.statement(place).map_or(0, |statement| statement.index);
+                    cx.report(Event::Retry { node: cx.nodes.name(node), statement, text: fault.text.clone() });
                     self.attempts += 1;
                     // Let commits in flight finish before the next attempt.
                     sleep(Duration::from_millis(100)).await;
@@ -131,15 +132,15 @@ impl Rsu {
         place: usize,
         direction: Direction,
     ) -> Result<Begun, ClusterError> {
-        let Some((index, sql, before_it)) = cx.rolled_sql_to_send(place, direction) else {
+        let Some((index, sql, before_it)) = cx.pass.rolled_sql_to_send(place, direction) else {
             return Err(ClusterError::Unsupported(TEXT_NOT_JOURNALED.to_owned()));
         };
         if direction == Direction::Back {
             guards::drop_local_guards(cx, node).await?;
         }
-        let table = cx.rolled_table(place);
+        let table = cx.pass.rolled_table(place);
         let before = cx.nodes.provider(node).await?;
-        let is_in_service = is_in_service(cx);
+        let is_in_service = is_in_service(cx.pass);
         if is_in_service {
             cx.sender().protect_procedures().await?;
         }
@@ -187,7 +188,7 @@ impl Rsu {
                     let (_, again) = read_ddl_and_provider(&mut cx.nodes, node, thread).await?;
                     if again.last_committed == now.last_committed && again.desync_count > before.desync_count {
                         cx.report(Event::RsuProven {
-                            node: cx.node_name(node),
+                            node: cx.nodes.name(node),
                             statement: index,
                             desync_count: [before.desync_count, again.desync_count],
                             last_committed: again.last_committed,
@@ -202,7 +203,7 @@ impl Rsu {
                     let why = format!(
                         "RSU did not begin on node {}: the statement waits at the gate and wsrep_desync_count is still \
                          {}. It was stopped before it changed anything.",
-                        cx.node_name(node),
+                        cx.nodes.name(node),
                         now.desync_count
                     );
                     return self.kill_before_release(&cx.nodes, why).await;
@@ -213,7 +214,7 @@ impl Rsu {
             if started.elapsed() > BEGIN_WITHIN || absent > 2000 {
                 let why = format!(
                     "The statement on node {} did not start to work within {} s and was stopped.",
-                    cx.node_name(node),
+                    cx.nodes.name(node),
                     BEGIN_WITHIN.as_secs()
                 );
                 return self.kill_before_release(&cx.nodes, why).await;
@@ -240,7 +241,7 @@ impl Rsu {
                 } else {
                     "it changes no table that a gate could lock"
                 };
-                let name = cx.node_name(node);
+                let name = cx.nodes.name(node);
                 cx.hint(format!("Statement {index} finished on {name} before RSU could be proven: {why}."));
                 cx.report(Event::DdlFinished {
                     node: name,
@@ -253,7 +254,7 @@ impl Rsu {
                 Ok(Begun::Ended)
             }
             Err(error) if error.code() == Some(server_error::LOCK_WAIT_TIMEOUT) => {
-                let text = format!("On node {}, something holds the table: {error}", cx.node_name(node));
+                let text = format!("On node {}, something holds the table: {error}", cx.nodes.name(node));
                 Ok(Begun::Stopped(failed_by(&error, text)))
             }
             Err(error) => Err(error),
@@ -289,7 +290,7 @@ impl Rsu {
         node: usize,
         stop: &Stop,
     ) -> Answer {
-        let name = cx.node_name(node);
+        let name = cx.nodes.name(node);
         let Some(mut ddl) = self.ddl.take() else {
             return Answer::Unsure("No statement of this process runs there.".to_owned());
         };
@@ -310,15 +311,15 @@ impl Rsu {
                 ended = &mut ddl.work => break outcome_of_task(ended).await,
                 () = tokio::time::sleep_until(next) => {
                     next = Instant::now() + PROGRESS_INTERVAL;
-                    turns.keep_drained(cx, node).await;
+                    turns.keep_drained(&cx.nodes, &mut cx.run, node).await;
                     self.report_progress(cx, node, thread, statement, started).await;
                 }
             }
         };
         let seconds = started.elapsed().as_secs_f64();
-        cx.seconds.ddl += seconds;
-        let sum = cx.seconds.ddl_by_node.get(&name).and_then(serde_json::Value::as_f64).unwrap_or(0.0);
-        cx.seconds.ddl_by_node.insert(name.clone(), serde_json::json!(sum + seconds));
+        cx.timings.seconds.ddl += seconds;
+        let sum = cx.timings.seconds.ddl_by_node.get(&name).and_then(serde_json::Value::as_f64).unwrap_or(0.0);
+        cx.timings.seconds.ddl_by_node.insert(name.clone(), serde_json::json!(sum + seconds));
         let error = outcome.as_ref().err().map(ToString::to_string);
         let affected_rows = outcome.as_ref().map_or(0, |done| done.affected_rows);
         cx.report(Event::DdlFinished { node: name.clone(), statement, seconds, error, affected_rows, copy: false });
@@ -327,13 +328,13 @@ impl Rsu {
             Err(error) if error.outcome_unknown() => Answer::Unsure(error.to_string()),
             Err(_) if stop.is_asked.get() => Answer::Cancelled,
             Err(error) if error.code() == Some(server_error::LOCK_WAIT_TIMEOUT) => {
-                let who = list_or_kill_holders(cx, node).await;
+                let who = list_or_kill_holders(&mut cx.nodes, cx.plan, node).await;
                 let text = format!("On node {name}, something holds the table: {error}{who}");
                 cx.report(Event::Retry { node: name, statement, text: text.clone() });
                 Answer::Begun(Begun::Stopped(failed_by(&error, text)))
             }
             // Guards let an orphan in only under `foreign_key_checks = 0`. Such a client usually writes the parent a moment later.
-            Err(error) if error.code() == Some(server_error::NO_REFERENCED_ROW_2) && is_guarded(cx) => {
+            Err(error) if error.code() == Some(server_error::NO_REFERENCED_ROW_2) && is_guarded(cx.pass) => {
                 let text = format!(
                     "Statement {statement} failed on node {name}, because a client with foreign_key_checks = 0 has written a row \
                      without a parent: {error}"
@@ -356,7 +357,7 @@ impl Rsu {
         started: Instant,
     ) {
         self.report_waiters(cx, node, thread).await;
-        let Ok(observer) = cx.observer(node).await else { return };
+        let Ok(observer) = cx.nodes.observer(node).await else { return };
         let Ok(rows) = observer
             .query(&format!(
                 "SELECT STATE, STAGE, MAX_STAGE, PROGRESS FROM information_schema.PROCESSLIST WHERE ID = {thread}"
@@ -367,7 +368,7 @@ impl Rsu {
         };
         let Some(row) = rows.first() else { return };
         cx.report(Event::DdlProgress {
-            node: cx.node_name(node),
+            node: cx.nodes.name(node),
             statement,
             state: row.get::<Option<String>>(0).ok().flatten().unwrap_or_default(),
             stage: [row.get(1).unwrap_or(0), row.get(2).unwrap_or(0)],
@@ -378,14 +379,14 @@ impl Rsu {
 
     /// Reports once for each statement when clients wait for it on the drained node.
     async fn report_waiters(&mut self, cx: &mut Context<'_>, node: usize, thread: u32) {
-        if self.waiters_reported == Some(thread) || is_in_service(cx) {
+        if self.waiters_reported == Some(thread) || is_in_service(cx.pass) {
             return;
         }
         let sql = format!(
             "SELECT COUNT(*), MIN(USER), MIN(HOST) FROM information_schema.PROCESSLIST WHERE {EXECUTING} AND \
              TIME_MS > 1000 AND ID NOT IN ({thread}, CONNECTION_ID()) AND USER NOT IN ('system user', 'event_scheduler')"
         );
-        let Ok(observer) = cx.observer(node).await else { return };
+        let Ok(observer) = cx.nodes.observer(node).await else { return };
         let Ok(rows) = observer.query(&sql).await else { return };
         let Some(row) = rows.first() else { return };
         let count: u64 = row.get(0).unwrap_or_default();
@@ -394,7 +395,7 @@ impl Rsu {
         }
         let (user, host): (String, String) = (row.get(1).unwrap_or_default(), row.get(2).unwrap_or_default());
         self.waiters_reported = Some(thread);
-        let name = cx.node_name(node);
+        let name = cx.nodes.name(node);
         let why = match cx.run.drain_was_lost {
             true => "They came while a load balancer had lost the drain.",
             false => "They bypass every configured load balancer. Add theirs as a [[balancer]] before the next run.",
@@ -405,16 +406,16 @@ impl Rsu {
     }
 
     /// Kills this run's DDL on a node: the statement in flight, or one that a dead process left running.
-    pub(crate) async fn kill(&mut self, cx: &mut Context<'_>, node: usize) -> Answer {
+    pub(crate) async fn kill(&mut self, nodes: &mut Nodes, pass: CurrentPass<'_>, node: usize) -> Answer {
         let killed = match self.ddl.take() {
-            Some(ddl) => match cx.nodes.connector.kill_query(&ddl.node, ddl.thread).await {
+            Some(ddl) => match nodes.connector.kill_query(&ddl.node, ddl.thread).await {
                 Ok(()) => finish(ddl).await.map(drop).or_else(|error| match error {
                     ClusterError::Server { .. } => Ok(()),
                     other => Err(other),
                 }),
                 Err(error) => Err(self.keep_gate_shut(ddl, &error)),
             },
-            None => kill_orphan(cx, node).await,
+            None => kill_orphan(nodes, pass, node).await,
         };
         match killed {
             Ok(()) => Answer::Done,
@@ -423,12 +424,12 @@ impl Rsu {
     }
 }
 
-fn is_guarded(cx: &Context<'_>) -> bool {
-    cx.statements().iter().any(|statement| statement.guards().is_some())
+fn is_guarded(pass: CurrentPass<'_>) -> bool {
+    pass.statements().iter().any(|statement| statement.guards().is_some())
 }
 
-fn is_in_service(cx: &Context<'_>) -> bool {
-    cx.statements().iter().any(|statement| statement.rolls_in_service())
+fn is_in_service(pass: CurrentPass<'_>) -> bool {
+    pass.statements().iter().any(|statement| statement.rolls_in_service())
 }
 
 /// Opens the session for a statement on a node that keeps its clients. It waits only a second for a lock, because the
@@ -518,15 +519,15 @@ async fn read_ddl_and_provider(nodes: &mut Nodes, node: usize, thread: u32) -> R
 }
 
 /// Lists a node's open transactions for an error message. With `close-all`, also kills their sessions.
-async fn list_or_kill_holders(cx: &mut Context<'_>, node: usize) -> String {
-    let Ok(holders) = holders(&mut cx.nodes, node).await else { return String::new() };
+async fn list_or_kill_holders(nodes: &mut Nodes, plan: &Plan, node: usize) -> String {
+    let Ok(holders) = holders(nodes, node).await else { return String::new() };
     if holders.is_empty() {
         return String::new();
     }
-    let close = cx.plan.policy.after_drain_timeout == AfterDrainTimeout::CloseAll;
+    let close = plan.policy.after_drain_timeout == AfterDrainTimeout::CloseAll;
     let mut texts = Vec::new();
     for (thread, text) in holders {
-        let closed = close && cx.nodes.close_session(node, thread).await.is_ok();
+        let closed = close && nodes.close_session(node, thread).await.is_ok();
         texts.push(if closed { format!("{text}, now closed") } else { text });
     }
     format!(" Open transactions there: {}.", texts.join("; "))
@@ -553,14 +554,14 @@ async fn holders(nodes: &mut Nodes, node: usize) -> Result<Vec<(u64, String)>, C
 }
 
 /// Kills a statement that a dead process left running. It is recognised by its exact text in the process list.
-async fn kill_orphan(cx: &mut Context<'_>, node: usize) -> Result<(), ClusterError> {
+async fn kill_orphan(nodes: &mut Nodes, pass: CurrentPass<'_>, node: usize) -> Result<(), ClusterError> {
     let mut texts = Vec::new();
-    for place in 0..cx.statements().len() {
+    for place in 0..pass.statements().len() {
         for direction in [Direction::Forward, Direction::Back] {
-            texts.extend(cx.rolled_sql_to_send(place, direction).map(|(_, sql, _)| sql));
+            texts.extend(pass.rolled_sql_to_send(place, direction).map(|(_, sql, _)| sql));
         }
     }
-    let observer = cx.observer(node).await?;
+    let observer = nodes.observer(node).await?;
     let query = RunningStatement::query(&format!("{EXECUTING} AND INFO IS NOT NULL"));
     for RunningStatement { thread, sql, .. } in RunningStatement::read(observer, &query).await? {
         if texts.iter().any(|text| is_same_statement(&sql, text)) {

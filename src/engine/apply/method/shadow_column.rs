@@ -6,6 +6,7 @@
 //! The order of the two columns shows on each node whether they were swapped.
 
 use crate::cluster::ClusterError;
+use crate::engine::apply::context::current_pass::CurrentPass;
 use crate::engine::apply::context::{Context, answer_for_error, failed};
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::step::guards::{self, guard_triggers, is_among};
@@ -39,8 +40,8 @@ pub(crate) struct ShadowColumnDriver<'a> {
 
 impl<'a> ShadowColumnDriver<'a> {
     /// The driver for the current pass; `None` if the pass uses no shadow column.
-    pub(super) fn of(cx: &Context<'a>) -> Option<Self> {
-        let (statement, (_, _, before)) = (cx.statement(0)?, cx.sql_to_send(0, Direction::Forward)?);
+    pub(super) fn of(pass: CurrentPass<'a>) -> Option<Self> {
+        let (statement, (_, _, before)) = (pass.statement(0)?, pass.sql_to_send(0, Direction::Forward)?);
         Some(Self { statement, change: statement.shadow_column()?, before })
     }
 
@@ -58,7 +59,7 @@ impl<'a> ShadowColumnDriver<'a> {
                     format!("The trigger `{trigger}` of {} would run for each row of the backfill.", change.table);
                 return Ok(Answer::Failed(Fault::new(FaultKind::Refused, text)));
             }
-            if let Some(text) = rows_in_the_way(cx, before, &change.irregular).await? {
+            if let Some(text) = rows_in_the_way(&cx.nodes, before, &change.irregular).await? {
                 return Ok(Answer::Failed(copy_refusal(&text)));
             }
             backfill::forget_mark(cx, statement.index).await?;
@@ -93,7 +94,7 @@ impl<'a> ShadowColumnDriver<'a> {
             cx.nodes.writer_observer().await?.query("SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1").await?;
             if backfill::sweep_until_caught_up(cx, &again, statement).await? == 0 {
                 // Zero changed rows is no proof: an UPDATE that stores the same wrong value again changes none either.
-                let found = rows_in_the_way(cx, before, change.irregular.iter().chain(&change.proof)).await?;
+                let found = rows_in_the_way(&cx.nodes, before, change.irregular.iter().chain(&change.proof)).await?;
                 return Ok(found.map_or(Answer::Done, |text| Answer::Failed(failed(text))));
             }
         }

@@ -36,7 +36,7 @@ fn too_expensive(statement: usize, sql: &str, why: &str) -> Fault {
 
 /// Sends the statement, or its inverse, from the writer.
 pub(crate) async fn run(cx: &mut Context<'_>, direction: Direction) -> Answer {
-    let Some((planned, (statement, sql, before))) = cx.statement(0).zip(cx.sql_to_send(0, direction)) else {
+    let Some((planned, (statement, sql, before))) = cx.pass.statement(0).zip(cx.pass.sql_to_send(0, direction)) else {
         return Answer::Failed(failed(TEXT_NOT_JOURNALED));
     };
     if planned.effect.kind.is_of_trigger()

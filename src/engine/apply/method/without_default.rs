@@ -17,13 +17,13 @@ pub(crate) async fn align_on_all_nodes(cx: &mut Context<'_>) -> Answer {
 async fn try_align_on_all_nodes(cx: &mut Context<'_>) -> Result<Answer, ClusterError> {
     const COLUMNS: &str = "SELECT column_name FROM information_schema.columns WHERE table_schema = ? AND table_name = ? AND \
                            is_nullable = 'YES' AND column_default IS NULL AND is_generated = 'NEVER'";
-    let Some(statement) = cx.statement(0) else { return Ok(Answer::Done) };
+    let Some(statement) = cx.pass.statement(0) else { return Ok(Answer::Done) };
     let Some((has_rows, table)) = may_insert_rows(&statement.source.sql, cx.plan.dialect()).zip(statement.table())
     else {
         return Ok(Answer::Done);
     };
     let columns = cx.nodes.writer_observer().await?.query_with(COLUMNS, (&table.database, &table.table)).await?;
-    let Some((_, _, before)) = &cx.sql_to_send(0, Direction::Forward).filter(|_| !columns.is_empty()) else {
+    let Some((_, _, before)) = &cx.pass.sql_to_send(0, Direction::Forward).filter(|_| !columns.is_empty()) else {
         return Ok(Answer::Done);
     };
     // While the table is empty, each other node can drop it and run the CREATE locally.

@@ -88,11 +88,14 @@ impl Nodes {
                     continue;
                 }
             };
-            if before.size == 0 || before.calls > 0 {
-                self.procedure_cache.restore_later();
-            }
-            if before.size == 0 || before.calls == 0 {
-                continue;
+            match before {
+                // The cache may be off since earlier DDL. Then it stays off for this DDL too.
+                Reading { size: 0, .. } => {
+                    self.procedure_cache.restore_later();
+                    continue;
+                }
+                Reading { calls: 0, .. } => continue,
+                _ => self.procedure_cache.restore_later(),
             }
             let view = self.size_view();
             let keep = format!("CREATE OR REPLACE VIEW {view} AS SELECT {} AS size", before.size);

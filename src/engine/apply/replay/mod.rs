@@ -41,7 +41,7 @@ pub(crate) async fn replay_recorded_writes(cx: &mut Context<'_>, watch: &Watch) 
     if replay.updates.iter().any(|update| update.sql.is_empty()) {
         return Err(ClusterError::Unsupported(TEXT_NOT_JOURNALED.to_owned()));
     }
-    let mut open = MigrationSession::open_separate(cx, statement).await?;
+    let mut open = MigrationSession::open_separate(&cx.nodes, cx.plan, statement).await?;
     // The server looks the keys up only if they are few of the table's. A scan would wait for every client's row.
     let most = match replay.updates.first() {
         Some(update) => BATCH.min(estimated_rows(&mut open.session, &update.parts).await? as usize / 10),

@@ -49,7 +49,7 @@ pub(crate) async fn record_missed_rows(
     let (source, target) = (&first.parts, replay.copies.as_deref().unwrap_or(&first.parts));
     let table = definition(cx.nodes.writer_observer().await?, &target.table).await?;
     let mut check = Check {
-        open: MigrationSession::open_separate(cx, statement).await?,
+        open: MigrationSession::open_separate(&cx.nodes, cx.plan, statement).await?,
         replay,
         source,
         target,
@@ -133,7 +133,7 @@ impl Check<'_> {
             if suspects.len() >= SUSPECTS_PER_LOOKUP || walk.is_done() {
                 missed += self.record_outdated(std::mem::take(&mut suspects)).await?;
             }
-            progress.report(cx, rows);
+            progress.report(&cx.run.reporter, rows);
             throttle.wait(cx, &mut self.open.session).await;
         }
         Ok(missed)

@@ -31,7 +31,7 @@ use crate::engine::runtime::reporter::NoSink;
 use crate::engine::{Listener, Signals, Way};
 use crate::failure::{ExitCode, Failure, sentence};
 use crate::plan::check::Finding;
-use crate::plan::files::footprint::Footprint;
+use crate::plan::files::footprint::RunFootprint;
 use crate::plan::files::planned::PlannedFiles;
 use crate::plan::files::progress::{Reached, records};
 use crate::plan::{Method, Plan};
@@ -91,7 +91,7 @@ pub async fn take_over_as(
         let failure = Failure::refused(format!("{saw} Nothing was changed.")).hint(advice);
         return Err(writer.leave_open(&found.run, failure).await);
     }
-    let at_the_stop = Footprint::stored(&found.run.summary);
+    let at_the_stop = RunFootprint::stored(&found.run.summary);
     if let (Way::Forward, Some(at_the_stop)) = (way, &at_the_stop)
         && let Some(failure) = footprint::refusal_to_resume(at_the_stop, connector).await
     {
@@ -130,11 +130,11 @@ pub async fn take_over_as(
     let mut run = ActiveRun::new(connector, fleet, writer, sink);
     run.record(plan.nodes.clone(), parts, &settings.notify).await;
     run.reporter.recorder.restore_durations(before.map(|before| before.took).unwrap_or_default());
-    let measured = RunSummary::read(&found.run.summary).measured;
-    let mut executor = Executor::new(Context { measured, gtids, pacer, ..Context::new(run, &plan, nodes) });
+    let mut executor = Executor::new(Context { gtids, pacer, ..Context::new(run, &plan, nodes) });
+    executor.cx.timings.measured = RunSummary::read(&found.run.summary).measured;
     executor.turns.out = rotation;
     executor.keeps_footprint = way == Way::Back && at_the_stop.is_some();
-    executor.footprint = at_the_stop.or_else(|| Footprint::stored(&found.run.plan));
+    executor.footprint = at_the_stop.or_else(|| RunFootprint::stored(&found.run.plan));
     if plan.rolls() && found.last.as_ref().is_some_and(|entry| entry.body.get("gtids").is_none()) {
         executor.cx.hint(
             "An earlier version began this run, and may have kept rolled statements out of binary logs. Where nodes have one, \
@@ -155,7 +155,7 @@ pub async fn take_over_as(
     }
     let earlier_nodes = found.run.node_names();
     for name in plan.nodes.iter().filter(|name| !earlier_nodes.contains(name)) {
-        members::admit_joined(&mut executor.cx, name).await;
+        members::admit_joined(&executor.cx.nodes, &executor.cx.run.reporter, name).await;
     }
     let goal = match way {
         Way::Forward => Goal::Forward,
@@ -298,13 +298,14 @@ pub async fn forget(gone: &LostMembers, connector: &Connector, settings: &Settin
     let state = left.state.unwrap_or_else(|| State::fresh(&RunPlan::of(&plan)));
     let (names, mut sink) = (&plan.nodes, NoSink);
     let run = ActiveRun::new(connector, fleet, writer, &mut sink);
-    let mut cx = Context { pass: state.pass, ..Context::new(run, &plan, nodes_of(&plan, connector, settings)?) };
+    let mut cx = Context::new(run, &plan, nodes_of(&plan, connector, settings)?);
+    cx.pass.number = state.pass;
     let copy = if state.method.copy().is_there() {
         copy::describe_leftovers(&mut cx).await.unwrap_or_else(|error| Some(error.to_string()))
     } else {
         None
     };
-    let guards = guards::guards_left(&mut cx).await;
+    let guards = guards::guards_left(&mut cx.nodes, cx.pass).await;
     let state = State { method: state.method.unguarded(), ..state };
     let seen = match Surveyor::default().survey(&mut cx, &mut Turns::default(), &state).await {
         Answer::Survey { seen, .. } => seen,

@@ -11,7 +11,7 @@ use crate::ddl::ast::Kind;
 use crate::ddl::model::Column;
 use crate::ddl::parse;
 use crate::engine::shadow_table::surroundings::exact_definition;
-use crate::ordering::{Ddl, Footprint, Form, NodeDdl, Spelling, TableGraph, Trial, can_hang, hang_warning};
+use crate::ordering::{Ddl, DdlFootprint, Form, NodeDdl, Spelling, TableGraph, Trial, can_hang, hang_warning};
 use crate::plan::{Route, StatementSource};
 use crate::server_error;
 use crate::sql::{Dialect, TableName, dialect_after};
@@ -269,7 +269,7 @@ impl Speller {
         observer: &mut Session,
         request: Request<'_>,
         ordered: &Ordered,
-    ) -> Result<(BTreeSet<TableName>, Option<Footprint>), ClusterError> {
+    ) -> Result<(BTreeSet<TableName>, Option<DdlFootprint>), ClusterError> {
         let kind = parse(request.sql, Dialect::new(observer.version()?)).kind;
         if !can_hang(kind) && kind != Kind::AnalyzeTable {
             return Ok(Default::default());

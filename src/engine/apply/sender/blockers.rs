@@ -230,7 +230,7 @@ pub(crate) async fn locked_by(nodes: &mut Nodes, statements: &[&PlannedStatement
 /// Waits until nothing on any node could hold up the statements of the pass.
 pub(crate) async fn wait_until_clear(cx: &mut Context<'_>) -> Answer {
     let cleared = cx.sender().wait_until_clear(&BTreeSet::new(), true).await;
-    cleared.map_or_else(|error| error.answer(cx.first_index()), |()| Answer::Done)
+    cleared.map_or_else(|error| error.answer(cx.pass.first_index()), |()| Answer::Done)
 }
 
 fn unobservable(error: ClusterError) -> SendError {
@@ -257,7 +257,7 @@ impl Sender<'_, '_> {
     ) -> LocalBoxFuture<'f, Result<(), SendError>> {
         Box::pin(async move {
             let (statements, aside) =
-                self.run_context().map(|cx| (cx.statements(), cx.request.aside.clone())).unwrap_or_default();
+                self.run_context().map(|cx| (cx.pass.statements(), cx.request.aside.clone())).unwrap_or_default();
             let mut objects = locked_by(self.nodes(), &statements).await.map_err(unobservable)?;
             objects.connected.extend(further - &locked_tables(&objects).cloned().collect());
             let (timeout, closes) = (self.nodes().sender.drain_timeout, self.nodes().sender.closes_blockers);

@@ -55,7 +55,7 @@ impl Sender<'_, '_> {
         let nodes = &*self.nodes();
         let parts = try_join_all(work.iter().map(|work| NodePart::prepare(nodes, table, work))).await?;
         let readiness = Vec::from_iter(work.iter().zip(&parts).map(|(work, part)| (work.node, part.readiness_query())));
-        let number = self.run_context().map_or(0, |cx| cx.first_index());
+        let number = self.run_context().map_or(0, |cx| cx.pass.first_index());
         let send = async {
             if !are_ready(self.nodes(), &readiness).await? {
                 session.close().await;
@@ -67,7 +67,7 @@ impl Sender<'_, '_> {
             let sent = self.execute(number, session, &ordered).await;
             self.nodes().sender.unsettled = Some((number, started.elapsed()));
             if let Some(cx) = self.run_context() {
-                cx.seconds.toi += started.elapsed().as_secs_f64();
+                cx.timings.seconds.toi += started.elapsed().as_secs_f64();
             }
             sent.map_err(|error| SendError::Failed(error.into()))
         };

@@ -31,7 +31,7 @@ impl Sender<'_, '_> {
         let unanswered = |why: String| ClusterError::Interrupted { node: node.clone(), why };
         // A tool's session does not write to the log by itself.
         let begun = matches!(session, ToiSession::Client(_)).then(|| {
-            let database = self.run_context().and_then(|cx| cx.statement(0)?.source.database.clone());
+            let database = self.run_context().and_then(|cx| cx.pass.statement(0)?.source.database.clone());
             log.begin(&node, Route::Toi, database, &ordered.sql())
         });
         let ordered = ordered.clone();

@@ -14,7 +14,7 @@ use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::safeguard::send_error::SendError;
 use crate::engine::apply::safeguard::speller::{NotDone, Ordered, Request};
 use crate::event::Event;
-use crate::ordering::{Footprint, Form};
+use crate::ordering::{DdlFootprint, Form};
 use crate::plan::WRITE_STALL;
 use crate::run::{Fault, FaultKind};
 use crate::sql::{SessionSetup, TableName, without_secrets};
@@ -150,7 +150,7 @@ impl Sender<'_, '_> {
         number: usize,
         via: &Via<'_>,
         locked: &BTreeSet<TableName>,
-        footprint: Option<&Footprint>,
+        footprint: Option<&DdlFootprint>,
     ) -> Result<(ToiSession, Option<Moment>), SendError> {
         let mut spares_since = None;
         loop {
@@ -229,7 +229,7 @@ impl Sender<'_, '_> {
         *longest = (started.elapsed(), statement.number).max(*longest);
         let seconds = started.elapsed().as_secs_f64();
         if let Some(cx) = self.run_context() {
-            cx.seconds.toi += seconds;
+            cx.timings.seconds.toi += seconds;
         }
         if statement.is_decisive {
             let error = outcome.as_ref().err().map(ToString::to_string);

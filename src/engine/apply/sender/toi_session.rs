@@ -160,11 +160,11 @@ fn reusable_migration_session(cx: &mut Context<'_>, statement: &PlannedStatement
 
 /// The session of the migration, ready for the statement of the pass.
 async fn migration_toi_session(cx: &mut Context<'_>) -> Result<ToiSession, ClusterError> {
-    let statement = cx.statement(0);
+    let statement = cx.pass.statement(0);
     let mut open =
         MigrationSession::take_for(cx, statement, &[SAVE_TIMEOUTS_SQL, &toi_setup_query(SessionSetup::NONE)]).await?;
     if let Some(statement) = statement {
-        open.run_steps_before(cx, statement).await?;
+        open.run_steps_before(cx.pass, statement).await?;
     }
     open.session.query(SAVE_TIMEOUTS_SQL).await?;
     set_up_for_toi(&mut open.session, SessionSetup::NONE).await?;

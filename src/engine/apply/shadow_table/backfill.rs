@@ -46,12 +46,12 @@ impl ShadowTableDriver<'_> {
     }
 
     pub(super) async fn backfill(&self, cx: &mut Context<'_>, table: &ShadowTable) -> Result<(), Halt> {
-        if write_watch::ends_here(cx) {
+        if write_watch::ends_here(cx.pass) {
             // The mirror now rejects rows that violate the new definition. Replay the earlier backfill to fix those before it.
             write_watch::catch_up(cx, false).await.map_err(Halt::Answer)?;
-            preflight::late_checks(cx).await.map_err(Halt::Answer)?;
+            preflight::late_checks(&cx.nodes, cx.pass).await.map_err(Halt::Answer)?;
         }
-        let copied = Copier::open(cx, self.statement, table).await?.copy_all(cx).await;
+        let copied = Copier::open(&mut cx.nodes, cx.plan, self.statement, table).await?.copy_all(cx).await;
         copied.map_err(|error| halt_for_chunk_error(table, error))
     }
 
@@ -65,7 +65,7 @@ impl ShadowTableDriver<'_> {
     /// Whether every node has the shadow table and the triggers that write to it.
     pub(super) async fn is_mirrored(&self, cx: &mut Context<'_>, table: &ShadowTable) -> Result<bool, Halt> {
         for node in 0..cx.nodes.len() {
-            if !has_mirrors(cx.observer(node).await?, table).await? {
+            if !has_mirrors(cx.nodes.observer(node).await?, table).await? {
                 return Ok(false);
             }
         }
@@ -96,7 +96,7 @@ impl ShadowTableDriver<'_> {
             return Err(refused(&why).into());
         }
         // Skip the row checks if an earlier backfill is still to be replayed: it may fix the rows that they would find.
-        for table in if write_watch::ends_here(cx) { &[] } else { self.tables } {
+        for table in if write_watch::ends_here(cx.pass) { &[] } else { self.tables } {
             self.check_rows(cx, table).await?;
         }
         Ok(())
@@ -107,7 +107,9 @@ impl ShadowTableDriver<'_> {
         if checks.is_empty() && table.rows.keyless.is_none() {
             return Ok(());
         }
-        let mut scan = Scan::open(cx, table, &self.sequence.row_setup(table), ScanKind::Preflight, (None, 0)).await?;
+        let mut scan =
+            Scan::open(&cx.nodes, cx.plan, table, &self.sequence.row_setup(table), ScanKind::Preflight, (None, 0))
+                .await?;
         loop {
             if let Some(found) = scan.describe_failing_rows(&checks).await? {
                 return Err(copy_refusal(&found).into());

@@ -30,7 +30,7 @@ impl ShadowTableDriver<'_> {
         let handover = cx.in_series(async |cx| self.get_ready(cx).await).await?;
         HANDOVER.save(cx, &handover).await?;
         let swapped = cx.in_series(async |cx| self.swap_in(cx, &handover).await).await;
-        write_watch::lower(cx).await;
+        write_watch::lower(cx.pass, &mut cx.watcher).await;
         match &swapped {
             Ok(()) => trigger_cache::after_ddl(cx).await,
             Err(Halt::Answer(Answer::Unsure(_))) => {}
@@ -67,21 +67,21 @@ impl ShadowTableDriver<'_> {
             self.sequence.move_keys(cx, handover).await?;
         }
         // An earlier backfill is replayed on what clients have written since, and once more while triggers reject writes.
-        if write_watch::ends_here(cx) {
+        if write_watch::ends_here(cx.pass) {
             write_watch::catch_up(cx, false).await.map_err(Halt::Answer)?;
             write_watch::catch_up(cx, true).await.map_err(Halt::Answer)?;
         }
         self.sequence.prove_prepared(cx, handover).await?;
         let still_mirrored = StillMirrored::note(&mut cx.nodes, self.tables).await?;
         if self.is_swap_back() {
-            self.check_inflow(cx).await?;
+            self.check_inflow(&mut cx.nodes, &cx.run).await?;
         }
         self.check_proofs(cx).await?;
         if is_busy {
             self.sequence.move_keys(cx, handover).await?;
         }
 
-        site::open_tables(cx).await;
+        site::open_tables(&mut cx.nodes, cx.pass).await;
         require_done(
             own_ddl::send(
                 cx,
@@ -92,7 +92,7 @@ impl ShadowTableDriver<'_> {
             .await,
         )?;
 
-        write_watch::lower(cx).await;
+        write_watch::lower(cx.pass, &mut cx.watcher).await;
         Box::pin(trigger_cache::between_statements(cx)).await;
         // The clean-up repeats this, and reports an error.
         let _ = self.sequence.restore_keys(cx, handover).await;

@@ -8,6 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::cluster::{ClusterError, Session};
 use crate::engine::apply::context::Context;
+use crate::engine::apply::context::current_pass::CurrentPass;
+use crate::engine::runtime::active_run::ActiveRun;
 use crate::engine::shadow_table::sequence::record::{Handover, TableRecord};
 use crate::plan::{Inflow, ShadowTable};
 use crate::server_error;
@@ -80,7 +82,7 @@ impl<T: Serialize + DeserializeOwned> Entry<T> {
     }
 
     pub(super) async fn read(&self, cx: &mut Context<'_>) -> Result<Option<T>, ClusterError> {
-        let key = self.key(cx);
+        let key = self.key(cx.pass, &cx.run);
         self.read_row(cx.nodes.writer_observer().await?, cx.run.writer.database(), &key).await
     }
 
@@ -104,12 +106,12 @@ impl<T: Serialize + DeserializeOwned> Entry<T> {
     pub(super) async fn save(&self, cx: &mut Context<'_>, value: &T) -> Result<(), ClusterError> {
         let table = self.table(cx).await?;
         let body = hex_text(&serde_json::to_string(value).unwrap_or_default());
-        cx.nodes.write(&format!("REPLACE INTO {table} VALUES ({}, {body})", self.key(cx))).await
+        cx.nodes.write(&format!("REPLACE INTO {table} VALUES ({}, {body})", self.key(cx.pass, &cx.run))).await
     }
 
     pub(super) async fn delete(&self, cx: &mut Context<'_>) -> Result<(), ClusterError> {
         let table = self.table(cx).await?;
-        cx.nodes.write(&format!("DELETE FROM {table} WHERE (run, unit) = ({})", self.key(cx))).await
+        cx.nodes.write(&format!("DELETE FROM {table} WHERE (run, unit) = ({})", self.key(cx.pass, &cx.run))).await
     }
 
     async fn table(&self, cx: &mut Context<'_>) -> Result<String, ClusterError> {
@@ -118,7 +120,7 @@ impl<T: Serialize + DeserializeOwned> Entry<T> {
         cx.ensure_helper_table(self.table, COLUMNS).await
     }
 
-    fn key(&self, cx: &Context<'_>) -> String {
-        format!("{}, {}", hex_text(cx.run.id()), self.statement.unwrap_or_else(|| cx.first_index()))
+    fn key(&self, pass: CurrentPass<'_>, run: &ActiveRun<'_>) -> String {
+        format!("{}, {}", hex_text(run.id()), self.statement.unwrap_or_else(|| pass.first_index()))
     }
 }

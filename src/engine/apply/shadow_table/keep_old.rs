@@ -12,6 +12,7 @@ use crate::engine::apply::context::Context;
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::safeguard::gtid::Reserved;
 use crate::engine::apply::sender::{Sender, binlog};
+use crate::engine::runtime::active_run::ActiveRun;
 use crate::engine::shadow_table::old_tables;
 use crate::engine::shadow_table::own_triggers::temporary_trigger_names;
 use crate::engine::shadow_table::sequence::{Halt, rename_table, session_setup_for};
@@ -51,7 +52,7 @@ impl ShadowTableDriver<'_> {
     /// At the end of a swap: records the tables that it keeps. A swap back deletes the record, because it has used them up.
     pub(super) async fn record_old_tables(&self, cx: &mut Context<'_>, mut tables: Vec<OldTable>) -> Result<(), Halt> {
         let journal = cx.run.writer.database().to_owned();
-        if let Some(used) = self.revertible_swap(cx).await? {
+        if let Some(used) = self.revertible_swap(&mut cx.nodes, &cx.run).await? {
             forget(&cx.nodes, &journal, &used.id).await?;
         }
         let Some(time) = cx.plan.policy.keep_old else { return Ok(()) };
@@ -62,7 +63,7 @@ impl ShadowTableDriver<'_> {
             table.definition = old_tables::fingerprint(cx.nodes.writer_observer().await?, &table.back.table).await?;
         }
         let id = SwapId { run: cx.run.id().to_owned(), statement: self.statement.index };
-        let statements = cx.statements().iter().map(|statement| statement.index).collect();
+        let statements = cx.pass.statements().iter().map(|statement| statement.index).collect();
         let swap = RevertibleSwap {
             id,
             statements,
@@ -93,11 +94,15 @@ impl ShadowTableDriver<'_> {
     }
 
     /// The record of the tables that this pass swaps back.
-    pub(super) async fn revertible_swap(&self, cx: &mut Context<'_>) -> Result<Option<RevertibleSwap>, ClusterError> {
+    pub(super) async fn revertible_swap(
+        &self,
+        nodes: &mut Nodes,
+        run: &ActiveRun<'_>,
+    ) -> Result<Option<RevertibleSwap>, ClusterError> {
         if !self.is_swap_back() {
             return Ok(None);
         }
-        let swaps = old_tables::read(cx.nodes.writer_observer().await?, cx.run.writer.database()).await?;
+        let swaps = old_tables::read(nodes.writer_observer().await?, run.writer.database()).await?;
         Ok(swaps.into_iter().find(|swap| swap.tables.iter().any(|old| old.back.tag == self.tables[0].tag)))
     }
 
@@ -119,7 +124,7 @@ impl ShadowTableDriver<'_> {
             // Rename the log of unmirrorable writes. Open transactions that have inserted into it then fail certification.
             rename_table(cx, &table.unfit_log(), &table.closed_unfit_log()).await?;
         }
-        let obstacle = match self.revertible_swap(cx).await? {
+        let obstacle = match self.revertible_swap(&mut cx.nodes, &cx.run).await? {
             Some(swap) => old_tables::why_not_revertible(&cx.nodes.connector, &swap).await?,
             None => Some("Its record is gone.".to_owned()),
         };
@@ -127,8 +132,8 @@ impl ShadowTableDriver<'_> {
     }
 
     /// Just before the RENAME of a swap back: verifies that no row has come past the mirror meanwhile.
-    pub(super) async fn check_inflow(&self, cx: &mut Context<'_>) -> Result<(), Halt> {
-        let (swap, now) = (self.revertible_swap(cx).await?, cx.nodes.trigger_bypass_signs().await?);
+    pub(super) async fn check_inflow(&self, nodes: &mut Nodes, run: &ActiveRun<'_>) -> Result<(), Halt> {
+        let (swap, now) = (self.revertible_swap(nodes, run).await?, nodes.trigger_bypass_signs().await?);
         match swap.iter().flat_map(|swap| &swap.tables).any(|old| now.has_moved_since(&old.inflow)) {
             true => Err(swap_back_refusal(old_tables::UNMIRRORED_ROWS_WARNING)),
             false => Ok(()),
@@ -142,7 +147,7 @@ fn swap_back_refusal(why: &str) -> Halt {
 
 /// Before a pass: drops the old tables that have expired, or that its statements would leave stale.
 pub(crate) async fn end_revertible_swaps(cx: &mut Context<'_>) -> Result<(), ClusterError> {
-    let ended: Vec<&SwapId> = cx.statements().into_iter().flat_map(|statement| &statement.ends_kept).collect();
+    let ended: Vec<&SwapId> = cx.pass.statements().into_iter().flat_map(|statement| &statement.ends_kept).collect();
     if ended.is_empty() {
         return Ok(());
     }

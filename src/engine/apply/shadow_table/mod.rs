@@ -69,6 +69,7 @@ use self::journal::HANDOVER;
 use super::context::{Context, answer_for_error, failed_by};
 use super::step::members;
 use crate::cluster::ClusterError;
+use crate::engine::apply::context::current_pass::CurrentPass;
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::shadow_table::old_tables::exists;
 use crate::engine::shadow_table::own_triggers::temporary_trigger_names;
@@ -142,11 +143,11 @@ pub(crate) struct ShadowTableDriver<'a> {
 
 impl<'a> ShadowTableDriver<'a> {
     /// The driver for the current pass; `None` if the pass uses no shadow table.
-    pub(super) fn of(cx: &Context<'a>) -> Option<Self> {
-        let statement = cx.statement(0).filter(|statement| !statement.shadow_tables().is_empty())?;
-        let migration_setup = cx.sql_to_send(0, Direction::Forward).map(|(_, _, setup)| setup).unwrap_or_default();
+    pub(super) fn of(pass: CurrentPass<'a>) -> Option<Self> {
+        let statement = pass.statement(0).filter(|statement| !statement.shadow_tables().is_empty())?;
+        let migration_setup = pass.sql_to_send(0, Direction::Forward).map(|(_, _, setup)| setup).unwrap_or_default();
         let tables = statement.shadow_tables();
-        let sequence = Sequence { tables, migration_setup, definer: cx.plan.policy.definer.as_deref() };
+        let sequence = Sequence { tables, migration_setup, definer: pass.plan.policy.definer.as_deref() };
         Some(Self { statement, tables, sequence })
     }
 
@@ -182,7 +183,7 @@ impl<'a> ShadowTableDriver<'a> {
 
     /// Whether the tables were swapped on a node, and the clean-up has not ended.
     pub(super) async fn is_swapped(&self, cx: &mut Context<'_>, node: usize) -> Result<bool, ClusterError> {
-        if exists(cx.observer(node).await?, &self.tables[0].swap_evidence_table()).await? {
+        if exists(cx.nodes.observer(node).await?, &self.tables[0].swap_evidence_table()).await? {
             return Ok(true);
         }
         Ok(HANDOVER.read(cx).await?.is_some_and(|handover| handover.swapped))
@@ -198,10 +199,10 @@ impl<'a> ShadowTableDriver<'a> {
     /// Names a temporary table, trigger or foreign key of this change, or a trigger that it has lost. `None` if there is none.
     pub(super) async fn describe_leftover(&self, cx: &mut Context<'_>) -> Result<Option<String>, ClusterError> {
         // After a swap back, the name of the draft may be that of `awaiting_purge()`. That is no leftover.
-        let is_recorded = self.revertible_swap(cx).await?.is_some();
+        let is_recorded = self.revertible_swap(&mut cx.nodes, &cx.run).await?.is_some();
         for table in self.tables {
             for node in 0..cx.nodes.len() {
-                let observer = cx.observer(node).await?;
+                let observer = cx.nodes.observer(node).await?;
                 let mut is_left = !temporary_trigger_names(observer, table, &table.table).await?.is_empty();
                 for name in [table.shadow(), table.swap_evidence_table()]
                     .into_iter()
@@ -211,7 +212,7 @@ impl<'a> ShadowTableDriver<'a> {
                     is_left |= exists(observer, &name).await?;
                 }
                 if is_left {
-                    let (node, tag) = (cx.node_name(node), &table.tag);
+                    let (node, tag) = (cx.nodes.name(node), &table.tag);
                     return Ok(Some(format!(
                         "node {node} still has tables or triggers with `{tag}` in their names. They may hold the table's own \
                          triggers and foreign keys, so let `schema resume` or `schema abort` remove them"

@@ -18,6 +18,7 @@ use crate::engine::apply::context::Context;
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::step::old_snapshots;
 use crate::engine::apply::step::value_proof::{Mismatch, compare_copy, refuse_follower, rows_in_the_way};
+use crate::engine::runtime::reporter::Reporter;
 use crate::engine::shadow_table::sequence::Halt;
 use crate::event::ScanKind;
 use crate::plan::{RangeProof, ShadowTable};
@@ -35,7 +36,7 @@ impl ShadowTableDriver<'_> {
     pub(super) async fn prove(&self, cx: &mut Context<'_>, table: &ShadowTable) -> Result<(), Halt> {
         let fresh = new_proof(&mut cx.nodes, table).await?;
         let known = PROVEN.for_table(table).read(cx).await?;
-        let before = known.as_ref().and_then(|known| known.inflow.clone()).unwrap_or_else(|| cx.inflow.clone());
+        let before = known.as_ref().and_then(|known| known.inflow.clone()).unwrap_or_else(|| cx.copy.inflow.clone());
         let proven = known.filter(|known| known.still_holds(&fresh)).unwrap_or_else(|| fresh.clone());
         let outcome = self.prove_from(cx, table, proven, fresh).await;
         if !spoils_copy(&outcome) {
@@ -74,7 +75,7 @@ impl ShadowTableDriver<'_> {
             if let Some(proof) = &table.rows.proof {
                 self.prove_ranges(cx, table, proof, &mut proven).await?;
             }
-            match self.compare_whole(cx, table).await? {
+            match self.compare_whole(&cx.nodes, &cx.run.reporter, table).await? {
                 None => proven.is_complete = true,
                 Some(mismatch) if mismatch.lacks_rows() && repairs < REPAIR_ATTEMPTS => {
                     self.repair(cx, table, None).await?;
@@ -115,7 +116,8 @@ impl ShadowTableDriver<'_> {
         proven: &mut Proven,
     ) -> Result<(), Halt> {
         let setup = self.sequence.row_setup(table);
-        let mut scan = Scan::open(cx, table, &setup, ScanKind::Proof, (proven.upto.clone(), proven.rows)).await?;
+        let mut scan =
+            Scan::open(&cx.nodes, cx.plan, table, &setup, ScanKind::Proof, (proven.upto.clone(), proven.rows)).await?;
         let (mut repairs, mut save_at) = (0, Instant::now());
         loop {
             if let Some(found) = scan.describe_failing_rows(&table.rows.irregular).await? {
@@ -150,7 +152,12 @@ impl ShadowTableDriver<'_> {
     }
 
     /// Compares in one snapshot what ranges cannot show.
-    async fn compare_whole(&self, cx: &Context<'_>, table: &ShadowTable) -> Result<Option<Mismatch>, Halt> {
+    async fn compare_whole(
+        &self,
+        nodes: &Nodes,
+        reporter: &Reporter<'_>,
+        table: &ShadowTable,
+    ) -> Result<Option<Mismatch>, Halt> {
         let (setup, rows) = (self.sequence.row_setup(table), &table.rows);
         match &rows.proof {
             Some(proof) if !proof.needs_count() => Ok(None),
@@ -158,12 +165,12 @@ impl ShadowTableDriver<'_> {
                 let [table, shadow] = [table.table.quoted(), table.shadow().quoted()];
                 let sql =
                     format!("SELECT 0, COUNT(*) FROM {table} UNION ALL SELECT 1, COUNT(*) FROM {shadow} ORDER BY 1");
-                cx.hint("Counting the rows of both tables.");
-                Ok(compare_copy(cx, &setup, &sql, &[""; 0]).await?)
+                reporter.hint("Counting the rows of both tables.");
+                Ok(compare_copy(nodes, &setup, &sql, &[""; 0]).await?)
             }
-            None => match rows_in_the_way(cx, &setup, &rows.irregular).await? {
+            None => match rows_in_the_way(nodes, &setup, &rows.irregular).await? {
                 Some(found) => Err(halt_for_row_fix(&found)),
-                None => Ok(compare_copy(cx, &setup, &rows.checksums, &rows.compared).await?),
+                None => Ok(compare_copy(nodes, &setup, &rows.checksums, &rows.compared).await?),
             },
         }
     }
@@ -171,9 +178,10 @@ impl ShadowTableDriver<'_> {
     /// Copies the rows that the shadow table lacks in the present range of a scan, or anywhere.
     async fn repair(&self, cx: &mut Context<'_>, table: &ShadowTable, scan: Option<&Scan<'_>>) -> Result<(), Halt> {
         let (after, end) = scan.map_or((None, None), |scan| (scan.after().map(Vec::from), scan.end().map(Vec::from)));
-        let copied = Copier::open(cx, self.statement, table).await?.copy_range(cx, after, end).await;
+        let copied =
+            Copier::open(&mut cx.nodes, cx.plan, self.statement, table).await?.copy_range(cx, after, end).await;
         copied.map_err(|error| super::halt_for_chunk_error(table, error))?;
-        Ok(old_snapshots::note(cx).await?)
+        Ok(old_snapshots::note(&cx.nodes, cx.pass, &mut cx.copy).await?)
     }
 }
 

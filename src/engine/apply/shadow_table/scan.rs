@@ -13,9 +13,10 @@ use crate::engine::apply::backfill::ranges::{Key, Ranges, estimated_rows};
 use crate::engine::apply::backfill::throttle::Throttle;
 use crate::engine::apply::backfill::walk::{KeyWalk, bound};
 use crate::engine::apply::context::Context;
+use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::step::value_proof::{PROVE_WITHIN, describe_found_rows, open_snapshot_session};
 use crate::event::ScanKind;
-use crate::plan::{LateCheck, ShadowTable};
+use crate::plan::{LateCheck, Plan, ShadowTable};
 use crate::sql::{Dialect, SessionSetup};
 
 pub(super) struct Scan<'a> {
@@ -35,14 +36,15 @@ pub(super) struct Scan<'a> {
 impl<'a> Scan<'a> {
     /// Stands at the first range after a key, before which lie so many rows. `setup` prepares the session.
     pub(super) async fn open(
-        cx: &mut Context<'_>,
+        nodes: &Nodes,
+        plan: &Plan,
         table: &'a ShadowTable,
         setup: &SessionSetup,
         kind: ScanKind,
         (after, rows): (Option<Key>, u64),
     ) -> Result<Self, ClusterError> {
         let parts = &table.rows.parts;
-        let mut session = open_snapshot_session(&cx.nodes, setup).await?;
+        let mut session = open_snapshot_session(nodes, setup).await?;
         let ranges = Ranges::of(&mut session, parts).await?.for_reading();
         let expected = estimated_rows(&mut session, parts).await?;
         let mut walk = KeyWalk::new(ranges, ChunkSize::for_scan(session.round_trip()), after, Key::new());
@@ -51,7 +53,7 @@ impl<'a> Scan<'a> {
             walk,
             rows,
             parts,
-            dialect: cx.plan.dialect(),
+            dialect: plan.dialect(),
             session,
             throttle: Throttle::new(),
             worked: Duration::ZERO,
@@ -106,7 +108,7 @@ impl<'a> Scan<'a> {
         self.walk.adapt_to_work(std::mem::take(&mut self.worked));
         self.walk.advance_to(self.end.clone());
         self.rows += rows;
-        self.progress.report(cx, self.rows);
+        self.progress.report(&cx.run.reporter, self.rows);
         self.throttle.wait(cx, &mut self.session).await;
         self.end = self.walk.next_end(&mut self.session).await?;
         Ok(())

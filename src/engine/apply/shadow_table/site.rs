@@ -3,6 +3,8 @@
 use super::require_done;
 use crate::cluster::{ClusterError, Session};
 use crate::engine::apply::context::Context;
+use crate::engine::apply::context::current_pass::CurrentPass;
+use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::safeguard::send_error::SendError;
 use crate::engine::apply::sender::no_wait;
 use crate::engine::apply::step::own_ddl;
@@ -31,7 +33,7 @@ impl Site for Context<'_> {
     }
 
     async fn everywhere(&mut self, setup: &SessionSetup, sql: &str) -> Result<(), Halt> {
-        Box::pin(open_tables(self)).await;
+        Box::pin(open_tables(&mut self.nodes, self.pass)).await;
         require_done(own_ddl::send_quietly(self, setup, sql).await)?;
         Box::pin(trigger_cache::between_statements(self)).await;
         Ok(())
@@ -49,12 +51,12 @@ impl Site for Context<'_> {
 ///
 /// Otherwise clients open them, and one that is aborted while it parses the triggers leaves an instance on which every
 /// write fails with error 1064 (docs/troubleshooting/hangs.md).
-pub(super) async fn open_tables(cx: &mut Context<'_>) {
+pub(super) async fn open_tables(nodes: &mut Nodes, pass: CurrentPass<'_>) {
     // The clients that the last statement has held up are opening them already.
-    if cx.nodes.sender.is_hurried() {
+    if nodes.sender.is_hurried() {
         return;
     }
-    let tables = cx.statement(0).map_or(&[][..], |statement| statement.shadow_tables());
+    let tables = pass.statement(0).map_or(&[][..], |statement| statement.shadow_tables());
     let open = async |_: usize, observer: &mut Session| {
         for table in tables.iter().flat_map(|it| [it.table.clone(), it.shadow(), it.original_after_swap()]) {
             // Not every table is there at each step, and the run does not depend on this.
@@ -62,5 +64,5 @@ pub(super) async fn open_tables(cx: &mut Context<'_>) {
         }
         Ok(())
     };
-    cx.nodes.on_all(open).await;
+    nodes.on_all(open).await;
 }

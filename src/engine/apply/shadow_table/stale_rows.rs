@@ -37,7 +37,7 @@ impl ShadowTableDriver<'_> {
         }
         let setup = self.sequence.row_setup(table);
         let mut writer = open_snapshot_session(&cx.nodes, &setup).await?;
-        let mut scan = Scan::open(cx, table, &setup, ScanKind::Proof, (None, 0)).await?;
+        let mut scan = Scan::open(&cx.nodes, cx.plan, table, &setup, ScanKind::Proof, (None, 0)).await?;
         loop {
             for batch in stale_keys(&mut scan, table, proof, &key).await?.chunks(BATCH) {
                 run_with_retries(

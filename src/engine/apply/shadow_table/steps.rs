@@ -28,7 +28,7 @@ impl ShadowTableDriver<'_> {
                 CopyStep::LinkToItself(table, link) => self.link_to_itself(cx, table, link).await?,
                 CopyStep::Prove(table) if table.is_swap_back() => self.compare_kept(cx, table).await?,
                 CopyStep::Prove(table) => {
-                    old_snapshots::note(cx).await?;
+                    old_snapshots::note(&cx.nodes, cx.pass, &mut cx.copy).await?;
                     self.prove(cx, table).await?;
                 }
                 // The state machine gives each node a turn for these.

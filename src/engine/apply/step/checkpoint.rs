@@ -5,6 +5,7 @@ use crate::engine::apply::context::Context;
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::trigger_cache::upkeep;
 use crate::engine::runtime::pacer::{Passage, WaitReasons};
+use crate::plan::Method;
 use crate::run::pacing::PacedStep;
 use crate::run::{Answer, Before, Goal, State};
 
@@ -14,7 +15,7 @@ pub(crate) async fn before_step(cx: &mut Context<'_>, state: &State, before: Bef
         // Read pause and stop requests now: the last heartbeat may be two seconds old, and this step may be long or final.
         cx.run.writer.refresh_requests().await;
     }
-    let step = PacedStep::of(cx.plan, &cx.nodes.names(), cx.pass, before, state.all_hold(0));
+    let step = PacedStep::of(cx.plan, &cx.nodes.names(), cx.pass.number, before, state.all_hold(0));
     let wait_reasons = WaitReasons {
         // A rollback ignores the window and holds, because it ends an unwanted state.
         schedule: state.goal == Goal::Forward,
@@ -27,16 +28,16 @@ pub(crate) async fn before_step(cx: &mut Context<'_>, state: &State, before: Bef
 /// The checkpoint between two chunks: throttles and pauses. `session` runs the chunks, and must be outside a transaction.
 pub(crate) async fn between_chunks(cx: &mut Context<'_>, session: Option<&mut Session>) {
     for node in std::mem::take(&mut cx.nodes.newly_silent) {
-        cx.hint(format!("Node {} does not answer. The chunks go on without it.", cx.node_name(node)));
+        cx.hint(format!("Node {} does not answer. The chunks go on without it.", cx.nodes.name(node)));
     }
     if !cx.watcher.fence.is_up() {
         cx.pacer.sleep_for_throttle(&cx.run).await;
     }
     // A stop would leave a mirror on with nobody to see that, or discard a copy. So a hangup takes effect only after the swap.
-    let is_copy = cx.plan.passes.get(cx.pass).is_some_and(|pass| pass.method.swaps());
+    let is_copy = cx.pass.method().is_some_and(Method::swaps);
     wait_at_checkpoint(
         cx,
-        &PacedStep::next_chunk(cx.plan, cx.pass),
+        &PacedStep::next_chunk(cx.plan, cx.pass.number),
         WaitReasons { schedule: true, lag: true, hangup: !is_copy },
         session,
     )
@@ -68,7 +69,7 @@ async fn wait_at_checkpoint(
         }
     };
     let passage = pacer.wait_at_checkpoint(run, step, wait_reasons, meanwhile).await;
-    cx.seconds.paused = cx.pacer.paused;
+    cx.timings.seconds.paused = cx.pacer.paused;
     if let Passage::Stop(cause) = passage {
         cx.halt.ask(cause);
         return std::future::pending().await;

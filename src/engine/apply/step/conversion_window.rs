@@ -1,8 +1,10 @@
 //! The conversion window: `slave_type_conversions` on all nodes while their schemas differ.
 
 use crate::cluster::{ClusterError, Session, quote_text};
-use crate::engine::apply::context::{Context, failed};
+use crate::engine::apply::context::current_pass::CurrentPass;
+use crate::engine::apply::context::failed;
 use crate::engine::apply::nodes::Nodes;
+use crate::engine::runtime::reporter::Reporter;
 use crate::event::Event;
 use crate::join::join_all;
 use crate::run::{Answer, State};
@@ -50,8 +52,8 @@ async fn set_conversions(nodes: &mut Nodes, values: Vec<String>) -> Result<Vec<S
 }
 
 /// The `slave_type_conversions` value that the current pass needs, if any.
-pub(crate) fn needed_conversions(cx: &Context<'_>) -> Option<String> {
-    let statements = cx.statements();
+pub(crate) fn needed_conversions(pass: CurrentPass<'_>) -> Option<String> {
+    let statements = pass.statements();
     statements.iter().find_map(|one| one.conversion_window()).map(|window| window.setting.clone())
 }
 
@@ -64,14 +66,14 @@ pub(crate) fn restart_advice(node: &str, setting: &str) -> String {
 }
 
 /// Sets the pass's `slave_type_conversions` on every node, and reads it back.
-pub(crate) async fn open(cx: &mut Context<'_>, state: &State) -> Answer {
-    let Some(setting) = needed_conversions(cx) else {
+pub(crate) async fn open(nodes: &mut Nodes, pass: CurrentPass<'_>, reporter: &Reporter<'_>, state: &State) -> Answer {
+    let Some(setting) = needed_conversions(pass) else {
         return Answer::Failed(failed("The plan names no conversion window."));
     };
-    let values = vec![setting.clone(); cx.nodes.len()];
-    match set_conversions(&mut cx.nodes, values).await {
+    let values = vec![setting.clone(); nodes.len()];
+    match set_conversions(nodes, values).await {
         Ok(left_out) if left_out.is_empty() || state.window_may_skip_nodes() => {
-            cx.report(Event::WindowOpened { setting });
+            reporter.report(Event::WindowOpened { setting });
             Answer::Done
         }
         // The next survey waits for the unreachable node.
@@ -81,16 +83,16 @@ pub(crate) async fn open(cx: &mut Context<'_>, state: &State) -> Answer {
 }
 
 /// Restores each node's original `slave_type_conversions`, and reads it back.
-pub(crate) async fn close(cx: &mut Context<'_>, state: &State) -> Answer {
+pub(crate) async fn close(nodes: &mut Nodes, reporter: &Reporter<'_>, state: &State) -> Answer {
     let values: Vec<String> = state.nodes.iter().map(|node| node.conversions.clone().unwrap_or_default()).collect();
-    for node in 0..cx.nodes.len() {
-        if let Err(error) = cx.observer(node).await {
+    for node in 0..nodes.len() {
+        if let Err(error) = nodes.observer(node).await {
             return Answer::Failed(error.into());
         }
     }
-    match set_conversions(&mut cx.nodes, values).await {
+    match set_conversions(nodes, values).await {
         Ok(left_out) if left_out.is_empty() => {
-            cx.report(Event::WindowClosed {});
+            reporter.report(Event::WindowClosed {});
             Answer::Done
         }
         Ok(left_out) => Answer::Failed(failed(left_out.join("; "))),

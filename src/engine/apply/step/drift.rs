@@ -5,13 +5,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::cluster::{ClusterError, Session, quote_name, snapshot};
 use crate::ddl::ServerProfile;
-use crate::engine::apply::context::Context;
+use crate::engine::apply::context::current_pass::CurrentPass;
+use crate::engine::apply::nodes::Nodes;
 use crate::engine::runtime::node_state::{Look, one_node_per_schema};
+use crate::engine::runtime::reporter::Reporter;
 use crate::engine::scratch::database::{Likeness, ScratchDatabase};
 use crate::engine::scratch::rehearsal::is_rehearsed;
 use crate::engine::scratch::session::open_trial_session;
 use crate::plan::facts::TableName;
-use crate::plan::{Method, Pass, Plan, PlannedStatement};
+use crate::plan::{Method, Plan, PlannedStatement};
 use crate::reason_code::ReasonCode;
 use crate::sql::Dialect;
 use crate::verify::{SchemaSnapshot, Scope};
@@ -41,11 +43,13 @@ fn predicted_fingerprints(plan: &Plan, pass: usize) -> BTreeMap<TableName, (usiz
 
 /// Marks nodes in a survey whose tables differ from the plan's prediction. `reported` holds the tables already warned about.
 pub(crate) async fn check_definitions(
-    cx: &mut Context<'_>,
+    nodes: &mut Nodes,
+    pass: CurrentPass<'_>,
+    reporter: &Reporter<'_>,
     reported: &mut BTreeSet<TableName>,
     looks: &mut [Result<Look, ClusterError>],
 ) {
-    let foreseen = predicted_fingerprints(cx.plan, cx.pass);
+    let foreseen = predicted_fingerprints(pass.plan, pass.number);
     if foreseen.is_empty() {
         return;
     }
@@ -56,7 +60,7 @@ pub(crate) async fn check_definitions(
             |seen: &&SchemaSnapshot| foreseen.keys().all(|name| seen.table(&name.database, &name.table).is_some());
         let seen = match surveyed.filter(has_all) {
             Some(seen) => Ok(seen.clone()),
-            None => async { snapshot(cx.observer(node).await?, &scope).await }.await,
+            None => async { snapshot(nodes.observer(node).await?, &scope).await }.await,
         };
         let seen = match seen {
             Ok(seen) => seen,
@@ -67,9 +71,9 @@ pub(crate) async fn check_definitions(
         };
         let other = foreseen.iter().find(|(table, (_, planned))| seen.fingerprint_of(table).as_ref() != Some(planned));
         let Some((table, (statement, _))) = other else { continue };
-        if still_fits(cx, node).await.unwrap_or(false) {
+        if still_fits(nodes, pass, node).await.unwrap_or(false) {
             if reported.insert(table.clone()) {
-                cx.hint(format!(
+                reporter.hint(format!(
                     "Somebody else has changed {table} since statement {statement}. The run goes on as long as the server takes \
                      what is left as it was planned, which it tries on an empty copy of the table."
                 ));
@@ -87,13 +91,10 @@ pub(crate) async fn check_definitions(
 
 /// Whether the pass's statements still succeed on empty copies of the current tables. Only TOI and row changes qualify: a roll
 /// also depends on rows replicating between the two schemas.
-async fn still_fits(cx: &Context<'_>, node: usize) -> Result<bool, ClusterError> {
-    let by_server = |pass: &Pass| matches!(pass.method, Method::Toi | Method::Rows);
-    let Some(method) = cx.plan.passes.get(cx.pass).filter(|pass| by_server(pass)).map(|pass| pass.method) else {
-        return Ok(false);
-    };
-    let statements = cx.statements();
-    let mut session = open_trial_session(&cx.nodes.connector, &cx.nodes.all[node]).await?;
+async fn still_fits(nodes: &Nodes, pass: CurrentPass<'_>, node: usize) -> Result<bool, ClusterError> {
+    let Some(method @ (Method::Toi | Method::Rows)) = pass.method() else { return Ok(false) };
+    let statements = pass.statements();
+    let mut session = open_trial_session(&nodes.connector, &nodes.all[node]).await?;
     let mut profile = ServerProfile::of(session.version()?);
     for row in session
         .query("SHOW GLOBAL VARIABLES WHERE Variable_name IN ('lower_case_table_names', 'sql_mode')")

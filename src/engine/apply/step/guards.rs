@@ -8,12 +8,15 @@ use tokio::time::{Instant, sleep};
 use super::own_ddl;
 use super::temporary_triggers::create_trigger_ddl;
 use crate::cluster::{ClusterError, Session, quote_name};
+use crate::engine::apply::context::current_pass::CurrentPass;
 use crate::engine::apply::context::{Context, answer_for_error, failed};
+use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::sender::blockers::wait_until_clear;
 use crate::engine::apply::trigger_cache;
+use crate::engine::runtime::reporter::Reporter;
 use crate::event::Event;
 use crate::ordering::NodeDdl;
-use crate::plan::{GUARD_PREFIX, GuardObject, TableGuards};
+use crate::plan::{GUARD_PREFIX, GuardObject, Plan, TableGuards};
 use crate::run::{Answer, Direction, Fault, FaultKind, State};
 use crate::sql::SessionSetup;
 
@@ -40,18 +43,19 @@ pub(crate) fn is_among(there: &[(String, String)], object: &GuardObject) -> bool
 }
 
 /// The guards of the pass, each with the place of its statement.
-fn guards_of<'a>(cx: &Context<'a>) -> Vec<(usize, &'a TableGuards)> {
-    let statements = cx.statements();
+fn guards_of<'a>(pass: CurrentPass<'a>) -> Vec<(usize, &'a TableGuards)> {
+    let statements = pass.statements();
     statements.iter().enumerate().filter_map(|(place, one)| Some((place, one.guards()?))).collect()
 }
 
 /// Whether a node has all cluster-wide guard triggers, and whether it has all those that only changed nodes get.
 pub(crate) async fn has_shared_and_local_guards(
-    cx: &mut Context<'_>,
+    nodes: &mut Nodes,
+    pass: CurrentPass<'_>,
     node: usize,
 ) -> Result<(bool, bool), ClusterError> {
-    let guards = guards_of(cx);
-    let there = guard_triggers(cx.observer(node).await?).await?;
+    let guards = guards_of(pass);
+    let there = guard_triggers(nodes.observer(node).await?).await?;
     let has = |triggers: &[GuardObject]| triggers.iter().all(|trigger| is_among(&there, trigger));
     Ok((guards.iter().all(|(_, one)| has(&one.triggers)), guards.iter().all(|(_, one)| has(&one.local))))
 }
@@ -59,8 +63,8 @@ pub(crate) async fn has_shared_and_local_guards(
 /// Creates, on a changed node alone, the guard triggers that refer to its new columns.
 pub(crate) async fn add_local_guards(cx: &mut Context<'_>, node: usize, state: &State) -> Answer {
     let done = state.nodes[node].done;
-    for (place, guards) in guards_of(cx).into_iter().filter(|(place, _)| *place < done) {
-        let before = cx.sql_to_send(place, Direction::Forward).map(|(.., before)| before).unwrap_or_default();
+    for (place, guards) in guards_of(cx.pass).into_iter().filter(|(place, _)| *place < done) {
+        let before = cx.pass.sql_to_send(place, Direction::Forward).map(|(.., before)| before).unwrap_or_default();
         let before = before.set(ANY_DATE);
         let list = Vec::from_iter(guards.local.iter().map(|trigger| NodeDdl::new(node, &before, &trigger.create)));
         if let Err(error) = cx.sender().on_each_node_unbarred(&list, None).await {
@@ -72,7 +76,7 @@ pub(crate) async fn add_local_guards(cx: &mut Context<'_>, node: usize, state: &
 
 /// Drops a node's guard triggers that refer to new columns, before a rollback removes these columns.
 pub(crate) async fn drop_local_guards(cx: &mut Context<'_>, node: usize) -> Result<(), ClusterError> {
-    let guards = guards_of(cx);
+    let guards = guards_of(cx.pass);
     if guards.iter().all(|(_, guards)| guards.local.is_empty()) {
         return Ok(());
     }
@@ -85,7 +89,7 @@ pub(crate) async fn remove(
     nodes: Range<usize>,
     ours: impl Iterator<Item = &GuardObject>,
 ) -> Result<(), ClusterError> {
-    let there = on_nodes(cx, nodes).await?;
+    let there = on_nodes(&mut cx.nodes, nodes).await?;
     let mut list = Vec::new();
     for trigger in ours {
         let having = there.iter().filter(|(_, there)| is_among(there, trigger));
@@ -95,27 +99,24 @@ pub(crate) async fn remove(
 }
 
 /// The [`guard_triggers`] of each of these nodes.
-async fn on_nodes(
-    cx: &mut Context<'_>,
-    nodes: Range<usize>,
-) -> Result<Vec<(usize, Vec<(String, String)>)>, ClusterError> {
+async fn on_nodes(nodes: &mut Nodes, asked: Range<usize>) -> Result<Vec<(usize, Vec<(String, String)>)>, ClusterError> {
     let mut all = Vec::new();
-    for node in nodes {
-        all.push((node, guard_triggers(cx.observer(node).await?).await?));
+    for node in asked {
+        all.push((node, guard_triggers(nodes.observer(node).await?).await?));
     }
     Ok(all)
 }
 
 /// Describes a guard trigger of the pass that is still on some node; `None` if none is found.
-pub(crate) async fn guards_left(cx: &mut Context<'_>) -> Option<String> {
-    let guards = guards_of(cx);
-    for node in (0..cx.nodes.len()).filter(|_| !guards.is_empty()) {
-        let Ok(observer) = cx.observer(node).await else { continue };
+pub(crate) async fn guards_left(nodes: &mut Nodes, pass: CurrentPass<'_>) -> Option<String> {
+    let guards = guards_of(pass);
+    for node in (0..nodes.len()).filter(|_| !guards.is_empty()) {
+        let Ok(observer) = nodes.observer(node).await else { continue };
         let there = guard_triggers(observer).await.unwrap_or_default();
         if let Some(left) =
             guards.iter().flat_map(|(_, one)| one.triggers.iter().chain(&one.local)).find(|one| is_among(&there, one))
         {
-            return Some(format!("node {} still has the trigger {}.{}", cx.node_name(node), left.database, left.name));
+            return Some(format!("node {} still has the trigger {}.{}", nodes.name(node), left.database, left.name));
         }
     }
     None
@@ -123,9 +124,9 @@ pub(crate) async fn guards_left(cx: &mut Context<'_>) -> Option<String> {
 
 /// Creates the pass's guard triggers and helper tables on every node, and verifies the triggers.
 pub(crate) async fn guard(cx: &mut Context<'_>) -> Answer {
-    let guards = guards_of(cx);
+    let guards = guards_of(cx.pass);
     for (place, guards) in &guards {
-        let Some((_, _, before)) = cx.sql_to_send(*place, Direction::Forward) else {
+        let Some((_, _, before)) = cx.pass.sql_to_send(*place, Direction::Forward) else {
             return Answer::Failed(failed("The text of the statement is not in the journal; no trigger was made."));
         };
         for table in &guards.tables {
@@ -141,17 +142,17 @@ pub(crate) async fn guard(cx: &mut Context<'_>) -> Answer {
         trigger_cache::reload(cx, &guards.table).await;
     }
     for node in 0..cx.nodes.len() {
-        match has_shared_and_local_guards(cx, node).await {
+        match has_shared_and_local_guards(&mut cx.nodes, cx.pass, node).await {
             Ok((true, _)) => {}
             Ok((false, _)) => {
-                let text = format!("Node {} has not made the triggers that the others have.", cx.node_name(node));
+                let text = format!("Node {} has not made the triggers that the others have.", cx.nodes.name(node));
                 return Answer::Failed(failed(text));
             }
             Err(error) => return Answer::Unsure(error.to_string()),
         }
     }
     if guards.iter().any(|(_, guards)| !guards.tables.is_empty())
-        && let Err(answer) = wait_for_older_transactions(cx).await
+        && let Err(answer) = wait_for_older_transactions(&mut cx.nodes, cx.plan, &mut cx.run.reporter).await
     {
         return answer;
     }
@@ -165,11 +166,12 @@ pub(crate) async fn add_missing(
     wanted: &[GuardObject],
     before: &SessionSetup,
 ) -> Result<(), ClusterError> {
-    let there = on_nodes(cx, 0..cx.nodes.len()).await?;
+    let all = 0..cx.nodes.len();
+    let there = on_nodes(&mut cx.nodes, all).await?;
     let mut list = Vec::new();
     for trigger in wanted {
         for (node, _) in there.iter().filter(|(_, there)| !is_among(there, trigger)) {
-            list.push(create_trigger_ddl(cx.observer(*node).await?, *node, before, trigger).await?);
+            list.push(create_trigger_ddl(cx.nodes.observer(*node).await?, *node, before, trigger).await?);
         }
     }
     match cx.sender().on_each_node(&list).await.map_err(ClusterError::from) {
@@ -185,11 +187,15 @@ pub(crate) async fn add_missing(
 
 /// Waits for all transactions that are older than the guards. Their snapshots, and so their triggers, could miss rows written
 /// before the guards existed.
-async fn wait_for_older_transactions(cx: &mut Context<'_>) -> Result<(), Answer> {
+async fn wait_for_older_transactions(
+    nodes: &mut Nodes,
+    plan: &Plan,
+    reporter: &mut Reporter<'_>,
+) -> Result<(), Answer> {
     let unseen = |error: ClusterError| Answer::Unsure(error.to_string());
-    let deadline = Instant::now() + cx.plan.policy.drain_timeout;
-    for node in 0..cx.nodes.len() {
-        let observer = cx.observer(node).await.map_err(unseen)?;
+    let deadline = Instant::now() + plan.policy.drain_timeout;
+    for node in 0..nodes.len() {
+        let observer = nodes.observer(node).await.map_err(unseen)?;
         let now: String = observer
             .query("SELECT CAST(NOW() AS CHAR)")
             .await
@@ -202,18 +208,18 @@ async fn wait_for_older_transactions(cx: &mut Context<'_>) -> Result<(), Answer>
              AND id <> CONNECTION_ID()"
         );
         loop {
-            let observer = cx.observer(node).await.map_err(unseen)?;
+            let observer = nodes.observer(node).await.map_err(unseen)?;
             let found: Option<Option<String>> =
                 observer.query(&older).await.and_then(|rows| rows.scalar()).map_err(unseen)?;
             let Some(thread) = found.flatten() else { break };
             if Instant::now() > deadline {
                 let text = format!(
                     "On node {}, a transaction of thread {thread} began before the triggers were there, and goes on.",
-                    cx.node_name(node)
+                    nodes.name(node)
                 );
                 return Err(Answer::Failed(Fault::new(FaultKind::Refused, text)));
             }
-            cx.run.reporter.report_waiting("Transactions that began before the triggers were there may end first.");
+            reporter.report_waiting("Transactions that began before the triggers were there may end first.");
             sleep(POLL_INTERVAL).await;
         }
     }
@@ -227,7 +233,7 @@ pub(crate) async fn unguard(cx: &mut Context<'_>) -> Answer {
         Answer::Done => {}
         other => return other,
     }
-    let guards = guards_of(cx);
+    let guards = guards_of(cx.pass);
     match remove_guards(cx, &guards).await {
         Ok(()) => {
             let tables = guards.iter().map(|(_, guards)| guards.table.to_string()).collect();

@@ -8,6 +8,9 @@ use tokio::time::sleep;
 
 use crate::cluster::{ClusterError, Connector, Node, Session};
 use crate::engine::apply::context::Context;
+use crate::engine::apply::context::current_pass::CurrentPass;
+use crate::engine::apply::context::timings::Timings;
+use crate::engine::apply::nodes::Nodes;
 use crate::engine::planner::CHECK_TIMEOUT;
 use crate::engine::runtime::node_state::{Look, one_node_per_schema};
 use crate::event::Event;
@@ -59,31 +62,39 @@ pub(crate) struct RowChecks(JoinSet<(usize, Result<Option<String>, ClusterError>
 
 impl RowChecks {
     /// Starts the row checks while a node settles, on one node of each schema version. All nodes are in service then.
-    pub(crate) fn ask_each_schema(&mut self, cx: &Context<'_>, state: &State) {
-        let nodes: BTreeMap<usize, usize> =
+    pub(crate) fn ask_each_schema(&mut self, nodes: &Nodes, pass: CurrentPass<'_>, timings: &Timings, state: &State) {
+        let by_schema: BTreeMap<usize, usize> =
             state.nodes.iter().enumerate().map(|(number, node)| (node.done, number)).collect();
-        self.ask(cx, nodes.into_values());
+        self.ask(nodes, pass, timings, by_schema.into_values());
     }
 
     /// Starts a final row check just before the last statement is released on the last node. RSU is proven, so that node applies
     /// nothing more: only rows that another node holds now can have been truncated, and later ones meet the new type everywhere.
-    pub(crate) fn ask_before_the_last(&mut self, cx: &Context<'_>, state: &State, node: usize, statement: usize) {
-        let all = cx.statements().len();
+    pub(crate) fn ask_before_the_last(
+        &mut self,
+        nodes: &Nodes,
+        pass: CurrentPass<'_>,
+        timings: &Timings,
+        state: &State,
+        node: usize,
+        statement: usize,
+    ) {
+        let all = pass.statements().len();
         let others: Vec<usize> = (0..state.nodes.len()).filter(|number| *number != node).collect();
         let is_last = statement + 1 == all && others.iter().all(|other| state.nodes[*other].done == all);
         if state.method.window().is_there() && state.goal == Goal::Forward && is_last {
-            self.ask(cx, others.into_iter().take(1));
+            self.ask(nodes, pass, timings, others.into_iter().take(1));
         }
     }
 
     /// Starts the pass's row checks on these nodes. A check may scan the whole table, so callers pick one node for each schema.
-    fn ask(&mut self, cx: &Context<'_>, nodes: impl IntoIterator<Item = usize>) {
-        let guards = row_check_queries(cx);
+    fn ask(&mut self, nodes: &Nodes, pass: CurrentPass<'_>, timings: &Timings, asked: impl IntoIterator<Item = usize>) {
+        let guards = row_check_queries(pass);
         // A check reads all that the DDL has just rewritten, so the timeout grows with the DDL's duration.
-        let limit = (cx.plan.check_timeout.unwrap_or(CHECK_TIMEOUT) * RUN_TIMEOUT_FACTOR).max(cx.last_ddl * 2);
+        let limit = (pass.plan.check_timeout.unwrap_or(CHECK_TIMEOUT) * RUN_TIMEOUT_FACTOR).max(timings.last_ddl * 2);
         self.0 = JoinSet::new();
-        for node in nodes.into_iter().filter(|_| !guards.is_empty()) {
-            let (connector, at, guards) = (cx.nodes.connector.clone(), cx.nodes.all[node].clone(), guards.clone());
+        for node in asked.into_iter().filter(|_| !guards.is_empty()) {
+            let (connector, at, guards) = (nodes.connector.clone(), nodes.all[node].clone(), guards.clone());
             self.0.spawn(async move { (node, find_incompatible(&connector, &at, &guards, limit).await) });
         }
     }
@@ -95,7 +106,7 @@ impl RowChecks {
         state: &State,
         looks: &mut [Result<Look, ClusterError>],
     ) {
-        if row_check_queries(cx).is_empty() {
+        if row_check_queries(cx.pass).is_empty() {
             return;
         }
         if state.goal == Goal::Stop {
@@ -105,7 +116,7 @@ impl RowChecks {
             return;
         }
         if self.0.is_empty() {
-            self.ask(cx, one_node_per_schema(looks));
+            self.ask(&cx.nodes, cx.pass, &cx.timings, one_node_per_schema(looks));
         }
         let answers = std::mem::take(&mut self.0).join_all();
         tokio::pin!(answers);
@@ -129,8 +140,8 @@ impl RowChecks {
     }
 }
 
-fn row_check_queries(cx: &Context<'_>) -> Vec<String> {
-    let statements = cx.statements();
+fn row_check_queries(pass: CurrentPass<'_>) -> Vec<String> {
+    let statements = pass.statements();
     let windows = statements.iter().filter_map(|statement| statement.conversion_window());
     windows.flat_map(|window| window.guards.clone()).collect()
 }

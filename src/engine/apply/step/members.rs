@@ -11,8 +11,11 @@ use crate::engine::apply::context::Context;
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::safeguard::barrier::LocalChanges;
 use crate::engine::planner::absent;
+use crate::engine::runtime::active_run::ActiveRun;
 use crate::engine::runtime::away;
 use crate::engine::runtime::away::kept_out::KeptOut;
+use crate::engine::runtime::reporter::Reporter;
+use crate::plan::Plan;
 use crate::run::pacing::Wait;
 use crate::run::{Action, Answer, FaultKind, Goal, Seen, State};
 
@@ -44,10 +47,10 @@ pub(crate) async fn keep_gone_out(cx: &mut Context<'_>) -> bool {
 }
 
 /// Puts a member back into the load balancers, if it was kept out.
-pub(crate) async fn admit_joined(cx: &mut Context<'_>, name: &str) {
-    let said = kept_out(&cx.nodes).admit_to_run(name).await;
+pub(crate) async fn admit_joined(nodes: &Nodes, reporter: &Reporter<'_>, name: &str) {
+    let said = kept_out(nodes).admit_to_run(name).await;
     if let Some(text) = said {
-        cx.hint(text);
+        reporter.hint(text);
     }
 }
 
@@ -65,7 +68,7 @@ pub(crate) async fn survey_members<'a>(
     let (members, newcomers) = gather(cx, state).await;
     let mut obstacle = members.obstacle(Presence::Desynced);
     if let Some(node) = newcomers.into_iter().next() {
-        match add_member_to_run(cx, node).await {
+        match add_member_to_run(&mut cx.nodes, cx.plan, &mut cx.run, node).await {
             Ok(joined) => return joined,
             Err(error) => obstacle = Some(error.to_string()),
         }
@@ -138,28 +141,33 @@ async fn wait(cx: &mut Context<'_>, why: &str, absent: &[&str], said: &mut Optio
 }
 
 /// Makes a member the last node of the run. The journal learns of it first.
-async fn add_member_to_run(cx: &mut Context<'_>, node: Node) -> Result<Answer, ClusterError> {
+async fn add_member_to_run(
+    nodes: &mut Nodes,
+    plan: &Plan,
+    run: &mut ActiveRun<'_>,
+    node: Node,
+) -> Result<Answer, ClusterError> {
     let name = node.name.clone();
     let failed = |why: String| ClusterError::NotNow(format!("The new member {name} cannot join the run. {why}"));
-    let conversions = cx.nodes.connector.observe(&node, super::conversion_window::read_conversions).await?;
-    let mut connector = cx.nodes.connector.clone();
+    let conversions = nodes.connector.observe(&node, super::conversion_window::read_conversions).await?;
+    let mut connector = nodes.connector.clone();
     connector.add_joined_node(node.clone());
-    let fleet = away::fleet(&cx.nodes.balancers, &connector, cx.plan.policy.min_serving);
+    let fleet = away::fleet(&nodes.balancers, &connector, plan.policy.min_serving);
     let fleet = fleet.map_err(|error| failed(error.to_string()))?;
 
-    let mut journal = Journal::new(connector.clone(), cx.nodes.speller.home());
-    let run = journal.run(cx.run.id()).await;
+    let mut journal = Journal::new(connector.clone(), nodes.speller.home());
+    let row = journal.run(run.id()).await;
     journal.close().await;
-    let mut plan = run?.ok_or_else(|| failed("The run is not in the journal.".to_owned()))?.plan;
-    plan["nodes"] = json!([cx.nodes.names(), vec![name.clone()]].concat());
-    plan["without"] = json!(Vec::from_iter(cx.plan.without.iter().filter(|gone| connector.node(gone).is_err())));
-    cx.run.writer.change_plan(plan, None).await.map_err(|error| failed(error.to_string()))?;
+    let mut stored = row?.ok_or_else(|| failed("The run is not in the journal.".to_owned()))?.plan;
+    stored["nodes"] = json!([nodes.names(), vec![name.clone()]].concat());
+    stored["without"] = json!(Vec::from_iter(plan.without.iter().filter(|gone| connector.node(gone).is_err())));
+    run.writer.change_plan(stored, None).await.map_err(|error| failed(error.to_string()))?;
 
-    cx.hint(format!("Node {name} ({}) has joined the cluster, and is a part of the run now.", node.address));
-    cx.run.fleet.replace_balancers(fleet);
-    cx.run.connector = connector;
-    cx.nodes.add_member(node);
-    admit_joined(cx, &name).await;
+    run.reporter.hint(format!("Node {name} ({}) has joined the cluster, and is a part of the run now.", node.address));
+    run.fleet.replace_balancers(fleet);
+    run.connector = connector;
+    nodes.add_member(node);
+    admit_joined(nodes, &run.reporter, &name).await;
     Ok(Answer::Joined { node: name, conversions })
 }
 

@@ -8,6 +8,9 @@ use tokio::time::{Instant, sleep};
 use crate::cluster::ClusterError;
 use crate::cluster::facts::Snapshots;
 use crate::engine::apply::context::Context;
+use crate::engine::apply::context::copy_state::CopyState;
+use crate::engine::apply::context::current_pass::CurrentPass;
+use crate::engine::apply::nodes::Nodes;
 use crate::engine::runtime::replicas::{Replica, find_audience, log_positions};
 use crate::run::{Fault, FaultKind};
 
@@ -15,18 +18,18 @@ use crate::run::{Fault, FaultKind};
 const WORTH_REPORTING: Duration = Duration::from_millis(1500);
 
 /// After the last chunk: notes the open snapshots, so that the swap need not wait for later ones.
-pub(crate) async fn note(cx: &mut Context<'_>) -> Result<(), ClusterError> {
-    cx.old_snapshots = Some(on_nodes(cx).await?);
+pub(crate) async fn note(nodes: &Nodes, pass: CurrentPass<'_>, copy: &mut CopyState) -> Result<(), ClusterError> {
+    copy.old_snapshots = Some(on_nodes(nodes).await?);
     // A replica repeats the roll's statement after its node, and the swap need not wait for that.
-    if cx.plan.needs_of(cx.pass).any(|needs| needs.drains) {
-        cx.last_chunk_at = Box::pin(log_positions(&cx.nodes.connector)).await;
+    if pass.plan.needs_of(pass.number).any(|needs| needs.drains) {
+        copy.last_chunk_at = Box::pin(log_positions(&nodes.connector)).await;
     }
     Ok(())
 }
 
 /// Before a mirror starts: a transaction that is older than the shadow table would fail on it with error 1412.
 pub(crate) async fn before_mirror(cx: &mut Context<'_>) -> Result<(), ClusterError> {
-    let mut snapshots = on_nodes(cx).await?;
+    let mut snapshots = on_nodes(&cx.nodes).await?;
     if let Some(who) = wait(cx, &mut snapshots, &mut [], "The mirror waits for older transactions").await? {
         cx.hint(format!("These transactions get error 1412 if they write to the table, as after ALTER TABLE: {who}."));
     }
@@ -38,14 +41,14 @@ pub(crate) async fn before_swap(cx: &mut Context<'_>) -> Result<(), Fault> {
     const SWAP_WAITS_MESSAGE: &str = "The swap waits for snapshots that are older than the copy, and would lack rows";
     let refused = |text: String| Fault::new(FaultKind::Refused, text);
     let unseen = |error: ClusterError| refused(format!("{SWAP_WAITS_MESSAGE}. They cannot be seen: {error}"));
-    let mut snapshots = match cx.old_snapshots.take() {
+    let mut snapshots = match cx.copy.old_snapshots.take() {
         Some(noted) => noted,
-        None => on_nodes(cx).await.map_err(unseen)?,
+        None => on_nodes(&cx.nodes).await.map_err(unseen)?,
     };
     let reached = find_audience(&cx.nodes.connector, cx.pacer.named_replicas()).await.reached;
     let mut replicas = Vec::from_iter(reached.into_iter().filter(|it| !it.stays_behind()).map(|it| (it, None)));
     let left = wait(cx, &mut snapshots, &mut replicas, SWAP_WAITS_MESSAGE).await;
-    cx.old_snapshots = Some(snapshots);
+    cx.copy.old_snapshots = Some(snapshots);
     for (replica, _) in replicas {
         replica.session.close().await;
     }
@@ -58,8 +61,7 @@ pub(crate) async fn before_swap(cx: &mut Context<'_>) -> Result<(), Fault> {
 }
 
 /// The snapshots that are open on each node once it has applied all that the cluster has committed.
-async fn on_nodes(cx: &mut Context<'_>) -> Result<Vec<Snapshots>, ClusterError> {
-    let nodes = &cx.nodes;
+async fn on_nodes(nodes: &Nodes) -> Result<Vec<Snapshots>, ClusterError> {
     let on_node = async |node: usize| {
         let mut session = nodes.session(node).await?;
         session.query("SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1").await?;
@@ -81,12 +83,12 @@ async fn wait(
         let mut left = Vec::new();
         for (node, snapshots) in on_nodes.iter_mut().enumerate() {
             // A migration tool's second session waits for this statement, so waiting for it would never end.
-            let name = cx.node_name(node);
+            let name = cx.nodes.name(node);
             let ignored = Vec::from_iter(cx.request.aside.iter().filter(|it| it.0 == name).map(|it| it.1));
-            left.extend(snapshots.describe_still_open(cx.observer(node).await?, &ignored).await?);
+            left.extend(snapshots.describe_still_open(cx.nodes.observer(node).await?, &ignored).await?);
         }
         for (replica, snapshots) in &mut *replicas {
-            if snapshots.is_none() && replica.has_caught_up(&cx.last_chunk_at).await? {
+            if snapshots.is_none() && replica.has_caught_up(&cx.copy.last_chunk_at).await? {
                 *snapshots = Some(Snapshots::list_open(cx.nodes.connector.session(&replica.server).await?).await?);
             }
             match snapshots {

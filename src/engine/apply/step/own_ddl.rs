@@ -6,6 +6,7 @@ use tokio::time::sleep;
 
 use crate::cluster::ClusterError;
 use crate::engine::apply::context::Context;
+use crate::engine::apply::context::current_pass::CurrentPass;
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::safeguard::speller::Request;
 use crate::engine::apply::sender::toi::{LastCheck, ToiStatement};
@@ -21,18 +22,18 @@ pub(crate) async fn send(
     sql: &str,
     last_check: Option<&dyn LastCheck>,
 ) -> Answer {
-    deliver(cx, ToiStatement { is_decisive: true, last_check, ..own(cx, setup, sql) }).await
+    deliver(cx, ToiStatement { is_decisive: true, last_check, ..own(cx.pass, setup, sql) }).await
 }
 
 /// Like [`send`] but without events, for a statement that only prepares or cleans up.
 pub(crate) async fn send_quietly(cx: &mut Context<'_>, setup: &SessionSetup, sql: &str) -> Answer {
-    deliver(cx, own(cx, setup, sql)).await
+    deliver(cx, own(cx.pass, setup, sql)).await
 }
 
 /// This program's own SQL, which may quote the statement of the pass.
-fn own<'s, 'p: 's>(cx: &Context<'p>, setup: &'s SessionSetup, sql: &'s str) -> ToiStatement<'s> {
-    let request = Request { source: cx.statement(0).map(|statement| &statement.source), ..Request::own(sql) };
-    ToiStatement { request, number: cx.first_index(), ..ToiStatement::own(setup, sql) }
+fn own<'s, 'p: 's>(pass: CurrentPass<'p>, setup: &'s SessionSetup, sql: &'s str) -> ToiStatement<'s> {
+    let request = Request { source: pass.statement(0).map(|statement| &statement.source), ..Request::own(sql) };
+    ToiStatement { request, number: pass.first_index(), ..ToiStatement::own(setup, sql) }
 }
 
 pub(crate) async fn deliver(cx: &mut Context<'_>, statement: ToiStatement<'_>) -> Answer {

@@ -6,6 +6,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::cluster::ClusterError;
 use crate::cluster::facts::signs_of_locks;
+use crate::engine::apply::context::current_pass::CurrentPass;
 use crate::engine::apply::context::{Context, failed, failed_by};
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::sender::in_use::{IN_USE_SAMPLE_TIME, InUse, is_same_table};
@@ -19,12 +20,12 @@ use crate::run::{Answer, Direction, Fault, FaultKind};
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 /// Runs the row checks that planning deferred because earlier statements change the rows.
-pub(crate) async fn late_checks(cx: &Context<'_>) -> Result<(), Answer> {
-    let limit = cx.plan.check_timeout.unwrap_or(CHECK_TIMEOUT);
-    for statement in cx.statements().into_iter().filter(|statement| !statement.late_checks.is_empty()) {
-        let Some((_, _, before)) = cx.sql_to_send(0, Direction::Forward) else { break };
+pub(crate) async fn late_checks(nodes: &Nodes, pass: CurrentPass<'_>) -> Result<(), Answer> {
+    let limit = pass.plan.check_timeout.unwrap_or(CHECK_TIMEOUT);
+    for statement in pass.statements().into_iter().filter(|statement| !statement.late_checks.is_empty()) {
+        let Some((_, _, before)) = pass.sql_to_send(0, Direction::Forward) else { break };
         let found = async {
-            let mut session = cx.nodes.writer_session().await?;
+            let mut session = nodes.writer_session().await?;
             session.query_all(&format!("SET SESSION wsrep_sync_wait = 1{before}")).await?;
             for check in &statement.late_checks {
                 let rows = match session.ask(&check.sql, limit).await {
@@ -44,7 +45,7 @@ pub(crate) async fn late_checks(cx: &Context<'_>) -> Result<(), Answer> {
         let fault = match found.await {
             Ok(None) => continue,
             Ok(Some((check, sample))) => failed(format!(
-                "Statement {} was not sent. There are {}{sample}. Fix them, then run `schema resume`. All of them: {}",
+                "Statement {} was not sent. There are {}{sample}. Fix them, then run `schema resume`. This query lists them: {}",
                 statement.index, check.what, check.sql
             )),
             Err(error) => {
@@ -62,12 +63,12 @@ pub(crate) async fn late_checks(cx: &Context<'_>) -> Result<(), Answer> {
 pub(crate) async fn preflight(cx: &mut Context<'_>, node: usize) -> Answer {
     let started = Instant::now();
     let answer = wait_until_node_may_leave(cx, node, started).await;
-    cx.seconds.survey += started.elapsed().as_secs_f64();
+    cx.timings.seconds.survey += started.elapsed().as_secs_f64();
     answer
 }
 
 async fn wait_until_node_may_leave(cx: &mut Context<'_>, node: usize, started: Instant) -> Answer {
-    let name = cx.node_name(node);
+    let name = cx.nodes.name(node);
     let tables: Vec<TableName> =
         cx.plan.statements.iter().flat_map(|statement| statement.effect.tables.iter().cloned()).collect();
     let mut reported = String::new();

@@ -3,10 +3,10 @@
 use std::time::{Duration, Instant};
 
 use crate::cluster::{ClusterError, quote_text};
-use crate::engine::apply::context::Context;
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::runtime::node_state::ddl_condition_or;
 use crate::engine::runtime::process_list::{EXECUTING, RunningStatement};
+use crate::engine::runtime::reporter::Reporter;
 
 /// How long a partitioned node gets to rejoin by itself, before it is made to.
 pub(crate) const SELF_REJOIN_TIMEOUT: Duration = Duration::from_secs(5);
@@ -21,9 +21,9 @@ pub(crate) struct Rejoin {
 impl Rejoin {
     /// Makes a partitioned node rejoin, once no DDL runs there and the others have quorum. A node whose DDL ended while the
     /// others had no quorum would stay alone for ever, because it was paused when they came back.
-    pub(crate) async fn watch_node(&mut self, cx: &mut Context<'_>, node: usize) {
-        match self.try_rejoin(&mut cx.nodes, node).await {
-            Ok(Some(text)) => cx.hint(text),
+    pub(crate) async fn watch_node(&mut self, nodes: &mut Nodes, reporter: &Reporter<'_>, node: usize) {
+        match self.try_rejoin(nodes, node).await {
+            Ok(Some(text)) => reporter.hint(text),
             Ok(None) => {}
             Err(error) => tracing::info!("It is unknown whether a node has lost the cluster: {error}"),
         }

@@ -5,13 +5,14 @@ use std::time::Duration;
 
 use crate::cluster::facts::{Tables, tables};
 use crate::engine::apply::context::{Context, answer_for_error};
-use crate::plan::{Method, WRITE_STALL};
+use crate::engine::apply::nodes::Nodes;
+use crate::plan::{Method, Plan, WRITE_STALL};
 use crate::run::{Answer, Fault, FaultKind};
 use crate::text::seconds;
 
 /// Estimates the TOI stall again from the current table sizes, and refuses the statement if growth has put it over `max_stall`.
 pub(crate) async fn check(cx: &mut Context<'_>) -> Result<(), Answer> {
-    let Some(statement) = cx.statement(0).filter(|one| one.method() == Method::Toi) else { return Ok(()) };
+    let Some(statement) = cx.pass.statement(0).filter(|one| one.method() == Method::Toi) else { return Ok(()) };
     let (Some(model), Some(planned), Some(rates)) =
         (statement.stall_model(), statement.estimate.stall_seconds, cx.plan.rates)
     else {
@@ -39,14 +40,14 @@ pub(crate) async fn check(cx: &mut Context<'_>) -> Result<(), Answer> {
 }
 
 /// The sentences for a run whose longest statement in TOI has exceeded `max_stall`, without the user's consent.
-pub(crate) fn overrun(cx: &Context<'_>) -> Option<String> {
+pub(crate) fn overrun(nodes: &Nodes, plan: &Plan) -> Option<String> {
     /// An instant statement can take so long, and no other method would help.
     const UNAVOIDABLE: Duration = Duration::from_millis(100);
-    let ((stall, number), limit) = (cx.nodes.sender.longest_stall, cx.plan.policy.max_stall);
-    if stall <= limit.max(UNAVOIDABLE) || cx.plan.accepts(WRITE_STALL) {
+    let ((stall, number), limit) = (nodes.sender.longest_stall, plan.policy.max_stall);
+    if stall <= limit.max(UNAVOIDABLE) || plan.accepts(WRITE_STALL) {
         return None;
     }
-    let statement = cx.plan.statement(number);
+    let statement = plan.statement(number);
     let remedy = match statement.and_then(|it| it.stall_model()) {
         Some(_) => "`schema plan --calibrate` corrects later estimates, and `--method shadow-table` avoids the stall.",
         None => "That step moves no rows, so look for an overloaded node or a slow disk.",

@@ -48,7 +48,7 @@ pub(crate) async fn replace_unsafe(cx: &mut Context<'_>, is_resumed: bool) -> Re
     let home = cx.nodes.speller.home().to_owned();
     let mut found = Vec::new();
     for node in 0..cx.nodes.len() {
-        let on_node = unsafe_triggers::on_node(cx.observer(node).await?).await?;
+        let on_node = unsafe_triggers::on_node(cx.nodes.observer(node).await?).await?;
         found.extend(on_node.into_iter().map(|(table, name)| (table, name, node)));
     }
     found.sort();
@@ -73,7 +73,7 @@ pub(crate) async fn rewrite(
 ) -> Result<(), ClusterError> {
     let mut list = Vec::new();
     for &(name, node) in triggers {
-        let observer = cx.observer(node).await?;
+        let observer = cx.nodes.observer(node).await?;
         let Some(source) = Source::read(observer, &table.database, name).await? else {
             return Err(ClusterError::Unsupported(format!(
                 "The trigger `{name}` cannot be read, and so not replaced."

@@ -9,6 +9,8 @@ use crate::cluster::ClusterError;
 use crate::ddl::ast::Kind;
 use crate::ddl::parse;
 use crate::engine::apply::context::Context;
+use crate::engine::apply::context::tool_request::ToolRequest;
+use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::safeguard::send_error::SendError;
 use crate::engine::apply::sender::binlog;
 use crate::engine::apply::sender::no_wait::table_of;
@@ -31,7 +33,7 @@ pub(crate) async fn on_each_node(
     sql: &str,
     before: &SessionSetup,
 ) -> Option<Answer> {
-    let owner = match owner(cx).await {
+    let owner = match owner(&cx.nodes, &cx.request).await {
         Ok(owner) => owner?,
         Err(error) => return Some(Answer::Failed(error.into())),
     };
@@ -42,14 +44,14 @@ pub(crate) async fn on_each_node(
     let sql = with_definer(sql, dialect, &owner.account);
     let setup = owner.before.and(before);
     cx.report(Event::ToiSent {
-        node: cx.node_name(cx.nodes.writer),
+        node: cx.nodes.name(cx.nodes.writer),
         statement,
         sql: without_secrets(&sql).into_owned(),
     });
-    let (started, toi_before) = (Instant::now(), cx.seconds.toi);
+    let (started, toi_before) = (Instant::now(), cx.timings.seconds.toi);
     let sent = send(cx, &setup, &sql, dropped).await;
     let seconds = started.elapsed().as_secs_f64();
-    cx.seconds.toi = toi_before + seconds;
+    cx.timings.seconds.toi = toi_before + seconds;
     let error = sent.clone().err().map(|error| ClusterError::from(error).to_string());
     cx.report(Event::ToiFinished { statement, seconds, error });
     Some(sent.map_or_else(|error| error.answer(statement), |()| Answer::Done))
@@ -82,7 +84,7 @@ async fn send(
         return sent;
     }
     // The server or the account allows no eviction. The survey finds the nodes that lack the trigger, and each is drained.
-    let stuck = list.iter().position(|ddl| cx.node_name(ddl.node) == *node).unwrap_or(0);
+    let stuck = list.iter().position(|ddl| cx.nodes.name(ddl.node) == *node).unwrap_or(0);
     let mut has_changed = stuck > 0;
     for one in list[stuck + 1..].chunks(1) {
         has_changed |= cx.sender().on_each_node_unbarred(one, gtid).await.is_ok();
@@ -91,14 +93,14 @@ async fn send(
 }
 
 /// The account that would own the trigger if the writer got the statement in TOI.
-async fn owner(cx: &Context<'_>) -> Result<Option<Owner>, ClusterError> {
-    if !binlog::may_run_locally(&cx.nodes).await? {
+async fn owner(nodes: &Nodes, request: &ToolRequest) -> Result<Option<Owner>, ClusterError> {
+    if !binlog::may_run_locally(nodes).await? {
         return Ok(None);
     }
-    let mut session = cx.nodes.writer_session().await?;
+    let mut session = nodes.writer_session().await?;
     let account: Option<String> = session.query("SELECT CURRENT_USER()").await?.scalar()?;
     session.close().await;
-    let (account, before) = match &cx.request.client {
+    let (account, before) = match &request.client {
         None => (account, SessionSetup::default()),
         Some(client) => match client.identity().await? {
             Some((account, collation)) => {

@@ -11,11 +11,16 @@ use super::incompatible_rows::RowChecks;
 use super::rejoin::{Rejoin, SELF_REJOIN_TIMEOUT};
 use crate::balancer::{Emptied, Error, FleetSaved, Trouble};
 use crate::cluster::ClusterError;
+use crate::engine::apply::context::timings::Timings;
 use crate::engine::apply::context::{Context, POLL, failed};
+use crate::engine::apply::nodes::Nodes;
+use crate::engine::runtime::active_run::ActiveRun;
 use crate::engine::runtime::drain::{self, Ready};
 use crate::engine::runtime::node_state::set_desync;
+use crate::engine::runtime::reporter::Reporter;
 use crate::engine::runtime::signals::Stop;
 use crate::event::Event;
+use crate::plan::Plan;
 use crate::run::{Answer, Direction, Fault, FaultKind, Goal, State};
 
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
@@ -39,14 +44,14 @@ pub(crate) struct Turns {
 impl Turns {
     /// Saves a node's balancer state, so that the journal has it before the drain changes it.
     pub(crate) async fn save_balancer_state(&mut self, cx: &Context<'_>, node: usize) -> Result<(), Fault> {
-        let name = cx.node_name(node);
+        let name = cx.nodes.name(node);
         if let Entry::Vacant(entry) = self.out.entry(name.clone()) {
             let saved = cx.run.fleet.remember(&name).await.map_err(|error| {
                 let kind = match error.trouble {
                     Trouble::Unreachable | Trouble::Forbidden => FaultKind::Unobservable,
                     _ => FaultKind::Refused,
                 };
-                Fault { kind, ..balancer_fault(cx, error) }
+                Fault { kind, ..balancer_fault(&cx.run.reporter, error) }
             })?;
             entry.insert(saved);
         }
@@ -55,26 +60,27 @@ impl Turns {
 
     /// Drains a node in every balancer, then waits until no client is left on it. A stop request interrupts only the wait.
     pub(crate) async fn drain(&mut self, cx: &mut Context<'_>, node: usize, stop: &Stop) -> Result<Answer, Fault> {
-        let (started, name) = (Instant::now(), cx.node_name(node));
+        let (started, name) = (Instant::now(), cx.nodes.name(node));
         let saved =
             self.out.get_mut(&name).ok_or_else(|| failed("The balancer state of the node was not recorded."))?;
         if stop.is_asked.get() {
             return Ok(Answer::Cancelled);
         }
-        if let Some(standby) = read_only_standby(cx, node) {
-            set_read_only(cx, standby, "OFF").await?;
+        if let Some(standby) = read_only_standby(&cx.nodes, cx.plan, node) {
+            set_read_only(&mut cx.nodes, &cx.run.reporter, standby, "OFF").await?;
         }
-        drain::drain(&cx.run, saved).await.map_err(|error| balancer_fault(cx, error))?;
+        drain::drain(&cx.run, saved).await.map_err(|error| balancer_fault(&cx.run.reporter, error))?;
         let Some(emptied) = wait_until_empty(cx, node, saved, stop).await? else { return Ok(Answer::Cancelled) };
-        cx.seconds.drain += drain::report_drained(&cx.run, &name, started, &emptied);
+        cx.timings.seconds.drain += drain::report_drained(&cx.run, &name, started, &emptied);
         Ok(Answer::Done)
     }
 
     /// Saves the balancer state of a standby that has taken over the writer's clients.
     pub(crate) async fn save_standby_state(&mut self, cx: &Context<'_>, node: usize) -> Result<(), Fault> {
         let Some(writer) = &cx.plan.writer else { return Ok(()) };
-        let traffic = cx.run.fleet.traffic_with_retries().await.map_err(|error| balancer_fault(cx, error))?;
-        if traffic.has_clients_of_writer(&cx.node_name(node), &writer.node) {
+        let traffic =
+            cx.run.fleet.traffic_with_retries().await.map_err(|error| balancer_fault(&cx.run.reporter, error))?;
+        if traffic.has_clients_of_writer(&cx.nodes.name(node), &writer.node) {
             self.save_balancer_state(cx, node).await
         } else {
             Ok(())
@@ -88,27 +94,27 @@ impl Turns {
         node: usize,
         stop: &Stop,
     ) -> Result<Answer, Fault> {
-        let (name, is_drained) = (cx.node_name(node), self.out.contains_key(&cx.node_name(node)));
+        let (name, is_drained) = (cx.nodes.name(node), self.out.contains_key(&cx.nodes.name(node)));
         let Some(writer) = &cx.plan.writer else { return Ok(Answer::Done) };
         if is_drained {
             cx.hint(format!("The clients of the writer {} go back to it from {name}.", writer.node));
             self.drain(cx, node, stop).await?;
         }
         if writer.read_only_standby.as_ref() == Some(&name) {
-            set_read_only(cx, node, writer.standby_read_only()).await?;
+            set_read_only(&mut cx.nodes, &cx.run.reporter, node, writer.standby_read_only()).await?;
         }
         if is_drained { self.admit(cx, node).await } else { Ok(Answer::Done) }
     }
 
     /// Drains the node again if a reloaded balancer has forgotten the drain. Clients would hang in COMMIT on that node.
-    pub(crate) async fn keep_drained(&mut self, cx: &mut Context<'_>, node: usize) {
-        let Some(saved) = self.out.get_mut(&cx.node_name(node)) else { return };
-        match drain::keep_drained(&mut cx.run, saved).await {
+    pub(crate) async fn keep_drained(&mut self, nodes: &Nodes, run: &mut ActiveRun<'_>, node: usize) {
+        let Some(saved) = self.out.get_mut(&nodes.name(node)) else { return };
+        match drain::keep_drained(run, saved).await {
             Ok(_) => {}
             Err(error) if error.trouble == Trouble::Settings => {
-                cx.run.drain_was_lost = true;
+                run.drain_was_lost = true;
                 if !std::mem::replace(&mut self.settings_reported, true) {
-                    cx.hint(format!("The configuration of a load balancer was changed: {error}"));
+                    run.reporter.hint(format!("The configuration of a load balancer was changed: {error}"));
                 }
             }
             // The balancer is unreachable for now. The next call tries again.
@@ -125,7 +131,7 @@ impl Turns {
         direction: Direction,
         stop: &Stop,
     ) -> Result<Option<String>, Fault> {
-        let saved = self.out.get_mut(&cx.node_name(node)).filter(|_| direction == Direction::Forward);
+        let saved = self.out.get_mut(&cx.nodes.name(node)).filter(|_| direction == Direction::Forward);
         let Some(saved) = saved else { return Ok(None) };
         match cx.run.fleet.still_empty(saved).await {
             Ok(watch) => {
@@ -146,13 +152,19 @@ impl Turns {
     }
 
     /// Waits for an empty receive queue, sets `wsrep_desync=OFF` and waits for Synced.
-    pub(crate) async fn catch_up(&mut self, cx: &mut Context<'_>, node: usize) -> Answer {
+    pub(crate) async fn catch_up(
+        &mut self,
+        nodes: &mut Nodes,
+        run: &mut ActiveRun<'_>,
+        timings: &mut Timings,
+        node: usize,
+    ) -> Answer {
         let started = Instant::now();
-        match self.try_catch_up(cx, node).await {
+        match self.try_catch_up(nodes, run, node).await {
             Ok(queue) => {
                 let seconds = started.elapsed().as_secs_f64();
-                cx.seconds.catch_up += seconds;
-                cx.report(Event::CaughtUp { node: cx.node_name(node), seconds, queue });
+                timings.seconds.catch_up += seconds;
+                run.reporter.report(Event::CaughtUp { node: nodes.name(node), seconds, queue });
                 Answer::Done
             }
             Err(error) => not_caught_up(error),
@@ -160,7 +172,12 @@ impl Turns {
     }
 
     /// Waits until the node's apply queue is empty, and returns its greatest length.
-    pub(crate) async fn empty_queue(&mut self, cx: &mut Context<'_>, node: usize) -> Result<u64, ClusterError> {
+    pub(crate) async fn empty_queue(
+        &mut self,
+        nodes: &mut Nodes,
+        run: &mut ActiveRun<'_>,
+        node: usize,
+    ) -> Result<u64, ClusterError> {
         let mut longest = 0;
         let mut empty = 0;
         let mut moved = (0, Instant::now());
@@ -168,13 +185,13 @@ impl Turns {
         let mut next = Instant::now();
         loop {
             if Instant::now() >= next {
-                self.keep_drained(cx, node).await;
+                self.keep_drained(nodes, run, node).await;
                 next = Instant::now() + PROGRESS_INTERVAL;
             }
-            let now = cx.nodes.provider(node).await?;
+            let now = nodes.provider(node).await?;
             if !now.primary {
                 let why = "it has lost the other nodes".to_owned();
-                return Err(ClusterError::Interrupted { node: cx.node_name(node), why });
+                return Err(ClusterError::Interrupted { node: nodes.name(node), why });
             }
             longest = longest.max(now.recv_queue);
             empty = if now.recv_queue == 0 { empty + 1 } else { 0 };
@@ -187,32 +204,37 @@ impl Turns {
             if moved.1.elapsed() > STANDSTILL {
                 return Err(ClusterError::Unsupported(format!(
                     "Node {} has applied nothing for {} s. {} write sets wait there.",
-                    cx.node_name(node),
+                    nodes.name(node),
                     STANDSTILL.as_secs(),
                     now.recv_queue
                 )));
             }
             if now.recv_queue > 0 && reported.elapsed() > PROGRESS_INTERVAL {
                 reported = Instant::now();
-                cx.report(Event::CatchUpProgress { node: cx.node_name(node), queue: now.recv_queue });
+                run.reporter.report(Event::CatchUpProgress { node: nodes.name(node), queue: now.recv_queue });
             }
             sleep(POLL).await;
         }
     }
 
-    async fn try_catch_up(&mut self, cx: &mut Context<'_>, node: usize) -> Result<u64, ClusterError> {
-        let longest = self.empty_queue(cx, node).await?;
-        set_desync(cx.observer(node).await?, false).await?;
+    async fn try_catch_up(
+        &mut self,
+        nodes: &mut Nodes,
+        run: &mut ActiveRun<'_>,
+        node: usize,
+    ) -> Result<u64, ClusterError> {
+        let longest = self.empty_queue(nodes, run, node).await?;
+        set_desync(nodes.observer(node).await?, false).await?;
         let since = Instant::now();
         loop {
-            let now = cx.nodes.provider(node).await?;
+            let now = nodes.provider(node).await?;
             if now.state == 4 && now.ready && now.desync_count == 0 {
                 return Ok(longest);
             }
             if since.elapsed() > SYNCED_WITHIN {
                 return Err(ClusterError::Unsupported(format!(
                     "Node {} has not become Synced within {} s after wsrep_desync=OFF (wsrep_desync_count is {}).",
-                    cx.node_name(node),
+                    nodes.name(node),
                     SYNCED_WITHIN.as_secs(),
                     now.desync_count
                 )));
@@ -223,10 +245,10 @@ impl Turns {
 
     /// Puts a node back in every balancer and waits until it serves.
     pub(crate) async fn admit(&mut self, cx: &mut Context<'_>, node: usize) -> Result<Answer, Fault> {
-        let (started, name) = (Instant::now(), cx.node_name(node));
+        let (started, name) = (Instant::now(), cx.nodes.name(node));
         let Some(saved) = self.out.get(&name).cloned() else {
             // Nothing was changed, or the state to restore is unknown.
-            return match cx.run.fleet.serves(&name).await.map_err(|error| balancer_fault(cx, error))? {
+            return match cx.run.fleet.serves(&name).await.map_err(|error| balancer_fault(&cx.run.reporter, error))? {
                 true => Ok(Answer::Done),
                 false => Err(failed(format!(
                     "Node {name} is out of rotation, and the journal does not hold what was there before."
@@ -234,44 +256,57 @@ impl Turns {
             };
         };
         drain::resync(&cx.run.connector, &saved).await;
-        let ready = self.wait_until_ready(cx, node).await.map_err(failed)?;
-        drain::admit(&mut cx.run, &saved, ready).await.map_err(|error| balancer_fault(cx, error))?;
-        cx.seconds.admit += drain::report_admitted(&cx.run, &name, started);
+        let ready = self.wait_until_ready(&mut cx.nodes, cx.plan, &cx.run, node).await.map_err(failed)?;
+        drain::admit(&mut cx.run, &saved, ready).await.map_err(|error| balancer_fault(&cx.run.reporter, error))?;
+        cx.timings.seconds.admit += drain::report_admitted(&cx.run, &name, started);
         self.returned.extend(self.out.remove_entry(&name));
         Ok(Answer::Done)
     }
 
     /// Readmits a node that a reloaded balancer took out again from an old state file. Returns whether the node serves. Another
     /// node may be drained meanwhile, so the run's own state is not changed.
-    pub(crate) async fn admit_again(&mut self, cx: &mut Context<'_>, node: usize) -> bool {
-        let name = cx.node_name(node);
+    pub(crate) async fn admit_again(
+        &mut self,
+        nodes: &mut Nodes,
+        plan: &Plan,
+        run: &mut ActiveRun<'_>,
+        node: usize,
+    ) -> bool {
+        let name = nodes.name(node);
         let Some(saved) = self.returned.get(&name).filter(|_| !self.out.contains_key(&name)).cloned() else {
             return false;
         };
-        if !cx.run.fleet.is_shut_again(&saved).await.unwrap_or(false)
-            || self.wait_until_ready(cx, node).await.is_err()
-            || cx.run.fleet.admit(&saved).await.is_err()
+        if !run.fleet.is_shut_again(&saved).await.unwrap_or(false)
+            || self.wait_until_ready(nodes, plan, run, node).await.is_err()
+            || run.fleet.admit(&saved).await.is_err()
         {
             return false;
         }
-        cx.hint(format!("A load balancer had taken {name} out again, as it was during its turn. It was put back."));
-        cx.run.fleet.wait_until_served(&saved).await.is_ok()
+        run.reporter
+            .hint(format!("A load balancer had taken {name} out again, as it was during its turn. It was put back."));
+        run.fleet.wait_until_served(&saved).await.is_ok()
     }
 
     /// Waits until the node is Synced and can serve clients, making it rejoin if needed. The limit is `drain_timeout`, 10 s or more.
-    async fn wait_until_ready(&mut self, cx: &mut Context<'_>, node: usize) -> Result<Ready, String> {
-        let (connector, within) = (cx.run.connector.clone(), cx.plan.policy.drain_timeout.max(SELF_REJOIN_TIMEOUT * 2));
-        drain::wait_until_ready(&connector, &cx.node_name(node), within, async || {
-            self.rejoin.watch_node(cx, node).await
+    async fn wait_until_ready(
+        &mut self,
+        nodes: &mut Nodes,
+        plan: &Plan,
+        run: &ActiveRun<'_>,
+        node: usize,
+    ) -> Result<Ready, String> {
+        let (connector, within) = (run.connector.clone(), plan.policy.drain_timeout.max(SELF_REJOIN_TIMEOUT * 2));
+        drain::wait_until_ready(&connector, &nodes.name(node), within, async || {
+            self.rejoin.watch_node(nodes, &run.reporter, node).await
         })
         .await
     }
 }
 
 /// Turns a balancer's error into a fault, and reports its advice as hints.
-fn balancer_fault(cx: &Context<'_>, error: Error) -> Fault {
+fn balancer_fault(reporter: &Reporter<'_>, error: Error) -> Fault {
     let fault = failed(error.to_string());
-    error.advice().into_iter().for_each(|hint| cx.hint(hint));
+    error.advice().into_iter().for_each(|hint| reporter.hint(hint));
     fault
 }
 
@@ -289,26 +324,30 @@ async fn wait_until_empty(
         () = stop.wait_for_request() => return Ok(None),
         emptied = drain::wait_until_empty(&cx.run, saved, Some(session), aside, &cx.plan.policy) => emptied,
     };
-    emptied.map(Some).map_err(|error| balancer_fault(cx, error))
+    emptied.map(Some).map_err(|error| balancer_fault(&cx.run.reporter, error))
 }
 
 /// The standby with `read_only` that takes the writes during this node's turn.
-fn read_only_standby(cx: &Context<'_>, node: usize) -> Option<usize> {
-    let standby =
-        cx.plan.writer.as_ref().filter(|writer| writer.node == cx.node_name(node))?.read_only_standby.as_ref()?;
-    cx.plan.nodes.iter().position(|name| name == standby)
+fn read_only_standby(nodes: &Nodes, plan: &Plan, node: usize) -> Option<usize> {
+    let standby = plan.writer.as_ref().filter(|writer| writer.node == nodes.name(node))?.read_only_standby.as_ref()?;
+    plan.nodes.iter().position(|name| name == standby)
 }
 
-async fn set_read_only(cx: &mut Context<'_>, node: usize, word: &str) -> Result<(), ClusterError> {
-    cx.observer(node).await?.query_all(&format!("SET GLOBAL read_only = {word}")).await?;
-    cx.hint(format!("read_only is {word} on {} now.", cx.node_name(node)));
+async fn set_read_only(
+    nodes: &mut Nodes,
+    reporter: &Reporter<'_>,
+    node: usize,
+    word: &str,
+) -> Result<(), ClusterError> {
+    nodes.observer(node).await?.query_all(&format!("SET GLOBAL read_only = {word}")).await?;
+    reporter.hint(format!("read_only is {word} on {} now.", nodes.name(node)));
     Ok(())
 }
 
-pub(crate) async fn desync(cx: &mut Context<'_>, node: usize) -> Answer {
+pub(crate) async fn desync(nodes: &mut Nodes, timings: &mut Timings, node: usize) -> Answer {
     let started = Instant::now();
-    let answer = async { set_desync(cx.observer(node).await?, true).await }.await;
-    cx.seconds.prove += started.elapsed().as_secs_f64();
+    let answer = async { set_desync(nodes.observer(node).await?, true).await }.await;
+    timings.seconds.prove += started.elapsed().as_secs_f64();
     match answer {
         Ok(()) => Answer::Done,
         Err(error) if error.outcome_unknown() => Answer::Unsure(error.to_string()),
@@ -323,14 +362,14 @@ pub(crate) async fn settle(cx: &mut Context<'_>, rows: &mut RowChecks, node: usi
     if state.goal == Goal::Stop || time.is_zero() {
         return Answer::Done;
     }
-    cx.report(Event::Settling { node: cx.node_name(node), seconds: time.as_secs_f64() });
+    cx.report(Event::Settling { node: cx.nodes.name(node), seconds: time.as_secs_f64() });
     let end = sleep(time);
     if state.method.window().is_there() {
-        sleep(time.saturating_sub(cx.last_ddl)).await;
-        rows.ask_each_schema(cx, state);
+        sleep(time.saturating_sub(cx.timings.last_ddl)).await;
+        rows.ask_each_schema(&cx.nodes, cx.pass, &cx.timings, state);
     }
     end.await;
-    cx.seconds.settle += time.as_secs_f64();
+    cx.timings.seconds.settle += time.as_secs_f64();
     Answer::Done
 }
 

@@ -5,7 +5,6 @@ use std::time::Duration;
 use crate::cluster::{ClusterError, Rows, Session};
 use crate::ddl::model::Column;
 use crate::ddl::rewrite::safe_conversions::stored;
-use crate::engine::apply::context::Context;
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::planner::samples;
 use crate::plan::{Inflow, LateCheck};
@@ -25,12 +24,12 @@ pub(crate) fn copy_refusal(found: &str) -> Fault {
 
 /// Runs row checks, and describes the rows found by the first one that finds any. `before` sets up the session.
 pub(crate) async fn rows_in_the_way(
-    cx: &Context<'_>,
+    nodes: &Nodes,
     before: &SessionSetup,
     checks: impl IntoIterator<Item = &LateCheck>,
 ) -> Result<Option<String>, ClusterError> {
     for check in checks {
-        let rows = ask_all_rows(cx, before, &check.sql).await?;
+        let rows = ask_all_rows(nodes, before, &check.sql).await?;
         if !rows.is_empty() {
             return Ok(Some(describe_found_rows(check, &rows)));
         }
@@ -82,12 +81,12 @@ impl Mismatch {
 /// Compares row counts and the checksums of `columns` between a table and its copy; `None` if equal. `checksums` is the query from
 /// `Values::checksum_query`, and `before` its session setup.
 pub(crate) async fn compare_copy(
-    cx: &Context<'_>,
+    nodes: &Nodes,
     before: &SessionSetup,
     checksums: &str,
     columns: &[impl AsRef<str>],
 ) -> Result<Option<Mismatch>, ClusterError> {
-    let sums = ask_all_rows(cx, before, checksums).await?;
+    let sums = ask_all_rows(nodes, before, checksums).await?;
     let [table, copy] = sums.iter().collect::<Vec<_>>()[..] else {
         return Err(ClusterError::Unsupported("The rows of the copy could not be counted.".to_owned()));
     };
@@ -104,10 +103,10 @@ pub(crate) async fn compare_copy(
 }
 
 /// Runs a full-table query on the writer, in a snapshot with all of the cluster's commits. `before` is the session setup.
-pub(crate) async fn ask_all_rows(cx: &Context<'_>, before: &SessionSetup, sql: &str) -> Result<Rows, ClusterError> {
+pub(crate) async fn ask_all_rows(nodes: &Nodes, before: &SessionSetup, sql: &str) -> Result<Rows, ClusterError> {
     /// The query is retried, because any TOI DDL on one of its tables aborts it.
     const TRIES: u32 = 3;
-    let mut session = open_snapshot_session(&cx.nodes, before).await?;
+    let mut session = open_snapshot_session(nodes, before).await?;
     let is_aborted = |error: &ClusterError| error.code() == Some(server_error::LOCK_DEADLOCK);
     let rows = retry!(TRIES, Backoff::Steady(0), session.ask(sql, PROVE_WITHIN).await, Err(it) if is_aborted(it))?;
     session.close().await;

@@ -34,7 +34,7 @@ pub(crate) async fn after_ddl(cx: &mut Context<'_>) {
     if cx.watcher.fence.is_up() {
         return;
     }
-    let toi_follows = cx.plan.passes.get(cx.pass + 1).is_some_and(|next| next.method == Method::Toi);
+    let toi_follows = cx.plan.passes.get(cx.pass.number + 1).is_some_and(|next| next.method == Method::Toi);
     reload_due(cx, if toi_follows { BRIEF_RELOAD_TIMEOUT } else { RELOAD_TIMEOUT }).await;
 }
 
@@ -64,7 +64,7 @@ pub(crate) async fn at_end(cx: &mut Context<'_>) {
     reload_due(cx, RELOAD_TIMEOUT).await;
     upkeep::run_on_all_nodes(&mut cx.nodes).await;
     for (table, nodes) in &cx.nodes.reloads.due {
-        let nodes = Vec::from_iter(nodes.iter().map(|node| cx.node_name(*node))).join(", ");
+        let nodes = Vec::from_iter(nodes.iter().map(|node| cx.nodes.name(*node))).join(", ");
         cx.hint(format!(
             "The triggers of {table} were not reloaded on {nodes}, where the table was always in use. If writes to it \
              fail with error 1064, run FLUSH LOCAL TABLES there."

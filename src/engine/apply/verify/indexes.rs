@@ -16,6 +16,8 @@ use tokio::time::{Instant, sleep};
 
 use crate::cluster::{ClusterError, LockingSession, check_indexes, check_indexes_paused};
 use crate::engine::apply::context::Context;
+use crate::engine::apply::context::current_pass::CurrentPass;
+use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::shadow_table::journal::note_sound_indexes;
 use crate::engine::apply::step::turn::{Turns, not_caught_up};
 use crate::engine::apply::trigger_cache;
@@ -44,11 +46,11 @@ fn rolled_indexes(plan: &Plan) -> BTreeMap<TableName, Vec<Vec<String>>> {
 
 /// The shadow tables of the pass with the names of their rolled indexes, if those are to be read. None is on a virtual
 /// column, and the paused node has built them beside no write.
-fn indexes_of_copy<'p>(cx: &Context<'p>) -> Vec<(TableName, &'p [String])> {
-    if cx.plan.policy.verify_rows != VerifyRows::Always {
+fn indexes_of_copy<'p>(pass: CurrentPass<'p>) -> Vec<(TableName, &'p [String])> {
+    if pass.plan.policy.verify_rows != VerifyRows::Always {
         return Vec::new();
     }
-    let of_copy = cx.plan.needs_of(cx.pass).filter_map(|needs| match needs.new_indexes? {
+    let of_copy = pass.plan.needs_of(pass.number).filter_map(|needs| match needs.new_indexes? {
         (table, NewIndexes::OfCopy(names)) => Some((table, names)),
         _ => None,
     });
@@ -64,14 +66,15 @@ pub(crate) async fn read_indexes_in_turn(
     node: usize,
     stop: &Stop,
 ) -> Result<(), Answer> {
-    let has_built = state.goal == Goal::Forward && state.nodes[node].indexed == cx.plan.index_builds(cx.pass).len();
-    let name = cx.node_name(node);
-    if !has_built || indexes_of_copy(cx).is_empty() || cx.copy_indexes.in_turns.contains_key(&name) {
+    let has_built =
+        state.goal == Goal::Forward && state.nodes[node].indexed == cx.plan.index_builds(cx.pass.number).len();
+    let name = cx.nodes.name(node);
+    if !has_built || indexes_of_copy(cx.pass).is_empty() || cx.copy.indexes.in_turns.contains_key(&name) {
         return Ok(());
     }
-    turns.empty_queue(cx, node).await.map_err(not_caught_up)?;
+    turns.empty_queue(&mut cx.nodes, &mut cx.run, node).await.map_err(not_caught_up)?;
     match read_paused(cx, turns, node, stop).await {
-        Ok(check) => drop(cx.copy_indexes.in_turns.insert(name, check)),
+        Ok(check) => drop(cx.copy.indexes.in_turns.insert(name, check)),
         Err(error) => tracing::info!("The indexes of the copy are read before its swap: {error}"),
     }
     Ok(())
@@ -83,10 +86,10 @@ async fn read_paused(
     node: usize,
     stop: &Stop,
 ) -> Result<IndexCheck, ClusterError> {
-    let (tables, name) = (indexes_of_copy(cx), cx.node_name(node));
+    let (tables, name) = (indexes_of_copy(cx.pass), cx.nodes.name(node));
     cx.report(Event::CheckingIndexes { text: format!("{READING_INDEXES_MESSAGE} on {name}") });
     // The pause empties the node's table cache.
-    for table in cx.plan.statements_of(cx.pass).iter().flat_map(|it| it.shadow_tables()) {
+    for table in cx.plan.statements_of(cx.pass.number).iter().flat_map(|it| it.shadow_tables()) {
         cx.nodes.reloads.add(table.table.clone(), [node]);
     }
     let (mut session, mut check) = (LockingSession::new(cx.nodes.session(node).await?), IndexCheck::default());
@@ -100,10 +103,10 @@ async fn read_paused(
     let is_over = Cell::new(false);
     let attend = async {
         while !is_over.get() {
-            turns.keep_drained(cx, node).await;
+            turns.keep_drained(&cx.nodes, &mut cx.run, node).await;
             // Clients that a reloaded balancer has sent there would hang in their writes.
             if stop.is_asked.get() || cx.run.drain_was_lost {
-                return cx.observer(node).await?.query(&kill).await.map(drop);
+                return cx.nodes.observer(node).await?.query(&kill).await.map(drop);
             }
             sleep(BALANCER_CHECK_INTERVAL).await;
         }
@@ -117,8 +120,8 @@ async fn read_paused(
 
 /// Tells the journal which nodes have found a copy's indexes sound, and returns all that it knows of.
 pub(crate) async fn note_sound(cx: &mut Context<'_>) -> BTreeSet<String> {
-    let Some(&(table, _)) = cx.plan.index_builds(cx.pass).first() else { return BTreeSet::new() };
-    let sound = cx.copy_indexes.in_turns.iter().filter(|(_, check)| check.corrupt.is_empty());
+    let Some(&(table, _)) = cx.plan.index_builds(cx.pass.number).first() else { return BTreeSet::new() };
+    let sound = cx.copy.indexes.in_turns.iter().filter(|(_, check)| check.corrupt.is_empty());
     let sound = sound.map(|(node, _)| node.clone()).collect();
     // After an error they are only read again.
     note_sound_indexes(cx, table, sound).await.unwrap_or_default()
@@ -126,12 +129,12 @@ pub(crate) async fn note_sound(cx: &mut Context<'_>) -> BTreeSet<String> {
 
 /// Gathers the results of the turns, once. Nodes that have none read the copy's indexes now, one after the other.
 pub(crate) async fn read_copy(cx: &mut Context<'_>) {
-    let tables = indexes_of_copy(cx);
-    if cx.copy_indexes.on_all.is_some() || tables.is_empty() {
+    let tables = indexes_of_copy(cx.pass);
+    if cx.copy.indexes.on_all.is_some() || tables.is_empty() {
         return;
     }
     let (mut done, mut all) = (note_sound(cx).await, IndexCheck::default());
-    for (node, check) in std::mem::take(&mut cx.copy_indexes.in_turns) {
+    for (node, check) in std::mem::take(&mut cx.copy.indexes.in_turns) {
         all.read += check.read;
         all.corrupt.extend(check.corrupt);
         done.insert(node);
@@ -147,13 +150,13 @@ pub(crate) async fn read_copy(cx: &mut Context<'_>) {
         let text = corruption(&all).unwrap_or_else(|| verdict(&all));
         cx.report(Event::IndexesChecked { read: all.read, corrupt: all.corrupt.len(), text });
     }
-    cx.copy_indexes.on_all = Some(all);
+    cx.copy.indexes.on_all = Some(all);
 }
 
 /// A copy with a corrupt index is dropped.
 pub(crate) async fn before_swap(cx: &mut Context<'_>) -> Result<(), Fault> {
     read_copy(cx).await;
-    cx.copy_indexes.on_all.as_ref().and_then(corruption).map_or(Ok(()), |text| Err(Fault::of_copy(text)))
+    cx.copy.indexes.on_all.as_ref().and_then(corruption).map_or(Ok(()), |text| Err(Fault::of_copy(text)))
 }
 
 fn corruption(check: &IndexCheck) -> Option<String> {
@@ -163,24 +166,24 @@ fn corruption(check: &IndexCheck) -> Option<String> {
 
 /// Whether an applier has had to compute what goes into the table's new indexes: it has generated columns or a long UNIQUE key,
 /// or more than its indexes has differed between the nodes. Under `verify_rows = "always"` each table counts.
-async fn is_at_risk(cx: &mut Context<'_>, table: &TableName) -> Result<bool, ClusterError> {
+async fn is_at_risk(nodes: &mut Nodes, plan: &Plan, table: &TableName) -> Result<bool, ClusterError> {
     const COMPUTED_VALUES_QUERY: &str = "SELECT 1 FROM information_schema.columns WHERE table_schema = ? AND table_name = ? AND \
                             is_generated <> 'NEVER' UNION SELECT 1 FROM information_schema.statistics WHERE \
                             table_schema = ? AND table_name = ? AND index_type = 'HASH'";
-    let rolled = cx.plan.statements.iter().filter(|it| it.method() == Method::Rsu && it.effect.tables.contains(table));
+    let rolled = plan.statements.iter().filter(|it| it.method() == Method::Rsu && it.effect.tables.contains(table));
     let only_indexes = rolled.flat_map(|it| it.clauses()).all(|it| ["add_index", "drop_index"].contains(&it));
-    if !only_indexes || cx.plan.policy.verify_rows == VerifyRows::Always {
+    if !only_indexes || plan.policy.verify_rows == VerifyRows::Always {
         return Ok(true);
     }
     let names = (&table.database, &table.table, &table.database, &table.table);
-    Ok(!cx.nodes.writer_observer().await?.query_with(COMPUTED_VALUES_QUERY, names).await?.is_empty())
+    Ok(!nodes.writer_observer().await?.query_with(COMPUTED_VALUES_QUERY, names).await?.is_empty())
 }
 
 /// Checks the indexes added in RSU. A corrupt one makes the outcome `Unknown`; an unchecked one is noted in `ending.text`.
 pub(crate) async fn before_done(cx: &mut Context<'_>, ending: &mut Ending, signals: &mut Signals) {
     let mut tables = BTreeMap::new();
     for (table, new) in rolled_indexes(cx.plan) {
-        if ending.outcome == Outcome::Done && is_at_risk(cx, &table).await.unwrap_or(true) {
+        if ending.outcome == Outcome::Done && is_at_risk(&mut cx.nodes, cx.plan, &table).await.unwrap_or(true) {
             tables.insert(table, new);
         }
     }
@@ -201,7 +204,7 @@ pub(crate) async fn before_done(cx: &mut Context<'_>, ending: &mut Ending, signa
         else => false,
     };
     check.not_checked.extend((!is_complete).then(|| "The check of the new indexes was interrupted.".to_owned()));
-    cx.seconds.verify_rows += began.elapsed().as_secs_f64();
+    cx.timings.seconds.verify_rows += began.elapsed().as_secs_f64();
     let text = verdict(&check);
     cx.report(Event::IndexesChecked { read: check.read, corrupt: check.corrupt.len(), text: text.clone() });
     if !check.corrupt.is_empty() {

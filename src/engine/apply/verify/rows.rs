@@ -49,7 +49,8 @@ pub(crate) async fn at_the_end(
 
 /// Compares the tables of the pass that a fence keeps still. Converted with different rows, they would cost the cluster a node.
 pub(crate) async fn compare_fenced_tables(cx: &mut Context<'_>) -> Result<(), Answer> {
-    let fences = cx.statements().into_iter().filter_map(|statement| statement.guards().filter(|guards| guards.fence));
+    let fences =
+        cx.pass.statements().into_iter().filter_map(|statement| statement.guards().filter(|guards| guards.fence));
     let tables: BTreeSet<&TableName> = fences.map(|guards| &guards.table).collect();
     if tables.is_empty() {
         return Ok(());
@@ -149,7 +150,7 @@ async fn compare(
             },
         }
     }
-    cx.seconds.verify_rows = began.elapsed().as_secs_f64();
+    cx.timings.seconds.verify_rows = began.elapsed().as_secs_f64();
     cx.report(Event::RowsCompared {
         nodes: comparison.nodes.clone(),
         tables: comparison.tables.iter().map(|table| table.table.to_string()).collect(),

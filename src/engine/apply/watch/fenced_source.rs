@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use crate::cluster::ClusterError;
 use crate::ddl::model::{Column, Table, same_name};
-use crate::engine::apply::context::Context;
 use crate::engine::apply::nodes::Nodes;
 use crate::engine::apply::step::value_proof::{PROVE_WITHIN, row_digest, row_text};
+use crate::engine::runtime::active_run::ActiveRun;
 use crate::engine::shadow_table::surroundings::definition;
 use crate::plan::{FencedSource, WRITTEN_KEYS_TABLE, Watch};
 
@@ -19,13 +19,18 @@ const MAX_ROWS_PER_WRITE_SET: usize = 20_000;
 type Row = (u64, u32);
 
 /// Records the source's rows, once the fence is up on all nodes. A record that an earlier attempt has completed stays.
-pub(crate) async fn record(cx: &mut Context<'_>, watch: &Watch, source: &FencedSource) -> Result<(), ClusterError> {
-    if read_recorded_rows(cx, watch).await?.is_some() {
+pub(crate) async fn record(
+    nodes: &mut Nodes,
+    run: &ActiveRun<'_>,
+    watch: &Watch,
+    source: &FencedSource,
+) -> Result<(), ClusterError> {
+    if read_recorded_rows(nodes, run, watch).await?.is_some() {
         return Ok(());
     }
-    let rows = read(&mut cx.nodes, watch, source).await?.rows;
-    let (records, name) = (written_keys_table(cx), format!("'{}{START_RECORD_SUFFIX}'", watch.name));
-    let mut session = cx.nodes.writer_session().await?;
+    let rows = read(nodes, watch, source).await?.rows;
+    let (records, name) = (written_keys_table(run), format!("'{}{START_RECORD_SUFFIX}'", watch.name));
+    let mut session = nodes.writer_session().await?;
     session.query(&format!("DELETE FROM {records} WHERE watch = {name}")).await?;
     // An empty part ends the record.
     for part in rows.chunks(MAX_ROWS_PER_WRITE_SET).chain([&[][..]]) {
@@ -38,22 +43,23 @@ pub(crate) async fn record(cx: &mut Context<'_>, watch: &Watch, source: &FencedS
 
 /// How many rows have been written in a way that the fence should have rejected.
 pub(crate) async fn count_writes_past_fence(
-    cx: &mut Context<'_>,
+    nodes: &mut Nodes,
+    run: &ActiveRun<'_>,
     watch: &Watch,
     source: &FencedSource,
 ) -> Result<u64, ClusterError> {
-    let Some(then) = read_recorded_rows(cx, watch).await? else {
+    let Some(then) = read_recorded_rows(nodes, run, watch).await? else {
         return Err(ClusterError::Unsupported(format!(
             "The journal has lost its record of the rows of {}, so they cannot be checked. End the run with `schema abort`, \
              and compare them with what the backfill has made of them.",
             watch.table
         )));
     };
-    Ok(read(&mut cx.nodes, watch, source).await?.differences(&then))
+    Ok(read(nodes, watch, source).await?.differences(&then))
 }
 
-fn written_keys_table(cx: &Context<'_>) -> String {
-    format!("{}.{WRITTEN_KEYS_TABLE}", cx.run.writer.database())
+fn written_keys_table(run: &ActiveRun<'_>) -> String {
+    format!("{}.{WRITTEN_KEYS_TABLE}", run.writer.database())
 }
 
 fn encoded((key, value): Row) -> impl Iterator<Item = u8> {
@@ -65,13 +71,17 @@ fn decoded(bytes: &[u8]) -> Option<Row> {
     Some((u64::from_be_bytes(*key), u32::from_be_bytes(value.try_into().ok()?)))
 }
 
-async fn read_recorded_rows(cx: &mut Context<'_>, watch: &Watch) -> Result<Option<Vec<Row>>, ClusterError> {
+async fn read_recorded_rows(
+    nodes: &mut Nodes,
+    run: &ActiveRun<'_>,
+    watch: &Watch,
+) -> Result<Option<Vec<Row>>, ClusterError> {
     let sql = format!(
         "SET STATEMENT wsrep_sync_wait = 1 FOR SELECT row_key FROM {} WHERE watch = '{}{START_RECORD_SUFFIX}'",
-        written_keys_table(cx),
+        written_keys_table(run),
         watch.name
     );
-    let parts: Vec<Vec<u8>> = cx.nodes.writer_observer().await?.query(&sql).await?.column()?;
+    let parts: Vec<Vec<u8>> = nodes.writer_observer().await?.query(&sql).await?.column()?;
     Ok(parts.iter().any(Vec::is_empty).then(|| parts.concat().chunks(12).filter_map(decoded).collect()))
 }
 

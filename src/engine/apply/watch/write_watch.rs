@@ -3,6 +3,8 @@
 
 use super::fenced_source;
 use crate::cluster::ClusterError;
+use crate::engine::apply::context::current_pass::CurrentPass;
+use crate::engine::apply::context::fence::Watcher;
 use crate::engine::apply::context::{Context, answer_for_error, failed, failed_by};
 use crate::engine::apply::replay::{self, recompute};
 use crate::engine::apply::step::guards;
@@ -25,9 +27,9 @@ fn all(plan: &Plan) -> impl Iterator<Item = (usize, &Watch)> {
 }
 
 /// The indexes of the last statement of the previous pass, and of the current pass.
-fn pass_bounds(cx: &Context<'_>) -> (usize, usize) {
-    let last = |pass: Option<usize>| cx.plan.passes.get(pass?)?.statements.last().copied();
-    (last(cx.pass.checked_sub(1)).unwrap_or(0), last(Some(cx.pass)).unwrap_or(usize::MAX))
+fn pass_bounds(pass: CurrentPass<'_>) -> (usize, usize) {
+    let last = |number: Option<usize>| pass.plan.passes.get(number?)?.statements.last().copied();
+    (last(pass.number.checked_sub(1)).unwrap_or(0), last(Some(pass.number)).unwrap_or(usize::MAX))
 }
 
 /// Before a pass: drops the triggers of watches that have ended, and creates those that begin.
@@ -38,7 +40,7 @@ pub(crate) async fn begin(cx: &mut Context<'_>) -> Result<(), Answer> {
 async fn try_begin(cx: &mut Context<'_>) -> Result<(), ClusterError> {
     /// Tolerated for LOCK TABLES: the migration may lock a view, or a table that it has dropped.
     const NO_TABLE: [u16; 2] = [server_error::NO_SUCH_TABLE, server_error::WRONG_OBJECT];
-    let (passed, last) = pass_bounds(cx);
+    let (passed, last) = pass_bounds(cx.pass);
     remove(cx, passed).await?;
     let live: Vec<&Watch> =
         all(cx.plan).filter(|(until, it)| *until > passed && it.from <= last).map(|(_, it)| it).collect();
@@ -61,7 +63,7 @@ async fn try_begin(cx: &mut Context<'_>) -> Result<(), ClusterError> {
         // Before reading any row, wait for what other nodes wrote before they had the triggers.
         cx.nodes.writer_observer().await?.query("SET STATEMENT wsrep_sync_wait = 1 FOR SELECT 1").await?;
         if let Some(source) = &watch.fenced_source {
-            fenced_source::record(cx, watch, source).await?;
+            fenced_source::record(&mut cx.nodes, &cx.run, watch, source).await?;
         }
     }
     Ok(())
@@ -79,9 +81,9 @@ async fn add_missing(cx: &mut Context<'_>, watch: &Watch) -> Result<(), ClusterE
 }
 
 /// The tables that have watches during the present pass.
-pub(crate) fn tables<'a>(cx: &Context<'a>) -> impl Iterator<Item = &'a TableName> {
-    let (passed, last) = pass_bounds(cx);
-    all(cx.plan).filter(move |(until, it)| *until > passed && it.from <= last).map(|(_, it)| &it.table)
+pub(crate) fn tables<'a>(pass: CurrentPass<'a>) -> impl Iterator<Item = &'a TableName> {
+    let (passed, last) = pass_bounds(pass);
+    all(pass.plan).filter(move |(until, it)| *until > passed && it.from <= last).map(|(_, it)| &it.table)
 }
 
 async fn raise(cx: &mut Context<'_>, watches: impl Iterator<Item = &Watch>) -> Result<(), ClusterError> {
@@ -95,36 +97,38 @@ async fn raise(cx: &mut Context<'_>, watches: impl Iterator<Item = &Watch>) -> R
 }
 
 /// The watches that end with the present pass and record writes.
-fn watches_ending_here<'a>(cx: &Context<'a>) -> Vec<&'a Watch> {
-    cx.statements().into_iter().flat_map(|statement| &statement.watches).filter(|watch| watch.records).collect()
+fn watches_ending_here<'a>(pass: CurrentPass<'a>) -> Vec<&'a Watch> {
+    pass.statements().into_iter().flat_map(|statement| &statement.watches).filter(|watch| watch.records).collect()
 }
 
 /// Whether the pass is a TOI statement that needs a final replay of client writes, with a fence blocking new ones.
-pub(crate) fn needs_final_replay(cx: &Context<'_>) -> bool {
-    cx.plan.passes.get(cx.pass).is_some_and(|pass| pass.method == Method::Toi) && ends_here(cx)
+pub(crate) fn needs_final_replay(pass: CurrentPass<'_>) -> bool {
+    pass.method() == Some(Method::Toi) && ends_here(pass)
 }
 
 /// Whether the pass has a shadow table whose driver replays client writes, and runs the row checks after that.
-pub(crate) fn ends_in_swap(cx: &Context<'_>) -> bool {
-    cx.plan.passes.get(cx.pass).is_some_and(|pass| pass.method == Method::ShadowTable) && ends_here(cx)
+pub(crate) fn ends_in_swap(pass: CurrentPass<'_>) -> bool {
+    pass.method() == Some(Method::ShadowTable) && ends_here(pass)
 }
 
 /// Whether a watch that records writes ends with the present pass.
-pub(crate) fn ends_here(cx: &Context<'_>) -> bool {
-    !watches_ending_here(cx).is_empty()
+pub(crate) fn ends_here(pass: CurrentPass<'_>) -> bool {
+    !watches_ending_here(pass).is_empty()
 }
 
 /// Replays backfills on the rows that clients have written since. With `last`, fences writes first.
 pub(crate) async fn catch_up(cx: &mut Context<'_>, last: bool) -> Result<(), Answer> {
-    if let Some(again) = cx.statements().into_iter().flat_map(|statement| &statement.sweeps).next().filter(|_| !last) {
+    if let Some(again) =
+        cx.pass.statements().into_iter().flat_map(|statement| &statement.sweeps).next().filter(|_| !last)
+    {
         cx.hint(format!(
             "An earlier version planned to run statement {} once more on the whole table. That can damage rows, and is left out.",
             again.statement
         ));
     }
-    let (watches, checked) = (watches_ending_here(cx), cx.watcher.checked.len());
+    let (watches, checked) = (watches_ending_here(cx.pass), cx.watcher.checked.len());
     // A copy takes long, so its driver asks for the check when the swap is near.
-    if !ends_in_swap(cx) {
+    if !ends_in_swap(cx.pass) {
         check(cx).await?;
     }
     if last {
@@ -139,7 +143,7 @@ pub(crate) async fn catch_up(cx: &mut Context<'_>, last: bool) -> Result<(), Ans
 
 /// Makes sure, without relying on the triggers, that the watches which end here have missed no write.
 pub(crate) async fn check(cx: &mut Context<'_>) -> Result<(), Answer> {
-    for watch in watches_ending_here(cx) {
+    for watch in watches_ending_here(cx.pass) {
         if cx.watcher.checked.contains(&watch.name) {
             continue;
         }
@@ -151,8 +155,9 @@ pub(crate) async fn check(cx: &mut Context<'_>) -> Result<(), Answer> {
             }
             (None, Some(source)) => {
                 replay_recorded(cx, &[watch]).await?;
-                let missed =
-                    fenced_source::count_writes_past_fence(cx, watch, source).await.map_err(answer_for_error)?;
+                let missed = fenced_source::count_writes_past_fence(&mut cx.nodes, &cx.run, watch, source)
+                    .await
+                    .map_err(answer_for_error)?;
                 (missed, "End the run with `schema abort`, bring the rows over, and apply the rest.")
             }
             _ => continue,
@@ -224,7 +229,7 @@ async fn fence_and_drain_writes(cx: &mut Context<'_>, watches: &[&Watch]) -> Res
     let (home, records) =
         (cx.nodes.speller.home().to_owned(), format!("{}.{WRITTEN_KEYS_TABLE}", cx.run.writer.database()));
     for node in 0..cx.nodes.len() {
-        let observer = cx.observer(node).await?;
+        let observer = cx.nodes.observer(node).await?;
         // Writes that no fence rejects go on adding records, so the wait needs an end.
         let next: u64 = observer.query_with(NEXT_ID, (&home, WRITTEN_KEYS_TABLE)).await?.scalar()?.unwrap_or(u64::MAX);
         observer
@@ -237,19 +242,19 @@ async fn fence_and_drain_writes(cx: &mut Context<'_>, watches: &[&Watch]) -> Res
 }
 
 /// Lowers the fences of the watches that end with the current pass, after it has finished or failed.
-pub(crate) async fn lower(cx: &mut Context<'_>) {
-    let (_, last) = pass_bounds(cx);
-    for (_, watch) in all(cx.plan).filter(|(until, _)| *until <= last) {
-        cx.watcher.fence.lower(&watch.name).await;
+pub(crate) async fn lower(pass: CurrentPass<'_>, watcher: &mut Watcher) {
+    let (_, last) = pass_bounds(pass);
+    for (_, watch) in all(pass.plan).filter(|(until, _)| *until <= last) {
+        watcher.fence.lower(&watch.name).await;
     }
 }
 
 /// Before a pass: lowers the fences of watches that ended earlier, unless a current watch shares the fence.
-pub(crate) async fn lower_ended(cx: &mut Context<'_>) {
-    let (plan, (passed, last)) = (cx.plan, pass_bounds(cx));
+pub(crate) async fn lower_ended(pass: CurrentPass<'_>, watcher: &mut Watcher) {
+    let (plan, (passed, last)) = (pass.plan, pass_bounds(pass));
     let is_needed = |name: &str| all(plan).any(|(until, it)| it.name == name && it.from <= last && until > passed);
     for (_, watch) in all(plan).filter(|(until, it)| *until <= passed && !is_needed(&it.name)) {
-        cx.watcher.fence.lower(&watch.name).await;
+        watcher.fence.lower(&watch.name).await;
     }
 }
 
@@ -285,9 +290,9 @@ pub(crate) async fn end(cx: &mut Context<'_>, for_good: bool) -> Result<(), Clus
 }
 
 /// A sentence about the watch triggers that a stopped run leaves in place, if there are any.
-pub(crate) fn describe_leftover_triggers(cx: &Context<'_>) -> Option<String> {
-    let (passed, last) = pass_bounds(cx);
-    let (_, watch) = all(cx.plan).find(|(until, watch)| *until > passed && watch.from <= last)?;
+pub(crate) fn describe_leftover_triggers(pass: CurrentPass<'_>) -> Option<String> {
+    let (passed, last) = pass_bounds(pass);
+    let (_, watch) = all(pass.plan).find(|(until, watch)| *until > passed && watch.from <= last)?;
     Some(format!(
         "Triggers named `galera_schema_guard_w...` watch {}, and refuse no write while the run stands still. `schema resume` and \
          `schema abort` remove them.",

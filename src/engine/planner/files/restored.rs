@@ -9,7 +9,7 @@ use crate::cluster::journal::Journal;
 use crate::cluster::{ClusterError, Session};
 use crate::engine::planner::cluster_state::unobservable_failure;
 use crate::failure::Failure;
-use crate::plan::files::footprint::{Evidence, Footprint, NOT_RESTORED, RESTORED};
+use crate::plan::files::footprint::{Evidence, NOT_RESTORED, RESTORED, RunFootprint};
 use crate::plan::files::ledger::Ledger;
 use crate::plan::files::planned::{FileState, PlannedFile};
 use crate::sql::TableName;
@@ -30,7 +30,7 @@ struct Verdict {
 struct Inquiry<'a> {
     selector: &'a Selector<'a>,
     journal: &'a mut Journal,
-    footprints: BTreeMap<String, Option<Footprint>>,
+    footprints: BTreeMap<String, Option<RunFootprint>>,
     nodes: BTreeMap<String, (Session, TableIds)>,
 }
 

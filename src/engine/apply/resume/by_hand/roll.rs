@@ -2,7 +2,7 @@
 
 use super::repair_script::RepairScript;
 use super::unsupported_halt;
-use crate::engine::apply::context::sql_of;
+use crate::engine::apply::context::current_pass::sql_of;
 use crate::engine::apply::step::guards::ANY_DATE;
 use crate::engine::runtime::fingerprint::{affected_objects, fingerprint};
 use crate::engine::shadow_table::sequence::{Halt, Site};

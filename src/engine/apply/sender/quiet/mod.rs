@@ -77,7 +77,7 @@ use tokio::time::{Instant, sleep};
 use self::node_locks::NodeLocks;
 use crate::cluster::{ClusterError, Connector, Node};
 use crate::join::join_all;
-use crate::ordering::Footprint;
+use crate::ordering::DdlFootprint;
 use crate::sql::TableName;
 
 /// The pause between two attempts. A failed one holds nobody up.
@@ -94,7 +94,7 @@ impl Moment {
     pub(crate) async fn prepare(
         connector: &Connector,
         nodes: &[&Node],
-        footprint: &Footprint,
+        footprint: &DdlFootprint,
         home: &str,
         max_stall: Duration,
     ) -> Result<Self, ClusterError> {

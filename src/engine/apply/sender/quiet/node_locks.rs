@@ -12,7 +12,7 @@ use crate::cluster::{ClusterError, Connector, LockingSession, Node};
 use crate::engine::apply::sender::bounded_wait::bounded_lock_sql;
 use crate::engine::runtime::node_state::ddl_condition_or;
 use crate::join::join_all;
-use crate::ordering::{Footprint, MOST_RELAYS};
+use crate::ordering::{DdlFootprint, MOST_RELAYS};
 use crate::sql::TableName;
 
 const POLL: Duration = Duration::from_millis(1);
@@ -85,8 +85,8 @@ struct Look {
 
 impl NodeLocks {
     /// The most connections that [`Self::open`] takes.
-    pub(super) fn connections(footprint: &Footprint) -> u64 {
-        let Footprint { exclusive, dependent, keyed_later, keyed, distant, .. } = footprint;
+    pub(super) fn connections(footprint: &DdlFootprint) -> u64 {
+        let DdlFootprint { exclusive, dependent, keyed_later, keyed, distant, .. } = footprint;
         let relays = (exclusive.len() + dependent.len()).min(MOST_RELAYS) + keyed_later.len().min(MOST_RELAYS);
         (1 + [exclusive, keyed, distant].iter().filter(|tables| !tables.is_empty()).count() + relays) as u64
     }
@@ -94,11 +94,12 @@ impl NodeLocks {
     pub(super) async fn open(
         connector: &Connector,
         node: &Node,
-        footprint: &Footprint,
+        footprint: &DdlFootprint,
         home: &str,
         max_stall: Duration,
     ) -> Result<Self, ClusterError> {
-        let Footprint { exclusive, upgrades, keyed_later, dependent, stale_triggers, keyed, distant, .. } = footprint;
+        let DdlFootprint { exclusive, upgrades, keyed_later, dependent, stale_triggers, keyed, distant, .. } =
+            footprint;
         let seconds = max_stall.as_secs().clamp(LOCK_SECONDS.0, LOCK_SECONDS.1);
         let arrival = (max_stall / 2).clamp(ARRIVAL_WAIT_BOUNDS.0, ARRIVAL_WAIT_BOUNDS.1);
         let latch = Latch::new(home, seconds);

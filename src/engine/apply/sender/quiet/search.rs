@@ -14,7 +14,7 @@ use crate::engine::apply::safeguard::clients;
 use crate::engine::apply::safeguard::send_error::SendError;
 use crate::engine::apply::sender::Sender;
 use crate::engine::apply::sender::toi_session::ToiSession;
-use crate::ordering::Footprint;
+use crate::ordering::DdlFootprint;
 
 /// How often the search looks for a signal, and keeps the statement's session alive.
 const SIGNAL_CHECK_INTERVAL: Duration = Duration::from_millis(250);
@@ -32,7 +32,7 @@ impl Sender<'_, '_> {
     /// that is not worth the time otherwise.
     pub(in crate::engine::apply::sender) fn quiet_moment<'f>(
         &'f mut self,
-        footprint: &'f Footprint,
+        footprint: &'f DdlFootprint,
         session: &'f mut ToiSession,
         insists: bool,
     ) -> LocalBoxFuture<'f, Result<Search, SendError>> {
@@ -64,7 +64,7 @@ impl Nodes {
     async fn search_for_moment(
         &mut self,
         moment: &mut Moment,
-        footprint: &Footprint,
+        footprint: &DdlFootprint,
         time: Duration,
         session: &mut ToiSession,
     ) -> Result<(), SendError> {
